@@ -36,49 +36,49 @@ func newNameIndex() *nameIndex {
 	}
 }
 
-func (x *nameIndex) addMembers(qualifier string, names ...*ast.Ident) {
+func (ni *nameIndex) addMembers(qualifier string, names ...*ast.Ident) {
 	for _, name := range names {
-		x.hasMember[[2]string{qualifier, name.Name}] = true
+		ni.hasMember[[2]string{qualifier, name.Name}] = true
 	}
 }
 
-func (x *nameIndex) addFile(f *ast.File) {
+func (ni *nameIndex) addFile(f *ast.File) {
 	pkg := f.Name.Name
-	x.isDeclared[pkg] = true
+	ni.isDeclared[pkg] = true
 
 	ast.Inspect(f, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.ImportSpec:
 			if imported := stringLiteral(n.Path); !strings.HasPrefix(imported, module) {
-				x.isForeign[filepath.Base(imported)] = true
+				ni.isForeign[filepath.Base(imported)] = true
 			}
 		case *ast.FuncDecl:
 			if n.Recv == nil {
-				x.addMembers(pkg, n.Name)
+				ni.addMembers(pkg, n.Name)
 			} else {
-				x.addMembers(baseName(n.Recv.List[0].Type), n.Name)
+				ni.addMembers(baseName(n.Recv.List[0].Type), n.Name)
 			}
 		case *ast.ValueSpec:
-			x.addMembers(pkg, n.Names...)
+			ni.addMembers(pkg, n.Names...)
 		case *ast.TypeSpec:
 			if n.Name.IsExported() { // a private type may have the name of a standard package
-				x.isDeclared[n.Name.Name] = true
+				ni.isDeclared[n.Name.Name] = true
 			}
-			x.addMembers(pkg, n.Name)
-			x.addType(n.Name.Name, n.Type)
+			ni.addMembers(pkg, n.Name)
+			ni.addType(n.Name.Name, n.Type)
 		case *ast.Field: // a field or parameter may have the name of an unrelated type
 			for _, name := range n.Names {
-				x.addType(name.Name, n.Type)
+				ni.addType(name.Name, n.Type)
 			}
 		case *ast.SelectorExpr: // so may a variable
-			x.addMembers(baseName(n.X), n.Sel)
+			ni.addMembers(baseName(n.X), n.Sel)
 		}
 		return true
 	})
 }
 
 // addType gives a qualifier the members of a type.
-func (x *nameIndex) addType(qualifier string, typ ast.Expr) {
+func (ni *nameIndex) addType(qualifier string, typ ast.Expr) {
 	var fields []*ast.Field
 	switch t := typ.(type) {
 	case *ast.StructType:
@@ -87,15 +87,15 @@ func (x *nameIndex) addType(qualifier string, typ ast.Expr) {
 		fields = t.Methods.List
 	default:
 		if name := baseName(typ); name != "" {
-			x.inherits[qualifier] = append(x.inherits[qualifier], name)
+			ni.inherits[qualifier] = append(ni.inherits[qualifier], name)
 		}
 	}
 
 	for _, f := range fields {
-		x.addMembers(qualifier, f.Names...)
+		ni.addMembers(qualifier, f.Names...)
 		if len(f.Names) == 0 { // embedded
-			x.addMembers(qualifier, ast.NewIdent(baseName(f.Type)))
-			x.addType(qualifier, f.Type)
+			ni.addMembers(qualifier, ast.NewIdent(baseName(f.Type)))
+			ni.addType(qualifier, f.Type)
 		}
 	}
 }
@@ -117,25 +117,25 @@ func baseName(e ast.Expr) string {
 	return ""
 }
 
-func (x *nameIndex) resolves(qualifier, member string, visited map[string]bool) bool {
+func (ni *nameIndex) resolves(qualifier, member string, visited map[string]bool) bool {
 	if visited[qualifier] {
 		return false
 	}
 	visited[qualifier] = true
-	return x.hasMember[[2]string{qualifier, member}] ||
-		slices.ContainsFunc(x.inherits[qualifier], func(t string) bool { return x.resolves(t, member, visited) })
+	return ni.hasMember[[2]string{qualifier, member}] ||
+		slices.ContainsFunc(ni.inherits[qualifier], func(t string) bool { return ni.resolves(t, member, visited) })
 }
 
 // staleNames returns the references in a comment to members that this module's packages and types do not have.
-func (x *nameIndex) staleNames(comment string) (stale []string) {
+func (ni *nameIndex) staleNames(comment string) (stale []string) {
 	for _, name := range qualifiedName.FindAllString(comment, -1) {
 		parts := strings.Split(name, ".")
 		for i, member := range parts[1:] {
 			qualifier := parts[i]
-			if !x.isDeclared[qualifier] || x.isForeign[qualifier] {
+			if !ni.isDeclared[qualifier] || ni.isForeign[qualifier] {
 				break // the rest may belong to another module
 			}
-			if exportedName.MatchString(member) && !x.resolves(qualifier, member, map[string]bool{}) {
+			if exportedName.MatchString(member) && !ni.resolves(qualifier, member, map[string]bool{}) {
 				stale = append(stale, qualifier+"."+member)
 			}
 		}

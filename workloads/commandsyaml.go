@@ -63,24 +63,24 @@ func (k *KeySpace) set(key, value string) (err error) {
 }
 
 // parseCommands reads the block "commands", and ignores all other keys.
-func (p *yamlWalker) parseCommands(key *token.Token, v ast.Node) error {
+func (w *yamlWalker) parseCommands(key *token.Token, v ast.Node) error {
 	if key.Value != "commands" {
 		return nil
 	}
-	return p.ReadBlock(v, strict.ErrorPrefixes{Block: "commands: ", Key: "commands."}, func(name *token.Token, v ast.Node) error {
-		t, err := p.parseTemplate("commands."+name.Value, v)
+	return w.ReadBlock(v, strict.ErrorPrefixes{Block: "commands: ", Key: "commands."}, func(name *token.Token, v ast.Node) error {
+		t, err := w.parseTemplate("commands."+name.Value, v)
 		if err != nil {
 			return err
 		}
-		if _, err := p.w.AddCommand(name.Value, t); err != nil {
-			return p.ErrorAt(name, "commands.%s: %v", name.Value, err)
+		if _, err := w.w.AddCommand(name.Value, t); err != nil {
+			return w.ErrorAt(name, "commands.%s: %v", name.Value, err)
 		}
 		return nil
 	})
 }
 
 // parseTemplate reads a command or a list of commands.
-func (p *yamlWalker) parseTemplate(key string, v ast.Node) (*template.Template, error) {
+func (w *yamlWalker) parseTemplate(key string, v ast.Node) (*template.Template, error) {
 	nodes := []ast.Node{v}
 	if list, ok := v.(*ast.SequenceNode); ok {
 		nodes = list.Values
@@ -89,60 +89,60 @@ func (p *yamlWalker) parseTemplate(key string, v ast.Node) (*template.Template, 
 	for _, n := range nodes {
 		text, ok := strict.Scalar(n)
 		if !ok {
-			return nil, p.ErrorAt(n.GetToken(), "%s: want a command such as \"LPUSH jobs:{key} {value}\", or a list of commands", key)
+			return nil, w.ErrorAt(n.GetToken(), "%s: want a command such as \"LPUSH jobs:{key} {value}\", or a list of commands", key)
 		}
 		commands = append(commands, text)
 	}
 	t, err := template.Parse(commands...)
 	if err != nil {
-		return nil, p.ErrorAt(v.GetToken(), "%s: %v", key, err)
+		return nil, w.ErrorAt(v.GetToken(), "%s: %v", key, err)
 	}
 	return t, nil
 }
 
-func (p *yamlWalker) parseKeySpace(name *token.Token, v ast.Node) error {
+func (w *yamlWalker) parseKeySpace(name *token.Token, v ast.Node) error {
 	key := "key-spaces." + name.Value
 	switch {
 	case name.Value == "key":
-		return p.ErrorAt(name, "%s: set records and keys instead, which describe {key}", key)
+		return w.ErrorAt(name, "%s: set records and keys instead, which describe {key}", key)
 	case template.IsReservedName(name.Value) || !keySpaceNamePattern.MatchString(name.Value):
-		return p.ErrorAt(name, "%s: want a name of lower-case letters, digits and dashes, other than int, value and filler", key)
-	case len(p.w.KeySpaces) == maxKeySpaces:
-		return p.ErrorAt(name, "key-spaces: more than %d", maxKeySpaces)
+		return w.ErrorAt(name, "%s: want a name of lower-case letters, digits and dashes, other than int, value and filler", key)
+	case len(w.w.KeySpaces) == maxKeySpaces:
+		return w.ErrorAt(name, "key-spaces: more than %d", maxKeySpaces)
 	}
-	p.w.KeySpaces = append(p.w.KeySpaces, NewKeySpace(name.Value, 0))
-	return p.ReadBlock(v, strict.ErrorPrefixes{Block: key + ": ", Key: key + "."}, p.setterFor(key+"."))
+	w.w.KeySpaces = append(w.w.KeySpaces, NewKeySpace(name.Value, 0))
+	return w.ReadBlock(v, strict.ErrorPrefixes{Block: key + ": ", Key: key + "."}, w.setterFor(key+"."))
 }
 
-func (p *yamlWalker) parseLoadStep(n ast.Node) (err error) {
+func (w *yamlWalker) parseLoadStep(n ast.Node) (err error) {
 	var s LoadStep
 	if _, isBlock := n.(ast.MapNode); isBlock {
-		err = p.ReadBlock(n, strict.ErrorPrefixes{Key: "load: "}, func(key *token.Token, v ast.Node) error { return p.parseLoadKey(&s, key, v) })
+		err = w.ReadBlock(n, strict.ErrorPrefixes{Key: "load: "}, func(key *token.Token, v ast.Node) error { return w.parseLoadKey(&s, key, v) })
 	} else {
-		s.Template, err = p.parseTemplate("load", n)
+		s.Template, err = w.parseTemplate("load", n)
 	}
 	if err == nil && s.Template == nil {
-		return p.ErrorAt(n.GetToken(), "load: the step has no command")
+		return w.ErrorAt(n.GetToken(), "load: the step has no command")
 	}
-	p.w.LoadSteps = append(p.w.LoadSteps, s)
+	w.w.LoadSteps = append(w.w.LoadSteps, s)
 	return err
 }
 
-func (p *yamlWalker) parseLoadKey(s *LoadStep, key *token.Token, v ast.Node) (err error) {
+func (w *yamlWalker) parseLoadKey(s *LoadStep, key *token.Token, v ast.Node) (err error) {
 	switch key.Value {
 	// A command template, or a list of them.
 	case "command":
-		s.Template, err = p.parseTemplate("load", v)
+		s.Template, err = w.parseTemplate("load", v)
 		return err
 	// How often the command is sent. By default, it is sent once for each combination of the numbers of its key spaces.
 	case "times":
 		text, _ := strict.Scalar(v)
 		if s.Times, err = units.ParseCount(text); err != nil || s.Times < 1 {
-			return p.ErrorAt(v.GetToken(), "load: times: want a count of 1 or more")
+			return w.ErrorAt(v.GetToken(), "load: times: want a count of 1 or more")
 		}
 		return nil
 	}
-	return p.ErrorAt(key, "unknown key %q of a load step; it has command and times", key.Value)
+	return w.ErrorAt(key, "unknown key %q of a load step; it has command and times", key.Value)
 }
 
 // writeCommandsYAML prints the blocks commands, key-spaces and load, unless they are empty.

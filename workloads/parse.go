@@ -42,8 +42,8 @@ type yamlWalker struct {
 }
 
 // setterFor returns the setter for the keys of a block, given its dotted prefix, such as "" or "mix.".
-func (p *yamlWalker) setterFor(prefix string) strict.KeyHandler {
-	return func(key *token.Token, v ast.Node) error { return p.parseValue(prefix+key.Value, key, v) }
+func (w *yamlWalker) setterFor(prefix string) strict.KeyHandler {
+	return func(key *token.Token, v ast.Node) error { return w.parseValue(prefix+key.Value, key, v) }
 }
 
 func blockLabel(prefix string) string {
@@ -53,61 +53,61 @@ func blockLabel(prefix string) string {
 	return strings.TrimSuffix(prefix, ".") + ": "
 }
 
-func (p *yamlWalker) parseValue(key string, at *token.Token, v ast.Node) error {
+func (w *yamlWalker) parseValue(key string, at *token.Token, v ast.Node) error {
 	switch key {
 	case "mix", "keys":
 		if s, ok := strict.Scalar(v); ok && key == "mix" && s != "" {
 			break // the mix is a single value, such as get:95,update:5
 		}
-		return p.ReadBlock(v, strict.ErrorPrefixes{Block: blockLabel(key + "."), Key: key + "."}, p.setterFor(key+"."))
+		return w.ReadBlock(v, strict.ErrorPrefixes{Block: blockLabel(key + "."), Key: key + "."}, w.setterFor(key+"."))
 	// Command templates by name, such as `push: "LPUSH jobs:{key} {value}"`. The mix can use these names.
 	case "commands":
 		return nil
 	// Key spaces by name. Each supplies the numbers of the placeholder {NAME} in command templates.
 	case "key-spaces":
-		return p.ReadBlock(v, strict.ErrorPrefixes{Block: "key-spaces: ", Key: "key-spaces."}, p.parseKeySpace)
+		return w.ReadBlock(v, strict.ErrorPrefixes{Block: "key-spaces: ", Key: "key-spaces."}, w.parseKeySpace)
 	// A list of load steps, which write the data for command templates before the measurement.
 	case "load":
-		return p.forEachItem(key, v, p.parseLoadStep)
+		return w.forEachItem(key, v, w.parseLoadStep)
 	// A list of stages, which are consecutive parts of the measured phase.
 	case "stages":
-		return p.forEachItem(key, v, p.parseStage)
+		return w.forEachItem(key, v, w.parseStage)
 	// A list of faults in the syntax of --fault, such as `kill node3 @40%`. The fault exec is not allowed.
 	case "faults":
-		return p.forEachItem(key, v, func(n ast.Node) error {
+		return w.forEachItem(key, v, func(n ast.Node) error {
 			s, ok := strict.Scalar(n)
 			if !ok {
-				return p.ErrorAt(n.GetToken(), "faults: want text such as \"kill node3 @40%%\"")
+				return w.ErrorAt(n.GetToken(), "faults: want text such as \"kill node3 @40%%\"")
 			}
 			if IsExecFault(s) {
-				return p.ErrorAt(n.GetToken(), "%v", errExecFault)
+				return w.ErrorAt(n.GetToken(), "%v", errExecFault)
 			}
-			p.w.Faults = append(p.w.Faults, s)
+			w.w.Faults = append(w.w.Faults, s)
 			return nil
 		})
 	}
-	if !p.w.HasSetting(key) {
-		known := append(p.w.settingKeys(), "version", "keys", "stages", "faults", "commands", "key-spaces", "load")
-		return p.ErrorAt(at, "unknown key %q%s", key, didYouMean(key, known))
+	if !w.w.HasSetting(key) {
+		known := append(w.w.settingKeys(), "version", "keys", "stages", "faults", "commands", "key-spaces", "load")
+		return w.ErrorAt(at, "unknown key %q%s", key, didYouMean(key, known))
 	}
 	s, ok := strict.Scalar(v)
 	if !ok {
-		return p.ErrorAt(v.GetToken(), "%s: want a single value", key)
+		return w.ErrorAt(v.GetToken(), "%s: want a single value", key)
 	}
-	if err := p.w.Set(key, s); err != nil {
-		return p.ErrorAt(v.GetToken(), "%s", err)
+	if err := w.w.Set(key, s); err != nil {
+		return w.ErrorAt(v.GetToken(), "%s", err)
 	}
 	return nil
 }
 
 // forEachItem calls item for the values of a list.
-func (p *yamlWalker) forEachItem(key string, v ast.Node, item func(ast.Node) error) error {
+func (w *yamlWalker) forEachItem(key string, v ast.Node, item func(ast.Node) error) error {
 	list, ok := v.(*ast.SequenceNode)
 	if !ok {
-		return p.ErrorAt(v.GetToken(), "%s: want a list, lines that begin with \"- \"", key)
+		return w.ErrorAt(v.GetToken(), "%s: want a list, lines that begin with \"- \"", key)
 	}
 	if len(list.Values) > maxStages {
-		return p.ErrorAt(v.GetToken(), "%s: %d, want at most %d", key, len(list.Values), maxStages)
+		return w.ErrorAt(v.GetToken(), "%s: %d, want at most %d", key, len(list.Values), maxStages)
 	}
 	for _, n := range list.Values {
 		if err := item(n); err != nil {
@@ -118,59 +118,59 @@ func (p *yamlWalker) forEachItem(key string, v ast.Node, item func(ast.Node) err
 }
 
 // parseStage reads one item of stages.
-func (p *yamlWalker) parseStage(n ast.Node) error {
+func (w *yamlWalker) parseStage(n ast.Node) error {
 	if _, ok := n.(ast.MapNode); !ok {
-		return p.ErrorAt(n.GetToken(), "stages: want \"- duration: 30s\" and the other keys of a stage")
+		return w.ErrorAt(n.GetToken(), "stages: want \"- duration: 30s\" and the other keys of a stage")
 	}
 	s := newStage()
 	seen := map[string]bool{}
-	err := p.ReadBlock(n, strict.ErrorPrefixes{Key: "stages: "}, func(key *token.Token, v ast.Node) error {
+	err := w.ReadBlock(n, strict.ErrorPrefixes{Key: "stages: "}, func(key *token.Token, v ast.Node) error {
 		seen[key.Value] = true
-		return p.parseStageKey(&s, key, v)
+		return w.parseStageKey(&s, key, v)
 	})
 	if err != nil {
 		return err
 	}
 	if seen["rate"] && seen["factor"] {
-		return p.ErrorAt(n.GetToken(), "stages: rate and factor are mutually exclusive")
+		return w.ErrorAt(n.GetToken(), "stages: rate and factor are mutually exclusive")
 	}
-	if err := s.validate(p.w); err != nil {
-		return p.ErrorAt(n.GetToken(), "stages: %s", err)
+	if err := s.validate(w.w); err != nil {
+		return w.ErrorAt(n.GetToken(), "stages: %s", err)
 	}
-	p.w.Stages = append(p.w.Stages, s)
+	w.w.Stages = append(w.w.Stages, s)
 	return nil
 }
 
-func (p *yamlWalker) parseStageKey(s *Stage, t *token.Token, v ast.Node) error {
+func (w *yamlWalker) parseStageKey(s *Stage, t *token.Token, v ast.Node) error {
 	if m, ok := v.(ast.MapNode); ok && t.Value == "mix" {
-		return p.parseStageMix(s, m)
+		return w.parseStageMix(s, m)
 	}
-	set := s.setters(p.w)[t.Value]
+	set := s.setters(w.w)[t.Value]
 	if set == nil {
-		known := slices.Sorted(maps.Keys(s.setters(p.w)))
-		return p.ErrorAt(t, "unknown key %q of a stage%s; it has %s", t.Value, didYouMean(t.Value, known), strings.Join(known, ", "))
+		known := slices.Sorted(maps.Keys(s.setters(w.w)))
+		return w.ErrorAt(t, "unknown key %q of a stage%s; it has %s", t.Value, didYouMean(t.Value, known), strings.Join(known, ", "))
 	}
 	text, ok := strict.Scalar(v)
 	if !ok {
-		return p.ErrorAt(v.GetToken(), "%s: want a single value", t.Value)
+		return w.ErrorAt(v.GetToken(), "%s: want a single value", t.Value)
 	}
 	if err := set(text); err != nil {
-		return p.ErrorAt(v.GetToken(), "%s: %s", t.Value, err)
+		return w.ErrorAt(v.GetToken(), "%s: %s", t.Value, err)
 	}
 	return nil
 }
 
-func (p *yamlWalker) parseStageMix(s *Stage, m ast.MapNode) error {
+func (w *yamlWalker) parseStageMix(s *Stage, m ast.MapNode) error {
 	for it := m.MapRange(); it.Next(); {
 		t := it.Key().GetToken()
-		op := slices.Index(p.w.opNames(), t.Value)
+		op := slices.Index(w.w.opNames(), t.Value)
 		if op < 0 {
-			return p.ErrorAt(t, "unknown operation %q%s", t.Value, didYouMean(t.Value, p.w.opNames()))
+			return w.ErrorAt(t, "unknown operation %q%s", t.Value, didYouMean(t.Value, w.w.opNames()))
 		}
 		text, _ := strict.Scalar(it.Value())
 		share, err := parsePercent(text)
 		if err != nil {
-			return p.ErrorAt(it.Value().GetToken(), "mix.%s: %s", t.Value, err)
+			return w.ErrorAt(it.Value().GetToken(), "mix.%s: %s", t.Value, err)
 		}
 		s.Mix[op] = share
 	}

@@ -133,22 +133,22 @@ func parseHistogram(args string) (v Size, err error) {
 }
 
 // Validate returns an error if the distribution is unusable.
-func (v *Size) Validate() error {
-	if v.Min < 1 || v.Max > MaxValueSize || v.Min > v.Max {
-		return fmt.Errorf("%v: sizes from %v to %v, want 1B to %v, ascending", v, v.Min, v.Max, units.Bytes(MaxValueSize))
+func (s *Size) Validate() error {
+	if s.Min < 1 || s.Max > MaxValueSize || s.Min > s.Max {
+		return fmt.Errorf("%v: sizes from %v to %v, want 1B to %v, ascending", s, s.Min, s.Max, units.Bytes(MaxValueSize))
 	}
-	switch v.Kind {
+	switch s.Kind {
 	case sizeLogNormal:
-		if v.Median < 1 || v.Median > MaxValueSize || !(v.Sigma > 0 && v.Sigma <= maxSigma) {
-			return fmt.Errorf("%v: want a median of 1B to %v and a sigma above 0 and at most %d", v, units.Bytes(MaxValueSize), maxSigma)
+		if s.Median < 1 || s.Median > MaxValueSize || !(s.Sigma > 0 && s.Sigma <= maxSigma) {
+			return fmt.Errorf("%v: want a median of 1B to %v and a sigma above 0 and at most %d", s, units.Bytes(MaxValueSize), maxSigma)
 		}
 	case sizeHistogram:
-		if len(v.Bars) > maxHistogramBuckets {
-			return fmt.Errorf("histogram of %d sizes, want at most %d", len(v.Bars), maxHistogramBuckets)
+		if len(s.Bars) > maxHistogramBuckets {
+			return fmt.Errorf("histogram of %d sizes, want at most %d", len(s.Bars), maxHistogramBuckets)
 		}
-		for _, b := range v.Bars {
+		for _, b := range s.Bars {
 			if !(b.Weight > 0) || math.IsInf(b.Weight, 0) {
-				return fmt.Errorf("%v: weight %v of %v, want above zero", v, b.Weight, b.Size)
+				return fmt.Errorf("%v: weight %v of %v, want above zero", s, b.Weight, b.Size)
 			}
 		}
 	}
@@ -156,84 +156,84 @@ func (v *Size) Validate() error {
 }
 
 // String is the text form; ParseSize reads it back.
-func (v Size) String() string {
-	switch v.Kind {
+func (s Size) String() string {
+	switch s.Kind {
 	case sizeUniform:
-		return fmt.Sprintf("uniform(%v..%v)", v.Min, v.Max)
+		return fmt.Sprintf("uniform(%v..%v)", s.Min, s.Max)
 	case sizeLogNormal:
-		return fmt.Sprintf("log-normal(median=%v,sigma=%s,min=%v,max=%v)", v.Median, formatNumber(v.Sigma), v.Min, v.Max)
+		return fmt.Sprintf("log-normal(median=%v,sigma=%s,min=%v,max=%v)", s.Median, formatNumber(s.Sigma), s.Min, s.Max)
 	case sizeHistogram:
 		var parts []string
-		for _, b := range v.Bars {
+		for _, b := range s.Bars {
 			parts = append(parts, b.Size.String()+":"+formatNumber(b.Weight))
 		}
 		return "histogram(" + strings.Join(parts, ",") + ")"
 	}
-	return v.Min.String()
+	return s.Min.String()
 }
 
 // Sample maps u to a size. The sizes follow the distribution if u is uniform over all 64-bit numbers. It costs 1 ns
 // when fixed, up to 60 ns for a log-normal.
-func (v *Size) Sample(u uint64) int {
-	switch v.Kind {
+func (s *Size) Sample(u uint64) int {
+	switch s.Kind {
 	case sizeUniform:
-		return int(v.Min) + int(u%uint64(v.Max-v.Min+1)) // the modulo bias is at most 2^-44, because Max is below 2^20
+		return int(s.Min) + int(u%uint64(s.Max-s.Min+1)) // the modulo bias is at most 2^-44, because Max is below 2^20
 	case sizeLogNormal:
 		z := math.Sqrt2 * math.Erfinv(2*toUnitInterval(u)-1)
-		size := math.Round(float64(v.Median) * math.Exp(v.Sigma*z))
-		return int(min(max(size, float64(v.Min)), float64(v.Max)))
+		size := math.Round(float64(s.Median) * math.Exp(s.Sigma*z))
+		return int(min(max(size, float64(s.Min)), float64(s.Max)))
 	case sizeHistogram:
-		left := toUnitInterval(u) * v.totalWeight()
-		for _, b := range v.Bars {
+		left := toUnitInterval(u) * s.totalWeight()
+		for _, b := range s.Bars {
 			left -= b.Weight
 			if left < 0 {
 				return int(b.Size)
 			}
 		}
 	}
-	return int(v.Max)
+	return int(s.Max)
 }
 
 // toUnitInterval maps u to the open interval (0, 1).
 func toUnitInterval(u uint64) float64 { return (float64(u>>11) + 0.5) / (1 << 53) }
 
-func (v *Size) totalWeight() (sum float64) {
-	for _, b := range v.Bars {
+func (s *Size) totalWeight() (sum float64) {
+	for _, b := range s.Bars {
 		sum += b.Weight
 	}
 	return sum
 }
 
 // Mean returns the average size in bytes. For a log-normal distribution, it is accurate to 0.1 %.
-func (v *Size) Mean() float64 {
-	switch v.Kind {
+func (s *Size) Mean() float64 {
+	switch s.Kind {
 	case sizeUniform:
-		return float64(v.Min+v.Max) / 2
+		return float64(s.Min+s.Max) / 2
 	case sizeHistogram:
 		sum := 0.0
-		for _, b := range v.Bars {
+		for _, b := range s.Bars {
 			sum += b.Weight * float64(b.Size)
 		}
-		return sum / v.totalWeight()
+		return sum / s.totalWeight()
 	case sizeLogNormal:
 		const steps = 1 << 14
 		sum := 0.0
-		for _, size := range v.Quantiles(steps) {
+		for _, size := range s.Quantiles(steps) {
 			sum += float64(size)
 		}
 		return sum / steps
 	}
-	return float64(v.Max)
+	return float64(s.Max)
 }
 
 // Quantiles returns n equally likely sizes in ascending order.
-func (v *Size) Quantiles(n int) []int {
+func (s *Size) Quantiles(n int) []int {
 	list := make([]int, n)
 	for i := range list {
 		p := (float64(i) + 0.5) / float64(n)
-		list[i] = v.Sample(uint64(p*(1<<53)) << 11)
-		if v.Kind == sizeUniform {
-			list[i] = int(v.Min) + int(p*float64(v.Max-v.Min+1))
+		list[i] = s.Sample(uint64(p*(1<<53)) << 11)
+		if s.Kind == sizeUniform {
+			list[i] = int(s.Min) + int(p*float64(s.Max-s.Min+1))
 		}
 	}
 	return list

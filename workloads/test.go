@@ -23,20 +23,20 @@ type RunDefaults struct {
 	Requests int64
 }
 
-func (t *RunDefaults) fields() []field {
+func (d *RunDefaults) fields() []field {
 	return []field{
 		// The connections to each server, unless --connections is given.
-		{"connections", setter(&t.Connections, parseInt)},
+		{"connections", setter(&d.Connections, parseInt)},
 		// Replaces connections: the connections to all servers together.
-		{"total-connections", setter(&t.TotalConnections, parseInt)},
+		{"total-connections", setter(&d.TotalConnections, parseInt)},
 		// The requests in flight on each connection, unless --pipeline is given.
-		{"pipeline", setter(&t.Pipeline, parseInt)},
+		{"pipeline", setter(&d.Pipeline, parseInt)},
 		// The rate of the run, unless --rate is given.
-		{"rate", setter(&t.Rate, units.ParseRateOrZero)},
+		{"rate", setter(&d.Rate, units.ParseRateOrZero)},
 		// The length of the measured phase, unless --duration is given.
-		{"duration", setter(&t.Duration, units.ParseDuration)},
+		{"duration", setter(&d.Duration, units.ParseDuration)},
 		// Replaces duration: the number of operations after which the run ends.
-		{"requests", setter(&t.Requests, units.ParseCount)},
+		{"requests", setter(&d.Requests, units.ParseCount)},
 	}
 }
 
@@ -57,10 +57,10 @@ func (w *Workload) validateRunDefaults() error {
 	return nil
 }
 
-func (t *RunDefaults) writeYAML(b *strings.Builder) {
-	for i, v := range []any{t.Connections, t.TotalConnections, t.Pipeline, formatNumber(float64(t.Rate)) + "/s", t.Duration, t.Requests} {
+func (d *RunDefaults) writeYAML(b *strings.Builder) {
+	for i, v := range []any{d.Connections, d.TotalConnections, d.Pipeline, formatNumber(float64(d.Rate)) + "/s", d.Duration, d.Requests} {
 		if text := fmt.Sprint(v); !slices.Contains([]string{"0", "0/s", "0s"}, text) {
-			fmt.Fprintf(b, "%s: %s\n", t.fields()[i].name, text)
+			fmt.Fprintf(b, "%s: %s\n", d.fields()[i].name, text)
 		}
 	}
 }

@@ -41,17 +41,17 @@ func startBackupCluster(t *testing.T) *backupCluster {
 	return &backupCluster{c, ctx}
 }
 
-func (s *backupCluster) inject(t *testing.T, a testbed.Action, node string) {
+func (b *backupCluster) inject(t *testing.T, a testbed.Action, node string) {
 	t.Helper()
-	if _, err := s.Inject(s.ctx, testbed.Fault{Action: a, Node: node}, rand.New(rand.NewPCG(1, 1))); err != nil {
+	if _, err := b.Inject(b.ctx, testbed.Fault{Action: a, Node: node}, rand.New(rand.NewPCG(1, 1))); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // forEachKey connects a new client and calls f with it for the key of every record.
-func (s *backupCluster) forEachKey(t *testing.T, f func(c *client.Client, k client.Key) error) {
+func (b *backupCluster) forEachKey(t *testing.T, f func(c *client.Client, k client.Key) error) {
 	t.Helper()
-	c := dial(s.ctx, t, s.Cluster)
+	c := dial(b.ctx, t, b.Cluster)
 	for i := range backupRecords {
 		if err := f(c, client.Key{Set: "orders", Value: record.Int(int64(i))}); err != nil {
 			t.Fatalf("record %d: %v", i, err)
@@ -59,27 +59,27 @@ func (s *backupCluster) forEachKey(t *testing.T, f func(c *client.Client, k clie
 	}
 }
 
-func (s *backupCluster) write(t *testing.T, round int64) {
+func (b *backupCluster) write(t *testing.T, round int64) {
 	t.Helper()
-	s.forEachKey(t, func(c *client.Client, k client.Key) error {
-		return c.Put(s.ctx, k, []record.Bin{{Name: "round", Value: record.Int(round)}})
+	b.forEachKey(t, func(c *client.Client, k client.Key) error {
+		return c.Put(b.ctx, k, []record.Bin{{Name: "round", Value: record.Int(round)}})
 	})
 }
 
 // awaitSafeToStop polls "headroom-node safe-to-stop" until it succeeds for node i, as an operator would.
-func (s *backupCluster) awaitSafeToStop(t *testing.T, i int) {
+func (b *backupCluster) awaitSafeToStop(t *testing.T, i int) {
 	t.Helper()
-	for s.ctx.Err() == nil {
-		if _, code := runCommand(t, 10*time.Second, program("node"), "safe-to-stop", "--addr", s.Addrs()[i], "--credentials", s.CredentialsDir()); code == 0 {
+	for b.ctx.Err() == nil {
+		if _, code := runCommand(t, 10*time.Second, program("node"), "safe-to-stop", "--addr", b.Addrs()[i], "--credentials", b.CredentialsDir()); code == 0 {
 			return
 		}
 		wait(t, 200*time.Millisecond)
 	}
-	t.Fatalf("%s may never be stopped", s.Names()[i])
+	t.Fatalf("%s may never be stopped", b.Names()[i])
 }
 
 // copyFiles copies a node's files from one directory to another.
-func (s *backupCluster) copyFiles(t *testing.T, node, from, to string) {
+func (b *backupCluster) copyFiles(t *testing.T, node, from, to string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(from, node+"*"))
 	if err != nil || len(files) < 2 {
@@ -146,18 +146,18 @@ func TestCopiesOfStoppedNodesAreABackup(t *testing.T) {
 
 // revive waits until the nodes have formed one cluster, and then runs "headroom-node revive", which makes
 // them serve the data that they have.
-func (s *backupCluster) revive(t *testing.T) {
+func (b *backupCluster) revive(t *testing.T) {
 	t.Helper()
 	for said := ""; ; wait(t, 200*time.Millisecond) {
-		if s.ctx.Err() != nil {
+		if b.ctx.Err() != nil {
 			t.Fatalf("nothing is revived: %s", said)
 		}
-		out, _ := runCommand(t, 10*time.Second, program("node"), "status", "--addr", s.Addrs()[0], "--credentials", s.CredentialsDir())
-		if strings.Count(out, "  up") < len(s.Names()) {
+		out, _ := runCommand(t, 10*time.Second, program("node"), "status", "--addr", b.Addrs()[0], "--credentials", b.CredentialsDir())
+		if strings.Count(out, "  up") < len(b.Names()) {
 			continue
 		}
 		var code int
-		said, code = runCommand(t, 10*time.Second, program("node"), "revive", "--namespace", "default", "--addr", s.Addrs()[0], "--credentials", s.CredentialsDir())
+		said, code = runCommand(t, 10*time.Second, program("node"), "revive", "--namespace", "default", "--addr", b.Addrs()[0], "--credentials", b.CredentialsDir())
 		if code == 0 {
 			t.Log(said)
 			return
@@ -166,10 +166,10 @@ func (s *backupCluster) revive(t *testing.T) {
 }
 
 // awaitExit waits until a stopping node has exited and released its lock file.
-func (s *backupCluster) awaitExit(t *testing.T, name string) {
+func (b *backupCluster) awaitExit(t *testing.T, name string) {
 	t.Helper()
-	lock := filepath.Join(s.Dir(), name, "lock")
-	for s.ctx.Err() == nil {
+	lock := filepath.Join(b.Dir(), name, "lock")
+	for b.ctx.Err() == nil {
 		if exec.Command("flock", "-n", lock, "true").Run() == nil {
 			return
 		}

@@ -49,49 +49,49 @@ func openTab(t *testing.T, width int) *tab {
 	return b
 }
 
-func (b *tab) record(event any) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (tb *tab) record(event any) {
+	tb.mu.Lock()
+	defer tb.mu.Unlock()
 	switch e := event.(type) {
 	case *runtime.EventExceptionThrown:
-		b.problems = append(b.problems, fmt.Sprintf("exception: %+v", e.ExceptionDetails.Exception))
+		tb.problems = append(tb.problems, fmt.Sprintf("exception: %+v", e.ExceptionDetails.Exception))
 	case *runtime.EventConsoleAPICalled:
-		b.problems = append(b.problems, fmt.Sprint("call of console.", e.Type))
+		tb.problems = append(tb.problems, fmt.Sprint("call of console.", e.Type))
 	case *cdplog.EventEntryAdded:
 		if e.Entry.Level == "error" {
-			b.problems = append(b.problems, e.Entry.Text)
+			tb.problems = append(tb.problems, e.Entry.Text)
 		}
 	case *network.EventRequestWillBeSent:
-		b.requests = append(b.requests, e.Request.URL)
+		tb.requests = append(tb.requests, e.Request.URL)
 	}
 }
 
-func (b *tab) do(t *testing.T, actions ...chromedp.Action[chromedp.Void]) {
+func (tb *tab) do(t *testing.T, actions ...chromedp.Action[chromedp.Void]) {
 	t.Helper()
-	if err := chromedp.Do(b.ctx, actions...); err != nil {
+	if err := chromedp.Do(tb.ctx, actions...); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // resize sets the window to the given width and a height of 800 pixels.
-func (b *tab) resize(t *testing.T, width int) {
+func (tb *tab) resize(t *testing.T, width int) {
 	t.Helper()
-	b.do(t, chromedp.EmulateViewport(int64(width), 800))
+	tb.do(t, chromedp.EmulateViewport(int64(width), 800))
 }
 
 // navigate opens a file and waits until it is loaded.
-func (b *tab) navigate(t *testing.T, path string) {
+func (tb *tab) navigate(t *testing.T, path string) {
 	t.Helper()
-	b.visit(t, "file://"+path)
+	tb.visit(t, "file://"+path)
 }
 
 // visit opens a URL and waits until it is loaded.
-func (b *tab) visit(t *testing.T, url string) {
+func (tb *tab) visit(t *testing.T, url string) {
 	t.Helper()
-	b.mu.Lock()
-	b.problems, b.requests = nil, nil
-	b.mu.Unlock()
-	b.do(t, chromedp.Navigate(url))
+	tb.mu.Lock()
+	tb.problems, tb.requests = nil, nil
+	tb.mu.Unlock()
+	tb.do(t, chromedp.Navigate(url))
 }
 
 // eval returns the value of a JavaScript expression, after waiting for it if it is a promise.
@@ -105,17 +105,17 @@ func eval[T any](t *testing.T, b *tab, expression string) T {
 }
 
 // checkNoErrors fails the test if the page logged an error, or requested a URL outside of page.
-func (b *tab) checkNoErrors(t *testing.T, page string) {
+func (tb *tab) checkNoErrors(t *testing.T, page string) {
 	t.Helper()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, p := range b.problems {
+	tb.mu.Lock()
+	defer tb.mu.Unlock()
+	for _, p := range tb.problems {
 		t.Errorf("browser console: %s", p)
 	}
-	if len(b.requests) == 0 {
+	if len(tb.requests) == 0 {
 		t.Error("the browser reported no request, not even the one for the page")
 	}
-	for _, url := range b.requests {
+	for _, url := range tb.requests {
 		if url != "file://"+page && !strings.HasPrefix(url, page) {
 			t.Errorf("the page requests %s", url)
 		}

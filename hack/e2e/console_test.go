@@ -27,11 +27,11 @@ const snapshotScript = `({state: document.getElementById("state").textContent,
 	width: document.documentElement.scrollWidth})`
 
 // await polls the page until ok returns true, and returns how long that took.
-func (b *tab) await(t *testing.T, what string, limit time.Duration, ok func(consoleSnapshot) bool) time.Duration {
+func (tb *tab) await(t *testing.T, what string, limit time.Duration, ok func(consoleSnapshot) bool) time.Duration {
 	t.Helper()
 	began := time.Now()
 	for {
-		s := eval[consoleSnapshot](t, b, snapshotScript)
+		s := eval[consoleSnapshot](t, tb, snapshotScript)
 		took := time.Since(began)
 		switch {
 		case ok(s):
@@ -44,13 +44,13 @@ func (b *tab) await(t *testing.T, what string, limit time.Duration, ok func(cons
 }
 
 // saveScreenshot saves a screenshot in the directory $SHOTS, if set, for manual inspection.
-func (b *tab) saveScreenshot(t *testing.T, name string) {
+func (tb *tab) saveScreenshot(t *testing.T, name string) {
 	t.Helper()
 	dir := os.Getenv("SHOTS")
 	if dir == "" {
 		return
 	}
-	png, err := chromedp.Run(b.ctx, chromedp.FullScreenshot(100))
+	png, err := chromedp.Run(tb.ctx, chromedp.FullScreenshot(100))
 	if err != nil {
 		t.Fatal(err)
 	}

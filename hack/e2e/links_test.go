@@ -52,30 +52,30 @@ type linkWrite struct {
 	inDoubt bool
 }
 
-func (x *linkCluster) dir(name string) string {
-	return filepath.Join(x.m.dir, fmt.Sprintf("cluster%d", x.number), name)
+func (c *linkCluster) dir(name string) string {
+	return filepath.Join(c.m.dir, fmt.Sprintf("cluster%d", c.number), name)
 }
 
 // start starts a node of the cluster.
-func (x *linkCluster) start(t *testing.T, n int) *exec.Cmd {
+func (c *linkCluster) start(t *testing.T, n int) *exec.Cmd {
 	t.Helper()
-	log, err := os.OpenFile(x.dir(fmt.Sprintf("node%d.log", n)), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	log, err := os.OpenFile(c.dir(fmt.Sprintf("node%d.log", n)), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer log.Close()
 	runs, config := program("node"), fmt.Sprintf("node%d.yaml", n)
-	if old := x.oldBinaries[n]; old != "" {
+	if old := c.oldBinaries[n]; old != "" {
 		runs, config = old, fmt.Sprintf("node%d-alone.yaml", n)
 	}
-	cmd := exec.Command("ip", "netns", "exec", x.m.name(n), runs, "run", "--config", x.dir(config))
-	cmd.Dir, cmd.Stdout, cmd.Stderr = x.dir(""), log, log
+	cmd := exec.Command("ip", "netns", "exec", c.m.name(n), runs, "run", "--config", c.dir(config))
+	cmd.Dir, cmd.Stdout, cmd.Stderr = c.dir(""), log, log
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	x.m.procs = append(x.m.procs, cmd)
+	c.m.procs = append(c.m.procs, cmd)
 	return cmd
 }
 
@@ -150,10 +150,10 @@ func linkedKey(i int) client.Key { return client.Key{Set: "linked", Value: recor
 
 // write starts workers that write and delete keys at a steady rate until ctx ends. The workers of one cluster
 // use disjoint keys, but both clusters write the same keys.
-func (x *linkCluster) write(ctx context.Context, wg *sync.WaitGroup) {
+func (c *linkCluster) write(ctx context.Context, wg *sync.WaitGroup) {
 	for w := range linkedWorkers {
 		wg.Go(func() {
-			r := rand.New(rand.NewPCG(uint64(x.number), uint64(w)))
+			r := rand.New(rand.NewPCG(uint64(c.number), uint64(w)))
 			tick := time.NewTicker(time.Second * linkedWorkers / linkedRate)
 			defer tick.Stop()
 			for seq := 0; ; seq++ {
@@ -162,57 +162,57 @@ func (x *linkCluster) write(ctx context.Context, wg *sync.WaitGroup) {
 					return
 				case <-tick.C:
 				}
-				x.writeOne(r.IntN(linkedKeys/linkedWorkers)*linkedWorkers+w, fmt.Sprintf("%d-%d-%d", x.number, w, seq), r.IntN(10) == 0)
+				c.writeOne(r.IntN(linkedKeys/linkedWorkers)*linkedWorkers+w, fmt.Sprintf("%d-%d-%d", c.number, w, seq), r.IntN(10) == 0)
 			}
 		})
 	}
 }
 
 // countResends returns how often the cluster's client has sent a request again.
-func (x *linkCluster) countResends() (n uint64) {
-	for _, node := range x.c.Stats().Nodes {
+func (c *linkCluster) countResends() (n uint64) {
+	for _, node := range c.c.Stats().Nodes {
 		n += node.Retries + node.Failovers
 	}
 	return n
 }
 
-func (x *linkCluster) writeOne(key int, value string, remove bool) {
+func (c *linkCluster) writeOne(key int, value string, remove bool) {
 	w := linkWrite{value: value, remove: remove, began: time.Now()}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	var err error
 	if remove {
 		// A resent delete succeeds even if it finds no record. It then stores no tombstone, so it may have had no effect.
-		before := x.countResends()
-		err = x.c.Delete(ctx, linkedKey(key))
-		w.inDoubt = x.countResends() != before
+		before := c.countResends()
+		err = c.c.Delete(ctx, linkedKey(key))
+		w.inDoubt = c.countResends() != before
 	} else {
-		err = x.c.Put(ctx, linkedKey(key), []record.Bin{{Name: "v", Value: record.String(value)}})
+		err = c.c.Put(ctx, linkedKey(key), []record.Bin{{Name: "v", Value: record.String(value)}})
 	}
 	w.ended = time.Now()
-	x.slow.Store(max(x.slow.Load(), w.ended.Sub(w.began).Milliseconds()))
+	c.slow.Store(max(c.slow.Load(), w.ended.Sub(w.began).Milliseconds()))
 	if errors.Is(err, client.ErrNotFound) {
 		return
 	}
 	w.inDoubt = w.inDoubt || err != nil
-	x.mu.Lock()
-	x.last[key] = w
-	x.mu.Unlock()
+	c.mu.Lock()
+	c.last[key] = w
+	c.mu.Unlock()
 	if err == nil {
-		x.acked.Add(1)
+		c.acked.Add(1)
 	}
 }
 
 // read returns the cluster's value for a key, or "" if the record does not exist.
-func (x *linkCluster) read(t *testing.T, key int) string {
+func (c *linkCluster) read(t *testing.T, key int) string {
 	ctx, cancel := context.WithTimeout(t.Context(), settleLimit)
 	defer cancel()
-	r, err := x.c.Get(ctx, linkedKey(key))
+	r, err := c.c.Get(ctx, linkedKey(key))
 	if errors.Is(err, client.ErrNotFound) {
 		return ""
 	}
 	if err != nil {
-		t.Fatalf("cluster%d: key %d: %v", x.number, key, err)
+		t.Fatalf("cluster%d: key %d: %v", c.number, key, err)
 	}
 	v, _ := r.Get("v")
 	s, _ := v.Str()
@@ -233,10 +233,10 @@ type linksStatus map[string][]struct {
 
 // links queries the state of a cluster's XDR links through the node on machine from. It also returns the
 // largest lag, and whether every link is in the state "current".
-func (x *linkCluster) links(t *testing.T, from int) (l linksStatus, lagMS int64, current bool) {
+func (c *linkCluster) links(t *testing.T, from int) (l linksStatus, lagMS int64, current bool) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "ip", "netns", "exec", x.m.name(from), program("node"),
-		"links", "--json", "--addr", fmt.Sprintf("%s:%d", addrOf(from), port), "--credentials", x.dir("client"))
+	cmd := exec.CommandContext(t.Context(), "ip", "netns", "exec", c.m.name(from), program("node"),
+		"links", "--json", "--addr", fmt.Sprintf("%s:%d", addrOf(from), port), "--credentials", c.dir("client"))
 	out, err := cmd.Output()
 	if err != nil || json.Unmarshal(out, &l) != nil {
 		return l, 0, false
@@ -372,14 +372,14 @@ func TestTwoClustersKeepEachOtherUpToDate(t *testing.T) {
 	checkConverged(t, clusters)
 }
 
-// measureLag measures the replication lag for the duration last, by writing marker records to x and polling for them
+// measureLag measures the replication lag for the duration last, by writing marker records to c and polling for them
 // in the other cluster. It returns the percentiles as text.
-func (x *linkCluster) measureLag(t *testing.T, there *linkCluster, last time.Duration) string {
+func (c *linkCluster) measureLag(t *testing.T, there *linkCluster, last time.Duration) string {
 	t.Helper()
 	var all []time.Duration
 	for end := time.Now().Add(last); time.Now().Before(end); {
 		key, value := linkedKeys+len(all)%50, fmt.Sprintf("marker-%d", len(all))
-		x.writeOne(key, value, false)
+		c.writeOne(key, value, false)
 		acked := time.Now()
 		for there.read(t, key) != value {
 			if time.Since(acked) > settleLimit {

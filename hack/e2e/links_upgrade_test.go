@@ -57,10 +57,10 @@ func TestLinksDuringARollingUpgrade(t *testing.T) {
 }
 
 // runCommand runs a headroom-node subcommand against a node and returns its output.
-func (x *linkCluster) runCommand(t *testing.T, node int, command string) string {
+func (c *linkCluster) runCommand(t *testing.T, node int, command string) string {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "ip", "netns", "exec", x.m.name(node), program("node"), command,
-		"--addr", fmt.Sprintf("%s:%d", addrOf(node), port), "--credentials", x.dir("client"))
+	cmd := exec.CommandContext(t.Context(), "ip", "netns", "exec", c.m.name(node), program("node"), command,
+		"--addr", fmt.Sprintf("%s:%d", addrOf(node), port), "--credentials", c.dir("client"))
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s: %v\n%s", command, err, out)

@@ -430,7 +430,7 @@ func readFinal(t *testing.T, s *side, key client.Key) value {
 	return v
 }
 
-func (v *writeOutcomes) checkSharedKey(t *testing.T, a *splitTest, i int) {
+func (o *writeOutcomes) checkSharedKey(t *testing.T, a *splitTest, i int) {
 	t.Helper()
 	final := readFinal(t, a.sides[i%2], sharedKey(i))
 	wrote, might := 0, 0
@@ -446,45 +446,45 @@ func (v *writeOutcomes) checkSharedKey(t *testing.T, a *splitTest, i int) {
 			t.Errorf("stale: shared%d was %v after the merge on side %s, is %v", i, first, s.name, final)
 		}
 		if w.acked > 0 && final.side == s.name && final.seq < w.acked || w.acked > 0 && final.side == "both" {
-			v.lost++
+			o.lost++
 		}
 	}
 	if wrote == 1 && final.side != "both" { // only one side has an acknowledged write
 		for _, s := range a.sides {
 			if w := &s.shared[i]; w.acked > 0 && final.side != s.name && might == 1 {
-				v.lost++
+				o.lost++
 			}
 		}
 	}
 	if might == 2 {
-		v.atMost++
+		o.atMost++
 	}
 	if wrote == 2 {
-		v.both++
-		v.atLeast++
+		o.both++
+		o.atLeast++
 		if final.side == "A" {
-			v.wonByA++
+			o.wonByA++
 		}
 		wA, wB := a.sides[0].shared[i].ackedAt, a.sides[1].shared[i].ackedAt
 		if by := wB.Sub(wA); final.side == "A" && by > 0 || final.side == "B" && by < 0 {
-			v.olderWon++
+			o.olderWon++
 			if !a.sides[0].shared[i].inDoubt && !a.sides[1].shared[i].inDoubt { // an in-doubt write may have won, and be later than ackedAt
-				v.olderBy = max(v.olderBy, by.Abs())
+				o.olderBy = max(o.olderBy, by.Abs())
 			}
 		}
 	}
 }
 
-func (v *writeOutcomes) checkOwnKey(t *testing.T, s *side, i int) {
+func (o *writeOutcomes) checkOwnKey(t *testing.T, s *side, i int) {
 	t.Helper()
 	w := &s.own[i]
 	if final := readFinal(t, s, s.ownKey(i)); final.side != s.name || final.seq < w.acked {
-		v.lost++
+		o.lost++
 		t.Logf("lost: %s%d is %v, acknowledged %d", s.name, i, final, w.acked)
 	}
 	// A write that was in flight when the network was cut may have been applied on the other side, while its
 	// retry was acknowledged on this side.
 	if w.cutting {
-		v.atMost++
+		o.atMost++
 	}
 }

@@ -86,20 +86,20 @@ func (a Address) MarshalText() ([]byte, error) { return []byte(a.masked), nil }
 type MaskedArgs []string
 
 // MarshalJSON implements json.Marshaler.
-func (w MaskedArgs) MarshalJSON() ([]byte, error) {
-	if w == nil {
+func (a MaskedArgs) MarshalJSON() ([]byte, error) {
+	if a == nil {
 		return []byte("null"), nil
 	}
-	return json.Marshal(MaskArgs(w))
+	return json.Marshal(MaskArgs(a))
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
-func (w *MaskedArgs) UnmarshalJSON(text []byte) error {
+func (a *MaskedArgs) UnmarshalJSON(text []byte) error {
 	var words []string
 	if err := json.Unmarshal(text, &words); err != nil || words == nil {
 		return err
 	}
-	*w = MaskArgs(words)
+	*a = MaskArgs(words)
 	return nil
 }
 
@@ -107,10 +107,10 @@ func (w *MaskedArgs) UnmarshalJSON(text []byte) error {
 type MaskedAddress string
 
 // MarshalText implements encoding.TextMarshaler.
-func (t MaskedAddress) MarshalText() ([]byte, error) { return []byte(New(string(t)).masked), nil }
+func (a MaskedAddress) MarshalText() ([]byte, error) { return []byte(New(string(a)).masked), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (t *MaskedAddress) UnmarshalText(text []byte) error {
-	*t = MaskedAddress(New(string(text)).masked)
+func (a *MaskedAddress) UnmarshalText(text []byte) error {
+	*a = MaskedAddress(New(string(text)).masked)
 	return nil
 }

@@ -34,21 +34,21 @@ type observedSum struct {
 }
 
 // addEvent records whether an event occurred. p is its expected probability.
-func (t *observedSum) addEvent(happened bool, p float64) {
-	t.count++
-	t.expected += p
-	t.variance += p * (1 - p)
+func (s *observedSum) addEvent(happened bool, p float64) {
+	s.count++
+	s.expected += p
+	s.variance += p * (1 - p)
 	if happened {
-		t.observed++
+		s.observed++
 	}
 }
 
 // addValue adds a value drawn from a distribution with the given moments.
-func (t *observedSum) addValue(v int, m moments) {
-	t.count++
-	t.observed += float64(v)
-	t.expected += m.mean
-	t.variance += m.variance
+func (s *observedSum) addValue(v int, m moments) {
+	s.count++
+	s.observed += float64(v)
+	s.expected += m.mean
+	s.variance += m.variance
 }
 
 // moments are the mean and variance of a distribution.
@@ -63,11 +63,11 @@ func sizeMoments(size *workloads.Size) moments {
 	return m
 }
 
-func (t *observedSum) add(o observedSum) {
-	t.count += o.count
-	t.observed += o.observed
-	t.expected += o.expected
-	t.variance += o.variance
+func (s *observedSum) add(o observedSum) {
+	s.count += o.count
+	s.observed += o.observed
+	s.expected += o.expected
+	s.variance += o.variance
 }
 
 // deliveryStats describes the delivered load: the operations of the measured phase that succeeded.

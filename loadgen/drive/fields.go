@@ -101,8 +101,8 @@ func (l *lane) prepareFields(s *slot) {
 }
 
 // sizeFields draws the size of a record with the given number of fields, and sets the size of each item to its share.
-func (f *valueGenerator) sizeFields(items []batchItem, fields int) (size int) {
-	size = f.sizeOf(valueHeader{key: items[0].key, seq: items[0].seq})
+func (g *valueGenerator) sizeFields(items []batchItem, fields int) (size int) {
+	size = g.sizeOf(valueHeader{key: items[0].key, seq: items[0].seq})
 	for i := range items {
 		items[i].size = uint32(fieldSize(size, int(items[i].key>>fieldShift), fields))
 	}
@@ -110,14 +110,14 @@ func (f *valueGenerator) sizeFields(items []batchItem, fields int) (size int) {
 }
 
 // appendFieldValues appends a field for each item to list. The values are written to buf.
-func (f *valueGenerator) appendFieldValues(list []target.Field, buf []byte, h valueHeader, items []batchItem) []target.Field {
+func (g *valueGenerator) appendFieldValues(list []target.Field, buf []byte, h valueHeader, items []batchItem) []target.Field {
 	for i := range items {
 		it := &items[i]
 		h.key = it.key
 		if it.seq > 0 { // zero in a replay, where all fields use the request's sequence number
 			h.seq = it.seq
 		}
-		value := f.writeSizedValue(buf[:it.size], h)
+		value := g.writeSizedValue(buf[:it.size], h)
 		list = append(list, target.Field{Number: uint16(it.key >> fieldShift), Counter: it.isCounter, Value: value})
 		buf = buf[it.size:]
 	}

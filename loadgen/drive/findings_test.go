@@ -126,7 +126,7 @@ func TestACounterMustNotFallBelowItsAcknowledgedIncrements(t *testing.T) {
 // evictionCount is a target that reports a number of evictions.
 type evictionCount int64
 
-func (n *evictionCount) EvictionCount(context.Context) (int64, error) { return int64(*n), nil }
+func (c *evictionCount) EvictionCount(context.Context) (int64, error) { return int64(*c), nil }
 
 func TestMissingRecordsBeyondTheEvictionCountAreReportedAsLost(t *testing.T) {
 	a, evicted := newAudit(), evictionCount(100)

@@ -51,17 +51,17 @@ func newImpactRecorder(planned []time.Duration, end time.Duration) impactRecorde
 	return g
 }
 
-func (g *impactRecorder) bucketAt(intended time.Duration) *impactBucket {
+func (r *impactRecorder) bucketAt(intended time.Duration) *impactBucket {
 	ms := intended.Milliseconds()
-	if s := ms / 1000; ms >= 0 && s < int64(len(g.seconds)) && g.seconds[s] != nil {
-		return &g.seconds[s][ms%1000]
+	if s := ms / 1000; ms >= 0 && s < int64(len(r.seconds)) && r.seconds[s] != nil {
+		return &r.seconds[s][ms%1000]
 	}
 	return nil
 }
 
 // record adds one operation. For a failed operation, response is at least its deadline.
-func (g *impactRecorder) record(intended, response time.Duration, failed, inDoubt bool) {
-	i := g.bucketAt(intended)
+func (r *impactRecorder) record(intended, response time.Duration, failed, inDoubt bool) {
+	i := r.bucketAt(intended)
 	if i == nil {
 		return
 	}
@@ -120,10 +120,10 @@ type FaultImpact struct {
 }
 
 // mergeInto merges the lane's records around a fault at the given time into o.
-func (g *impactRecorder) mergeInto(o *FaultImpact, at time.Duration) {
+func (r *impactRecorder) mergeInto(o *FaultImpact, at time.Duration) {
 	at = at.Truncate(time.Millisecond)
 	for t := at - faultWindowBefore; t < at+faultWindowAfter; t += time.Millisecond {
-		i := g.bucketAt(t)
+		i := r.bucketAt(t)
 		if i == nil || !i.hasOps {
 			continue
 		}

@@ -27,33 +27,33 @@ type latencyBuffer struct {
 }
 
 // record adds the latency d. It returns false, and adds nothing, if d is outside the histogram's range.
-func (s *latencyBuffer) record(d time.Duration) bool {
-	if len(s.latenciesNS) < maxBufferedLatencies+latencyFlushBatch && d >= 0 && d <= result.MaxLatency {
-		s.latenciesNS = append(s.latenciesNS, int64(d))
+func (b *latencyBuffer) record(d time.Duration) bool {
+	if len(b.latenciesNS) < maxBufferedLatencies+latencyFlushBatch && d >= 0 && d <= result.MaxLatency {
+		b.latenciesNS = append(b.latenciesNS, int64(d))
 		return true
 	}
-	if s.overflow == nil {
-		s.overflow = result.NewHistogram()
+	if b.overflow == nil {
+		b.overflow = result.NewHistogram()
 	}
-	for ; len(s.latenciesNS) > maxBufferedLatencies; s.latenciesNS = s.latenciesNS[:len(s.latenciesNS)-1] {
-		_ = s.overflow.RecordValue(s.latenciesNS[len(s.latenciesNS)-1]) // in range, as checked above
+	for ; len(b.latenciesNS) > maxBufferedLatencies; b.latenciesNS = b.latenciesNS[:len(b.latenciesNS)-1] {
+		_ = b.overflow.RecordValue(b.latenciesNS[len(b.latenciesNS)-1]) // in range, as checked above
 	}
-	return s.overflow.RecordValue(int64(d)) == nil
+	return b.overflow.RecordValue(int64(d)) == nil
 }
 
-func (s *latencyBuffer) addTo(h *hdr.Histogram) {
-	for _, ns := range s.latenciesNS {
+func (b *latencyBuffer) addTo(h *hdr.Histogram) {
+	for _, ns := range b.latenciesNS {
 		_ = h.RecordValue(ns) // record has checked the range
 	}
-	if s.overflow != nil && s.overflow.TotalCount() > 0 {
-		h.Merge(s.overflow)
+	if b.overflow != nil && b.overflow.TotalCount() > 0 {
+		h.Merge(b.overflow)
 	}
 }
 
-func (s *latencyBuffer) reset() {
-	s.latenciesNS = s.latenciesNS[:0]
-	if s.overflow != nil && s.overflow.TotalCount() > 0 {
-		s.overflow.Reset()
+func (b *latencyBuffer) reset() {
+	b.latenciesNS = b.latenciesNS[:0]
+	if b.overflow != nil && b.overflow.TotalCount() > 0 {
+		b.overflow.Reset()
 	}
 }
 
@@ -80,40 +80,40 @@ func newLaneInterval(w *workloads.Workload) *laneInterval {
 const lagNeverSent time.Duration = -1
 
 // record adds the outcome of one operation, with its response time, service time and scheduling lag.
-func (c *laneOpStats) record(out target.Outcome, resp, serv, late time.Duration) {
+func (s *laneOpStats) record(out target.Outcome, resp, serv, late time.Duration) {
 	switch out {
 	case target.NotFound:
-		c.notFound++
-		c.ok++
+		s.notFound++
+		s.ok++
 	case target.OK:
-		c.ok++
+		s.ok++
 	case target.InDoubt:
-		c.inDoubt++
+		s.inDoubt++
 	default:
-		c.failed++
+		s.failed++
 	}
 	if out == target.OK || out == target.NotFound {
-		if !c.latencies[responseHist].record(resp) {
-			c.overMaxLatency++
+		if !s.latencies[responseHist].record(resp) {
+			s.overMaxLatency++
 		}
-		c.latencies[serviceHist].record(serv)
+		s.latencies[serviceHist].record(serv)
 	}
 	if late != lagNeverSent {
-		c.busyTime += serv
-		c.latencies[lagHist].record(late)
+		s.busyTime += serv
+		s.latencies[lagHist].record(late)
 	}
 }
 
-func (c *laneOpStats) addTo(sum *opStats) {
-	sum.outcomeCounts.add(&c.outcomeCounts)
-	for i := range c.latencies {
-		c.latencies[i].addTo(sum.hist[i])
+func (s *laneOpStats) addTo(sum *opStats) {
+	sum.outcomeCounts.add(&s.outcomeCounts)
+	for i := range s.latencies {
+		s.latencies[i].addTo(sum.hist[i])
 	}
 }
 
-func (c *laneOpStats) reset() {
-	c.outcomeCounts = outcomeCounts{}
-	for i := range c.latencies {
-		c.latencies[i].reset()
+func (s *laneOpStats) reset() {
+	s.outcomeCounts = outcomeCounts{}
+	for i := range s.latencies {
+		s.latencies[i].reset()
 	}
 }

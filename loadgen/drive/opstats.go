@@ -63,65 +63,65 @@ func newIntervalStats(w *workloads.Workload) *intervalStats {
 	return &v
 }
 
-func (c *opStats) add(o *opStats) {
-	c.outcomeCounts.add(&o.outcomeCounts)
+func (s *opStats) add(o *opStats) {
+	s.outcomeCounts.add(&o.outcomeCounts)
 	for i, h := range o.hist {
 		if h.TotalCount() > 0 {
-			c.hist[i].Merge(h)
+			s.hist[i].Merge(h)
 		}
 	}
 }
 
-func (c *opStats) reset() {
-	for _, h := range c.hist {
+func (s *opStats) reset() {
+	for _, h := range s.hist {
 		if h.TotalCount() > 0 {
 			h.Reset()
 		}
 	}
-	*c = opStats{hist: c.hist}
+	*s = opStats{hist: s.hist}
 }
 
-// summary summarises c for run.json.
-func (c *opStats) summary() result.Operation {
+// summary summarises s for run.json.
+func (s *opStats) summary() result.Operation {
 	return result.Operation{
-		Count:         c.ok + c.failed + c.inDoubt,
-		OK:            c.ok,
-		Failed:        c.failed,
-		InDoubt:       c.inDoubt,
-		NotFound:      c.notFound,
-		Response:      result.Summarize(c.hist[responseHist], c.numInfinite()),
-		Service:       result.Summarize(c.hist[serviceHist], c.failed+c.inDoubt),
-		SchedulingLag: result.Summarize(c.hist[lagHist], 0),
+		Count:         s.ok + s.failed + s.inDoubt,
+		OK:            s.ok,
+		Failed:        s.failed,
+		InDoubt:       s.inDoubt,
+		NotFound:      s.notFound,
+		Response:      result.Summarize(s.hist[responseHist], s.numInfinite()),
+		Service:       result.Summarize(s.hist[serviceHist], s.failed+s.inDoubt),
+		SchedulingLag: result.Summarize(s.hist[lagHist], 0),
 	}
 }
 
-// seriesRow returns c as the row of series.csv for second t. The caller fills in Offered.
-func (c *opStats) seriesRow(t int, op string) result.SeriesRow {
+// seriesRow returns s as the row of series.csv for second t. The caller fills in Offered.
+func (s *opStats) seriesRow(t int, op string) result.SeriesRow {
 	return result.SeriesRow{
 		TSec:           t,
 		Op:             op,
-		OK:             c.ok,
-		Failed:         c.failed,
-		InDoubt:        c.inDoubt,
-		NotFound:       c.notFound,
-		ResponseP50US:  c.quantileMicros(responseHist, .5),
-		ResponseP90US:  c.quantileMicros(responseHist, .9),
-		ResponseP99US:  c.quantileMicros(responseHist, .99),
-		ResponseMaxUS:  c.quantileMicros(responseHist, 1),
-		ServiceP99US:   c.quantileMicros(serviceHist, .99),
-		LatenessP99US:  c.quantileMicros(lagHist, .99),
-		StagesAsked:    c.sampled,
-		StagesAnswered: c.numWithStages,
+		OK:             s.ok,
+		Failed:         s.failed,
+		InDoubt:        s.inDoubt,
+		NotFound:       s.notFound,
+		ResponseP50US:  s.quantileMicros(responseHist, .5),
+		ResponseP90US:  s.quantileMicros(responseHist, .9),
+		ResponseP99US:  s.quantileMicros(responseHist, .99),
+		ResponseMaxUS:  s.quantileMicros(responseHist, 1),
+		ServiceP99US:   s.quantileMicros(serviceHist, .99),
+		LatenessP99US:  s.quantileMicros(lagHist, .99),
+		StagesAsked:    s.sampled,
+		StagesAnswered: s.numWithStages,
 	}
 }
 
 // quantileMicros returns quantile p of one histogram in microseconds, or NaN if it has no samples.
-func (c *opStats) quantileMicros(kind int, p float64) float64 {
-	infinite := c.numInfinite()
+func (s *opStats) quantileMicros(kind int, p float64) float64 {
+	infinite := s.numInfinite()
 	if kind == lagHist {
 		infinite = 0
 	}
-	ns, ok := result.Quantile(c.hist[kind], infinite, p)
+	ns, ok := result.Quantile(s.hist[kind], infinite, p)
 	if !ok {
 		return math.NaN()
 	}

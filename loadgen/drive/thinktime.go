@@ -15,20 +15,20 @@ type thinkQueue struct {
 	head, length int
 }
 
-func (r *thinkQueue) push(x thinkPause) {
-	r.ring[(r.head+r.length)%len(r.ring)] = x
-	r.length++
+func (q *thinkQueue) push(x thinkPause) {
+	q.ring[(q.head+q.length)%len(q.ring)] = x
+	q.length++
 }
 
 // peek returns the pause that ends first, or false if the queue is empty.
-func (r *thinkQueue) peek() (thinkPause, bool) {
-	if r.length == 0 {
+func (q *thinkQueue) peek() (thinkPause, bool) {
+	if q.length == 0 {
 		return thinkPause{}, false
 	}
-	return r.ring[r.head], true
+	return q.ring[q.head], true
 }
 
-func (r *thinkQueue) pop() {
-	r.head = (r.head + 1) % len(r.ring)
-	r.length--
+func (q *thinkQueue) pop() {
+	q.head = (q.head + 1) % len(q.ring)
+	q.length--
 }

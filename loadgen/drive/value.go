@@ -80,26 +80,26 @@ func newValueGenerator(w *workloads.Workload, seed uint64) *valueGenerator {
 // writeValue writes the value for h into buf, which must fit the largest value, and returns it. A value
 // shorter than the header cannot be audited. It begins with a tag derived from its key, so that
 // IsGeneratedValue recognises it.
-func (f *valueGenerator) writeValue(buf []byte, h valueHeader) []byte {
-	return f.writeSizedValue(buf[:f.sizeOf(h)], h)
+func (g *valueGenerator) writeValue(buf []byte, h valueHeader) []byte {
+	return g.writeSizedValue(buf[:g.sizeOf(h)], h)
 }
 
 // seed returns the number from which the size and the filler of a value are derived.
 func (h valueHeader) seed() uint64 { return numeric.Mix64(h.key ^ uint64(h.seq)<<40) }
 
 // sizeOf returns the size that the workload gives the value for h.
-func (f *valueGenerator) sizeOf(h valueHeader) int { return f.size.Sample(numeric.Mix64(h.seed())) }
+func (g *valueGenerator) sizeOf(h valueHeader) int { return g.size.Sample(numeric.Mix64(h.seed())) }
 
 // writeSizedValue is like writeValue, for a value that fills buf.
-func (f *valueGenerator) writeSizedValue(buf []byte, h valueHeader) []byte {
+func (g *valueGenerator) writeSizedValue(buf []byte, h valueHeader) []byte {
 	word := h.seed()
 	if len(buf) < headerSize {
-		f.fill(buf, word, float64(len(buf))/f.compressionRatio)
+		g.fill(buf, word, float64(len(buf))/g.compressionRatio)
 		tag := shortValueTag(h.key)
 		copy(buf, tag[:])
 		return buf
 	}
-	f.fill(buf[headerSize:], word, float64(len(buf))/f.compressionRatio-compressedHeaderSize)
+	g.fill(buf[headerSize:], word, float64(len(buf))/g.compressionRatio-compressedHeaderSize)
 	writeHeader(buf, h)
 	return buf
 }
@@ -135,16 +135,16 @@ func writeHeader(buf []byte, h valueHeader) {
 }
 
 // fill fills buf with partly compressible data. dense is its approximate size after compression, in bytes.
-func (f *valueGenerator) fill(buf []byte, word uint64, dense float64) {
-	if f.phrases != nil {
-		f.phrases.fill(buf, word)
+func (g *valueGenerator) fill(buf []byte, word uint64, dense float64) {
+	if g.phrases != nil {
+		g.phrases.fill(buf, word)
 		return
 	}
 	share := 1.0
-	if f.compressionRatio > 1 {
+	if g.compressionRatio > 1 {
 		share = max(0, dense/float64(max(len(buf), 1)))
 	}
-	from := word % uint64(len(f.fillerPool)-fillBlockSize) &^ 7
+	from := word % uint64(len(g.fillerPool)-fillBlockSize) &^ 7
 	for len(buf) > 0 {
 		block := buf[:min(fillBlockSize, len(buf))]
 		buf = buf[len(block):]
@@ -153,8 +153,8 @@ func (f *valueGenerator) fill(buf []byte, word uint64, dense float64) {
 			random = max(0, int(share*float64(len(block)))-compressedBoundarySize)
 		}
 		fillWithWord(block, word)
-		subtle.XORBytes(block, block[:random], f.fillerPool[from:])
-		from = (from + fillBlockSize) % uint64(len(f.fillerPool)-fillBlockSize) &^ 7
+		subtle.XORBytes(block, block[:random], g.fillerPool[from:])
+		from = (from + fillBlockSize) % uint64(len(g.fillerPool)-fillBlockSize) &^ 7
 	}
 }
 

@@ -104,17 +104,17 @@ func DictionaryRatio(w *workloads.Workload) float64 {
 }
 
 // sampleRecords returns records like those that the load of a workload stores.
-func (f *valueGenerator) sampleRecords(w *workloads.Workload) (records [][]byte) {
+func (g *valueGenerator) sampleRecords(w *workloads.Workload) (records [][]byte) {
 	const loadStart, loadNanos = 1 << 60, 10e9
 	fields := max(w.Fields, 1)
 	for total := 0; len(records) < compression.MinSamples || len(records) < compression.MaxSamples && total < sampleBytes; {
 		key := uint64(len(records)) * uint64(max(w.Records/compression.MaxSamples, 1))
 		h := valueHeader{writerID: valueMagic, seq: 1, key: key, intendedStart: loadStart + int64(numeric.Mix64(key)%loadNanos)}
-		size := f.sizeOf(h)
+		size := g.sizeOf(h)
 		var record []byte
 		for i := 0; i < fields && len(record) < maxSampleValueBytes; i++ {
 			h.key = fieldID(key, i)
-			value := f.writeSizedValue(make([]byte, min(fieldSize(size, i, fields), maxSampleValueBytes)), h)
+			value := g.writeSizedValue(make([]byte, min(fieldSize(size, i, fields), maxSampleValueBytes)), h)
 			record = append(append(record, make([]byte, binHeaderBytes)...), value...)
 		}
 		records = append(records, record)

@@ -107,24 +107,24 @@ func (l *lane) maybeNewBreakdown(kind workloads.Op) *breakdown {
 }
 
 // add adds the stages of one request. t is nil if the target did not report them.
-func (s *breakdown) add(t *target.Stages) {
-	s.numRequests++
+func (b *breakdown) add(t *target.Stages) {
+	b.numRequests++
 	if t == nil {
 		return
 	}
-	s.numWithStages++
-	s.stages.Node = t.Node
+	b.numWithStages++
+	b.stages.Node = t.Node
 	for i, d := range t.Durations {
-		s.stages.Durations[i] += d
+		b.stages.Durations[i] += d
 	}
 }
 
 // record adds a sampled operation that has ended. answered says whether the target responded. record
 // reports whether the stages of all the operation's requests are known.
-func (w *breakdownSampler) record(s *slot, answered bool, now time.Duration) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	k := &w.samplesByKind[s.kind]
+func (b *breakdownSampler) record(s *slot, answered bool, now time.Duration) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	k := &b.samplesByKind[s.kind]
 	k.sampled++
 	if !answered || s.breakdown.numWithStages < s.breakdown.numRequests || s.sentAt < 0 {
 		return false
@@ -134,7 +134,7 @@ func (w *breakdownSampler) record(s *slot, answered bool, now time.Duration) boo
 	if k.numWithStages%k.stride != 0 {
 		return true
 	}
-	x := result.StageSample{TSec: (s.intendedStart - w.start).Seconds(), Op: s.kind.String(), Node: s.breakdown.stages.Node,
+	x := result.StageSample{TSec: (s.intendedStart - b.start).Seconds(), Op: s.kind.String(), Node: s.breakdown.stages.Node,
 		ResponseUS: toMicros(now - s.intendedStart)}
 	x.StagesUS[0] = toMicros(s.sentAt - s.intendedStart)
 	for i, d := range s.breakdown.stages.Durations {
@@ -148,29 +148,29 @@ func (w *breakdownSampler) record(s *slot, answered bool, now time.Duration) boo
 }
 
 // halveSamples drops every other sample, and halves the share of later samples that are kept.
-func (k *sampleSet) halveSamples() {
-	for i := range len(k.samples) / 2 {
-		k.samples[i] = k.samples[2*i+1]
+func (s *sampleSet) halveSamples() {
+	for i := range len(s.samples) / 2 {
+		s.samples[i] = s.samples[2*i+1]
 	}
-	k.samples = k.samples[:len(k.samples)/2]
-	k.stride *= 2
+	s.samples = s.samples[:len(s.samples)/2]
+	s.stride *= 2
 }
 
 func toMicros(d time.Duration) float64 { return float64(d) / 1000 }
 
 // report returns the samples and their summary for each kind. Both are nil if nothing was sampled.
-func (w *breakdownSampler) report() ([]result.StageSample, *result.Stages) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (b *breakdownSampler) report() ([]result.StageSample, *result.Stages) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	var list []result.StageSample
 	out := &result.Stages{Operations: map[string]result.StageSummary{}}
-	for op := range w.samplesByKind {
-		k := &w.samplesByKind[op]
+	for op := range b.samplesByKind {
+		k := &b.samplesByKind[op]
 		if k.sampled == 0 {
 			continue
 		}
 		sum := result.SummarizeStages(k.samples)
-		sum.SamplingInterval, sum.SampledOps, sum.OpsWithStages = w.intervals[op], k.sampled, k.numWithStages
+		sum.SamplingInterval, sum.SampledOps, sum.OpsWithStages = b.intervals[op], k.sampled, k.numWithStages
 		out.Operations[workloads.Op(op).String()] = sum
 		list = append(list, k.samples...)
 	}

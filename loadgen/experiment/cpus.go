@@ -9,7 +9,7 @@ import (
 )
 
 // isPinned reports whether the session divides this machine's CPUs between the generator and the nodes.
-func (o *Spec) isPinned() bool { return o.Pin && o.Nodes > 0 && o.Clusters < 2 }
+func (sp *Spec) isPinned() bool { return sp.Pin && sp.Nodes > 0 && sp.Clusters < 2 }
 
 // pinCPUs moves this process to the generator's CPUs until Close, and assigns the others to the nodes.
 func (l *localMachine) pinCPUs(cfg *testbed.Config) (err error) {

@@ -26,59 +26,59 @@ const assumedOpsAtUnknownRate = 50_000
 const restoreTimeout = time.Second
 
 // isSharedTarget reports whether the target is a running system that may hold other data.
-func (o *Spec) isSharedTarget() bool {
-	return o.Nodes == 0 && !o.targetIsOwnCluster && (o.Target.Scheme == "quic" || o.Target.ThirdParty)
+func (sp *Spec) isSharedTarget() bool {
+	return sp.Nodes == 0 && !sp.targetIsOwnCluster && (sp.Target.Scheme == "quic" || sp.Target.ThirdParty)
 }
 
 // UseKeySpace selects the set or key prefix; an empty name keeps the default. It also checks
 // that the other options for existing data apply to the target.
-func (o *Spec) UseKeySpace(name string) error {
+func (sp *Spec) UseKeySpace(name string) error {
 	switch {
-	case !o.isSharedTarget() && (name != "" || o.NoLoad || o.IgnoreCapacity):
+	case !sp.isSharedTarget() && (name != "" || sp.NoLoad || sp.IgnoreCapacity):
 		return errors.New("--key-space, --no-load and --ignore-capacity need the --target of a running database")
 	case name == "":
 		return nil
 	}
-	if err := o.Target.SetKeySpace(name); err != nil {
+	if err := sp.Target.SetKeySpace(name); err != nil {
 		return fmt.Errorf("--key-space %w", err)
 	}
 	return nil
 }
 
 // targetWithKeySpace returns the target with the key space of this process. Each shard has its own key space.
-func (o *Spec) targetWithKeySpace() *target.Spec {
-	spec := o.Target
-	if o.Shard != nil {
-		spec = spec.Shard(o.Shard.Index)
+func (sp *Spec) targetWithKeySpace() *target.Spec {
+	spec := sp.Target
+	if sp.Shard != nil {
+		spec = spec.Shard(sp.Shard.Index)
 	}
 	return &spec
 }
 
 // expectedOps estimates how many operations a run issues.
-func (o *Spec) expectedOps() float64 {
+func (sp *Spec) expectedOps() float64 {
 	switch {
-	case o.Replay != nil:
-		return float64(o.Replay.Trace.Info.Requests)
-	case o.Trace != nil:
-		return float64(len(o.Trace))
-	case o.Requests > 0:
-		return float64(o.Requests)
-	case o.Profile != nil:
-		return float64(o.Profile.Peak()) * (o.Warmup + o.Duration).Seconds()
+	case sp.Replay != nil:
+		return float64(sp.Replay.Trace.Info.Requests)
+	case sp.Trace != nil:
+		return float64(len(sp.Trace))
+	case sp.Requests > 0:
+		return float64(sp.Requests)
+	case sp.Profile != nil:
+		return float64(sp.Profile.Peak()) * (sp.Warmup + sp.Duration).Seconds()
 	}
 	return assumedOpsAtUnknownRate
 }
 
 // cleanCommand returns the command that removes the data of a run. Passwords are not part of it.
-func (o *Spec) cleanCommand() string {
-	words := []string{"headroom-loadgen clean --target", o.Address.String()}
-	if o.Target.KeySpace != "" {
-		words = append(words, "--key-space", o.Target.KeySpace.String())
+func (sp *Spec) cleanCommand() string {
+	words := []string{"headroom-loadgen clean --target", sp.Address.String()}
+	if sp.Target.KeySpace != "" {
+		words = append(words, "--key-space", sp.Target.KeySpace.String())
 	}
-	if o.Shard != nil {
-		words = append(words, "--shard", fmt.Sprintf("%d/%d", o.Shard.Index, o.Shard.NumShards))
+	if sp.Shard != nil {
+		words = append(words, "--shard", fmt.Sprintf("%d/%d", sp.Shard.Index, sp.Shard.NumShards))
 	}
-	line := address.MaskArgs(o.Command)
+	line := address.MaskArgs(sp.Command)
 	for i, word := range line {
 		name, _, joined := strings.Cut(word, "=")
 		switch {

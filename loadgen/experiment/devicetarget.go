@@ -24,23 +24,23 @@ const deviceSizeFactor = 1.25
 
 // PrepareDevice checks a --target device:PATH. It rejects a device that holds data unless Overwrite
 // is set, and a workload that a device cannot run.
-func (o *Spec) PrepareDevice() error {
-	if o.Target.Scheme != "device" {
-		if o.Overwrite && !o.isSharedTarget() {
+func (sp *Spec) PrepareDevice() error {
+	if sp.Target.Scheme != "device" {
+		if sp.Overwrite && !sp.isSharedTarget() {
 			return fmt.Errorf("--overwrite is for a --target that holds data")
 		}
 		return nil
 	}
-	if o.Workload.TTL > 0 {
+	if sp.Workload.TTL > 0 {
 		return fmt.Errorf("a device target does not support TTLs: add --set ttl=0s")
 	}
-	if o.Shard != nil {
+	if sp.Shard != nil {
 		return fmt.Errorf("--shard: a device cannot be shared between generators")
 	}
-	d := &o.Target.Device
-	d.Value = int(o.Workload.ValueSize.Max)
-	if o.Lanes == 0 {
-		o.Lanes = min(testbed.Cores(), runtime.GOMAXPROCS(0))
+	d := &sp.Target.Device
+	d.Value = int(sp.Workload.ValueSize.Max)
+	if sp.Lanes == 0 {
+		sp.Lanes = min(testbed.Cores(), runtime.GOMAXPROCS(0))
 	}
 	backing := d.Path
 	if strings.HasPrefix(d.Path, emulate.PathPrefix) {
@@ -53,25 +53,25 @@ func (o *Spec) PrepareDevice() error {
 			return nil
 		}
 	}
-	create, err := device.CheckSafeToWrite(backing, o.Overwrite)
+	create, err := device.CheckSafeToWrite(backing, sp.Overwrite)
 	if err != nil {
 		return err
 	}
 	if create {
-		o.createdFile = backing
+		sp.createdFile = backing
 	}
 	if info, err := os.Stat(backing); create || err == nil && info.Mode().IsRegular() && info.Size() == 0 {
-		d.Size = max(d.Size, o.deviceSize())
+		d.Size = max(d.Size, sp.deviceSize())
 	}
 	return nil
 }
 
 // deviceSize returns the number of bytes that a device needs for the workload's records and some
 // inserts. Each record is allowed two extra blocks for its header and alignment.
-func (o *Spec) deviceSize() int64 {
+func (sp *Spec) deviceSize() int64 {
 	const block = 4096
-	recordBytes := (float64(o.Workload.ValueSize.Max) + 2*block) / block * block
-	return int64(math.Ceil(deviceSizeFactor*recordBytes*float64(o.Workload.Records)/block)) * block
+	recordBytes := (float64(sp.Workload.ValueSize.Max) + 2*block) / block * block
+	return int64(math.Ceil(deviceSizeFactor*recordBytes*float64(sp.Workload.Records)/block)) * block
 }
 
 // checkDeviceCapacity returns an error if a device target is too small for the records.

@@ -27,18 +27,18 @@ const (
 
 // AddUserFaults is like AddFaults, but for the --fault flag, which also accepts "exec COMMAND @20s".
 // The command runs in a shell, so texts must never come from a file.
-func (o *Spec) AddUserFaults(texts []string) error {
+func (sp *Spec) AddUserFaults(texts []string) error {
 	for _, text := range texts {
 		if !workloads.IsExecFault(text) {
 			continue
 		}
-		f, err := parseExec(text, o.Duration)
+		f, err := parseExec(text, sp.Duration)
 		if err != nil {
 			return err
 		}
-		o.Faults = append(o.Faults, f)
+		sp.Faults = append(sp.Faults, f)
 	}
-	return o.AddFaults(slices.DeleteFunc(slices.Clone(texts), workloads.IsExecFault))
+	return sp.AddFaults(slices.DeleteFunc(slices.Clone(texts), workloads.IsExecFault))
 }
 
 // parseExec reads "exec COMMAND @TIME". The command may contain an @ itself.
@@ -109,27 +109,27 @@ func (t *Trial) awaitCommands(ctx context.Context) {
 	t.runningCommands = nil
 }
 
-func (c *execFault) wait(ctx context.Context) error {
-	if len(c.done) > 0 {
-		return <-c.done
+func (f *execFault) wait(ctx context.Context) error {
+	if len(f.done) > 0 {
+		return <-f.done
 	}
 	select {
-	case err := <-c.done:
+	case err := <-f.done:
 		return err
 	case <-ctx.Done():
 	}
-	group := -c.cmd.Process.Pid
+	group := -f.cmd.Process.Pid
 	_ = syscall.Kill(group, syscall.SIGTERM) // it may have exited meanwhile
 	kill := time.AfterFunc(commandGracePeriod, func() { _ = syscall.Kill(group, syscall.SIGKILL) })
 	defer kill.Stop()
-	<-c.done
+	<-f.done
 	return errors.New("it was still running after the run and was terminated")
 }
 
 // outputTail returns the end of the command's output as one line.
-func (c *execFault) outputTail() string {
-	size, _ := c.output.Seek(0, io.SeekEnd)
-	text, _ := io.ReadAll(io.NewSectionReader(c.output, max(0, size-maxCommandOutput), maxCommandOutput))
+func (f *execFault) outputTail() string {
+	size, _ := f.output.Seek(0, io.SeekEnd)
+	text, _ := io.ReadAll(io.NewSectionReader(f.output, max(0, size-maxCommandOutput), maxCommandOutput))
 	printable := strings.Map(func(r rune) rune { return max(r, ' ') }, string(text))
 	return strings.Join(strings.Fields(printable), " ")
 }

@@ -65,69 +65,69 @@ func (h *Hosts) RunPreflight(ctx context.Context, needs host.Needs) (nodes []*ho
 }
 
 // UseNodes calls UseHosts, or UseLocalNodes if h is nil. The nodes keep their records in memory.
-func (o *Spec) UseNodes(h *Hosts, n int) error {
+func (sp *Spec) UseNodes(h *Hosts, n int) error {
 	if h == nil {
-		return o.UseLocalNodes(n, "dram")
+		return sp.UseLocalNodes(n, "dram")
 	}
-	return o.UseHosts(h, n, "dram")
+	return sp.UseHosts(h, n, "dram")
 }
 
 // UseHosts is like UseLocalNodes, but runs the nodes on the first n node hosts of h, and the load on
 // its generator hosts. If n is zero, it starts no node, and the caller sets the target.
-func (o *Spec) UseHosts(h *Hosts, n int, device string) error {
+func (sp *Spec) UseHosts(h *Hosts, n int, device string) error {
 	inv := *h.Inventory
 	if n > len(inv.Nodes) {
 		return fmt.Errorf("%s, want %d", inv.DescribeNodes(), n)
 	}
 	inv.Nodes = slices.Clone(inv.Nodes[:n])
-	o.Hosts = &Hosts{Inventory: &inv, Programs: h.Programs, Keep: h.Keep}
+	sp.Hosts = &Hosts{Inventory: &inv, Programs: h.Programs, Keep: h.Keep}
 	if n == 0 {
 		return nil
 	}
-	o.Nodes, o.Address = n, address.New(fmt.Sprintf("hosts:%d", n))
-	return o.useStore(device)
+	sp.Nodes, sp.Address = n, address.New(fmt.Sprintf("hosts:%d", n))
+	return sp.useStore(device)
 }
 
 // CheckHosts returns an error if the Spec uses remote hosts together with an option that they do not support.
-func (o *Spec) CheckHosts() error {
-	if o.Hosts == nil {
+func (sp *Spec) CheckHosts() error {
+	if sp.Hosts == nil {
 		return nil
 	}
-	generators, flag := len(o.Hosts.Inventory.Generators), o.Hosts.Inventory.Flag()
+	generators, flag := len(sp.Hosts.Inventory.Generators), sp.Hosts.Inventory.Flag()
 	switch {
-	case o.Clusters > 1 || o.Sites != nil || o.Shard != nil:
+	case sp.Clusters > 1 || sp.Sites != nil || sp.Shard != nil:
 		return errors.New(flag + " cannot be combined with --clusters, --sites or --shard")
-	case o.NodeFlags["device"] != "":
+	case sp.NodeFlags["device"] != "":
 		return fmt.Errorf("--set device: with %s, give --device file", flag)
-	case o.Target.TLS != nil || o.Target.Scheme == "device":
+	case sp.Target.TLS != nil || sp.Target.Scheme == "device":
 		return errors.New(flag + " supports neither a device target nor TLS to Redis, memcached or Aerospike")
-	case o.Closed > 0 && o.Closed < generators:
-		return fmt.Errorf("--closed %d: want a client for each of the %d generators", o.Closed, generators)
-	case o.Trace != nil && len(o.Trace) < generators:
+	case sp.Closed > 0 && sp.Closed < generators:
+		return fmt.Errorf("--closed %d: want a client for each of the %d generators", sp.Closed, generators)
+	case sp.Trace != nil && len(sp.Trace) < generators:
 		return fmt.Errorf("--trace: want an arrival for each of the %d generators", generators)
 	}
 	return nil
 }
 
 // NumLocalNodes returns the number of nodes that run on this machine, beside the generator.
-func (o *Spec) NumLocalNodes() int {
-	if o.Hosts != nil {
+func (sp *Spec) NumLocalNodes() int {
+	if sp.Hosts != nil {
 		return 0
 	}
-	return o.Nodes
+	return sp.Nodes
 }
 
 // hostRequirements returns the requirements that the preflight check verifies on the node hosts.
-func (o *Spec) hostRequirements() host.Needs {
+func (sp *Spec) hostRequirements() host.Needs {
 	const defaultDeviceSize = 1 << 30
-	n := host.Needs{Devices: o.Storage.Prefix != nil, DeviceBytes: defaultDeviceSize,
-		Firewall: slices.ContainsFunc(o.Faults, func(f testbed.Fault) bool { return f.Action == testbed.Cut })}
-	if o.Nodes > 0 {
-		n.Server = o.store().HostNeeds(o.clusterConfig())
+	n := host.Needs{Devices: sp.Storage.Prefix != nil, DeviceBytes: defaultDeviceSize,
+		Firewall: slices.ContainsFunc(sp.Faults, func(f testbed.Fault) bool { return f.Action == testbed.Cut })}
+	if sp.Nodes > 0 {
+		n.Server = sp.store().HostNeeds(sp.clusterConfig())
 	} else {
-		n.TCPOnly = o.Target.ThirdParty
+		n.TCPOnly = sp.Target.ThirdParty
 	}
-	if size, err := units.ParseBytes(o.NodeFlags["device-size"]); err == nil {
+	if size, err := units.ParseBytes(sp.NodeFlags["device-size"]); err == nil {
 		n.DeviceBytes = int64(size)
 	}
 	return n

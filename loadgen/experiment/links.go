@@ -39,29 +39,29 @@ type linkFault struct {
 }
 
 // CheckClusters rejects a run with two clusters that has no local nodes, or too many.
-func (o *Spec) CheckClusters() error {
+func (sp *Spec) CheckClusters() error {
 	switch {
-	case o.Clusters == 2 && o.Nodes == 0:
+	case sp.Clusters == 2 && sp.Nodes == 0:
 		return errors.New("--clusters 2 starts --local-nodes N for each cluster: give N")
-	case o.Clusters == 2 && 2*o.Nodes > testbed.MaxNodes:
-		return fmt.Errorf("--clusters 2 with --local-nodes %d: want at most %d nodes in all", o.Nodes, testbed.MaxNodes)
+	case sp.Clusters == 2 && 2*sp.Nodes > testbed.MaxNodes:
+		return fmt.Errorf("--clusters 2 with --local-nodes %d: want at most %d nodes in all", sp.Nodes, testbed.MaxNodes)
 	}
 	return nil
 }
 
 // checkFaultTarget rejects a fault of a node, site or link that the run will not have.
-func (o *Spec) checkFaultTarget(f testbed.Fault) error {
-	if f.Node == testbed.Link && o.Clusters < 2 {
+func (sp *Spec) checkFaultTarget(f testbed.Fault) error {
+	if f.Node == testbed.Link && sp.Clusters < 2 {
 		return fmt.Errorf("fault %q: a link fault needs two clusters: give --clusters 2", f)
 	}
-	if site, ok := f.Site(); ok && (o.Sites == nil || site > o.Sites.N) {
+	if site, ok := f.Site(); ok && (sp.Sites == nil || site > sp.Sites.N) {
 		return fmt.Errorf("fault %q: there is no such site: give --sites", f)
 	}
-	if err := f.Check(o.Nodes*max(o.Clusters, 1), o.Duration); err != nil {
+	if err := f.Check(sp.Nodes*max(sp.Clusters, 1), sp.Duration); err != nil {
 		return err
 	}
-	if (f.Action == testbed.Fill || f.Action == testbed.DeleteFill) && f.Check(o.Nodes, o.Duration) != nil {
-		return fmt.Errorf("fault %q: %s works on nodes of the first cluster, node1 to node%d", f, f.Action, o.Nodes)
+	if (f.Action == testbed.Fill || f.Action == testbed.DeleteFill) && f.Check(sp.Nodes, sp.Duration) != nil {
+		return fmt.Errorf("fault %q: %s works on nodes of the first cluster, node1 to node%d", f, f.Action, sp.Nodes)
 	}
 	return nil
 }
@@ -103,14 +103,14 @@ func (t *Trial) startXDR(ctx context.Context) error {
 }
 
 // close stops any remaining writes and closes the connections.
-func (l *xdrState) close() {
-	if l == nil {
+func (x *xdrState) close() {
+	if x == nil {
 		return
 	}
-	if l.stopWrites != nil {
-		l.stopWrites()
+	if x.stopWrites != nil {
+		x.stopWrites()
 	}
-	for _, s := range l.stores {
+	for _, s := range x.stores {
 		if s != nil {
 			_ = s.Close() // nothing is in flight
 		}
@@ -218,12 +218,12 @@ func (t *Trial) writeLinks(zero time.Time) []result.Verdict {
 }
 
 // summarizeLag summarizes the replication lag of the markers that were shipped in one direction.
-func (l *xdrState) summarizeLag(name string, list []xdraudit.Marker, zero time.Time) (result.LinkLag, []result.MarkerSample) {
+func (x *xdrState) summarizeLag(name string, list []xdraudit.Marker, zero time.Time) (result.LinkLag, []result.MarkerSample) {
 	out := result.LinkLag{Link: name}
 	var samples []result.MarkerSample
 	var lags []time.Duration
 	for _, m := range list {
-		s := result.MarkerSample{TSec: m.At.Sub(zero).Seconds(), Link: name, LagMS: -1, Cut: l.wasCut(m)}
+		s := result.MarkerSample{TSec: m.At.Sub(zero).Seconds(), Link: name, LagMS: -1, Cut: x.wasCut(m)}
 		switch {
 		case m.Lag < 0:
 			out.MarkersMissing++
@@ -255,9 +255,9 @@ func percentileMS(sorted []time.Duration, pct int) *float64 {
 }
 
 // wasCut reports whether the link was cut while a marker was in flight.
-func (l *xdrState) wasCut(m xdraudit.Marker) bool {
+func (x *xdrState) wasCut(m xdraudit.Marker) bool {
 	var cut time.Time
-	for _, f := range l.faults {
+	for _, f := range x.faults {
 		switch {
 		case f.Action == string(testbed.Cut) && cut.IsZero():
 			cut = f.at

@@ -170,10 +170,10 @@ func doubleConcurrency(ctx context.Context, machines []*localMachine) bool {
 
 // doubled returns twice the concurrency c, and whether the target may get it. It prefers connections to pipelines, which
 // lower a server's cost per request.
-func (o *Spec) doubled(c concurrency) (_ concurrency, ok bool) {
+func (sp *Spec) doubled(c concurrency) (_ concurrency, ok bool) {
 	c.clients *= 2
-	statedPipeline := o.Pool.Pipeline > 1
-	if o.HasHeadroomTarget() || 2*c.pool.Connections > maxRaisedConnections { // a connection to Headroom is a whole client
+	statedPipeline := sp.Pool.Pipeline > 1
+	if sp.HasHeadroomTarget() || 2*c.pool.Connections > maxRaisedConnections { // a connection to Headroom is a whole client
 		if statedPipeline {
 			return c, false
 		}
@@ -183,9 +183,9 @@ func (o *Spec) doubled(c concurrency) (_ concurrency, ok bool) {
 	}
 
 	limit := maxRaisedConnections
-	if canPipeline := o.HasHeadroomTarget() || o.driver().SupportsPools; canPipeline {
+	if canPipeline := sp.HasHeadroomTarget() || sp.driver().SupportsPools; canPipeline {
 		limit = maxRaisedInFlight
 	}
 	perServer := cmp.Or(c.pool.MaxInFlight(), c.clients)
-	return c, o.HasDefaultConcurrency && perServer <= limit && c.clients <= drive.MaxClosedLoopClients
+	return c, sp.HasDefaultConcurrency && perServer <= limit && c.clients <= drive.MaxClosedLoopClients
 }

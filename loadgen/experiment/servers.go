@@ -18,9 +18,9 @@ import (
 )
 
 // machineLimits returns the known core count and link speed of the target's machines.
-func (o *Spec) machineLimits() serverstats.Limits {
-	l := serverstats.Limits{Cores: float64(o.TargetCores), LinkBitsPerSec: o.LinkSpeed}
-	if l.Cores == 0 && o.SharesHost() {
+func (sp *Spec) machineLimits() serverstats.Limits {
+	l := serverstats.Limits{Cores: float64(sp.TargetCores), LinkBitsPerSec: sp.LinkSpeed}
+	if l.Cores == 0 && sp.SharesHost() {
 		l.Cores = float64(testbed.Cores())
 	}
 	return l
@@ -28,8 +28,8 @@ func (o *Spec) machineLimits() serverstats.Limits {
 
 // checkReadFrom rejects --read-from for a strong-consistency namespace. Only masters serve reads in such a namespace,
 // so the run would report a read policy that had no effect.
-func (o *Spec) checkReadFrom(consistency string) error {
-	if o.ReadFrom != (headroom.ReadFrom{}) && consistency == "strong" {
+func (sp *Spec) checkReadFrom(consistency string) error {
+	if sp.ReadFrom != (headroom.ReadFrom{}) && consistency == "strong" {
 		return errors.New("--read-from: only masters serve the reads of a strong-consistency namespace; remove the flag or use an AP namespace")
 	}
 	return nil
@@ -133,12 +133,12 @@ func DescribeMissingStats(servers []result.Server) string {
 
 // skippedFaultsMessage explains why the workload's faults are not injected; it is empty if they
 // are, or if the user chose other faults.
-func (o *Spec) skippedFaultsMessage() string {
-	if len(o.Workload.Faults) == 0 || len(o.Faults) > 0 {
+func (sp *Spec) skippedFaultsMessage() string {
+	if len(sp.Workload.Faults) == 0 || len(sp.Faults) > 0 {
 		return ""
 	}
-	text := fmt.Sprintf("the faults of workload %s (%s) are not injected: ", o.Workload.Name, strings.Join(o.Workload.Faults, ", "))
-	if o.Nodes > 0 {
+	text := fmt.Sprintf("the faults of workload %s (%s) are not injected: ", sp.Workload.Name, strings.Join(sp.Workload.Faults, ", "))
+	if sp.Nodes > 0 {
 		return text + "only the run command injects them"
 	}
 	return text + "they need --local-nodes, --hosts or --kubernetes; with --target, give run --fault 'exec COMMAND @TIME'"

@@ -17,9 +17,9 @@ import (
 )
 
 // AddLimits adds limits such as "p99=2ms", "get.p99_9=10ms" and "errors=0.1%" to SLO or Limits.
-func (o *Spec) AddLimits(texts []string) error {
+func (sp *Spec) AddLimits(texts []string) error {
 	for _, t := range texts {
-		if ok, err := o.Limits.Add(t); err != nil {
+		if ok, err := sp.Limits.Add(t); err != nil {
 			return err
 		} else if ok {
 			continue
@@ -28,20 +28,20 @@ func (o *Spec) AddLimits(texts []string) error {
 		if err != nil {
 			return err
 		}
-		if name := o.issuedOp(limit.Op); name != "" {
+		if name := sp.issuedOp(limit.Op); name != "" {
 			limit.Op = name
 		} else if limit.Op != "" {
-			return fmt.Errorf("--slo %s: the workload has no operation %q; its mix is %s", t, limit.Op, o.Workload.MixText())
+			return fmt.Errorf("--slo %s: the workload has no operation %q; its mix is %s", t, limit.Op, sp.Workload.MixText())
 		}
-		o.SLO = append(o.SLO, limit)
+		sp.SLO = append(sp.SLO, limit)
 	}
 	return nil
 }
 
 // issuedOp returns the workload's name for an operation that it issues, ignoring case, or "".
-func (o *Spec) issuedOp(op string) (found string) {
+func (sp *Spec) issuedOp(op string) (found string) {
 	for i := range workloads.NumOps {
-		if name := o.Workload.OpName(i); o.Workload.IssuesOp(i) && strings.EqualFold(name, op) && found != op {
+		if name := sp.Workload.OpName(i); sp.Workload.IssuesOp(i) && strings.EqualFold(name, op) && found != op {
 			found = name
 		}
 	}
@@ -75,10 +75,10 @@ func ParseLimit(t string) (result.Limit, error) {
 
 // ApplySettings applies --set to the workload or collects it for the nodes. A key that exists for both needs the
 // prefix "workload." or "node.".
-func (o *Spec) ApplySettings(sets []string) (err error) {
+func (sp *Spec) ApplySettings(sets []string) (err error) {
 	var nodeKeys []string
-	if o.Nodes > 0 && len(sets) > 0 {
-		if nodeKeys, err = o.store().SettingKeys(o.Binary); err != nil {
+	if sp.Nodes > 0 && len(sets) > 0 {
+		if nodeKeys, err = sp.store().SettingKeys(sp.Binary); err != nil {
 			return err
 		}
 	}
@@ -87,26 +87,26 @@ func (o *Spec) ApplySettings(sets []string) (err error) {
 		if !ok {
 			return fmt.Errorf("--set %q: want KEY=VALUE", s)
 		}
-		if err := o.applySetting(strings.TrimSpace(key), value, nodeKeys); err != nil {
+		if err := sp.applySetting(strings.TrimSpace(key), value, nodeKeys); err != nil {
 			return fmt.Errorf("--set %s: %w", s, err)
 		}
 	}
-	if len(o.NodeFlags) == 0 {
+	if len(sp.NodeFlags) == 0 {
 		return nil
 	}
-	flags := maps.Clone(o.NodeFlags)
-	if o.Storage.Prefix != nil {
-		flags["device"] = *o.Storage.Prefix + "node1.device" // some keys are valid only with a device
+	flags := maps.Clone(sp.NodeFlags)
+	if sp.Storage.Prefix != nil {
+		flags["device"] = *sp.Storage.Prefix + "node1.device" // some keys are valid only with a device
 	}
-	return o.store().CheckSettings(o.Binary, flags)
+	return sp.store().CheckSettings(sp.Binary, flags)
 }
 
-func (o *Spec) applySetting(key, value string, nodeKeys []string) error {
+func (sp *Spec) applySetting(key, value string, nodeKeys []string) error {
 	if name, ok := strings.CutPrefix(key, "workload."); ok {
-		return o.Workload.Set(name, value)
+		return sp.Workload.Set(name, value)
 	}
 	name, prefixed := strings.CutPrefix(key, "node.")
-	forWorkload, forNode := !prefixed && o.Workload.HasSetting(name), slices.Contains(nodeKeys, name)
+	forWorkload, forNode := !prefixed && sp.Workload.HasSetting(name), slices.Contains(nodeKeys, name)
 	known := nodeKeys
 	if !prefixed {
 		known = append(workloads.SettingKeys(), nodeKeys...)
@@ -115,22 +115,22 @@ func (o *Spec) applySetting(key, value string, nodeKeys []string) error {
 	case forWorkload && forNode:
 		return fmt.Errorf("both the workload and the nodes have this key: write workload.%s or node.%[1]s", name)
 	case forWorkload:
-		return o.Workload.Set(name, value)
-	case o.store().Supports(testbed.FeatureAnySetting): // only the server can tell whether the key exists
-		o.NodeFlags[name] = value
-		err := o.store().CheckSettings(o.Binary, map[string]string{name: value})
+		return sp.Workload.Set(name, value)
+	case sp.store().Supports(testbed.FeatureAnySetting): // only the server can tell whether the key exists
+		sp.NodeFlags[name] = value
+		err := sp.store().CheckSettings(sp.Binary, map[string]string{name: value})
 		if near := strict.NearestName(name, known); err != nil && near != "" {
 			return fmt.Errorf("%w; did you mean %q?", err, near)
 		}
 		return err
-	case prefixed && o.Nodes == 0:
+	case prefixed && sp.Nodes == 0:
 		return errors.New("node keys need --local-nodes")
 	case !forNode:
 		return unknownKeyError(name, known)
 	}
-	o.NodeFlags[name] = value
+	sp.NodeFlags[name] = value
 	if name == "device" {
-		return o.setDevice(value)
+		return sp.setDevice(value)
 	}
 	return nil
 }
@@ -159,30 +159,30 @@ func resolvePercentTime(fault string, length time.Duration) (string, error) {
 
 // AddFaults schedules faults such as "kill node3 @10s". Nodes, Storage and Duration
 // must be set first.
-func (o *Spec) AddFaults(texts []string) error {
-	if len(texts) > 0 && o.Nodes == 0 {
+func (sp *Spec) AddFaults(texts []string) error {
+	if len(texts) > 0 && sp.Nodes == 0 {
 		return fmt.Errorf("--fault %q works on --local-nodes only; with --target, give --fault 'exec COMMAND @TIME'", texts[0])
 	}
 	for _, t := range texts {
-		t, err := resolvePercentTime(t, o.Duration)
+		t, err := resolvePercentTime(t, sp.Duration)
 		if err != nil {
 			return err
 		}
 		f, err := testbed.ParseFault(t)
-		if o.Hosts != nil {
-			f, err = testbed.ParseHostFault(t, o.Hosts.Inventory)
+		if sp.Hosts != nil {
+			f, err = testbed.ParseHostFault(t, sp.Hosts.Inventory)
 		}
 		if err != nil {
 			return err
 		}
-		if err := cmp.Or(o.store().Check(o.clusterConfig(), f), o.checkFaultTarget(f)); err != nil {
+		if err := cmp.Or(sp.store().Check(sp.clusterConfig(), f), sp.checkFaultTarget(f)); err != nil {
 			return err
 		}
-		if (f.Action == testbed.FailDevice || f.Action == testbed.CorruptDevice) && o.Storage.Prefix == nil {
+		if (f.Action == testbed.FailDevice || f.Action == testbed.CorruptDevice) && sp.Storage.Prefix == nil {
 			return fmt.Errorf("fault %q: the nodes keep their records in memory: give --device file or --device emulated:PROFILE", f)
 		}
-		o.Faults = append(o.Faults, f)
+		sp.Faults = append(sp.Faults, f)
 	}
-	slices.SortStableFunc(o.Faults, func(a, b testbed.Fault) int { return int(a.At - b.At) })
+	slices.SortStableFunc(sp.Faults, func(a, b testbed.Fault) int { return int(a.At - b.At) })
 	return nil
 }

@@ -21,40 +21,40 @@ const (
 
 // UseShard reduces the load to part i of n, which starts measuring at the given time. Each
 // shard has its own records, because only the process that writes a key can audit it.
-func (o *Spec) UseShard(i, n int, at time.Time) error {
+func (sp *Spec) UseShard(i, n int, at time.Time) error {
 	switch {
-	case o.Nodes > 0:
+	case sp.Nodes > 0:
 		return errors.New("--shard: local nodes cannot be shared between generators; start them separately and give --target")
-	case o.isAutoRate():
+	case sp.isAutoRate():
 		return errors.New("--shard: give --rate (of all shards together), the same to every shard; auto would differ")
-	case o.Closed > 0 && o.Closed < n:
-		return fmt.Errorf("--shard: %d clients are fewer than %d shards", o.Closed, n)
-	case o.Pool.Connections > 0 && o.Pool.Connections < n:
-		return fmt.Errorf("--shard: %d connections are fewer than %d shards", o.Pool.Connections, n)
+	case sp.Closed > 0 && sp.Closed < n:
+		return fmt.Errorf("--shard: %d clients are fewer than %d shards", sp.Closed, n)
+	case sp.Pool.Connections > 0 && sp.Pool.Connections < n:
+		return fmt.Errorf("--shard: %d connections are fewer than %d shards", sp.Pool.Connections, n)
 	}
-	o.Shard = &result.Shard{Index: i, NumShards: n, StartAt: at, ClockSource: "unknown"}
+	sp.Shard = &result.Shard{Index: i, NumShards: n, StartAt: at, ClockSource: "unknown"}
 	if ahead, bound, ok := linux.ClockOffset(); ok {
 		offset, within := ahead.Seconds()*1e3, bound.Seconds()*1e3
-		o.Shard.ClockOffsetMS, o.Shard.ClockErrorMS, o.Shard.ClockSource = &offset, &within, "kernel"
+		sp.Shard.ClockOffsetMS, sp.Shard.ClockErrorMS, sp.Shard.ClockSource = &offset, &within, "kernel"
 	}
-	o.reduceToShard(i, n)
+	sp.reduceToShard(i, n)
 	return nil
 }
 
 // reduceToShard reduces the load to part i of n.
-func (o *Spec) reduceToShard(i, n int) {
+func (sp *Spec) reduceToShard(i, n int) {
 	// Round up: all shards need the same record count, because their workload hashes must match.
-	o.Workload.Records = (o.Workload.Records + int64(n) - 1) / int64(n)
-	if o.Profile != nil {
-		o.Profile = o.Profile.DividedBy(n)
+	sp.Workload.Records = (sp.Workload.Records + int64(n) - 1) / int64(n)
+	if sp.Profile != nil {
+		sp.Profile = sp.Profile.DividedBy(n)
 	}
-	o.reducePoolToShard(i, n)
-	if o.Trace != nil {
+	sp.reducePoolToShard(i, n)
+	if sp.Trace != nil {
 		var mine []time.Duration
-		for j := i; j < len(o.Trace); j += n {
-			mine = append(mine, o.Trace[j])
+		for j := i; j < len(sp.Trace); j += n {
+			mine = append(mine, sp.Trace[j])
 		}
-		o.Trace = mine
+		sp.Trace = mine
 	}
 }
 

@@ -19,15 +19,15 @@ const (
 )
 
 // clientSites places the clients at the sites of the nodes. It returns nil without sites.
-func (o *Spec) clientSites() *headroom.ClientSites {
-	if o.Sites == nil {
+func (sp *Spec) clientSites() *headroom.ClientSites {
+	if sp.Sites == nil {
 		return nil
 	}
 	var from []netip.Addr
-	for site := 1; site <= o.Sites.N; site++ {
-		from = append(from, o.Sites.ClientAddr(site))
+	for site := 1; site <= sp.Sites.N; site++ {
+		from = append(from, sp.Sites.ClientAddr(site))
 	}
-	return &headroom.ClientSites{SourceAddrs: from, SiteOfNode: func(node uint64) int { return o.Sites.SiteOfNode(int(node)) }}
+	return &headroom.ClientSites{SourceAddrs: from, SiteOfNode: func(node uint64) int { return sp.Sites.SiteOfNode(int(node)) }}
 }
 
 // writeSites writes the placement of the nodes, the latency between sites and the cost of each

@@ -139,28 +139,28 @@ func NewSpec(w *workloads.Workload) *Spec {
 
 // UseLocalNodes makes the target n node processes on this machine. See ParseStorage for
 // the device. If Binary is empty, it is found by testbed.FindStore.
-func (o *Spec) UseLocalNodes(n int, device string) error {
+func (sp *Spec) UseLocalNodes(n int, device string) error {
 	if n < 1 || n > testbed.MaxNodes {
 		return fmt.Errorf("--local-nodes %d: want 1 to %d", n, testbed.MaxNodes)
 	}
 	if err := linux.Require("running nodes on this machine"); err != nil {
 		return fmt.Errorf("%w; use --hosts or --kubernetes", err)
 	}
-	o.Nodes, o.Address = n, address.New(fmt.Sprintf("local:%d", n))
-	return o.useStore(device)
+	sp.Nodes, sp.Address = n, address.New(fmt.Sprintf("local:%d", n))
+	return sp.useStore(device)
 }
 
 // isAutoRate reports whether the rate is left to calibration.
-func (o *Spec) isAutoRate() bool {
-	return o.Profile == nil && o.Trace == nil && o.Replay == nil && o.Closed == 0
+func (sp *Spec) isAutoRate() bool {
+	return sp.Profile == nil && sp.Trace == nil && sp.Replay == nil && sp.Closed == 0
 }
 
 // hasNullTarget reports whether the target discards operations, to measure the generator alone.
-func (o *Spec) hasNullTarget() bool { return o.Target.Scheme == "null" }
+func (sp *Spec) hasNullTarget() bool { return sp.Target.Scheme == "null" }
 
 // stageVerdicts warns if the workload's stages set rates that the load cannot follow.
-func (o *Spec) stageVerdicts() []result.Verdict {
-	if !o.Workload.HasPacedStages() || o.Closed == 0 && o.Trace == nil {
+func (sp *Spec) stageVerdicts() []result.Verdict {
+	if !sp.Workload.HasPacedStages() || sp.Closed == 0 && sp.Trace == nil {
 		return nil
 	}
 	return []result.Verdict{result.RuleDelivered.Verdictf(result.Warn,
@@ -168,46 +168,46 @@ func (o *Spec) stageVerdicts() []result.Verdict {
 }
 
 // SharesHost reports whether the target, or a part of it, runs on a generator's machine.
-func (o *Spec) SharesHost() bool {
-	isSocket := slices.ContainsFunc(o.Target.Addrs, target.IsSocketPath)
-	return o.sharedMachine || isSocket || o.Hosts == nil && (o.Nodes > 0 || testbed.OnThisMachine(o.Target.Addrs))
+func (sp *Spec) SharesHost() bool {
+	isSocket := slices.ContainsFunc(sp.Target.Addrs, target.IsSocketPath)
+	return sp.sharedMachine || isSocket || sp.Hosts == nil && (sp.Nodes > 0 || testbed.OnThisMachine(sp.Target.Addrs))
 }
 
 // driverConfig returns the configuration of a driver that sends the load to t.
-func (o *Spec) driverConfig(t target.Target) drive.Config {
+func (sp *Spec) driverConfig(t target.Target) drive.Config {
 	var faults []time.Duration
-	for _, f := range o.Faults {
+	for _, f := range sp.Faults {
 		faults = append(faults, f.At)
 	}
 	cfg := drive.Config{
-		Workload:          o.Workload,
+		Workload:          sp.Workload,
 		Target:            t,
-		Profile:           o.Profile,
-		Trace:             o.Trace,
-		Replay:            o.Replay,
-		ClosedLoopClients: o.Closed,
-		ThinkTime:         o.Think,
-		Pool:              o.Pool,
-		Arrivals:          o.Arrivals,
-		BurstSize:         o.Burst,
-		Lanes:             cmp.Or(o.Lanes, o.Clients),
-		MaxInFlight:       o.InFlight,
-		Deadline:          o.Deadline,
-		Warmup:            o.Warmup,
-		Duration:          o.Duration,
-		MaxRequests:       o.Requests,
-		Seed:              o.Seed,
-		NoAudit:           !o.Audit || o.hasNullTarget(),
+		Profile:           sp.Profile,
+		Trace:             sp.Trace,
+		Replay:            sp.Replay,
+		ClosedLoopClients: sp.Closed,
+		ThinkTime:         sp.Think,
+		Pool:              sp.Pool,
+		Arrivals:          sp.Arrivals,
+		BurstSize:         sp.Burst,
+		Lanes:             cmp.Or(sp.Lanes, sp.Clients),
+		MaxInFlight:       sp.InFlight,
+		Deadline:          sp.Deadline,
+		Warmup:            sp.Warmup,
+		Duration:          sp.Duration,
+		MaxRequests:       sp.Requests,
+		Seed:              sp.Seed,
+		NoAudit:           !sp.Audit || sp.hasNullTarget(),
 		FaultTimes:        faults,
-		SLO:               o.SLO,
-		BusyWait:          o.Precise,
-		WaterfallInterval: o.Waterfall,
-		KeepCoresAwake:    !o.SharesHost() && o.Target.Scheme != "device",
+		SLO:               sp.SLO,
+		BusyWait:          sp.Precise,
+		WaterfallInterval: sp.Waterfall,
+		KeepCoresAwake:    !sp.SharesHost() && sp.Target.Scheme != "device",
 	}
-	if n := o.Target.Connections; !o.Target.ThirdParty && o.Lanes == 0 && n > runtime.GOMAXPROCS(0) {
+	if n := sp.Target.Connections; !sp.Target.ThirdParty && sp.Lanes == 0 && n > runtime.GOMAXPROCS(0) {
 		cfg.Lanes = min(n, drive.MaxLanes) // a lane uses one connection to each Headroom node
 	}
-	if o.isAutoRate() {
+	if sp.isAutoRate() {
 		cfg.ClosedLoopClients = CalibrationClients
 	}
 	return cfg

@@ -64,20 +64,20 @@ func ParseStorage(text, binary string) (Storage, error) {
 }
 
 // setDevice records the storage that --set device=PATH selects, so that the report names it.
-func (o *Spec) setDevice(path string) error {
+func (sp *Spec) setDevice(path string) error {
 	if path == "" {
 		return nil // the records are in memory
 	}
 	spec, err := emulate.ParseSpec(path)
 	emulated := err == nil
 	// Several nodes may share a path only if the device is emulated in memory, which is private to each process.
-	if o.Nodes*max(o.Clusters, 1) > 1 && !(emulated && strings.HasPrefix(spec.Backing, emulate.MemoryPrefix)) {
+	if sp.Nodes*max(sp.Clusters, 1) > 1 && !(emulated && strings.HasPrefix(spec.Backing, emulate.MemoryPrefix)) {
 		return fmt.Errorf("each node needs a device of its own: give --device file:DIR or emulated:PROFILE")
 	}
 	if emulated {
-		s, err := ParseStorage(strings.TrimSuffix(path, ":"+spec.Backing), o.Binary)
+		s, err := ParseStorage(strings.TrimSuffix(path, ":"+spec.Backing), sp.Binary)
 		if err == nil {
-			o.Storage.Device, o.NodeFlags["device"] = s.Device, *s.Prefix+spec.Backing
+			sp.Storage.Device, sp.NodeFlags["device"] = s.Device, *s.Prefix+spec.Backing
 		}
 		return err
 	}
@@ -86,7 +86,7 @@ func (o *Spec) setDevice(path string) error {
 		at = filepath.Dir(at)
 	}
 	_, c, why, err := class.Detect(context.Background(), at)
-	o.Storage.Device = result.Device{Spec: "file:" + at, Class: string(c), ClassEvidence: why, Dilation: 1}
+	sp.Storage.Device = result.Device{Spec: "file:" + at, Class: string(c), ClassEvidence: why, Dilation: 1}
 	return err
 }
 

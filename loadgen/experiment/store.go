@@ -8,51 +8,51 @@ import (
 )
 
 // store returns the database that the nodes run. It ignores the error for an unknown name, which useStore reports.
-func (o *Spec) store() *testbed.Store {
-	s, _ := testbed.StoreNamed(o.Store)
+func (sp *Spec) store() *testbed.Store {
+	s, _ := testbed.StoreNamed(sp.Store)
 	return s
 }
 
 // clusterConfig returns the configuration of the nodes that the experiment starts.
-func (o *Spec) clusterConfig() *testbed.Config {
-	return &testbed.Config{Store: o.Store, Nodes: o.Nodes, Binary: o.Binary, Namespace: o.Namespace, Flags: o.NodeFlags,
-		DevicePathPrefix: o.Storage.Prefix, DeviceDir: o.Storage.Dir, Sites: o.Sites}
+func (sp *Spec) clusterConfig() *testbed.Config {
+	return &testbed.Config{Store: sp.Store, Nodes: sp.Nodes, Binary: sp.Binary, Namespace: sp.Namespace, Flags: sp.NodeFlags,
+		DevicePathPrefix: sp.Storage.Prefix, DeviceDir: sp.Storage.Dir, Sites: sp.Sites}
 }
 
 // useStore finds the store's server unless Binary is set, and sets the storage of the nodes; see
 // ParseStorage.
-func (o *Spec) useStore(device string) error {
-	s, err := testbed.StoreNamed(o.Store)
+func (sp *Spec) useStore(device string) error {
+	s, err := testbed.StoreNamed(sp.Store)
 	switch {
 	case err != nil:
 		return err
-	case o.Hosts != nil && o.Hosts.Inventory.Kubernetes != nil && !s.Supports(testbed.FeatureKubernetes):
+	case sp.Hosts != nil && sp.Hosts.Inventory.Kubernetes != nil && !s.Supports(testbed.FeatureKubernetes):
 		return fmt.Errorf("--kubernetes needs --store %s; deploy %s yourself and give --target",
 			testbed.StoresWith(testbed.FeatureKubernetes), s.Name)
-	case o.Hosts != nil && s.HostNeeds(o.clusterConfig()) != nil:
-		o.Binary, _ = s.Find() // a missing local binary is no error, because only the hosts need it
-	case o.Hosts != nil:
-		o.Binary = o.Hosts.Programs.Paths[host.NodeProgram]
-	case o.Binary == "":
-		if o.Binary, err = s.Find(); err != nil {
+	case sp.Hosts != nil && s.HostNeeds(sp.clusterConfig()) != nil:
+		sp.Binary, _ = s.Find() // a missing local binary is no error, because only the hosts need it
+	case sp.Hosts != nil:
+		sp.Binary = sp.Hosts.Programs.Paths[host.NodeProgram]
+	case sp.Binary == "":
+		if sp.Binary, err = s.Find(); err != nil {
 			return err
 		}
 	}
 	if device != "dram" && !s.Supports(testbed.FeatureDevices) {
 		return fmt.Errorf("--device %s: %s keeps its records in memory", device, s.Name)
 	}
-	o.Storage, err = o.Hosts.ParseStorage(device, o.Binary)
+	sp.Storage, err = sp.Hosts.ParseStorage(device, sp.Binary)
 	return err
 }
 
 // CheckStore rejects the options that the store does not support.
-func (o *Spec) CheckStore() error {
-	s := o.store()
+func (sp *Spec) CheckStore() error {
+	s := sp.store()
 	switch {
-	case o.Nodes == 0 && s.Name != testbed.Stores[0]:
+	case sp.Nodes == 0 && s.Name != testbed.Stores[0]:
 		return fmt.Errorf("--store %s chooses the servers that the generator starts: give --local-nodes or --hosts instead of --target", s.Name)
-	case (o.Clusters > 1 || o.Sites != nil) && !s.Supports(testbed.FeatureMultiSite):
+	case (sp.Clusters > 1 || sp.Sites != nil) && !s.Supports(testbed.FeatureMultiSite):
 		return fmt.Errorf("--clusters and --sites need --store %s", testbed.StoresWith(testbed.FeatureMultiSite))
 	}
-	return s.Check(o.clusterConfig())
+	return s.Check(sp.clusterConfig())
 }

@@ -44,24 +44,24 @@ var flagNames = []string{"target-user", "target-password-file", "target-sentinel
 	"target-tls", "target-ca", "target-server-name", "target-cert", "target-key"}
 
 // Add registers the flags.
-func (l *Flags) Add(f *pflag.FlagSet) {
-	l.flags = f
-	f.StringVar(&l.user, "target-user", "", "`USER` name for Redis, memcached or Aerospike (or "+UserEnvVar+")")
-	f.StringVar(&l.passwordFile, "target-password-file", "", "`FILE` with the user's password, - for standard input (or "+PasswordEnvVar+"): a password in --target is visible in the process list")
-	f.StringVar(&l.sentinelUser, "target-sentinel-user", "", "`USER` name for the Sentinels, if they have users of their own")
-	f.StringVar(&l.sentinelPasswordFile, "target-sentinel-password-file", "", "`FILE` with the Sentinels' password, if it differs from the primary's (or "+SentinelPasswordEnvVar+")")
-	f.BoolVar(&l.tls, "target-tls", false, "connect to Redis, memcached or Aerospike over TLS")
-	f.StringVar(&l.tlsFiles.CA, "target-ca", "",
+func (fl *Flags) Add(f *pflag.FlagSet) {
+	fl.flags = f
+	f.StringVar(&fl.user, "target-user", "", "`USER` name for Redis, memcached or Aerospike (or "+UserEnvVar+")")
+	f.StringVar(&fl.passwordFile, "target-password-file", "", "`FILE` with the user's password, - for standard input (or "+PasswordEnvVar+"): a password in --target is visible in the process list")
+	f.StringVar(&fl.sentinelUser, "target-sentinel-user", "", "`USER` name for the Sentinels, if they have users of their own")
+	f.StringVar(&fl.sentinelPasswordFile, "target-sentinel-password-file", "", "`FILE` with the Sentinels' password, if it differs from the primary's (or "+SentinelPasswordEnvVar+")")
+	f.BoolVar(&fl.tls, "target-tls", false, "connect to Redis, memcached or Aerospike over TLS")
+	f.StringVar(&fl.tlsFiles.CA, "target-ca", "",
 		"`FILE` (PEM) of the authority that signed the server's certificate (default the system's)")
-	f.StringVar(&l.tlsFiles.ServerName, "target-server-name", "", "`NAME` in the server's certificate, if it differs from the host name")
-	f.StringVar(&l.tlsFiles.Cert, "target-cert", "", "`FILE` (PEM) with the client certificate")
-	f.StringVar(&l.tlsFiles.Key, "target-key", "", "`FILE` (PEM) with the private key of the client certificate")
+	f.StringVar(&fl.tlsFiles.ServerName, "target-server-name", "", "`NAME` in the server's certificate, if it differs from the host name")
+	f.StringVar(&fl.tlsFiles.Cert, "target-cert", "", "`FILE` (PEM) with the client certificate")
+	f.StringVar(&fl.tlsFiles.Key, "target-key", "", "`FILE` (PEM) with the private key of the client certificate")
 }
 
 // RejectIfSet returns an error if any of the flags was set. Call it when there is no third-party target.
-func (l *Flags) RejectIfSet() error {
+func (fl *Flags) RejectIfSet() error {
 	for _, name := range flagNames {
-		if l.flags.Changed(name) {
+		if fl.flags.Changed(name) {
 			return fmt.Errorf("--%s applies only to redis://, memcached:// and aerospike:// targets", name)
 		}
 	}
@@ -69,25 +69,25 @@ func (l *Flags) RejectIfSet() error {
 }
 
 // Apply calls FillSpec if spec is a third-party target, and RejectIfSet otherwise.
-func (l *Flags) Apply(spec *target.Spec, insecure bool) error {
+func (fl *Flags) Apply(spec *target.Spec, insecure bool) error {
 	if !spec.ThirdParty {
-		return l.RejectIfSet()
+		return fl.RejectIfSet()
 	}
-	return l.FillSpec(spec, insecure)
+	return fl.FillSpec(spec, insecure)
 }
 
 // FillSpec sets the user, the password and the TLS configuration of spec, whatever its scheme.
-func (l *Flags) FillSpec(spec *target.Spec, insecure bool) error {
-	if err := l.setCredentials(spec); err != nil {
+func (fl *Flags) FillSpec(spec *target.Spec, insecure bool) error {
+	if err := fl.setCredentials(spec); err != nil {
 		return err
 	}
-	if err := l.setSentinelCredentials(spec); err != nil {
+	if err := fl.setSentinelCredentials(spec); err != nil {
 		return err
 	}
-	if l.tls || spec.TLS != nil || l.tlsFiles != (target.TLSFiles{}) {
-		l.tlsFiles.Insecure = insecure
+	if fl.tls || spec.TLS != nil || fl.tlsFiles != (target.TLSFiles{}) {
+		fl.tlsFiles.Insecure = insecure
 		var err error
-		if spec.TLS, err = l.tlsFiles.Load(); err != nil {
+		if spec.TLS, err = fl.tlsFiles.Load(); err != nil {
 			return fmt.Errorf("TLS of the target: %w", err)
 		}
 	}
@@ -96,16 +96,16 @@ func (l *Flags) FillSpec(spec *target.Spec, insecure bool) error {
 
 // setCredentials sets the user and the password of spec from the flags or the address, or else from the environment. A
 // flag that conflicts with the address is an error.
-func (l *Flags) setCredentials(spec *target.Spec) error {
+func (fl *Flags) setCredentials(spec *target.Spec) error {
 	switch {
-	case l.user != "" && spec.User != "" && l.user != spec.User:
+	case fl.user != "" && spec.User != "" && fl.user != spec.User:
 		return errors.New("--target-user, but the target's address has another user: give one")
-	case l.user != "":
-		spec.User = l.user
+	case fl.user != "":
+		spec.User = fl.user
 	case spec.User == "" && spec.Password.Empty():
 		spec.User = os.Getenv(UserEnvVar)
 	}
-	if l.passwordFile == "" {
+	if fl.passwordFile == "" {
 		if spec.Password.Empty() {
 			spec.Password = address.NewSecret(os.Getenv(PasswordEnvVar))
 		}
@@ -114,7 +114,7 @@ func (l *Flags) setCredentials(spec *target.Spec) error {
 	if !spec.Password.Empty() {
 		return errors.New("--target-password-file, but the target's address has a password, too: give one")
 	}
-	password, err := readPassword(l.passwordFile)
+	password, err := readPassword(fl.passwordFile)
 	if err != nil {
 		return fmt.Errorf("--target-password-file: %w", err)
 	}
@@ -123,20 +123,20 @@ func (l *Flags) setCredentials(spec *target.Spec) error {
 }
 
 // setSentinelCredentials sets the Sentinels' own credentials.
-func (l *Flags) setSentinelCredentials(spec *target.Spec) (err error) {
+func (fl *Flags) setSentinelCredentials(spec *target.Spec) (err error) {
 	if spec.Sentinel == "" {
-		if l.sentinelUser+l.sentinelPasswordFile != "" {
+		if fl.sentinelUser+fl.sentinelPasswordFile != "" {
 			return errors.New("--target-sentinel-user and --target-sentinel-password-file need a target with ?sentinel=NAME")
 		}
 		return nil
 	}
 	password := os.Getenv(SentinelPasswordEnvVar)
-	if l.sentinelPasswordFile != "" {
-		if password, err = readPassword(l.sentinelPasswordFile); err != nil {
+	if fl.sentinelPasswordFile != "" {
+		if password, err = readPassword(fl.sentinelPasswordFile); err != nil {
 			return fmt.Errorf("--target-sentinel-password-file: %w", err)
 		}
 	}
-	spec.SentinelLogin = target.Login{User: l.sentinelUser, Password: address.NewSecret(password)}
+	spec.SentinelLogin = target.Login{User: fl.sentinelUser, Password: address.NewSecret(password)}
 	return nil
 }
 

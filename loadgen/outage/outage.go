@@ -49,11 +49,11 @@ type pendingOutage struct {
 // span returns the start and duration of the outage. The outage ends when the last stalled
 // operation completed or the last failed one was sent, and is never shorter than the
 // longest wait in it.
-func (e *pendingOutage) span() result.Span {
-	if e.Affected() == 0 {
-		return e.Slowest
+func (o *pendingOutage) span() result.Span {
+	if o.Affected() == 0 {
+		return o.Slowest
 	}
-	return result.Span{At: e.First, Length: max(max(e.LastFailed, e.LastStalled)-e.First, e.Slowest.Length)}
+	return result.Span{At: o.First, Length: max(max(o.LastFailed, o.LastStalled)-o.First, o.Slowest.Length)}
 }
 
 type detector struct {

@@ -69,8 +69,8 @@ func describeChange(name string, samples []result.NodeSample) string {
 }
 
 // isExplainedBy reports whether the topology change c happened during the outage, or shortly before or after it.
-func (e *pendingOutage) isExplainedBy(c topologyChange) bool {
-	s := e.span()
+func (o *pendingOutage) isExplainedBy(c topologyChange) bool {
+	s := o.span()
 	return c.at >= s.At-changeWindowBefore && c.at <= s.End()+changeWindowAfter
 }
 
@@ -85,9 +85,9 @@ func longestExplainedBy(list []*pendingOutage, c topologyChange) int {
 	return best
 }
 
-func (e *pendingOutage) addChange(what string) {
-	if len(e.topologyChanges) < maxChangesPerOutage && !slices.Contains(e.topologyChanges, what) {
-		e.topologyChanges = append(e.topologyChanges, what)
+func (o *pendingOutage) addChange(what string) {
+	if len(o.topologyChanges) < maxChangesPerOutage && !slices.Contains(o.topologyChanges, what) {
+		o.topologyChanges = append(o.topologyChanges, what)
 	}
 }
 

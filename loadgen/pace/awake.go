@@ -30,9 +30,9 @@ func KeepAwake() (*CPUWakeLock, error) {
 }
 
 // Close lets the cores sleep again. It may be called on nil.
-func (a *CPUWakeLock) Close() error {
-	if a == nil {
+func (l *CPUWakeLock) Close() error {
+	if l == nil {
 		return nil
 	}
-	return a.file.Close()
+	return l.file.Close()
 }

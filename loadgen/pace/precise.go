@@ -29,17 +29,17 @@ func NewSpinWaiter(c Clock) *SpinWaiter {
 
 // WaitUntil waits until the clock reaches at, but returns early after about 200 us so that the caller can do
 // other work.
-func (p *SpinWaiter) WaitUntil(at time.Duration) {
-	left := at - p.clock.Now()
+func (w *SpinWaiter) WaitUntil(at time.Duration) {
+	left := at - w.clock.Now()
 	if left > spinDuration {
 		linux.Nanosleep(min(left-spinDuration, maxSleep)) // if a signal ends it early, the caller calls again
 	}
 	if left > spinDuration+maxSleep {
 		return
 	}
-	for p.clock.Now() < at {
+	for w.clock.Now() < at {
 	}
 }
 
 // Close unlocks the goroutine from its thread.
-func (p *SpinWaiter) Close() { runtime.UnlockOSThread() }
+func (w *SpinWaiter) Close() { runtime.UnlockOSThread() }

@@ -16,35 +16,35 @@ type delayQueue struct {
 	queuedBytes int
 }
 
-func (l *delayQueue) isEmpty() bool { return l.head == len(l.bursts) }
+func (q *delayQueue) isEmpty() bool { return q.head == len(q.bursts) }
 
 // push appends a burst. It returns false if the queue is full.
-func (l *delayQueue) push(p queuedBurst) bool {
-	if l.queuedBytes+len(p.data) > maxQueueBytes {
+func (q *delayQueue) push(p queuedBurst) bool {
+	if q.queuedBytes+len(p.data) > maxQueueBytes {
 		return false
 	}
-	if l.head > 64 && 2*l.head > len(l.bursts) { // more than half of the slice is unused
-		n := copy(l.bursts, l.bursts[l.head:])
-		clear(l.bursts[n:])
-		l.bursts, l.head = l.bursts[:n], 0
+	if q.head > 64 && 2*q.head > len(q.bursts) { // more than half of the slice is unused
+		n := copy(q.bursts, q.bursts[q.head:])
+		clear(q.bursts[n:])
+		q.bursts, q.head = q.bursts[:n], 0
 	}
-	l.bursts = append(l.bursts, p)
-	l.queuedBytes += len(p.data)
+	q.bursts = append(q.bursts, p)
+	q.queuedBytes += len(p.data)
 	return true
 }
 
 // pop removes and returns the first burst if it is due. Otherwise it returns the time until then,
 // or a wait of zero if the queue is empty.
-func (l *delayQueue) pop(now time.Time) (p queuedBurst, wait time.Duration, ok bool) {
-	if l.isEmpty() {
+func (q *delayQueue) pop(now time.Time) (p queuedBurst, wait time.Duration, ok bool) {
+	if q.isEmpty() {
 		return p, 0, false
 	}
-	p = l.bursts[l.head]
-	if wait = p.arrivedAt.Add(l.latency).Sub(now); wait > 0 {
+	p = q.bursts[q.head]
+	if wait = p.arrivedAt.Add(q.latency).Sub(now); wait > 0 {
 		return queuedBurst{}, wait, false
 	}
-	l.bursts[l.head] = queuedBurst{}
-	l.head++
-	l.queuedBytes -= len(p.data)
+	q.bursts[q.head] = queuedBurst{}
+	q.head++
+	q.queuedBytes -= len(p.data)
 	return p, 0, true
 }

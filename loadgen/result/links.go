@@ -42,7 +42,7 @@ type ClusterComparison struct {
 }
 
 // Bad counts the records that differ, were lost or were resurrected.
-func (r *ClusterComparison) Bad() int64 { return r.Diverged + r.Lost + r.Resurrected }
+func (c *ClusterComparison) Bad() int64 { return c.Diverged + c.Lost + c.Resurrected }
 
 // LinkLag is the replication lag in one direction. It is measured with marker records, which are
 // written to one cluster ten times a second and read from the other. The percentiles omit markers

@@ -80,22 +80,22 @@ type Command struct {
 type Commands []Command
 
 // Total returns the sum of the counts.
-func (list Commands) Total() (n int64) {
-	for _, c := range list {
+func (cm Commands) Total() (n int64) {
+	for _, c := range cm {
 		n += c.Count
 	}
 	return n
 }
 
 // String lists the most frequent commands with their counts: "GET 12, SET 3".
-func (list Commands) String() string {
+func (cm Commands) String() string {
 	const shown = 12
 	var parts []string
-	for _, c := range list[:min(len(list), shown)] {
+	for _, c := range cm[:min(len(cm), shown)] {
 		parts = append(parts, fmt.Sprintf("%s %d", c.Name, c.Count))
 	}
-	if len(list) > shown {
-		parts = append(parts, fmt.Sprintf("others %d", list[shown:].Total()))
+	if len(cm) > shown {
+		parts = append(parts, fmt.Sprintf("others %d", cm[shown:].Total()))
 	}
 	return strings.Join(parts, ", ")
 }

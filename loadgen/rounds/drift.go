@@ -86,25 +86,25 @@ func (d drift) speedRange() *result.SpeedRange {
 
 // isCPUBound reports whether the maximum throughput of a series follows the machine's speed. One that a device limits
 // does not. An emulator uses CPU time itself, so busy nodes say nothing about an emulated device.
-func (c *Series) isCPUBound() bool {
-	if c.isEmulated() {
+func (sr *Series) isCPUBound() bool {
+	if sr.isEmulated() {
 		return false
 	}
-	limitedByGenerator := c.InFlight > 0 && c.LimitedBy(0) == result.ByGenerator
-	return c.peakUtilization() >= MinBoundUtilization || limitedByGenerator
+	limitedByGenerator := sr.InFlight > 0 && sr.LimitedBy(0) == result.ByGenerator
+	return sr.peakUtilization() >= MinBoundUtilization || limitedByGenerator
 }
 
 // peakUtilization returns the median utilization of the nodes' CPUs at the maximum throughput, or 0 if it is unknown.
-func (c *Series) peakUtilization() float64 {
-	list := valuesOf(c.samplesAt(0), func(s *Sample) float64 { return s.NodeUtilization })
+func (sr *Series) peakUtilization() float64 {
+	list := valuesOf(sr.samplesAt(0), func(s *Sample) float64 { return s.NodeUtilization })
 	if len(list) == 0 {
 		return 0
 	}
 	return numeric.Median(list)
 }
 
-func (c *Series) isEmulated() bool {
-	return c.Device != nil && (c.Device.Profile != "" || c.Device.Dilation > 1)
+func (sr *Series) isEmulated() bool {
+	return sr.Device != nil && (sr.Device.Profile != "" || sr.Device.Dilation > 1)
 }
 
 // ratePerCore estimates the throughput of one load at the machine's typical speed.

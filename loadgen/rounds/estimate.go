@@ -124,8 +124,8 @@ func winsorizedLogs(values []float64, k int) (logs []float64) {
 // LimitedBy returns the interference that limited at least half of the slices of a load. If several kinds did that
 // together, it returns the most frequent one. It blames outside causes only if they alone limited half of the slices,
 // because callers raise an alarm for those.
-func (c *Series) LimitedBy(load float64) (by result.Interference) {
-	samples, count := c.samplesAt(load), map[result.Interference]int{}
+func (sr *Series) LimitedBy(load float64) (by result.Interference) {
+	samples, count := sr.samplesAt(load), map[result.Interference]int{}
 	external := 0
 	for _, s := range samples {
 		count[s.LimitedBy]++
@@ -148,8 +148,8 @@ func (c *Series) LimitedBy(load float64) (by result.Interference) {
 }
 
 // loads returns the distinct loads of the samples in ascending order.
-func (c *Series) loads() (list []float64) {
-	for _, s := range c.Samples {
+func (sr *Series) loads() (list []float64) {
+	for _, s := range sr.Samples {
 		list = append(list, s.Load)
 	}
 	slices.Sort(list)
@@ -158,17 +158,17 @@ func (c *Series) loads() (list []float64) {
 
 // unlimitedSamples returns the slices of a load without those that the test rig limited, whose delays are not the
 // server's. If too few remain, it returns all, which give a bound. It omits no slice in which operations failed.
-func (c *Series) unlimitedSamples(load float64) []Sample {
-	unlimited := slices.DeleteFunc(c.samplesAt(load), func(s Sample) bool { return s.LimitedBy != "" && s.Failures == 0 })
-	if len(unlimited) < minSlices && c.LimitedBy(load) != "" {
-		return c.samplesAt(load)
+func (sr *Series) unlimitedSamples(load float64) []Sample {
+	unlimited := slices.DeleteFunc(sr.samplesAt(load), func(s Sample) bool { return s.LimitedBy != "" && s.Failures == 0 })
+	if len(unlimited) < minSlices && sr.LimitedBy(load) != "" {
+		return sr.samplesAt(load)
 	}
 	return unlimited
 }
 
 // typicalSample returns the slice of a load that has the median CPU time per operation.
-func (c *Series) typicalSample(load float64) Sample {
-	samples := c.unlimitedSamples(load)
+func (sr *Series) typicalSample(load float64) Sample {
+	samples := sr.unlimitedSamples(load)
 	slices.SortStableFunc(samples, func(a, b Sample) int { return cmp.Compare(a.CPUUS, b.CPUUS) })
 	known := max(slices.IndexFunc(samples, func(s Sample) bool { return s.CPUUS > 0 }), 0)
 	return samples[(known+len(samples))/2]
@@ -176,9 +176,9 @@ func (c *Series) typicalSample(load float64) Sample {
 
 // DropAtypicalRuns keeps the run folder of each load's typical slice, whose CPU time per operation is the median. It
 // removes the other folders from the samples, and returns them.
-func (c *Series) DropAtypicalRuns() (dirs []string) {
-	for i := range c.Samples {
-		if s := &c.Samples[i]; s.Dir != "" && s.Step != c.typicalSample(s.Load).Step {
+func (sr *Series) DropAtypicalRuns() (dirs []string) {
+	for i := range sr.Samples {
+		if s := &sr.Samples[i]; s.Dir != "" && s.Step != sr.typicalSample(s.Load).Step {
 			dirs, s.Dir = append(dirs, s.Dir), ""
 		}
 	}
@@ -197,9 +197,9 @@ type loadPoint struct {
 }
 
 // summarizeLoad summarizes the samples of one load, without correcting for time dilation.
-func (c *Series) summarizeLoad(load float64, d drift) loadPoint {
-	p := loadPoint{load: load, limitedBy: c.LimitedBy(load), typical: c.typicalSample(load)}
-	if load == 0 && c.isLimitedByConcurrency() {
+func (sr *Series) summarizeLoad(load float64, d drift) loadPoint {
+	p := loadPoint{load: load, limitedBy: sr.LimitedBy(load), typical: sr.typicalSample(load)}
+	if load == 0 && sr.isLimitedByConcurrency() {
 		p.limitedBy = cmp.Or(p.limitedBy, result.ByConcurrency)
 	}
 	mark := func(e *result.Estimate) *result.Estimate {
@@ -209,12 +209,12 @@ func (c *Series) summarizeLoad(load float64, d drift) loadPoint {
 		return e
 	}
 
-	p.opsPerCore = mark(new(d.ratePerCore(c, load)))
-	if cpu := d.cpuPerOp(c, load); cpu.Value > 0 {
+	p.opsPerCore = mark(new(d.ratePerCore(sr, load)))
+	if cpu := d.cpuPerOp(sr, load); cpu.Value > 0 {
 		p.cpuPerOp = mark(&cpu)
 	}
 
-	samples := c.unlimitedSamples(load)
+	samples := sr.unlimitedSamples(load)
 	latency := func(kind func(s *Sample) Percentiles) result.Latency {
 		var list []Histogram
 		for i := range samples {

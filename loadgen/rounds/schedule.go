@@ -53,9 +53,13 @@ type Series struct {
 
 // Validate returns an error if the Series is incomplete, for example without samples of the closed loop or of
 // ReferenceLoad. It is meant for a Series that was read from a file.
-func (c *Series) Validate() error {
-	if c.Cores < 1 || len(c.samplesAt(c.ReferenceLoad)) == 0 || c.Role == RoleCompared && (!(c.ReferenceLoad > 0) || c.loads()[0] != 0) {
-		return fmt.Errorf("the rounds of %q are incomplete", c.Name)
+func (sr *Series) Validate() error {
+	isComplete := sr.Cores >= 1 && len(sr.samplesAt(sr.ReferenceLoad)) > 0
+	if isComplete && sr.Role == RoleCompared {
+		isComplete = sr.ReferenceLoad > 0 && sr.loads()[0] == 0
+	}
+	if !isComplete {
+		return fmt.Errorf("the rounds of %q are incomplete", sr.Name)
 	}
 	return nil
 }
@@ -236,8 +240,8 @@ func (s *roundScheduler) saturate(i int) (opsPerSec float64, err error) {
 
 // isLimitedByConcurrency reports whether more requests in flight might raise the maximum throughput. It relies on the
 // utilization in the rounds, because a passing disturbance can make the CPUs look busy in the pilot slices.
-func (c *Series) isLimitedByConcurrency() bool {
-	return c.InFlight > 0 && !c.ReachedPlateau && c.peakUtilization() < MinBoundUtilization/minDoublingGain
+func (sr *Series) isLimitedByConcurrency() bool {
+	return sr.InFlight > 0 && !sr.ReachedPlateau && sr.peakUtilization() < MinBoundUtilization/minDoublingGain
 }
 
 // runPilot returns the highest throughput and the highest utilization of a few closed loops.
@@ -423,16 +427,16 @@ func (s *roundScheduler) isPrecise() bool {
 	return true
 }
 
-func (c *Series) dilation() float64 {
-	if c.Device == nil {
+func (sr *Series) dilation() float64 {
+	if sr.Device == nil {
 		return 1
 	}
-	return max(c.Device.Dilation, 1)
+	return max(sr.Device.Dilation, 1)
 }
 
 // samplesAt returns the samples of one load, by round.
-func (c *Series) samplesAt(load float64) []Sample {
-	return slices.DeleteFunc(slices.Clone(c.Samples), func(s Sample) bool { return s.Load != load })
+func (sr *Series) samplesAt(load float64) []Sample {
+	return slices.DeleteFunc(slices.Clone(sr.Samples), func(s Sample) bool { return s.Load != load })
 }
 
 // metBy reports whether two latencies are finite and within the limits.

@@ -71,7 +71,7 @@ type loadPoints []loadPoint
 // toRealTime converts the points of a time-dilated device to real time. A dilated run measures only the device's part
 // of each result, so the node's part is taken from the in-memory points at the same CPU utilization. If the node is the
 // bottleneck, the loads are lowered to the same shares of its maximum.
-func (list loadPoints) toRealTime(c *Series, memory loadPoints, deviceCPUUS float64) (out loadPoints) {
+func (l loadPoints) toRealTime(c *Series, memory loadPoints, deviceCPUUS float64) (out loadPoints) {
 	slowdown := 1.0 // the factor by which a real device raises the node's CPU time
 	if cpu := memory[0].cpuPerOp; cpu != nil {
 		slowdown += deviceCPUUS / cpu.Value
@@ -80,7 +80,7 @@ func (list loadPoints) toRealTime(c *Series, memory loadPoints, deviceCPUUS floa
 	if idle := memory[1].all.P50; idle != nil {
 		floor = idle.Value
 	}
-	for _, p := range list {
+	for _, p := range l {
 		node := memory[0]
 		if p.load == 0 {
 			device := mapEstimate(p.opsPerCore, func(v float64) float64 { return v * c.dilation() })
@@ -97,7 +97,7 @@ func (list loadPoints) toRealTime(c *Series, memory loadPoints, deviceCPUUS floa
 		} else {
 			if share := p.typical.Share; share > 0 && out[0].isDerived {
 				p.load = share * max(out[0].opsPerCore.Value, 1)
-				device := list.interpolate(p.load)
+				device := l.interpolate(p.load)
 				p.all, p.reads, p.writes = device.all, device.reads, device.writes
 			}
 			node = memory.interpolate(p.load * slowdown)
@@ -114,8 +114,8 @@ func (list loadPoints) toRealTime(c *Series, memory loadPoints, deviceCPUUS floa
 
 // neighbors returns the nearest open-loop points below and above load. It returns the same point twice if that load was
 // measured exactly, or lies outside the measured range.
-func (list loadPoints) neighbors(load float64) (below, above loadPoint) {
-	open := list[1:]
+func (l loadPoints) neighbors(load float64) (below, above loadPoint) {
+	open := l[1:]
 	i, found := slices.BinarySearchFunc(open, load, func(p loadPoint, load float64) int { return cmp.Compare(p.load, load) })
 	if found || i == 0 {
 		return open[i], open[i]
@@ -124,8 +124,8 @@ func (list loadPoints) neighbors(load float64) (below, above loadPoint) {
 }
 
 // interpolate estimates the latencies at load by linear interpolation between the neighboring points.
-func (list loadPoints) interpolate(load float64) loadPoint {
-	p, above := list.neighbors(load)
+func (l loadPoints) interpolate(load float64) loadPoint {
+	p, above := l.neighbors(load)
 	if above.load == p.load {
 		return p
 	}
@@ -137,14 +137,14 @@ func (list loadPoints) interpolate(load float64) loadPoint {
 }
 
 // curve converts the points to their stored form.
-func (c *Series) curve(list loadPoints, limits Limits) result.Curve {
-	out := result.Curve{Name: c.Name, Device: c.Device, Nodes: c.Nodes, Cores: c.Cores,
-		Summary: &result.CurveSummary{OpsPerSecPerCore: *list[0].opsPerCore, CPUUS: list[0].cpuPerOp, LoadPerCore: c.ReferenceLoad,
-			InFlight: c.InFlight}}
+func (sr *Series) curve(list loadPoints, limits Limits) result.Curve {
+	out := result.Curve{Name: sr.Name, Device: sr.Device, Nodes: sr.Nodes, Cores: sr.Cores,
+		Summary: &result.CurveSummary{OpsPerSecPerCore: *list[0].opsPerCore, CPUUS: list[0].cpuPerOp, LoadPerCore: sr.ReferenceLoad,
+			InFlight: sr.InFlight}}
 	for _, p := range list {
 		at := result.CurvePoint{
 			Dir:               p.typical.Dir,
-			OpsPerSec:         p.load * float64(c.Cores),
+			OpsPerSec:         p.load * float64(sr.Cores),
 			P50US:             valueOf(p.all.P50),
 			P99US:             valueOf(p.all.P99),
 			P50:               p.all.P50,
@@ -157,11 +157,11 @@ func (c *Series) curve(list loadPoints, limits Limits) result.Curve {
 		}
 		if p.load == 0 { // a closed loop cannot show that it met a latency limit
 			at.ClosedLoop, at.MeetsLimits = true, limits == Limits{}
-			at.OpsPerSec, at.LimitedBy = p.opsPerCore.Value*float64(c.Cores), p.opsPerCore.LimitedBy
+			at.OpsPerSec, at.LimitedBy = p.opsPerCore.Value*float64(sr.Cores), p.opsPerCore.LimitedBy
 		} else if at.P99 != nil {
 			at.LimitedBy = at.P99.LimitedBy
 		}
-		if s := out.Summary; p.load == c.ReferenceLoad {
+		if s := out.Summary; p.load == sr.ReferenceLoad {
 			s.P50US, s.P99US, s.LoadCPUUS = at.P50, at.P99, p.cpuPerOp
 		}
 		out.Points = append(out.Points, at)

@@ -152,9 +152,9 @@ func (c *curveStudy) openSessions(ctx context.Context, i int) error {
 	return nil
 }
 
-func (k *Contender) sharesNodesWith(other Contender) bool {
-	a, b := k.Spec, other.Spec
-	return k.CanShareNodes && other.CanShareNodes && a.Nodes == b.Nodes && a.Storage.Spec == b.Storage.Spec &&
+func (c *Contender) sharesNodesWith(other Contender) bool {
+	a, b := c.Spec, other.Spec
+	return c.CanShareNodes && other.CanShareNodes && a.Nodes == b.Nodes && a.Storage.Spec == b.Storage.Spec &&
 		maps.Equal(a.NodeFlags, b.NodeFlags)
 }
 
@@ -233,9 +233,9 @@ func latencyInterference(by result.Interference, cpus ...result.CPUShares) resul
 
 // nodeUtilization returns the busy share of the CPUs that limit the nodes. A primary can be saturated while its replica
 // is idle, and local nodes can use only the time that other processes leave them.
-func (k *Contender) nodeUtilization(s *rounds.Sample) float64 {
-	coresPerNode := max(float64(k.Cores)/float64(max(k.Spec.Nodes, 1)), 1)
-	busy := max(s.BusiestNodeCores/coresPerNode, s.CPUUS*s.OpsPerSec/1e6/float64(k.Cores))
+func (c *Contender) nodeUtilization(s *rounds.Sample) float64 {
+	coresPerNode := max(float64(c.Cores)/float64(max(c.Spec.Nodes, 1)), 1)
+	busy := max(s.BusiestNodeCores/coresPerNode, s.CPUUS*s.OpsPerSec/1e6/float64(c.Cores))
 	if u := s.CPUUse; u != nil {
 		busy = max(busy, u.Nodes.Own+u.Nodes.Others+u.Nodes.Steal)
 	}

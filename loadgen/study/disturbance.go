@@ -58,22 +58,22 @@ func findDisturbance(s *result.Summary, tests []result.LimitTest, overloaded boo
 
 // reviewFailure decides whether the failed probe p is repeated, and sets its outcome. A probe that is not repeated
 // counts against the target unless the generator is at fault.
-func (n *kneeSearch) reviewFailure(p *result.Probe, d disturbance, overloaded bool) {
+func (k *kneeSearch) reviewFailure(p *result.Probe, d disturbance, overloaded bool) {
 	if p.Phase == result.PhaseOverload { // it is meant to fail
 		return
 	}
 	total, inARow := 0, 0
-	for _, q := range n.doc.Probes {
+	for _, q := range k.doc.Probes {
 		if q.RepeatedByNext {
 			total, inARow = total+1, inARow+1
 		} else {
 			inARow = 0
 		}
 	}
-	mayRepeat := total < maxRepeats && inARow < maxRepeatsPerStep && n.search.CanRepeat(time.Since(n.start))
+	mayRepeat := total < maxRepeats && inARow < maxRepeatsPerStep && k.search.CanRepeat(time.Since(k.start))
 	switch {
 	case d.text == "":
-		p.RepeatedByNext = mayRepeat && inARow == 0 && !overloaded && n.mayBeLatencyDrift(p)
+		p.RepeatedByNext = mayRepeat && inARow == 0 && !overloaded && k.mayBeLatencyDrift(p)
 		return
 	case mayRepeat:
 		p.Outcome, p.RepeatedByNext = result.Disturbed, true
@@ -87,17 +87,17 @@ func (n *kneeSearch) reviewFailure(p *result.Probe, d disturbance, overloaded bo
 // mayBeLatencyDrift reports whether a failure may come from a drift of the target's latency rather than from the load. That
 // is the case if a much higher rate has passed. The first failure of a search also counts as surprising, because it
 // sets the upper bound for all later probes.
-func (n *kneeSearch) mayBeLatencyDrift(p *result.Probe) bool {
-	if n.kneeSpec.DuringFault != "" || p.Phase == result.PhaseRecovery {
+func (k *kneeSearch) mayBeLatencyDrift(p *result.Probe) bool {
+	if k.kneeSpec.DuringFault != "" || p.Phase == result.PhaseRecovery {
 		return false
 	}
-	_, highest := n.doc.PassedRateRange()
-	return p.RateOpsPerSec <= maxPlausibleDrop*highest || p.Phase == result.PhaseProbe && n.lowestFailedProbe == nil
+	_, highest := k.doc.PassedRateRange()
+	return p.RateOpsPerSec <= maxPlausibleDrop*highest || p.Phase == result.PhaseProbe && k.lowestFailedProbe == nil
 }
 
 // disturbanceVerdicts names the cause of the last disturbed probe.
-func (n *kneeSearch) disturbanceVerdicts() []result.Verdict {
-	disturbed := slices.DeleteFunc(slices.Clone(n.doc.Probes), func(p result.Probe) bool { return p.Disturbance == "" })
+func (k *kneeSearch) disturbanceVerdicts() []result.Verdict {
+	disturbed := slices.DeleteFunc(slices.Clone(k.doc.Probes), func(p result.Probe) bool { return p.Disturbance == "" })
 	if len(disturbed) == 0 {
 		return nil
 	}
@@ -109,5 +109,5 @@ func (n *kneeSearch) disturbanceVerdicts() []result.Verdict {
 		}
 	}
 	return []result.Verdict{result.RuleDisturbed.Verdictf(level,
-		"a disturbance affected %d of %d probes, %s: in probe %d, %s", len(disturbed), len(n.doc.Probes), effect, last.N, last.Disturbance)}
+		"a disturbance affected %d of %d probes, %s: in probe %d, %s", len(disturbed), len(k.doc.Probes), effect, last.N, last.Disturbance)}
 }

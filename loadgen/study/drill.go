@@ -49,28 +49,28 @@ func (s *drillState) window(r *drive.Report) (from, to int) {
 }
 
 // drillLength returns the maximum length of a probe with the drill.
-func (n *kneeSearch) drillLength() time.Duration {
-	each := n.kneeSpec.Downtime + drillRecoveryTimeout
-	if n.kneeSpec.DuringFault == rollingRestart {
-		each *= time.Duration(n.Spec.Nodes)
+func (k *kneeSearch) drillLength() time.Duration {
+	each := k.kneeSpec.Downtime + drillRecoveryTimeout
+	if k.kneeSpec.DuringFault == rollingRestart {
+		each *= time.Duration(k.Spec.Nodes)
 	}
 	return drillLeadTime + each + drillTailTime
 }
 
 // drillFaults returns a FaultFunc that stops and restarts the drill's nodes one at a time, and waits for full
 // redundancy after each.
-func (n *kneeSearch) drillFaults(s *drillState) experiment.FaultFunc {
+func (k *kneeSearch) drillFaults(s *drillState) experiment.FaultFunc {
 	return func(ctx context.Context, t *experiment.Trial, start time.Duration) {
 		defer s.ended.Store(true)
 		clock := t.Driver.Clock()
-		r := rand.New(rand.NewPCG(n.Spec.Seed+uint64(n.probeNumber), 0xfa17))
+		r := rand.New(rand.NewPCG(k.Spec.Seed+uint64(k.probeNumber), 0xfa17))
 		if !timer.Sleep(ctx, start+drillLeadTime-clock.Now()) {
 			return
 		}
 		s.from = clock.Now() - start
 		s.redundancyRestored = true
-		for _, node := range n.drillNodes() {
-			ok, err := n.failAndRestore(ctx, t, node, r)
+		for _, node := range k.drillNodes() {
+			ok, err := k.failAndRestore(ctx, t, node, r)
 			if err != nil && ctx.Err() == nil {
 				s.err = err
 			}
@@ -84,17 +84,17 @@ func (n *kneeSearch) drillFaults(s *drillState) experiment.FaultFunc {
 	}
 }
 
-func (n *kneeSearch) drillNodes() []string {
-	if n.kneeSpec.DuringFault == rollingRestart {
-		return n.Cluster.Names()
+func (k *kneeSearch) drillNodes() []string {
+	if k.kneeSpec.DuringFault == rollingRestart {
+		return k.Cluster.Names()
 	}
 	return []string{"random"}
 }
 
 // failAndRestore stops one node, brings it back, and reports whether redundancy was restored.
-func (n *kneeSearch) failAndRestore(ctx context.Context, t *experiment.Trial, node string, r *rand.Rand) (restored bool, err error) {
-	action, back := testbed.Action(n.kneeSpec.DuringFault), testbed.Restart
-	if n.kneeSpec.DuringFault == rollingRestart {
+func (k *kneeSearch) failAndRestore(ctx context.Context, t *experiment.Trial, node string, r *rand.Rand) (restored bool, err error) {
+	action, back := testbed.Action(k.kneeSpec.DuringFault), testbed.Restart
+	if k.kneeSpec.DuringFault == rollingRestart {
 		action = testbed.Term
 	}
 	if action == testbed.Stop {
@@ -104,11 +104,11 @@ func (n *kneeSearch) failAndRestore(ctx context.Context, t *experiment.Trial, no
 	if len(hit) == 0 {
 		return false, errors.Join(fmt.Errorf("the drill could not %s %s", action, node), ctx.Err())
 	}
-	if !timer.Sleep(ctx, n.kneeSpec.Downtime) {
+	if !timer.Sleep(ctx, k.kneeSpec.Downtime) {
 		return false, ctx.Err()
 	}
 	if len(t.Inject(ctx, testbed.Fault{Action: back, Node: hit[0]}, r)) == 0 {
 		return false, errors.Join(fmt.Errorf("the drill could not %s %s", back, hit[0]), ctx.Err())
 	}
-	return n.AwaitRedundancy(ctx, drillRecoveryTimeout), ctx.Err()
+	return k.AwaitRedundancy(ctx, drillRecoveryTimeout), ctx.Err()
 }

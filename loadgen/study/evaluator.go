@@ -47,38 +47,38 @@ func newProbeEvaluator(slo []result.Limit, phase string, drill bool, rate float6
 }
 
 // addSecond adds one second's samples and reports whether the probe should continue.
-func (j *probeEvaluator) addSecond(p *drive.Progress) bool {
-	for i := range j.slo {
+func (e *probeEvaluator) addSecond(p *drive.Progress) bool {
+	for i := range e.slo {
 		now := p.SLO[i]
-		j.tests[i].Add(now.Samples-j.previousCounts[i].Samples, now.Beyond-j.previousCounts[i].Beyond)
-		j.previousCounts[i] = now
+		e.tests[i].Add(now.Samples-e.previousCounts[i].Samples, now.Beyond-e.previousCounts[i].Beyond)
+		e.previousCounts[i] = now
 	}
-	if float64(p.OK) < minAchievedShare*j.rate {
-		j.secondsBehind++
+	if float64(p.OK) < minAchievedShare*e.rate {
+		e.secondsBehind++
 	} else {
-		j.secondsBehind = 0
+		e.secondsBehind = 0
 	}
-	if j.drill != nil {
-		return !j.drill.hasEnded()
+	if e.drill != nil {
+		return !e.drill.hasEnded()
 	}
-	if j.endsOnDecision && j.secondsBehind >= overloadSeconds {
-		j.overloadReason = fmt.Sprintf("less than %.0f %% of the rate achieved for %d s", 100*minAchievedShare, overloadSeconds)
+	if e.endsOnDecision && e.secondsBehind >= overloadSeconds {
+		e.overloadReason = fmt.Sprintf("less than %.0f %% of the rate achieved for %d s", 100*minAchievedShare, overloadSeconds)
 		return false
 	}
-	switch j.decide() {
+	switch e.decide() {
 	case result.SLOMissed:
-		return !j.endsOnDecision && !j.endsOnlyOnFailure
+		return !e.endsOnDecision && !e.endsOnlyOnFailure
 	case result.SLOMet:
-		return !j.endsOnDecision
+		return !e.endsOnDecision
 	}
 	return true
 }
 
 // decide combines the tests. The probe passes if all of them pass, and fails if any fails.
-func (j *probeEvaluator) decide() result.Outcome {
+func (e *probeEvaluator) decide() result.Outcome {
 	out := result.SLOMet
-	for i := range j.tests {
-		switch j.tests[i].Decide() {
+	for i := range e.tests {
+		switch e.tests[i].Decide() {
 		case result.SLOMissed:
 			return result.SLOMissed
 		case result.Undecided:
@@ -90,14 +90,14 @@ func (j *probeEvaluator) decide() result.Outcome {
 
 // finish evaluates the whole probe and sets its tests. lean is the outcome that the observed share
 // of slow operations suggests, even if the sequential test is undecided.
-func (j *probeEvaluator) finish(r *drive.Report, p *result.Probe) (outcome, lean result.Outcome) {
-	outcome, lean = j.decide(), result.SLOMet
+func (e *probeEvaluator) finish(r *drive.Report, p *result.Probe) (outcome, lean result.Outcome) {
+	outcome, lean = e.decide(), result.SLOMet
 	var words []string
 	tooFewSamples := false
-	for i, l := range j.slo {
-		t := result.LimitTest{Limit: l, Samples: r.SLO[i].Samples, OverLimit: r.SLO[i].Beyond, Outcome: j.tests[i].Decide()}
-		if j.drill != nil {
-			from, to := j.drill.window(r)
+	for i, l := range e.slo {
+		t := result.LimitTest{Limit: l, Samples: r.SLO[i].Samples, OverLimit: r.SLO[i].Beyond, Outcome: e.tests[i].Decide()}
+		if e.drill != nil {
+			from, to := e.drill.window(r)
 			t.Samples, t.OverLimit = r.Blocks[l.Op].CountAbove(from, to, 1000*l.LatencyUS)
 			t.Outcome = result.SLOMet
 			migrating := r.Blocks[drive.AllOps].Percentiles(from, to)
@@ -105,7 +105,7 @@ func (j *probeEvaluator) finish(r *drive.Report, p *result.Probe) (outcome, lean
 		}
 		if t.Samples == 0 || t.OverLimit > l.AllowedOverLimit(t.Samples) {
 			lean = result.SLOMissed
-			if j.drill != nil {
+			if e.drill != nil {
 				t.Outcome = result.SLOMissed
 			}
 		}
@@ -117,16 +117,16 @@ func (j *probeEvaluator) finish(r *drive.Report, p *result.Probe) (outcome, lean
 	}
 	p.Reason = strings.Join(words, "; ")
 	switch {
-	case j.drill != nil:
+	case e.drill != nil:
 		outcome = lean
-		if !j.drill.redundancyRestored {
+		if !e.drill.redundancyRestored {
 			outcome, lean = result.SLOMissed, result.SLOMissed
 			p.Reason += "; redundancy was not restored in time"
 		}
-	case j.overloadReason != "":
+	case e.overloadReason != "":
 		outcome, lean = result.SLOMissed, result.SLOMissed
-		p.Reason = j.overloadReason
-	case j.endsOnlyOnFailure && outcome == result.Undecided:
+		p.Reason = e.overloadReason
+	case e.endsOnlyOnFailure && outcome == result.Undecided:
 		outcome = lean // the probe ran for its full length, so the observed share decides
 	}
 	if outcome == result.SLOMet && tooFewSamples {

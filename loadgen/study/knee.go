@@ -101,121 +101,121 @@ func FindKnee(ctx context.Context, o *experiment.Spec, k *KneeSpec, obs experime
 }
 
 // run performs the search. The document holds the results so far, however the search ends.
-func (n *kneeSearch) run(ctx context.Context) error {
-	o := n.Spec
-	n.doc = result.Knee{Study: newStudy(o, result.KneeFormat, "knee-"+o.Workload.Name), SLO: o.SLO, DuringFault: n.kneeSpec.DuringFault,
-		Probes: []result.Probe{}, BudgetSec: n.kneeSpec.Budget.Seconds(), ConfirmSec: n.kneeSpec.ConfirmDuration.Seconds()}
-	if err := n.save(); err != nil { // detect an unwritable folder before starting anything
+func (k *kneeSearch) run(ctx context.Context) error {
+	o := k.Spec
+	k.doc = result.Knee{Study: newStudy(o, result.KneeFormat, "knee-"+o.Workload.Name), SLO: o.SLO, DuringFault: k.kneeSpec.DuringFault,
+		Probes: []result.Probe{}, BudgetSec: k.kneeSpec.Budget.Seconds(), ConfirmSec: k.kneeSpec.ConfirmDuration.Seconds()}
+	if err := k.save(); err != nil { // detect an unwritable folder before starting anything
 		return err
 	}
-	n.observer.Logf("%s; study folder %s", o.DescribeLoad(), n.dir)
-	if err := n.Open(ctx); err != nil {
+	k.observer.Logf("%s; study folder %s", o.DescribeLoad(), k.dir)
+	if err := k.Open(ctx); err != nil {
 		return err
 	}
-	start := float64(n.kneeSpec.StartRate)
+	start := float64(k.kneeSpec.StartRate)
 	if start == 0 && o.Replay != nil {
 		start = max(float64(o.Replay.Rate()), minReplayStartRate)
 	} else if start == 0 {
-		if err := n.Calibrate(ctx); err != nil {
+		if err := k.Calibrate(ctx); err != nil {
 			return err
 		}
-		start = kneeStartShare * float64(n.ClosedLoopRate)
-		n.observer.Logf("a closed loop of %d clients reaches %v; the search starts at %v",
-			experiment.CalibrationClients, units.RoundDownRate(float64(n.ClosedLoopRate)), units.RoundDownRate(start))
+		start = kneeStartShare * float64(k.ClosedLoopRate)
+		k.observer.Logf("a closed loop of %d clients reaches %v; the search starts at %v",
+			experiment.CalibrationClients, units.RoundDownRate(float64(k.ClosedLoopRate)), units.RoundDownRate(start))
 	}
-	if err := n.CheckRate(units.Rate(start)); err != nil {
+	if err := k.CheckRate(units.Rate(start)); err != nil {
 		return err
 	}
-	n.search = ratesearch.New(n.searchConfig(start))
+	k.search = ratesearch.New(k.searchConfig(start))
 	for {
-		step, ok := n.search.Next(time.Since(n.start))
+		step, ok := k.search.Next(time.Since(k.start))
 		if !ok {
 			break
 		}
-		if err := n.runProbe(ctx, step); err != nil {
-			n.doc.Interrupted = ctx.Err() != nil
-			n.doc.Audit = n.Audit()
-			n.doc.SpentSec = time.Since(n.start).Seconds()
-			n.updateDocument()
-			if n.doc.Interrupted && n.probeNumber > 0 && !errors.Is(err, result.ErrWrite) {
+		if err := k.runProbe(ctx, step); err != nil {
+			k.doc.Interrupted = ctx.Err() != nil
+			k.doc.Audit = k.Audit()
+			k.doc.SpentSec = time.Since(k.start).Seconds()
+			k.updateDocument()
+			if k.doc.Interrupted && k.probeNumber > 0 && !errors.Is(err, result.ErrWrite) {
 				return nil
 			}
 			return err
 		}
-		n.updateDocument()
-		if err := n.save(); err != nil {
+		k.updateDocument()
+		if err := k.save(); err != nil {
 			return err
 		}
 	}
 	// Keep the read-back within the budget, even if the target reads more slowly than it was loaded.
-	if left := max(n.readBackReserve(), n.kneeSpec.Budget-time.Since(n.start)); o.ReadBack > left {
+	if left := max(k.readBackReserve(), k.kneeSpec.Budget-time.Since(k.start)); o.ReadBack > left {
 		o.ReadBack = left
 	}
-	err := n.ReadBack(ctx)
-	n.doc.Audit = n.Audit()
-	n.updateDocument()
+	err := k.ReadBack(ctx)
+	k.doc.Audit = k.Audit()
+	k.updateDocument()
 	return err
 }
 
 // searchConfig returns the configuration of a rate search that begins at the rate start.
-func (n *kneeSearch) searchConfig(start float64) ratesearch.Config {
+func (k *kneeSearch) searchConfig(start float64) ratesearch.Config {
 	cfg := ratesearch.Config{
 		StartRate:        float64(units.RoundDownRate(start)),
-		MaxRate:          float64(n.kneeSpec.MaxRate),
-		Resolution:       n.kneeSpec.Resolution,
-		Budget:           n.kneeSpec.Budget - n.readBackReserve(),
-		MaxProbeDuration: n.kneeSpec.MaxProbeDuration,
-		ConfirmDuration:  n.kneeSpec.ConfirmDuration,
+		MaxRate:          float64(k.kneeSpec.MaxRate),
+		Resolution:       k.kneeSpec.Resolution,
+		Budget:           k.kneeSpec.Budget - k.readBackReserve(),
+		MaxProbeDuration: k.kneeSpec.MaxProbeDuration,
+		ConfirmDuration:  k.kneeSpec.ConfirmDuration,
 		StepOverhead:     kneeWarmup + time.Second,
-		Hysteresis:       n.kneeSpec.Hysteresis && n.kneeSpec.DuringFault == "",
+		Hysteresis:       k.kneeSpec.Hysteresis && k.kneeSpec.DuringFault == "",
 	}
-	if n.kneeSpec.DuringFault != "" {
-		cfg.MaxProbeDuration = max(cfg.MaxProbeDuration, n.drillLength())
+	if k.kneeSpec.DuringFault != "" {
+		cfg.MaxProbeDuration = max(cfg.MaxProbeDuration, k.drillLength())
 		cfg.StepsEndEarly, cfg.ConfirmDuration = true, cfg.MaxProbeDuration // a second drill confirms the resulting rate
 		cfg.InitialStepEstimate = drillLeadTime +
-			time.Duration(len(n.drillNodes()))*(n.kneeSpec.Downtime+assumedRecoveryTime) + drillTailTime
+			time.Duration(len(k.drillNodes()))*(k.kneeSpec.Downtime+assumedRecoveryTime) + drillTailTime
 	}
 	return cfg
 }
 
 // readBackReserve returns the part of the budget that is reserved for the final read-back.
-func (n *kneeSearch) readBackReserve() time.Duration {
-	if !n.Audit().Enabled {
+func (k *kneeSearch) readBackReserve() time.Duration {
+	if !k.Audit().Enabled {
 		return 0
 	}
-	return min(n.Spec.ReadBack, time.Duration(3*n.LoadSec*float64(time.Second))+time.Second)
+	return min(k.Spec.ReadBack, time.Duration(3*k.LoadSec*float64(time.Second))+time.Second)
 }
 
-func (n *kneeSearch) save() error {
-	n.doc.SpentSec = time.Since(n.start).Seconds()
-	return result.WriteStudy(n.dir, result.KneeFile, &n.doc)
+func (k *kneeSearch) save() error {
+	k.doc.SpentSec = time.Since(k.start).Seconds()
+	return result.WriteStudy(k.dir, result.KneeFile, &k.doc)
 }
 
 // runProbe runs one step of the search, with its own run folder.
-func (n *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) error {
-	n.probeNumber++
+func (k *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) error {
+	k.probeNumber++
 	rate := units.Rate(math.Round(step.Rate))
-	rel := filepath.Join("runs", fmt.Sprintf("%03d-%s-%.0f", n.probeNumber, step.Phase, float64(rate)))
-	n.observer.Logf("%s %v, at most %v (%v of %v)", step.Phase, rate, step.Length, time.Since(n.start).Round(time.Second), n.kneeSpec.Budget)
-	n.Driver.SetRate(rate)
-	n.Driver.SetSeed(n.Spec.Seed + uint64(n.probeNumber)) // give each probe different arrivals, so that the probes are independent
+	rel := filepath.Join("runs", fmt.Sprintf("%03d-%s-%.0f", k.probeNumber, step.Phase, float64(rate)))
+	k.observer.Logf("%s %v, at most %v (%v of %v)", step.Phase, rate, step.Length, time.Since(k.start).Round(time.Second), k.kneeSpec.Budget)
+	k.Driver.SetRate(rate)
+	k.Driver.SetSeed(k.Spec.Seed + uint64(k.probeNumber)) // give each probe different arrivals, so that the probes are independent
 	var drill experiment.FaultFunc
 	state := &drillState{}
 	var planned []time.Duration
-	if n.kneeSpec.DuringFault != "" {
-		drill = n.drillFaults(state)
+	if k.kneeSpec.DuringFault != "" {
+		drill = k.drillFaults(state)
 		for t := time.Duration(0); t < step.Length; t += time.Second {
 			planned = append(planned, t) // the fault time is chosen during the run
 		}
 	}
-	n.Driver.SetPhases(kneeWarmup, step.Length, planned)
-	t, err := n.NewTrial(filepath.Join(n.dir, rel))
+	k.Driver.SetPhases(kneeWarmup, step.Length, planned)
+	t, err := k.NewTrial(filepath.Join(k.dir, rel))
 	if err != nil {
 		return err
 	}
-	p := result.Probe{N: n.probeNumber, Phase: step.Phase, Dir: rel, AtSec: time.Since(n.start).Seconds(), RateOpsPerSec: float64(rate)}
-	j := newProbeEvaluator(n.Spec.SLO, step.Phase, drill != nil, float64(rate), state)
-	if n.Spec.Replay != nil {
+	p := result.Probe{N: k.probeNumber, Phase: step.Phase, Dir: rel, AtSec: time.Since(k.start).Seconds(), RateOpsPerSec: float64(rate)}
+	j := newProbeEvaluator(k.Spec.SLO, step.Phase, drill != nil, float64(rate), state)
+	if k.Spec.Replay != nil {
 		j.rate = 0 // a quiet part of the trace is not an overload; the latency decides
 	}
 	report, err := t.Measure(ctx, drill, j.addSecond)
@@ -236,62 +236,62 @@ func (n *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) error {
 		return state.err
 	}
 	_, lean := j.finish(report, &p)
-	n.fillProbe(&p, t, report)
-	n.recordTopologyChange(&t.Summary)
-	n.trials = append(n.trials, t.Outcome)
+	k.fillProbe(&p, t, report)
+	k.recordTopologyChange(&t.Summary)
+	k.trials = append(k.trials, t.Outcome)
 	// Once a probe has passed, an overload may be the cause of rejections.
-	n.isRejected = !n.doc.AnyProbePassed() &&
+	k.isRejected = !k.doc.AnyProbePassed() &&
 		slices.ContainsFunc(t.Summary.Verdicts, func(v result.Verdict) bool { return v.Rule == result.RuleRejected })
-	n.replays[n.probeNumber] = t.Summary.Replay
-	n.doc.Clients = t.Summary.Clients
-	n.AwaitRedundancy(ctx, experiment.DefaultSettle)
-	if p.Outcome == result.SLOMissed && !n.isRejected {
+	k.replays[k.probeNumber] = t.Summary.Replay
+	k.doc.Clients = t.Summary.Clients
+	k.AwaitRedundancy(ctx, experiment.DefaultSettle)
+	if p.Outcome == result.SLOMissed && !k.isRejected {
 		overloaded := j.overloadReason != ""
 		d := findDisturbance(&t.Summary, p.Tests, overloaded)
-		if n.isGeneratorLimited(report, j) {
+		if k.isGeneratorLimited(report, j) {
 			d = disturbance{text: cmp.Or(d.text, "the generator sent operations late: without that delay it would have held"), isGenerator: true}
 		}
-		n.reviewFailure(&p, d, overloaded)
+		k.reviewFailure(&p, d, overloaded)
 	}
-	if list := n.Spec.Limits.ErrorVerdicts(&t.Summary); len(list) > 0 {
+	if list := k.Spec.Limits.ErrorVerdicts(&t.Summary); len(list) > 0 {
 		p.Outcome, p.RepeatedByNext, p.Reason, lean = result.SLOMissed, false, list[0].Text, result.SLOMissed
 	}
-	n.addProbe(p, lean)
-	n.observer.Logf("%s %v: %s, %s", step.Phase, rate, p.Outcome, p.Reason)
+	k.addProbe(p, lean)
+	k.observer.Logf("%s %v: %s, %s", step.Phase, rate, p.Outcome, p.Reason)
 	return nil
 }
 
 // addProbe adds a finished probe to the document, and to the search unless the probe is repeated. lean is the
 // more likely outcome of an undecided probe.
-func (n *kneeSearch) addProbe(p result.Probe, lean result.Outcome) {
-	n.doc.Probes = append(n.doc.Probes, p)
+func (k *kneeSearch) addProbe(p result.Probe, lean result.Outcome) {
+	k.doc.Probes = append(k.doc.Probes, p)
 	if p.RepeatedByNext {
 		return
 	}
 	// An undecided confirmation had too few samples, and one at a lower rate would have even fewer.
-	if p.Phase == result.PhaseConfirm && p.Outcome == result.Undecided || n.isRejected {
-		n.search.Stop()
+	if p.Phase == result.PhaseConfirm && p.Outcome == result.Undecided || k.isRejected {
+		k.search.Stop()
 		return
 	}
-	n.recordProbe(&p)
-	n.search.RecordOutcome(p.Outcome, lean)
-	n.search.RecordDuration(time.Duration(p.DurationSec * float64(time.Second)))
+	k.recordProbe(&p)
+	k.search.RecordOutcome(p.Outcome, lean)
+	k.search.RecordDuration(time.Duration(p.DurationSec * float64(time.Second)))
 }
 
 // isGeneratorLimited reports whether the limits were missed only because of the generator's
 // scheduling lag. It returns false with local nodes: they compete with the generator for the CPU,
 // so the machine is the limit.
-func (n *kneeSearch) isGeneratorLimited(r *drive.Report, j *probeEvaluator) bool {
-	for i, limit := range n.Spec.SLO {
+func (k *kneeSearch) isGeneratorLimited(r *drive.Report, j *probeEvaluator) bool {
+	for i, limit := range k.Spec.SLO {
 		if !r.MetWithoutLag(limit, r.SLO[i]) {
 			return false
 		}
 	}
-	return n.Spec.NumLocalNodes() == 0
+	return k.Spec.NumLocalNodes() == 0
 }
 
 // fillProbe copies the rates, latencies, utilization and faults of a probe's run into p.
-func (n *kneeSearch) fillProbe(p *result.Probe, t *experiment.Trial, r *drive.Report) {
+func (k *kneeSearch) fillProbe(p *result.Probe, t *experiment.Trial, r *drive.Report) {
 	m := &t.Summary
 	p.DurationSec, p.OfferedOpsPerSec, p.AchievedOpsPerSec = m.DurationSec, m.OfferedOpsPerSec, m.AchievedOpsPerSec
 	p.Response, p.SchedulingLagP99US, p.ResourceUse, p.Faults = r.All.Response, m.Generator.SchedulingLag.P99, m.ResourceUse, m.Faults
@@ -304,24 +304,24 @@ func (n *kneeSearch) fillProbe(p *result.Probe, t *experiment.Trial, r *drive.Re
 
 // recordProbe passes a probe of the hysteresis test to recordHysteresis. Of the other probes, it remembers the failed
 // probe with the lowest rate, whose utilization shows the bottleneck.
-func (n *kneeSearch) recordProbe(p *result.Probe) {
+func (k *kneeSearch) recordProbe(p *result.Probe) {
 	if p.Phase == result.PhaseOverload || p.Phase == result.PhaseRecovery {
-		n.recordHysteresis(p)
+		k.recordHysteresis(p)
 		return
 	}
-	if p.Outcome == result.SLOMissed && (n.lowestFailedProbe == nil || p.RateOpsPerSec < n.lowestFailedProbe.RateOpsPerSec) {
+	if p.Outcome == result.SLOMissed && (k.lowestFailedProbe == nil || p.RateOpsPerSec < k.lowestFailedProbe.RateOpsPerSec) {
 		c := *p
-		n.lowestFailedProbe = &c
+		k.lowestFailedProbe = &c
 	}
 }
 
 // recordHysteresis records a probe of the hysteresis test. It compares the p99 after the overload with the p99 of the
 // earlier passing probe whose rate is closest.
-func (n *kneeSearch) recordHysteresis(p *result.Probe) {
-	if n.doc.Hysteresis == nil {
-		n.doc.Hysteresis = &result.Hysteresis{}
+func (k *kneeSearch) recordHysteresis(p *result.Probe) {
+	if k.doc.Hysteresis == nil {
+		k.doc.Hysteresis = &result.Hysteresis{}
 	}
-	h := n.doc.Hysteresis
+	h := k.doc.Hysteresis
 	if p.Phase == result.PhaseOverload {
 		h.OverloadOpsPerSec = p.RateOpsPerSec
 		return
@@ -331,7 +331,7 @@ func (n *kneeSearch) recordHysteresis(p *result.Probe) {
 		h.P99AfterUS = *p.Response.P99
 	}
 	nearest := math.Inf(1)
-	for _, q := range n.doc.Probes {
+	for _, q := range k.doc.Probes {
 		d := math.Abs(q.RateOpsPerSec - p.RateOpsPerSec)
 		if q.N < p.N && q.Outcome == result.SLOMet && d < nearest && q.Response.P99 != nil {
 			nearest, h.P99BeforeUS = d, *q.Response.P99
@@ -340,11 +340,11 @@ func (n *kneeSearch) recordHysteresis(p *result.Probe) {
 }
 
 // recordTopologyChange remembers the first probe in which the target lost a server without a drill.
-func (n *kneeSearch) recordTopologyChange(s *result.Summary) {
-	if s.Outages == nil || n.kneeSpec.DuringFault != "" || n.firstTopologyChange != "" {
+func (k *kneeSearch) recordTopologyChange(s *result.Summary) {
+	if s.Outages == nil || k.kneeSpec.DuringFault != "" || k.firstTopologyChange != "" {
 		return
 	}
 	if i := slices.IndexFunc(s.Outages.List, func(o result.Outage) bool { return len(o.TopologyChanges) > 0 }); i >= 0 {
-		n.firstTopologyChange = fmt.Sprintf("in probe %d, %s", n.probeNumber, outage.DescribeCause(s.Outages.List[i]))
+		k.firstTopologyChange = fmt.Sprintf("in probe %d, %s", k.probeNumber, outage.DescribeCause(s.Outages.List[i]))
 	}
 }

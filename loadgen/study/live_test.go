@@ -19,9 +19,9 @@ type eachSecond struct {
 	call func(second int)
 }
 
-func (o eachSecond) OnSecond(p drive.Progress) {
+func (s eachSecond) OnSecond(p drive.Progress) {
 	if p.Second >= 0 {
-		o.call(p.Second)
+		s.call(p.Second)
 	}
 }
 

@@ -38,7 +38,7 @@ type OverloadSpec struct {
 }
 
 // Check returns an error unless o.SLO is empty or is a single limit on the p99 of all operations.
-func (v *OverloadSpec) Check(o *experiment.Spec) error {
+func (s *OverloadSpec) Check(o *experiment.Spec) error {
 	for _, l := range o.SLO {
 		if l.Op != "" || l.Percentile != "p99" {
 			return errors.New("--slo: overload checks the per-second p99 of all operations; give p99=TIME")

@@ -101,20 +101,20 @@ func newKnee(k KneeSpec) *kneeSearch {
 
 // concludeAfter adds probes with the given outcomes. Probe i has a p99 of 100*i us and a device that is
 // (90+i) % busy. It is offered 80 % of its rate, and achieves 60 %.
-func (n *kneeSearch) concludeAfter(outcomes ...result.Outcome) *result.Knee {
+func (k *kneeSearch) concludeAfter(outcomes ...result.Outcome) *result.Knee {
 	for i, outcome := range outcomes {
-		step, _ := n.search.Next(0)
+		step, _ := k.search.Next(0)
 		p := result.Probe{N: i + 1, Phase: step.Phase, RateOpsPerSec: step.Rate, Outcome: outcome, DurationSec: float64(10 + i),
 			OfferedOpsPerSec: 0.8 * step.Rate, AchievedOpsPerSec: 0.6 * step.Rate,
 			Response:    result.Percentiles{P99: new(100 * float64(i+1))},
 			ResourceUse: []result.ResourceUse{{Resource: "device", Utilisation: float64(91+i) / 100, Text: "busy"}}}
-		n.doc.Probes = append(n.doc.Probes, p)
-		n.trials = append(n.trials, new(experiment.TrialOutcome))
-		n.recordProbe(&p)
-		n.search.RecordOutcome(outcome, result.SLOMet)
+		k.doc.Probes = append(k.doc.Probes, p)
+		k.trials = append(k.trials, new(experiment.TrialOutcome))
+		k.recordProbe(&p)
+		k.search.RecordOutcome(outcome, result.SLOMet)
 	}
-	n.updateDocument()
-	return &n.doc
+	k.updateDocument()
+	return &k.doc
 }
 
 func TestAKneeQuotesTheProbeAtItsAnswer(t *testing.T) {

@@ -175,7 +175,7 @@ var ErrNoHashes = errors.New("no hashes; use Redis, Valkey, Headroom or Aerospik
 type PermanentError struct{ Text string }
 
 // Error implements error.
-func (r *PermanentError) Error() string { return r.Text }
+func (e *PermanentError) Error() string { return e.Text }
 
 // IsPermanent reports whether err wraps a PermanentError.
 func IsPermanent(err error) bool {

@@ -82,10 +82,10 @@ type deviceBusyTimes struct {
 
 // fillSample adds the state of the node's devices and namespaces to out, including the utilization of
 // the busiest device resource since the last poll.
-func (l *deviceBusyTimes) fillSample(s *Status, asked time.Time, out *result.NodeSample) {
+func (t *deviceBusyTimes) fillSample(s *Status, asked time.Time, out *result.NodeSample) {
 	out.DevicePct = -1
 	busy := map[string]float64{}
-	since := asked.Sub(l.at)
+	since := asked.Sub(t.at)
 	for _, d := range s.Devices {
 		out.UsedBytes += d.UsedBytes
 		out.DeviceQueued += d.Queued
@@ -99,12 +99,12 @@ func (l *deviceBusyTimes) fillSample(s *Status, asked time.Time, out *result.Nod
 			key := d.Path + "|" + resource
 			busy[key] = us
 			// A counter that decreased belongs to a restarted process.
-			if before, ok := l.busyUS[key]; ok && us >= before && since > 0 {
+			if before, ok := t.busyUS[key]; ok && us >= before && since > 0 {
 				out.DevicePct = max(out.DevicePct, 100*(us-before)/float64(since.Microseconds()))
 			}
 		}
 	}
-	l.busyUS, l.at = busy, asked
+	t.busyUS, t.at = busy, asked
 	for _, ns := range s.Namespaces {
 		out.StopWrites = out.StopWrites || ns.StopWrites
 		out.Evicted += ns.Evicted

@@ -42,13 +42,13 @@ type deviceUse struct {
 
 // fillSample adds the use of the node's devices since the baseline to out, if the baseline is from the
 // same process and at least minInterval old.
-func (l *deviceUse) fillSample(s *Status, at time.Time, minInterval time.Duration, out *Sample) {
-	before, since := l.baseline, at.Sub(l.at)
+func (u *deviceUse) fillSample(s *Status, at time.Time, minInterval time.Duration, out *Sample) {
+	before, since := u.baseline, at.Sub(u.at)
 	same := before != nil && before.Process.PID == s.Process.PID && s.Process.UptimeS >= before.Process.UptimeS
 	if same && since < minInterval {
 		return
 	}
-	l.baseline, l.at = s, at
+	u.baseline, u.at = s, at
 	if !same {
 		return
 	}
@@ -61,7 +61,7 @@ func (l *deviceUse) fillSample(s *Status, at time.Time, minInterval time.Duratio
 
 // usageSince returns the device's use since the earlier counters b. The mean queue depth is the total
 // request time divided by the elapsed time. The utilization is that of the busiest resource.
-func (u *DeviceLoad) usageSince(b *DeviceLoad, path string, length time.Duration) result.DeviceSample {
+func (l *DeviceLoad) usageSince(b *DeviceLoad, path string, length time.Duration) result.DeviceSample {
 	sec := length.Seconds()
 	mean := func(took, n float64) float64 {
 		if n <= 0 {
@@ -70,21 +70,21 @@ func (u *DeviceLoad) usageSince(b *DeviceLoad, path string, length time.Duration
 		return max(0, took) / n
 	}
 	busy := 0.0
-	for resource, us := range u.BusyUS {
+	for resource, us := range l.BusyUS {
 		busy = max(busy, us-b.BusyUS[resource])
 	}
-	took := u.ReadUS - b.ReadUS + u.WriteUS - b.WriteUS + u.SyncUS - b.SyncUS
+	took := l.ReadUS - b.ReadUS + l.WriteUS - b.WriteUS + l.SyncUS - b.SyncUS
 	return result.DeviceSample{
 		Device:     path,
 		OverSec:    sec,
-		ReadsPerS:  (u.Reads - b.Reads) / sec,
-		WritesPerS: (u.Writes - b.Writes) / sec,
-		SyncsPerS:  (u.Syncs - b.Syncs) / sec,
-		ReadBPerS:  (u.ReadBytes - b.ReadBytes) / sec,
-		WriteBPerS: (u.WriteBytes - b.WriteBytes) / sec,
-		ReadUS:     mean(u.ReadUS-b.ReadUS, u.Reads-b.Reads),
-		WriteUS:    mean(u.WriteUS-b.WriteUS, u.Writes-b.Writes),
-		SyncUS:     mean(u.SyncUS-b.SyncUS, u.Syncs-b.Syncs),
+		ReadsPerS:  (l.Reads - b.Reads) / sec,
+		WritesPerS: (l.Writes - b.Writes) / sec,
+		SyncsPerS:  (l.Syncs - b.Syncs) / sec,
+		ReadBPerS:  (l.ReadBytes - b.ReadBytes) / sec,
+		WriteBPerS: (l.WriteBytes - b.WriteBytes) / sec,
+		ReadUS:     mean(l.ReadUS-b.ReadUS, l.Reads-b.Reads),
+		WriteUS:    mean(l.WriteUS-b.WriteUS, l.Writes-b.Writes),
+		SyncUS:     mean(l.SyncUS-b.SyncUS, l.Syncs-b.Syncs),
 		Queue:      max(0, took) / 1e6 / sec,
 		BusyPct:    min(100, 100*busy/1e6/sec),
 	}

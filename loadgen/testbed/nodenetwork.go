@@ -17,13 +17,13 @@ type NetworkStatus struct {
 
 // setNetworkUse sets the node's network utilization since an earlier status of the same process.
 // Without such a status, the utilization stays unknown.
-func (out *Sample) setNetworkUse(before, now *Status, length time.Duration) {
-	out.NetSentBytes, out.NetReceivedBytes = now.Network.OwnSentBytes, now.Network.OwnReceivedBytes
+func (s *Sample) setNetworkUse(before, now *Status, length time.Duration) {
+	s.NetSentBytes, s.NetReceivedBytes = now.Network.OwnSentBytes, now.Network.OwnReceivedBytes
 	if before == nil || length <= 0 || before.Process.PID != now.Process.PID || now.Process.UptimeS < before.Process.UptimeS {
 		return
 	}
-	out.NetBusyPct = 100 * now.Network.utilization(&before.Network, length)
-	out.NetDropped = int64(now.Network.Dropped - before.Network.Dropped)
+	s.NetBusyPct = 100 * now.Network.utilization(&before.Network, length)
+	s.NetDropped = int64(now.Network.Dropped - before.Network.Dropped)
 }
 
 // overrideSpeed overrides the interface's speed, unless bitsPerS is zero or the interface is loopback.

@@ -146,17 +146,17 @@ func (w *Watcher) RawStatuses() map[string][]byte {
 
 // setReportedUse fills in the CPU and memory of a remote node from its status. The node's
 // own uptime is the clock, so the delay of a response does not distort the rate.
-func (out *Sample) setReportedUse(before, now *Status) {
+func (s *Sample) setReportedUse(before, now *Status) {
 	p := &now.Process
-	out.CPUSec = p.CPUS
+	s.CPUSec = p.CPUS
 	if p.RSSBytes > 0 {
-		out.RSSBytes = p.RSSBytes
+		s.RSSBytes = p.RSSBytes
 	}
 	if before == nil || p.CPUS == 0 || before.Process.PID != p.PID || p.UptimeS <= before.Process.UptimeS || p.CPUS < before.Process.CPUS {
 		return
 	}
-	out.CPUPct = 100 * (p.CPUS - before.Process.CPUS) / (p.UptimeS - before.Process.UptimeS)
+	s.CPUPct = 100 * (p.CPUS - before.Process.CPUS) / (p.UptimeS - before.Process.UptimeS)
 	if cores := serverstats.HeadroomCores(p.Cores, p.GOMAXPROCS); cores > 0 {
-		out.CPUBusyPct = new(out.CPUPct / cores)
+		s.CPUBusyPct = new(s.CPUPct / cores)
 	}
 }

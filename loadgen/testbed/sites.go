@@ -142,11 +142,11 @@ func newSiteNetwork(s *Sites) (*siteNetwork, error) {
 	return p, nil
 }
 
-func (p *siteNetwork) close() error {
-	if p == nil {
+func (s *siteNetwork) close() error {
+	if s == nil {
 		return nil
 	}
-	for _, list := range p.ways {
+	for _, list := range s.ways {
 		for _, w := range list {
 			w.Close()
 		}
@@ -155,21 +155,21 @@ func (p *siteNetwork) close() error {
 }
 
 // openRelay starts the relay that forwards from a node's advertised address to the node.
-func (p *siteNetwork) openRelay(n *node) (*relay.Relay, error) {
+func (s *siteNetwork) openRelay(n *node) (*relay.Relay, error) {
 	return relay.New(n.addr, n.listenAddr, func(from netip.Addr) relay.Ways {
-		here := p.siteOf(from)
-		return relay.Ways{Outbound: p.ways[here][n.site], Return: p.ways[n.site][here]}
+		here := s.siteOf(from)
+		return relay.Ways{Outbound: s.ways[here][n.site], Return: s.ways[n.site][here]}
 	})
 }
 
 // setCut cuts a site off from all others, or reconnects it if cut is false.
-func (p *siteNetwork) setCut(site int, cut bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.cutSites[site] = cut
-	for a := 1; a <= p.N; a++ {
-		for b := 1; b <= p.N; b++ {
-			p.ways[a][b].SetCut(a != b && (p.cutSites[a] || p.cutSites[b]))
+func (s *siteNetwork) setCut(site int, cut bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.cutSites[site] = cut
+	for a := 1; a <= s.N; a++ {
+		for b := 1; b <= s.N; b++ {
+			s.ways[a][b].SetCut(a != b && (s.cutSites[a] || s.cutSites[b]))
 		}
 	}
 }

@@ -67,8 +67,8 @@ type commandShape struct {
 }
 
 // addCollection indexes a row with a collectionEvent.
-func (x *indexer) addCollection(r *row) {
-	c, e, of := &x.collections, r.collection, typeOf(r.command)
+func (ix *indexer) addCollection(r *row) {
+	c, e, of := &ix.collections, r.collection, typeOf(r.command)
 	id := collectionID{hashKey(r.db, e.key), of}
 	i, known := c.keyIndex[id]
 	if e.isLookup {
@@ -78,11 +78,11 @@ func (x *indexer) addCollection(r *row) {
 		return
 	}
 	shape := -1
-	if x.opts.ReplayCollections && (known || len(c.keys) < maxCollections) {
+	if ix.opts.ReplayCollections && (known || len(c.keys) < maxCollections) {
 		shape = c.addShape(r.command, e.shape)
 	}
 	if shape < 0 {
-		countCommand(x.skippedCounts, r.command, 1)
+		countCommand(ix.skippedCounts, r.command, 1)
 		return
 	}
 	if !known {
@@ -93,12 +93,12 @@ func (x *indexer) addCollection(r *row) {
 		i, c.keys = int32(len(c.keys)), append(c.keys, k)
 		c.keyIndex[id] = i
 	}
-	countCommand(x.commandCounts, r.command, 1)
-	x.Info.Requests++
-	x.Info.Deviations.CollectionRequests++
-	x.Info.Deviations.DelayedRequests += boolToInt(r.at < x.lastTime)
+	countCommand(ix.commandCounts, r.command, 1)
+	ix.Info.Requests++
+	ix.Info.Deviations.CollectionRequests++
+	ix.Info.Deviations.DelayedRequests += boolToInt(r.at < ix.lastTime)
 	c.requests.writeRecord(appendVarints(c.requests.scratch(), int64(shape), int64(i)))
-	x.orderSpool.write(append(littleEndian.AppendUint64(x.orderSpool.scratch(), uint64(x.lastTime-x.firstTime)|collectionBit), 0))
+	ix.orderSpool.write(append(littleEndian.AppendUint64(ix.orderSpool.scratch(), uint64(ix.lastTime-ix.firstTime)|collectionBit), 0))
 }
 
 // addShape counts a command, and returns the index of its shape, or -1 if there are too many.
@@ -141,12 +141,12 @@ func lengthsByClass(keys []*collectionKey) (lengths [numLengthClasses]average) {
 // finishCollections sorts the keys of each type by length class, numbers them, and gives each key the mean length of
 // its class. It also assigns an operation to each shape. If there are too many shapes, the rarer ones use the most
 // frequent shape of their command.
-func (x *indexer) finishCollections() {
-	c := &x.collections
+func (ix *indexer) finishCollections() {
+	c := &ix.collections
 	for i := range c.keys {
 		k := &c.keys[i]
 		c.byType[k.kind] = append(c.byType[k.kind], k)
-		x.Info.Deviations.AssumedLengths += boolToInt(!k.lengthKnown)
+		ix.Info.Deviations.AssumedLengths += boolToInt(!k.lengthKnown)
 	}
 	for _, keys := range c.byType {
 		slices.SortStableFunc(keys, func(a, b *collectionKey) int { return lengthClass(a.length) - lengthClass(b.length) })
@@ -172,9 +172,9 @@ func (x *indexer) finishCollections() {
 			spare -= int(boolToInt(!isMain))
 		} else {
 			s.op = mainShape[s.command].op
-			x.Info.Deviations.ApproximatedRequests += s.count
+			ix.Info.Deviations.ApproximatedRequests += s.count
 		}
-		x.opCounts[s.op] += s.count
+		ix.opCounts[s.op] += s.count
 	}
 	c.keyIndex, c.shapeIndex = nil, nil
 }

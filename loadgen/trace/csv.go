@@ -173,69 +173,69 @@ func detectHeader(line []byte) (format string, p parser, timed bool) {
 	return "", nil, false
 }
 
-func (t *headerParser) parse(line []byte, r *row) error {
-	if bytes.Equal(line, t.header) { // files were concatenated
+func (p *headerParser) parse(line []byte, r *row) error {
+	if bytes.Equal(line, p.header) { // files were concatenated
 		return errNoRow
 	}
-	fields, err := t.split(line)
+	fields, err := p.split(line)
 	if err != nil {
 		return err
 	}
-	for t.separator == '\t' && t.isCapture && len(fields) < t.numColumns { // trailing tabs were trimmed as white space
+	for p.separator == '\t' && p.isCapture && len(fields) < p.numColumns { // trailing tabs were trimmed as white space
 		fields = append(fields, nil)
 	}
-	if fields = trimEmptyFields(fields, t.numColumns); len(fields) != t.numColumns {
-		return fmt.Errorf("%d fields, but the header has %d", len(fields), t.numColumns)
+	if fields = trimEmptyFields(fields, p.numColumns); len(fields) != p.numColumns {
+		return fmt.Errorf("%d fields, but the header has %d", len(fields), p.numColumns)
 	}
-	if t.time >= 0 {
-		if r.at, err = parseSeconds("time", fields[t.time]); err != nil {
+	if p.time >= 0 {
+		if r.at, err = parseSeconds("time", fields[p.time]); err != nil {
 			return err
 		}
 	}
-	if t.isCapture && string(fields[t.op]) == skippedRowOp {
-		r.command = commandName(fields[t.key])
+	if p.isCapture && string(fields[p.op]) == skippedRowOp {
+		r.command = commandName(fields[p.key])
 		return nil
 	}
-	if t.isCapture && string(fields[t.op]) == statRowOp {
-		if r.statName = string(fields[t.key]); r.statName == "" {
+	if p.isCapture && string(fields[p.op]) == statRowOp {
+		if r.statName = string(fields[p.key]); r.statName == "" {
 			return errEmptyKey
 		}
-		r.statValue, err = parseCount("size", fields[t.size], math.MaxInt64>>16)
+		r.statValue, err = parseCount("size", fields[p.size], math.MaxInt64>>16)
 		return err
 	}
-	if op := string(fields[t.op]); t.isCapture && (op == collectionRowOp || op == lengthRowOp) {
-		return t.parseCollection(fields, r)
+	if op := string(fields[p.op]); p.isCapture && (op == collectionRowOp || op == lengthRowOp) {
+		return p.parseCollection(fields, r)
 	}
-	e := event{key: fields[t.key], size: unknownSize}
-	if r.command, e.op, err = lookUpOp(t.ops, fields[t.op]); err != nil {
+	e := event{key: fields[p.key], size: unknownSize}
+	if r.command, e.op, err = lookUpOp(p.ops, fields[p.op]); err != nil {
 		return err
 	}
-	if err = t.parseNumbers(fields, &e); err == nil && t.isCapture {
-		err = t.parseCaptured(fields, r, &e)
+	if err = p.parseNumbers(fields, &e); err == nil && p.isCapture {
+		err = p.parseCaptured(fields, r, &e)
 	}
 	r.events = append(r.events, e)
 	return err
 }
 
 // parseCaptured parses the columns that only a capture has. Captures in format version 1 lack them.
-func (t *headerParser) parseCaptured(cells [][]byte, r *row, e *event) error {
+func (p *headerParser) parseCaptured(cells [][]byte, r *row, e *event) error {
 	cell := func(column int) []byte {
 		if column < 0 {
 			return nil
 		}
 		return cells[column]
 	}
-	if name := cell(t.command); len(name) > 0 {
+	if name := cell(p.command); len(name) > 0 {
 		r.command = commandName(name)
 	}
-	for name := range bytes.FieldsSeq(cell(t.options)) {
+	for name := range bytes.FieldsSeq(cell(p.options)) {
 		i := slices.Index(optionNames[:], string(name))
 		if i < 0 {
 			return fmt.Errorf("unknown option %s: want any of %s", text.Quote(string(name)), strings.Join(optionNames[:], ", "))
 		}
 		e.options |= 1 << i
 	}
-	for field := range bytes.FieldsSeq(cell(t.hashFields)) {
+	for field := range bytes.FieldsSeq(cell(p.hashFields)) {
 		name, digits, sized := bytes.Cut(field, []byte(":"))
 		f := eventField{id: uint32(hashKey(0, name))}
 		if sized {
@@ -256,32 +256,32 @@ func (t *headerParser) parseCaptured(cells [][]byte, r *row, e *event) error {
 	return nil
 }
 
-func (t *headerParser) parseNumbers(fields [][]byte, e *event) (err error) {
+func (p *headerParser) parseNumbers(fields [][]byte, e *event) (err error) {
 	if len(e.key) == 0 {
 		return errEmptyKey
 	}
-	if size := fields[t.size]; len(size) > 0 || e.op == opPut {
+	if size := fields[p.size]; len(size) > 0 || e.op == opPut {
 		if e.size, err = parseCount("size", size, math.MaxInt32); err != nil {
 			return err
 		}
 	}
-	if t.keySize >= 0 {
-		e.keySize, _ = parseCount("key_size", fields[t.keySize], math.MaxInt32) // used only in reports, so errors are ignored
+	if p.keySize >= 0 {
+		e.keySize, _ = parseCount("key_size", fields[p.keySize], math.MaxInt32) // used only in reports, so errors are ignored
 	}
-	if t.ttl >= 0 && len(fields[t.ttl]) > 0 {
-		if e.ttl, err = parseSeconds("ttl", fields[t.ttl]); err != nil {
+	if p.ttl >= 0 && len(fields[p.ttl]) > 0 {
+		if e.ttl, err = parseSeconds("ttl", fields[p.ttl]); err != nil {
 			return err
 		}
 	}
-	if t.hits >= 0 && e.op == opGet && e.size == 0 {
-		hits, err := parseCount("cache_hits", fields[t.hits], math.MaxInt32)
+	if p.hits >= 0 && e.op == opGet && e.size == 0 {
+		hits, err := parseCount("cache_hits", fields[p.hits], math.MaxInt32)
 		if err != nil {
 			return err
 		}
 		e.size = min(hits, 1) // a hit on an empty value gets size 1, because size 0 means a miss
 	}
-	if t.opCount >= 0 {
-		n, err := parseCount("op_count", fields[t.opCount], maxRowRepeats)
+	if p.opCount >= 0 {
+		n, err := parseCount("op_count", fields[p.opCount], maxRowRepeats)
 		e.repeats = max(n, 1) - 1
 		return err
 	}

@@ -116,8 +116,8 @@ func appendVarints(b []byte, list ...int64) []byte {
 // varintReader decodes the output of appendVarints.
 type varintReader []byte
 
-func (n *varintReader) next() int64 {
-	v, width := binary.Uvarint(*n)
-	*n = (*n)[max(width, min(1, len(*n))):]
+func (r *varintReader) next() int64 {
+	v, width := binary.Uvarint(*r)
+	*r = (*r)[max(width, min(1, len(*r))):]
 	return int64(v)
 }

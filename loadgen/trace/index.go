@@ -143,72 +143,72 @@ func Read(ctx context.Context, name string, in io.Reader, opts Options) (_ *Trac
 	return t, x.writeRequests(ctx, requests)
 }
 
-func (x *indexer) scan(ctx context.Context, r *reader) error {
+func (ix *indexer) scan(ctx context.Context, r *reader) error {
 	var row row
 	for {
 		if err := r.next(&row); err == io.EOF {
-			return x.orderSpool.flush()
+			return ix.orderSpool.flush()
 		} else if err != nil {
 			return err
 		}
 		if row.statName != "" {
-			x.addStat(&row)
+			ix.addStat(&row)
 			continue
 		}
-		if x.Info.Rows == 0 {
-			x.firstTime, x.lastTime = row.at, row.at
+		if ix.Info.Rows == 0 {
+			ix.firstTime, ix.lastTime = row.at, row.at
 		}
-		if row.at < x.lastTime-maxTimeRegression {
-			return r.errorAtLine(fmt.Errorf("the time goes back by %v; sort the trace by time", x.lastTime-row.at))
+		if row.at < ix.lastTime-maxTimeRegression {
+			return r.errorAtLine(fmt.Errorf("the time goes back by %v; sort the trace by time", ix.lastTime-row.at))
 		}
-		x.lastTime, x.hasSubsecondTimes = max(x.lastTime, row.at), x.hasSubsecondTimes || row.at%time.Second != 0
-		if err := x.addRow(&row); err != nil {
+		ix.lastTime, ix.hasSubsecondTimes = max(ix.lastTime, row.at), ix.hasSubsecondTimes || row.at%time.Second != 0
+		if err := ix.addRow(&row); err != nil {
 			return err
 		}
-		if x.Info.Rows++; x.Info.Rows%rowsPerProgress == 0 || len(row.events) > 0 && row.events[0].repeats > rowsPerProgress {
-			if err := cmp.Or(context.Cause(ctx), x.orderSpool.flush()); err != nil {
+		if ix.Info.Rows++; ix.Info.Rows%rowsPerProgress == 0 || len(row.events) > 0 && row.events[0].repeats > rowsPerProgress {
+			if err := cmp.Or(context.Cause(ctx), ix.orderSpool.flush()); err != nil {
 				return err
 			}
-			if x.opts.Progress != nil {
-				x.opts.Progress(x.Info.Rows)
+			if ix.opts.Progress != nil {
+				ix.opts.Progress(ix.Info.Rows)
 			}
 		}
 	}
 }
 
 // addStat records a statistic of the whole capture. It ignores unknown statistics.
-func (x *indexer) addStat(r *row) {
+func (ix *indexer) addStat(r *row) {
 	switch r.statName {
 	case statHits:
-		x.serverReads.hits, x.serverReads.known = x.serverReads.hits+r.statValue, true
+		ix.serverReads.hits, ix.serverReads.known = ix.serverReads.hits+r.statValue, true
 	case statMisses:
-		x.serverReads.misses += r.statValue
+		ix.serverReads.misses += r.statValue
 	case statIncomplete:
-		x.Info.Incomplete = true
+		ix.Info.Incomplete = true
 	}
 }
 
 // addRow counts a row and spools its accesses.
-func (x *indexer) addRow(r *row) (err error) {
+func (ix *indexer) addRow(r *row) (err error) {
 	if r.collection != nil {
-		x.addCollection(r)
+		ix.addCollection(r)
 	} else if len(r.events) == 0 {
-		countCommand(x.skippedCounts, r.command, 1)
+		countCommand(ix.skippedCounts, r.command, 1)
 	}
 	for i := range r.events {
-		a := keyAccess{event: r.events[i], at: x.lastTime - x.firstTime, hash: hashKey(r.db, r.events[i].key)}
+		a := keyAccess{event: r.events[i], at: ix.lastTime - ix.firstTime, hash: hashKey(r.db, r.events[i].key)}
 		n := 1 + a.repeats
-		if x.opts.skips(a.op) {
+		if ix.opts.skips(a.op) {
 			if !a.op.isLookup() {
-				countCommand(x.skippedCounts, r.command, n)
+				countCommand(ix.skippedCounts, r.command, n)
 			}
 			continue
 		}
-		x.recordSizes(&a.event, n)
+		ix.recordSizes(&a.event, n)
 		if !a.op.isLookup() {
-			x.countRequest(r, &a.event, n)
+			ix.countRequest(r, &a.event, n)
 		}
-		p := &x.partitions[a.hash%numPartitions]
+		p := &ix.partitions[a.hash%numPartitions]
 		if *p == nil {
 			if *p, err = newSpool(); err != nil {
 				return err
@@ -217,7 +217,7 @@ func (x *indexer) addRow(r *row) (err error) {
 		for range n {
 			(*p).writeRecord(a.append((*p).scratch()))
 			if !a.op.isLookup() {
-				x.orderSpool.write(append(littleEndian.AppendUint64(x.orderSpool.scratch(), uint64(a.at)), byte(a.hash%numPartitions)))
+				ix.orderSpool.write(append(littleEndian.AppendUint64(ix.orderSpool.scratch(), uint64(a.at)), byte(a.hash%numPartitions)))
 			}
 		}
 	}
@@ -226,58 +226,58 @@ func (x *indexer) addRow(r *row) (err error) {
 
 // recordSizes clamps the sizes of an event that occurs n times to the generator's range, and adds them to the
 // statistics.
-func (x *indexer) recordSizes(e *event, n int64) {
+func (ix *indexer) recordSizes(e *event, n int64) {
 	if e.size > workloads.MaxValueSize {
 		e.size = workloads.MaxValueSize + 1
 		if e.op != opPut { // for a put, the simulator counts the truncation
-			x.Info.TruncatedValues += n
+			ix.Info.TruncatedValues += n
 		}
 	}
 	empty := e.op == opPut && e.size == 0 // replayed as 1 byte: the clean command cannot recognize an empty value
 	switch e.op {
 	case opPut:
 		e.size = max(e.size, 1)
-		x.valueSize.add(e.size)
+		ix.valueSize.add(e.size)
 	case opGet, opLookupSize:
-		x.valueSize.add(e.size)
+		ix.valueSize.add(e.size)
 	case opPutFields, opLookupFields:
 		for i := range e.fields {
 			f := &e.fields[i]
 			empty, f.size = empty || f.size == 0 && e.op == opPutFields, max(f.size, 1)
-			x.fieldSize.add(int64(f.size))
+			ix.fieldSize.add(int64(f.size))
 		}
 	case opGetAll, opGetFields:
 		e.size = unknownSize
 	default:
 		e.size = 0
 	}
-	x.Info.Deviations.EmptyValues += n * boolToInt(empty)
-	x.Info.Deviations.PartialHashes += boolToInt(e.op == opLookupFields && e.options.has(partialFields))
-	x.hasHashes = x.hasHashes || e.op.isHashOp()
+	ix.Info.Deviations.EmptyValues += n * boolToInt(empty)
+	ix.Info.Deviations.PartialHashes += boolToInt(e.op == opLookupFields && e.options.has(partialFields))
+	ix.hasHashes = ix.hasHashes || e.op.isHashOp()
 }
 
 // countRequest updates the statistics for a request that occurs n times.
-func (x *indexer) countRequest(r *row, e *event, n int64) {
-	d := &x.Info.Deviations
+func (ix *indexer) countRequest(r *row, e *event, n int64) {
+	d := &ix.Info.Deviations
 	if e.options.has(sameCommand) {
 		d.SplitRequests += n
 	} else {
-		countCommand(x.commandCounts, r.command, n)
+		countCommand(ix.commandCounts, r.command, n)
 	}
 	d.ApproximatedRequests += n * boolToInt(e.options.has(approximate))
-	d.DelayedRequests += n * boolToInt(r.at < x.lastTime)
-	x.Info.Requests += n
-	x.reads += n * boolToInt(e.op.isRead())
-	x.keySize.add(e.keySize)
+	d.DelayedRequests += n * boolToInt(r.at < ix.lastTime)
+	ix.Info.Requests += n
+	ix.reads += n * boolToInt(e.op.isRead())
+	ix.keySize.add(e.keySize)
 	if e.op == opGet && e.size != unknownSize {
-		x.knownReads, x.hits = x.knownReads+n, x.hits+n*min(e.size, 1)
+		ix.knownReads, ix.hits = ix.knownReads+n, ix.hits+n*min(e.size, 1)
 	}
 	if ttl := e.ttl.Truncate(time.Millisecond); e.op == opPut && !e.options.has(keepTTL) || e.op == opTouch {
-		if len(x.ttlCounts) >= maxTTLs && x.ttlCounts[ttl] == 0 {
+		if len(ix.ttlCounts) >= maxTTLs && ix.ttlCounts[ttl] == 0 {
 			ttl = roundUpToSeconds(ttl)
 		}
-		if len(x.ttlCounts) < 2*maxTTLs || x.ttlCounts[ttl] > 0 {
-			x.ttlCounts[ttl] += n
+		if len(ix.ttlCounts) < 2*maxTTLs || ix.ttlCounts[ttl] > 0 {
+			ix.ttlCounts[ttl] += n
 		}
 	}
 }
@@ -290,7 +290,7 @@ func countCommand(counts map[string]int64, name string, n int64) {
 }
 
 // fillInfo fills in the trace's length and the parts of Info that are known after the scan.
-func (x *indexer) fillInfo() {
+func (ix *indexer) fillInfo() {
 	sorted := func(counts map[string]int64) (list result.Commands) {
 		for _, name := range slices.Sorted(maps.Keys(counts)) {
 			list = append(list, result.Command{Name: name, Count: counts[name]})
@@ -298,34 +298,34 @@ func (x *indexer) fillInfo() {
 		slices.SortStableFunc(list, func(a, b result.Command) int { return cmp.Compare(b.Count, a.Count) })
 		return list
 	}
-	x.Info.Commands, x.Info.Skipped = sorted(x.commandCounts), sorted(x.skippedCounts)
-	x.Info.MeanKeyBytes, x.Info.HasServerHitCounts = int64(x.keySize.mean()), x.serverReads.known
-	if x.knownReads > 0 {
-		x.Info.HitRatio = new(float64(x.hits) / float64(x.knownReads))
+	ix.Info.Commands, ix.Info.Skipped = sorted(ix.commandCounts), sorted(ix.skippedCounts)
+	ix.Info.MeanKeyBytes, ix.Info.HasServerHitCounts = int64(ix.keySize.mean()), ix.serverReads.known
+	if ix.knownReads > 0 {
+		ix.Info.HitRatio = new(float64(ix.hits) / float64(ix.knownReads))
 	}
-	switch span := x.lastTime - x.firstTime; {
-	case !x.Timed:
-		x.length = time.Duration(x.Info.Requests) * untimedRequestInterval
-	case !x.hasSubsecondTimes:
-		x.length = span + time.Second
+	switch span := ix.lastTime - ix.firstTime; {
+	case !ix.Timed:
+		ix.length = time.Duration(ix.Info.Requests) * untimedRequestInterval
+	case !ix.hasSubsecondTimes:
+		ix.length = span + time.Second
 	default:
-		x.length = span + max(span/time.Duration(max(x.Info.Requests-1, 1)), time.Microsecond)
+		ix.length = span + max(span/time.Duration(max(ix.Info.Requests-1, 1)), time.Microsecond)
 	}
-	if x.Timed {
-		x.Info.DurationSec = x.length.Seconds()
+	if ix.Timed {
+		ix.Info.DurationSec = ix.length.Seconds()
 	}
 }
 
 // writeRequests writes the requests of all partitions in order, with their final key numbers and times.
-func (x *indexer) writeRequests(ctx context.Context, requests *[numPartitions]*bufio.Reader) error {
-	if err := x.collections.requests.flush(); err != nil {
+func (ix *indexer) writeRequests(ctx context.Context, requests *[numPartitions]*bufio.Reader) error {
+	if err := ix.collections.requests.flush(); err != nil {
 		return err
 	}
-	collections := x.collections.requests.reader(0, x.collections.requests.size)
-	order := x.orderSpool.reader(0, x.orderSpool.size)
-	seconds := subsecondSpreader{lookahead: x.orderSpool.reader(0, x.orderSpool.size)}
+	collections := ix.collections.requests.reader(0, ix.collections.requests.size)
+	order := ix.orderSpool.reader(0, ix.orderSpool.size)
+	seconds := subsecondSpreader{lookahead: ix.orderSpool.reader(0, ix.orderSpool.size)}
 	var r Request
-	for i := range x.Info.Requests {
+	for i := range ix.Info.Requests {
 		b, err := readBytes(order, orderEntrySize)
 		if err != nil {
 			return err
@@ -338,33 +338,33 @@ func (x *indexer) writeRequests(ctx context.Context, requests *[numPartitions]*b
 			return err
 		}
 		if in == collections {
-			r = x.collections.request(b)
+			r = ix.collections.request(b)
 		} else {
 			r.decode(b)
-			r.Key = x.finalKey(r.Key)
+			r.Key = ix.finalKey(r.Key)
 		}
 
 		r.At = at
-		if !x.Timed {
+		if !ix.Timed {
 			r.At = time.Duration(i) * untimedRequestInterval
-		} else if !x.hasSubsecondTimes {
+		} else if !ix.hasSubsecondTimes {
 			r.At += seconds.offset(at)
-			x.Info.Deviations.SpreadRequests += boolToInt(r.At != at)
+			ix.Info.Deviations.SpreadRequests += boolToInt(r.At != at)
 		}
-		x.requests.writeRecord(r.append(x.requests.scratch()))
+		ix.requests.writeRecord(r.append(ix.requests.scratch()))
 		if i%rowsPerProgress == 0 && ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 	}
-	return x.requests.flush()
+	return ix.requests.flush()
 }
 
 // finalKey returns the number of a key in the index, in which the preloaded keys come before the others.
-func (x *indexer) finalKey(key uint32) uint32 {
+func (ix *indexer) finalKey(key uint32) uint32 {
 	if key&preloadedBit != 0 {
 		return key &^ preloadedBit
 	}
-	return key + uint32(x.Info.PreloadedKeys)
+	return key + uint32(ix.Info.PreloadedKeys)
 }
 
 // orderTime returns the time of an entry of indexer.orderSpool.

@@ -45,7 +45,7 @@ func (p *partition) forEachAccess(ctx context.Context, visit func(*keyAccess) er
 }
 
 // inferPartition reads the accesses in s and returns a partition with the inferred state of their keys.
-func (x *indexer) inferPartition(ctx context.Context, s *spool) (*partition, error) {
+func (ix *indexer) inferPartition(ctx context.Context, s *spool) (*partition, error) {
 	p, fields := &partition{spool: s, accessesEnd: s.size, index: map[uint64]int32{}}, 0
 	if err := s.flush(); err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func (x *indexer) inferPartition(ctx context.Context, s *spool) (*partition, err
 		fields -= k.numFields()
 		k.observe(a)
 		if fields += k.numFields(); len(p.keys)+fields > MaxKeys/numPartitions {
-			return fmt.Errorf("%s has more than %d distinct keys and fields; replay a part of it", x.Info.File, MaxKeys)
+			return fmt.Errorf("%s has more than %d distinct keys and fields; replay a part of it", ix.Info.File, MaxKeys)
 		}
 		return nil
 	})
@@ -85,13 +85,13 @@ func (p *partition) simulate(ctx context.Context, s *simulator, emit func(*Reque
 	})
 }
 
-func (x *indexer) sizeDefaults() sizeDefaults {
+func (ix *indexer) sizeDefaults() sizeDefaults {
 	s := sizeDefaults{
-		value:   cmp.Or(x.valueSize.mean(), defaultValueSize),
-		field:   cmp.Or(x.fieldSize.mean(), defaultValueSize),
+		value:   cmp.Or(ix.valueSize.mean(), defaultValueSize),
+		field:   cmp.Or(ix.fieldSize.mean(), defaultValueSize),
 		maxSize: workloads.MaxValueSize,
 	}
-	if x.hasHashes {
+	if ix.hasHashes {
 		s.maxSize -= workloads.MaxFields * workloads.FieldOverhead
 	}
 	return s
@@ -99,17 +99,17 @@ func (x *indexer) sizeDefaults() sizeDefaults {
 
 // calibrateGuesser returns a guesser that makes the trace miss as often as the server did. To count the misses that
 // do not depend on a guess, it simulates the trace with all guessed keys present.
-func (x *indexer) calibrateGuesser(ctx context.Context) (presenceGuesser, error) {
-	if !x.serverReads.known {
+func (ix *indexer) calibrateGuesser(ctx context.Context) (presenceGuesser, error) {
+	if !ix.serverReads.known {
 		return presenceGuesser{missFraction: [2]float64{1, 0}}, nil
 	}
-	g, sizes := presenceGuesser{hasServerCounts: true}, x.sizeDefaults()
+	g, sizes := presenceGuesser{hasServerCounts: true}, ix.sizeDefaults()
 	s := simulator{maxValueSize: sizes.maxSize}
-	for _, spool := range x.partitions {
+	for _, spool := range ix.partitions {
 		if spool == nil {
 			continue
 		}
-		p, err := x.inferPartition(ctx, spool)
+		p, err := ix.inferPartition(ctx, spool)
 		if err != nil {
 			return g, err
 		}
@@ -122,36 +122,36 @@ func (x *indexer) calibrateGuesser(ctx context.Context) (presenceGuesser, error)
 	}
 	// The server's counts include the reads of skipped commands. The server counts a hit if the key exists,
 	// even if the field does not.
-	all := x.serverReads.hits + x.serverReads.misses
-	others := max(0, all-x.reads)
-	if tolerated := int64(maxReadCountMismatch * float64(x.reads)); all > 0 && max(all-x.reads, x.reads-all) <= tolerated {
-		x.Info.HitRatio = new(float64(max(0, x.serverReads.hits-s.fieldMisses)) / float64(all))
+	all := ix.serverReads.hits + ix.serverReads.misses
+	others := max(0, all-ix.reads)
+	if tolerated := int64(maxReadCountMismatch * float64(ix.reads)); all > 0 && max(all-ix.reads, ix.reads-all) <= tolerated {
+		ix.Info.HitRatio = new(float64(max(0, ix.serverReads.hits-s.fieldMisses)) / float64(all))
 	}
-	return g.calibrated(x.serverReads.misses-others-s.misses, x.serverReads.misses-s.misses), nil
+	return g.calibrated(ix.serverReads.misses-others-s.misses, ix.serverReads.misses-s.misses), nil
 }
 
 // numberKeys assigns numbers to the keys of each partition, and returns a reader of each partition's requests.
-func (x *indexer) numberKeys(ctx context.Context) (requests *[numPartitions]*bufio.Reader, err error) {
-	g, err := x.calibrateGuesser(ctx)
+func (ix *indexer) numberKeys(ctx context.Context) (requests *[numPartitions]*bufio.Reader, err error) {
+	g, err := ix.calibrateGuesser(ctx)
 	if err != nil {
 		return nil, err
 	}
 	requests = new([numPartitions]*bufio.Reader)
-	sizes := x.sizeDefaults()
-	s := simulator{maxValueSize: sizes.maxSize, ignoreConditions: x.opts.skips(opTouch), deviations: x.Info.Deviations}
-	for i, spool := range x.partitions {
+	sizes := ix.sizeDefaults()
+	s := simulator{maxValueSize: sizes.maxSize, ignoreConditions: ix.opts.skips(opTouch), deviations: ix.Info.Deviations}
+	for i, spool := range ix.partitions {
 		if spool == nil {
 			continue
 		}
-		p, err := x.inferPartition(ctx, spool)
+		p, err := ix.inferPartition(ctx, spool)
 		if err != nil {
 			return nil, err
 		}
 		for i := range p.keys {
-			x.assignNumber(&p.keys[i], &g, &s)
+			ix.assignNumber(&p.keys[i], &g, &s)
 		}
 		err = p.simulate(ctx, &s, func(r *Request) {
-			x.opCounts[r.Op]++
+			ix.opCounts[r.Op]++
 			spool.writeRecord(r.append(spool.scratch()))
 		})
 		if err = cmp.Or(err, spool.flush()); err != nil {
@@ -160,20 +160,20 @@ func (x *indexer) numberKeys(ctx context.Context) (requests *[numPartitions]*buf
 		requests[i] = spool.reader(p.accessesEnd, spool.size)
 	}
 	s.deviations.GuessedReads = g.readsByClass[0] + g.readsByClass[1]
-	x.Info.Deviations, x.Info.TruncatedValues = s.deviations, x.Info.TruncatedValues+s.numTruncated
-	return requests, cmp.Or(x.preloads.flush(), x.preloadEnds.flush())
+	ix.Info.Deviations, ix.Info.TruncatedValues = s.deviations, ix.Info.TruncatedValues+s.numTruncated
+	return requests, cmp.Or(ix.preloads.flush(), ix.preloadEnds.flush())
 }
 
 // assignNumber numbers a key and decides whether to preload it.
-func (x *indexer) assignNumber(k *keyState, g *presenceGuesser, s *simulator) {
+func (ix *indexer) assignNumber(k *keyState, g *presenceGuesser, s *simulator) {
 	if k.numRequests == 0 {
 		return
 	}
-	if k.finalize(g.decidePresence(k), x.sizeDefaults()) {
-		x.Info.AssumedSizes++
+	if k.finalize(g.decidePresence(k), ix.sizeDefaults()) {
+		ix.Info.AssumedSizes++
 	}
-	x.Info.Keys++
-	x.keys.add(k)
+	ix.Info.Keys++
+	ix.keys.add(k)
 	s.deviations.RetypedKeys += boolToInt(k.typeChanges)
 	if !k.expiryKnown && !k.ttlChanged && (k.exists || k.initialPresence == presenceUnknown && k.firstChangeIsWrite) {
 		s.deviations.UnknownTTLs++
@@ -182,14 +182,14 @@ func (x *indexer) assignNumber(k *keyState, g *presenceGuesser, s *simulator) {
 		if k.needsGuess() {
 			s.deviations.GuessedMisses += k.readsBeforeChange
 		}
-		k.keyNumber = x.numNotPreloaded
-		x.numNotPreloaded++
+		k.keyNumber = ix.numNotPreloaded
+		ix.numNotPreloaded++
 		return
 	}
-	k.keyNumber = uint32(x.Info.PreloadedKeys) | preloadedBit
-	x.Info.PreloadedKeys++
-	x.Info.ExpiringKeys += boolToInt(k.expiry > 0)
+	k.keyNumber = uint32(ix.Info.PreloadedKeys) | preloadedBit
+	ix.Info.PreloadedKeys++
+	ix.Info.ExpiringKeys += boolToInt(k.expiry > 0)
 	r := k.preloadRequest()
-	x.preloads.write(r.append(x.preloads.scratch()))
-	x.preloadEnds.write(littleEndian.AppendUint64(x.preloadEnds.scratch(), uint64(x.preloads.size)))
+	ix.preloads.write(r.append(ix.preloads.scratch()))
+	ix.preloadEnds.write(littleEndian.AppendUint64(ix.preloadEnds.scratch(), uint64(ix.preloads.size)))
 }

@@ -127,10 +127,10 @@ type errorTrackingReader struct {
 	err error
 }
 
-func (k *errorTrackingReader) Read(b []byte) (int, error) {
-	n, err := k.Reader.Read(b)
+func (r *errorTrackingReader) Read(b []byte) (int, error) {
+	n, err := r.Reader.Read(b)
 	if err != nil && err != io.EOF {
-		k.err = err
+		r.err = err
 	}
 	return n, err
 }

@@ -128,15 +128,15 @@ func numLeadingOptions(command string, args [][]byte) (n int) {
 const collectionRowOp, lengthRowOp = "collection", "length"
 
 // parseCollection parses a row of a capture whose operation is collectionRowOp or lengthRowOp.
-func (t *headerParser) parseCollection(cells [][]byte, r *row) (err error) {
-	if min(t.command, t.hashFields) < 0 {
-		return fmt.Errorf("%s needs the columns command and fields", cells[t.op])
+func (p *headerParser) parseCollection(cells [][]byte, r *row) (err error) {
+	if min(p.command, p.hashFields) < 0 {
+		return fmt.Errorf("%s needs the columns command and fields", cells[p.op])
 	}
-	r.command = commandName(cells[t.command])
+	r.command = commandName(cells[p.command])
 	if _, ok := collectionCommands[r.command]; !ok {
 		return fmt.Errorf("%s is not a command on a collection that can be replayed", r.command)
 	}
-	e := &collectionEvent{key: cells[t.key], shape: strings.Fields(string(cells[t.hashFields]))}
+	e := &collectionEvent{key: cells[p.key], shape: strings.Fields(string(cells[p.hashFields]))}
 	if len(e.shape) > maxShapeArgs {
 		return fmt.Errorf("%d arguments, want at most %d", len(e.shape), maxShapeArgs)
 	}
@@ -145,8 +145,8 @@ func (t *headerParser) parseCollection(cells [][]byte, r *row) (err error) {
 			return fmt.Errorf("unknown argument %s", text.Quote(token))
 		}
 	}
-	if e.isLookup = string(cells[t.op]) == lengthRowOp; e.isLookup {
-		e.length, err = parseCount("size", cells[t.size], workloads.MaxRecords)
+	if e.isLookup = string(cells[p.op]) == lengthRowOp; e.isLookup {
+		e.length, err = parseCount("size", cells[p.size], workloads.MaxRecords)
 	}
 	r.collection = e
 	return err

@@ -343,9 +343,9 @@ func (c *Client) submitTo(n *node, call *Call, deadline cluster.Instant) error {
 type backoff struct{ attempts uint8 }
 
 // wait sleeps for an increasing time. It returns early if new routes replace r.
-func (p *backoff) wait(ctx context.Context, c *Client, r *routes, deadline cluster.Instant) {
-	d := route.Backoff(p.attempts)
-	p.attempts++
+func (b *backoff) wait(ctx context.Context, c *Client, r *routes, deadline cluster.Instant) {
+	d := route.Backoff(b.attempts)
+	b.attempts++
 	t := time.NewTimer(min(d, max(0, deadline.Sub(c.Now()))))
 	defer t.Stop()
 	select {

@@ -123,11 +123,11 @@ func (c *Client) handleDisconnect(cn *conn) {
 }
 
 // add accumulates the counters of a closed connection.
-func (s *nodeCounters) add(cn *conn) {
+func (c *nodeCounters) add(cn *conn) {
 	cn.mu.Lock()
 	defer cn.mu.Unlock()
-	s.sent.Add(cn.requestsSent)
-	s.responses.Add(cn.repliesReceived)
+	c.sent.Add(cn.requestsSent)
+	c.responses.Add(cn.repliesReceived)
 	cn.requestsSent, cn.repliesReceived = 0, 0
 }
 

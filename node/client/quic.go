@@ -28,8 +28,8 @@ func newTransportDialer(cfg *Config) (dialer, error) {
 	return transportDialer{d}, nil
 }
 
-func (q transportDialer) dial(ctx context.Context, addr string, node cluster.NodeID, in receiver) (link, cluster.NodeID, error) {
-	conn, err := q.dialer.Dial(ctx, addr, handler{in})
+func (d transportDialer) dial(ctx context.Context, addr string, node cluster.NodeID, in receiver) (link, cluster.NodeID, error) {
+	conn, err := d.dialer.Dial(ctx, addr, handler{in})
 	if err != nil {
 		return nil, 0, err
 	}
@@ -42,7 +42,7 @@ func (q transportDialer) dial(ctx context.Context, addr string, node cluster.Nod
 	return conn, peer, nil
 }
 
-func (q transportDialer) close() error { return q.dialer.Close() }
+func (d transportDialer) close() error { return d.dialer.Close() }
 
 // handler gives the frames of one connection to its receiver.
 type handler struct{ receiver receiver }

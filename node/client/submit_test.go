@@ -22,19 +22,19 @@ type wireless struct {
 	done   chan struct{}
 }
 
-func (l *wireless) Put(add func([]byte) []byte) error { return l.Append(add) }
-func (l *wireless) Flush()                            {}
-func (l *wireless) Append(add func([]byte) []byte) error {
-	if l.full {
+func (w *wireless) Put(add func([]byte) []byte) error { return w.Append(add) }
+func (w *wireless) Flush()                            {}
+func (w *wireless) Append(add func([]byte) []byte) error {
+	if w.full {
 		return errors.New("backpressure")
 	}
-	l.frame = add(l.frame[:0])
+	w.frame = add(w.frame[:0])
 	return nil
 }
-func (l *wireless) OnSent(f func())          { f() }
-func (l *wireless) SinceRead() time.Duration { return time.Microsecond }
-func (l *wireless) Close(error)              { l.closed++ }
-func (l *wireless) Done() <-chan struct{}    { return l.done }
+func (w *wireless) OnSent(f func())          { f() }
+func (w *wireless) SinceRead() time.Duration { return time.Microsecond }
+func (w *wireless) Close(error)              { w.closed++ }
+func (w *wireless) Done() <-chan struct{}    { return w.done }
 
 type noDialer struct{}
 

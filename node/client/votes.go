@@ -207,9 +207,9 @@ func (c *Client) resendUnconfirmed(list []route.HeldResponse[*heldReply], now cl
 	}
 }
 
-func (k *heldReply) free() {
-	k.conn = nil
-	if cap(k.payload) <= maxPooledBody {
-		heldReplyPool.Put(k)
+func (r *heldReply) free() {
+	r.conn = nil
+	if cap(r.payload) <= maxPooledBody {
+		heldReplyPool.Put(r)
 	}
 }

@@ -249,7 +249,7 @@ type lateSync struct {
 	result chan error
 }
 
-func (d lateSync) Sync() error { return <-d.result }
+func (s lateSync) Sync() error { return <-s.result }
 
 func TestADeviceResumesOnlyAfterItsOverdueSyncHasSucceeded(t *testing.T) {
 	for _, late := range []error{nil, errors.New("lost write")} {

@@ -32,100 +32,100 @@ type reply struct {
 }
 
 // BeginRound begins a round of n requests. It returns the first of their consecutive IDs.
-func (b *Inbox) BeginRound(n int) (id uint64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.round++
-	if charged := b.chargedBytes.Swap(0); charged > 0 {
-		b.budget.Add(-int(charged))
-		clear(b.replies)
+func (in *Inbox) BeginRound(n int) (id uint64) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.round++
+	if charged := in.chargedBytes.Swap(0); charged > 0 {
+		in.budget.Add(-int(charged))
+		clear(in.replies)
 	}
-	for len(b.replies) < n {
-		b.replies = append(b.replies, reply{})
+	for len(in.replies) < n {
+		in.replies = append(in.replies, reply{})
 	}
 	for i := range n {
-		b.replies[i].done = false
+		in.replies[i].done = false
 	}
-	b.repliesLeft = n
+	in.repliesLeft = n
 	select {
-	case <-b.allArrived: // left over from an abandoned round
+	case <-in.allArrived: // left over from an abandoned round
 	default:
 	}
-	return uint64(b.round) << 32
+	return uint64(in.round) << 32
 }
 
-func (b *Inbox) countReplyLocked() {
-	b.repliesLeft--
-	if b.repliesLeft == 0 {
+func (in *Inbox) countReplyLocked() {
+	in.repliesLeft--
+	if in.repliesLeft == 0 {
 		select {
-		case b.allArrived <- struct{}{}:
+		case in.allArrived <- struct{}{}:
 		default:
 		}
-		if b.parked != nil {
-			b.parked.resume()
+		if in.parked != nil {
+			in.parked.resume()
 		}
 	}
 }
 
 // setParked names the connection to resume once all replies have arrived, which may be at once. c may be nil.
-func (b *Inbox) setParked(c *Conn) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.parked = c
-	if c != nil && b.repliesLeft == 0 {
+func (in *Inbox) setParked(c *Conn) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.parked = c
+	if c != nil && in.repliesLeft == 0 {
 		c.resume()
 	}
 }
 
 // Replied stores a copy of a reply, unless its round is over.
-func (b *Inbox) Replied(id uint64, r *wire.Reply) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if uint32(id>>32) != b.round || b.replies[uint32(id)].done {
+func (in *Inbox) Replied(id uint64, r *wire.Reply) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if uint32(id>>32) != in.round || in.replies[uint32(id)].done {
 		return
 	}
-	at := &b.replies[uint32(id)]
+	at := &in.replies[uint32(id)]
 	at.bins = append(at.bins[:0], r.Bins...)
 	at.Reply, at.done = *r, true
 	at.Bins = at.bins
 	if len(at.bins) >= SmallReadSize {
-		b.chargedBytes.Add(int64(len(at.bins)))
-		b.budget.Add(len(at.bins))
+		in.chargedBytes.Add(int64(len(at.bins)))
+		in.budget.Add(len(at.bins))
 	}
-	b.countReplyLocked()
+	in.countReplyLocked()
 }
 
 // Reply returns the reply to request i of the round, which must have arrived. It is valid until the next round.
-func (b *Inbox) Reply(i int) *wire.Reply { return &b.replies[i].Reply }
+func (in *Inbox) Reply(i int) *wire.Reply { return &in.replies[i].Reply }
 
 // ChargedBytes returns the size of the round's large replies.
-func (b *Inbox) ChargedBytes() int { return int(b.chargedBytes.Load()) }
+func (in *Inbox) ChargedBytes() int { return int(in.chargedBytes.Load()) }
 
 // size returns the memory that the replies hold.
-func (b *Inbox) size() (n int) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for i := range b.replies {
-		n += cap(b.replies[i].bins)
+func (in *Inbox) size() (n int) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	for i := range in.replies {
+		n += cap(in.replies[i].bins)
 	}
 	return n
 }
 
 // Wait reports whether all replies have arrived. It waits for at most limit, or until done is closed.
-func (b *Inbox) Wait(limit time.Duration, done <-chan struct{}) bool {
+func (in *Inbox) Wait(limit time.Duration, done <-chan struct{}) bool {
 	select {
-	case <-b.allArrived:
+	case <-in.allArrived:
 		return true
 	default:
 	}
 	if limit <= 0 {
-		b.isAwaited = true
+		in.isAwaited = true
 		return false
 	}
 	t := time.NewTimer(limit)
 	defer t.Stop()
 	select {
-	case <-b.allArrived:
+	case <-in.allArrived:
 		return true
 	case <-t.C:
 	case <-done:

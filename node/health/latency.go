@@ -12,21 +12,21 @@ type Latency struct {
 }
 
 // add adds the requests that one process sampled between two responses.
-func (h *Latency) add(was, now *Response) {
+func (l *Latency) add(was, now *Response) {
 	if secondsBetween(was, now) <= 0 || len(now.Status.LatencyBoundsUS) == 0 || len(was.Status.Namespaces) != len(now.Status.Namespaces) {
 		return
 	}
-	if h.BoundsUS == nil {
-		h.BoundsUS = now.Status.LatencyBoundsUS
-		h.Reads, h.Writes = make([]uint64, len(h.BoundsUS)+1), make([]uint64, len(h.BoundsUS)+1)
+	if l.BoundsUS == nil {
+		l.BoundsUS = now.Status.LatencyBoundsUS
+		l.Reads, l.Writes = make([]uint64, len(l.BoundsUS)+1), make([]uint64, len(l.BoundsUS)+1)
 	}
-	if !slices.Equal(h.BoundsUS, now.Status.LatencyBoundsUS) {
+	if !slices.Equal(l.BoundsUS, now.Status.LatencyBoundsUS) {
 		return // the node's release uses different histogram buckets
 	}
 	for i := range now.Status.Namespaces {
 		old, ns := &was.Status.Namespaces[i], &now.Status.Namespaces[i]
-		addCounterDeltas(h.Reads, old.ReadHistogram.Counts, ns.ReadHistogram.Counts)
-		addCounterDeltas(h.Writes, old.WriteHistogram.Counts, ns.WriteHistogram.Counts)
+		addCounterDeltas(l.Reads, old.ReadHistogram.Counts, ns.ReadHistogram.Counts)
+		addCounterDeltas(l.Writes, old.WriteHistogram.Counts, ns.WriteHistogram.Counts)
 	}
 }
 

@@ -24,20 +24,20 @@ type DiscardCounter struct {
 }
 
 // Add counts a version, and reports false if it has been counted before.
-func (n *DiscardCounter) Add(d record.Digest, v record.Version, c DiscardCause) bool {
+func (dc *DiscardCounter) Add(d record.Digest, v record.Version, c DiscardCause) bool {
 	v.Regime = 0 // a merge may change the regime, so it is not part of the key
 	k := record.DigestVersion{Digest: d, Version: v}
-	_, again := n.recent[k]
-	if _, before := n.older[k]; again || before {
+	_, again := dc.recent[k]
+	if _, before := dc.older[k]; again || before {
 		return false
 	}
-	if n.recent == nil || len(n.recent) == maxRecentVersions {
-		n.recent, n.older = map[record.DigestVersion]struct{}{}, n.recent
+	if dc.recent == nil || len(dc.recent) == maxRecentVersions {
+		dc.recent, dc.older = map[record.DigestVersion]struct{}{}, dc.recent
 	}
-	n.recent[k] = struct{}{}
-	n.counts[c]++
+	dc.recent[k] = struct{}{}
+	dc.counts[c]++
 	return true
 }
 
 // Count returns the number of versions that were counted with cause c.
-func (n *DiscardCounter) Count(c DiscardCause) uint64 { return n.counts[c] }
+func (dc *DiscardCounter) Count(c DiscardCause) uint64 { return dc.counts[c] }

@@ -46,45 +46,45 @@ type Replica struct {
 }
 
 // HoldsRecords reports whether dropping the replica could lose records.
-func (c Replica) HoldsRecords() bool { return c.State != None && !c.Empty }
+func (r Replica) HoldsRecords() bool { return r.State != None && !r.Empty }
 
 // MayHaveLostWrites reports whether the replica was recovered after a crash that may have lost some of its writes. It is also true
 // for a replica that is set aside.
-func (c Replica) MayHaveLostWrites() bool { return isRecoveredKey(c.Key) }
+func (r Replica) MayHaveLostWrites() bool { return isRecoveredKey(r.Key) }
 
-// AsSetAside returns the state of c once it is too old to merge and is kept for an operator's decision. That state is a
+// AsSetAside returns the state of r once it is too old to merge and is kept for an operator's decision. That state is a
 // Subset whose key names no node.
-func (c Replica) AsSetAside() Replica {
-	return Replica{State: Subset, Empty: c.Empty, Key: RecoveredKey(c.Key, 0, 0)}
+func (r Replica) AsSetAside() Replica {
+	return Replica{State: Subset, Empty: r.Empty, Key: RecoveredKey(r.Key, 0, 0)}
 }
 
 // IsSetAside reports whether the replica is too old to merge and waits for an operator's decision.
-func (c Replica) IsSetAside() bool { return c.State == Subset && c.Key.Proposer == recoveredKeyBit }
+func (r Replica) IsSetAside() bool { return r.State == Subset && r.Key.Proposer == recoveredKeyBit }
 
-// IsBetterMaster reports whether the Full replica c is a better choice for the master than the given replica. It prefers a
+// IsBetterMaster reports whether the Full replica r is a better choice for the master than the given replica. It prefers a
 // replica with records, then the newer View, and within one View a replica that did not crash.
-func (c Replica) IsBetterMaster(than Replica) bool {
-	if c.Empty != than.Empty {
+func (r Replica) IsBetterMaster(than Replica) bool {
+	if r.Empty != than.Empty {
 		return than.Empty
 	}
-	if a, b := isRecoveredKey(c.Key), isRecoveredKey(than.Key); a != b && c.Key.Counter == than.Key.Counter {
+	if a, b := isRecoveredKey(r.Key), isRecoveredKey(than.Key); a != b && r.Key.Counter == than.Key.Counter {
 		return b
 	}
-	return than.Key.Less(c.Key)
+	return than.Key.Less(r.Key)
 }
 
-// IsMoreComplete reports whether c is more complete than the given replica. It is used when neither replica can serve. It
+// IsMoreComplete reports whether r is more complete than the given replica. It is used when neither replica can serve. It
 // prefers a replica with records, then Full (of an older View) over Subset over Leftover, then the newer View.
-func (c Replica) IsMoreComplete(than Replica) bool {
+func (r Replica) IsMoreComplete(than Replica) bool {
 	switch {
-	case c.HoldsRecords() != than.HoldsRecords():
-		return c.HoldsRecords()
-	case !c.HoldsRecords():
+	case r.HoldsRecords() != than.HoldsRecords():
+		return r.HoldsRecords()
+	case !r.HoldsRecords():
 		return false
-	case c.State != than.State:
-		return c.State < than.State
+	case r.State != than.State:
+		return r.State < than.State
 	}
-	return than.Key.Less(c.Key)
+	return than.Key.Less(r.Key)
 }
 
 // recoveredKeyBit is set in the key's Proposer if a replica was recovered after a crash or set aside. No node ID has

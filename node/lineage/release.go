@@ -42,24 +42,24 @@ const maxReleases = MaxViews / 4
 // Releases lists releases, none of which includes another.
 type Releases []Release
 
-// With returns the list with r in it, unless it has r or a later release that includes r. It does not modify list.
-func (list Releases) With(r Release) Releases {
+// With returns the list with r in it, unless it has r or a later release that includes r. It does not modify rl.
+func (rl Releases) With(r Release) Releases {
 	includes := func(later, earlier *Release) bool {
 		return later.View.Counter > earlier.View.Counter && later.LastSharedView(earlier.View.Proposer) >= earlier.View.Counter
 	}
-	if slices.ContainsFunc(list, func(o Release) bool { return o.View == r.View || includes(&o, &r) }) {
-		return list
+	if slices.ContainsFunc(rl, func(o Release) bool { return o.View == r.View || includes(&o, &r) }) {
+		return rl
 	}
 
-	list = append(slices.DeleteFunc(slices.Clone(list), func(o Release) bool { return includes(&r, &o) }), r)
-	slices.SortFunc(list, func(a, b Release) int { return a.View.Compare(b.View) })
-	return list[max(len(list)-maxReleases, 0):]
+	rl = append(slices.DeleteFunc(slices.Clone(rl), func(o Release) bool { return includes(&r, &o) }), r)
+	slices.SortFunc(rl, func(a, b Release) int { return a.View.Compare(b.View) })
+	return rl[max(len(rl)-maxReleases, 0):]
 }
 
-// Append appends the encoding of list to b: count uvarint | (View key, MergedUpTo as AppendCounters encodes it)...
-func (list Releases) Append(b []byte) []byte {
-	b = wire.AppendUvarint(b, uint64(len(list)))
-	for _, r := range list {
+// Append appends the encoding of rl to b: count uvarint | (View key, MergedUpTo as AppendCounters encodes it)...
+func (rl Releases) Append(b []byte) []byte {
+	b = wire.AppendUvarint(b, uint64(len(rl)))
+	for _, r := range rl {
 		b = AppendCounters(wire.AppendViewKey(b, r.View), r.MergedUpTo)
 	}
 	return b
@@ -107,22 +107,22 @@ func hadWrite(releases []*Release, v record.Version) bool {
 
 // DeletedByUs reports whether a duplicate's version, for which the acting master has no entry, was deleted on the
 // master's side. It must not be merged then.
-func (s *ConflictDetector) DeletedByUs(theirs record.Version) bool {
-	return s != nil && hadWrite(s.Releases.Ours, theirs) && !planted.Is(planted.ReleasedRecordMerged)
+func (d *ConflictDetector) DeletedByUs(theirs record.Version) bool {
+	return d != nil && hadWrite(d.Releases.Ours, theirs) && !planted.Is(planted.ReleasedRecordMerged)
 }
 
 // DeletedByThem reports whether a record of the acting master, which the duplicate lacks or has evicted, was deleted on the
 // duplicate's side. If so, it returns the tombstone to store.
-func (s *ConflictDetector) DeletedByThem(ours record.Meta) (tombstone record.Meta, deleted bool) {
-	if s == nil || ours.Tombstone || planted.Is(planted.ReleasedDeleteIgnored) {
+func (d *ConflictDetector) DeletedByThem(ours record.Meta) (tombstone record.Meta, deleted bool) {
+	if d == nil || ours.Tombstone || planted.Is(planted.ReleasedDeleteIgnored) {
 		return tombstone, false
 	}
-	return s.tombstoneFor(ours), hadWrite(s.Releases.Theirs, ours.Version) || s.isEvictedByThem(ours.Version)
+	return d.tombstoneFor(ours), hadWrite(d.Releases.Theirs, ours.Version) || d.isEvictedByThem(ours.Version)
 }
 
 // tombstoneFor returns a tombstone that replaces m. It keeps the regime, so it loses against any write of a later View.
-func (s *ConflictDetector) tombstoneFor(m record.Meta) record.Meta {
+func (d *ConflictDetector) tombstoneFor(m record.Meta) record.Meta {
 	tombstone := record.Meta{Version: m.Version, Generation: m.Generation, Tombstone: true}
-	tombstone.Version.Stamp = max(s.Releases.Stamp, m.Version.Written().Next())
+	tombstone.Version.Stamp = max(d.Releases.Stamp, m.Version.Written().Next())
 	return tombstone
 }

@@ -7,20 +7,20 @@ import "headroom/node/record"
 
 // IsEvicted reports whether the LRU policy has evicted v. In a namespace with such evictions, that includes the zero
 // Version, which stands for a missing record.
-func (s *ConflictDetector) IsEvicted(v record.Version) bool {
-	return s != nil && v.Written() < s.EvictedBefore
+func (d *ConflictDetector) IsEvicted(v record.Version) bool {
+	return d != nil && v.Written() < d.EvictedBefore
 }
 
 // RecordToMerge returns the duplicate's record, or a tombstone if it is the renewal of a record that the master has evicted.
-func (s *ConflictDetector) RecordToMerge(ours record.Version, theirs record.Meta, body []byte) (record.Meta, []byte) {
-	if theirs.Version.Stamp.IsRenewal() && s.IsEvicted(ours) {
-		return s.tombstoneFor(theirs), nil
+func (d *ConflictDetector) RecordToMerge(ours record.Version, theirs record.Meta, body []byte) (record.Meta, []byte) {
+	if theirs.Version.Stamp.IsRenewal() && d.IsEvicted(ours) {
+		return d.tombstoneFor(theirs), nil
 	}
 	return theirs, body
 }
 
 // isEvictedByThem reports whether ours is a renewal, and the duplicate can lack that record only because it has evicted it.
 // A replica receives the renewals of every View in which it takes part, and a fill passes them on with the lineage.
-func (s *ConflictDetector) isEvictedByThem(ours record.Version) bool {
-	return s.EvictedBefore != 0 && ours.Stamp.IsRenewal() && tookPartInView(s.theirs, ours)
+func (d *ConflictDetector) isEvictedByThem(ours record.Version) bool {
+	return d.EvictedBefore != 0 && ours.Stamp.IsRenewal() && tookPartInView(d.theirs, ours)
 }

@@ -37,20 +37,20 @@ func NewConflictDetector(ours, theirs Views, k cluster.ViewKey, members []cluste
 // If the lineages do not decide it, the versions count as conflicting. That is safe, because a version
 // that replaced another is also the later one. A nil *ConflictDetector stands for replicas that were never
 // separated.
-func (s *ConflictDetector) Conflict(ours, theirs record.Version) bool {
+func (d *ConflictDetector) Conflict(ours, theirs record.Version) bool {
 	switch {
-	case s == nil || ours.SameWrite(theirs) || planted.Is(planted.LineageIgnored) || s.mergeView.containsWrite(ours):
+	case d == nil || ours.SameWrite(theirs) || planted.Is(planted.LineageIgnored) || d.mergeView.containsWrite(ours):
 		return false
 	case ours.Newer(theirs):
-		return !s.hasWritesOfView(s.ours, theirs) && !(tookPartInView(s.theirs, ours) && tookPartInView(s.theirs, theirs))
+		return !d.hasWritesOfView(d.ours, theirs) && !(tookPartInView(d.theirs, ours) && tookPartInView(d.theirs, theirs))
 	}
-	return !s.hasWritesOfView(s.theirs, ours) && !(tookPartInView(s.ours, theirs) && tookPartInView(s.ours, ours))
+	return !d.hasWritesOfView(d.theirs, ours) && !(tookPartInView(d.ours, theirs) && tookPartInView(d.ours, ours))
 }
 
 // hasWritesOfView reports whether a replica has received or merged every acknowledged write of the View in
 // which v was written.
-func (s *ConflictDetector) hasWritesOfView(copy []viewEntry, v record.Version) bool {
-	if s.haveCommonView && uint64(v.Regime) < copy[0].key.Counter {
+func (d *ConflictDetector) hasWritesOfView(copy []viewEntry, v record.Version) bool {
+	if d.haveCommonView && uint64(v.Regime) < copy[0].key.Counter {
 		return true // v is older than the oldest View in the lineage
 	}
 	return slices.ContainsFunc(copy, func(p viewEntry) bool { return p.containsWrite(v) })
@@ -64,6 +64,6 @@ func tookPartInView(copy []viewEntry, v record.Version) bool {
 }
 
 // containsWrite reports whether v was written in the entry's View.
-func (p viewEntry) containsWrite(v record.Version) bool {
-	return p.key.Counter == uint64(v.Regime) && p.memberBits&memberBit(v.Node) != 0
+func (e viewEntry) containsWrite(v record.Version) bool {
+	return e.key.Counter == uint64(v.Regime) && e.memberBits&memberBit(v.Node) != 0
 }

@@ -44,12 +44,12 @@ type Separations struct {
 
 // WithEvictions adds the cutoff of the LRU policy, if there is one. Each side may have evicted records that the other has
 // renewed, which a merge must find out; see lineage.ConflictDetector.RecordToMerge.
-func (a *Separations) WithEvictions(members int, before hlc.Stamp) *Separations {
+func (sp *Separations) WithEvictions(members int, before hlc.Stamp) *Separations {
 	if before != 0 {
-		a = cmp.Or(a, newSeparations(members))
-		a.evictedBefore = before
+		sp = cmp.Or(sp, newSeparations(members))
+		sp.evictedBefore = before
 	}
-	return a
+	return sp
 }
 
 // SeparationsByHistory finds the pairs of members that have been separated for longer than limit, by comparing their histories
@@ -142,41 +142,41 @@ func (r *MemberReport) historySpan() uint32 {
 }
 
 // areSeparated reports whether two members, by index, have been separated for too long.
-func (a *Separations) areSeparated(i, j uint16) bool {
-	return a != nil && a.separatedPairs[int(i)*a.memberCount+int(j)]
+func (sp *Separations) areSeparated(i, j uint16) bool {
+	return sp != nil && sp.separatedPairs[int(i)*sp.memberCount+int(j)]
 }
 
 // isTooOldToMerge reports whether the replica c of a member must not be merged into that of part.Master.
-func (a *Separations) isTooOldToMerge(part *PartitionPlan, member uint16, c lineage.Replica) bool {
-	master, returned := part.Master, a.overdueReturnCounters[member]
-	if a.ages.predatesReturn(member, c) {
+func (sp *Separations) isTooOldToMerge(part *PartitionPlan, member uint16, c lineage.Replica) bool {
+	master, returned := part.Master, sp.overdueReturnCounters[member]
+	if sp.ages.predatesReturn(member, c) {
 		// Even if the master returned together with the member, its replica may since have been refilled from the other side.
-		sameSide := a.ages.returnedTogether(master, member) && a.ages.predatesReturn(master, part.masterReplica)
+		sameSide := sp.ages.returnedTogether(master, member) && sp.ages.predatesReturn(master, part.masterReplica)
 		if !sameSide {
 			return true
 		}
 	}
 	unmerged := returned != 0 && (c.State == lineage.Subset || c.Key.Counter < returned)
-	return a.areSeparated(master, member) || unmerged || a.ages.isTooOldToMerge(mergeCandidate{master, member, c.Key.Counter})
+	return sp.areSeparated(master, member) || unmerged || sp.ages.isTooOldToMerge(mergeCandidate{master, member, c.Key.Counter})
 }
 
 // preferLongerServingSide chooses the side that keeps its replicas when the sides of a network partition have been apart for
 // too long to merge. findBestReplica prefers the side with the newer view, but a single node that keeps restarting has newer
 // views than a cluster that runs for days. So the side with the longer service time (Absences.ServiceTimeMS) wins, if it has a
 // complete replica. An empty replica qualifies only if the losing side can set its records aside.
-func (b *planner) preferLongerServingSide(pid int, row []uint16, s replicaSummary) replicaSummary {
-	a, best := b.absence, s.master
+func (pl *planner) preferLongerServingSide(pid int, row []uint16, s replicaSummary) replicaSummary {
+	a, best := pl.absence, s.master
 	if best == NoMember {
 		return s
 	}
 	if a.ages.predatesReturn(best, s.bestReplica) { // an earlier view has already chosen the other side
-		side := b.findBestReplica(pid, row, func(m uint16) bool { return a.ages.returnedTogether(best, m) })
+		side := pl.findBestReplica(pid, row, func(m uint16) bool { return a.ages.returnedTogether(best, m) })
 		if side.master != NoMember && !a.ages.predatesReturn(side.master, side.bestReplica) {
 			return side
 		}
 	}
 	for _, m := range row {
-		c := b.replicas[m]
+		c := pl.replicas[m]
 		eligible := c.State == lineage.Full && (!c.Empty || a.ages != nil)
 		if eligible && a.areOnDifferentSides(s.master, m) && a.serviceMS[m] > a.serviceMS[best] {
 			best = m
@@ -185,7 +185,7 @@ func (b *planner) preferLongerServingSide(pid int, row []uint16, s replicaSummar
 	if best == s.master {
 		return s
 	}
-	if side := b.findBestReplica(pid, row, func(m uint16) bool { return a.areOnDifferentSides(best, m) }); side.master != NoMember {
+	if side := pl.findBestReplica(pid, row, func(m uint16) bool { return a.areOnDifferentSides(best, m) }); side.master != NoMember {
 		return side
 	}
 	return s

@@ -340,29 +340,29 @@ func (a *Ages) separatedByRelease(i, j int) bool {
 
 // WithAges adds the ages of the members' data to a, which may be nil, and returns the resulting Separations. A plan that uses
 // the result sets aside replicas that are too old, instead of dropping them.
-func (a *Separations) WithAges(ages *Ages) *Separations {
+func (sp *Separations) WithAges(ages *Ages) *Separations {
 	if ages == nil {
-		return a
+		return sp
 	}
 	matters := func(m *MemberReport) bool {
 		d := m.Settings.DataAge
 		isOld := func(s ServedTime) bool { return ages.exceedsMaxAbsence(m, int64(s.Until)) }
 		return d.HasSetAside || len(d.Releases) > 0 || d.RolledBackView != 0 || slices.ContainsFunc(d.ServedTimes, isOld)
 	}
-	if a == nil && !slices.ContainsFunc(ages.members, matters) && slices.Max(ages.returnCounters) == 0 {
+	if sp == nil && !slices.ContainsFunc(ages.members, matters) && slices.Max(ages.returnCounters) == 0 {
 		return nil
 	}
-	if a == nil {
-		a = newSeparations(len(ages.members))
+	if sp == nil {
+		sp = newSeparations(len(ages.members))
 	}
-	a.ages, a.longSeparatedPairs = ages, slices.Clone(a.separatedPairs)
+	sp.ages, sp.longSeparatedPairs = ages, slices.Clone(sp.separatedPairs)
 	for i, m := range ages.members {
-		a.serviceMS[i] = cmp.Or(m.Settings.Absences, &Absences{}).ServiceTimeMS
+		sp.serviceMS[i] = cmp.Or(m.Settings.Absences, &Absences{}).ServiceTimeMS
 		for j := range ages.members {
 			if ages.separatedByRollback(i, j) || ages.separatedByRelease(i, j) {
-				a.separatedPairs[i*a.memberCount+j], a.separatedPairs[j*a.memberCount+i] = true, true
+				sp.separatedPairs[i*sp.memberCount+j], sp.separatedPairs[j*sp.memberCount+i] = true, true
 			}
 		}
 	}
-	return a
+	return sp
 }

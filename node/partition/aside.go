@@ -16,34 +16,34 @@ import (
 
 // setOldReplicasAside lists in part.SetAside the members whose replicas are too old to merge, and in part.Outdated
 // those that need a special merge. It assigns the partition to other members, and returns those in the order of row.
-func (b *planner) setOldReplicasAside(pid int, row []uint16, part *PartitionPlan, s *replicaSummary) []uint16 {
-	if b.absence.ages == nil {
+func (pl *planner) setOldReplicasAside(pid int, row []uint16, part *PartitionPlan, s *replicaSummary) []uint16 {
+	if pl.absence.ages == nil {
 		return row
 	}
-	tooOld := b.sortByReleases(pid, row, part)
-	part.SetAside = b.selectMembers(row, func(m uint16, c lineage.Replica) bool {
+	tooOld := pl.sortByReleases(pid, row, part)
+	part.SetAside = pl.selectMembers(row, func(m uint16, c lineage.Replica) bool {
 		differs := c.HoldsRecords() && !part.InSync(c) && !part.IsOutdated(m)
-		return differs && (c.IsSetAside() || slices.Contains(tooOld, m) || b.absence.isTooOldToMerge(part, m, c))
+		return differs && (c.IsSetAside() || slices.Contains(tooOld, m) || pl.absence.isTooOldToMerge(part, m, c))
 	})
 	if len(part.SetAside)+len(part.Outdated) == 0 {
 		return row
 	}
 
-	b.anyReplicaSetAside = b.anyReplicaSetAside || len(part.SetAside) > 0
-	excluded := b.selectMembers(row, func(m uint16, _ lineage.Replica) bool {
+	pl.anyReplicaSetAside = pl.anyReplicaSetAside || len(part.SetAside) > 0
+	excluded := pl.selectMembers(row, func(m uint16, _ lineage.Replica) bool {
 		return slices.Contains(part.SetAside, m) || part.IsOutdated(m)
 	})
 	for _, m := range excluded {
-		if b.replicas[m].State != lineage.Leftover {
+		if pl.replicas[m].State != lineage.Leftover {
 			s.replicaCount--
 		}
-		b.replicas[m] = lineage.Replica{}
+		pl.replicas[m] = lineage.Replica{}
 	}
 	var replicas, rest []uint16
 	for i, m := range row {
 		switch {
 		case slices.Contains(excluded, m):
-		case i < b.table.rf || len(replicas) < b.table.rf && !b.table.members[m].Quiesced:
+		case i < pl.table.rf || len(replicas) < pl.table.rf && !pl.table.members[m].Quiesced:
 			replicas = append(replicas, m)
 		default:
 			rest = append(rest, m)
@@ -117,11 +117,11 @@ type SetAsideCounts struct {
 }
 
 // countSetAside counts the replicas that their members have reported as set aside.
-func (b *planner) countSetAside(p *Plan) (count SetAsideCounts) {
+func (pl *planner) countSetAside(p *Plan) (count SetAsideCounts) {
 	for pid := range p.Partitions {
 		part, found := &p.Partitions[pid], false
 		for _, m := range part.SetAside {
-			if !b.reports[m].Replicas[pid].IsSetAside() {
+			if !pl.reports[m].Replicas[pid].IsSetAside() {
 				continue
 			}
 			if count.Replicas == nil {
@@ -130,7 +130,7 @@ func (b *planner) countSetAside(p *Plan) (count SetAsideCounts) {
 			count.Replicas[m]++
 			found = true
 		}
-		if found && len(part.Replicas) < b.table.rf {
+		if found && len(part.Replicas) < pl.table.rf {
 			count.UnderReplicated++
 		}
 	}

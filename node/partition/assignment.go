@@ -22,10 +22,10 @@ func RankNodes(v *cluster.View) *RankedNodes {
 
 // Assign returns the same replica placement as NewTable(v, rf). v must have at least one member. All its members must
 // be in the pool, and none may be quiesced or a witness.
-func (p *RankedNodes) Assign(v *cluster.View, rf int) *Assignment {
-	order := candidates{rows: p.rows, stride: len(p.nodes), width: len(p.nodes), memberIndex: make([]uint16, len(p.nodes))}
+func (n *RankedNodes) Assign(v *cluster.View, rf int) *Assignment {
+	order := candidates{rows: n.rows, stride: len(n.nodes), width: len(n.nodes), memberIndex: make([]uint16, len(n.nodes))}
 	found := 0
-	for i, node := range p.nodes { // both lists are sorted
+	for i, node := range n.nodes { // both lists are sorted
 		order.memberIndex[i] = NoMember
 		if found < len(v.Members) && v.Members[found].Node == node.Node {
 			order.memberIndex[i] = uint16(found)

@@ -43,11 +43,11 @@ type AbsenceStart struct {
 
 // EffectiveSeconds returns the length of the absence in seconds, for comparison with MaxAbsence. It returns zero during the
 // grace period.
-func (p AbsenceStart) EffectiveSeconds() uint32 {
-	if p.GraceSeconds > 0 {
+func (s AbsenceStart) EffectiveSeconds() uint32 {
+	if s.GraceSeconds > 0 {
 		return 0
 	}
-	return p.AgeSeconds
+	return s.AgeSeconds
 }
 
 // Trim keeps the most recent departures that fit into a report.
@@ -98,8 +98,8 @@ func readAbsences(in *wire.Reader) *Absences {
 	return a
 }
 
-func (p AbsenceStart) append(b []byte) []byte {
-	return wire.AppendUvarint(wire.AppendUvarint(b, uint64(p.AgeSeconds)), uint64(p.GraceSeconds))
+func (s AbsenceStart) append(b []byte) []byte {
+	return wire.AppendUvarint(wire.AppendUvarint(b, uint64(s.AgeSeconds)), uint64(s.GraceSeconds))
 }
 
 func readAbsenceStart(in *wire.Reader) AbsenceStart {

@@ -164,8 +164,8 @@ func (p *Plan) WithholdIfNeverServed() bool {
 }
 
 // hasDiverged reports whether a replica of the partition being planned may differ from the acting master's.
-func (b *planner) hasDiverged(part *PartitionPlan) bool {
-	for m, c := range b.replicas {
+func (pl *planner) hasDiverged(part *PartitionPlan) bool {
+	for m, c := range pl.replicas {
 		uncompared := part.InSync(c) && part.MayDiffer && uint16(m) != part.Master
 		if uncompared || c.HoldsRecords() && !part.InSync(c) {
 			return true
@@ -189,33 +189,33 @@ type planner struct {
 }
 
 // arenaSliceSince returns the elements of the arena from index mark on, or nil if there are none.
-func (b *planner) arenaSliceSince(mark int) []uint16 {
-	if mark == len(b.arena) {
+func (pl *planner) arenaSliceSince(mark int) []uint16 {
+	if mark == len(pl.arena) {
 		return nil
 	}
-	return b.arena[mark:len(b.arena):len(b.arena)]
+	return pl.arena[mark:len(pl.arena):len(pl.arena)]
 }
 
 // selectMembers returns the members of row for which wanted returns true.
-func (b *planner) selectMembers(row []uint16, wanted func(m uint16, c lineage.Replica) bool) []uint16 {
-	mark := len(b.arena)
+func (pl *planner) selectMembers(row []uint16, wanted func(m uint16, c lineage.Replica) bool) []uint16 {
+	mark := len(pl.arena)
 	for _, m := range row {
-		if wanted(m, b.replicas[m]) {
-			b.arena = append(b.arena, m)
+		if wanted(m, pl.replicas[m]) {
+			pl.arena = append(pl.arena, m)
 		}
 	}
-	return b.arenaSliceSince(mark)
+	return pl.arenaSliceSince(mark)
 }
 
-// loadReplicas fills b.replicas with the reported replicas of partition pid. It returns the newest View in
+// loadReplicas fills pl.replicas with the reported replicas of partition pid. It returns the newest View in
 // which the partition was established, according to the members that are not ignored.
-func (b *planner) loadReplicas(pid int, ignored func(m uint16) bool) cluster.ViewKey {
+func (pl *planner) loadReplicas(pid int, ignored func(m uint16) bool) cluster.ViewKey {
 	var newest cluster.ViewKey
-	for m, r := range b.reports[:min(len(b.reports), len(b.replicas))] {
+	for m, r := range pl.reports[:min(len(pl.reports), len(pl.replicas))] {
 		if r == nil {
 			continue
 		}
-		b.replicas[m] = r.Replicas[pid]
+		pl.replicas[m] = r.Replicas[pid]
 		if e := r.EstablishedViews[pid]; e != newest && newest.Less(e) && (ignored == nil || !ignored(uint16(m))) {
 			newest = e
 		}
@@ -223,82 +223,82 @@ func (b *planner) loadReplicas(pid int, ignored func(m uint16) bool) cluster.Vie
 	return newest
 }
 
-func (b *planner) planPartition(pid int, part *PartitionPlan) {
-	row := b.table.RankedMembers(pid)
-	part.Master, part.Replicas = NoMember, b.table.Replicas(pid)
+func (pl *planner) planPartition(pid int, part *PartitionPlan) {
+	row := pl.table.RankedMembers(pid)
+	part.Master, part.Replicas = NoMember, pl.table.Replicas(pid)
 	if len(part.Replicas) == 0 { // the View has only witnesses, which hold no replicas
 		part.BestReplica = NoMember
 		return
 	}
 	part.FinalMaster = row[0]
-	s := b.findBestReplica(pid, row, nil)
-	if b.absence != nil {
-		s = b.preferLongerServingSide(pid, row, s)
+	s := pl.findBestReplica(pid, row, nil)
+	if pl.absence != nil {
+		s = pl.preferLongerServingSide(pid, row, s)
 	}
 	part.ReportedEstablishedView = s.establishedView
 	switch {
 	case s.master == NoMember && (!s.establishedView.IsZero() && !planted.Is(planted.LostPartitionStartsEmpty) || s.hasRecords):
-		part.EstablishedView, part.BestReplica = s.establishedView, b.mostCompleteMember(row)
+		part.EstablishedView, part.BestReplica = s.establishedView, pl.mostCompleteMember(row)
 		return
 	case !s.hasRecords:
 		part.Available, part.StartsEmpty = true, true
-		part.Master, part.WriteSet, part.EstablishedView = part.FinalMaster, part.Replicas, b.key
+		part.Master, part.WriteSet, part.EstablishedView = part.FinalMaster, part.Replicas, pl.key
 		if s.master != NoMember {
-			part.Lineages = []lineage.Views{b.reports[s.master].Lineages[pid]}
+			part.Lineages = []lineage.Views{pl.reports[s.master].Lineages[pid]}
 		}
 		return
 	}
 	part.Available = true
 	part.Master, part.masterReplica = s.master, s.bestReplica
-	part.EstablishedView = b.key
-	if b.strong {
-		part.Master = b.strongMaster(pid, row, &s)
+	part.EstablishedView = pl.key
+	if pl.strong {
+		part.Master = pl.strongMaster(pid, row, &s)
 	}
-	if b.absence != nil && !planted.Is(planted.AbsenceForgotten) {
-		row = b.setOldReplicasAside(pid, row, part, &s)
-		b.forgetOldReplicas(row, part, &s)
+	if pl.absence != nil && !planted.Is(planted.AbsenceForgotten) {
+		row = pl.setOldReplicasAside(pid, row, part, &s)
+		pl.forgetOldReplicas(row, part, &s)
 	}
-	part.MayDiffer = b.reportedMayDiffer(pid, part, part.masterReplica)
-	part.Uncompared = part.MayDiffer && slices.ContainsFunc(b.mayDifferMembers, func(m uint16) bool {
-		return b.reports[m].MayDiffer[pid]&lineage.Uncompared != 0
+	part.MayDiffer = pl.reportedMayDiffer(pid, part, part.masterReplica)
+	part.Uncompared = part.MayDiffer && slices.ContainsFunc(pl.mayDifferMembers, func(m uint16) bool {
+		return pl.reports[m].MayDiffer[pid]&lineage.Uncompared != 0
 	})
-	part.ReplicasToFill = b.selectMembers(part.Replicas, func(_ uint16, c lineage.Replica) bool { return !part.InSync(c) })
-	part.WriteSet = b.buildWriteSet(row, part)
+	part.ReplicasToFill = pl.selectMembers(part.Replicas, func(_ uint16, c lineage.Replica) bool { return !part.InSync(c) })
+	part.WriteSet = pl.buildWriteSet(row, part)
 	if s.inSyncCount != s.replicaCount { // in this rare case, some replicas are not in sync
-		b.selectDuplicates(pid, row, part)
-		part.EqualToDuplicates = b.selectMembers(row, func(m uint16, c lineage.Replica) bool {
-			return c.State == lineage.Full && b.needsMerge(part, c) && !slices.Contains(part.Duplicates, m)
+		pl.selectDuplicates(pid, row, part)
+		part.EqualToDuplicates = pl.selectMembers(row, func(m uint16, c lineage.Replica) bool {
+			return c.State == lineage.Full && pl.needsMerge(part, c) && !slices.Contains(part.Duplicates, m)
 		})
 	}
-	b.mergeOutdatedReplicas(pid, part)
-	part.Spares = b.selectMembers(row[len(part.Replicas):], func(m uint16, c lineage.Replica) bool {
+	pl.mergeOutdatedReplicas(pid, part)
+	part.Spares = pl.selectMembers(row[len(part.Replicas):], func(m uint16, c lineage.Replica) bool {
 		return m != part.Master && c.State != lineage.None
 	})
 	if s.inSyncCount != s.replicaCount || len(part.ReplicasToFill)+len(part.Outdated) > 0 {
-		part.Lineages = b.collectLineages(pid, part)
+		part.Lineages = pl.collectLineages(pid, part)
 	}
 }
 
 // collectLineages returns the reported lineages of the acting master and then of the duplicates.
-func (b *planner) collectLineages(pid int, part *PartitionPlan) []lineage.Views {
+func (pl *planner) collectLineages(pid int, part *PartitionPlan) []lineage.Views {
 	list := make([]lineage.Views, 0, 1+len(part.Duplicates))
 	for _, m := range append([]uint16{part.Master}, part.Duplicates...) {
-		list = append(list, b.reports[m].Lineages[pid])
+		list = append(list, pl.reports[m].Lineages[pid])
 	}
 	return list
 }
 
 // forgetOldReplicas fills part.DropAsTooOld with the members whose replicas are too old to merge, and removes those
 // replicas from the summary s.
-func (b *planner) forgetOldReplicas(row []uint16, part *PartitionPlan, s *replicaSummary) {
-	part.DropAsTooOld = b.selectMembers(row, func(m uint16, c lineage.Replica) bool {
-		return c.State != lineage.None && !part.InSync(c) && b.absence.isTooOldToMerge(part, m, c)
+func (pl *planner) forgetOldReplicas(row []uint16, part *PartitionPlan, s *replicaSummary) {
+	part.DropAsTooOld = pl.selectMembers(row, func(m uint16, c lineage.Replica) bool {
+		return c.State != lineage.None && !part.InSync(c) && pl.absence.isTooOldToMerge(part, m, c)
 	})
 	for _, m := range part.DropAsTooOld {
-		if k := b.replicas[m].State; k == lineage.Full || k == lineage.Subset {
+		if k := pl.replicas[m].State; k == lineage.Full || k == lineage.Subset {
 			s.replicaCount--
 		}
-		b.replicas[m] = lineage.Replica{}
+		pl.replicas[m] = lineage.Replica{}
 	}
 }
 
@@ -314,10 +314,10 @@ type replicaSummary struct {
 
 // findBestReplica finds the best replica of a partition, and summarizes the others. If ignored is not nil, the
 // members for which it returns true cannot be chosen, and the established views that they report are disregarded.
-func (b *planner) findBestReplica(pid int, row []uint16, ignored func(m uint16) bool) replicaSummary {
-	s := replicaSummary{master: NoMember, establishedView: b.loadReplicas(pid, ignored)}
+func (pl *planner) findBestReplica(pid int, row []uint16, ignored func(m uint16) bool) replicaSummary {
+	s := replicaSummary{master: NoMember, establishedView: pl.loadReplicas(pid, ignored)}
 	for _, m := range row {
-		c := b.replicas[m]
+		c := pl.replicas[m]
 		s.hasRecords = s.hasRecords || c.HoldsRecords()
 		if c.State == lineage.Full || c.State == lineage.Subset {
 			s.replicaCount++
@@ -339,10 +339,10 @@ func (b *planner) findBestReplica(pid int, row []uint16, ignored func(m uint16) 
 }
 
 // mostCompleteMember returns the first member of the row that has the most complete replica.
-func (b *planner) mostCompleteMember(row []uint16) uint16 {
+func (pl *planner) mostCompleteMember(row []uint16) uint16 {
 	heir := row[0]
 	for _, m := range row {
-		if b.replicas[m].IsMoreComplete(b.replicas[heir]) {
+		if pl.replicas[m].IsMoreComplete(pl.replicas[heir]) {
 			heir = m
 		}
 	}
@@ -352,59 +352,59 @@ func (b *planner) mostCompleteMember(row []uint16) uint16 {
 // buildWriteSet returns the members that receive every write. In-sync members outside the replica set stay in the
 // write set until the fills are done, but only as many as are needed to keep RF Full replicas. The acting master's
 // replica is therefore not the only complete one if a second failure occurs.
-func (b *planner) buildWriteSet(row []uint16, part *PartitionPlan) []uint16 {
+func (pl *planner) buildWriteSet(row []uint16, part *PartitionPlan) []uint16 {
 	lacking := len(part.ReplicasToFill)
 	if lacking == 0 {
 		return part.Replicas
 	}
-	mark := len(b.arena)
-	b.arena = append(b.arena, part.Master)
+	mark := len(pl.arena)
+	pl.arena = append(pl.arena, part.Master)
 	for i, m := range row {
 		if i >= len(part.Replicas) {
-			if lacking == 0 || !part.InSync(b.replicas[m]) {
+			if lacking == 0 || !part.InSync(pl.replicas[m]) {
 				continue
 			}
 			lacking--
 		}
 		if m != part.Master {
-			b.arena = append(b.arena, m)
+			pl.arena = append(pl.arena, m)
 		}
 	}
-	return b.arenaSliceSince(mark)
+	return pl.arenaSliceSince(mark)
 }
 
 // selectDuplicates lists in part.Duplicates the replicas that the master must merge. It takes every Subset
 // with records, because two Subsets of one View can lack different records. Of several equal Full replicas
 // with records it takes the first, unless they may differ: a failed master may have left a write on only one
 // of them.
-func (b *planner) selectDuplicates(pid int, row []uint16, part *PartitionPlan) {
-	mark := len(b.arena)
+func (pl *planner) selectDuplicates(pid int, row []uint16, part *PartitionPlan) {
+	mark := len(pl.arena)
 	for _, m := range row {
-		c := b.replicas[m]
-		represented := c.State == lineage.Full && b.anyMemberHolds(b.arena[mark:], c) &&
-			(!b.reportedMayDiffer(pid, part, c) || planted.Is(planted.EqualReplicasNotMerged))
-		if b.needsMerge(part, c) && !represented {
-			b.arena = append(b.arena, m)
+		c := pl.replicas[m]
+		represented := c.State == lineage.Full && pl.anyMemberHolds(pl.arena[mark:], c) &&
+			(!pl.reportedMayDiffer(pid, part, c) || planted.Is(planted.EqualReplicasNotMerged))
+		if pl.needsMerge(part, c) && !represented {
+			pl.arena = append(pl.arena, m)
 		}
 	}
-	part.Duplicates = b.arenaSliceSince(mark)
+	part.Duplicates = pl.arenaSliceSince(mark)
 }
 
 // needsMerge reports whether c may hold records that the acting master lacks, or may have evicted some that it has.
-func (b *planner) needsMerge(part *PartitionPlan, c lineage.Replica) bool {
-	matters := !c.Empty || (b.absence != nil && b.absence.evictedBefore != 0)
+func (pl *planner) needsMerge(part *PartitionPlan, c lineage.Replica) bool {
+	matters := !c.Empty || (pl.absence != nil && pl.absence.evictedBefore != 0)
 	return (c.State == lineage.Full || c.State == lineage.Subset) && matters && !part.InSync(c)
 }
 
 // reportedMayDiffer reports whether any member whose replica equals c has reported MayDiffer. The acting
 // master's own writes in flight do not count, because it replicates them again.
-func (b *planner) reportedMayDiffer(pid int, part *PartitionPlan, c lineage.Replica) bool {
-	for _, m := range b.mayDifferMembers {
-		u := b.reports[m].MayDiffer[pid]
+func (pl *planner) reportedMayDiffer(pid int, part *PartitionPlan, c lineage.Replica) bool {
+	for _, m := range pl.mayDifferMembers {
+		u := pl.reports[m].MayDiffer[pid]
 		if m == part.Master {
 			u &^= lineage.WritesInFlight
 		}
-		if u != 0 && b.replicas[m] == c {
+		if u != 0 && pl.replicas[m] == c {
 			return true
 		}
 	}
@@ -412,8 +412,8 @@ func (b *planner) reportedMayDiffer(pid int, part *PartitionPlan, c lineage.Repl
 }
 
 // anyMemberHolds reports whether the replica of one of the members equals c.
-func (b *planner) anyMemberHolds(members []uint16, c lineage.Replica) bool {
-	return slices.ContainsFunc(members, func(m uint16) bool { return b.replicas[m] == c })
+func (pl *planner) anyMemberHolds(members []uint16, c lineage.Replica) bool {
+	return slices.ContainsFunc(members, func(m uint16) bool { return pl.replicas[m] == c })
 }
 
 // ReplicaAfterCommit returns the state of the member's replica once the View is committed. before must be

@@ -15,30 +15,30 @@ import (
 
 // WithReleases adds to a the releases of tombstones in the namespace name that some member has missed while it served
 // in Views of its own. mergedUpTo is the result of MergedUpToView. Call it after WithAges.
-func (a *Separations) WithReleases(name string, mergedUpTo uint64) *Separations {
-	if a == nil || a.ages == nil || !AllPlanWith(a.ages.members, PlanRevision2) {
-		return a
+func (sp *Separations) WithReleases(name string, mergedUpTo uint64) *Separations {
+	if sp == nil || sp.ages == nil || !AllPlanWith(sp.ages.members, PlanRevision2) {
+		return sp
 	}
 
-	a.namespace = name
-	for _, m := range a.ages.members {
+	sp.namespace = name
+	for _, m := range sp.ages.members {
 		for _, r := range m.dataAge().Releases {
-			listed := slices.ContainsFunc(a.releases, func(o *lineage.Release) bool { return o.View == r.View })
+			listed := slices.ContainsFunc(sp.releases, func(o *lineage.Release) bool { return o.View == r.View })
 			if r.View.Counter > mergedUpTo && !listed {
-				a.releases = append(a.releases, &r)
+				sp.releases = append(sp.releases, &r)
 			}
 		}
 	}
-	return a
+	return sp
 }
 
 // releaseViews returns the Views of the members' DataAge.Releases.
-func (a *Separations) releaseViews() (keys []cluster.ViewKey) {
-	if a == nil || a.ages == nil {
+func (sp *Separations) releaseViews() (keys []cluster.ViewKey) {
+	if sp == nil || sp.ages == nil {
 		return nil
 	}
 
-	for _, m := range a.ages.members {
+	for _, m := range sp.ages.members {
 		for _, r := range m.dataAge().Releases {
 			if !slices.Contains(keys, r.View) {
 				keys = append(keys, r.View)
@@ -50,26 +50,26 @@ func (a *Separations) releaseViews() (keys []cluster.ViewKey) {
 
 // areOnDifferentSides reports whether two members have been separated for too long, or come from different Views while a
 // release is unmerged.
-func (a *Separations) areOnDifferentSides(i, j uint16) bool {
-	return a.areSeparated(i, j) || len(a.releases) > 0 && a.ages.members[i].lastCommittedView() != a.ages.members[j].lastCommittedView()
+func (sp *Separations) areOnDifferentSides(i, j uint16) bool {
+	return sp.areSeparated(i, j) || len(sp.releases) > 0 && sp.ages.members[i].lastCommittedView() != sp.ages.members[j].lastCommittedView()
 }
 
 // sortByReleases lists in part.Outdated the members whose replicas the releases allow to merge. It returns the members
 // whose replicas have missed deletes that the releases do not identify.
-func (b *planner) sortByReleases(pid int, row []uint16, part *PartitionPlan) (tooOld []uint16) {
-	a := b.absence
+func (pl *planner) sortByReleases(pid int, row []uint16, part *PartitionPlan) (tooOld []uint16) {
+	a := pl.absence
 	if len(a.releases) == 0 {
 		return nil
 	}
 
 	for _, m := range row {
-		c := b.replicas[m]
+		c := pl.replicas[m]
 		tooLongApart := a.longSeparatedPairs[int(part.Master)*a.memberCount+int(m)] || a.ages.rollbackCounters[m] != 0
 		if c.State == lineage.None || c.Key == part.masterReplica.Key || c.IsSetAside() || tooLongApart {
 			continue
 		}
 
-		switch missed, differ, ok := b.compareReleases(pid, part, m); {
+		switch missed, differ, ok := pl.compareReleases(pid, part, m); {
 		case !ok:
 			tooOld = append(tooOld, m)
 		case differ || c.State == lineage.Leftover: // a Leftover has no lineage that could show a difference
@@ -82,20 +82,20 @@ func (b *planner) sortByReleases(pid int, row []uint16, part *PartitionPlan) (to
 // compareReleases returns the releases that identify the deletes between the replicas of the master and another member.
 // differ reports whether only one of the two went through some release. ok is false if the master's side has released
 // deletes that cannot be identified.
-func (b *planner) compareReleases(pid int, part *PartitionPlan, member uint16) (missed lineage.MissedReleases, differ, ok bool) {
-	a, master := b.absence, part.Master
+func (pl *planner) compareReleases(pid int, part *PartitionPlan, member uint16) (missed lineage.MissedReleases, differ, ok bool) {
+	a, master := pl.absence, part.Master
 
 	// A missing record proves a delete only if the partition has not been revived since the other node left. A node
 	// that took part in the release has a replica from before it only if its files or devices are older than they seem.
 	provesDeletes := func(r *lineage.Release, holder, other uint16) bool {
-		shared, p := r.LastSharedView(b.table.members[other].Node), a.ages.members[holder].Namespace(a.namespace).Provenance
+		shared, p := r.LastSharedView(pl.table.members[other].Node), a.ages.members[holder].Namespace(a.namespace).Provenance
 		return p != nil && p.StartedInView(pid) <= shared && shared < r.View.Counter
 	}
 
 	for _, r := range a.releases {
-		_, weTookPart := b.reports[master].Lineages[pid].Contains(r.View)
-		weKnow := b.isKnownInSync(pid, part, r)
-		theyKnow, theyTookPart := b.reports[member].Lineages[pid].Contains(r.View)
+		_, weTookPart := pl.reports[master].Lineages[pid].Contains(r.View)
+		weKnow := pl.isKnownInSync(pid, part, r)
+		theyKnow, theyTookPart := pl.reports[member].Lineages[pid].Contains(r.View)
 
 		// The master merges one replica after the other, so it knows the releases of the earlier ones by then.
 		isMergedEarlier := slices.ContainsFunc(part.Outdated, func(o OutdatedReplica) bool {
@@ -103,17 +103,17 @@ func (b *planner) compareReleases(pid int, part *PartitionPlan, member uint16) (
 		})
 
 		switch {
-		case r.LastSharedView(b.table.members[master].Node) == 0 || r.LastSharedView(b.table.members[member].Node) == 0:
+		case r.LastSharedView(pl.table.members[master].Node) == 0 || r.LastSharedView(pl.table.members[member].Node) == 0:
 			// A wiped node has only records of its own.
 		case !theyKnow && (weKnow || isMergedEarlier):
-			if b.replicas[member].State != lineage.Leftover && !isMergedEarlier && !provesDeletes(r, master, member) {
+			if pl.replicas[member].State != lineage.Leftover && !isMergedEarlier && !provesDeletes(r, master, member) {
 				return missed, true, false
 			}
 			differ = true
 			missed.Ours = append(missed.Ours, r)
 		case theyKnow && !weKnow, theyTookPart && !weTookPart: // the latter repeats a merge that was interrupted
 			differ = true
-			if b.replicas[member].State == lineage.Full && provesDeletes(r, member, master) {
+			if pl.replicas[member].State == lineage.Full && provesDeletes(r, member, master) {
 				missed.Theirs = append(missed.Theirs, r)
 			}
 		}
@@ -125,12 +125,12 @@ func (b *planner) compareReleases(pid int, part *PartitionPlan, member uint16) (
 
 // isKnownInSync reports whether a release is in the lineage of the acting master's replica, or of one that is in sync
 // with it. Only the master of a merge adds the releases of the other side to its lineage.
-func (b *planner) isKnownInSync(pid int, part *PartitionPlan, r *lineage.Release) bool {
-	for m, c := range b.replicas {
+func (pl *planner) isKnownInSync(pid int, part *PartitionPlan, r *lineage.Release) bool {
+	for m, c := range pl.replicas {
 		if uint16(m) != part.Master && !part.InSync(c) {
 			continue
 		}
-		if listed, _ := b.reports[m].Lineages[pid].Contains(r.View); listed {
+		if listed, _ := pl.reports[m].Lineages[pid].Contains(r.View); listed {
 			return true
 		}
 	}
@@ -157,9 +157,9 @@ func (p *PartitionPlan) findOutdated(member uint16) *OutdatedReplica {
 
 // mergeOutdatedReplicas adds the outdated replicas to the duplicates. Even an empty one is merged, because its side may
 // have deleted all records. A Leftover has no records of its own, and is only dropped.
-func (b *planner) mergeOutdatedReplicas(pid int, part *PartitionPlan) {
+func (pl *planner) mergeOutdatedReplicas(pid int, part *PartitionPlan) {
 	for _, o := range part.Outdated {
-		if b.reports[o.Member].Replicas[pid].State == lineage.Leftover {
+		if pl.reports[o.Member].Replicas[pid].State == lineage.Leftover {
 			part.EqualToDuplicates = append(part.EqualToDuplicates, o.Member)
 		} else {
 			part.Duplicates = append(part.Duplicates, o.Member)

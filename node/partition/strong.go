@@ -106,16 +106,16 @@ func summarizeStrong(reports []*Report, pid int) (w strongSummary) {
 
 // normalizeReports rewrites the reports so that all complete replicas of the partition are equal, and all
 // others are Spares. Complete replicas differ at most by unacknowledged writes.
-func (w *strongSummary) normalizeReports(reports []*Report, pid int) {
-	best := lineage.Replica{State: lineage.Full, Empty: true, Key: w.newestServedView}
-	if w.newestServedView.IsZero() {
+func (s *strongSummary) normalizeReports(reports []*Report, pid int) {
+	best := lineage.Replica{State: lineage.Full, Empty: true, Key: s.newestServedView}
+	if s.newestServedView.IsZero() {
 		best.Key = cluster.ViewKey{Counter: 1} // every replica needs a nonzero key
 	}
 	counts := func(r *Report) bool {
-		if w.revived {
-			return isEquallyComplete(r.Replicas[pid], w.bestReplica)
+		if s.revived {
+			return isEquallyComplete(r.Replicas[pid], s.bestReplica)
 		}
-		return isComplete(r.Replicas[pid], r.EstablishedViews[pid], w.newestServedView)
+		return isComplete(r.Replicas[pid], r.EstablishedViews[pid], s.newestServedView)
 	}
 	full := make([]bool, len(reports))
 	for i, r := range reports {
@@ -132,7 +132,7 @@ func (w *strongSummary) normalizeReports(reports []*Report, pid int) {
 		case r.Replicas[pid].State != lineage.None:
 			r.Replicas[pid].State = lineage.Leftover
 		}
-		if r != nil && w.revived && w.bestReplica.State == lineage.None {
+		if r != nil && s.revived && s.bestReplica.State == lineage.None {
 			r.EstablishedViews[pid] = cluster.ViewKey{} // the partition starts as if it never had records
 		}
 	}
@@ -214,9 +214,9 @@ func (p *Plan) StrongStateAfterSeal(pid int, c lineage.Replica) lineage.Replica 
 
 // strongMaster returns the acting master of a strong-consistency partition. It prefers a member
 // with a complete replica and writes in flight, so that this member can finish them.
-func (b *planner) strongMaster(pid int, row []uint16, s *replicaSummary) uint16 {
+func (pl *planner) strongMaster(pid int, row []uint16, s *replicaSummary) uint16 {
 	for _, m := range row {
-		if b.replicas[m] == s.bestReplica && b.reports[m].MayDiffer[pid]&lineage.WritesInFlight != 0 {
+		if pl.replicas[m] == s.bestReplica && pl.reports[m].MayDiffer[pid]&lineage.WritesInFlight != 0 {
 			return m
 		}
 	}

@@ -287,20 +287,20 @@ func (b Body) Get(name string) (Value, bool) { return b.RawBins().Get(name) }
 // All iterates over the bins in ascending order of name, without allocating.
 func (b Body) All() iter.Seq[Bin] { return b.RawBins().All() }
 
-// Validate returns ErrCorrupt unless s is a valid output of AppendBins, or ErrTooBig if s
+// Validate returns ErrCorrupt unless bn is a valid output of AppendBins, or ErrTooBig if bn
 // exceeds MaxSize. It does not allocate.
-func (s Bins) Validate() error {
-	if len(s) > MaxSize {
+func (bn Bins) Validate() error {
+	if len(bn) > MaxSize {
 		return ErrTooBig
 	}
-	if len(s) == 0 {
+	if len(bn) == 0 {
 		return nil
 	}
-	n, w := readUvarint(s)
+	n, w := readUvarint(bn)
 	if w == 0 || n > MaxBins {
 		return ErrCorrupt
 	}
-	rest, last := []byte(s[w:]), ""
+	rest, last := []byte(bn[w:]), ""
 	for range n {
 		bin, r, err := ReadBin(rest)
 		if err != nil || bin.Name <= last || bin.Value.IsNil() {
@@ -315,14 +315,14 @@ func (s Bins) Validate() error {
 }
 
 // Count returns the number of bins.
-func (s Bins) Count() int {
-	n, _ := binary.Uvarint(s)
+func (bn Bins) Count() int {
+	n, _ := binary.Uvarint(bn)
 	return int(n)
 }
 
 // Get returns the value of a bin, and whether the bin exists.
-func (s Bins) Get(name string) (Value, bool) {
-	for b := range s.All() {
+func (bn Bins) Get(name string) (Value, bool) {
+	for b := range bn.All() {
 		if b.Name == name {
 			return b.Value, true
 		}
@@ -335,10 +335,10 @@ func (s Bins) Get(name string) (Value, bool) {
 
 // All iterates over the bins in ascending order of name, without allocating. It stops early if
 // the encoding is corrupt.
-func (s Bins) All() iter.Seq[Bin] {
+func (bn Bins) All() iter.Seq[Bin] {
 	return func(yield func(Bin) bool) {
-		n, w := readUvarint(s)
-		for rest := []byte(s[w:]); n > 0; n-- {
+		n, w := readUvarint(bn)
+		for rest := []byte(bn[w:]); n > 0; n-- {
 			bin, r, err := ReadBin(rest)
 			if err != nil || !yield(bin) {
 				return

@@ -43,20 +43,20 @@ type Request struct {
 }
 
 // AppendHead appends the part of the request that precedes the calls.
-func (q *Request) AppendHead(b []byte) []byte {
+func (r *Request) AppendHead(b []byte) []byte {
 	version := byte(2)
-	if q.RESP3 {
+	if r.RESP3 {
 		version = 3
 	}
-	return appendSized(append(b, byte(q.Dependency), q.Database, version), q.Key)
+	return appendSized(append(b, byte(r.Dependency), r.Database, version), r.Key)
 }
 
-func (q *Request) parse(b []byte) (calls []byte, ok bool) {
+func (r *Request) parse(b []byte) (calls []byte, ok bool) {
 	if len(b) < 3 || b[1] > ScriptDatabase {
 		return nil, false
 	}
-	*q = Request{Dependency: Dependency(b[0]), Database: b[1], RESP3: b[2] == 3}
-	q.Key, calls, ok = CutSized(b[3:])
+	*r = Request{Dependency: Dependency(b[0]), Database: b[1], RESP3: b[2] == 3}
+	r.Key, calls, ok = CutSized(b[3:])
 	return calls, ok
 }
 

@@ -127,15 +127,15 @@ const longBatchBytes = 1 << 10
 // inboundConns holds the latest replication connection (stripe 0) that each peer dialed.
 type inboundConns struct{ conns sync.Map } // maps cluster.NodeID to *transport.Conn
 
-func (m *inboundConns) add(c *transport.Conn) {
+func (ic *inboundConns) add(c *transport.Conn) {
 	if c.Accepted() && c.Peer().Class == transport.ClassReplication && c.Peer().Stripe == 0 {
-		m.conns.Store(c.Peer().Node, c)
+		ic.conns.Store(c.Peer().Node, c)
 	}
 }
 
 // remove removes c, and reports whether it was present.
-func (m *inboundConns) remove(c *transport.Conn) bool {
-	return m.conns.CompareAndDelete(c.Peer().Node, c)
+func (ic *inboundConns) remove(c *transport.Conn) bool {
+	return ic.conns.CompareAndDelete(c.Peer().Node, c)
 }
 
 // sendReplication sends a frame to a peer. It prefers the connection dialed by whichever of the two nodes has the lower

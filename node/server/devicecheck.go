@@ -25,15 +25,15 @@ type deviceSettings struct {
 	WriteBlock int   // the size of a write block in bytes
 }
 
-// check returns an error if the device at path does not match c. The error is a *missingDeviceError if
+// check returns an error if the device at path does not match ds. The error is a *missingDeviceError if
 // the device cannot be opened. The identity is equal for all paths that lead to the same device,
 // and empty for an emulated device in memory. It never creates or changes a file.
-func (c deviceSettings) check(path string) (identity string, err error) {
-	d, err := c.findDevice(path)
+func (ds deviceSettings) check(path string) (identity string, err error) {
+	d, err := ds.findDevice(path)
 	if err != nil {
 		return "", err
 	}
-	return d.identity, c.checkSizes(&d)
+	return d.identity, ds.checkSizes(&d)
 }
 
 // inspectedDevice describes a device before it is opened.
@@ -62,14 +62,14 @@ func (e *missingDeviceError) Is(target error) bool { return target == ErrDeviceM
 func (e *missingDeviceError) Unwrap() error { return e.err }
 
 // findDevice resolves a device's path and inspects the device.
-func (c deviceSettings) findDevice(path string) (inspectedDevice, error) {
+func (ds deviceSettings) findDevice(path string) (inspectedDevice, error) {
 	d := inspectedDevice{path: path, backingFile: path}
 	if strings.HasPrefix(path, emulate.PathPrefix) {
 		s, err := emulate.ParseSpec(path)
 		if err != nil {
 			return d, err
 		}
-		if _, d.size, err = s.LoadProfile(c.Size); err != nil || d.size > 0 {
+		if _, d.size, err = s.LoadProfile(ds.Size); err != nil || d.size > 0 {
 			d.backingFile = ""
 			return d, err
 		}
@@ -136,9 +136,9 @@ func (d *inspectedDevice) identifyMissingFile() error {
 
 // checkSizes checks a device's size and write block size against the configuration and its stored
 // values.
-func (c deviceSettings) checkSizes(d *inspectedDevice) error {
+func (ds deviceSettings) checkSizes(d *inspectedDevice) error {
 	const block = 4096 // sizes are whole blocks
-	want, have := c.Size/block*block, d.size/block*block
+	want, have := ds.Size/block*block, d.size/block*block
 	size := max(want, have)
 	if size == 0 {
 		size = defaultDeviceSize
@@ -146,7 +146,7 @@ func (c deviceSettings) checkSizes(d *inspectedDevice) error {
 	if d.isBlockDevice {
 		size = cmp.Or(want, have)
 	}
-	writeBlock := cmp.Or(c.WriteBlock, storage.DefaultWriteBlock)
+	writeBlock := cmp.Or(ds.WriteBlock, storage.DefaultWriteBlock)
 	minSize := storage.MinDeviceSize(writeBlock)
 	switch m := d.geometry; {
 	case m != nil && m.Size > have:

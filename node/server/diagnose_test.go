@@ -99,7 +99,7 @@ func TestDiagnoseNamesTheCauseFirst(t *testing.T) {
 	}
 }
 
-func (want diagnosis) check(t *testing.T, findings []health.Finding) {
+func (d diagnosis) check(t *testing.T, findings []health.Finding) {
 	// These findings depend on the machine that runs the test.
 	findings = slices.DeleteFunc(findings, func(f health.Finding) bool { return f.Cause == "cpu" || f.Cause == "udp-buffers" })
 	var first string
@@ -111,14 +111,14 @@ func (want diagnosis) check(t *testing.T, findings []health.Finding) {
 		fmt.Fprintf(&all, "\n%s: %s (%s) → %s", f.Urgency, f.Text, f.Evidence, f.Remedy)
 	}
 	t.Log(all.String())
-	if !regexp.MustCompile(want.first).MatchString(first) {
-		t.Errorf("the first finding is %q, want %q", first, want.first)
+	if !regexp.MustCompile(d.first).MatchString(first) {
+		t.Errorf("the first finding is %q, want %q", first, d.first)
 	}
-	if !regexp.MustCompile(want.also).MatchString(all.String()) {
-		t.Errorf("no finding says %q", want.also)
+	if !regexp.MustCompile(d.also).MatchString(all.String()) {
+		t.Errorf("no finding says %q", d.also)
 	}
 	for a, pattern := range advicePatterns {
-		if text := pattern.FindString(all.String()); text != "" && want.allowed&a == 0 {
+		if text := pattern.FindString(all.String()); text != "" && d.allowed&a == 0 {
 			t.Errorf("the findings say %q without need", text)
 		}
 	}

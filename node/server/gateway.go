@@ -231,27 +231,27 @@ func unpackGatewayAddr(place uint64, addr string) (at string, tls bool) {
 type gatewayNode Node
 
 // Lookup implements aerospike.Node.
-func (b *gatewayNode) Lookup(space int, d *record.Digest, dst []byte) (wire.Reply, []byte, bool) {
-	return b.core.Lookup(space, d, dst, true)
+func (g *gatewayNode) Lookup(space int, d *record.Digest, dst []byte) (wire.Reply, []byte, bool) {
+	return g.core.Lookup(space, d, dst, true)
 }
 
 // requestPool holds reusable *txn.Request values.
 var requestPool = sync.Pool{New: func() any { return new(txn.Request) }}
 
 // Submit implements aerospike.Node.
-func (b *gatewayNode) Submit(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64) {
+func (g *gatewayNode) Submit(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64) {
 	r := requestPool.Get().(*txn.Request)
 	*r = txn.Request{Request: *q, Kind: kind, FromGateway: true, From: txn.RequestSource{Conn: c, ID: id},
-		Deadline: (*Node)(b).monotonicNow().Add(time.Duration(q.DeadlineMS) * time.Millisecond)}
-	b.core.Submit(r)
+		Deadline: (*Node)(g).monotonicNow().Add(time.Duration(q.DeadlineMS) * time.Millisecond)}
+	g.core.Submit(r)
 	*r = txn.Request{}
 	requestPool.Put(r)
 }
 
 // Scan implements aerospike.Node.
-func (b *gatewayNode) Scan(q wire.Scan) *wire.ScanReply {
+func (g *gatewayNode) Scan(q wire.Scan) *wire.ScanReply {
 	c := scanPageConn{page: make(chan *wire.ScanReply, 1)}
-	b.core.ScanPage(c, q)
+	g.core.ScanPage(c, q)
 	return <-c.page
 }
 
@@ -265,8 +265,8 @@ type scanPageConn struct {
 func (c scanPageConn) Reply(_ wire.Header, m framing.Message) { c.page <- m.(*wire.ScanReply) }
 
 // Cluster implements aerospike.Node.
-func (b *gatewayNode) Cluster() *aerospike.Cluster {
-	n := (*Node)(b)
+func (g *gatewayNode) Cluster() *aerospike.Cluster {
+	n := (*Node)(g)
 	c := &aerospike.Cluster{Name: n.cfg.ClusterName, Node: aerospikeName(n.id), Namespaces: make([]aerospike.Namespace, len(n.namespaces))}
 	v := n.core.View()
 	if v != nil && v.Index(n.id) >= 0 {
@@ -317,8 +317,8 @@ func (n *Node) ownedPartitionBitmaps(space int, ns *namespace) [][512]byte {
 func aerospikeName(id cluster.NodeID) string { return fmt.Sprintf("%015X", uint64(id)) }
 
 // NamespaceStats implements aerospike.Node.
-func (b *gatewayNode) NamespaceStats(space int) gateway.NamespaceStats {
-	n := (*Node)(b)
+func (g *gatewayNode) NamespaceStats(space int) gateway.NamespaceStats {
+	n := (*Node)(g)
 	ns := n.namespaces[space]
 	s, st := n.statusNamespace(ns), ns.store.Stats()
 	f := gateway.NamespaceStats{

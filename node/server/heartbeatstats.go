@@ -62,28 +62,28 @@ type heartbeatSender struct {
 const duplicateIDRetention = time.Minute
 
 // recordSender records a heartbeat's sender. Two senders that alternate are using the same node ID.
-func (f *peerStats) recordSender(s heartbeatSender) {
-	if s == f.senders[0] {
+func (p *peerStats) recordSender(s heartbeatSender) {
+	if s == p.senders[0] {
 		return
 	}
-	if s == f.senders[1] && s.addr != f.senders[0].addr {
-		f.duplicateAt = time.Now()
+	if s == p.senders[1] && s.addr != p.senders[0].addr {
+		p.duplicateAt = time.Now()
 	}
-	f.senders = [2]heartbeatSender{s, f.senders[0]}
+	p.senders = [2]heartbeatSender{s, p.senders[0]}
 }
 
 // silentPeerRetention is how long a silent node stays in the list. It matches package heartbeat.
 const silentPeerRetention = time.Hour
 
-func (c *heartbeatStats) forgetSilentLocked() {
-	maps.DeleteFunc(c.bySender, func(_ cluster.NodeID, f *peerStats) bool { return time.Since(f.lastHeardAt) > silentPeerRetention })
+func (s *heartbeatStats) forgetSilentLocked() {
+	maps.DeleteFunc(s.bySender, func(_ cluster.NodeID, f *peerStats) bool { return time.Since(f.lastHeardAt) > silentPeerRetention })
 }
 
 // recordHeartbeat counts a heartbeat whose signature has been verified.
-func (c *heartbeatStats) recordHeartbeat(p *wire.Heartbeat) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	f := c.bySender[p.Node]
+func (s *heartbeatStats) recordHeartbeat(p *wire.Heartbeat) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f := s.bySender[p.Node]
 	if f != nil {
 		f.recordSender(heartbeatSender{p.Inc, p.Addr})
 	}
@@ -91,15 +91,15 @@ func (c *heartbeatStats) recordHeartbeat(p *wire.Heartbeat) {
 		return // a heartbeat sent to a seed address has no sequence number
 	}
 	if f == nil {
-		c.forgetSilentLocked()
-		if len(c.bySender) >= cluster.MaxMembers {
+		s.forgetSilentLocked()
+		if len(s.bySender) >= cluster.MaxMembers {
 			return
 		}
-		if c.bySender == nil {
-			c.bySender = map[cluster.NodeID]*peerStats{}
+		if s.bySender == nil {
+			s.bySender = map[cluster.NodeID]*peerStats{}
 		}
 		f = &peerStats{}
-		c.bySender[p.Node] = f
+		s.bySender[p.Node] = f
 	}
 	if f.incarnation != p.Inc {
 		f.incarnation, f.lastSeq = p.Inc, p.Seq-1 // a new process restarts its sequence
@@ -118,12 +118,12 @@ func (c *heartbeatStats) recordHeartbeat(p *wire.Heartbeat) {
 	}
 }
 
-func (c *heartbeatStats) list() []VitalsLink {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.forgetSilentLocked()
+func (s *heartbeatStats) list() []VitalsLink {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.forgetSilentLocked()
 	list := []VitalsLink{}
-	for id, f := range c.bySender {
+	for id, f := range s.bySender {
 		l := VitalsLink{
 			From:         id.String(),
 			Addr:         f.addr,

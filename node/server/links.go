@@ -100,82 +100,82 @@ func (n *Node) closeLinks() {
 }
 
 // run ships changes to the remote cluster until ctx ends.
-func (l *xdrShipper) run(ctx context.Context) {
+func (xs *xdrShipper) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-l.wake:
+		case <-xs.wake:
 		case <-timer.C:
 		}
-		pauseUntil, next := l.core.Tick(l.node.monotonicNow())
-		timer.Reset(pauseUntil.Sub(l.node.monotonicNow()))
+		pauseUntil, next := xs.core.Tick(xs.node.monotonicNow())
+		timer.Reset(pauseUntil.Sub(xs.node.monotonicNow()))
 		select {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
 		}
-		timer.Reset(next.Sub(l.node.monotonicNow()))
+		timer.Reset(next.Sub(xs.node.monotonicNow()))
 	}
 }
 
 // maintainConns maintains connections to the nodes of the remote cluster until ctx ends.
-func (l *xdrShipper) maintainConns(ctx context.Context) {
+func (xs *xdrShipper) maintainConns(ctx context.Context) {
 	runEvery(ctx, linkDialInterval, func() {
 		var wg sync.WaitGroup
-		for _, addr := range l.unconnectedAddrs() {
-			wg.Go(func() { l.connect(ctx, addr) })
+		for _, addr := range xs.unconnectedAddrs() {
+			wg.Go(func() { xs.connect(ctx, addr) })
 		}
 		wg.Wait()
-		l.closeSilentConns()
-		l.logState()
+		xs.closeSilentConns()
+		xs.logState()
 	})
 }
 
 // unconnectedAddrs returns the addresses of remote nodes that are not connected. If none is connected, it
 // includes the seeds, because the remote cluster may have moved.
-func (l *xdrShipper) unconnectedAddrs() (addrs []string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for id, addr := range l.peers {
-		if l.conns[id] == nil {
-			addrs = append(addrs, cmp.Or(l.cfg.Addresses[addr], addr))
+func (xs *xdrShipper) unconnectedAddrs() (addrs []string) {
+	xs.mu.Lock()
+	defer xs.mu.Unlock()
+	for id, addr := range xs.peers {
+		if xs.conns[id] == nil {
+			addrs = append(addrs, cmp.Or(xs.cfg.Addresses[addr], addr))
 		}
 	}
-	if len(l.conns) == 0 {
-		addrs = append(addrs, l.cfg.Seeds...)
+	if len(xs.conns) == 0 {
+		addrs = append(addrs, xs.cfg.Seeds...)
 	}
 	slices.Sort(addrs)
 	return slices.Compact(addrs)
 }
 
-func (l *xdrShipper) connect(ctx context.Context, addr string) {
+func (xs *xdrShipper) connect(ctx context.Context, addr string) {
 	ctx, cancel := context.WithTimeout(ctx, dialLinkTimeout)
 	defer cancel()
-	if _, err := l.dialer.Dial(ctx, addr, l); err != nil {
-		l.recordError(err)
+	if _, err := xs.dialer.Dial(ctx, addr, xs); err != nil {
+		xs.recordError(err)
 	}
 }
 
 // countUnconnected returns the number of remote nodes that are not connected, and why the last attempt
 // failed.
-func (l *xdrShipper) countUnconnected() (missing int, why string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for id := range l.peers {
-		if l.conns[id] == nil {
+func (xs *xdrShipper) countUnconnected() (missing int, why string) {
+	xs.mu.Lock()
+	defer xs.mu.Unlock()
+	for id := range xs.peers {
+		if xs.conns[id] == nil {
 			missing++
 		}
 	}
-	return missing, l.lastErr
+	return missing, xs.lastErr
 }
 
-func (l *xdrShipper) recordError(err error) {
-	l.mu.Lock()
-	l.lastErr = strings.ReplaceAll(err.Error(), "\n", "; ") // a dial error has one line per protocol
-	l.mu.Unlock()
+func (xs *xdrShipper) recordError(err error) {
+	xs.mu.Lock()
+	xs.lastErr = strings.ReplaceAll(err.Error(), "\n", "; ") // a dial error has one line per protocol
+	xs.mu.Unlock()
 }
 
 var errLinkSilent = fmt.Errorf("the remote cluster has not responded for %v", linkSilenceTimeout)
@@ -184,97 +184,97 @@ var errLinkSilent = fmt.Errorf("the remote cluster has not responded for %v", li
 func lastReceived(c *transport.Conn) *atomic.Int64 { return c.State.(*atomic.Int64) }
 
 // closeSilentConns closes connections that have received nothing for linkSilenceTimeout.
-func (l *xdrShipper) closeSilentConns() {
+func (xs *xdrShipper) closeSilentConns() {
 	var silent []*transport.Conn
-	l.mu.Lock()
-	for _, c := range l.conns {
-		if l.node.monotonicNow().Sub(cluster.Instant(lastReceived(c).Load())) > linkSilenceTimeout {
+	xs.mu.Lock()
+	for _, c := range xs.conns {
+		if xs.node.monotonicNow().Sub(cluster.Instant(lastReceived(c).Load())) > linkSilenceTimeout {
 			silent = append(silent, c)
 		}
 	}
-	l.mu.Unlock()
+	xs.mu.Unlock()
 	for _, c := range silent {
 		c.Close(errLinkSilent)
 	}
 }
 
 // Opened implements transport.Handler. It closes a second connection to the same node.
-func (l *xdrShipper) Opened(c *transport.Conn) {
+func (xs *xdrShipper) Opened(c *transport.Conn) {
 	id := c.Peer().Node
 	c.State = new(atomic.Int64)
-	lastReceived(c).Store(int64(l.node.monotonicNow()))
-	l.mu.Lock()
-	first := l.conns[id] == nil
+	lastReceived(c).Store(int64(xs.node.monotonicNow()))
+	xs.mu.Lock()
+	first := xs.conns[id] == nil
 	if first {
-		l.conns[id] = c
+		xs.conns[id] = c
 	}
-	l.mu.Unlock()
+	xs.mu.Unlock()
 	if !first {
 		c.Close(nil)
 		return
 	}
-	l.core.ConnOpened(id)
+	xs.core.ConnOpened(id)
 }
 
 // Frames implements transport.Handler.
-func (l *xdrShipper) Frames(c *transport.Conn, h wire.Header, payload []byte) {
-	lastReceived(c).Store(int64(l.node.monotonicNow()))
-	if err := l.core.Receive(c.Peer().Node, h, payload); err != nil {
+func (xs *xdrShipper) Frames(c *transport.Conn, h wire.Header, payload []byte) {
+	lastReceived(c).Store(int64(xs.node.monotonicNow()))
+	if err := xs.core.Receive(c.Peer().Node, h, payload); err != nil {
 		c.Close(err)
 	}
 }
 
 // Drained implements transport.Handler.
-func (l *xdrShipper) Drained(*transport.Conn) {}
+func (xs *xdrShipper) Drained(*transport.Conn) {}
 
 // Closed implements transport.Handler.
-func (l *xdrShipper) Closed(c *transport.Conn, err error) {
+func (xs *xdrShipper) Closed(c *transport.Conn, err error) {
 	id := c.Peer().Node
-	l.mu.Lock()
-	mine := l.conns[id] == c
+	xs.mu.Lock()
+	mine := xs.conns[id] == c
 	if mine {
-		delete(l.conns, id)
-		l.lastErr = err.Error()
+		delete(xs.conns, id)
+		xs.lastErr = err.Error()
 	}
-	l.mu.Unlock()
+	xs.mu.Unlock()
 	if mine {
-		l.core.ConnClosed(id)
+		xs.core.ConnClosed(id)
 	}
 }
 
 // Connect implements xdrlink.Host.
-func (l *xdrShipper) Connect(peers map[cluster.NodeID]string) {
-	l.mu.Lock()
-	l.peers = peers
-	l.mu.Unlock()
+func (xs *xdrShipper) Connect(peers map[cluster.NodeID]string) {
+	xs.mu.Lock()
+	xs.peers = peers
+	xs.mu.Unlock()
 }
 
 // Send implements xdrlink.Host.
-func (l *xdrShipper) Send(to cluster.NodeID, h wire.Header, m framing.Message) bool {
-	l.mu.Lock()
-	c := l.conns[to]
-	l.mu.Unlock()
+func (xs *xdrShipper) Send(to cluster.NodeID, h wire.Header, m framing.Message) bool {
+	xs.mu.Lock()
+	c := xs.conns[to]
+	xs.mu.Unlock()
 	return c != nil && c.Append(func(b []byte) []byte { return appendFrame(b, h, m) }) == nil
 }
 
 // Wake implements xdrlink.Host.
-func (l *xdrShipper) Wake() { signal(l.wake) }
+func (xs *xdrShipper) Wake() { signal(xs.wake) }
 
 // CPUWaitTime implements xdrlink.Host.
-func (l *xdrShipper) CPUWaitTime() time.Duration {
+func (xs *xdrShipper) CPUWaitTime() time.Duration {
 	return runQueueTime() / time.Duration(runtime.GOMAXPROCS(0))
 }
 
 // logState logs changes of the link's state.
-func (l *xdrShipper) logState() {
-	s := l.status()
-	if s.State == l.loggedState {
+func (xs *xdrShipper) logState() {
+	s := xs.status()
+	if s.State == xs.loggedState {
 		return
 	}
-	l.loggedState = s.State
+	xs.loggedState = s.State
 	if s.State == linkUpToDate || s.State == linkBehind {
-		l.log.Info("XDR link is up", "state", s.State, "cluster_number", s.Number)
+		xs.log.Info("XDR link is up", "state", s.State, "cluster_number", s.Number)
 	} else {
-		l.log.Warn("XDR link is not shipping", "state", s.State, "why", s.Why)
+		xs.log.Warn("XDR link is not shipping", "state", s.State, "why", s.Why)
 	}
 }

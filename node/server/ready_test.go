@@ -332,11 +332,11 @@ type stallingReads struct {
 	stalled *freezer
 }
 
-func (d stallingReads) ReadAt(p []byte, off int64) error {
-	if c := d.stalled.thawed.Load(); c != nil {
+func (r stallingReads) ReadAt(p []byte, off int64) error {
+	if c := r.stalled.thawed.Load(); c != nil {
 		<-*c
 	}
-	return d.Device.ReadAt(p, off)
+	return r.Device.ReadAt(p, off)
 }
 
 func TestMigrationsThatCannotEndDoNotKeepANodeUnready(t *testing.T) {

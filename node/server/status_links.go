@@ -65,15 +65,15 @@ func (n *Node) statusLinks() []StatusShipping {
 	return list
 }
 
-func (l *xdrShipper) status() StatusShipping {
-	st := l.core.State()
-	return l.describe(&st)
+func (xs *xdrShipper) status() StatusShipping {
+	st := xs.core.State()
+	return xs.describe(&st)
 }
 
-func (l *xdrShipper) describe(st *xdrlink.State) StatusShipping {
+func (xs *xdrShipper) describe(st *xdrlink.State) StatusShipping {
 	s := StatusShipping{
 		Namespaces: []StatusShipped{},
-		Name:       l.cfg.Name,
+		Name:       xs.cfg.Name,
 		Number:     st.ClusterNumber,
 		State:      linkUpToDate,
 		Connected:  st.ConnectedNodes,
@@ -102,26 +102,26 @@ func (l *xdrShipper) describe(st *xdrlink.State) StatusShipping {
 			Differed:     x.PartitionsDiffering,
 		})
 	}
-	missing, why := l.countUnconnected()
+	missing, why := xs.countUnconnected()
 	switch {
 	case st.ClusterNumber == 0:
 		s.State, s.Why = linkDisconnected, cmp.Or(why, "no node of the remote cluster has responded yet")
 	case st.RejectsLink:
 		s.State, s.Why = linkRejected, fmt.Sprintf("the remote cluster rejects cluster number %d: add it to xdr-accept there, and use credentials created for that number",
-			l.node.cfg.Number)
+			xs.node.cfg.Number)
 	case !accepted:
 		s.State, s.Why = linkRejected, "the remote cluster accepts no namespace of this link: compare namespaces in xdr here with xdr-accept there"
 	case missing > 0:
 		s.State, s.Why = linkBehind, fmt.Sprintf("%d nodes of the remote cluster are unreachable at their advertised addresses and receive no changes: %s",
 			missing, why)
-	case l.node.state() != "serving":
-		s.State, s.Why = linkBehind, "this node is "+l.node.state()
+	case xs.node.state() != "serving":
+		s.State, s.Why = linkBehind, "this node is "+xs.node.state()
 	case behind > 0 || s.LagMS > maxCurrentLinkLag.Milliseconds():
 		s.State = linkBehind
 	}
-	if c := l.creds.Present(); s.Why == "" && c.Leaf != nil && time.Until(c.Leaf.NotAfter) < CertificateWarning {
+	if c := xs.creds.Present(); s.Why == "" && c.Leaf != nil && time.Until(c.Leaf.NotAfter) < CertificateWarning {
 		s.Why = fmt.Sprintf("the credentials in %s expire on %s: create new ones in the remote cluster with `headroom-node certs link`",
-			l.cfg.Credentials, c.Leaf.NotAfter.Format(time.DateOnly))
+			xs.cfg.Credentials, c.Leaf.NotAfter.Format(time.DateOnly))
 	}
 	if st.MaxClockOffset.Abs() > clockWarningOffset && s.Why == "" {
 		s.Why = fmt.Sprintf("the clocks differ by %v: if two writes to a record are closer together than that, the earlier one may win",

@@ -54,24 +54,24 @@ func (n *Node) truncateForAdmin(t Truncation) (string, error) {
 }
 
 // Truncate implements aerospike.Node.
-func (b *gatewayNode) Truncate(space int, set string, beforeMS int64) error {
-	if beforeMS != 0 && b.namespaces[space].evictionPolicy() == policyLRU {
+func (g *gatewayNode) Truncate(space int, set string, beforeMS int64) error {
+	if beforeMS != 0 && g.namespaces[space].evictionPolicy() == policyLRU {
 		return errors.New("with evict-policy lru, a read can advance a record's write time, so older records would remain: truncate without a time")
 	}
 
 	done := make(chan error, 1)
 	requestedMS := time.Now().UnixMilli()
-	b.namespaces[space].Truncate(set, beforeMS, func(err error) { done <- err })
+	g.namespaces[space].Truncate(set, beforeMS, func(err error) { done <- err })
 	select {
 	case err := <-done:
 		if errors.Is(err, truncate.ErrClosed) {
 			return fmt.Errorf("%w; %w", err, gateway.ErrUnavailable)
 		}
 		if errors.Is(err, truncate.ErrLegacyMember) {
-			return (*Node)(b).truncateByScan(b.namespaces[space].cfg.Name, set, cmp.Or(beforeMS, requestedMS))
+			return (*Node)(g).truncateByScan(g.namespaces[space].cfg.Name, set, cmp.Or(beforeMS, requestedMS))
 		}
 		return err
-	case <-b.done:
+	case <-g.done:
 		return errors.New("the node is stopping, and the truncation may or may not take effect: truncate again")
 	}
 }

@@ -81,8 +81,8 @@ func (e *Engine) MarkReaped(p int, w ReapWatermark) {
 
 // lowerWatermarkLocked lowers the watermark of partition p below a version that is about to be written.
 // Otherwise a watermark from a clock that was ahead would hide the version from the scan.
-func (d *reapState) lowerWatermarkLocked(p int, m *record.Meta) {
-	mark := &d.watermarks[p]
+func (s *reapState) lowerWatermarkLocked(p int, m *record.Meta) {
+	mark := &s.watermarks[p]
 	switch written := uint64(m.Version.Written()); {
 	case (m.Tombstone || m.Shortens) && written < mark.tombstones.Load():
 		mark.tombstones.Store(written)
@@ -91,13 +91,13 @@ func (d *reapState) lowerWatermarkLocked(p int, m *record.Meta) {
 	default:
 		return
 	}
-	d.changeCount.Add(1)
+	s.changeCount.Add(1)
 }
 
 // isRemoved reports whether a version in partition p is deleted, expired or evicted, and is not needed as a tombstone.
-func (d *reapState) isRemoved(p int, m *record.Meta) bool {
-	mark := &d.watermarks[p]
-	cutoffs := d.cutoffs()
+func (s *reapState) isRemoved(p int, m *record.Meta) bool {
+	mark := &s.watermarks[p]
+	cutoffs := s.cutoffs()
 	dead := m.Tombstone || m.Expired(mark.expiry.Load()) || cutoffs.Evicts(m)
 
 	// A version that shortened the TTL hides older ones that would outlive it, so it is kept as long as a tombstone.

@@ -52,54 +52,54 @@ func newSmallIndex(t *testing.T) *smallIndex {
 
 const smallIndexBlock = 16 << 10
 
-func (x *smallIndex) open(t *testing.T) {
-	x.Engine = open(t, Config{Log: &LogConfig{
-		Name: "small", Devices: []disk.Device{keptOpen{x.device}}, Dir: x.dir, WriteBlock: smallIndexBlock, SerialIO: true,
+func (si *smallIndex) open(t *testing.T) {
+	si.Engine = open(t, Config{Log: &LogConfig{
+		Name: "small", Devices: []disk.Device{keptOpen{si.device}}, Dir: si.dir, WriteBlock: smallIndexBlock, SerialIO: true,
 		NewID: func() uint64 { return 1 },
 	}})
 }
 
 // restart shuts the engine down and opens it again. In between, edit replaces the items of the saved index, which gets
 // valid checksums.
-func (x *smallIndex) restart(t *testing.T, edit func(items []byte) []byte) {
-	headerSize := len(x.indexHeader()) + 4
-	err := x.Shutdown()
-	file, readErr := disk.ReadFile(x.dir, "small.index", sectionSize) // there is only one section
+func (si *smallIndex) restart(t *testing.T, edit func(items []byte) []byte) {
+	headerSize := len(si.indexHeader()) + 4
+	err := si.Shutdown()
+	file, readErr := disk.ReadFile(si.dir, "small.index", sectionSize) // there is only one section
 	if err := errors.Join(err, readErr); err != nil {
 		t.Fatal(err)
 	}
 
 	items := edit(file[headerSize+4 : len(file)-4])
 	section := appendChecksum(append(binary.LittleEndian.AppendUint32(nil, uint32(len(items))), items...))
-	err = disk.ReplaceFile(x.dir, "small.index", func(w io.Writer) error {
+	err = disk.ReplaceFile(si.dir, "small.index", func(w io.Writer) error {
 		_, err := w.Write(slices.Concat(file[:headerSize], section))
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	x.open(t)
+	si.open(t)
 }
 
 // checkScanned checks that the engine has rejected its saved index for the given reason, and has lost nothing by that.
-func (x *smallIndex) checkScanned(t *testing.T, reason string) {
+func (si *smallIndex) checkScanned(t *testing.T, reason string) {
 	t.Helper()
-	if r := x.Recovery(); r.WarmStart || !errors.Is(r.IndexErr, errBadIndexFile) || !strings.Contains(r.IndexErr.Error(), reason) {
+	if r := si.Recovery(); r.WarmStart || !errors.Is(r.IndexErr, errBadIndexFile) || !strings.Contains(r.IndexErr.Error(), reason) {
 		t.Fatalf("the saved index has the error %v, want one with %q", r.IndexErr, reason)
 	}
 
-	checkEntries(t, x.Engine, x.want)
-	s := x.Stats()
-	if s.Records+s.Tombstones != int64(len(x.want)) || s.IndexBytes != checkPages(t, x.Engine, 0)+2*rowSize {
+	checkEntries(t, si.Engine, si.want)
+	s := si.Stats()
+	if s.Records+s.Tombstones != int64(len(si.want)) || s.IndexBytes != checkPages(t, si.Engine, 0)+2*rowSize {
 		t.Errorf("the rejected index has left traces in %+v", s)
 	}
 }
 
-func (x *smallIndex) page(n int) *page { return x.pageAt(x.shards[0].pages[n]) }
+func (si *smallIndex) page(n int) *page { return si.pageAt(si.shards[0].pages[n]) }
 
 // editEntry rewrites the first page with a change to one entry, in a frame that is wide enough for it.
-func (x *smallIndex) editEntry(edit func(pk *packedEntry)) {
-	x.rebuildPagesLocked(0, 0, 1, func(entries []packedEntry) []packedEntry {
+func (si *smallIndex) editEntry(edit func(pk *packedEntry)) {
+	si.rebuildPagesLocked(0, 0, 1, func(entries []packedEntry) []packedEntry {
 		edit(&entries[1])
 		return entries
 	})
@@ -271,26 +271,26 @@ func TestTheFirstChangeOfASmallPartitionRevealsABrokenInvariant(t *testing.T) {
 }
 
 // useAllPages reads, overwrites, splits, merges and drops the pages of partition 0. An access out of bounds panics.
-func (x *smallIndex) useAllPages(t *testing.T) {
+func (si *smallIndex) useAllPages(t *testing.T) {
 	for c, done := Cursor(0), false; !done; {
-		c, done = x.ScanMeta(0, c, 64, func(*record.Digest, *record.Meta) {})
+		c, done = si.ScanMeta(0, c, 64, func(*record.Digest, *record.Meta) {})
 	}
 	for k := range 2 * maxPageEntries {
 		d := randomDigest(k, 1)
-		x.Get(&d, nil)
-		if err := x.Put(&d, loadMeta(1000+k), nil); err != nil {
+		si.Get(&d, nil)
+		if err := si.Put(&d, loadMeta(1000+k), nil); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for k := range 3 * maxPageEntries / 2 {
-		x.Remove(new(randomDigest(k, 1)), loadMeta(1000+k).Version)
+		si.Remove(new(randomDigest(k, 1)), loadMeta(1000+k).Version)
 	}
 
-	if err := x.checkReferencesLocked(0); err != nil {
+	if err := si.checkReferencesLocked(0); err != nil {
 		t.Error(err)
 	}
-	x.DropPartition(0)
-	x.awaitDrops()
+	si.DropPartition(0)
+	si.awaitDrops()
 }
 
 // FuzzSavedIndex changes bytes of a saved index, and gives it valid checksums. Each three bytes of the input are an

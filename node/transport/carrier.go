@@ -64,10 +64,10 @@ type quicCarrier struct {
 	socket *udpSocket // the socket that receives the packets of conn
 }
 
-func (s quicCarrier) State() tls.ConnectionState { return s.conn.ConnectionState().TLS }
-func (s quicCarrier) RemoteAddr() net.Addr       { return s.conn.RemoteAddr() }
-func (s quicCarrier) Abort(code quic.ApplicationErrorCode, reason string) {
-	s.conn.CloseWithError(code, reason)
+func (c quicCarrier) State() tls.ConnectionState { return c.conn.ConnectionState().TLS }
+func (c quicCarrier) RemoteAddr() net.Addr       { return c.conn.RemoteAddr() }
+func (c quicCarrier) Abort(code quic.ApplicationErrorCode, reason string) {
+	c.conn.CloseWithError(code, reason)
 }
 
 // tcpHeadStart is how long the protocol Auto tries TCP before it also tries QUIC. It covers several round trips, but is

@@ -67,22 +67,22 @@ func (e *Endpoint) SendHeartbeat(node cluster.NodeID, addr string, payload []byt
 	return err
 }
 
-func (p *heartbeatSockets) send(node cluster.NodeID, addr string, datagram []byte) error {
-	proven := p.verifiedAddr(node)
+func (h *heartbeatSockets) send(node cluster.NodeID, addr string, datagram []byte) error {
+	proven := h.verifiedAddr(node)
 	age := resolveRetryInterval
 	if proven.IsValid() {
 		age = resolveInterval
 	}
-	addrs := p.endpoint.cachedAddrs(addr, age)
+	addrs := h.endpoint.cachedAddrs(addr, age)
 	if slices.Contains(addrs, proven) {
 		addrs = []netip.AddrPort{proven}
 	}
-	if node == 0 || len(addrs) != 1 || p.endpoint.cfg.PacketConn != nil {
-		return p.sendToAll(addrs, datagram)
+	if node == 0 || len(addrs) != 1 || h.endpoint.cfg.PacketConn != nil {
+		return h.sendToAll(addrs, datagram)
 	}
-	conn, err := p.socket(node, addr, addrs[0])
+	conn, err := h.socket(node, addr, addrs[0])
 	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
-		return p.sendToAll(addrs, datagram) // the peer's failure then shows as a timeout, not as a closed port
+		return h.sendToAll(addrs, datagram) // the peer's failure then shows as a timeout, not as a closed port
 	}
 	if err != nil {
 		return err
@@ -98,11 +98,11 @@ func (p *heartbeatSockets) send(node cluster.NodeID, addr string, datagram []byt
 
 // sendToAll sends a datagram from the endpoint's own port to several addresses. Closed ports are not reported: one
 // closed address of several says nothing about the node.
-func (p *heartbeatSockets) sendToAll(addrs []netip.AddrPort, datagram []byte) error {
+func (h *heartbeatSockets) sendToAll(addrs []netip.AddrPort, datagram []byte) error {
 	sent := false
 	failed := ErrNotConnected
 	for _, at := range addrs {
-		if _, err := p.endpoint.transport.WriteTo(datagram, udpAddr(at)); err != nil {
+		if _, err := h.endpoint.transport.WriteTo(datagram, udpAddr(at)); err != nil {
 			failed = err // a socket of one IP family cannot reach an address of the other
 		} else {
 			sent = true
@@ -115,85 +115,85 @@ func (p *heartbeatSockets) sendToAll(addrs []netip.AddrPort, datagram []byte) er
 }
 
 // socket returns the connected socket for node at an address. It opens or replaces the socket as needed.
-func (p *heartbeatSockets) socket(node cluster.NodeID, addr string, at netip.AddrPort) (*net.UDPConn, error) {
-	p.mu.Lock()
-	s := p.socks[node]
+func (h *heartbeatSockets) socket(node cluster.NodeID, addr string, at netip.AddrPort) (*net.UDPConn, error) {
+	h.mu.Lock()
+	s := h.socks[node]
 	if s != nil && s.addr == at {
-		s.lastUsed = p.endpoint.now()
-		p.mu.Unlock()
+		s.lastUsed = h.endpoint.now()
+		h.mu.Unlock()
 		return s.conn, nil
 	}
-	ended := p.ended
-	p.mu.Unlock()
+	ended := h.ended
+	h.mu.Unlock()
 	if ended {
 		return nil, ErrClosed
 	}
-	return p.open(node, addr, at)
+	return h.open(node, addr, at)
 }
 
-func (p *heartbeatSockets) open(node cluster.NodeID, addr string, at netip.AddrPort) (*net.UDPConn, error) {
-	conn, err := net.DialUDP("udp", p.localAddr(), udpAddr(at))
+func (h *heartbeatSockets) open(node cluster.NodeID, addr string, at netip.AddrPort) (*net.UDPConn, error) {
+	conn, err := net.DialUDP("udp", h.localAddr(), udpAddr(at))
 	if err != nil {
 		return nil, err
 	}
-	p.mu.Lock()
-	if p.ended {
-		p.mu.Unlock()
+	h.mu.Lock()
+	if h.ended {
+		h.mu.Unlock()
 		conn.Close()
 		return nil, ErrClosed
 	}
-	old := p.socks[node]
-	if old == nil && len(p.socks) >= maxHeartbeatSockets {
-		old = p.evictOldestLocked()
+	old := h.socks[node]
+	if old == nil && len(h.socks) >= maxHeartbeatSockets {
+		old = h.evictOldestLocked()
 	}
-	p.socks[node] = &heartbeatSocket{addr: at, conn: conn, lastUsed: p.endpoint.now()}
-	p.mu.Unlock()
+	h.socks[node] = &heartbeatSocket{addr: at, conn: conn, lastUsed: h.endpoint.now()}
+	h.mu.Unlock()
 	old.close()
-	p.endpoint.spawn(func() { p.watchConnRefused(node, addr, conn) })
+	h.endpoint.spawn(func() { h.watchConnRefused(node, addr, conn) })
 	return conn, nil
 }
 
 // evictOldestLocked removes and returns the least recently used socket.
-func (p *heartbeatSockets) evictOldestLocked() *heartbeatSocket {
-	oldest := slices.MinFunc(slices.Collect(maps.Keys(p.socks)), func(a, b cluster.NodeID) int {
-		return cmp.Compare(p.socks[a].lastUsed, p.socks[b].lastUsed)
+func (h *heartbeatSockets) evictOldestLocked() *heartbeatSocket {
+	oldest := slices.MinFunc(slices.Collect(maps.Keys(h.socks)), func(a, b cluster.NodeID) int {
+		return cmp.Compare(h.socks[a].lastUsed, h.socks[b].lastUsed)
 	})
-	s := p.socks[oldest]
-	delete(p.socks, oldest)
+	s := h.socks[oldest]
+	delete(h.socks, oldest)
 	return s
 }
 
 // localAddr returns the source address for heartbeats. It is the one that the endpoint
 // listens on, so that peers and firewalls see one address per node. The system
 // chooses (nil) if the endpoint listens on all addresses.
-func (p *heartbeatSockets) localAddr() *net.UDPAddr {
-	if ua, ok := p.endpoint.Addr().(*net.UDPAddr); ok && !ua.IP.IsUnspecified() {
+func (h *heartbeatSockets) localAddr() *net.UDPAddr {
+	if ua, ok := h.endpoint.Addr().(*net.UDPAddr); ok && !ua.IP.IsUnspecified() {
 		return &net.UDPAddr{IP: ua.IP, Zone: ua.Zone}
 	}
 	return nil
 }
 
 // setVerifiedAddr records the address at which a connection has reached a node. The zero address removes the entry.
-func (p *heartbeatSockets) setVerifiedAddr(node cluster.NodeID, at netip.AddrPort) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (h *heartbeatSockets) setVerifiedAddr(node cluster.NodeID, at netip.AddrPort) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	if at.IsValid() {
-		p.verifiedAddrs[node] = at
+		h.verifiedAddrs[node] = at
 	} else {
-		delete(p.verifiedAddrs, node)
+		delete(h.verifiedAddrs, node)
 	}
 }
 
 // verifiedAddr returns the address that setVerifiedAddr has recorded for a node.
-func (p *heartbeatSockets) verifiedAddr(node cluster.NodeID) netip.AddrPort {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.verifiedAddrs[node]
+func (h *heartbeatSockets) verifiedAddr(node cluster.NodeID) netip.AddrPort {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.verifiedAddrs[node]
 }
 
 // watchConnRefused waits on a heartbeat socket for the error "connection refused". A blocked read was measured to
 // return the error within 0.1 ms. Without such a read, the error would show only at the next write.
-func (p *heartbeatSockets) watchConnRefused(node cluster.NodeID, addr string, conn *net.UDPConn) {
+func (h *heartbeatSockets) watchConnRefused(node cluster.NodeID, addr string, conn *net.UDPConn) {
 	var b [1]byte
 	for range maxReadErrors {
 		_, err := conn.Read(b[:])
@@ -201,7 +201,7 @@ func (p *heartbeatSockets) watchConnRefused(node cluster.NodeID, addr string, co
 		case errors.Is(err, net.ErrClosed):
 			return
 		case errors.Is(err, syscall.ECONNREFUSED):
-			p.endpoint.reportRefused(node, addr)
+			h.endpoint.reportRefused(node, addr)
 		}
 	}
 }
@@ -216,22 +216,22 @@ func (e *Endpoint) reportRefused(node cluster.NodeID, addr string) {
 
 // enableNonQUICReads makes quic-go queue non-QUIC datagrams. Otherwise it would drop the heartbeats that arrive before
 // the receive method starts.
-func (p *heartbeatSockets) enableNonQUICReads() {
-	ctx, cancel := context.WithCancel(p.endpoint.ctx)
+func (h *heartbeatSockets) enableNonQUICReads() {
+	ctx, cancel := context.WithCancel(h.endpoint.ctx)
 	cancel()
-	p.endpoint.transport.ReadNonQUICPacket(ctx, nil)
+	h.endpoint.transport.ReadNonQUICPacket(ctx, nil)
 }
 
 // receive reads heartbeats from the endpoint's port. It does nothing slow, because QUIC queues 32 of them and drops
 // the rest.
-func (p *heartbeatSockets) receive() {
+func (h *heartbeatSockets) receive() {
 	b := make([]byte, MaxDatagram+1) // one byte more shows that a datagram is too long
 	for {
-		n, from, err := p.endpoint.transport.ReadNonQUICPacket(p.endpoint.ctx, b)
+		n, from, err := h.endpoint.transport.ReadNonQUICPacket(h.endpoint.ctx, b)
 		if err != nil {
 			return
 		}
-		p.endpoint.handleHeartbeat(b[:n], from, &p.endpoint.stats.PulsesIn)
+		h.endpoint.handleHeartbeat(b[:n], from, &h.endpoint.stats.PulsesIn)
 	}
 }
 
@@ -253,12 +253,12 @@ func (e *Endpoint) handleHeartbeat(datagram []byte, from net.Addr, count *atomic
 	}
 }
 
-func (p *heartbeatSockets) close() {
-	p.mu.Lock()
-	p.ended = true
-	socks := p.socks
-	p.socks = nil
-	p.mu.Unlock()
+func (h *heartbeatSockets) close() {
+	h.mu.Lock()
+	h.ended = true
+	socks := h.socks
+	h.socks = nil
+	h.mu.Unlock()
 	for _, s := range socks {
 		s.close()
 	}

@@ -53,25 +53,25 @@ type nameEntry struct {
 
 // allAddrs returns the addresses of the name. A recent heartbeat source that DNS does not list comes first, because DNS
 // may still return the old address of a node that has moved.
-func (m *nameEntry) allAddrs(now time.Duration) []netip.AddrPort {
-	if !m.heartbeatAddr.IsValid() || now-m.heartbeatAt > resolveInterval || slices.Contains(m.addrs, m.heartbeatAddr) {
-		return m.addrs
+func (e *nameEntry) allAddrs(now time.Duration) []netip.AddrPort {
+	if !e.heartbeatAddr.IsValid() || now-e.heartbeatAt > resolveInterval || slices.Contains(e.addrs, e.heartbeatAddr) {
+		return e.addrs
 	}
-	return append([]netip.AddrPort{m.heartbeatAddr}, m.addrs...)
+	return append([]netip.AddrPort{e.heartbeatAddr}, e.addrs...)
 }
 
 // entryLocked returns the cache entry for addr, and creates it if necessary.
-func (s *nameCache) entryLocked(addr string) *nameEntry {
-	m := s.entries[addr]
+func (c *nameCache) entryLocked(addr string) *nameEntry {
+	m := c.entries[addr]
 	if m == nil {
-		if len(s.entries) >= maxNames {
-			for old := range s.entries { // evict any entry; it is resolved again when needed
-				delete(s.entries, old)
+		if len(c.entries) >= maxNames {
+			for old := range c.entries { // evict any entry; it is resolved again when needed
+				delete(c.entries, old)
 				break
 			}
 		}
 		m = &nameEntry{}
-		s.entries[addr] = m
+		c.entries[addr] = m
 	}
 	return m
 }

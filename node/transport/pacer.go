@@ -60,7 +60,7 @@ func addrPortOf(a *net.UDPAddr) netip.AddrPort {
 }
 
 // track adds or removes a connection, if it is a QUIC connection with a node. The caller holds host.mu.
-func (in *receivePacer) track(c *Conn, open bool) {
+func (r *receivePacer) track(c *Conn, open bool) {
 	s, overQUIC := c.carrier.(quicCarrier)
 	addr, isUDP := c.peer.Addr.(*net.UDPAddr)
 	if !overQUIC || !isUDP || c.peer.Class == ClassClient {
@@ -69,7 +69,7 @@ func (in *receivePacer) track(c *Conn, open bool) {
 	at := addrPortOf(addr)
 	p := new(pacedPeer)
 	conns := []pacedConn(nil)
-	if known, ok := in.peers.Load(at); ok {
+	if known, ok := r.peers.Load(at); ok {
 		p = known.(*pacedPeer)
 		conns = slices.DeleteFunc(slices.Clone(*p.conns.Load()), func(o pacedConn) bool { return o.conn == c })
 	}
@@ -78,45 +78,45 @@ func (in *receivePacer) track(c *Conn, open bool) {
 	}
 	p.conns.Store(&conns)
 	if len(conns) > 0 {
-		in.peers.Store(at, p)
+		r.peers.Store(at, p)
 	} else {
-		in.peers.Delete(at)
+		r.peers.Delete(at)
 	}
 }
 
 // countDelivered counts a packet that is handed to QUIC.
-func (in *receivePacer) countDelivered(from *net.UDPAddr) {
-	if from != in.lastSource || in.peer == nil || len(*in.peer.conns.Load()) == 0 {
-		p, _ := in.peers.Load(addrPortOf(from))
-		in.lastSource = from
-		in.peer, _ = p.(*pacedPeer)
+func (r *receivePacer) countDelivered(from *net.UDPAddr) {
+	if from != r.lastSource || r.peer == nil || len(*r.peer.conns.Load()) == 0 {
+		p, _ := r.peers.Load(addrPortOf(from))
+		r.lastSource = from
+		r.peer, _ = p.(*pacedPeer)
 	}
-	if p := in.peer; p != nil {
+	if p := r.peer; p != nil {
 		p.packetsSinceCheck++
 		if p.packetsSinceCheck >= packetsPerQueueCheck {
-			in.peerToCheck = p
+			r.peerToCheck = p
 		}
 	}
 }
 
 // resetWaitBudget lets wait block for up to maxPacerWait again.
-func (in *receivePacer) resetWaitBudget() { in.waited = 0 }
+func (r *receivePacer) resetWaitBudget() { r.waited = 0 }
 
 // wait returns when QUIC has room for more packets, or maxPacerWait is used up.
-func (in *receivePacer) wait() {
-	p := in.peerToCheck
-	in.peerToCheck = nil
+func (r *receivePacer) wait() {
+	p := r.peerToCheck
+	r.peerToCheck = nil
 	if p == nil || p.updateQueueEstimate() < maxQueuedPackets {
 		return
 	}
 	began := time.Now()
 	for runtime.Gosched(); p.updateQueueEstimate() >= maxQueuedPackets; time.Sleep(pacerPause) {
-		if in.waited+time.Since(began) >= maxPacerWait {
+		if r.waited+time.Since(began) >= maxPacerWait {
 			p.queued = 0 // reset the estimate, which would otherwise count dropped packets as queued forever
 			break
 		}
 	}
-	in.waited += time.Since(began)
+	r.waited += time.Since(began)
 }
 
 // updateQueueEstimate updates and returns the estimated number of queued packets. It returns zero while the peer migrates

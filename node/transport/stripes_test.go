@@ -142,11 +142,11 @@ func TestOnlyTheDialingNodeSendsOnBulkStripes(t *testing.T) {
 	}
 }
 
-// echoing returns a Handler that echoes requests and gives replies to k.
-func (k *caller) echoing() handler {
+// echoing returns a Handler that echoes requests and gives replies to cl.
+func (cl *caller) echoing() handler {
 	return handler{frames: func(c *Conn, h wire.Header, payload []byte) {
 		if h.Flags == flagReply {
-			k.handler().frames(c, h, payload)
+			cl.handler().frames(c, h, payload)
 		} else {
 			echo().frames(c, h, payload)
 		}

@@ -23,11 +23,11 @@ type tlsCarrier struct {
 	sock *socket
 }
 
-func (s tlsCarrier) State() tls.ConnectionState { return s.ConnectionState() }
+func (c tlsCarrier) State() tls.ConnectionState { return c.ConnectionState() }
 
 // Abort closes the socket without a TLS alert, which could block on a peer that does not read. It uses a new goroutine,
 // because Close waits for the reader, which may be busy or may itself have called Abort.
-func (s tlsCarrier) Abort(quic.ApplicationErrorCode, string) { go s.sock.Close() }
+func (c tlsCarrier) Abort(quic.ApplicationErrorCode, string) { go c.sock.Close() }
 
 // socket is a TCP connection that reads all available input at once. After cork, it also buffers writes.
 type socket struct {

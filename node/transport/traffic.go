@@ -48,7 +48,7 @@ func (c *Conn) traffic() Traffic {
 	return t
 }
 
-func (s quicCarrier) traffic() Traffic {
-	st := s.conn.ConnectionStats()
+func (c quicCarrier) traffic() Traffic {
+	st := c.conn.ConnectionStats()
 	return Traffic{st.BytesSent + udpHeaderBytes*st.PacketsSent, st.BytesReceived + udpHeaderBytes*st.PacketsReceived}
 }

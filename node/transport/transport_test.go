@@ -146,25 +146,25 @@ type caller struct {
 
 func newCaller() *caller { return &caller{waiting: map[uint64]chan []byte{}} }
 
-func (k *caller) handler() handler {
+func (cl *caller) handler() handler {
 	return handler{frames: func(_ *Conn, h wire.Header, payload []byte) {
-		k.mu.Lock()
-		ch := k.waiting[h.ID]
-		delete(k.waiting, h.ID)
-		k.mu.Unlock()
+		cl.mu.Lock()
+		ch := cl.waiting[h.ID]
+		delete(cl.waiting, h.ID)
+		cl.mu.Unlock()
 		if ch != nil {
 			ch <- append([]byte(nil), payload...)
 		}
 	}}
 }
 
-func (k *caller) call(c *Conn, payload []byte) ([]byte, error) {
+func (cl *caller) call(c *Conn, payload []byte) ([]byte, error) {
 	ch := make(chan []byte, 1)
-	k.mu.Lock()
-	k.next++
-	id := k.next
-	k.waiting[id] = ch
-	k.mu.Unlock()
+	cl.mu.Lock()
+	cl.next++
+	id := cl.next
+	cl.waiting[id] = ch
+	cl.mu.Unlock()
 	if err := c.Append(func(b []byte) []byte { return appendFrame(b, id, 0, payload) }); err != nil {
 		return nil, err
 	}

@@ -11,14 +11,14 @@ type Cutoffs struct {
 	Capacity  uint64 // how many records fit on the sender; sent as the frame's ID, which older releases ignore
 }
 
-// Append appends the encoding of m to b.
-func (m *Cutoffs) Append(b []byte) []byte {
-	return AppendBytes(AppendBool(AppendString(b, m.Namespace), m.WantReply), m.Cutoffs)
+// Append appends the encoding of c to b.
+func (c *Cutoffs) Append(b []byte) []byte {
+	return AppendBytes(AppendBool(AppendString(b, c.Namespace), c.WantReply), c.Cutoffs)
 }
 
-// Parse decodes b. m.Cutoffs aliases b.
-func (m *Cutoffs) Parse(b []byte) error {
+// Parse decodes b. c.Cutoffs aliases b.
+func (c *Cutoffs) Parse(b []byte) error {
 	r := NewReader(b)
-	m.Namespace, m.WantReply, m.Cutoffs = r.String(record.MaxNamespace), r.Bool(), r.Bytes(len(b))
+	c.Namespace, c.WantReply, c.Cutoffs = r.String(record.MaxNamespace), r.Bool(), r.Bytes(len(b))
 	return r.Done()
 }

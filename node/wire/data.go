@@ -87,22 +87,22 @@ type Replicate struct {
 }
 
 // Append appends the payload to b.
-func (m *Replicate) Append(b []byte) []byte {
-	b = AppendViewKey(b, m.View)
-	b = append(b, m.Namespace)
-	b = append(b, m.Digest[:]...)
-	b = AppendMeta(b, &m.Meta)
-	return append(b, m.Body...)
+func (rp *Replicate) Append(b []byte) []byte {
+	b = AppendViewKey(b, rp.View)
+	b = append(b, rp.Namespace)
+	b = append(b, rp.Digest[:]...)
+	b = AppendMeta(b, &rp.Meta)
+	return append(b, rp.Body...)
 }
 
 // Parse reads the payload; Body aliases it.
-func (m *Replicate) Parse(p []byte) error {
+func (rp *Replicate) Parse(p []byte) error {
 	r := NewReader(p)
-	m.View = r.ViewKey()
-	m.Namespace = r.U8()
-	r.Fixed(m.Digest[:])
-	m.Meta = r.Meta()
-	m.Body = r.Rest()
+	rp.View = r.ViewKey()
+	rp.Namespace = r.U8()
+	r.Fixed(rp.Digest[:])
+	rp.Meta = r.Meta()
+	rp.Body = r.Rest()
 	return r.Done()
 }
 
@@ -115,18 +115,18 @@ type ResolveRequest struct {
 }
 
 // Append appends the payload to b.
-func (m *ResolveRequest) Append(b []byte) []byte {
-	b = AppendViewKey(b, m.View)
-	b = append(b, m.Namespace)
-	return append(b, m.Digest[:]...)
+func (rr *ResolveRequest) Append(b []byte) []byte {
+	b = AppendViewKey(b, rr.View)
+	b = append(b, rr.Namespace)
+	return append(b, rr.Digest[:]...)
 }
 
 // Parse reads the payload.
-func (m *ResolveRequest) Parse(p []byte) error {
+func (rr *ResolveRequest) Parse(p []byte) error {
 	r := NewReader(p)
-	m.View = r.ViewKey()
-	m.Namespace = r.U8()
-	r.Fixed(m.Digest[:])
+	rr.View = r.ViewKey()
+	rr.Namespace = r.U8()
+	r.Fixed(rr.Digest[:])
 	return r.Done()
 }
 
@@ -139,16 +139,16 @@ type ResolveReply struct {
 }
 
 // Append appends the payload to b.
-func (m *ResolveReply) Append(b []byte) []byte {
-	return append(AppendMeta(append(b, byte(m.Status)), &m.Meta), m.Body...)
+func (rr *ResolveReply) Append(b []byte) []byte {
+	return append(AppendMeta(append(b, byte(rr.Status)), &rr.Meta), rr.Body...)
 }
 
 // Parse reads the payload; Body aliases it.
-func (m *ResolveReply) Parse(p []byte) error {
+func (rr *ResolveReply) Parse(p []byte) error {
 	r := NewReader(p)
-	m.Status = Status(r.U8())
-	m.Meta = r.Meta()
-	m.Body = r.Rest()
+	rr.Status = Status(r.U8())
+	rr.Meta = r.Meta()
+	rr.Body = r.Rest()
 	return r.Done()
 }
 

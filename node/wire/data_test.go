@@ -27,10 +27,10 @@ type (
 	batchGet struct{ Batch }
 )
 
-func (m *batchPut) Append(b []byte) []byte { return m.Batch.Append(b, true) }
-func (m *batchPut) Parse(b []byte) error   { return m.Batch.Parse(b, true) }
-func (m *batchGet) Append(b []byte) []byte { return m.Batch.Append(b, false) }
-func (m *batchGet) Parse(b []byte) error   { return m.Batch.Parse(b, false) }
+func (p *batchPut) Append(b []byte) []byte { return p.Batch.Append(b, true) }
+func (p *batchPut) Parse(b []byte) error   { return p.Batch.Parse(b, true) }
+func (g *batchGet) Append(b []byte) []byte { return g.Batch.Append(b, false) }
+func (g *batchGet) Parse(b []byte) error   { return g.Batch.Parse(b, false) }
 
 func digestOf(n byte) (d record.Digest) {
 	for i := range d {

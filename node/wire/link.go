@@ -157,25 +157,25 @@ type BucketHashes struct {
 }
 
 // Append appends the payload to b.
-func (s *BucketHashes) Append(b []byte) []byte {
-	b = AppendU16(append(b, s.Namespace), s.Partition)
-	b = AppendU64(AppendU32(b, s.Second), uint64(s.OldestMS))
-	b = appendStruct(b, s.Sums[:])
-	if s.Range != (Range{}) {
-		b = appendRange(b, s.Range, 0)
+func (h *BucketHashes) Append(b []byte) []byte {
+	b = AppendU16(append(b, h.Namespace), h.Partition)
+	b = AppendU64(AppendU32(b, h.Second), uint64(h.OldestMS))
+	b = appendStruct(b, h.Sums[:])
+	if h.Range != (Range{}) {
+		b = appendRange(b, h.Range, 0)
 	}
 	return b
 }
 
 // Parse reads the payload.
-func (s *BucketHashes) Parse(p []byte) error {
+func (h *BucketHashes) Parse(p []byte) error {
 	r := NewReader(p)
-	*s = BucketHashes{Namespace: r.U8(), Partition: r.U16(), Second: r.U32(), OldestMS: int64(r.U64())}
-	r.readStruct(s.Sums[:])
+	*h = BucketHashes{Namespace: r.U8(), Partition: r.U16(), Second: r.U32(), OldestMS: int64(r.U64())}
+	r.readStruct(h.Sums[:])
 	if r.Len() > 0 {
-		s.Range = r.readRange(0)
+		h.Range = r.readRange(0)
 	}
-	if s.Partition >= cluster.Partitions {
+	if h.Partition >= cluster.Partitions {
 		r.Fail("partition beyond 4095")
 	}
 	return r.Done()

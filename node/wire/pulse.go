@@ -89,10 +89,10 @@ type Endpoint struct {
 
 // IsAnnouncement reports whether the heartbeat is for all nodes, rather than for one node or a
 // seed.
-func (p *Heartbeat) IsAnnouncement() bool { return p.To == 0 && p.SeedAddr == "" }
+func (h *Heartbeat) IsAnnouncement() bool { return h.To == 0 && h.SeedAddr == "" }
 
-func (p *Heartbeat) encodeFlags() (f uint8) {
-	for i, on := range []bool{p.Quiesced, p.Leaving, p.Goodbye, p.Frozen, p.WantReply, p.HeardListPartial, p.SameView} {
+func (h *Heartbeat) encodeFlags() (f uint8) {
+	for i, on := range []bool{h.Quiesced, h.Leaving, h.Goodbye, h.Frozen, h.WantReply, h.HeardListPartial, h.SameView} {
 		if on {
 			f |= 1 << i
 		}
@@ -113,48 +113,48 @@ func (p *Heartbeat) encodeFlags() (f uint8) {
 //
 // ClusterHash is the 64-bit FNV-1a hash of the cluster's name. Endpoints with the sender's own ID carry
 // the Origin and the Clock.
-func (p *Heartbeat) Append(b []byte) []byte {
-	b = AppendU64(b, p.ClusterHash)
-	b = AppendU64(b, uint64(p.To))
-	b = AppendU64(b, uint64(p.Node))
-	b = AppendU64(b, uint64(p.Inc))
-	b = AppendU32(b, uint32(p.Rack))
-	b = append(b, p.encodeFlags())
-	b = AppendU64(b, p.Seq)
-	b = AppendU64(b, uint64(p.SentAt))
-	b = AppendU64(b, uint64(p.EchoInc))
-	b = AppendU64(b, uint64(p.EchoSentAt))
-	b = AppendViewKey(b, p.View)
-	b = AppendString(b, p.Addr)
-	b = AppendString(b, p.SeedAddr)
-	if p.SameView {
-		b = AppendBytes(b, p.HeardBits)
-		b = AppendBytes(b, p.SuspectBits)
+func (h *Heartbeat) Append(b []byte) []byte {
+	b = AppendU64(b, h.ClusterHash)
+	b = AppendU64(b, uint64(h.To))
+	b = AppendU64(b, uint64(h.Node))
+	b = AppendU64(b, uint64(h.Inc))
+	b = AppendU32(b, uint32(h.Rack))
+	b = append(b, h.encodeFlags())
+	b = AppendU64(b, h.Seq)
+	b = AppendU64(b, uint64(h.SentAt))
+	b = AppendU64(b, uint64(h.EchoInc))
+	b = AppendU64(b, uint64(h.EchoSentAt))
+	b = AppendViewKey(b, h.View)
+	b = AppendString(b, h.Addr)
+	b = AppendString(b, h.SeedAddr)
+	if h.SameView {
+		b = AppendBytes(b, h.HeardBits)
+		b = AppendBytes(b, h.SuspectBits)
 	}
-	b = appendNodes(b, p.HeardNodes)
-	b = appendNodes(b, p.Suspects)
-	endpoints := len(p.Endpoints)
-	if p.Clock.hasProof() {
+	b = appendNodes(b, h.HeardNodes)
+	b = appendNodes(b, h.Suspects)
+	endpoints := len(h.Endpoints)
+	if h.Clock.hasProof() {
 		endpoints++
 	}
-	if p.Clock.Status != ClockUnknown {
+	if h.Clock.Status != ClockUnknown {
 		endpoints++
 	}
-	if p.Origin == "" {
+	if h.Origin == "" {
 		b = AppendUvarint(b, uint64(endpoints))
 	} else {
-		b = AppendString(AppendU64(AppendUvarint(b, uint64(endpoints+1)), uint64(p.Node)), originTag+p.Origin)
+		b = AppendString(AppendU64(AppendUvarint(b, uint64(endpoints+1)), uint64(h.Node)), originTag+h.Origin)
 	}
-	for _, e := range p.Endpoints {
+	for _, e := range h.Endpoints {
 		b = AppendU64(b, uint64(e.Node))
 		b = AppendString(b, e.Addr)
 	}
 	var buf [MaxClockBytes]byte
-	if p.Clock.hasProof() {
-		b = AppendBytes(AppendU64(b, uint64(p.Node)), p.Clock.appendProof(buf[:0]))
+	if h.Clock.hasProof() {
+		b = AppendBytes(AppendU64(b, uint64(h.Node)), h.Clock.appendProof(buf[:0]))
 	}
-	if p.Clock.Status != ClockUnknown {
-		b = AppendBytes(AppendU64(b, uint64(p.Node)), p.Clock.append(buf[:0]))
+	if h.Clock.Status != ClockUnknown {
+		b = AppendBytes(AppendU64(b, uint64(h.Node)), h.Clock.append(buf[:0]))
 	}
 	return b
 }
@@ -215,18 +215,18 @@ func ParseHeartbeat(b []byte) (*Heartbeat, error) {
 }
 
 // extractClockProof moves the last known endpoint into the Clock, if it carries SafeTimeLagMS or SinceEmptyStartMS.
-func (p *Heartbeat) extractClockProof() {
-	last := len(p.Endpoints) - 1
-	if last < 0 || p.Endpoints[last].Node != p.Node {
+func (h *Heartbeat) extractClockProof() {
+	last := len(h.Endpoints) - 1
+	if last < 0 || h.Endpoints[last].Node != h.Node {
 		return
 	}
-	clock, ok := p.Clock.withProof(p.Endpoints[last].Addr)
+	clock, ok := h.Clock.withProof(h.Endpoints[last].Addr)
 	if !ok {
 		return
 	}
-	p.Clock, p.Endpoints = clock, p.Endpoints[:last]
+	h.Clock, h.Endpoints = clock, h.Endpoints[:last]
 	if last == 0 {
-		p.Endpoints = nil
+		h.Endpoints = nil
 	}
 }
 

@@ -33,22 +33,22 @@ func (s *ReplicaSet) Add(pid int) { s.bits[pid/8] |= 1 << (pid % 8) }
 func (s *ReplicaSet) Has(pid int) bool { return s.bits[pid/8]&(1<<(pid%8)) != 0 }
 
 // Append appends the payload to b.
-func (m *Replicas) Append(b []byte) []byte {
-	b = AppendUvarint(AppendViewKey(b, m.View), uint64(len(m.Namespaces)))
-	for i := range m.Namespaces {
-		b = append(AppendString(b, m.Namespaces[i].Name), m.Namespaces[i].bits[:]...)
+func (rp *Replicas) Append(b []byte) []byte {
+	b = AppendUvarint(AppendViewKey(b, rp.View), uint64(len(rp.Namespaces)))
+	for i := range rp.Namespaces {
+		b = append(AppendString(b, rp.Namespaces[i].Name), rp.Namespaces[i].bits[:]...)
 	}
 	return b
 }
 
 // Parse reads the payload.
-func (m *Replicas) Parse(p []byte) error {
+func (rp *Replicas) Parse(p []byte) error {
 	r := NewReader(p)
-	m.View = r.ViewKey()
-	m.Namespaces = make([]ReplicaSet, r.Count(MaxNamespaces, 1+cluster.Partitions/8))
-	for i := range m.Namespaces {
-		m.Namespaces[i].Name = r.String(record.MaxNamespace)
-		r.Fixed(m.Namespaces[i].bits[:])
+	rp.View = r.ViewKey()
+	rp.Namespaces = make([]ReplicaSet, r.Count(MaxNamespaces, 1+cluster.Partitions/8))
+	for i := range rp.Namespaces {
+		rp.Namespaces[i].Name = r.String(record.MaxNamespace)
+		r.Fixed(rp.Namespaces[i].bits[:])
 	}
 	return r.Done()
 }

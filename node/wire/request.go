@@ -51,35 +51,35 @@ type Request struct {
 	Body       []byte // aliases the frame when parsed
 }
 
-// SetReadTouch turns the KindTouch request q into a read-touch: the master renews the record's TTL if at most the given
+// SetReadTouch turns the KindTouch request r into a read-touch: the master renews the record's TTL if at most the given
 // percentage of the TTL is left, and keeps the generation. SetReadTouch also adds a generation check that can never
 // pass, so that a master whose release lacks read-touch changes nothing.
-func (q *Request) SetReadTouch(percent uint8) {
-	q.CheckGen, q.Generation, q.TTL, q.Body = true, 0, TTLKeep, []byte{percent}
+func (r *Request) SetReadTouch(percent uint8) {
+	r.CheckGen, r.Generation, r.TTL, r.Body = true, 0, TTLKeep, []byte{percent}
 }
 
 // ReadTouch returns the percentage that SetReadTouch put into a request of the given kind.
-func (q *Request) ReadTouch(kind Kind) (percent uint8, ok bool) {
-	if kind != KindTouch || len(q.Body) != 1 {
+func (r *Request) ReadTouch(kind Kind) (percent uint8, ok bool) {
+	if kind != KindTouch || len(r.Body) != 1 {
 		return 0, false
 	}
-	return q.Body[0], true
+	return r.Body[0], true
 }
 
-// SetRenewal turns the KindTouch request q into a renewal: the master stores the record again, unchanged, if it is close to
+// SetRenewal turns the KindTouch request r into a renewal: the master stores the record again, unchanged, if it is close to
 // eviction. A renewal is a read-touch of zero percent, which an older master ignores.
-func (q *Request) SetRenewal() { q.SetReadTouch(0) }
+func (r *Request) SetRenewal() { r.SetReadTouch(0) }
 
 // IsRenewal reports whether SetRenewal has made the request, which is of the given kind.
-func (q *Request) IsRenewal(kind Kind) bool {
-	percent, ok := q.ReadTouch(kind)
+func (r *Request) IsRenewal(kind Kind) bool {
+	percent, ok := r.ReadTouch(kind)
 	return ok && percent == 0
 }
 
 // IsUse reports whether the request, which is of the given kind, counts as a use of its record for eviction. A check for
 // existence does not, and neither does a KindGet whose TTL is TTLKeep.
-func (q *Request) IsUse(kind Kind) bool {
-	return kind == KindOperate || kind == KindRedis || (kind == KindGet && q.TTL != TTLKeep)
+func (r *Request) IsUse(kind Kind) bool {
+	return kind == KindOperate || kind == KindRedis || (kind == KindGet && r.TTL != TTLKeep)
 }
 
 // TimeoutMS converts left, the caller's remaining time, to a DeadlineMS. The result is at least 1, because zero means
@@ -91,20 +91,20 @@ func TimeoutMS(left time.Duration) uint32 {
 }
 
 // Append appends the payload to b.
-func (q *Request) Append(b []byte) []byte {
-	b = append(b, q.Namespace)
-	b = append(b, q.Digest[:]...)
-	b = AppendU64(b, q.View)
-	b = AppendU32(b, q.SentMS)
-	b = AppendU32(b, q.DeadlineMS)
-	b = AppendU32(b, q.TTL)
-	b = AppendBool(b, q.CheckGen)
-	b = AppendU16(b, q.Generation)
-	return append(b, q.Body...)
+func (r *Request) Append(b []byte) []byte {
+	b = append(b, r.Namespace)
+	b = append(b, r.Digest[:]...)
+	b = AppendU64(b, r.View)
+	b = AppendU32(b, r.SentMS)
+	b = AppendU32(b, r.DeadlineMS)
+	b = AppendU32(b, r.TTL)
+	b = AppendBool(b, r.CheckGen)
+	b = AppendU16(b, r.Generation)
+	return append(b, r.Body...)
 }
 
 // Parse reads the payload; Body aliases it.
-func (q *Request) Parse(p []byte) error {
+func (r *Request) Parse(p []byte) error {
 	const head = 44 // the fields before the body, read at fixed offsets because every request has them
 	if len(p) < head {
 		return fmt.Errorf("%w: truncated", ErrFrame)
@@ -113,9 +113,9 @@ func (q *Request) Parse(p []byte) error {
 		return fmt.Errorf("%w: boolean is neither 0 nor 1", ErrFrame)
 	}
 	le := binary.LittleEndian
-	q.Namespace, q.Digest, q.View = p[0], record.Digest(p[1:21]), le.Uint64(p[21:])
-	q.SentMS, q.DeadlineMS, q.TTL = le.Uint32(p[29:]), le.Uint32(p[33:]), le.Uint32(p[37:])
-	q.CheckGen, q.Generation, q.Body = p[41] == 1, le.Uint16(p[42:]), p[head:len(p):len(p)]
+	r.Namespace, r.Digest, r.View = p[0], record.Digest(p[1:21]), le.Uint64(p[21:])
+	r.SentMS, r.DeadlineMS, r.TTL = le.Uint32(p[29:]), le.Uint32(p[33:]), le.Uint32(p[37:])
+	r.CheckGen, r.Generation, r.Body = p[41] == 1, le.Uint16(p[42:]), p[head:len(p):len(p)]
 	return nil
 }
 
@@ -149,22 +149,22 @@ type Reply struct {
 const ReplyHeaderSize = 7
 
 // Append appends the payload to b.
-func (p *Reply) Append(b []byte) []byte {
-	b = append(b, byte(p.Status))
-	b = AppendU16(b, p.Generation)
-	b = AppendU32(b, p.Expiry)
-	return append(b, p.Bins...)
+func (r *Reply) Append(b []byte) []byte {
+	b = append(b, byte(r.Status))
+	b = AppendU16(b, r.Generation)
+	b = AppendU32(b, r.Expiry)
+	return append(b, r.Bins...)
 }
 
 // Parse reads the payload; Bins aliases it.
-func (p *Reply) Parse(b []byte) error {
+func (r *Reply) Parse(b []byte) error {
 	if len(b) < ReplyHeaderSize {
 		return fmt.Errorf("%w: truncated reply", ErrFrame)
 	}
-	p.Status = Status(b[0])
-	p.Generation = binary.LittleEndian.Uint16(b[1:])
-	p.Expiry = binary.LittleEndian.Uint32(b[3:])
-	p.Bins = b[ReplyHeaderSize:len(b):len(b)]
+	r.Status = Status(b[0])
+	r.Generation = binary.LittleEndian.Uint16(b[1:])
+	r.Expiry = binary.LittleEndian.Uint32(b[3:])
+	r.Bins = b[ReplyHeaderSize:len(b):len(b)]
 	return nil
 }
 
@@ -188,12 +188,12 @@ type BatchItem struct {
 }
 
 // Append appends the payload to b. The bodies of the items are included only if puts is true.
-func (q *Batch) Append(b []byte, puts bool) []byte {
-	b = q.AppendHead(b, len(q.Items))
-	for i := range q.Items {
-		b = append(b, q.Items[i].Digest[:]...)
+func (bt *Batch) Append(b []byte, puts bool) []byte {
+	b = bt.AppendHead(b, len(bt.Items))
+	for i := range bt.Items {
+		b = append(b, bt.Items[i].Digest[:]...)
 		if puts {
-			b = AppendBytes(b, q.Items[i].Body)
+			b = AppendBytes(b, bt.Items[i].Body)
 		}
 	}
 	return b
@@ -201,32 +201,32 @@ func (q *Batch) Append(b []byte, puts bool) []byte {
 
 // AppendHead appends the part of the payload that precedes the n items. The caller appends each item as a
 // digest, followed in a batch of puts by a byte string with the body.
-func (q *Batch) AppendHead(b []byte, n int) []byte {
-	b = append(b, q.Namespace)
-	b = AppendU64(b, q.View)
-	b = AppendU32(b, q.SentMS)
-	b = AppendU32(b, q.DeadlineMS)
-	b = AppendU32(b, q.TTL)
+func (bt *Batch) AppendHead(b []byte, n int) []byte {
+	b = append(b, bt.Namespace)
+	b = AppendU64(b, bt.View)
+	b = AppendU32(b, bt.SentMS)
+	b = AppendU32(b, bt.DeadlineMS)
+	b = AppendU32(b, bt.TTL)
 	return AppendUvarint(b, uint64(n))
 }
 
-// Parse reads the payload into q, reusing q.Items; bodies alias it.
-func (q *Batch) Parse(p []byte, puts bool) error {
+// Parse reads the payload into bt, reusing bt.Items; bodies alias it.
+func (bt *Batch) Parse(p []byte, puts bool) error {
 	r := NewReader(p)
-	q.Namespace = r.U8()
-	q.View = r.U64()
-	q.SentMS = r.U32()
-	q.DeadlineMS = r.U32()
-	q.TTL = r.U32()
+	bt.Namespace = r.U8()
+	bt.View = r.U64()
+	bt.SentMS = r.U32()
+	bt.DeadlineMS = r.U32()
+	bt.TTL = r.U32()
 	n := r.Count(MaxBatch, 20)
-	q.Items = q.Items[:0]
+	bt.Items = bt.Items[:0]
 	for range n {
 		var it BatchItem
 		r.Fixed(it.Digest[:])
 		if puts {
 			it.Body = r.Bytes(record.MaxSize)
 		}
-		q.Items = append(q.Items, it)
+		bt.Items = append(bt.Items, it)
 	}
 	return r.Done()
 }
@@ -245,23 +245,23 @@ type Scan struct {
 }
 
 // Append appends the payload to b.
-func (q *Scan) Append(b []byte) []byte {
-	b = append(b, q.Namespace)
-	b = AppendU16(b, q.Partition)
-	b = AppendU64(b, q.Cursor)
-	b = AppendU16(b, q.Max)
-	return AppendString(b, q.Set)
+func (s *Scan) Append(b []byte) []byte {
+	b = append(b, s.Namespace)
+	b = AppendU16(b, s.Partition)
+	b = AppendU64(b, s.Cursor)
+	b = AppendU16(b, s.Max)
+	return AppendString(b, s.Set)
 }
 
 // Parse reads the payload.
-func (q *Scan) Parse(p []byte) error {
+func (s *Scan) Parse(p []byte) error {
 	r := NewReader(p)
-	q.Namespace = r.U8()
-	q.Partition = r.U16()
-	q.Cursor = r.U64()
-	q.Max = r.U16()
-	q.Set = r.String(record.MaxSet)
-	if q.Partition >= cluster.Partitions {
+	s.Namespace = r.U8()
+	s.Partition = r.U16()
+	s.Cursor = r.U64()
+	s.Max = r.U16()
+	s.Set = r.String(record.MaxSet)
+	if s.Partition >= cluster.Partitions {
 		r.Fail("partition beyond 4095")
 	}
 	return r.Done()
@@ -295,19 +295,19 @@ type ScanItem struct {
 }
 
 // Append appends the payload to b.
-func (p *ScanReply) Append(b []byte) []byte {
-	b = append(b, byte(p.Status))
-	b = AppendU64(b, p.Next)
-	b = AppendBool(b, p.Done)
-	for i := range p.Items {
-		it := &p.Items[i]
+func (s *ScanReply) Append(b []byte) []byte {
+	b = append(b, byte(s.Status))
+	b = AppendU64(b, s.Next)
+	b = AppendBool(b, s.Done)
+	for i := range s.Items {
+		it := &s.Items[i]
 		b = append(b, it.Digest[:]...)
 		b = AppendU16(b, it.Generation)
 		b = AppendU32(b, it.Expiry)
-		if p.Stamped {
+		if s.Stamped {
 			b = AppendU64(b, it.Stamp)
 		}
-		if p.HasUnreadableFlags {
+		if s.HasUnreadableFlags {
 			b = AppendBool(b, it.Unreadable)
 		}
 		b = AppendBytes(b, it.Body)
@@ -316,25 +316,25 @@ func (p *ScanReply) Append(b []byte) []byte {
 }
 
 // Parse reads the payload; bodies alias it.
-func (p *ScanReply) Parse(b []byte) error {
+func (s *ScanReply) Parse(b []byte) error {
 	r := NewReader(b)
-	p.Status = Status(r.U8())
-	p.Next = r.U64()
-	p.Done = r.Bool()
-	p.Items = p.Items[:0]
-	for r.Len() > 0 && len(p.Items) < MaxScan {
+	s.Status = Status(r.U8())
+	s.Next = r.U64()
+	s.Done = r.Bool()
+	s.Items = s.Items[:0]
+	for r.Len() > 0 && len(s.Items) < MaxScan {
 		var it ScanItem
 		r.Fixed(it.Digest[:])
 		it.Generation = r.U16()
 		it.Expiry = r.U32()
-		if p.Stamped {
+		if s.Stamped {
 			it.Stamp = r.U64()
 		}
-		if p.HasUnreadableFlags {
+		if s.HasUnreadableFlags {
 			it.Unreadable = r.Bool()
 		}
 		it.Body = r.Bytes(record.MaxSize)
-		p.Items = append(p.Items, it)
+		s.Items = append(s.Items, it)
 	}
 	return r.Done()
 }

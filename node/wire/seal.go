@@ -21,15 +21,15 @@ const (
 )
 
 // Append appends the payload to b.
-func (m *Seal) Append(b []byte) []byte {
-	return AppendBool(append(AppendViewKey(b, m.View), byte(m.Stage)), m.WantReply)
+func (s *Seal) Append(b []byte) []byte {
+	return AppendBool(append(AppendViewKey(b, s.View), byte(s.Stage)), s.WantReply)
 }
 
 // Parse decodes the output of Append.
-func (m *Seal) Parse(b []byte) error {
+func (s *Seal) Parse(b []byte) error {
 	r := NewReader(b)
-	*m = Seal{View: r.ViewKey(), Stage: SealStage(r.U8()), WantReply: r.Bool()}
-	if m.Stage == 0 || m.Stage >= sealEnd {
+	*s = Seal{View: r.ViewKey(), Stage: SealStage(r.U8()), WantReply: r.Bool()}
+	if s.Stage == 0 || s.Stage >= sealEnd {
 		r.Fail("unknown seal stage")
 	}
 	return r.Done()

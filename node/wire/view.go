@@ -62,10 +62,10 @@ type Accepted struct {
 type ViewRequest struct{ View cluster.ViewKey } // the sender's current View
 
 // Kind implements ViewMessage.
-func (m *ViewRequest) Kind() Kind { return KindWant }
+func (r *ViewRequest) Kind() Kind { return KindWant }
 
 // Append implements ViewMessage. Layout: key.
-func (m *ViewRequest) Append(b []byte) []byte { return AppendViewKey(b, m.View) }
+func (r *ViewRequest) Append(b []byte) []byte { return AppendViewKey(b, r.View) }
 
 // Fence says how much longer a read lease that the sender granted to Node may be valid. The proposer of a View without
 // that node waits for its lease to expire.
@@ -98,22 +98,22 @@ const (
 	MaxCommitParts = 64
 )
 
-// Split returns m itself if it fits a frame, or its pieces.
-func (m *Commit) Split() []ViewMessage {
+// Split returns c itself if it fits a frame, or its pieces.
+func (c *Commit) Split() []ViewMessage {
 	const perMember = MaxAddr + 64 // an upper bound for a member's description and length prefixes
-	size := 64 + len(m.View.Members)*perMember
-	for _, p := range m.Payloads {
+	size := 64 + len(c.View.Members)*perMember
+	for _, p := range c.Payloads {
 		size += len(p)
 	}
 	if size <= MaxPayload {
-		return []ViewMessage{m}
+		return []ViewMessage{c}
 	}
-	b := m.Append(nil)
+	b := c.Append(nil)
 	var parts []ViewMessage
 	last := uint16((len(b) - 1) / commitPartBytes)
 	for i := uint16(0); i <= last; i++ {
 		data := b[int(i)*commitPartBytes:]
-		parts = append(parts, &CommitPart{Key: m.View.Key, Index: i, Last: last, Data: data[:min(len(data), commitPartBytes)]})
+		parts = append(parts, &CommitPart{Key: c.View.Key, Index: i, Last: last, Data: data[:min(len(data), commitPartBytes)]})
 	}
 	return parts
 }
@@ -140,31 +140,31 @@ func (*Commit) Kind() Kind { return KindCommit }
 func (*CommitPart) Kind() Kind { return KindCommitPart }
 
 // Append implements ViewMessage. Layout: key, index u16, last u16, data bytes.
-func (m *CommitPart) Append(b []byte) []byte {
-	return AppendBytes(AppendU16(AppendU16(AppendViewKey(b, m.Key), m.Index), m.Last), m.Data)
+func (p *CommitPart) Append(b []byte) []byte {
+	return AppendBytes(AppendU16(AppendU16(AppendViewKey(b, p.Key), p.Index), p.Last), p.Data)
 }
 
 // Append implements ViewMessage. Layout: key, members.
-func (m *Prepare) Append(b []byte) []byte {
-	return appendMembers(AppendViewKey(b, m.Ballot), m.Members)
+func (p *Prepare) Append(b []byte) []byte {
+	return appendMembers(AppendViewKey(b, p.Ballot), p.Members)
 }
 
 // Append implements ViewMessage. Layout: ballot key, view key, fences.
-func (m *Promise) Append(b []byte) []byte {
-	return appendFences(AppendViewKey(AppendViewKey(b, m.Ballot), m.View), m.Fences)
+func (p *Promise) Append(b []byte) []byte {
+	return appendFences(AppendViewKey(AppendViewKey(b, p.Ballot), p.View), p.Fences)
 }
 
 // Append implements ViewMessage. Layout: ballot key, promised key, outside u8.
-func (m *Nack) Append(b []byte) []byte {
-	return AppendBool(AppendViewKey(AppendViewKey(b, m.Ballot), m.Promised), m.ProposerExcluded)
+func (n *Nack) Append(b []byte) []byte {
+	return AppendBool(AppendViewKey(AppendViewKey(b, n.Ballot), n.Promised), n.ProposerExcluded)
 }
 
 // Append implements ViewMessage. Layout: key, members.
-func (m *Accept) Append(b []byte) []byte { return appendMembers(AppendViewKey(b, m.Ballot), m.Members) }
+func (a *Accept) Append(b []byte) []byte { return appendMembers(AppendViewKey(b, a.Ballot), a.Members) }
 
 // Append implements ViewMessage. Layout: ballot key, view key, fences, payload bytes.
-func (m *Accepted) Append(b []byte) []byte {
-	return AppendBytes(appendFences(AppendViewKey(AppendViewKey(b, m.Ballot), m.View), m.Fences), m.Payload)
+func (a *Accepted) Append(b []byte) []byte {
+	return AppendBytes(appendFences(AppendViewKey(AppendViewKey(b, a.Ballot), a.View), a.Fences), a.Payload)
 }
 
 // appendFences appends a count uvarint and per fence node u64, inc u64, wait in nanoseconds u64.
@@ -173,10 +173,10 @@ func appendFences(b []byte, fences []Fence) []byte {
 }
 
 // Append implements ViewMessage. Layout: key, members, count uvarint, and each payload as bytes.
-func (m *Commit) Append(b []byte) []byte {
-	b = AppendView(b, &m.View)
-	b = AppendUvarint(b, uint64(len(m.Payloads)))
-	for _, p := range m.Payloads {
+func (c *Commit) Append(b []byte) []byte {
+	b = AppendView(b, &c.View)
+	b = AppendUvarint(b, uint64(len(c.Payloads)))
+	for _, p := range c.Payloads {
 		b = AppendBytes(b, p)
 	}
 	return b

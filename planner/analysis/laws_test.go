@@ -80,50 +80,50 @@ func forEveryStore(t *testing.T, stream uint64, law func(t *testing.T, rng *rand
 	}
 }
 
-func (q trial) String() string { return q.text + strings.Join(q.sets, " ") }
+func (tr trial) String() string { return tr.text + strings.Join(tr.sets, " ") }
 
 // search returns the only candidate of a trial.
-func (q trial) search(t *testing.T) (*plan.Planner, []plan.Candidate) {
+func (tr trial) search(t *testing.T) (*plan.Planner, []plan.Candidate) {
 	t.Helper()
-	q.typeNames = testCatalog(t)[:1]
-	in := q.input(t)
-	in.Model = q.model
+	tr.typeNames = testCatalog(t)[:1]
+	in := tr.input(t)
+	in.Model = tr.model
 	pl, err := plan.New(in)
 	if err != nil {
-		t.Fatalf("%v\n%v", err, q)
+		t.Fatalf("%v\n%v", err, tr)
 	}
 	candidates, err := pl.Search(t.Context())
 	if err != nil {
-		t.Fatalf("%v\n%v", err, q)
+		t.Fatalf("%v\n%v", err, tr)
 	}
 	return pl, candidates
 }
 
-func (q trial) with(sets ...string) trial {
-	q.sets = sets
-	return q
+func (tr trial) with(sets ...string) trial {
+	tr.sets = sets
+	return tr
 }
 
 // withSlowerDevice returns the trial with longer service times and lower rates of its device.
-func (q trial) withSlowerDevice(times, rates float64) trial {
-	m, d := *q.model, q.model.Devices["nvme"]
+func (tr trial) withSlowerDevice(times, rates float64) trial {
+	m, d := *tr.model, tr.model.Devices["nvme"]
 	d.ReadLatency, d.WriteLatency = d.ReadLatency.Scale(times), d.WriteLatency.Scale(times)
 	d.ReadIOPS, d.WriteIOPS, d.ReadBytesPerSec, d.WriteBytesPerSec =
 		d.ReadIOPS/rates, d.WriteIOPS/rates, d.ReadBytesPerSec/rates, d.WriteBytesPerSec/rates
 	m.Devices = map[string]model.Device{"nvme": d}
-	q.model, q.text = &m, fmt.Sprintf("%s# device: times x %g, rates / %g\n", q.text, times, rates)
-	return q
+	tr.model, tr.text = &m, fmt.Sprintf("%s# device: times x %g, rates / %g\n", tr.text, times, rates)
+	return tr
 }
 
 // harderTrials returns variants of a trial that each demand more.
-func (q trial) harderTrials(rng *rand.Rand, r *requirements.Requirements) []trial {
+func (tr trial) harderTrials(rng *rand.Rand, r *requirements.Requirements) []trial {
 	more, n := logUniform(rng, 1.01, 2), &r.Namespaces[0]
 	return []trial{
-		q.with(fmt.Sprintf("reads=%.0f/s", math.Ceil(n.Reads.P50*more))), q.with(fmt.Sprintf("writes=%.0f/s", math.Ceil(n.Writes.P50*more))),
-		q.with(fmt.Sprint("peak-factor=", more)), q.with(fmt.Sprintf("connections=%.0f", math.Ceil(r.Connections.P50*more))),
-		q.with(fmt.Sprint("redundancy.fail-nodes=", r.Redundancy.FailNodes+1)), q.with("redundancy.zone-round-trip=1200us"),
-		q.with(fmt.Sprintf("targets.read-p99=%.0fus", r.Targets.ReadP99*1e6/more)), q.with(fmt.Sprintf("targets.write-p99=%.0fus", r.Targets.WriteP99*1e6/more)),
-		q.withSlowerDevice(more, more), q.withSlowerDevice(1, more), q.withSlowerDevice(more, 1),
+		tr.with(fmt.Sprintf("reads=%.0f/s", math.Ceil(n.Reads.P50*more))), tr.with(fmt.Sprintf("writes=%.0f/s", math.Ceil(n.Writes.P50*more))),
+		tr.with(fmt.Sprint("peak-factor=", more)), tr.with(fmt.Sprintf("connections=%.0f", math.Ceil(r.Connections.P50*more))),
+		tr.with(fmt.Sprint("redundancy.fail-nodes=", r.Redundancy.FailNodes+1)), tr.with("redundancy.zone-round-trip=1200us"),
+		tr.with(fmt.Sprintf("targets.read-p99=%.0fus", r.Targets.ReadP99*1e6/more)), tr.with(fmt.Sprintf("targets.write-p99=%.0fus", r.Targets.WriteP99*1e6/more)),
+		tr.withSlowerDevice(more, more), tr.withSlowerDevice(1, more), tr.withSlowerDevice(more, 1),
 	}
 }
 

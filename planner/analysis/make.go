@@ -33,15 +33,15 @@ func MakePlan(ctx context.Context, input plan.Input) (*planfile.Plan, error) {
 }
 
 // makePlan describes the first option of the ranking. more holds further alternatives to it.
-func (k *ranking) makePlan(ctx context.Context, more []planfile.PlanOption) (*planfile.Plan, error) {
-	running, err := k.current.forCurrentStore()
+func (rank *ranking) makePlan(ctx context.Context, more []planfile.PlanOption) (*planfile.Plan, error) {
+	running, err := rank.current.forCurrentStore()
 	if err := cmp.Or(err, ctx.Err()); err != nil {
 		return nil, err
 	}
 
-	best := k.best()
+	best := rank.best()
 	input := best.deployment.input
-	space := k.listedSpace()
+	space := rank.listedSpace()
 	pl := space.planner
 
 	// The candidates are sorted by cost, but the steps below expect the recommended cluster first.
@@ -59,12 +59,12 @@ func (k *ranking) makePlan(ctx context.Context, more []planfile.PlanOption) (*pl
 	p.Candidates = append(p.Candidates, describeCandidates(pl, candidates[len(described):])...)
 	p.Sources = input.Requirements.Sources
 	p.HitRatio = describeHitRatio(input.Requirements)
-	today := k.describeToday(p, running)
+	today := rank.describeToday(p, running)
 	hosting := compareHosting(ctx, pl, p, candidates)
 
 	if !best.RuledOut {
 		searched, spare := listOptions(pl, candidates, hosting, choiceFlags(input, pl))
-		p.Options = k.optionTable(today, slices.Concat(searched, more), spare)
+		p.Options = rank.optionTable(today, slices.Concat(searched, more), spare)
 		p.RecommendedIndex = new(0)
 		p.CurrentComparison = compareWithCurrent(pl, &candidates[0], today)
 		p.Saving = largestSaving(pl, best)
@@ -85,9 +85,9 @@ func (k *ranking) makePlan(ctx context.Context, more []planfile.PlanOption) (*pl
 
 // optionTable returns the table of options. today is the row of today's cluster, or nil. others and spare are not from the
 // ranking, and the spare options are listed only while the table has room.
-func (k *ranking) optionTable(today *planfile.PlanOption, others, spare []planfile.PlanOption) []planfile.PlanOption {
-	best := k.best()
-	ranked := append([]planfile.PlanOption{best.PlanOption}, k.runnersUp()...)
+func (rank *ranking) optionTable(today *planfile.PlanOption, others, spare []planfile.PlanOption) []planfile.PlanOption {
+	best := rank.best()
+	ranked := append([]planfile.PlanOption{best.PlanOption}, rank.runnersUp()...)
 	ranked[0].Flags = nil // the recommendation needs no further flags
 	if today != nil && !best.candidate.IsCurrentCluster {
 		ranked = append(ranked, *today)
@@ -98,7 +98,7 @@ func (k *ranking) optionTable(today *planfile.PlanOption, others, spare []planfi
 
 	// The searches that found the other options may have had other properties to keep.
 	for i := len(ranked); i < len(all); i++ {
-		all[i].Effort = max(all[i].Effort, k.effortOf(&all[i]))
+		all[i].Effort = max(all[i].Effort, rank.effortOf(&all[i]))
 	}
 
 	firstSpare := len(all) - len(spare)
@@ -107,25 +107,25 @@ func (k *ranking) optionTable(today *planfile.PlanOption, others, spare []planfi
 
 // listedSpace returns the space whose clusters a plan lists as its candidates: that of the first option or, if the
 // option consists of today's servers, that of the most similar new cluster.
-func (k *ranking) listedSpace() *searchSpace {
-	best := k.best()
+func (rank *ranking) listedSpace() *searchSpace {
+	best := rank.best()
 	if best.space != nil {
 		return best.space
 	}
-	i := slices.IndexFunc(k.options[0], func(o *rankedOption) bool {
+	i := slices.IndexFunc(rank.options[0], func(o *rankedOption) bool {
 		return o.space != nil && o.deployment == best.deployment && !o.space.isOtherHosting
 	})
-	return k.options[0][i].space
+	return rank.options[0][i].space
 }
 
 // describeToday adds the spare capacity of today's cluster to p, and returns the cluster as a row, or nil. running is
 // the deployment of that cluster's own store.
-func (k *ranking) describeToday(p *planfile.Plan, running *deployment) *planfile.PlanOption {
-	pl, r := k.current.planner, running.input.Requirements
+func (rank *ranking) describeToday(p *planfile.Plan, running *deployment) *planfile.PlanOption {
+	pl, r := rank.current.planner, running.input.Requirements
 	p.Memory = currentMemoryBudget(pl, r)
 	p.Headroom = currentHeadroom(pl, r, p.Memory)
-	today := k.today
-	if today == nil || running != k.current {
+	today := rank.today
+	if today == nil || running != rank.current {
 		today = running.evaluateCurrentCluster(pl, p.Headroom)
 	}
 	if today == nil {

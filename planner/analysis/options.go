@@ -35,18 +35,18 @@ func pricedOption(pl *plan.Planner, c *plan.Candidate, price catalog.PriceType) 
 
 // runnersUp returns the options of the ranking that the table needs: each one that changes more and costs less than
 // all before it, and the best checked cluster with all margins if today's cluster is kept without them.
-func (k *ranking) runnersUp() (rows []planfile.PlanOption) {
-	best := k.best()
+func (rank *ranking) runnersUp() (rows []planfile.PlanOption) {
+	best := rank.best()
 	lowest, needsSafeRow := best.RankedCost(), best.Obstacle != ""
-	for _, o := range k.options[0][1:] {
+	for _, o := range rank.options[0][1:] {
 		if o.RuledOut || o.Kind == planfile.OptionCurrent {
 			continue
 		}
 
 		row := o.PlanOption
 		switch {
-		case needsSafeRow && k.today.marginSetting != "":
-			row.Kind, row.Flags = planfile.OptionWithMargin, []string{"--set", k.today.marginSetting}
+		case needsSafeRow && rank.today.marginSetting != "":
+			row.Kind, row.Flags = planfile.OptionWithMargin, []string{"--set", rank.today.marginSetting}
 		case needsSafeRow:
 			row.Flags = []string{"--set", selectType(&row)}
 		case o.RankedCost() < lowest && !o.SavesTooLittle:

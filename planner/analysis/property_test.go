@@ -59,41 +59,41 @@ func stricterChanges(rng *rand.Rand, r *requirements.Requirements) []string {
 	}
 }
 
-func (q randomCase) input(t *testing.T) plan.Input {
+func (c randomCase) input(t *testing.T) plan.Input {
 	t.Helper()
-	r := parse(t, q.text)
-	for _, s := range q.sets {
+	r := parse(t, c.text)
+	for _, s := range c.sets {
 		if err := r.Set(s); err != nil {
-			t.Fatalf("--set %s: %v\n%s", s, err, q.text)
+			t.Fatalf("--set %s: %v\n%s", s, err, c.text)
 		}
 	}
-	machines := q.typeNames
+	machines := c.typeNames
 	if machines == nil {
 		machines = testCatalog(t)[:3]
 	}
 	return plan.Input{Requirements: r, Types: machines, Shapes: sharedShapes}
 }
 
-func (q randomCase) plan(t *testing.T) *planfile.Plan {
+func (c randomCase) plan(t *testing.T) *planfile.Plan {
 	t.Helper()
-	p, err := MakePlan(t.Context(), q.input(t))
+	p, err := MakePlan(t.Context(), c.input(t))
 	if err != nil {
-		t.Fatalf("%v\n%s", err, q.text)
+		t.Fatalf("%v\n%s", err, c.text)
 	}
 	return p
 }
 
 // candidates returns every candidate of the search, best first.
-func (q randomCase) candidates(t *testing.T) (*plan.Planner, []plan.Candidate) {
+func (c randomCase) candidates(t *testing.T) (*plan.Planner, []plan.Candidate) {
 	t.Helper()
-	in := q.input(t)
+	in := c.input(t)
 	pl, err := plan.New(in)
 	if err != nil {
-		t.Fatalf("%v\n%s", err, q.text)
+		t.Fatalf("%v\n%s", err, c.text)
 	}
 	candidates, err := pl.Search(t.Context())
 	if err != nil {
-		t.Fatalf("%v\n%s", err, q.text)
+		t.Fatalf("%v\n%s", err, c.text)
 	}
 	return pl, candidates
 }
@@ -101,9 +101,9 @@ func (q randomCase) candidates(t *testing.T) (*plan.Planner, []plan.Candidate) {
 // nodesByType is the fewest nodes of each type, a large number for none.
 type nodesByType map[string]int
 
-func (q randomCase) nodesNeeded(t *testing.T) nodesByType {
+func (c randomCase) nodesNeeded(t *testing.T) nodesByType {
 	t.Helper()
-	_, candidates := q.candidates(t)
+	_, candidates := c.candidates(t)
 	return nodesByTypeOf(candidates)
 }
 

@@ -46,7 +46,7 @@ type ranking struct {
 }
 
 // best returns the first option for the first price type. It is ruled out only if all options are.
-func (k *ranking) best() *rankedOption { return k.options[0][0] }
+func (rank *ranking) best() *rankedOption { return rank.options[0][0] }
 
 // rankOptions returns the ranking of all options that the input allows, for each of the given price types. The default
 // is the stated price type.
@@ -85,37 +85,37 @@ func BestOption(ctx context.Context, input plan.Input) *planfile.PlanOption {
 }
 
 // fill searches the deployments, adds today's cluster, and sorts the options.
-func (k *ranking) fill(ctx context.Context, list []*deployment) {
-	if len(k.prices) == 0 {
-		k.prices = []catalog.PriceType{list[0].planner.Req.Price}
+func (rank *ranking) fill(ctx context.Context, list []*deployment) {
+	if len(rank.prices) == 0 {
+		rank.prices = []catalog.PriceType{list[0].planner.Req.Price}
 	}
-	k.options = make([][]*rankedOption, len(k.prices))
+	rank.options = make([][]*rankedOption, len(rank.prices))
 
 	running := currentDeployment(list)
-	k.current = cmp.Or(running, list[0])
-	k.today = k.current.evaluateToday()
-	k.properties = propertiesToKeep(k.current.planner, k.today, running != nil)
-	if k.today != nil && !k.today.RuledOut {
-		for _, price := range k.prices {
-			k.working = append(k.working, k.withEffort(k.today.atPrice(price)))
+	rank.current = cmp.Or(running, list[0])
+	rank.today = rank.current.evaluateToday()
+	rank.properties = propertiesToKeep(rank.current.planner, rank.today, running != nil)
+	if rank.today != nil && !rank.today.RuledOut {
+		for _, price := range rank.prices {
+			rank.working = append(rank.working, rank.withEffort(rank.today.atPrice(price)))
 		}
 	}
 
 	// Only the space of the winner needs its runners-up. With several spaces, that space is not known yet.
-	k.listsCandidates = k.listsCandidates && len(list) == 1 && len(k.properties) == 0
+	rank.listsCandidates = rank.listsCandidates && len(list) == 1 && len(rank.properties) == 0
 
-	for _, s := range k.searchSpaces(ctx, list) {
-		if k.mayRankFirst(s) {
-			k.search(ctx, s, map[uint]bool{})
+	for _, s := range rank.searchSpaces(ctx, list) {
+		if rank.mayRankFirst(s) {
+			rank.search(ctx, s, map[uint]bool{})
 		}
 	}
 
 	// Today's cluster goes first, so that the stable sort lets it win a tie.
-	for i := range k.prices {
-		if k.working != nil {
-			k.options[i] = slices.Insert(k.options[i], 0, k.working[i])
+	for i := range rank.prices {
+		if rank.working != nil {
+			rank.options[i] = slices.Insert(rank.options[i], 0, rank.working[i])
 		}
-		slices.SortStableFunc(k.options[i], compareOptions)
+		slices.SortStableFunc(rank.options[i], compareOptions)
 	}
 }
 
@@ -124,9 +124,9 @@ func compareOptions(a, b *rankedOption) int {
 }
 
 // searchSpaces returns the unrestricted spaces, those that change least from today first.
-func (k *ranking) searchSpaces(ctx context.Context, list []*deployment) []*searchSpace {
-	pl, cloud := k.current.planner, onDemandCloud(ctx, list)
-	spaces := []*searchSpace{{deployment: k.current, planner: pl, cloud: cloud}}
+func (rank *ranking) searchSpaces(ctx context.Context, list []*deployment) []*searchSpace {
+	pl, cloud := rank.current.planner, onDemandCloud(ctx, list)
+	spaces := []*searchSpace{{deployment: rank.current, planner: pl, cloud: cloud}}
 	for _, d := range list {
 		if d.planner.Req.PlannerChoices != pl.Req.PlannerChoices {
 			spaces = append(spaces, &searchSpace{deployment: d, planner: d.planner, cloud: cloud})
@@ -136,10 +136,10 @@ func (k *ranking) searchSpaces(ctx context.Context, list []*deployment) []*searc
 	// Without a running cluster, the plan is for plain servers unless catalog.types selects a service.
 	hasHosting := pl.CurrentCluster.Servers > 0 || pl.CurrentService != ""
 	if other := pl.ForOtherHosting(pl.Provider); other != nil && hasHosting && len(pl.Req.Types) == 0 {
-		spaces = append(spaces, &searchSpace{deployment: k.current, planner: other, cloud: cloud, isOtherHosting: true})
+		spaces = append(spaces, &searchSpace{deployment: rank.current, planner: other, cloud: cloud, isOtherHosting: true})
 	}
-	if tiered := pl.ForDataTiering(); tiered != nil && k.today != nil && allowsDataTiering(pl) {
-		spaces = append(spaces, &searchSpace{deployment: k.current, planner: tiered, cloud: cloud})
+	if tiered := pl.ForDataTiering(); tiered != nil && rank.today != nil && allowsDataTiering(pl) {
+		spaces = append(spaces, &searchSpace{deployment: rank.current, planner: tiered, cloud: cloud})
 	}
 	return spaces
 }
@@ -160,8 +160,8 @@ func onDemandCloud(ctx context.Context, list []*deployment) *string {
 }
 
 // mayRankFirst reports false if every cluster of s changes more than an option that has been found.
-func (k *ranking) mayRankFirst(s *searchSpace) bool {
-	pl := k.current.planner
+func (rank *ranking) mayRankFirst(s *searchSpace) bool {
+	pl := rank.current.planner
 	leastEffort := storeEffort(pl)
 	switch {
 	case s.isOtherHosting && s.planner.Types[0].Managed() && pl.CurrentService != "":
@@ -172,18 +172,18 @@ func (k *ranking) mayRankFirst(s *searchSpace) bool {
 		leastEffort += effortService
 	case s.planner != pl && s.planner.Types[0].HasDataTiering():
 		leastEffort += effortLayout
-	case s.deployment != k.current && k.today != nil && k.today.Store.Name == pl.Store.ID().Name:
+	case s.deployment != rank.current && rank.today != nil && rank.today.Store.Name == pl.Store.ID().Name:
 		leastEffort += effortSetting
 	}
 
 	// Effort ranks before cost, so no saving makes up for a larger change.
-	return !slices.ContainsFunc(k.options[0], func(o *rankedOption) bool { return !o.RuledOut && o.Effort < leastEffort })
+	return !slices.ContainsFunc(rank.options[0], func(o *rankedOption) bool { return !o.RuledOut && o.Effort < leastEffort })
 }
 
 // search adds the cheapest cluster of s, and the cheapest one of today's type. For each property that such a cluster
 // gives up, it then searches the part of s that keeps the property. This finds the cheapest cluster for every set of
 // changes, without trying every set. visited holds the parts that were searched.
-func (k *ranking) search(ctx context.Context, s *searchSpace, visited map[uint]bool) {
+func (rank *ranking) search(ctx context.Context, s *searchSpace, visited map[uint]bool) {
 	visited[s.kept] = true
 
 	var found []*rankedOption
@@ -194,59 +194,59 @@ func (k *ranking) search(ctx context.Context, s *searchSpace, visited map[uint]b
 			o := &rankedOption{candidate: c, planner: s.planner, deployment: s.deployment, space: space}
 			o.RuledOut = true
 			if c.Feasible {
-				o.PlanOption = pricedOption(s.planner, &c, k.prices[i])
-				o.KeepsType = k.today != nil && k.today.Type == o.Type && s.planner.AllowsCurrentType()
-				found = append(found, k.withEffort(o))
+				o.PlanOption = pricedOption(s.planner, &c, rank.prices[i])
+				o.KeepsType = rank.today != nil && rank.today.Type == o.Type && s.planner.AllowsCurrentType()
+				found = append(found, rank.withEffort(o))
 			}
-			if c.Feasible && k.working != nil && o.Effort == k.working[i].Effort {
-				today := k.working[i]
+			if c.Feasible && rank.working != nil && o.Effort == rank.working[i].Effort {
+				today := rank.working[i]
 				o.SavesTooLittle = planfile.Cents(o.RankedBill()) > planfile.Cents(today.RankedBill())
 				if o.SavesTooLittle && o.RankedCost() < today.RankedCost() {
-					billLimits[k.prices[i]] = today.RankedBill() / planfile.HoursPerMonth
+					billLimits[rank.prices[i]] = today.RankedBill() / planfile.HoursPerMonth
 				}
 			}
-			k.options[i] = append(k.options[i], o)
+			rank.options[i] = append(rank.options[i], o)
 		}
 	}
-	add(k.cheapestIn(ctx, s), s)
+	add(rank.cheapestIn(ctx, s), s)
 
 	// A cluster that beats today's only by having fewer servers may hide one that also saves enough.
 	if len(billLimits) > 0 {
 		saving := *s
 		saving.planner = s.planner.WithBillLimits(maps.Clone(billLimits))
-		add(k.cheapestIn(ctx, &saving), s)
+		add(rank.cheapestIn(ctx, &saving), s)
 	}
 
 	// Today's type can rank first without being the cheapest; see planfile.ReplacementCostLimit.
-	if k.today != nil && k.today.isModeled && !s.isOtherHosting {
-		add(s.planner.BestOfCurrentType(ctx, k.prices), nil)
+	if rank.today != nil && rank.today.isModeled && !s.isOtherHosting {
+		add(s.planner.BestOfCurrentType(ctx, rank.prices), nil)
 	}
 
 	// Each level of the recursion keeps one more property, so it ends.
-	for i, p := range k.properties {
+	for i, p := range rank.properties {
 		part := *s
 		part.kept |= 1 << i
 		isLost := slices.ContainsFunc(found, func(o *rankedOption) bool { return !p.isKeptBy(&o.PlanOption) })
 		if isLost && p.restrict != nil && !visited[part.kept] {
 			p.restrict(&part)
-			k.search(ctx, &part, visited)
+			rank.search(ctx, &part, visited)
 		}
 	}
 }
 
 // cheapestIn returns, for each price type, the cheapest cluster of s or else one that is not feasible.
-func (k *ranking) cheapestIn(ctx context.Context, s *searchSpace) []plan.Candidate {
+func (rank *ranking) cheapestIn(ctx context.Context, s *searchSpace) []plan.Candidate {
 	pl := s.planner
 	if s.cloud != nil {
 		pl = pl.WithTypes(func(t *catalog.MachineType) bool { return t.Provider == "" || t.Provider == *s.cloud })
 	}
 	switch {
 	case len(pl.Types) == 0:
-		return make([]plan.Candidate, len(k.prices))
-	case k.listsCandidates && s.cloud == nil:
+		return make([]plan.Candidate, len(rank.prices))
+	case rank.listsCandidates && s.cloud == nil:
 		return s.listCandidates(ctx)[:1]
 	}
-	return pl.BestByPrice(ctx, k.prices)
+	return pl.BestByPrice(ctx, rank.prices)
 }
 
 // listCandidates returns the smallest cluster of each type and layout of s, on any cloud, the cheapest first.
@@ -258,9 +258,9 @@ func (s *searchSpace) listCandidates(ctx context.Context) []plan.Candidate {
 }
 
 // withEffort sets the Effort of o, and the Flags that allow its changes. It returns o.
-func (k *ranking) withEffort(o *rankedOption) *rankedOption {
-	o.Effort = storeEffort(o.planner) + k.effortOf(&o.PlanOption)
-	for _, p := range k.properties {
+func (rank *ranking) withEffort(o *rankedOption) *rankedOption {
+	o.Effort = storeEffort(o.planner) + rank.effortOf(&o.PlanOption)
+	for _, p := range rank.properties {
 		if setting := p.waiver(&o.PlanOption); !p.isKeptBy(&o.PlanOption) && !slices.Contains(o.Flags, setting) {
 			o.Flags = append(o.Flags, "--set", setting)
 		}
@@ -269,8 +269,8 @@ func (k *ranking) withEffort(o *rankedOption) *rankedOption {
 }
 
 // effortOf returns the effort of the properties that o gives up.
-func (k *ranking) effortOf(o *planfile.PlanOption) (effort int) {
-	for _, p := range k.properties {
+func (rank *ranking) effortOf(o *planfile.PlanOption) (effort int) {
+	for _, p := range rank.properties {
 		if !p.isKeptBy(o) {
 			effort += p.effort
 		}

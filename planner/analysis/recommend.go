@@ -50,8 +50,8 @@ func Recommend(ctx context.Context, input plan.Input) (*planfile.Plan, error) {
 
 // likeForLikeOption returns the best cluster without replicas if today's has none, the user asked for none, and it is cheaper
 // than the recommendation.
-func (k *ranking) likeForLikeOption(ctx context.Context, input plan.Input) []planfile.PlanOption {
-	lacksFailover := k.today != nil && k.today.Copies == 1 && (k.today.Nodes == 1 || store.Replicates(k.current.planner.Store))
+func (rank *ranking) likeForLikeOption(ctx context.Context, input plan.Input) []planfile.PlanOption {
+	lacksFailover := rank.today != nil && rank.today.Copies == 1 && (rank.today.Nodes == 1 || store.Replicates(rank.current.planner.Store))
 	if !lacksFailover || !input.Requirements.IsAssumed(nil, requirements.KeyFailNodes) {
 		return nil
 	}
@@ -61,8 +61,8 @@ func (k *ranking) likeForLikeOption(ctx context.Context, input plan.Input) []pla
 		return nil
 	}
 	o := &list[0]
-	isToday := o.Type == k.today.Type && o.Servers == k.today.Servers
-	if isToday || o.Copies > 1 || !isCheaper(o, &k.best().PlanOption) {
+	isToday := o.Type == rank.today.Type && o.Servers == rank.today.Servers
+	if isToday || o.Copies > 1 || !isCheaper(o, &rank.best().PlanOption) {
 		return nil
 	}
 	o.Obstacle, o.Reason = planfile.BelowMargin, "it does not survive the loss of a server"
@@ -70,9 +70,9 @@ func (k *ranking) likeForLikeOption(ctx context.Context, input plan.Input) []pla
 }
 
 // otherStorageOption returns the option that keeps all records on flash or, if some are there already, in memory.
-func (k *ranking) otherStorageOption(ctx context.Context, input plan.Input) []planfile.PlanOption {
-	best := k.best()
-	if best.IsTiered() && k.today != nil && !k.today.IsTiered() {
+func (rank *ranking) otherStorageOption(ctx context.Context, input plan.Input) []planfile.PlanOption {
+	best := rank.best()
+	if best.IsTiered() && rank.today != nil && !rank.today.IsTiered() {
 		return variant{Input: input}.withStorage(false).options(ctx, planfile.OptionPlanned)
 	}
 	if !best.planner.Store.Traits().Storage.Flash {
@@ -82,11 +82,11 @@ func (k *ranking) otherStorageOption(ctx context.Context, input plan.Input) []pl
 	v := onSameCloud(input, &best.PlanOption).withStorage(toFlash)
 
 	// The ranking often has that option already, which saves a search.
-	i := slices.IndexFunc(k.options[0], func(o *rankedOption) bool { return o.planner.Req.OnFlash() != best.planner.Req.OnFlash() })
-	if i < 0 || k.today != nil || k.options[0][i].RuledOut || k.options[0][i].Provider != best.Provider {
+	i := slices.IndexFunc(rank.options[0], func(o *rankedOption) bool { return o.planner.Req.OnFlash() != best.planner.Req.OnFlash() })
+	if i < 0 || rank.today != nil || rank.options[0][i].RuledOut || rank.options[0][i].Provider != best.Provider {
 		return v.options(ctx, planfile.OptionPlanned)
 	}
-	row := k.options[0][i].PlanOption
+	row := rank.options[0][i].PlanOption
 	row.Flags = v.flags
 	return []planfile.PlanOption{row}
 }

@@ -72,10 +72,10 @@ func smallerClusterUtilizations(pl *plan.Planner, c *plan.Candidate, machines []
 }
 
 // overloadedResources lists the resources that are over their limit in some sample.
-func (d sampledUtilizations) overloadedResources() []planfile.Resource {
+func (u sampledUtilizations) overloadedResources() []planfile.Resource {
 	var list []planfile.Resource
 	for r := range planfile.NumResources {
-		if slices.ContainsFunc(d, func(use [planfile.NumResources]float64) bool { return use[r] > 1+plan.UtilizationEpsilon }) {
+		if slices.ContainsFunc(u, func(use [planfile.NumResources]float64) bool { return use[r] > 1+plan.UtilizationEpsilon }) {
 			list = append(list, r)
 		}
 	}
@@ -84,11 +84,11 @@ func (d sampledUtilizations) overloadedResources() []planfile.Resource {
 
 // growthNeeded returns the factor by which the resources must grow for a share of the samples to be
 // feasible. It returns false if no factor is enough.
-func (d sampledUtilizations) growthNeeded(share float64, resources ...planfile.Resource) (times float64, ok bool) {
+func (u sampledUtilizations) growthNeeded(share float64, resources ...planfile.Resource) (times float64, ok bool) {
 	var list []float64
-	for i := range d {
+	for i := range u {
 		highest, others := 0.0, false
-		for r, v := range d[i] {
+		for r, v := range u[i] {
 			if slices.Contains(resources, planfile.Resource(r)) {
 				highest = max(highest, v)
 			} else if v > 1+plan.UtilizationEpsilon {
@@ -99,7 +99,7 @@ func (d sampledUtilizations) growthNeeded(share float64, resources ...planfile.R
 			list = append(list, highest)
 		}
 	}
-	need := max(int(math.Ceil(share*float64(len(d))-1e-6)), 1)
+	need := max(int(math.Ceil(share*float64(len(u))-1e-6)), 1)
 	if len(list) < need || slices.Contains(resources, planfile.Redundancy) {
 		return 0, false
 	}
@@ -110,13 +110,13 @@ func (d sampledUtilizations) growthNeeded(share float64, resources ...planfile.R
 // jointGrowthNeeded returns the factors by which the capacities of a and b must both grow for the given share of the
 // samples to be feasible. It first finds a common factor that suffices for both resources, and then lowers the factor
 // of one resource as far as possible.
-func (d sampledUtilizations) jointGrowthNeeded(share float64, a, b planfile.Resource) (timesA, timesB float64, ok bool) {
-	alike, ok := d.growthNeeded(share, a, b)
+func (u sampledUtilizations) jointGrowthNeeded(share float64, a, b planfile.Resource) (timesA, timesB float64, ok bool) {
+	alike, ok := u.growthNeeded(share, a, b)
 	if !ok {
 		return 0, 0, false
 	}
-	lessB, _ := d.withScaledCapacity(a, alike).growthNeeded(share, b)
-	lessA, _ := d.withScaledCapacity(b, alike).growthNeeded(share, a)
+	lessB, _ := u.withScaledCapacity(a, alike).growthNeeded(share, b)
+	lessA, _ := u.withScaledCapacity(b, alike).growthNeeded(share, a)
 	if lessA < lessB {
 		return lessA, alike, true
 	}
@@ -124,8 +124,8 @@ func (d sampledUtilizations) jointGrowthNeeded(share float64, a, b planfile.Reso
 }
 
 // withScaledCapacity returns the samples with the capacity of a resource multiplied by times.
-func (d sampledUtilizations) withScaledCapacity(resource planfile.Resource, times float64) sampledUtilizations {
-	list := slices.Clone(d)
+func (u sampledUtilizations) withScaledCapacity(resource planfile.Resource, times float64) sampledUtilizations {
+	list := slices.Clone(u)
 	for i := range list {
 		list[i][resource] /= times
 	}

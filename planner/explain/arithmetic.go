@@ -18,14 +18,14 @@ type Calculation struct {
 	Known bool // false if the resource has no short calculation
 }
 
-func (w *Calculation) addLine(format string, args ...any) {
-	w.Lines = append(w.Lines, fmt.Sprintf(format, args...))
+func (cl *Calculation) addLine(format string, args ...any) {
+	cl.Lines = append(cl.Lines, fmt.Sprintf(format, args...))
 }
 
 // setQuotient ends the calculation with the demand divided by the capacity.
-func (w *Calculation) setQuotient(need, capacity float64, show func(float64) string) {
-	w.Value, w.Known = need/capacity, true
-	w.addLine("%s / %s = %s", show(need), show(capacity), display.Percent(w.Value))
+func (cl *Calculation) setQuotient(need, capacity float64, show func(float64) string) {
+	cl.Value, cl.Known = need/capacity, true
+	cl.addLine("%s / %s = %s", show(need), show(capacity), display.Percent(cl.Value))
 }
 
 // BottleneckCalculation writes out the calculation of the candidate's bottleneck, with every input at its median.
@@ -135,17 +135,17 @@ func nodeCalculation(s *plan.Shape, state planfile.State, resource planfile.Reso
 }
 
 // addNamespaceSizeLines writes out the tighter one of a node's limits on a namespace.
-func (w *Calculation) addNamespaceSizeLines(sp *plan.Spread, d *plan.Demand) {
+func (cl *Calculation) addNamespaceSizeLines(sp *plan.Spread, d *plan.Demand) {
 	limits := &d.Store.Traits().Limits
 	unit, size, limit, show := "records", d.LargestRecords, limits.NamespaceRecords, display.Number
 	if records, bytes := d.NamespaceSizeUse(sp.StoredShare); bytes > records {
 		unit, size, limit, show = "in memory", d.LargestMemoryBytes, limits.NamespaceMemoryBytes, display.Bytes
 	}
 
-	w.addLine("one replica of the largest namespace: %s %s; %s holds %.4g of it",
+	cl.addLine("one replica of the largest namespace: %s %s; %s holds %.4g of it",
 		show(size), unit, describeWorstNode("fullest", sp), sp.StoredShare)
-	w.addLine("limit: %s, the most that a node can address in one namespace, x %.3g", show(limit), d.Limits.Memory)
-	w.setQuotient(sp.StoredShare*size, limit*d.Limits.Memory, show)
+	cl.addLine("limit: %s, the most that a node can address in one namespace, x %.3g", show(limit), d.Limits.Memory)
+	cl.setQuotient(sp.StoredShare*size, limit*d.Limits.Memory, show)
 }
 
 // costCalculation writes out the bill as a share of the budget.
@@ -161,92 +161,92 @@ func costCalculation(s *plan.Shape, d *plan.Demand, k *plan.Machine) Calculation
 	return w
 }
 
-func (w *Calculation) addDeviceLines(
+func (cl *Calculation) addDeviceLines(
 	resource planfile.Resource, serve, take, moves float64, d *plan.Demand, k *plan.Machine, mark float64,
 ) {
 	reads := serve * d.FlashReads
 	written := take * d.FlashWriteBytesPerSec * model.WriteAmplification(mark)
 	syncs := take * d.SyncWrites
-	w.addLine("the busiest server reads %s records a second from devices and writes %s a second, with a write amplification of %.3g at a low-water mark of %.0f%%",
+	cl.addLine("the busiest server reads %s records a second from devices and writes %s a second, with a write amplification of %.3g at a low-water mark of %.0f%%",
 		display.Number(reads), display.Bytes(written), model.WriteAmplification(mark), mark*100)
 	if syncs > 0 {
-		w.addLine("and flushes %s times a second", display.Number(syncs))
+		cl.addLine("and flushes %s times a second", display.Number(syncs))
 	}
 	indexReads, indexWrites := d.IndexPages(serve, take, mark)
 	if indexReads > 0 {
-		w.addLine("it also reads %s and writes %s pages of the index a second", display.Number(indexReads), display.Number(indexWrites))
+		cl.addLine("it also reads %s and writes %s pages of the index a second", display.Number(indexReads), display.Number(indexWrites))
 		reads += indexReads
 		syncs += indexWrites
 	}
 	quiet, perByte := plan.DeviceUtilization(serve, take, d, k, mark)
 	r, limit := int(resource-planfile.DeviceIOPS), d.Limits.IOPS
 	if resource == planfile.DeviceIOPS {
-		w.addLine("in requests: %s of %s reads and %s of %s writes a second", display.Number(reads+written/k.BlockBytes),
+		cl.addLine("in requests: %s of %s reads and %s of %s writes a second", display.Number(reads+written/k.BlockBytes),
 			display.Number(k.ReadIOPS), display.Number(written/k.BlockBytes+syncs), display.Number(k.WriteIOPS))
 	} else {
 		limit = d.Limits.Bandwidth
-		w.addLine("in bytes: %s of %s reads and %s of %s writes a second", display.Bytes((serve*d.FlashReadPagesPerSec+indexReads)*plan.IOUnit+written),
+		cl.addLine("in bytes: %s of %s reads and %s of %s writes a second", display.Bytes((serve*d.FlashReadPagesPerSec+indexReads)*plan.IOUnit+written),
 			display.Bytes(k.ReadBytesPerSec), display.Bytes(written+syncs*plan.IOUnit), display.Bytes(k.WriteBytesPerSec))
 	}
 	if k.ReadWriteContention > 0 {
-		w.addLine("reads and writes slow each other, which adds %.2g times the geometric mean of the two shares", k.ReadWriteContention)
+		cl.addLine("reads and writes slow each other, which adds %.2g times the geometric mean of the two shares", k.ReadWriteContention)
 	}
 	if moves > 0 {
-		w.addLine("the rebuild moves %s a second, which adds %s", display.Bytes(moves), display.Percent(moves*perByte[r]*limit))
+		cl.addLine("the rebuild moves %s a second, which adds %s", display.Bytes(moves), display.Percent(moves*perByte[r]*limit))
 	}
-	w.addLine("limit: %.3g of the devices' capacity", limit)
-	w.setQuotient((quiet[r]+moves*perByte[r])*limit, limit, display.Percent)
+	cl.addLine("limit: %.3g of the devices' capacity", limit)
+	cl.setQuotient((quiet[r]+moves*perByte[r])*limit, limit, display.Percent)
 }
 
-func (w *Calculation) addCPULines(s *plan.Shape, sp *plan.Spread, moves float64, d *plan.Demand, k *plan.Machine) {
+func (cl *Calculation) addCPULines(s *plan.Shape, sp *plan.Spread, moves float64, d *plan.Demand, k *plan.Machine) {
 	serve, take := d.BusiestNodeShares(sp)
 	replica := max(take-serve, 0)
 	c, moved := d.NodeCPU(s.Layout, serve, take, k), moves*plan.CPUPerMigratedByte(d, k)
 	cores := func(v float64) string { return fmt.Sprintf("%.3g cores", v) }
-	w.addLine("%s", describeServedShare(sp, serve))
-	w.addLine("%s reads a second at %.3g us = %s",
+	cl.addLine("%s", describeServedShare(sp, serve))
+	cl.addLine("%s reads a second at %.3g us = %s",
 		display.Number(d.Reads*serve), (k.ReadCPU+d.FlashReads/max(d.Reads, 1e-9)*k.DeviceCPU)*1e6, cores(c.Reads))
-	w.addLine("%s writes at %.3g us = %s%s", display.Number(d.Writes*serve), k.WriteCPU*1e6, cores(c.Writes),
+	cl.addLine("%s writes at %.3g us = %s%s", display.Number(d.Writes*serve), k.WriteCPU*1e6, cores(c.Writes),
 		formatIfReplicated(d, ", and %s replica writes at %.3g us = %s", display.Number(d.Writes*replica), k.ReplicaCPU*1e6, cores(c.Replicas)))
 	if d.Renewals > 0 {
-		w.addLine("%s of the writes renew records that were read shortly before their eviction", display.Number(d.Renewals*serve))
+		cl.addLine("%s of the writes renew records that were read shortly before their eviction", display.Number(d.Renewals*serve))
 	}
 	if b := &k.Batch; b.Client > 0 {
 		replicaBatches := formatIfReplicated(d, " and %s replica batches at %.3g us", display.Number(c.BatchRates.Replica), b.Replica*1e6)
-		w.addLine("%s client batches at %.3g us%s = %s; wake-ups and idle work = %s",
+		cl.addLine("%s client batches at %.3g us%s = %s; wake-ups and idle work = %s",
 			display.Number(c.BatchRates.Client), b.Client*1e6, replicaBatches, cores(c.Batches), cores(c.WakeAndIdle))
 	}
-	w.addLine("%s of record data a second = %s%s",
+	cl.addLine("%s of record data a second = %s%s",
 		display.Bytes(d.ReadBytes*serve+d.WriteBytes*take), cores(c.Data), formatIfReplicated(d, "; the rebuild = %s", cores(moved)))
 	if c.Forwarding > 0 {
-		w.addLine("forwarding for Redis clients, estimated at %g times a get = %s", store.ForwardedGetFactor, cores(c.Forwarding))
+		cl.addLine("forwarding for Redis clients, estimated at %g times a get = %s", store.ForwardedGetFactor, cores(c.Forwarding))
 	}
 	if c.XDR > 0 {
-		w.addLine("%s a second shipped to %s = %s",
+		cl.addLine("%s a second shipped to %s = %s",
 			display.Bytes(serve*d.XDRTargets*d.XDRCost.Bytes), display.Plural(int(d.XDRTargets), "other cluster"), cores(c.XDR))
 	}
-	w.addLine("limit: %.3g vCPU x %.3g x a scaling efficiency of %.3g", k.VCPU, d.Limits.CPU, k.Scalability.Efficiency(float64(sp.LiveNodes)))
-	w.setQuotient(c.Total()+moved, k.VCPU*d.Limits.CPU*k.Scalability.Efficiency(float64(sp.LiveNodes)), cores)
+	cl.addLine("limit: %.3g vCPU x %.3g x a scaling efficiency of %.3g", k.VCPU, d.Limits.CPU, k.Scalability.Efficiency(float64(sp.LiveNodes)))
+	cl.setQuotient(c.Total()+moved, k.VCPU*d.Limits.CPU*k.Scalability.Efficiency(float64(sp.LiveNodes)), cores)
 }
 
-func (w *Calculation) addNetworkLines(s *plan.Shape, sp *plan.Spread, moves float64, d *plan.Demand, k *plan.Machine) {
+func (cl *Calculation) addNetworkLines(s *plan.Shape, sp *plan.Spread, moves float64, d *plan.Demand, k *plan.Machine) {
 	serve, take := d.BusiestNodeShares(sp)
 	copies := float64(min(s.Copies, sp.LiveNodes) - 1)
 	write := d.WriteBytes + d.Writes*k.MessageOverheadBytes
 	out := serve * (d.ReadBytes + (d.Reads+d.Writes)*k.MessageOverheadBytes + copies*write + d.XDRTargets*d.XDRCost.Bytes)
 	in := serve*(d.Reads+d.Writes)*k.MessageOverheadBytes + take*write
-	w.addLine("%s and receives %s", describeServedShare(sp, serve), formatWorkShare(take, "writes", sp))
-	w.addLine("out: responses%s = %s a second; in: %s",
+	cl.addLine("%s and receives %s", describeServedShare(sp, serve), formatWorkShare(take, "writes", sp))
+	cl.addLine("out: responses%s = %s a second; in: %s",
 		formatIfReplicated(d, ", and each write to %.0f other replicas and %.0f other clusters", copies, d.XDRTargets), display.Bytes(out), display.Bytes(in))
 	forwarded := serve * d.ForwardedBytes(sp.LiveNodes, k)
 	if forwarded > 0 {
-		w.addLine("forwarding for Redis clients: %s a second", display.Bytes(forwarded))
+		cl.addLine("forwarding for Redis clients: %s a second", display.Bytes(forwarded))
 	}
 	if moves > 0 {
-		w.addLine("the rebuild: %s a second", display.Bytes(moves))
+		cl.addLine("the rebuild: %s a second", display.Bytes(moves))
 	}
-	w.addLine("limit: %s a second x %.3g", display.Bytes(k.NetworkBytesPerSec), d.Limits.Network)
-	w.setQuotient(max(in, out)+forwarded+moves, k.NetworkBytesPerSec*d.Limits.Network,
+	cl.addLine("limit: %s a second x %.3g", display.Bytes(k.NetworkBytesPerSec), d.Limits.Network)
+	cl.setQuotient(max(in, out)+forwarded+moves, k.NetworkBytesPerSec*d.Limits.Network,
 		func(v float64) string { return display.Bytes(v) + "/s" })
 }
 

@@ -165,7 +165,7 @@ func busiestSerialSection(s *plan.Shape, state planfile.State, d *plan.Demand, k
 }
 
 // addSerialLines writes out the calculation of a serial section.
-func (w *Calculation) addSerialLines(l plan.SerialSectionLoad) {
+func (cl *Calculation) addSerialLines(l plan.SerialSectionLoad) {
 	if l.SerialSection == nil {
 		return
 	}
@@ -173,8 +173,8 @@ func (w *Calculation) addSerialLines(l plan.SerialSectionLoad) {
 	if l.Path == store.ReplicaBytes {
 		show = func(v float64) string { return display.Bytes(v) + "/s" }
 	}
-	w.addLine("load on %s: %s; capacity: %.0f x %s", l.Name, show(l.Need), l.Count, show(l.Capacity/l.Count))
-	w.setQuotient(l.Need, l.Capacity, show)
+	cl.addLine("load on %s: %s; capacity: %.0f x %s", l.Name, show(l.Need), l.Count, show(l.Capacity/l.Count))
+	cl.setQuotient(l.Need, l.Capacity, show)
 }
 
 // serialBottleneckNotes names the serial section that limits a candidate, if one does.

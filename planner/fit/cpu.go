@@ -160,10 +160,10 @@ type regression struct {
 }
 
 // predict returns the cores that a run's nodes use together.
-func (g *regression) predict(o *observation) float64 {
+func (r *regression) predict(o *observation) float64 {
 	sum := 0.0
 	for i, v := range o.workPerTerm() {
-		sum += v * g.mean[i]
+		sum += v * r.mean[i]
 	}
 	return sum/1e6 + o.compressionCores
 }

@@ -88,7 +88,7 @@ func TestWhichRunsShowCPUCosts(t *testing.T) {
 // 10 us and a standard deviation of 4 us. Every other cost is too small to matter.
 type readCostOnly struct{ store.Store }
 
-func (s readCostOnly) Priors() *model.Model {
+func (o readCostOnly) Priors() *model.Model {
 	m := &model.Model{IdleCPU: 1e-6}
 	for _, cost := range m.CPUCosts() {
 		*cost = model.NewEstimate(1e-9, 2e-9, 3e-9)

@@ -36,8 +36,8 @@ type Interval struct {
 	High  float64 `json:"high"`
 }
 
-func (v Interval) isValid() bool {
-	return 0 < v.Low && v.Low <= v.Value && v.Value <= v.High && !math.IsInf(v.High, 0)
+func (in Interval) isValid() bool {
+	return 0 < in.Low && in.Low <= in.Value && in.Value <= in.High && !math.IsInf(in.High, 0)
 }
 
 func (p LatencyPoint) isValid() bool {

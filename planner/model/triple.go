@@ -17,18 +17,18 @@ func Exact(v float64) Estimate { return Estimate{v, v, v} }
 func NewEstimate(p10, p50, p90 float64) Estimate { return Estimate{p10, p50, p90} }
 
 // Uncertain reports whether the three percentiles differ.
-func (t Estimate) Uncertain() bool { return t.P10 != t.P50 || t.P50 != t.P90 }
+func (est Estimate) Uncertain() bool { return est.P10 != est.P50 || est.P50 != est.P90 }
 
 // Check returns an error unless the percentiles are finite, not below zero
 // and in order.
-func (t Estimate) Check() error {
+func (est Estimate) Check() error {
 	switch {
-	case math.IsNaN(t.P10+t.P50+t.P90) || math.IsInf(t.P10+t.P50+t.P90, 0):
-		return fmt.Errorf("%v: want finite numbers", t)
-	case t.P10 < 0:
-		return fmt.Errorf("%v: want numbers of at least 0", t)
-	case t.P10 > t.P50 || t.P50 > t.P90:
-		return fmt.Errorf("%v: want p10 <= p50 <= p90", t)
+	case math.IsNaN(est.P10+est.P50+est.P90) || math.IsInf(est.P10+est.P50+est.P90, 0):
+		return fmt.Errorf("%v: want finite numbers", est)
+	case est.P10 < 0:
+		return fmt.Errorf("%v: want numbers of at least 0", est)
+	case est.P10 > est.P50 || est.P50 > est.P90:
+		return fmt.Errorf("%v: want p10 <= p50 <= p90", est)
 	}
 	return nil
 }
@@ -42,60 +42,60 @@ const maxNormalDeviate = 2.5
 
 // AtDeviate returns the value at the standard normal deviate z. That is P50 at 0, and P10 and P90 at -1.28 and 1.28. Each side
 // of the median is log-normal, or linear if one of its percentiles is zero. The result is never negative.
-func (t Estimate) AtDeviate(z float64) float64 {
-	if !t.Uncertain() {
-		return t.P50
+func (est Estimate) AtDeviate(z float64) float64 {
+	if !est.Uncertain() {
+		return est.P50
 	}
 	z = min(max(z, -maxNormalDeviate), maxNormalDeviate)
-	edge, s := t.P90, z/normalQuantile90
+	edge, s := est.P90, z/normalQuantile90
 	if z < 0 {
-		edge, s = t.P10, -z/normalQuantile90
+		edge, s = est.P10, -z/normalQuantile90
 	}
-	if t.P50 <= 0 || edge <= 0 {
-		return max(t.P50+(edge-t.P50)*s, 0)
+	if est.P50 <= 0 || edge <= 0 {
+		return max(est.P50+(edge-est.P50)*s, 0)
 	}
-	return t.P50 * math.Pow(edge/t.P50, s)
+	return est.P50 * math.Pow(edge/est.P50, s)
 }
 
 // Times returns the Estimate with every percentile multiplied by k >= 0.
-func (t Estimate) Times(k float64) Estimate { return Estimate{t.P10 * k, t.P50 * k, t.P90 * k} }
+func (est Estimate) Times(k float64) Estimate { return Estimate{est.P10 * k, est.P50 * k, est.P90 * k} }
 
 // Widen returns the Estimate with P10 and P90 moved away from P50 by the relative error e, to allow
 // for the model's measured error.
-func (t Estimate) Widen(e float64) Estimate {
+func (est Estimate) Widen(e float64) Estimate {
 	if e <= 0 {
-		return t
+		return est
 	}
-	return Estimate{t.P10 / (1 + e), t.P50, t.P90 * (1 + e)}
+	return Estimate{est.P10 / (1 + e), est.P50, est.P90 * (1 + e)}
 }
 
 // String returns a text such as "5" or "[4, 5, 7]".
-func (t Estimate) String() string {
-	if !t.Uncertain() {
-		return fmt.Sprintf("%.4g", t.P50)
+func (est Estimate) String() string {
+	if !est.Uncertain() {
+		return fmt.Sprintf("%.4g", est.P50)
 	}
-	return fmt.Sprintf("[%.4g, %.4g, %.4g]", t.P10, t.P50, t.P90)
+	return fmt.Sprintf("[%.4g, %.4g, %.4g]", est.P10, est.P50, est.P90)
 }
 
 // MarshalJSON encodes an exact value as a number, and any other as an array of the percentiles.
-func (t Estimate) MarshalJSON() ([]byte, error) {
-	if !t.Uncertain() {
-		return json.Marshal(t.P50)
+func (est Estimate) MarshalJSON() ([]byte, error) {
+	if !est.Uncertain() {
+		return json.Marshal(est.P50)
 	}
-	return json.Marshal([3]float64{t.P10, t.P50, t.P90})
+	return json.Marshal([3]float64{est.P10, est.P50, est.P90})
 }
 
 // UnmarshalJSON decodes the output of MarshalJSON.
-func (t *Estimate) UnmarshalJSON(b []byte) error {
+func (est *Estimate) UnmarshalJSON(b []byte) error {
 	var v float64
 	if json.Unmarshal(b, &v) == nil {
-		*t = Exact(v)
-		return t.Check()
+		*est = Exact(v)
+		return est.Check()
 	}
 	var list []float64
 	if err := json.Unmarshal(b, &list); err != nil || len(list) != 3 {
 		return fmt.Errorf("%s: want a number or [p10, p50, p90]", b)
 	}
-	*t = Estimate{list[0], list[1], list[2]}
-	return t.Check()
+	*est = Estimate{list[0], list[1], list[2]}
+	return est.Check()
 }

@@ -20,14 +20,14 @@ type trafficLoad struct {
 }
 
 // add adds another load, multiplied by a factor.
-func (f *trafficLoad) add(o trafficLoad, factor float64) {
-	f.ops += o.ops * factor
-	f.opBytes += o.opBytes * factor
-	f.writes += o.writes * factor
-	f.writeBytes += o.writeBytes * factor
-	f.reads += o.reads * factor
-	f.readBytes += o.readBytes * factor
-	f.shippedBytes += o.shippedBytes * factor
+func (l *trafficLoad) add(o trafficLoad, factor float64) {
+	l.ops += o.ops * factor
+	l.opBytes += o.opBytes * factor
+	l.writes += o.writes * factor
+	l.writeBytes += o.writeBytes * factor
+	l.reads += o.reads * factor
+	l.readBytes += o.readBytes * factor
+	l.shippedBytes += o.shippedBytes * factor
 }
 
 // billedTraffic is the traffic that a provider may bill, in GiB a month at all sites.

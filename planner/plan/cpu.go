@@ -136,13 +136,13 @@ func (d *Demand) shardCPU(copies int, share float64, k *Machine) shardCPU {
 
 // coreSharingFactor returns the CPU time of a thread, relative to the machine's costs, at a mean utilization
 // of the vCPUs. A thread has a core to itself until all cores of a hyperthreaded machine are busy.
-func (k *Machine) coreSharingFactor(mean float64) float64 {
-	if k.dedicatedCoreFactor == 1 {
+func (m *Machine) coreSharingFactor(mean float64) float64 {
+	if m.dedicatedCoreFactor == 1 {
 		return 1
 	}
-	allCoresBusy := 0.5 / k.dedicatedCoreFactor
-	shared := (mean/k.Batch.correctionFactor - allCoresBusy) / (1 - allCoresBusy)
-	return k.dedicatedCoreFactor + (1-k.dedicatedCoreFactor)*min(max(shared, 0), 1)
+	allCoresBusy := 0.5 / m.dedicatedCoreFactor
+	shared := (mean/m.Batch.correctionFactor - allCoresBusy) / (1 - allCoresBusy)
+	return m.dedicatedCoreFactor + (1-m.dedicatedCoreFactor)*min(max(shared, 0), 1)
 }
 
 // TestLoad is an evenly spread load on a test cluster. For a sharded store, each node is one

@@ -91,7 +91,7 @@ func newLatencyModel(r *requirements.Requirements, m *model.Model) *latencyModel
 }
 
 // isMeasured reports whether the latency of reads or of writes was measured.
-func (t *latencyModel) isMeasured() bool { return max(t.read.source, t.write.source) > DefaultLatency }
+func (m *latencyModel) isMeasured() bool { return max(m.read.source, m.write.source) > DefaultLatency }
 
 // LatencySources returns the evidence for the latency of reads and of writes.
 func (in *Inputs) LatencySources() (read, write LatencySource) {
@@ -118,22 +118,22 @@ const (
 type nodeLoad struct{ cpu, device float64 }
 
 // seconds returns a percentile of the measured part of an operation's latency.
-func (t *latencySample) seconds(op *opLatency, percentile int, load nodeLoad) float64 {
+func (s *latencySample) seconds(op *opLatency, percentile int, load nodeLoad) float64 {
 	share, device := load.cpu, 0.0
 	if op.source == DeviceCurve {
 		share = max(load.cpu, load.device)
 	} else if !op.deviceTime.IsZero() {
 		device = op.deviceTime.Quantile(model.Quantiles[percentile]) * model.Slowdown(load.device)
 	}
-	factor := math.Pow(t.errorFactor, 1-op.errorExponent)
-	if t.end == lowestTarget && op.source > IdleLatency {
+	factor := math.Pow(s.errorFactor, 1-op.errorExponent)
+	if s.end == lowestTarget && op.source > IdleLatency {
 		return 1e-6 * (op.LowestP99Target(share, factor) + factor*device)
 	}
-	if t.end == 0 || t.end == lowestTarget {
+	if s.end == 0 || s.end == lowestTarget {
 		return 1e-6 * factor * (op.At(percentile, share) + device)
 	}
 	low, high := op.P99Range(share, factor)
-	if t.end == lowEnd {
+	if s.end == lowEnd {
 		return 1e-6 * (low + device/factor)
 	}
 	return 1e-6 * (high + device*factor)
@@ -215,11 +215,11 @@ func (d *Demand) p99Targets(state planfile.State) (read, write float64) {
 }
 
 // withoutDefaults returns the times of a read and a write, with zero in place of a default estimate.
-func (t *latencyModel) withoutDefaults(read, write float64) (float64, float64) {
-	if t.read.source == DefaultLatency {
+func (m *latencyModel) withoutDefaults(read, write float64) (float64, float64) {
+	if m.read.source == DefaultLatency {
 		read = 0
 	}
-	if t.write.source == DefaultLatency {
+	if m.write.source == DefaultLatency {
 		write = 0
 	}
 	return read, write

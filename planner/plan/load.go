@@ -497,24 +497,24 @@ func resolveMachine(t *catalog.MachineType, m *model.Model, at valueResolver, z 
 }
 
 // setDevices gives the machine the devices or the volume of a type.
-func (k *Machine) setDevices(t *catalog.MachineType) {
+func (m *Machine) setDevices(t *catalog.MachineType) {
 	readBytes, writeBytes := t.DeviceBandwidth()
-	k.ReadIOPS = t.ReadIOPS * k.rateFactor
-	k.WriteIOPS = t.WriteIOPS * k.rateFactor
-	k.ReadBytesPerSec = readBytes * k.rateFactor
-	k.WriteBytesPerSec = writeBytes * k.rateFactor
+	m.ReadIOPS = t.ReadIOPS * m.rateFactor
+	m.WriteIOPS = t.WriteIOPS * m.rateFactor
+	m.ReadBytesPerSec = readBytes * m.rateFactor
+	m.WriteBytesPerSec = writeBytes * m.rateFactor
 	// IOPS are in units of 4 KiB. If the bandwidth is known too, the bandwidth limits large writes, and each write
 	// block counts as one request.
-	k.BlockBytes = deviceBlockBytes
+	m.BlockBytes = deviceBlockBytes
 	if math.IsNaN(t.WriteBytesPerSec) {
-		k.BlockBytes = IOUnit
+		m.BlockBytes = IOUnit
 	}
 	if t.Volume != nil {
-		k.BlockBytes = catalog.MaxRequestBytes
-		k.DiskUSDPerHour = DiskPrice(t)
-		k.unprovisioned = t.Volume.Unsized
+		m.BlockBytes = catalog.MaxRequestBytes
+		m.DiskUSDPerHour = DiskPrice(t)
+		m.unprovisioned = t.Volume.Unsized
 	}
 	if t.Devices > 0 {
-		k.DeviceBytes, k.numDevices = t.TotalDeviceBytes()*t.UsableDeviceShare(), t.Devices
+		m.DeviceBytes, m.numDevices = t.TotalDeviceBytes()*t.UsableDeviceShare(), t.Devices
 	}
 }

@@ -87,36 +87,36 @@ type probabilitySampler struct {
 
 // probability returns the probability that a shape meets the requirements, or an upper bound of that probability if the
 // bound is below the target.
-func (m *probabilitySampler) probability(pl *Planner, s *Shape, losses float64, machines []Machine) (p float64, over overloadCounts) {
+func (ps *probabilitySampler) probability(pl *Planner, s *Shape, losses float64, machines []Machine) (p float64, over overloadCounts) {
 	target := pl.Req.Probability
-	if !m.mayReturnBound {
+	if !ps.mayReturnBound {
 		return feasibleProbability(s, losses, pl.Samples, machines, target, make([]bool, len(machines)))
 	}
 
 	// The first count has no predecessor, so it starts with the samples in which other candidates failed.
-	if m.passedSamples == nil {
-		m.passedSamples = make([]bool, len(machines))
-		copy(m.passedSamples, pl.neverFailedSamples)
+	if ps.passedSamples == nil {
+		ps.passedSamples = make([]bool, len(machines))
+		copy(ps.passedSamples, pl.neverFailedSamples)
 	}
-	assumed := slices.Clone(m.passedSamples)
-	p, over = m.upperBound(pl, s, losses, machines)
+	assumed := slices.Clone(ps.passedSamples)
+	p, over = ps.upperBound(pl, s, losses, machines)
 
 	// A bound can reject a count, but never accept it. Evaluate the samples that were only assumed to pass.
 	if p >= target && slices.Contains(assumed, true) {
-		for i := range m.passedSamples {
-			m.passedSamples[i] = m.passedSamples[i] && !assumed[i]
+		for i := range ps.passedSamples {
+			ps.passedSamples[i] = ps.passedSamples[i] && !assumed[i]
 		}
-		p, over = m.upperBound(pl, s, losses, machines)
+		p, over = ps.upperBound(pl, s, losses, machines)
 	}
 
-	m.returnedBound = m.returnedBound || p < target
+	ps.returnedBound = ps.returnedBound || p < target
 	return p, over
 }
 
-// upperBound estimates the probability on the assumption that the samples in m.passedSamples still pass. A result that
+// upperBound estimates the probability on the assumption that the samples in ps.passedSamples still pass. A result that
 // reaches the target equals the result of feasibleProbability. Otherwise upperBound returns a share below the target
 // as soon as enough samples have failed.
-func (m *probabilitySampler) upperBound(pl *Planner, s *Shape, losses float64, machines []Machine) (p float64, over overloadCounts) {
+func (ps *probabilitySampler) upperBound(pl *Planner, s *Shape, losses float64, machines []Machine) (p float64, over overloadCounts) {
 	target := pl.Req.Probability
 	total := len(machines)
 	checkpoint := min(minSamples, total) // the next number of samples at which feasibleProbability would decide
@@ -124,10 +124,10 @@ func (m *probabilitySampler) upperBound(pl *Planner, s *Shape, losses float64, m
 
 	var l Loads
 	for i := range total {
-		if !m.passedSamples[i] {
-			m.passedSamples[i] = evaluateSample(s, losses, &pl.Samples.Demands[i], &machines[i], &l)
+		if !ps.passedSamples[i] {
+			ps.passedSamples[i] = evaluateSample(s, losses, &pl.Samples.Demands[i], &machines[i], &l)
 		}
-		if !m.passedSamples[i] {
+		if !ps.passedSamples[i] {
 			failed++
 			l.countOverloads(&over)
 			if pl.neverFailedSamples != nil {

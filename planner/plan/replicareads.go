@@ -51,12 +51,12 @@ func (d *Demand) withReadShare(share float64) *Demand {
 }
 
 // stateCPU returns the CPU use of the busiest shard in a state, and PrimaryCPU as it applies to the busiest machine.
-func (p *shardLoad) stateCPU(sp *Spread, d *Demand, k *Machine) (busiest shardCPU, primaries float64) {
-	s := p.shape
+func (l *shardLoad) stateCPU(sp *Spread, d *Demand, k *Machine) (busiest shardCPU, primaries float64) {
+	s := l.shape
 	share := d.primaryReadShare(s, sp)
 	if share == 1 {
-		return p.busiestCPU, p.PrimaryCPU
+		return l.busiestCPU, l.PrimaryCPU
 	}
-	busiest = d.withReadShare(share).shardCPU(s.Copies, p.HottestShardShare, k)
+	busiest = d.withReadShare(share).shardCPU(s.Copies, l.HottestShardShare, k)
 	return busiest, d.OnBusiestMachine(s, sp).shardCPU(s.Copies, s.ShardShare, k).primary / s.ShardShare
 }

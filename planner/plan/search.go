@@ -52,7 +52,7 @@ type smallerCluster struct {
 }
 
 // LacksRedundancy reports whether redundancy, and not a resource, rules out the smaller cluster.
-func (f *smallerCluster) LacksRedundancy() bool { return f.MinNodes > 0 }
+func (c *smallerCluster) LacksRedundancy() bool { return c.MinNodes > 0 }
 
 // searchBatchSize is how many candidates are evaluated under the same cost limits. It does not
 // depend on the number of cores, so that every machine computes the same plan.

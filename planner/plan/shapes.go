@@ -27,7 +27,7 @@ type Shapes struct {
 func NewShapes() *Shapes { return &Shapes{topology.Memoize(topology.Topology.NewShapes)} }
 
 // For returns the shapes of a store's topology.
-func (c *Shapes) For(s store.Store) topology.Shapes { return c.forTopology(s.Topology()) }
+func (sh *Shapes) For(s store.Store) topology.Shapes { return sh.forTopology(s.Topology()) }
 
 // LayoutOn completes a layout for the store on a machine type.
 func (in *Inputs) LayoutOn(t *catalog.MachineType, l Layout) Layout {

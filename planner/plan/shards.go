@@ -14,8 +14,8 @@ import (
 // A process runs its commands on one thread, and forks to write a snapshot.
 type processPerShard struct{ store.Sharder }
 
-func (m processPerShard) maxProcesses(t *catalog.MachineType, r *requirements.Requirements) int {
-	return max(int(t.VCPU)/m.Process(&r.Store).Threads, 1)
+func (s processPerShard) maxProcesses(t *catalog.MachineType, r *requirements.Requirements) int {
+	return max(int(t.VCPU)/s.Process(&r.Store).Threads, 1)
 }
 
 // measuredSpeed returns the speed of a whole core, because a measurement runs one busy process.
@@ -31,14 +31,14 @@ func (processPerShard) addIndex(d *Demand, n *requirements.Namespace, records fl
 
 // finishDemand sizes the hash tables, and accounts for the largest key, which cannot be divided among
 // shards. That key is assumed to receive at least its share of the operations.
-func (m processPerShard) finishDemand(d *Demand, growth float64) {
-	d.sharder, d.process = m.Sharder, m.Process(&d.Req.Store)
+func (s processPerShard) finishDemand(d *Demand, growth float64) {
+	d.sharder, d.process = s.Sharder, s.Process(&d.Req.Store)
 	if size := d.Req.Application.LargestKey * growth; size > 0 {
 		d.largestKeyShare = min(size/d.MemoryBytes, 1)
 		d.hottestKeyShare = max(d.hottestKeyShare, d.largestKeyShare)
 	}
-	if m.TablePerSlot() {
-		d.IndexBytes = m.IndexBytes(d.tableKeys) + m.IndexBytes(d.expiringKeys)
+	if s.TablePerSlot() {
+		d.IndexBytes = s.IndexBytes(d.tableKeys) + s.IndexBytes(d.expiringKeys)
 	}
 }
 
@@ -115,14 +115,14 @@ func (d *Demand) ShardLoad(s *Shape, k *Machine) shardLoad {
 }
 
 // LargestShardBytes returns the bytes of data in the shard that holds the largest key.
-func (p *shardLoad) LargestShardBytes() float64 { return p.DataBytes + p.excessBytes }
+func (l *shardLoad) LargestShardBytes() float64 { return l.DataBytes + l.excessBytes }
 
 // CPU returns the utilization of the busiest thread in a state, and the mean utilization of the
 // busiest machine's vCPUs. The first is at least the node's share of the throughput that its vendor publishes.
-func (p *shardLoad) CPU(sp *Spread, d *Demand, k *Machine) (thread, mean float64) {
+func (l *shardLoad) CPU(sp *Spread, d *Demand, k *Machine) (thread, mean float64) {
 	serve, take := d.BusiestNodeShares(sp)
-	busiest, primaries := p.stateCPU(sp, d, k)
-	mean = (serve*primaries + max(take-serve, 0)*p.ReplicaCPU + take*d.rewriteCores(k)) / k.VCPU
+	busiest, primaries := l.stateCPU(sp, d, k)
+	mean = (serve*primaries + max(take-serve, 0)*l.ReplicaCPU + take*d.rewriteCores(k)) / k.VCPU
 	f := k.coreSharingFactor(mean)
 	thread = k.Batch.busyCores(f*busiest.busiestThread/k.innerShards, f*busiest.wakeCores/k.innerShards, 1)
 	return max(thread, shareOfTarget(serve*(d.Reads+d.Writes), k.MaxOps)), mean
@@ -144,18 +144,18 @@ func (d *Demand) shardTableBytes(shards int, share float64) float64 {
 }
 
 // MachineMemory returns the memory of the fullest machine in a state, by purpose.
-func (p *shardLoad) MachineMemory(s *Shape, sp *Spread, d *Demand, k *Machine) (resident, fork, buffers float64) {
+func (l *shardLoad) MachineMemory(s *Shape, sp *Spread, d *Demand, k *Machine) (resident, fork, buffers float64) {
 	processes, syncs := sp.StoredShare/s.ShardShare, sp.RebuildSendShare/s.ShardShare
 	forks := syncs
 	if d.Req.Store.Forks() {
 		forks = processes
 	}
-	data := p.DataBytes
+	data := l.DataBytes
 	if k.HasDataTiering() {
-		data = min(data, max(TieredHotShare*data, p.Keys*tieredKeyBytes))
+		data = min(data, max(TieredHotShare*data, l.Keys*tieredKeyBytes))
 	}
-	resident = processes*(k.BaseMemoryBytes+d.ConnectionMemory+data+p.Backlog) + p.excessBytes
-	return resident, p.ForkShare * (forks*data + min(forks, 1)*p.excessBytes), syncs * p.replicationBufferBytes
+	resident = processes*(k.BaseMemoryBytes+d.ConnectionMemory+data+l.Backlog) + l.excessBytes
+	return resident, l.ForkShare * (forks*data + min(forks, 1)*l.excessBytes), syncs * l.replicationBufferBytes
 }
 
 const (
@@ -167,7 +167,7 @@ const (
 )
 
 // HasDataTiering reports whether the machine is a managed node that moves cold values to flash.
-func (k *Machine) HasDataTiering() bool { return k.Managed && k.DeviceBytes > 0 }
+func (m *Machine) HasDataTiering() bool { return m.Managed && m.DeviceBytes > 0 }
 
 func (processPerShard) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
 	evaluateBudget(s, d, k, l)

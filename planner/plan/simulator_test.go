@@ -64,103 +64,103 @@ func hashedUnits(nodes int) (units []simUnit) {
 	return units
 }
 
-func (m *simulator) all() nodeSet { return 1<<m.Nodes - 1 }
+func (s *simulator) all() nodeSet { return 1<<s.Nodes - 1 }
 
-func (m *simulator) rackOf(node int) (rack nodeSet) {
-	for i := node % m.Racks; i < m.Nodes; i += m.Racks {
+func (s *simulator) rackOf(node int) (rack nodeSet) {
+	for i := node % s.Racks; i < s.Nodes; i += s.Racks {
 		rack |= 1 << i
 	}
 	return rack
 }
 
 // table assigns each unit to its preferred members, in different racks as far as possible.
-func (m *simulator) table() []nodeSet {
-	if t := m.tables[m.members]; t != nil {
+func (s *simulator) table() []nodeSet {
+	if t := s.tables[s.members]; t != nil {
 		return t
 	}
-	t := make([]nodeSet, len(m.units))
-	for i, u := range m.units {
+	t := make([]nodeSet, len(s.units))
+	for i, u := range s.units {
 		for _, shareRack := range []bool{false, true} {
 			for _, node := range u.order {
-				if m.members.has(node) && t[i].size() < m.Copies && (shareRack || t[i]&m.rackOf(node) == 0) {
+				if s.members.has(node) && t[i].size() < s.Copies && (shareRack || t[i]&s.rackOf(node) == 0) {
 					t[i] |= 1 << node
 				}
 			}
 		}
 	}
-	m.tables[m.members] = t
+	s.tables[s.members] = t
 	return t
 }
 
-func (m *simulator) start() {
-	m.now, m.downSeconds, m.unserved, m.up, m.members = 0, 0, 0, m.all(), m.all()
-	clear(m.progress[:])
-	for i, nodes := range m.table() {
-		u := &m.units[i]
+func (s *simulator) start() {
+	s.now, s.downSeconds, s.unserved, s.up, s.members = 0, 0, 0, s.all(), s.all()
+	clear(s.progress[:])
+	for i, nodes := range s.table() {
+		u := &s.units[i]
 		u.replicas, u.missing, u.master = nodes, 0, u.order[0]
 	}
 }
 
 // fail stops some nodes, and reports whether that loses data.
-func (m *simulator) fail(nodes nodeSet) (lost bool) {
-	for node := range m.Nodes {
+func (s *simulator) fail(nodes nodeSet) (lost bool) {
+	for node := range s.Nodes {
 		if nodes.has(node) {
-			m.returns[node], m.leave[node] = m.now+m.downtime, m.now+m.delay
-			if m.sharded || nodes.size() > 1 && m.FailRacks == 0 { // no other node has space for the replicas
-				m.leave[node] = math.Inf(1)
+			s.returns[node], s.leave[node] = s.now+s.downtime, s.now+s.delay
+			if s.sharded || nodes.size() > 1 && s.FailRacks == 0 { // no other node has space for the replicas
+				s.leave[node] = math.Inf(1)
 			}
 		}
 	}
-	for i := range m.units {
-		u := &m.units[i]
-		if (nodes & m.up).has(u.master) {
-			m.downSeconds += m.failover / float64(len(m.units))
+	for i := range s.units {
+		u := &s.units[i]
+		if (nodes & s.up).has(u.master) {
+			s.downSeconds += s.failover / float64(len(s.units))
 		}
 		lost = lost || u.replicas != 0 && u.replicas&^nodes == 0
 		u.missing |= u.replicas & nodes
 		u.replicas &^= nodes
 	}
-	m.up &^= nodes
-	m.elect()
+	s.up &^= nodes
+	s.elect()
 	return lost
 }
 
-func (m *simulator) hasQuorum() bool {
-	if m.strong {
-		return 2*m.up.size() > m.Nodes || 2*m.up.size() == m.Nodes && m.up.has(0)
+func (s *simulator) hasQuorum() bool {
+	if s.strong {
+		return 2*s.up.size() > s.Nodes || 2*s.up.size() == s.Nodes && s.up.has(0)
 	}
-	if !m.sharded || len(m.units) == 1 {
+	if !s.sharded || len(s.units) == 1 {
 		return true
 	}
 	votes := 0
-	for _, u := range m.units {
-		if m.up.has(u.master) {
+	for _, u := range s.units {
+		if s.up.has(u.master) {
 			votes++
 		}
 	}
-	return 2*votes > len(m.units)
+	return 2*votes > len(s.units)
 }
 
 // elect chooses the masters. A unit without replicas starts empty when one of its last nodes is back.
-func (m *simulator) elect() {
-	quorum, unserved := m.hasQuorum(), 0
-	for i := range m.units {
-		u := &m.units[i]
+func (s *simulator) elect() {
+	quorum, unserved := s.hasQuorum(), 0
+	for i := range s.units {
+		u := &s.units[i]
 		if u.replicas == 0 {
-			u.replicas = u.missing & m.up
-			u.missing &^= m.up
+			u.replicas = u.missing & s.up
+			u.missing &^= s.up
 		}
-		if m.cache && m.up != 0 {
-			u.replicas = 1 << u.order[slices.IndexFunc(u.order, m.up.has)]
+		if s.cache && s.up != 0 {
+			u.replicas = 1 << u.order[slices.IndexFunc(u.order, s.up.has)]
 		}
 		if u.replicas == 0 || !quorum {
 			unserved++
 		}
-		if quorum || !m.sharded {
+		if quorum || !s.sharded {
 			u.chooseMaster()
 		}
 	}
-	m.unserved = float64(unserved) / float64(len(m.units))
+	s.unserved = float64(unserved) / float64(len(s.units))
 }
 
 func (u *simUnit) chooseMaster() {
@@ -172,138 +172,138 @@ func (u *simUnit) chooseMaster() {
 	}
 }
 
-func (m *simulator) sender(unit int) int {
-	if m.sharded {
+func (s *simulator) sender(unit int) int {
+	if s.sharded {
 		return unit
 	}
-	return m.units[unit].master
+	return s.units[unit].master
 }
 
 // pending returns the units that need a copy. As in a real node, those with the fewest replicas come first.
-func (m *simulator) pending() []int {
-	list, table := m.queue[:0], m.table()
-	for replicas := 1; replicas <= m.Copies; replicas++ {
+func (s *simulator) pending() []int {
+	list, table := s.queue[:0], s.table()
+	for replicas := 1; replicas <= s.Copies; replicas++ {
 		for i, assigned := range table {
-			if has := m.units[i].replicas; assigned&m.up&^has != 0 && min(has.size(), m.Copies) == replicas {
+			if has := s.units[i].replicas; assigned&s.up&^has != 0 && min(has.size(), s.Copies) == replicas {
 				list = append(list, i)
 			}
 		}
 	}
-	m.queue = list
+	s.queue = list
 	return list
 }
 
 // copyUntil lets each master send the missing replicas, one at a time.
-func (m *simulator) copyUntil(end float64) {
-	if end == m.now {
+func (s *simulator) copyUntil(end float64) {
+	if end == s.now {
 		return
 	}
-	perUnit, elapsed, table := m.copyTime/float64(len(m.units)), end-m.now, m.table()
+	perUnit, elapsed, table := s.copyTime/float64(len(s.units)), end-s.now, s.table()
 	var busy uint64 // a bit for each sender that has copies left
-	for _, i := range m.pending() {
-		u, sender := &m.units[i], m.sender(i)
-		for needed := table[i] & m.up &^ u.replicas; needed != 0; needed &= needed - 1 {
-			if m.progress[sender]+elapsed < perUnit {
+	for _, i := range s.pending() {
+		u, sender := &s.units[i], s.sender(i)
+		for needed := table[i] & s.up &^ u.replicas; needed != 0; needed &= needed - 1 {
+			if s.progress[sender]+elapsed < perUnit {
 				busy |= 1 << sender
 				break
 			}
-			m.progress[sender] -= perUnit
-			m.lastCopy = max(m.lastCopy, m.now-m.progress[sender])
+			s.progress[sender] -= perUnit
+			s.lastCopy = max(s.lastCopy, s.now-s.progress[sender])
 			u.replicas |= needed & -needed
 			u.missing &^= u.replicas
-			if (u.replicas | u.missing).size() > m.Copies {
+			if (u.replicas | u.missing).size() > s.Copies {
 				u.missing &= u.missing - 1
 			}
 		}
 		if table[i]&^u.replicas == 0 {
 			u.replicas = table[i]
 		}
-		if m.up.has(u.master) {
+		if s.up.has(u.master) {
 			u.chooseMaster()
 		}
 	}
-	for sender := range m.progress {
-		m.progress[sender] = (m.progress[sender] + elapsed) * float64(busy>>sender&1)
+	for sender := range s.progress {
+		s.progress[sender] = (s.progress[sender] + elapsed) * float64(busy>>sender&1)
 	}
-	m.downSeconds += m.unserved * elapsed
-	m.now = end
-	m.copying = busy != 0
+	s.downSeconds += s.unserved * elapsed
+	s.now = end
+	s.copying = busy != 0
 }
 
 // nextRepair returns the time at which the next failed node returns or has its replicas reassigned.
-func (m *simulator) nextRepair() float64 {
+func (s *simulator) nextRepair() float64 {
 	next := math.Inf(1)
-	for node := range m.Nodes {
-		if !m.up.has(node) {
-			next = min(next, m.returns[node], m.leave[node])
+	for node := range s.Nodes {
+		if !s.up.has(node) {
+			next = min(next, s.returns[node], s.leave[node])
 		}
 	}
 	return next
 }
 
 // runUntil advances to a time that is not after nextRepair.
-func (m *simulator) runUntil(end float64) {
-	m.copyUntil(end)
-	if m.nextRepair() > end {
+func (s *simulator) runUntil(end float64) {
+	s.copyUntil(end)
+	if s.nextRepair() > end {
 		return
 	}
-	up := m.up
-	for node := range m.Nodes {
+	up := s.up
+	for node := range s.Nodes {
 		switch {
 		case up.has(node):
-		case m.returns[node] <= end:
-			m.up |= 1 << node
-			m.members |= 1 << node
-		case m.leave[node] <= end:
-			m.members &^= 1 << node
-			m.leave[node] = math.Inf(1)
+		case s.returns[node] <= end:
+			s.up |= 1 << node
+			s.members |= 1 << node
+		case s.leave[node] <= end:
+			s.members &^= 1 << node
+			s.leave[node] = math.Inf(1)
 		}
 	}
-	if m.up != up {
-		m.elect()
+	if s.up != up {
+		s.elect()
 	}
-	m.copying = true
+	s.copying = true
 }
 
 // backlog returns the time that the busiest sender needs for the most urgent units. Rebalancing counts only if all
 // nodes are up.
-func (m *simulator) backlog() float64 {
+func (s *simulator) backlog() float64 {
 	var copies [maxSenders]int
-	list, table := m.pending(), m.table()
+	list, table := s.pending(), s.table()
 	for _, i := range list {
-		has := m.units[i].replicas
-		if has.size() == m.units[list[0]].replicas.size() && (has.size() < m.Copies || m.up == m.all()) {
-			copies[m.sender(i)] += (table[i] & m.up &^ has).size()
+		has := s.units[i].replicas
+		if has.size() == s.units[list[0]].replicas.size() && (has.size() < s.Copies || s.up == s.all()) {
+			copies[s.sender(i)] += (table[i] & s.up &^ has).size()
 		}
 	}
-	return float64(slices.Max(copies[:])) * m.copyTime / float64(len(m.units))
+	return float64(slices.Max(copies[:])) * s.copyTime / float64(len(s.units))
 }
 
 // repairTime returns the time from the failure of one node until every unit has all its replicas.
-func (m *simulator) repairTime() float64 {
-	m.start()
-	m.fail(1)
-	for slices.ContainsFunc(m.units, func(u simUnit) bool { return u.replicas.size() < m.Copies }) {
-		m.runUntil(min(m.now*1.05+1, m.nextRepair()))
+func (s *simulator) repairTime() float64 {
+	s.start()
+	s.fail(1)
+	for slices.ContainsFunc(s.units, func(u simUnit) bool { return u.replicas.size() < s.Copies }) {
+		s.runUntil(min(s.now*1.05+1, s.nextRepair()))
 	}
-	return m.lastCopy
+	return s.lastCopy
 }
 
 // failureRate returns the failures per second of all nodes and racks.
-func (m *simulator) failureRate() float64 {
-	if m.rackMTTF == 0 {
-		return float64(m.Nodes) / m.mttf
+func (s *simulator) failureRate() float64 {
+	if s.rackMTTF == 0 {
+		return float64(s.Nodes) / s.mttf
 	}
-	return float64(m.Nodes)/m.mttf + float64(m.Racks)/m.rackMTTF
+	return float64(s.Nodes)/s.mttf + float64(s.Racks)/s.rackMTTF
 }
 
 // failOne fails the node or rack that a number in [0, 1) selects, and reports whether that loses data.
-func (m *simulator) failOne(candidate float64) (lost bool) {
-	rate := candidate * m.failureRate()
-	if beyondNodes := rate - float64(m.Nodes)/m.mttf; beyondNodes >= 0 {
-		return m.fail(m.rackOf(int(beyondNodes * m.rackMTTF)))
+func (s *simulator) failOne(candidate float64) (lost bool) {
+	rate := candidate * s.failureRate()
+	if beyondNodes := rate - float64(s.Nodes)/s.mttf; beyondNodes >= 0 {
+		return s.fail(s.rackOf(int(beyondNodes * s.rackMTTF)))
 	}
-	return m.fail(1 << int(rate*m.mttf) & m.up)
+	return s.fail(1 << int(rate*s.mttf) & s.up)
 }
 
 // incident simulates the time from a failure in a healthy cluster until the cluster is healthy again. It returns
@@ -311,51 +311,51 @@ func (m *simulator) failOne(candidate float64) (lost bool) {
 //
 // Overlapping failures are too rare to wait for, so they are made more likely, and the results are weighted by the
 // likelihood ratio (importance sampling).
-func (m *simulator) incident(first float64, rng *rand.Rand) (loss, downSeconds float64) {
-	m.start()
-	weight, lost := 1.0, m.failOne(first)
+func (s *simulator) incident(first float64, rng *rand.Rand) (loss, downSeconds float64) {
+	s.start()
+	weight, lost := 1.0, s.failOne(first)
 	for failures := 1; ; {
 		if lost && loss == 0 {
 			loss = weight
 		}
-		downSeconds, m.downSeconds = downSeconds+weight*m.downSeconds, 0
-		if m.up == m.all() && !m.copying {
+		downSeconds, s.downSeconds = downSeconds+weight*s.downSeconds, 0
+		if s.up == s.all() && !s.copying {
 			return loss, downSeconds
 		}
-		end := m.nextRepair()
-		if backlog := m.backlog(); backlog > 0 || m.up == m.all() {
-			end = min(end, m.now+backlog+1)
+		end := s.nextRepair()
+		if backlog := s.backlog(); backlog > 0 || s.up == s.all() {
+			end = min(end, s.now+backlog+1)
 		}
-		natural := -math.Expm1(-m.failureRate() * (end - m.now))
+		natural := -math.Expm1(-s.failureRate() * (end - s.now))
 		forced := natural
 		switch {
-		case end == m.now || m.up == 0:
-		case failures < m.Copies:
+		case end == s.now || s.up == 0:
+		case failures < s.Copies:
 			forced = 0.55
-		case failures == m.Copies:
+		case failures == s.Copies:
 			forced = 0.2
 		}
 		if rng.Float64() >= forced {
 			weight *= (1 - natural) / (1 - forced)
-			m.runUntil(end)
+			s.runUntil(end)
 			continue
 		}
 		weight *= natural / forced
-		m.runUntil(m.now - math.Log1p(-natural*rng.Float64())/m.failureRate())
-		lost = m.failOne(rng.Float64())
+		s.runUntil(s.now - math.Log1p(-natural*rng.Float64())/s.failureRate())
+		lost = s.failOne(rng.Float64())
 		failures++
 	}
 }
 
 // run returns the mean time to data loss, and the share of the time in which a unit is not served. It neglects the
 // duration of the incidents, which is a few percent of the time between them.
-func (m *simulator) run(incidents int, rng *rand.Rand) (mttdl, unavailable float64) {
+func (s *simulator) run(incidents int, rng *rand.Rand) (mttdl, unavailable float64) {
 	losses, downSeconds := 0.0, 0.0
 	for i := range incidents {
-		loss, down := m.incident((float64(i)+0.5)/float64(incidents), rng)
+		loss, down := s.incident((float64(i)+0.5)/float64(incidents), rng)
 		losses += loss
 		downSeconds += down
 	}
-	seconds := float64(incidents) / m.failureRate()
+	seconds := float64(incidents) / s.failureRate()
 	return seconds / losses, downSeconds / seconds
 }

@@ -96,9 +96,9 @@ func (d *Demand) UsableMemory(k *Machine) float64 {
 }
 
 // ForkReserve returns the bytes outside UsableMemory that a managed service keeps for forks and buffers.
-func (k *Machine) ForkReserve() float64 {
-	if k.Managed {
-		return k.ReservedBytes
+func (m *Machine) ForkReserve() float64 {
+	if m.Managed {
+		return m.ReservedBytes
 	}
 	return 0
 }
@@ -189,11 +189,11 @@ func migrationRate(sp *Spread, d *Demand, k *Machine, left spareCapacity, wait f
 }
 
 // migrateRate is the number of records per second that a node can send in a rebuild.
-func (k *Machine) migrateRate(d *Demand) float64 {
-	if k.deviceMigrateRecordsPerSec > 0 && d.flashRecords > 0 {
-		return min(k.migrateRecordsPerSec, k.deviceMigrateRecordsPerSec*d.Records/d.flashRecords)
+func (m *Machine) migrateRate(d *Demand) float64 {
+	if m.deviceMigrateRecordsPerSec > 0 && d.flashRecords > 0 {
+		return min(m.migrateRecordsPerSec, m.deviceMigrateRecordsPerSec*d.Records/d.flashRecords)
 	}
-	return k.migrateRecordsPerSec
+	return m.migrateRecordsPerSec
 }
 
 // deviceFill returns the utilization of a node's device space, if the node stores the given share of the data.

@@ -102,17 +102,17 @@ func (pl *Planner) volumeRequirements(c *Candidate, s *Shape, share float64) []v
 }
 
 // volumeSize returns the volumeBytes that are enough in a share of the samples. All machine types share the result.
-func (d *Samples) volumeSize(s *Shape, mark, share float64) float64 {
+func (sm *Samples) volumeSize(s *Shape, mark, share float64) float64 {
 	key := [...]any{s, mark, share}
-	if size, ok := d.volumeSizes.Load(key); ok {
+	if size, ok := sm.volumeSizes.Load(key); ok {
 		return size.(float64)
 	}
-	sizes := make([]float64, len(d.Demands))
+	sizes := make([]float64, len(sm.Demands))
 	for i := range sizes {
-		sizes[i] = d.Demands[i].volumeBytes(s, mark)
+		sizes[i] = sm.Demands[i].volumeBytes(s, mark)
 	}
 	size := numeric.Quantile(sizes, share)
-	d.volumeSizes.Store(key, size)
+	sm.volumeSizes.Store(key, size)
 	return size
 }
 

@@ -53,7 +53,7 @@ type MixedCluster struct {
 }
 
 // CarriesLoad reports whether the mixture carries the whole load.
-func (x *MixedCluster) CarriesLoad() bool { return OrInf(x.CapacityFactor) >= 1-1e-9 }
+func (c *MixedCluster) CarriesLoad() bool { return OrInf(c.CapacityFactor) >= 1-1e-9 }
 
 // Replacement lists the steps from one server type to another, with the capacity at each step.
 type Replacement struct {

@@ -136,7 +136,7 @@ type SmallerCluster struct {
 const StateLacksRedundancy = "structure"
 
 // LacksRedundancy reports whether redundancy, and not a resource, rules out the smaller cluster.
-func (f *SmallerCluster) LacksRedundancy() bool { return f.State == StateLacksRedundancy }
+func (c *SmallerCluster) LacksRedundancy() bool { return c.State == StateLacksRedundancy }
 
 // StateLoad is the load on a candidate in one state.
 type StateLoad struct {

@@ -48,9 +48,9 @@ func NewRecommendation(c *Candidate, sites int) Recommendation {
 }
 
 // SameCluster reports whether both recommendations describe the same deployment, whatever it costs.
-func (a *Recommendation) SameCluster(b *Recommendation) bool {
-	return a.Type == b.Type && a.Servers == b.Servers && a.Copies == b.Copies && a.Racks == b.Racks &&
-		a.Shards == b.Shards && a.Threads == b.Threads
+func (r *Recommendation) SameCluster(b *Recommendation) bool {
+	return r.Type == b.Type && r.Servers == b.Servers && r.Copies == b.Copies && r.Racks == b.Racks &&
+		r.Shards == b.Shards && r.Threads == b.Threads
 }
 
 // Summarize returns the recommendation of the plan in brief.

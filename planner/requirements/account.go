@@ -32,8 +32,8 @@ type MemoryBreakdown struct {
 }
 
 // Known reports whether the breakdown was measured.
-func (a *MemoryBreakdown) Known() bool {
-	return a.ExpiringKeyBytes+a.PersistentKeyBytes+a.Buffers+a.Overhead > 0
+func (b *MemoryBreakdown) Known() bool {
+	return b.ExpiringKeyBytes+b.PersistentKeyBytes+b.Buffers+b.Overhead > 0
 }
 
 // MemoryPart names a part of a MemoryBreakdown that can grow.
@@ -147,14 +147,14 @@ func addGrowth(a, b model.Estimate) model.Estimate {
 
 // ScaleData multiplies today's data by factor. Buffers and overhead stay the same. Unless peakIsData is set, the peak's
 // excess over the current use also stays the same, because buffers may have caused it.
-func (t *CurrentCluster) ScaleData(factor float64, peakIsData bool) {
-	a := &t.MemoryBreakdown
-	fixed, excess := a.Buffers+a.Overhead, t.DataPeak-t.DataUsed
+func (c *CurrentCluster) ScaleData(factor float64, peakIsData bool) {
+	a := &c.MemoryBreakdown
+	fixed, excess := a.Buffers+a.Overhead, c.DataPeak-c.DataUsed
 	scale := func(bytes float64) float64 { return min(bytes, fixed) + factor*max(bytes-fixed, 0) }
-	t.Resident = max(t.Resident+scale(cmp.Or(t.DataUsed, t.Resident))-cmp.Or(t.DataUsed, t.Resident), 0)
-	t.DataUsed, t.DataPeak, t.GrowthCeilingBytes = scale(t.DataUsed), scale(t.DataPeak), scale(t.GrowthCeilingBytes)
+	c.Resident = max(c.Resident+scale(cmp.Or(c.DataUsed, c.Resident))-cmp.Or(c.DataUsed, c.Resident), 0)
+	c.DataUsed, c.DataPeak, c.GrowthCeilingBytes = scale(c.DataUsed), scale(c.DataPeak), scale(c.GrowthCeilingBytes)
 	if a.Known() && !peakIsData && excess > 0 {
-		t.DataPeak = t.DataUsed + excess
+		c.DataPeak = c.DataUsed + excess
 	}
 	a.ExpiringKeyBytes, a.PersistentKeyBytes = factor*a.ExpiringKeyBytes, factor*a.PersistentKeyBytes
 }

@@ -150,6 +150,6 @@ func (r *Requirements) MeasuredHitRatio() (float64, bool) {
 }
 
 // CacheSize returns the memory that today's primaries may use together, or zero if it is unknown.
-func (t *CurrentCluster) CacheSize() float64 {
-	return cmp.Or(t.DataLimit, t.DataUsed) * float64(max(t.Shards, 1))
+func (c *CurrentCluster) CacheSize() float64 {
+	return cmp.Or(c.DataLimit, c.DataUsed) * float64(max(c.Shards, 1))
 }

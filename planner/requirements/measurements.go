@@ -18,19 +18,19 @@ type measurement struct {
 	comment string
 }
 
-// measurements lists the measurements of t, in the order of a file. It defines how they are both read and written.
+// measurements lists the measurements of c, in the order of a file. It defines how they are both read and written.
 // The reference of the keys has the comment on an entry, or else the comment that is written.
-func (t *CurrentCluster) measurements() []measurement {
+func (c *CurrentCluster) measurements() []measurement {
 	const growth = "low, likely and high"
-	a := &t.MemoryBreakdown
+	a := &c.MemoryBreakdown
 	return append([]measurement{
-		{"data-used", &t.DataUsed, kindSize, "of the fullest process"},
-		{"data-limit", &t.DataLimit, kindSize, "where that process evicts or stops writes"},
-		{"others-used", &t.OtherPrimariesFill, kindFraction, "of their limits, by the other primaries at most"},
-		{"max-item-size", &t.MaxItemSize, kindSize, "item_size_max of its settings"},
-		{"data-peak", &t.DataPeak, kindSize, "the highest use of that process"},
-		{"data-growth-per-hour", &t.DataGrowth, kindSize, growth}, // of data-used: [low, likely, high]
-		{"data-ceiling", &t.GrowthCeilingBytes, kindSize, "where the growth of the keys with a TTL ends"},
+		{"data-used", &c.DataUsed, kindSize, "of the fullest process"},
+		{"data-limit", &c.DataLimit, kindSize, "where that process evicts or stops writes"},
+		{"others-used", &c.OtherPrimariesFill, kindFraction, "of their limits, by the other primaries at most"},
+		{"max-item-size", &c.MaxItemSize, kindSize, "item_size_max of its settings"},
+		{"data-peak", &c.DataPeak, kindSize, "the highest use of that process"},
+		{"data-growth-per-hour", &c.DataGrowth, kindSize, growth}, // of data-used: [low, likely, high]
+		{"data-ceiling", &c.GrowthCeilingBytes, kindSize, "where the growth of the keys with a TTL ends"},
 		{"expiring-keys", &a.ExpiringKeyBytes, kindSize, "the part of data-used in keys with a TTL"},
 		{"persistent-keys", &a.PersistentKeyBytes, kindSize, "in keys without a TTL"},
 		{"counted-buffers", &a.Buffers, kindSize, "in buffers"},
@@ -41,24 +41,24 @@ func (t *CurrentCluster) measurements() []measurement {
 		{"persistent-growth-per-hour", &a.PersistentGrowth, kindSize, growth}, // of persistent-keys: [low, likely, high]
 		{"buffer-growth-per-hour", &a.BufferGrowth, kindSize, growth},         // of the clients' buffers: [low, likely, high]
 		{"queue", &a.ServesQueue, kindPlain, "clients take jobs with commands such as BRPOP"},
-		{"resident", &t.Resident, kindSize, "of the largest process"},
-		{"fragmentation", &t.Fragmentation, kindSize, "resident, but not allocated"},
-		{"script-memory", &t.ScriptMemory, kindSize, "the part of fragmentation that Lua holds"},
-		{"buffers", &t.Buffers, kindSize, "for clients, replication and the AOF, at their highest"},
-		{"fork-copied", &t.ForkCopiedBytes, kindSize, "by the last fork"},
-		{"fork-time", &t.ForkTime, kindSeconds, "of the last fork"},
+		{"resident", &c.Resident, kindSize, "of the largest process"},
+		{"fragmentation", &c.Fragmentation, kindSize, "resident, but not allocated"},
+		{"script-memory", &c.ScriptMemory, kindSize, "the part of fragmentation that Lua holds"},
+		{"buffers", &c.Buffers, kindSize, "for clients, replication and the AOF, at their highest"},
+		{"fork-copied", &c.ForkCopiedBytes, kindSize, "by the last fork"},
+		{"fork-time", &c.ForkTime, kindSeconds, "of the last fork"},
 
-		{"watched", &t.WatchedSeconds, kindSeconds, "the time over which rates and growth were measured"},
-		{"cores-used", &t.CPUUsed, kindPlain, "by the busiest process"},
-		{"network-bytes-per-second", &t.NetworkUsed, kindSize, "of the busiest process, in the busier direction"},
-		{"rejected-writes", &t.RejectedWrites, kindRate, "included in the writes below"}, // their rate, which the namespaces' writes include
-		{"hits", &t.Hits, kindRate, "without the lookups of observe"},
-		{"misses", &t.Misses, kindRate, "without the lookups of observe"},
-		{"evictions", &t.Evictions, kindRate, "of all servers"},
-		{"evicted-after", &t.EvictionAgeSeconds, kindSeconds, "keys divided by evictions"}, // the time for which a key stays in a full cache
-		{"evicted-ttl", &t.EvictedTTL, kindSeconds, "the typical TTL in the sample"},
-		{"evicting", &t.Evicting, kindPlain, "the cache is full; the records below are only those that fit"},
-	}, t.Saturation.measurements()...)
+		{"watched", &c.WatchedSeconds, kindSeconds, "the time over which rates and growth were measured"},
+		{"cores-used", &c.CPUUsed, kindPlain, "by the busiest process"},
+		{"network-bytes-per-second", &c.NetworkUsed, kindSize, "of the busiest process, in the busier direction"},
+		{"rejected-writes", &c.RejectedWrites, kindRate, "included in the writes below"}, // their rate, which the namespaces' writes include
+		{"hits", &c.Hits, kindRate, "without the lookups of observe"},
+		{"misses", &c.Misses, kindRate, "without the lookups of observe"},
+		{"evictions", &c.Evictions, kindRate, "of all servers"},
+		{"evicted-after", &c.EvictionAgeSeconds, kindSeconds, "keys divided by evictions"}, // the time for which a key stays in a full cache
+		{"evicted-ttl", &c.EvictedTTL, kindSeconds, "the typical TTL in the sample"},
+		{"evicting", &c.Evicting, kindPlain, "the cache is full; the records below are only those that fit"},
+	}, c.Saturation.measurements()...)
 }
 
 func (s *Saturation) measurements() []measurement {
@@ -149,8 +149,8 @@ func (m measurement) set(s string) (err error) {
 }
 
 // measurementFields returns a field for each measurement. None is numeric, because the Monte Carlo analysis would sample it.
-func (t *CurrentCluster) measurementFields() (list []field) {
-	for _, m := range t.measurements() {
+func (c *CurrentCluster) measurementFields() (list []field) {
+	for _, m := range c.measurements() {
 		list = append(list, field{
 			name:     "today." + m.key,
 			get:      func() string { return m.text(m.kind.format) },
@@ -162,9 +162,9 @@ func (t *CurrentCluster) measurementFields() (list []field) {
 }
 
 // EachMeasurement calls write with the YAML line and the explanation of each measurement that is set.
-func (t *CurrentCluster) EachMeasurement(write func(line, comment string)) {
+func (c *CurrentCluster) EachMeasurement(write func(line, comment string)) {
 	unset := new(CurrentCluster).measurements()
-	for i, m := range t.measurements() {
+	for i, m := range c.measurements() {
 		text := m.text(m.kind.formatRounded)
 		if text == unset[i].text(m.kind.formatRounded) {
 			continue

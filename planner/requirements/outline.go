@@ -33,87 +33,87 @@ func Minimal() *Requirements {
 
 // Apply applies the outline and then the overrides to r. The overrides are KEY=VALUE pairs, as for Set. The number of
 // records is derived last, so that the data keeps its size if an override changes the record size.
-func (o *WorkloadFlags) Apply(r *Requirements, overrides ...string) error {
+func (f *WorkloadFlags) Apply(r *Requirements, overrides ...string) error {
 	measured := r.CurrentCluster.hasMeasurements()
-	if len(r.Namespaces) > 1 && (o.Data > 0 || o.UsedMemory > 0 || o.ValueSize > 0 || o.Keys > 0 || o.Reads != nil || o.Writes != nil) {
+	if len(r.Namespaces) > 1 && (f.Data > 0 || f.UsedMemory > 0 || f.ValueSize > 0 || f.Keys > 0 || f.Reads != nil || f.Writes != nil) {
 		return fmt.Errorf("--data, --used-memory, --keys, --reads, --writes and --value-size describe one namespace, but there are %d; "+
 			"change one of them with --set %s.KEY=VALUE", len(r.Namespaces), r.Namespaces[0].Name)
 	}
-	settings, flags := o.settings(r)
+	settings, flags := f.settings(r)
 	if settings = append(settings, overrides...); len(settings) > 0 {
 		if err := r.setFromFlags(settings, flags); err != nil {
 			return err
 		}
 	}
-	if o.UsedMemory > 0 {
-		return o.applyUsedMemory(r, overrides)
+	if f.UsedMemory > 0 {
+		return f.applyUsedMemory(r, overrides)
 	}
-	if o.Data == 0 {
+	if f.Data == 0 {
 		return nil
 	}
 	if n := &r.Namespaces[0]; HasSetting(overrides, "records", n.Name+".records") || n.InsertRate.P90 > 0 {
 		return errors.New("--data determines the number of records, and cannot be combined with --set records or with insert-rate")
 	}
-	if o.Keys > 0 && (o.ValueSize > 0 || HasSetting(overrides, "value-size", "value-sizes")) {
+	if f.Keys > 0 && (f.ValueSize > 0 || HasSetting(overrides, "value-size", "value-sizes")) {
 		return errors.New("--data and --keys determine the value size: give two of the three")
 	}
 	if !measured { // measurements among the overrides describe the data of the outline
 		defer func(stated CurrentCluster) { r.CurrentCluster = stated }(r.CurrentCluster)
 	}
-	if o.Keys == 0 {
-		return r.SetDataSize(float64(o.Data))
+	if f.Keys == 0 {
+		return r.SetDataSize(float64(f.Data))
 	}
-	size := math.Round(float64(o.Data)/float64(o.Keys) - r.Namespaces[0].StoredKeyBytes.P50)
+	size := math.Round(float64(f.Data)/float64(f.Keys) - r.Namespaces[0].StoredKeyBytes.P50)
 	if size < 1 {
-		return fmt.Errorf("--data %v leaves no bytes for the values of %d keys", o.Data, o.Keys)
+		return fmt.Errorf("--data %v leaves no bytes for the values of %d keys", f.Data, f.Keys)
 	}
 	return r.Set("value-sizes=", fmt.Sprintf("value-size=%.0fB", size))
 }
 
 // applyUsedMemory sets r.UsedMemory. Like --data, it replaces the number of records unless a flag states that.
-func (o *WorkloadFlags) applyUsedMemory(r *Requirements, overrides []string) error {
+func (f *WorkloadFlags) applyUsedMemory(r *Requirements, overrides []string) error {
 	n := &r.Namespaces[0]
-	if o.Data > 0 || n.InsertRate.P90 > 0 {
+	if f.Data > 0 || n.InsertRate.P90 > 0 {
 		return errors.New("--used-memory determines the size of the data, and cannot be combined with --data or with insert-rate")
 	}
-	if o.Keys == 0 && !HasSetting(overrides, "records", n.Name+".records") {
+	if f.Keys == 0 && !HasSetting(overrides, "records", n.Name+".records") {
 		delete(r.Sources, n.Name+".records")
 	}
-	r.UsedMemory = float64(o.UsedMemory)
+	r.UsedMemory = float64(f.UsedMemory)
 	return nil
 }
 
 // settings returns the settings of r that the outline stands for, except for Data, and the flag of each setting.
-func (o *WorkloadFlags) settings(r *Requirements) (list []string, flags map[string]string) {
+func (f *WorkloadFlags) settings(r *Requirements) (list []string, flags map[string]string) {
 	flags = map[string]string{}
 	add := func(flag, key string, value any) {
 		s := fmt.Sprint(key, "=", value)
 		list, flags[s] = append(list, s), flag
 	}
-	if o.ValueSize > 0 {
+	if f.ValueSize > 0 {
 		add("--value-size", "value-sizes", "")
-		add("--value-size", "value-size", fmt.Sprintf("%dB", int64(o.ValueSize)))
+		add("--value-size", "value-size", fmt.Sprintf("%dB", int64(f.ValueSize)))
 	}
-	if o.Keys > 0 {
-		add("--keys", "records", o.Keys)
+	if f.Keys > 0 {
+		add("--keys", "records", f.Keys)
 	}
-	if o.Reads != nil {
-		add("--reads", "reads", kindRate.format(float64(*o.Reads)))
+	if f.Reads != nil {
+		add("--reads", "reads", kindRate.format(float64(*f.Reads)))
 	}
-	if o.Writes != nil {
-		add("--writes", "writes", kindRate.format(float64(*o.Writes)))
+	if f.Writes != nil {
+		add("--writes", "writes", kindRate.format(float64(*f.Writes)))
 	}
 	for _, n := range r.Namespaces {
-		if o.Peak != "" {
-			add("--peak", n.Name+".peak-factor", o.Peak)
+		if f.Peak != "" {
+			add("--peak", n.Name+".peak-factor", f.Peak)
 		}
-		if o.Growth != "" {
-			add("--growth", n.Name+".growth-per-month", o.Growth)
+		if f.Growth != "" {
+			add("--growth", n.Name+".growth-per-month", f.Growth)
 		}
 	}
-	if o.Zones > 0 {
-		add("--zones", "redundancy.zones", o.Zones)
-		add("--zones", "redundancy.fail-zones", min(max(r.Redundancy.FailRacks, 1), o.Zones-1))
+	if f.Zones > 0 {
+		add("--zones", "redundancy.zones", f.Zones)
+		add("--zones", "redundancy.fail-zones", min(max(r.Redundancy.FailRacks, 1), f.Zones-1))
 	}
 	return list, flags
 }

@@ -279,11 +279,11 @@ func (r *Requirements) validateBackwardCompatible() error {
 	return cmp.Or(r.Store.validate(), r.Redundancy.validate(r.MaxNodes))
 }
 
-func (d *Redundancy) validate(maxNodes int) error {
-	if len(d.Copies) == 0 || len(d.Racks) == 0 {
+func (r *Redundancy) validate(maxNodes int) error {
+	if len(r.Copies) == 0 || len(r.Racks) == 0 {
 		return errors.New("redundancy: replication-factor and zones want at least one number each")
 	}
-	for _, rf := range d.Copies {
+	for _, rf := range r.Copies {
 		if rf < 1 || rf > MaxCopies {
 			return fmt.Errorf("redundancy.replication-factor: %d, want 1 to %d", rf, MaxCopies)
 		}
@@ -291,21 +291,21 @@ func (d *Redundancy) validate(maxNodes int) error {
 			return fmt.Errorf("redundancy.replication-factor: %d replicas, but max-servers is %d: each replica needs its own server", rf, maxNodes)
 		}
 	}
-	for _, racks := range d.Racks {
+	for _, racks := range r.Racks {
 		if racks < 1 || racks > maxNodes {
 			return fmt.Errorf("redundancy.zones: %d, want 1 to max-servers (%d)", racks, maxNodes)
 		}
 	}
 	switch {
-	case d.FailNodes < 0 || d.FailNodes >= maxNodes:
-		return fmt.Errorf("redundancy.fail-servers: %d, want fewer than max-servers (%d): at least one server must remain", d.FailNodes, maxNodes)
-	case d.FailNodes > maxSimultaneousFailures:
-		return fmt.Errorf("redundancy.fail-servers: %d, want at most %d", d.FailNodes, maxSimultaneousFailures)
-	case d.FailRacks < 0 || d.FailRacks >= slices.Max(d.Racks):
+	case r.FailNodes < 0 || r.FailNodes >= maxNodes:
+		return fmt.Errorf("redundancy.fail-servers: %d, want fewer than max-servers (%d): at least one server must remain", r.FailNodes, maxNodes)
+	case r.FailNodes > maxSimultaneousFailures:
+		return fmt.Errorf("redundancy.fail-servers: %d, want at most %d", r.FailNodes, maxSimultaneousFailures)
+	case r.FailRacks < 0 || r.FailRacks >= slices.Max(r.Racks):
 		return fmt.Errorf("redundancy.fail-zones: %d of %d zones: at least one must remain; set redundancy.zones",
-			d.FailRacks, slices.Max(d.Racks))
-	case d.Sites < 1:
-		return fmt.Errorf("redundancy.sites: %d, want at least 1", d.Sites)
+			r.FailRacks, slices.Max(r.Racks))
+	case r.Sites < 1:
+		return fmt.Errorf("redundancy.sites: %d, want at least 1", r.Sites)
 	}
 	return nil
 }

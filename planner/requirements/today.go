@@ -74,8 +74,8 @@ type CurrentCluster struct {
 }
 
 // ServersAffectedBy returns the addresses that AffectedServers lists for a subject.
-func (t *CurrentCluster) ServersAffectedBy(subject string) (addrs []string) {
-	for _, entry := range t.AffectedServers {
+func (c *CurrentCluster) ServersAffectedBy(subject string) (addrs []string) {
+	for _, entry := range c.AffectedServers {
 		if addr, ok := strings.CutPrefix(entry, subject+" "); ok {
 			addrs = append(addrs, addr)
 		}
@@ -160,40 +160,40 @@ var allUnknownAspects = []UnknownAspect{UnknownTopology, UnknownReplicas, Unknow
 	UnknownAvailability, UnknownSlowLog, UnknownLargestKey}
 
 // IsUnknown reports whether an aspect could not be observed.
-func (t *CurrentCluster) IsUnknown(u UnknownAspect) bool { return slices.Contains(t.UnknownAspects, u) }
+func (c *CurrentCluster) IsUnknown(u UnknownAspect) bool { return slices.Contains(c.UnknownAspects, u) }
 
 // HitRatio returns the share of lookups that found their key. It reports false if none were measured.
-func (t *CurrentCluster) HitRatio() (float64, bool) {
-	if t.Hits+t.Misses == 0 {
+func (c *CurrentCluster) HitRatio() (float64, bool) {
+	if c.Hits+c.Misses == 0 {
 		return 0, false
 	}
-	return t.Hits / (t.Hits + t.Misses), true
+	return c.Hits / (c.Hits + c.Misses), true
 }
 
 const secondsPerDay = 24 * 3600
 
 // ForecastBaseBytes returns the data size in bytes from which forecasts start. For an observation of a day or more that is the
 // peak, because DataGrowth then measures the growth of the daily peaks.
-func (t *CurrentCluster) ForecastBaseBytes() float64 {
-	if t.WatchedSeconds >= secondsPerDay {
-		return max(t.DataUsed, t.DataPeak)
+func (c *CurrentCluster) ForecastBaseBytes() float64 {
+	if c.WatchedSeconds >= secondsPerDay {
+		return max(c.DataUsed, c.DataPeak)
 	}
-	return t.DataUsed
+	return c.DataUsed
 }
 
 // TimeToGrow returns when the fullest process has grown by the given bytes beyond ForecastBaseBytes. It reports false if the
 // growth was not measured.
-func (t *CurrentCluster) TimeToGrow(bytes float64) (Forecast, bool) {
+func (c *CurrentCluster) TimeToGrow(bytes float64) (Forecast, bool) {
 	switch {
 	case bytes <= 0:
 		return Forecast{}, true
-	case t.DataGrowth.P90 == 0 && (t.WatchedSeconds == 0 || t.IsUnknown(UnknownGrowth)):
+	case c.DataGrowth.P90 == 0 && (c.WatchedSeconds == 0 || c.IsUnknown(UnknownGrowth)):
 		return Forecast{}, false
 	}
-	base := t.ForecastBaseBytes()
-	f := newForecast(base, base+bytes, t.DataGrowth, t.WatchedSeconds)
-	if beyond := base + bytes - t.GrowthCeilingBytes; t.GrowthCeilingBytes > 0 && beyond > 0 {
-		lasting := addGrowth(t.MemoryBreakdown.PersistentGrowth, t.MemoryBreakdown.BufferGrowth)
+	base := c.ForecastBaseBytes()
+	f := newForecast(base, base+bytes, c.DataGrowth, c.WatchedSeconds)
+	if beyond := base + bytes - c.GrowthCeilingBytes; c.GrowthCeilingBytes > 0 && beyond > 0 {
+		lasting := addGrowth(c.MemoryBreakdown.PersistentGrowth, c.MemoryBreakdown.BufferGrowth)
 		if lasting.P50 == 0 {
 			lasting.P90 = 0 // this is the noise of the keys that expire
 		}
@@ -204,47 +204,47 @@ func (t *CurrentCluster) TimeToGrow(bytes float64) (Forecast, bool) {
 
 // TimeUntilFull returns when the fullest process reaches DataLimit or, without a limit, its part
 // of the server's memory. It reports false if the capacity or the growth is unknown.
-func (t *CurrentCluster) TimeUntilFull() (Forecast, bool) {
+func (c *CurrentCluster) TimeUntilFull() (Forecast, bool) {
 	switch {
-	case t.DataLimit > 0:
-		return t.TimeToGrow(t.DataLimit - t.ForecastBaseBytes())
-	case t.Memory > 0 && t.DataUsed > 0:
-		return t.TimeToGrow(t.Memory/float64(max(t.Processes, 1)) - max(t.Resident, t.ForecastBaseBytes()))
+	case c.DataLimit > 0:
+		return c.TimeToGrow(c.DataLimit - c.ForecastBaseBytes())
+	case c.Memory > 0 && c.DataUsed > 0:
+		return c.TimeToGrow(c.Memory/float64(max(c.Processes, 1)) - max(c.Resident, c.ForecastBaseBytes()))
 	}
 	return Forecast{}, false
 }
 
-func (t CurrentCluster) clone() CurrentCluster {
-	t.Faults, t.UnknownAspects = slices.Clone(t.Faults), slices.Clone(t.UnknownAspects)
-	t.Patterns, t.AffectedServers = slices.Clone(t.Patterns), slices.Clone(t.AffectedServers)
-	t.Findings = slices.Clone(t.Findings)
-	return t
+func (c CurrentCluster) clone() CurrentCluster {
+	c.Faults, c.UnknownAspects = slices.Clone(c.Faults), slices.Clone(c.UnknownAspects)
+	c.Patterns, c.AffectedServers = slices.Clone(c.Patterns), slices.Clone(c.AffectedServers)
+	c.Findings = slices.Clone(c.Findings)
+	return c
 }
 
 // systemPattern matches the valid values of CurrentCluster.System.
 var systemPattern = regexp.MustCompile(`^[\w .-]{0,64}$`)
 
-func (t *CurrentCluster) fields() []field {
-	return append(t.measurementFields(), markOptional(
+func (c *CurrentCluster) fields() []field {
+	return append(c.measurementFields(), markOptional(
 		// replaces store, for a system that is evaluated only by its observed use
-		patternField("today.system", systemPattern, "a name such as memcached 1.6", &t.System),
+		patternField("today.system", systemPattern, "a name such as memcached 1.6", &c.System),
 		// the processes on one server
-		intField("today.processes", 0, maxServers, &t.Processes),
+		intField("today.processes", 0, maxServers, &c.Processes),
 		// the keys by pattern, as observe --save-patterns writes them
-		parsedField("today.patterns", &t.Patterns, JoinList, parsePatterns),
+		parsedField("today.patterns", &c.Patterns, JoinList, parsePatterns),
 		// the server of each fault and check, such as "cpu 10.0.0.3:6379"
-		checkedListField("today.affected", &t.AffectedServers, func(entry string) error {
+		checkedListField("today.affected", &c.AffectedServers, func(entry string) error {
 			if !AffectedPattern.MatchString(entry) {
 				return fmt.Errorf(`%q: want a check or a fault with an address, such as "cpu 10.0.0.3:6379"`, entry)
 			}
 			return nil
 		}),
 		// the observed faults, such as replica-down
-		enumListField("today.faults", allFaults, &t.Faults),
+		enumListField("today.faults", allFaults, &c.Faults),
 		// the problems that the nodes of a Headroom cluster report, such as "now failed-device"
-		parsedField("today.findings", &t.Findings, JoinList, parseFindings),
+		parsedField("today.findings", &c.Findings, JoinList, parseFindings),
 		// the aspects that could not be observed, such as persistence
-		enumListField("today.unknown", allUnknownAspects, &t.UnknownAspects),
+		enumListField("today.unknown", allUnknownAspects, &c.UnknownAspects),
 	)...)
 }
 
@@ -259,15 +259,15 @@ func patternField(name string, valid *regexp.Regexp, want string, at *string) fi
 }
 
 // EvictsEarly reports whether keys are evicted within a tenth of their TTL.
-func (t *CurrentCluster) EvictsEarly() bool {
-	return t.EvictionAgeSeconds > 0 && t.EvictionAgeSeconds < t.EvictedTTL/10
+func (c *CurrentCluster) EvictsEarly() bool {
+	return c.EvictionAgeSeconds > 0 && c.EvictionAgeSeconds < c.EvictedTTL/10
 }
 
 // FragmentedByScripts reports whether scripts explain most of Fragmentation, so that defragmenting would
 // not release it.
-func (t *CurrentCluster) FragmentedByScripts() bool { return t.ScriptMemory > t.Fragmentation/2 }
+func (c *CurrentCluster) FragmentedByScripts() bool { return c.ScriptMemory > c.Fragmentation/2 }
 
-// hasMeasurements reports whether t has measurements that scale with the data or the load.
-func (t *CurrentCluster) hasMeasurements() bool {
-	return t.DataUsed+t.CPUUsed+t.Resident+t.NetworkUsed > 0
+// hasMeasurements reports whether c has measurements that scale with the data or the load.
+func (c *CurrentCluster) hasMeasurements() bool {
+	return c.DataUsed+c.CPUUsed+c.Resident+c.NetworkUsed > 0
 }

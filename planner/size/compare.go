@@ -124,13 +124,13 @@ func (j *job) describeRig() *planfile.Rig {
 }
 
 // ratePerNode returns the highest rate of one test node within the latency targets, or nil.
-func (s *deviceType) ratePerNode() *result.CurvePoint {
-	best := s.curve.Best()
+func (t *deviceType) ratePerNode() *result.CurvePoint {
+	best := t.curve.Best()
 	if best == nil {
 		return nil
 	}
 	p := *best
-	p.OpsPerSec /= float64(s.curve.Nodes)
+	p.OpsPerSec /= float64(t.curve.Nodes)
 	return &p
 }
 
@@ -194,17 +194,17 @@ func (j *job) planOptions(ctx context.Context, d *devicePlans, in plan.Input) ([
 }
 
 // addWhatIfScenarios adds the scenarios and the decisive assumptions to the option's plan.
-func (o *devicePlan) addWhatIfScenarios(ctx context.Context) error {
-	if len(o.plan.Options) > 0 {
-		o.plan.SensitiveDefaults = analysis.SensitiveDefaults(ctx, o.input, &o.plan.Options[0])
+func (p *devicePlan) addWhatIfScenarios(ctx context.Context) error {
+	if len(p.plan.Options) > 0 {
+		p.plan.SensitiveDefaults = analysis.SensitiveDefaults(ctx, p.input, &p.plan.Options[0])
 	}
-	return analysis.AddScenarios(ctx, o.input, o.plan)
+	return analysis.AddScenarios(ctx, p.input, p.plan)
 }
 
 // hasMeasuredDeviceKind reports whether the planned servers have the kind of device that was measured. A cloud's machines
 // have local flash or network disks. Other machines are assumed to have the measured device.
-func (o *devicePlan) hasMeasuredDeviceKind() bool {
-	b, c := o.plan.Best(), class.Class(o.device.Class)
+func (p *devicePlan) hasMeasuredDeviceKind() bool {
+	b, c := p.plan.Best(), class.Class(p.device.Class)
 	return b == nil || b.Provider == "" || !b.CPUCostsScaled ||
 		b.Volume != nil && c == class.Network || b.Volume == nil && (c == class.NVMe || c == class.SSD)
 }

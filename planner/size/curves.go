@@ -200,9 +200,9 @@ func intervalOf(e *result.Estimate) model.Interval {
 	return model.Interval{Value: e.Value, Low: e.Low, High: e.High}
 }
 
-// disturbedBy reports whether the interference with a run on s comes from outside the job. A
-// virtual disk causes steal time itself. s may be nil, which means memory.
-func (s *deviceType) disturbedBy(by result.Interference) bool {
-	onDisk := s != nil && s.onRealDevice()
+// disturbedBy reports whether the interference with a run on t comes from outside the job. A
+// virtual disk causes steal time itself. t may be nil, which means memory.
+func (t *deviceType) disturbedBy(by result.Interference) bool {
+	onDisk := t != nil && t.onRealDevice()
 	return by.IsExternal() && (by != result.BySteal || !onDisk)
 }

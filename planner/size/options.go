@@ -10,12 +10,12 @@ import (
 )
 
 // tableRow returns a feasible option as a row of the table of options.
-func (o *devicePlan) tableRow() planfile.PlanOption { return o.withDeviceResult(o.plan.Options[0]) }
+func (p *devicePlan) tableRow() planfile.PlanOption { return p.withDeviceResult(p.plan.Options[0]) }
 
 // withDeviceResult adds the option's device type and its measured outcome to a row of the option's plan.
-func (o *devicePlan) withDeviceResult(row planfile.PlanOption) planfile.PlanOption {
-	row.Device, row.DeviceName = o.device.label, o.deviceName
-	if o.row.TooSlow() {
+func (p *devicePlan) withDeviceResult(row planfile.PlanOption) planfile.PlanOption {
+	row.Device, row.DeviceName = p.device.label, p.deviceName
+	if p.row.TooSlow() {
 		row.Obstacle, row.Reason = planfile.Insufficient, "it missed the latency targets at every measured rate"
 	}
 	return row

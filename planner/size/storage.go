@@ -38,38 +38,38 @@ type deviceType struct {
 	isCurveDisturbed bool
 }
 
-func (s *deviceType) onDevice() bool     { return s.Prefix != nil }
-func (s *deviceType) isEmulated() bool   { return s.Profile != "" }
-func (s *deviceType) onRealDevice() bool { return s.onDevice() && !s.isEmulated() }
+func (t *deviceType) onDevice() bool     { return t.Prefix != nil }
+func (t *deviceType) isEmulated() bool   { return t.Profile != "" }
+func (t *deviceType) onRealDevice() bool { return t.onDevice() && !t.isEmulated() }
 
 // dir returns the directory of the nodes' device files.
-func (s *deviceType) dir() string { return cmp.Or(s.Dir, os.TempDir()) }
+func (t *deviceType) dir() string { return cmp.Or(t.Dir, os.TempDir()) }
 
 // isSameAs reports whether two values of --device name the same device type, such as two paths of one directory.
-func (s *deviceType) isSameAs(other *deviceType) bool {
-	a, _ := os.Stat(s.Dir) // nil without a directory
+func (t *deviceType) isSameAs(other *deviceType) bool {
+	a, _ := os.Stat(t.Dir) // nil without a directory
 	b, _ := os.Stat(other.Dir)
-	return s.modelName() == other.modelName() || s.onRealDevice() && other.onRealDevice() && os.SameFile(a, b)
+	return t.modelName() == other.modelName() || t.onRealDevice() && other.onRealDevice() && os.SameFile(a, b)
 }
 
 // modelName returns the device's name in the model, or "" for memory.
-func (s *deviceType) modelName() string {
-	if !s.onDevice() {
+func (t *deviceType) modelName() string {
+	if !t.onDevice() {
 		return ""
 	}
-	return fit.DeviceName(&s.Device)
+	return fit.DeviceName(&t.Device)
 }
 
 var unsafeNamePattern = regexp.MustCompile(`[^A-Za-z0-9]+`)
 
 // slug returns the label in a form that is safe in file names. A label with a slash gets a hash as a suffix, so that
 // paths that differ only in punctuation have different slugs.
-func (s *deviceType) slug() string {
-	name := strings.Trim(unsafeNamePattern.ReplaceAllString(s.label, "-"), "-")
-	if !strings.Contains(s.label, "/") {
+func (t *deviceType) slug() string {
+	name := strings.Trim(unsafeNamePattern.ReplaceAllString(t.label, "-"), "-")
+	if !strings.Contains(t.label, "/") {
 		return name
 	}
-	return fmt.Sprintf("%s-%.3x", name[:min(len(name), 40)], sha256.Sum256([]byte(s.label)))
+	return fmt.Sprintf("%s-%.3x", name[:min(len(name), 40)], sha256.Sum256([]byte(t.label)))
 }
 
 // checkDevices parses the device types and reports every one that cannot be measured.

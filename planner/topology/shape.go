@@ -99,8 +99,8 @@ func ExactShapes(compute func(Layout) *Shape) Shapes { return exactShapes(Memoiz
 
 type exactShapes func(Layout) *Shape
 
-func (f exactShapes) Of(l Layout) *Shape   { return f(l) }
-func (f exactShapes) Even(l Layout) *Shape { return f(l) }
+func (s exactShapes) Of(l Layout) *Shape   { return s(l) }
+func (s exactShapes) Even(l Layout) *Shape { return s(l) }
 
 // Memoize returns a function that calls compute once for each key. It is safe for concurrent use,
 // and computes the values of different keys in parallel.

@@ -74,14 +74,14 @@ type TestClusterLimits struct {
 
 // ScaleDown returns the nodes and racks of a planned cluster within the budget. If it has to remove nodes, all racks
 // keep the same number of nodes.
-func (b TestClusterLimits) ScaleDown(planned *planfile.Candidate) TestCluster {
+func (l TestClusterLimits) ScaleDown(planned *planfile.Candidate) TestCluster {
 	c := TestCluster{Nodes: planned.Nodes, Copies: planned.Copies, Racks: planned.Racks}
-	if c.Nodes <= b.MaxNodes {
+	if c.Nodes <= l.MaxNodes {
 		return c
 	}
-	c.Racks = min(c.Racks, b.MaxNodes)
-	c.Nodes = b.MaxNodes / c.Racks * c.Racks
-	if c.Nodes < b.MinNodes {
+	c.Racks = min(c.Racks, l.MaxNodes)
+	c.Nodes = l.MaxNodes / c.Racks * c.Racks
+	if c.Nodes < l.MinNodes {
 		c.Nodes += c.Racks
 	}
 	return c

@@ -11,12 +11,12 @@ import (
 )
 
 // Summarize returns the recommendation of the plan in brief.
-func (p *ReportInput) Summarize() planfile.Recommendation {
-	if p.KeepsUnchecked() {
-		return p.Plan.Summarize()
+func (r *ReportInput) Summarize() planfile.Recommendation {
+	if r.KeepsUnchecked() {
+		return r.Plan.Summarize()
 	}
-	if b := p.Best(); b != nil {
-		return planfile.NewRecommendation(b, p.readRequirements().sites())
+	if b := r.Best(); b != nil {
+		return planfile.NewRecommendation(b, r.readRequirements().sites())
 	}
 	return planfile.Recommendation{}
 }

@@ -34,55 +34,55 @@ type requirementsView struct {
 type medianValue float64
 
 // UnmarshalJSON reads a string such as "90000/s", or a list of three such strings.
-func (n *medianValue) UnmarshalJSON(b []byte) error {
+func (m *medianValue) UnmarshalJSON(b []byte) error {
 	var list []string
 	if json.Unmarshal(b, &list) != nil || len(list) == 0 {
 		list = []string{strings.Trim(string(b), `"`)}
 	}
 	if v, err := strconv.ParseFloat(strings.TrimSuffix(list[len(list)/2], "/s"), 64); err == nil && v > 0 && v < 1e18 {
-		*n = medianValue(v)
+		*m = medianValue(v)
 	}
 	return nil
 }
 
 // readRequirements reads the requirements. Values that it cannot read stay zero and are not shown.
-func (p *ReportInput) readRequirements() *requirementsView {
+func (r *ReportInput) readRequirements() *requirementsView {
 	n := &requirementsView{}
-	_ = json.Unmarshal(p.RawRequirements, n)
+	_ = json.Unmarshal(r.RawRequirements, n)
 	return n
 }
 
-func (n *requirementsView) sites() int { return max(int(n.Redundancy.Sites), 1) }
+func (v *requirementsView) sites() int { return max(int(v.Redundancy.Sites), 1) }
 
 // describeLoad describes the records and their storage in a candidate, and the request rate.
-func (n *requirementsView) describeLoad(c *planfile.Candidate) string {
+func (v *requirementsView) describeLoad(c *planfile.Candidate) string {
 	var records, ops medianValue
-	for _, ns := range n.Namespaces {
+	for _, ns := range v.Namespaces {
 		records += ns.Records
 		ops = ops + ns.Reads + ns.Writes + ns.Updates + ns.Deletes + ns.Inserts
 	}
-	text := "records " + n.describeStorage(c)
+	text := "records " + v.describeStorage(c)
 	if records > 0 {
 		text = display.LargeCount(float64(records)) + " " + text
 	}
-	rate, peak := display.LargeCount(float64(ops)), display.LargeCount(n.peakRate())
+	rate, peak := display.LargeCount(float64(ops)), display.LargeCount(v.peakRate())
 	if ops >= 1 {
 		text += " and " + rate + " operations per second"
 	}
-	if n.Horizon > 0 {
-		text += fmt.Sprintf(", plus %g months of growth", n.Horizon)
+	if v.Horizon > 0 {
+		text += fmt.Sprintf(", plus %g months of growth", v.Horizon)
 	}
-	if n.peakRate() >= 1 && peak != rate {
+	if v.peakRate() >= 1 && peak != rate {
 		text += ", sized for a peak of " + peak
 	}
 	return text
 }
 
 // peakRate returns the operations per second at the peak, at the planning horizon.
-func (n *requirementsView) peakRate() (ops float64) {
-	for _, ns := range n.Namespaces {
+func (v *requirementsView) peakRate() (ops float64) {
+	for _, ns := range v.Namespaces {
 		average := ns.Reads + ns.Writes + ns.Updates + ns.Deletes + ns.Inserts
-		ops += float64(average*max(ns.Peak, 1)) * math.Pow(float64(1+ns.Growth), float64(n.Horizon))
+		ops += float64(average*max(ns.Peak, 1)) * math.Pow(float64(1+ns.Growth), float64(v.Horizon))
 	}
 	if math.IsInf(ops, 0) {
 		return 0
@@ -91,12 +91,12 @@ func (n *requirementsView) peakRate() (ops float64) {
 }
 
 // describeStorage says where a candidate keeps its records, such as "in memory".
-func (n *requirementsView) describeStorage(c *planfile.Candidate) string {
+func (v *requirementsView) describeStorage(c *planfile.Candidate) string {
 	device, onFlash := "on local flash", 0
 	if c.Volume != nil {
 		device = "on network disks (" + c.Volume.Disk.Name + ")"
 	}
-	for _, ns := range n.Namespaces {
+	for _, ns := range v.Namespaces {
 		if ns.Storage == "flash" {
 			onFlash++
 		}
@@ -104,7 +104,7 @@ func (n *requirementsView) describeStorage(c *planfile.Candidate) string {
 	switch {
 	case onFlash == 0 && c.DeviceBytesPerNode == 0:
 		return "in memory"
-	case onFlash > 0 && onFlash < len(n.Namespaces):
+	case onFlash > 0 && onFlash < len(v.Namespaces):
 		return "in memory and " + device
 	}
 	return device

@@ -47,13 +47,13 @@ func withOrigin(c page.Cell, origin string) page.Cell {
 }
 
 // stores returns the compared stores, or nil if the plan is about one store only.
-func (p *ReportInput) stores() (rows []storeRow) {
-	c := p.comparison
+func (r *ReportInput) stores() (rows []storeRow) {
+	c := r.comparison
 	if c == nil {
 		return nil
 	}
 	for i := range c.Stores {
-		row := newStoreRow(&c.Stores[i], cmp.Or(p.storePlans[i], &planfile.Plan{}))
+		row := newStoreRow(&c.Stores[i], cmp.Or(r.storePlans[i], &planfile.Plan{}))
 		row.recommended = c.Recommended != nil && *c.Recommended == i
 		rows = append(rows, row)
 	}

@@ -60,18 +60,18 @@ func priceFallbackNote(s *planfile.Scenario) string {
 func loadFactorLabel(factor float64) string { return fmt.Sprintf("%g×", factor) }
 
 // plannedScenario returns the scenario of the plan's own requirements, or nil if the plan has no scenarios.
-func (p *ReportInput) plannedScenario() *planfile.Scenario {
-	i := slices.IndexFunc(p.Scenarios, func(s planfile.Scenario) bool { return s.IsBaseline })
-	if i < 0 || p.Best() == nil || len(p.Scenarios)+len(p.DataScenarios) > maxScenarios {
+func (r *ReportInput) plannedScenario() *planfile.Scenario {
+	i := slices.IndexFunc(r.Scenarios, func(s planfile.Scenario) bool { return s.IsBaseline })
+	if i < 0 || r.Best() == nil || len(r.Scenarios)+len(r.DataScenarios) > maxScenarios {
 		return nil
 	}
-	return &p.Scenarios[i]
+	return &r.Scenarios[i]
 }
 
 // scenario returns the scenario for the planned data and load with a failure tolerance and price type, or nil.
-func (p *ReportInput) scenario(t planfile.FailureTolerance, price catalog.PriceType) *planfile.Scenario {
-	for i := range p.Scenarios {
-		if s := &p.Scenarios[i]; s.LoadFactor == 1 && s.FailureTolerance == t && s.Price == price {
+func (r *ReportInput) scenario(t planfile.FailureTolerance, price catalog.PriceType) *planfile.Scenario {
+	for i := range r.Scenarios {
+		if s := &r.Scenarios[i]; s.LoadFactor == 1 && s.FailureTolerance == t && s.Price == price {
 			return s
 		}
 	}

@@ -18,9 +18,9 @@ type Digest struct {
 }
 
 // AddFact appends a line with a label, unless its text is empty.
-func (g *Digest) AddFact(label, text string) {
+func (d *Digest) AddFact(label, text string) {
 	if text != "" {
-		g.Facts = append(g.Facts, label+": "+text)
+		d.Facts = append(d.Facts, label+": "+text)
 	}
 }
 

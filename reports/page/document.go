@@ -150,8 +150,8 @@ func VerdictBlocks(list Verdicts) []Block {
 }
 
 // Failures returns the verdicts that invalidate a result.
-func (list Verdicts) Failures() Verdicts {
-	return slices.DeleteFunc(slices.Clone(list), func(v Verdict) bool { return v.Level != "fail" })
+func (vr Verdicts) Failures() Verdicts {
+	return slices.DeleteFunc(slices.Clone(vr), func(v Verdict) bool { return v.Level != "fail" })
 }
 
 // KeyNumber is a key number at the top of a report.
@@ -165,8 +165,8 @@ type KeyNumber struct {
 type KeyNumbers []KeyNumber
 
 // Measured returns the key numbers that have a value.
-func (list KeyNumbers) Measured() KeyNumbers {
-	return slices.DeleteFunc(slices.Clone(list), func(v KeyNumber) bool { return v.Text == Missing })
+func (n KeyNumbers) Measured() KeyNumbers {
+	return slices.DeleteFunc(slices.Clone(n), func(v KeyNumber) bool { return v.Text == Missing })
 }
 
 // Figure is a chart with its caption, drawn once for desktops and paper and once for phones.

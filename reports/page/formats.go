@@ -155,24 +155,24 @@ const verboseHint = "Use --verbose for all tables and notes."
 const labelWidth = 26
 
 // Line formats the value as one line for a terminal.
-func (v KeyNumber) Line() string { return v.withLabel(v.textAndNote()) }
+func (n KeyNumber) Line() string { return n.withLabel(n.textAndNote()) }
 
 // WrappedLine is like Line, but stays within display.TerminalWidth and indents the further lines.
-func (v KeyNumber) WrappedLine() string {
-	text := display.Wrap(v.textAndNote(), display.TerminalWidth-labelWidth)
-	return v.withLabel(strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", labelWidth)))
+func (n KeyNumber) WrappedLine() string {
+	text := display.Wrap(n.textAndNote(), display.TerminalWidth-labelWidth)
+	return n.withLabel(strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", labelWidth)))
 }
 
 // withLabel returns text after the padded label.
-func (v KeyNumber) withLabel(text string) string {
-	return fmt.Sprintf("%-*s %s", labelWidth-1, display.Printable(v.Label), text)
+func (n KeyNumber) withLabel(text string) string {
+	return fmt.Sprintf("%-*s %s", labelWidth-1, display.Printable(n.Label), text)
 }
 
-func (v KeyNumber) textAndNote() string {
-	if v.Note == "" {
-		return display.Printable(v.Text)
+func (n KeyNumber) textAndNote() string {
+	if n.Note == "" {
+		return display.Printable(n.Text)
 	}
-	return display.Printable(v.Text + " (" + v.Note + ")")
+	return display.Printable(n.Text + " (" + n.Note + ")")
 }
 
 // maxCommandLineLen is the longest command that is printed on one line.

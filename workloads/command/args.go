@@ -108,11 +108,11 @@ func (p *Program) describeArgs(v *Subcommand, format string) []string {
 	return slices.Compact(list)
 }
 
-func (k Placeholder) describe() string {
-	if k.KnownValues == nil {
-		return k.Description
+func (p Placeholder) describe() string {
+	if p.KnownValues == nil {
+		return p.Description
 	}
-	return k.Description + joinWithOr(k.KnownValues())
+	return p.Description + joinWithOr(p.KnownValues())
 }
 
 // kindOf returns the Placeholder of a placeholder.

@@ -177,10 +177,10 @@ func (p *Program) findCommand(args []string) (*Subcommand, []string, error) {
 	return nil, nil, p.unknownNameError(nil, "command", "", args[i], p.commandNames())
 }
 
-// areOnlyFlags reports whether args are complete flags of v, so that the next word is the verb and not the value of the
+// areOnlyFlags reports whether args are complete flags of s, so that the next word is the verb and not the value of the
 // last flag.
-func (v *Subcommand) areOnlyFlags(args []string) bool {
-	f, _ := v.newFlags()
+func (s *Subcommand) areOnlyFlags(args []string) bool {
+	f, _ := s.newFlags()
 	err := f.Parse(args)
 	var value *pflag.ValueRequiredError
 	return f.NArg() == 0 && !errors.As(err, &value)

@@ -58,9 +58,9 @@ type completions struct {
 	path        PathCompletion
 }
 
-func (o *completions) add(word, about string) {
-	if strings.HasPrefix(word, o.currentWord) && !slices.Contains(o.lines, word+"\t"+about) {
-		o.lines = append(o.lines, word+"\t"+about)
+func (c *completions) add(word, about string) {
+	if strings.HasPrefix(word, c.currentWord) && !slices.Contains(c.lines, word+"\t"+about) {
+		c.lines = append(c.lines, word+"\t"+about)
 	}
 }
 

@@ -90,7 +90,7 @@ func (p *Program) writeOverview(w io.Writer, all bool) {
 const exitCodesHelp = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 a stated target was not met."
 
 // synopsis returns the name of the verb and its argument placeholders, such as "png RUN [PLOT…]".
-func (v *Subcommand) synopsis() string { return strings.TrimSpace(v.Name + " " + v.Args) }
+func (s *Subcommand) synopsis() string { return strings.TrimSpace(s.Name + " " + s.Args) }
 
 // usage returns the usage line of v. The line includes "[flags]" if flags is set or if v takes arguments after "--".
 func (p *Program) usage(v *Subcommand, flags bool) string {

@@ -17,11 +17,11 @@ import (
 // no --out. This package adds the flag, and saves the verb's output in the file.
 const TextOrJSON = ".txt .json"
 
-// newFlags returns the flags of v, and the function that runs v with their values.
-func (v *Subcommand) newFlags() (*pflag.FlagSet, RunFunc) {
-	f := NewFlagSet(v.Name)
-	run := v.Setup(f)
-	if v.OutputFormats != TextOrJSON {
+// newFlags returns the flags of s, and the function that runs s with their values.
+func (s *Subcommand) newFlags() (*pflag.FlagSet, RunFunc) {
+	f := NewFlagSet(s.Name)
+	run := s.Setup(f)
+	if s.OutputFormats != TextOrJSON {
 		return f, run
 	}
 	name := f.StringP("out", "o", "-", "`FILE` to write the result to, as .txt or .json")
@@ -69,41 +69,41 @@ func saveOutput(ctx context.Context, c *Invocation, run RunFunc, name string) er
 // documentExtensions are the file extensions from which a user would expect a particular format.
 var documentExtensions = strings.Fields(".json .yaml .yml .toml .xml .html .htm .md .txt .csv .tsv .pdf .png .jpg .svg .doc .docx .xls .xlsx")
 
-// checkExtension returns a warning if the extension of --out implies a format that v cannot write. That alone is not an
+// checkExtension returns a warning if the extension of --out implies a format that s cannot write. That alone is not an
 // error, because scripts may use any name. It returns an error if the name looks like a flag, or if the file is a
-// document that the command line also names as an input, unless it has the format that v writes by default.
-func (v *Subcommand) checkExtension(c *Invocation) (warning string, err error) {
-	name, _ := c.Flags.GetString("out") // empty if v has no such flag
-	ext, formats := strings.ToLower(filepath.Ext(name)), strings.Fields(v.OutputFormats)
+// document that the command line also names as an input, unless it has the format that s writes by default.
+func (s *Subcommand) checkExtension(c *Invocation) (warning string, err error) {
+	name, _ := c.Flags.GetString("out") // empty if s has no such flag
+	ext, formats := strings.ToLower(filepath.Ext(name)), strings.Fields(s.OutputFormats)
 	supported := slices.Contains(formats, ext)
 	_, missing := os.Stat(name)
 	switch {
-	case name == "-" && !v.WritesStdout && v.OutputFormats != TextOrJSON:
-		return "", Usagef("-o -: %s cannot write to standard output", v.Name)
+	case name == "-" && !s.WritesStdout && s.OutputFormats != TextOrJSON:
+		return "", Usagef("-o -: %s cannot write to standard output", s.Name)
 	case name != "-" && strings.HasPrefix(name, "-"):
 		return "", Usagef("-o %s: want a name, not a flag; if that is the name, write ./%[1]s", name)
 	case !slices.Contains(documentExtensions, ext):
 		return "", nil
 	case c.Flags.Changed("plot"): // the verb exports one plot, and checks the extension itself
 		return "", nil
-	case v.OutputFormats == "":
-		return fmt.Sprintf("-o %s: %s writes a folder, not a %s file", name, v.Name, ext), nil
-	case ext == formats[0] && v.OutputFormats != TextOrJSON: // a plan or a catalog may be updated in place
+	case s.OutputFormats == "":
+		return fmt.Sprintf("-o %s: %s writes a folder, not a %s file", name, s.Name, ext), nil
+	case ext == formats[0] && s.OutputFormats != TextOrJSON: // a plan or a catalog may be updated in place
 		return "", nil
 	// A report may replace an earlier one in its run folder. Other files of an input folder may be inputs.
-	case c.isInput(name), missing == nil && (!supported || v.OutputFormats == TextOrJSON) && c.isInput(filepath.Dir(name)):
-		return "", Usagef("-o %s: %s cannot write its result there, because that would overwrite the input", name, v.Name)
+	case c.isInput(name), missing == nil && (!supported || s.OutputFormats == TextOrJSON) && c.isInput(filepath.Dir(name)):
+		return "", Usagef("-o %s: %s cannot write its result there, because that would overwrite the input", name, s.Name)
 	case supported:
 		return "", nil
 	}
 	return fmt.Sprintf("-o %s: %s cannot write %s, and uses the format of %s; name a %s file",
-		name, v.Name, ext, formats[0], joinWithOr(formats)), nil
+		name, s.Name, ext, formats[0], joinWithOr(formats)), nil
 }
 
 // isInput reports whether an argument, or a flag other than --out, names the file or folder at path.
-func (c *Invocation) isInput(path string) bool {
-	inputs := slices.Clone(c.Args)
-	c.Flags.Visit(func(f *pflag.Flag) {
+func (in *Invocation) isInput(path string) bool {
+	inputs := slices.Clone(in.Args)
+	in.Flags.Visit(func(f *pflag.Flag) {
 		if list, ok := f.Value.(pflag.SliceValue); ok {
 			inputs = append(inputs, list.GetSlice()...)
 		} else if f.Name != "out" {

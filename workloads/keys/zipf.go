@@ -31,26 +31,26 @@ func NewPermutation(n, seed uint64) Permutation {
 }
 
 // Map returns the scrambled value of k, which must be below the size given to NewPermutation.
-func (s *Permutation) Map(k uint64) uint64 {
+func (p *Permutation) Map(k uint64) uint64 {
 	for {
-		l, r := k>>s.halfBits, k&s.mask
-		for _, key := range s.roundKeys {
-			l, r = r, l^(numeric.Mix64(r+key)&s.mask)
+		l, r := k>>p.halfBits, k&p.mask
+		for _, key := range p.roundKeys {
+			l, r = r, l^(numeric.Mix64(r+key)&p.mask)
 		}
-		if k = l<<s.halfBits | r; k < s.size {
+		if k = l<<p.halfBits | r; k < p.size {
 			return k
 		}
 	}
 }
 
 // Unmap is the inverse of Map.
-func (s *Permutation) Unmap(k uint64) uint64 {
+func (p *Permutation) Unmap(k uint64) uint64 {
 	for {
-		l, r := k>>s.halfBits, k&s.mask
-		for i := len(s.roundKeys) - 1; i >= 0; i-- {
-			l, r = r^(numeric.Mix64(l+s.roundKeys[i])&s.mask), l
+		l, r := k>>p.halfBits, k&p.mask
+		for i := len(p.roundKeys) - 1; i >= 0; i-- {
+			l, r = r^(numeric.Mix64(l+p.roundKeys[i])&p.mask), l
 		}
-		if k = l<<s.halfBits | r; k < s.size {
+		if k = l<<p.halfBits | r; k < p.size {
 			return k
 		}
 	}

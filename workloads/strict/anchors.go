@@ -90,9 +90,9 @@ func (e *expander) resolve(n ast.Node, root bool) (expandedNode, error) {
 	return expandedNode{node: n, weight: 1 + len(text)}, nil
 }
 
-func (v *expandedNode) add(child expandedNode) {
-	v.weight = v.weight + child.weight
-	v.depth = max(v.depth, child.depth+1)
+func (n *expandedNode) add(child expandedNode) {
+	n.weight = n.weight + child.weight
+	n.depth = max(n.depth, child.depth+1)
 }
 
 func (e *expander) checkNesting(v expandedNode) error {

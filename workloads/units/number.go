@@ -34,21 +34,21 @@ var errSyntax = errors.New("no number")
 
 // value returns the number times 10^shift. It adds shift to the exponent before parsing, which avoids the rounding
 // error of a multiplication: 1.1k is exactly 1100.
-func (f numeral) value(shift int) (float64, error) {
-	v, err := strconv.ParseFloat(f.digits+"e"+strconv.Itoa(f.exponent+shift), 64)
+func (n numeral) value(shift int) (float64, error) {
+	v, err := strconv.ParseFloat(n.digits+"e"+strconv.Itoa(n.exponent+shift), 64)
 	if err != nil || math.IsInf(v, 0) {
 		return 0, errSyntax
 	}
 	return v, nil
 }
 
-// checkUnambiguous returns an error if f has two readings. s is the whole text.
-func (f numeral) checkUnambiguous(s, unit string) error {
-	if f.digitsIfGrouped == "" {
+// checkUnambiguous returns an error if n has two readings. s is the whole text.
+func (n numeral) checkUnambiguous(s, unit string) error {
+	if n.digitsIfGrouped == "" {
 		return nil
 	}
-	short := strings.TrimRight(strings.TrimRight(f.digits, "0"), ".")
-	return &ambiguousError{text.Quote(s), short + unit, f.digitsIfGrouped + unit}
+	short := strings.TrimRight(strings.TrimRight(n.digits, "0"), ".")
+	return &ambiguousError{text.Quote(s), short + unit, n.digitsIfGrouped + unit}
 }
 
 // normalizeTypography replaces typographic characters with plain ones: all kinds of spaces, the minus sign and apostrophe of

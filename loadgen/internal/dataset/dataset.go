@@ -362,11 +362,11 @@ func (s *Set) reuseRecords(ctx context.Context, d *drive.Driver) error {
 }
 
 // differences lists the properties in which a data set differs from the workload's.
-func (have dataSetProperties) differences(want dataSetProperties) string {
+func (d dataSetProperties) differences(want dataSetProperties) string {
 	var list []string
-	for _, p := range [][3]any{{"records", have.Records, want.Records}, {"value-size", have.ValueSize, want.ValueSize},
-		{"compression-ratio", have.CompressionRatio, want.CompressionRatio}, {"ttl in seconds", have.TTLSec, want.TTLSec},
-		{"fields", have.Fields, want.Fields}, {"dictionary-ratio", have.DictionaryRatio, want.DictionaryRatio}} {
+	for _, p := range [][3]any{{"records", d.Records, want.Records}, {"value-size", d.ValueSize, want.ValueSize},
+		{"compression-ratio", d.CompressionRatio, want.CompressionRatio}, {"ttl in seconds", d.TTLSec, want.TTLSec},
+		{"fields", d.Fields, want.Fields}, {"dictionary-ratio", d.DictionaryRatio, want.DictionaryRatio}} {
 		if p[1] != p[2] {
 			list = append(list, fmt.Sprintf("%v is %v, the workload has %v", p[:]...))
 		}

@@ -49,22 +49,22 @@ func (l *Load) liveRecordsAtDefrag() int {
 	return max(min(below, l.blockCapacity()/l.storedRecordBytes()-1), 0)
 }
 
-func (g *engineLog) newBlock() openBlock {
-	return openBlock{off: g.cfg.randomBlock(g.rng).off, used: blockHeaderBytes}
+func (e *engineLog) newBlock() openBlock {
+	return openBlock{off: e.cfg.randomBlock(e.rng).off, used: blockHeaderBytes}
 }
 
 // addRecord appends a client's record, and the records that defragmentation moves.
-func (g *engineLog) addRecord() {
-	g.appendTo(&g.client)
-	for ; g.recordsToMove > 0; g.recordsToMove-- {
-		g.appendTo(&g.defrag)
+func (e *engineLog) addRecord() {
+	e.appendTo(&e.client)
+	for ; e.recordsToMove > 0; e.recordsToMove-- {
+		e.appendTo(&e.defrag)
 	}
 }
 
-func (g *engineLog) appendTo(b *openBlock) {
-	l := &g.cfg.Load
+func (e *engineLog) appendTo(b *openBlock) {
+	l := &e.cfg.Load
 	if b.used+l.storedRecordBytes() > l.BlockBytes-blockHeaderBytes {
-		g.closeBlock(b)
+		e.closeBlock(b)
 	}
 	b.used += l.storedRecordBytes()
 	b.records++
@@ -72,36 +72,36 @@ func (g *engineLog) appendTo(b *openBlock) {
 
 // closeBlock writes the unwritten rest of b, and defragments one block. If b has so much padding that it is already
 // below the low-water mark, the engine moves its records at once, without reading the device.
-func (g *engineLog) closeBlock(b *openBlock) {
-	l := &g.cfg.Load
-	g.writes = append(g.writes, extent{b.off + int64(b.written), l.BlockBytes - b.written})
+func (e *engineLog) closeBlock(b *openBlock) {
+	l := &e.cfg.Load
+	e.writes = append(e.writes, extent{b.off + int64(b.written), l.BlockBytes - b.written})
 	live := l.liveRecordsAtDefrag()
 	if b.records > live && live > 0 {
-		g.reads = append(g.reads, g.cfg.randomBlock(g.rng))
+		e.reads = append(e.reads, e.cfg.randomBlock(e.rng))
 	}
-	g.recordsToMove += min(b.records, live)
-	*b = g.newBlock()
+	e.recordsToMove += min(b.records, live)
+	*b = e.newBlock()
 }
 
 // flush writes the new records of the open blocks. The next record starts at the next device block.
-func (g *engineLog) flush() {
-	l := &g.cfg.Load
-	for _, b := range []*openBlock{&g.client, &g.defrag} {
+func (e *engineLog) flush() {
+	l := &e.cfg.Load
+	for _, b := range []*openBlock{&e.client, &e.defrag} {
 		switch to := roundUp(b.used, l.AlignBytes); {
 		case b.used == max(b.written, blockHeaderBytes):
 		case to == l.BlockBytes:
-			g.closeBlock(b)
+			e.closeBlock(b)
 		default:
-			g.writes = append(g.writes, extent{b.off + int64(b.written), to - b.written})
+			e.writes = append(e.writes, extent{b.off + int64(b.written), to - b.written})
 			b.used, b.written = to, to
 		}
 	}
 }
 
 // takeDueRequests returns the writes and the reads that have become due since its last call.
-func (g *engineLog) takeDueRequests() (writes, reads []extent) {
-	writes, reads = g.writes, g.reads
-	g.writes, g.reads = nil, nil
+func (e *engineLog) takeDueRequests() (writes, reads []extent) {
+	writes, reads = e.writes, e.reads
+	e.writes, e.reads = nil, nil
 	return writes, reads
 }
 

@@ -50,45 +50,45 @@ func newRequestStats(limits int) requestStats {
 	}
 }
 
-func (c *requestStats) count() int64 { return c.ok + c.failed }
+func (s *requestStats) count() int64 { return s.ok + s.failed }
 
-func (c *requestStats) add(d *requestStats) {
-	c.ok += d.ok
-	c.failed += d.failed
-	for i := range c.overLimit {
-		c.overLimit[i] += d.overLimit[i]
-		c.overLimitByDevice[i] += d.overLimitByDevice[i]
+func (s *requestStats) add(d *requestStats) {
+	s.ok += d.ok
+	s.failed += d.failed
+	for i := range s.overLimit {
+		s.overLimit[i] += d.overLimit[i]
+		s.overLimitByDevice[i] += d.overLimitByDevice[i]
 	}
-	c.maxRequestAge = max(c.maxRequestAge, d.maxRequestAge)
-	c.serviceTime += d.serviceTime
-	c.syncTime += d.syncTime
-	c.response.Merge(d.response)
-	c.service.Merge(d.service)
-	c.lag.Merge(d.lag)
+	s.maxRequestAge = max(s.maxRequestAge, d.maxRequestAge)
+	s.serviceTime += d.serviceTime
+	s.syncTime += d.syncTime
+	s.response.Merge(d.response)
+	s.service.Merge(d.service)
+	s.lag.Merge(d.lag)
 }
 
 // addFailures counts n requests that did not succeed.
-func (c *requestStats) addFailures(n int64) {
-	c.failed += n
-	for i := range c.overLimit {
-		c.overLimit[i] += n
+func (s *requestStats) addFailures(n int64) {
+	s.failed += n
+	for i := range s.overLimit {
+		s.overLimit[i] += n
 	}
 }
 
-// summary summarises c for run.json.
-func (c *requestStats) summary() result.Operation {
-	return result.Operation{Count: c.count(), OK: c.ok, Failed: c.failed, Response: result.Summarize(c.response, c.failed),
-		Service: result.Summarize(c.service, c.failed), SchedulingLag: result.Summarize(c.lag, 0)}
+// summary summarises s for run.json.
+func (s *requestStats) summary() result.Operation {
+	return result.Operation{Count: s.count(), OK: s.ok, Failed: s.failed, Response: result.Summarize(s.response, s.failed),
+		Service: result.Summarize(s.service, s.failed), SchedulingLag: result.Summarize(s.lag, 0)}
 }
 
-func (c *requestStats) reset() {
-	c.ok, c.failed = 0, 0
-	c.maxRequestAge, c.serviceTime, c.syncTime = 0, 0, 0
-	clear(c.overLimit)
-	clear(c.overLimitByDevice)
-	c.response.Reset()
-	c.service.Reset()
-	c.lag.Reset()
+func (s *requestStats) reset() {
+	s.ok, s.failed = 0, 0
+	s.maxRequestAge, s.serviceTime, s.syncTime = 0, 0, 0
+	clear(s.overLimit)
+	clear(s.overLimitByDevice)
+	s.response.Reset()
+	s.service.Reset()
+	s.lag.Reset()
 }
 
 // recorder collects the workers' results second by second, and decides when the run ends.

@@ -52,16 +52,16 @@ func (d *Document) addVerdict(rule result.Rule, level result.Level, format strin
 }
 
 // setRate describes the load of the final run in the document.
-func (m *testedDevice) setRate(rate float64) {
-	l := m.load()
-	l.Rate, m.Rate = rate, rate
+func (t *testedDevice) setRate(rate float64) {
+	l := t.load()
+	l.Rate, t.Rate = rate, rate
 	rates := l.Rates()
-	m.Load = devicefile.Load{Pattern: string(cmp.Or(l.Pattern, device.PatternACT)),
+	t.Load = devicefile.Load{Pattern: string(cmp.Or(l.Pattern, device.PatternACT)),
 		CommitToDevice: l.CommitToDevice, ReadShare: l.ReadShare,
 		RecordBytes: l.RecordBytes, ReadBytes: l.ReadSize(), BlockBytes: l.BlockBytes, DefragLowWater: l.DefragLowWater,
 		ReadsPerS: rates[device.Reads], BlocksPerS: max(rates[device.BlockWrites], rates[device.BlockReads])}
 	if x, standard := l.ACTMultiple(); standard {
-		m.ACTMultiple = &x
+		t.ACTMultiple = &x
 	}
 }
 
@@ -70,7 +70,7 @@ func (m *testedDevice) setRate(rate float64) {
 const saveIntervalDivisor = 20
 
 // recordSecond writes one second of the final run to the run folder.
-func (m *testedDevice) recordSecond(s device.SecondStats) {
+func (t *testedDevice) recordSecond(s device.SecondStats) {
 	micros := func(h *hdr.Histogram, failed int64, q float64) float64 {
 		if ns, ok := result.Quantile(h, failed, q); ok {
 			return ns / 1e3
@@ -91,47 +91,47 @@ func (m *testedDevice) recordSecond(s device.SecondStats) {
 			ServiceP99US:  micros(c.Service, c.Failed, 0.99),
 			LatenessP99US: micros(c.SchedulingLag, 0, 0.99),
 		}
-		m.writer.WriteSeriesRow(row)
-		m.writer.WriteInterval(name, result.Response, c.Response, s.From, s.To)
-		m.writer.WriteInterval(name, result.Service, c.Service, s.From, s.To)
-		m.writer.WriteInterval(name, result.SchedulingLag, c.SchedulingLag, s.From, s.To)
+		t.writer.WriteSeriesRow(row)
+		t.writer.WriteInterval(name, result.Response, c.Response, s.From, s.To)
+		t.writer.WriteInterval(name, result.Service, c.Service, s.From, s.To)
+		t.writer.WriteInterval(name, result.SchedulingLag, c.SchedulingLag, s.From, s.To)
 		if c.OK > 0 {
 			status += fmt.Sprintf("  %s p99 %s", name, units.FormatMicros(row.ResponseP99US))
 		}
 	}
-	m.writer.Flush()
+	t.writer.Flush()
 	if s.TSec == 0 { // a reader of the incomplete run needs the start, to assign the intervals of the logs to seconds
-		summary := m.newSummary()
+		summary := t.newSummary()
 		summary.MeasuredFrom = s.From
-		m.writer.Checkpoint(summary)
+		t.writer.Checkpoint(summary)
 	}
-	if err := m.writer.Err(); err != nil && !m.folderFailed {
-		m.folderFailed = true
-		m.observer.Logf("warning: the test goes on, but its run folder will lack measurements: %v", err)
+	if err := t.writer.Err(); err != nil && !t.folderFailed {
+		t.folderFailed = true
+		t.observer.Logf("warning: the test goes on, but its run folder will lack measurements: %v", err)
 	}
-	m.reportStatus(status)
+	t.reportStatus(status)
 	seconds := s.TSec + 1
-	if seconds%int(m.spec.SliceDuration/time.Second) == 0 && seconds-m.MeasuredSec > len(m.Slices)/saveIntervalDivisor {
-		m.saveReport(s.Report())
+	if seconds%int(t.spec.SliceDuration/time.Second) == 0 && seconds-t.MeasuredSec > len(t.Slices)/saveIntervalDivisor {
+		t.saveReport(s.Report())
 	}
 }
 
 // saveReport adds the results of the final run so far to the document, and saves it.
-func (m *testedDevice) saveReport(r *device.Report) {
-	m.MeasuredSec, m.Slices, m.WorstSlice = r.Seconds, append([]devicefile.Slice{}, r.Slices...), r.WorstSlice
-	m.failure = r.Failure
-	m.saveProgress()
+func (t *testedDevice) saveReport(r *device.Report) {
+	t.MeasuredSec, t.Slices, t.WorstSlice = r.Seconds, append([]devicefile.Slice{}, r.Slices...), r.WorstSlice
+	t.failure = r.Failure
+	t.saveProgress()
 }
 
 // saveProgress writes device.json while the test is in progress. The outcome is inconclusive until the end, except that
 // a test at a fixed rate takes the outcome of a failure at once.
-func (m *testedDevice) saveProgress() {
-	d := m.Document
+func (t *testedDevice) saveProgress() {
+	d := t.Document
 	d.Incomplete, d.Outcome = true, devicefile.Inconclusive
-	if m.spec.Load.Rate > 0 && m.failure != nil {
-		d.setOutcome(m.failure)
+	if t.spec.Load.Rate > 0 && t.failure != nil {
+		d.setOutcome(t.failure)
 	}
-	_ = result.WriteStudy(m.dir, devicefile.FileName, &d) // the test continues; the final write reports a persistent error
+	_ = result.WriteStudy(t.dir, devicefile.FileName, &d) // the test continues; the final write reports a persistent error
 }
 
 // saveProgress writes the documents of all devices, and that of the set, while the test is in progress.
@@ -219,46 +219,46 @@ func (q *qualification) finish(ctx context.Context) (*Result, error) {
 }
 
 // finish completes the device's document and run folder.
-func (m *testedDevice) finish() error {
-	m.setOutcome(m.failure)
-	if m.Report == nil && m.Passed { // another device has ended the search
-		m.setOutcome(&device.Failure{Cause: devicefile.Interrupted})
+func (t *testedDevice) finish() error {
+	t.setOutcome(t.failure)
+	if t.Report == nil && t.Passed { // another device has ended the search
+		t.setOutcome(&device.Failure{Cause: devicefile.Interrupted})
 	}
-	if e, ok := m.dev.(*emulate.Device); ok {
-		m.Emulation = new(e.Report())
+	if e, ok := t.dev.(*emulate.Device); ok {
+		t.Emulation = new(e.Report())
 	}
-	m.addVerdicts()
-	r := m.Report
+	t.addVerdicts()
+	r := t.Report
 	if r == nil {
-		return result.WriteStudy(m.dir, devicefile.FileName, &m.Document)
+		return result.WriteStudy(t.dir, devicefile.FileName, &t.Document)
 	}
-	s := m.newSummary()
+	s := t.newSummary()
 	s.DurationSec, s.MeasuredFrom, s.Interrupted = float64(r.Seconds), r.Clock.ToWall(r.MeasuredFrom), r.EndedEarly
 	s.Operations, s.All = r.Operations, r.All
 	s.OfferedOpsPerSec = float64(r.All.Count) / float64(max(r.Seconds, 1))
 	s.AchievedOpsPerSec = float64(r.All.OK) / float64(max(r.Seconds, 1))
 	s.GoodputOpsPerSec = s.AchievedOpsPerSec
-	s.Generator.SchedulingLag, s.Generator.Health = r.All.SchedulingLag, &m.health
-	for _, meter := range append(m.health.Meters(), result.Meter{Name: result.MeterMeasuredNS, To: int64(r.Seconds) * int64(time.Second)}) {
-		m.writer.WriteMeter(meter)
+	s.Generator.SchedulingLag, s.Generator.Health = r.All.SchedulingLag, &t.health
+	for _, meter := range append(t.health.Meters(), result.Meter{Name: result.MeterMeasuredNS, To: int64(r.Seconds) * int64(time.Second)}) {
+		t.writer.WriteMeter(meter)
 	}
-	m.writer.WriteSummary(&s)
-	return result.WriteStudy(m.dir, devicefile.FileName, &m.Document)
+	t.writer.WriteSummary(&s)
+	return result.WriteStudy(t.dir, devicefile.FileName, &t.Document)
 }
 
 // newSummary returns run.json without its measurements.
-func (m *testedDevice) newSummary() result.Summary {
+func (t *testedDevice) newSummary() result.Summary {
 	s := result.Summary{
 		Format:    result.Format,
-		ID:        m.ID,
-		Command:   m.Command,
-		Started:   m.Started,
-		Target:    address.MaskedAddress("device:" + m.Path),
+		ID:        t.ID,
+		Command:   t.Command,
+		Started:   t.Started,
+		Target:    address.MaskedAddress("device:" + t.Path),
 		Workload:  result.Workload{Name: "device"},
 		Loop:      "open",
 		Faults:    []result.Fault{},
-		Verdicts:  m.Verdicts,
-		Generator: result.Generator{Lanes: 3, Seed: m.seed(), Arrivals: "poisson", WarmupSec: m.spec.Warmup.Seconds()},
+		Verdicts:  t.Verdicts,
+		Generator: result.Generator{Lanes: 3, Seed: t.seed(), Arrivals: "poisson", WarmupSec: t.spec.Warmup.Seconds()},
 	}
 	s.Audit.Why = "a device test writes blocks, not records"
 	return s
@@ -283,31 +283,31 @@ func (d *Document) addLimitsVerdict(spec *Spec) {
 }
 
 // addVerdicts adds the verdicts on the final run to the document.
-func (m *testedDevice) addVerdicts() {
-	if m.dilation > 1 {
-		m.addVerdict(result.RuleDilated, result.Warn, "time-dilated %g times: driven at 1/%[1]g of the rate, "+
-			"limits and latencies here are %[1]g times the device's; compare only with runs of the same dilation", m.dilation)
+func (t *testedDevice) addVerdicts() {
+	if t.dilation > 1 {
+		t.addVerdict(result.RuleDilated, result.Warn, "time-dilated %g times: driven at 1/%[1]g of the rate, "+
+			"limits and latencies here are %[1]g times the device's; compare only with runs of the same dilation", t.dilation)
 	}
-	if a := health.Assess(m.health, time.Duration(m.MeasuredSec)*time.Second, 0); m.Cause == devicefile.TestMachineFault &&
+	if a := health.Assess(t.health, time.Duration(t.MeasuredSec)*time.Second, 0); t.Cause == devicefile.TestMachineFault &&
 		a.State != health.Healthy {
-		m.Reason += ": " + a.String()
+		t.Reason += ": " + a.String()
 	}
-	m.addLimitsVerdict(m.spec)
-	if m.Passed && m.nextHigherStep().Outcome == devicefile.Inconclusive {
-		m.addVerdict(result.RuleLowerBound, result.Warn, "the test machine limited the search, so the device may sustain a higher rate")
+	t.addLimitsVerdict(t.spec)
+	if t.Passed && t.nextHigherStep().Outcome == devicefile.Inconclusive {
+		t.addVerdict(result.RuleLowerBound, result.Warn, "the test machine limited the search, so the device may sustain a higher rate")
 	}
-	if m.folderFailed {
-		m.addVerdict(result.RuleIncomplete, result.Warn, "the run folder lacks measurements: %v", m.writer.Err())
+	if t.folderFailed {
+		t.addVerdict(result.RuleIncomplete, result.Warn, "the run folder lacks measurements: %v", t.writer.Err())
 	}
-	if e := m.Emulation; e != nil {
+	if e := t.Emulation; e != nil {
 		level := result.Info
 		if !e.Faithful() {
 			level = result.Warn
 		}
-		m.addVerdict(result.RuleEmulated, level, "%s", e)
+		t.addVerdict(result.RuleEmulated, level, "%s", e)
 	}
-	if p := m.Facts.Probe; p != nil && !p.Direct {
-		m.addVerdict(result.RuleDataSize, result.Warn, "the file system does not support direct I/O, so these results measure the page cache")
+	if p := t.Facts.Probe; p != nil && !p.Direct {
+		t.addVerdict(result.RuleDataSize, result.Warn, "the file system does not support direct I/O, so these results measure the page cache")
 	}
 }
 

@@ -44,40 +44,40 @@ type testedDevice struct {
 	health  result.Health   // the generator's health in the measured phase of the final run
 }
 
-func (m *testedDevice) seed() uint64 { return m.spec.Seed + uint64(m.index) }
+func (t *testedDevice) seed() uint64 { return t.spec.Seed + uint64(t.index) }
 
-func (m *testedDevice) load() device.Load {
-	load := m.spec.Load
-	load.AlignBytes = m.loadDev.BlockSize()
+func (t *testedDevice) load() device.Load {
+	load := t.spec.Load
+	load.AlignBytes = t.loadDev.BlockSize()
 	return load
 }
 
 // reportStatus reports the current activity. Only the first device reports, on behalf of all.
-func (m *testedDevice) reportStatus(text string) {
-	if m.index == 0 {
-		m.observer.Statusf("%s", text)
+func (t *testedDevice) reportStatus(text string) {
+	if t.index == 0 {
+		t.observer.Statusf("%s", text)
 	}
 }
 
 // checkLoadFits returns an error if the load does not fit the device. It precedes the first write.
-func (m *testedDevice) checkLoadFits() error {
-	load := m.load()
+func (t *testedDevice) checkLoadFits() error {
+	load := t.load()
 	if load.Rate == 0 {
 		load.Rate = 1 // a placeholder, because the search chooses the rate
 	}
 	if err := load.Validate(); err != nil {
 		return err
 	}
-	if least := 4 * int64(load.BlockBytes); m.dev.Size() < least {
+	if least := 4 * int64(load.BlockBytes); t.dev.Size() < least {
 		return fmt.Errorf("device size %v must be at least 4 times the write block size %v; increase --size or reduce --write-block",
-			units.Bytes(m.dev.Size()), units.Bytes(load.BlockBytes))
+			units.Bytes(t.dev.Size()), units.Bytes(load.BlockBytes))
 	}
 	return nil
 }
 
 // openDevice opens the device and collects the facts about it.
-func (m *testedDevice) openDevice(path string) (err error) {
-	o := m.spec
+func (t *testedDevice) openDevice(path string) (err error) {
+	o := t.spec
 	backing, opts := path, disk.Options{Size: int64(o.Size)}
 	spec, isEmulated := emulate.Spec{}, strings.HasPrefix(path, emulate.PathPrefix)
 	if isEmulated {
@@ -89,7 +89,7 @@ func (m *testedDevice) openDevice(path string) (err error) {
 	inMemory := isEmulated && strings.HasPrefix(backing, "memory:")
 	if inMemory {
 		opts.Size = 0
-		m.Facts.Path = backing
+		t.Facts.Path = backing
 	} else {
 		create, err := device.CheckSafeToWrite(backing, o.Overwrite)
 		if err != nil {
@@ -99,125 +99,125 @@ func (m *testedDevice) openDevice(path string) (err error) {
 			opts.Size = defaultFileSize
 		}
 		if create && !o.KeepFile {
-			m.createdFile = backing
+			t.createdFile = backing
 		}
-		if m.Facts, err = class.CollectFacts(backing); err != nil {
+		if t.Facts, err = class.CollectFacts(backing); err != nil {
 			return err
 		}
 	}
 	var dev disk.Device
 	if isEmulated {
-		dev, err = emulate.Open(path, opts, m.seed())
+		dev, err = emulate.Open(path, opts, t.seed())
 	} else {
 		dev, err = disk.Open(path, opts)
 	}
 	if err != nil {
 		return err
 	}
-	m.dev, m.loadDev = dev, dev
-	m.Path, m.SizeBytes = m.dev.Info().Path, m.dev.Size()
-	m.dilation = 1
-	if e, ok := m.dev.(*emulate.Device); ok {
+	t.dev, t.loadDev = dev, dev
+	t.Path, t.SizeBytes = t.dev.Info().Path, t.dev.Size()
+	t.dilation = 1
+	if e, ok := t.dev.(*emulate.Device); ok {
 		rep := e.Report()
-		m.dilation = rep.Dilation
-		m.Class, m.ClassEvidence = class.Class(rep.Class), "as profile "+rep.Profile+" says; emulated"
+		t.dilation = rep.Dilation
+		t.Class, t.ClassEvidence = class.Class(rep.Class), "as profile "+rep.Profile+" says; emulated"
 	}
 	return nil
 }
 
-func (m *testedDevice) isEmulated() bool {
-	_, emulated := m.dev.(*emulate.Device)
+func (t *testedDevice) isEmulated() bool {
+	_, emulated := t.dev.(*emulate.Device)
 	return emulated
 }
 
-func (m *testedDevice) fill(ctx context.Context) error {
-	if m.spec.SkipFill || m.isEmulated() {
+func (t *testedDevice) fill(ctx context.Context) error {
+	if t.spec.SkipFill || t.isEmulated() {
 		return nil
 	}
-	if err := device.Fill(ctx, m.dev, m.seed(), m.reportStatus); err != nil {
-		return fmt.Errorf("fill %s: %w", m.Path, err)
+	if err := device.Fill(ctx, t.dev, t.seed(), t.reportStatus); err != nil {
+		return fmt.Errorf("fill %s: %w", t.Path, err)
 	}
 	return nil
 }
 
 // openForLoad opens a real device as ACT does, if the load has ACT's pattern.
-func (m *testedDevice) openForLoad(ctx context.Context) error {
-	if m.spec.Load.Pattern == device.PatternEngine || m.isEmulated() {
+func (t *testedDevice) openForLoad(ctx context.Context) error {
+	if t.spec.Load.Pattern == device.PatternEngine || t.isEmulated() {
 		return nil
 	}
-	dev, err := device.OpenLikeACT(ctx, m.dev)
+	dev, err := device.OpenLikeACT(ctx, t.dev)
 	if err == nil {
-		m.loadDev = dev
+		t.loadDev = dev
 	}
 	return err
 }
 
 // close closes the run folder and the device, and removes a file that the test created.
-func (m *testedDevice) close() (err error) {
-	if m.writer != nil {
-		err = m.writer.Close()
+func (t *testedDevice) close() (err error) {
+	if t.writer != nil {
+		err = t.writer.Close()
 	}
-	if m.loadDev != m.dev {
-		err = errors.Join(err, m.loadDev.Close())
+	if t.loadDev != t.dev {
+		err = errors.Join(err, t.loadDev.Close())
 	}
-	if m.dev != nil {
-		err = errors.Join(err, m.dev.Close())
+	if t.dev != nil {
+		err = errors.Join(err, t.dev.Close())
 	}
-	if m.createdFile != "" {
-		_ = os.Remove(m.createdFile) // a failed removal does not affect the results
+	if t.createdFile != "" {
+		_ = os.Remove(t.createdFile) // a failed removal does not affect the results
 	}
 	return err
 }
 
 // measure detects the device's class and measures its profile.
-func (m *testedDevice) measure(ctx context.Context) error {
-	if m.ClassEvidence == "" {
-		m.classifyDevice(ctx)
+func (t *testedDevice) measure(ctx context.Context) error {
+	if t.ClassEvidence == "" {
+		t.classifyDevice(ctx)
 	}
-	m.observer.Logf("%s is %s (%s), %v", m.Path, m.Class, m.ClassEvidence, units.Bytes(m.dev.Size()).Human())
-	if !m.spec.MeasureProfile || m.dilation != 1 { // a dilated device already has a profile
+	t.observer.Logf("%s is %s (%s), %v", t.Path, t.Class, t.ClassEvidence, units.Bytes(t.dev.Size()).Human())
+	if !t.spec.MeasureProfile || t.dilation != 1 { // a dilated device already has a profile
 		return nil
 	}
-	p, err := device.MeasureProfile(ctx, m.dev, m.load(), device.ProfileDuration, m.reportStatus)
+	p, err := device.MeasureProfile(ctx, t.dev, t.load(), device.ProfileDuration, t.reportStatus)
 	if err != nil {
-		return fmt.Errorf("measure %s: %w", m.Path, err)
+		return fmt.Errorf("measure %s: %w", t.Path, err)
 	}
-	p.Name, p.Class = m.profileName(), string(m.Class)
-	p.About = fmt.Sprintf("%s of %v, measured by headroom-loadgen device", m.Path, units.Bytes(m.dev.Size()).Human())
-	p.Source = profile.SourceMeasured + " " + m.Started.UTC().Format(time.RFC3339) + ", service times at queue depth 1"
-	switch m.dev.Info().Kind {
+	p.Name, p.Class = t.profileName(), string(t.Class)
+	p.About = fmt.Sprintf("%s of %v, measured by headroom-loadgen device", t.Path, units.Bytes(t.dev.Size()).Human())
+	p.Source = profile.SourceMeasured + " " + t.Started.UTC().Format(time.RFC3339) + ", service times at queue depth 1"
+	switch t.dev.Info().Kind {
 	case "emulated":
 		p.Source += "; " + profile.SourceEmulated
 	case "block":
-		p.Capacity = units.Bytes(m.dev.Size())
+		p.Capacity = units.Bytes(t.dev.Size())
 	}
 	if err := p.Validate(); err != nil {
 		return fmt.Errorf("the measured profile: %w", err)
 	}
-	m.Profile = result.ProfileFile
-	err = os.WriteFile(filepath.Join(m.dir, result.ProfileFile), p.YAML(), 0o644)
-	if err != nil || m.spec.SaveProfile == nil || m.index > 0 {
+	t.Profile = result.ProfileFile
+	err = os.WriteFile(filepath.Join(t.dir, result.ProfileFile), p.YAML(), 0o644)
+	if err != nil || t.spec.SaveProfile == nil || t.index > 0 {
 		return err
 	}
-	return m.spec.SaveProfile(p)
+	return t.spec.SaveProfile(p)
 }
 
 // profileName returns the name of the device's profile. It is unique in a set, because the planner tells devices apart by it.
-func (m *testedDevice) profileName() string {
-	name := strings.ReplaceAll(strings.ToLower(cmp.Or(m.Facts.Model, "measured")), " ", "-")
-	if len(m.spec.Paths) > 1 {
-		name += "-" + filepath.Base(m.dir)
+func (t *testedDevice) profileName() string {
+	name := strings.ReplaceAll(strings.ToLower(cmp.Or(t.Facts.Model, "measured")), " ", "-")
+	if len(t.spec.Paths) > 1 {
+		name += "-" + filepath.Base(t.dir)
 	}
 	return name
 }
 
 // classifyDevice detects the class of the device. It may time reads, so the device must be filled.
-func (m *testedDevice) classifyDevice(ctx context.Context) {
-	f := &m.Facts
+func (t *testedDevice) classifyDevice(ctx context.Context) {
+	f := &t.Facts
 	if !class.IsKnownWithoutProbe(f) {
 		if p, err := class.RunProbe(ctx, f.Path, class.ProbeTime); err == nil {
 			f.Probe = &p
 		}
 	}
-	m.Class, m.ClassEvidence = class.Classify(f)
+	t.Class, t.ClassEvidence = class.Classify(f)
 }

@@ -66,24 +66,24 @@ func (q *qualification) searchAlone(ctx context.Context, m testedDevice) (_ devi
 }
 
 // rating returns what the final run says about the device's highest rate, without its name.
-func (m *testedDevice) rating() devicefile.Rating {
-	r := devicefile.Rating{Rate: m.Rate, Bound: devicefile.AtLeast, Origin: "measured",
+func (t *testedDevice) rating() devicefile.Rating {
+	r := devicefile.Rating{Rate: t.Rate, Bound: devicefile.AtLeast, Origin: "measured",
 		Note: "no higher rate was tried"}
-	if m.isEmulated() {
+	if t.isEmulated() {
 		r.Origin = "emulated"
 	}
-	switch m.Outcome {
+	switch t.Outcome {
 	case devicefile.Failed:
-		r.Bound, r.Note = devicefile.Below, m.Reason
+		r.Bound, r.Note = devicefile.Below, t.Reason
 	case devicefile.Inconclusive:
-		r.Rate, r.Bound, r.Note = 0, devicefile.Unknown, m.Reason
+		r.Rate, r.Bound, r.Note = 0, devicefile.Unknown, t.Reason
 		return r
 	}
 
-	for _, slice := range m.Slices {
+	for _, slice := range t.Slices {
 		p99 := slice.Streams[device.Reads].Response.P99
-		if p99 != nil && (r.ReadP99US == nil || *p99/m.dilation > *r.ReadP99US) {
-			r.ReadP99US = new(*p99 / m.dilation)
+		if p99 != nil && (r.ReadP99US == nil || *p99/t.dilation > *r.ReadP99US) {
+			r.ReadP99US = new(*p99 / t.dilation)
 		}
 	}
 	return r

@@ -155,59 +155,59 @@ func (q *qualification) runOnce(ctx context.Context, rate float64, final bool) e
 }
 
 // beginFinalRun recreates the run folder, because it may hold an earlier final run at another rate.
-func (m *testedDevice) beginFinalRun() error {
-	err := m.writer.Close()
-	m.writer = nil
+func (t *testedDevice) beginFinalRun() error {
+	err := t.writer.Close()
+	t.writer = nil
 	if err != nil {
 		return err
 	}
-	if m.writer, err = result.Create(m.dir); err != nil {
+	if t.writer, err = result.Create(t.dir); err != nil {
 		return err
 	}
-	m.MeasuredSec, m.Slices, m.WorstSlice = 0, []devicefile.Slice{}, -1
-	m.failure, m.health = nil, result.Health{}
-	m.writer.WriteEnvironment(new(testbed.DescribeMachine()))
-	m.writer.Checkpoint(m.newSummary())
+	t.MeasuredSec, t.Slices, t.WorstSlice = 0, []devicefile.Slice{}, -1
+	t.failure, t.health = nil, result.Health{}
+	t.writer.WriteEnvironment(new(testbed.DescribeMachine()))
+	t.writer.Checkpoint(t.newSummary())
 	return nil
 }
 
-// run applies the load to the device at m.Rate.
-func (m *testedDevice) run(ctx context.Context, runLoad loadRunner, length time.Duration, final bool) error {
+// run applies the load to the device at t.Rate.
+func (t *testedDevice) run(ctx context.Context, runLoad loadRunner, length time.Duration, final bool) error {
 	machine := watchMachine()
 	defer machine.Close()
-	dilated := func(d time.Duration) time.Duration { return time.Duration(float64(d) * m.dilation) }
+	dilated := func(d time.Duration) time.Duration { return time.Duration(float64(d) * t.dilation) }
 	cfg := device.Config{
-		Device:           m.loadDev,
-		SyncedWrites:     m.loadDev != m.dev,
-		Load:             m.load(),
-		Warmup:           min(m.spec.Warmup, time.Second),
+		Device:           t.loadDev,
+		SyncedWrites:     t.loadDev != t.dev,
+		Load:             t.load(),
+		Warmup:           min(t.spec.Warmup, time.Second),
 		Duration:         length,
-		SliceDuration:    min(m.spec.SliceDuration, length),
-		MaxLag:           m.spec.MaxLag,
+		SliceDuration:    min(t.spec.SliceDuration, length),
+		MaxLag:           t.spec.MaxLag,
 		SyncPeriod:       dilated(time.Second),
-		Seed:             m.seed(),
+		Seed:             t.seed(),
 		MachinePauseTime: machine.takePauseTime,
 	}
-	cfg.Load.Rate = m.Rate / m.dilation
-	for _, l := range m.spec.Limits {
+	cfg.Load.Rate = t.Rate / t.dilation
+	for _, l := range t.spec.Limits {
 		cfg.Limits = append(cfg.Limits, device.Limit{Threshold: dilated(l.Threshold), MaxShare: l.MaxShare})
 	}
 	if final {
-		cfg.Warmup = m.spec.Warmup
+		cfg.Warmup = t.spec.Warmup
 		cfg.OnSecond = func(s device.SecondStats) {
-			m.health.Add(machine.latest)
-			m.recordSecond(s)
+			t.health.Add(machine.latest)
+			t.recordSecond(s)
 		}
 	}
 	r, err := runLoad(ctx, cfg)
 	if err != nil {
 		return err
 	}
-	m.failure = r.Failure
-	m.broken = r.Failure != nil && r.Failure.BlamesDevice() && (r.Hung || r.Failure.Cause == devicefile.RequestFailed)
+	t.failure = r.Failure
+	t.broken = r.Failure != nil && r.Failure.BlamesDevice() && (r.Hung || r.Failure.Cause == devicefile.RequestFailed)
 	if final {
-		m.Report = r
-		m.saveReport(r) // other devices may run on for hours
+		t.Report = r
+		t.saveReport(r) // other devices may run on for hours
 	}
 	return nil
 }

@@ -18,16 +18,16 @@ type system struct {
 	limit float64 // of the generator, 0 none
 }
 
-func (y *system) try(rate float64) (outcome, lean result.Outcome) {
-	if y.limit > 0 && rate > y.limit {
+func (s *system) try(rate float64) (outcome, lean result.Outcome) {
+	if s.limit > 0 && rate > s.limit {
 		return result.GeneratorLimited, result.SLOMissed
 	}
-	x := math.Log(rate/y.knee) + y.noise*y.r.NormFloat64()
+	x := math.Log(rate/s.knee) + s.noise*s.r.NormFloat64()
 	lean = result.SLOMet
 	if x > 0 {
 		lean = result.SLOMissed
 	}
-	if math.Abs(x) < y.noise {
+	if math.Abs(x) < s.noise {
 		return result.Undecided, lean
 	}
 	return lean, lean

@@ -17,9 +17,9 @@ func (s *Server) CommandSupport() (support target.CommandSupport) {
 }
 
 // CommandSupport implements target.CommandTarget.
-func (c *Router) CommandSupport() target.CommandSupport {
-	support := c.Server(c.Spec.Addrs[0]).CommandSupport()
-	support.Sharded = len(c.Servers()) > 1
+func (r *Router) CommandSupport() target.CommandSupport {
+	support := r.Server(r.Spec.Addrs[0]).CommandSupport()
+	support.Sharded = len(r.Servers()) > 1
 	return support
 }
 

@@ -18,4 +18,4 @@ func (t *baseTarget) SetConsistency(c Consistency) { t.consistency = c }
 func (s *Server) Linearizable() bool { return !s.Proxy && s.consistency != ConsistencyWeak }
 
 // Linearizable implements target.Linearizable.
-func (c *Router) Linearizable() bool { return c.consistency == ConsistencyStrong }
+func (r *Router) Linearizable() bool { return r.consistency == ConsistencyStrong }

@@ -33,79 +33,79 @@ type dialLimiter struct {
 }
 
 // timeout returns the time limit for connecting, logging in and a short query.
-func (p *dialLimiter) timeout() time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.fastestAttempt == 0 {
+func (l *dialLimiter) timeout() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.fastestAttempt == 0 {
 		return firstOpenTimeout
 	}
-	return minOpenTimeout + 4*p.fastestAttempt
+	return minOpenTimeout + 4*l.fastestAttempt
 }
 
 // observe records the duration of a successful login.
-func (p *dialLimiter) observe(took time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.fastestAttempt == 0 || took < p.fastestAttempt {
-		p.fastestAttempt = took
+func (l *dialLimiter) observe(took time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.fastestAttempt == 0 || took < l.fastestAttempt {
+		l.fastestAttempt = took
 	}
 }
 
 // numOpened returns the number of attempts that have succeeded.
-func (p *dialLimiter) numOpened() int64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.opened
+func (l *dialLimiter) numOpened() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.opened
 }
 
 // open waits for its turn and calls attempt with a timeout.
-func (p *dialLimiter) open(ctx context.Context, attempt func(context.Context) error) error {
+func (l *dialLimiter) open(ctx context.Context, attempt func(context.Context) error) error {
 	turn := make(chan struct{})
-	p.mu.Lock()
-	p.waiting = append(p.waiting, turn)
-	p.admitLocked()
-	p.mu.Unlock()
+	l.mu.Lock()
+	l.waiting = append(l.waiting, turn)
+	l.admitLocked()
+	l.mu.Unlock()
 	select {
 	case <-turn:
 	case <-ctx.Done():
 		go func() { // when this attempt's turn comes, hand it to the next one
 			<-turn
-			p.finish(0, ctx.Err())
+			l.finish(0, ctx.Err())
 		}()
 		return ctx.Err()
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.timeout())
+	ctx, cancel := context.WithTimeout(ctx, l.timeout())
 	defer cancel()
 	began := time.Now()
 	err := attempt(ctx)
 	took := time.Since(began)
 	if err == nil {
-		p.observe(took)
+		l.observe(took)
 	}
-	p.finish(took, err)
+	l.finish(took, err)
 	return err
 }
 
 // finish ends an attempt and adjusts the limit.
-func (p *dialLimiter) finish(took time.Duration, err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.numOpening--
+func (l *dialLimiter) finish(took time.Duration, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.numOpening--
 	if err == nil {
-		p.opened++
+		l.opened++
 	}
-	if err == nil && took <= 2*p.fastestAttempt+maxAcceptDelay {
-		p.extraConcurrency = min(p.extraConcurrency+1, maxConcurrentOpens-minConcurrentOpens)
+	if err == nil && took <= 2*l.fastestAttempt+maxAcceptDelay {
+		l.extraConcurrency = min(l.extraConcurrency+1, maxConcurrentOpens-minConcurrentOpens)
 	} else {
-		p.extraConcurrency = max(p.extraConcurrency-1, 0)
+		l.extraConcurrency = max(l.extraConcurrency-1, 0)
 	}
-	p.admitLocked()
+	l.admitLocked()
 }
 
-func (p *dialLimiter) admitLocked() {
-	for len(p.waiting) > 0 && p.numOpening < minConcurrentOpens+p.extraConcurrency {
-		close(p.waiting[0])
-		p.waiting = p.waiting[1:]
-		p.numOpening++
+func (l *dialLimiter) admitLocked() {
+	for len(l.waiting) > 0 && l.numOpening < minConcurrentOpens+l.extraConcurrency {
+		close(l.waiting[0])
+		l.waiting = l.waiting[1:]
+		l.numOpening++
 	}
 }

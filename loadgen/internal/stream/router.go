@@ -69,26 +69,26 @@ func NewStaticRouter(s *target.Spec, m *SlotMap, servers []*Server) *Router {
 }
 
 // Settings implements target.SettingsReporter for independent servers.
-func (c *Router) Settings() map[string]string {
-	settings := c.Server(c.Spec.Addrs[0]).Settings()
-	if n := len(c.Servers()); n > 1 {
+func (r *Router) Settings() map[string]string {
+	settings := r.Server(r.Spec.Addrs[0]).Settings()
+	if n := len(r.Servers()); n > 1 {
 		settings["sharding"] = fmt.Sprintf("by the client, CRC16 of the key over %d independent servers", n)
 	}
 	return settings
 }
 
 // Connect implements QueryableTarget.
-func (c *Router) Connect(ctx context.Context, addr string) (*Conn, error) {
-	return c.Server(addr).Connect(ctx, addr)
+func (r *Router) Connect(ctx context.Context, addr string) (*Conn, error) {
+	return r.Server(addr).Connect(ctx, addr)
 }
 
 // Servers implements QueryableTarget.
-func (c *Router) Servers() []string { return append([]string(nil), c.Slots.Load().Nodes...) }
+func (r *Router) Servers() []string { return append([]string(nil), r.Slots.Load().Nodes...) }
 
 // CheckSupported implements target.Refuser.
-func (c *Router) CheckSupported(k target.Kind) error {
-	for _, addr := range c.Slots.Load().Nodes {
-		if err := c.Server(addr).CheckSupported(k); err != nil {
+func (r *Router) CheckSupported(k target.Kind) error {
+	for _, addr := range r.Slots.Load().Nodes {
+		if err := r.Server(addr).CheckSupported(k); err != nil {
 			return err
 		}
 	}
@@ -96,15 +96,15 @@ func (c *Router) CheckSupported(k target.Kind) error {
 }
 
 // Connections implements target.ConnectionCounter.
-func (c *Router) Connections(int) int { return max(c.Spec.Connections, 1) * c.NumServers() }
+func (r *Router) Connections(int) int { return max(r.Spec.Connections, 1) * r.NumServers() }
 
 // NumServers implements target.Pooler.
-func (c *Router) NumServers() int { return len(c.Slots.Load().serversUnderLoad(c.Spec.FindReplicas)) }
+func (r *Router) NumServers() int { return len(r.Slots.Load().serversUnderLoad(r.Spec.FindReplicas)) }
 
 // EvictionCount implements target.Evicter. It returns the sum over all primaries.
-func (c *Router) EvictionCount(ctx context.Context) (sum int64, err error) {
-	for _, addr := range c.Slots.Load().Nodes {
-		n, err := c.Server(addr).EvictionCount(ctx)
+func (r *Router) EvictionCount(ctx context.Context) (sum int64, err error) {
+	for _, addr := range r.Slots.Load().Nodes {
+		n, err := r.Server(addr).EvictionCount(ctx)
 		if err != nil {
 			return sum, err
 		}
@@ -114,14 +114,14 @@ func (c *Router) EvictionCount(ctx context.Context) (sum int64, err error) {
 }
 
 // Inspect implements target.Inspector.
-func (c *Router) Inspect(ctx context.Context) (all target.Inspection, err error) {
-	m := c.Slots.Load()
+func (r *Router) Inspect(ctx context.Context) (all target.Inspection, err error) {
+	m := r.Slots.Load()
 	slots := map[int16]float64{}
 	for _, owner := range m.Owner {
 		slots[owner]++
 	}
 	for i, addr := range m.Nodes {
-		one, err := c.Server(addr).inspect(ctx, slots[int16(i)]/NumSlots)
+		one, err := r.Server(addr).inspect(ctx, slots[int16(i)]/NumSlots)
 		if err != nil {
 			return all, fmt.Errorf("%s: %w", addr, err)
 		}
@@ -132,38 +132,38 @@ func (c *Router) Inspect(ctx context.Context) (all target.Inspection, err error)
 }
 
 // NewLane implements target.Target.
-func (c *Router) NewLane(inFlight int, complete func(*target.Result)) (target.Lane, error) {
-	return c.NewPoolLane(target.Pool{}, inFlight, complete)
+func (r *Router) NewLane(inFlight int, complete func(*target.Result)) (target.Lane, error) {
+	return r.NewPoolLane(target.Pool{}, inFlight, complete)
 }
 
 // NewPoolLane implements target.Pooler.
-func (c *Router) NewPoolLane(p target.Pool, inFlight int, complete func(*target.Result)) (target.PoolLane, error) {
-	l := &routerLane{router: c, pool: p, onComplete: complete, maxInFlight: inFlight, servers: map[string]*serverLane{},
+func (r *Router) NewPoolLane(p target.Pool, inFlight int, complete func(*target.Result)) (target.PoolLane, error) {
+	l := &routerLane{router: r, pool: p, onComplete: complete, maxInFlight: inFlight, servers: map[string]*serverLane{},
 		waiting: map[string][]*request{}}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.lanes = append(c.lanes, l)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.lanes = append(r.lanes, l)
 	return l, nil
 }
 
-func (c *Router) openLanes() []*routerLane {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.Clone(c.lanes)
+func (r *Router) openLanes() []*routerLane {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.lanes)
 }
 
 // ResendWaiting makes all lanes resend the requests that wait for former primaries. It reports whether
 // any request still waits.
-func (c *Router) ResendWaiting() (waiting bool) {
-	for _, l := range c.openLanes() {
-		waiting = l.reroute(c.Slots.Load()) || waiting
+func (r *Router) ResendWaiting() (waiting bool) {
+	for _, l := range r.openLanes() {
+		waiting = l.reroute(r.Slots.Load()) || waiting
 	}
 	return waiting
 }
 
 // PollStalledServers returns the servers that have not responded to a pending request since the previous call.
-func (c *Router) PollStalledServers() (addrs []string) {
-	for _, l := range c.openLanes() {
+func (r *Router) PollStalledServers() (addrs []string) {
+	for _, l := range r.openLanes() {
 		l.mu.Lock()
 		for addr, server := range l.servers {
 			for _, p := range server.pipes {
@@ -178,8 +178,8 @@ func (c *Router) PollStalledServers() (addrs []string) {
 }
 
 // shouldHold reports whether a request that failed with err waits for a new primary.
-func (c *Router) shouldHold(err error) bool {
-	return err != nil && c.HoldReadOnlyErrors && errors.Is(err, ErrReadOnly)
+func (r *Router) shouldHold(err error) bool {
+	return err != nil && r.HoldReadOnlyErrors && errors.Is(err, ErrReadOnly)
 }
 
 // heldRequest is a request that a former primary has rejected with err.

@@ -63,31 +63,31 @@ func NewRecorder(t *testing.T, to target.Target, inFlight int) *Recorder {
 }
 
 // Do submits op and returns its result.
-func (d *Recorder) Do(t *testing.T, op target.Op) target.Result {
+func (rc *Recorder) Do(t *testing.T, op target.Op) target.Result {
 	t.Helper()
 	if op.Timeout == 0 {
 		op.Timeout = time.Minute
 	}
-	if err := d.Submit(&op); err != nil {
+	if err := rc.Submit(&op); err != nil {
 		t.Fatal(err)
 	}
-	d.Flush()
-	return d.Await(t, op.Token)
+	rc.Flush()
+	return rc.Await(t, op.Token)
 }
 
 // Await returns the result of the operation with the given token.
-func (d *Recorder) Await(t *testing.T, token uint64) target.Result {
+func (rc *Recorder) Await(t *testing.T, token uint64) target.Result {
 	t.Helper()
 	limit := time.After(2 * time.Minute) // longer than any budget
 	for {
-		d.mu.Lock()
-		r, ok := d.results[token]
-		d.mu.Unlock()
+		rc.mu.Lock()
+		r, ok := rc.results[token]
+		rc.mu.Unlock()
 		if ok {
 			return r
 		}
 		select {
-		case <-d.Completed:
+		case <-rc.Completed:
 		case <-limit:
 			t.Fatalf("operation %d never ended", token)
 		}

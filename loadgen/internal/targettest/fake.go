@@ -253,14 +253,14 @@ func (f *Fake) readFields(op *target.Op, fate Fault, r *target.Result) {
 	}
 }
 
-// apply returns the value that a read with this fate finds, or nil for none.
-func (fate Fault) apply(value, previous []byte) []byte {
+// apply returns the value that a read with this fault finds, or nil for none.
+func (f Fault) apply(value, previous []byte) []byte {
 	switch {
-	case value == nil || fate == HideRecord:
+	case value == nil || f == HideRecord:
 		return nil
-	case fate == StaleRead && previous != nil:
+	case f == StaleRead && previous != nil:
 		return previous
-	case fate == FlipByte:
+	case f == FlipByte:
 		value = slices.Clone(value)
 		value[len(value)/2] ^= 0x40
 	}

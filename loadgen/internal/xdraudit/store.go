@@ -27,15 +27,15 @@ func Dial(ctx context.Context, seeds []string, credentials, namespace string) (*
 }
 
 // Close closes the connections.
-func (s *Cluster) Close() error { return s.client.Close() }
+func (c *Cluster) Close() error { return c.client.Close() }
 
 func keyOf(set string, key int) client.Key {
 	return client.Key{Set: set, Value: record.Int(int64(key))}
 }
 
 // Get implements Store.
-func (s *Cluster) Get(ctx context.Context, set string, key int) (string, error) {
-	r, err := s.client.Get(ctx, keyOf(set, key))
+func (c *Cluster) Get(ctx context.Context, set string, key int) (string, error) {
+	r, err := c.client.Get(ctx, keyOf(set, key))
 	if errors.Is(err, client.ErrNotFound) {
 		return "", nil
 	}
@@ -48,13 +48,13 @@ func (s *Cluster) Get(ctx context.Context, set string, key int) (string, error) 
 }
 
 // Put implements Store.
-func (s *Cluster) Put(ctx context.Context, set string, key int, value string) error {
-	return markInDoubt(s.client.Put(ctx, keyOf(set, key), []record.Bin{{Name: "v", Value: record.String(value)}}))
+func (c *Cluster) Put(ctx context.Context, set string, key int, value string) error {
+	return markInDoubt(c.client.Put(ctx, keyOf(set, key), []record.Bin{{Name: "v", Value: record.String(value)}}))
 }
 
 // Delete implements Store.
-func (s *Cluster) Delete(ctx context.Context, set string, key int) error {
-	err := s.client.Delete(ctx, keyOf(set, key))
+func (c *Cluster) Delete(ctx context.Context, set string, key int) error {
+	err := c.client.Delete(ctx, keyOf(set, key))
 	if errors.Is(err, client.ErrNotFound) {
 		return ErrNothingToDelete
 	}

@@ -140,38 +140,38 @@ func connect(ctx context.Context, policy *as.ClientPolicy, hosts []*as.Host) (*a
 
 // prepareWorker opens a connection to each node for a new worker, unless the pool has spare ones from a closed
 // lane.
-func (a *Target) prepareWorker() {
-	a.mu.Lock()
-	a.activeWorkers++
-	more := a.activeWorkers > a.openedConns
-	a.openedConns = max(a.openedConns, a.activeWorkers)
-	a.mu.Unlock()
-	if more && a.openConns != nil {
-		a.openConns()
+func (t *Target) prepareWorker() {
+	t.mu.Lock()
+	t.activeWorkers++
+	more := t.activeWorkers > t.openedConns
+	t.openedConns = max(t.openedConns, t.activeWorkers)
+	t.mu.Unlock()
+	if more && t.openConns != nil {
+		t.openConns()
 	}
 }
 
 // LoadBatchSize implements target.Batcher. Servers before 6.0 do not support batch writes.
-func (a *Target) LoadBatchSize() int { return a.loadBatchSize }
+func (t *Target) LoadBatchSize() int { return t.loadBatchSize }
 
 // Connections implements target.ConnectionCounter. The client opens connections on demand, so the result is
 // only a useful minimum.
-func (a *Target) Connections(inFlight int) int { return min(inFlight, spareFileDescriptors) }
+func (t *Target) Connections(inFlight int) int { return min(inFlight, spareFileDescriptors) }
 
 // Close implements target.Target.
-func (a *Target) Close() error { a.api.Close(); return nil }
+func (t *Target) Close() error { t.api.Close(); return nil }
 
-func (a *Target) newKey(k uint64) (*as.Key, as.Error) {
-	return as.NewKey(a.namespace, a.set.String(), int64(k))
+func (t *Target) newKey(k uint64) (*as.Key, as.Error) {
+	return as.NewKey(t.namespace, t.set.String(), int64(k))
 }
 
 // Expiry implements target.Expirer.
-func (a *Target) Expiry(_ context.Context, key uint64) (at time.Time, found bool, err error) {
-	k, aerr := a.newKey(key)
+func (t *Target) Expiry(_ context.Context, key uint64) (at time.Time, found bool, err error) {
+	k, aerr := t.newKey(key)
 	if aerr != nil {
 		return at, false, wrapError(aerr)
 	}
-	rec, aerr := a.api.Get(as.NewPolicy(), k)
+	rec, aerr := t.api.Get(as.NewPolicy(), k)
 	if aerr != nil {
 		_, err = outcomeOf(aerr)
 		return at, false, err

@@ -18,8 +18,8 @@ import (
 const recordOverheadBytes = 48
 
 // Servers returns the addresses of the nodes that the client currently knows.
-func (a *Target) Servers() (list []string) {
-	for _, node := range a.client.GetNodes() {
+func (t *Target) Servers() (list []string) {
+	for _, node := range t.client.GetNodes() {
 		list = append(list, node.GetHost().String())
 	}
 	return list
@@ -28,12 +28,12 @@ func (a *Target) Servers() (list []string) {
 // ServerInfo sends info commands to the node at addr and returns the response to each.
 // It uses a pooled connection: the client's RequestInfo holds the connection that tends
 // the cluster, so a request to a dead node would delay the failover.
-func (a *Target) ServerInfo(ctx context.Context, addr string, commands ...string) (map[string]string, error) {
+func (t *Target) ServerInfo(ctx context.Context, addr string, commands ...string) (map[string]string, error) {
 	deadline, ok := ctx.Deadline()
 	if !ok {
 		deadline = time.Now().Add(connectTimeout)
 	}
-	for _, node := range a.client.GetNodes() {
+	for _, node := range t.client.GetNodes() {
 		if node.GetHost().String() != addr {
 			continue
 		}
@@ -54,8 +54,8 @@ func (a *Target) ServerInfo(ctx context.Context, addr string, commands ...string
 }
 
 // EvictionCount implements target.Evicter.
-func (a *Target) EvictionCount(ctx context.Context) (sum int64, err error) {
-	list, err := a.fetchStats(ctx)
+func (t *Target) EvictionCount(ctx context.Context) (sum int64, err error) {
+	list, err := t.fetchStats(ctx)
 	for _, table := range list {
 		if text, ok := table["evicted_objects"]; ok {
 			n, err := strconv.ParseInt(text, 10, 64)
@@ -69,12 +69,12 @@ func (a *Target) EvictionCount(ctx context.Context) (sum int64, err error) {
 }
 
 // Inspect implements target.Inspector.
-func (a *Target) Inspect(ctx context.Context) (target.Inspection, error) {
-	tables, err := a.fetchStats(ctx)
+func (t *Target) Inspect(ctx context.Context) (target.Inspection, error) {
+	tables, err := t.fetchStats(ctx)
 	if err != nil {
 		return target.Inspection{}, err
 	}
-	return inspect(tables, len(a.set.String())), nil
+	return inspect(tables, len(t.set.String())), nil
 }
 
 // inspect derives the record count and capacity limits from each node's namespace statistics. It accepts both
@@ -168,14 +168,14 @@ type SampledBin struct {
 }
 
 // Sample scans the records that q selects. On error, it also returns the records that it has read.
-func (a *Target) Sample(ctx context.Context, q SampleRequest) (list []SampledRecord, err error) {
+func (t *Target) Sample(ctx context.Context, q SampleRequest) (list []SampledRecord, err error) {
 	p := as.NewScanPolicy()
 	p.MaxRecords, p.MaxRetries = int64(q.Limit), 2
 	p.RawCDT = true // the client cannot encode every list and map that it decodes
 	if deadline, ok := ctx.Deadline(); ok {
 		p.TotalTimeout = time.Until(deadline)
 	}
-	set, failure := a.api.ScanPartitions(p, as.NewPartitionFilterByRange(q.FirstPartition, q.Partitions), a.namespace, q.Set)
+	set, failure := t.api.ScanPartitions(p, as.NewPartitionFilterByRange(q.FirstPartition, q.Partitions), t.namespace, q.Set)
 	if failure != nil {
 		return nil, wrapError(failure)
 	}

@@ -11,10 +11,10 @@ import (
 )
 
 // NewLane implements target.Target.
-func (a *Target) NewLane(inFlight int, complete func(*target.Result)) (target.Lane, error) {
-	l := &lane{target: a, onComplete: complete}
-	l.Workers = target.NewWorkers(min(inFlight, a.workersPerLane), complete, l.runOp)
-	l.Prepare = a.prepareWorker
+func (t *Target) NewLane(inFlight int, complete func(*target.Result)) (target.Lane, error) {
+	l := &lane{target: t, onComplete: complete}
+	l.Workers = target.NewWorkers(min(inFlight, t.workersPerLane), complete, l.runOp)
+	l.Prepare = t.prepareWorker
 	return l, nil
 }
 

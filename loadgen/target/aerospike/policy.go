@@ -106,8 +106,8 @@ func scanPolicy(op *target.Op) *as.ScanPolicy {
 }
 
 // Settings implements target.SettingsReporter.
-func (a *Target) Settings() map[string]string {
-	p := a.policy
+func (t *Target) Settings() map[string]string {
+	p := t.policy
 	return map[string]string{
 		"client":              "aerospike-client-go " + moduleVersion("github.com/aerospike/aerospike-client-go/v8"),
 		"connect_timeout":     p.Timeout.String(),
@@ -129,7 +129,7 @@ func (a *Target) Settings() map[string]string {
 // retryKeysWithoutResponse retries the keys of a batch that got no response, as single-record reads, which fail over to
 // a replica when a node dies. The client's own batch retry does not fail over: it stops if a connection fails while it
 // awaits the response.
-func (a *Target) retryKeysWithoutResponse(list []as.BatchRecordIfc, deadline time.Time) {
+func (t *Target) retryKeysWithoutResponse(list []as.BatchRecordIfc, deadline time.Time) {
 	slots := make(chan struct{}, retryConcurrency)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -145,7 +145,7 @@ func (a *Target) retryKeysWithoutResponse(list []as.BatchRecordIfc, deadline tim
 		}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			record, err := a.api.Get(readPolicy(&target.Op{Timeout: left}), rec.Key, b.(*as.BatchRead).BinNames...)
+			record, err := t.api.Get(readPolicy(&target.Op{Timeout: left}), rec.Key, b.(*as.BatchRead).BinNames...)
 			if err == nil {
 				rec.ResultCode, rec.Record = types.OK, record
 			} else if err.Matches(types.KEY_NOT_FOUND_ERROR) {

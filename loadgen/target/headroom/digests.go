@@ -25,20 +25,20 @@ type keyDigest struct {
 
 const entryBeingWritten = ^uint64(0)
 
-func (k *digestCache) init() { k.entries = make([]keyDigest, digestCacheSize) }
+func (c *digestCache) init() { c.entries = make([]keyDigest, digestCacheSize) }
 
 // prefetch loads the entries of keys into the processor's cache. The loads are independent, so
 // their cache misses overlap.
-func (k *digestCache) prefetch(keys []uint64) {
-	k.once.Do(k.init)
+func (c *digestCache) prefetch(keys []uint64) {
+	c.once.Do(c.init)
 	for _, key := range keys {
-		k.entries[key%digestCacheSize].key.Load()
+		c.entries[key%digestCacheSize].key.Load()
 	}
 }
 
-func (k *digestCache) digestOf(set string, key uint64) (record.Digest, error) {
-	k.once.Do(k.init)
-	e := &k.entries[key%digestCacheSize]
+func (c *digestCache) digestOf(set string, key uint64) (record.Digest, error) {
+	c.once.Do(c.init)
+	e := &c.entries[key%digestCacheSize]
 	if key < entryBeingWritten-1 && e.key.Load() == key+1 {
 		return e.digest, nil
 	}

@@ -141,39 +141,39 @@ func Dial(ctx context.Context, cfg Config) (*Target, error) {
 
 // dialClients connects the first client, which shows that the cluster is reachable, and then the
 // others concurrently.
-func (h *Target) dialClients(ctx context.Context) error {
-	n := min(cmp.Or(h.cfg.Connections, runtime.GOMAXPROCS(0)), maxClients)
-	if h.sites != nil {
-		n = len(h.sites.SourceAddrs)
+func (t *Target) dialClients(ctx context.Context) error {
+	n := min(cmp.Or(t.cfg.Connections, runtime.GOMAXPROCS(0)), maxClients)
+	if t.sites != nil {
+		n = len(t.sites.SourceAddrs)
 	}
 	all, errs := make([]*session, n), make([]error, n)
-	if all[0], errs[0] = h.dialClient(ctx, 0); errs[0] != nil {
+	if all[0], errs[0] = t.dialClient(ctx, 0); errs[0] != nil {
 		return errs[0]
 	}
 	var wg sync.WaitGroup
 	for first := 1; first <= maxConcurrentDials; first++ {
 		wg.Go(func() {
 			for i := first; i < n; i += maxConcurrentDials {
-				if all[i], errs[i] = h.dialClient(ctx, i); errs[i] != nil {
+				if all[i], errs[i] = t.dialClient(ctx, i); errs[i] != nil {
 					return
 				}
 			}
 		})
 	}
 	wg.Wait()
-	h.client = all[0].Client
-	h.clients = slices.DeleteFunc(all, func(s *session) bool { return s == nil })
+	t.client = all[0].Client
+	t.clients = slices.DeleteFunc(all, func(s *session) bool { return s == nil })
 	return cmp.Or(errs...)
 }
 
 // dialClient connects client i.
-func (h *Target) dialClient(ctx context.Context, i int) (*session, error) {
-	cfg := &h.cfg
+func (t *Target) dialClient(ctx context.Context, i int) (*session, error) {
+	cfg := &t.cfg
 	s := new(session)
-	if h.sites != nil {
+	if t.sites != nil {
 		s.site = i + 1
 	}
-	sock, err := h.sites.dial(i)
+	sock, err := t.sites.dial(i)
 	if err != nil {
 		return nil, err
 	}
@@ -215,36 +215,36 @@ func ClientCredentials(dir string) string {
 }
 
 // Close implements target.Target.
-func (h *Target) Close() error {
+func (t *Target) Close() error {
 	var errs []error
-	if h.statusClient != nil {
-		errs = append(errs, h.statusClient.Close())
+	if t.statusClient != nil {
+		errs = append(errs, t.statusClient.Close())
 	}
-	for _, c := range h.clients {
+	for _, c := range t.clients {
 		errs = append(errs, c.Close())
 	}
 	return errors.Join(errs...)
 }
 
 // SharedConnections implements target.Multiplexer.
-func (h *Target) SharedConnections() int { return len(h.clients) }
+func (t *Target) SharedConnections() int { return len(t.clients) }
 
 // LoadBatchSize implements target.Batcher. With 256 records each node gets enough of them for its
 // replicas to share packets.
-func (h *Target) LoadBatchSize() int { return 256 }
+func (t *Target) LoadBatchSize() int { return 256 }
 
 // ReportsStages implements target.StageReporter. Nodes report the stages of every kind of operation.
-func (h *Target) ReportsStages(target.Kind) bool { return true }
+func (t *Target) ReportsStages(target.Kind) bool { return true }
 
 // Linearizable implements target.Linearizable. It is true for a strong-consistency namespace, which a
 // client recognizes after its first write.
-func (h *Target) Linearizable() bool {
-	return slices.ContainsFunc(h.clients, func(c *session) bool { return c.Strong(h.namespace) })
+func (t *Target) Linearizable() bool {
+	return slices.ContainsFunc(t.clients, func(c *session) bool { return c.Strong(t.namespace) })
 }
 
 // Expiry implements target.Expirer.
-func (h *Target) Expiry(ctx context.Context, key uint64) (at time.Time, found bool, err error) {
-	rec, err := h.client.GetHeader(ctx, client.Key{Set: h.set, Value: record.Int(int64(key))})
+func (t *Target) Expiry(ctx context.Context, key uint64) (at time.Time, found bool, err error) {
+	rec, err := t.client.GetHeader(ctx, client.Key{Set: t.set, Value: record.Int(int64(key))})
 	if errors.Is(err, client.ErrNotFound) {
 		return at, false, nil
 	}
@@ -255,18 +255,18 @@ func (h *Target) Expiry(ctx context.Context, key uint64) (at time.Time, found bo
 }
 
 // Settings implements target.SettingsReporter.
-func (h *Target) Settings() map[string]string {
+func (t *Target) Settings() map[string]string {
 	s := map[string]string{
 		"client":        "headroom/node/client",
-		"connections":   strconv.Itoa(len(h.clients)) + " per node, multiplexed",
-		"transport":     cmp.Or(string(h.transport), "auto"),
+		"connections":   strconv.Itoa(len(t.clients)) + " per node, multiplexed",
+		"transport":     cmp.Or(string(t.transport), "auto"),
 		"read_retries":  "until the deadline",
 		"write_retries": "until the deadline, if not applied; also an unconditional put, delete or touch in doubt, in an AP namespace",
 		"put":           target.PutSemanticsText,
 		"batch":         "one request per node, concurrently",
 	}
-	if h.cfg.ReadFrom != (ReadFrom{}) {
-		s["read_from"] = h.cfg.ReadFrom.String()
+	if t.cfg.ReadFrom != (ReadFrom{}) {
+		s["read_from"] = t.cfg.ReadFrom.String()
 	}
 	return s
 }

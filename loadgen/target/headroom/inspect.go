@@ -58,15 +58,15 @@ type namespaceLimits struct {
 }
 
 // Inspect implements target.Inspector. It queries every member of the cluster.
-func (h *Target) Inspect(ctx context.Context) (in target.Inspection, err error) {
-	if h.statusClient == nil {
-		if h.statusClient, err = NewStatusClient(h.cfg); err != nil {
+func (t *Target) Inspect(ctx context.Context) (in target.Inspection, err error) {
+	if t.statusClient == nil {
+		if t.statusClient, err = NewStatusClient(t.cfg); err != nil {
 			return in, err
 		}
 	}
 	var records, partitions float64
-	for _, m := range h.client.Members() {
-		text, err := h.statusClient.FetchStatus(ctx, m.Addr)
+	for _, m := range t.client.Members() {
+		text, err := t.statusClient.FetchStatus(ctx, m.Addr)
 		if err != nil {
 			return in, err
 		}
@@ -74,11 +74,11 @@ func (h *Target) Inspect(ctx context.Context) (in target.Inspection, err error) 
 		if err := json.Unmarshal(text, &s); err != nil {
 			return in, fmt.Errorf("status of %s: %w", m.Addr, err)
 		}
-		if i := slices.IndexFunc(s.Namespaces, func(ns namespaceStatus) bool { return ns.Name == h.namespace }); i >= 0 {
+		if i := slices.IndexFunc(s.Namespaces, func(ns namespaceStatus) bool { return ns.Name == t.namespace }); i >= 0 {
 			ns := &s.Namespaces[i]
 			records += float64(ns.Records)
 			partitions += float64(ns.Copies[s.Node])
-			s.addLimits(ns, len(h.set), &in)
+			s.addLimits(ns, len(t.set), &in)
 		}
 	}
 	in.Records = int64(math.Ceil(records * cluster.Partitions / max(partitions, cluster.Partitions)))

@@ -42,9 +42,9 @@ func (s *session) afterDone() {
 }
 
 // NewLane implements target.Target.
-func (h *Target) NewLane(inFlight int, complete func(*target.Result)) (target.Lane, error) {
-	s := h.clients[int(h.numLanes.Add(1)-1)%len(h.clients)]
-	l := &lane{target: h, client: s, onComplete: complete, maxInFlight: inFlight + spareCalls}
+func (t *Target) NewLane(inFlight int, complete func(*target.Result)) (target.Lane, error) {
+	s := t.clients[int(t.numLanes.Add(1)-1)%len(t.clients)]
+	l := &lane{target: t, client: s, onComplete: complete, maxInFlight: inFlight + spareCalls}
 	l.workers = target.NewWorkers(min(inFlight, target.MaxWorkers), complete, l.executeScanOrBatch)
 	return l, nil
 }

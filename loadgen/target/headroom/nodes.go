@@ -23,8 +23,8 @@ type nodeCounter struct {
 	count atomic.Int64
 }
 
-func (a *nodeCounters) find(id cluster.NodeID) *nodeCounter {
-	if list := a.list.Load(); list != nil {
+func (n *nodeCounters) find(id cluster.NodeID) *nodeCounter {
+	if list := n.list.Load(); list != nil {
 		for _, c := range *list {
 			if c.node == id {
 				return c
@@ -35,48 +35,48 @@ func (a *nodeCounters) find(id cluster.NodeID) *nodeCounter {
 }
 
 // add counts one operation, unless id is zero.
-func (a *nodeCounters) add(id cluster.NodeID) {
+func (n *nodeCounters) add(id cluster.NodeID) {
 	if id == 0 {
 		return
 	}
-	c := a.find(id)
+	c := n.find(id)
 	if c == nil {
-		c = a.findOrAdd(id)
+		c = n.findOrAdd(id)
 	}
 	c.count.Add(1)
 }
 
-func (a *nodeCounters) findOrAdd(id cluster.NodeID) *nodeCounter {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if c := a.find(id); c != nil {
+func (n *nodeCounters) findOrAdd(id cluster.NodeID) *nodeCounter {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if c := n.find(id); c != nil {
 		return c
 	}
 	c := &nodeCounter{node: id}
 	var list []*nodeCounter
-	if old := a.list.Load(); old != nil {
+	if old := n.list.Load(); old != nil {
 		list = append(list, *old...)
 	}
 	list = append(list, c)
-	a.list.Store(&list)
+	n.list.Store(&list)
 	return c
 }
 
 // NodeStates implements target.NodeLister, from the map that the nodes push. Scans and
 // batches are not counted.
-func (h *Target) NodeStates() (view string, nodes []target.NodeState) {
-	m := h.client.Map()
+func (t *Target) NodeStates() (view string, nodes []target.NodeState) {
+	m := t.client.Map()
 	for i := range m.Members {
 		s := target.NodeState{Name: m.Members[i].Node.String()}
-		for _, client := range h.clients {
+		for _, client := range t.clients {
 			if c := client.responses.find(m.Members[i].Node); c != nil {
 				s.OpsServed += c.count.Load()
 			}
 		}
 		nodes = append(nodes, s)
 	}
-	if int(h.namespaceID) < len(m.Namespaces) {
-		for _, master := range m.Namespaces[h.namespaceID].Masters {
+	if int(t.namespaceID) < len(m.Namespaces) {
+		for _, master := range m.Namespaces[t.namespaceID].Masters {
 			if master != wire.NoMaster && int(master) < len(nodes) {
 				nodes[master].MasterPartitions++
 			}
@@ -86,11 +86,11 @@ func (h *Target) NodeStates() (view string, nodes []target.NodeState) {
 }
 
 // Partitions implements target.RecordLocator.
-func (h *Target) Partitions() int { return cluster.Partitions }
+func (t *Target) Partitions() int { return cluster.Partitions }
 
 // Partition implements target.RecordLocator.
-func (h *Target) Partition(key uint64) int {
-	d, err := record.NewDigest(h.set, record.Int(int64(key)))
+func (t *Target) Partition(key uint64) int {
+	d, err := record.NewDigest(t.set, record.Int(int64(key)))
 	if err != nil {
 		return -1 // not expected: an invalid set name would have failed the first write
 	}
@@ -98,15 +98,15 @@ func (h *Target) Partition(key uint64) int {
 }
 
 // Nodes implements target.RecordLocator. Nodes are ordered by their ids, ascending.
-func (h *Target) Nodes() int { return len(h.client.Map().Members) }
+func (t *Target) Nodes() int { return len(t.client.Map().Members) }
 
 // Node implements target.RecordLocator.
-func (h *Target) Node(key uint64) int {
-	m, p := h.client.Map(), h.Partition(key)
-	if p < 0 || int(h.namespaceID) >= len(m.Namespaces) {
+func (t *Target) Node(key uint64) int {
+	m, p := t.client.Map(), t.Partition(key)
+	if p < 0 || int(t.namespaceID) >= len(m.Namespaces) {
 		return -1
 	}
-	i := m.Namespaces[h.namespaceID].Masters[p]
+	i := m.Namespaces[t.namespaceID].Masters[p]
 	if i == wire.NoMaster {
 		return -1
 	}

@@ -54,20 +54,20 @@ func NewDialer(cfg Config) (*transport.Dialer, error) {
 }
 
 // FetchStatus returns the status of the node at addr as a headroom-status/1 JSON document.
-func (a *StatusClient) FetchStatus(ctx context.Context, addr string) ([]byte, error) {
-	text, _, _, err := a.command(ctx, addr, statusCommand)
+func (s *StatusClient) FetchStatus(ctx context.Context, addr string) ([]byte, error) {
+	text, _, _, err := s.command(ctx, addr, statusCommand)
 	return text, err
 }
 
 // command sends an admin command. It returns the response and the times of sending and receiving.
-func (a *StatusClient) command(ctx context.Context, addr, command string) (text []byte, sent, got time.Time, err error) {
-	a.mu.Lock()
-	c := a.conns[addr]
+func (s *StatusClient) command(ctx context.Context, addr, command string) (text []byte, sent, got time.Time, err error) {
+	s.mu.Lock()
+	c := s.conns[addr]
 	if c == nil {
 		c = &statusConn{inUse: make(chan struct{}, 1)}
-		a.conns[addr] = c
+		s.conns[addr] = c
 	}
-	a.mu.Unlock()
+	s.mu.Unlock()
 	select {
 	case c.inUse <- struct{}{}:
 		defer func() { <-c.inUse }()
@@ -75,7 +75,7 @@ func (a *StatusClient) command(ctx context.Context, addr, command string) (text 
 		return nil, sent, got, ctx.Err()
 	}
 	if c.conn == nil {
-		if c.conn, err = adminconn.Dial(ctx, a.dialer, addr); err != nil {
+		if c.conn, err = adminconn.Dial(ctx, s.dialer, addr); err != nil {
 			return nil, sent, got, fmt.Errorf("ask %s for its %s: %w", addr, command, err)
 		}
 	}
@@ -91,7 +91,7 @@ func (a *StatusClient) command(ctx context.Context, addr, command string) (text 
 }
 
 // Close closes the connections. No request may be in flight.
-func (a *StatusClient) Close() error { return a.dialer.Close() }
+func (s *StatusClient) Close() error { return s.dialer.Close() }
 
 // numClockSamples is the number of round trips that MeasureClockOffset measures; it uses the fastest. With 16, at least one usually
 // avoids queueing, even on a busy network path.
@@ -106,10 +106,10 @@ type ClockOffset struct {
 
 // MeasureClockOffset compares this machine's wall clock with that of the node at addr. It returns an error if the
 // node does not report its clock.
-func (a *StatusClient) MeasureClockOffset(ctx context.Context, addr string) (ClockOffset, error) {
+func (s *StatusClient) MeasureClockOffset(ctx context.Context, addr string) (ClockOffset, error) {
 	best := ClockOffset{Error: time.Hour}
 	for range numClockSamples {
-		text, sent, got, err := a.command(ctx, addr, clockCommand)
+		text, sent, got, err := s.command(ctx, addr, clockCommand)
 		if err != nil {
 			return best, err
 		}

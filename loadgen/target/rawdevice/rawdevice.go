@@ -107,14 +107,14 @@ func Open(cfg target.DeviceConfig) (*Target, error) {
 }
 
 // Capacity returns the number of records that fit.
-func (d *Target) Capacity() int64 { return int64(d.numSlots) }
+func (t *Target) Capacity() int64 { return int64(t.numSlots) }
 
 // RecordBytes returns the space that a record takes on the device.
-func (d *Target) RecordBytes() int64 { return d.slotSize }
+func (t *Target) RecordBytes() int64 { return t.slotSize }
 
 // EmulationReport returns the report of an emulated device, or nil for a real one.
-func (d *Target) EmulationReport() *emulate.Report {
-	e, ok := d.dev.(*emulate.Device)
+func (t *Target) EmulationReport() *emulate.Report {
+	e, ok := t.dev.(*emulate.Device)
 	if !ok {
 		return nil
 	}
@@ -123,41 +123,41 @@ func (d *Target) EmulationReport() *emulate.Report {
 }
 
 // Usage returns the usage since Open.
-func (d *Target) Usage() Usage {
+func (t *Target) Usage() Usage {
 	u := Usage{
-		Reads:     d.reads.Load(),
-		Writes:    d.writes.Load(),
-		ReadTime:  time.Duration(d.readNS.Load()),
-		WriteTime: time.Duration(d.writeNS.Load()),
+		Reads:     t.reads.Load(),
+		Writes:    t.writes.Load(),
+		ReadTime:  time.Duration(t.readNS.Load()),
+		WriteTime: time.Duration(t.writeNS.Load()),
 	}
-	if b, ok := d.dev.(interface{ BusyUS() map[string]uint64 }); ok {
+	if b, ok := t.dev.(interface{ BusyUS() map[string]uint64 }); ok {
 		u.Busy = b.BusyUS()
 	}
 	return u
 }
 
 // readAt reads from the device and counts the request.
-func (d *Target) readAt(p []byte, off int64) error {
+func (t *Target) readAt(p []byte, off int64) error {
 	began := time.Now()
-	err := d.dev.ReadAt(p, off)
-	d.reads.Add(1)
-	d.readNS.Add(int64(time.Since(began)))
+	err := t.dev.ReadAt(p, off)
+	t.reads.Add(1)
+	t.readNS.Add(int64(time.Since(began)))
 	return err
 }
 
-func (d *Target) writeAt(p []byte, off int64) error {
+func (t *Target) writeAt(p []byte, off int64) error {
 	began := time.Now()
-	err := d.dev.WriteAt(p, off)
-	d.writes.Add(1)
-	d.writeNS.Add(int64(time.Since(began)))
+	err := t.dev.WriteAt(p, off)
+	t.writes.Add(1)
+	t.writeNS.Add(int64(time.Since(began)))
 	return err
 }
 
 // QueueDepth returns the queue depth of one lane: the maximum number of its requests in flight at the device.
-func (d *Target) QueueDepth() int { return queueDepth }
+func (t *Target) QueueDepth() int { return queueDepth }
 
 // CheckSupported implements target.Refuser.
-func (d *Target) CheckSupported(k target.Kind) error {
+func (t *Target) CheckSupported(k target.Kind) error {
 	if k == target.Operate || k == target.Touch {
 		return errors.New("a device target supports neither counters nor TTLs")
 	}
@@ -168,14 +168,14 @@ func (d *Target) CheckSupported(k target.Kind) error {
 }
 
 // Linearizable implements target.Linearizable. Requests for one record are serialized.
-func (d *Target) Linearizable() bool { return true }
+func (t *Target) Linearizable() bool { return true }
 
 // Close implements target.Target. The device is synced first.
-func (d *Target) Close() error { return errors.Join(d.dev.Sync(), d.dev.Close()) }
+func (t *Target) Close() error { return errors.Join(t.dev.Sync(), t.dev.Close()) }
 
 // NewLane implements target.Target.
-func (d *Target) NewLane(inFlight int, complete func(*target.Result)) (target.Lane, error) {
-	l := &lane{target: d, onComplete: complete}
+func (t *Target) NewLane(inFlight int, complete func(*target.Result)) (target.Lane, error) {
+	l := &lane{target: t, onComplete: complete}
 	return target.NewWorkers(min(inFlight, queueDepth), complete, l.runOp), nil
 }
 
@@ -224,22 +224,22 @@ func (l *lane) executeBatch(op *target.Op, buf []byte, r *target.Result) {
 }
 
 // locate returns the offset and the lock of a record.
-func (d *Target) locate(key uint64) (off int64, lock *sync.RWMutex, err error) {
-	if key >= d.numSlots {
-		return 0, nil, fmt.Errorf("target: the device is full: it has space for %d records of %d bytes", d.numSlots, d.slotSize)
+func (t *Target) locate(key uint64) (off int64, lock *sync.RWMutex, err error) {
+	if key >= t.numSlots {
+		return 0, nil, fmt.Errorf("target: the device is full: it has space for %d records of %d bytes", t.numSlots, t.slotSize)
 	}
-	return int64(key) * d.slotSize, &d.locks[key%numLockStripes], nil
+	return int64(key) * t.slotSize, &t.locks[key%numLockStripes], nil
 }
 
 // read reads a record's slot into buf. The result's value aliases buf.
-func (d *Target) read(key uint64, buf []byte, r *target.Result) {
-	off, lock, err := d.locate(key)
+func (t *Target) read(key uint64, buf []byte, r *target.Result) {
+	off, lock, err := t.locate(key)
 	if err != nil {
 		r.Outcome, r.Err = target.Failed, err
 		return
 	}
 	lock.RLock()
-	err = d.readAt(buf, off)
+	err = t.readAt(buf, off)
 	lock.RUnlock()
 	if err != nil {
 		r.Outcome, r.Err = target.Failed, fmt.Errorf("target: device: %w", err)
@@ -249,7 +249,7 @@ func (d *Target) read(key uint64, buf []byte, r *target.Result) {
 	switch {
 	case binary.LittleEndian.Uint32(buf) != slotMagic:
 		r.Outcome = target.NotFound
-	case binary.LittleEndian.Uint64(buf[8:]) != key || int64(n) > d.slotSize-headerSize:
+	case binary.LittleEndian.Uint64(buf[8:]) != key || int64(n) > t.slotSize-headerSize:
 		r.Outcome, r.Value = target.OK, buf[:0] // the slot holds another record; the empty value fails the audit
 	default:
 		r.Outcome, r.Value = target.OK, buf[headerSize:headerSize+n]
@@ -257,10 +257,10 @@ func (d *Target) read(key uint64, buf []byte, r *target.Result) {
 }
 
 // write stores a record or, for a Delete, clears its slot.
-func (d *Target) write(op *target.Op, buf []byte, r *target.Result) {
-	off, lock, err := d.locate(op.Key)
-	if err == nil && int64(len(op.Value)) > d.slotSize-headerSize {
-		err = fmt.Errorf("target: a value of %d bytes exceeds the slot size of %d", len(op.Value), d.slotSize-headerSize)
+func (t *Target) write(op *target.Op, buf []byte, r *target.Result) {
+	off, lock, err := t.locate(op.Key)
+	if err == nil && int64(len(op.Value)) > t.slotSize-headerSize {
+		err = fmt.Errorf("target: a value of %d bytes exceeds the slot size of %d", len(op.Value), t.slotSize-headerSize)
 	}
 	if err != nil {
 		r.Outcome, r.Err = target.Failed, err
@@ -274,7 +274,7 @@ func (d *Target) write(op *target.Op, buf []byte, r *target.Result) {
 		copy(buf[headerSize:], op.Value)
 	}
 	lock.Lock()
-	err = d.writeAt(buf, off)
+	err = t.writeAt(buf, off)
 	lock.Unlock()
 	if err != nil { // the write may have been applied in part
 		r.Outcome, r.Err = target.InDoubt, fmt.Errorf("target: device: %w", err)
@@ -282,14 +282,14 @@ func (d *Target) write(op *target.Op, buf []byte, r *target.Result) {
 }
 
 // scan reads n consecutive slots, starting at key.
-func (d *Target) scan(key uint64, n int) (target.Outcome, error) {
-	from := int64(min(key, d.numSlots-1)) * d.slotSize
-	left := min(int64(n)*d.slotSize, int64(d.numSlots)*d.slotSize-from)
-	step := max(d.slotSize, maxScanReadBytes/d.slotSize*d.slotSize)
+func (t *Target) scan(key uint64, n int) (target.Outcome, error) {
+	from := int64(min(key, t.numSlots-1)) * t.slotSize
+	left := min(int64(n)*t.slotSize, int64(t.numSlots)*t.slotSize-from)
+	step := max(t.slotSize, maxScanReadBytes/t.slotSize*t.slotSize)
 	buf := disk.AlignedBuffer(int(min(left, step)))
 	for ; left > 0; left -= step {
 		part := buf[:min(left, step)]
-		if err := d.readAt(part, from); err != nil {
+		if err := t.readAt(part, from); err != nil {
 			return target.Failed, fmt.Errorf("target: device: %w", err)
 		}
 		from += int64(len(part))

@@ -26,7 +26,7 @@ type MapMerger struct {
 }
 
 // Map returns the current map, or nil before the first one.
-func (a *MapMerger) Map() *wire.Map { return a.current }
+func (mm *MapMerger) Map() *wire.Map { return mm.current }
 
 // NoNamespaceNumber is the element of NamespaceNumbers for a namespace that a node's map does not list.
 const NoNamespaceNumber = math.MaxUint8
@@ -34,13 +34,13 @@ const NoNamespaceNumber = math.MaxUint8
 // NamespaceNumbers returns, for each index in Map().Namespaces, the number that the namespace has in m, or NoNamespaceNumber. A request
 // must use the numbers of the last map that arrived on its own connection: a node that has restarted, or is in another
 // View, may have different namespace numbers.
-func (a *MapMerger) NamespaceNumbers(m *wire.Map) []uint8 {
+func (mm *MapMerger) NamespaceNumbers(m *wire.Map) []uint8 {
 	for i := range m.Namespaces {
-		a.addName(m.Namespaces[i].Name, i)
+		mm.addName(m.Namespaces[i].Name, i)
 	}
-	numbers := slices.Repeat([]uint8{NoNamespaceNumber}, len(a.names))
+	numbers := slices.Repeat([]uint8{NoNamespaceNumber}, len(mm.names))
 	for i := range m.Namespaces {
-		if at := slices.Index(a.names, m.Namespaces[i].Name); at >= 0 && a.names[at] != "" {
+		if at := slices.Index(mm.names, m.Namespaces[i].Name); at >= 0 && mm.names[at] != "" {
 			numbers[at] = uint8(i)
 		}
 	}
@@ -48,23 +48,23 @@ func (a *MapMerger) NamespaceNumbers(m *wire.Map) []uint8 {
 }
 
 // addName assigns an index to a new namespace name. It uses the preferred index if that is free.
-func (a *MapMerger) addName(name string, preferred int) {
-	if name == "" || slices.Contains(a.names, name) {
+func (mm *MapMerger) addName(name string, preferred int) {
+	if name == "" || slices.Contains(mm.names, name) {
 		return
 	}
-	for len(a.names) <= preferred {
-		a.names = append(a.names, "")
+	for len(mm.names) <= preferred {
+		mm.names = append(mm.names, "")
 	}
-	if a.names[preferred] == "" {
-		a.names[preferred] = name
-	} else if len(a.names) < NoNamespaceNumber {
-		a.names = append(a.names, name)
+	if mm.names[preferred] == "" {
+		mm.names[preferred] = name
+	} else if len(mm.names) < NoNamespaceNumber {
+		mm.names = append(mm.names, name)
 	}
 }
 
 // reorderNamespaces returns m with each namespace at its index in a.names.
-func (a *MapMerger) reorderNamespaces(m *wire.Map) *wire.Map {
-	numbers := a.NamespaceNumbers(m)
+func (mm *MapMerger) reorderNamespaces(m *wire.Map) *wire.Map {
+	numbers := mm.NamespaceNumbers(m)
 	moved := false
 	count := 0
 	for at, number := range numbers {
@@ -93,43 +93,43 @@ func (a *MapMerger) reorderNamespaces(m *wire.Map) *wire.Map {
 
 // MergeMap processes a map pushed by the member whose ID is from. It reports whether the merged map changed, and never
 // modifies m.
-func (a *MapMerger) MergeMap(from cluster.NodeID, m *wire.Map) bool {
-	m = a.reorderNamespaces(m)
-	if a.mapsByMember == nil {
-		a.mapsByMember = make(map[cluster.NodeID]*wire.Map)
+func (mm *MapMerger) MergeMap(from cluster.NodeID, m *wire.Map) bool {
+	m = mm.reorderNamespaces(m)
+	if mm.mapsByMember == nil {
+		mm.mapsByMember = make(map[cluster.NodeID]*wire.Map)
 	}
 	// If none of the members that pushed a.current is still connected, accept a map of any View. The cluster may
 	// have been recreated, with View counters that start again at one.
-	orphaned := a.current == nil || len(a.mapsByMember) == 0
+	orphaned := mm.current == nil || len(mm.mapsByMember) == 0
 	order := 1
 	if !orphaned {
-		order = m.View.Compare(a.current.View)
+		order = m.View.Compare(mm.current.View)
 	}
 	switch {
 	case order < 0:
-		delete(a.mapsByMember, from) // the member has fallen back to an older View
+		delete(mm.mapsByMember, from) // the member has fallen back to an older View
 		return false
-	case order > 0 || !mapCovers(a.current, m):
-		clear(a.mapsByMember)
-		a.mapsByMember[from] = m
-		a.current = m
+	case order > 0 || !mapCovers(mm.current, m):
+		clear(mm.mapsByMember)
+		mm.mapsByMember[from] = m
+		mm.current = m
 		return true
 	}
-	last := a.mapsByMember[from]
+	last := mm.mapsByMember[from]
 	if last != nil && len(last.Namespaces) != len(m.Namespaces) {
 		last = nil
 	}
 	if last != nil && m.Generation < last.Generation {
 		return false
 	}
-	a.mapsByMember[from] = m
-	return a.merge(from, m, last)
+	mm.mapsByMember[from] = m
+	return mm.merge(from, m, last)
 }
 
 // Forget drops the map of a member whose connection is lost.
-func (a *MapMerger) Forget(from cluster.NodeID) {
-	delete(a.mapsByMember, from)
-	delete(a.replicas, from)
+func (mm *MapMerger) Forget(from cluster.NodeID) {
+	delete(mm.mapsByMember, from)
+	delete(mm.replicas, from)
 }
 
 // mapCovers reports whether cur, a map of the same View, lists the same members as m and all
@@ -148,11 +148,11 @@ func mapCovers(cur, m *wire.Map) bool {
 
 // merge applies the differences between last and m, two maps of the same member, to a copy of a.current. last is nil if m
 // is the member's first map.
-func (a *MapMerger) merge(from cluster.NodeID, m, last *wire.Map) bool {
+func (mm *MapMerger) merge(from cluster.NodeID, m, last *wire.Map) bool {
 	self := slices.IndexFunc(m.Members, func(x wire.MapMember) bool { return x.Node == from })
-	next := *a.current
+	next := *mm.current
 	next.Generation = max(next.Generation, m.Generation)
-	next.Namespaces = slices.Clone(a.current.Namespaces)
+	next.Namespaces = slices.Clone(mm.current.Namespaces)
 	changed := false
 	for i := range m.Namespaces {
 		masters := &next.Namespaces[i].Masters
@@ -166,7 +166,7 @@ func (a *MapMerger) merge(from cluster.NodeID, m, last *wire.Map) bool {
 		}
 	}
 	if changed {
-		a.current = &next
+		mm.current = &next
 	}
 	return changed
 }

@@ -27,31 +27,31 @@ func (z Zone) Contains(r cluster.RackID) bool {
 type ZoneReplicas []*[cluster.Partitions]uint16
 
 // Replica returns the index in Map.Members of the replica to read a partition from.
-func (n ZoneReplicas) Replica(namespace, partition int) (member int, ok bool) {
-	if namespace >= len(n) || n[namespace] == nil {
+func (r ZoneReplicas) Replica(namespace, partition int) (member int, ok bool) {
+	if namespace >= len(r) || r[namespace] == nil {
 		return 0, false
 	}
-	i := n[namespace][partition]
+	i := r[namespace][partition]
 	return int(i), i != wire.NoMaster
 }
 
 // MergeReplicas takes the list of complete replicas that a member pushed.
-func (a *MapMerger) MergeReplicas(from cluster.NodeID, r *wire.Replicas) {
-	if a.replicas == nil {
-		a.replicas = make(map[cluster.NodeID]*wire.Replicas)
+func (mm *MapMerger) MergeReplicas(from cluster.NodeID, r *wire.Replicas) {
+	if mm.replicas == nil {
+		mm.replicas = make(map[cluster.NodeID]*wire.Replicas)
 	}
-	a.replicas[from] = r
+	mm.replicas[from] = r
 }
 
 // ReplicasInZone returns the replicas in a zone for the present map. Lists of other Views are ignored.
-func (a *MapMerger) ReplicasInZone(z Zone) ZoneReplicas {
-	m := a.current
+func (mm *MapMerger) ReplicasInZone(z Zone) ZoneReplicas {
+	m := mm.current
 	if m == nil || z.IsZero() {
 		return nil
 	}
 	near := make(ZoneReplicas, len(m.Namespaces))
 	for i, x := range m.Members {
-		r := a.replicas[x.Node]
+		r := mm.replicas[x.Node]
 		if !z.Contains(x.Rack) || r == nil || r.View != m.View {
 			continue
 		}
@@ -63,7 +63,7 @@ func (a *MapMerger) ReplicasInZone(z Zone) ZoneReplicas {
 }
 
 // add records the replicas of one namespace that one member holds.
-func (n ZoneReplicas) add(m *wire.Map, z Zone, member uint16, set *wire.ReplicaSet) {
+func (r ZoneReplicas) add(m *wire.Map, z Zone, member uint16, set *wire.ReplicaSet) {
 	at := 0
 	for at < len(m.Namespaces) && m.Namespaces[at].Name != set.Name {
 		at++
@@ -71,12 +71,12 @@ func (n ZoneReplicas) add(m *wire.Map, z Zone, member uint16, set *wire.ReplicaS
 	if at == len(m.Namespaces) {
 		return
 	}
-	if n[at] == nil {
-		n[at] = (*[cluster.Partitions]uint16)(slices.Repeat([]uint16{wire.NoMaster}, cluster.Partitions))
+	if r[at] == nil {
+		r[at] = (*[cluster.Partitions]uint16)(slices.Repeat([]uint16{wire.NoMaster}, cluster.Partitions))
 	}
 	for pid, master := range &m.Namespaces[at].Masters {
 		if set.Has(pid) && master != wire.NoMaster && !z.Contains(m.Members[master].Rack) {
-			n[at][pid] = member
+			r[at][pid] = member
 		}
 	}
 }

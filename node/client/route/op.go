@@ -62,21 +62,21 @@ type OpTraits struct {
 
 // IsReadOnly reports whether the operation changes nothing, so that it may be sent any
 // number of times.
-func (n OpTraits) IsReadOnly() bool {
-	switch n.Kind {
+func (t OpTraits) IsReadOnly() bool {
+	switch t.Kind {
 	case wire.KindGet, wire.KindGetHeader, wire.KindBatchGet, wire.KindScan:
 		return true
 	}
-	return n.ReadOnly
+	return t.ReadOnly
 }
 
 // isIdempotent reports whether a write may be resent although an earlier attempt may have been applied.
-func (n OpTraits) isIdempotent() bool {
-	switch n.Kind {
+func (t OpTraits) isIdempotent() bool {
+	switch t.Kind {
 	case wire.KindPut, wire.KindDelete, wire.KindTouch:
-		return !n.CheckGen && !n.Strong
+		return !t.CheckGen && !t.Strong
 	case wire.KindBatchPut:
-		return !n.Strong
+		return !t.Strong
 	}
 	return false
 }

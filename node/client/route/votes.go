@@ -155,11 +155,11 @@ func (v *Votes[T]) voter(n cluster.NodeID) *voter {
 }
 
 // recordVote records that the voter was in view when it received the read or question with that number.
-func (x *voter) recordVote(view cluster.ViewKey, number uint64) {
-	if view != x.view {
-		x.view, x.highestConfirmed = view, 0
+func (v *voter) recordVote(view cluster.ViewKey, number uint64) {
+	if view != v.view {
+		v.view, v.highestConfirmed = view, 0
 	}
-	x.highestConfirmed = max(x.highestConfirmed, number)
+	v.highestConfirmed = max(v.highestConfirmed, number)
 }
 
 // collectConfirmed moves the confirmed responses to dst, and returns the questions that the unconfirmed responses need.

@@ -47,8 +47,8 @@ type profileParser struct {
 // keySetters maps each key that a block may have to the function that sets its value.
 type keySetters map[string]func(ast.Node) error
 
-func (r *profileParser) topLevelKeys() keySetters {
-	p := r.profile
+func (pp *profileParser) topLevelKeys() keySetters {
+	p := pp.profile
 	return keySetters{
 		"name":   textSetter(&p.Name),
 		"class":  textSetter(&p.Class),
@@ -60,14 +60,14 @@ func (r *profileParser) topLevelKeys() keySetters {
 			return err
 		}),
 		"capacity":  valueSetter(&p.Capacity, units.ParseBytes),
-		"service":   r.readServiceRows,
-		"bandwidth": r.blockSetter("bandwidth", rateKeys(&p.Bandwidth, units.ParseByteRate)),
-		"iops":      r.blockSetter("iops", rateKeys(&p.IOPS, units.ParseRate)),
-		"stalls": r.blockSetter("stalls", keySetters{
+		"service":   pp.readServiceRows,
+		"bandwidth": pp.blockSetter("bandwidth", rateKeys(&p.Bandwidth, units.ParseByteRate)),
+		"iops":      pp.blockSetter("iops", rateKeys(&p.IOPS, units.ParseRate)),
+		"stalls": pp.blockSetter("stalls", keySetters{
 			"every": valueSetter(&p.Stalls.EveryBytes, units.ParseBytes),
 			"for":   valueSetter(&p.Stalls.Duration, units.ParseDuration),
 		}),
-		"burst": r.blockSetter("burst", keySetters{
+		"burst": pp.blockSetter("burst", keySetters{
 			"bytes": valueSetter(&p.Burst.Bytes, units.ParseBytes),
 			"then":  rateSetter(&p.Burst.SustainedRate, units.ParseByteRate),
 		}),
@@ -78,31 +78,31 @@ func (r *profileParser) topLevelKeys() keySetters {
 }
 
 // strictSetter returns a strict.KeyHandler that calls the setter for each key, and rejects unknown keys.
-func (r *profileParser) strictSetter(label string, known keySetters) strict.KeyHandler {
+func (pp *profileParser) strictSetter(label string, known keySetters) strict.KeyHandler {
 	return func(t *token.Token, v ast.Node) error {
 		set := known[t.Value]
 		if set == nil && label != "" && strings.HasPrefix(t.Value, "p") {
 			set = known["p"]
 		}
 		if set == nil {
-			return r.ErrorAt(t, "%sunknown key %q: want one of %s", label, t.Value, known)
+			return pp.ErrorAt(t, "%sunknown key %q: want one of %s", label, t.Value, known)
 		}
-		return r.set(t, v, set)
+		return pp.set(t, v, set)
 	}
 }
 
 // readMapping reads a nested YAML mapping.
-func (r *profileParser) readMapping(label string, n ast.Node, known keySetters) error {
-	return r.ReadBlock(n, strict.ErrorPrefixes{Block: label, Key: label}, r.strictSetter(label, known))
+func (pp *profileParser) readMapping(label string, n ast.Node, known keySetters) error {
+	return pp.ReadBlock(n, strict.ErrorPrefixes{Block: label, Key: label}, pp.strictSetter(label, known))
 }
 
-func (r *profileParser) set(key *token.Token, v ast.Node, set func(ast.Node) error) error {
+func (pp *profileParser) set(key *token.Token, v ast.Node, set func(ast.Node) error) error {
 	err := set(v)
 	var placed *Error
 	if err == nil || errors.As(err, &placed) {
 		return err
 	}
-	return r.ErrorAt(v.GetToken(), "%s: %v", key.Value, err)
+	return pp.ErrorAt(v.GetToken(), "%s: %v", key.Value, err)
 }
 
 // String lists the keys for an error.
@@ -118,36 +118,36 @@ func (k keySetters) String() string {
 	return strings.Join(names, ", ")
 }
 
-func (r *profileParser) blockSetter(name string, known keySetters) func(ast.Node) error {
-	return func(n ast.Node) error { return r.readMapping(name+": ", n, known) }
+func (pp *profileParser) blockSetter(name string, known keySetters) func(ast.Node) error {
+	return func(n ast.Node) error { return pp.readMapping(name+": ", n, known) }
 }
 
 // readServiceRows reads the list of rows.
-func (r *profileParser) readServiceRows(n ast.Node) error {
+func (pp *profileParser) readServiceRows(n ast.Node) error {
 	list, ok := n.(*ast.SequenceNode)
 	if !ok {
-		return r.ErrorAt(n.GetToken(), "service: want a list, \"- op: read\"")
+		return pp.ErrorAt(n.GetToken(), "service: want a list, \"- op: read\"")
 	}
 	for _, item := range list.Values {
-		row, err := r.readRow(item)
+		row, err := pp.readRow(item)
 		if err != nil {
 			return err
 		}
 		if err := row.validate(); err != nil {
-			return r.ErrorAt(item.GetToken(), "service: %v", err)
+			return pp.ErrorAt(item.GetToken(), "service: %v", err)
 		}
-		if slices.ContainsFunc(r.profile.Service, func(s ServiceTimes) bool { return compareRows(s, row) == 0 }) {
-			return r.ErrorAt(item.GetToken(), "service: %v of %v is given twice", row.Op, row.Size)
+		if slices.ContainsFunc(pp.profile.Service, func(s ServiceTimes) bool { return compareRows(s, row) == 0 }) {
+			return pp.ErrorAt(item.GetToken(), "service: %v of %v is given twice", row.Op, row.Size)
 		}
-		r.profile.Service = append(r.profile.Service, row)
-		if len(r.profile.Service) > MaxServiceRows {
-			return r.ErrorAt(item.GetToken(), "service: more than %d rows", MaxServiceRows)
+		pp.profile.Service = append(pp.profile.Service, row)
+		if len(pp.profile.Service) > MaxServiceRows {
+			return pp.ErrorAt(item.GetToken(), "service: more than %d rows", MaxServiceRows)
 		}
 	}
 	return nil
 }
 
-func (r *profileParser) readRow(item ast.Node) (ServiceTimes, error) {
+func (pp *profileParser) readRow(item ast.Node) (ServiceTimes, error) {
 	row := ServiceTimes{Op: NumOps}
 	known := keySetters{"size": valueSetter(&row.Size, units.ParseBytes), "op": scalarSetter(func(s string) error {
 		i := slices.Index(opNames[:], s)
@@ -158,11 +158,11 @@ func (r *profileParser) readRow(item ast.Node) (ServiceTimes, error) {
 		return nil
 	})}
 	known["p"] = func(ast.Node) error { return nil } // the quantiles are read below
-	if err := r.readMapping("service: ", item, known); err != nil {
+	if err := pp.readMapping("service: ", item, known); err != nil {
 		return row, err
 	}
 	if row.Op == NumOps {
-		return row, r.ErrorAt(item.GetToken(), "service: a row has no op: set it to read, write or sync")
+		return row, pp.ErrorAt(item.GetToken(), "service: a row has no op: set it to read, write or sync")
 	}
 	for it := item.(ast.MapNode).MapRange(); it.Next(); {
 		key := it.Key().GetToken()
@@ -171,13 +171,13 @@ func (r *profileParser) readRow(item ast.Node) (ServiceTimes, error) {
 		}
 		percent, err := strconv.ParseFloat(key.Value[1:], 64)
 		if err != nil {
-			return row, r.ErrorAt(key, "service: unknown key %q: want op, size, or p0 to p100", key.Value)
+			return row, pp.ErrorAt(key, "service: unknown key %q: want op, size, or p0 to p100", key.Value)
 		}
 		if len(row.Points) == MaxPoints {
-			return row, r.ErrorAt(key, "service: more than %d quantiles", MaxPoints)
+			return row, pp.ErrorAt(key, "service: more than %d quantiles", MaxPoints)
 		}
 		pt := Point{Q: percent / 100}
-		if err := r.set(key, it.Value(), valueSetter(&pt.Time, units.ParseDuration)); err != nil {
+		if err := pp.set(key, it.Value(), valueSetter(&pt.Time, units.ParseDuration)); err != nil {
 			return row, err
 		}
 		row.Points = append(row.Points, pt)

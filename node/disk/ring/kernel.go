@@ -261,4 +261,4 @@ func (q *completionQueue) pop() (a completion, ok bool) {
 // hasEntries reports whether there is a completion.
 func (q *completionQueue) hasEntries() bool { return *q.head != atomic.LoadUint32(q.tail) }
 
-func (a *completion) slot() uint32 { return uint32(a.userData) }
+func (c *completion) slot() uint32 { return uint32(c.userData) }

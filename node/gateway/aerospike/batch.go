@@ -118,7 +118,7 @@ func independentPrefix(items []batchItem) []batchItem {
 }
 
 // isWrite reports whether the request can change its record.
-func (a *nodeRequest) isWrite() bool { return a.kind != wire.KindGet && a.kind != wire.KindGetHeader }
+func (r *nodeRequest) isWrite() bool { return r.kind != wire.KindGet && r.kind != wire.KindGetHeader }
 
 // submitRound executes the items concurrently and appends their responses. It moves the items that
 // must be retried to the end, and returns their number.

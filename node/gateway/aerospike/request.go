@@ -144,12 +144,12 @@ type opList struct {
 }
 
 // addConditions translates the request's preconditions, its replace mode and its key.
-func (c *opList) addConditions(q *message.Request, key record.Value) {
-	c.info1 = q.Info1
-	add := func(kind record.OpKind, v record.Value) { c.ops = append(c.ops, record.Op{Kind: kind, Value: v}) }
+func (l *opList) addConditions(q *message.Request, key record.Value) {
+	l.info1 = q.Info1
+	add := func(kind record.OpKind, v record.Value) { l.ops = append(l.ops, record.Op{Kind: kind, Value: v}) }
 	if q.Info2&message.GenerationGreater != 0 {
 		add(record.OpIfGeneration, record.Int(int64(q.Generation)))
-		c.otherOps++
+		l.otherOps++
 	}
 	if !key.IsNil() {
 		add(record.OpKey, key)
@@ -159,38 +159,38 @@ func (c *opList) addConditions(q *message.Request, key record.Value) {
 	}
 	if q.Info2&message.CreateOnly != 0 {
 		add(record.OpIfAbsent, record.Value{})
-		c.otherOps++
+		l.otherOps++
 	}
 	if q.Info3&(message.UpdateOnly|message.ReplaceOnly) != 0 {
 		add(record.OpIfThere, record.Value{})
-		c.otherOps++
+		l.otherOps++
 	}
 	if q.Info3&(message.ReplaceOnly|message.CreateOrReplace) != 0 {
 		add(record.OpClear, record.Value{})
-		c.replaces = true
+		l.replaces = true
 	}
 }
 
 // isPlainPut reports whether the request can be sent as a put, because it does not depend on the
 // bins that it replaces.
-func (c *opList) isPlainPut() bool { return c.replaces && c.otherOps == 0 && !c.deleteIfEmpty }
+func (l *opList) isPlainPut() bool { return l.replaces && l.otherOps == 0 && !l.deleteIfEmpty }
 
 // add translates one op. It reports false after an error.
-func (c *opList) add(op *message.Op) bool {
+func (l *opList) add(op *message.Op) bool {
 	if len(op.Name) > record.MaxBinName {
-		c.result = message.BadBinName
+		l.result = message.BadBinName
 		return false
 	}
 	v, ok := valueOf(op.Particle, op.Value)
 	out := record.Op{Bin: asString(op.Name), Value: v}
 	switch op.Kind {
 	case message.OpRead:
-		return c.addRead(out.Bin)
+		return l.addRead(out.Bin)
 	case message.OpWrite:
 		out.Kind = record.OpWrite
-		c.numWrites++
+		l.numWrites++
 		if v.IsNil() {
-			c.deleteIfEmpty = true
+			l.deleteIfEmpty = true
 		}
 	case message.OpAdd:
 		out.Kind = record.OpCount
@@ -200,39 +200,39 @@ func (c *opList) add(op *message.Op) bool {
 		out.Kind = record.OpPrepend
 	case message.OpTouch:
 		out = record.Op{Kind: record.OpTouch}
-		c.touches = true
+		l.touches = true
 	case message.OpDelete:
 		out = record.Op{Kind: record.OpClear}
-		c.deleteIfEmpty = true
+		l.deleteIfEmpty = true
 	default:
-		c.result = message.Unsupported
+		l.result = message.Unsupported
 		return false
 	}
 	if !ok {
-		c.result = message.BadParameter
+		l.result = message.BadParameter
 		return false
 	}
 	if out.Kind != record.OpWrite {
-		c.otherOps++
-		c.needsOldBins = c.needsOldBins || out.Kind != record.OpClear
+		l.otherOps++
+		l.needsOldBins = l.needsOldBins || out.Kind != record.OpClear
 	}
-	c.createsRecord = c.createsRecord || !v.IsNil()
-	c.ops = append(c.ops, out)
+	l.createsRecord = l.createsRecord || !v.IsNil()
+	l.ops = append(l.ops, out)
 	return true
 }
 
-func (c *opList) addRead(bin string) bool {
-	c.otherOps++
+func (l *opList) addRead(bin string) bool {
+	l.otherOps++
 	switch {
 	case bin != "":
-		if c.info1&message.AllBins != 0 { // the read of all bins includes this one
+		if l.info1&message.AllBins != 0 { // the read of all bins includes this one
 			return true
 		}
-	case c.info1&message.AllBins == 0 || c.readsAll: // a read of only the header, or a repeated read of all bins
+	case l.info1&message.AllBins == 0 || l.readsAll: // a read of only the header, or a repeated read of all bins
 		return true
 	}
-	c.readsAll = c.readsAll || bin == ""
-	c.ops = append(c.ops, record.Op{Kind: record.OpRead, Bin: bin})
+	l.readsAll = l.readsAll || bin == ""
+	l.ops = append(l.ops, record.Op{Kind: record.OpRead, Bin: bin})
 	return true
 }
 

@@ -68,12 +68,12 @@ type batch struct {
 
 func (b *batch) isGet() bool { return !b.writes && !b.queue.onMaster }
 
-func (v *wave) reset() {
-	v.batches = v.batches[:0]
-	v.retry = retryTimer{}
-	v.mustPause = false
-	v.awaitedBytes = 0
-	v.isSampled = false
+func (w *wave) reset() {
+	w.batches = w.batches[:0]
+	w.retry = retryTimer{}
+	w.mustPause = false
+	w.awaitedBytes = 0
+	w.isSampled = false
 }
 
 // startWave starts a request for each key among the next steps. Reads from memory finish at once.

@@ -48,29 +48,29 @@ func (r encodedReplies) Append(b []byte) []byte {
 // setItemReply records one item's reply. m holds the item's stage timestamps, and is nil unless the batch is
 // sampled. The batch reports the stages of the item that completes last. setItemReply may be called from any
 // goroutine.
-func (j *batchReply) setItemReply(item int, r *wire.Reply, m *txn.StageTimes) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if j.replies[item] != nil {
+func (b *batchReply) setItemReply(item int, r *wire.Reply, m *txn.StageTimes) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.replies[item] != nil {
 		return
 	}
-	j.binBytes += len(r.Bins)
-	if j.binBytes > maxBatchReplyBytes {
+	b.binBytes += len(r.Bins)
+	if b.binBytes > maxBatchReplyBytes {
 		r = &wire.Reply{Status: wire.StatusTooBig} // the client then reads this record with a separate get
 	}
 	// A reply with bins gets its own array. Appending it could reallocate the shared buffer, and the earlier
 	// replies would then keep the old arrays alive.
 	if len(r.Bins) > 0 {
-		j.replies[item] = r.Append(make([]byte, 0, wire.ReplyHeaderSize+len(r.Bins)))
+		b.replies[item] = r.Append(make([]byte, 0, wire.ReplyHeaderSize+len(r.Bins)))
 	} else {
-		at := len(j.sharedBuf)
-		j.sharedBuf = r.Append(j.sharedBuf)
-		j.replies[item] = j.sharedBuf[at:len(j.sharedBuf):len(j.sharedBuf)]
+		at := len(b.sharedBuf)
+		b.sharedBuf = r.Append(b.sharedBuf)
+		b.replies[item] = b.sharedBuf[at:len(b.sharedBuf):len(b.sharedBuf)]
 	}
-	j.pendingItems--
-	if j.pendingItems == 0 {
-		j.conn.Reply(j.n.prependStages(wire.Header{Kind: wire.KindBatchReply, ID: j.id}, m, j.replies))
-		j.n.reserveResponseBytes(j.conn, -j.reservedBytes)
+	b.pendingItems--
+	if b.pendingItems == 0 {
+		b.conn.Reply(b.n.prependStages(wire.Header{Kind: wire.KindBatchReply, ID: b.id}, m, b.replies))
+		b.n.reserveResponseBytes(b.conn, -b.reservedBytes)
 	}
 }
 

@@ -53,6 +53,6 @@ func (n *Node) serveUnconfirmedGet(c framing.Conn, s *Session, space *Namespace,
 
 // allWritesDurable reports whether everything that a read could have seen survives a crash. It is always
 // true without CommitToDevice.
-func (s *Namespace) allWritesDurable() bool {
-	return !s.cfg.CommitToDevice || s.store.LogPosition() <= s.store.DurablePosition()
+func (ns *Namespace) allWritesDurable() bool {
+	return !ns.cfg.CommitToDevice || ns.store.LogPosition() <= ns.store.DurablePosition()
 }

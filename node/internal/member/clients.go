@@ -113,10 +113,10 @@ func (n *Node) buildMap(x *namespaceNumbering) *wire.Map {
 // fillMapEntry fills in the partition map's entry for a namespace number. An unused number has no name and no
 // masters. If this node lacks the namespace, it cannot track the migrations, so the entry lists the final
 // masters. The maps from the other nodes list the acting masters.
-func (x *namespaceNumbering) fillMapEntry(number int, to *wire.MapNamespace) {
-	c, s := x.Namespaces[x.NamesByNumber[number]], x.namespaces[number]
+func (n *namespaceNumbering) fillMapEntry(number int, to *wire.MapNamespace) {
+	c, s := n.Namespaces[n.NamesByNumber[number]], n.namespaces[number]
 	if c != nil {
-		to.Name, to.RF = x.NamesByNumber[number], uint8(c.Policy.RF)
+		to.Name, to.RF = n.NamesByNumber[number], uint8(c.Policy.RF)
 	}
 	for pid := range to.Masters {
 		i, ok := uint16(0), false

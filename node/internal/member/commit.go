@@ -14,20 +14,20 @@ import (
 
 // freeze stops everything that could change a replica or acknowledge a write. It returns the replica states, which
 // stay fixed until the next View is committed. The argument lists the members of the proposed View.
-func (s *Namespace) freeze(members []cluster.Member) *partition.Report {
-	s.migration.mu.Lock()
-	defer s.migration.mu.Unlock()
+func (ns *Namespace) freeze(members []cluster.Member) *partition.Report {
+	ns.migration.mu.Lock()
+	defer ns.migration.mu.Unlock()
 
 	// Records that migration is storing without the lock must be in the store before the replicas are reported.
-	s.migration.writesOutsideLock.Wait()
+	ns.migration.writesOutsideLock.Wait()
 	for pid := range cluster.Partitions {
-		s.Routes.WithdrawReplica(pid)
+		ns.Routes.WithdrawReplica(pid)
 	}
 
 	// A shard freezes and lists its writes in flight under one lock, so that no write can start in between.
 	writing := map[int]lineage.DivergenceReasons{}
-	for i := range s.shards {
-		sh := &s.shards[i]
+	for i := range ns.shards {
+		sh := &ns.shards[i]
 		sh.mu.Lock()
 		sh.core.Freeze()
 		sh.core.EachWriteInFlight(func(pid int, isRepeated bool) {
@@ -36,104 +36,104 @@ func (s *Namespace) freeze(members []cluster.Member) *partition.Report {
 				writing[pid] |= lineage.Uncompared
 			}
 		})
-		s.publishShardRoutesLocked(i)
+		ns.publishShardRoutesLocked(i)
 		sh.mu.Unlock()
 	}
 
-	s.applyDeviceChangesLocked()
-	r := s.migration.core.Freeze(members)
+	ns.applyDeviceChangesLocked()
+	r := ns.migration.core.Freeze(members)
 
 	// A write in flight may be on only some replicas, so the next View must not assume that they are equal.
 	for pid, reasons := range writing {
 		r.MayDiffer[pid] |= reasons
 	}
-	s.repairs.divergence.AddToReport(r)
-	s.reportOutdatedAsSubsetLocked(r, members)
+	ns.repairs.divergence.AddToReport(r)
+	ns.reportOutdatedAsSubsetLocked(r, members)
 	return r
 }
 
 // commitView installs a View. The migration core commits first, because it determines which versions of
 // a record the shards treat as conflicting.
-func (s *Namespace) commitView(now cluster.Instant, c *viewplan.Namespace) {
-	self := c.View.Index(s.n.id)
+func (ns *Namespace) commitView(now cluster.Instant, c *viewplan.Namespace) {
+	self := c.View.Index(ns.n.id)
 	if self < 0 {
 		return
 	}
 
-	s.migration.mu.Lock()
-	s.migration.writesOutsideLock.Wait()
-	s.plan.Store(c)
+	ns.migration.mu.Lock()
+	ns.migration.writesOutsideLock.Wait()
+	ns.plan.Store(c)
 	for pid := range c.Plan.Partitions {
 		m := uint32(wire.NoMaster)
 		if c.Plan.Partitions[pid].Available {
 			m = uint32(c.Plan.Partitions[pid].Master)
 		}
-		s.Routes.SetMaster(pid, m)
+		ns.Routes.SetMaster(pid, m)
 	}
 
-	s.repairs.divergence.ForgetReported()
-	s.repairs.hasDeclinedReplicas.Store(false)
-	s.repairs.drainedForNextView.Store(false)
+	ns.repairs.divergence.ForgetReported()
+	ns.repairs.hasDeclinedReplicas.Store(false)
+	ns.repairs.drainedForNextView.Store(false)
 
-	s.migration.core.SetStandIn(s.standInPredicate(c))
-	s.migration.core.SetAnnouncesStored(c.AnnouncesStored)
-	s.migration.core.DelayFills(s.n.absentees.DelayedUntil())
-	s.demoteOutdatedLocked(c)
-	s.demoteRolledBackLocked(c)
-	s.migration.core.Commit(now, c.View, c.Plan)
+	ns.migration.core.SetStandIn(ns.standInPredicate(c))
+	ns.migration.core.SetAnnouncesStored(c.AnnouncesStored)
+	ns.migration.core.DelayFills(ns.n.absentees.DelayedUntil())
+	ns.demoteOutdatedLocked(c)
+	ns.demoteRolledBackLocked(c)
+	ns.migration.core.Commit(now, c.View, c.Plan)
 
-	if s.votes == nil { // a strong-consistency namespace installs the View later, in strongNamespace.Open
-		s.installViewLocked(c, uint16(self))
+	if ns.votes == nil { // a strong-consistency namespace installs the View later, in strongNamespace.Open
+		ns.installViewLocked(c, uint16(self))
 	}
-	s.unlockMigration()
-	s.n.host.WakeMigration(s)
+	ns.unlockMigration()
+	ns.n.host.WakeMigration(ns)
 }
 
 // installViewLocked installs a View in the shards. The caller holds the migration lock.
-func (s *Namespace) installViewLocked(c *viewplan.Namespace, self uint16) {
-	for i := range s.shards {
-		sh := &s.shards[i]
-		list := s.shardAssignments(c, i, self)
+func (ns *Namespace) installViewLocked(c *viewplan.Namespace, self uint16) {
+	for i := range ns.shards {
+		sh := &ns.shards[i]
+		list := ns.shardAssignments(c, i, self)
 		sh.mu.Lock()
-		sh.core.Commit(s.n.Now(), c.View, list)
-		s.publishShardRoutesLocked(i)
-		s.applyShardEffectsLocked(i)
+		sh.core.Commit(ns.n.Now(), c.View, list)
+		ns.publishShardRoutesLocked(i)
+		ns.applyShardEffectsLocked(i)
 		sh.mu.Unlock()
 	}
 	for pid := range cluster.Partitions {
-		s.publishReplicaLocked(pid)
+		ns.publishReplicaLocked(pid)
 	}
-	s.migration.takeDrained() // discard the partitions drained in the previous View; this View has none yet
-	s.applyMigrationEffectsLocked()
+	ns.migration.takeDrained() // discard the partitions drained in the previous View; this View has none yet
+	ns.applyMigrationEffectsLocked()
 }
 
 // confirmMemberCommitted notifies the migration core that a member has committed the current View.
-func (s *Namespace) confirmMemberCommitted(m cluster.NodeID) {
-	s.withMigrationCore(func(core *migrate.Core) {
+func (ns *Namespace) confirmMemberCommitted(m cluster.NodeID) {
+	ns.withMigrationCore(func(core *migrate.Core) {
 		if core.NoteViewCommitted(m) {
-			s.n.host.WakeMigration(s)
+			ns.n.host.WakeMigration(ns)
 		}
 	})
 }
 
 // shardAssignments returns this node's roles in the partitions of one shard. The migration core must
 // already have committed the plan.
-func (s *Namespace) shardAssignments(c *viewplan.Namespace, index int, self uint16) []txn.Assignment {
-	list := make([]txn.Assignment, 0, cluster.Partitions/len(s.shards)+1)
+func (ns *Namespace) shardAssignments(c *viewplan.Namespace, index int, self uint16) []txn.Assignment {
+	list := make([]txn.Assignment, 0, cluster.Partitions/len(ns.shards)+1)
 	members := c.View.Members
-	for pid := index; pid < cluster.Partitions; pid += len(s.shards) {
+	for pid := index; pid < cluster.Partitions; pid += len(ns.shards) {
 		part := &c.Plan.Partitions[pid]
-		a := txn.Assignment{Partition: pid, ReplicaDropped: s.migration.core.HasDeclined(pid)}
+		a := txn.Assignment{Partition: pid, ReplicaDropped: ns.migration.core.HasDeclined(pid)}
 		if part.Available {
 			a.Master = members[part.Master].Node
 			a.InWriteSet = slices.Contains(part.WriteSet, self)
 		}
 		if part.Available && part.Master == self {
-			a.WriteSet = writeSetWithout(c, pid, s.n.id)
+			a.WriteSet = writeSetWithout(c, pid, ns.n.id)
 			for i, m := range part.Duplicates {
-				a.Duplicates = append(a.Duplicates, txn.Duplicate{Node: members[m].Node, Lineages: s.migration.core.MergeLineages(pid, i)})
+				a.Duplicates = append(a.Duplicates, txn.Duplicate{Node: members[m].Node, Lineages: ns.migration.core.MergeLineages(pid, i)})
 			}
-			for _, m := range s.migration.core.ReplicasToCompare(pid) {
+			for _, m := range ns.migration.core.ReplicasToCompare(pid) {
 				a.ReplicasToCompare = append(a.ReplicasToCompare, members[m].Node)
 			}
 		}
@@ -156,12 +156,12 @@ func writeSetWithout(c *viewplan.Namespace, pid int, self cluster.NodeID) []clus
 
 // publishShardRoutesLocked publishes the routes of a shard's partitions to lock-free readers. The caller
 // holds the shard's lock.
-func (s *Namespace) publishShardRoutesLocked(index int) {
-	for pid := index; pid < cluster.Partitions; pid += len(s.shards) {
-		s.publishRouteLocked(s.shards[index].core, pid)
+func (ns *Namespace) publishShardRoutesLocked(index int) {
+	for pid := index; pid < cluster.Partitions; pid += len(ns.shards) {
+		ns.publishRouteLocked(ns.shards[index].core, pid)
 	}
 }
 
-func (s *Namespace) publishRouteLocked(core *txn.Core, pid int) {
-	s.Routes.Publish(pid, core.Serves(pid))
+func (ns *Namespace) publishRouteLocked(core *txn.Core, pid int) {
+	ns.Routes.Publish(pid, core.Serves(pid))
 }

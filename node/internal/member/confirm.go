@@ -42,13 +42,13 @@ func (n *Node) receiveConfirmVote(c framing.Conn, from cluster.NodeID, h wire.He
 }
 
 // replyWhenViewConfirmed sends a reply once the View is confirmed. The caller holds the shard's lock.
-func (s *Namespace) replyWhenViewConfirmed(to txn.RequestSource, r *wire.Reply) {
+func (ns *Namespace) replyWhenViewConfirmed(to txn.RequestSource, r *wire.Reply) {
 	kept := *r
 	kept.Bins = slices.Clone(r.Bins)
-	s.votes.Barrier.WhenConfirmed(s.votes.Barrier.Term(), 1, len(kept.Bins), func(ok bool) {
+	ns.votes.Barrier.WhenConfirmed(ns.votes.Barrier.Term(), 1, len(kept.Bins), func(ok bool) {
 		if !ok {
 			kept = wire.Reply{Status: wire.StatusUnavailable} // nothing was applied, so the client retries
 		}
-		s.n.reply(to, &kept)
+		ns.n.reply(to, &kept)
 	})
 }

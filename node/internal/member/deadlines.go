@@ -29,15 +29,15 @@ const driftAdjustIntervalMS = 60_000
 
 // queuedMS returns the milliseconds that a request sent at sentMS has queued;
 // nowMS is this node's clock.
-func (c *queueDelayEstimator) queuedMS(sentMS uint32, nowMS int64) uint32 {
+func (e *queueDelayEstimator) queuedMS(sentMS uint32, nowMS int64) uint32 {
 	transitMS := int32(uint32(nowMS) - sentMS)
-	if !c.hasSample || transitMS-c.minTransitMS < 0 { // compare by subtraction, because both values may wrap around
-		c.minTransitMS, c.hasSample, c.updatedAtMS = transitMS, true, nowMS
+	if !e.hasSample || transitMS-e.minTransitMS < 0 { // compare by subtraction, because both values may wrap around
+		e.minTransitMS, e.hasSample, e.updatedAtMS = transitMS, true, nowMS
 	}
-	d := uint32(transitMS - c.minTransitMS)
-	if nowMS-c.updatedAtMS > driftAdjustIntervalMS {
+	d := uint32(transitMS - e.minTransitMS)
+	if nowMS-e.updatedAtMS > driftAdjustIntervalMS {
 		// A step of at most 10 ms follows clock drift, but does not hide a growing queue.
-		c.minTransitMS, c.updatedAtMS = c.minTransitMS+min(transitMS-c.minTransitMS, 10), nowMS
+		e.minTransitMS, e.updatedAtMS = e.minTransitMS+min(transitMS-e.minTransitMS, 10), nowMS
 	}
 	return d
 }
@@ -50,26 +50,26 @@ const (
 )
 
 // remainingTime returns the part of its timeout that a request has left. It is not positive for an overdue request.
-func (c *queueDelayEstimator) remainingTime(sentMS uint32, nowMS int64, timeout time.Duration) time.Duration {
-	queuedMS := c.queuedMS(sentMS, nowMS)
+func (e *queueDelayEstimator) remainingTime(sentMS uint32, nowMS int64, timeout time.Duration) time.Duration {
+	queuedMS := e.queuedMS(sentMS, nowMS)
 	remaining := timeout - time.Duration(queuedMS)*time.Millisecond
 	if remaining > 0 {
-		c.overdueDelayMS = 0
+		e.overdueDelayMS = 0
 		return remaining
 	}
 
-	changeMS := max(queuedMS, c.overdueDelayMS) - min(queuedMS, c.overdueDelayMS)
-	if c.overdueDelayMS == 0 || changeMS > steadyDelayJitterMS {
-		c.overdueSinceMS = nowMS
-		c.overdueDelayMS = queuedMS
+	changeMS := max(queuedMS, e.overdueDelayMS) - min(queuedMS, e.overdueDelayMS)
+	if e.overdueDelayMS == 0 || changeMS > steadyDelayJitterMS {
+		e.overdueSinceMS = nowMS
+		e.overdueDelayMS = queuedMS
 	}
-	if nowMS-c.overdueSinceMS < steadyDelayMS {
+	if nowMS-e.overdueSinceMS < steadyDelayMS {
 		return remaining
 	}
 
 	// If there was a queue after all, the first shorter transit corrects the minimum.
-	c.minTransitMS += int32(queuedMS)
-	c.overdueDelayMS = 0
+	e.minTransitMS += int32(queuedMS)
+	e.overdueDelayMS = 0
 	return timeout
 }
 

@@ -27,21 +27,21 @@ type DeviceGet struct {
 var deviceGetPool = sync.Pool{New: func() any { return new(DeviceGet) }}
 
 // needsDeviceRead reports whether a record has to be read from a device.
-func (s *Namespace) needsDeviceRead(c *Session, d *record.Digest) bool {
-	_, body, _, ready := s.store.GetNonblocking(d, c.recordBuf[:0])
+func (ns *Namespace) needsDeviceRead(c *Session, d *record.Digest) bool {
+	_, body, _, ready := ns.store.GetNonblocking(d, c.recordBuf[:0])
 	c.recordBuf = body[:0]
 	return !ready
 }
 
 // submitDeviceGet submits a get to the device's readers, so that the connection's other requests do not
 // wait for the device. q.Deadline must be set. Writes that need the record fetch it themselves.
-func (s *Namespace) submitDeviceGet(q *txn.Request) {
+func (ns *Namespace) submitDeviceGet(q *txn.Request) {
 	g := deviceGetPool.Get().(*DeviceGet)
-	g.namespace = s
+	g.namespace = ns
 	g.request = *q
 	g.request.Body = slices.Clone(q.Body)
-	if !s.n.host.Fetch(s, g) {
-		s.n.reply(q.From, &wire.Reply{Status: wire.StatusBusy})
+	if !ns.n.host.Fetch(ns, g) {
+		ns.n.reply(q.From, &wire.Reply{Status: wire.StatusBusy})
 	}
 }
 

@@ -43,61 +43,61 @@ type deviceState struct {
 
 // DevicesChanged reports that a device has failed or resumed. Writes that were waiting to become durable are in doubt.
 // Calls must not overlap.
-func (s *Namespace) DevicesChanged() {
-	s.DurabilityGate.Fail()
+func (ns *Namespace) DevicesChanged() {
+	ns.DurabilityGate.Fail()
 
-	allFailed := s.store.NumHealthyDevices() == 0
-	if !s.devices.allFailed.Swap(allFailed) && allFailed {
-		s.n.log.Error("all devices have failed, so this node serves no replicas of the namespace", "namespace", s.cfg.Name)
+	allFailed := ns.store.NumHealthyDevices() == 0
+	if !ns.devices.allFailed.Swap(allFailed) && allFailed {
+		ns.n.log.Error("all devices have failed, so this node serves no replicas of the namespace", "namespace", ns.cfg.Name)
 	}
 
-	s.devices.changed.Store(true)
-	s.n.host.Post(func(cluster.Instant) {}) // triggers a RunControlPlane; if the queue is full, one follows anyway
+	ns.devices.changed.Store(true)
+	ns.n.host.Post(func(cluster.Instant) {}) // triggers a RunControlPlane; if the queue is full, one follows anyway
 }
 
 // WantsRepair reports whether a device has failed or resumed since this node's last report.
-func (s *Namespace) WantsRepair() bool { return s.devices.changed.Load() }
+func (ns *Namespace) WantsRepair() bool { return ns.devices.changed.Load() }
 
 // IsWithoutDevice reports whether all devices of the namespace have failed.
-func (s *Namespace) IsWithoutDevice() bool { return s.devices.allFailed.Load() }
+func (ns *Namespace) IsWithoutDevice() bool { return ns.devices.allFailed.Load() }
 
 // applyDeviceChangesLocked takes the replicas of failed devices offline and restores those of resumed devices, for the
 // report that is about to be made. The caller holds the migration lock, and has frozen the shards.
-func (s *Namespace) applyDeviceChangesLocked() {
-	if !s.devices.changed.Swap(false) {
+func (ns *Namespace) applyDeviceChangesLocked() {
+	if !ns.devices.changed.Swap(false) {
 		return
 	}
 
 	// The gate ignores a detached device, so it must not hold the response to any write to that device.
-	s.DurabilityGate.Fail()
-	s.devices.detachments.Add(1)
-	s.store.DetachFailedDevices()
-	s.devices.mayHaveOffline = true
+	ns.DurabilityGate.Fail()
+	ns.devices.detachments.Add(1)
+	ns.store.DetachFailedDevices()
+	ns.devices.mayHaveOffline = true
 
-	core := s.migration.core
-	keepUntil := s.n.host.Now().Add(s.n.cfg.MaxAbsence / keepOfflineDivisor)
+	core := ns.migration.core
+	keepUntil := ns.n.host.Now().Add(ns.n.cfg.MaxAbsence / keepOfflineDivisor)
 	anyOnline := false
 	for pid := range cluster.Partitions {
-		if access := s.store.Access(pid); access == storage.Online {
-			core.BringOnline(pid, s.n.cfg.Inc)
+		if access := ns.store.Access(pid); access == storage.Online {
+			core.BringOnline(pid, ns.n.cfg.Inc)
 		} else {
 			core.TakeOffline(pid, migrate.OfflineReplica{Stalled: access == storage.Stalled, KeepUntil: keepUntil})
-			s.dropPartitionRecords(pid) // moves a partition without a replica to a working device
+			ns.dropPartitionRecords(pid) // moves a partition without a replica to a working device
 		}
-		anyOnline = anyOnline || s.store.Access(pid) == storage.Online
+		anyOnline = anyOnline || ns.store.Access(pid) == storage.Online
 	}
 
-	s.devices.reportedWithout = !anyOnline && s.store.NumHealthyDevices() == 0 && !planted.Is(planted.FailedDeviceIgnored)
-	core.SetWithoutDevice(s.devices.reportedWithout)
+	ns.devices.reportedWithout = !anyOnline && ns.store.NumHealthyDevices() == 0 && !planted.Is(planted.FailedDeviceIgnored)
+	core.SetWithoutDevice(ns.devices.reportedWithout)
 }
 
 // stalledReplicas returns the value for partition.NamespaceReport.Stalled.
-func (s *Namespace) stalledReplicas() (sets []partition.StalledSet) {
-	if s.votes != nil { // the votes already reveal every view that has served
+func (ns *Namespace) stalledReplicas() (sets []partition.StalledSet) {
+	if ns.votes != nil { // the votes already reveal every view that has served
 		return nil
 	}
-	s.WithReplicaStates(func(r *partition.Report) {
-		for pid, o := range s.migration.core.KeptOffline {
+	ns.WithReplicaStates(func(r *partition.Report) {
+		for pid, o := range ns.migration.core.KeptOffline {
 			if k := o.Replica; o.Stalled && k.State == lineage.Full && k.Key.Counter > r.EstablishedViews[pid].Counter {
 				sets = partition.AddStalled(sets, pid, k.Key.Counter)
 			}
@@ -105,7 +105,7 @@ func (s *Namespace) stalledReplicas() (sets []partition.StalledSet) {
 	})
 
 	slices.SortFunc(sets, func(a, b partition.StalledSet) int { return cmp.Compare(b.ViewCounter, a.ViewCounter) })
-	return sets[:min(len(sets), partition.MaxStalledSets/len(s.n.namespaces))]
+	return sets[:min(len(sets), partition.MaxStalledSets/len(ns.n.namespaces))]
 }
 
 // dropSupersededReplicas drops the offline replicas that other nodes have replaced.

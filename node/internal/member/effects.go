@@ -13,24 +13,24 @@ import (
 
 // TickMigration does one bounded step of migration work (under 1 ms). It reports whether more work
 // is ready, and otherwise when to call it again.
-func (s *Namespace) TickMigration(now cluster.Instant) (busy bool, deadline cluster.Instant) {
-	s.migration.mu.Lock()
-	defer s.unlockMigration()
-	for _, pid := range s.migration.takeDrained() {
-		s.migration.core.HandleDrained(now, pid)
+func (ns *Namespace) TickMigration(now cluster.Instant) (busy bool, deadline cluster.Instant) {
+	ns.migration.mu.Lock()
+	defer ns.unlockMigration()
+	for _, pid := range ns.migration.takeDrained() {
+		ns.migration.core.HandleDrained(now, pid)
 	}
-	s.migration.core.Tick(now)
-	s.applyMigrationEffectsLocked()
-	return s.migration.core.Busy(), s.migration.core.Deadline()
+	ns.migration.core.Tick(now)
+	ns.applyMigrationEffectsLocked()
+	return ns.migration.core.Busy(), ns.migration.core.Deadline()
 }
 
 // SetMigrationPace sets the migration rate and limits the bytes that one step of a fill sends. Zero means no
 // limit.
-func (s *Namespace) SetMigrationPace(rate float64, sliceBytes int) {
-	s.migration.mu.Lock()
-	defer s.migration.mu.Unlock()
-	s.migration.core.SetRate(rate)
-	s.migration.core.SetMaxStepBytes(sliceBytes)
+func (ns *Namespace) SetMigrationPace(rate float64, sliceBytes int) {
+	ns.migration.mu.Lock()
+	defer ns.migration.mu.Unlock()
+	ns.migration.core.SetRate(rate)
+	ns.migration.core.SetMaxStepBytes(sliceBytes)
 }
 
 // takeDrained returns and clears the list of partitions that the shards have finished draining.
@@ -43,185 +43,185 @@ func (m *migrator) takeDrained() []int {
 }
 
 // withMigrationCore calls f on the migration core under its lock, and carries out the effects.
-func (s *Namespace) withMigrationCore(f func(core *migrate.Core)) {
-	s.migration.mu.Lock()
-	defer s.unlockMigration()
-	f(s.migration.core)
-	s.applyMigrationEffectsLocked()
+func (ns *Namespace) withMigrationCore(f func(core *migrate.Core)) {
+	ns.migration.mu.Lock()
+	defer ns.unlockMigration()
+	f(ns.migration.core)
+	ns.applyMigrationEffectsLocked()
 }
 
-func (s *Namespace) receiveMigrate(from cluster.NodeID, m *wire.Migrate) {
-	s.storeRecordsOutsideLock(from, m)
-	s.migration.mu.Lock()
-	s.migration.core.Receive(s.n.host.Now(), from, m)
-	s.applyMigrationEffectsLocked()
-	s.removeFromWriteSetLocked(from, m)
-	s.unlockMigration()
-	s.n.host.WakeMigration(s) // the migration core's deadline may have changed
+func (ns *Namespace) receiveMigrate(from cluster.NodeID, m *wire.Migrate) {
+	ns.storeRecordsOutsideLock(from, m)
+	ns.migration.mu.Lock()
+	ns.migration.core.Receive(ns.n.host.Now(), from, m)
+	ns.applyMigrationEffectsLocked()
+	ns.removeFromWriteSetLocked(from, m)
+	ns.unlockMigration()
+	ns.n.host.WakeMigration(ns) // the migration core's deadline may have changed
 }
 
 // removeFromWriteSetLocked removes a member from a partition's write set if m reports that the member has
 // dropped or declined its replica. Writes then do not wait for that member if it stops. The caller holds the
 // migration lock, because the next View may put the member back in the write set.
-func (s *Namespace) removeFromWriteSetLocked(from cluster.NodeID, m *wire.Migrate) {
-	c := s.plan.Load()
+func (ns *Namespace) removeFromWriteSetLocked(from cluster.NodeID, m *wire.Migrate) {
+	c := ns.plan.Load()
 	pid := int(m.Partition)
 	dropped := m.Step == wire.StepAck && m.AckedStep == wire.StepDropReplica
 	lacksReplica := dropped || m.DeclinesReplica()
 	if lacksReplica && c != nil && m.View == c.View.Key && pid < cluster.Partitions {
-		s.withPartitionCore(pid, func(core *txn.Core) { core.RemoveFromWriteSet(pid, from) })
+		ns.withPartitionCore(pid, func(core *txn.Core) { core.RemoveFromWriteSet(pid, from) })
 	}
 }
 
 // applyMigrationEffectsLocked applies the migration core's effects in the order that migrate.Effects
 // requires. The caller holds the migration lock.
-func (s *Namespace) applyMigrationEffectsLocked() {
-	out := s.migration.core.TakeEffects()
+func (ns *Namespace) applyMigrationEffectsLocked() {
+	out := ns.migration.core.TakeEffects()
 	for _, pid := range out.MergedPartitions {
-		s.changeRoute(int(pid), func(core *txn.Core) { core.NoteDuplicatesMerged(int(pid)) })
+		ns.changeRoute(int(pid), func(core *txn.Core) { core.NoteDuplicatesMerged(int(pid)) })
 	}
 	for _, m := range out.MasterChanges {
-		s.handleMasterChange(m)
-		s.announceReplicaLocked(int(m.Partition))
+		ns.handleMasterChange(m)
+		ns.announceReplicaLocked(int(m.Partition))
 	}
 	for _, pid := range out.FilledPartitions {
-		s.announceReplicaLocked(int(pid))
+		ns.announceReplicaLocked(int(pid))
 	}
 	for _, pid := range out.DroppedPartitions {
-		s.handleReplicaDropped(int(pid))
+		ns.handleReplicaDropped(int(pid))
 	}
 	for i := range out.Rewrite {
-		s.withPartitionCore(out.Rewrite[i].Partition(), func(core *txn.Core) { core.Rewrite(s.n.Now(), &out.Rewrite[i]) })
+		ns.withPartitionCore(out.Rewrite[i].Partition(), func(core *txn.Core) { core.Rewrite(ns.n.Now(), &out.Rewrite[i]) })
 	}
 	for i := range out.Sends { // the core retransmits lost messages
 		x := &out.Sends[i]
-		lacksDevice := s.IsWithoutDevice() || s.migration.core.IsOffline(int(x.Msg.Partition))
-		if x.Msg.DeclinesReplica() && !lacksDevice && !s.repairs.hasDeclinedReplicas.Swap(true) {
-			s.n.log.Warn("no space for more replicas: their partitions stay under-replicated so that writes can continue; "+
-				"add a node or capacity", "namespace", s.cfg.Name)
+		lacksDevice := ns.IsWithoutDevice() || ns.migration.core.IsOffline(int(x.Msg.Partition))
+		if x.Msg.DeclinesReplica() && !lacksDevice && !ns.repairs.hasDeclinedReplicas.Swap(true) {
+			ns.n.log.Warn("no space for more replicas: their partitions stay under-replicated so that writes can continue; "+
+				"add a node or capacity", "namespace", ns.cfg.Name)
 		}
-		if id, ok := s.idOnPeer(x.To); ok {
+		if id, ok := ns.idOnPeer(x.To); ok {
 			x.Msg.Namespace = id
-			s.sendMigrateLocked(x.To, x.Msg)
+			ns.sendMigrateLocked(x.To, x.Msg)
 		}
 	}
-	if out.WantView && !s.repairs.drainedForNextView.Swap(true) {
-		s.n.host.Post(func(cluster.Instant) {}) // triggers a RunControlPlane, which requests the View
+	if out.WantView && !ns.repairs.drainedForNextView.Swap(true) {
+		ns.n.host.Post(func(cluster.Instant) {}) // triggers a RunControlPlane, which requests the View
 	}
 	if out.Persist {
-		s.n.host.StoreReplicaStatesSoon(s)
+		ns.n.host.StoreReplicaStatesSoon(ns)
 	}
 	for _, pid := range out.Drain {
-		s.changeRoute(int(pid), func(core *txn.Core) { core.Drain(int(pid)) })
+		ns.changeRoute(int(pid), func(core *txn.Core) { core.Drain(int(pid)) })
 	}
-	s.submitMigrationReadsLocked(out.Reads)
+	ns.submitMigrationReadsLocked(out.Reads)
 }
 
 // handleReplicaDropped notifies a partition's transaction core that the replica was dropped, and removes the
 // records that were stored after the drop. It does nothing if a later View has given this node the replica again.
-func (s *Namespace) handleReplicaDropped(pid int) {
-	s.changeRoute(pid, func(core *txn.Core) {
-		if s.migration.core.ReplicaStates().Replicas[pid].State == lineage.None {
+func (ns *Namespace) handleReplicaDropped(pid int) {
+	ns.changeRoute(pid, func(core *txn.Core) {
+		if ns.migration.core.ReplicaStates().Replicas[pid].State == lineage.None {
 			core.ReplicaDropped(pid)
-			s.dropPartitionRecords(pid)
+			ns.dropPartitionRecords(pid)
 		}
 	})
 }
 
 // handleMasterChange moves a partition's requests to the node that serves it now.
-func (s *Namespace) handleMasterChange(m migrate.MasterChange) {
-	c, pid := s.plan.Load(), int(m.Partition)
+func (ns *Namespace) handleMasterChange(m migrate.MasterChange) {
+	c, pid := ns.plan.Load(), int(m.Partition)
 	i := c.View.Index(m.Node)
 	if i < 0 {
 		return
 	}
-	s.Routes.SetMaster(pid, uint32(i))
-	s.changeRoute(pid, func(core *txn.Core) {
-		if m.Node == s.n.id {
-			core.BecomeMaster(s.n.Now(), pid, writeSetWithout(c, pid, s.n.id))
+	ns.Routes.SetMaster(pid, uint32(i))
+	ns.changeRoute(pid, func(core *txn.Core) {
+		if m.Node == ns.n.id {
+			core.BecomeMaster(ns.n.Now(), pid, writeSetWithout(c, pid, ns.n.id))
 		} else {
-			core.SetMaster(s.n.Now(), pid, m.Node)
+			core.SetMaster(ns.n.Now(), pid, m.Node)
 		}
 	})
-	s.n.host.PushMap(false)
+	ns.n.host.PushMap(false)
 }
 
 // withPartitionCore calls f on a partition's transaction core under its lock, and carries out the
 // effects.
-func (s *Namespace) withPartitionCore(pid int, f func(core *txn.Core)) {
-	s.withShardCore(pid%len(s.shards), f)
+func (ns *Namespace) withPartitionCore(pid int, f func(core *txn.Core)) {
+	ns.withShardCore(pid%len(ns.shards), f)
 }
 
-func (s *Namespace) withShardCore(index int, f func(core *txn.Core)) {
-	sh := &s.shards[index]
+func (ns *Namespace) withShardCore(index int, f func(core *txn.Core)) {
+	sh := &ns.shards[index]
 	sh.mu.Lock()
 	f(sh.core)
-	s.applyShardEffectsLocked(index)
+	ns.applyShardEffectsLocked(index)
 	sh.mu.Unlock()
 }
 
 // changeRoute is like withPartitionCore, for calls that change which node serves a partition. It publishes
 // the new route to lock-free readers.
-func (s *Namespace) changeRoute(pid int, f func(core *txn.Core)) {
-	s.withPartitionCore(pid, func(core *txn.Core) {
+func (ns *Namespace) changeRoute(pid int, f func(core *txn.Core)) {
+	ns.withPartitionCore(pid, func(core *txn.Core) {
 		f(core)
-		s.publishRouteLocked(core, pid)
+		ns.publishRouteLocked(core, pid)
 	})
 }
 
 // applyShardEffectsLocked applies the effects of a shard's core. The caller holds the shard's lock, because the
 // effects alias buffers that the next call of the core reuses.
-func (s *Namespace) applyShardEffectsLocked(index int) {
-	for s.applyShardEffectsOnceLocked(index) {
+func (ns *Namespace) applyShardEffectsLocked(index int) {
+	for ns.applyShardEffectsOnceLocked(index) {
 	}
-	sh := &s.shards[index]
-	sh.budgetShare.Set(s.n.cfg.InFlightBudget, sh.core.MemoryBytes())
+	sh := &ns.shards[index]
+	sh.budgetShare.Set(ns.n.cfg.InFlightBudget, sh.core.MemoryBytes())
 }
 
 // applyShardEffectsOnceLocked applies one batch of effects and reports whether doing so produced new effects. That
 // happens when an overloaded device fails an operation and the next one starts.
-func (s *Namespace) applyShardEffectsOnceLocked(index int) (again bool) {
-	core := s.shards[index].core
+func (ns *Namespace) applyShardEffectsOnceLocked(index int) (again bool) {
+	core := ns.shards[index].core
 	out := core.PendingEffects()
 	if len(out.ExecutedSamples) > 0 {
-		s.markStoredStage(out.ExecutedSamples)
+		ns.markStoredStage(out.ExecutedSamples)
 	}
 
 	// The core checked the lease before it read the records, and the process may have been paused since. The reply
 	// to a replicated write needs no second check, because the whole write set has stored it in this View.
-	leaseLost := slices.ContainsFunc(out.Replies, func(r txn.Reply) bool { return r.RevealsState }) && s.leaseExpired()
+	leaseLost := slices.ContainsFunc(out.Replies, func(r txn.Reply) bool { return r.RevealsState }) && ns.leaseExpired()
 	for i := range out.Replies {
 		r := &out.Replies[i]
 		switch {
 		case r.RevealsState && leaseLost:
 			r.Reply = wire.Reply{Status: wire.StatusUnavailable} // the client retries
-			s.reply(r.To, &r.Reply)
-		case r.RevealsState && s.votes != nil:
-			s.replyWhenViewConfirmed(r.To, &r.Reply) // a lease relies on clocks, whereas a majority's confirmation does not
+			ns.reply(r.To, &r.Reply)
+		case r.RevealsState && ns.votes != nil:
+			ns.replyWhenViewConfirmed(r.To, &r.Reply) // a lease relies on clocks, whereas a majority's confirmation does not
 		default:
-			s.reply(r.To, &r.Reply)
+			ns.reply(r.To, &r.Reply)
 		}
 	}
 
 	for i := range out.Sends {
-		s.sendTxnMessage(index, &out.Sends[i])
+		ns.sendTxnMessage(index, &out.Sends[i])
 	}
 	for i := range out.PeerResponses {
-		s.respondToPeer(&out.PeerResponses[i])
+		ns.respondToPeer(&out.PeerResponses[i])
 	}
 	for i := range out.Forwards {
-		s.forward(out.Forwards[i].To, out.Forwards[i].Req)
+		ns.forward(out.Forwards[i].To, out.Forwards[i].Req)
 	}
 	if len(out.MissedWrites) > 0 {
-		s.repairs.divergence.AddMissedWrites(out.MissedWrites)
+		ns.repairs.divergence.AddMissedWrites(out.MissedWrites)
 	}
 
 	// The lock order forbids taking the migration lock here, so TickMigration passes these partitions on.
 	if len(out.DrainedPartitions) > 0 {
-		s.migration.drainMu.Lock()
-		s.migration.drainedPartitions = append(s.migration.drainedPartitions, out.DrainedPartitions...)
-		s.migration.drainMu.Unlock()
-		s.n.host.WakeMigration(s)
+		ns.migration.drainMu.Lock()
+		ns.migration.drainedPartitions = append(ns.migration.drainedPartitions, out.DrainedPartitions...)
+		ns.migration.drainMu.Unlock()
+		ns.n.host.WakeMigration(ns)
 	}
 
 	// Loads come after Reset, because a rejected load calls the core, and Reset would discard the effects of that
@@ -232,13 +232,13 @@ func (s *Namespace) applyShardEffectsOnceLocked(index int) (again bool) {
 	}
 	loads := slices.Clone(out.Loads)
 	core.Reset()
-	return s.submitLoadsLocked(index, loads)
+	return ns.submitLoadsLocked(index, loads)
 }
 
 // markStoredStage sets StageTimes.StorageDone for the sampled requests whose record was just read or written.
 // Requests that ran in the same call of the core are each charged the duration of the whole call.
-func (s *Namespace) markStoredStage(list []*txn.StageTimes) {
-	now := s.n.host.Now()
+func (ns *Namespace) markStoredStage(list []*txn.StageTimes) {
+	now := ns.n.host.Now()
 	for _, m := range list {
 		m.StorageDone = now
 	}
@@ -246,8 +246,8 @@ func (s *Namespace) markStoredStage(list []*txn.StageTimes) {
 
 // leaseExpired reports whether the lease has expired. Call it after reading records, because a node that was paused
 // after the read must not return stale data.
-func (s *Namespace) leaseExpired() bool {
-	now := s.n.Now()
+func (ns *Namespace) leaseExpired() bool {
+	now := ns.n.Now()
 	return now.Mono >= now.LeaseExpiry
 }
 
@@ -262,31 +262,31 @@ func splitTxnFrameID(id uint64) (opID uint64, namespace, shard int) {
 }
 
 // sendTxnMessage sends a message of a transaction core, which retransmits it if it is lost.
-func (s *Namespace) sendTxnMessage(index int, m *txn.Send) {
-	h := wire.Header{Kind: m.Kind, ID: txnFrameID(m.ID, s.id, index)}
+func (ns *Namespace) sendTxnMessage(index int, m *txn.Send) {
+	h := wire.Header{Kind: m.Kind, ID: txnFrameID(m.ID, ns.id, index)}
 	msg := framing.Message(&m.Replicate)
 	if m.Kind == wire.KindResolve {
 		msg = &m.Resolve
 	}
 
 	// Each node numbers its own namespaces, and the message carries the receiver's number.
-	id, ok := s.idOnPeer(m.To)
+	id, ok := ns.idOnPeer(m.To)
 	m.Replicate.Namespace, m.Resolve.Namespace = id, id
-	if !ok || !s.n.host.SendStriped(m.To, framing.Replication, index, h, msg) {
-		s.shards[index].core.SendFailed(m.ID)
+	if !ok || !ns.n.host.SendStriped(m.To, framing.Replication, index, h, msg) {
+		ns.shards[index].core.SendFailed(m.ID)
 	}
 }
 
 // tickShards retransmits unanswered messages, times out overdue operations, and runs the requests that
 // were parked without a lease. It reports whether a transaction core has anything in flight or
 // parked.
-func (s *Namespace) tickShards() (busy bool) {
-	for i := range s.shards {
-		sh := &s.shards[i]
+func (ns *Namespace) tickShards() (busy bool) {
+	for i := range ns.shards {
+		sh := &ns.shards[i]
 		sh.mu.Lock()
-		if now := s.n.Now(); sh.core.Deadline(now.Mono) != cluster.Never {
+		if now := ns.n.Now(); sh.core.Deadline(now.Mono) != cluster.Never {
 			sh.core.Tick(now)
-			s.applyShardEffectsLocked(i)
+			ns.applyShardEffectsLocked(i)
 			busy = true
 		}
 		sh.mu.Unlock()
@@ -295,22 +295,22 @@ func (s *Namespace) tickShards() (busy bool) {
 }
 
 // handleConnectionLost notifies the transaction cores that a connection with a node has ended.
-func (s *Namespace) handleConnectionLost(peer cluster.NodeID) {
-	now := s.n.host.Now()
-	s.eachShard(func(core *txn.Core) { core.ConnectionLost(now, peer) })
+func (ns *Namespace) handleConnectionLost(peer cluster.NodeID) {
+	now := ns.n.host.Now()
+	ns.eachShard(func(core *txn.Core) { core.ConnectionLost(now, peer) })
 }
 
 // Busy reports whether a transaction core has anything in flight or parked.
-func (s *Namespace) Busy() (busy bool) {
-	s.eachShard(func(core *txn.Core) { busy = busy || core.Deadline(0) != cluster.Never })
+func (ns *Namespace) Busy() (busy bool) {
+	ns.eachShard(func(core *txn.Core) { busy = busy || core.Deadline(0) != cluster.Never })
 	return busy
 }
 
 // eachShard calls f on each transaction core under its lock. It does not apply effects, so f must not produce
 // any.
-func (s *Namespace) eachShard(f func(core *txn.Core)) {
-	for i := range s.shards {
-		sh := &s.shards[i]
+func (ns *Namespace) eachShard(f func(core *txn.Core)) {
+	for i := range ns.shards {
+		sh := &ns.shards[i]
 		sh.mu.Lock()
 		f(sh.core)
 		sh.mu.Unlock()

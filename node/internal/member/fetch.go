@@ -49,11 +49,11 @@ func (l *recordLoad) Done() {
 
 // submitLoadsLocked submits a shard's loads to the Host. It reports whether any were rejected, in which
 // case the core has new effects.
-func (s *Namespace) submitLoadsLocked(shard int, loads []txn.LoadRequest) (again bool) {
-	core := s.shards[shard].core
+func (ns *Namespace) submitLoadsLocked(shard int, loads []txn.LoadRequest) (again bool) {
+	core := ns.shards[shard].core
 	for _, l := range loads {
-		if !s.n.host.Fetch(s, &recordLoad{namespace: s, shard: shard, request: l}) {
-			core.LoadRejected(s.n.Now(), l.ID)
+		if !ns.n.host.Fetch(ns, &recordLoad{namespace: ns, shard: shard, request: l}) {
+			core.LoadRejected(ns.n.Now(), l.ID)
 			again = true
 		}
 	}
@@ -68,24 +68,24 @@ type migrationRead struct {
 	result    migrate.ReadResult
 }
 
-func (l *migrationRead) Partition() int { return int(l.request.Partition) }
+func (m *migrationRead) Partition() int { return int(m.request.Partition) }
 
-func (l *migrationRead) IsBulk() bool { return true }
+func (m *migrationRead) IsBulk() bool { return true }
 
 // Read implements Fetch. It stops when the View changes, because the migration that needed the
 // records has ended.
-func (l *migrationRead) Read() {
-	s := l.namespace
+func (m *migrationRead) Read() {
+	s := m.namespace
 	began := s.n.host.Now()
 	shouldStop := func() bool {
-		return s.CommittedPlan().View.Key != l.view || s.n.host.Now().Sub(began) > maxMigrationReadTime
+		return s.CommittedPlan().View.Key != m.view || s.n.host.Now().Sub(began) > maxMigrationReadTime
 	}
 	if !s.readsFromDevice {
-		l.result = l.request.Load(s.store.Get, shouldStop)
+		m.result = m.request.Load(s.store.Get, shouldStop)
 		return
 	}
 
-	batch := storage.Batch{Digests: l.request.Digests, MaxBytes: wire.MaxRecordBytes, Background: true, ShouldStop: shouldStop}
+	batch := storage.Batch{Digests: m.request.Digests, MaxBytes: wire.MaxRecordBytes, Background: true, ShouldStop: shouldStop}
 	results := s.store.GetBatch(batch)
 
 	// Load requests the records in the order of their digests, which is that of the results.
@@ -94,20 +94,20 @@ func (l *migrationRead) Read() {
 		results = results[1:]
 		return r.Meta, append(dst, r.Body...), r.Found
 	}
-	l.result = l.request.Load(takeNext, func() bool { return len(results) == 0 })
+	m.result = m.request.Load(takeNext, func() bool { return len(results) == 0 })
 }
 
-func (l *migrationRead) Done() {
-	l.namespace.withMigrationCore(func(core *migrate.Core) { core.HandleReadResult(l.namespace.n.host.Now(), l.request.ID, l.result) })
-	l.namespace.n.host.WakeMigration(l.namespace)
+func (m *migrationRead) Done() {
+	m.namespace.withMigrationCore(func(core *migrate.Core) { core.HandleReadResult(m.namespace.n.host.Now(), m.request.ID, m.result) })
+	m.namespace.n.host.WakeMigration(m.namespace)
 }
 
 // submitMigrationReadsLocked submits a migration's reads to the Host. The caller holds the migration lock.
-func (s *Namespace) submitMigrationReadsLocked(reads []*migrate.Read) {
+func (ns *Namespace) submitMigrationReadsLocked(reads []*migrate.Read) {
 	for _, r := range reads {
-		if !s.n.host.Fetch(s, &migrationRead{namespace: s, view: s.CommittedPlan().View.Key, request: r}) {
+		if !ns.n.host.Fetch(ns, &migrationRead{namespace: ns, view: ns.CommittedPlan().View.Key, request: r}) {
 			// The queue is full. An empty result makes the core send nothing and retry the read later.
-			s.migration.core.HandleReadResult(s.n.host.Now(), r.ID, migrate.ReadResult{})
+			ns.migration.core.HandleReadResult(ns.n.host.Now(), r.ID, migrate.ReadResult{})
 		}
 	}
 }

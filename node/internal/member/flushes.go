@@ -24,23 +24,23 @@ const (
 type flushAdapter struct{ *Namespace }
 
 // flushes returns the value for txn.Config.Flushes. With CommitToDevice, every write waits for its flush anyway.
-func (s *Namespace) flushes() txn.Flushes {
-	if !s.store.OnDevices() || s.cfg.CommitToDevice {
+func (ns *Namespace) flushes() txn.Flushes {
+	if !ns.store.OnDevices() || ns.cfg.CommitToDevice {
 		return nil
 	}
-	s.devices.overduePeers.Store(new(map[cluster.NodeID]wire.OverdueBitmap))
-	return flushAdapter{s}
+	ns.devices.overduePeers.Store(new(map[cluster.NodeID]wire.OverdueBitmap))
+	return flushAdapter{ns}
 }
 
-func (s flushAdapter) IsOverdue(now cluster.Instant, pid int) bool {
-	return s.store.UnflushedSince(pid).Add(MaxUnflushedAge) < now
+func (a flushAdapter) IsOverdue(now cluster.Instant, pid int) bool {
+	return a.store.UnflushedSince(pid).Add(MaxUnflushedAge) < now
 }
 
-func (s flushAdapter) IsOverdueOn(n cluster.NodeID, pid int) bool {
-	return (*s.devices.overduePeers.Load())[n].Has(pid)
+func (a flushAdapter) IsOverdueOn(n cluster.NodeID, pid int) bool {
+	return (*a.devices.overduePeers.Load())[n].Has(pid)
 }
 
-func (s flushAdapter) IsFull(pid int) bool { return s.store.Fullness(pid, 0) >= 1 }
+func (a flushAdapter) IsFull(pid int) bool { return a.store.Fullness(pid, 0) >= 1 }
 
 // overdueReplicas returns the value for progress.Report.Overdue.
 func (n *Node) overdueReplicas(now cluster.Instant) (o wire.Overdue) {
@@ -51,12 +51,12 @@ func (n *Node) overdueReplicas(now cluster.Instant) (o wire.Overdue) {
 }
 
 // setOverduePeers publishes the overdue replicas that the other members have reported.
-func (s *Namespace) setOverduePeers(reports map[cluster.NodeID]progress.Report) {
+func (ns *Namespace) setOverduePeers(reports map[cluster.NodeID]progress.Report) {
 	peers := map[cluster.NodeID]wire.OverdueBitmap{}
 	for m, p := range reports {
-		if id, ok := s.idOnPeer(m); ok {
+		if id, ok := ns.idOnPeer(m); ok {
 			peers[m] = p.Overdue.Of(id)
 		}
 	}
-	s.devices.overduePeers.Store(&peers)
+	ns.devices.overduePeers.Store(&peers)
 }

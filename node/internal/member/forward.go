@@ -15,11 +15,11 @@ import (
 
 // forward sends a request to another node. A request is forwarded at most once. If it cannot be
 // sent, the client gets StatusNotMaster and retries, which is safe because nothing was applied.
-func (s *Namespace) forward(to cluster.NodeID, q *txn.Request) {
-	n := s.n
-	space, ok := s.idOnPeer(to)
+func (ns *Namespace) forward(to cluster.NodeID, q *txn.Request) {
+	n := ns.n
+	space, ok := ns.idOnPeer(to)
 	if ok && (q.Kind == wire.KindRedis || q.Kind == wire.KindRedisKeys) {
-		ok = s.peerKnowsRedis(to) // an older release would close the connection
+		ok = ns.peerKnowsRedis(to) // an older release would close the connection
 	}
 
 	// The request is registered before it is sent, because another goroutine may receive the response at once.
@@ -35,7 +35,7 @@ func (s *Namespace) forward(to cluster.NodeID, q *txn.Request) {
 	now := n.host.Now()
 	q.SentMS = uint32(time.Duration(now).Milliseconds()) // the receiver measures queueing against this node's clock
 	q.DeadlineMS = wire.TimeoutMS(q.Deadline.Sub(now))
-	h := wire.Header{Kind: q.Kind, Flags: wire.FlagForwarded, ID: s.nameHashTag | uint64(id)}
+	h := wire.Header{Kind: q.Kind, Flags: wire.FlagForwarded, ID: ns.nameHashTag | uint64(id)}
 	if m := q.From.StageTimes; m != nil && !m.NodeSampledOnly {
 		h.Flags |= wire.FlagStages
 	}
@@ -45,7 +45,7 @@ func (s *Namespace) forward(to cluster.NodeID, q *txn.Request) {
 
 	q.Namespace = space
 	sent := n.host.Send(to, framing.Replication, h, &q.Request)
-	q.Namespace = s.id
+	q.Namespace = ns.id
 	if sent {
 		return
 	}

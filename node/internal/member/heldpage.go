@@ -17,30 +17,30 @@ type heldPage struct {
 }
 
 // holdPage moves the page to a heldPage, which sends it later.
-func (p *scanner) holdPage() {
-	h := &heldPage{page: *p}
-	p.items, p.bodies = nil, nil // the connection's next page must not reuse them
-	if p.reservedBytes == 0 {
+func (s *scanner) holdPage() {
+	h := &heldPage{page: *s}
+	s.items, s.bodies = nil, nil // the connection's next page must not reuse them
+	if s.reservedBytes == 0 {
 		h.page.reservePageBytes()
 	}
-	h.awaited.Store(int32(len(p.unsettled)) + 1)
+	h.awaited.Store(int32(len(s.unsettled)) + 1)
 
 	// A read waits for the record's current write, but not for later ones.
-	for _, d := range p.unsettled {
-		p.namespace.runRequest(&txn.Request{
-			Request:   wire.Request{Namespace: p.namespace.id, Digest: d},
+	for _, d := range s.unsettled {
+		s.namespace.runRequest(&txn.Request{
+			Request:   wire.Request{Namespace: s.namespace.id, Digest: d},
 			Kind:      wire.KindGetHeader,
 			From:      txn.RequestSource{Conn: h},
 			Forwarded: true, // only this node's response says anything about the page
-			Deadline:  p.n.host.Now().Add(p.n.cfg.DefaultTimeout),
+			Deadline:  s.n.host.Now().Add(s.n.cfg.DefaultTimeout),
 		})
 	}
 
-	if p.namespace.votes == nil {
+	if s.namespace.votes == nil {
 		h.release()
 		return
 	}
-	p.namespace.votes.Barrier.WhenConfirmed(p.barrierTerm, 1, p.pageBytes, func(ok bool) {
+	s.namespace.votes.Barrier.WhenConfirmed(s.barrierTerm, 1, s.pageBytes, func(ok bool) {
 		if !ok {
 			h.failure.Store(uint32(wire.StatusNotMaster))
 		}

@@ -13,15 +13,15 @@ import (
 // originSource implements identity.Source. It supplies a namespace's evictions, truncations and roster.
 type originSource struct{ s *Namespace }
 
-func (x originSource) IncludeMarks(o *origin.Origin) {
-	s := x.s
+func (sr originSource) IncludeMarks(o *origin.Origin) {
+	s := sr.s
 	viewplan.IncludeMarks(o, s.Eviction.KnownCutoffs(), s.Truncation.Marks().List())
 	if s.commands.truncations.Len() > 0 {
 		o.TruncatedUpToMS = max(o.TruncatedUpToMS, s.n.Now().WallMS)
 	}
 }
 
-func (x originSource) HasRoster() bool { return x.s.votes != nil && x.s.votes.HasRoster() }
+func (sr originSource) HasRoster() bool { return sr.s.votes != nil && sr.s.votes.HasRoster() }
 
 // NoteRevocation records that an operator has changed the revocation list. It may be called from any
 // goroutine, and does not block.
@@ -55,8 +55,8 @@ func (n *Node) WhyAwaitingCluster() string {
 }
 
 // AwaitsCluster reports whether all partitions are unavailable because this node has not found its cluster.
-func (s *Namespace) AwaitsCluster() bool {
-	c := s.CommittedPlan()
+func (ns *Namespace) AwaitsCluster() bool {
+	c := ns.CommittedPlan()
 	return c != nil && c.AwaitsCluster
 }
 

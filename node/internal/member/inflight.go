@@ -38,17 +38,17 @@ func (n *Node) reserveResponseBytes(conn any, bytes int) {
 
 // reserveRecordBytes reserves the size of the stored record if a request reads it. Node.reply
 // releases the reservation.
-func (s *Namespace) reserveRecordBytes(q *txn.Request) {
+func (ns *Namespace) reserveRecordBytes(q *txn.Request) {
 	if !q.ReplacesRecord() {
-		q.From.ReservedBytes = s.store.BodySize(&q.Digest)
-		s.n.reserveResponseBytes(q.From.Conn, q.From.ReservedBytes)
+		q.From.ReservedBytes = ns.store.BodySize(&q.Digest)
+		ns.n.reserveResponseBytes(q.From.Conn, q.From.ReservedBytes)
 	}
 }
 
 // batchReplySize is the expected size of the response to a batch of gets.
-func (s *Namespace) batchReplySize(digests []record.Digest) (bytes int) {
+func (ns *Namespace) batchReplySize(digests []record.Digest) (bytes int) {
 	for i := 0; i < len(digests) && bytes < maxBatchReplyBytes; i++ {
-		bytes += wire.ReplyHeaderSize + s.store.BodySize(&digests[i])
+		bytes += wire.ReplyHeaderSize + ns.store.BodySize(&digests[i])
 	}
 	return min(bytes, maxBatchReplyBytes)
 }
@@ -92,7 +92,7 @@ func (s *Session) TrimBuffers(limit int) {
 }
 
 // HeldBytes is the memory of the requests and messages in the namespace's transaction cores.
-func (s *Namespace) HeldBytes() (bytes int) {
-	s.eachShard(func(core *txn.Core) { bytes += core.MemoryBytes() })
+func (ns *Namespace) HeldBytes() (bytes int) {
+	ns.eachShard(func(core *txn.Core) { bytes += core.MemoryBytes() })
 	return bytes
 }

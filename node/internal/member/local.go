@@ -61,13 +61,13 @@ func (n *Node) Submit(q *txn.Request) {
 // skipsReadTouch reports whether q is a read-touch (a TTL renewal caused by a read) for a record that, according to
 // the index, needs no renewal yet. Most read-touches are skipped, and then cost neither the shard's lock nor a
 // device read.
-func (s *Namespace) skipsReadTouch(q *txn.Request) bool {
+func (ns *Namespace) skipsReadTouch(q *txn.Request) bool {
 	percent, ok := q.ReadTouch(q.Kind)
-	if !ok || !s.Routes.Serves(q.Digest.Partition()) {
+	if !ok || !ns.Routes.Serves(q.Digest.Partition()) {
 		return false
 	}
-	m, found := s.store.Meta(&q.Digest)
-	_, due := m.Renewed(uint32(s.n.Now().WallMS/1000), percent)
+	m, found := ns.store.Meta(&q.Digest)
+	_, due := m.Renewed(uint32(ns.n.Now().WallMS/1000), percent)
 	return found && !due
 }
 

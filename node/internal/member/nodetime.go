@@ -69,28 +69,28 @@ func (n *Node) finishCompletedMerges() {
 
 // hasFullReplicaUpToView reports whether an AP namespace has a Full replica whose view counter is at most
 // counter.
-func (s *Namespace) hasFullReplicaUpToView(counter uint64) (found bool) {
-	s.WithReplicaStates(func(r *partition.Report) {
+func (ns *Namespace) hasFullReplicaUpToView(counter uint64) (found bool) {
+	ns.WithReplicaStates(func(r *partition.Report) {
 		found = slices.ContainsFunc(r.Replicas[:], func(k lineage.Replica) bool {
 			return k.State == lineage.Full && k.Key.Counter <= counter
 		})
-		for _, o := range s.migration.core.KeptOffline {
+		for _, o := range ns.migration.core.KeptOffline {
 			found = found || o.Replica.Key.Counter <= counter
 		}
 	})
-	return found && s.votes == nil
+	return found && ns.votes == nil
 }
 
 // hasUnmergedReplica reports whether this node has a non-empty, outdated replica of an available partition.
-func (s *Namespace) hasUnmergedReplica() (found bool) {
-	c := s.CommittedPlan()
-	if c == nil || s.votes != nil {
+func (ns *Namespace) hasUnmergedReplica() (found bool) {
+	c := ns.CommittedPlan()
+	if c == nil || ns.votes != nil {
 		return false
 	}
-	s.WithReplicaStates(func(r *partition.Report) {
+	ns.WithReplicaStates(func(r *partition.Report) {
 		for pid, k := range r.Replicas {
 			behind := k.State == lineage.Subset && !k.IsSetAside() || k.State == lineage.Full && k.Key != c.View.Key
-			found = found || behind && c.Plan.Partitions[pid].Available && !s.store.Partition(pid).Empty()
+			found = found || behind && c.Plan.Partitions[pid].Available && !ns.store.Partition(pid).Empty()
 		}
 	})
 	return found

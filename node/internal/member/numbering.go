@@ -23,8 +23,8 @@ import (
 // number is closed.
 
 // idOnPeer returns the Namespace.ID of this namespace on another member of its View.
-func (s *Namespace) idOnPeer(peer cluster.NodeID) (id uint8, ok bool) {
-	c := s.plan.Load()
+func (ns *Namespace) idOnPeer(peer cluster.NodeID) (id uint8, ok bool) {
+	c := ns.plan.Load()
 	if c == nil {
 		return 0, false
 	}
@@ -33,7 +33,7 @@ func (s *Namespace) idOnPeer(peer cluster.NodeID) (id uint8, ok bool) {
 		return 0, false
 	}
 	if planted.Is(planted.NamespaceByPosition) {
-		return s.id, true
+		return ns.id, true
 	}
 	return c.IDs[i], c.IDs[i] != viewplan.NoNamespaceID
 }

@@ -62,24 +62,24 @@ func (o *outbox) flush(send func(migrationMessage)) {
 }
 
 // sendMigrateLocked sends a message of the migration core, or leaves that to unlockMigration.
-func (s *Namespace) sendMigrateLocked(to cluster.NodeID, m *wire.Migrate) {
-	if s.cfg.ParallelMigration {
-		s.migration.outbox.add(to, m)
+func (ns *Namespace) sendMigrateLocked(to cluster.NodeID, m *wire.Migrate) {
+	if ns.cfg.ParallelMigration {
+		ns.migration.outbox.add(to, m)
 	} else {
-		s.sendMigrate(migrationMessage{to, int(m.Partition), m})
+		ns.sendMigrate(migrationMessage{to, int(m.Partition), m})
 	}
 }
 
-func (s *Namespace) sendMigrate(x migrationMessage) {
+func (ns *Namespace) sendMigrate(x migrationMessage) {
 	h := wire.Header{Kind: wire.KindMigrate, Flags: wire.FlagComparesRanges}
-	s.n.host.SendStriped(x.to, framing.Bulk, x.partition, h, x.message)
+	ns.n.host.SendStriped(x.to, framing.Bulk, x.partition, h, x.message)
 }
 
 // unlockMigration releases the migration's lock and sends the messages that were queued under it.
-func (s *Namespace) unlockMigration() {
-	s.migration.mu.Unlock()
-	if s.cfg.ParallelMigration {
-		s.migration.outbox.flush(s.sendMigrate)
+func (ns *Namespace) unlockMigration() {
+	ns.migration.mu.Unlock()
+	if ns.cfg.ParallelMigration {
+		ns.migration.outbox.flush(ns.sendMigrate)
 	}
 }
 
@@ -87,14 +87,14 @@ func (s *Namespace) unlockMigration() {
 // would accept them now. The caller still passes m to the core afterwards. The core has not counted m yet, so it
 // applies m as usual and finds the records already stored. Freezes, commits and drops first wait for
 // migrator.writesOutsideLock, so this function never stores a record after one of them.
-func (s *Namespace) storeRecordsOutsideLock(from cluster.NodeID, m *wire.Migrate) {
-	if !s.cfg.ParallelMigration || m.Step != wire.StepRecords || !s.beginStoring(from, m) {
+func (ns *Namespace) storeRecordsOutsideLock(from cluster.NodeID, m *wire.Migrate) {
+	if !ns.cfg.ParallelMigration || m.Step != wire.StepRecords || !ns.beginStoring(from, m) {
 		return
 	}
-	defer s.migration.writesOutsideLock.Done()
+	defer ns.migration.writesOutsideLock.Done()
 	for i := range m.Records {
 		r := &m.Records[i]
-		if _, _, _, err := (trackingStore{s.store, s}).PutNewer(&r.Digest, r.Meta, r.Body); err != nil {
+		if _, _, _, err := (trackingStore{ns.store, ns}).PutNewer(&r.Digest, r.Meta, r.Body); err != nil {
 			return // the core gets the same error, and handles it
 		}
 	}
@@ -102,12 +102,12 @@ func (s *Namespace) storeRecordsOutsideLock(from cluster.NodeID, m *wire.Migrate
 
 // beginStoring reports whether the migration core would store the records of m. If so, the caller must call
 // migrator.writesOutsideLock.Done after it has stored them.
-func (s *Namespace) beginStoring(from cluster.NodeID, m *wire.Migrate) bool {
-	s.migration.mu.Lock()
-	defer s.migration.mu.Unlock()
-	ok := s.migration.core.WouldStore(from, m)
+func (ns *Namespace) beginStoring(from cluster.NodeID, m *wire.Migrate) bool {
+	ns.migration.mu.Lock()
+	defer ns.migration.mu.Unlock()
+	ok := ns.migration.core.WouldStore(from, m)
 	if ok {
-		s.migration.writesOutsideLock.Add(1)
+		ns.migration.writesOutsideLock.Add(1)
 	}
 	return ok
 }

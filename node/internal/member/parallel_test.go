@@ -21,33 +21,33 @@ type lockWatcher struct {
 	storing      func() // called before a record is stored without the lock
 }
 
-func (e *lockWatcher) isFree() bool {
-	free := e.space.migration.mu.TryLock()
+func (w *lockWatcher) isFree() bool {
+	free := w.space.migration.mu.TryLock()
 	if free {
-		e.space.migration.mu.Unlock()
+		w.space.migration.mu.Unlock()
 	}
 	return free
 }
 
-func (e *lockWatcher) count(copied bool) {
-	if copied && e.isFree() {
-		e.free++
+func (w *lockWatcher) count(copied bool) {
+	if copied && w.isFree() {
+		w.free++
 	} else if copied {
-		e.locked++
+		w.locked++
 	}
 }
 
-func (e *lockWatcher) Get(d *record.Digest, dst []byte) (record.Meta, []byte, bool) {
-	e.count(true)
-	return e.Engine.Get(d, dst)
+func (w *lockWatcher) Get(d *record.Digest, dst []byte) (record.Meta, []byte, bool) {
+	w.count(true)
+	return w.Engine.Get(d, dst)
 }
 
-func (e *lockWatcher) PutNewer(d *record.Digest, m record.Meta, body []byte) (bool, record.Meta, bool, error) {
-	if e.storing != nil && e.isFree() {
-		e.storing()
+func (w *lockWatcher) PutNewer(d *record.Digest, m record.Meta, body []byte) (bool, record.Meta, bool, error) {
+	if w.storing != nil && w.isFree() {
+		w.storing()
 	}
-	applied, old, existed, err := e.Engine.PutNewer(d, m, body)
-	e.count(applied)
+	applied, old, existed, err := w.Engine.PutNewer(d, m, body)
+	w.count(applied)
 	return applied, old, existed, err
 }
 

@@ -58,29 +58,29 @@ func (n *Node) PrefetchRequests(s *Session, inputs [][]byte) {
 }
 
 // prefetch prefetches the state that a request for a record uses, apart from the record itself.
-func (s *Namespace) prefetch(kind wire.Kind, d *record.Digest) {
+func (ns *Namespace) prefetch(kind wire.Kind, d *record.Digest) {
 	if kind != wire.KindReplicate {
-		s.Routes.Prefetch(d)
+		ns.Routes.Prefetch(d)
 	}
 
 	pid := d.Partition()
 	isGet := kind == wire.KindGet || kind == wire.KindGetHeader
-	if isGet && s.Routes.Serves(pid) { // other gets are forwarded by the transaction core
+	if isGet && ns.Routes.Serves(pid) { // other gets are forwarded by the transaction core
 		return
 	}
 
-	part := unsafe.Pointer(s.shards[pid%len(s.shards)].core.PrefetchAddress(pid))
+	part := unsafe.Pointer(ns.shards[pid%len(ns.shards)].core.PrefetchAddress(pid))
 	storage.Prefetch(part)
 	storage.Prefetch(unsafe.Add(part, 64)) // the state spans two cache lines
 	if !isGet {
-		s.store.PrefetchBucketHash(d)
+		ns.store.PrefetchBucketHash(d)
 	}
 }
 
 // prefetchAll prefetches the records of a batch, and the state that their requests use.
-func (s *Namespace) prefetchAll(kind wire.Kind, digests []record.Digest) {
+func (ns *Namespace) prefetchAll(kind wire.Kind, digests []record.Digest) {
 	for i := range digests {
-		s.prefetch(kind, &digests[i])
+		ns.prefetch(kind, &digests[i])
 	}
-	s.store.PrefetchRecords(digests)
+	ns.store.PrefetchRecords(digests)
 }

@@ -17,22 +17,22 @@ type joinHistory struct {
 }
 
 // recordView updates the history for a committed View. self is this node's index in the View.
-func (a *joinHistory) recordView(m *viewplan.Cluster, self int) {
+func (h *joinHistory) recordView(m *viewplan.Cluster, self int) {
 	for _, c := range m.Namespaces {
 		if len(m.Members) > 1 || c.Policy.ReviveRequested {
-			a.isSeparated.Store(false)
+			h.isSeparated.Store(false)
 		}
 	}
 
-	if len(m.Members) == 1 || a.sharedViewWithPeers.Load() {
+	if len(m.Members) == 1 || h.sharedViewWithPeers.Load() {
 		return
 	}
 	for i := range m.Members {
 		if i != self && m.Members[i].HasCommittedView {
-			a.joinedRunningCluster.Store(true)
+			h.joinedRunningCluster.Store(true)
 		}
 	}
-	a.sharedViewWithPeers.Store(true)
+	h.sharedViewWithPeers.Store(true)
 }
 
 // HasMetPeers reports whether this process has been in a View with other members.
@@ -83,9 +83,9 @@ func (n *Node) WhyNoRecords() string {
 }
 
 // servesRecords reports whether any available partition of the namespace is known to hold records.
-func (s *Namespace) servesRecords(c *viewplan.Namespace) bool {
+func (ns *Namespace) servesRecords(c *viewplan.Namespace) bool {
 	for pid := range c.Plan.Partitions {
-		if p := &c.Plan.Partitions[pid]; p.Available && (!p.StartsEmpty || !s.store.Partition(pid).Empty()) {
+		if p := &c.Plan.Partitions[pid]; p.Available && (!p.StartsEmpty || !ns.store.Partition(pid).Empty()) {
 			return true
 		}
 	}

@@ -23,15 +23,15 @@ type optimisticRead struct {
 }
 
 // beginRead starts a read if this node serves the partition. The caller then reads the record.
-func (s *Namespace) beginRead(d *record.Digest) (r optimisticRead, serves bool) {
-	r.namespace = s
-	r.ticket, serves = s.Routes.BeginMasterRead(d.Partition())
-	return r, serves && !(planted.Is(planted.LeaseBeforeRead) && s.leaseExpired())
+func (ns *Namespace) beginRead(d *record.Digest) (r optimisticRead, serves bool) {
+	r.namespace = ns
+	r.ticket, serves = ns.Routes.BeginMasterRead(d.Partition())
+	return r, serves && !(planted.Is(planted.LeaseBeforeRead) && ns.leaseExpired())
 }
 
 // isReadValid reports whether the result of a read may be returned at now.
-func (s *Namespace) isReadValid(r *optimisticRead, d *record.Digest, now txn.ClockReading) bool {
-	return (now.Mono < now.LeaseExpiry || planted.Is(planted.LeaseBeforeRead)) && r.ticket.Valid() && s.Routes.IsReplicated(d)
+func (ns *Namespace) isReadValid(r *optimisticRead, d *record.Digest, now txn.ClockReading) bool {
+	return (now.Mono < now.LeaseExpiry || planted.Is(planted.LeaseBeforeRead)) && r.ticket.Valid() && ns.Routes.IsReplicated(d)
 }
 
 // noteUse reports to the eviction policy that a client has used the record d, which the read has returned.
@@ -61,27 +61,27 @@ func (r *optimisticRead) reply(now txn.ClockReading, withBins bool) wire.Reply {
 
 // expiryTimeMS returns the time against which a read checks expiry. It is zero in a strong-consistency namespace,
 // where an expired record exists until its master has deleted it.
-func (s *Namespace) expiryTimeMS(wallMS int64) int64 {
-	if s.votes != nil && !planted.Is(planted.ExpiredByOwnClock) {
+func (ns *Namespace) expiryTimeMS(wallMS int64) int64 {
+	if ns.votes != nil && !planted.Is(planted.ExpiredByOwnClock) {
 		return 0
 	}
 	return wallMS
 }
 
 // runRequest runs a single-record request whose deadline is set.
-func (s *Namespace) runRequest(q *txn.Request) {
+func (ns *Namespace) runRequest(q *txn.Request) {
 	if q.Kind == wire.KindRedisKeys {
-		s.queryKeys(q)
+		ns.queryKeys(q)
 		return
 	}
-	s.withPartitionCore(q.Digest.Partition(), func(core *txn.Core) { core.HandleRequest(s.n.Now(), q) })
+	ns.withPartitionCore(q.Digest.Partition(), func(core *txn.Core) { core.HandleRequest(ns.n.Now(), q) })
 }
 
 // deleteVersion deletes a record if it still has the given version. A nonzero backdate is the stamp for the
 // tombstone (see txn.Request.BackdatedStamp). The reply goes to caller.
-func (s *Namespace) deleteVersion(v record.DigestVersion, backdate hlc.Stamp, caller framing.LocalCaller, deadline cluster.Instant) {
-	s.runRequest(&txn.Request{
-		Request:         wire.Request{Namespace: s.id, Digest: v.Digest},
+func (ns *Namespace) deleteVersion(v record.DigestVersion, backdate hlc.Stamp, caller framing.LocalCaller, deadline cluster.Instant) {
+	ns.runRequest(&txn.Request{
+		Request:         wire.Request{Namespace: ns.id, Digest: v.Digest},
 		ExpectedVersion: v.Version,
 		BackdatedStamp:  backdate,
 		Kind:            wire.KindDelete,

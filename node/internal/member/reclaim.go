@@ -23,77 +23,77 @@ import (
 const TombstoneHorizon = partition.MaxAbsence + retention.ClockMargin
 
 // initReclaimers creates the namespace's Reaper and Evictor.
-func (s *Namespace) initReclaimers() {
-	s.Reaper = reclaim.NewReaper(reclaim.Config{
-		Self:       s.n.id,
-		Name:       s.cfg.Name,
-		Strong:     s.cfg.VotesDir != nil,
-		Store:      s.store,
-		Routes:     &s.Routes,
-		Provenance: &s.provenance,
-		Clock:      s.n.Clock,
-		Host:       s.n.host,
-		Node:       s.n,
-		Namespace:  reclaimAdapter{s},
+func (ns *Namespace) initReclaimers() {
+	ns.Reaper = reclaim.NewReaper(reclaim.Config{
+		Self:       ns.n.id,
+		Name:       ns.cfg.Name,
+		Strong:     ns.cfg.VotesDir != nil,
+		Store:      ns.store,
+		Routes:     &ns.Routes,
+		Provenance: &ns.provenance,
+		Clock:      ns.n.Clock,
+		Host:       ns.n.host,
+		Node:       ns.n,
+		Namespace:  reclaimAdapter{ns},
 	})
-	s.Eviction = reclaim.NewEvictor(s.Reaper, reclaimAdapter{s})
-	s.Eviction.SetThreshold(s.cfg.EvictUsedPct)
+	ns.Eviction = reclaim.NewEvictor(ns.Reaper, reclaimAdapter{ns})
+	ns.Eviction.SetThreshold(ns.cfg.EvictUsedPct)
 }
 
 // reclaimAdapter adapts a Namespace to reclaim.Namespace and reclaim.Replicas.
 type reclaimAdapter struct{ *Namespace }
 
-func (s reclaimAdapter) HasDeclinedReplicas() bool { return s.repairs.hasDeclinedReplicas.Load() }
+func (r reclaimAdapter) HasDeclinedReplicas() bool { return r.repairs.hasDeclinedReplicas.Load() }
 
-func (s reclaimAdapter) IsXDRLinked() bool { return s.hasXDRLinks() }
+func (r reclaimAdapter) IsXDRLinked() bool { return r.hasXDRLinks() }
 
-func (s reclaimAdapter) Backdate(at hlc.Stamp) hlc.Stamp { return s.backdatedStamp(at) }
+func (r reclaimAdapter) Backdate(at hlc.Stamp) hlc.Stamp { return r.backdatedStamp(at) }
 
-func (s reclaimAdapter) ExpiryTimeMS(wallMS int64) int64 { return s.expiryTimeMS(wallMS) }
+func (r reclaimAdapter) ExpiryTimeMS(wallMS int64) int64 { return r.expiryTimeMS(wallMS) }
 
-func (s reclaimAdapter) Delete(v record.DigestVersion, backdate hlc.Stamp, caller framing.LocalCaller, deadline cluster.Instant) {
-	s.deleteVersion(v, backdate, caller, deadline)
+func (r reclaimAdapter) Delete(v record.DigestVersion, backdate hlc.Stamp, caller framing.LocalCaller, deadline cluster.Instant) {
+	r.deleteVersion(v, backdate, caller, deadline)
 }
 
-func (s reclaimAdapter) Renew(d record.Digest, caller framing.LocalCaller, deadline cluster.Instant) {
+func (r reclaimAdapter) Renew(d record.Digest, caller framing.LocalCaller, deadline cluster.Instant) {
 	q := txn.Request{Kind: wire.KindTouch, From: txn.RequestSource{Conn: caller}, Deadline: deadline}
-	q.Namespace, q.Digest = s.id, d
+	q.Namespace, q.Digest = r.id, d
 	q.SetRenewal()
-	s.runRequest(&q)
+	r.runRequest(&q)
 }
 
 // KeepsTombstones reports whether a partition must keep its tombstones whatever their age. It must while a replica
 // that may have missed the deletes is being merged, or would be merged if its node returned. A replica that is set
 // aside also keeps its tombstones, for a later merge.
-func (s reclaimAdapter) KeepsTombstones(pid int) bool {
-	a, c := s.n.absences, s.CommittedPlan()
+func (r reclaimAdapter) KeepsTombstones(pid int) bool {
+	a, c := r.n.absences, r.CommittedPlan()
 	if c == nil || a.InGracePeriod() {
 		return true
 	}
 	part := &c.Plan.Partitions[pid]
-	setAside := len(part.SetAside) > 0 && slices.Contains(part.SetAside, uint16(c.View.Index(s.n.id)))
+	setAside := len(part.SetAside) > 0 && slices.Contains(part.SetAside, uint16(c.View.Index(r.n.id)))
 	return setAside || a.Merging() && len(part.Duplicates) > 0
 }
 
 // Deliveries returns the delivery progress of the namespace's XDR links, or nil if it has no links.
-func (s reclaimAdapter) Deliveries() *xdr.Deliveries {
-	if !s.hasXDRLinks() || planted.Is(planted.LinkExpiryForgotten) {
+func (r reclaimAdapter) Deliveries() *xdr.Deliveries {
+	if !r.hasXDRLinks() || planted.Is(planted.LinkExpiryForgotten) {
 		return nil
 	}
-	d := &xdr.Deliveries{DeliveredUntilMS: s.n.Progress.XDRDeliveredUntilMS()}
-	if len(s.shippers) == 0 {
-		d.DeliveredUntilMS = s.n.Now().WallMS
+	d := &xdr.Deliveries{DeliveredUntilMS: r.n.Progress.XDRDeliveredUntilMS()}
+	if len(r.shippers) == 0 {
+		d.DeliveredUntilMS = r.n.Now().WallMS
 	}
 	var targets []uint8
-	for _, x := range s.shippers {
+	for _, x := range r.shippers {
 		if to := x.Destination(); to.Accepts {
 			targets = append(targets, to.ClusterNumber)
 		} else if to.HasNamespace { // the destination cluster may accept the namespace later
 			d.DeliveredUntilMS = 0
 		}
 	}
-	for _, a := range s.n.cfg.XDRAcceptRules {
-		if a.includesNamespace(s.cfg.Name) && !slices.Contains(targets, a.Cluster) {
+	for _, a := range r.n.cfg.XDRAcceptRules {
+		if a.includesNamespace(r.cfg.Name) && !slices.Contains(targets, a.Cluster) {
 			d.OneWaySources = append(d.OneWaySources, a.Cluster)
 		}
 	}

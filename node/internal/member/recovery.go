@@ -16,12 +16,12 @@ import (
 
 // loadReplicaStates restores the replica states that the previous process stored, and reconciles them with the records
 // that the engine has found.
-func (s *Namespace) loadReplicaStates() error {
-	if s.cfg.Dir == nil {
+func (ns *Namespace) loadReplicaStates() error {
+	if ns.cfg.Dir == nil {
 		return nil
 	}
-	rec := s.store.Recovery()
-	stored, err := s.readReplicaStates()
+	rec := ns.store.Recovery()
+	stored, err := ns.readReplicaStates()
 	if err != nil {
 		return err
 	}
@@ -29,47 +29,47 @@ func (s *Namespace) loadReplicaStates() error {
 	clean := stored.Shutdown == statefile.Clean && rec.Clean
 	r := stored.Online
 	for pid := range r.Replicas {
-		r.Replicas[pid], r.Lineages[pid] = s.recoveredReplica(stored, pid, clean)
+		r.Replicas[pid], r.Lineages[pid] = ns.recoveredReplica(stored, pid, clean)
 	}
-	s.demoteSuspectReplicas(r, rec)
-	s.migration.core.LoadReplicaStates(r)
-	s.files.recoverable = statefile.Replicas{Shutdown: statefile.Clean, Online: r} // Clean, as r already reflects a crash
-	if rec.Fresh && !s.files.hadStateFile {
+	ns.demoteSuspectReplicas(r, rec)
+	ns.migration.core.LoadReplicaStates(r)
+	ns.files.recoverable = statefile.Replicas{Shutdown: statefile.Clean, Online: r} // Clean, as r already reflects a crash
+	if rec.Fresh && !ns.files.hadStateFile {
 		return nil
 	}
 
-	s.takeLostReplicasOffline(rec)
-	if s.cfg.RF > 1 { // request a comparison, which replicas that were shut down together would otherwise skip
+	ns.takeLostReplicasOffline(rec)
+	if ns.cfg.RF > 1 { // request a comparison, which replicas that were shut down together would otherwise skip
 		for _, pid := range rec.PartitionsToRepair {
-			s.repairs.divergence.AddMissedWrites([]txn.MissedWrite{{Partition: pid}})
+			ns.repairs.divergence.AddMissedWrites([]txn.MissedWrite{{Partition: pid}})
 		}
 	}
 
-	s.files.previousProcessCrashed = !clean
-	s.Reaper.NoteTTLOrTombstone() // the recovered records have not been checked for expiry times
+	ns.files.previousProcessCrashed = !clean
+	ns.Reaper.NoteTTLOrTombstone() // the recovered records have not been checked for expiry times
 	if rec.IndexErr != nil {
-		s.n.log.Warn("the devices were scanned, because the saved index is unusable", "namespace", s.cfg.Name, "err", rec.IndexErr)
+		ns.n.log.Warn("the devices were scanned, because the saved index is unusable", "namespace", ns.cfg.Name, "err", rec.IndexErr)
 	}
-	s.n.log.Info("records found on devices", "namespace", s.cfg.Name, "records", s.store.Stats().Records,
+	ns.n.log.Info("records found on devices", "namespace", ns.cfg.Name, "records", ns.store.Stats().Records,
 		"clean", rec.Clean, "warm", rec.WarmStart, "torn", rec.TornRegions, "corrupt", rec.CorruptRegions, "lost_partitions", len(rec.LostPartitions))
 	return nil
 }
 
 // readReplicaStates reads the replica state file and the files that go with it.
-func (s *Namespace) readReplicaStates() (statefile.Replicas, error) {
-	stored, err := statefile.ReadReplicas(s.cfg.Dir, s.cfg.Name)
+func (ns *Namespace) readReplicaStates() (statefile.Replicas, error) {
+	stored, err := statefile.ReadReplicas(ns.cfg.Dir, ns.cfg.Name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return statefile.Replicas{Online: s.unknownReplicaStates()}, nil
+		return statefile.Replicas{Online: ns.unknownReplicaStates()}, nil
 	}
-	if err = errors.Join(err, s.loadSuccessors()); err != nil {
+	if err = errors.Join(err, ns.loadSuccessors()); err != nil {
 		return stored, err
 	}
-	s.files.hadStateFile = true
-	err = s.provenance.Load(s.cfg.Dir, s.cfg.Name, stored.Online)
+	ns.files.hadStateFile = true
+	err = ns.provenance.Load(ns.cfg.Dir, ns.cfg.Name, stored.Online)
 
 	// The states describe other devices if the engine's own state file was removed. An empty replica that claimed to
 	// be Full could supersede the real ones.
-	if s.store.Recovery().Fresh {
+	if ns.store.Recovery().Fresh {
 		stored = statefile.Replicas{Online: &partition.Report{EstablishedViews: stored.Online.EstablishedViews}}
 	}
 	return stored, err
@@ -77,50 +77,50 @@ func (s *Namespace) readReplicaStates() (statefile.Replicas, error) {
 
 // unknownReplicaStates returns the states for devices without a replica state file. Their records may be the last copy,
 // and may be of any age, so they count as Subsets of the earliest view.
-func (s *Namespace) unknownReplicaStates() *partition.Report {
+func (ns *Namespace) unknownReplicaStates() *partition.Report {
 	r := new(partition.Report)
-	key := lineage.RecoveredKey(cluster.ViewKey{Counter: 1}, s.n.id, s.n.cfg.Inc)
+	key := lineage.RecoveredKey(cluster.ViewKey{Counter: 1}, ns.n.id, ns.n.cfg.Inc)
 	for pid := range r.Replicas {
-		if !s.store.Partition(pid).Empty() {
+		if !ns.store.Partition(pid).Empty() {
 			r.Replicas[pid] = lineage.Replica{State: lineage.Subset, Key: key}
 		}
 	}
 
-	if s.store.Stats().Records > 0 {
-		s.n.log.Warn("the replica state file (.copies) is missing, so the replicas count as incomplete", "namespace", s.cfg.Name)
+	if ns.store.Stats().Records > 0 {
+		ns.n.log.Warn("the replica state file (.copies) is missing, so the replicas count as incomplete", "namespace", ns.cfg.Name)
 	}
 	return r
 }
 
 // recoveredReplica returns the state and lineage with which a stored replica returns. clean means that its device was
 // closed properly.
-func (s *Namespace) recoveredReplica(stored statefile.Replicas, pid int, clean bool) (lineage.Replica, lineage.Views) {
+func (ns *Namespace) recoveredReplica(stored statefile.Replicas, pid int, clean bool) (lineage.Replica, lineage.Views) {
 	if r := stored.Offline; r != nil && r.Replicas[pid].State != lineage.None {
 		return r.Replicas[pid], r.Lineages[pid]
 	}
 
 	// With strong consistency, only acknowledged writes matter. A process replaces Clean in the file before it
 	// acknowledges any, so a start that failed has lost none.
-	synced := stored.Shutdown == statefile.Running && s.cfg.CommitToDevice
-	hasAcknowledged := s.votes != nil && (synced || stored.Shutdown == statefile.Clean)
+	synced := stored.Shutdown == statefile.Running && ns.cfg.CommitToDevice
+	hasAcknowledged := ns.votes != nil && (synced || stored.Shutdown == statefile.Clean)
 
 	k := stored.Online.Replicas[pid]
 	if k.State == lineage.Full && !clean && !hasAcknowledged {
-		k.Key = lineage.RecoveredKey(k.Key, s.n.id, s.n.cfg.Inc)
+		k.Key = lineage.RecoveredKey(k.Key, ns.n.id, ns.n.cfg.Inc)
 	}
 	return k, stored.Online.Lineages[pid]
 }
 
 // demoteSuspectReplicas handles the Full replicas on devices with corruption that cannot be traced to particular records.
-func (s *Namespace) demoteSuspectReplicas(r *partition.Report, rec storage.Recovery) {
-	if rec.CorruptRegions == 0 || s.cfg.RF == 1 {
+func (ns *Namespace) demoteSuspectReplicas(r *partition.Report, rec storage.Recovery) {
+	if rec.CorruptRegions == 0 || ns.cfg.RF == 1 {
 		return
 	}
 	for _, pid := range rec.SuspectPartitions {
 		switch {
-		case r.Replicas[pid].State != lineage.Full || s.store.Access(pid) != storage.Online:
+		case r.Replicas[pid].State != lineage.Full || ns.store.Access(pid) != storage.Online:
 		case rec.CorruptRegions == rec.MaybeTornRegions:
-			s.files.maybeTornPartitions = append(s.files.maybeTornPartitions, pid)
+			ns.files.maybeTornPartitions = append(ns.files.maybeTornPartitions, pid)
 		default:
 			r.Replicas[pid].State = lineage.Subset
 		}
@@ -128,22 +128,22 @@ func (s *Namespace) demoteSuspectReplicas(r *partition.Report, rec storage.Recov
 }
 
 // takeLostReplicasOffline keeps the replicas of missing devices, and drops the records that belong to no replica.
-func (s *Namespace) takeLostReplicasOffline(rec storage.Recovery) {
-	core := s.migration.core
+func (ns *Namespace) takeLostReplicasOffline(rec storage.Recovery) {
+	core := ns.migration.core
 	for _, pid := range rec.LostPartitions {
 		core.TakeOffline(pid, migrate.OfflineReplica{})
 	}
 	for pid, k := range &core.ReplicaStates().Replicas {
 		if k.State == lineage.None {
-			s.dropPartitionRecords(pid)
+			ns.dropPartitionRecords(pid)
 		}
 	}
 
 	if count := core.Progress().Offline; count > 0 {
-		s.devices.mayHaveOffline = true
-		s.origin.TrackVersion(&record.Meta{Expiry: 1}) // the records may be of any age, and no other cluster may replace them
-		s.n.log.Warn("a device that held replicas is missing or empty: other nodes refill what they have; "+
+		ns.devices.mayHaveOffline = true
+		ns.origin.TrackVersion(&record.Meta{Expiry: 1}) // the records may be of any age, and no other cluster may replace them
+		ns.n.log.Warn("a device that held replicas is missing or empty: other nodes refill what they have; "+
 			"unless you have replaced the device, check its path and mount, and restart this node",
-			"namespace", s.cfg.Name, "partitions", count)
+			"namespace", ns.cfg.Name, "partitions", count)
 	}
 }

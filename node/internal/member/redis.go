@@ -32,58 +32,58 @@ func (n *Node) AnnounceRedis(namespace, addr string) {
 }
 
 // peerKnowsRedis reports whether a member's release understands the requests of the Redis gateway.
-func (s *Namespace) peerKnowsRedis(id cluster.NodeID) bool {
-	plan := s.CommittedPlan()
+func (ns *Namespace) peerKnowsRedis(id cluster.NodeID) bool {
+	plan := ns.CommittedPlan()
 	i := plan.View.Index(id)
 	return i >= 0 && plan.Settings[i].KnowsRedis
 }
 
 // Prefetch loads the state that requests for some records will use into the processor's caches.
-func (s *Namespace) Prefetch(kind wire.Kind, digests []record.Digest) {
+func (ns *Namespace) Prefetch(kind wire.Kind, digests []record.Digest) {
 	if len(digests) >= minPrefetchRequests {
-		s.prefetchAll(kind, digests)
+		ns.prefetchAll(kind, digests)
 	}
 }
 
 // queryKeys serves or forwards a wire.KindRedisKeys. It reads no device.
-func (s *Namespace) queryKeys(q *txn.Request) {
+func (ns *Namespace) queryKeys(q *txn.Request) {
 	var query wire.KeyQuery
 	if query.Parse(q.Body) != nil {
-		s.n.reply(q.From, &wire.Reply{Status: wire.StatusBadRequest})
+		ns.n.reply(q.From, &wire.Reply{Status: wire.StatusBadRequest})
 		return
 	}
 
 	pid := q.Digest.Partition()
-	if ticket, serves := s.Routes.BeginMasterRead(pid); serves {
-		page := s.readKeyPage(pid, query)
-		if ticket.Valid() && !s.leaseExpired() {
-			s.n.reply(q.From, &wire.Reply{Bins: page.Append(nil)})
+	if ticket, serves := ns.Routes.BeginMasterRead(pid); serves {
+		page := ns.readKeyPage(pid, query)
+		if ticket.Valid() && !ns.leaseExpired() {
+			ns.n.reply(q.From, &wire.Reply{Bins: page.Append(nil)})
 			return
 		}
 	}
 
-	if master := s.MasterOf(pid); master != 0 && master != s.n.id && !q.Forwarded {
-		s.forward(master, q)
+	if master := ns.MasterOf(pid); master != 0 && master != ns.n.id && !q.Forwarded {
+		ns.forward(master, q)
 	} else {
-		s.n.reply(q.From, &wire.Reply{Status: wire.StatusNotMaster})
+		ns.n.reply(q.From, &wire.Reply{Status: wire.StatusNotMaster})
 	}
 }
 
 // MasterOf returns the acting master of a partition, or zero. During a View change, it may be wrong.
-func (s *Namespace) MasterOf(pid int) cluster.NodeID {
-	plan := s.CommittedPlan()
-	i, ok := s.Routes.Master(pid)
+func (ns *Namespace) MasterOf(pid int) cluster.NodeID {
+	plan := ns.CommittedPlan()
+	i, ok := ns.Routes.Master(pid)
 	if plan == nil || !ok || int(i) >= len(plan.View.Members) {
 		return 0
 	}
 	return plan.View.Members[i].Node
 }
 
-func (s *Namespace) readKeyPage(pid int, q wire.KeyQuery) (page wire.KeyPage) {
-	second := uint32(s.n.Now().WallMS / 1000)
+func (ns *Namespace) readKeyPage(pid int, q wire.KeyQuery) (page wire.KeyPage) {
+	second := uint32(ns.n.Now().WallMS / 1000)
 	var cut uint32 // the place of the first key that does not fit
 	visit := func(d *record.Digest, m *record.Meta) {
-		if database, ok := s.databaseOf(d, m, second); !ok || database != q.Database || cut != 0 {
+		if database, ok := ns.databaseOf(d, m, second); !ok || database != q.Database || cut != 0 {
 			return
 		}
 
@@ -100,7 +100,7 @@ func (s *Namespace) readKeyPage(pid int, q wire.KeyQuery) (page wire.KeyPage) {
 
 	page.Next = q.Cursor
 	for range maxBatchesPerQuery {
-		next, done := s.store.ScanMeta(pid, storage.Cursor(page.Next), keysPerBatch, visit)
+		next, done := ns.store.ScanMeta(pid, storage.Cursor(page.Next), keysPerBatch, visit)
 		if done || cut != 0 {
 			page.Next = cut
 			break
@@ -111,24 +111,24 @@ func (s *Namespace) readKeyPage(pid int, q wire.KeyQuery) (page wire.KeyPage) {
 }
 
 // databaseOf returns the database of an index entry, if the entry is a Redis key that exists at that Unix second.
-func (s *Namespace) databaseOf(d *record.Digest, m *record.Meta, second uint32) (database uint8, ok bool) {
+func (ns *Namespace) databaseOf(d *record.Digest, m *record.Meta, second uint32) (database uint8, ok bool) {
 	database, ok = d.RedisDatabase()
-	return database, ok && m.Live(second) && !s.Truncation.Truncated(m.Version, emptyRedisRecords[database])
+	return database, ok && m.Live(second) && !ns.Truncation.Truncated(m.Version, emptyRedisRecords[database])
 }
 
 // RedisKeyspace estimates the keys of each database that this node masters, and those among them that have a TTL. The
 // result is exact while no partition has more than sampledKeys entries.
-func (s *Namespace) RedisKeyspace() (keys, expiring [record.RedisDatabases]float64) {
-	second := uint32(s.n.Now().WallMS / 1000)
+func (ns *Namespace) RedisKeyspace() (keys, expiring [record.RedisDatabases]float64) {
+	second := uint32(ns.n.Now().WallMS / 1000)
 	for pid := range cluster.Partitions {
-		stats := s.store.Partition(pid)
-		if stats.Records == 0 || s.MasterOf(pid) != s.n.id {
+		stats := ns.store.Partition(pid)
+		if stats.Records == 0 || ns.MasterOf(pid) != ns.n.id {
 			continue
 		}
 
 		weight := max(1, float64(stats.Records+stats.Tombstones)/sampledKeys)
-		s.store.ScanMeta(pid, 0, sampledKeys, func(d *record.Digest, m *record.Meta) {
-			if database, ok := s.databaseOf(d, m, second); ok {
+		ns.store.ScanMeta(pid, 0, sampledKeys, func(d *record.Digest, m *record.Meta) {
+			if database, ok := ns.databaseOf(d, m, second); ok {
 				keys[database] += weight
 				if m.Expiry != 0 {
 					expiring[database] += weight
@@ -149,14 +149,14 @@ type RedisSkew struct {
 
 // LargestRedisPartition reads each partition's counters, and a few index entries of the largest. ok is false unless
 // most of those are Redis keys.
-func (s *Namespace) LargestRedisPartition() (skew RedisSkew, ok bool) {
+func (ns *Namespace) LargestRedisPartition() (skew RedisSkew, ok bool) {
 	largest := 0
 	for pid := range cluster.Partitions {
-		if s.MasterOf(pid) != s.n.id {
+		if ns.MasterOf(pid) != ns.n.id {
 			continue
 		}
 
-		records := s.store.Partition(pid).Records
+		records := ns.store.Partition(pid).Records
 		skew.Partitions++
 		skew.TotalRecords += records
 		if records > skew.Records {
@@ -164,10 +164,10 @@ func (s *Namespace) LargestRedisPartition() (skew RedisSkew, ok bool) {
 		}
 	}
 
-	second := uint32(s.n.Now().WallMS / 1000)
+	second := uint32(ns.n.Now().WallMS / 1000)
 	keys, others := 0, 0
-	s.store.ScanMeta(largest, 0, keysPerBatch, func(d *record.Digest, m *record.Meta) {
-		if _, isKey := s.databaseOf(d, m, second); isKey {
+	ns.store.ScanMeta(largest, 0, keysPerBatch, func(d *record.Digest, m *record.Meta) {
+		if _, isKey := ns.databaseOf(d, m, second); isKey {
 			skew.Sample = *d
 			keys++
 		} else if m.Live(second) {

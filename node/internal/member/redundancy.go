@@ -49,16 +49,16 @@ func (n *Node) Copies() copies.Answer {
 }
 
 // describeReplicas returns the facts about this node's replicas of the namespace.
-func (s *Namespace) describeReplicas() copies.Namespace {
-	d := copies.Namespace{Name: s.cfg.Name, Plan: s.CommittedPlan(), WithoutDevice: s.IsWithoutDevice(), Awaited: s.AwaitedNodes()}
-	if s.votes != nil && d.Plan != nil {
-		d.VoteNeeded = s.votes.WhyVoteNeeded()
+func (ns *Namespace) describeReplicas() copies.Namespace {
+	d := copies.Namespace{Name: ns.cfg.Name, Plan: ns.CommittedPlan(), WithoutDevice: ns.IsWithoutDevice(), Awaited: ns.AwaitedNodes()}
+	if ns.votes != nil && d.Plan != nil {
+		d.VoteNeeded = ns.votes.WhyVoteNeeded()
 	}
 
-	stored := s.membersThatStored(d.Plan)
-	s.WithReplicaStates(func(r *partition.Report) {
-		d.Unavailable = s.migration.core.Progress().Unavailable
-		d.Stalled = s.migration.core.CountIrreplaceable(stored)
+	stored := ns.membersThatStored(d.Plan)
+	ns.WithReplicaStates(func(r *partition.Report) {
+		d.Unavailable = ns.migration.core.Progress().Unavailable
+		d.Stalled = ns.migration.core.CountIrreplaceable(stored)
 		for _, k := range &r.Replicas {
 			if k.State != lineage.None {
 				d.Working++

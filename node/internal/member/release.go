@@ -80,20 +80,20 @@ func (n *Node) finishTombstoneRelease() {
 
 // awaitsStoredView reports whether an AP namespace has a member that may not have stored the current view yet, and
 // so could restart in an earlier one after a crash.
-func (s *Namespace) awaitsStoredView() (awaits bool) {
-	s.WithReplicaStates(func(*partition.Report) { awaits = s.votes == nil && !s.migration.core.IsEstablished() })
+func (ns *Namespace) awaitsStoredView() (awaits bool) {
+	ns.WithReplicaStates(func(*partition.Report) { awaits = ns.votes == nil && !ns.migration.core.IsEstablished() })
 	return awaits
 }
 
 // marksReplaceTombstones reports whether truncated records may be removed without tombstones, because the
 // truncation marks suffice. They do not suffice with XDR, because a remote cluster learns of a truncation only
 // through deletes. Nor do they while a member runs an older release, whose replicas wait for the master's deletes.
-func (s *Namespace) marksReplaceTombstones() bool {
-	return s.n.cfg.ClusterNumber == 0 && s.n.absences.TombstoneReleases().Supported
+func (ns *Namespace) marksReplaceTombstones() bool {
+	return ns.n.cfg.ClusterNumber == 0 && ns.n.absences.TombstoneReleases().Supported
 }
 
 // IsTombstoneReleased reports whether no replica needs a tombstone of the version v, because a view has released it or a
 // truncation of the namespace covers it. It implements reclaim.Namespace.
-func (s *Namespace) IsTombstoneReleased(v record.Version) bool {
-	return uint64(v.Regime) < s.n.TombstoneReleaseView() || s.marksReplaceTombstones() && s.Truncation.Truncated(v, nil)
+func (ns *Namespace) IsTombstoneReleased(v record.Version) bool {
+	return uint64(v.Regime) < ns.n.TombstoneReleaseView() || ns.marksReplaceTombstones() && ns.Truncation.Truncated(v, nil)
 }

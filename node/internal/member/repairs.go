@@ -27,11 +27,11 @@ type repairState struct {
 // ReportCorruptRecord reports that a record of a partition is corrupt. In the next View the replicas are
 // compared, and this node gets the record from another. If no node has it, the record is
 // unavailable everywhere until it is rewritten; see record.Version.Damaged.
-func (s *Namespace) ReportCorruptRecord(pid int) {
+func (ns *Namespace) ReportCorruptRecord(pid int) {
 	// Without a second replica there is nothing to compare. A replica whose node returns later is compared anyway.
-	if c := s.CommittedPlan(); c != nil && len(c.Plan.Partitions[pid].WriteSet) > 1 {
+	if c := ns.CommittedPlan(); c != nil && len(c.Plan.Partitions[pid].WriteSet) > 1 {
 		// The entry names no node, so the comparison does not wait for free space.
-		s.repairs.divergence.AddMissedWrites([]txn.MissedWrite{{Partition: pid}})
+		ns.repairs.divergence.AddMissedWrites([]txn.MissedWrite{{Partition: pid}})
 	}
 }
 
@@ -61,10 +61,10 @@ func (n *Node) requestViewForRepairs(now cluster.Instant) {
 }
 
 // WantsComparison reports whether a new View is needed to compare replicas that may have diverged.
-func (s *Namespace) WantsComparison() bool {
-	c := s.CommittedPlan()
-	return c != nil && s.repairs.divergence.WantsComparison(c.View, s.n.id, s.rejectsWrites)
+func (ns *Namespace) WantsComparison() bool {
+	c := ns.CommittedPlan()
+	return c != nil && ns.repairs.divergence.WantsComparison(c.View, ns.n.id, ns.rejectsWrites)
 }
 
 // rejectsWrites reports whether this node rejects the namespace's writes. It still accepts deletes.
-func (s *Namespace) rejectsWrites() bool { return s.store.Stats().StopWrites }
+func (ns *Namespace) rejectsWrites() bool { return ns.store.Stats().StopWrites }

@@ -13,12 +13,12 @@ import (
 
 // beginGet starts a read as the master or, if the request allows it, as a replica in the
 // client's View.
-func (s *Namespace) beginGet(q *txn.Request) (r optimisticRead, serves bool) {
-	r, serves = s.beginRead(&q.Digest)
+func (ns *Namespace) beginGet(q *txn.Request) (r optimisticRead, serves bool) {
+	r, serves = ns.beginRead(&q.Digest)
 	if serves || !q.AnyReplica {
 		return r, serves
 	}
-	r.ticket, serves = s.Routes.BeginReplicaRead(q.Digest.Partition(), q.View)
+	r.ticket, serves = ns.Routes.BeginReplicaRead(q.Digest.Partition(), q.View)
 	return r, serves
 }
 
@@ -28,18 +28,18 @@ func allowReplicaRead(q *txn.Request) { q.AnyReplica, q.Forwarded = true, true }
 
 // publishReplicaLocked starts serving reads from a partition's replica if it is complete, and
 // reports whether that is a change. The migration's lock is held.
-func (s *Namespace) publishReplicaLocked(pid int) bool {
-	if !s.migration.core.HasCompleteReplica(pid) {
+func (ns *Namespace) publishReplicaLocked(pid int) bool {
+	if !ns.migration.core.HasCompleteReplica(pid) {
 		return false
 	}
-	return s.Routes.PublishReplica(pid, s.plan.Load().View.Key.Tag())
+	return ns.Routes.PublishReplica(pid, ns.plan.Load().View.Key.Tag())
 }
 
 // announceReplicaLocked publishes a replica that has become complete during a View, and notifies the
 // subscribed clients. The caller holds the migration lock.
-func (s *Namespace) announceReplicaLocked(pid int) {
-	if s.publishReplicaLocked(pid) && s.n.clients.hasReplicaSubscribers.Load() {
-		s.n.host.PushMap(false)
+func (ns *Namespace) announceReplicaLocked(pid int) {
+	if ns.publishReplicaLocked(pid) && ns.n.clients.hasReplicaSubscribers.Load() {
+		ns.n.host.PushMap(false)
 	}
 }
 

@@ -35,33 +35,33 @@ type replicaFiles struct {
 
 // StoreReplicaStates persists the replica states if they have changed. It first flushes the replicas'
 // records to the devices.
-func (s *Namespace) StoreReplicaStates() error {
-	k := &s.files
+func (ns *Namespace) StoreReplicaStates() error {
+	k := &ns.files
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var mark uint64
-	s.WithReplicaStates(func(*partition.Report) { mark = s.migration.core.ChangeCount() })
+	ns.WithReplicaStates(func(*partition.Report) { mark = ns.migration.core.ChangeCount() })
 	if k.storedStates != "" && mark == k.storedChangeCount {
-		return s.storeProvenance()
+		return ns.storeProvenance()
 	}
 
-	detachments := s.devices.detachments.Load()
-	states, mark := s.replicaStatesLocked(false)
-	if err := errors.Join(s.storeSuccessorsLocked(false), s.storeProvenance()); err != nil {
+	detachments := ns.devices.detachments.Load()
+	states, mark := ns.replicaStatesLocked(false)
+	if err := errors.Join(ns.storeSuccessorsLocked(false), ns.storeProvenance()); err != nil {
 		return err
 	}
 
-	unflushed := s.store.Flush()
+	unflushed := ns.store.Flush()
 	if unflushed != nil && !errors.Is(unflushed, storage.ErrDeviceFull) {
-		s.devices.changed.Store(true) // the Host's call of DevicesChanged may come too late for commitNamespaces
+		ns.devices.changed.Store(true) // the Host's call of DevicesChanged may come too late for commitNamespaces
 		return unflushed
 	}
-	if s.devices.detachments.Load() != detachments { // the flush may have skipped records that the states promise
+	if ns.devices.detachments.Load() != detachments { // the flush may have skipped records that the states promise
 		return nil
 	}
 
-	if b := states.Encode(s.cfg.Name, s.cfg.RF); string(b) != k.storedStates {
-		if err := disk.RewriteFile(s.cfg.Dir, statefile.ReplicasFileName(s.cfg.Name), b); err != nil {
+	if b := states.Encode(ns.cfg.Name, ns.cfg.RF); string(b) != k.storedStates {
+		if err := disk.RewriteFile(ns.cfg.Dir, statefile.ReplicasFileName(ns.cfg.Name), b); err != nil {
 			return err
 		}
 		k.storedStates = string(b)
@@ -75,59 +75,59 @@ func (s *Namespace) StoreReplicaStates() error {
 		return nil
 	}
 	k.storedChangeCount = mark
-	announced := s.MigrationProgress().ViewStored
-	s.withMigrationCore(func(core *migrate.Core) { core.NotePersisted(mark) })
-	s.n.host.WakeMigration(s)
-	if !announced && !s.n.OwnProgress().View.IsZero() {
-		s.n.SendProgress()
+	announced := ns.MigrationProgress().ViewStored
+	ns.withMigrationCore(func(core *migrate.Core) { core.NotePersisted(mark) })
+	ns.n.host.WakeMigration(ns)
+	if !announced && !ns.n.OwnProgress().View.IsZero() {
+		ns.n.SendProgress()
 	}
 	return nil
 }
 
 // Shutdown persists the records and replica states for a clean restart, and closes the engine. The node
 // must not be used afterwards.
-func (s *Namespace) Shutdown() error {
-	if s.cfg.Dir == nil {
-		return s.store.Shutdown()
+func (ns *Namespace) Shutdown() error {
+	if ns.cfg.Dir == nil {
+		return ns.store.Shutdown()
 	}
-	s.files.mu.Lock()
-	defer s.files.mu.Unlock()
+	ns.files.mu.Lock()
+	defer ns.files.mu.Unlock()
 
 	// A device may have resumed since the last View. Its replicas would otherwise be stored as after a crash.
-	s.migration.mu.Lock()
-	s.applyDeviceChangesLocked()
-	s.migration.mu.Unlock()
+	ns.migration.mu.Lock()
+	ns.applyDeviceChangesLocked()
+	ns.migration.mu.Unlock()
 
-	states, _ := s.replicaStatesLocked(true)
-	if err := errors.Join(s.storeSuccessorsLocked(true), s.storeProvenance()); err != nil {
-		return errors.Join(err, s.store.Shutdown())
+	states, _ := ns.replicaStatesLocked(true)
+	if err := errors.Join(ns.storeSuccessorsLocked(true), ns.storeProvenance()); err != nil {
+		return errors.Join(err, ns.store.Shutdown())
 	}
 
 	// Without the index file, the replicas are still complete.
-	err := s.store.Shutdown()
+	err := ns.store.Shutdown()
 	if err != nil && !errors.Is(err, storage.ErrIndexNotSaved) {
 		return err
 	}
-	return errors.Join(err, disk.RewriteFile(s.cfg.Dir, statefile.ReplicasFileName(s.cfg.Name), states.Encode(s.cfg.Name, s.cfg.RF)))
+	return errors.Join(err, disk.RewriteFile(ns.cfg.Dir, statefile.ReplicasFileName(ns.cfg.Name), states.Encode(ns.cfg.Name, ns.cfg.RF)))
 }
 
 // replicaStatesLocked returns the current contents of the replica state file, and the value of
 // migrate.Core.ChangeCount that they reflect. The caller holds files.mu.
-func (s *Namespace) replicaStatesLocked(clean bool) (r statefile.Replicas, mark uint64) {
+func (ns *Namespace) replicaStatesLocked(clean bool) (r statefile.Replicas, mark uint64) {
 	if clean {
 		r.Shutdown = statefile.Clean
-	} else if s.votes != nil && !s.cfg.CommitToDevice {
+	} else if ns.votes != nil && !ns.cfg.CommitToDevice {
 		r.Shutdown = statefile.Unsynced
 	}
 
-	s.WithReplicaStates(func(*partition.Report) {
-		r.Online = s.migration.core.DurableStates()
-		s.migration.core.EachPendingDrop(func(pid int) { r.Online.Replicas[pid] = lineage.Replica{} })
+	ns.WithReplicaStates(func(*partition.Report) {
+		r.Online = ns.migration.core.DurableStates()
+		ns.migration.core.EachPendingDrop(func(pid int) { r.Online.Replicas[pid] = lineage.Replica{} })
 		if clean {
-			s.markHandedOverAsSpare(r.Online)
+			ns.markHandedOverAsSpare(r.Online)
 		}
-		r.Offline = s.offlineStatesLocked()
-		mark = s.migration.core.ChangeCount()
+		r.Offline = ns.offlineStatesLocked()
+		mark = ns.migration.core.ChangeCount()
 	})
 	return r, mark
 }
@@ -135,12 +135,12 @@ func (s *Namespace) replicaStatesLocked(clean bool) (r statefile.Replicas, mark 
 // offlineStatesLocked returns the value for statefile.Replicas.Offline. A failed device has only what was stored before
 // its failure, so each replica gets the state that a crash at that moment would have left. The caller holds files.mu
 // and the migration lock.
-func (s *Namespace) offlineStatesLocked() (r *partition.Report) {
-	for pid, o := range s.migration.core.KeptOffline {
+func (ns *Namespace) offlineStatesLocked() (r *partition.Report) {
+	for pid, o := range ns.migration.core.KeptOffline {
 		if r == nil {
 			r = new(partition.Report)
 		}
-		k, views := s.recoveredReplica(s.files.recoverable, pid, false)
+		k, views := ns.recoveredReplica(ns.files.recoverable, pid, false)
 		if k.State != lineage.None && o.Distrusted {
 			k.State = lineage.Leftover
 			views = ""
@@ -153,20 +153,20 @@ func (s *Namespace) offlineStatesLocked() (r *partition.Report) {
 
 // markHandedOverAsSpare marks as spare the replicas that this node handed over while leaving but still has on
 // its devices. When the node returns, migration then sends only the differences.
-func (s *Namespace) markHandedOverAsSpare(r *partition.Report) {
-	c := s.CommittedPlan()
+func (ns *Namespace) markHandedOverAsSpare(r *partition.Report) {
+	c := ns.CommittedPlan()
 	for pid := range r.Replicas {
-		handedOver := c != nil && r.Replicas[pid].State == lineage.None && !s.isOutdated(pid)
-		if handedOver && !s.store.Partition(pid).Empty() && !s.migration.core.IsOffline(pid) {
+		handedOver := c != nil && r.Replicas[pid].State == lineage.None && !ns.isOutdated(pid)
+		if handedOver && !ns.store.Partition(pid).Empty() && !ns.migration.core.IsOffline(pid) {
 			r.Replicas[pid] = lineage.Replica{State: lineage.Leftover, Key: c.View.Key}
 		}
 	}
 }
 
 // storeProvenance writes the provenance file if it has changed. A strong-consistency namespace has none.
-func (s *Namespace) storeProvenance() error {
-	if s.votes != nil {
+func (ns *Namespace) storeProvenance() error {
+	if ns.votes != nil {
 		return nil
 	}
-	return s.provenance.Store(s.cfg.Dir, s.cfg.Name)
+	return ns.provenance.Store(ns.cfg.Dir, ns.cfg.Name)
 }

@@ -9,23 +9,23 @@ import (
 )
 
 // reply sends the response to a request. With CommitToDevice it waits until the write is durable.
-func (s *Namespace) reply(to txn.RequestSource, r *wire.Reply) {
-	if !s.cfg.CommitToDevice || r.Status != wire.StatusOK {
-		s.n.reply(to, r)
+func (ns *Namespace) reply(to txn.RequestSource, r *wire.Reply) {
+	if !ns.cfg.CommitToDevice || r.Status != wire.StatusOK {
+		ns.n.reply(to, r)
 		return
 	}
 
 	// The reply aliases the core's buffers, which are reused before the device has synced.
 	kept := *r
 	kept.Bins = slices.Clone(r.Bins)
-	held, full := s.DurabilityGate.Hold(func(ok bool) {
+	held, full := ns.DurabilityGate.Hold(func(ok bool) {
 		if !ok {
 			kept = wire.Reply{Status: wire.StatusInDoubt}
 		}
 		if to.StageTimes != nil {
-			to.StageTimes.Durable = s.n.host.Now()
+			to.StageTimes.Durable = ns.n.host.Now()
 		}
-		s.n.reply(to, &kept)
+		ns.n.reply(to, &kept)
 	})
 
 	// The write is stored, so it cannot be reported as failed. If it cannot wait for the device, it is in doubt.
@@ -33,21 +33,21 @@ func (s *Namespace) reply(to txn.RequestSource, r *wire.Reply) {
 		r = &wire.Reply{Status: wire.StatusInDoubt}
 	}
 	if !held {
-		s.n.reply(to, r)
+		ns.n.reply(to, r)
 	}
 }
 
 // respondToPeer sends the response to another node's message. With CommitToDevice, a write is acknowledged
 // when it is durable. If it does not become durable, no response is sent and the other node
 // retries.
-func (s *Namespace) respondToPeer(a *txn.PeerResponse) {
-	if !s.cfg.CommitToDevice || a.Kind != wire.KindReplicated || a.Status != wire.StatusOK {
+func (ns *Namespace) respondToPeer(a *txn.PeerResponse) {
+	if !ns.cfg.CommitToDevice || a.Kind != wire.KindReplicated || a.Status != wire.StatusOK {
 		sendPeerResponse(a)
 		return
 	}
 
 	kept := *a
-	held, full := s.DurabilityGate.Hold(func(ok bool) {
+	held, full := ns.DurabilityGate.Hold(func(ok bool) {
 		if ok {
 			sendPeerResponse(&kept)
 		}

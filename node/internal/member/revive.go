@@ -68,17 +68,17 @@ func (n *Node) Revive(name string) (string, error) {
 }
 
 // checkRevivable returns the reason why a strong-consistency namespace cannot be revived now, or nil.
-func (s *Namespace) checkRevivable() error {
-	if s.votes == nil {
+func (ns *Namespace) checkRevivable() error {
+	if ns.votes == nil {
 		return nil
 	}
-	switch t := s.QuorumStatus(); {
+	switch t := ns.QuorumStatus(); {
 	case t.Open:
 		return nil
 	case t.IsChanging():
 		return quorum.ErrViewChanging
 	default:
-		return errors.New(s.cfg.Name + " is unavailable: " + t.Reason +
+		return errors.New(ns.cfg.Name + " is unavailable: " + t.Reason +
 			"; its partitions can be revived once it has a quorum, or after roster set --force")
 	}
 }
@@ -110,27 +110,27 @@ func (n *Node) namespaceByName(name string) (*Namespace, error) {
 }
 
 // view returns the View of the members that have the namespace. Its principal executes the commands
-// for the namespace. The result is nil before the first View, and for a nil s.
-func (s *Namespace) view() *cluster.View {
-	if s == nil || s.CommittedPlan() == nil {
+// for the namespace. The result is nil before the first View, and for a nil ns.
+func (ns *Namespace) view() *cluster.View {
+	if ns == nil || ns.CommittedPlan() == nil {
 		return nil
 	}
-	return s.CommittedPlan().View
+	return ns.CommittedPlan().View
 }
 
 // isRevivePending reports whether an operator's revive command is pending.
-func (s *Namespace) isRevivePending() bool {
-	return cluster.Instant(s.commands.reviveExpiry.Load()) > s.n.host.Now()
+func (ns *Namespace) isRevivePending() bool {
+	return cluster.Instant(ns.commands.reviveExpiry.Load()) > ns.n.host.Now()
 }
 
 // continueReviveAfterCommit advances an operator's revive command after a commit. If the View accepted the
 // loss of some partitions' data, the principal requests another View, in which those partitions are served.
-func (s *Namespace) continueReviveAfterCommit(c *viewplan.Namespace) {
+func (ns *Namespace) continueReviveAfterCommit(c *viewplan.Namespace) {
 	plan := c.Plan
-	if s.commands.reviveReported {
-		s.commands.reviveExpiry.Store(0)
-	} else if s.isRevivePending() { // the command arrived after this node had sent its report, so it needs another View
-		s.n.control.membership.WantView(s.n.host.Now())
+	if ns.commands.reviveReported {
+		ns.commands.reviveExpiry.Store(0)
+	} else if ns.isRevivePending() { // the command arrived after this node had sent its report, so it needs another View
+		ns.n.control.membership.WantView(ns.n.host.Now())
 	}
 	if !plan.Revive {
 		return
@@ -142,9 +142,9 @@ func (s *Namespace) continueReviveAfterCommit(c *viewplan.Namespace) {
 		}
 	}
 	if count > 0 {
-		s.n.log.Warn("partitions revived with data loss", "namespace", s.cfg.Name, "partitions", count)
-		if c.View.Principal() == s.n.id {
-			s.n.control.membership.WantView(s.n.host.Now())
+		ns.n.log.Warn("partitions revived with data loss", "namespace", ns.cfg.Name, "partitions", count)
+		if c.View.Principal() == ns.n.id {
+			ns.n.control.membership.WantView(ns.n.host.Now())
 		}
 	}
 }

@@ -11,14 +11,14 @@ import (
 // demoteRolledBackLocked demotes the Full replicas whose files were rolled back to an older state, if another
 // member serves the partition. The plan already treats these replicas as incomplete. The caller holds the
 // migration lock.
-func (s *Namespace) demoteRolledBackLocked(c *viewplan.Namespace) {
-	counter := c.RollbackViewByNode[s.n.id]
+func (ns *Namespace) demoteRolledBackLocked(c *viewplan.Namespace) {
+	counter := c.RollbackViewByNode[ns.n.id]
 	if counter == 0 {
 		return
 	}
-	for pid, k := range &s.migration.core.ReplicaStates().Replicas {
+	for pid, k := range &ns.migration.core.ReplicaStates().Replicas {
 		if k.State == lineage.Full && k.Key.Counter <= counter && c.Plan.Partitions[pid].Available {
-			s.migration.core.Demote(pid)
+			ns.migration.core.Demote(pid)
 		}
 	}
 }
@@ -26,21 +26,21 @@ func (s *Namespace) demoteRolledBackLocked(c *viewplan.Namespace) {
 // StoreUptime periodically adds the elapsed time to the uptime stored on the devices. The next start uses the
 // uptime to detect a device that was rolled back while the others were not. Call it every few seconds, from
 // one goroutine.
-func (s *Namespace) StoreUptime() error {
-	nowMS := s.n.Now().WallMS
-	if s.files.uptimeStoredAtMS == 0 {
-		s.files.uptimeStoredAtMS = nowMS
+func (ns *Namespace) StoreUptime() error {
+	nowMS := ns.n.Now().WallMS
+	if ns.files.uptimeStoredAtMS == 0 {
+		ns.files.uptimeStoredAtMS = nowMS
 	}
-	passed := (time.Duration(nowMS-s.files.uptimeStoredAtMS) * time.Millisecond).Abs()
-	if released := s.n.absences.TombstoneReleases().ViewCounter; released > max(s.files.uptimeRelease, 1) {
+	passed := (time.Duration(nowMS-ns.files.uptimeStoredAtMS) * time.Millisecond).Abs()
+	if released := ns.n.absences.TombstoneReleases().ViewCounter; released > max(ns.files.uptimeRelease, 1) {
 		// After a release of tombstones, nothing could delete the old records of a device that is rolled back to
 		// before the release. Advance the uptime by enough that even a small rollback is detected.
-		s.files.uptimeRelease = released
+		ns.files.uptimeRelease = released
 		passed += 2 * storage.UptimeInterval
 	}
 	if passed < storage.UptimeInterval {
 		return nil
 	}
-	s.files.uptimeStoredAtMS = nowMS
-	return s.store.AddUptime(passed)
+	ns.files.uptimeStoredAtMS = nowMS
+	return ns.store.AddUptime(passed)
 }

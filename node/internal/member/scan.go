@@ -83,63 +83,63 @@ func (n *Node) receiveScan(c framing.Conn, s *Session, h wire.Header, payload []
 }
 
 // reservePageBytes counts the expected size of the page as in flight.
-func (p *scanner) reservePageBytes() {
-	st := p.namespace.store.Partition(int(p.request.Partition))
-	p.reservedBytes = int(min(st.Bytes, st.Bytes/max(st.Records, 1)*int64(max(p.request.Max, 1)), wire.MaxPayload))
-	p.n.reserveResponseBytes(p.conn, p.reservedBytes)
+func (s *scanner) reservePageBytes() {
+	st := s.namespace.store.Partition(int(s.request.Partition))
+	s.reservedBytes = int(min(st.Bytes, st.Bytes/max(st.Records, 1)*int64(max(s.request.Max, 1)), wire.MaxPayload))
+	s.n.reserveResponseBytes(s.conn, s.reservedBytes)
 }
 
-func (p *scanner) Partition() int { return int(p.request.Partition) }
+func (s *scanner) Partition() int { return int(s.request.Partition) }
 
-func (p *scanner) IsBulk() bool { return false }
+func (s *scanner) IsBulk() bool { return false }
 
-// Read implements Fetch. It fills p.reply, and copies the bodies because the engine's buffers are valid only under the
+// Read implements Fetch. It fills s.reply, and copies the bodies because the engine's buffers are valid only under the
 // engine's lock.
-func (p *scanner) Read() {
-	began := p.n.host.Now()
-	if p.stageTimes != nil {
-		p.stageTimes.Started = began
+func (s *scanner) Read() {
+	began := s.n.host.Now()
+	if s.stageTimes != nil {
+		s.stageTimes.Started = began
 	}
-	p.reply = wire.ScanReply{Next: p.request.Cursor}
-	p.items, p.bodies = p.items[:0], p.bodies[:0]
-	p.unsettled = p.unsettled[:0]
-	p.pageBytes = 0
-	p.pageFull = false
-	p.lastCursor = endCursor
-	if p.namespace.votes != nil {
-		p.barrierTerm = p.namespace.votes.Barrier.Term()
+	s.reply = wire.ScanReply{Next: s.request.Cursor}
+	s.items, s.bodies = s.items[:0], s.bodies[:0]
+	s.unsettled = s.unsettled[:0]
+	s.pageBytes = 0
+	s.pageFull = false
+	s.lastCursor = endCursor
+	if s.namespace.votes != nil {
+		s.barrierTerm = s.namespace.votes.Barrier.Term()
 	}
-	p.routeVersion = p.namespace.Routes.RouteVersion(p.Partition())
-	if p.routeVersion&1 == 0 {
-		p.reply.Status = wire.StatusNotMaster
+	s.routeVersion = s.namespace.Routes.RouteVersion(s.Partition())
+	if s.routeVersion&1 == 0 {
+		s.reply.Status = wire.StatusNotMaster
 		return
 	}
-	limit := min(max(int(p.request.Max), 1), wire.MaxScan)
-	cursor := decodeScanCursor(p.request.Cursor)
-	for !p.reply.Done && !p.pageFull && len(p.items) < limit &&
-		len(p.bodies) < targetScanPageBytes && p.n.host.Now().Sub(began) < maxScanPageTime {
+	limit := min(max(int(s.request.Max), 1), wire.MaxScan)
+	cursor := decodeScanCursor(s.request.Cursor)
+	for !s.reply.Done && !s.pageFull && len(s.items) < limit &&
+		len(s.bodies) < targetScanPageBytes && s.n.host.Now().Sub(began) < maxScanPageTime {
 		timer.Yield()
-		cursor, p.reply.Done = p.scanNextBatch(cursor, min(scanRecordsPerLock, limit-len(p.items)))
+		cursor, s.reply.Done = s.scanNextBatch(cursor, min(scanRecordsPerLock, limit-len(s.items)))
 	}
-	p.reply.Next, p.reply.Items = cursor.encode(), p.items
+	s.reply.Next, s.reply.Items = cursor.encode(), s.items
 }
 
 // scanNextBatch visits up to limit records, and ends the page at the first record that does not fit.
-func (p *scanner) scanNextBatch(from scanCursor, limit int) (next scanCursor, done bool) {
-	had := len(p.items)
-	next, done, full := p.appendRecords(from, limit)
+func (s *scanner) scanNextBatch(from scanCursor, limit int) (next scanCursor, done bool) {
+	had := len(s.items)
+	next, done, full := s.appendRecords(from, limit)
 	if full == endCursor {
 		return next, done
 	}
-	p.pageFull = true
-	fitting := slices.DeleteFunc(p.items[had:], func(it wire.ScanItem) bool { return scanCursorOf(&it.Digest) >= full })
-	p.items = append(p.items[:had], fitting...)
-	if len(p.items) > 0 {
+	s.pageFull = true
+	fitting := slices.DeleteFunc(s.items[had:], func(it wire.ScanItem) bool { return scanCursorOf(&it.Digest) >= full })
+	s.items = append(s.items[:had], fitting...)
+	if len(s.items) > 0 {
 		return full, false
 	}
-	p.pageBytes, p.lastCursor = 0, full // the record that did not fit gets a page of its own
-	if _, _, omitted := p.appendRecords(full, 1); omitted != endCursor {
-		p.reply.Status = wire.StatusTooBig // no cursor separates these records, and a scan must not leave one out
+	s.pageBytes, s.lastCursor = 0, full // the record that did not fit gets a page of its own
+	if _, _, omitted := s.appendRecords(full, 1); omitted != endCursor {
+		s.reply.Status = wire.StatusTooBig // no cursor separates these records, and a scan must not leave one out
 	}
 	return full + 1, false
 }
@@ -162,80 +162,80 @@ func decodeScanCursor(c uint64) scanCursor { return scanCursor(bits.RotateLeft64
 // endCursor is a cursor after all records.
 const endCursor = ^scanCursor(0)
 
-// appendRecords appends to the page the records up to p.lastCursor that fit. full is the position of the
+// appendRecords appends to the page the records up to s.lastCursor that fit. full is the position of the
 // first record that does not fit, or endCursor if all fit.
-func (p *scanner) appendRecords(from scanCursor, limit int) (next scanCursor, done bool, full scanCursor) {
-	sec := uint32(p.namespace.expiryTimeMS(p.n.Now().WallMS) / 1000)
+func (s *scanner) appendRecords(from scanCursor, limit int) (next scanCursor, done bool, full scanCursor) {
+	sec := uint32(s.namespace.expiryTimeMS(s.n.Now().WallMS) / 1000)
 	full = endCursor
 	start := storage.Cursor(from >> tieBits)
-	end, done := p.namespace.store.Scan(p.Partition(), start, limit, func(d *record.Digest, m *record.Meta, body []byte) {
-		if at := scanCursorOf(d); at < from || at > p.lastCursor {
+	end, done := s.namespace.store.Scan(s.Partition(), start, limit, func(d *record.Digest, m *record.Meta, body []byte) {
+		if at := scanCursorOf(d); at < from || at > s.lastCursor {
 			return
 		}
-		if !p.namespace.Routes.IsReplicated(d) {
-			p.unsettled = append(p.unsettled, *d)
+		if !s.namespace.Routes.IsReplicated(d) {
+			s.unsettled = append(s.unsettled, *d)
 		}
-		if !m.Live(sec) || p.namespace.Truncation.Truncated(m.Version, body) {
+		if !m.Live(sec) || s.namespace.Truncation.Truncated(m.Version, body) {
 			return
 		}
-		if !m.Unreadable && p.request.Set != "" && record.Body(body).Set() != p.request.Set {
+		if !m.Unreadable && s.request.Set != "" && record.Body(body).Set() != s.request.Set {
 			return
 		}
-		if m.Unreadable && p.flags&wire.FlagUnreadable == 0 {
-			p.reply.Status = wire.StatusUnavailable // a scan must not leave the record out; another node may send it
+		if m.Unreadable && s.flags&wire.FlagUnreadable == 0 {
+			s.reply.Status = wire.StatusUnavailable // a scan must not leave the record out; another node may send it
 			return
 		}
-		p.pageBytes += len(body) + wire.ScanItemSize
-		if p.pageBytes > wire.MaxPayload-scanHeaderReserve {
+		s.pageBytes += len(body) + wire.ScanItemSize
+		if s.pageBytes > wire.MaxPayload-scanHeaderReserve {
 			full = min(full, scanCursorOf(d))
 			return
 		}
-		at := len(p.bodies)
-		p.bodies = append(p.bodies, body...) // if this reallocates, earlier items keep the old array
-		p.items = append(p.items, wire.ScanItem{Digest: *d, Generation: m.Generation, Expiry: m.Expiry, Stamp: uint64(m.Version.Written()),
-			Unreadable: m.Unreadable, Body: p.bodies[at:len(p.bodies):len(p.bodies)]})
+		at := len(s.bodies)
+		s.bodies = append(s.bodies, body...) // if this reallocates, earlier items keep the old array
+		s.items = append(s.items, wire.ScanItem{Digest: *d, Generation: m.Generation, Expiry: m.Expiry, Stamp: uint64(m.Version.Written()),
+			Unreadable: m.Unreadable, Body: s.bodies[at:len(s.bodies):len(s.bodies)]})
 	})
 	return scanCursor(end) << tieBits, done, full
 }
 
 // Done implements Fetch: it sends the page, at once if none of its records can be rolled back.
-func (p *scanner) Done() {
+func (s *scanner) Done() {
 	// Many records share a counter of the routing table, so only the core knows which have a write in flight.
-	if len(p.unsettled) > 0 {
-		p.namespace.withPartitionCore(p.Partition(), func(core *txn.Core) {
-			p.unsettled = slices.DeleteFunc(p.unsettled, core.IsSettled)
+	if len(s.unsettled) > 0 {
+		s.namespace.withPartitionCore(s.Partition(), func(core *txn.Core) {
+			s.unsettled = slices.DeleteFunc(s.unsettled, core.IsSettled)
 		})
 	}
 
-	r := p.validReply()
-	mustWait := len(p.unsettled) > 0 || p.namespace.votes != nil
+	r := s.validReply()
+	mustWait := len(s.unsettled) > 0 || s.namespace.votes != nil
 	if r.Status == wire.StatusOK && mustWait {
-		p.holdPage()
+		s.holdPage()
 		return
 	}
-	p.sendPage(r)
+	s.sendPage(r)
 }
 
 // validReply returns the page, or StatusNotMaster unless this node has served the partition since the read began.
-func (p *scanner) validReply() wire.ScanReply {
-	if now := p.n.Now(); now.Mono >= now.LeaseExpiry || p.namespace.Routes.RouteVersion(p.Partition()) != p.routeVersion {
-		return wire.ScanReply{Status: wire.StatusNotMaster, Next: p.request.Cursor}
+func (s *scanner) validReply() wire.ScanReply {
+	if now := s.n.Now(); now.Mono >= now.LeaseExpiry || s.namespace.Routes.RouteVersion(s.Partition()) != s.routeVersion {
+		return wire.ScanReply{Status: wire.StatusNotMaster, Next: s.request.Cursor}
 	}
-	if p.reply.Status != wire.StatusOK {
-		return wire.ScanReply{Status: p.reply.Status, Next: p.request.Cursor}
+	if s.reply.Status != wire.StatusOK {
+		return wire.ScanReply{Status: s.reply.Status, Next: s.request.Cursor}
 	}
-	return p.reply
+	return s.reply
 }
 
 // sendPage sends the scan reply and releases its reservation.
-func (p *scanner) sendPage(r wire.ScanReply) {
-	if p.stageTimes != nil {
-		p.stageTimes.ExecutionStarted, p.stageTimes.StorageDone = p.stageTimes.Started, p.n.host.Now()
+func (s *scanner) sendPage(r wire.ScanReply) {
+	if s.stageTimes != nil {
+		s.stageTimes.ExecutionStarted, s.stageTimes.StorageDone = s.stageTimes.Started, s.n.host.Now()
 	}
-	p.reply = r
-	p.reply.Stamped = p.flags&wire.FlagStamps != 0
-	p.reply.HasUnreadableFlags = p.flags&wire.FlagUnreadable != 0
-	answer := wire.Header{Kind: wire.KindScanReply, ID: p.requestID, Flags: p.flags}
-	p.conn.Reply(p.n.prependStages(answer, p.stageTimes, &p.reply))
-	p.n.reserveResponseBytes(p.conn, -p.reservedBytes)
+	s.reply = r
+	s.reply.Stamped = s.flags&wire.FlagStamps != 0
+	s.reply.HasUnreadableFlags = s.flags&wire.FlagUnreadable != 0
+	answer := wire.Header{Kind: wire.KindScanReply, ID: s.requestID, Flags: s.flags}
+	s.conn.Reply(s.n.prependStages(answer, s.stageTimes, &s.reply))
+	s.n.reserveResponseBytes(s.conn, -s.reservedBytes)
 }

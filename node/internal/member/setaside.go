@@ -30,10 +30,10 @@ type oldReplicaDecision struct {
 
 // whyReplicasAreTooOld returns the cause for which a new view may find this node's replicas too old to merge. Call it
 // before the view is installed.
-func (s *Namespace) whyReplicasAreTooOld(c *viewplan.Namespace) string {
-	self, released := uint16(c.View.Index(s.n.id)), s.n.absences.TombstoneReleases().ViewCounter
+func (ns *Namespace) whyReplicasAreTooOld(c *viewplan.Namespace) string {
+	self, released := uint16(c.View.Index(ns.n.id)), ns.n.absences.TombstoneReleases().ViewCounter
 	missedRelease := false
-	s.WithReplicaStates(func(r *partition.Report) {
+	ns.WithReplicaStates(func(r *partition.Report) {
 		for pid := range c.Plan.Partitions {
 			part := &c.Plan.Partitions[pid]
 			isTooOld := slices.Contains(part.SetAside, self) || slices.Contains(part.DropAsTooOld, self)
@@ -44,23 +44,23 @@ func (s *Namespace) whyReplicasAreTooOld(c *viewplan.Namespace) string {
 	if missedRelease {
 		return "the cluster has released tombstones that they lack"
 	}
-	return fmt.Sprintf("their data has been absent for longer than %v", s.n.cfg.MaxAbsence)
+	return fmt.Sprintf("their data has been absent for longer than %v", ns.n.cfg.MaxAbsence)
 }
 
 // planOldReplicaDisposal decides what happens to this node's replicas that a new view finds too old to
 // merge. Call it before the view is installed.
-func (s *Namespace) planOldReplicaDisposal(c *viewplan.Namespace) (list []oldReplicaDecision) {
-	if s.votes != nil {
+func (ns *Namespace) planOldReplicaDisposal(c *viewplan.Namespace) (list []oldReplicaDecision) {
+	if ns.votes != nil {
 		return nil
 	}
-	s.provenance.Commit(c)
-	self := uint16(c.View.Index(s.n.id))
-	s.WithReplicaStates(func(r *partition.Report) {
+	ns.provenance.Commit(c)
+	self := uint16(c.View.Index(ns.n.id))
+	ns.WithReplicaStates(func(r *partition.Report) {
 		for pid := range c.Plan.Partitions {
 			if k := r.Replicas[pid]; slices.Contains(c.Plan.Partitions[pid].SetAside, self) && !k.IsSetAside() {
-				old := partition.OldReplica{Partition: pid, Member: self, Copy: k, Regimes: s.store.Regimes(pid),
-					CommitsOnMaster: s.cfg.CommitMaster}
-				list = append(list, oldReplicaDecision{pid, c.Plan.DecideDisposal(s.cfg.Name, &old)})
+				old := partition.OldReplica{Partition: pid, Member: self, Copy: k, Regimes: ns.store.Regimes(pid),
+					CommitsOnMaster: ns.cfg.CommitMaster}
+				list = append(list, oldReplicaDecision{pid, c.Plan.DecideDisposal(ns.cfg.Name, &old)})
 			}
 		}
 	})
@@ -69,70 +69,70 @@ func (s *Namespace) planOldReplicaDisposal(c *viewplan.Namespace) (list []oldRep
 
 // finishOldReplicas carries out the result of planOldReplicaDisposal after the view is installed, and requests the view in
 // which the decisions take effect.
-func (s *Namespace) finishOldReplicas(c *viewplan.Namespace, list []oldReplicaDecision, whyTooOld string) {
-	n := s.n
-	counts := s.applyOldReplicaDecisions(list)
+func (ns *Namespace) finishOldReplicas(c *viewplan.Namespace, list []oldReplicaDecision, whyTooOld string) {
+	n := ns.n
+	counts := ns.applyOldReplicaDecisions(list)
 	// Both the decisions in list and an operator's pending decision need another view. The operator's decision is
 	// still pending if it arrived after this node sent its report for this view.
-	if len(list) > 0 || s.commands.setAside.decision.Load() != nil {
+	if len(list) > 0 || ns.commands.setAside.decision.Load() != nil {
 		n.control.membership.WantView(n.host.Now())
 	}
 	if counts[partition.Merge] > 0 {
-		n.log.Info("old replicas are merged, because they have missed no delete", "namespace", s.cfg.Name,
+		n.log.Info("old replicas are merged, because they have missed no delete", "namespace", ns.cfg.Name,
 			"partitions", counts[partition.Merge])
 	}
 	reported := c.Plan.SetAside.Replicas != nil && c.Plan.SetAside.Replicas[c.View.Index(n.id)] > 0
-	if counts[partition.Keep] > 0 || reported && !s.commands.setAside.logged {
-		s.commands.setAside.logged = true
-		n.log.Error("replicas set aside: they are too old to merge, and may hold the only copy of some records", "namespace", s.cfg.Name,
-			"partitions", len(s.setAsidePartitions()), "records", s.SetAsideRecords(), "cause", whyTooOld,
-			"next", SetAsideAdvice(s.cfg.Name, n.control.self.Addr))
+	if counts[partition.Keep] > 0 || reported && !ns.commands.setAside.logged {
+		ns.commands.setAside.logged = true
+		n.log.Error("replicas set aside: they are too old to merge, and may hold the only copy of some records", "namespace", ns.cfg.Name,
+			"partitions", len(ns.setAsidePartitions()), "records", ns.SetAsideRecords(), "cause", whyTooOld,
+			"next", SetAsideAdvice(ns.cfg.Name, n.control.self.Addr))
 	}
 }
 
 // applyOldReplicaDecisions merges, drops or sets aside each listed replica, and returns the number of
 // replicas per outcome. Only the control plane may call it.
-func (s *Namespace) applyOldReplicaDecisions(list []oldReplicaDecision) (counts [partition.Merge + 1]int) {
+func (ns *Namespace) applyOldReplicaDecisions(list []oldReplicaDecision) (counts [partition.Merge + 1]int) {
 	if len(list) == 0 {
 		return counts
 	}
-	s.withMigrationCore(func(core *migrate.Core) {
+	ns.withMigrationCore(func(core *migrate.Core) {
 		for _, d := range list {
 			core.ApplyDisposal(d.pid, d.Disposal)
 			if d.Disposal == partition.Drop {
-				s.store.DropPartition(d.pid) // drop explicitly, because a leaving node keeps the records of dropped replicas
+				ns.store.DropPartition(d.pid) // drop explicitly, because a leaving node keeps the records of dropped replicas
 			}
 			counts[d.Disposal]++
 		}
 	})
 	if counts[partition.Merge] > 0 {
-		s.n.absences.Core.SetMerged() // otherwise the next view would find the replicas too old again
+		ns.n.absences.Core.SetMerged() // otherwise the next view would find the replicas too old again
 	}
 	return counts
 }
 
 // applyOperatorDecision carries out an operator's decision. Call it just before the replicas are reported.
-func (s *Namespace) applyOperatorDecision() {
-	d := s.commands.setAside.decision.Swap(nil)
+func (ns *Namespace) applyOperatorDecision() {
+	d := ns.commands.setAside.decision.Swap(nil)
 	if d == nil {
 		return
 	}
 	var list []oldReplicaDecision
-	for _, pid := range s.setAsidePartitions() {
+	for _, pid := range ns.setAsidePartitions() {
 		list = append(list, oldReplicaDecision{pid, *d})
 	}
-	s.applyOldReplicaDecisions(list)
+	ns.applyOldReplicaDecisions(list)
 }
 
 // isOutdated reports whether this node's replica of a partition may hold records whose tombstones are released.
-func (s *Namespace) isOutdated(pid int) bool {
-	c := s.CommittedPlan()
-	return c != nil && c.Plan.Partitions[pid].IsOutdated(uint16(c.View.Index(s.n.id)))
+func (ns *Namespace) isOutdated(pid int) bool {
+	c := ns.CommittedPlan()
+	return c != nil && c.Plan.Partitions[pid].IsOutdated(uint16(c.View.Index(ns.n.id)))
 }
 
 // setAsidePartitions lists the partitions whose replica this node has set aside.
-func (s *Namespace) setAsidePartitions() (pids []int) {
-	s.WithReplicaStates(func(r *partition.Report) {
+func (ns *Namespace) setAsidePartitions() (pids []int) {
+	ns.WithReplicaStates(func(r *partition.Report) {
 		for pid := range r.Replicas {
 			if r.Replicas[pid].IsSetAside() {
 				pids = append(pids, pid)
@@ -143,9 +143,9 @@ func (s *Namespace) setAsidePartitions() (pids []int) {
 }
 
 // SetAsideRecords counts the records in the replicas that this node has set aside.
-func (s *Namespace) SetAsideRecords() (records int64) {
-	for _, pid := range s.setAsidePartitions() {
-		records += s.store.Partition(pid).Records
+func (ns *Namespace) SetAsideRecords() (records int64) {
+	for _, pid := range ns.setAsidePartitions() {
+		records += ns.store.Partition(pid).Records
 	}
 	return records
 }

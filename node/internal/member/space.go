@@ -187,13 +187,13 @@ func (n *Node) OpenNamespace(c NamespaceConfig) (*Namespace, error) {
 }
 
 // initCores creates the migration core and the shards' transaction cores.
-func (s *Namespace) initCores() {
-	n, c := s.n, &s.cfg
-	s.setsAndKeys.since = s.store.NextStamp()
-	s.migration.core = migrate.New(migrate.Config{
+func (ns *Namespace) initCores() {
+	n, c := ns.n, &ns.cfg
+	ns.setsAndKeys.since = ns.store.NextStamp()
+	ns.migration.core = migrate.New(migrate.Config{
 		Self:               n.id,
-		Namespace:          s.id,
-		Store:              migrationStore{trackingStore{s.store, s}},
+		Namespace:          ns.id,
+		Store:              migrationStore{trackingStore{ns.store, ns}},
 		Rand:               n.cfg.Rand(),
 		BytesPerSec:        c.MigrationRate,
 		MaxActiveJobs:      c.MaxActiveMigrations,
@@ -201,30 +201,30 @@ func (s *Namespace) initCores() {
 		MaxConcurrentReads: c.MaxMigrationReads,
 		Persistent:         c.Dir != nil,
 		Strong:             c.VotesDir != nil,
-		OnDiscard:          s.discardCallback(lineage.CauseMerge),
+		OnDiscard:          ns.discardCallback(lineage.CauseMerge),
 		Fullness:           c.Store.Fullness,
 
 		EntriesPerComparison: c.EntriesPerComparison,
 	})
-	for i := range s.shards {
-		s.shards[i].core = txn.New(txn.Config{
+	for i := range ns.shards {
+		ns.shards[i].core = txn.New(txn.Config{
 			Self:            n.id,
-			Namespace:       s.id,
+			Namespace:       ns.id,
 			Shards:          c.Shards,
-			Store:           trackingStore{s.store, s},
+			Store:           trackingStore{ns.store, ns},
 			CommitMaster:    c.CommitMaster,
 			DefaultTTL:      c.DefaultTTL,
 			DefaultTimeout:  n.cfg.DefaultTimeout,
-			Buffers:         &s.largeBuffers,
+			Buffers:         &ns.largeBuffers,
 			Strong:          c.VotesDir != nil,
-			OnDiscard:       s.discardCallback(lineage.CauseAccess),
+			OnDiscard:       ns.discardCallback(lineage.CauseAccess),
 			ClusterNumber:   n.cfg.ClusterNumber,
-			OnWriteInFlight: s.trackWriteInFlight,
-			Truncations:     s.Truncation,
-			Evictions:       s.Eviction,
-			Flushes:         s.flushes(),
-			MayDropSetOrKey: s.mayDropSetOrKey,
-			MaxReapedStamp:  s.Reaper.MaxReapedStamp,
+			OnWriteInFlight: ns.trackWriteInFlight,
+			Truncations:     ns.Truncation,
+			Evictions:       ns.Eviction,
+			Flushes:         ns.flushes(),
+			MayDropSetOrKey: ns.mayDropSetOrKey,
+			MaxReapedStamp:  ns.Reaper.MaxReapedStamp,
 			SafeMS:          n.Clock.SafeMS,
 			RoundTrip:       n.cfg.RoundTrip,
 		})
@@ -234,56 +234,56 @@ func (s *Namespace) initCores() {
 // trackWriteInFlight counts the writes that are not on all replicas yet, and reports finished writes to the
 // XDR links. by is +1 when a write starts, -1 when it has reached all replicas, and 0 for a write that is on
 // all replicas from the start.
-func (s *Namespace) trackWriteInFlight(d *record.Digest, by int32, origin uint8) {
+func (ns *Namespace) trackWriteInFlight(d *record.Digest, by int32, origin uint8) {
 	if by != 0 {
-		s.Routes.AddWritesInFlight(d, by)
+		ns.Routes.AddWritesInFlight(d, by)
 	}
 	if by <= 0 {
-		for _, x := range s.shippers {
+		for _, x := range ns.shippers {
 			x.NoteWrite(d, origin)
 		}
 	}
 }
 
 // ID returns the namespace's position on this node. It may differ on other nodes and for clients.
-func (s *Namespace) ID() int { return int(s.id) }
+func (ns *Namespace) ID() int { return int(ns.id) }
 
 // Name returns the namespace's name.
-func (s *Namespace) Name() string { return s.cfg.Name }
+func (ns *Namespace) Name() string { return ns.cfg.Name }
 
 // CommittedPlan returns the namespace's state in the current View, or nil before the first.
-func (s *Namespace) CommittedPlan() *viewplan.Namespace { return s.plan.Load() }
+func (ns *Namespace) CommittedPlan() *viewplan.Namespace { return ns.plan.Load() }
 
 // MigrationProgress returns the remaining and the completed migration work.
-func (s *Namespace) MigrationProgress() migrate.Progress {
-	s.migration.mu.Lock()
-	defer s.migration.mu.Unlock()
-	return s.migration.core.Progress()
+func (ns *Namespace) MigrationProgress() migrate.Progress {
+	ns.migration.mu.Lock()
+	defer ns.migration.mu.Unlock()
+	return ns.migration.core.Progress()
 }
 
 // WithReplicaStates calls f with the states of this node's replicas. f must not retain or modify them.
-func (s *Namespace) WithReplicaStates(f func(r *partition.Report)) {
-	s.migration.mu.Lock()
-	defer s.migration.mu.Unlock()
-	f(s.migration.core.ReplicaStates())
+func (ns *Namespace) WithReplicaStates(f func(r *partition.Report)) {
+	ns.migration.mu.Lock()
+	defer ns.migration.mu.Unlock()
+	f(ns.migration.core.ReplicaStates())
 }
 
 // SetMigrationRate sets the migration rate limit in bytes per second. Zero means no limit.
-func (s *Namespace) SetMigrationRate(rate float64) {
-	s.migration.mu.Lock()
-	defer s.migration.mu.Unlock()
-	s.migration.core.SetRate(rate)
+func (ns *Namespace) SetMigrationRate(rate float64) {
+	ns.migration.mu.Lock()
+	defer ns.migration.mu.Unlock()
+	ns.migration.core.SetRate(rate)
 }
 
 // setStopWritesMembers sets the members that reject writes. Call it when they have changed.
-func (s *Namespace) setStopWritesMembers(nodes []cluster.NodeID) {
-	s.repairs.divergence.SetStopWritesNodes(nodes)
-	s.eachShard(func(core *txn.Core) { core.SetStopWritesNodes(nodes) })
+func (ns *Namespace) setStopWritesMembers(nodes []cluster.NodeID) {
+	ns.repairs.divergence.SetStopWritesNodes(nodes)
+	ns.eachShard(func(core *txn.Core) { core.SetStopWritesNodes(nodes) })
 }
 
 // EachShardStats calls f with the counters of each shard.
-func (s *Namespace) EachShardStats(f func(s txn.Stats)) {
-	s.eachShard(func(core *txn.Core) { f(core.Stats()) })
+func (ns *Namespace) EachShardStats(f func(s txn.Stats)) {
+	ns.eachShard(func(core *txn.Core) { f(core.Stats()) })
 }
 
 // discardCounter counts the versions that this node discarded when a network partition healed.
@@ -293,19 +293,19 @@ type discardCounter struct {
 }
 
 // discardCallback returns the callback through which a core reports the versions that it discards.
-func (s *Namespace) discardCallback(c lineage.DiscardCause) func(d record.Digest, v record.Version) {
+func (ns *Namespace) discardCallback(c lineage.DiscardCause) func(d record.Digest, v record.Version) {
 	return func(d record.Digest, v record.Version) {
-		s.discardCounter.mu.Lock()
-		defer s.discardCounter.mu.Unlock()
-		if s.discardCounter.counts.Add(d, v, c) && s.cfg.OnDiscard != nil {
-			s.cfg.OnDiscard(d, v, c)
+		ns.discardCounter.mu.Lock()
+		defer ns.discardCounter.mu.Unlock()
+		if ns.discardCounter.counts.Add(d, v, c) && ns.cfg.OnDiscard != nil {
+			ns.cfg.OnDiscard(d, v, c)
 		}
 	}
 }
 
 // DiscardedVersions returns the number of versions that this node has discarded for a cause.
-func (s *Namespace) DiscardedVersions(c lineage.DiscardCause) uint64 {
-	s.discardCounter.mu.Lock()
-	defer s.discardCounter.mu.Unlock()
-	return s.discardCounter.counts.Count(c)
+func (ns *Namespace) DiscardedVersions(c lineage.DiscardCause) uint64 {
+	ns.discardCounter.mu.Lock()
+	defer ns.discardCounter.mu.Unlock()
+	return ns.discardCounter.counts.Count(c)
 }

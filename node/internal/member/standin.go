@@ -17,11 +17,11 @@ import (
 // that includes the absent nodes. The second placement is computed on first use, so a failover without a fill delay
 // does not wait for it. Members without a working device count as absent. So do members that no longer have a
 // namespace that is being removed.
-func (s *Namespace) standInPredicate(c *viewplan.Namespace) migrate.StandInFunc {
+func (ns *Namespace) standInPredicate(c *viewplan.Namespace) migrate.StandInFunc {
 	v := c.View
-	withAbsent := s.n.absentees.ViewWithAbsentNodes(v)
+	withAbsent := ns.n.absentees.ViewWithAbsentNodes(v)
 	if c.BeingRemoved {
-		withAbsent = cmp.Or(s.n.absentees.ViewWithAbsentNodes(s.n.View()), s.n.View())
+		withAbsent = cmp.Or(ns.n.absentees.ViewWithAbsentNodes(ns.n.View()), ns.n.View())
 	}
 	if len(c.MembersWithoutDevice) > 0 {
 		withAbsent = cmp.Or(withAbsent, v)
@@ -29,7 +29,7 @@ func (s *Namespace) standInPredicate(c *viewplan.Namespace) migrate.StandInFunc 
 	if withAbsent == nil {
 		return nil
 	}
-	table := sync.OnceValue(func() *partition.Table { return s.n.cfg.NewTable(withAbsent, s.cfg.RF) })
+	table := sync.OnceValue(func() *partition.Table { return ns.n.cfg.NewTable(withAbsent, ns.cfg.RF) })
 	return func(pid int, member uint16) bool {
 		id := v.Members[member].Node
 		return !slices.ContainsFunc(table().Replicas(pid), func(m uint16) bool { return withAbsent.Members[m].Node == id })
@@ -55,25 +55,25 @@ func (n *Node) FillDelayLeft() time.Duration {
 
 // checkReplicaSpace is called after a replicated write. If the partition is being filled and its storage is
 // fuller than migrate.StandInUsageLimit, the migration core may decline the replica.
-func (s *Namespace) checkReplicaSpace(pid int) {
-	c := s.CommittedPlan()
-	if c != nil && c.HasFills && len(c.Plan.Partitions[pid].ReplicasToFill) > 0 && s.store.Fullness(pid, 0) > migrate.StandInUsageLimit {
-		s.withMigrationCore(func(core *migrate.Core) { core.CheckSpace(pid) })
+func (ns *Namespace) checkReplicaSpace(pid int) {
+	c := ns.CommittedPlan()
+	if c != nil && c.HasFills && len(c.Plan.Partitions[pid].ReplicasToFill) > 0 && ns.store.Fullness(pid, 0) > migrate.StandInUsageLimit {
+		ns.withMigrationCore(func(core *migrate.Core) { core.CheckSpace(pid) })
 	}
 }
 
 // claimRefillAttempt reports whether to request a View because there is space for declined replicas again. If so, it
 // records the attempt, because attempts are rate-limited.
-func (s *Namespace) claimRefillAttempt(now cluster.Instant) bool {
-	if !s.repairs.hasDeclinedReplicas.Load() || s.n.leaving.Load() {
+func (ns *Namespace) claimRefillAttempt(now cluster.Instant) bool {
+	if !ns.repairs.hasDeclinedReplicas.Load() || ns.n.leaving.Load() {
 		return false
 	}
-	s.migration.mu.Lock()
-	fullness, ok := s.migration.core.HasSpaceForDeclined()
-	s.migration.mu.Unlock()
-	if !ok || !s.repairs.refill.Allow(now, fullness) {
+	ns.migration.mu.Lock()
+	fullness, ok := ns.migration.core.HasSpaceForDeclined()
+	ns.migration.mu.Unlock()
+	if !ok || !ns.repairs.refill.Allow(now, fullness) {
 		return false
 	}
-	s.n.log.Info("there is space for declined replicas again: re-replication resumes", "namespace", s.cfg.Name)
+	ns.n.log.Info("there is space for declined replicas again: re-replication resumes", "namespace", ns.cfg.Name)
 	return true
 }

@@ -55,21 +55,21 @@ func (n *Node) isDispensable() bool {
 // mayStopBeforeFills reports whether this node may stop while its replicas of the namespace are being replaced.
 // Records in memory would lose a replica for good. With strong consistency, a crash of the remaining replica could
 // leave a partition unavailable until an operator revives it.
-func (s *Namespace) mayStopBeforeFills() bool { return s.store.OnDevices() && s.votes == nil }
+func (ns *Namespace) mayStopBeforeFills() bool { return ns.store.OnDevices() && ns.votes == nil }
 
 // holdsNeededReplica reports whether this node must keep running for any of its replicas.
-func (s *Namespace) holdsNeededReplica() bool {
-	s.migration.mu.Lock()
-	defer s.migration.mu.Unlock()
+func (ns *Namespace) holdsNeededReplica() bool {
+	ns.migration.mu.Lock()
+	defer ns.migration.mu.Unlock()
 
 	// Until the new masters have stored the View, a crash can make them depend on this node again.
-	if s.votes == nil && !s.migration.core.IsEstablished() {
+	if ns.votes == nil && !ns.migration.core.IsEstablished() {
 		return true
 	}
 
-	c := s.CommittedPlan()
-	for pid, replica := range &s.migration.core.ReplicaStates().Replicas {
-		if replica.State != lineage.None && s.isReplicaNeeded(c, pid) {
+	c := ns.CommittedPlan()
+	for pid, replica := range &ns.migration.core.ReplicaStates().Replicas {
+		if replica.State != lineage.None && ns.isReplicaNeeded(c, pid) {
 			return true
 		}
 	}
@@ -77,7 +77,7 @@ func (s *Namespace) holdsNeededReplica() bool {
 }
 
 // isReplicaNeeded reports whether this node must keep its replica of a partition until migration drops it.
-func (s *Namespace) isReplicaNeeded(c *viewplan.Namespace, pid int) bool {
+func (ns *Namespace) isReplicaNeeded(c *viewplan.Namespace, pid int) bool {
 	part := &c.Plan.Partitions[pid]
 	if !part.Available {
 		return false // nothing migrates in this View
@@ -87,7 +87,7 @@ func (s *Namespace) isReplicaNeeded(c *viewplan.Namespace, pid int) bool {
 	}
 
 	// A master that does not announce stored Views may have its records only in memory.
-	durable := s.mayStopBeforeFills() && c.AnnouncesStored[part.Master]
+	durable := ns.mayStopBeforeFills() && c.AnnouncesStored[part.Master]
 	if len(part.ReplicasToFill) > 0 && !durable {
 		return true
 	}
@@ -103,9 +103,9 @@ func (s *Namespace) isReplicaNeeded(c *viewplan.Namespace, pid int) bool {
 }
 
 // hasWritesInFlight reports whether a write that this node began as a master has yet to reach all replicas.
-func (s *Namespace) hasWritesInFlight() (found bool) {
-	for i := range s.shards {
-		sh := &s.shards[i]
+func (ns *Namespace) hasWritesInFlight() (found bool) {
+	for i := range ns.shards {
+		sh := &ns.shards[i]
 		sh.mu.Lock()
 		sh.core.EachWriteInFlight(func(int, bool) { found = true })
 		sh.mu.Unlock()

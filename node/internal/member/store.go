@@ -69,52 +69,52 @@ type setAndKeyTracker struct {
 
 // mayDropSetOrKey reports whether the stored record may have a set name or a key that body lacks. It implements
 // txn.Config.MayDropSetOrKey.
-func (s *Namespace) mayDropSetOrKey(d *record.Digest, body record.Body) bool {
-	m, ok := s.store.Meta(d)
-	unknown := m.Version.Stamp < s.setsAndKeys.since
-	return ok && (!body.HasSet() && (unknown || s.setsAndKeys.sets.Load()) || !body.HasKey() && (unknown || s.setsAndKeys.keys.Load()))
+func (ns *Namespace) mayDropSetOrKey(d *record.Digest, body record.Body) bool {
+	m, ok := ns.store.Meta(d)
+	unknown := m.Version.Stamp < ns.setsAndKeys.since
+	return ok && (!body.HasSet() && (unknown || ns.setsAndKeys.sets.Load()) || !body.HasKey() && (unknown || ns.setsAndKeys.keys.Load()))
 }
 
 // trackWrite updates the namespace's setAndKeyTracker, origin, provenance and Reaper for a version that is about to be
 // stored. It may set m.Shortens.
-func (r trackingStore) trackWrite(m *record.Meta, body record.Body) {
-	names := &r.namespace.setsAndKeys
+func (s trackingStore) trackWrite(m *record.Meta, body record.Body) {
+	names := &s.namespace.setsAndKeys
 	if body.HasSet() && !names.sets.Load() {
 		names.sets.Store(true)
 	}
 	if body.HasKey() && !names.keys.Load() {
 		names.keys.Store(true)
 	}
-	r.namespace.markIfExpiredOnArrival(m)
-	r.namespace.origin.TrackVersion(m)
+	s.namespace.markIfExpiredOnArrival(m)
+	s.namespace.origin.TrackVersion(m)
 	if m.Expiry == 0 && !m.Tombstone {
 		return
 	}
-	r.namespace.provenance.NoteDelete(m.Version.Regime)
-	r.namespace.Reaper.NoteTTLOrTombstone()
+	s.namespace.provenance.NoteDelete(m.Version.Regime)
+	s.namespace.Reaper.NoteTTLOrTombstone()
 }
 
 // Put implements txn.Store. It rejects a record that another member could not store.
-func (r trackingStore) Put(d *record.Digest, m record.Meta, body []byte) error {
-	if c := r.namespace.plan.Load(); c != nil && c.Policy.MaxRecordBytes != 0 && len(body) > int(c.Policy.MaxRecordBytes) {
+func (s trackingStore) Put(d *record.Digest, m record.Meta, body []byte) error {
+	if c := s.namespace.plan.Load(); c != nil && c.Policy.MaxRecordBytes != 0 && len(body) > int(c.Policy.MaxRecordBytes) {
 		return record.ErrTooBig
 	}
-	r.trackWrite(&m, body)
-	return r.Store.Put(d, m, body)
+	s.trackWrite(&m, body)
+	return s.Store.Put(d, m, body)
 }
 
 // PutNewer implements txn.Store and migrate.Store.
-func (r trackingStore) PutNewer(d *record.Digest, m record.Meta, body []byte) (bool, record.Meta, bool, error) {
-	r.trackWrite(&m, body)
-	if n := r.namespace.n; m.Version.Node != n.id {
+func (s trackingStore) PutNewer(d *record.Digest, m record.Meta, body []byte) (bool, record.Meta, bool, error) {
+	s.trackWrite(&m, body)
+	if n := s.namespace.n; m.Version.Node != n.id {
 		n.Clock.NoteStamp(m.Version.Stamp.Millis())
 	}
-	if !m.Tombstone && r.namespace.Truncation.Truncated(m.Version, body) && r.namespace.marksReplaceTombstones() {
+	if !m.Tombstone && s.namespace.Truncation.Truncated(m.Version, body) && s.namespace.marksReplaceTombstones() {
 		return false, record.Meta{}, false, nil // ignore a truncated record, such as one sent by a node that was absent
 	}
-	applied, old, existed, err := r.Store.PutNewer(d, m, body)
-	if applied && !m.Tombstone && r.namespace.Truncation.Truncated(m.Version, body) {
-		r.namespace.Truncation.RequestSweep(d.Partition())
+	applied, old, existed, err := s.Store.PutNewer(d, m, body)
+	if applied && !m.Tombstone && s.namespace.Truncation.Truncated(m.Version, body) {
+		s.namespace.Truncation.RequestSweep(d.Partition())
 	}
 	return applied, old, existed, err
 }
@@ -122,27 +122,27 @@ func (r trackingStore) PutNewer(d *record.Digest, m record.Meta, body []byte) (b
 // migrationStore adapts the engine for the migration core.
 type migrationStore struct{ trackingStore }
 
-func (c migrationStore) Partition(p int) migrate.PartitionSize {
-	st := c.Store.Partition(p)
+func (s migrationStore) Partition(p int) migrate.PartitionSize {
+	st := s.Store.Partition(p)
 	return migrate.PartitionSize{Records: int(st.Records + st.Tombstones), Bytes: st.Bytes}
 }
 
 // GetMayBlock implements migrate.Store. A parallel migration reads outside its lock even from memory.
-func (c migrationStore) GetMayBlock() bool {
-	return c.namespace.readsFromDevice || c.namespace.cfg.ParallelMigration
+func (s migrationStore) GetMayBlock() bool {
+	return s.namespace.readsFromDevice || s.namespace.cfg.ParallelMigration
 }
 
-func (c migrationStore) DropPartition(pid int) { c.namespace.dropPartitionRecords(pid) }
+func (s migrationStore) DropPartition(pid int) { s.namespace.dropPartitionRecords(pid) }
 
 // dropPartitionRecords removes the records of a partition, unless its replica is offline. The caller holds the
 // migration lock.
-func (s *Namespace) dropPartitionRecords(pid int) {
-	s.migration.writesOutsideLock.Wait()
-	s.Routes.WithdrawReplica(pid)
+func (ns *Namespace) dropPartitionRecords(pid int) {
+	ns.migration.writesOutsideLock.Wait()
+	ns.Routes.WithdrawReplica(pid)
 
 	// A leaving node keeps the records on its devices. When it returns, migration then sends only the differences.
-	keepsSpare := s.n.leaving.Load() && s.store.OnDevices() && s.store.Access(pid) == storage.Online && !s.isOutdated(pid)
-	if !keepsSpare && !s.migration.core.IsOffline(pid) {
-		s.store.DropPartition(pid)
+	keepsSpare := ns.n.leaving.Load() && ns.store.OnDevices() && ns.store.Access(pid) == storage.Online && !ns.isOutdated(pid)
+	if !keepsSpare && !ns.migration.core.IsOffline(pid) {
+		ns.store.DropPartition(pid)
 	}
 }

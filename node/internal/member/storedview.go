@@ -17,14 +17,14 @@ import (
 //   - In a strong-consistency namespace's first view of this process, because statefile.Unsynced must be stored before the
 //     first write.
 //   - In the first view of a node without a state file, because it has no earlier view to fall back on.
-func (s *Namespace) persistCommittedView() {
-	first := !s.files.written.Load()
+func (ns *Namespace) persistCommittedView() {
+	first := !ns.files.written.Load()
 	switch {
-	case s.cfg.Dir == nil:
-	case s.cfg.CommitToDevice, first && (s.votes != nil || !s.files.hadStateFile):
-		s.n.host.StoreReplicaStatesNow(s)
-	case s.votes == nil:
-		s.n.host.StoreReplicaStatesSoon(s)
+	case ns.cfg.Dir == nil:
+	case ns.cfg.CommitToDevice, first && (ns.votes != nil || !ns.files.hadStateFile):
+		ns.n.host.StoreReplicaStatesNow(ns)
+	case ns.votes == nil:
+		ns.n.host.StoreReplicaStatesSoon(ns)
 	}
 }
 
@@ -38,21 +38,21 @@ func (n *Node) applyStoredViewReport(from cluster.NodeID, p *progress.Report) {
 }
 
 // isStoredIn reports whether a member's report says that it has stored this namespace.
-func (s *Namespace) isStoredIn(from cluster.NodeID, p *progress.Report) bool {
-	id, ok := s.idOnPeer(from)
+func (ns *Namespace) isStoredIn(from cluster.NodeID, p *progress.Report) bool {
+	id, ok := ns.idOnPeer(from)
 	return ok && p.Stored>>id&1 == 1
 }
 
 // membersThatStored returns the other members that have announced that they have stored the view of c, which may be nil.
-func (s *Namespace) membersThatStored(c *viewplan.Namespace) map[cluster.NodeID]bool {
+func (ns *Namespace) membersThatStored(c *viewplan.Namespace) map[cluster.NodeID]bool {
 	if c == nil {
 		return nil
 	}
 
 	stored := map[cluster.NodeID]bool{}
 	for _, m := range c.View.Members {
-		p := s.n.Progress.ReportOf(m.Node)
-		stored[m.Node] = p.View == c.View.Key && s.isStoredIn(m.Node, &p)
+		p := ns.n.Progress.ReportOf(m.Node)
+		stored[m.Node] = p.View == c.View.Key && ns.isStoredIn(m.Node, &p)
 	}
 	return stored
 }

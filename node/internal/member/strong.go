@@ -37,41 +37,41 @@ func (s strongNamespace) Leave(why string) {
 }
 
 // newVotes creates this node's voting state for a strong-consistency namespace.
-func (s *Namespace) newVotes() *quorum.Votes {
+func (ns *Namespace) newVotes() *quorum.Votes {
 	c := quorum.Config{
-		Self:       s.n.id,
-		Name:       s.cfg.Name,
-		ID:         s.id,
-		RF:         s.cfg.RF,
-		LeaseReads: s.cfg.LeaseReads,
-		Dir:        s.cfg.VotesDir,
-		Namespace:  strongNamespace{s},
-		Host:       s.n.host,
-		Rand:       s.n.cfg.Rand,
-		Log:        s.n.log,
+		Self:       ns.n.id,
+		Name:       ns.cfg.Name,
+		ID:         ns.id,
+		RF:         ns.cfg.RF,
+		LeaseReads: ns.cfg.LeaseReads,
+		Dir:        ns.cfg.VotesDir,
+		Namespace:  strongNamespace{ns},
+		Host:       ns.n.host,
+		Rand:       ns.n.cfg.Rand,
+		Log:        ns.n.log,
 	}
-	if s.cfg.CommitToDevice {
-		c.Gate = s.DurabilityGate
+	if ns.cfg.CommitToDevice {
+		c.Gate = ns.DurabilityGate
 	}
 	return quorum.New(c)
 }
 
 // loadVotes reads the votes file of a strong-consistency namespace. Without the file, the replicas are not trusted.
-func (s *Namespace) loadVotes() error {
-	if s.votes == nil {
+func (ns *Namespace) loadVotes() error {
+	if ns.votes == nil {
 		return nil
 	}
-	established, err := s.votes.Load()
+	established, err := ns.votes.Load()
 	if err != nil {
 		return err
 	}
 	if established == nil {
-		s.migration.core.DistrustReplicas()
-		return s.votes.Create()
+		ns.migration.core.DistrustReplicas()
+		return ns.votes.Create()
 	}
-	s.migration.core.LoadEstablished(established)
-	if s.files.previousProcessCrashed {
-		s.votes.NoteServedUntil(s.store.NextStamp().Millis() - 1) // the write time of the newest record
+	ns.migration.core.LoadEstablished(established)
+	if ns.files.previousProcessCrashed {
+		ns.votes.NoteServedUntil(ns.store.NextStamp().Millis() - 1) // the write time of the newest record
 	}
 	return nil
 }
@@ -87,15 +87,15 @@ func (n *Node) receiveSeal(c framing.Conn, from cluster.NodeID, payload []byte) 
 }
 
 // QuorumStatus returns the status of a strong-consistency namespace, or nil for an AP namespace.
-func (s *Namespace) QuorumStatus() *quorum.Status {
-	if s.votes == nil {
+func (ns *Namespace) QuorumStatus() *quorum.Status {
+	if ns.votes == nil {
 		return nil
 	}
-	return s.votes.Status(s.CommittedPlan)
+	return ns.votes.Status(ns.CommittedPlan)
 }
 
 // hasNoRoster reports whether the namespace is strong and waits for its first roster.
-func (s *Namespace) hasNoRoster() bool { return s.votes != nil && s.votes.AwaitsFirstRoster() }
+func (ns *Namespace) hasNoRoster() bool { return ns.votes != nil && ns.votes.AwaitsFirstRoster() }
 
 // SetRoster starts a roster change and returns a description of it, or rejects it. The next View
 // applies the change, with a majority of both the old and the new voters. Namespace.QuorumStatus reports the

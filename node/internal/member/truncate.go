@@ -18,74 +18,74 @@ import (
 //
 // Truncate calls done exactly once, possibly from the control plane, so done must not block.
 // A nil error means that every member has stored the truncation.
-func (s *Namespace) Truncate(set string, beforeMS int64, done func(error)) {
+func (ns *Namespace) Truncate(set string, beforeMS int64, done func(error)) {
 	if len(set) > record.MaxSet {
 		done(record.ErrSet)
 		return
 	}
-	posted := s.n.host.Post(func(now cluster.Instant) {
+	posted := ns.n.host.Post(func(now cluster.Instant) {
 		// Even a pending truncation enters the node's origin, and the real cluster would then reject the node.
-		if s.CommittedPlan() == nil || s.AwaitsCluster() {
+		if ns.CommittedPlan() == nil || ns.AwaitsCluster() {
 			done(truncate.ErrClosed)
 			return
 		}
 
-		requests := &s.commands.truncations
+		requests := &ns.commands.truncations
 		if requests.Full() {
 			done(truncate.ErrBusy)
 			return
 		}
-		if err := requests.CheckSpace(set, s.neededTruncationMarks(), s.truncationRetention()); err != nil {
+		if err := requests.CheckSpace(set, ns.neededTruncationMarks(), ns.truncationRetention()); err != nil {
 			done(err)
 			return
 		}
 		requests.Add(now, set, beforeMS, done)
-		s.n.control.membership.WantView(now)
+		ns.n.control.membership.WantView(now)
 	})
 	if !posted {
 		done(truncate.ErrBusy)
 	}
 }
 
-func (s *Namespace) truncationRetention() truncate.Retention {
-	return truncate.Retention{Horizon: s.TombstoneRetention(), Namespaces: len(s.n.namespaces)}
+func (ns *Namespace) truncationRetention() truncate.Retention {
+	return truncate.Retention{Horizon: ns.TombstoneRetention(), Namespaces: len(ns.n.namespaces)}
 }
 
 // neededTruncationMarks returns the truncation marks that the cluster must still remember. A mark is kept as
 // long as a tombstone. It is kept longer while records that it may cover are unswept, unavailable or awaiting
 // a merge.
-func (s *Namespace) neededTruncationMarks() []truncate.Mark {
-	list := s.Truncation.Marks().List()
-	if len(list) == 0 || s.Truncation.IsSweepPending() || s.MigrationProgress().Unavailable > 0 || s.n.absences.AwaitsMerges() {
+func (ns *Namespace) neededTruncationMarks() []truncate.Mark {
+	list := ns.Truncation.Marks().List()
+	if len(list) == 0 || ns.Truncation.IsSweepPending() || ns.MigrationProgress().Unavailable > 0 || ns.n.absences.AwaitsMerges() {
 		return list
 	}
-	return s.truncationRetention().Unexpired(list, s.n.Now().WallMS, s.n.Clock.SafeMS())
+	return ns.truncationRetention().Unexpired(list, ns.n.Now().WallMS, ns.n.Clock.SafeMS())
 }
 
 // reportTruncation encodes the truncation marks and pending commands for this node's report. The shards must
 // be frozen.
-func (s *Namespace) reportTruncation() []byte {
-	r := s.commands.truncations.Report(s.neededTruncationMarks(), s.truncationRetention())
-	now := s.n.Now()
-	r.Clock = s.store.NextStamp() // covers records from earlier processes and migrations, whose stamps the shards have not seen
-	s.eachShard(func(core *txn.Core) { r.Clock = max(r.Clock, core.NextStamp(now)) })
+func (ns *Namespace) reportTruncation() []byte {
+	r := ns.commands.truncations.Report(ns.neededTruncationMarks(), ns.truncationRetention())
+	now := ns.n.Now()
+	r.Clock = ns.store.NextStamp() // covers records from earlier processes and migrations, whose stamps the shards have not seen
+	ns.eachShard(func(core *txn.Core) { r.Clock = max(r.Clock, core.NextStamp(now)) })
 	// Also cover the writes that a failed peer did not replicate, because it may return with them.
-	r.Clock = max(r.Clock, hlc.Stamp(s.n.Clock.LatestMS(s.n.host.Now()))<<16)
+	r.Clock = max(r.Clock, hlc.Stamp(ns.n.Clock.LatestMS(ns.n.host.Now()))<<16)
 	return r.Append(nil)
 }
 
 // commitTruncation installs and stores the marks of a View. Call it before the shards install the
 // View, and before a heartbeat shows the other members that this node has committed it.
-func (s *Namespace) commitTruncation(o *truncate.Outcome) {
-	storeErr := s.Truncation.Install(o.Marks)
+func (ns *Namespace) commitTruncation(o *truncate.Outcome) {
+	storeErr := ns.Truncation.Install(o.Marks)
 	if storeErr != nil {
-		s.n.log.Error("cannot store the truncations", "namespace", s.cfg.Name, "err", storeErr)
+		ns.n.log.Error("cannot store the truncations", "namespace", ns.cfg.Name, "err", storeErr)
 	}
-	for _, set := range s.commands.truncations.Commit(o, s.n.id, storeErr) {
-		s.n.log.Info("truncated", "namespace", s.cfg.Name, "set", set)
+	for _, set := range ns.commands.truncations.Commit(o, ns.n.id, storeErr) {
+		ns.n.log.Info("truncated", "namespace", ns.cfg.Name, "set", set)
 	}
-	if s.commands.truncations.WantsView() {
-		s.n.control.membership.WantView(s.n.host.Now())
+	if ns.commands.truncations.WantsView() {
+		ns.n.control.membership.WantView(ns.n.host.Now())
 	}
 }
 
@@ -114,33 +114,33 @@ type truncationAdapter struct {
 	pendingDeletes atomic.Int64
 }
 
-func (s *truncationAdapter) Now() cluster.Instant { return s.n.host.Now() }
+func (a *truncationAdapter) Now() cluster.Instant { return a.n.host.Now() }
 
-func (s *truncationAdapter) ExpirySecond() uint32 {
-	return uint32(s.expiryTimeMS(s.n.Now().WallMS) / 1000)
+func (a *truncationAdapter) ExpirySecond() uint32 {
+	return uint32(a.expiryTimeMS(a.n.Now().WallMS) / 1000)
 }
 
-func (s *truncationAdapter) Marks() *truncate.Marks { return s.Truncation.Marks() }
+func (a *truncationAdapter) Marks() *truncate.Marks { return a.Truncation.Marks() }
 
-func (s *truncationAdapter) Serves(pid int) bool { return s.Routes.Serves(pid) }
+func (a *truncationAdapter) Serves(pid int) bool { return a.Routes.Serves(pid) }
 
-func (s *truncationAdapter) Erase(v record.DigestVersion) bool {
+func (a *truncationAdapter) Erase(v record.DigestVersion) bool {
 	// Do not erase a corrupt record: its tombstone would be older than the intact version on the device, and lose
 	// against it.
-	return s.marksReplaceTombstones() && !v.Version.IsDamaged() && s.store.RemoveDurably(&v.Digest, v.Version)
+	return a.marksReplaceTombstones() && !v.Version.IsDamaged() && a.store.RemoveDurably(&v.Digest, v.Version)
 }
 
-func (s *truncationAdapter) Delete(v record.DigestVersion, at hlc.Stamp, deadline cluster.Instant) {
-	s.pendingDeletes.Add(1)
-	s.deleteVersion(v, s.backdatedStamp(at), s, deadline)
+func (a *truncationAdapter) Delete(v record.DigestVersion, at hlc.Stamp, deadline cluster.Instant) {
+	a.pendingDeletes.Add(1)
+	a.deleteVersion(v, a.backdatedStamp(at), a, deadline)
 }
 
-func (s *truncationAdapter) PendingDeletes() int { return int(s.pendingDeletes.Load()) }
+func (a *truncationAdapter) PendingDeletes() int { return int(a.pendingDeletes.Load()) }
 
-func (s *truncationAdapter) Replied(uint64, *wire.Reply) { s.pendingDeletes.Add(-1) }
+func (a *truncationAdapter) Replied(uint64, *wire.Reply) { a.pendingDeletes.Add(-1) }
 
 // backdatedStamp returns the stamp for a delete that logically happened at the given time. It moves the stamp
 // forward if necessary, so that the tombstone is kept for at least half of keep-deletes.
-func (s *Namespace) backdatedStamp(at hlc.Stamp) hlc.Stamp {
-	return max(at, hlc.Stamp(s.n.Now().WallMS-s.deleteRetention().Milliseconds()/2)<<16)
+func (ns *Namespace) backdatedStamp(at hlc.Stamp) hlc.Stamp {
+	return max(at, hlc.Stamp(ns.n.Now().WallMS-ns.deleteRetention().Milliseconds()/2)<<16)
 }

@@ -123,17 +123,17 @@ func (n *Node) commitNamespaces(m *viewplan.Cluster, stopped []cluster.NodeID) {
 
 // logConfigDifferences reports where the other members are configured differently, as they are
 // during a rolling restart.
-func (s *Namespace) logConfigDifferences(c *viewplan.Namespace) {
+func (ns *Namespace) logConfigDifferences(c *viewplan.Namespace) {
 	if len(c.MembersWithoutNamespace) > 0 {
-		s.n.log.Warn("some members do not have this namespace and hold no replicas of it",
-			"namespace", s.cfg.Name, "members", fmt.Sprint(c.MembersWithoutNamespace))
+		ns.n.log.Warn("some members do not have this namespace and hold no replicas of it",
+			"namespace", ns.cfg.Name, "members", fmt.Sprint(c.MembersWithoutNamespace))
 	}
-	if s.cfg.EvictLRU && !c.Eviction.LRU {
-		s.n.log.Warn("evicting by expiry until all members have evict-policy lru", "namespace", s.cfg.Name)
+	if ns.cfg.EvictLRU && !c.Eviction.LRU {
+		ns.n.log.Warn("evicting by expiry until all members have evict-policy lru", "namespace", ns.cfg.Name)
 	}
-	if c.Policy.RF != s.cfg.RF {
-		s.n.log.Warn("using the principal's replication-factor instead of the configured one",
-			"namespace", s.cfg.Name, "replication_factor", c.Policy.RF, "configured", s.cfg.RF)
+	if c.Policy.RF != ns.cfg.RF {
+		ns.n.log.Warn("using the principal's replication-factor instead of the configured one",
+			"namespace", ns.cfg.Name, "replication_factor", c.Policy.RF, "configured", ns.cfg.RF)
 	}
 }
 

@@ -14,9 +14,9 @@ import (
 // whether its links are caught up.
 
 // hasXDRLinks reports whether the namespace ships to another cluster or accepts records from one.
-func (s *Namespace) hasXDRLinks() bool {
-	return len(s.shippers) > 0 ||
-		s.votes == nil && slices.ContainsFunc(s.n.cfg.XDRAcceptRules, func(a XDRAcceptRule) bool { return a.includesNamespace(s.cfg.Name) })
+func (ns *Namespace) hasXDRLinks() bool {
+	accepts := func(rule XDRAcceptRule) bool { return rule.includesNamespace(ns.cfg.Name) }
+	return len(ns.shippers) > 0 || (ns.votes == nil && slices.ContainsFunc(ns.n.cfg.XDRAcceptRules, accepts))
 }
 
 // linksCaughtUp reports whether this node has links, and they have delivered all but the latest
@@ -44,8 +44,8 @@ func isLinkLagging(x *xdrlink.Shipper) bool {
 // markIfExpiredOnArrival sets m.Shortens if the version has already expired when it is stored in a namespace
 // with XDR links. The version then leaves a tombstone, because the links' delivery time does not prove that
 // it was shipped.
-func (s *Namespace) markIfExpiredOnArrival(m *record.Meta) {
-	if m.Expiry != 0 && len(s.shippers) > 0 && m.Expired(uint32(s.n.Now().WallMS/1000)) {
+func (ns *Namespace) markIfExpiredOnArrival(m *record.Meta) {
+	if m.Expiry != 0 && len(ns.shippers) > 0 && m.Expired(uint32(ns.n.Now().WallMS/1000)) {
 		m.Shortens = true
 	}
 }

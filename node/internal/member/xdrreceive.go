@@ -89,13 +89,13 @@ type shipmentReply struct {
 }
 
 // Replied implements LocalCaller.
-func (x *shipmentReply) Replied(id uint64, r *wire.Reply) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.statuses[id] = byte(r.Status)
-	x.pendingRecords--
-	if x.pendingRecords == 0 {
-		x.conn.Reply(wire.Header{Kind: wire.KindShipped, ID: x.id}, &x.statuses)
+func (s *shipmentReply) Replied(id uint64, r *wire.Reply) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.statuses[id] = byte(r.Status)
+	s.pendingRecords--
+	if s.pendingRecords == 0 {
+		s.conn.Reply(wire.Header{Kind: wire.KindShipped, ID: s.id}, &s.statuses)
 	}
 }
 

@@ -53,14 +53,14 @@ func (r linkRoutes) UnsyncedPartitions() int {
 
 // countUnmergedPartitions counts the partitions that this node masters but must merge before it serves them. The
 // link compares them only after the merge.
-func (s *Namespace) countUnmergedPartitions() (count int) {
-	committed := s.CommittedPlan()
+func (ns *Namespace) countUnmergedPartitions() (count int) {
+	committed := ns.CommittedPlan()
 	if committed == nil {
 		return 0
 	}
-	own := slices.IndexFunc(committed.View.Members, func(m cluster.Member) bool { return m.Node == s.n.id })
+	own := slices.IndexFunc(committed.View.Members, func(m cluster.Member) bool { return m.Node == ns.n.id })
 	for pid := range cluster.Partitions {
-		if m, ok := s.Routes.Master(pid); ok && int(m) == own && !s.Routes.Serves(pid) {
+		if m, ok := ns.Routes.Master(pid); ok && int(m) == own && !ns.Routes.Serves(pid) {
 			count++
 		}
 	}
@@ -68,11 +68,11 @@ func (s *Namespace) countUnmergedPartitions() (count int) {
 }
 
 // deleteRetention returns the age up to which deletes take part in comparisons with other replicas and XDR clusters.
-func (s *Namespace) deleteRetention() time.Duration {
-	return max(s.cfg.KeepDeletes, partition.MaxAbsence)
+func (ns *Namespace) deleteRetention() time.Duration {
+	return max(ns.cfg.KeepDeletes, partition.MaxAbsence)
 }
 
 // TombstoneRetention returns how long tombstones are kept: deleteRetention plus an hour for clock skew.
-func (s *Namespace) TombstoneRetention() time.Duration {
-	return s.deleteRetention() + retention.ClockMargin
+func (ns *Namespace) TombstoneRetention() time.Duration {
+	return ns.deleteRetention() + retention.ClockMargin
 }

@@ -31,12 +31,12 @@ func runNodeCommand(f *pflag.FlagSet) command.RunFunc {
 	}
 }
 
-func (g *configSource) runNode(stdout, stderr *lineQueue) error {
-	cfg, level, err := g.buildConfig()
+func (s *configSource) runNode(stdout, stderr *lineQueue) error {
+	cfg, level, err := s.buildConfig()
 	if err != nil {
 		return err
 	}
-	l := newLiveConfig(g, cfg, level)
+	l := newLiveConfig(s, cfg, level)
 	cfg.Admin = l.handleAdmin
 	if cfg.Cores, err = coresFromEnv(); err != nil {
 		return err
@@ -44,7 +44,7 @@ func (g *configSource) runNode(stdout, stderr *lineQueue) error {
 
 	cfg.Log = slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: l.logLevel}))
 	cfg.DroppedLogLines = stderr.dropped.Load
-	return l.run(command.InterruptContext(), cfg, stdout, g.flags.NFlag() == 0)
+	return l.run(command.InterruptContext(), cfg, stdout, s.flags.NFlag() == 0)
 }
 
 // envCores is the environment variable that sets the node's number of CPU cores (server.Config.Cores).
@@ -183,20 +183,20 @@ func parseLogLevel(s string) (l slog.Level, err error) {
 }
 
 // buildConfig reads the configuration file, if any, and then applies the flags, which take precedence.
-func (g *configSource) buildConfig() (server.Config, slog.Level, error) {
+func (s *configSource) buildConfig() (server.Config, slog.Level, error) {
 	var cfg server.Config
-	if g.configPath != "" {
-		if err := readConfigFile(expandHome(g.configPath), &cfg); err != nil {
-			return cfg, g.logLevel, command.Usage(err)
+	if s.configPath != "" {
+		if err := readConfigFile(expandHome(s.configPath), &cfg); err != nil {
+			return cfg, s.logLevel, command.Usage(err)
 		}
 	}
-	if err := applyFlags(g.flags, &cfg); err != nil {
-		return cfg, g.logLevel, err
+	if err := applyFlags(s.flags, &cfg); err != nil {
+		return cfg, s.logLevel, err
 	}
 	if cfg.DataDir == "" {
 		cfg.DataDir = adminclient.DefaultDataDir
 	}
-	return cfg, g.logLevel, nil
+	return cfg, s.logLevel, nil
 }
 
 // unparsedFlag is a pflag.Value that keeps its text. applyFlags parses the text later.

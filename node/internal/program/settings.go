@@ -30,24 +30,24 @@ var fileKeyByFlag = map[string]string{"seed": "seeds", "namespace": "name"}
 // settings lists the keys of a configuration block. The keys of the node and namespace blocks are also flags.
 type settings []setting
 
-func (l settings) find(key string) *setting {
-	if i := slices.IndexFunc(l, func(s setting) bool { return s.key == key || fileKeyByFlag[s.key] == key }); i >= 0 {
-		return &l[i]
+func (st settings) find(key string) *setting {
+	if i := slices.IndexFunc(st, func(s setting) bool { return s.key == key || fileKeyByFlag[s.key] == key }); i >= 0 {
+		return &st[i]
 	}
 	return nil
 }
 
 // set sets one key from its text.
-func (l settings) set(key, v string) error {
-	if s := l.find(key); s != nil {
+func (st settings) set(key, v string) error {
+	if s := st.find(key); s != nil {
 		return s.set(v)
 	}
 	return fmt.Errorf("unknown key %q", key)
 }
 
 // keysInFile lists the keys as they are spelled in a file.
-func (l settings) keysInFile() (keys []string) {
-	for _, s := range l {
+func (st settings) keysInFile() (keys []string) {
+	for _, s := range st {
 		keys = append(keys, cmp.Or(fileKeyByFlag[s.key], s.key))
 	}
 	return keys

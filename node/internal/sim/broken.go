@@ -31,25 +31,25 @@ func (v *volume) injectFault(op faulty.Op) faulty.Fault {
 }
 
 // deviceFailed is called when the engine marks a device as failed.
-func (s *namespace) deviceFailed(slot int, err error) {
+func (ns *namespace) deviceFailed(slot int, err error) {
 	switch {
-	case s.volume.failFromOp != 0:
+	case ns.volume.failFromOp != 0:
 		return
-	case !s.p.d.cfg.AllowDeviceFaults:
-		s.p.d.World.fail("node%d marked a device as failed, but no device fault was injected: %v", s.p.n.ID, err)
+	case !ns.p.d.cfg.AllowDeviceFaults:
+		ns.p.d.World.fail("node%d marked a device as failed, but no device fault was injected: %v", ns.p.n.ID, err)
 		return
 	}
-	s.p.d.World.logf("node%d: device%d is marked failed: %v", s.p.n.ID, slot, err)
-	s.p.Post(func(cluster.Instant) { s.DevicesChanged() })
+	ns.p.d.World.logf("node%d: device%d is marked failed: %v", ns.p.n.ID, slot, err)
+	ns.p.Post(func(cluster.Instant) { ns.DevicesChanged() })
 }
 
 // reportCorruptRecord is called when the engine finds a corrupt record.
-func (s *namespace) reportCorruptRecord(d record.Digest) {
+func (ns *namespace) reportCorruptRecord(d record.Digest) {
 	pid := d.Partition()
-	if !s.p.d.cfg.AllowDeviceFaults {
-		s.p.d.World.fail("node%d: record %x is corrupt, but no corruption was injected", s.p.n.ID, d[:])
+	if !ns.p.d.cfg.AllowDeviceFaults {
+		ns.p.d.World.fail("node%d: record %x is corrupt, but no corruption was injected", ns.p.n.ID, d[:])
 		return
 	}
-	s.p.d.World.logf("node%d: a record of partition %d is corrupt", s.p.n.ID, pid)
-	s.p.Post(func(cluster.Instant) { s.ReportCorruptRecord(pid) })
+	ns.p.d.World.logf("node%d: a record of partition %d is corrupt", ns.p.n.ID, pid)
+	ns.p.Post(func(cluster.Instant) { ns.ReportCorruptRecord(pid) })
 }

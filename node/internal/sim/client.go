@@ -187,9 +187,9 @@ func (c *Client) handleReplicaList(from cluster.NodeID, payload []byte) {
 }
 
 // markInDoubt records that an attempt of the call may have taken effect.
-func (x *call) markInDoubt() {
-	if x.operation != nil {
-		x.operation.inDoubtAttempts++
+func (c *call) markInDoubt() {
+	if c.operation != nil {
+		c.operation.inDoubtAttempts++
 	}
 }
 

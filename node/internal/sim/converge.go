@@ -220,13 +220,13 @@ func (d *DataPlane) checkReplicaState(s *namespace, pid int) {
 	}
 }
 
-// partitionPlan returns the plan of a partition in the current View of s.
-func (s *namespace) partitionPlan(pid int) *partition.PartitionPlan {
-	return &s.CommittedPlan().Plan.Partitions[pid]
+// partitionPlan returns the plan of a partition in the current View of ns.
+func (ns *namespace) partitionPlan(pid int) *partition.PartitionPlan {
+	return &ns.CommittedPlan().Plan.Partitions[pid]
 }
 
-// memberIndex returns the index of s's node among the members of its View.
-func (s *namespace) memberIndex() uint16 { return uint16(s.p.view().Index(s.p.n.ID)) }
+// memberIndex returns the index of ns's node among the members of its View.
+func (ns *namespace) memberIndex() uint16 { return uint16(ns.p.view().Index(ns.p.n.ID)) }
 
 // describeDifferences lists the keys of partition pid whose metadata differs between two nodes.
 func (d *DataPlane) describeDifferences(a, b *namespace, pid int) string {

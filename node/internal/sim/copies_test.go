@@ -56,54 +56,54 @@ type doomedCluster struct {
 }
 
 // beginStall makes the writes to a node's devices hang. The node notices that now or later.
-func (x *doomedCluster) beginStall(n *Node) {
-	x.World.logf("node%d: the devices stall", n.ID)
-	x.stalled = append(x.stalled, n)
+func (c *doomedCluster) beginStall(n *Node) {
+	c.World.logf("node%d: the devices stall", n.ID)
+	c.stalled = append(c.stalled, n)
 	v := n.proc.namespaces[0].volume
 	v.failedOps++
-	v.hangsUntil = n.Now().Add(x.upTo(3 * time.Second))
+	v.hangsUntil = n.Now().Add(c.upTo(3 * time.Second))
 	v.writeFaults = map[string]faulty.Fault{}
 	for _, d := range v.devices {
 		v.writeFaults[d.Info().Path] = faulty.Timeout
 	}
-	if x.r.IntN(3) > 0 {
-		x.noticeStall(n)
+	if c.r.IntN(3) > 0 {
+		c.noticeStall(n)
 	}
 }
 
-func (x *doomedCluster) noticeStall(n *Node) {
-	for slot := range x.space.Devices {
+func (c *doomedCluster) noticeStall(n *Node) {
+	for slot := range c.space.Devices {
 		n.proc.namespaces[0].store.MarkDeviceFailed(slot, disk.ErrStuck)
 	}
 	n.scheduleTick()
 }
 
 // stopOrCrash ends a node in a way that loses none of its writes.
-func (x *doomedCluster) stopOrCrash(n *Node) { x.stop(n, x.space.CommitToDevice && x.r.IntN(2) == 0) }
+func (c *doomedCluster) stopOrCrash(n *Node) { c.stop(n, c.space.CommitToDevice && c.r.IntN(2) == 0) }
 
 // destroySafeNode asks the nodes for a few seconds, and wipes the first that is safe to stop.
-func (x *doomedCluster) destroySafeNode() {
+func (c *doomedCluster) destroySafeNode() {
 	for range 100 {
-		for _, n := range x.shuffled(x.World.Nodes) {
-			if safe, why := x.askSafeToStop(n); safe {
-				x.World.logf("node%d is destroyed: %s", n.ID, why)
+		for _, n := range c.shuffled(c.World.Nodes) {
+			if safe, why := c.askSafeToStop(n); safe {
+				c.World.logf("node%d is destroyed: %s", n.ID, why)
 				n.Crash(false)
-				x.wipeNode(n)
+				c.wipeNode(n)
 				return
 			}
 		}
-		x.run(30 * time.Millisecond)
+		c.run(30 * time.Millisecond)
 	}
 }
 
 // askSafeToStop runs the command safe-to-stop, which also requires that all members respond from the node's view.
-func (x *doomedCluster) askSafeToStop(n *Node) (safe bool, why string) {
+func (c *doomedCluster) askSafeToStop(n *Node) (safe bool, why string) {
 	if !n.Up {
 		return false, ""
 	}
 	if v := n.View(); v != nil {
 		for _, m := range v.Members {
-			if o := x.World.Node(m.Node); !o.Up || o.View() == nil || o.View().Key != v.Key {
+			if o := c.World.Node(m.Node); !o.Up || o.View() == nil || o.View().Key != v.Key {
 				return false, ""
 			}
 		}
@@ -111,23 +111,23 @@ func (x *doomedCluster) askSafeToStop(n *Node) (safe bool, why string) {
 	return n.proc.core.SafeToStop()
 }
 
-func (x *doomedCluster) endFaults() {
-	x.World.Net.HealAll()
-	for _, n := range x.stalled {
+func (c *doomedCluster) endFaults() {
+	c.World.Net.HealAll()
+	for _, n := range c.stalled {
 		if !n.Up {
 			continue
 		}
-		x.noticeStall(n)
-		x.run(100 * time.Millisecond)
+		c.noticeStall(n)
+		c.run(100 * time.Millisecond)
 		n.proc.namespaces[0].volume.hangsUntil = 0
-		for slot := range x.space.Devices {
-			x.resume(n, slot)
+		for slot := range c.space.Devices {
+			c.resume(n, slot)
 		}
 	}
-	x.stalled = nil
+	c.stalled = nil
 
-	x.run(time.Second)
-	for _, n := range x.World.Nodes {
+	c.run(time.Second)
+	for _, n := range c.World.Nodes {
 		n.Start()
 		_, _ = n.proc.core.Quiesce(false) // checkRecovered fails if the node stays quiesced
 	}

@@ -110,16 +110,16 @@ type volume struct {
 }
 
 // openStore opens a space's engine, with its devices if it has any.
-func (s *namespace) openStore() {
-	c := storage.Config{MemoryLimit: cmp.Or(s.p.d.cfg.MemoryLimits[s.p.n.ID], s.p.d.cfg.Namespaces[s.id].MemoryLimit)}
-	c.Compression, c.MinTrainingRecords = s.p.d.cfg.Compression, minTrainingRecords
-	if m := s.p.d.mediaOf(s.p.n.ID, s.id); m != nil {
+func (ns *namespace) openStore() {
+	c := storage.Config{MemoryLimit: cmp.Or(ns.p.d.cfg.MemoryLimits[ns.p.n.ID], ns.p.d.cfg.Namespaces[ns.id].MemoryLimit)}
+	c.Compression, c.MinTrainingRecords = ns.p.d.cfg.Compression, minTrainingRecords
+	if m := ns.p.d.mediaOf(ns.p.n.ID, ns.id); m != nil {
 		v := &volume{
 			storageMedia:  m,
-			cfg:           &s.p.d.cfg.Namespaces[s.id].DeviceConfig,
-			rand:          s.p.n.newRand(),
+			cfg:           &ns.p.d.cfg.Namespaces[ns.id].DeviceConfig,
+			rand:          ns.p.n.newRand(),
 			flushAt:       cluster.Never,
-			storeStatesAt: s.p.n.Now().Add(stateStoreInterval + s.p.n.randomSyncDelay()),
+			storeStatesAt: ns.p.n.Now().Add(stateStoreInterval + ns.p.n.randomSyncDelay()),
 		}
 		v.faults = faulty.New(func(op faulty.Op) faulty.Fault {
 			if v.failFromOp != 0 && op.Seq >= v.failFromOp {
@@ -128,31 +128,31 @@ func (s *namespace) openStore() {
 			return v.injectFault(op)
 		})
 		l := &storage.LogConfig{
-			Name:       namespaceName(s.id),
-			Node:       uint64(s.p.n.ID),
+			Name:       namespaceName(ns.id),
+			Node:       uint64(ns.p.n.ID),
 			Dir:        v.faults.WrapDir(m.dir),
 			WriteBlock: v.cfg.WriteBlock,
 			InMemory:   v.cfg.InMemory,
 			SerialIO:   true,
 			// Lets other replicas repair records whose dictionary is lost.
-			Replicated:      c.Compression && s.p.d.cfg.Namespaces[s.id].RF > 1,
-			Now:             s.p.n.Now,
+			Replicated:      c.Compression && ns.p.d.cfg.Namespaces[ns.id].RF > 1,
+			Now:             ns.p.n.Now,
 			NewID:           v.rand.Uint64,
-			OnDeviceFailed:  s.deviceFailed,
-			OnRecordCorrupt: s.reportCorruptRecord,
+			OnDeviceFailed:  ns.deviceFailed,
+			OnRecordCorrupt: ns.reportCorruptRecord,
 		}
 		for _, x := range m.devices {
 			l.Devices = append(l.Devices, v.faults.WrapDevice(x))
 		}
-		c.Log, s.volume = l, v
+		c.Log, ns.volume = l, v
 	}
 	store, err := storage.Open(c)
 	if err != nil {
-		s.p.d.World.fail("node%d cannot open the storage engine of %s: %v", s.p.n.ID, namespaceName(s.id), err)
+		ns.p.d.World.fail("node%d cannot open the storage engine of %s: %v", ns.p.n.ID, namespaceName(ns.id), err)
 		store, _ = storage.Open(storage.Config{}) // an in-memory stand-in for the failed run; this call cannot fail
-		s.volume = nil
+		ns.volume = nil
 	}
-	s.store = store
+	ns.store = store
 }
 
 // metadataDir returns the directory of the metadata files, with faults injected.
@@ -162,81 +162,81 @@ func (v *volume) metadataDir() disk.Dir { return v.faults.WrapDir(v.dir) }
 const largeRecordBytes = 8 << 10
 
 // checkRecovery asserts that recovery does not mistake a torn write for corruption.
-func (s *namespace) checkRecovery() {
-	if s.volume == nil {
+func (ns *namespace) checkRecovery() {
+	if ns.volume == nil {
 		return
 	}
-	w, rec := s.p.d.World, s.store.Recovery()
+	w, rec := ns.p.d.World, ns.store.Recovery()
 	// A crash may overwrite part of a free block without completing any new record, most often with large
 	// records. The engine cannot distinguish such a block from a corrupt block, so it reports corruption and
 	// the replicas are compared.
-	ambiguous := s.p.d.cfg.PaddingBytes > largeRecordBytes && !rec.Clean
-	if rec.CorruptRegions > rec.MaybeTornRegions && !s.p.d.cfg.AllowDeviceFaults && !ambiguous {
-		w.fail("node%d: recovery reported corruption after a mere crash: %+v", s.p.n.ID, rec)
+	ambiguous := ns.p.d.cfg.PaddingBytes > largeRecordBytes && !rec.Clean
+	if rec.CorruptRegions > rec.MaybeTornRegions && !ns.p.d.cfg.AllowDeviceFaults && !ambiguous {
+		w.fail("node%d: recovery reported corruption after a mere crash: %+v", ns.p.n.ID, rec)
 	}
-	if rec.RecordsWithoutDictionary > 0 && !s.p.d.cfg.AllowDeviceFaults {
-		w.fail("node%d: recovery found records without their dictionary: %+v", s.p.n.ID, rec)
+	if rec.RecordsWithoutDictionary > 0 && !ns.p.d.cfg.AllowDeviceFaults {
+		w.fail("node%d: recovery found records without their dictionary: %+v", ns.p.n.ID, rec)
 	}
-	w.addToTrace("recovery", uint64(s.p.n.ID), uint64(rec.Records), uint64(rec.TornRegions), uint64(len(rec.LostPartitions)))
+	w.addToTrace("recovery", uint64(ns.p.n.ID), uint64(rec.Records), uint64(rec.TornRegions), uint64(len(rec.LostPartitions)))
 	w.logf("node%d finds %d records, clean %v, torn %d, lost partitions %d",
-		s.p.n.ID, s.store.Stats().Records, rec.Clean, rec.TornRegions, len(rec.LostPartitions))
+		ns.p.n.ID, ns.store.Stats().Records, rec.Clean, rec.TornRegions, len(rec.LostPartitions))
 }
 
 // scheduleEarlyStateStore makes the node write its replica states soon, without waiting for stateStoreInterval.
-func (s *namespace) scheduleEarlyStateStore() {
-	soon := time.Duration(s.volume.rand.Int64N(int64(minStateStoreGap))) + s.p.n.randomSyncDelay()
-	s.volume.storeStatesAt = min(s.volume.storeStatesAt, s.p.n.Now().Add(soon))
+func (ns *namespace) scheduleEarlyStateStore() {
+	soon := time.Duration(ns.volume.rand.Int64N(int64(minStateStoreGap))) + ns.p.n.randomSyncDelay()
+	ns.volume.storeStatesAt = min(ns.volume.storeStatesAt, ns.p.n.Now().Add(soon))
 }
 
 // scheduleFlush schedules a flush if the engine has data that is not durable.
-func (s *namespace) scheduleFlush() {
-	v := s.volume
-	if v == nil || v.flushAt != cluster.Never || s.store.LogPosition() <= s.store.DurablePosition() {
+func (ns *namespace) scheduleFlush() {
+	v := ns.volume
+	if v == nil || v.flushAt != cluster.Never || ns.store.LogPosition() <= ns.store.DurablePosition() {
 		return
 	}
 	wait := maxFlushDelay
 	if v.cfg.CommitToDevice {
 		wait = time.Duration(v.rand.Int64N(int64(v.cfg.Latency))) + time.Microsecond
 	}
-	v.flushAt = s.p.n.Now().Add(wait + s.p.n.randomSyncDelay())
+	v.flushAt = ns.p.n.Now().Add(wait + ns.p.n.randomSyncDelay())
 }
 
 // runDeviceWork flushes and defragments the devices, and stores the replica states, if these are due.
-func (s *namespace) runDeviceWork(now cluster.Instant) {
-	v := s.volume
-	if now < v.hangsUntil && s.store.LogPosition() > s.store.DurablePosition() {
+func (ns *namespace) runDeviceWork(now cluster.Instant) {
+	v := ns.volume
+	if now < v.hangsUntil && ns.store.LogPosition() > ns.store.DurablePosition() {
 		v.flushAt = v.hangsUntil
 		v.storeStatesAt = v.hangsUntil
 	}
 	if now >= v.flushAt {
 		v.flushAt = cluster.Never
-		_ = s.store.Flush() // deviceFailed reports any error
+		_ = ns.store.Flush() // deviceFailed reports any error
 		for range maxDefragBlocks {
-			if !s.store.Defragment() {
+			if !ns.store.Defragment() {
 				break
 			}
-			s.store.WriteFullBuffers()
+			ns.store.WriteFullBuffers()
 		}
-		s.DurabilityGate.Release()
-		s.scheduleFlush()
+		ns.DurabilityGate.Release()
+		ns.scheduleFlush()
 	}
 	if now >= v.storeStatesAt {
-		v.storeStatesAt = now.Add(stateStoreInterval + s.p.n.randomSyncDelay())
-		_ = s.StoreUptime() // a failed device is reported by deviceFailed
-		s.storeReplicaStates()
-		s.wakeDefragmentation(now)
+		v.storeStatesAt = now.Add(stateStoreInterval + ns.p.n.randomSyncDelay())
+		_ = ns.StoreUptime() // a failed device is reported by deviceFailed
+		ns.storeReplicaStates()
+		ns.wakeDefragmentation(now)
 	}
 }
 
 // wakeDefragmentation schedules a flush, and with it defragmentation, if the engine has rejected writes for lack of free
 // blocks. The engine wakes its own workers then, even if there is nothing to flush.
-func (s *namespace) wakeDefragmentation(now cluster.Instant) {
+func (ns *namespace) wakeDefragmentation(now cluster.Instant) {
 	var overloads uint64
-	for _, d := range s.store.Devices() {
+	for _, d := range ns.store.Devices() {
 		overloads += d.Overloads
 	}
 
-	if v := s.volume; overloads > v.overloads {
+	if v := ns.volume; overloads > v.overloads {
 		v.overloads = overloads
 		v.flushAt = min(v.flushAt, now.Add(maxFlushDelay))
 	}
@@ -244,47 +244,47 @@ func (s *namespace) wakeDefragmentation(now cluster.Instant) {
 
 // storeReplicaStates stores the replica states if they have changed. If a device has failed, the next
 // call tries again.
-func (s *namespace) storeReplicaStates() {
-	if err := s.StoreReplicaStates(); err != nil && s.volume.failedOps == 0 {
-		s.p.d.World.fail("node%d cannot store its replica states: %v", s.p.n.ID, err)
+func (ns *namespace) storeReplicaStates() {
+	if err := ns.StoreReplicaStates(); err != nil && ns.volume.failedOps == 0 {
+		ns.p.d.World.fail("node%d cannot store its replica states: %v", ns.p.n.ID, err)
 	}
 }
 
-func (s *namespace) commitsToDevice() bool { return s.volume != nil && s.volume.cfg.CommitToDevice }
+func (ns *namespace) commitsToDevice() bool { return ns.volume != nil && ns.volume.cfg.CommitToDevice }
 
 // shutDownStore closes the engine gracefully, so that the next process finds all data.
-func (s *namespace) shutDownStore() {
-	if s.volume == nil || s.volume.closed {
+func (ns *namespace) shutDownStore() {
+	if ns.volume == nil || ns.volume.closed {
 		return
 	}
-	s.volume.closed = true
-	if err := s.Shutdown(); err != nil && len(s.volume.writeFaults) == 0 {
-		s.p.d.World.fail("node%d: graceful shutdown of the storage engine failed: %v", s.p.n.ID, err)
+	ns.volume.closed = true
+	if err := ns.Shutdown(); err != nil && len(ns.volume.writeFaults) == 0 {
+		ns.p.d.World.fail("node%d: graceful shutdown of the storage engine failed: %v", ns.p.n.ID, err)
 	}
-	s.replaceMedia(func() bool { return true })
+	ns.replaceMedia(func() bool { return true })
 }
 
 // crashStore simulates the effect of a crash on the devices, half of the time in the middle of a
 // flush. None, some or all of the unsynced data survives, because either the machine or only the
 // process may have died.
-func (s *namespace) crashStore() {
-	v := s.volume
+func (ns *namespace) crashStore() {
+	v := ns.volume
 	if v == nil || v.closed {
 		return
 	}
 	v.closed = true
 	if v.rand.IntN(2) == 0 {
 		v.failFromOp = v.faults.OpCount() + 1 + uint64(v.rand.IntN(12))
-		if s.store.Flush() == nil && s.CommittedPlan() != nil {
-			_ = s.StoreReplicaStates() // the crash may interrupt this write too
+		if ns.store.Flush() == nil && ns.CommittedPlan() != nil {
+			_ = ns.StoreReplicaStates() // the crash may interrupt this write too
 		}
 	}
 	share := []float64{0, 0.5, 0.9, 1}[v.rand.IntN(4)]
-	s.replaceMedia(func() bool { return v.rand.Float64() < share })
+	ns.replaceMedia(func() bool { return v.rand.Float64() < share })
 }
 
 // replaceMedia saves the state of the media that the next process will find. keep selects the unsynced data
 // that survives.
-func (s *namespace) replaceMedia(keep func() bool) {
-	s.p.d.setMedia(s.p.n.ID, s.id, s.volume.afterCrash(keep))
+func (ns *namespace) replaceMedia(keep func() bool) {
+	ns.p.d.setMedia(ns.p.n.ID, ns.id, ns.volume.afterCrash(keep))
 }

@@ -72,69 +72,69 @@ func newDetectorCluster(nodes int, seed uint64, w Conditions) *detectorCluster {
 func detectorAddr(i int) string { return string(rune('a' + i)) }
 
 // pause pauses a node, and schedules its next pause.
-func (s *detectorCluster) pause(n *detectorNode) {
+func (c *detectorCluster) pause(n *detectorNode) {
 	n.paused = true
-	s.world.After(s.Pause, func() {
+	c.world.After(c.Pause, func() {
 		n.paused = false
 		for _, p := range n.inbox {
-			n.core.Receive(s.world.now, p, "")
+			n.core.Receive(c.world.now, p, "")
 		}
 		n.inbox = n.inbox[:0]
-		n.core.Tick(s.world.now)
-		s.applyEffects(n)
-		s.world.After(s.PauseInterval/2+time.Duration(s.rand.Int64N(int64(s.PauseInterval))), func() { s.pause(n) })
+		n.core.Tick(c.world.now)
+		c.applyEffects(n)
+		c.world.After(c.PauseInterval/2+time.Duration(c.rand.Int64N(int64(c.PauseInterval))), func() { c.pause(n) })
 	})
 }
 
 // applyEffects sends the heartbeats that n's failure detector has produced, counts the peers that the detector
 // has declared dead, and schedules the next tick.
-func (s *detectorCluster) applyEffects(n *detectorNode) {
+func (c *detectorCluster) applyEffects(n *detectorNode) {
 	out := n.core.TakeEffects()
 	for _, o := range out.Heartbeats {
-		if to := s.nodes[o.Addr[0]-'a']; to != n && s.rand.Float64() >= s.Loss {
+		if to := c.nodes[o.Addr[0]-'a']; to != n && c.rand.Float64() >= c.Loss {
 			p := o.Heartbeat
-			s.world.After(200*time.Microsecond+time.Duration(s.rand.Int64N(int64(s.Jitter)+1)), func() { s.deliverHeartbeat(to, p) })
+			c.world.After(200*time.Microsecond+time.Duration(c.rand.Int64N(int64(c.Jitter)+1)), func() { c.deliverHeartbeat(to, p) })
 		}
 	}
 	for _, e := range out.Events {
 		switch e.Kind {
 		case heartbeat.PeerSilent, heartbeat.LinkBroken, heartbeat.PeerPortClosed:
-			s.falsePositives++
+			c.falsePositives++
 		}
 	}
-	s.armTimer(n)
+	c.armTimer(n)
 }
 
-func (s *detectorCluster) deliverHeartbeat(to *detectorNode, p *wire.Heartbeat) {
+func (c *detectorCluster) deliverHeartbeat(to *detectorNode, p *wire.Heartbeat) {
 	if to.paused {
 		to.inbox = append(to.inbox, p)
 		return
 	}
-	to.core.Receive(s.world.now, p, "")
-	s.applyEffects(to)
+	to.core.Receive(c.world.now, p, "")
+	c.applyEffects(to)
 }
 
 // armTimer ensures that onTimer is called no later than the next tick. Most heartbeats only postpone the tick.
 // In that case the timer fires early, and onTimer rearms it.
-func (s *detectorCluster) armTimer(n *detectorNode) {
+func (c *detectorCluster) armTimer(n *detectorNode) {
 	if d := n.core.Deadline(); d < n.timerAt {
 		n.timerAt = d
-		s.world.After(d.Sub(s.world.now), func() { s.onTimer(n, d) })
+		c.world.After(d.Sub(c.world.now), func() { c.onTimer(n, d) })
 	}
 }
 
 // onTimer runs a tick if one is due. The argument at is the time for which the timer was armed.
-func (s *detectorCluster) onTimer(n *detectorNode, at cluster.Instant) {
+func (c *detectorCluster) onTimer(n *detectorNode, at cluster.Instant) {
 	if n.timerAt != at {
 		return // the timer was rearmed for an earlier time
 	}
 	n.timerAt = cluster.Never
 	switch {
 	case n.paused:
-	case n.core.Deadline() > s.world.now:
-		s.armTimer(n)
+	case n.core.Deadline() > c.world.now:
+		c.armTimer(n)
 	default:
-		n.core.Tick(s.world.now)
-		s.applyEffects(n)
+		n.core.Tick(c.world.now)
+		c.applyEffects(n)
 	}
 }

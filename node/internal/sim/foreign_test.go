@@ -190,112 +190,112 @@ func runEncounter(e encounter, seed uint64, log func(string)) (*DataPlane, int, 
 
 // checkApart checks that the clusters report and ignore each other. Then it wipes the away nodes so that
 // they join, as the documentation tells an operator to do.
-func (m *twoClusters) checkApart() {
-	if m.World.Err != nil {
+func (tc *twoClusters) checkApart() {
+	if tc.World.Err != nil {
 		return
 	}
-	view := m.home.nodes[0].View().Key
-	m.run(3 * time.Second)
-	m.checkRecords(m.home.records)
-	for _, n := range m.home.nodes {
-		if got := n.proc.core.Identity.ForeignNodes(); n.View().Key != view || len(got) != len(m.away.nodes) {
-			m.World.fail("node%d is in %v and lists %v as foreign; want the view %v, and %d nodes", n.ID, n.View(), got, view, len(m.away.nodes))
+	view := tc.home.nodes[0].View().Key
+	tc.run(3 * time.Second)
+	tc.checkRecords(tc.home.records)
+	for _, n := range tc.home.nodes {
+		if got := n.proc.core.Identity.ForeignNodes(); n.View().Key != view || len(got) != len(tc.away.nodes) {
+			tc.World.fail("node%d is in %v and lists %v as foreign; want the view %v, and %d nodes", n.ID, n.View(), got, view, len(tc.away.nodes))
 		}
 	}
-	m.restart(0, m.home.nodes[0]) // it must rejoin its own cluster, although the other one contacts it
-	m.use(m.home)
-	m.checkRecords(m.home.records)
-	m.separate()
-	m.use(m.away)
-	m.checkRecords(m.away.records)
-	m.connect()
-	m.stopAll(m.away)
-	for _, n := range m.away.nodes {
-		m.wipe(n)
+	tc.restart(0, tc.home.nodes[0]) // it must rejoin its own cluster, although the other one contacts it
+	tc.use(tc.home)
+	tc.checkRecords(tc.home.records)
+	tc.separate()
+	tc.use(tc.away)
+	tc.checkRecords(tc.away.records)
+	tc.connect()
+	tc.stopAll(tc.away)
+	for _, n := range tc.away.nodes {
+		tc.wipe(n)
 		n.Start()
 	}
-	m.away.records = nil
+	tc.away.records = nil
 }
 
-func (m *twoClusters) connect() {
-	m.World.Net.HealAll()
-	clear(m.World.Net.cutFromMulticast)
+func (tc *twoClusters) connect() {
+	tc.World.Net.HealAll()
+	clear(tc.World.Net.cutFromMulticast)
 }
 
-func (m *twoClusters) separate() {
-	for _, n := range m.away.nodes {
-		m.World.Net.CutMulticast(n, true)
+func (tc *twoClusters) separate() {
+	for _, n := range tc.away.nodes {
+		tc.World.Net.CutMulticast(n, true)
 	}
-	for _, a := range m.home.nodes {
-		for _, b := range m.World.Nodes {
-			if !slices.Contains(m.home.nodes, b) {
-				m.World.Net.Cut(a.ID, b.ID)
-				m.World.Net.Cut(b.ID, a.ID)
+	for _, a := range tc.home.nodes {
+		for _, b := range tc.World.Nodes {
+			if !slices.Contains(tc.home.nodes, b) {
+				tc.World.Net.Cut(a.ID, b.ID)
+				tc.World.Net.Cut(b.ID, a.ID)
 			}
 		}
 	}
 }
 
 // use waits until the nodes of c share a view without migrations, and directs requests to them.
-func (m *twoClusters) use(c *subcluster) {
-	m.side = c.nodes
-	_ = m.Await("a view of one cluster", time.Minute, func() bool {
+func (tc *twoClusters) use(c *subcluster) {
+	tc.side = c.nodes
+	_ = tc.Await("a view of one cluster", time.Minute, func() bool {
 		return !slices.ContainsFunc(c.nodes, func(n *Node) bool {
 			v, p := n.View(), n.proc.core.OwnProgress()
 			return !n.Serves() || len(v.Members) != len(c.nodes) || v.Key != p.View || p.Migrating ||
 				slices.ContainsFunc(c.nodes, func(o *Node) bool { return !v.Has(o.ID, o.Inc) })
 		})
 	})
-	m.run(300 * time.Millisecond)
+	tc.run(300 * time.Millisecond)
 }
 
 // checkRecords fails unless all records are as they were written.
-func (m *twoClusters) checkRecords(records []*expected) {
-	if evicted := m.audit(records); len(evicted) > 0 {
-		m.World.fail("%d records were evicted by another cluster, such as %v", len(evicted), evicted[0])
+func (tc *twoClusters) checkRecords(records []*expected) {
+	if evicted := tc.audit(records); len(evicted) > 0 {
+		tc.World.fail("%d records were evicted by another cluster, such as %v", len(evicted), evicted[0])
 	}
 }
 
 // write inserts records with and without a TTL, and deletes some.
-func (m *twoClusters) write(c *subcluster) {
-	m.use(c)
-	added := slices.Concat(m.insert(durableSpace, 30, 0), m.insert(cacheSpace, 30, 10*day))
-	m.delete(added[:5])
+func (tc *twoClusters) write(c *subcluster) {
+	tc.use(c)
+	added := slices.Concat(tc.insert(durableSpace, 30, 0), tc.insert(cacheSpace, 30, 10*day))
+	tc.delete(added[:5])
 	c.records = append(c.records, added...)
 }
 
 // overwrite deletes or replaces the keys of another cluster's records.
-func (m *twoClusters) overwrite(c *subcluster, records []*expected) {
-	m.use(c)
+func (tc *twoClusters) overwrite(c *subcluster, records []*expected) {
+	tc.use(c)
 	var puts []request
 	for _, x := range records {
 		own := &expected{space: x.space, digest: x.digest}
-		c.records, puts = append(c.records, own), append(puts, m.change(own, wire.KindPut, 0))
+		c.records, puts = append(c.records, own), append(puts, tc.change(own, wire.KindPut, 0))
 	}
-	m.send(puts)
-	m.delete(c.records[:len(c.records)/2])
+	tc.send(puts)
+	tc.delete(c.records[:len(c.records)/2])
 }
 
 // evict fills the cache until it evicts.
-func (m *twoClusters) evict(c *subcluster) {
-	m.use(c)
-	added := m.insert(cacheSpace, 500*max(len(c.nodes), 2), weeksCacheTTL)
-	m.step = func() {
+func (tc *twoClusters) evict(c *subcluster) {
+	tc.use(c)
+	added := tc.insert(cacheSpace, 500*max(len(c.nodes), 2), weeksCacheTTL)
+	tc.step = func() {
 		for _, n := range c.nodes {
 			n.proc.namespaces[cacheSpace].Eviction.SetThreshold(weeksEvictUsed)
 			n.proc.namespaces[cacheSpace].Eviction.Step()
 			n.scheduleTick()
 		}
 	}
-	m.run(2 * time.Second)
-	m.step = nil
-	m.run(300 * time.Millisecond)
+	tc.run(2 * time.Second)
+	tc.step = nil
+	tc.run(300 * time.Millisecond)
 	for _, n := range c.nodes {
 		_ = n.proc.namespaces[cacheSpace].store.Flush() // stores the cutoffs, as the next write would
 	}
-	evicted := m.audit(added)
+	evicted := tc.audit(added)
 	if len(evicted) == 0 {
-		m.World.fail("proves nothing: the cache has not evicted")
+		tc.World.fail("proves nothing: the cache has not evicted")
 	}
 	for _, x := range evicted {
 		x.value = 0
@@ -304,93 +304,93 @@ func (m *twoClusters) evict(c *subcluster) {
 }
 
 // truncate truncates a namespace.
-func (m *twoClusters) truncate(c *subcluster) {
-	m.use(c)
+func (tc *twoClusters) truncate(c *subcluster) {
+	tc.use(c)
 	n, done := c.nodes[0], false
 	n.proc.namespaces[durableSpace].Truncate("", 0, func(err error) {
 		done = true
 		if err != nil {
-			m.World.fail("truncate: %v", err)
+			tc.World.fail("truncate: %v", err)
 		}
 	})
 	n.runControlTurn()
 	n.scheduleTick()
-	_ = m.Await("the truncation", 10*time.Second, func() bool { return done })
+	_ = tc.Await("the truncation", 10*time.Second, func() bool { return done })
 }
 
-func (m *twoClusters) setRosterOf(c *subcluster) {
-	m.use(c)
+func (tc *twoClusters) setRosterOf(c *subcluster) {
+	tc.use(c)
 	var ids []cluster.NodeID
 	for _, n := range c.nodes {
 		ids = append(ids, n.ID)
 	}
-	principal := m.World.Node(slices.Max(ids))
+	principal := tc.World.Node(slices.Max(ids))
 	if _, err := principal.proc.core.SetRoster(namespaceName(strongSpace), quorum.RosterChange{Nodes: ids}); err != nil {
-		m.World.fail("cannot set the roster: %v", err)
+		tc.World.fail("cannot set the roster: %v", err)
 	}
 	principal.runControlTurn()
 	principal.scheduleTick()
-	m.run(2 * time.Second)
+	tc.run(2 * time.Second)
 }
 
 // age gives a cluster more views than a node remembers, and lets two days pass.
-func (m *twoClusters) age(c *subcluster) {
+func (tc *twoClusters) age(c *subcluster) {
 	for range membership.HistoryLen + 2 {
-		m.use(c)
+		tc.use(c)
 		for _, n := range c.nodes {
 			n.Membership.Recluster(n.Now())
 			n.runControlTurn()
 			n.scheduleTick()
 		}
 	}
-	m.idle(2 * day)
+	tc.idle(2 * day)
 }
 
 // maybeRestart restarts a cluster in half of the runs, if that keeps its records.
-func (m *twoClusters) maybeRestart(c *subcluster) {
-	if m.devices && m.r.IntN(2) == 0 {
-		m.run(1500 * time.Millisecond)
-		m.restart(0, c.nodes...)
+func (tc *twoClusters) maybeRestart(c *subcluster) {
+	if tc.devices && tc.r.IntN(2) == 0 {
+		tc.run(1500 * time.Millisecond)
+		tc.restart(0, c.nodes...)
 	}
 }
 
-func (m *twoClusters) stopAll(c *subcluster) {
+func (tc *twoClusters) stopAll(c *subcluster) {
 	for _, n := range c.nodes {
-		m.stop(n, true)
+		tc.stop(n, true)
 	}
 }
 
 // wipe deletes the data directory and the devices of a node that is down.
-func (m *twoClusters) wipe(n *Node) {
-	m.unplug(n)
-	for i := range m.cfg.Namespaces {
-		m.wipeSpace(n, i)
+func (tc *twoClusters) wipe(n *Node) {
+	tc.unplug(n)
+	for i := range tc.cfg.Namespaces {
+		tc.wipeSpace(n, i)
 	}
-	delete(m.stateDirs, nodeNamespace{n.ID, nodeFilesNamespaceIndex})
+	delete(tc.stateDirs, nodeNamespace{n.ID, nodeFilesNamespaceIndex})
 	n.Disk, n.newestCommitted = membership.State{}, cluster.ViewKey{}
 	n.Inc += 1 << 10
 }
 
 // wipeSpace deletes the devices and files of a namespace.
-func (m *twoClusters) wipeSpace(n *Node, space int) {
-	if m.devices {
-		m.setMedia(n.ID, space, newMedia(&m.cfg.Namespaces[space].DeviceConfig))
+func (tc *twoClusters) wipeSpace(n *Node, space int) {
+	if tc.devices {
+		tc.setMedia(n.ID, space, newMedia(&tc.cfg.Namespaces[space].DeviceConfig))
 	}
-	delete(m.stateDirs, nodeNamespace{n.ID, space})
-	m.removeFile(n, namespaceName(space)+".origin")
+	delete(tc.stateDirs, nodeNamespace{n.ID, space})
+	tc.removeFile(n, namespaceName(space)+".origin")
 }
 
-func (m *twoClusters) removeFile(n *Node, name string) {
-	dir := m.stateDirs[nodeNamespace{n.ID, nodeFilesNamespaceIndex}]
+func (tc *twoClusters) removeFile(n *Node, name string) {
+	dir := tc.stateDirs[nodeNamespace{n.ID, nodeFilesNamespaceIndex}]
 	_ = dir.Remove(name) // it may not exist
 	_ = dir.Sync()
 }
 
-func (m *twoClusters) finish(t *testing.T) {
+func (tc *twoClusters) finish(t *testing.T) {
 	t.Helper()
-	m.Close()
-	if m.World.Err != nil {
-		t.Fatal(m.World.Err)
+	tc.Close()
+	if tc.World.Err != nil {
+		t.Fatal(tc.World.Err)
 	}
 }
 
@@ -410,12 +410,12 @@ func TestSeparateClustersJoinOnlyIfNoRecordIsAtRisk(t *testing.T) {
 }
 
 // startAsOne starts all nodes as one cluster.
-func (m *twoClusters) startAsOne() *subcluster {
-	for _, n := range m.World.Nodes {
+func (tc *twoClusters) startAsOne() *subcluster {
+	for _, n := range tc.World.Nodes {
 		n.Start()
 	}
-	all := &subcluster{nodes: m.World.Nodes}
-	m.use(all)
+	all := &subcluster{nodes: tc.World.Nodes}
+	tc.use(all)
 	return all
 }
 

@@ -137,9 +137,9 @@ func (d *DataPlane) checkRead(x *call, st wire.Status, bins record.Bins, view cl
 
 // recordRead adds a read to the history that must be linearizable. It omits reads from replicas: they must not
 // be stale, but they may return a write before the master makes that write visible.
-func (x *call) recordRead(now cluster.Instant, id uint64) {
-	if !x.SentToReplica {
-		x.key.reads = append(x.key.reads, completedRead{start: x.start, end: now, id: id})
+func (c *call) recordRead(now cluster.Instant, id uint64) {
+	if !c.SentToReplica {
+		c.key.reads = append(c.key.reads, completedRead{start: c.start, end: now, id: id})
 	}
 }
 

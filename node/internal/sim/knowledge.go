@@ -58,7 +58,7 @@ func newKnownWrites() *knownWrites {
 }
 
 // addView records a View and its members' reports.
-func (l *knownWrites) addView(d *DataPlane, c *wire.Commit) {
+func (w *knownWrites) addView(d *DataPlane, c *wire.Commit) {
 	reports := make([]*partition.MemberReport, len(c.Payloads))
 	for i, p := range c.Payloads {
 		r, err := partition.ParseMemberReport(p)
@@ -81,11 +81,11 @@ func (l *knownWrites) addView(d *DataPlane, c *wire.Commit) {
 			m.replicas[space] = append(m.replicas[space], list)
 		}
 	}
-	l.views[m.view.Key] = m
+	w.views[m.view.Key] = m
 	for i, r := range reports {
 		if len(r.History) > 0 {
 			last := slices.MaxFunc(r.History, cluster.ViewKey.Compare)
-			l.nextViews[last] = append(l.nextViews[last], viewMember{m, i})
+			w.nextViews[last] = append(w.nextViews[last], viewMember{m, i})
 		}
 	}
 }
@@ -93,12 +93,12 @@ func (l *knownWrites) addView(d *DataPlane, c *wire.Commit) {
 // viewsKnownToMaster returns the Views whose acknowledged writes a partition's master must have known in the
 // View with the given key. The master either stored those writes, or queried the replicas that it had not
 // merged yet.
-func (l *knownWrites) viewsKnownToMaster(d *DataPlane, space, slot int, key cluster.ViewKey) viewSet {
-	for _, c := range l.pendingCommits {
-		l.addView(d, c)
+func (w *knownWrites) viewsKnownToMaster(d *DataPlane, space, slot int, key cluster.ViewKey) viewSet {
+	for _, c := range w.pendingCommits {
+		w.addView(d, c)
 	}
-	l.pendingCommits = nil
-	m := l.views[key]
+	w.pendingCommits = nil
+	m := w.views[key]
 	if m == nil {
 		return nil
 	}
@@ -106,22 +106,22 @@ func (l *knownWrites) viewsKnownToMaster(d *DataPlane, space, slot int, key clus
 	part := &m.namespaces[space].Plan.Partitions[d.usedPartitions[slot]]
 	for i, c := range m.replicas[space][slot] {
 		if part.InSync(c) || m.mergesReplica(part, i) {
-			set.add(l.viewsHeldByReplica(d, space, slot, c))
+			set.add(w.viewsHeldByReplica(d, space, slot, c))
 		}
 	}
 	return set
 }
 
 // mergesReplica reports whether the plan merges the replica of member i.
-func (m *viewReports) mergesReplica(part *partition.PartitionPlan, i int) bool {
+func (r *viewReports) mergesReplica(part *partition.PartitionPlan, i int) bool {
 	return containsMember(part.Duplicates, uint16(i)) || containsMember(part.EqualToDuplicates, uint16(i))
 }
 
 // viewsHeldByReplica returns the Views whose acknowledged writes a replica is sure to hold, unless
 // later writes replaced them. A Subset replica yields only its own View, because older records may
 // be missing. A replica that may have lost records in a crash yields no View.
-func (l *knownWrites) viewsHeldByReplica(d *DataPlane, space, slot int, c lineage.Replica) viewSet {
-	m := l.views[c.Key]
+func (w *knownWrites) viewsHeldByReplica(d *DataPlane, space, slot int, c lineage.Replica) viewSet {
+	m := w.views[c.Key]
 	switch {
 	case m == nil || c.State != lineage.Full && c.State != lineage.Subset:
 		return nil
@@ -129,18 +129,18 @@ func (l *knownWrites) viewsHeldByReplica(d *DataPlane, space, slot int, c lineag
 		return viewSet{c.Key: true}
 	}
 	at := replicaKey{space, slot, c.Key}
-	if set, ok := l.viewsByReplica[at]; ok {
+	if set, ok := w.viewsByReplica[at]; ok {
 		return set
 	}
 	set := viewSet{c.Key: true}
 	part := &m.namespaces[space].Plan.Partitions[d.usedPartitions[slot]]
-	absorbed := l.mergeFinished(part, m, space, slot)
+	absorbed := w.mergeFinished(part, m, space, slot)
 	for i, c := range m.replicas[space][slot] {
 		if part.InSync(c) || absorbed && m.mergesReplica(part, i) {
-			set.add(l.viewsHeldByReplica(d, space, slot, c))
+			set.add(w.viewsHeldByReplica(d, space, slot, c))
 		}
 	}
-	l.viewsByReplica[at] = set
+	w.viewsByReplica[at] = set
 	return set
 }
 
@@ -148,8 +148,8 @@ func (l *knownWrites) viewsHeldByReplica(d *DataPlane, space, slot int, c lineag
 // are the divergent replicas that the plan merges. The nodes that hold duplicates are the last to learn that
 // the merge has ended. So if any of these nodes reports the end in its next View, the merge has finished
 // everywhere.
-func (l *knownWrites) mergeFinished(part *partition.PartitionPlan, m *viewReports, space, slot int) bool {
-	for _, a := range l.nextViews[m.view.Key] {
+func (w *knownWrites) mergeFinished(part *partition.PartitionPlan, m *viewReports, space, slot int) bool {
+	for _, a := range w.nextViews[m.view.Key] {
 		who := a.reports.view.Members[a.member]
 		i := m.view.Index(who.Node)
 		if i < 0 || m.view.Members[i].Inc != who.Inc || !m.mergesReplica(part, i) {

@@ -160,20 +160,20 @@ func (l *conflictLedger) checkCoalesced(k *testKey, p *writeGraph, w *write) boo
 	return true
 }
 
-// addAncestors adds x and all its ancestors to the set.
-func (x *writeNode) addAncestors(to map[*writeNode]bool) {
-	if to[x] {
+// addAncestors adds n and all its ancestors to the set.
+func (n *writeNode) addAncestors(to map[*writeNode]bool) {
+	if to[n] {
 		return
 	}
-	to[x] = true
-	for _, o := range x.replaced {
+	to[n] = true
+	for _, o := range n.replaced {
 		o.addAncestors(to)
 	}
 }
 
 // isCounted reports whether x or one of its descendants was counted as a conflict.
-func (p *writeGraph) isCounted(x *writeNode) bool {
-	for _, y := range p.versions {
+func (g *writeGraph) isCounted(x *writeNode) bool {
+	for _, y := range g.versions {
 		line := map[*writeNode]bool{}
 		if y.countedAsConflict {
 			y.addAncestors(line)

@@ -85,59 +85,59 @@ func NewClusters(n int, cfg Config, dc DataConfig) *Clusters {
 }
 
 // Start starts all clusters, and waits until they serve.
-func (s *Clusters) Start() error {
-	for _, x := range s.clusters {
+func (c *Clusters) Start() error {
+	for _, x := range c.clusters {
 		if err := x.DataPlane.Start(); err != nil {
 			return err
 		}
-		s.now = max(s.now, x.World.now)
+		c.now = max(c.now, x.World.now)
 	}
-	return s.Run(0)
+	return c.Run(0)
 }
 
 // Run lets d of virtual time pass on all clusters, or stops at the first violation.
-func (s *Clusters) Run(d time.Duration) error {
-	for end := s.now.Add(d); ; s.now = min(s.now.Add(clusterTimeSlice), end) {
-		for _, x := range s.clusters {
-			if err := x.World.Run(s.now.Sub(x.World.now)); err != nil {
+func (c *Clusters) Run(d time.Duration) error {
+	for end := c.now.Add(d); ; c.now = min(c.now.Add(clusterTimeSlice), end) {
+		for _, x := range c.clusters {
+			if err := x.World.Run(c.now.Sub(x.World.now)); err != nil {
 				return fmt.Errorf("cluster%d: %w", x.index+1, err)
 			}
 		}
-		if s.now == end {
+		if c.now == end {
 			return nil
 		}
 	}
 }
 
 // Cut blocks or unblocks all frames from one cluster to another, and their replies.
-func (s *Clusters) Cut(from, to int, cut bool) { s.cutLinks[[2]int{from, to}] = cut }
+func (c *Clusters) Cut(from, to int, cut bool) { c.cutLinks[[2]int{from, to}] = cut }
 
 // xdrIdentity returns the cluster's number, and the clusters from which it accepts changes.
-func (x *linkedCluster) xdrIdentity() (number uint8, accepts []member.XDRAcceptRule) {
-	if x == nil || len(x.group.clusters) == 1 {
+func (c *linkedCluster) xdrIdentity() (number uint8, accepts []member.XDRAcceptRule) {
+	if c == nil || len(c.group.clusters) == 1 {
 		return 0, nil
 	}
-	for i := range x.group.clusters {
-		if i != x.index && x.group.ShipsTo(i, x.index) {
+	for i := range c.group.clusters {
+		if i != c.index && c.group.ShipsTo(i, c.index) {
 			accepts = append(accepts, member.XDRAcceptRule{Cluster: uint8(i + 1)})
 		}
 	}
-	return uint8(x.index + 1), accepts
+	return uint8(c.index + 1), accepts
 }
 
-// openLinks opens an XDR link from a process to each cluster that x replicates to. x may be nil.
-func (x *linkedCluster) openLinks(p *process) {
-	if x == nil {
+// openLinks opens an XDR link from a process to each cluster that c replicates to. c may be nil.
+func (c *linkedCluster) openLinks(p *process) {
+	if c == nil {
 		return
 	}
-	for _, to := range x.group.clusters {
-		if to != x && x.group.ShipsTo(x.index, to.index) {
-			l := &linkHost{p: p, from: x, to: to, conns: map[cluster.NodeID]*xdrConn{}}
+	for _, to := range c.group.clusters {
+		if to != c && c.group.ShipsTo(c.index, to.index) {
+			l := &linkHost{p: p, from: c, to: to, conns: map[cluster.NodeID]*xdrConn{}}
 			l.core = p.core.OpenLink(xdrlink.Config{
 				Name:            fmt.Sprintf("cluster%d", to.index+1),
 				Host:            l,
-				QueueSize:       x.group.QueueSize,
-				RecordsPerRange: x.cfg.EntriesPerComparison,
+				QueueSize:       c.group.QueueSize,
+				RecordsPerRange: c.cfg.EntriesPerComparison,
 			})
 			p.links = append(p.links, l)
 		}
@@ -317,20 +317,20 @@ func (c *xdrConn) Close(reason error) {
 }
 
 // Write writes or deletes a key in one cluster, unless a write to that key is in flight there.
-func (s *Clusters) Write(index int, d record.Digest, remove bool) {
-	x := s.clusters[index]
-	n := x.World.Nodes[s.rand.IntN(len(x.World.Nodes))]
+func (c *Clusters) Write(index int, d record.Digest, remove bool) {
+	x := c.clusters[index]
+	n := x.World.Nodes[c.rand.IntN(len(x.World.Nodes))]
 	if x.writeInFlight[d] || !n.Up || n.Paused {
 		return
 	}
-	s.writeCount++
-	w := &linkedWrite{cluster: x, digest: d, id: s.writeCount, isDelete: remove}
+	c.writeCount++
+	w := &linkedWrite{cluster: x, digest: d, id: c.writeCount, isDelete: remove}
 	q := &txn.Request{
 		Kind:    wire.KindPut,
 		From:    txn.RequestSource{Conn: w},
-		Request: wire.Request{Digest: d, TTL: cmp.Or(s.TTL, wire.TTLNever)},
+		Request: wire.Request{Digest: d, TTL: cmp.Or(c.TTL, wire.TTLNever)},
 	}
-	q.Body = encodeBody(w.id, s.rand.IntN(64))
+	q.Body = encodeBody(w.id, c.rand.IntN(64))
 	if remove {
 		q.Kind, q.Body = wire.KindDelete, nil
 	}
@@ -384,13 +384,13 @@ type keyState struct {
 }
 
 // stateOfKey returns the state of a key on its master in this cluster.
-func (x *linkedCluster) stateOfKey(d *record.Digest) (h keyState) {
-	s := x.masterNamespace(0, d.Partition())
+func (c *linkedCluster) stateOfKey(d *record.Digest) (h keyState) {
+	s := c.masterNamespace(0, d.Partition())
 	if s == nil {
 		return h
 	}
 	if m, b, ok := s.store.Get(d, nil); ok {
-		h.version = m.Version.Global(uint8(x.index + 1))
+		h.version = m.Version.Global(uint8(c.index + 1))
 		if m.Live(uint32(s.p.core.Now().WallMS / 1000)) {
 			h.id = writeID(b)
 		}
@@ -400,13 +400,13 @@ func (x *linkedCluster) stateOfKey(d *record.Digest) (h keyState) {
 
 // Check asserts that all clusters have the same records, and that an acknowledged write was
 // replaced only by a later write.
-func (s *Clusters) Check() error {
-	for i := range s.keys {
-		d := &s.keys[i]
-		first := s.clusters[0].stateOfKey(d)
-		for _, x := range s.clusters {
+func (c *Clusters) Check() error {
+	for i := range c.keys {
+		d := &c.keys[i]
+		first := c.clusters[0].stateOfKey(d)
+		for _, x := range c.clusters {
 			h := x.stateOfKey(d)
-			if s.RecordsExpire && h.id == 0 && first.id == 0 {
+			if c.RecordsExpire && h.id == 0 && first.id == 0 {
 				continue
 			}
 			if h != first {
@@ -423,8 +423,8 @@ func (s *Clusters) Check() error {
 }
 
 // IsCaughtUp reports whether all clusters have settled, with no replication lag and no pending truncation.
-func (s *Clusters) IsCaughtUp() bool {
-	return !slices.ContainsFunc(s.clusters, func(x *linkedCluster) bool {
+func (c *Clusters) IsCaughtUp() bool {
+	return !slices.ContainsFunc(c.clusters, func(x *linkedCluster) bool {
 		return !x.IsConverged() || slices.ContainsFunc(x.World.Nodes, func(n *Node) bool {
 			lags := func(l *linkHost) bool { return l.core.Lag() > 0 }
 			return n.Up && (slices.ContainsFunc(n.proc.links, lags) || n.proc.namespaces[0].Truncation.IsSweepPending())
@@ -433,8 +433,8 @@ func (s *Clusters) IsCaughtUp() bool {
 }
 
 // Close releases the memory of all clusters.
-func (s *Clusters) Close() {
-	for _, x := range s.clusters {
+func (c *Clusters) Close() {
+	for _, x := range c.clusters {
 		x.DataPlane.Close()
 	}
 }

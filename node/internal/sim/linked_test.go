@@ -12,12 +12,12 @@ import (
 )
 
 // load writes to random keys in the given clusters for d.
-func (s *Clusters) load(d time.Duration, each time.Duration, clusters ...int) error {
-	for end := s.now.Add(d); s.now < end; {
+func (c *Clusters) load(d time.Duration, each time.Duration, clusters ...int) error {
+	for end := c.now.Add(d); c.now < end; {
 		for _, i := range clusters {
-			s.Write(i, s.keys[s.rand.IntN(len(s.keys))], s.rand.IntN(4) == 0)
+			c.Write(i, c.keys[c.rand.IntN(len(c.keys))], c.rand.IntN(4) == 0)
 		}
-		if err := s.Run(each); err != nil {
+		if err := c.Run(each); err != nil {
 			return err
 		}
 	}
@@ -25,39 +25,39 @@ func (s *Clusters) load(d time.Duration, each time.Duration, clusters ...int) er
 }
 
 // recover ends all faults, and then settles.
-func (s *Clusters) recover() error {
-	for _, x := range s.clusters {
+func (c *Clusters) recover() error {
+	for _, x := range c.clusters {
 		x.World.EndAllFaults()
 	}
-	return s.settle()
+	return c.settle()
 }
 
 // settle heals the links, and checks that the clusters converge and stop shipping.
-func (s *Clusters) settle() error {
-	clear(s.cutLinks)
-	for end := s.now.Add(30 * time.Second); !s.IsCaughtUp(); {
-		if s.now >= end {
-			return fmt.Errorf("XDR has not caught up after 30 s: %s", s.describe())
+func (c *Clusters) settle() error {
+	clear(c.cutLinks)
+	for end := c.now.Add(30 * time.Second); !c.IsCaughtUp(); {
+		if c.now >= end {
+			return fmt.Errorf("XDR has not caught up after 30 s: %s", c.describe())
 		}
-		if err := s.Run(100 * time.Millisecond); err != nil {
+		if err := c.Run(100 * time.Millisecond); err != nil {
 			return err
 		}
 	}
-	if err := s.Run(time.Second); err != nil {
+	if err := c.Run(time.Second); err != nil {
 		return err
 	}
-	before := s.Frames[wire.KindShip]
-	if err := s.Run(2 * time.Second); err != nil {
+	before := c.Frames[wire.KindShip]
+	if err := c.Run(2 * time.Second); err != nil {
 		return err
 	}
-	if after := s.Frames[wire.KindShip]; after != before {
+	if after := c.Frames[wire.KindShip]; after != before {
 		return fmt.Errorf("XDR shipped %d more frames after all links had caught up", after-before)
 	}
-	return s.Check()
+	return c.Check()
 }
 
-func (s *Clusters) describe() (text string) {
-	for _, x := range s.clusters {
+func (c *Clusters) describe() (text string) {
+	for _, x := range c.clusters {
 		text += fmt.Sprintf("cluster%d settled=%v", x.index+1, x.IsConverged())
 		for _, n := range x.World.Nodes {
 			if !n.Up {
@@ -72,22 +72,22 @@ func (s *Clusters) describe() (text string) {
 }
 
 // isHealthy reports whether all nodes are running and have nothing to migrate.
-func (x *linkedCluster) isHealthy() bool {
-	return x.IsConverged() && !slices.ContainsFunc(x.World.Nodes, func(n *Node) bool { return !n.Up || n.Paused })
+func (c *linkedCluster) isHealthy() bool {
+	return c.IsConverged() && !slices.ContainsFunc(c.World.Nodes, func(n *Node) bool { return !n.Up || n.Paused })
 }
 
 // oneFault crashes, pauses or slows down a node for a random time.
-func (x *linkedCluster) oneFault(r *rand.Rand) {
-	n, last := x.World.Nodes[r.IntN(len(x.World.Nodes))], time.Duration(20+r.IntN(1500))*time.Millisecond
+func (c *linkedCluster) oneFault(r *rand.Rand) {
+	n, last := c.World.Nodes[r.IntN(len(c.World.Nodes))], time.Duration(20+r.IntN(1500))*time.Millisecond
 	switch r.IntN(4) {
 	case 0:
-		x.World.slowDownNode(n, time.Duration(1+r.IntN(30))*time.Millisecond, last)
+		c.World.slowDownNode(n, time.Duration(1+r.IntN(30))*time.Millisecond, last)
 	case 1:
 		n.Pause()
-		x.World.After(last, n.Resume)
+		c.World.After(last, n.Resume)
 	default:
 		n.Crash(r.IntN(3) == 0)
-		x.World.After(last, n.Start)
+		c.World.After(last, n.Start)
 	}
 }
 

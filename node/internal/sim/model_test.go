@@ -126,103 +126,103 @@ func (m modelState) with(c recordState, i input) modelState {
 	return m
 }
 
-func (c recordState) mayLive(i input) bool {
+func (s recordState) mayLive(i input) bool {
 	if i.neverRetried {
-		return c.live // until its master deletes it, whenever that is
+		return s.live // until its master deletes it, whenever that is
 	}
-	return c.live && (c.hi == 0 || i.from-i.lead < int64(c.hi)*1000)
+	return s.live && (s.hi == 0 || i.from-i.lead < int64(s.hi)*1000)
 }
 
-func (c recordState) mayBeDead(i input) bool {
+func (s recordState) mayBeDead(i input) bool {
 	if i.neverRetried {
-		return !c.live || c.hi != 0
+		return !s.live || s.hi != 0
 	}
-	return !c.live || c.hi != 0 && i.to+i.lead >= int64(c.lo)*1000
+	return !s.live || s.hi != 0 && i.to+i.lead >= int64(s.lo)*1000
 }
 
-// after returns the state after an operation, and whether the operation's result is consistent with c.
-func (c recordState) after(i input) (recordState, bool) {
-	if i.checkGen && (c.live && c.gen != i.expectedGen || !c.live && i.expectedGen != 0) {
-		return c, i.outcome == outcomeMismatch
+// after returns the state after an operation, and whether the operation's result is consistent with s.
+func (s recordState) after(i input) (recordState, bool) {
+	if i.checkGen && (s.live && s.gen != i.expectedGen || !s.live && i.expectedGen != 0) {
+		return s, i.outcome == outcomeMismatch
 	}
 	if i.outcome == outcomeMismatch {
-		return c, false
+		return s, false
 	}
 	exact := i.outcome == outcomeDone && !i.may
 	switch i.kind {
 	case opGet, opHeader:
-		return c.seen(i)
+		return s.seen(i)
 	case opDelete:
 		if i.outcome == outcomeNotFound && !i.may {
-			return c, !c.live
+			return s, !s.live
 		}
-		if !c.live {
-			return c, i.may || i.inDoubtAttempts > 0
+		if !s.live {
+			return s, i.may || i.inDoubtAttempts > 0
 		}
-		return recordState{}, !exact || i.inDoubtAttempts > 0 || i.observed.gen == c.next()
+		return recordState{}, !exact || i.inDoubtAttempts > 0 || i.observed.gen == s.next()
 	case opTouch:
-		if i.outcome == outcomeNotFound && !i.may || !c.live {
-			return c, !c.live && (i.may || i.outcome == outcomeNotFound)
+		if i.outcome == outcomeNotFound && !i.may || !s.live {
+			return s, !s.live && (i.may || i.outcome == outcomeNotFound)
 		}
 	case opPut:
-		c = recordState{live: c.live, gen: c.gen, lo: c.lo, hi: c.hi, id: i.id}
+		s = recordState{live: s.live, gen: s.gen, lo: s.lo, hi: s.hi, id: i.id}
 	case opAdd:
-		c.n, c.log = c.n+i.delta, c.log+i.logEntry()
+		s.n, s.log = s.n+i.delta, s.log+i.logEntry()
 	}
-	c.gen = c.next()
-	c.live = true
-	c.expire(i)
+	s.gen = s.next()
+	s.live = true
+	s.expire(i)
 	if !exact {
-		return c, true
+		return s, true
 	}
-	if i.kind == opAdd && (i.observed.counter != c.n || i.observed.log != c.log) || i.observed.gen != c.gen {
-		return c, false
+	if i.kind == opAdd && (i.observed.counter != s.n || i.observed.log != s.log) || i.observed.gen != s.gen {
+		return s, false
 	}
-	return c.narrowed(i.observed.expiry, !i.neverRetried)
+	return s.narrowed(i.observed.expiry, !i.neverRetried)
 }
 
 // seen is like after, for a read.
-func (c recordState) seen(i input) (recordState, bool) {
+func (s recordState) seen(i input) (recordState, bool) {
 	if i.outcome == outcomeNotFound {
-		return c, !c.live
+		return s, !s.live
 	}
-	whole := i.kind == opHeader || i.observed.putID == c.id && i.observed.counter == c.n && i.observed.log == c.log
-	if !c.live || !whole || i.observed.gen != c.gen {
-		return c, false
+	whole := i.kind == opHeader || i.observed.putID == s.id && i.observed.counter == s.n && i.observed.log == s.log
+	if !s.live || !whole || i.observed.gen != s.gen {
+		return s, false
 	}
-	return c.narrowed(i.observed.expiry, !i.neverRetried)
+	return s.narrowed(i.observed.expiry, !i.neverRetried)
 }
 
-func (c recordState) next() uint16 {
-	if c.live && c.gen != math.MaxUint16 {
-		return c.gen + 1
+func (s recordState) next() uint16 {
+	if s.live && s.gen != math.MaxUint16 {
+		return s.gen + 1
 	}
 	return 1
 }
 
 // expire gives the record the time to live that the operation asked for.
-func (c *recordState) expire(i input) {
+func (s *recordState) expire(i input) {
 	switch i.ttl {
 	case wire.TTLNever:
-		c.lo, c.hi = 0, 0
+		s.lo, s.hi = 0, 0
 	case wire.TTLKeep:
 	default:
 		// A TTL counts from the next whole second.
-		c.lo, c.hi = uint32((i.from-i.lead)/1000)+1+i.ttl, uint32((i.to+i.lead)/1000)+1+i.ttl
+		s.lo, s.hi = uint32((i.from-i.lead)/1000)+1+i.ttl, uint32((i.to+i.lead)/1000)+1+i.ttl
 	}
 }
 
 // narrowed returns the state with the observed expiry, where zero means never, and whether that expiry
 // is possible. If strict is false, clocks may be wrong, so only the presence of an expiry must match.
-func (c recordState) narrowed(expiry uint32, strict bool) (recordState, bool) {
+func (s recordState) narrowed(expiry uint32, strict bool) (recordState, bool) {
 	if !strict {
-		return c, (expiry == 0) == (c.hi == 0)
+		return s, (expiry == 0) == (s.hi == 0)
 	}
-	if expiry < c.lo || expiry > c.hi {
-		return c, false
+	if expiry < s.lo || expiry > s.hi {
+		return s, false
 	}
-	c.lo, c.hi = expiry, expiry
-	return c, true
+	s.lo, s.hi = expiry, expiry
+	return s, true
 }
 
 // inDoubtWindow is how long after its start an in-doubt operation may take effect.

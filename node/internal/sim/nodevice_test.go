@@ -68,9 +68,9 @@ type deviceFailures struct {
 }
 
 // reportAsOlderRelease implements DataPlane.editReports.
-func (x *deviceFailures) reportAsOlderRelease(c *wire.Commit) (undo func()) {
+func (d *deviceFailures) reportAsOlderRelease(c *wire.Commit) (undo func()) {
 	original := c.Payloads
-	if i := c.View.Index(x.older.ID); i >= 0 {
+	if i := c.View.Index(d.older.ID); i >= 0 {
 		report, err := partition.ParseMemberReport(original[i])
 		if err != nil {
 			panic("sim: invariant: a node's report is valid: " + err.Error())
@@ -82,14 +82,14 @@ func (x *deviceFailures) reportAsOlderRelease(c *wire.Commit) (undo func()) {
 	return func() { c.Payloads = original }
 }
 
-func (x *deviceFailures) hasFailed(node cluster.NodeID, space int) bool {
-	return slices.Contains(x.failed, nodeNamespace{node, space})
+func (d *deviceFailures) hasFailed(node cluster.NodeID, space int) bool {
+	return slices.Contains(d.failed, nodeNamespace{node, space})
 }
 
 // workingNodes counts the nodes that have a working device for a namespace.
-func (x *deviceFailures) workingNodes(space int) (count int) {
-	for _, n := range x.World.Nodes {
-		if !x.hasFailed(n.ID, space) {
+func (d *deviceFailures) workingNodes(space int) (count int) {
+	for _, n := range d.World.Nodes {
+		if !d.hasFailed(n.ID, space) {
 			count++
 		}
 	}
@@ -97,34 +97,34 @@ func (x *deviceFailures) workingNodes(space int) (count int) {
 }
 
 // failOneNode fails all devices of one or all namespaces on a random node, except where it has the last working ones.
-func (x *deviceFailures) failOneNode() {
-	n := x.World.Nodes[x.r.IntN(len(x.World.Nodes))]
-	if n == x.older {
-		n = x.World.randomOtherNode(n)
+func (d *deviceFailures) failOneNode() {
+	n := d.World.Nodes[d.r.IntN(len(d.World.Nodes))]
+	if n == d.older {
+		n = d.World.randomOtherNode(n)
 	}
-	only := x.r.IntN(len(x.cfg.Namespaces) + 1)
+	only := d.r.IntN(len(d.cfg.Namespaces) + 1)
 	for _, s := range n.proc.namespaces {
-		if (only == s.id || only == len(x.cfg.Namespaces)) && !x.hasFailed(n.ID, s.id) && x.workingNodes(s.id) > 1 {
-			x.failDevices(s)
+		if (only == s.id || only == len(d.cfg.Namespaces)) && !d.hasFailed(n.ID, s.id) && d.workingNodes(s.id) > 1 {
+			d.failDevices(s)
 		}
 	}
-	_ = x.World.Run(3 * time.Second) // puts that meet the failure are in doubt, which slows the linearizability check
-	if x.Stats.Acked > 0 {
-		_ = x.WriteAllKeysRecorded(x.Clients[0])
+	_ = d.World.Run(3 * time.Second) // puts that meet the failure are in doubt, which slows the linearizability check
+	if d.Stats.Acked > 0 {
+		_ = d.WriteAllKeysRecorded(d.Clients[0])
 	}
-	x.awaitPlacement()
+	d.awaitPlacement()
 }
 
 // failDevices fails the devices of s one at a time. Each returns errors or disappears.
-func (x *deviceFailures) failDevices(s *namespace) {
-	x.World.countFault(FaultDevice)
-	x.failed = append(x.failed, nodeNamespace{s.p.n.ID, s.id})
+func (d *deviceFailures) failDevices(s *namespace) {
+	d.World.countFault(FaultDevice)
+	d.failed = append(d.failed, nodeNamespace{s.p.n.ID, s.id})
 	s.volume.failedOps++
 	for slot, device := range s.volume.devices {
-		kind := []faulty.OpKind{faulty.OpRead, faulty.OpWrite, faulty.OpSync}[x.r.IntN(3)]
+		kind := []faulty.OpKind{faulty.OpRead, faulty.OpWrite, faulty.OpSync}[d.r.IntN(3)]
 		s.volume.failingOps = map[string]faulty.OpKind{device.Info().Path: kind}
-		if x.r.IntN(2) == 0 {
-			_ = x.World.Run(time.Duration(x.r.Int64N(int64(1500 * time.Millisecond))))
+		if d.r.IntN(2) == 0 {
+			_ = d.World.Run(time.Duration(d.r.Int64N(int64(1500 * time.Millisecond))))
 		}
 		s.store.MarkDeviceFailed(slot, syscall.ENOENT)
 	}
@@ -132,36 +132,36 @@ func (x *deviceFailures) failDevices(s *namespace) {
 
 // awaitPlacement waits until the migrations have ended. Then it asserts that the nodes without a device hold no
 // replicas. Unless an older release prevents it, the other nodes must hold as many replicas as they can.
-func (x *deviceFailures) awaitPlacement() {
-	if x.Await("the migrations end", 40*time.Second, x.migrationsEnded) != nil {
+func (d *deviceFailures) awaitPlacement() {
+	if d.Await("the migrations end", 40*time.Second, d.migrationsEnded) != nil {
 		return
 	}
-	x.eachSpace(func(s *namespace) {
-		id, c, failed := s.p.n.ID, s.CommittedPlan(), x.hasFailed(s.p.n.ID, s.id)
+	d.eachSpace(func(s *namespace) {
+		id, c, failed := s.p.n.ID, s.CommittedPlan(), d.hasFailed(s.p.n.ID, s.id)
 		if failed != slices.Contains(c.MembersWithoutDevice, id) || failed && s.store.Stats().Records > 0 {
-			x.World.fail("node%d has %d records of %s, and the view lists %v as without a device, but %v have failed",
-				id, s.store.Stats().Records, namespaceName(s.id), c.MembersWithoutDevice, x.failed)
+			d.World.fail("node%d has %d records of %s, and the view lists %v as without a device, but %v have failed",
+				id, s.store.Stats().Records, namespaceName(s.id), c.MembersWithoutDevice, d.failed)
 		}
-		want := min(x.cfg.Namespaces[s.id].RF, x.workingNodes(s.id))
-		if x.older == nil && (c.Table.RF() != want || failed != (c.Table.Balance().Replicas[s.memberIndex()] == 0)) {
-			x.World.fail("%s has %d replicas of each partition, and %v for each member; want %d, on all nodes but %v",
-				namespaceName(s.id), c.Table.RF(), c.Table.Balance().Replicas, want, x.failed)
+		want := min(d.cfg.Namespaces[s.id].RF, d.workingNodes(s.id))
+		if d.older == nil && (c.Table.RF() != want || failed != (c.Table.Balance().Replicas[s.memberIndex()] == 0)) {
+			d.World.fail("%s has %d replicas of each partition, and %v for each member; want %d, on all nodes but %v",
+				namespaceName(s.id), c.Table.RF(), c.Table.Balance().Replicas, want, d.failed)
 		}
-		if want < min(x.cfg.Namespaces[s.id].RF, len(x.World.Nodes)) && s.p.core.WhyNotRedundant() == "" {
-			x.World.fail("node%d reports full redundancy, but %s has only %d replicas", id, namespaceName(s.id), want)
+		if want < min(d.cfg.Namespaces[s.id].RF, len(d.World.Nodes)) && s.p.core.WhyNotRedundant() == "" {
+			d.World.fail("node%d reports full redundancy, but %s has only %d replicas", id, namespaceName(s.id), want)
 		}
 		if safe, why := s.p.core.SafeToStop(); safe && want == 1 && !failed {
-			x.World.fail("node%d has the only replica of %s, but is safe to stop: %s", id, namespaceName(s.id), why)
+			d.World.fail("node%d has the only replica of %s, but is safe to stop: %s", id, namespaceName(s.id), why)
 		}
 	})
 }
 
 // migrationsEnded is like IsConverged, but accepts partitions whose replicas a node has declined.
-func (x *deviceFailures) migrationsEnded() bool {
-	if !x.World.AllServeOneView() {
+func (d *deviceFailures) migrationsEnded() bool {
+	if !d.World.AllServeOneView() {
 		return false
 	}
-	for n := range x.World.liveNodes() {
+	for n := range d.World.liveNodes() {
 		sum, silent := n.proc.core.ClusterProgress(n.View())
 		if p := n.proc.core.OwnProgress(); p.Migrating || p.Unavailable > 0 || silent != 0 || sum.Migrating {
 			return false
@@ -179,54 +179,54 @@ func (x *deviceFailures) migrationsEnded() bool {
 }
 
 // interruptOneNode sometimes pauses a node, or restarts one whose devices all work.
-func (x *deviceFailures) interruptOneNode() {
-	n := x.World.Nodes[x.r.IntN(len(x.World.Nodes))]
-	switch x.r.IntN(4) {
+func (d *deviceFailures) interruptOneNode() {
+	n := d.World.Nodes[d.r.IntN(len(d.World.Nodes))]
+	switch d.r.IntN(4) {
 	case 0:
-		x.World.countFault(FaultPause)
+		d.World.countFault(FaultPause)
 		n.Pause()
-		_ = x.World.Run(time.Duration(x.r.Int64N(int64(3 * time.Second))))
+		_ = d.World.Run(time.Duration(d.r.Int64N(int64(3 * time.Second))))
 		n.Resume()
-		_ = x.World.Run(time.Second)
-		x.awaitPlacement()
+		_ = d.World.Run(time.Second)
+		d.awaitPlacement()
 	case 1:
-		if !slices.ContainsFunc(x.failed, func(f nodeNamespace) bool { return f.node == n.ID }) {
-			x.restart(n)
+		if !slices.ContainsFunc(d.failed, func(f nodeNamespace) bool { return f.node == n.ID }) {
+			d.restart(n)
 		}
 	}
 }
 
 // replaceDevices restarts the nodes with failed devices one at a time, and waits for full redundancy.
-func (x *deviceFailures) replaceDevices() {
-	for len(x.failed) > 0 && x.World.Err == nil {
-		x.restart(x.World.Node(x.failed[x.r.IntN(len(x.failed))].node))
+func (d *deviceFailures) replaceDevices() {
+	for len(d.failed) > 0 && d.World.Err == nil {
+		d.restart(d.World.Node(d.failed[d.r.IntN(len(d.failed))].node))
 	}
-	_ = x.Await("redundancy after the devices were replaced", 20*time.Second, x.IsConverged)
+	_ = d.Await("redundancy after the devices were replaced", 20*time.Second, d.IsConverged)
 }
 
 // restart stops a node, replaces its failed devices and starts it again. The node crashes only if it stores nothing,
 // because it may have the only replica of its other namespaces.
-func (x *deviceFailures) restart(n *Node) {
-	if n.proc.core.AllDevicesFailed() && x.r.IntN(2) == 0 {
-		x.World.countFault(FaultCrash)
-		n.Crash(x.r.IntN(2) == 0)
+func (d *deviceFailures) restart(n *Node) {
+	if n.proc.core.AllDevicesFailed() && d.r.IntN(2) == 0 {
+		d.World.countFault(FaultCrash)
+		n.Crash(d.r.IntN(2) == 0)
 	} else {
-		x.World.countFault(FaultLeave)
-		x.Leave(n, 10*time.Second)
+		d.World.countFault(FaultLeave)
+		d.Leave(n, 10*time.Second)
 	}
-	if x.Await("the node has stopped", 11*time.Second, func() bool { return !n.Up }) != nil {
+	if d.Await("the node has stopped", 11*time.Second, func() bool { return !n.Up }) != nil {
 		return
 	}
-	_ = x.World.Run(time.Duration(x.r.Int64N(int64(2 * time.Second))))
-	x.unplug(n)
-	for i := range x.cfg.Namespaces {
-		if x.hasFailed(n.ID, i) {
-			x.mediaOf(n.ID, i).devices = newMedia(&x.cfg.Namespaces[i].DeviceConfig).devices
+	_ = d.World.Run(time.Duration(d.r.Int64N(int64(2 * time.Second))))
+	d.unplug(n)
+	for i := range d.cfg.Namespaces {
+		if d.hasFailed(n.ID, i) {
+			d.mediaOf(n.ID, i).devices = newMedia(&d.cfg.Namespaces[i].DeviceConfig).devices
 		}
 	}
-	x.failed = slices.DeleteFunc(x.failed, func(f nodeNamespace) bool { return f.node == n.ID })
+	d.failed = slices.DeleteFunc(d.failed, func(f nodeNamespace) bool { return f.node == n.ID })
 	n.Start()
-	x.awaitPlacement()
+	d.awaitPlacement()
 }
 
 // The restart of the older node quiesces all members, which makes the failed node the master of empty partitions.

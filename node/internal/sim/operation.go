@@ -68,16 +68,16 @@ type observation struct {
 }
 
 // String describes the operation for failure messages.
-func (a *operation) String() string {
+func (o *operation) String() string {
 	s := fmt.Sprintf("%s %d [%v, %v] %s",
-		opKindNames[a.kind], a.id, time.Duration(a.start), time.Duration(a.end), outcomeNames[a.outcome])
-	if a.checkGen {
-		s += fmt.Sprintf(" if generation %d", a.expectedGen)
+		opKindNames[o.kind], o.id, time.Duration(o.start), time.Duration(o.end), outcomeNames[o.outcome])
+	if o.checkGen {
+		s += fmt.Sprintf(" if generation %d", o.expectedGen)
 	}
-	if a.inDoubtAttempts > 0 {
-		s += fmt.Sprintf(" with %d in-doubt attempts", a.inDoubtAttempts)
+	if o.inDoubtAttempts > 0 {
+		s += fmt.Sprintf(" with %d in-doubt attempts", o.inDoubtAttempts)
 	}
-	return s + fmt.Sprintf(" %+v", a.observed)
+	return s + fmt.Sprintf(" %+v", o.observed)
 }
 
 var opFrameKinds = [...]wire.Kind{
@@ -93,14 +93,14 @@ func (d *DataPlane) newOperation(k *testKey, v opKind) *operation {
 }
 
 // body returns the request body of the operation, or nil if it has none.
-func (a *operation) body(pad int) []byte {
-	switch a.kind {
+func (o *operation) body(pad int) []byte {
+	switch o.kind {
 	case opPut:
-		return encodeBody(a.id, pad)
+		return encodeBody(o.id, pad)
 	case opAdd:
 		b, err := wire.AppendOps(nil, "", record.Value{}, []record.Op{
-			{Kind: record.OpAdd, Bin: "n", Value: record.Int(a.delta)},
-			{Kind: record.OpAppend, Bin: "log", Value: record.String(a.logEntry())},
+			{Kind: record.OpAdd, Bin: "n", Value: record.Int(o.delta)},
+			{Kind: record.OpAppend, Bin: "log", Value: record.String(o.logEntry())},
 			{Kind: record.OpRead, Bin: "n"}, {Kind: record.OpRead, Bin: "log"}})
 		if err != nil {
 			panic("sim: invariant: four operations are valid: " + err.Error())
@@ -111,7 +111,7 @@ func (a *operation) body(pad int) []byte {
 }
 
 // logEntry returns the string that an add appends to the log.
-func (a *operation) logEntry() string { return strconv.FormatUint(a.id, 36) + "," }
+func (o *operation) logEntry() string { return strconv.FormatUint(o.id, 36) + "," }
 
 // Execute submits an operation, and calls done when its outcome is known.
 func (c *Client) Execute(k *testKey, a *operation, done func()) {
@@ -168,9 +168,9 @@ func (d *DataPlane) recordOutcome(a *operation, st wire.Status, r *wire.Reply) (
 }
 
 // observe extracts the observation from a reply.
-func (a *operation) observe(r *wire.Reply) observation {
+func (o *operation) observe(r *wire.Reply) observation {
 	s := observation{gen: r.Generation, expiry: r.Expiry}
-	switch a.kind {
+	switch o.kind {
 	case opGet:
 		s.addBins(record.Bins(r.Bins))
 	case opAdd:
@@ -182,21 +182,21 @@ func (a *operation) observe(r *wire.Reply) observation {
 	return s
 }
 
-func (s *observation) addBins(bins record.Bins) {
+func (o *observation) addBins(bins record.Bins) {
 	for b := range bins.All() {
-		s.addBin(b)
+		o.addBin(b)
 	}
 }
 
-func (s *observation) addBin(b record.Bin) {
+func (o *observation) addBin(b record.Bin) {
 	switch b.Name {
 	case "v":
 		id, _ := b.Value.Int()
-		s.putID = uint64(id)
+		o.putID = uint64(id)
 	case "n":
-		s.counter, _ = b.Value.Int()
+		o.counter, _ = b.Value.Int()
 	case "log":
 		v, _ := b.Value.Str()
-		s.log = strings.Clone(v)
+		o.log = strings.Clone(v)
 	}
 }

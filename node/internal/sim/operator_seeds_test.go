@@ -73,36 +73,36 @@ func rollingChanges(seed uint64, log func(string)) (*DataPlane, int, error) {
 }
 
 // begin starts the cluster and a client for each namespace.
-func (x *roller) begin() error {
-	for i, k := range x.keys {
-		k.namespaceIndex = i * len(x.cfg.Namespaces) / len(x.keys)
+func (rl *roller) begin() error {
+	for i, k := range rl.keys {
+		k.namespaceIndex = i * len(rl.cfg.Namespaces) / len(rl.keys)
 	}
 	for _, space := range []int{0, 2} {
-		absent := !x.cfg.Namespaces[space].Strong && x.r.IntN(2) == 0
-		for _, n := range x.World.Nodes {
-			x.SetHasNamespace(n, space, !absent)
+		absent := !rl.cfg.Namespaces[space].Strong && rl.r.IntN(2) == 0
+		for _, n := range rl.World.Nodes {
+			rl.SetHasNamespace(n, space, !absent)
 		}
 	}
-	if err := x.Start(); err != nil {
+	if err := rl.Start(); err != nil {
 		return err
 	}
-	for space := range x.cfg.Namespaces {
-		x.NewClient(6).Workload = x.load(space)
+	for space := range rl.cfg.Namespaces {
+		rl.NewClient(6).Workload = rl.load(space)
 	}
-	return x.World.Run(3 * time.Second)
+	return rl.World.Run(3 * time.Second)
 }
 
 // load returns the load of a namespace's client.
-func (x *roller) load(space int) Workload {
-	from := slices.IndexFunc(x.keys, func(k *testKey) bool { return k.namespaceIndex == space })
+func (rl *roller) load(space int) Workload {
+	from := slices.IndexFunc(rl.keys, func(k *testKey) bool { return k.namespaceIndex == space })
 	return Workload{Writes: 0.5, Deletes: 0.05, ThinkTime: 100 * time.Millisecond, FirstKey: from,
-		EndKey: from + len(x.keys)/len(x.cfg.Namespaces)}
+		EndKey: from + len(rl.keys)/len(rl.cfg.Namespaces)}
 }
 
 // holders counts the nodes that are configured with a namespace.
-func (x *roller) holders(space int) (count int) {
-	for _, n := range x.World.Nodes {
-		if !x.removedNamespaces[nodeNamespace{n.ID, space}] {
+func (rl *roller) holders(space int) (count int) {
+	for _, n := range rl.World.Nodes {
+		if !rl.removedNamespaces[nodeNamespace{n.ID, space}] {
 			count++
 		}
 	}
@@ -110,32 +110,32 @@ func (x *roller) holders(space int) (count int) {
 }
 
 // roll adds a namespace to all nodes, or removes it from all, in a random order.
-func (x *roller) roll(space int) {
-	add, rf := x.holders(space) == 0, 2+x.r.IntN(2)
-	interval := []time.Duration{0, 0, 50 * time.Millisecond, 150 * time.Millisecond}[x.r.IntN(4)]
-	for _, i := range x.r.Perm(len(x.World.Nodes)) {
-		if !add && x.holders(space) == 1 && x.cfg.Namespaces[space].Devices == 0 {
-			x.forget(space)
+func (rl *roller) roll(space int) {
+	add, rf := rl.holders(space) == 0, 2+rl.r.IntN(2)
+	interval := []time.Duration{0, 0, 50 * time.Millisecond, 150 * time.Millisecond}[rl.r.IntN(4)]
+	for _, i := range rl.r.Perm(len(rl.World.Nodes)) {
+		if !add && rl.holders(space) == 1 && rl.cfg.Namespaces[space].Devices == 0 {
+			rl.forget(space)
 		}
-		n := x.World.Nodes[i]
-		x.SetHasNamespace(n, space, add)
-		x.SetRF(n, keptSpace, rf)
+		n := rl.World.Nodes[i]
+		rl.SetHasNamespace(n, space, add)
+		rl.SetRF(n, keptSpace, rf)
 		n.Interval = interval
-		x.restart(n)
-		if x.r.IntN(3) == 0 && x.holders(space) != 1 && !x.cfg.Namespaces[space].Strong && x.World.Err == nil {
-			x.fault()
+		rl.restart(n)
+		if rl.r.IntN(3) == 0 && rl.holders(space) != 1 && !rl.cfg.Namespaces[space].Strong && rl.World.Err == nil {
+			rl.fault()
 		}
 	}
-	x.Clients[space].Workload = x.load(space)
-	x.faults++
+	rl.Clients[space].Workload = rl.load(space)
+	rl.faults++
 }
 
 // forget ends the load on an in-memory namespace and clears its history, because its records are lost
 // with its last node.
-func (x *roller) forget(space int) {
-	x.Clients[space].Workload = Workload{}
-	_ = x.World.Run(opTimeout + 100*time.Millisecond) // an error is in World.Err
-	for _, k := range x.keys {
+func (rl *roller) forget(space int) {
+	rl.Clients[space].Workload = Workload{}
+	_ = rl.World.Run(opTimeout + 100*time.Millisecond) // an error is in World.Err
+	for _, k := range rl.keys {
 		if k.namespaceIndex == space {
 			k.writes, k.reads = []*write{{removesRecord: true}}, nil
 		}
@@ -143,48 +143,48 @@ func (x *roller) forget(space int) {
 }
 
 // restart restarts a node as an operator does.
-func (x *roller) restart(n *Node) {
-	x.World.countFault(FaultLeave)
-	if x.Await("safe-to-stop allows the restart", 20*time.Second, func() bool { ok, _ := n.proc.core.SafeToStop(); return ok }) != nil {
+func (rl *roller) restart(n *Node) {
+	rl.World.countFault(FaultLeave)
+	if rl.Await("safe-to-stop allows the restart", 20*time.Second, func() bool { ok, _ := n.proc.core.SafeToStop(); return ok }) != nil {
 		return
 	}
-	failed := x.Clients[keptSpace].Failed
-	x.Leave(n, time.Minute)
-	if x.Await("the node has handed over and left", 20*time.Second, func() bool { return !n.Up }) != nil {
+	failed := rl.Clients[keptSpace].Failed
+	rl.Leave(n, time.Minute)
+	if rl.Await("the node has handed over and left", 20*time.Second, func() bool { return !n.Up }) != nil {
 		return
 	}
-	_ = x.World.Run(time.Duration(x.r.Int64N(int64(time.Second)))) // an error is in World.Err
+	_ = rl.World.Run(time.Duration(rl.r.Int64N(int64(time.Second)))) // an error is in World.Err
 	n.Start()
 	// A write that reaches the node after its goodbye is in doubt if the network delays it or its reply.
 	// Clients retry it, except in a strong-consistency namespace.
-	net := &x.World.Net.cfg
-	mayDoubt := x.cfg.Namespaces[keptSpace].Strong && net.SlowFrame+net.Spike > 0
-	if x.Await("redundancy after the restart", 20*time.Second, x.IsConverged) == nil && !mayDoubt && x.Clients[keptSpace].Failed != failed {
-		x.World.fail("%d operations failed because node%d was restarted", x.Clients[keptSpace].Failed-failed, n.ID)
+	net := &rl.World.Net.cfg
+	mayDoubt := rl.cfg.Namespaces[keptSpace].Strong && net.SlowFrame+net.Spike > 0
+	if rl.Await("redundancy after the restart", 20*time.Second, rl.IsConverged) == nil && !mayDoubt && rl.Clients[keptSpace].Failed != failed {
+		rl.World.fail("%d operations failed because node%d was restarted", rl.Clients[keptSpace].Failed-failed, n.ID)
 	}
 }
 
 // fault crashes or pauses one node, and waits until its effects are over.
-func (x *roller) fault() {
-	n, last := x.World.Nodes[x.r.IntN(len(x.World.Nodes))], time.Duration(x.r.Int64N(int64(2*time.Second)))
-	if x.r.IntN(2) == 0 {
-		x.World.countFault(FaultCrash)
-		n.Crash(x.r.IntN(3) == 0)
-		x.World.After(last, n.Start)
+func (rl *roller) fault() {
+	n, last := rl.World.Nodes[rl.r.IntN(len(rl.World.Nodes))], time.Duration(rl.r.Int64N(int64(2*time.Second)))
+	if rl.r.IntN(2) == 0 {
+		rl.World.countFault(FaultCrash)
+		n.Crash(rl.r.IntN(3) == 0)
+		rl.World.After(last, n.Start)
 	} else {
-		x.World.countFault(FaultPause)
+		rl.World.countFault(FaultPause)
 		n.Pause()
-		x.World.After(last, n.Resume)
+		rl.World.After(last, n.Resume)
 	}
-	_ = x.World.Run(last + opTimeout + time.Second) // an error is in World.Err, as below
-	for _, c := range x.Clients {                   // an idle connection to the crashed process would fail a write in a later restart
+	_ = rl.World.Run(last + opTimeout + time.Second) // an error is in World.Err, as below
+	for _, c := range rl.Clients {                   // an idle connection to the crashed process would fail a write in a later restart
 		if r := c.nodes[n.ID]; r != nil && r.link != nil && r.link.inc != n.Inc {
 			r.link.disconnect()
 		}
 	}
-	_ = x.Await("redundancy after the fault", 20*time.Second, x.IsConverged)
-	x.dropDeadLinks()
-	_ = x.World.Run(opTimeout)
+	_ = rl.Await("redundancy after the fault", 20*time.Second, rl.IsConverged)
+	rl.dropDeadLinks()
+	_ = rl.World.Run(opTimeout)
 }
 
 // restartOrder stops some or all nodes in any order, one at a time or overlapping, with or

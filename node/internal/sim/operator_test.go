@@ -26,43 +26,43 @@ func startOperatorRun(t *testing.T, nodes int, spaces ...NamespaceConfig) operat
 	return x
 }
 
-func (x operatorRun) must(err error) {
-	x.t.Helper()
+func (r operatorRun) must(err error) {
+	r.t.Helper()
 	if err != nil {
-		x.t.Fatal(err)
+		r.t.Fatal(err)
 	}
 }
 
 // stop sends SIGTERM to nodes at the same time, and waits until they have ended.
-func (x operatorRun) stop(drain time.Duration, ids ...cluster.NodeID) {
-	x.t.Helper()
+func (r operatorRun) stop(drain time.Duration, ids ...cluster.NodeID) {
+	r.t.Helper()
 	for _, id := range ids {
-		x.Leave(x.World.Node(id), drain)
+		r.Leave(r.World.Node(id), drain)
 	}
-	x.must(x.Await("the nodes have ended", drain+time.Second, func() bool {
-		return !slices.ContainsFunc(ids, func(id cluster.NodeID) bool { return x.World.Node(id).Up })
+	r.must(r.Await("the nodes have ended", drain+time.Second, func() bool {
+		return !slices.ContainsFunc(ids, func(id cluster.NodeID) bool { return r.World.Node(id).Up })
 	}))
-	x.must(x.World.Run(time.Second))
+	r.must(r.World.Run(time.Second))
 }
 
-func (x operatorRun) start(ids ...cluster.NodeID) {
-	x.t.Helper()
+func (r operatorRun) start(ids ...cluster.NodeID) {
+	r.t.Helper()
 	for _, id := range ids {
-		x.World.Node(id).Start()
+		r.World.Node(id).Start()
 	}
-	x.must(x.Await("one view", 15*time.Second, x.World.AllServeOneView))
-	x.must(x.World.Run(2 * time.Second))
+	r.must(r.Await("one view", 15*time.Second, r.World.AllServeOneView))
+	r.must(r.World.Run(2 * time.Second))
 }
 
 // countServed reads every key and returns how many reads succeeded. A stale read fails the run.
-func (x operatorRun) countServed() int {
-	x.t.Helper()
-	before := x.Stats.Reads
-	for _, k := range x.keys {
-		x.Clients[0].Do(wire.KindGet, k, nil)
+func (r operatorRun) countServed() int {
+	r.t.Helper()
+	before := r.Stats.Reads
+	for _, k := range r.keys {
+		r.Clients[0].Do(wire.KindGet, k, nil)
 	}
-	x.must(x.World.Run(opTimeout + 100*time.Millisecond))
-	return x.Stats.Reads - before
+	r.must(r.World.Run(opTimeout + 100*time.Millisecond))
+	return r.Stats.Reads - before
 }
 
 var onOneDevice = DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 4096, Latency: time.Millisecond}

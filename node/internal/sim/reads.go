@@ -18,39 +18,39 @@ const (
 
 // startFetch reads a record in one event and delivers it in a later one, so that reads overtake each
 // other and other events occur in between. The read is dropped if the process ends.
-func (s *namespace) startFetch(f member.Fetch) bool {
-	v := s.volume
+func (ns *namespace) startFetch(f member.Fetch) bool {
+	v := ns.volume
 	if v == nil {
-		s.fetchFromMemory(f)
+		ns.fetchFromMemory(f)
 		return true
 	}
 	if v.pendingReads >= maxPendingReads {
 		return false
 	}
 	v.pendingReads++
-	w := s.p.d.World
+	w := ns.p.d.World
 	late := v.randomReadTime()
-	if v.rand.Float64() < lateReadFraction && !s.p.d.lateReadsDisabled {
+	if v.rand.Float64() < lateReadFraction && !ns.p.d.lateReadsDisabled {
 		w.countFault(FaultLateRead)
 		late += time.Duration(v.rand.Int64N(int64(maxReadDelay)))
 	}
 	w.After(v.randomReadTime(), func() {
-		if !s.p.alive() {
+		if !ns.p.alive() {
 			return
 		}
 		f.Read()
-		w.After(late, func() { s.finishFetch(f) })
+		w.After(late, func() { ns.finishFetch(f) })
 	})
 	return true
 }
 
 // fetchFromMemory reads in-memory records for a migration with DataConfig.ParallelMigration. Other events may run
 // between the read and the delivery of its result.
-func (s *namespace) fetchFromMemory(f member.Fetch) {
-	s.p.d.World.After(s.p.randomYieldTime(), func() {
-		if s.p.alive() {
+func (ns *namespace) fetchFromMemory(f member.Fetch) {
+	ns.p.d.World.After(ns.p.randomYieldTime(), func() {
+		if ns.p.alive() {
 			f.Read()
-			s.p.d.World.After(s.p.randomYieldTime(), func() { s.finishFetch(f) })
+			ns.p.d.World.After(ns.p.randomYieldTime(), func() { ns.finishFetch(f) })
 		}
 	})
 }
@@ -60,16 +60,16 @@ func (v *volume) randomReadTime() time.Duration {
 }
 
 // finishFetch delivers the result of a read as soon as the process is not paused.
-func (s *namespace) finishFetch(f member.Fetch) {
-	if !s.p.alive() {
+func (ns *namespace) finishFetch(f member.Fetch) {
+	if !ns.p.alive() {
 		return
 	}
-	s.p.n.deliver(f, func() {
-		if s.volume != nil {
-			s.volume.pendingReads--
+	ns.p.n.deliver(f, func() {
+		if ns.volume != nil {
+			ns.volume.pendingReads--
 		}
 		f.Done()
-		s.p.scheduleSweep(true)
-		s.p.n.scheduleTick()
+		ns.p.scheduleSweep(true)
+		ns.p.n.scheduleTick()
 	})
 }

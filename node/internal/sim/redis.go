@@ -76,45 +76,45 @@ func (c *Client) runRedis(k *redisKey, cmd *redisCommand, done func()) {
 	x.attempt()
 }
 
-func (x *redisCall) attempt() {
-	if x.end != cluster.Never {
+func (c *redisCall) attempt() {
+	if c.end != cluster.Never {
 		return
 	}
 
-	ids := x.c.sortedNodeIDs()
-	l := x.c.nodes[ids[x.c.rand.IntN(len(ids))]].link
-	if !l.servesNamespace(x.key.namespaceIndex) {
-		x.retry()
+	ids := c.c.sortedNodeIDs()
+	l := c.c.nodes[ids[c.c.rand.IntN(len(ids))]].link
+	if !l.servesNamespace(c.key.namespaceIndex) {
+		c.retry()
 		return
 	}
 
-	x.link = l
-	l.send(&l.toNode, func() { x.submit(l.to.proc) })
+	c.link = l
+	l.send(&l.toNode, func() { c.submit(l.to.proc) })
 }
 
-func (x *redisCall) retry() {
-	x.link = nil
-	x.c.d.World.After(time.Duration(x.c.rand.Int64N(int64(redisRetryPause))), x.attempt)
+func (c *redisCall) retry() {
+	c.link = nil
+	c.c.d.World.After(time.Duration(c.c.rand.Int64N(int64(redisRetryPause))), c.attempt)
 }
 
-func (x *redisCall) isGet() bool { return !x.writes && !x.onMaster }
+func (c *redisCall) isGet() bool { return !c.writes && !c.onMaster }
 
 // submit runs on the node, and hands it the request.
-func (x *redisCall) submit(p *process) {
-	space := x.link.namespaceNumbers[x.c.namespaceIndex(x.key.namespaceIndex)]
+func (c *redisCall) submit(p *process) {
+	space := c.link.namespaceNumbers[c.c.namespaceIndex(c.key.namespaceIndex)]
 	q := &txn.Request{
-		Request:     wire.Request{Namespace: space, Digest: x.key.digest, DeadlineMS: wire.TimeoutMS(opTimeout), TTL: wire.TTLNever},
+		Request:     wire.Request{Namespace: space, Digest: c.key.digest, DeadlineMS: wire.TimeoutMS(opTimeout), TTL: wire.TTLNever},
 		Kind:        wire.KindGet,
 		FromGateway: true,
-		From:        txn.RequestSource{Conn: x},
+		From:        txn.RequestSource{Conn: c},
 		Deadline:    p.core.Now().Mono.Add(opTimeout),
 	}
 
-	if !x.isGet() {
+	if !c.isGet() {
 		q.Kind = wire.KindRedis
-		q.Body = append(x.request.AppendHead(nil), x.encoded...)
+		q.Body = append(c.request.AppendHead(nil), c.encoded...)
 	} else if r, _, ok := p.core.Lookup(int(space), &q.Digest, nil, true); ok {
-		x.Replied(0, &r)
+		c.Replied(0, &r)
 		return
 	}
 	p.core.Submit(q)
@@ -122,63 +122,63 @@ func (x *redisCall) submit(p *process) {
 }
 
 // Replied implements framing.LocalCaller. It passes the node's reply on to the client.
-func (x *redisCall) Replied(_ uint64, r *wire.Reply) {
-	l := x.link
+func (c *redisCall) Replied(_ uint64, r *wire.Reply) {
+	l := c.link
 	if l == nil {
-		x.c.d.World.fail("a node replied twice to %s of key %s", x.name, x.key.name)
+		c.c.d.World.fail("a node replied twice to %s of key %s", c.name, c.key.name)
 		return
 	}
 	if l.alive() {
 		status, bins, nowMS := r.Status, slices.Clone(r.Bins), l.to.proc.core.Now().WallMS
-		l.send(&l.toClient, func() { x.handleReply(status, bins, nowMS) })
+		l.send(&l.toClient, func() { c.handleReply(status, bins, nowMS) })
 	}
 }
 
 // handleReply finishes or repeats the command. nowMS is the Unix time of the node that has replied.
-func (x *redisCall) handleReply(s wire.Status, bins []byte, nowMS int64) {
+func (c *redisCall) handleReply(s wire.Status, bins []byte, nowMS int64) {
 	switch {
-	case x.isGet() && (s == wire.StatusOK || s == wire.StatusNotFound):
-		x.read(redis.Stored{Exists: s == wire.StatusOK, Bins: bins}, nowMS)
+	case c.isGet() && (s == wire.StatusOK || s == wire.StatusNotFound):
+		c.read(redis.Stored{Exists: s == wire.StatusOK, Bins: bins}, nowMS)
 	case s == wire.StatusOK:
 		reply, _, _ := redis.CutSized(bins)
-		x.finish(outcomeDone, reply)
-	case redisgateway.MayRepeat(s, x.writes):
-		x.retry()
+		c.finish(outcomeDone, reply)
+	case redisgateway.MayRepeat(s, c.writes):
+		c.retry()
 	case s == wire.StatusInDoubt:
-		x.finish(outcomeInDoubt, nil)
+		c.finish(outcomeInDoubt, nil)
 	case s == wire.StatusStopWrites:
-		x.finish(outcomeNoEffect, nil)
+		c.finish(outcomeNoEffect, nil)
 	default:
-		x.c.d.World.fail("%s of key %s returned the unexpected status %v", x.name, x.key.name, s)
+		c.c.d.World.fail("%s of key %s returned the unexpected status %v", c.name, c.key.name, s)
 	}
 }
 
 // read runs the command on the result of a get.
-func (x *redisCall) read(stored redis.Stored, nowMS int64) {
+func (c *redisCall) read(stored redis.Stored, nowMS int64) {
 	var e redis.Executor
 	expired := e.Load(stored, nowMS)
-	if expired && x.c.d.cfg.Namespaces[x.key.namespaceIndex].Strong {
-		x.onMaster = true
-		x.retry()
+	if expired && c.c.d.cfg.Namespaces[c.key.namespaceIndex].Strong {
+		c.onMaster = true
+		c.retry()
 		return
 	}
 
 	var w resp.Writer
-	e.Run(&w, x.encoded)
-	x.finish(outcomeDone, w.Buf)
+	e.Run(&w, c.encoded)
+	c.finish(outcomeDone, w.Buf)
 }
 
 // finish records the outcome, unless the command has ended already.
-func (x *redisCall) finish(outcome opOutcome, reply []byte) {
-	if x.end != cluster.Never {
+func (c *redisCall) finish(outcome opOutcome, reply []byte) {
+	if c.end != cluster.Never {
 		return
 	}
 
-	x.end, x.outcome, x.reply = x.c.d.World.now, outcome, string(reply)
+	c.end, c.outcome, c.reply = c.c.d.World.now, outcome, string(reply)
 	if outcome == outcomeInDoubt {
-		x.key.numInDoubt++
+		c.key.numInDoubt++
 	}
-	x.c.d.World.addToTrace("redis", uint64(x.start), uint64(outcome), uint64(len(reply)))
-	x.c.unfinishedOps--
-	x.done()
+	c.c.d.World.addToTrace("redis", uint64(c.start), uint64(outcome), uint64(len(reply)))
+	c.c.unfinishedOps--
+	c.done()
 }

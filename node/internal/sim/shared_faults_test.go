@@ -62,217 +62,217 @@ func newSharedFaults(cfg Config, space NamespaceConfig) *sharedFaults {
 	return x
 }
 
-func (x *sharedFaults) shuffled(nodes []*Node) []*Node {
+func (f *sharedFaults) shuffled(nodes []*Node) []*Node {
 	nodes = slices.Clone(nodes)
-	x.r.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+	f.r.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	return nodes
 }
 
-func (x *sharedFaults) upTo(d time.Duration) time.Duration {
-	return time.Duration(x.r.Int64N(int64(d)))
+func (f *sharedFaults) upTo(d time.Duration) time.Duration {
+	return time.Duration(f.r.Int64N(int64(d)))
 }
 
 // load writes, deletes and reads for about d. A read may fail, but must not be stale.
-func (x *sharedFaults) load(d time.Duration) {
-	for end := x.World.now.Add(d); x.World.now < end && x.World.Err == nil; x.run(200 * time.Millisecond) {
+func (f *sharedFaults) load(d time.Duration) {
+	for end := f.World.now.Add(d); f.World.now < end && f.World.Err == nil; f.run(200 * time.Millisecond) {
 		var reads []request
-		for _, e := range x.records[len(x.records)-16:] {
+		for _, e := range f.records[len(f.records)-16:] {
 			reads = append(reads, request{expected: e, kind: wire.KindGet, done: func(r *wire.Reply) {
-				if r.Status == wire.StatusNotFound && e.live(x.World.now) {
-					x.World.fail("%v was not found", e)
+				if r.Status == wire.StatusNotFound && e.live(f.World.now) {
+					f.World.fail("%v was not found", e)
 				}
 			}})
 		}
-		x.send(reads)
-		x.insert(0, 3, 0)
-		if e := x.records[x.r.IntN(len(x.records))]; !e.unknown && x.r.IntN(2) == 0 {
-			x.delete([]*expected{e})
+		f.send(reads)
+		f.insert(0, 3, 0)
+		if e := f.records[f.r.IntN(len(f.records))]; !e.unknown && f.r.IntN(2) == 0 {
+			f.delete([]*expected{e})
 		}
 	}
 }
 
 // breakWrites makes the writes to all devices of the nodes hang, and fail after a time that differs between devices.
-func (x *sharedFaults) breakWrites(nodes []*Node, fault faulty.Fault, cause error) {
+func (f *sharedFaults) breakWrites(nodes []*Node, fault faulty.Fault, cause error) {
 	const timeout = 5 * time.Second
-	x.World.logf("the writes of %d nodes fail: %v", len(nodes), cause)
+	f.World.logf("the writes of %d nodes fail: %v", len(nodes), cause)
 	for _, n := range nodes {
 		s := n.proc.namespaces[0]
 		s.volume.failedOps++
-		s.volume.hangsUntil = n.Now().Add(x.upTo(timeout))
+		s.volume.hangsUntil = n.Now().Add(f.upTo(timeout))
 		s.volume.writeFaults = map[string]faulty.Fault{}
 		for slot, d := range s.volume.devices {
 			s.volume.writeFaults[d.Info().Path] = fault
-			x.World.After(x.upTo(timeout), func() {
+			f.World.After(f.upTo(timeout), func() {
 				s.store.MarkDeviceFailed(slot, cause)
 				n.scheduleTick()
 			})
 		}
 	}
-	x.load(timeout + x.upTo(3*time.Second))
-	x.checkLastCopies()
+	f.load(timeout + f.upTo(3*time.Second))
+	f.checkLastCopies()
 }
 
 // stall stalls the devices of the nodes, and resumes them one at a time. No acknowledged write may be lost.
-func (x *sharedFaults) stall(nodes []*Node) {
-	x.breakWrites(nodes, faulty.Timeout, disk.ErrStuck)
-	for _, n := range x.shuffled(nodes) {
-		for _, slot := range x.r.Perm(x.space.Devices) {
-			x.resume(n, slot)
-			x.load(x.upTo(2 * time.Second))
+func (f *sharedFaults) stall(nodes []*Node) {
+	f.breakWrites(nodes, faulty.Timeout, disk.ErrStuck)
+	for _, n := range f.shuffled(nodes) {
+		for _, slot := range f.r.Perm(f.space.Devices) {
+			f.resume(n, slot)
+			f.load(f.upTo(2 * time.Second))
 		}
 	}
-	if x.space.Devices > 1 {
-		x.checkRecovered()
-		x.rebalance(nodes[0])
+	if f.space.Devices > 1 {
+		f.checkRecovered()
+		f.rebalance(nodes[0])
 	}
 }
 
 // rebalance moves partitions back to a node's resumed devices, while their records are overwritten. It asserts that the
 // devices then have equal shares.
-func (x *sharedFaults) rebalance(n *Node) {
+func (f *sharedFaults) rebalance(n *Node) {
 	store := n.proc.namespaces[0].store
 	err := store.Rebalance(func() bool {
-		if x.r.IntN(4) == 0 {
-			x.overwrite(20)
+		if f.r.IntN(4) == 0 {
+			f.overwrite(20)
 		}
 		return true
 	})
 
-	count := make([]int, x.space.Devices)
+	count := make([]int, f.space.Devices)
 	for pid := range cluster.Partitions {
 		count[store.DeviceSlotOf(pid)]++
 	}
 	if err != nil || slices.Min(count) < cluster.Partitions/len(count) {
-		x.World.fail("the devices of node%d have %v partitions: %v", n.ID, count, err)
+		f.World.fail("the devices of node%d have %v partitions: %v", n.ID, count, err)
 	}
 }
 
 // overwrite writes some of the existing records again.
-func (x *sharedFaults) overwrite(count int) {
+func (f *sharedFaults) overwrite(count int) {
 	var list []request
-	for _, i := range x.r.Perm(len(x.records))[:count] {
-		if e := x.records[i]; !e.unknown {
-			list = append(list, x.change(e, wire.KindPut, 0))
+	for _, i := range f.r.Perm(len(f.records))[:count] {
+		if e := f.records[i]; !e.unknown {
+			list = append(list, f.change(e, wire.KindPut, 0))
 		}
 	}
-	x.send(list)
+	f.send(list)
 }
 
-func (x *sharedFaults) resume(n *Node, slot int) {
+func (f *sharedFaults) resume(n *Node, slot int) {
 	s := n.proc.namespaces[0]
-	x.World.logf("node%d: device%d resumes", n.ID, slot)
+	f.World.logf("node%d: device%d resumes", n.ID, slot)
 	delete(s.volume.writeFaults, s.volume.devices[slot].Info().Path)
 	if err := s.store.ResumeDevice(slot); err != nil {
-		x.World.fail("node%d cannot resume device%d: %v", n.ID, slot, err)
+		f.World.fail("node%d cannot resume device%d: %v", n.ID, slot, err)
 	}
 	s.DevicesChanged()
 	n.scheduleTick()
 }
 
 // failWithErrors fails the devices of the nodes, and restarts the nodes. As in a crash, only unflushed writes may be lost.
-func (x *sharedFaults) failWithErrors(nodes []*Node) {
-	if x.r.IntN(3) == 0 { // the operator restarts the nodes during a stall
-		x.breakWrites(nodes, faulty.Timeout, disk.ErrStuck)
+func (f *sharedFaults) failWithErrors(nodes []*Node) {
+	if f.r.IntN(3) == 0 { // the operator restarts the nodes during a stall
+		f.breakWrites(nodes, faulty.Timeout, disk.ErrStuck)
 	} else {
-		x.breakWrites(nodes, faulty.Torn, faulty.ErrInjected)
+		f.breakWrites(nodes, faulty.Torn, faulty.ErrInjected)
 	}
-	for _, e := range x.records {
-		e.unknown = e.unknown || !x.isFlushed(e)
+	for _, e := range f.records {
+		e.unknown = e.unknown || !f.isFlushed(e)
 	}
 
-	for _, n := range x.shuffled(nodes) {
-		x.stop(n, x.r.IntN(2) == 0)
+	for _, n := range f.shuffled(nodes) {
+		f.stop(n, f.r.IntN(2) == 0)
 		n.Start()
-		x.run(x.upTo(3 * time.Second))
-		x.checkLastCopies()
+		f.run(f.upTo(3 * time.Second))
+		f.checkLastCopies()
 	}
 
 	// Strong consistency does not let the cluster accept the loss of those writes by itself.
-	if x.space.Strong && !x.space.CommitToDevice {
-		x.revive()
+	if f.space.Strong && !f.space.CommitToDevice {
+		f.revive()
 	}
 }
 
-func (x *sharedFaults) revive() {
-	_ = x.Await("revive is accepted", time.Minute, func() bool {
-		x.run(time.Second)
-		if !x.World.AllServeOneView() {
+func (f *sharedFaults) revive() {
+	_ = f.Await("revive is accepted", time.Minute, func() bool {
+		f.run(time.Second)
+		if !f.World.AllServeOneView() {
 			return false
 		}
-		_, err := x.World.Nodes[len(x.World.Nodes)-1].proc.core.Revive(namespaceName(0))
+		_, err := f.World.Nodes[len(f.World.Nodes)-1].proc.core.Revive(namespaceName(0))
 		return err == nil
 	})
 }
 
 // stopTogether stops the nodes, and lets the caller change their disks.
-func (x *sharedFaults) stopTogether(nodes []*Node) {
-	x.run(2 * maxFlushDelay)
-	crash := x.r.IntN(2) == 0 && (!x.space.Strong || x.space.CommitToDevice)
+func (f *sharedFaults) stopTogether(nodes []*Node) {
+	f.run(2 * maxFlushDelay)
+	crash := f.r.IntN(2) == 0 && (!f.space.Strong || f.space.CommitToDevice)
 	for _, n := range nodes {
 		if crash {
 			n.Crash(false)
 		} else {
-			x.Leave(n, 2*time.Second)
+			f.Leave(n, 2*time.Second)
 		}
 	}
 	for _, n := range nodes {
-		_ = x.Await("the node stops", 10*time.Second, func() bool { return !n.Up })
-		x.unplug(n)
+		_ = f.Await("the node stops", 10*time.Second, func() bool { return !n.Up })
+		f.unplug(n)
 	}
 }
 
-func (x *sharedFaults) startTogether(nodes []*Node) {
+func (f *sharedFaults) startTogether(nodes []*Node) {
 	for _, n := range nodes {
 		n.Start()
 	}
-	_ = x.Await("one view", 20*time.Second, x.World.AllServeOneView)
+	_ = f.Await("one view", 20*time.Second, f.World.AllServeOneView)
 }
 
 // hideVolumes starts the nodes once or twice with empty devices in place of some or all of their own.
-func (x *sharedFaults) hideVolumes(nodes []*Node) {
-	x.World.logf("the volumes of %d nodes are missing", len(nodes))
-	for range 1 + x.r.IntN(2) {
-		x.stopTogether(nodes)
+func (f *sharedFaults) hideVolumes(nodes []*Node) {
+	f.World.logf("the volumes of %d nodes are missing", len(nodes))
+	for range 1 + f.r.IntN(2) {
+		f.stopTogether(nodes)
 		for _, n := range nodes {
-			if x.hidden[n] == nil {
-				x.hide(n, 1+x.r.IntN(x.space.Devices))
+			if f.hidden[n] == nil {
+				f.hide(n, 1+f.r.IntN(f.space.Devices))
 			}
 		}
-		x.startTogether(nodes)
-		x.load(x.upTo(4 * time.Second))
-		x.checkLastCopies()
+		f.startTogether(nodes)
+		f.load(f.upTo(4 * time.Second))
+		f.checkLastCopies()
 	}
 
 	// The empty devices may hold complete replicas by now, so the nodes switch back one at a time.
 	for _, n := range nodes {
-		x.awaitMigrations()
-		x.stop(n, false)
-		x.unplug(n)
-		copy(x.mediaOf(n.ID, 0).devices, x.hidden[n])
-		delete(x.hidden, n)
-		x.startTogether([]*Node{n})
+		f.awaitMigrations()
+		f.stop(n, false)
+		f.unplug(n)
+		copy(f.mediaOf(n.ID, 0).devices, f.hidden[n])
+		delete(f.hidden, n)
+		f.startTogether([]*Node{n})
 	}
 }
 
 // hide replaces the first count devices of a stopped node with empty ones.
-func (x *sharedFaults) hide(n *Node, count int) {
-	m := x.mediaOf(n.ID, 0)
-	x.hidden[n] = slices.Clone(m.devices[:count])
-	copy(m.devices[:count], newMedia(&x.space.DeviceConfig).devices)
+func (f *sharedFaults) hide(n *Node, count int) {
+	m := f.mediaOf(n.ID, 0)
+	f.hidden[n] = slices.Clone(m.devices[:count])
+	copy(m.devices[:count], newMedia(&f.space.DeviceConfig).devices)
 }
 
-func (x *sharedFaults) awaitMigrations() {
-	_ = x.Await("the migrations end", time.Minute, func() bool {
-		return x.World.AllServeOneView() &&
-			!slices.ContainsFunc(x.World.Nodes, func(n *Node) bool { return n.proc.core.OwnProgress().Migrating })
+func (f *sharedFaults) awaitMigrations() {
+	_ = f.Await("the migrations end", time.Minute, func() bool {
+		return f.World.AllServeOneView() &&
+			!slices.ContainsFunc(f.World.Nodes, func(n *Node) bool { return n.proc.core.OwnProgress().Migrating })
 	})
-	x.run(2 * stateStoreInterval)
+	f.run(2 * stateStoreInterval)
 }
 
 // open opens an engine on the media, with injected faults.
-func (x *sharedFaults) open(n *Node, m *storageMedia, faults *faulty.Schedule) (*storage.Engine, error) {
-	l := &storage.LogConfig{Name: namespaceName(0), Node: uint64(n.ID), Dir: m.dir, WriteBlock: x.space.WriteBlock,
-		SerialIO: true, NewID: x.r.Uint64}
+func (f *sharedFaults) open(n *Node, m *storageMedia, faults *faulty.Schedule) (*storage.Engine, error) {
+	l := &storage.LogConfig{Name: namespaceName(0), Node: uint64(n.ID), Dir: m.dir, WriteBlock: f.space.WriteBlock,
+		SerialIO: true, NewID: f.r.Uint64}
 	for _, d := range m.devices {
 		l.Devices = append(l.Devices, faults.WrapDevice(unclosable{d}))
 	}
@@ -284,46 +284,46 @@ type unclosable struct{ disk.Device }
 func (unclosable) Close() error { return nil }
 
 // failStarts lets several starts fail, because the devices are read-only or only the data-dir is missing.
-func (x *sharedFaults) failStarts(nodes []*Node) {
-	x.World.logf("the starts of %d nodes fail", len(nodes))
-	x.stopTogether(nodes)
+func (f *sharedFaults) failStarts(nodes []*Node) {
+	f.World.logf("the starts of %d nodes fail", len(nodes))
+	f.stopTogether(nodes)
 	for _, n := range slices.Repeat(nodes, 3) {
-		m := *x.mediaOf(n.ID, 0)
-		readOnly := x.r.IntN(4) > 0
+		m := *f.mediaOf(n.ID, 0)
+		readOnly := f.r.IntN(4) > 0
 		if !readOnly {
 			m.dir = faulty.NewDir()
 		}
-		_, err := x.open(n, &m, faulty.New(func(op faulty.Op) faulty.Fault {
+		_, err := f.open(n, &m, faulty.New(func(op faulty.Op) faulty.Fault {
 			if readOnly && op.Kind != faulty.OpRead {
 				return faulty.Error
 			}
 			return faulty.None
 		}))
 		if err == nil {
-			x.World.fail("node%d starts without usable storage (read-only: %v)", n.ID, readOnly)
+			f.World.fail("node%d starts without usable storage (read-only: %v)", n.ID, readOnly)
 		}
 	}
-	x.checkLastCopies()
-	x.startTogether(nodes)
+	f.checkLastCopies()
+	f.startTogether(nodes)
 }
 
 // hideDataDirs starts all nodes once without the volume that has their data-dir and their devices.
-func (x *sharedFaults) hideDataDirs([]*Node) {
-	x.World.logf("all data-dirs are missing")
-	x.stopTogether(x.World.Nodes)
+func (f *sharedFaults) hideDataDirs([]*Node) {
+	f.World.logf("all data-dirs are missing")
+	f.stopTogether(f.World.Nodes)
 	var real []*snapshot
-	for _, n := range x.World.Nodes {
-		real = append(real, x.snapshot(n))
-		x.wipeNode(n)
+	for _, n := range f.World.Nodes {
+		real = append(real, f.snapshot(n))
+		f.wipeNode(n)
 	}
-	x.startTogether(x.World.Nodes)
-	x.run(2 * time.Second)
+	f.startTogether(f.World.Nodes)
+	f.run(2 * time.Second)
 
-	x.rollBack(real...)
+	f.rollBack(real...)
 	for _, s := range real {
-		x.stateDirs[nodeNamespace{s.node, 0}] = s.votes[0]
+		f.stateDirs[nodeNamespace{s.node, 0}] = s.votes[0]
 	}
-	x.startTogether(x.World.Nodes)
+	f.startTogether(f.World.Nodes)
 }
 
 // wipeNode deletes all files and devices of a stopped node that has one namespace.
@@ -335,43 +335,43 @@ func (t *timeline) wipeNode(n *Node) {
 	n.Disk, n.newestCommitted = membership.State{}, cluster.ViewKey{}
 }
 
-func (x *sharedFaults) isFlushed(e *expected) bool {
-	return x.space.CommitToDevice || e.writtenAt < x.flushedAt
+func (f *sharedFaults) isFlushed(e *expected) bool {
+	return f.space.CommitToDevice || e.writtenAt < f.flushedAt
 }
 
 // checkLastCopies asserts the rule that the last copy is never invalidated: if the power failed now, some node would
 // recover each flushed record from its devices, and would know that the record belongs to a replica.
-func (x *sharedFaults) checkLastCopies() {
+func (f *sharedFaults) checkLastCopies() {
 	found := map[record.Digest]bool{}
-	for _, n := range x.World.Nodes {
-		m := *x.mediaOf(n.ID, 0)
-		x.findRecords(n, m.afterCrash(nil), found)
-		if hidden := x.hidden[n]; hidden != nil {
+	for _, n := range f.World.Nodes {
+		m := *f.mediaOf(n.ID, 0)
+		f.findRecords(n, m.afterCrash(nil), found)
+		if hidden := f.hidden[n]; hidden != nil {
 			m.devices = slices.Concat(hidden, m.devices[len(hidden):])
-			x.findRecords(n, m.afterCrash(nil), found)
+			f.findRecords(n, m.afterCrash(nil), found)
 		}
 	}
-	for _, e := range x.records {
-		if e.live(x.World.now) && x.isFlushed(e) && !found[e.digest] {
-			x.World.fail("the last copy of %v was destroyed", e)
+	for _, e := range f.records {
+		if e.live(f.World.now) && f.isFlushed(e) && !found[e.digest] {
+			f.World.fail("the last copy of %v was destroyed", e)
 		}
 	}
 }
 
-func (x *sharedFaults) findRecords(n *Node, m *storageMedia, found map[record.Digest]bool) {
-	store, err := x.open(n, m, faulty.New(nil))
+func (f *sharedFaults) findRecords(n *Node, m *storageMedia, found map[record.Digest]bool) {
+	store, err := f.open(n, m, faulty.New(nil))
 	if err != nil {
-		x.World.fail("the devices of node%d have become unusable: %v", n.ID, err)
+		f.World.fail("the devices of node%d have become unusable: %v", n.ID, err)
 		return
 	}
 	defer store.Close()
 	states, err := statefile.ReadReplicas(m.dir, namespaceName(0))
 	if err != nil {
-		x.World.fail("node%d: %v", n.ID, err)
+		f.World.fail("node%d: %v", n.ID, err)
 		return
 	}
 
-	for _, e := range x.records {
+	for _, e := range f.records {
 		pid := e.digest.Partition()
 		hasState := !states.Online.Replicas[pid].Key.IsZero() || states.Offline != nil && !states.Offline.Replicas[pid].Key.IsZero()
 		if _, ok := store.Meta(&e.digest); ok && hasState {
@@ -381,18 +381,18 @@ func (x *sharedFaults) findRecords(n *Node, m *storageMedia, found map[record.Di
 }
 
 // checkRecovered asserts that the cluster regains full redundancy on all nodes, and that all records are as expected.
-func (x *sharedFaults) checkRecovered() {
-	_ = x.Await("every partition is served and redundant", time.Minute, func() bool {
-		return x.IsConverged() && !slices.ContainsFunc(x.World.Nodes, func(n *Node) bool {
+func (f *sharedFaults) checkRecovered() {
+	_ = f.Await("every partition is served and redundant", time.Minute, func() bool {
+		return f.IsConverged() && !slices.ContainsFunc(f.World.Nodes, func(n *Node) bool {
 			s := n.proc.namespaces[0]
 			return s.WantsRepair() || s.MigrationProgress().Offline > 0 || n.View().Members[n.View().Index(n.ID)].Quiesced
 		})
 	})
-	x.flushedAt = x.World.now
-	x.run(2 * maxFlushDelay)
-	x.expectNothingSetAside()
-	x.audit(x.records)
-	x.checkLastCopies()
+	f.flushedAt = f.World.now
+	f.run(2 * maxFlushDelay)
+	f.expectNothingSetAside()
+	f.audit(f.records)
+	f.checkLastCopies()
 }
 
 // onSharedFaults runs f on a cluster with an AP namespace, and checks the records afterwards.

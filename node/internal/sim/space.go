@@ -65,16 +65,16 @@ func (d *DataPlane) openNamespaces(p *process) {
 }
 
 // onDiscarded passes a version that the node counts as discarded to the ledger.
-func (s *namespace) onDiscarded(digest record.Digest, v record.Version, _ lineage.DiscardCause) {
-	d := s.p.d
+func (ns *namespace) onDiscarded(digest record.Digest, v record.Version, _ lineage.DiscardCause) {
+	d := ns.p.d
 	if d.ledger != nil {
-		d.ledger.recordConflict(s, &digest, v)
+		d.ledger.recordConflict(ns, &digest, v)
 	}
 }
 
 // conflictCount returns the number of versions that the node has counted as discarded.
-func (s *namespace) conflictCount() uint64 {
-	return s.DiscardedVersions(lineage.CauseMerge) + s.DiscardedVersions(lineage.CauseAccess)
+func (ns *namespace) conflictCount() uint64 {
+	return ns.DiscardedVersions(lineage.CauseMerge) + ns.DiscardedVersions(lineage.CauseAccess)
 }
 
 // watchedStore is a member.Store that reports its changes to the ledger. Its reads

@@ -28,8 +28,8 @@ func startLargeCluster(t *testing.T, seed uint64, nodes int, spaces ...Namespace
 }
 
 // setMigrationRate limits a namespace's migrations on all running nodes. Zero means no limit.
-func (x operatorRun) setMigrationRate(space int, bytesPerSec float64) {
-	for _, n := range x.World.Nodes {
+func (r operatorRun) setMigrationRate(space int, bytesPerSec float64) {
+	for _, n := range r.World.Nodes {
 		if n.Up {
 			n.proc.namespaces[space].SetMigrationRate(bytesPerSec)
 			n.proc.WakeMigration(nil)
@@ -38,11 +38,11 @@ func (x operatorRun) setMigrationRate(space int, bytesPerSec float64) {
 }
 
 // stopsQuickly sends SIGTERM to a node, and reports whether it exits within quickStopLimit.
-func (x operatorRun) stopsQuickly(id cluster.NodeID) bool {
-	x.t.Helper()
-	x.Leave(x.World.Node(id), time.Hour)
-	x.must(x.World.Run(quickStopLimit))
-	return !x.World.Node(id).Up
+func (r operatorRun) stopsQuickly(id cluster.NodeID) bool {
+	r.t.Helper()
+	r.Leave(r.World.Node(id), time.Hour)
+	r.must(r.World.Run(quickStopLimit))
+	return !r.World.Node(id).Up
 }
 
 func TestARollingRestartOnDevicesWaitsForNoCopyAndFailsNoOperation(t *testing.T) {

@@ -22,38 +22,38 @@ func (d *DataPlane) CheckStores() error {
 	return d.World.Err
 }
 
-func (s *namespace) checkStore() {
+func (ns *namespace) checkStore() {
 	var records, tombstones int64
 	for pid := range cluster.Partitions {
-		got, want := s.countByScan(pid), s.store.Partition(pid)
-		if diff := got.Bytes - want.Bytes; s.p.d.cfg.Compression && max(diff, -diff) <= got.Bytes/20+got.Records {
+		got, want := ns.countByScan(pid), ns.store.Partition(pid)
+		if diff := got.Bytes - want.Bytes; ns.p.d.cfg.Compression && max(diff, -diff) <= got.Bytes/20+got.Records {
 			want.Bytes = got.Bytes // the engine estimates the size of compressed records
 		}
 		if got != want {
-			s.p.d.World.fail("node%d: a scan of partition %d found %+v, but the partition's counters are %+v", s.p.n.ID, pid, got, want)
+			ns.p.d.World.fail("node%d: a scan of partition %d found %+v, but the partition's counters are %+v", ns.p.n.ID, pid, got, want)
 		}
 		records, tombstones = records+got.Records, tombstones+got.Tombstones
 	}
-	if st := s.store.Stats(); st.Records != records || st.Tombstones != tombstones {
-		s.p.d.World.fail("node%d: the partitions hold %d records and %d tombstones, but the engine's counters are %d and %d",
-			s.p.n.ID, records, tombstones, st.Records, st.Tombstones)
+	if st := ns.store.Stats(); st.Records != records || st.Tombstones != tombstones {
+		ns.p.d.World.fail("node%d: the partitions hold %d records and %d tombstones, but the engine's counters are %d and %d",
+			ns.p.n.ID, records, tombstones, st.Records, st.Tombstones)
 	}
-	for _, v := range s.store.Devices() {
+	for _, v := range ns.store.Devices() {
 		// Ignore the corrupt records that recovery found at startup, because checkRecovery covers them.
-		if (v.Err != nil || v.Corrupt > uint64(s.store.Recovery().CorruptRegions)) && !s.p.d.cfg.AllowDeviceFaults {
-			s.p.d.World.fail("node%d: device %d has the error %v and %d corrupt records, but no device fault was injected", s.p.n.ID, v.Slot, v.Err, v.Corrupt)
+		if (v.Err != nil || v.Corrupt > uint64(ns.store.Recovery().CorruptRegions)) && !ns.p.d.cfg.AllowDeviceFaults {
+			ns.p.d.World.fail("node%d: device %d has the error %v and %d corrupt records, but no device fault was injected", ns.p.n.ID, v.Slot, v.Err, v.Corrupt)
 		}
 	}
 }
 
 // countByScan counts the records of a partition.
-func (s *namespace) countByScan(pid int) (st storage.PartitionStats) {
-	if s.store.Partition(pid).Empty() {
-		return s.store.Partition(pid)
+func (ns *namespace) countByScan(pid int) (st storage.PartitionStats) {
+	if ns.store.Partition(pid).Empty() {
+		return ns.store.Partition(pid)
 	}
 	var c storage.Cursor
 	for done := false; !done; {
-		c, done = s.store.Scan(pid, c, scanStepRecords, func(d *record.Digest, m *record.Meta, body []byte) {
+		c, done = ns.store.Scan(pid, c, scanStepRecords, func(d *record.Digest, m *record.Meta, body []byte) {
 			if m.Tombstone {
 				st.Tombstones++
 			} else {

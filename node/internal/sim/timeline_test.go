@@ -64,12 +64,12 @@ type expected struct {
 // expirySlack covers the rounding of expiries to seconds, and the time that a request takes.
 const expirySlack = 5 * time.Second
 
-func (x *expected) live(now cluster.Instant) bool {
-	return !x.unknown && x.value != 0 && now.Add(expirySlack) < x.expiresAt
+func (e *expected) live(now cluster.Instant) bool {
+	return !e.unknown && e.value != 0 && now.Add(expirySlack) < e.expiresAt
 }
 
-func (x *expected) String() string {
-	return fmt.Sprintf("record %x of namespace %d, last written at %v", x.digest[:12], x.space, x.writtenAt)
+func (e *expected) String() string {
+	return fmt.Sprintf("record %x of namespace %d, last written at %v", e.digest[:12], e.space, e.writtenAt)
 }
 
 var timelineDevices = DeviceConfig{Devices: 1, Blocks: timelineBlocks, WriteBlock: timelineBlock,

@@ -29,16 +29,16 @@ type replyFunc func(r *wire.Reply)
 func (f replyFunc) Replied(_ uint64, r *wire.Reply) { f(r) }
 
 // anyNode returns a random node if it is running, else nil.
-func (x *linkedCluster) anyNode() *Node {
-	if n := x.World.Nodes[x.group.rand.IntN(len(x.World.Nodes))]; n.Up && !n.Paused {
+func (c *linkedCluster) anyNode() *Node {
+	if n := c.World.Nodes[c.group.rand.IntN(len(c.World.Nodes))]; n.Up && !n.Paused {
 		return n
 	}
 	return nil
 }
 
 // ask sends a request to a random node, and reports whether that node is running.
-func (x *linkedCluster) ask(kind wire.Kind, q wire.Request, reply replyFunc) bool {
-	n := x.anyNode()
+func (c *linkedCluster) ask(kind wire.Kind, q wire.Request, reply replyFunc) bool {
+	n := c.anyNode()
 	if n == nil {
 		return false
 	}
@@ -49,8 +49,8 @@ func (x *linkedCluster) ask(kind wire.Kind, q wire.Request, reply replyFunc) boo
 }
 
 // truncate runs the operator's truncate command on a node.
-func (x *linkedCluster) truncate(n *Node, set string, done func(error)) {
-	x.World.countFault(actionTruncate)
+func (c *linkedCluster) truncate(n *Node, set string, done func(error)) {
+	c.World.countFault(actionTruncate)
 	n.proc.namespaces[0].Truncate(set, 0, done)
 	n.runControlTurn()
 	n.scheduleTick()
@@ -286,18 +286,18 @@ func TestATruncateCoversTheLastWritesOfAFailedNode(t *testing.T) {
 	}
 }
 
-func (x *linkedCluster) crashFor(n *Node, d time.Duration) {
+func (c *linkedCluster) crashFor(n *Node, d time.Duration) {
 	n.Crash(false)
-	x.World.After(d, n.Start)
+	c.World.After(d, n.Start)
 }
 
 // powerCut crashes all nodes at once, if that loses no acknowledged write.
-func (x *linkedCluster) powerCut(durable bool) {
+func (c *linkedCluster) powerCut(durable bool) {
 	if !durable {
 		return
 	}
-	for _, n := range x.World.Nodes {
-		x.crashFor(n, 100*time.Millisecond)
+	for _, n := range c.World.Nodes {
+		c.crashFor(n, 100*time.Millisecond)
 	}
 }
 
@@ -354,16 +354,16 @@ func runExpiryDuringCut(seed uint64, log func(string)) (*Clusters, error) {
 
 // actDuringCut lets the clients and the operator of one cluster act. For each acknowledged
 // truncation it adds the versions that were acknowledged before to truncated.
-func (s *Clusters) actDuringCut(r *rand.Rand, x *linkedCluster, truncated *[]map[record.Digest]record.Version) error {
+func (c *Clusters) actDuringCut(r *rand.Rand, x *linkedCluster, truncated *[]map[record.Digest]record.Version) error {
 	if x.isHealthy() && r.IntN(2) == 0 {
 		x.oneFault(r)
 	}
-	s.TTL = uint32(r.IntN(3)) // zero: never expires
-	if err := s.load(time.Duration(100+r.IntN(400))*time.Millisecond, 8*time.Millisecond, x.index); err != nil {
+	c.TTL = uint32(r.IntN(3)) // zero: never expires
+	if err := c.load(time.Duration(100+r.IntN(400))*time.Millisecond, 8*time.Millisecond, x.index); err != nil {
 		return err
 	}
 	for range r.IntN(10) {
-		x.ask(wire.KindTouch, wire.Request{Digest: s.keys[r.IntN(len(s.keys))],
+		x.ask(wire.KindTouch, wire.Request{Digest: c.keys[r.IntN(len(c.keys))],
 			TTL: []uint32{1, 2, wire.TTLNever}[r.IntN(3)]}, func(*wire.Reply) {})
 	}
 	if n := x.anyNode(); n != nil && r.IntN(4) == 0 {
@@ -374,5 +374,5 @@ func (s *Clusters) actDuringCut(r *rand.Rand, x *linkedCluster, truncated *[]map
 			}
 		})
 	}
-	return s.Run(200 * time.Millisecond)
+	return c.Run(200 * time.Millisecond)
 }

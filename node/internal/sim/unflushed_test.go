@@ -14,10 +14,10 @@ import (
 
 // checkUnflushedAge asserts that a power cut would lose at most member.MaxUnflushedAge of each partition's
 // acknowledged inserts.
-func (x *sharedFaults) checkUnflushedAge(inserts []*expected) {
+func (f *sharedFaults) checkUnflushedAge(inserts []*expected) {
 	found := map[record.Digest]bool{}
-	for _, n := range x.World.Nodes {
-		x.findRecords(n, x.mediaOf(n.ID, 0).afterCrash(nil), found)
+	for _, n := range f.World.Nodes {
+		f.findRecords(n, f.mediaOf(n.ID, 0).afterCrash(nil), found)
 	}
 
 	firstLost := map[int]cluster.Instant{}
@@ -30,27 +30,27 @@ func (x *sharedFaults) checkUnflushedAge(inserts []*expected) {
 			firstLost[pid] = e.writtenAt
 		}
 		if period := e.writtenAt.Sub(firstLost[pid]); period > member.MaxUnflushedAge {
-			x.World.fail("a power cut would lose %v of acknowledged writes, up to %v", period, e)
+			f.World.fail("a power cut would lose %v of acknowledged writes, up to %v", period, e)
 		}
 	}
 }
 
 // insertFor starts an insert every 20 ms for d, without waiting for the earlier ones.
-func (x *sharedFaults) insertFor(d time.Duration) (added []*expected) {
-	for end := x.World.now.Add(d); x.World.now < end && x.World.Err == nil; x.run(20 * time.Millisecond) {
-		e := x.newRecord(0)
-		q := x.change(e, wire.KindPut, 0)
+func (f *sharedFaults) insertFor(d time.Duration) (added []*expected) {
+	for end := f.World.now.Add(d); f.World.now < end && f.World.Err == nil; f.run(20 * time.Millisecond) {
+		e := f.newRecord(0)
+		q := f.change(e, wire.KindPut, 0)
 		done := q.done
 		e.unknown = true
 		q.done = func(r *wire.Reply) {
 			e.unknown = false
 			done(r)
 		}
-		x.submit(x.World.Nodes[x.r.IntN(len(x.World.Nodes))], q)
+		f.submit(f.World.Nodes[f.r.IntN(len(f.World.Nodes))], q)
 		added = append(added, e)
 	}
-	x.records = append(x.records, added...)
-	x.run(2 * opTimeout)
+	f.records = append(f.records, added...)
+	f.run(2 * opTimeout)
 	return added
 }
 

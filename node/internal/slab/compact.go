@@ -25,19 +25,19 @@ func (b *Budget) MarkSpansToDrain() {
 	}
 }
 
-func (k *sizeClass) drain() {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (c *sizeClass) drain() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	var ids []uint32
-	for id := k.firstPartialSpan; id != noPage; id = k.pool.span(id).next {
+	for id := c.firstPartialSpan; id != noPage; id = c.pool.span(id).next {
 		ids = append(ids, id)
 	}
 	slices.Sort(ids)
-	keep := len(ids) - int(k.freeSlots/int64(k.slotsPerSpan))
-	k.firstPartialSpan = noPage
+	keep := len(ids) - int(c.freeSlots/int64(c.slotsPerSpan))
+	c.firstPartialSpan = noPage
 	for i, id := range slices.Backward(ids) { // draining spans go to the end of the list, so allocations use them last
-		k.pushLocked(id)
-		k.pool.span(id).draining.Store(i >= keep)
+		c.pushLocked(id)
+		c.pool.span(id).draining.Store(i >= keep)
 	}
 }
 
@@ -47,18 +47,18 @@ func (s *Slab) Move(loc uint64) uint64 {
 	return s.classes[s.pool.span(s.pool.spanID(loc)).class].move(loc)
 }
 
-func (k *sizeClass) move(from uint64) (to uint64) {
-	if !k.pool.span(k.pool.spanID(from)).draining.Load() {
+func (c *sizeClass) move(from uint64) (to uint64) {
+	if !c.pool.span(c.pool.spanID(from)).draining.Load() {
 		return from
 	}
-	k.mu.Lock()
-	if id := k.firstPartialSpan; id == noPage || k.pool.span(id).draining.Load() {
-		k.mu.Unlock()
+	c.mu.Lock()
+	if id := c.firstPartialSpan; id == noPage || c.pool.span(id).draining.Load() {
+		c.mu.Unlock()
 		return from
 	}
-	to, _ = k.allocLocked(false) // cannot fail, because a span has a free slot
-	k.mu.Unlock()
-	copy(unsafe.Slice((*byte)(k.pool.addr(to)), k.slotBytes), unsafe.Slice((*byte)(k.pool.addr(from)), k.slotBytes))
-	k.free(from)
+	to, _ = c.allocLocked(false) // cannot fail, because a span has a free slot
+	c.mu.Unlock()
+	copy(unsafe.Slice((*byte)(c.pool.addr(to)), c.slotBytes), unsafe.Slice((*byte)(c.pool.addr(from)), c.slotBytes))
+	c.free(from)
 	return to
 }

@@ -153,115 +153,115 @@ type sizeClass struct {
 	_                [22]byte         // fills a cache line
 }
 
-func (k *sizeClass) init(pool *pagePool, class int) {
+func (c *sizeClass) init(pool *pagePool, class int) {
 	slot := classSlotSize(class)
-	k.pool = pool
-	pool.budget.classes = append(pool.budget.classes, k)
-	k.class = uint16(class)
-	k.firstPartialSpan = noPage
-	k.slotBytes = slot
-	k.pagesPerSpan = uint32(spanPages(slot))
-	k.slotsPerSpan = k.pagesPerSpan * PageSize / slot
+	c.pool = pool
+	pool.budget.classes = append(pool.budget.classes, c)
+	c.class = uint16(class)
+	c.firstPartialSpan = noPage
+	c.slotBytes = slot
+	c.pagesPerSpan = uint32(spanPages(slot))
+	c.slotsPerSpan = c.pagesPerSpan * PageSize / slot
 }
 
 // alloc returns a slot with undefined contents, or the pool's error.
-func (k *sizeClass) alloc(force bool) (loc uint64, err error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.allocLocked(force)
+func (c *sizeClass) alloc(force bool) (loc uint64, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.allocLocked(force)
 }
 
-func (k *sizeClass) allocLocked(force bool) (loc uint64, err error) {
-	if k.firstPartialSpan == noPage {
-		id, err := k.pool.alloc(int(k.pagesPerSpan), force)
+func (c *sizeClass) allocLocked(force bool) (loc uint64, err error) {
+	if c.firstPartialSpan == noPage {
+		id, err := c.pool.alloc(int(c.pagesPerSpan), force)
 		if err != nil {
 			return 0, err
 		}
-		k.pool.span(id).class = k.class
-		k.pushLocked(id)
-		k.freeSlots += int64(k.slotsPerSpan)
+		c.pool.span(id).class = c.class
+		c.pushLocked(id)
+		c.freeSlots += int64(c.slotsPerSpan)
 	}
-	id := k.firstPartialSpan
-	sp := k.pool.span(id)
+	id := c.firstPartialSpan
+	sp := c.pool.span(id)
 	n := sp.firstFreshSlot
 	if sp.freeListHead != 0 {
 		n = sp.freeListHead - 1
-		sp.freeListHead = *k.freeLink(id, n)
+		sp.freeListHead = *c.freeLink(id, n)
 	} else {
 		sp.firstFreshSlot++
 	}
 	sp.usedSlots++
-	k.freeSlots--
-	if sp.usedSlots == k.slotsPerSpan {
-		k.unlinkLocked(id)
+	c.freeSlots--
+	if sp.usedSlots == c.slotsPerSpan {
+		c.unlinkLocked(id)
 	}
-	return k.slotLocation(id, n), nil
+	return c.slotLocation(id, n), nil
 }
 
 // free releases the slot at loc. If its span has no other slot in use, the span returns to the pool.
-func (k *sizeClass) free(loc uint64) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	id := k.pool.spanID(loc)
-	sp := k.pool.span(id)
-	n := uint32(loc-uint64(id)*PageSize) / k.slotBytes
+func (c *sizeClass) free(loc uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	id := c.pool.spanID(loc)
+	sp := c.pool.span(id)
+	n := uint32(loc-uint64(id)*PageSize) / c.slotBytes
 	if invariants.Enabled {
-		k.assertInUseLocked(id, n, loc)
+		c.assertInUseLocked(id, n, loc)
 	}
 
-	*k.freeLink(id, n) = sp.freeListHead
+	*c.freeLink(id, n) = sp.freeListHead
 	sp.freeListHead = n + 1
-	if sp.usedSlots == k.slotsPerSpan {
-		k.pushLocked(id)
+	if sp.usedSlots == c.slotsPerSpan {
+		c.pushLocked(id)
 	}
 	sp.usedSlots--
-	k.freeSlots++
+	c.freeSlots++
 	if sp.usedSlots == 0 {
-		k.freeSlots -= int64(k.slotsPerSpan)
-		k.unlinkLocked(id)
-		k.pool.free(id, int(k.pagesPerSpan))
+		c.freeSlots -= int64(c.slotsPerSpan)
+		c.unlinkLocked(id)
+		c.pool.free(id, int(c.pagesPerSpan))
 	}
 }
 
 // assertInUseLocked asserts that loc is slot n of a span of this class, and was allocated. Of the slots that were freed
 // again, it recognizes only the latest of each span.
-func (k *sizeClass) assertInUseLocked(id, n uint32, loc uint64) {
-	sp := k.pool.span(id)
-	isSlot := sp.class == k.class && k.slotLocation(id, n) == loc
+func (c *sizeClass) assertInUseLocked(id, n uint32, loc uint64) {
+	sp := c.pool.span(id)
+	isSlot := sp.class == c.class && c.slotLocation(id, n) == loc
 	isInUse := sp.usedSlots > 0 && n < sp.firstFreshSlot && sp.freeListHead != n+1
 	if !isSlot || !isInUse {
-		panic(fmt.Sprintf("slab: invariant: location %#x is not an allocated slot of %d bytes", loc, k.slotBytes))
+		panic(fmt.Sprintf("slab: invariant: location %#x is not an allocated slot of %d bytes", loc, c.slotBytes))
 	}
 }
 
-func (k *sizeClass) slotLocation(id, n uint32) uint64 {
-	return uint64(id)*PageSize + uint64(n)*uint64(k.slotBytes)
+func (c *sizeClass) slotLocation(id, n uint32) uint64 {
+	return uint64(id)*PageSize + uint64(n)*uint64(c.slotBytes)
 }
 
 // freeLink returns the first word of a free slot, which holds the index plus one of the next free slot in its span.
-func (k *sizeClass) freeLink(id, n uint32) *uint32 {
-	return (*uint32)(k.pool.addr(k.slotLocation(id, n)))
+func (c *sizeClass) freeLink(id, n uint32) *uint32 {
+	return (*uint32)(c.pool.addr(c.slotLocation(id, n)))
 }
 
 // pushLocked inserts a span at the head of the list of spans with a free slot.
-func (k *sizeClass) pushLocked(id uint32) {
-	sp := k.pool.span(id)
+func (c *sizeClass) pushLocked(id uint32) {
+	sp := c.pool.span(id)
 	sp.draining.Store(false)
-	sp.prev, sp.next = noPage, k.firstPartialSpan
-	if k.firstPartialSpan != noPage {
-		k.pool.span(k.firstPartialSpan).prev = id
+	sp.prev, sp.next = noPage, c.firstPartialSpan
+	if c.firstPartialSpan != noPage {
+		c.pool.span(c.firstPartialSpan).prev = id
 	}
-	k.firstPartialSpan = id
+	c.firstPartialSpan = id
 }
 
-func (k *sizeClass) unlinkLocked(id uint32) {
-	sp := k.pool.span(id)
+func (c *sizeClass) unlinkLocked(id uint32) {
+	sp := c.pool.span(id)
 	if sp.prev == noPage {
-		k.firstPartialSpan = sp.next
+		c.firstPartialSpan = sp.next
 	} else {
-		k.pool.span(sp.prev).next = sp.next
+		c.pool.span(sp.prev).next = sp.next
 	}
 	if sp.next != noPage {
-		k.pool.span(sp.next).prev = sp.prev
+		c.pool.span(sp.next).prev = sp.prev
 	}
 }

@@ -15,24 +15,24 @@ import (
 type queuedSet [1 << 16]atomic.Uint64
 
 // slotAndMark returns a record's slot, and the nonzero value that marks the record as queued.
-func (m *queuedSet) slotAndMark(d *record.Digest) (*atomic.Uint64, uint64) {
-	return &m[int(binary.LittleEndian.Uint16(d[:]))%len(m)], binary.LittleEndian.Uint64(d[8:]) | 1
+func (s *queuedSet) slotAndMark(d *record.Digest) (*atomic.Uint64, uint64) {
+	return &s[int(binary.LittleEndian.Uint16(d[:]))%len(s)], binary.LittleEndian.Uint64(d[8:]) | 1
 }
 
 // Set implements xdr.QueuedSet.
-func (m *queuedSet) Set(d *record.Digest) {
-	at, mark := m.slotAndMark(d)
+func (s *queuedSet) Set(d *record.Digest) {
+	at, mark := s.slotAndMark(d)
 	at.Store(mark)
 }
 
 // Clear implements xdr.QueuedSet.
-func (m *queuedSet) Clear(d *record.Digest) {
-	at, mark := m.slotAndMark(d)
+func (s *queuedSet) Clear(d *record.Digest) {
+	at, mark := s.slotAndMark(d)
 	at.CompareAndSwap(mark, 0)
 }
 
 // has reports whether a change of the record is queued. Call it after the write.
-func (m *queuedSet) has(d *record.Digest) bool {
-	at, mark := m.slotAndMark(d)
+func (s *queuedSet) has(d *record.Digest) bool {
+	at, mark := s.slotAndMark(d)
 	return at.Load() == mark
 }

@@ -73,64 +73,64 @@ type Destination struct {
 }
 
 // Destination returns the known state of the remote cluster.
-func (x *Shipper) Destination() Destination {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.destination
+func (sh *Shipper) Destination() Destination {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	return sh.destination
 }
 
 // Progress returns the state of the core, and whether the core knows the node's current routes.
-func (x *Shipper) Progress() (s xdr.State, current bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	s = x.core.State(x.link.node.Mono())
-	return s, x.routeChanges == x.ns.Routes.RouteChanges()
+func (sh *Shipper) Progress() (s xdr.State, current bool) {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	s = sh.core.State(sh.link.node.Mono())
+	return s, sh.routeChanges == sh.ns.Routes.RouteChanges()
 }
 
 // NoteWrite reports a write that has reached all replicas. origin is the number of the cluster that
 // wrote the version, or zero for this cluster. No other write of the record may begin during the call.
-func (x *Shipper) NoteWrite(d *record.Digest, origin uint8) {
-	if x.queuedSet.has(d) {
+func (sh *Shipper) NoteWrite(d *record.Digest, origin uint8) {
+	if sh.queuedSet.has(d) {
 		return
 	}
-	now := x.link.node.Mono()
-	x.mu.Lock()
-	take, wake := x.core.NoteWrite(now, d, origin != 0 && origin == x.destination.ClusterNumber)
-	x.mu.Unlock()
+	now := sh.link.node.Mono()
+	sh.mu.Lock()
+	take, wake := sh.core.NoteWrite(now, d, origin != 0 && origin == sh.destination.ClusterNumber)
+	sh.mu.Unlock()
 	if take {
-		x.takeSnapshot(d)
+		sh.takeSnapshot(d)
 	}
 	if wake {
-		x.link.wake()
+		sh.link.wake()
 	}
 }
 
 // takeSnapshot gives the core a copy of a frequently changing record, which can be shipped while later writes
 // are in flight.
-func (x *Shipper) takeSnapshot(d *record.Digest) {
-	route, serves := x.ns.Routes.BeginRead(d)
-	m, body, ok, ready := x.ns.Store.GetNonblocking(d, nil)
+func (sh *Shipper) takeSnapshot(d *record.Digest) {
+	route, serves := sh.ns.Routes.BeginRead(d)
+	m, body, ok, ready := sh.ns.Store.GetNonblocking(d, nil)
 	if !serves || !ok || !ready || m.Unreadable {
 		return
 	}
-	x.mu.Lock()
-	x.core.StoreSnapshot(x.toShipment(d, m, body), route)
-	x.mu.Unlock()
+	sh.mu.Lock()
+	sh.core.StoreSnapshot(sh.toShipment(d, m, body), route)
+	sh.mu.Unlock()
 }
 
 // toShipment converts a record to the form that other clusters receive.
-func (x *Shipper) toShipment(d *record.Digest, m record.Meta, body []byte) wire.Shipment {
-	m.Version = m.Version.Global(x.link.node.ClusterNumber)
+func (sh *Shipper) toShipment(d *record.Digest, m record.Meta, body []byte) wire.Shipment {
+	m.Version = m.Version.Global(sh.link.node.ClusterNumber)
 	return wire.Shipment{Digest: *d, Meta: m, Body: body}
 }
 
 // setMasters passes the remote cluster's partition masters to the core.
-func (x *Shipper) setMasters(m *wire.Map) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	remote := slices.IndexFunc(m.Namespaces, func(n wire.MapNamespace) bool { return n.Name == x.ns.Name })
-	x.destination.HasNamespace = remote >= 0
-	x.core.SetRemoteMasters(x.link.node.Mono(), m.View, func(pid int) cluster.NodeID {
+func (sh *Shipper) setMasters(m *wire.Map) {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	remote := slices.IndexFunc(m.Namespaces, func(n wire.MapNamespace) bool { return n.Name == sh.ns.Name })
+	sh.destination.HasNamespace = remote >= 0
+	sh.core.SetRemoteMasters(sh.link.node.Mono(), m.View, func(pid int) cluster.NodeID {
 		if remote < 0 || m.Namespaces[remote].Masters[pid] == wire.NoMaster {
 			return 0
 		}
@@ -139,37 +139,37 @@ func (x *Shipper) setMasters(m *wire.Map) {
 }
 
 // receiveResponse passes a remote node's response to the core.
-func (x *Shipper) receiveResponse(h wire.Header, payload []byte) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	now, id := x.link.node.Mono(), h.ID>>8
+func (sh *Shipper) receiveResponse(h wire.Header, payload []byte) {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	now, id := sh.link.node.Mono(), h.ID>>8
 	answers := make([]wire.Status, len(payload))
 	for i, b := range payload {
 		answers[i] = wire.Status(b)
 	}
 	switch h.Kind {
 	case wire.KindShipped:
-		x.core.ReceiveShipmentReply(now, id, answers)
+		sh.core.ReceiveShipmentReply(now, id, answers)
 	case wire.KindWanted:
-		x.core.ReceiveOfferReply(now, id, answers)
+		sh.core.ReceiveOfferReply(now, id, answers)
 	case wire.KindDiffer:
 		r := wire.NewReader(payload)
 		if buckets := r.U64(); r.Done() == nil {
-			x.core.ReceiveDifferingBuckets(id, buckets)
+			sh.core.ReceiveDifferingBuckets(id, buckets)
 		} else {
-			x.core.PostponeComparison(now, id)
+			sh.core.PostponeComparison(now, id)
 		}
 	}
 }
 
 // poll passes the current time to the core, and this node's routes if they may have changed.
-func (x *Shipper) poll(now cluster.Instant) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if moved := x.ns.Routes.RouteChanges(); moved != x.routeChanges || now >= x.nextRouteRefreshAt {
-		x.routeChanges = moved
-		x.nextRouteRefreshAt = now.Add(routeRefreshInterval)
-		x.core.UpdateRoutes(now, x.ns.Routes.RouteVersion)
+func (sh *Shipper) poll(now cluster.Instant) {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	if moved := sh.ns.Routes.RouteChanges(); moved != sh.routeChanges || now >= sh.nextRouteRefreshAt {
+		sh.routeChanges = moved
+		sh.nextRouteRefreshAt = now.Add(routeRefreshInterval)
+		sh.core.UpdateRoutes(now, sh.ns.Routes.RouteVersion)
 	}
-	x.core.Tick(now)
+	sh.core.Tick(now)
 }

@@ -104,18 +104,18 @@ func link(p *lua.FunctionProto) {
 type rewriter struct{ nodes, functions int }
 
 // walk rewrites the nodes below v, innermost first. The library has no visitor, so it uses reflection.
-func (w *rewriter) walk(v reflect.Value, depth int) {
+func (r *rewriter) walk(v reflect.Value, depth int) {
 	switch v.Kind() {
 	case reflect.Pointer:
-		w.walk(v.Elem(), depth)
+		r.walk(v.Elem(), depth)
 
 	case reflect.Struct:
 		if v.Type() == reflect.TypeFor[ast.FunctionExpr]() {
-			w.functions++
+			r.functions++
 		}
 		isLiteral := v.Type() == reflect.TypeFor[ast.StringExpr]()
 		for i := 0; i < v.NumField() && !isLiteral; i++ {
-			w.walk(v.Field(i), depth)
+			r.walk(v.Field(i), depth)
 		}
 
 	case reflect.String:
@@ -124,15 +124,15 @@ func (w *rewriter) walk(v reflect.Value, depth int) {
 		}
 
 	case reflect.Interface:
-		w.nodes++
-		if depth > maxNesting || w.nodes > maxNodes || w.functions > maxFunctions {
+		r.nodes++
+		if depth > maxNesting || r.nodes > maxNodes || r.functions > maxFunctions {
 			panic(Unsupported("the script exceeds Headroom's limit of %d expressions, %d functions or %d levels of nesting",
 				maxNodes, maxFunctions, maxNesting))
 		}
 
-		functionsBefore := w.functions
-		w.walk(v.Elem(), depth+1)
-		if s, ok := v.Interface().(ast.Stmt); ok && w.functions > functionsBefore {
+		functionsBefore := r.functions
+		r.walk(v.Elem(), depth+1)
+		if s, ok := v.Interface().(ast.Stmt); ok && r.functions > functionsBefore {
 			closeUpvaluesOnBreak(s)
 		}
 		if e, ok := v.Interface().(ast.Expr); ok {
@@ -141,7 +141,7 @@ func (w *rewriter) walk(v reflect.Value, depth int) {
 
 	case reflect.Slice:
 		for i := range v.Len() {
-			w.walk(v.Index(i), depth)
+			r.walk(v.Index(i), depth)
 		}
 		if block, ok := v.Addr().Interface().(*[]ast.Stmt); ok {
 			var rewritten []ast.Stmt

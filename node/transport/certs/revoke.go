@@ -180,9 +180,9 @@ func (c *Credentials) Revoked(id Identity, leaf *x509.Certificate) bool {
 }
 
 // covers reports whether the set revokes leaf, the certificate of id.
-func (list revocations) covers(id Identity, leaf *x509.Certificate) bool {
-	_, bySerial := list[revocationOfSerial(leaf.SerialNumber)]
-	_, byName := list[Revocation("client "+id.Name)]
+func (r revocations) covers(id Identity, leaf *x509.Certificate) bool {
+	_, bySerial := r[revocationOfSerial(leaf.SerialNumber)]
+	_, byName := r[Revocation("client "+id.Name)]
 	return bySerial || byName && id.Role == RoleClient
 }
 

@@ -65,44 +65,44 @@ func newLRU(limit float64) *lru {
 	return &lru{limit: int(limit), cached: map[int]*list.Element{}, stored: map[int]request{}}
 }
 
-func (c *lru) evict(key int) {
-	if e := c.cached[key]; e != nil {
-		c.order.Remove(e)
-		delete(c.cached, key)
-		c.used -= c.stored[key].size
+func (l *lru) evict(key int) {
+	if e := l.cached[key]; e != nil {
+		l.order.Remove(e)
+		delete(l.cached, key)
+		l.used -= l.stored[key].size
 	}
 }
 
 // serve reports whether r is a read that hits.
-func (c *lru) serve(r request) (hit bool) {
-	for key, w := range c.stored {
+func (l *lru) serve(r request) (hit bool) {
+	for key, w := range l.stored {
 		if w.ttl > 0 && w.at+1000*w.ttl <= r.at {
-			c.evict(key)
-			delete(c.stored, key)
+			l.evict(key)
+			delete(l.stored, key)
 		}
 	}
-	hit = r.op == "get" && c.cached[r.key] != nil
-	c.evict(r.key)
+	hit = r.op == "get" && l.cached[r.key] != nil
+	l.evict(r.key)
 	switch r.op {
 	case "set":
-		c.stored[r.key] = r
+		l.stored[r.key] = r
 	case "delete":
-		delete(c.stored, r.key)
+		delete(l.stored, r.key)
 	}
-	if w, ok := c.stored[r.key]; ok {
-		c.cached[r.key], c.used = c.order.PushFront(r.key), c.used+w.size
+	if w, ok := l.stored[r.key]; ok {
+		l.cached[r.key], l.used = l.order.PushFront(r.key), l.used+w.size
 	}
-	for c.used > c.limit {
-		c.evict(c.order.Back().Value.(int))
+	for l.used > l.limit {
+		l.evict(l.order.Back().Value.(int))
 	}
 	return hit
 }
 
 // hitRatio serves all requests, and returns the hit ratio of those from the given index on.
-func (c *lru) hitRatio(requests []request, from int) float64 {
+func (l *lru) hitRatio(requests []request, from int) float64 {
 	hits, reads := 0.0, 0.0
 	for i, r := range requests {
-		hit := c.serve(r)
+		hit := l.serve(r)
 		if i >= from && r.op == "get" {
 			reads++
 			if hit {
@@ -178,15 +178,15 @@ func newSimpleLRU(size float64) *simpleLRU {
 	return &simpleLRU{free: int(size), cached: map[int]*list.Element{}}
 }
 
-func (c *simpleLRU) access(key int) (hit bool) {
-	if e := c.cached[key]; e != nil {
-		c.order.MoveToFront(e)
+func (l *simpleLRU) access(key int) (hit bool) {
+	if e := l.cached[key]; e != nil {
+		l.order.MoveToFront(e)
 		return true
 	}
-	for c.cached[key], c.free = c.order.PushFront(key), c.free-sizeOf(key); c.free < 0; {
-		oldest := c.order.Remove(c.order.Back()).(int)
-		delete(c.cached, oldest)
-		c.free += sizeOf(oldest)
+	for l.cached[key], l.free = l.order.PushFront(key), l.free-sizeOf(key); l.free < 0; {
+		oldest := l.order.Remove(l.order.Back()).(int)
+		delete(l.cached, oldest)
+		l.free += sizeOf(oldest)
 	}
 	return false
 }

@@ -149,16 +149,16 @@ func (p *Process) persistentGrowth(a *requirements.MemoryBreakdown) model.Estima
 
 // requirementsFor returns requirements that describe the memory of one process, so that the eviction policy can be
 // applied to that process.
-func (s *Observation) requirementsFor(p *Process) *requirements.Requirements {
-	return &requirements.Requirements{Store: s.Settings,
+func (o *Observation) requirementsFor(p *Process) *requirements.Requirements {
+	return &requirements.Requirements{Store: o.Settings,
 		CurrentCluster: requirements.CurrentCluster{DataUsed: p.UsedBytes, DataLimit: p.LimitBytes, MemoryBreakdown: p.memoryBreakdown()}}
 }
 
 // recordMemoryBreakdown records the memory breakdown of the fullest process. If another process will run out of memory sooner,
 // the recorded growth rates are raised so that the forecast gives the time of that other process.
-func (s *Observation) recordMemoryBreakdown(primaries []Process, fullest *Process) {
-	a, queue := fullest.memoryBreakdown(), s.CurrentCluster.MemoryBreakdown.ServesQueue
-	free := func(p *Process) float64 { return p.LimitBytes - s.requirementsFor(p).UnevictableMemory().Bytes }
+func (o *Observation) recordMemoryBreakdown(primaries []Process, fullest *Process) {
+	a, queue := fullest.memoryBreakdown(), o.CurrentCluster.MemoryBreakdown.ServesQueue
+	free := func(p *Process) float64 { return p.LimitBytes - o.requirementsFor(p).UnevictableMemory().Bytes }
 	for i := range primaries {
 		p, factor := &primaries[i], 1.0
 		if free(p) > 0 && fullest.LimitBytes > 0 {
@@ -173,5 +173,5 @@ func (s *Observation) recordMemoryBreakdown(primaries []Process, fullest *Proces
 		}
 	}
 	a.ServesQueue = queue
-	s.CurrentCluster.MemoryBreakdown = a
+	o.CurrentCluster.MemoryBreakdown = a
 }

@@ -14,16 +14,16 @@ import (
 const maxServersPerSubject = 3
 
 // AddFault records a failure of the observed cluster, and the servers that have it.
-func (s *Observation) AddFault(f requirements.Fault, addrs ...string) {
-	s.CurrentCluster.Faults = AddToSortedSet(s.CurrentCluster.Faults, f)
+func (o *Observation) AddFault(f requirements.Fault, addrs ...string) {
+	o.CurrentCluster.Faults = AddToSortedSet(o.CurrentCluster.Faults, f)
 	for _, addr := range addrs {
-		s.addAffectedServer(string(f), addr)
+		o.addAffectedServer(string(f), addr)
 	}
 }
 
 // addAffectedServer records that a check or a fault concerns a server. It drops the credentials from an address.
-func (s *Observation) addAffectedServer(subject, addr string) {
-	t, entry := &s.CurrentCluster, fmt.Sprint(subject, " ", addr[strings.LastIndex(addr, "@")+1:])
+func (o *Observation) addAffectedServer(subject, addr string) {
+	t, entry := &o.CurrentCluster, fmt.Sprint(subject, " ", addr[strings.LastIndex(addr, "@")+1:])
 	isFull := len(t.ServersAffectedBy(subject)) == maxServersPerSubject
 	if requirements.AffectedPattern.MatchString(entry) && !isFull && !slices.Contains(t.AffectedServers, entry) {
 		t.AffectedServers = append(t.AffectedServers, entry)
@@ -46,13 +46,13 @@ var severityScoreByCheck = map[planfile.CheckName]func(*Process) float64{
 }
 
 // nameWorstProcesses records, for each check, the address of the process with the worst reading.
-func (s *Observation) nameWorstProcesses(list []Process) {
+func (o *Observation) nameWorstProcesses(list []Process) {
 	if len(list) < 2 {
 		return
 	}
 	for check, pressure := range severityScoreByCheck {
 		if worst := slices.MaxFunc(list, func(a, b Process) int { return cmp.Compare(pressure(&a), pressure(&b)) }); pressure(&worst) > 0 {
-			s.addAffectedServer(string(check), worst.Addr)
+			o.addAffectedServer(string(check), worst.Addr)
 		}
 	}
 }

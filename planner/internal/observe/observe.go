@@ -71,10 +71,10 @@ type Observation struct {
 }
 
 // ReportMissingData records that a part of the data could not be read.
-func (s *Observation) ReportMissingData(err error) {
-	s.MissingData = cmp.Or(s.MissingData, err)
-	s.MarkUnknown(requirements.UnknownTopology)
-	s.Warn("A part of the data is not counted: %v.", err)
+func (o *Observation) ReportMissingData(err error) {
+	o.MissingData = cmp.Or(o.MissingData, err)
+	o.MarkUnknown(requirements.UnknownTopology)
+	o.Warn("A part of the data is not counted: %v.", err)
 }
 
 // Remarks holds the notes and warnings that are written to the requirements file.
@@ -94,13 +94,13 @@ func (r *Remarks) Warn(format string, args ...any) {
 }
 
 // AllWarnings returns the warnings about the system and about each namespace.
-func (s *Observation) AllWarnings() (list []string) {
-	for _, w := range s.Warnings {
+func (o *Observation) AllWarnings() (list []string) {
+	for _, w := range o.Warnings {
 		list = append(list, display.Printable(w))
 	}
-	for i := range s.Namespaces {
-		for _, w := range s.Namespaces[i].Warnings {
-			list = append(list, display.Printable(s.Namespaces[i].Name+": "+w))
+	for i := range o.Namespaces {
+		for _, w := range o.Namespaces[i].Warnings {
+			list = append(list, display.Printable(o.Namespaces[i].Name+": "+w))
 		}
 	}
 	return list
@@ -139,8 +139,8 @@ type Namespace struct {
 }
 
 // BoundTTL estimates the longest TTL without a sample. On average, a key has at least half of its TTL left.
-func (s *Namespace) BoundTTL(meanSecondsLeft float64) {
-	s.longestTTL = max(s.longestTTL, 2*meanSecondsLeft)
+func (ns *Namespace) BoundTTL(meanSecondsLeft float64) {
+	ns.longestTTL = max(ns.longestTTL, 2*meanSecondsLeft)
 }
 
 // SizeClass is a class of values: their size in bytes, and their share of the records.

@@ -163,10 +163,10 @@ func (p *Process) coresForLoad() (float64, bool) {
 
 // compareFullness orders processes by the share of their limit that they use, and then by their size. Full processes are
 // ordered by the share that they cannot evict.
-func (s *Observation) compareFullness(a, b Process) int {
+func (o *Observation) compareFullness(a, b Process) int {
 	share := func(p *Process) float64 {
 		if p.LimitBytes > 0 && p.UsedBytes >= fullMemoryShare*p.LimitBytes {
-			return fullMemoryShare + s.requirementsFor(p).UnevictableMemory().Bytes/p.LimitBytes
+			return fullMemoryShare + o.requirementsFor(p).UnevictableMemory().Bytes/p.LimitBytes
 		}
 		return p.UsedBytes / cmp.Or(p.LimitBytes, math.Inf(1))
 	}
@@ -175,35 +175,35 @@ func (s *Observation) compareFullness(a, b Process) int {
 
 // RecordProcesses completes an observation with the measurements of all processes. space is the namespace whose
 // records their gauges count.
-func (s *Observation) RecordProcesses(list []Process, space *Namespace) {
-	defer s.AddRecordDependencies()
+func (o *Observation) RecordProcesses(list []Process, space *Namespace) {
+	defer o.AddRecordDependencies()
 
 	total := Counts{}
 	for i := range list {
 		total.Add(list[i].Rates, 1)
-		s.hasEvicted = s.hasEvicted || list[i].HasEvicted
+		o.hasEvicted = o.hasEvicted || list[i].HasEvicted
 		for _, f := range list[i].Faults {
-			s.AddFault(f, list[i].Addr)
+			o.AddFault(f, list[i].Addr)
 		}
 	}
 
-	s.recordCacheRates(total)
-	s.recordBusiestProcess(list)
-	s.recordResidentMemory(list)
-	s.recordSaturation(list)
-	s.nameWorstProcesses(list)
+	o.recordCacheRates(total)
+	o.recordBusiestProcess(list)
+	o.recordResidentMemory(list)
+	o.recordSaturation(list)
+	o.nameWorstProcesses(list)
 
 	// The fullest primary stands for the cluster's memory, because it runs out first.
 	primaries := slices.DeleteFunc(slices.Clone(list), func(p Process) bool { return p.IsReplica })
 	if len(primaries) == 0 {
 		return
 	}
-	fullest, t := slices.MaxFunc(primaries, s.compareFullness), &s.CurrentCluster
+	fullest, t := slices.MaxFunc(primaries, o.compareFullness), &o.CurrentCluster
 	t.DataUsed = fullest.UsedBytes
 	t.DataLimit = fullest.LimitBytes
 	t.DataPeak = fullest.peakMemoryBytes()
-	evictsInsteadOfRejecting := t.RejectedWrites == 0 && t.Evictions > 0 && s.Settings.EvictionPolicy != ""
-	t.Evicting = evictsInsteadOfRejecting || s.isFullCache(&fullest, space)
+	evictsInsteadOfRejecting := t.RejectedWrites == 0 && t.Evictions > 0 && o.Settings.EvictionPolicy != ""
+	t.Evicting = evictsInsteadOfRejecting || o.isFullCache(&fullest, space)
 
 	for i := range primaries {
 		if p := &primaries[i]; p.Addr != fullest.Addr && p.LimitBytes > 0 {
@@ -211,28 +211,28 @@ func (s *Observation) RecordProcesses(list []Process, space *Namespace) {
 		}
 	}
 	if len(primaries) > 1 {
-		s.addAffectedServer(string(planfile.CheckMemory), fullest.Addr)
+		o.addAffectedServer(string(planfile.CheckMemory), fullest.Addr)
 	}
 
 	// By Little's law, a key lives for the number of evictable keys divided by the rate of evictions.
 	if rate := fullest.Rates[Evictions]; rate > 0 && space.typicalTTL > 0 {
 		evictable := cmp.Or(fullest.ExpiringKeys, fullest.Keys)
-		if s.Settings.EvictsAnyKey() {
+		if o.Settings.EvictsAnyKey() {
 			evictable = fullest.Keys
 		}
 		t.EvictionAgeSeconds = evictable / rate
 		t.EvictedTTL = space.typicalTTL
 	}
 
-	s.recordMemoryBreakdown(primaries, &fullest)
-	s.recordGrowth(primaries, &fullest, space)
-	s.recordDataPeak(primaries, space)
+	o.recordMemoryBreakdown(primaries, &fullest)
+	o.recordGrowth(primaries, &fullest, space)
+	o.recordDataPeak(primaries, space)
 }
 
 // isFullCache reports whether a process is at its limit, has evicted keys and can evict more.
-func (s *Observation) isFullCache(p *Process, space *Namespace) bool {
-	can := s.Settings.EvictsAnyKey() || s.Settings.EvictionPolicy != "" && space.ExpiringShare+p.ExpiringKeys > 0
-	return can && p.HasEvicted && p.LimitBytes > 0 && p.UsedBytes >= fullMemoryShare*p.LimitBytes && s.CurrentCluster.RejectedWrites == 0
+func (o *Observation) isFullCache(p *Process, space *Namespace) bool {
+	can := o.Settings.EvictsAnyKey() || o.Settings.EvictionPolicy != "" && space.ExpiringShare+p.ExpiringKeys > 0
+	return can && p.HasEvicted && p.LimitBytes > 0 && p.UsedBytes >= fullMemoryShare*p.LimitBytes && o.CurrentCluster.RejectedWrites == 0
 }
 
 // peakMemoryBytes returns the highest memory use without the buffers that have been freed since. It is capped at the limit,
@@ -250,8 +250,8 @@ func (p *Process) peakMemoryBytes() float64 {
 }
 
 // recordCacheRates records the cluster's rates of hits, evictions and rejected writes.
-func (s *Observation) recordCacheRates(rates Counts) {
-	t := &s.CurrentCluster
+func (o *Observation) recordCacheRates(rates Counts) {
+	t := &o.CurrentCluster
 	t.Hits = rates[Hits]
 	t.Misses = rates[Misses]
 	t.Evictions = rates[Evictions]
@@ -259,39 +259,39 @@ func (s *Observation) recordCacheRates(rates Counts) {
 	for c, aspect := range map[Counter]requirements.UnknownAspect{Hits: requirements.UnknownHits,
 		Rejections: requirements.UnknownRejections} {
 		if _, ok := rates[c]; !ok {
-			s.MarkUnknown(aspect)
+			o.MarkUnknown(aspect)
 		}
 	}
 	if t.RejectedWrites > 0 {
-		s.AddFault(requirements.WritesStopped)
+		o.AddFault(requirements.WritesStopped)
 	}
 	if rates[RefusedConns] > 0 {
-		s.AddFault(requirements.ConnectionsRejected)
+		o.AddFault(requirements.ConnectionsRejected)
 	}
 }
 
-func (s *Observation) recordBusiestProcess(list []Process) {
-	t, spins := &s.CurrentCluster, false
+func (o *Observation) recordBusiestProcess(list []Process) {
+	t, spins := &o.CurrentCluster, false
 	for i := range list {
 		p := &list[i]
 		cores, ok := p.coresForLoad()
 		if !ok {
-			s.MarkUnknown(requirements.UnknownCPU)
+			o.MarkUnknown(requirements.UnknownCPU)
 		}
 		if _, ok := p.Rates[BytesSent]; !ok {
-			s.MarkUnknown(requirements.UnknownNetwork)
+			o.MarkUnknown(requirements.UnknownNetwork)
 		}
 		t.CPUUsed = max(t.CPUUsed, cores)
 		t.NetworkUsed = max(t.NetworkUsed, p.Rates[BytesReceived], p.Rates[BytesSent])
 		spins = spins || p.BusyWaits
 	}
 	if spins {
-		s.Note("The servers have I/O threads and poll while they wait, so cores-used counts only their active time, or an estimate of it.")
+		o.Note("The servers have I/O threads and poll while they wait, so cores-used counts only their active time, or an estimate of it.")
 	}
 }
 
-func (s *Observation) recordResidentMemory(list []Process) {
-	t, onHost := &s.CurrentCluster, map[string]int{}
+func (o *Observation) recordResidentMemory(list []Process) {
+	t, onHost := &o.CurrentCluster, map[string]int{}
 	for i := range list {
 		p := &list[i]
 		if p.ResidentBytes > t.Resident {
@@ -310,21 +310,21 @@ func (s *Observation) recordResidentMemory(list []Process) {
 	}
 	const noticeable = 64 << 20
 	if t.Resident == 0 {
-		s.MarkUnknown(requirements.UnknownResident)
+		o.MarkUnknown(requirements.UnknownResident)
 	} else if t.Fragmentation > noticeable && t.Fragmentation > t.Resident/3 && !t.FragmentedByScripts() {
-		s.Warn("A process has %s of resident memory, of which %s is fragmentation. New values may not fit into those gaps.",
+		o.Warn("A process has %s of resident memory, of which %s is fragmentation. New values may not fit into those gaps.",
 			display.Bytes(t.Resident), display.Bytes(t.Fragmentation))
 	}
 }
 
 // recordGrowth records the growth rate of the fullest process. If another process will reach its limit sooner, the
 // recorded rate is raised so that the forecast gives the time at which that other process is full.
-func (s *Observation) recordGrowth(primaries []Process, fullest *Process, space *Namespace) {
+func (o *Observation) recordGrowth(primaries []Process, fullest *Process, space *Namespace) {
 	if !fullest.Growth.Known || fullest.UsedBytes == 0 {
-		s.MarkUnknown(requirements.UnknownGrowth)
+		o.MarkUnknown(requirements.UnknownGrowth)
 		return
 	}
-	t, first, rise := &s.CurrentCluster, fullest, fullest.dataGrowth()
+	t, first, rise := &o.CurrentCluster, fullest, fullest.dataGrowth()
 	extra, ends := fullest.growthUntilExpiry(space.longestTTL, space)
 	for i := range primaries {
 		p, factor := &primaries[i], 1.0
@@ -342,7 +342,7 @@ func (s *Observation) recordGrowth(primaries []Process, fullest *Process, space 
 		t.GrowthCeilingBytes = t.ForecastBaseBytes() + extra*rise.P90/rise.P50
 	}
 	if len(primaries) > 1 && rise.P50 > 0 {
-		s.addAffectedServer(requirements.GrowthSubject, first.Addr)
+		o.addAffectedServer(requirements.GrowthSubject, first.Addr)
 	}
 }
 
@@ -370,12 +370,12 @@ func (p *Process) growthUntilExpiry(ttl float64, space *Namespace) (bytes float6
 
 // recordDataPeak records the factor by which the data exceeded today's size in the past, or will exceed it when its
 // growth ends.
-func (s *Observation) recordDataPeak(primaries []Process, space *Namespace) {
+func (o *Observation) recordDataPeak(primaries []Process, space *Namespace) {
 	var used, past, future, buffers float64
 	for i := range primaries {
 		p := &primaries[i]
 		extra, _ := p.growthUntilExpiry(space.typicalTTL, space)
-		if s.Settings.EvictionPolicy != "" && p.LimitBytes > 0 {
+		if o.Settings.EvictionPolicy != "" && p.LimitBytes > 0 {
 			extra = min(extra, max(p.LimitBytes-p.UsedBytes, 0))
 		}
 		used += p.UsedBytes
@@ -384,7 +384,7 @@ func (s *Observation) recordDataPeak(primaries []Process, space *Namespace) {
 		buffers += max(min(p.PeakBytes, cmp.Or(p.LimitBytes, p.PeakBytes))-p.peakMemoryBytes(), 0)
 	}
 	if buffers >= max(minPeakExcessBytes, minPeakExcessShare*used) {
-		s.Warn("Buffers once took about %s more than now. They count against the limit, but are not planned as data.", display.Bytes(buffers))
+		o.Warn("Buffers once took about %s more than now. They count against the limit, but are not planned as data.", display.Bytes(buffers))
 	}
 	extra := max(past, future)
 	if extra < max(minPeakExcessBytes, minPeakExcessShare*used) || used == 0 {
@@ -395,12 +395,12 @@ func (s *Observation) recordDataPeak(primaries []Process, space *Namespace) {
 		"the peak of the memory use; remove it if that peak will not return",
 	}
 	if past >= future {
-		s.Warn("The data takes %s now and took %s at its peak. Plans are sized for the peak (data-peak-factor); "+
+		o.Warn("The data takes %s now and took %s at its peak. Plans are sized for the peak (data-peak-factor); "+
 			"remove that key if buffers caused it, as a large reply or a slow replica can.",
 			display.Bytes(used), display.Bytes(used+extra))
 		return
 	}
 	space.DataPeakFactor.Source = "new keys times their TTL"
-	s.Warn("The data takes %s now. New keys times their TTL will take it to %s. Plans are sized for that (data-peak-factor).",
+	o.Warn("The data takes %s now. New keys times their TTL will take it to %s. Plans are sized for that (data-peak-factor).",
 		display.Bytes(used), display.Bytes(used+extra))
 }

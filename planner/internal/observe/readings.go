@@ -8,69 +8,69 @@ import (
 )
 
 // Readings returns the input of the checks. It describes the same system as the file of Requirements, but without rounding.
-func (s *Observation) Readings() *requirements.Requirements {
+func (o *Observation) Readings() *requirements.Requirements {
 	defaults := requirements.Defaults()
 	r := defaults.Clone()
 	r.Sources = map[string]requirements.Source{} // the user has stated nothing
-	r.Name = s.Name
-	r.Application = s.Application
-	setIfMeasured(&r.Connections, s.Clients.Connections.Value)
-	setIfMeasured(&r.PipelineDepth, s.Clients.Pipeline.Value)
+	r.Name = o.Name
+	r.Application = o.Application
+	setIfMeasured(&r.Connections, o.Clients.Connections.Value)
+	setIfMeasured(&r.PipelineDepth, o.Clients.Pipeline.Value)
 
-	r.CurrentCluster = s.CurrentCluster
-	r.CurrentCluster.Servers = int(s.Servers.Value)
-	r.CurrentCluster.Copies = int(s.Copies.Value)
-	r.CurrentCluster.SinglePointOfFailure = s.SinglePointOfFailure != ""
+	r.CurrentCluster = o.CurrentCluster
+	r.CurrentCluster.Servers = int(o.Servers.Value)
+	r.CurrentCluster.Copies = int(o.Copies.Value)
+	r.CurrentCluster.SinglePointOfFailure = o.SinglePointOfFailure != ""
 
-	r.Store = s.Settings
+	r.Store = o.Settings
 	r.Store.MaxShardSize = defaults.Store.MaxShardSize
-	r.Store.NodeTimeout = cmp.Or(s.Settings.NodeTimeout, defaults.Store.NodeTimeout)
+	r.Store.NodeTimeout = cmp.Or(o.Settings.NodeTimeout, defaults.Store.NodeTimeout)
 	r.Redundancy.Copies = []int{max(r.CurrentCluster.Copies, 2)}
-	r.Redundancy.StrongConsistency = s.StrongConsistency
+	r.Redundancy.StrongConsistency = o.StrongConsistency
 
-	for i := range s.Namespaces {
-		r.Namespaces = append(r.Namespaces, s.Namespaces[i].readings())
+	for i := range o.Namespaces {
+		r.Namespaces = append(r.Namespaces, o.Namespaces[i].readings())
 	}
 	return r
 }
 
 // readings returns the namespace, with defaults for the values that were not measured.
-func (s *Namespace) readings() requirements.Namespace {
+func (ns *Namespace) readings() requirements.Namespace {
 	n := requirements.NamespaceDefaults()
-	n.Name = s.Name
-	n.Flash = s.Flash
-	n.SyncWrite = s.SyncWrite
-	n.StorageOptions = s.Storage
-	n.DictionaryRatio = model.Exact(s.CompressionRatio.Value)
+	n.Name = ns.Name
+	n.Flash = ns.Flash
+	n.SyncWrite = ns.SyncWrite
+	n.StorageOptions = ns.Storage
+	n.DictionaryRatio = model.Exact(ns.CompressionRatio.Value)
 
-	setIfMeasured(&n.Records, s.Records.Value)
-	setIfMeasured(&n.Bins, s.Bins.Value)
-	setIfMeasured(&n.BinNameBytes, s.BinNameBytes.Value)
-	setIfMeasured(&n.SetNameBytes, s.SetBytes.Value)
-	setIfMeasured(&n.StoredKeyBytes, s.KeyBytes.Value)
-	for _, size := range s.Sizes {
+	setIfMeasured(&n.Records, ns.Records.Value)
+	setIfMeasured(&n.Bins, ns.Bins.Value)
+	setIfMeasured(&n.BinNameBytes, ns.BinNameBytes.Value)
+	setIfMeasured(&n.SetNameBytes, ns.SetBytes.Value)
+	setIfMeasured(&n.StoredKeyBytes, ns.KeyBytes.Value)
+	for _, size := range ns.Sizes {
 		n.ValueSizes = append(n.ValueSizes, requirements.SizeShare(size))
 	}
 
-	setIfMeasured(&n.TTL, s.TTL.Value)
-	n.DefaultTTL = s.DefaultTTL
-	if s.TTL.Value == 0 {
-		n.StatedExpiringShare = s.ExpiringShare
+	setIfMeasured(&n.TTL, ns.TTL.Value)
+	n.DefaultTTL = ns.DefaultTTL
+	if ns.TTL.Value == 0 {
+		n.StatedExpiringShare = ns.ExpiringShare
 	}
 
-	n.Reads = model.Exact(s.Load.Reads)
-	n.Writes = model.Exact(s.Load.Writes)
-	n.Updates = model.Exact(s.Load.Updates)
-	n.Deletes = model.Exact(s.Load.Deletes)
-	setIfMeasured(&n.PeakFactor, s.Load.PeakFactor)
+	n.Reads = model.Exact(ns.Load.Reads)
+	n.Writes = model.Exact(ns.Load.Writes)
+	n.Updates = model.Exact(ns.Load.Updates)
+	n.Deletes = model.Exact(ns.Load.Deletes)
+	setIfMeasured(&n.PeakFactor, ns.Load.PeakFactor)
 
-	c := &s.Costs
+	c := &ns.Costs
 	n.Observed = requirements.ObservedCosts{
 		CollectionShare: c.CollectionShare, HashShare: c.HashShare, HotShardShare: c.HotShardShare,
 		MemoryPerKey: c.MemoryPerKey.Value, SizeFactor: c.SizeFactor, IndexBytes: c.IndexBytes,
 		ReadCPU: c.ReadCPU / 1e6, WriteCPU: c.WriteCPU / 1e6,
 		ReadBytes: c.ReadBytes, WriteBytes: c.WriteBytes,
-		DataPeakFactor: s.DataPeakFactor.Value,
+		DataPeakFactor: ns.DataPeakFactor.Value,
 	}
 	return n
 }

@@ -49,8 +49,8 @@ type SampledRecord struct {
 
 // ExceedsRedisRecord reports whether a Redis key is too large for a Headroom node, which stores two lengths with each
 // field of a hash.
-func (it *SampledRecord) ExceedsRedisRecord() bool {
-	return it.KeyBytes+it.BinNameBytes+it.ValueBytes+2*it.Fields > record.MaxSize-blockOverheadBytes
+func (r *SampledRecord) ExceedsRedisRecord() bool {
+	return r.KeyBytes+r.BinNameBytes+r.ValueBytes+2*r.Fields > record.MaxSize-blockOverheadBytes
 }
 
 // Sample is a weighted sample of records.

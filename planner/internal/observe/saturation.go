@@ -16,8 +16,8 @@ const minTopCommandTime = 0.01
 
 // recordSaturation records the worst levels and the total events of the processes. It derives the top command from
 // their rates, and the limits of the replicas from their LimitBytes, Connections.Limit and ReplicationID.
-func (s *Observation) recordSaturation(list []Process) {
-	all := &s.CurrentCluster.Saturation
+func (o *Observation) recordSaturation(list []Process) {
+	all := &o.CurrentCluster.Saturation
 	for i := range list {
 		p := &list[i].Saturation
 		all.Connections = CloserToLimit(all.Connections, p.Connections)
@@ -46,10 +46,10 @@ func (s *Observation) recordSaturation(list []Process) {
 			}
 		}
 	}
-	all.ReplicaDataLimit = s.lowerReplicaLimit(list, func(p *Process) requirements.Reading {
+	all.ReplicaDataLimit = o.lowerReplicaLimit(list, func(p *Process) requirements.Reading {
 		return requirements.Reading{Value: p.LimitBytes, Known: p.UsedBytes > 0}
 	})
-	all.ReplicaConnectionLimit = s.lowerReplicaLimit(list, func(p *Process) requirements.Reading { return p.Saturation.Connections.Limit })
+	all.ReplicaConnectionLimit = o.lowerReplicaLimit(list, func(p *Process) requirements.Reading { return p.Saturation.Connections.Limit })
 }
 
 // stallSeverity returns a score that ranks processes by their stalls during the watch, and then by their longest stall.
@@ -84,7 +84,7 @@ func LowestPositive(a, b float64) float64 { return min(cmp.Or(a, b), cmp.Or(b, a
 
 // lowerReplicaLimit returns the lowest limit of a replica that is below the limit of its primary, or zero if there is
 // none. The result is unknown if no replica could be compared.
-func (s *Observation) lowerReplicaLimit(list []Process, limit func(*Process) requirements.Reading) (lowest requirements.Reading) {
+func (o *Observation) lowerReplicaLimit(list []Process, limit func(*Process) requirements.Reading) (lowest requirements.Reading) {
 	for i := range list {
 		replica := &list[i]
 		j := slices.IndexFunc(list, func(p Process) bool { return !p.IsReplica && p.ReplicationID == replica.ReplicationID })
@@ -94,7 +94,7 @@ func (s *Observation) lowerReplicaLimit(list []Process, limit func(*Process) req
 		lowest.Known = true
 		if own := limit(replica).Value; own < cmp.Or(limit(&list[j]).Value, math.Inf(1)) {
 			lowest.Value = LowestPositive(lowest.Value, own)
-			s.addAffectedServer(string(planfile.CheckReplicaLimits), replica.Addr)
+			o.addAffectedServer(string(planfile.CheckReplicaLimits), replica.Addr)
 		}
 	}
 	return lowest

@@ -134,19 +134,19 @@ func (s *ValueSample) Estimate() (e ratioEstimate, ok bool) {
 const trainingRecords = 1000
 
 // SetCompressionRatio sets the compression ratio of the records, unless too few of their values could be read.
-func (s *Namespace) SetCompressionRatio(values *ValueSample) {
+func (ns *Namespace) SetCompressionRatio(values *ValueSample) {
 	e, ok := values.Estimate()
 	if !ok {
-		s.Note("dictionary-ratio is not measured, because too few values could be read.")
+		ns.Note("dictionary-ratio is not measured, because too few values could be read.")
 		return
 	}
-	s.CompressionRatio = SourcedValue{e.Ratio, fmt.Sprintf("Headroom's compression of %d sampled values with their stored keys", e.Records)}
+	ns.CompressionRatio = SourcedValue{e.Ratio, fmt.Sprintf("Headroom's compression of %d sampled values with their stored keys", e.Records)}
 	if e.UnreadShare >= 0.01 {
-		s.CompressionRatio.Source += fmt.Sprintf("; %.0f %% of the data was not read, and counts as incompressible", 100*e.UnreadShare)
+		ns.CompressionRatio.Source += fmt.Sprintf("; %.0f %% of the data was not read, and counts as incompressible", 100*e.UnreadShare)
 	}
 }
 
 // BodyBytes returns the size of a record without its framing.
-func (it *SampledRecord) BodyBytes() float64 {
-	return it.ValueBytes + it.BinNameBytes + it.KeyBytes + it.SetNameBytes
+func (r *SampledRecord) BodyBytes() float64 {
+	return r.ValueBytes + r.BinNameBytes + r.KeyBytes + r.SetNameBytes
 }

@@ -104,18 +104,18 @@ type timedSnapshot struct {
 
 // ratesSince returns the rates since an earlier reading. It reports false if the server restarted or
 // its statistics were reset.
-func (r *timedSnapshot) ratesSince(before *timedSnapshot) (rates Counts, ok bool) {
-	if before.InstanceID != "" && before.InstanceID != r.InstanceID {
+func (s *timedSnapshot) ratesSince(before *timedSnapshot) (rates Counts, ok bool) {
+	if before.InstanceID != "" && before.InstanceID != s.InstanceID {
 		return nil, false
 	}
 	for k, v := range before.Counts {
-		if r.Counts[k] < v {
+		if s.Counts[k] < v {
 			return nil, false
 		}
 	}
 	rates = Counts{}
-	for k, v := range r.Counts {
-		rates[k] = (v - before.Counts[k]) / r.at.Sub(before.at).Seconds()
+	for k, v := range s.Counts {
+		rates[k] = (v - before.Counts[k]) / s.at.Sub(before.at).Seconds()
 	}
 	return rates, true
 }
@@ -323,15 +323,15 @@ func (w *Watcher) addInterval(byServer map[string]Counts, seconds float64) {
 	}
 }
 
-// SetRates sets the load of s, and lists the operations that a plan does not cover.
-func (s *Namespace) SetRates(rates Counts, from string) {
-	of := func(c OpClass) float64 { return rates[Counter{Namespace: s.Name, Class: c}] }
-	s.Load = Load{Reads: of(ClassRead), Writes: of(ClassWrite), Updates: of(ClassUpdate),
+// SetRates sets the load of ns, and lists the operations that a plan does not cover.
+func (ns *Namespace) SetRates(rates Counts, from string) {
+	of := func(c OpClass) float64 { return rates[Counter{Namespace: ns.Name, Class: c}] }
+	ns.Load = Load{Reads: of(ClassRead), Writes: of(ClassWrite), Updates: of(ClassUpdate),
 		Deletes: of(ClassRemove), PeakFactor: 1, Source: from}
 	list := func(c OpClass) string {
 		var names []string
 		for k, v := range rates {
-			if k.Namespace == s.Name && k.Class == c && v > 0 {
+			if k.Namespace == ns.Name && k.Class == c && v > 0 {
 				names = append(names, fmt.Sprintf("%s %s/s", k.Name, formatRate(v)))
 			}
 		}
@@ -339,12 +339,12 @@ func (s *Namespace) SetRates(rates Counts, from string) {
 		return strings.Join(names, ", ")
 	}
 	if names := list(ClassFeature); names != "" {
-		s.Note("Calls by feature: %s. The rates include the records that they access, where the server counts them.", names)
+		ns.Note("Calls by feature: %s. The rates include the records that they access, where the server counts them.", names)
 	}
 	if names := list(ClassUnmodelled); names != "" {
-		s.Warn("Operations that were seen but are not modelled: %s.", names)
+		ns.Warn("Operations that were seen but are not modelled: %s.", names)
 	}
-	if rates.PlannedOps(s.Name) == 0 {
-		s.Warn("No reads or writes were seen. Add the rates, or observe the system while it is busy.")
+	if rates.PlannedOps(ns.Name) == 0 {
+		ns.Warn("No reads or writes were seen. Add the rates, or observe the system while it is busy.")
 	}
 }

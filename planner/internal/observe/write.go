@@ -15,46 +15,46 @@ const commentColumn = 34
 
 // Requirements returns the observation as a requirements file for the planner. Each number is
 // followed by its source.
-func (s *Observation) Requirements(at time.Time) []byte {
+func (o *Observation) Requirements(at time.Time) []byte {
 	// Format twice, because the today section must state the volume that a plan computes from the rounded numbers.
-	parsed, _ := requirements.Parse("observed requirements", s.formatRequirements(at, nil)) // the caller validates the result
-	return s.formatRequirements(at, parsed)
+	parsed, _ := requirements.Parse("observed requirements", o.formatRequirements(at, nil)) // the caller validates the result
+	return o.formatRequirements(at, parsed)
 }
 
-func (s *Observation) formatRequirements(at time.Time, parsed *requirements.Requirements) []byte {
+func (o *Observation) formatRequirements(at time.Time, parsed *requirements.Requirements) []byte {
 	w := &requirementsWriter{parsed: parsed}
 	w.writeRemarks("", Remarks{Notes: []string{
-		fmt.Sprintf("Requirements of %s, observed on %s.", s.Name, at.Format("2006-01-02 at 15:04 MST")),
+		fmt.Sprintf("Requirements of %s, observed on %s.", o.Name, at.Format("2006-01-02 at 15:04 MST")),
 		`Review the numbers, name the current servers under "today", and run headroom-planner plan.`}})
-	w.writeRemarks("", Remarks{Warnings: s.Warnings})
-	w.writeRemarks("", Remarks{Notes: s.Notes})
+	w.writeRemarks("", Remarks{Warnings: o.Warnings})
+	w.writeRemarks("", Remarks{Notes: o.Notes})
 	w.writeLine("version: 1", "")
-	w.writeLine(fmt.Sprintf("name: %q", s.Name), "")
-	w.writeClients(s.Clients)
+	w.writeLine(fmt.Sprintf("name: %q", o.Name), "")
+	w.writeClients(o.Clients)
 	w.writeLine("today:", "")
-	w.writeNumber("  servers", s.Servers, "")
+	w.writeNumber("  servers", o.Servers, "")
 	w.writeLine(`  type: ""`, "of the catalog, such as r6gd.2xlarge")
 	w.writeLine("  usd-per-hour: 0", "of all servers together, if you do not pay the catalog's price")
-	w.writeCurrentCluster(s)
-	w.writeApplication(&s.Application)
-	w.writeSettings(s)
-	w.writeConfig(s.Settings.Config)
+	w.writeCurrentCluster(o)
+	w.writeApplication(&o.Application)
+	w.writeSettings(o)
+	w.writeConfig(o.Settings.Config)
 	w.writeLine("redundancy:", "")
 	switch {
-	case s.CannotReplicate:
-		w.writeLine("  replication-factor: [1, 2]", "a choice: "+s.Copies.Source+", and other stores need 2 to tolerate a failure")
-	case s.Copies.Value == 1:
-		w.writeLine("  replication-factor: 2", "a choice: today it is 1 ("+s.Copies.Source+"), so a failure loses records")
+	case o.CannotReplicate:
+		w.writeLine("  replication-factor: [1, 2]", "a choice: "+o.Copies.Source+", and other stores need 2 to tolerate a failure")
+	case o.Copies.Value == 1:
+		w.writeLine("  replication-factor: 2", "a choice: today it is 1 ("+o.Copies.Source+"), so a failure loses records")
 	default:
-		w.writeNumber("  replication-factor", s.Copies, "")
+		w.writeNumber("  replication-factor", o.Copies, "")
 	}
-	if s.StrongConsistency {
+	if o.StrongConsistency {
 		w.writeLine("  mode: sc", "as configured")
 	}
 	w.writeLine("  fail-servers: 1", "a choice: the number of servers that may fail at once")
 	w.writeLine("namespaces:", "")
-	for i := range s.Namespaces {
-		w.writeNamespace(&s.Namespaces[i])
+	for i := range o.Namespaces {
+		w.writeNamespace(&o.Namespaces[i])
 	}
 	return []byte(w.String())
 }

@@ -61,7 +61,7 @@ var (
 // plainAmount rewrites a price with a decimal point and without thousands separators. Separators are accepted only if
 // isFee is set, because only an upfront fee is large enough to have them. An ambiguous amount such as "1,314" is read
 // with the decimal mark of earlier prices. Text that is not a number is passed through.
-func (s *csvReader) plainAmount(cell string, isFee bool) (string, error) {
+func (r *csvReader) plainAmount(cell string, isFee bool) (string, error) {
 	amount := amountCleaner.Replace(cell)
 	read := func(mark, separator string) string {
 		number := amount
@@ -79,13 +79,13 @@ func (s *csvReader) plainAmount(cell string, isFee bool) (string, error) {
 	case withPoint == withComma:
 		return amount, nil
 	case withComma == "":
-		s.decimalMark = "."
+		r.decimalMark = "."
 	case withPoint == "":
-		s.decimalMark = ","
-	case s.decimalMark == "" && (s.Comma != ',' || strings.Contains(amount, ",")):
+		r.decimalMark = ","
+	case r.decimalMark == "" && (r.Comma != ',' || strings.Contains(amount, ",")):
 		return "", fmt.Errorf("the fee %.32q may be %s or %s; import the file as it was downloaded", cell, withPoint, withComma)
 	}
-	if s.decimalMark == "," {
+	if r.decimalMark == "," {
 		return withComma, nil
 	}
 	return withPoint, nil

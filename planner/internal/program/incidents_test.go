@@ -371,10 +371,10 @@ func leakingTags(s *subject) func(int) {
 }
 
 // observe starts the scenario, and returns the verdict and a function that runs the next step.
-func (c *scenario) observe(t *testing.T, program string) (s *subject, x *planfile.Health, next func()) {
+func (sc *scenario) observe(t *testing.T, program string) (s *subject, x *planfile.Health, next func()) {
 	// The slow log measures wall-clock time, so a busy machine would fill it.
-	s = &subject{server: startServer(t, program, append(strings.Fields(c.config), "--slowlog-log-slower-than", "60000000")...), program: program}
-	step, steps := c.start(s), 0
+	s = &subject{server: startServer(t, program, append(strings.Fields(sc.config), "--slowlog-log-slower-than", "60000000")...), program: program}
+	step, steps := sc.start(s), 0
 	next = func() {
 		step(steps)
 		steps++
@@ -385,7 +385,7 @@ func (c *scenario) observe(t *testing.T, program string) (s *subject, x *planfil
 	}
 	var seen *observe.Observation
 	synctest.Test(t, func(t *testing.T) {
-		watch, done := cmp.Or(c.watch, 10*time.Second), make(chan error)
+		watch, done := cmp.Or(sc.watch, 10*time.Second), make(chan error)
 		go func() {
 			var err error
 			seen, err = source.Run(t.Context(), &observe.Config{Target: spec, WatchDuration: watch})

@@ -73,11 +73,11 @@ type observation struct {
 }
 
 // missingDataError returns an error if the requirements lack a part of the data.
-func (s *observation) missingDataError() error {
-	if s.MissingData == nil {
+func (o *observation) missingDataError() error {
+	if o.MissingData == nil {
 		return nil
 	}
-	return fmt.Errorf("the requirements lack a part of the data: %w", s.MissingData)
+	return fmt.Errorf("the requirements lack a part of the data: %w", o.MissingData)
 }
 
 // observeTarget measures the system that the argument names. It returns an error unless all of the data was seen.

@@ -98,20 +98,20 @@ type Client struct {
 }
 
 // NewClient returns a client whose history queries cover the given period. The caller must close it.
-func (p *Server) NewClient(period time.Duration) *Client {
+func (s *Server) NewClient(period time.Duration) *Client {
 	return &Client{
-		Server: *p,
+		Server: *s,
 		Period: period,
 		http: &http.Client{
 			Timeout:       queryTimeout,
-			Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: p.TLS},
+			Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: s.TLS},
 			CheckRedirect: checkRedirect,
 		},
 	}
 }
 
-// Close closes the connections, which p shares with the results of WithSelector.
-func (p *Client) Close() { p.http.CloseIdleConnections() }
+// Close closes the connections, which cl shares with the results of WithSelector.
+func (cl *Client) Close() { cl.http.CloseIdleConnections() }
 
 // checkRedirect removes all headers from a request that is redirected to another host or port, or from HTTPS to HTTP.
 func checkRedirect(req *http.Request, via []*http.Request) error {
@@ -125,29 +125,29 @@ func checkRedirect(req *http.Request, via []*http.Request) error {
 }
 
 // WithSelector returns a client for another selector. It has the warnings and failures so far, and shares the connections.
-func (p *Client) WithSelector(sel Selector) *Client {
-	c := *p
-	c.Selector, c.Warnings, c.FailedMetrics = sel, slices.Clone(p.Warnings), slices.Clone(p.FailedMetrics)
+func (cl *Client) WithSelector(sel Selector) *Client {
+	c := *cl
+	c.Selector, c.Warnings, c.FailedMetrics = sel, slices.Clone(cl.Warnings), slices.Clone(cl.FailedMetrics)
 	return &c
 }
 
 // Query runs a required instant query. The client keeps its error, and later queries then return no results.
-func (p *Client) Query(ctx context.Context, query string) (list []Series) {
-	if p.Err == nil {
-		list, p.Err = p.send(ctx, "query", query, url.Values{})
+func (cl *Client) Query(ctx context.Context, query string) (list []Series) {
+	if cl.Err == nil {
+		list, cl.Err = cl.send(ctx, "query", query, url.Values{})
 	}
 	return list
 }
 
 // OptionalQuery runs an instant query whose failure is recorded but not fatal. An empty query has no result.
-func (p *Client) OptionalQuery(ctx context.Context, query string) []Series {
-	return p.optionalRequest(ctx, "query", query, url.Values{})
+func (cl *Client) OptionalQuery(ctx context.Context, query string) []Series {
+	return cl.optionalRequest(ctx, "query", query, url.Values{})
 }
 
 // OptionalRange runs an optional range query that ends now.
-func (p *Client) OptionalRange(ctx context.Context, query string, long, every time.Duration) []Series {
+func (cl *Client) OptionalRange(ctx context.Context, query string, long, every time.Duration) []Series {
 	end := time.Now().Unix()
-	return p.optionalRequest(ctx, "query_range", query, url.Values{
+	return cl.optionalRequest(ctx, "query_range", query, url.Values{
 		"step":  {fmt.Sprintf("%.0f", every.Seconds())},
 		"start": {fmt.Sprint(end - int64(max(long, 0).Seconds()))},
 		"end":   {fmt.Sprint(end)},
@@ -164,30 +164,30 @@ func FirstValue(list []Series) float64 {
 
 var metricPattern = regexp.MustCompile(`\w+\{`)
 
-func (p *Client) optionalRequest(ctx context.Context, route, query string, params url.Values) []Series {
-	if p.Err != nil || query == "" {
+func (cl *Client) optionalRequest(ctx context.Context, route, query string, params url.Values) []Series {
+	if cl.Err != nil || query == "" {
 		return nil
 	}
-	list, err := p.send(ctx, route, query, params)
+	list, err := cl.send(ctx, route, query, params)
 	if err == nil {
 		return list
 	}
 	if _, lost := errors.AsType[noResponseError](err); lost {
-		p.unansweredQueries++
+		cl.unansweredQueries++
 	}
-	if p.unansweredQueries >= maxUnansweredQueries || ctx.Err() != nil {
-		p.Err = err
+	if cl.unansweredQueries >= maxUnansweredQueries || ctx.Err() != nil {
+		cl.Err = err
 	}
-	p.OptionalQueryErr = cmp.Or(p.OptionalQueryErr, err)
-	p.FailedMetrics = append(p.FailedMetrics, strings.TrimSuffix(metricPattern.FindString(query), "{"))
+	cl.OptionalQueryErr = cmp.Or(cl.OptionalQueryErr, err)
+	cl.FailedMetrics = append(cl.FailedMetrics, strings.TrimSuffix(metricPattern.FindString(query), "{"))
 	return nil
 }
 
 // expandQuery replaces $sel in a query by the selector, $period by the length of the history, and $step by Step,
 // the window over which rates are computed.
-func (p *Client) expandQuery(query string) string {
+func (cl *Client) expandQuery(query string) string {
 	seconds := func(d time.Duration) string { return fmt.Sprintf("%.0fs", d.Seconds()) }
-	return strings.NewReplacer("$sel", p.Selector.String(), "$period", seconds(p.Period), "$step", seconds(Step)).Replace(query)
+	return strings.NewReplacer("$sel", cl.Selector.String(), "$period", seconds(cl.Period), "$step", seconds(Step)).Replace(query)
 }
 
 // noResponseError is the failure of a connection, or a timeout.
@@ -210,7 +210,7 @@ type queryResponse struct {
 }
 
 // do sends a request. While the server is overloaded, do retries after the delay that the server asks for.
-func (p *Client) do(ctx context.Context, endpoint, form string) (*http.Request, *http.Response, error) {
+func (cl *Client) do(ctx context.Context, endpoint, form string) (*http.Request, *http.Response, error) {
 	method, target, body := http.MethodGet, endpoint+"?"+form, ""
 	if len(target) > maxURLBytes {
 		method, target, body = http.MethodPost, endpoint, form
@@ -220,18 +220,18 @@ func (p *Client) do(ctx context.Context, endpoint, form string) (*http.Request, 
 		if err != nil {
 			return nil, nil, errors.New("this is not a valid URL") // the error would show the password
 		}
-		p.setHeaders(req)
+		cl.setHeaders(req)
 		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		resp, err := p.http.Do(req)
+		resp, err := cl.http.Do(req)
 		if err != nil {
 			return nil, nil, noResponseError{errors.Unwrap(err)} // the outer error would repeat the whole query
 		}
 		wait := retryDelay(resp, attempt)
-		if !slices.Contains(overloadStatuses, resp.StatusCode) || attempt == maxAttempts || p.totalRetryWait+wait > maxTotalWait {
+		if !slices.Contains(overloadStatuses, resp.StatusCode) || attempt == maxAttempts || cl.totalRetryWait+wait > maxTotalWait {
 			return req, resp, nil
 		}
 		resp.Body.Close()
-		p.totalRetryWait += wait
+		cl.totalRetryWait += wait
 		timer.Sleep(ctx, wait)
 	}
 }
@@ -249,9 +249,9 @@ func retryDelay(resp *http.Response, attempt int) time.Duration {
 	return time.Duration(attempt) * time.Second
 }
 
-func (p *Client) send(ctx context.Context, route, query string, params url.Values) ([]Series, error) {
-	params.Set("query", p.expandQuery(query))
-	req, resp, err := p.do(ctx, strings.TrimSuffix(p.URL, "/")+"/api/v1/"+route, params.Encode())
+func (cl *Client) send(ctx context.Context, route, query string, params url.Values) ([]Series, error) {
+	params.Set("query", cl.expandQuery(query))
+	req, resp, err := cl.do(ctx, strings.TrimSuffix(cl.URL, "/")+"/api/v1/"+route, params.Encode())
 	if err != nil {
 		return nil, err
 	}
@@ -262,31 +262,31 @@ func (p *Client) send(ctx context.Context, route, query string, params url.Value
 	switch denied := resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden; {
 	case denied && resp.Request.URL.Host != req.URL.Host:
 		return nil, fmt.Errorf("%s after a redirect to %s, which gets no credentials: give that address if you trust it",
-			status, p.redact(resp.Request.URL.Host))
+			status, cl.redact(resp.Request.URL.Host))
 	case denied:
 		return nil, fmt.Errorf("%s: give --target-user and --target-password-file, or only the latter with a bearer token; "+
 			"a tenant needs --header", status)
 	case response.Error != "":
-		return nil, errors.New(p.redact(response.Error))
+		return nil, errors.New(cl.redact(response.Error))
 	case err != nil || response.Status != "success":
 		return nil, fmt.Errorf("this is not a Prometheus server, or it is overloaded: it responds to /api/v1/%s with %s and no result",
 			route, status)
 	}
-	p.addWarnings(&response)
+	cl.addWarnings(&response)
 	return response.results(), nil
 }
 
-func (p *Client) setHeaders(req *http.Request) {
-	for _, h := range p.Headers {
+func (cl *Client) setHeaders(req *http.Request) {
+	for _, h := range cl.Headers {
 		req.Header.Add(h.Name, h.Value.Reveal())
 	}
 	req.Host = cmp.Or(req.Header.Get("Host"), req.Host)
 	switch {
 	case req.Header.Get("Authorization") != "":
-	case p.User != "":
-		req.SetBasicAuth(p.User, p.Password.Reveal())
-	case !p.Password.Empty():
-		req.Header.Set("Authorization", "Bearer "+p.Password.Reveal())
+	case cl.User != "":
+		req.SetBasicAuth(cl.User, cl.Password.Reveal())
+	case !cl.Password.Empty():
+		req.Header.Set("Authorization", "Bearer "+cl.Password.Reveal())
 	}
 }
 
@@ -294,22 +294,22 @@ func (p *Client) setHeaders(req *http.Request) {
 // lists them as warnings, but the data is complete.
 var annotationPattern = regexp.MustCompile(`^PromQL info: `)
 
-func (p *Client) addWarnings(r *queryResponse) {
+func (cl *Client) addWarnings(r *queryResponse) {
 	if r.IsPartial {
 		r.Warnings = append(r.Warnings, "partial response")
 	}
 	for _, text := range r.Warnings {
-		text = p.redact(text)
-		if !annotationPattern.MatchString(text) && !slices.Contains(p.Warnings, text) && len(p.Warnings) < maxWarnings {
-			p.Warnings = append(p.Warnings, text)
+		text = cl.redact(text)
+		if !annotationPattern.MatchString(text) && !slices.Contains(cl.Warnings, text) && len(cl.Warnings) < maxWarnings {
+			cl.Warnings = append(cl.Warnings, text)
 		}
 	}
 }
 
 // redact prepares text from the server for a message. It hides the credentials, which a server may repeat.
-func (p *Client) redact(text string) string {
-	secrets := []string{p.Password.Reveal()}
-	for _, h := range p.Headers {
+func (cl *Client) redact(text string) string {
+	secrets := []string{cl.Password.Reveal()}
+	for _, h := range cl.Headers {
 		value := h.Value.Reveal()
 		secrets = append(secrets, value, value[strings.LastIndexAny(value, " =")+1:]) // also without a scheme such as Bearer
 	}

@@ -17,7 +17,7 @@ const collectionKeyBytes = 20
 type collectionShape struct{ elements, elementBytes int }
 
 // loadCollections fills an empty server with a command of commandMixes, and returns the memory of one collection.
-func (s *process) loadCollections(command string, c collectionShape) float64 {
+func (p *process) loadCollections(command string, c collectionShape) float64 {
 	fill := func(key int) {
 		for i := range c.elements {
 			args := strings.Fields(command)
@@ -31,20 +31,20 @@ func (s *process) loadCollections(command string, c collectionShape) float64 {
 					args[j] = strconv.Itoa(i)
 				}
 			}
-			s.send(args...)
+			p.send(args...)
 		}
 		for range c.elements {
-			s.receive()
+			p.receive()
 		}
 	}
-	s.do("FLUSHALL", "SYNC")
+	p.do("FLUSHALL", "SYNC")
 	fill(0) // allocates the command's statistics and the connection's buffers
-	s.usedMemory()
-	before, keys := s.usedMemory(), 20_000/c.elements
+	p.usedMemory()
+	before, keys := p.usedMemory(), 20_000/c.elements
 	for key := range keys {
 		fill(1 + key)
 	}
-	return (s.usedMemory() - before) / float64(keys)
+	return (p.usedMemory() - before) / float64(keys)
 }
 
 // The shapes differ from those that the encodings were derived from, and lie on both sides of their limits.

@@ -99,80 +99,80 @@ func await(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-func (s *process) send(args ...string) {
-	fmt.Fprintf(s.out, "*%d\r\n", len(args))
+func (p *process) send(args ...string) {
+	fmt.Fprintf(p.out, "*%d\r\n", len(args))
 	for _, arg := range args {
-		fmt.Fprintf(s.out, "$%d\r\n%s\r\n", len(arg), arg)
+		fmt.Fprintf(p.out, "$%d\r\n%s\r\n", len(arg), arg)
 	}
 }
 
-func (s *process) receive() string {
-	s.out.Flush()
-	line, err := s.in.ReadString('\n')
+func (p *process) receive() string {
+	p.out.Flush()
+	line, err := p.in.ReadString('\n')
 	if err != nil || line[0] == '-' {
-		s.t.Fatalf("server response %q: %v", line, err)
+		p.t.Fatalf("server response %q: %v", line, err)
 	}
 	n, _ := strconv.Atoi(strings.TrimSpace(line[1:]))
 	if line[0] != '$' || n < 0 {
 		return line
 	}
 	text := make([]byte, n+2)
-	if _, err := io.ReadFull(s.in, text); err != nil {
-		s.t.Fatal(err)
+	if _, err := io.ReadFull(p.in, text); err != nil {
+		p.t.Fatal(err)
 	}
 	return string(text)
 }
 
-func (s *process) do(args ...string) string {
-	s.send(args...)
-	return s.receive()
+func (p *process) do(args ...string) string {
+	p.send(args...)
+	return p.receive()
 }
 
-func (s *process) info(field string) string {
-	_, rest, _ := strings.Cut(s.do("INFO"), "\n"+field+":")
+func (p *process) info(field string) string {
+	_, rest, _ := strings.Cut(p.do("INFO"), "\n"+field+":")
 	value, _, _ := strings.Cut(rest, "\r")
 	return value
 }
 
-func (s *process) usedMemory() float64 {
-	used, _ := strconv.ParseFloat(s.info("used_memory"), 64)
+func (p *process) usedMemory() float64 {
+	used, _ := strconv.ParseFloat(p.info("used_memory"), 64)
 	return used
 }
 
 // store returns the server's name and version. Valkey may be installed as redis-server.
-func (s *process) store() *server {
-	if version := s.info("valkey_version"); version != "" {
+func (p *process) store() *server {
+	if version := p.info("valkey_version"); version != "" {
 		return New(version).(*server)
 	}
-	return NewRedis(s.info("redis_version")).(*server)
+	return NewRedis(p.info("redis_version")).(*server)
 }
 
 // load stores the keys and returns the growth of used_memory.
-func (s *process) load(k keyShape, keys int) float64 {
+func (p *process) load(k keyShape, keys int) float64 {
 	const batch = 500
-	s.do("SET", "warm", "up", "EX", "100") // the first call of a command allocates its statistics
-	s.do("DEL", "warm")
-	s.usedMemory()
-	before, value := s.usedMemory(), strings.Repeat("v", k.valueBytes)
+	p.do("SET", "warm", "up", "EX", "100") // the first call of a command allocates its statistics
+	p.do("DEL", "warm")
+	p.usedMemory()
+	before, value := p.usedMemory(), strings.Repeat("v", k.valueBytes)
 	// The reads complete the incremental rehashing of the tables, one step each.
 	for _, command := range []string{"SET", "STRLEN"} {
 		for first := 0; first < keys; first += batch {
 			for i := first; i < min(first+batch, keys); i++ {
 				switch name := fmt.Sprintf("%0*x", k.nameBytes, uint32(i)*2654435761); {
 				case command == "STRLEN":
-					s.send("STRLEN", name)
+					p.send("STRLEN", name)
 				case k.hasTTL:
-					s.send("SET", name, value, "EX", "3600")
+					p.send("SET", name, value, "EX", "3600")
 				default:
-					s.send("SET", name, value)
+					p.send("SET", name, value)
 				}
 			}
 			for range min(batch, keys-first) {
-				s.receive()
+				p.receive()
 			}
 		}
 	}
-	return s.usedMemory() - before
+	return p.usedMemory() - before
 }
 
 // TestMemoryOfRealServers prints the rows of recordedMemory with -v.

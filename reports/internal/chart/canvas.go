@@ -146,8 +146,8 @@ func (c *canvas) Pop() {
 	c.stateStack = c.stateStack[:len(c.stateStack)-1]
 }
 
-func (m affineTransform) apply(x, y float64) (float64, float64) {
-	return m.a*x + m.c*y + m.e, m.b*x + m.d*y + m.f
+func (t affineTransform) apply(x, y float64) (float64, float64) {
+	return t.a*x + t.c*y + t.e, t.b*x + t.d*y + t.f
 }
 
 // toSVG maps a point to SVG units.

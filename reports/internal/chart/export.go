@@ -30,73 +30,73 @@ type ExportedFigure struct {
 }
 
 // captionLines wraps the caption at the figure's width.
-func (p ExportedFigure) captionLines() []string {
+func (f ExportedFigure) captionLines() []string {
 	var out []string
 	cur := ""
-	for _, word := range strings.Fields(p.Caption) {
+	for _, word := range strings.Fields(f.Caption) {
 		next := strings.TrimSpace(cur + " " + word)
-		if textWidth(next, labelFontSize) > p.Figure.Width && cur != "" {
+		if textWidth(next, labelFontSize) > f.Figure.Width && cur != "" {
 			out, next = append(out, cur), word
 		}
 		cur = next
 	}
 	if cur != "" {
-		out = append(out, truncateToWidth(cur, p.Figure.Width, labelFontSize))
+		out = append(out, truncateToWidth(cur, f.Figure.Width, labelFontSize))
 	}
 	return out
 }
 
-func (p ExportedFigure) size() (w, h, top float64) {
+func (f ExportedFigure) size() (w, h, top float64) {
 	top = exportMargin
-	if n := len(p.captionLines()); n > 0 {
+	if n := len(f.captionLines()); n > 0 {
 		top += float64(n)*captionLineHeight + 6
 	}
-	return p.Figure.Width + 2*exportMargin, p.Figure.Height + top + exportMargin, top
+	return f.Figure.Width + 2*exportMargin, f.Figure.Height + top + exportMargin, top
 }
 
 // SVG writes the picture as a standalone file with an embedded style sheet.
-func (p ExportedFigure) SVG(w io.Writer) error {
-	width, height, top := p.size()
+func (f ExportedFigure) SVG(w io.Writer) error {
+	width, height, top := f.size()
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %s %s" width="%s" height="%s">`+"\n<style>%s</style>\n",
-		formatCoordinate(width), formatCoordinate(height), formatCoordinate(width), formatCoordinate(height), p.css())
+		formatCoordinate(width), formatCoordinate(height), formatCoordinate(width), formatCoordinate(height), f.css())
 	fmt.Fprintf(&b, `<rect class="f-paper" width="100%%" height="100%%"/>`+"\n<g class=\"chart\">\n")
-	for i, l := range p.captionLines() {
+	for i, l := range f.captionLines() {
 		fmt.Fprintf(&b, `<text class="f-text" font-size="%s" x="%s" y="%s">%s</text>`+"\n", formatCoordinate(labelFontSize),
 			formatCoordinate(exportMargin), formatCoordinate(exportMargin+float64(i)*captionLineHeight+labelFontSize), escapeXML(l))
 	}
 	b.WriteString("</g>\n")
-	inner := strings.Replace(p.Figure.SVG, "<svg ", fmt.Sprintf(`<svg x="%s" y="%s" width="%s" height="%s" `,
-		formatCoordinate(exportMargin), formatCoordinate(top), formatCoordinate(p.Figure.Width), formatCoordinate(p.Figure.Height)), 1)
+	inner := strings.Replace(f.Figure.SVG, "<svg ", fmt.Sprintf(`<svg x="%s" y="%s" width="%s" height="%s" `,
+		formatCoordinate(exportMargin), formatCoordinate(top), formatCoordinate(f.Figure.Width), formatCoordinate(f.Figure.Height)), 1)
 	b.WriteString(inner + "</svg>\n")
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
 // css returns a style sheet with fixed colors. An exported picture does not follow the reader's color scheme.
-func (p ExportedFigure) css() string {
+func (f ExportedFigure) css() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, ".chart{font-family:%s}.chart path{fill:none;stroke-linejoin:round;stroke-linecap:round}.chart .b{font-weight:700}.f-paper{fill:%s}",
-		fontStack, hexColor(p.colorOf(Background)))
+		fontStack, hexColor(f.colorOf(Background)))
 	for _, i := range ThemeColors() {
-		fmt.Fprintf(&b, ".chart .s-%s{stroke:%s}.chart .f-%s{fill:%s}", i.Name, hexColor(p.colorOf(i)), i.Name, hexColor(p.colorOf(i)))
+		fmt.Fprintf(&b, ".chart .s-%s{stroke:%s}.chart .f-%s{fill:%s}", i.Name, hexColor(f.colorOf(i)), i.Name, hexColor(f.colorOf(i)))
 	}
 	return b.String()
 }
 
-func (p ExportedFigure) colorOf(i ThemeColor) color.NRGBA {
-	if p.Dark {
+func (f ExportedFigure) colorOf(i ThemeColor) color.NRGBA {
+	if f.Dark {
 		return i.Dark
 	}
 	return i.Light
 }
 
 // PNG writes the picture at 192 dots per inch.
-func (p ExportedFigure) PNG(w io.Writer) error {
-	width, height, _ := p.size()
+func (f ExportedFigure) PNG(w io.Writer) error {
+	width, height, _ := f.size()
 	c := vgimg.NewWith(vgimg.UseWH(vg.Length(width), vg.Length(height)), vgimg.UseDPI(exportDPI),
-		vgimg.UseBackgroundColor(p.colorOf(Background)))
-	p.drawOn(colorCanvas{c, p})
+		vgimg.UseBackgroundColor(f.colorOf(Background)))
+	f.drawOn(colorCanvas{c, f})
 	_, err := vgimg.PngCanvas{Canvas: c}.WriteTo(w)
 	return err
 }
@@ -105,14 +105,14 @@ func (p ExportedFigure) PNG(w io.Writer) error {
 type Pictures []ExportedFigure
 
 // PDF writes the pictures as vector graphics, with text converted to outlines. All pages have the size of the largest.
-func (list Pictures) PDF(w io.Writer) error {
+func (pc Pictures) PDF(w io.Writer) error {
 	var size vg.Point
-	for _, p := range list {
+	for _, p := range pc {
 		width, height, _ := p.size()
 		size = vg.Point{X: max(size.X, vg.Length(width)), Y: max(size.Y, vg.Length(height))}
 	}
 	c := vgpdf.New(size.X, size.Y)
-	for i, p := range list {
+	for i, p := range pc {
 		if i > 0 {
 			c.NextPage()
 		}
@@ -129,16 +129,16 @@ func (list Pictures) PDF(w io.Writer) error {
 }
 
 // drawOn draws the picture on a gonum canvas.
-func (p ExportedFigure) drawOn(to vg.Canvas) {
-	_, height, top := p.size()
+func (f ExportedFigure) drawOn(to vg.Canvas) {
+	_, height, top := f.size()
 	dc := draw.Canvas{Canvas: to}
-	for i, l := range p.captionLines() {
+	for i, l := range f.captionLines() {
 		dc.FillText(withAlignment(textStyle(Text, labelFontSize, false), text.XLeft, text.YTop),
 			vg.Point{X: exportMargin, Y: vg.Length(height - exportMargin - float64(i)*captionLineHeight)}, l)
 	}
 	to.Push()
-	to.Translate(vg.Point{X: exportMargin, Y: vg.Length(height - top - p.Figure.Height)})
-	for _, op := range p.Figure.drawOps {
+	to.Translate(vg.Point{X: exportMargin, Y: vg.Length(height - top - f.Figure.Height)})
+	for _, op := range f.Figure.drawOps {
 		op(to)
 	}
 	to.Pop()
@@ -151,9 +151,9 @@ type colorCanvas struct {
 }
 
 // SetColor implements vg.Canvas.
-func (i colorCanvas) SetColor(c color.Color) {
+func (cc colorCanvas) SetColor(c color.Color) {
 	if ink, ok := c.(ThemeColor); ok {
-		c = i.picture.colorOf(ink)
+		c = cc.picture.colorOf(ink)
 	}
-	i.Canvas.SetColor(c)
+	cc.Canvas.SetColor(c)
 }

@@ -32,10 +32,10 @@ type bandLabel struct {
 	color ThemeColor
 }
 
-func (p bandLabel) draw(dc draw.Canvas, height, top float64) {
-	y := height - top + 4 + float64(p.row)*bandRowHeight
-	dc.FillText(tickStyle(p.color, text.XLeft, text.YBottom),
-		vg.Point{X: vg.Length(p.x), Y: vg.Length(y)}, p.label)
+func (l bandLabel) draw(dc draw.Canvas, height, top float64) {
+	y := height - top + 4 + float64(l.row)*bandRowHeight
+	dc.FillText(tickStyle(l.color, text.XLeft, text.YBottom),
+		vg.Point{X: vg.Length(l.x), Y: vg.Length(y)}, l.label)
 }
 
 // placeBandLabels positions the label of each named band. A label starts at its event, or further left if

@@ -99,19 +99,19 @@ type matrixLayout struct {
 }
 
 // columnLeft returns the left edge of column j.
-func (p matrixLayout) columnLeft(j int) float64 {
-	return p.left + float64(j%p.columnsPerBlock)*p.cellWidth
+func (l matrixLayout) columnLeft(j int) float64 {
+	return l.left + float64(j%l.columnsPerBlock)*l.cellWidth
 }
 
 // rowTop returns the upper edge of row i in column j.
-func (p matrixLayout) rowTop(j, i int) float64 {
-	return 20 + float64(j/p.columnsPerBlock)*p.blockHeight + matrixHeaderHeight + float64(i)*matrixRowHeight
+func (l matrixLayout) rowTop(j, i int) float64 {
+	return 20 + float64(j/l.columnsPerBlock)*l.blockHeight + matrixHeaderHeight + float64(i)*matrixRowHeight
 }
 
 // drawHeader writes the name or the letter of column j above it.
-func (p matrixLayout) drawHeader(put func(string, float64, float64, text.Style), j int, name string) {
-	mid, top := p.columnLeft(j)+p.cellWidth/2, p.rowTop(j, 0)-matrixHeaderHeight
-	if p.usesColumnLetters {
+func (l matrixLayout) drawHeader(put func(string, float64, float64, text.Style), j int, name string) {
+	mid, top := l.columnLeft(j)+l.cellWidth/2, l.rowTop(j, 0)-matrixHeaderHeight
+	if l.usesColumnLetters {
 		put(columnLetter(j), mid, top+matrixHeaderHeight-16, withAlignment(textStyle(Text, tickFontSize, true), text.XCenter, text.YTop))
 		return
 	}
@@ -122,8 +122,8 @@ func (p matrixLayout) drawHeader(put func(string, float64, float64, text.Style),
 }
 
 // drawKeyEntry writes the key entry of column j, the given number of lines from the bottom.
-func (p matrixLayout) drawKeyEntry(put func(string, float64, float64, text.Style), j, lines int, name string) {
-	y := p.height - keyRowHeight*float64(lines) + 2
+func (l matrixLayout) drawKeyEntry(put func(string, float64, float64, text.Style), j, lines int, name string) {
+	y := l.height - keyRowHeight*float64(lines) + 2
 	put(columnLetter(j), 0, y, withAlignment(textStyle(Text, tickFontSize, true), text.XLeft, text.YTop))
 	put(name, 22, y, tickStyle(Muted, text.XLeft, text.YTop))
 }

@@ -44,8 +44,8 @@ type Limit struct {
 }
 
 // limitSeries returns a dashed horizontal line for each latency limit, from the left edge to the limit's percentile.
-func (n PercentileChart) limitSeries() (out []Series) {
-	for _, l := range n.Limits {
+func (pc PercentileChart) limitSeries() (out []Series) {
+	for _, l := range pc.Limits {
 		if !(l.P > 0 && l.P < 1) || !(l.US > 0) {
 			continue
 		}
@@ -62,14 +62,14 @@ func (n PercentileChart) limitSeries() (out []Series) {
 }
 
 // Draw draws the figure.
-func (n PercentileChart) Draw(width float64) Figure {
-	height := cmp.Or(n.Height, 260)
-	list, xhi := n.series()
-	list = append(list, n.limitSeries()...)
+func (pc PercentileChart) Draw(width float64) Figure {
+	height := cmp.Or(pc.Height, 260)
+	list, xhi := pc.series()
+	list = append(list, pc.limitSeries()...)
 	p := Panel{LogScale: true, Series: list}
 	y := p.chooseYAxis()
 	m := margins{top: 24, bottom: 24}
-	if n.Note != "" {
+	if pc.Note != "" {
 		m.top += bandRowHeight
 	}
 	for _, t := range y.ticks {
@@ -84,26 +84,26 @@ func (n PercentileChart) Draw(width float64) Figure {
 	pl := newBarePlot(0, xhi, y)
 	pl.Add(gridPlotter{y.ticks, ticks})
 	addSeries(pl, p.seriesInDrawingUnits(), y)
-	pl.Add(n.infiniteStrip(xhi))
+	pl.Add(pc.infiniteStrip(xhi))
 	setRanges(pl, 0, xhi, y)
 	pl.Draw(frame)
-	n.drawMarks(frame, xhi, y)
+	pc.drawMarks(frame, xhi, y)
 	drawYLabels(dc, frame, y, m)
 	drawXLabels(dc, frame, ticks, 0, xhi, width)
-	drawUnit(dc, n.Unit, width)
-	if n.Note != "" {
-		note := truncateToWidth(n.Note, width-m.left, tickFontSize)
+	drawUnit(dc, pc.Unit, width)
+	if pc.Note != "" {
+		note := truncateToWidth(pc.Note, width-m.left, tickFontSize)
 		dc.FillText(tickStyle(Red, text.XRight, text.YTop),
 			vg.Point{X: vg.Length(width - 1), Y: vg.Length(c.height - 18)}, note)
 	}
 	drawEndLabels(dc, frame, p.seriesInDrawingUnits(), y)
-	return finishFigure(c, n, n.Alt, 0, Frame{})
+	return finishFigure(c, pc, pc.Alt, 0, Frame{})
 }
 
 // infiniteStrip returns a red strip along the upper edge for the quantiles whose latency is infinite.
-func (n PercentileChart) infiniteStrip(xhi float64) stripPlotter {
+func (pc PercentileChart) infiniteStrip(xhi float64) stripPlotter {
 	s := stripPlotter{from: math.Inf(1), to: xhi}
-	for _, c := range n.Curves {
+	for _, c := range pc.Curves {
 		for _, q := range c.Points {
 			if math.IsInf(q.Y, 1) && q.X < 1 {
 				s.from = min(s.from, NinesX(q.X))
@@ -115,9 +115,9 @@ func (n PercentileChart) infiniteStrip(xhi float64) stripPlotter {
 
 // series converts each curve to a solid and a dashed line on the nines axis. It also returns the
 // upper end of the axis.
-func (n PercentileChart) series() (list []Series, xhi float64) {
+func (pc PercentileChart) series() (list []Series, xhi float64) {
 	xhi = 2
-	for _, c := range n.Curves {
+	for _, c := range pc.Curves {
 		var solid, loose []Point
 		infinite := false
 		for _, q := range c.Points {
@@ -150,8 +150,8 @@ func (n PercentileChart) series() (list []Series, xhi float64) {
 }
 
 // drawMarks draws a dot where a curve crosses a labelled percentile for which it has enough samples.
-func (n PercentileChart) drawMarks(frame draw.Canvas, xhi float64, y yAxis) {
-	for _, c := range n.Curves {
+func (pc PercentileChart) drawMarks(frame draw.Canvas, xhi float64, y yAxis) {
+	for _, c := range pc.Curves {
 		for _, t := range NinesTicks(xhi) {
 			v, ok := c.valueNearTick(t)
 			if !ok {

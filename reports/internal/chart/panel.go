@@ -308,8 +308,8 @@ type groupPlotter struct {
 }
 
 // Plot implements plot.Plotter.
-func (m groupPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
-	inSeriesGroup(c, m.seriesIndex, func() { m.Plotter.Plot(c, pl) })
+func (p groupPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
+	inSeriesGroup(c, p.seriesIndex, func() { p.Plotter.Plot(c, pl) })
 }
 
 // extentPlotter draws a series' ranges and bars.
@@ -374,11 +374,11 @@ type pointPlotter struct {
 }
 
 // Plot implements plot.Plotter.
-func (l pointPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
+func (p pointPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
 	trX, trY := pl.Transforms(&c)
-	inSeriesGroup(c, l.seriesIndex, func() {
-		sty := draw.GlyphStyle{Color: l.color, Radius: vg.Length(l.radius), Shape: draw.CircleGlyph{}}
-		c.DrawGlyph(sty, vg.Point{X: trX(l.point.X), Y: trY(l.point.Y)})
+	inSeriesGroup(c, p.seriesIndex, func() {
+		sty := draw.GlyphStyle{Color: p.color, Radius: vg.Length(p.radius), Shape: draw.CircleGlyph{}}
+		c.DrawGlyph(sty, vg.Point{X: trX(p.point.X), Y: trY(p.point.Y)})
 	})
 }
 

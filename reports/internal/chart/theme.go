@@ -21,7 +21,7 @@ type ThemeColor struct {
 }
 
 // RGBA implements color.Color. It returns the color for a light page.
-func (i ThemeColor) RGBA() (r, g, b, a uint32) { return i.Light.RGBA() }
+func (c ThemeColor) RGBA() (r, g, b, a uint32) { return c.Light.RGBA() }
 
 func rgb(v uint32) color.NRGBA {
 	return color.NRGBA{R: uint8(v >> 16), G: uint8(v >> 8), B: uint8(v), A: 0xff}

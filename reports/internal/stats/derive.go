@@ -42,24 +42,24 @@ func Derive(run *result.Run, problems []string) *RunStats {
 }
 
 // measuredEndSec returns the end of the measured phase in seconds.
-func (f *RunStats) measuredEndSec() float64 {
-	end := f.Run.Summary.DurationSec
-	if n := len(f.Seconds); n > 0 {
-		end = max(end, float64(f.Seconds[n-1].T+1))
+func (rs *RunStats) measuredEndSec() float64 {
+	end := rs.Run.Summary.DurationSec
+	if n := len(rs.Seconds); n > 0 {
+		end = max(end, float64(rs.Seconds[n-1].T+1))
 	}
 	return end
 }
 
 // EndSec returns the end of the time axis in seconds. The axis covers the measured phase and any
 // later migrations and faults.
-func (f *RunStats) EndSec() float64 {
-	end := f.measuredEndSec()
-	for i, m := range f.MigrationBacklog {
-		if m.Partitions > 0 || i > 0 && f.MigrationBacklog[i-1].Partitions > 0 {
+func (rs *RunStats) EndSec() float64 {
+	end := rs.measuredEndSec()
+	for i, m := range rs.MigrationBacklog {
+		if m.Partitions > 0 || i > 0 && rs.MigrationBacklog[i-1].Partitions > 0 {
 			end = max(end, m.T) // later samples show only idle nodes during the final audit
 		}
 	}
-	for _, x := range f.Run.Summary.Faults {
+	for _, x := range rs.Run.Summary.Faults {
 		end = max(end, x.AtSec)
 	}
 	return max(end, 1)
@@ -101,18 +101,18 @@ func SecondsOf(run *result.Run) []Second {
 }
 
 // countFailed counts the failed and in-doubt operations in the logs and seconds that m covers.
-func (f *RunStats) countFailed(kind result.Kind, m mergeResult) (n int64) {
+func (rs *RunStats) countFailed(kind result.Kind, m mergeResult) (n int64) {
 	if kind == result.SchedulingLag {
 		return 0 // an operation that failed was still submitted, late or not
 	}
 	if m.firstCorruptSecond == math.MaxInt {
 		for op := range m.openedOps {
-			o := f.Run.Summary.Operations[op]
+			o := rs.Run.Summary.Operations[op]
 			n += o.Failed + o.InDoubt
 		}
 		return n
 	}
-	for _, r := range f.Run.Series {
+	for _, r := range rs.Run.Series {
 		if m.openedOps[r.Op] && r.TSec >= 0 && r.TSec < m.firstCorruptSecond {
 			n += r.Failed + r.InDoubt
 		}
@@ -122,20 +122,20 @@ func (f *RunStats) countFailed(kind result.Kind, m mergeResult) (n int64) {
 
 // useSeriesLatencies takes the per-second latencies of the busiest operation from series.csv. It is used when
 // no interval log can be read, because the percentiles of several operations cannot be merged.
-func (f *RunStats) useSeriesLatencies() {
+func (rs *RunStats) useSeriesLatencies() {
 	var most int64
-	for _, op := range Operations(f.Run) {
-		if n := f.Run.Summary.Operations[op].Count; n > most {
-			most, f.LatencyOp = n, op
+	for _, op := range Operations(rs.Run) {
+		if n := rs.Run.Summary.Operations[op].Count; n > most {
+			most, rs.LatencyOp = n, op
 		}
 	}
 	index := map[int]int{}
-	for i, s := range f.Seconds {
+	for i, s := range rs.Seconds {
 		index[s.T] = i
 	}
-	for _, r := range f.Run.Series {
-		if i, ok := index[r.TSec]; ok && r.Op == f.LatencyOp {
-			s := &f.Seconds[i]
+	for _, r := range rs.Run.Series {
+		if i, ok := index[r.TSec]; ok && r.Op == rs.LatencyOp {
+			s := &rs.Seconds[i]
 			s.P50, s.P99, s.Max = r.ResponseP50US, r.ResponseP99US, r.ResponseMaxUS
 		}
 	}
@@ -144,22 +144,22 @@ func (f *RunStats) useSeriesLatencies() {
 // steadySeconds returns the whole seconds after the warm-up that lie outside every fault's window.
 // If at least minSteadySeconds of them have all nodes up and no migration in progress, it returns only
 // those, and healthy is true.
-func (f *RunStats) steadySeconds() (set map[int]bool, healthy bool) {
+func (rs *RunStats) steadySeconds() (set map[int]bool, healthy bool) {
 	faultFree := map[int]bool{}
 	healthySeconds := map[int]bool{}
-	for _, s := range f.Seconds {
+	for _, s := range rs.Seconds {
 		from, to := float64(s.T), float64(s.T+1)
-		if to > f.Run.Summary.DurationSec+0.001 && f.Run.Summary.DurationSec > 0 {
+		if to > rs.Run.Summary.DurationSec+0.001 && rs.Run.Summary.DurationSec > 0 {
 			continue // a partial second, or one after the end of the load
 		}
-		if x := f.Run.Summary.Steady; x.Reached && from < x.FromSec {
+		if x := rs.Run.Summary.Steady; x.Reached && from < x.FromSec {
 			continue // the warm-up, as the load generator detected it
 		}
-		if !f.outsideFaultWindows(from, to) {
+		if !rs.outsideFaultWindows(from, to) {
 			continue
 		}
 		faultFree[s.T] = true
-		if !overlapsAny(f.Migrations, from, to) && !overlapsAny(f.NodeDownSpans, from, to) {
+		if !overlapsAny(rs.Migrations, from, to) && !overlapsAny(rs.NodeDownSpans, from, to) {
 			healthySeconds[s.T] = true
 		}
 	}
@@ -169,8 +169,8 @@ func (f *RunStats) steadySeconds() (set map[int]bool, healthy bool) {
 	return faultFree, false
 }
 
-func (f *RunStats) outsideFaultWindows(from, to float64) bool {
-	for _, x := range f.Run.Summary.Faults {
+func (rs *RunStats) outsideFaultWindows(from, to float64) bool {
+	for _, x := range rs.Run.Summary.Faults {
 		if to > x.AtSec-faultWindowBeforeSec && from < x.AtSec+faultWindowAfterSec {
 			return false
 		}
@@ -190,9 +190,9 @@ func overlapsAny(spans []Span, from, to float64) bool {
 // unsteadyReason returns the load generator's reason why the run had no steady state, or "" if it had one or was not
 // checked. Only a warning, such as drift, or a failure counts. The note that faults or a schedule left too few seconds
 // to check does not.
-func (f *RunStats) unsteadyReason() string {
-	s := f.Run.Summary.Steady
-	for _, v := range f.Run.Summary.Verdicts {
+func (rs *RunStats) unsteadyReason() string {
+	s := rs.Run.Summary.Steady
+	for _, v := range rs.Run.Summary.Verdicts {
 		switch {
 		case v.Rule != result.RuleSteadyState:
 		case v.Level == result.Warn && s.Rule != "" && !s.Reached && s.Reason != "":
@@ -205,8 +205,8 @@ func (f *RunStats) unsteadyReason() string {
 }
 
 // summarizeSteady summarizes the steady seconds in set, whose response times are in response.
-func (f *RunStats) summarizeSteady(set map[int]bool, healthy bool, response *hlog.Counts) SteadyState {
-	s := SteadyState{Seconds: len(set), Healthy: healthy, WhyNotSteady: f.unsteadyReason()}
+func (rs *RunStats) summarizeSteady(set map[int]bool, healthy bool, response *hlog.Counts) SteadyState {
+	s := SteadyState{Seconds: len(set), Healthy: healthy, WhyNotSteady: rs.unsteadyReason()}
 	if s.WhyNotSteady != "" {
 		return s
 	}
@@ -216,7 +216,7 @@ func (f *RunStats) summarizeSteady(set map[int]bool, healthy bool, response *hlo
 	}
 	var rates, offered []float64
 	var failed int64
-	for _, x := range f.Seconds {
+	for _, x := range rs.Seconds {
 		if set[x.T] {
 			rates = append(rates, float64(x.OK))
 			offered = append(offered, float64(x.Offered))

@@ -21,23 +21,23 @@ type Host struct {
 }
 
 // readHosts fills in Hosts from hosts.json and hosts.csv.
-func (f *RunStats) readHosts() {
-	if _, err := os.Stat(filepath.Join(f.Run.Dir, result.HostsFile)); errors.Is(err, fs.ErrNotExist) {
+func (rs *RunStats) readHosts() {
+	if _, err := os.Stat(filepath.Join(rs.Run.Dir, result.HostsFile)); errors.Is(err, fs.ErrNotExist) {
 		return
 	}
 	var doc result.Hosts
-	if err := result.ReadStudy(f.Run.Dir, result.HostsFile, result.HostsFormat, &doc); err != nil {
-		f.Problems = append(f.Problems, result.HostsFile+" is corrupt and left out: "+err.Error()+".")
+	if err := result.ReadStudy(rs.Run.Dir, result.HostsFile, result.HostsFormat, &doc); err != nil {
+		rs.Problems = append(rs.Problems, result.HostsFile+" is corrupt and left out: "+err.Error()+".")
 		return
 	}
 	samples := map[string][]result.HostSample{}
-	problem := f.Run.SalvageHostSamples(func(role string, s result.HostSample) {
-		if s.TSec >= 1 && s.TSec <= f.Run.Summary.DurationSec+1 { // a sample covers the second before its time
+	problem := rs.Run.SalvageHostSamples(func(role string, s result.HostSample) {
+		if s.TSec >= 1 && s.TSec <= rs.Run.Summary.DurationSec+1 { // a sample covers the second before its time
 			samples[role] = append(samples[role], s)
 		}
 	})
 	if problem != "" {
-		f.Problems = append(f.Problems, problem)
+		rs.Problems = append(rs.Problems, problem)
 	}
 	for _, h := range doc.Hosts {
 		var columns [5][]float64
@@ -48,7 +48,7 @@ func (f *RunStats) readHosts() {
 				}
 			}
 		}
-		f.Hosts = append(f.Hosts, Host{
+		rs.Hosts = append(rs.Hosts, Host{
 			Host:        h,
 			MemoryPeak:  numeric.Quantile(columns[0], 1),
 			NetReceived: numeric.Mean(columns[1]),

@@ -60,10 +60,10 @@ type timeline struct {
 
 // readLatencies reads the interval logs, once for each kind of latency. It computes the percentiles of
 // each second and bin, the heat map, the windows, the steady state and the percentile curves.
-func (f *RunStats) readLatencies() {
-	steady, healthy := f.steadySeconds()
-	f.BinSeconds = roundBinWidth(f.measuredEndSec(), maxBins)
-	tl := newTimeline(f, steady)
+func (rs *RunStats) readLatencies() {
+	steady, healthy := rs.steadySeconds()
+	rs.BinSeconds = roundBinWidth(rs.measuredEndSec(), maxBins)
+	tl := newTimeline(rs, steady)
 	kinds := make([]struct {
 		sum *hlog.Counts
 		m   mergeResult
@@ -72,28 +72,28 @@ func (f *RunStats) readLatencies() {
 	for i, kind := range result.Kinds {
 		wg.Go(func() {
 			if kind == result.Response {
-				kinds[i].m = mergeLogs(f.Run, kind, tl.addSecond)
+				kinds[i].m = mergeLogs(rs.Run, kind, tl.addSecond)
 				kinds[i].sum = tl.allCounts
 				return
 			}
-			kinds[i].sum, kinds[i].m = sumLogs(f.Run, kind)
+			kinds[i].sum, kinds[i].m = sumLogs(rs.Run, kind)
 		})
 	}
 	wg.Wait()
 	tl.finish()
 	for i, kind := range result.Kinds {
-		f.Problems = append(f.Problems, kinds[i].m.problems...)
+		rs.Problems = append(rs.Problems, kinds[i].m.problems...)
 		if len(kinds[i].m.openedOps) == 0 {
 			continue
 		}
-		kinds[i].sum.Infinite = f.countFailed(kind, kinds[i].m)
-		f.Curves = append(f.Curves, percentileCurve(kind, kinds[i].sum))
+		kinds[i].sum.Infinite = rs.countFailed(kind, kinds[i].m)
+		rs.Curves = append(rs.Curves, percentileCurve(kind, kinds[i].sum))
 	}
-	if len(f.Curves) == 0 || f.Curves[0].Kind != result.Response {
-		f.useSeriesLatencies()
+	if len(rs.Curves) == 0 || rs.Curves[0].Kind != result.Response {
+		rs.useSeriesLatencies()
 	}
-	f.Bins = f.buildBins(tl.bins)
-	f.Steady = f.summarizeSteady(steady, healthy, tl.steadyCounts)
+	rs.Bins = rs.buildBins(tl.bins)
+	rs.Steady = rs.summarizeSteady(steady, healthy, tl.steadyCounts)
 }
 
 func newTimeline(f *RunStats, steady map[int]bool) *timeline {
@@ -171,11 +171,11 @@ func (tl *timeline) finish() {
 }
 
 // buildBins combines the counts of series.csv with the latencies of the interval logs.
-func (f *RunStats) buildBins(latency map[int]*Bin) []Bin {
+func (rs *RunStats) buildBins(latency map[int]*Bin) []Bin {
 	var out []Bin
 	nan := math.NaN()
-	for _, s := range f.Seconds {
-		at := s.T - floorMod(s.T, f.BinSeconds)
+	for _, s := range rs.Seconds {
+		at := s.T - floorMod(s.T, rs.BinSeconds)
 		if n := len(out); n == 0 || out[n-1].T != at {
 			b := Bin{T: at, P50: nan, P99: nan, P999: nan, Max: nan, P99Low: nan, P99High: nan, OKLow: math.Inf(1)}
 			if l := latency[at]; l != nil {
@@ -195,7 +195,7 @@ func (f *RunStats) buildBins(latency map[int]*Bin) []Bin {
 			}
 			b.P99Low, b.P99High = min(b.P99Low, s.P99), max(b.P99High, s.P99)
 		}
-		if f.BinSeconds == 1 { // without interval logs, the seconds hold the latencies of series.csv
+		if rs.BinSeconds == 1 { // without interval logs, the seconds hold the latencies of series.csv
 			b.P50, b.P99, b.Max = s.P50, s.P99, s.Max
 		}
 	}

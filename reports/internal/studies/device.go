@@ -112,27 +112,27 @@ func verdictValues(dir string, v *deviceResult) (page.KeyNumbers, error) {
 	return out, nil
 }
 
-func (v *deviceResult) outcome() devicefile.Outcome {
-	if v.Passed {
-		return cmp.Or(v.Outcome, devicefile.Passed)
+func (r *deviceResult) outcome() devicefile.Outcome {
+	if r.Passed {
+		return cmp.Or(r.Outcome, devicefile.Passed)
 	}
-	return cmp.Or(v.Outcome, devicefile.Failed)
+	return cmp.Or(r.Outcome, devicefile.Failed)
 }
 
-func (v *deviceResult) verdict(label string) page.KeyNumber {
-	value := page.KeyNumber{Label: label, Text: string(v.outcome()), Note: v.Reason,
-		Good: v.Passed, Caution: v.outcome() == devicefile.Inconclusive}
+func (r *deviceResult) verdict(label string) page.KeyNumber {
+	value := page.KeyNumber{Label: label, Text: string(r.outcome()), Note: r.Reason,
+		Good: r.Passed, Caution: r.outcome() == devicefile.Inconclusive}
 	value.Bad = !value.Good && !value.Caution
 	switch {
-	case v.Incomplete && v.Reason == "":
+	case r.Incomplete && r.Reason == "":
 		value.Note = "the test is still running, or was killed"
-		if len(v.Slices) > 0 && !slices.ContainsFunc(v.Slices, func(s devicefile.Slice) bool { return !s.Passed }) {
-			value.Note += "; the first " + display.MeasuredSeconds(float64(v.MeasuredSec)) + " passed"
+		if len(r.Slices) > 0 && !slices.ContainsFunc(r.Slices, func(s devicefile.Slice) bool { return !s.Passed }) {
+			value.Note += "; the first " + display.MeasuredSeconds(float64(r.MeasuredSec)) + " passed"
 		}
-	case v.Passed && v.MeasuredSec > 0:
-		value.Note = "every stream kept up for " + display.MeasuredSeconds(float64(v.MeasuredSec))
+	case r.Passed && r.MeasuredSec > 0:
+		value.Note = "every stream kept up for " + display.MeasuredSeconds(float64(r.MeasuredSec))
 	}
-	for _, x := range v.Verdicts {
+	for _, x := range r.Verdicts {
 		if x.Rule == result.RuleLowerBound || x.Rule == result.RuleIncomplete {
 			value.Note += "; " + x.Text
 		}
@@ -140,14 +140,14 @@ func (v *deviceResult) verdict(label string) page.KeyNumber {
 	return value
 }
 
-func (v *deviceResult) name() string {
-	if len(v.Devices) > 0 {
-		return "The set of " + display.Plural(len(v.Devices), "device")
+func (r *deviceResult) name() string {
+	if len(r.Devices) > 0 {
+		return "The set of " + display.Plural(len(r.Devices), "device")
 	}
-	if e := v.Emulation; e != nil {
+	if e := r.Emulation; e != nil {
 		return "The emulated device " + e.Profile
 	}
-	return "The device " + v.Path
+	return "The device " + r.Path
 }
 
 func deviceTitle(v *deviceResult) string {

@@ -158,29 +158,29 @@ func (j *job) resultsByDirection(d *document) (map[string]*directionResult, erro
 }
 
 // bytes returns the number of bytes transferred.
-func (s *directionResult) bytes() float64 {
-	if s.KBytes == nil {
-		return float64(s.Bytes) * 1024
+func (r *directionResult) bytes() float64 {
+	if r.KBytes == nil {
+		return float64(r.Bytes) * 1024
 	}
-	return float64(s.Bytes)
+	return float64(r.Bytes)
 }
 
-func (s *directionResult) isActive() bool { return s.Total > 0 || s.IOPS > 0 || s.Bytes > 0 }
+func (r *directionResult) isActive() bool { return r.Total > 0 || r.IOPS > 0 || r.Bytes > 0 }
 
 // rates returns requests and bytes per second.
-func (s *directionResult) rates() (iops, bandwidth float64, err error) {
-	iops, bandwidth = float64(s.IOPS), float64(s.BW)*1024
+func (r *directionResult) rates() (iops, bandwidth float64, err error) {
+	iops, bandwidth = float64(r.IOPS), float64(r.BW)*1024
 	switch {
-	case s.BWBytes != nil:
-		bandwidth = float64(*s.BWBytes)
-	case s.Runtime > 0 && s.Bytes > 0:
-		bandwidth = s.bytes() / float64(s.Runtime) * 1000
+	case r.BWBytes != nil:
+		bandwidth = float64(*r.BWBytes)
+	case r.Runtime > 0 && r.Bytes > 0:
+		bandwidth = r.bytes() / float64(r.Runtime) * 1000
 	}
-	if iops == 0 && s.Runtime > 0 {
-		iops = float64(s.Total / s.Runtime * 1000)
+	if iops == 0 && r.Runtime > 0 {
+		iops = float64(r.Total / r.Runtime * 1000)
 	}
-	if !(iops > 0) || math.IsInf(iops, 0) || !(bandwidth >= 0) || s.Total < 0 || s.Bytes < 0 {
-		return 0, 0, fmt.Errorf("%v requests in %v ms at %v a second and %v bytes a second is not a plausible measurement", s.Total, s.Runtime, s.IOPS, bandwidth)
+	if !(iops > 0) || math.IsInf(iops, 0) || !(bandwidth >= 0) || r.Total < 0 || r.Bytes < 0 {
+		return 0, 0, fmt.Errorf("%v requests in %v ms at %v a second and %v bytes a second is not a plausible measurement", r.Total, r.Runtime, r.IOPS, bandwidth)
 	}
 	return iops, bandwidth, nil
 }
@@ -188,10 +188,10 @@ func (s *directionResult) rates() (iops, bandwidth float64, err error) {
 // requestSize returns the request size in bytes. configuredSize is the result of blockSize, and is returned if
 // the measured mean size is within 2 % of it. Otherwise requestSize returns the mean, and mixed reports whether
 // the requests had several sizes.
-func (s *directionResult) requestSize(configuredSize int64) (size int64, mixed bool) {
+func (r *directionResult) requestSize(configuredSize int64) (size int64, mixed bool) {
 	mean := 0.0
-	if iops, bw, err := s.rates(); s.Total > 0 && s.Bytes > 0 {
-		mean = s.bytes() / float64(s.Total)
+	if iops, bw, err := r.rates(); r.Total > 0 && r.Bytes > 0 {
+		mean = r.bytes() / float64(r.Total)
 	} else if err == nil {
 		mean = bw / iops
 	}

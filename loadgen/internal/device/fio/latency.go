@@ -70,14 +70,14 @@ type latencies struct {
 func (l *latencies) hasDistribution() bool { return l != nil && len(l.percentiles)+len(l.bins) > 0 }
 
 // result extracts the rates and latencies of one I/O direction of a job.
-func (s *directionResult) result() (p jobResult, err error) {
-	if p.rate, p.bandwidth, err = s.rates(); err != nil {
+func (r *directionResult) result() (p jobResult, err error) {
+	if p.rate, p.bandwidth, err = r.rates(); err != nil {
 		return p, err
 	}
-	p.count = cmp.Or(float64(s.Total), p.rate*float64(s.Runtime)/1000)
-	clat, lat, unit := s.Clat, s.Lat, 1.0
+	p.count = cmp.Or(float64(r.Total), p.rate*float64(r.Runtime)/1000)
+	clat, lat, unit := r.Clat, r.Lat, 1.0
 	if clat == nil && lat == nil {
-		clat, lat, unit = s.ClatMicro, s.LatMicro, 1000
+		clat, lat, unit = r.ClatMicro, r.LatMicro, 1000
 	}
 	var err2 error
 	p.completion, err = clat.toLatencies(unit)
@@ -86,38 +86,38 @@ func (s *directionResult) result() (p jobResult, err error) {
 }
 
 // syncResult extracts the results of the fsync section, which has only a count and latencies.
-func (s *directionResult) syncResult() (jobResult, bool) {
-	l, err := s.Lat.toLatencies(1)
-	return jobResult{count: float64(s.Total), completion: l}, err == nil && l.hasDistribution() && s.Total > 0
+func (r *directionResult) syncResult() (jobResult, bool) {
+	l, err := r.Lat.toLatencies(1)
+	return jobResult{count: float64(r.Total), completion: l}, err == nil && l.hasDistribution() && r.Total > 0
 }
 
-// toLatencies validates t and converts it to nanoseconds, given the nanoseconds per unit. It returns nil if fio
+// toLatencies validates s and converts it to nanoseconds, given the nanoseconds per unit. It returns nil if fio
 // recorded nothing.
-func (t *latencyStats) toLatencies(unit float64) (*latencies, error) {
-	if t == nil || t.Max == 0 {
+func (s *latencyStats) toLatencies(unit float64) (*latencies, error) {
+	if s == nil || s.Max == 0 {
 		return nil, nil
 	}
-	if !(t.Min >= 0 && t.Mean >= t.Min && t.Max >= t.Mean) {
-		return nil, fmt.Errorf("latencies of %v to %v with a mean of %v are not a plausible measurement", t.Min, t.Max, t.Mean)
+	if !(s.Min >= 0 && s.Mean >= s.Min && s.Max >= s.Mean) {
+		return nil, fmt.Errorf("latencies of %v to %v with a mean of %v are not a plausible measurement", s.Min, s.Max, s.Mean)
 	}
-	least, most := float64(t.Min), float64(t.Max)
+	least, most := float64(s.Min), float64(s.Max)
 	l := &latencies{
 		min:         least * unit,
 		max:         most * unit,
-		mean:        float64(t.Mean) * unit,
+		mean:        float64(s.Mean) * unit,
 		percentiles: map[float64]float64{},
 		bins:        map[float64]float64{},
 	}
 	// fio reports a percentile as the midpoint of a bin with a relative width of 1/64, rounded to whole
 	// units. It may therefore lie that far outside the observed minimum and maximum.
 	inside := func(v float64) bool { return v >= least*0.98-1 && v <= most*1.02+1 }
-	for name, v := range t.Percentiles {
+	for name, v := range s.Percentiles {
 		p, err := strconv.ParseFloat(name, 64)
 		switch {
 		case err != nil || p <= 0 || p >= 100:
 			continue // old versions pad the list with "0.00"
 		case !inside(float64(v)):
-			return nil, fmt.Errorf("a p%g of %v among latencies of %v to %v is not a plausible measurement", p, v, t.Min, t.Max)
+			return nil, fmt.Errorf("a p%g of %v among latencies of %v to %v is not a plausible measurement", p, v, s.Min, s.Max)
 		}
 		l.percentiles[p] = min(max(float64(v), least), most) * unit
 	}
@@ -128,16 +128,16 @@ func (t *latencyStats) toLatencies(unit float64) (*latencies, error) {
 		}
 		last = l.percentiles[p]
 	}
-	if _, indexed := t.Bins["FIO_IO_U_PLAT_BITS"]; indexed {
+	if _, indexed := s.Bins["FIO_IO_U_PLAT_BITS"]; indexed {
 		return l, nil // up to fio 2.20, bins are keyed by index rather than by latency
 	}
-	for name, n := range t.Bins {
+	for name, n := range s.Bins {
 		if n == 0 {
 			continue
 		}
 		at, err := strconv.ParseFloat(name, 64)
 		if err != nil || !(n >= 0) || !inside(at) {
-			return nil, fmt.Errorf("%v requests in the bin %q among latencies of %v to %v are not a plausible measurement", n, name, t.Min, t.Max)
+			return nil, fmt.Errorf("%v requests in the bin %q among latencies of %v to %v are not a plausible measurement", n, name, s.Min, s.Max)
 		}
 		l.bins[min(max(at, least), most)*unit] += float64(n)
 	}

@@ -72,39 +72,39 @@ func meanLatency(from, to server.Timed) time.Duration {
 }
 
 // observe processes the next reading and returns the new duty cycle.
-func (b *dutyCycleController) observe(r probeReading) float64 {
-	requests := r.Requests - min(b.lastReading.Requests, r.Requests) // the counter is lower than before if the node has restarted
-	b.requestsPerSec += (float64(requests)/(probeInterval+r.roundTrip).Seconds() - b.requestsPerSec) / 10
+func (c *dutyCycleController) observe(r probeReading) float64 {
+	requests := r.Requests - min(c.lastReading.Requests, r.Requests) // the counter is lower than before if the node has restarted
+	c.requestsPerSec += (float64(requests)/(probeInterval+r.roundTrip).Seconds() - c.requestsPerSec) / 10
 	raised := false
 	for i, now := range [...]time.Duration{
-		r.roundTrip, meanLatency(b.lastReading.Reads, r.Reads), meanLatency(b.lastReading.Writes, r.Writes),
+		r.roundTrip, meanLatency(c.lastReading.Reads, r.Reads), meanLatency(c.lastReading.Writes, r.Writes),
 	} {
-		base := &b.baselineLatencies[i]
+		base := &c.baselineLatencies[i]
 		raised = raised || now > *base+*base/2+latencySlack
-		if b.dutyCycle == minDutyCycle && now > 0 { // the bulk work is nearly paused, so this latency is part of the baseline
+		if c.dutyCycle == minDutyCycle && now > 0 { // the bulk work is nearly paused, so this latency is part of the baseline
 			*base += (now - *base) / 16
 		}
 	}
-	b.lastReading = r
+	c.lastReading = r
 	switch {
-	case r.hasCounts && b.requestsPerSec < idleRequestsPerSec:
-		b.dutyCycle = 1
+	case r.hasCounts && c.requestsPerSec < idleRequestsPerSec:
+		c.dutyCycle = 1
 	case raised:
-		b.dutyCycle = max(b.dutyCycle*dutyCycleDecreaseFactor, minDutyCycle)
+		c.dutyCycle = max(c.dutyCycle*dutyCycleDecreaseFactor, minDutyCycle)
 	default:
-		b.dutyCycle = min(b.dutyCycle*dutyCycleIncreaseFactor, 1)
+		c.dutyCycle = min(c.dutyCycle*dutyCycleIncreaseFactor, 1)
 	}
-	return b.dutyCycle
+	return c.dutyCycle
 }
 
 // startPolling polls the nodes until stop is called. It returns when it has their baselines.
-func (p *Throttle) startPolling(probes []probeFunc) (stop func()) {
+func (t *Throttle) startPolling(probes []probeFunc) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	p.dutyCycles = slices.Repeat([]float64{1}, len(probes))
+	t.dutyCycles = slices.Repeat([]float64{1}, len(probes))
 	ready := make(chan struct{}, len(probes))
 	var wg sync.WaitGroup
 	for i, read := range probes {
-		wg.Go(func() { p.pollNode(ctx, i, read, ready) })
+		wg.Go(func() { t.pollNode(ctx, i, read, ready) })
 	}
 	stop = func() {
 		cancel()
@@ -123,7 +123,7 @@ func (p *Throttle) startPolling(probes []probeFunc) (stop func()) {
 
 // pollNode keeps the duty cycle of node i up to date until ctx ends. A node that does not respond imposes no
 // limit, so that a lost node does not slow down the work on the others.
-func (p *Throttle) pollNode(ctx context.Context, i int, read probeFunc, ready chan<- struct{}) {
+func (t *Throttle) pollNode(ctx context.Context, i int, read probeFunc, ready chan<- struct{}) {
 	var before []probeReading
 	for len(before) < baselineProbes {
 		if r, err := read(ctx); err == nil {
@@ -138,8 +138,8 @@ func (p *Throttle) pollNode(ctx context.Context, i int, read probeFunc, ready ch
 		if r, err := read(ctx); err == nil {
 			share = b.observe(r)
 		}
-		p.mu.Lock()
-		p.dutyCycles[i] = share
-		p.mu.Unlock()
+		t.mu.Lock()
+		t.dutyCycles[i] = share
+		t.mu.Unlock()
 	}
 }

@@ -54,24 +54,24 @@ func AddFlags(f *pflag.FlagSet) *Flags {
 }
 
 // Client returns an SDK client for a namespace of the node's cluster.
-func (a *Flags) Client(ctx context.Context, namespace string) (*client.Client, error) {
+func (f *Flags) Client(ctx context.Context, namespace string) (*client.Client, error) {
 	var clock server.Clock
 	// Send an admin command first. It reports why a node is unreachable, whereas an SDK client would keep retrying.
-	if err := a.SendCommand(server.AdminClock, &clock); err != nil {
+	if err := f.SendCommand(server.AdminClock, &clock); err != nil {
 		return nil, err
 	}
-	creds, err := a.loadCredentials()
+	creds, err := f.loadCredentials()
 	if err != nil {
 		return nil, err
 	}
 	c, err := client.Dial(ctx, client.Config{
-		Seeds:       []string{a.Addr},
+		Seeds:       []string{f.Addr},
 		Identity:    creds,
-		Insecure:    a.Insecure,
+		Insecure:    f.Insecure,
 		Name:        "headroom-node",
 		Namespace:   namespace,
-		Timeout:     a.Timeout,
-		DialTimeout: a.Timeout,
+		Timeout:     f.Timeout,
+		DialTimeout: f.Timeout,
 	})
 	if err != nil {
 		return nil, err
@@ -90,56 +90,56 @@ func (a *Flags) Client(ctx context.Context, namespace string) (*client.Client, e
 }
 
 // SendCommand sends one admin command and decodes the response into v.
-func (a *Flags) SendCommand(request string, v any) error {
-	if err := server.CheckAddr("--addr", a.Addr); err != nil {
+func (f *Flags) SendCommand(request string, v any) error {
+	if err := server.CheckAddr("--addr", f.Addr); err != nil {
 		return command.Usage(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), a.Timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), f.Timeout)
 	defer cancel()
-	creds, err := a.loadCredentials()
+	creds, err := f.loadCredentials()
 	if err != nil {
 		return err
 	}
-	d, err := transport.NewDialer(transport.DialerConfig{Credentials: creds, Insecure: a.Insecure})
+	d, err := transport.NewDialer(transport.DialerConfig{Credentials: creds, Insecure: f.Insecure})
 	if err != nil {
 		return err
 	}
 	defer d.Close()
-	l, err := adminconn.DialUntilDone(ctx, d, a.Addr)
+	l, err := adminconn.DialUntilDone(ctx, d, f.Addr)
 	if err != nil {
-		return a.explainDialError(ctx, err)
+		return f.explainDialError(ctx, err)
 	}
 	err = l.Call(ctx, request, v)
 	if err != nil && ctx.Err() != nil {
-		return a.NoResponseError()
+		return f.NoResponseError()
 	}
 	return err
 }
 
 // Poller returns a Poller for the node's cluster.
-func (a *Flags) Poller() (*poll.Poller, error) {
+func (f *Flags) Poller() (*poll.Poller, error) {
 	var clock server.Clock
-	if err := a.SendCommand(server.AdminClock, &clock); err != nil {
+	if err := f.SendCommand(server.AdminClock, &clock); err != nil {
 		return nil, err
 	}
-	creds, err := a.loadCredentials()
+	creds, err := f.loadCredentials()
 	if err != nil {
 		return nil, err
 	}
-	d, err := transport.NewDialer(transport.DialerConfig{Credentials: creds, Insecure: a.Insecure})
+	d, err := transport.NewDialer(transport.DialerConfig{Credentials: creds, Insecure: f.Insecure})
 	if err != nil {
 		return nil, err
 	}
-	return poll.New(d, a.Addr, a.Timeout), nil
+	return poll.New(d, f.Addr, f.Timeout), nil
 }
 
 // NoResponseError returns ErrNoResponse with the node's address and the timeout.
-func (a *Flags) NoResponseError() error {
-	return fmt.Errorf("%s %w within %v", a.Addr, ErrNoResponse, a.Timeout)
+func (f *Flags) NoResponseError() error {
+	return fmt.Errorf("%s %w within %v", f.Addr, ErrNoResponse, f.Timeout)
 }
 
 // explainDialError describes why the node could not be reached, and what to do.
-func (a *Flags) explainDialError(ctx context.Context, err error) error {
+func (f *Flags) explainDialError(ctx context.Context, err error) error {
 	var invalid x509.CertificateInvalidError
 	switch {
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && time.Now().After(invalid.Cert.NotAfter):
@@ -148,39 +148,39 @@ func (a *Flags) explainDialError(ctx context.Context, err error) error {
 			remedy = "replace its authority with `headroom-node certs rotate`"
 		}
 		return fmt.Errorf("the certificate of the node at %s expired on %s: %s",
-			a.Addr, invalid.Cert.NotAfter.Format(time.DateOnly), remedy)
+			f.Addr, invalid.Cert.NotAfter.Format(time.DateOnly), remedy)
 	case ctx.Err() != nil || adminconn.IsTimeout(err):
-		return fmt.Errorf("%w: is a node running there?", a.NoResponseError())
-	case errors.Is(err, transport.ErrPeerRejected) && a.Insecure:
-		return fmt.Errorf("the node at %s requires certificates: replace --insecure with --credentials DIR", a.Addr)
+		return fmt.Errorf("%w: is a node running there?", f.NoResponseError())
+	case errors.Is(err, transport.ErrPeerRejected) && f.Insecure:
+		return fmt.Errorf("the node at %s requires certificates: replace --insecure with --credentials DIR", f.Addr)
 	case errors.Is(err, transport.ErrPeerRejected):
 		return fmt.Errorf("the node at %s %w in %s: pass those of its cluster with --credentials "+
 			"(a loopback node keeps them in data-dir/certs), or --insecure if the node runs that way; "+
-			"if they worked before, they are revoked or expired", a.Addr, ErrCredentialsRejected, a.Credentials)
+			"if they worked before, they are revoked or expired", f.Addr, ErrCredentialsRejected, f.Credentials)
 	}
-	return fmt.Errorf("ask %s: %w", a.Addr, err)
+	return fmt.Errorf("ask %s: %w", f.Addr, err)
 }
 
 // RevokedBy reports whether r revokes the credentials in use.
-func (a *Flags) RevokedBy(r certs.Revocation) bool {
-	creds, err := a.loadCredentials()
+func (f *Flags) RevokedBy(r certs.Revocation) bool {
+	creds, err := f.loadCredentials()
 	return err == nil && creds.RevokedBy(string(r))
 }
 
 // loadCredentials finds a client's credentials in the directory itself or, for a
 // development cluster, in the client directory below it.
-func (a *Flags) loadCredentials() (certs.Credentials, error) {
-	if a.Insecure {
+func (f *Flags) loadCredentials() (certs.Credentials, error) {
+	if f.Insecure {
 		return certs.Credentials{}, nil
 	}
-	dir := a.Credentials
+	dir := f.Credentials
 	if dev := certs.DevClientDir(dir); pathExists(dev) {
 		dir = dev
 	}
 
 	creds, err := certs.Load(dir)
 	if errors.Is(err, os.ErrPermission) {
-		err = fmt.Errorf("this user may not read the credentials in %s: use sudo, or pass your own with --credentials and --addr", a.Credentials)
+		err = fmt.Errorf("this user may not read the credentials in %s: use sudo, or pass your own with --credentials and --addr", f.Credentials)
 	}
 	return creds, err
 }

@@ -41,22 +41,22 @@ func RateFlag(f *pflag.FlagSet) *units.Bytes {
 
 // NewThrottle returns a Throttle for work on db's cluster. A rate of zero means no limit, and with a negative rate the
 // pace adapts to the foreground latency. The caller must call Close.
-func (a *Flags) NewThrottle(db *client.Client, bytesPerSecond int64) (*Throttle, error) {
+func (f *Flags) NewThrottle(db *client.Client, bytesPerSecond int64) (*Throttle, error) {
 	p := newThrottle(bytesPerSecond)
 	if bytesPerSecond >= 0 {
 		return p, nil
 	}
-	creds, err := a.loadCredentials()
+	creds, err := f.loadCredentials()
 	if err != nil {
 		return nil, err
 	}
-	d, err := transport.NewDialer(transport.DialerConfig{Credentials: creds, Insecure: a.Insecure})
+	d, err := transport.NewDialer(transport.DialerConfig{Credentials: creds, Insecure: f.Insecure})
 	if err != nil {
 		return nil, err
 	}
 	var probes []probeFunc
 	for _, m := range db.Members() {
-		probes = append(probes, newNodeProbe(d, m.Addr, a.Timeout))
+		probes = append(probes, newNodeProbe(d, m.Addr, f.Timeout))
 	}
 	stop := p.startPolling(probes)
 	p.stopPolling = func() {
@@ -75,9 +75,9 @@ func newThrottle(bytesPerSecond int64) *Throttle {
 }
 
 // Close ends the polling of the nodes.
-func (p *Throttle) Close() {
-	if p.stopPolling != nil {
-		p.stopPolling()
+func (t *Throttle) Close() {
+	if t.stopPolling != nil {
+		t.stopPolling()
 	}
 }
 
@@ -110,19 +110,19 @@ func newNodeProbe(d *transport.Dialer, addr string, timeout time.Duration) probe
 
 // WaitAfterStep records a step of bulk work, and waits until the next step is due. n is the number of bytes that the step
 // transferred, and worked is its duration. Idle time earns no credit for a later burst.
-func (p *Throttle) WaitAfterStep(ctx context.Context, n int, worked time.Duration) error {
-	p.mu.Lock()
+func (t *Throttle) WaitAfterStep(ctx context.Context, n int, worked time.Duration) error {
+	t.mu.Lock()
 	share := 1.0
-	for _, s := range p.dutyCycles {
+	for _, s := range t.dutyCycles {
 		share = min(share, s)
 	}
 	now := time.Now()
-	if p.nextStepAt.Before(now) {
-		p.nextStepAt = now
+	if t.nextStepAt.Before(now) {
+		t.nextStepAt = now
 	}
-	wait := p.nextStepAt.Sub(now) + min(time.Duration(float64(worked)*(1/share-1)), maxPause)
-	p.nextStepAt = p.nextStepAt.Add(time.Duration(float64(n) * p.nanosPerByte))
-	p.mu.Unlock()
+	wait := t.nextStepAt.Sub(now) + min(time.Duration(float64(worked)*(1/share-1)), maxPause)
+	t.nextStepAt = t.nextStepAt.Add(time.Duration(float64(n) * t.nanosPerByte))
+	t.mu.Unlock()
 	return Sleep(ctx, wait)
 }
 
@@ -141,7 +141,7 @@ type Stepper struct {
 }
 
 // NewStepper returns a Stepper whose first step starts now.
-func (p *Throttle) NewStepper() *Stepper { return &Stepper{throttle: p, startedAt: time.Now()} }
+func (t *Throttle) NewStepper() *Stepper { return &Stepper{throttle: t, startedAt: time.Now()} }
 
 // Add counts transferred bytes, and calls EndStep if they complete a step.
 func (s *Stepper) Add(ctx context.Context, bytes int) error {

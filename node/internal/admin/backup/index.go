@@ -36,15 +36,15 @@ func bodyChecksum(body []byte) uint64 { return crc64.Checksum(body, crc64Table) 
 const expiryToleranceSec = 2
 
 // equals reports whether the record has the contents and the expiry of e.
-func (h *liveRecord) equals(e *recordEntry) bool {
-	late := int64(h.expiry) - int64(e.Expiry)
-	return h.generation != 0 && !h.corrupt && h.checksum == bodyChecksum(e.Body) && max(late, -late) <= expiryToleranceSec
+func (r *liveRecord) equals(e *recordEntry) bool {
+	late := int64(r.expiry) - int64(e.Expiry)
+	return r.generation != 0 && !r.corrupt && r.checksum == bodyChecksum(e.Body) && max(late, -late) <= expiryToleranceSec
 }
 
 // newerThan reports whether the record was first written after stamp. If an earlier restore gave the record a
 // new stamp, its original write time is compared.
-func (h *liveRecord) newerThan(stamp uint64) bool {
-	return uint64(hlc.Stamp(h.stamp).Original()) > stamp
+func (r *liveRecord) newerThan(stamp uint64) bool {
+	return uint64(hlc.Stamp(r.stamp).Original()) > stamp
 }
 
 // load fills the index with the cluster's records in partition pid, unless that partition is already loaded.

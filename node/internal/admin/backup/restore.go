@@ -28,25 +28,25 @@ type restoreCounts struct {
 	writeTimeLost  atomic.Int64 // the subset of written whose master could not keep the original write time
 }
 
-func (t *restoreCounts) processedRecords() int64 {
-	return t.written.Load() + t.alreadyPresent.Load() + t.newerKept.Load() + t.expired.Load()
+func (c *restoreCounts) processedRecords() int64 {
+	return c.written.Load() + c.alreadyPresent.Load() + c.newerKept.Load() + c.expired.Load()
 }
 
 // String returns the summary that restore prints.
-func (t *restoreCounts) String() string {
-	newer := t.newerKept.Load() + t.deletesSkipped.Load()
+func (c *restoreCounts) String() string {
+	newer := c.newerKept.Load() + c.deletesSkipped.Load()
 	text := fmt.Sprintf("%d records written, %d already present, %d newer ones kept, %d had expired",
-		t.written.Load(), t.alreadyPresent.Load(), newer, t.expired.Load())
-	if n := t.deleted.Load(); n > 0 {
+		c.written.Load(), c.alreadyPresent.Load(), newer, c.expired.Load())
+	if n := c.deleted.Load(); n > 0 {
 		text += fmt.Sprintf(", %d deleted", n)
 	}
-	if n := t.corruptKept.Load(); n > 0 {
+	if n := c.corruptKept.Load(); n > 0 {
 		text += fmt.Sprintf("; %d of those kept are corrupt on all nodes", n)
 	}
 	if newer > 0 {
 		text += "; --replace overwrites newer records"
 	}
-	if n := t.writeTimeLost.Load(); n > 0 {
+	if n := c.writeTimeLost.Load(); n > 0 {
 		text += fmt.Sprintf("; nodes of an older release stored %d with the current time as their write time, so restoring a later backup needs --replace", n)
 	}
 	return text

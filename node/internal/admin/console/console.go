@@ -68,65 +68,65 @@ func New(n *server.Node) http.Handler {
 }
 
 // ServeHTTP implements http.Handler.
-func (p *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) { p.mux.ServeHTTP(w, r) }
+func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) { h.mux.ServeHTTP(w, r) }
 
 // Close ends the connections to the other nodes.
-func (p *Handler) Close() error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.closed = true
-	return p.closePollerLocked()
+func (h *Handler) Close() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.closed = true
+	return h.closePollerLocked()
 }
 
-func (p *Handler) closePollerLocked() error {
-	if p.poller == nil {
+func (h *Handler) closePollerLocked() error {
+	if h.poller == nil {
 		return nil
 	}
-	p.idleTimer.Stop()
-	err := p.poller.Close()
-	p.poller, p.recentRounds, p.cachedJSON = nil, nil, nil
+	h.idleTimer.Stop()
+	err := h.poller.Close()
+	h.poller, h.recentRounds, h.cachedJSON = nil, nil, nil
 	return err
 }
 
 // closeIfIdle closes the connections if no request has arrived for idleTimeout.
-func (p *Handler) closeIfIdle() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.recentRounds) > 0 && time.Since(p.recentRounds[len(p.recentRounds)-1].At) < idleTimeout {
+func (h *Handler) closeIfIdle() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if len(h.recentRounds) > 0 && time.Since(h.recentRounds[len(h.recentRounds)-1].At) < idleTimeout {
 		return // a request arrived after the timer expired
 	}
-	_ = p.closePollerLocked() // no request is in flight
+	_ = h.closePollerLocked() // no request is in flight
 }
 
 // clusterDocument returns the cluster's state as JSON. It polls all nodes, unless the last round is recent.
-func (p *Handler) clusterDocument(ctx context.Context) ([]byte, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.closed {
+func (h *Handler) clusterDocument(ctx context.Context) ([]byte, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.closed {
 		return nil, http.ErrServerClosed
 	}
-	if p.poller == nil {
-		d, err := p.node.Dialer()
+	if h.poller == nil {
+		d, err := h.node.Dialer()
 		if err != nil {
 			return nil, err
 		}
-		p.poller = poll.New(d, p.node.Addr(), 0)
-		p.idleTimer = time.AfterFunc(idleTimeout, p.closeIfIdle)
+		h.poller = poll.New(d, h.node.Addr(), 0)
+		h.idleTimer = time.AfterFunc(idleTimeout, h.closeIfIdle)
 	}
-	if n := len(p.recentRounds); n > 0 && time.Since(p.recentRounds[n-1].At) < cacheTTL {
-		return p.cachedJSON, nil
+	if n := len(h.recentRounds); n > 0 && time.Since(h.recentRounds[n-1].At) < cacheTTL {
+		return h.cachedJSON, nil
 	}
-	now := p.poller.PollAll(context.WithoutCancel(ctx)) // other requests wait for this round too
-	p.recentRounds = append(p.recentRounds, now)
-	for len(p.recentRounds) > 2 && now.At.Sub(p.recentRounds[1].At) >= rateWindow {
-		p.recentRounds = p.recentRounds[1:]
+	now := h.poller.PollAll(context.WithoutCancel(ctx)) // other requests wait for this round too
+	h.recentRounds = append(h.recentRounds, now)
+	for len(h.recentRounds) > 2 && now.At.Sub(h.recentRounds[1].At) >= rateWindow {
+		h.recentRounds = h.recentRounds[1:]
 	}
-	p.idleTimer.Reset(idleTimeout)
+	h.idleTimer.Reset(idleTimeout)
 	var before health.PollRound
-	if len(p.recentRounds) > 1 {
-		before = p.recentRounds[0]
+	if len(h.recentRounds) > 1 {
+		before = h.recentRounds[0]
 	}
 	var err error
-	p.cachedJSON, err = json.Marshal(health.Diagnose(before, now))
-	return p.cachedJSON, err
+	h.cachedJSON, err = json.Marshal(health.Diagnose(before, now))
+	return h.cachedJSON, err
 }

@@ -67,33 +67,33 @@ func addTargetFlags(f *pflag.FlagSet) *targetFlags {
 }
 
 // parseKey parses the argument KEY.
-func (p *targetFlags) parseKey(arg string) (client.Key, error) {
+func (t *targetFlags) parseKey(arg string) (client.Key, error) {
 	if digits, ok := strings.CutPrefix(arg, "digest:"); ok {
-		k, err := digestKey(p.set, digits)
+		k, err := digestKey(t.set, digits)
 		return k, command.Usage(err)
 	}
 	v, err := parseValue(arg)
 	if err != nil {
 		return client.Key{}, command.Usage(err)
 	}
-	k, err := client.NewKey(p.set, v)
+	k, err := client.NewKey(t.set, v)
 	return k, command.Usage(err)
 }
 
 // withClientAndKey calls f with a client and the key in the first argument.
-func (p *targetFlags) withClientAndKey(ctx context.Context, c *command.Invocation, f func(*client.Client, client.Key) error) error {
-	k, err := p.parseKey(c.Args[0])
+func (t *targetFlags) withClientAndKey(ctx context.Context, c *command.Invocation, f func(*client.Client, client.Key) error) error {
+	k, err := t.parseKey(c.Args[0])
 	if err != nil {
 		return err
 	}
-	db, err := p.Client(ctx, p.namespace)
+	db, err := t.Client(ctx, t.namespace)
 	if err != nil {
 		return err
 	}
 	defer db.Close()
 	err = f(db, k)
 	if errors.Is(err, client.ErrNotFound) {
-		return command.TargetMissedf("there is no record %s in set %q of namespace %s", c.Args[0], p.set, p.namespace)
+		return command.TargetMissedf("there is no record %s in set %q of namespace %s", c.Args[0], t.set, t.namespace)
 	}
 	return err
 }
@@ -186,7 +186,7 @@ func scanCommand(f *pflag.FlagSet) command.RunFunc {
 
 // scan prints the records of the set, at most limit unless that is zero. It returns the records
 // that it skipped because no node can read them.
-func (p *targetFlags) scan(
+func (t *targetFlags) scan(
 	ctx context.Context, db *client.Client, out io.Writer, limit int, pace *adminclient.Throttle,
 ) (damaged []record.Digest, err error) {
 	seen := 0
@@ -196,7 +196,7 @@ func (p *targetFlags) scan(
 	}
 	for first := 0; first < cluster.Partitions && (limit == 0 || seen < limit); first += partitionsPerStep {
 		steps := pace.NewStepper()
-		err := db.Scan(ctx, p.set, func(r client.Record) error {
+		err := db.Scan(ctx, t.set, func(r client.Record) error {
 			seen++
 			if err := printRecord(out, &r); err != nil {
 				return err
@@ -215,7 +215,7 @@ func (p *targetFlags) scan(
 	}
 	again := damaged
 	damaged = nil
-	err = db.Scan(ctx, p.set, func(r client.Record) error { return printRecord(out, &r) },
+	err = db.Scan(ctx, t.set, func(r client.Record) error { return printRecord(out, &r) },
 		client.WithDigests(again), client.WithLimit(max(limit-seen, 0)), client.WithUnreadable(adminclient.RepairTimeout, note))
 	return damaged, err
 }

@@ -55,13 +55,13 @@ func startTools(t *testing.T) *tools {
 	return x
 }
 
-func (x *tools) run(args ...string) string {
-	x.Helper()
+func (tl *tools) run(args ...string) string {
+	tl.Helper()
 	var out, errs bytes.Buffer
 	p := command.Program{Name: "headroom-node", Subcommands: append(Commands(), backup.Commands()...)}
-	args = append(append([]string{"headroom-node"}, args...), "--addr", x.node.Addr(), "--insecure", "--timeout", "1m")
-	if code := p.Main(x.Context(), args, &out, &errs); code != 0 {
-		x.Fatalf("%.200q: exit code %d: %s", args, code, errs.String())
+	args = append(append([]string{"headroom-node"}, args...), "--addr", tl.node.Addr(), "--insecure", "--timeout", "1m")
+	if code := p.Main(tl.Context(), args, &out, &errs); code != 0 {
+		tl.Fatalf("%.200q: exit code %d: %s", args, code, errs.String())
 	}
 	return out.String()
 }
@@ -76,14 +76,14 @@ func file(t *testing.T, text string) string {
 }
 
 // contents returns the stored bytes of all records.
-func (x *tools) contents() map[record.Digest]string {
-	x.Helper()
+func (tl *tools) contents() map[record.Digest]string {
+	tl.Helper()
 	all := map[record.Digest]string{}
-	if err := x.own.Scan(x.Context(), "", func(r client.Record) error {
+	if err := tl.own.Scan(tl.Context(), "", func(r client.Record) error {
 		all[r.Digest] = fmt.Sprintf("%q %v %q", r.Set, r.Key, []byte(r.Bins))
 		return nil
 	}); err != nil {
-		x.Fatal(err)
+		tl.Fatal(err)
 	}
 	return all
 }

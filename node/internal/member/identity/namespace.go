@@ -38,10 +38,10 @@ func NewNamespace(name string, strong bool, source Source) *Namespace {
 
 // TrackVersion updates the oldest write time and the earliest expiry with a record version that is about to be stored.
 // It may be called from any goroutine.
-func (s *Namespace) TrackVersion(m *record.Meta) {
-	storeMinNonzero(&s.oldestWriteMS, max(m.Version.Written().Millis(), 1))
+func (ns *Namespace) TrackVersion(m *record.Meta) {
+	storeMinNonzero(&ns.oldestWriteMS, max(m.Version.Written().Millis(), 1))
 	if m.Expiry != 0 {
-		storeMinNonzero(&s.earliestExpiry, int64(m.Expiry))
+		storeMinNonzero(&ns.earliestExpiry, int64(m.Expiry))
 	}
 }
 
@@ -52,10 +52,10 @@ func storeMinNonzero(x *atomic.Int64, v int64) {
 	}
 }
 
-func (s *Namespace) currentOrigin() origin.Origin {
-	o := s.baseOrigin
-	o.Include(&origin.Origin{OldestWriteMS: s.oldestWriteMS.Load(), EarliestExpiry: uint32(s.earliestExpiry.Load())})
-	s.source.IncludeMarks(&o)
+func (ns *Namespace) currentOrigin() origin.Origin {
+	o := ns.baseOrigin
+	o.Include(&origin.Origin{OldestWriteMS: ns.oldestWriteMS.Load(), EarliestExpiry: uint32(ns.earliestExpiry.Load())})
+	ns.source.IncludeMarks(&o)
 	return o
 }
 

@@ -61,46 +61,46 @@ func NewClock(host Host, log *slog.Logger, tolerance time.Duration) *Clock {
 
 // Start begins to check the clock. storedMS is the time that the previous process stored, and nodes is the size of
 // the cluster when the node last ran. empty is true if the node holds no records.
-func (k *Clock) Start(storedMS int64, nodes int, empty bool) {
-	k.core.Start(wallclock.Config{StoredFloorMS: storedMS, LastClusterSize: nodes, StartsEmpty: empty, Tolerance: k.tolerance})
-	k.publishTimes()
+func (cl *Clock) Start(storedMS int64, nodes int, empty bool) {
+	cl.core.Start(wallclock.Config{StoredFloorMS: storedMS, LastClusterSize: nodes, StartsEmpty: empty, Tolerance: cl.tolerance})
+	cl.publishTimes()
 }
 
 // NowMS returns the node time at now, in milliseconds since the Unix epoch. It may be called from any
 // goroutine.
-func (k *Clock) NowMS(now cluster.Instant) int64 { return k.times.Load().NowMS(now) }
+func (cl *Clock) NowMS(now cluster.Instant) int64 { return cl.times.Load().NowMS(now) }
 
 // SafeMS returns the safe time: a time that has passed even if the clock is ahead, in milliseconds since the
 // Unix epoch. Code that removes data because of its age must measure that age against this time. SafeMS may
 // be called from any goroutine.
-func (k *Clock) SafeMS() int64 {
-	now := k.host.Now()
-	return k.times.Load().SafeMS(now)
+func (cl *Clock) SafeMS() int64 {
+	now := cl.host.Now()
+	return cl.times.Load().SafeMS(now)
 }
 
 // LatestMS returns the latest time that this node or a peer with an acceptable clock can have reached while they were in
 // contact, in milliseconds since the Unix epoch. It bounds the stamps of the writes that a failed peer did not replicate.
-func (k *Clock) LatestMS(now cluster.Instant) int64 {
-	ms := k.NowMS(now)
-	return min(max(k.checkedLatestMS, ms+k.peerLeadMS), ms+k.tolerance.Milliseconds())
+func (cl *Clock) LatestMS(now cluster.Instant) int64 {
+	ms := cl.NowMS(now)
+	return min(max(cl.checkedLatestMS, ms+cl.peerLeadMS), ms+cl.tolerance.Milliseconds())
 }
 
 // State returns the state of the node's clock. It may be called from any goroutine.
-func (k *Clock) State() wallclock.State {
-	if s := k.publishedState.Load(); s != nil {
+func (cl *Clock) State() wallclock.State {
+	if s := cl.publishedState.Load(); s != nil {
 		return *s
 	}
 	return wallclock.State{}
 }
 
 // publishTimes makes a change of the core's times visible to other goroutines.
-func (k *Clock) publishTimes() { k.times.Store(new(k.core.Times)) }
+func (cl *Clock) publishTimes() { cl.times.Store(new(cl.core.Times)) }
 
 // NoteStamp uses the timestamp of a record that another node wrote as evidence that this node's time is correct. It
 // reads the clock only while the node time is unproven, and may be called from any goroutine.
-func (k *Clock) NoteStamp(stampMS int64) {
-	if t := k.times.Load(); !t.IsNodeTimeTrusted() && t.AgreesWithStamp(k.host.Now(), stampMS) {
-		k.corroboratedTimes.Store(t)
+func (cl *Clock) NoteStamp(stampMS int64) {
+	if t := cl.times.Load(); !t.IsNodeTimeTrusted() && t.AgreesWithStamp(cl.host.Now(), stampMS) {
+		cl.corroboratedTimes.Store(t)
 	}
 }
 
@@ -112,50 +112,50 @@ type processID struct {
 
 // Check compares the node's clock with those of the peers that hb knows, and returns the new state. isMember is
 // true if the node has installed a view. The caller first acts on the state, and then calls Publish.
-func (k *Clock) Check(hb *heartbeat.Core, isMember bool) wallclock.State {
-	k.peers = k.peers[:0]
-	at, wall := k.host.Clocks()
-	k.checkedLatestMS, k.peerLeadMS = k.LatestMS(at), 0
+func (cl *Clock) Check(hb *heartbeat.Core, isMember bool) wallclock.State {
+	cl.peers = cl.peers[:0]
+	at, wall := cl.host.Clocks()
+	cl.checkedLatestMS, cl.peerLeadMS = cl.LatestMS(at), 0
 	hb.EachPeerClock(at, func(m cluster.Member, p wallclock.Peer) {
-		if zeroMS, ok := k.legacyClockOffsetsMS[processID{m.Node, m.Inc}]; ok && p.Status == wire.ClockUnknown {
+		if zeroMS, ok := cl.legacyClockOffsetsMS[processID{m.Node, m.Inc}]; ok && p.Status == wire.ClockUnknown {
 			ms := zeroMS + time.Duration(at).Milliseconds()
 			p.Clock = wire.Clock{Status: wire.ClockConfirmed, NodeMS: ms, MachineMS: ms}
 		}
-		if k.core.AgreesWithStamp(at, p.NodeMS) {
-			k.peerLeadMS = max(k.peerLeadMS, p.NodeMS-k.NowMS(at))
+		if cl.core.AgreesWithStamp(at, p.NodeMS) {
+			cl.peerLeadMS = max(cl.peerLeadMS, p.NodeMS-cl.NowMS(at))
 		}
-		k.peers = append(k.peers, p)
+		cl.peers = append(cl.peers, p)
 	})
-	if t := k.corroboratedTimes.Swap(nil); t != nil {
-		k.core.NoteAgreement(t)
+	if t := cl.corroboratedTimes.Swap(nil); t != nil {
+		cl.core.NoteAgreement(t)
 	}
-	k.core.Check(at, wallclock.Input{MachineMS: wall / 1e6, HasCommittedView: isMember, Peers: k.peers})
-	k.publishTimes()
-	return k.core.State()
+	cl.core.Check(at, wallclock.Input{MachineMS: wall / 1e6, HasCommittedView: isMember, Peers: cl.peers})
+	cl.publishTimes()
+	return cl.core.State()
 }
 
 // Publish publishes the result of Check to other goroutines, and returns the clock for this node's
 // heartbeats.
-func (k *Clock) Publish(now cluster.Instant, state *wallclock.State) wire.Clock {
-	k.publishedState.Store(state)
-	return k.core.Report(now)
+func (cl *Clock) Publish(now cluster.Instant, state *wallclock.State) wire.Clock {
+	cl.publishedState.Store(state)
+	return cl.core.Report(now)
 }
 
 // LogChange logs the differences between two states.
-func (k *Clock) LogChange(before, state *wallclock.State) {
+func (cl *Clock) LogChange(before, state *wallclock.State) {
 	switch why := DescribeClockProblem(state); {
 	case state.Verdict == before.Verdict:
 	case why != "":
-		k.log.Error("out of service because of the clock", "why", why)
+		cl.log.Error("out of service because of the clock", "why", why)
 	case DescribeClockProblem(before) != "":
-		k.log.Info("the clock is accepted", "clock", state.Verdict.String())
+		cl.log.Info("the clock is accepted", "clock", state.Verdict.String())
 	}
 	if state.IgnoredStep != 0 && before.IgnoredStep == 0 {
-		k.log.Warn("the wall clock jumped; the node ignores the jump until the other machines' clocks agree or it has lasted",
+		cl.log.Warn("the wall clock jumped; the node ignores the jump until the other machines' clocks agree or it has lasted",
 			"jump", state.IgnoredStep, "for", wallclock.ProbationPeriod)
 	}
 	if before.IgnoredStep != 0 && state.IgnoredStep == 0 {
-		k.log.Info("the node's time agrees with the wall clock again")
+		cl.log.Info("the node's time agrees with the wall clock again")
 	}
 }
 
@@ -163,22 +163,22 @@ func (k *Clock) LogChange(before, state *wallclock.State) {
 // clock in their heartbeats, but some put a timestamp into their reports. AllowsFirstView returns false if this node's
 // timestamp is ahead of most of those by more than the tolerance. A timestamp can be ahead of its own node's clock,
 // so AllowsFirstView ignores one that is ahead of this node's by more than the tolerance.
-func (k *Clock) AllowsFirstView(m *viewplan.Cluster, self cluster.NodeID) bool {
-	tolerance := k.tolerance.Milliseconds()
+func (cl *Clock) AllowsFirstView(m *viewplan.Cluster, self cluster.NodeID) bool {
+	tolerance := cl.tolerance.Milliseconds()
 	own := m.Members[m.View.Index(self)].MinNextStampMS
-	k.legacyClockOffsetsMS = map[processID]int64{}
+	cl.legacyClockOffsetsMS = map[processID]int64{}
 	behind := 0
 	for i, o := range m.View.Members {
 		c := &m.Members[i]
 		if c.Absences != nil || !c.HasCommittedView || own == 0 || c.MinNextStampMS == 0 || c.MinNextStampMS-own > tolerance {
 			continue
 		}
-		k.legacyClockOffsetsMS[processID{o.Node, o.Inc}] = k.core.NowMS(0) + c.MinNextStampMS - own
+		cl.legacyClockOffsetsMS[processID{o.Node, o.Inc}] = cl.core.NowMS(0) + c.MinNextStampMS - own
 		if own-c.MinNextStampMS > tolerance {
 			behind++
 		}
 	}
-	return 2*behind <= len(k.legacyClockOffsetsMS)
+	return 2*behind <= len(cl.legacyClockOffsetsMS)
 }
 
 // DescribeClockProblem explains why a node with this clock is out of service. It is empty if the clock is

@@ -58,83 +58,83 @@ func New(cfg Config) *Exchange { return &Exchange{cfg: cfg} }
 
 // SetGateway sets the gateway address that this node reports to the other members, in an encoding
 // of the caller's choice. Zero means no gateway.
-func (x *Exchange) SetGateway(at uint64) { x.ownGatewayAddr.Store(at) }
+func (e *Exchange) SetGateway(at uint64) { e.ownGatewayAddr.Store(at) }
 
 // GatewayOf returns the value that another member passed to SetGateway, or zero.
-func (x *Exchange) GatewayOf(id cluster.NodeID) uint64 {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.gatewayAddrs[id]
+func (e *Exchange) GatewayOf(id cluster.NodeID) uint64 {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.gatewayAddrs[id]
 }
 
 // ReportOf returns the latest report of another member, or a zero Report.
-func (x *Exchange) ReportOf(id cluster.NodeID) Report {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.reports[id]
+func (e *Exchange) ReportOf(id cluster.NodeID) Report {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.reports[id]
 }
 
 // Send sends this node's report to the other members of v if that is due.
-func (x *Exchange) Send(now cluster.Instant, v *cluster.View, p *Report) {
-	sent := &x.lastSent
+func (e *Exchange) Send(now cluster.Instant, v *cluster.View, p *Report) {
+	sent := &e.lastSent
 	changed := p.View != sent.View || (p.Partitions == 0) != (sent.Partitions == 0) ||
 		p.Stopped != sent.Stopped || p.Stored != sent.Stored || p.flags() != sent.flags()
 
 	// A master that missed this notice would go on acknowledging writes, so it is repeated with every call.
 	changed = changed || p.Overdue != "" || sent.Overdue != ""
 	if *p != *sent {
-		x.resendDelay = minProgressInterval
+		e.resendDelay = minProgressInterval
 	}
-	if !changed && x.sentAt != 0 && now.Sub(x.sentAt) < x.resendDelay {
+	if !changed && e.sentAt != 0 && now.Sub(e.sentAt) < e.resendDelay {
 		return
 	}
-	x.resendDelay = min(2*x.resendDelay, maxProgressInterval)
+	e.resendDelay = min(2*e.resendDelay, maxProgressInterval)
 	*sent = *p
-	x.sentAt = now
+	e.sentAt = now
 	for i := range v.Members {
 		to := v.Members[i].Node
-		h := wire.Header{Kind: wire.KindProgress, Flags: p.flags(), ID: x.ownGatewayAddr.Load()}
+		h := wire.Header{Kind: wire.KindProgress, Flags: p.flags(), ID: e.ownGatewayAddr.Load()}
 		var msg framing.Message = &p.Progress
-		if p.Overdue != "" && x.ReportOf(to).readsOverdue {
+		if p.Overdue != "" && e.ReportOf(to).readsOverdue {
 			msg = &wire.ProgressWithOverdue{Progress: p.Progress, Overdue: p.Overdue}
 		}
-		if to != x.cfg.Self && !x.cfg.Sender.Send(to, framing.Control, h, msg) {
-			x.resendDelay = minProgressInterval
+		if to != e.cfg.Self && !e.cfg.Sender.Send(to, framing.Control, h, msg) {
+			e.resendDelay = minProgressInterval
 		}
 	}
 }
 
 // Receive records and returns another member's report.
-func (x *Exchange) Receive(now cluster.Instant, from cluster.NodeID, h wire.Header, payload []byte) (Report, error) {
+func (e *Exchange) Receive(now cluster.Instant, from cluster.NodeID, h wire.Header, payload []byte) (Report, error) {
 	var m wire.ProgressWithOverdue
 	if err := m.Parse(payload); err != nil {
 		return Report{}, err
 	}
 	p := Report{Progress: m.Progress, Overdue: m.Overdue, receivedAt: now}
 	p.setFlags(h.Flags)
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	changed := x.reports[from].Stopped != p.Stopped || x.reports[from].Overdue != p.Overdue
-	if x.reports == nil || len(x.reports) > 2*cluster.MaxMembers {
-		x.reports = map[cluster.NodeID]Report{}
-		x.gatewayAddrs = map[cluster.NodeID]uint64{}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	changed := e.reports[from].Stopped != p.Stopped || e.reports[from].Overdue != p.Overdue
+	if e.reports == nil || len(e.reports) > 2*cluster.MaxMembers {
+		e.reports = map[cluster.NodeID]Report{}
+		e.gatewayAddrs = map[cluster.NodeID]uint64{}
 	}
-	x.reports[from] = p
-	x.gatewayAddrs[from] = h.ID
+	e.reports[from] = p
+	e.gatewayAddrs[from] = h.ID
 	if changed {
-		x.cfg.OnStopWrites(x.reports)
+		e.cfg.OnStopWrites(e.reports)
 	}
 	return p, nil
 }
 
 // ViewChanged calls Config.OnStopWrites if any member rejects writes or is overdue, because a new View may change which
 // namespace each number in its report refers to.
-func (x *Exchange) ViewChanged() {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, p := range x.reports {
+func (e *Exchange) ViewChanged() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, p := range e.reports {
 		if p.Stopped != 0 || p.Overdue != "" {
-			x.cfg.OnStopWrites(x.reports)
+			e.cfg.OnStopWrites(e.reports)
 			return
 		}
 	}
@@ -142,19 +142,19 @@ func (x *Exchange) ViewChanged() {
 
 // Sum adds the reports of the other members of v to this node's own. silent is a member that has not
 // reported under that View yet, or zero.
-func (x *Exchange) Sum(v *cluster.View, own Report) (sum Report, silent cluster.NodeID) {
+func (e *Exchange) Sum(v *cluster.View, own Report) (sum Report, silent cluster.NodeID) {
 	sum = own
 	if sum.View != v.Key {
-		return sum, x.cfg.Self
+		return sum, e.cfg.Self
 	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	for i := range v.Members {
 		m := v.Members[i].Node
-		if m == x.cfg.Self {
+		if m == e.cfg.Self {
 			continue
 		}
-		p := x.reports[m]
+		p := e.reports[m]
 		if p.View != v.Key {
 			silent = m
 			continue
@@ -170,23 +170,23 @@ func (x *Exchange) Sum(v *cluster.View, own Report) (sum Report, silent cluster.
 }
 
 // XDRDeliveredUntilMS returns the wall time before which all members have delivered their changes to XDR clusters.
-func (x *Exchange) XDRDeliveredUntilMS() int64 { return x.xdrDeliveredUntilMS.Load() }
+func (e *Exchange) XDRDeliveredUntilMS() int64 { return e.xdrDeliveredUntilMS.Load() }
 
 // NoteCaughtUp records that this node is caught up in v, and advances XDRDeliveredUntilMS if all other members
 // are. wallMS is the node time at now.
-func (x *Exchange) NoteCaughtUp(now cluster.Instant, wallMS int64, v *cluster.View) {
+func (e *Exchange) NoteCaughtUp(now cluster.Instant, wallMS int64, v *cluster.View) {
 	oldest := now
-	x.mu.Lock()
-	defer x.mu.Unlock()
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	for _, m := range v.Members {
-		if m.Node == x.cfg.Self {
+		if m.Node == e.cfg.Self {
 			continue
 		}
-		p := x.reports[m.Node]
+		p := e.reports[m.Node]
 		if !p.XDRCaughtUp || p.View != v.Key {
 			return
 		}
 		oldest = min(oldest, p.receivedAt)
 	}
-	x.xdrDeliveredUntilMS.Store(wallMS - (now.Sub(oldest) + minDeliveredAge).Milliseconds())
+	e.xdrDeliveredUntilMS.Store(wallMS - (now.Sub(oldest) + minDeliveredAge).Milliseconds())
 }

@@ -33,33 +33,33 @@ type Report struct {
 }
 
 // Done reports whether no migration runs or waits.
-func (p *Report) Done() bool { return p.Partitions == 0 && !p.FillsDelayed && !p.FillsDeclined }
+func (r *Report) Done() bool { return r.Partitions == 0 && !r.FillsDelayed && !r.FillsDeclined }
 
-func (p *Report) flags() (f uint8) {
+func (r *Report) flags() (f uint8) {
 	f = wire.FlagReadsOverdue
-	if p.FillsDelayed {
+	if r.FillsDelayed {
 		f |= wire.FlagFillsDelayed
 	}
-	if p.FillsDeclined {
+	if r.FillsDeclined {
 		f |= wire.FlagFillsDeclined
 	}
-	if p.Partitions > 0 && !p.Migrating {
+	if r.Partitions > 0 && !r.Migrating {
 		f |= wire.FlagOnlyWaiting
 	}
-	if p.XDRCaughtUp {
+	if r.XDRCaughtUp {
 		f |= wire.FlagCaughtUp
 	}
-	if p.HasCorrupt {
+	if r.HasCorrupt {
 		f |= wire.FlagHasCorrupt
 	}
 	return f
 }
 
-func (p *Report) setFlags(f uint8) {
-	p.FillsDelayed = f&wire.FlagFillsDelayed != 0
-	p.FillsDeclined = f&wire.FlagFillsDeclined != 0
-	p.readsOverdue = f&wire.FlagReadsOverdue != 0
-	p.XDRCaughtUp = f&wire.FlagCaughtUp != 0
-	p.HasCorrupt = f&wire.FlagHasCorrupt != 0
-	p.Migrating = p.Partitions > 0 && f&wire.FlagOnlyWaiting == 0
+func (r *Report) setFlags(f uint8) {
+	r.FillsDelayed = f&wire.FlagFillsDelayed != 0
+	r.FillsDeclined = f&wire.FlagFillsDeclined != 0
+	r.readsOverdue = f&wire.FlagReadsOverdue != 0
+	r.XDRCaughtUp = f&wire.FlagCaughtUp != 0
+	r.HasCorrupt = f&wire.FlagHasCorrupt != 0
+	r.Migrating = r.Partitions > 0 && f&wire.FlagOnlyWaiting == 0
 }

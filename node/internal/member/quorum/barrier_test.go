@@ -18,10 +18,10 @@ type queryRecorder struct {
 	ids []uint64
 }
 
-func (h *queryRecorder) Now() cluster.Instant { return h.now }
+func (r *queryRecorder) Now() cluster.Instant { return r.now }
 
-func (h *queryRecorder) Send(to cluster.NodeID, _ framing.TrafficClass, head wire.Header, _ framing.Message) bool {
-	h.to, h.ids = append(h.to, to), append(h.ids, head.ID>>8)
+func (r *queryRecorder) Send(to cluster.NodeID, _ framing.TrafficClass, head wire.Header, _ framing.Message) bool {
+	r.to, r.ids = append(r.to, to), append(r.ids, head.ID>>8)
 	return true
 }
 

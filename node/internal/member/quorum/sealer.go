@@ -32,27 +32,27 @@ func NewSealer(self cluster.NodeID, host Host, frozen func() bool) *Sealer {
 }
 
 // Add adds a strong-consistency namespace.
-func (x *Sealer) Add(v *Votes) { x.namespaces = append(x.namespaces, v) }
+func (s *Sealer) Add(v *Votes) { s.namespaces = append(s.namespaces, v) }
 
 // Begin starts to open a View that was just committed.
-func (x *Sealer) Begin(k cluster.ViewKey) {
+func (s *Sealer) Begin(k cluster.ViewKey) {
 	var others []cluster.NodeID
-	for _, v := range x.namespacesToOpen() {
+	for _, v := range s.namespacesToOpen() {
 		for _, o := range v.currentPlan.View.Members {
-			if o.Node != x.self && !slices.Contains(others, o.Node) {
+			if o.Node != s.self && !slices.Contains(others, o.Node) {
 				others = append(others, o.Node)
 			}
 		}
 	}
-	x.core.Begin(k, others)
-	if len(x.namespacesToOpen()) > 0 {
-		x.startStoringVotes(wire.SealCommitted)
+	s.core.Begin(k, others)
+	if len(s.namespacesToOpen()) > 0 {
+		s.startStoringVotes(wire.SealCommitted)
 	}
 }
 
 // namespacesToOpen returns the strong-consistency namespaces that the current View may serve.
-func (x *Sealer) namespacesToOpen() (list []*Votes) {
-	for _, v := range x.namespaces {
+func (s *Sealer) namespacesToOpen() (list []*Votes) {
+	for _, v := range s.namespaces {
 		if v.currentPlan != nil && v.currentPlan.RosterDecision.MayServe {
 			list = append(list, v)
 		}
@@ -62,19 +62,19 @@ func (x *Sealer) namespacesToOpen() (list []*Votes) {
 
 // startStoringVotes starts to write the votes files in the background. When they are written,
 // CheckStored advances this node to the given stage.
-func (x *Sealer) startStoringVotes(stage wire.SealStage) {
-	list := x.namespacesToOpen()
-	if x.awaitWrite != nil {
-		x.awaitWrite() // the previous write uses the same files
+func (s *Sealer) startStoringVotes(stage wire.SealStage) {
+	list := s.namespacesToOpen()
+	if s.awaitWrite != nil {
+		s.awaitWrite() // the previous write uses the same files
 	}
 	files := make([][]byte, len(list))
 	stored := make(chan bool, 1)
 	for i, v := range list {
 		files[i] = v.encode()
 	}
-	x.stageBeingStored = stage
-	x.writeResult = stored
-	x.awaitWrite = x.host.RunInBackground(func() {
+	s.stageBeingStored = stage
+	s.writeResult = stored
+	s.awaitWrite = s.host.RunInBackground(func() {
 		ok := true
 		for i, v := range list {
 			if err := v.store(files[i]); err != nil {
@@ -84,78 +84,78 @@ func (x *Sealer) startStoringVotes(stage wire.SealStage) {
 			}
 		}
 		stored <- ok
-		x.host.Post(func(cluster.Instant) {}) // triggers a control plane iteration; if the queue is full, one follows anyway
+		s.host.Post(func(cluster.Instant) {}) // triggers a control plane iteration; if the queue is full, one follows anyway
 	})
 }
 
 // CheckStored advances the sealing if the background write has finished. If the write failed, the
 // View stays closed, and the next View tries again.
-func (x *Sealer) CheckStored() {
-	if x.awaitWrite == nil {
+func (s *Sealer) CheckStored() {
+	if s.awaitWrite == nil {
 		return
 	}
 	select {
-	case ok := <-x.writeResult:
-		x.awaitWrite = nil
+	case ok := <-s.writeResult:
+		s.awaitWrite = nil
 		if !ok {
-			x.core.Abort()
+			s.core.Abort()
 			return
 		}
-		x.send(x.core.NoteStageStored(x.host.Now(), x.stageBeingStored))
-		x.advanceStage()
+		s.send(s.core.NoteStageStored(s.host.Now(), s.stageBeingStored))
+		s.advanceStage()
 	default:
 	}
 }
 
-func (x *Sealer) send(sends []seal.Send) {
+func (s *Sealer) send(sends []seal.Send) {
 	for i := range sends {
-		x.host.Send(sends[i].To, framing.Control, wire.Header{Kind: wire.KindSeal}, &sends[i].Msg)
+		s.host.Send(sends[i].To, framing.Control, wire.Header{Kind: wire.KindSeal}, &sends[i].Msg)
 	}
 }
 
 // advanceStage stores the next stage, or opens the View, if all members have reached this node's stage.
-func (x *Sealer) advanceStage() {
-	if x.awaitWrite != nil || x.isFrozen() {
+func (s *Sealer) advanceStage() {
+	if s.awaitWrite != nil || s.isFrozen() {
 		return
 	}
-	switch x.core.NextAction() {
+	switch s.core.NextAction() {
 	case seal.StoreSealed:
-		for _, v := range x.namespacesToOpen() {
+		for _, v := range s.namespacesToOpen() {
 			v.cfg.Namespace.Seal()
-			v.voterState.Seal(x.core.View())
+			v.voterState.Seal(s.core.View())
 		}
-		x.startStoringVotes(wire.SealSealed)
+		s.startStoringVotes(wire.SealSealed)
 	case seal.Open:
-		for _, v := range x.namespacesToOpen() {
+		for _, v := range s.namespacesToOpen() {
 			v.open()
 		}
 	}
 }
 
 // Poll polls the members that are behind, and returns when to do so next.
-func (x *Sealer) Poll(now cluster.Instant) cluster.Instant {
-	if now >= x.core.Deadline() {
-		x.send(x.core.Poll(x.host.Now()))
+func (s *Sealer) Poll(now cluster.Instant) cluster.Instant {
+	if now >= s.core.Deadline() {
+		s.send(s.core.Poll(s.host.Now()))
 	}
-	return x.core.Deadline()
+	return s.core.Deadline()
 }
 
 // Receive handles another member's report of the sealing stage that it has reached.
-func (x *Sealer) Receive(from cluster.NodeID, m wire.Seal) {
-	x.send(x.core.Receive(from, m))
-	x.advanceStage()
+func (s *Sealer) Receive(from cluster.NodeID, m wire.Seal) {
+	s.send(s.core.Receive(from, m))
+	s.advanceStage()
 }
 
 // Close stops the strong-consistency namespaces from serving, because this node is accepting a ballot. The node's
 // report must contain nothing that a crash could undo, so Close first waits for the votes that are being written.
 // Accepting the ballot has to wait for the same disk anyway.
-func (x *Sealer) Close() {
-	x.core.Abort()
-	if x.awaitWrite != nil {
-		x.awaitWrite()
-		x.awaitWrite = nil
+func (s *Sealer) Close() {
+	s.core.Abort()
+	if s.awaitWrite != nil {
+		s.awaitWrite()
+		s.awaitWrite = nil
 	}
-	for _, v := range x.namespaces {
+	for _, v := range s.namespaces {
 		v.close()
 	}
 }

@@ -62,10 +62,10 @@ func (v *Votes) publishSnapshot(open bool, why string) {
 }
 
 // predictNextReports predicts the members' reports in the next View, if self requests the roster change w.
-func (x *snapshot) predictNextReports(self cluster.NodeID, w *roster.ChangeRequest) []roster.Member {
-	list := x.members
-	if x.decision.MayServe {
-		list = x.decision.MembersAfterSeal(x.view, x.members)
+func (s *snapshot) predictNextReports(self cluster.NodeID, w *roster.ChangeRequest) []roster.Member {
+	list := s.members
+	if s.decision.MayServe {
+		list = s.decision.MembersAfterSeal(s.view, s.members)
 	}
 	out := make([]roster.Member, len(list))
 	for i, m := range list {
@@ -145,6 +145,6 @@ func (v *Votes) LostVote() bool {
 }
 
 // IsChanging reports whether the namespace is closed only until the current view change has finished.
-func (t *Status) IsChanging() bool {
-	return t.Reason == reasonSealing || t.Reason == reasonViewChanging
+func (s *Status) IsChanging() bool {
+	return s.Reason == reasonSealing || s.Reason == reasonViewChanging
 }

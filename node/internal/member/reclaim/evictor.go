@@ -240,17 +240,17 @@ type evictionSweep struct {
 	xdrDeliveries *xdr.Deliveries
 }
 
-func (w *evictionSweep) EntryCount(pid int) int64 {
-	st := w.e.cfg.Store.Partition(pid)
+func (s *evictionSweep) EntryCount(pid int) int64 {
+	st := s.e.cfg.Store.Partition(pid)
 	return st.Records + st.Tombstones
 }
 
-func (w *evictionSweep) FreeEvicted(pid int, deleting storage.Cutoffs) int {
-	removed, tombstoned := w.e.reaper.reapEvicted(pid, uint32(w.now.WallMS/1000), w.xdrDeliveries)
-	return removed + tombstoned + w.e.deleteEvicted(w.now, pid, deleting)
+func (s *evictionSweep) FreeEvicted(pid int, deleting storage.Cutoffs) int {
+	removed, tombstoned := s.e.reaper.reapEvicted(pid, uint32(s.now.WallMS/1000), s.xdrDeliveries)
+	return removed + tombstoned + s.e.deleteEvicted(s.now, pid, deleting)
 }
 
-func (w *evictionSweep) PendingDeletes() int { return int(w.e.pendingDeletes.Load()) }
+func (s *evictionSweep) PendingDeletes() int { return int(s.e.pendingDeletes.Load()) }
 
 // deleteEvicted deletes a partition's live records that the given cutoffs cover, if this node is the partition's
 // master. It returns the number of deletes that it has started.

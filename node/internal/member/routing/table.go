@@ -134,10 +134,10 @@ func (t *Table) BeginReplicaRead(pid int, viewTag uint64) (k ReadTicket, serves 
 }
 
 // RouteVersion returns the route from before the read.
-func (k ReadTicket) RouteVersion() uint64 { return k.routeBeforeRead }
+func (t ReadTicket) RouteVersion() uint64 { return t.routeBeforeRead }
 
 // Valid reports whether the route has not changed since the read began.
-func (k ReadTicket) Valid() bool { return k.routeEntry.Load() == k.routeBeforeRead }
+func (t ReadTicket) Valid() bool { return t.routeEntry.Load() == t.routeBeforeRead }
 
 // Prefetch loads the entries that a read of a record uses into the CPU caches.
 func (t *Table) Prefetch(d *record.Digest) {

@@ -27,33 +27,33 @@ type Namespaces struct {
 
 // Removed lists the namespaces that this node had before a restart and does not have now. own lists the
 // namespaces that it has now.
-func (k *Namespaces) Removed(own []string) []string {
-	return slices.DeleteFunc(slices.Clone(k.everConfigured), func(name string) bool { return slices.Contains(own, name) })
+func (n *Namespaces) Removed(own []string) []string {
+	return slices.DeleteFunc(slices.Clone(n.everConfigured), func(name string) bool { return slices.Contains(own, name) })
 }
 
 // ForgetRemoved forgets the namespaces of earlier processes.
-func (k *Namespaces) ForgetRemoved() { k.everConfigured = nil }
+func (n *Namespaces) ForgetRemoved() { n.everConfigured = nil }
 
 // Commit records the namespaces of a View, and stores them if they have changed. dir may be nil.
-func (k *Namespaces) Commit(dir disk.Dir, m *viewplan.Cluster, own []string) error {
-	k.NamesByNumber = m.NamesByNumber
-	k.everConfigured = slices.DeleteFunc(k.Removed(own), func(name string) bool { return m.Namespaces[name] == nil })
-	k.everConfigured = append(k.everConfigured, own...)
-	k.everConfigured = k.everConfigured[max(0, len(k.everConfigured)-partition.MaxNamespaces):]
-	k.AllMembersUpgraded = k.AllMembersUpgraded || !slices.ContainsFunc(m.Members, func(c viewplan.Member) bool { return c.OlderRelease })
-	b := (&partition.Settings{NamesByNumber: k.NamesByNumber, RemovedNamespaces: k.everConfigured}).Append(nil)
-	if dir == nil || !k.AllMembersUpgraded || string(b) == k.storedContents {
+func (n *Namespaces) Commit(dir disk.Dir, m *viewplan.Cluster, own []string) error {
+	n.NamesByNumber = m.NamesByNumber
+	n.everConfigured = slices.DeleteFunc(n.Removed(own), func(name string) bool { return m.Namespaces[name] == nil })
+	n.everConfigured = append(n.everConfigured, own...)
+	n.everConfigured = n.everConfigured[max(0, len(n.everConfigured)-partition.MaxNamespaces):]
+	n.AllMembersUpgraded = n.AllMembersUpgraded || !slices.ContainsFunc(m.Members, func(c viewplan.Member) bool { return c.OlderRelease })
+	b := (&partition.Settings{NamesByNumber: n.NamesByNumber, RemovedNamespaces: n.everConfigured}).Append(nil)
+	if dir == nil || !n.AllMembersUpgraded || string(b) == n.storedContents {
 		return nil
 	}
 	if err := Write(dir, namespacesFile, namespacesMagic, b); err != nil {
 		return err
 	}
-	k.storedContents = string(b)
+	n.storedContents = string(b)
 	return nil
 }
 
 // Load reads the file that Commit stored, if there is one. dir may be nil.
-func (k *Namespaces) Load(dir disk.Dir) error {
+func (n *Namespaces) Load(dir disk.Dir) error {
 	if dir == nil {
 		return nil
 	}
@@ -68,7 +68,7 @@ func (k *Namespaces) Load(dir disk.Dir) error {
 	if err != nil {
 		return err
 	}
-	*k = Namespaces{NamesByNumber: s.NamesByNumber, everConfigured: s.RemovedNamespaces,
+	*n = Namespaces{NamesByNumber: s.NamesByNumber, everConfigured: s.RemovedNamespaces,
 		AllMembersUpgraded: true, storedContents: string(b)}
 	return nil
 }

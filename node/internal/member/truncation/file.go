@@ -17,41 +17,41 @@ type fileState struct {
 	writeFailed   bool       // the last write failed
 }
 
-func (t *State) fileName() string { return t.cfg.Name + ".truncations" }
+func (s *State) fileName() string { return s.cfg.Name + ".truncations" }
 
-func (t *State) storeLocked(swept bool) error {
-	if t.cfg.Dir == nil {
+func (s *State) storeLocked(swept bool) error {
+	if s.cfg.Dir == nil {
 		return nil
 	}
-	err := disk.RewriteFile(t.cfg.Dir, t.fileName(), truncate.EncodeFile(t.marks.Load(), swept))
-	t.file.sweepComplete = swept
-	t.file.writeFailed = err != nil
+	err := disk.RewriteFile(s.cfg.Dir, s.fileName(), truncate.EncodeFile(s.marks.Load(), swept))
+	s.file.sweepComplete = swept
+	s.file.writeFailed = err != nil
 	return err
 }
 
 // storeSweepStatus records in the truncations file whether the sweep is complete. After an error the next call tries
 // again.
-func (t *State) storeSweepStatus() {
-	t.file.mu.Lock()
-	marks, swept := t.marks.Load(), !t.IsSweepPending() && !t.schedule.retirementDue.Load()
-	current := swept == t.file.sweepComplete && !t.file.writeFailed
-	t.file.mu.Unlock()
-	if t.cfg.Dir == nil || current || swept && t.cfg.Store.Flush() != nil {
+func (s *State) storeSweepStatus() {
+	s.file.mu.Lock()
+	marks, swept := s.marks.Load(), !s.IsSweepPending() && !s.schedule.retirementDue.Load()
+	current := swept == s.file.sweepComplete && !s.file.writeFailed
+	s.file.mu.Unlock()
+	if s.cfg.Dir == nil || current || swept && s.cfg.Store.Flush() != nil {
 		return
 	}
-	t.file.mu.Lock()
-	defer t.file.mu.Unlock()
-	if marks == t.marks.Load() {
-		_ = t.storeLocked(swept) // a failure is recorded in writeFailed
+	s.file.mu.Lock()
+	defer s.file.mu.Unlock()
+	if marks == s.marks.Load() {
+		_ = s.storeLocked(swept) // a failure is recorded in writeFailed
 	}
 }
 
 // Load restores the marks that the previous process stored.
-func (t *State) Load() error {
-	if t.cfg.Dir == nil {
+func (s *State) Load() error {
+	if s.cfg.Dir == nil {
 		return nil
 	}
-	b, err := disk.ReadFile(t.cfg.Dir, t.fileName(), truncate.MaxFileSize)
+	b, err := disk.ReadFile(s.cfg.Dir, s.fileName(), truncate.MaxFileSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -61,12 +61,12 @@ func (t *State) Load() error {
 	marks, swept, ok := truncate.DecodeFile(b)
 	if !ok {
 		return fmt.Errorf("%s is corrupt: restore the file, or remove it while other nodes are running, which then supply its contents",
-			t.fileName())
+			s.fileName())
 	}
-	t.marks.Store(marks)
-	t.file.sweepComplete = swept
+	s.marks.Store(marks)
+	s.file.sweepComplete = swept
 	if !swept {
-		t.schedule.requestAll()
+		s.schedule.requestAll()
 	}
 	return nil
 }

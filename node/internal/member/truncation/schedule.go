@@ -17,21 +17,21 @@ type sweepSchedule struct {
 	retirementDue atomic.Bool
 }
 
-func (w *sweepSchedule) Due(pid int) bool {
-	return w.requestCounts[pid].Load() != w.completedCounts[pid].Load()
+func (s *sweepSchedule) Due(pid int) bool {
+	return s.requestCounts[pid].Load() != s.completedCounts[pid].Load()
 }
 
-func (w *sweepSchedule) RequestCount(pid int) uint32 { return w.requestCounts[pid].Load() }
+func (s *sweepSchedule) RequestCount(pid int) uint32 { return s.requestCounts[pid].Load() }
 
-func (w *sweepSchedule) MarkSwept(pid int, requests uint32) { w.completedCounts[pid].Store(requests) }
+func (s *sweepSchedule) MarkSwept(pid int, requests uint32) { s.completedCounts[pid].Store(requests) }
 
-func (w *sweepSchedule) request(pid int) {
-	w.requestCounts[pid].Add(1)
-	w.retirementDue.Store(true)
+func (s *sweepSchedule) request(pid int) {
+	s.requestCounts[pid].Add(1)
+	s.retirementDue.Store(true)
 }
 
-func (w *sweepSchedule) requestAll() {
-	for pid := range w.requestCounts {
-		w.request(pid)
+func (s *sweepSchedule) requestAll() {
+	for pid := range s.requestCounts {
+		s.request(pid)
 	}
 }

@@ -55,54 +55,54 @@ func New(cfg Config) *State {
 }
 
 // Marks returns the marks in force, or nil.
-func (t *State) Marks() *truncate.Marks { return t.marks.Load() }
+func (s *State) Marks() *truncate.Marks { return s.marks.Load() }
 
 // Truncated reports whether a stored record counts as deleted by a truncation. It implements
 // txn.Truncations.
-func (t *State) Truncated(v record.Version, body []byte) bool {
-	return t.marks.Load().CoveringMark(v, body) != nil
+func (s *State) Truncated(v record.Version, body []byte) bool {
+	return s.marks.Load().CoveringMark(v, body) != nil
 }
 
 // NeedsBody implements txn.Truncations.
-func (t *State) NeedsBody(d *record.Digest) bool {
-	marks := t.marks.Load()
-	if marks == nil || !t.schedule.Due(d.Partition()) {
+func (s *State) NeedsBody(d *record.Digest) bool {
+	marks := s.marks.Load()
+	if marks == nil || !s.schedule.Due(d.Partition()) {
 		return false
 	}
-	m, ok := t.cfg.Store.Meta(d)
+	m, ok := s.cfg.Store.Meta(d)
 	return ok && !m.Tombstone && marks.MayCover(m.Version) && marks.CoveringMark(m.Version, nil) == nil
 }
 
 // Install puts the marks of a View in force, and stores them. They are in force even if that fails.
 // Only the control plane may call it.
-func (t *State) Install(marks *truncate.Marks) error {
-	old := t.marks.Load().List()
+func (s *State) Install(marks *truncate.Marks) error {
+	old := s.marks.Load().List()
 	if slices.Equal(old, marks.List()) {
 		return nil
 	}
-	t.file.mu.Lock()
-	defer t.file.mu.Unlock()
-	t.marks.Store(marks)
+	s.file.mu.Lock()
+	defer s.file.mu.Unlock()
+	s.marks.Store(marks)
 	if slices.ContainsFunc(marks.List(), func(m truncate.Mark) bool { return !slices.Contains(old, m) }) {
-		t.schedule.requestAll()
+		s.schedule.requestAll()
 	}
-	return t.storeLocked(!t.IsSweepPending() && t.file.sweepComplete)
+	return s.storeLocked(!s.IsSweepPending() && s.file.sweepComplete)
 }
 
 // RequestSweep makes the sweep visit a partition, because a truncated record was stored in it.
-func (t *State) RequestSweep(pid int) { t.schedule.request(pid) }
+func (s *State) RequestSweep(pid int) { s.schedule.request(pid) }
 
 // IsSweepPending reports whether this node may still store truncated records.
-func (t *State) IsSweepPending() bool { return t.CountUnswept(func(int) bool { return true }) > 0 }
+func (s *State) IsSweepPending() bool { return s.CountUnswept(func(int) bool { return true }) > 0 }
 
 // CountUnswept returns the number of partitions that still need a sweep. It considers only the partitions for which
 // counts returns true.
-func (t *State) CountUnswept(counts func(pid int) bool) (n int) {
-	if t.marks.Load() == nil {
+func (s *State) CountUnswept(counts func(pid int) bool) (n int) {
+	if s.marks.Load() == nil {
 		return 0
 	}
 	for pid := range cluster.Partitions {
-		if t.schedule.Due(pid) && counts(pid) {
+		if s.schedule.Due(pid) && counts(pid) {
 			n++
 		}
 	}
@@ -111,26 +111,26 @@ func (t *State) CountUnswept(counts func(pid int) bool) (n int) {
 
 // Sweep does a bounded part of the sweep, and may block on devices. It reports whether
 // more work is ready; otherwise call it again in about a second. Calls must not overlap.
-func (t *State) Sweep() (more bool) {
-	sweep := t.sweep
-	if t.marks.Load() == nil {
+func (s *State) Sweep() (more bool) {
+	sweep := s.sweep
+	if s.marks.Load() == nil {
 		sweep.Reset()
-		t.retireDictionaries()
+		s.retireDictionaries()
 		return false
 	}
 	if idle := sweep.Step(); !idle {
 		return true
 	}
-	t.retireDictionaries()
-	t.storeSweepStatus()
+	s.retireDictionaries()
+	s.storeSweepStatus()
 	return sweep.AwaitsDeletes()
 }
 
 // retireDictionaries makes the store replace its compression dictionaries after a sweep, because they may hold pieces
 // of truncated records. After an error the next call tries again.
-func (t *State) retireDictionaries() {
-	due := &t.schedule.retirementDue
-	if due.Swap(false) && (t.IsSweepPending() || t.cfg.Store.RetireDictionaries() != nil) {
+func (s *State) retireDictionaries() {
+	due := &s.schedule.retirementDue
+	if due.Swap(false) && (s.IsSweepPending() || s.cfg.Store.RetireDictionaries() != nil) {
 		due.Store(true)
 	}
 }

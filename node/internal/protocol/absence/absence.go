@@ -104,81 +104,81 @@ func New(self cluster.NodeID, limit time.Duration) Tracker {
 // Resume completes the state that was restored from an earlier process. That process ran until storedMS,
 // or until an unknown time if storedMS is zero. history lists the views that it committed, and last is
 // the newest of them.
-func (a *Tracker) Resume(now Time, storedMS int64, last *cluster.View, history []cluster.ViewKey) {
+func (t *Tracker) Resume(now Time, storedMS int64, last *cluster.View, history []cluster.ViewKey) {
 	if planted.Is(planted.AbsenceNotStored) {
 		storedMS = 0
-		a.AbandonCluster()
-		clear(a.leftViewAt)
-		clear(a.departedNodes)
+		t.AbandonCluster()
+		clear(t.leftViewAt)
+		clear(t.departedNodes)
 	}
 	// The file is written in the background, so it may lack the last view changes.
-	unstored := a.newAbsenceStart(cmp.Or(storedMS, now.NodeMS))
+	unstored := t.newAbsenceStart(cmp.Or(storedMS, now.NodeMS))
 	for _, k := range history {
-		if _, ok := a.leftViewAt[k]; !ok && k != last.Key {
-			a.leftViewAt[k] = unstored
+		if _, ok := t.leftViewAt[k]; !ok && k != last.Key {
+			t.leftViewAt[k] = unstored
 		}
 	}
-	for _, id := range a.lastMembers {
+	for _, id := range t.lastMembers {
 		if !hasNode(last.Members, id) {
-			a.departedNodes[id] = unstored
+			t.departedNodes[id] = unstored
 		}
 	}
-	a.lastView, a.lastMembers = last.Key, nodeIDs(last.Members)
-	a.tickedAt = now.Mono
-	for _, id := range a.lastMembers {
-		if p, ok := a.departedNodes[id]; ok && a.isTooOldToMerge(p.toReport(storedMS)) {
-			a.ages.recordReturn(id, last.Key)
+	t.lastView, t.lastMembers = last.Key, nodeIDs(last.Members)
+	t.tickedAt = now.Mono
+	for _, id := range t.lastMembers {
+		if p, ok := t.departedNodes[id]; ok && t.isTooOldToMerge(p.toReport(storedMS)) {
+			t.ages.recordReturn(id, last.Key)
 		}
-		delete(a.departedNodes, id)
-		a.release.lastSharedViews[id] = max(a.release.lastSharedViews[id], last.Key.Counter)
+		delete(t.departedNodes, id)
+		t.release.lastSharedViews[id] = max(t.release.lastSharedViews[id], last.Key.Counter)
 	}
-	if now.NodeMS-unstored.atMS > a.maxAbsence.Milliseconds() && len(a.lastMembers) > 1 && len(a.awaitedNodes) == 0 {
-		a.awaitedNodes, a.awaitedViewCounter = a.lastMembers, last.Key.Counter
+	if now.NodeMS-unstored.atMS > t.maxAbsence.Milliseconds() && len(t.lastMembers) > 1 && len(t.awaitedNodes) == 0 {
+		t.awaitedNodes, t.awaitedViewCounter = t.lastMembers, last.Key.Counter
 	}
 }
 
 // AbandonCluster resets the service time and this node's own absence, because the node leaves its cluster to join another one.
-func (a *Tracker) AbandonCluster() {
-	a.clusterServiceTime = 0
-	a.rejoinViewCounter = 0
-	a.awaitedNodes = nil
+func (t *Tracker) AbandonCluster() {
+	t.clusterServiceTime = 0
+	t.rejoinViewCounter = 0
+	t.awaitedNodes = nil
 }
 
 // AddToReport adds the absences to this node's report for a proposed view of members. r.History must be set already.
 // current is the view that this process has committed, or nil.
-func (a *Tracker) AddToReport(now Time, r *partition.MemberReport, current *cluster.View, members []cluster.Member) {
+func (t *Tracker) AddToReport(now Time, r *partition.MemberReport, current *cluster.View, members []cluster.Member) {
 	r.HistoryAgesSec = make([]uint32, len(r.History))
 	for i, k := range r.History {
-		if p, ok := a.leftViewAt[k]; ok {
-			r.HistoryAgesSec[i] = a.reportAbsenceStart(now, p).EffectiveSeconds()
+		if p, ok := t.leftViewAt[k]; ok {
+			r.HistoryAgesSec[i] = t.reportAbsenceStart(now, p).EffectiveSeconds()
 		}
 	}
 	if r.Settings == nil {
 		return
 	}
-	x := &partition.Absences{ServiceTimeMS: uint64(a.clusterServiceTime.Milliseconds()), ReturnedInView: a.rejoinViewCounter}
-	if a.rejoinViewCounter != 0 {
-		x.UnmergedSince = a.reportAbsenceStart(now, a.unmergedAbsence)
+	x := &partition.Absences{ServiceTimeMS: uint64(t.clusterServiceTime.Milliseconds()), ReturnedInView: t.rejoinViewCounter}
+	if t.rejoinViewCounter != 0 {
+		x.UnmergedSince = t.reportAbsenceStart(now, t.unmergedAbsence)
 	}
-	for _, id := range a.lastMembers {
+	for _, id := range t.lastMembers {
 		if !hasNode(members, id) {
-			x.Departed = append(x.Departed, partition.Departure{Node: id, AbsenceStart: a.newAbsenceStart(now.NodeMS).toReport(now.NodeMS)})
+			x.Departed = append(x.Departed, partition.Departure{Node: id, AbsenceStart: t.newAbsenceStart(now.NodeMS).toReport(now.NodeMS)})
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(a.departedNodes)) {
-		x.Departed = append(x.Departed, partition.Departure{Node: id, AbsenceStart: a.reportAbsenceStart(now, a.departedNodes[id])})
+	for _, id := range slices.Sorted(maps.Keys(t.departedNodes)) {
+		x.Departed = append(x.Departed, partition.Departure{Node: id, AbsenceStart: t.reportAbsenceStart(now, t.departedNodes[id])})
 	}
 	x.Trim()
 	r.Settings.Absences = x
-	r.Settings.DataAge = a.reportDataAge(now, r.History, current, members)
-	r.Settings.DataAge.AwaitsAbsentNode = a.awaitsAbsentNode(x.Departed, members)
+	r.Settings.DataAge = t.reportDataAge(now, r.History, current, members)
+	r.Settings.DataAge.AwaitsAbsentNode = t.awaitsAbsentNode(x.Departed, members)
 }
 
 // reportAbsenceStart converts p for a report. If the absence exceeds maxAbsence by the node time but not
 // by the safe time, it is reported as still in its grace period. The tombstones that a merge needs still
 // exist then, because their removal follows the safe time.
-func (a *Tracker) reportAbsenceStart(now Time, p absenceStart) partition.AbsenceStart {
-	if endMS := p.atMS + a.maxAbsence.Milliseconds(); now.SafeMS <= endMS && now.NodeMS > endMS {
+func (t *Tracker) reportAbsenceStart(now Time, p absenceStart) partition.AbsenceStart {
+	if endMS := p.atMS + t.maxAbsence.Milliseconds(); now.SafeMS <= endMS && now.NodeMS > endMS {
 		p.graceLeft = max(p.graceLeft, time.Second)
 	}
 	return p.toReport(now.NodeMS)
@@ -204,29 +204,29 @@ type Commit struct {
 }
 
 // Commit records the absences that a new view causes, and adopts those that its members remember.
-func (a *Tracker) Commit(now Time, c *Commit) {
-	if !a.lastView.IsZero() {
-		a.leftViewAt[a.lastView] = a.newAbsenceStart(now.NodeMS)
+func (t *Tracker) Commit(now Time, c *Commit) {
+	if !t.lastView.IsZero() {
+		t.leftViewAt[t.lastView] = t.newAbsenceStart(now.NodeMS)
 	}
-	maps.DeleteFunc(a.leftViewAt, func(k cluster.ViewKey, _ absenceStart) bool { return !slices.Contains(c.History, k) })
-	a.lastView, a.lastMembers = c.View.Key, nodeIDs(c.View.Members)
+	maps.DeleteFunc(t.leftViewAt, func(k cluster.ViewKey, _ absenceStart) bool { return !slices.Contains(c.History, k) })
+	t.lastView, t.lastMembers = c.View.Key, nodeIDs(c.View.Members)
 
 	shared := partition.LongestServing(c.Absences)
-	a.clusterServiceTime = max(a.clusterServiceTime, time.Duration(shared.ServiceTimeMS)*time.Millisecond)
-	clear(a.departedNodes)
+	t.clusterServiceTime = max(t.clusterServiceTime, time.Duration(shared.ServiceTimeMS)*time.Millisecond)
+	clear(t.departedNodes)
 	for _, d := range shared.Departed {
 		p := absenceStartOf(d.AbsenceStart, now.NodeMS)
 		if !hasNode(c.View.Members, d.Node) {
-			a.departedNodes[d.Node] = p
-		} else if d.Node == a.self && a.rejoinViewCounter == 0 && !a.isTooOldToMerge(d.AbsenceStart) {
-			a.unmergedAbsence, a.rejoinViewCounter = p, c.View.Key.Counter
+			t.departedNodes[d.Node] = p
+		} else if d.Node == t.self && t.rejoinViewCounter == 0 && !t.isTooOldToMerge(d.AbsenceStart) {
+			t.unmergedAbsence, t.rejoinViewCounter = p, c.View.Key.Counter
 		}
 	}
-	if !a.LacksAwaited(c.View.Members) {
-		a.awaitedNodes = nil
+	if !t.LacksAwaited(c.View.Members) {
+		t.awaitedNodes = nil
 	}
-	a.commitDataAges(now, c, shared)
-	a.commitTombstoneRelease(c, shared)
+	t.commitDataAges(now, c, shared)
+	t.commitTombstoneRelease(c, shared)
 }
 
 // Tick advances the service time and the grace periods. Call it after each check of the clock, before any record is
@@ -235,61 +235,61 @@ func (a *Tracker) Commit(now Time, c *Commit) {
 //
 // Tick reports whether an absence is longer than maxAbsence but still in its grace period. All tombstones must be
 // kept while that is so.
-func (a *Tracker) Tick(now Time, v *cluster.View, leased bool) (inGrace bool) {
-	elapsed := max(now.Mono.Sub(a.tickedAt), 0)
-	a.tickedAt = now.Mono
-	if v == nil || len(a.awaitedNodes) > 0 {
+func (t *Tracker) Tick(now Time, v *cluster.View, leased bool) (inGrace bool) {
+	elapsed := max(now.Mono.Sub(t.tickedAt), 0)
+	t.tickedAt = now.Mono
+	if v == nil || len(t.awaitedNodes) > 0 {
 		elapsed = 0
 	} else if leased {
-		a.clusterServiceTime += min(elapsed, maxServiceTimePerTick) * time.Duration(len(v.Members))
+		t.clusterServiceTime += min(elapsed, maxServiceTimePerTick) * time.Duration(len(v.Members))
 	}
 	advance := func(p absenceStart) absenceStart {
 		p.graceLeft = max(p.graceLeft-elapsed, 0)
 		if now.SafeMS == now.NodeMS {
 			p.atMS = min(p.atMS, now.NodeMS) // a clock that was ahead may have recorded a time in the future
 		}
-		inGrace = inGrace || p.graceLeft > 0 && now.NodeMS-p.atMS > a.maxAbsence.Milliseconds()
+		inGrace = inGrace || p.graceLeft > 0 && now.NodeMS-p.atMS > t.maxAbsence.Milliseconds()
 		return p
 	}
-	for k, p := range a.leftViewAt {
-		a.leftViewAt[k] = advance(p)
+	for k, p := range t.leftViewAt {
+		t.leftViewAt[k] = advance(p)
 	}
-	for id, p := range a.departedNodes {
-		a.departedNodes[id] = advance(p)
+	for id, p := range t.departedNodes {
+		t.departedNodes[id] = advance(p)
 	}
-	if a.rejoinViewCounter != 0 {
-		a.unmergedAbsence = advance(a.unmergedAbsence)
+	if t.rejoinViewCounter != 0 {
+		t.unmergedAbsence = advance(t.unmergedAbsence)
 	}
 	return inGrace
 }
 
 // IsUnmerged reports whether this node has returned to the cluster, and its replicas have not been merged
 // yet.
-func (a *Tracker) IsUnmerged() bool { return a.rejoinViewCounter != 0 }
+func (t *Tracker) IsUnmerged() bool { return t.rejoinViewCounter != 0 }
 
 // SetMerged records that this node's replicas have been merged after its return, so that their absence
 // stops growing.
-func (a *Tracker) SetMerged() { a.rejoinViewCounter = 0 }
+func (t *Tracker) SetMerged() { t.rejoinViewCounter = 0 }
 
 // AwaitedView reports whether this node was down for longer than the maximum absence, and waits for the
 // members of its last view before the downtime. counter is that view's counter.
-func (a *Tracker) AwaitedView() (counter uint64, ok bool) {
-	return a.awaitedViewCounter, len(a.awaitedNodes) > 0
+func (t *Tracker) AwaitedView() (counter uint64, ok bool) {
+	return t.awaitedViewCounter, len(t.awaitedNodes) > 0
 }
 
 // StopWaiting ends the wait that AwaitedView reports. Call it when no replica from before the downtime is
 // left.
-func (a *Tracker) StopWaiting() { a.awaitedNodes = nil }
+func (t *Tracker) StopWaiting() { t.awaitedNodes = nil }
 
 // MissingNodes returns the nodes for which this node waits (see AwaitedView) and that are not members of the last view.
-func (a *Tracker) MissingNodes() []cluster.NodeID {
-	return slices.DeleteFunc(slices.Clone(a.awaitedNodes), func(id cluster.NodeID) bool { return slices.Contains(a.lastMembers, id) })
+func (t *Tracker) MissingNodes() []cluster.NodeID {
+	return slices.DeleteFunc(slices.Clone(t.awaitedNodes), func(id cluster.NodeID) bool { return slices.Contains(t.lastMembers, id) })
 }
 
 // Departures returns the node time at which each former member left.
-func (a *Tracker) Departures() map[cluster.NodeID]int64 {
-	atMS := make(map[cluster.NodeID]int64, len(a.departedNodes))
-	for id, p := range a.departedNodes {
+func (t *Tracker) Departures() map[cluster.NodeID]int64 {
+	atMS := make(map[cluster.NodeID]int64, len(t.departedNodes))
+	for id, p := range t.departedNodes {
 		atMS[id] = p.atMS
 	}
 	return atMS
@@ -297,8 +297,8 @@ func (a *Tracker) Departures() map[cluster.NodeID]int64 {
 
 // LacksAwaited reports whether this node waits for former members after a long downtime (see AwaitedView), and at most half
 // of them are in members.
-func (a *Tracker) LacksAwaited(members []cluster.Member) bool {
-	return len(a.awaitedNodes) > 0 && !hasMostOf(members, a.awaitedNodes)
+func (t *Tracker) LacksAwaited(members []cluster.Member) bool {
+	return len(t.awaitedNodes) > 0 && !hasMostOf(members, t.awaitedNodes)
 }
 
 // hasMostOf reports whether more than half of the nodes are in members.
@@ -313,28 +313,28 @@ func hasMostOf(members []cluster.Member, nodes []cluster.NodeID) bool {
 }
 
 // ClusterSize returns the number of members, including those that left within the grace period.
-func (a *Tracker) ClusterSize() int {
-	size := len(a.lastMembers)
-	for _, p := range a.departedNodes {
+func (t *Tracker) ClusterSize() int {
+	size := len(t.lastMembers)
+	for _, p := range t.departedNodes {
 		if p.graceLeft > 0 {
 			size++
 		}
 	}
-	return max(size, len(a.awaitedNodes))
+	return max(size, len(t.awaitedNodes))
 }
 
-func (a *Tracker) newAbsenceStart(nowMS int64) absenceStart {
-	return absenceStart{atMS: nowMS, graceLeft: a.maxAbsence / gracePeriodDivisor}
+func (t *Tracker) newAbsenceStart(nowMS int64) absenceStart {
+	return absenceStart{atMS: nowMS, graceLeft: t.maxAbsence / gracePeriodDivisor}
 }
 
 // isTooOldToMerge reports whether the replicas of a node that left at p are too old to merge.
-func (a *Tracker) isTooOldToMerge(p partition.AbsenceStart) bool {
-	return time.Duration(p.EffectiveSeconds())*time.Second > a.maxAbsence
+func (t *Tracker) isTooOldToMerge(p partition.AbsenceStart) bool {
+	return time.Duration(p.EffectiveSeconds())*time.Second > t.maxAbsence
 }
 
-// toReport converts p to an age, which does not depend on this node's clock.
-func (p absenceStart) toReport(nowMS int64) partition.AbsenceStart {
-	return partition.AbsenceStart{AgeSeconds: clampedSeconds(nowMS - p.atMS), GraceSeconds: clampedSeconds(p.graceLeft.Milliseconds())}
+// toReport converts s to an age, which does not depend on this node's clock.
+func (s absenceStart) toReport(nowMS int64) partition.AbsenceStart {
+	return partition.AbsenceStart{AgeSeconds: clampedSeconds(nowMS - s.atMS), GraceSeconds: clampedSeconds(s.graceLeft.Milliseconds())}
 }
 
 func absenceStartOf(p partition.AbsenceStart, nowMS int64) absenceStart {

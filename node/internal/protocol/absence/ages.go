@@ -37,28 +37,28 @@ type dataAges struct {
 // NoteServing records that this node's replicas are current, because it holds a lease in the view. It
 // reports whether the state must be stored immediately: after a pause or a clock step, a crash with the
 // old time in the file would look like a rollback.
-func (a *Tracker) NoteServing(now Time, view cluster.ViewKey) (store bool) {
-	if len(a.awaitedNodes) > 0 {
+func (t *Tracker) NoteServing(now Time, view cluster.ViewKey) (store bool) {
+	if len(t.awaitedNodes) > 0 {
 		return false
 	}
-	s, sec := a.ages.lastServedByView[view], clampedSeconds(now.NodeMS)
+	s, sec := t.ages.lastServedByView[view], clampedSeconds(now.NodeMS)
 	store = time.Duration(int64(sec)-int64(s.Until))*time.Second > StoreEvery
 	s.Until = sec
-	if now.Mono >= a.ages.settlesAt {
-		s.DelayedUntil = a.ages.pendingSettledTime
-		a.ages.pendingSettledTime, a.ages.settlesAt = sec, now.Mono.Add(clockStepSettleTime)
+	if now.Mono >= t.ages.settlesAt {
+		s.DelayedUntil = t.ages.pendingSettledTime
+		t.ages.pendingSettledTime, t.ages.settlesAt = sec, now.Mono.Add(clockStepSettleTime)
 	}
-	a.ages.lastServedByView[view] = s
+	t.ages.lastServedByView[view] = s
 	return store
 }
 
 // reportDataAge returns the DataAge for a proposed view of members, without its HasSetAside.
-func (a *Tracker) reportDataAge(now Time, history []cluster.ViewKey, current *cluster.View, members []cluster.Member) *partition.DataAge {
-	ages := &a.ages
+func (t *Tracker) reportDataAge(now Time, history []cluster.ViewKey, current *cluster.View, members []cluster.Member) *partition.DataAge {
+	ages := &t.ages
 	d := &partition.DataAge{Now: clampedSeconds(now.NodeMS), RolledBackView: ages.rollbackViewCounter,
-		MergedUpToView: ages.lastViews[a.self].MergedUpToView, PlanRevision: partition.PlanRevision2}
-	d.TombstoneReleaseView, d.WantsTombstoneRelease = max(a.release.counter, 1), a.release.wanted
-	d.Releases, d.ReleaseIsUrgent = a.release.known, a.release.urgent
+		MergedUpToView: ages.lastViews[t.self].MergedUpToView, PlanRevision: partition.PlanRevision2}
+	d.TombstoneReleaseView, d.WantsTombstoneRelease = max(t.release.counter, 1), t.release.wanted
+	d.Releases, d.ReleaseIsUrgent = t.release.known, t.release.urgent
 	for _, k := range history {
 		d.ServedTimes = append(d.ServedTimes, ages.lastServedByView[k])
 	}
@@ -66,7 +66,7 @@ func (a *Tracker) reportDataAge(now Time, history []cluster.ViewKey, current *cl
 		continues := slices.ContainsFunc(members, func(m cluster.Member) bool {
 			return m.Node == id && (current == nil || current.Has(id, m.Inc))
 		})
-		if _, departed := a.departedNodes[id]; departed || !continues || ages.lastViews[id].ReturnedInView != 0 {
+		if _, departed := t.departedNodes[id]; departed || !continues || ages.lastViews[id].ReturnedInView != 0 {
 			d.LastViews = append(d.LastViews, ages.lastViews[id])
 		}
 	}
@@ -75,15 +75,15 @@ func (a *Tracker) reportDataAge(now Time, history []cluster.ViewKey, current *cl
 
 // commitDataAges updates the ages for a new view. shared is the Absences of the longest serving member,
 // which all members adopt.
-func (a *Tracker) commitDataAges(now Time, c *Commit, shared *partition.Absences) {
-	ages := &a.ages
+func (t *Tracker) commitDataAges(now Time, c *Commit, shared *partition.Absences) {
+	ages := &t.ages
 	future := clampedSeconds(now.NodeMS + partition.RollbackMargin.Milliseconds())
 	maps.DeleteFunc(ages.lastServedByView, func(k cluster.ViewKey, s partition.ServedTime) bool {
 		// A time in the future came from a clock that was ahead.
 		return !slices.Contains(c.History, k) || max(s.Until, s.DelayedUntil) > future
 	})
 	ages.pendingSettledTime, ages.settlesAt = 0, 0
-	if own := c.DataAges[c.View.Index(a.self)]; own != nil && len(a.awaitedNodes) == 0 {
+	if own := c.DataAges[c.View.Index(t.self)]; own != nil && len(t.awaitedNodes) == 0 {
 		ages.lastServedByView[c.View.Key] = partition.ServedTime{Until: own.Now} // the time of the report, as a commit can arrive late
 	}
 	clear(ages.lastViews)
@@ -95,7 +95,7 @@ func (a *Tracker) commitDataAges(now Time, c *Commit, shared *partition.Absences
 		}
 	}
 	for _, d := range shared.Departed {
-		if hasNode(c.View.Members, d.Node) && a.isTooOldToMerge(d.AbsenceStart) {
+		if hasNode(c.View.Members, d.Node) && t.isTooOldToMerge(d.AbsenceStart) {
 			ages.recordReturn(d.Node, c.View.Key)
 		}
 	}
@@ -104,28 +104,28 @@ func (a *Tracker) commitDataAges(now Time, c *Commit, shared *partition.Absences
 }
 
 // NoteMigrated records that all migrations of the view v have finished.
-func (a *Tracker) NoteMigrated(v *cluster.View) {
-	if a.ages.viewMergesAllReplicas {
-		a.ages.setMerged(v, v.Key.Counter)
+func (t *Tracker) NoteMigrated(v *cluster.View) {
+	if t.ages.viewMergesAllReplicas {
+		t.ages.setMerged(v, v.Key.Counter)
 	}
 }
 
 // NoteRollback records that this node's files were rolled back to a state from the middle of the view with the given
 // counter. Call it after Commit. It returns the age of the files, and false if the rollback is already known.
-func (a *Tracker) NoteRollback(now Time, counter uint64) (age time.Duration, isNew bool) {
-	if counter <= a.ages.rollbackViewCounter {
+func (t *Tracker) NoteRollback(now Time, counter uint64) (age time.Duration, isNew bool) {
+	if counter <= t.ages.rollbackViewCounter {
 		return 0, false
 	}
-	a.ages.rollbackViewCounter = counter
+	t.ages.rollbackViewCounter = counter
 	var servedMS int64
-	for k, s := range a.ages.lastServedByView {
+	for k, s := range t.ages.lastServedByView {
 		if k.Counter <= counter {
 			servedMS = max(servedMS, int64(s.Until)*1000)
 		}
 	}
 	age = time.Duration(now.NodeMS-servedMS) * time.Millisecond
-	if age <= a.maxAbsence { // the replicas will be merged, and count as absent until the merge has finished
-		a.unmergedAbsence, a.rejoinViewCounter = absenceStart{atMS: servedMS}, a.lastView.Counter
+	if age <= t.maxAbsence { // the replicas will be merged, and count as absent until the merge has finished
+		t.unmergedAbsence, t.rejoinViewCounter = absenceStart{atMS: servedMS}, t.lastView.Counter
 	}
 	return age, true
 }

@@ -25,25 +25,25 @@ import (
 //
 //	nodes: count uvarint | node u64...
 //	start: Unix milliseconds u64 | remaining grace in ns u64
-func (a *Tracker) Encode(safeMS int64) []byte {
+func (t *Tracker) Encode(safeMS int64) []byte {
 	b := wire.AppendU64(nil, uint64(safeMS))
-	b = wire.AppendU64(b, uint64(a.clusterServiceTime))
-	b = wire.AppendU64(b, a.rejoinViewCounter)
-	b = a.unmergedAbsence.append(b)
-	b = wire.AppendU64(b, a.awaitedViewCounter)
-	b = appendNodeIDs(b, a.awaitedNodes)
-	b = appendNodeIDs(b, a.lastMembers)
-	b = wire.AppendUvarint(b, uint64(len(a.leftViewAt)))
-	for _, k := range slices.SortedFunc(maps.Keys(a.leftViewAt), cluster.ViewKey.Compare) {
-		b = a.leftViewAt[k].append(wire.AppendViewKey(b, k))
+	b = wire.AppendU64(b, uint64(t.clusterServiceTime))
+	b = wire.AppendU64(b, t.rejoinViewCounter)
+	b = t.unmergedAbsence.append(b)
+	b = wire.AppendU64(b, t.awaitedViewCounter)
+	b = appendNodeIDs(b, t.awaitedNodes)
+	b = appendNodeIDs(b, t.lastMembers)
+	b = wire.AppendUvarint(b, uint64(len(t.leftViewAt)))
+	for _, k := range slices.SortedFunc(maps.Keys(t.leftViewAt), cluster.ViewKey.Compare) {
+		b = t.leftViewAt[k].append(wire.AppendViewKey(b, k))
 	}
-	b = wire.AppendUvarint(b, uint64(len(a.departedNodes)))
-	for _, id := range slices.Sorted(maps.Keys(a.departedNodes)) {
-		b = a.departedNodes[id].append(wire.AppendU64(b, uint64(id)))
+	b = wire.AppendUvarint(b, uint64(len(t.departedNodes)))
+	for _, id := range slices.Sorted(maps.Keys(t.departedNodes)) {
+		b = t.departedNodes[id].append(wire.AppendU64(b, uint64(id)))
 	}
-	b = wire.AppendU64(a.ages.append(b), a.release.counter)
-	b = a.release.known.Append(appendNodeIDs(b, nil))
-	return lineage.AppendCounters(appendNodeIDs(b, a.release.membersAtCrash), a.release.lastSharedViews)
+	b = wire.AppendU64(t.ages.append(b), t.release.counter)
+	b = t.release.known.Append(appendNodeIDs(b, nil))
+	return lineage.AppendCounters(appendNodeIDs(b, t.release.membersAtCrash), t.release.lastSharedViews)
 }
 
 // DecodeSafeMS extracts the safe time from the bytes that Encode has produced.
@@ -53,37 +53,37 @@ func DecodeSafeMS(b []byte) int64 {
 }
 
 // HasDataAges reports whether Decode has found data ages, which release 0.4 does not store.
-func (a *Tracker) HasDataAges() bool { return len(a.ages.lastViews) > 0 }
+func (t *Tracker) HasDataAges() bool { return len(t.ages.lastViews) > 0 }
 
 // Decode restores the result of Encode. After an error, it keeps the fields that it could read.
-func (a *Tracker) Decode(b []byte) (safeMS int64, err error) {
+func (t *Tracker) Decode(b []byte) (safeMS int64, err error) {
 	in := new(wire.NewReader(b))
 	safeMS = int64(in.U64())
-	a.clusterServiceTime = time.Duration(in.U64())
-	a.rejoinViewCounter = in.U64()
-	a.unmergedAbsence = readAbsenceStart(in)
-	a.awaitedViewCounter = in.U64()
-	a.awaitedNodes = readNodeIDs(in)
-	a.lastMembers = readNodeIDs(in)
+	t.clusterServiceTime = time.Duration(in.U64())
+	t.rejoinViewCounter = in.U64()
+	t.unmergedAbsence = readAbsenceStart(in)
+	t.awaitedViewCounter = in.U64()
+	t.awaitedNodes = readNodeIDs(in)
+	t.lastMembers = readNodeIDs(in)
 	for range in.Count(2*partition.MaxHistory, 1) {
 		k := in.ViewKey()
-		a.leftViewAt[k] = readAbsenceStart(in)
+		t.leftViewAt[k] = readAbsenceStart(in)
 	}
 	for range in.Count(2*cluster.MaxMembers, 1) {
 		id := cluster.NodeID(in.U64())
-		a.departedNodes[id] = readAbsenceStart(in)
+		t.departedNodes[id] = readAbsenceStart(in)
 	}
-	a.ages.read(in)
+	t.ages.read(in)
 	if in.Len() > 0 { // the file of release 0.5 ends here
-		a.release.counter = in.U64()
+		t.release.counter = in.U64()
 	}
 	if in.Len() > 0 { // the file of release 0.6 ends here
 		readNodeIDs(in)
 	}
 	if in.Len() > 0 { // the file of release 0.7 ends here
-		a.release.known = lineage.ReadReleases(in)
-		a.release.membersAtCrash = readNodeIDs(in)
-		a.release.lastSharedViews = lineage.ReadCounters(in)
+		t.release.known = lineage.ReadReleases(in)
+		t.release.membersAtCrash = readNodeIDs(in)
+		t.release.lastSharedViews = lineage.ReadCounters(in)
 	}
 	return safeMS, in.Err()
 }
@@ -116,8 +116,8 @@ func (a *dataAges) read(in *wire.Reader) {
 	}
 }
 
-func (p absenceStart) append(b []byte) []byte {
-	return wire.AppendU64(wire.AppendU64(b, uint64(p.atMS)), uint64(p.graceLeft))
+func (s absenceStart) append(b []byte) []byte {
+	return wire.AppendU64(wire.AppendU64(b, uint64(s.atMS)), uint64(s.graceLeft))
 }
 
 func readAbsenceStart(in *wire.Reader) absenceStart {

@@ -52,48 +52,48 @@ type TombstoneReleases struct {
 }
 
 // TombstoneReleases returns the state of releasing tombstones.
-func (a *Tracker) TombstoneReleases() TombstoneReleases {
-	r := a.release.view
-	r.ViewCounter, r.RemovableBelow = a.release.counter, a.release.removableBelow
+func (t *Tracker) TombstoneReleases() TombstoneReleases {
+	r := t.release.view
+	r.ViewCounter, r.RemovableBelow = t.release.counter, t.release.removableBelow
 	return r
 }
 
 // RequestTombstoneRelease requests that the next view releases tombstones, and if urgent, even while nodes are absent. The
 // caller then requests a view change.
-func (a *Tracker) RequestTombstoneRelease(urgent bool) {
-	a.release.wanted, a.release.urgent = true, urgent
+func (t *Tracker) RequestTombstoneRelease(urgent bool) {
+	t.release.wanted, t.release.urgent = true, urgent
 }
 
 // NoteLostWrites records that the last process may have lost writes of its last view. Call it after Resume.
-func (a *Tracker) NoteLostWrites() {
-	if a.release.membersAtCrash == nil {
-		a.release.membersAtCrash = a.lastMembers
+func (t *Tracker) NoteLostWrites() {
+	if t.release.membersAtCrash == nil {
+		t.release.membersAtCrash = t.lastMembers
 	}
 }
 
 // awaitsAbsentNode reports whether a lineage.Release could not tell which records of an absent node the members have had.
 // That is so if the node left before the writes of a network partition were merged. It is also so if this node has
 // crashed, and most of its former view is absent and may have the writes that it lost.
-func (a *Tracker) awaitsAbsentNode(departed []partition.Departure, members []cluster.Member) bool {
-	r := &a.release
+func (t *Tracker) awaitsAbsentNode(departed []partition.Departure, members []cluster.Member) bool {
+	r := &t.release
 	lostWrites := !hasMostOf(members, r.membersAtCrash)
 	return !planted.Is(planted.ReleaseNotAwaited) && slices.ContainsFunc(departed, func(d partition.Departure) bool {
-		unmerged := r.lastSharedViews[d.Node] > a.ages.lastViews[d.Node].MergedUpToView
-		return a.mayReturn(d, members) && (unmerged || lostWrites && slices.Contains(r.membersAtCrash, d.Node))
+		unmerged := r.lastSharedViews[d.Node] > t.ages.lastViews[d.Node].MergedUpToView
+		return t.mayReturn(d, members) && (unmerged || lostWrites && slices.Contains(r.membersAtCrash, d.Node))
 	})
 }
 
 // mayReturn reports whether a former member is absent, and would be merged if it returned.
-func (a *Tracker) mayReturn(d partition.Departure, members []cluster.Member) bool {
-	return !hasNode(members, d.Node) && !a.isTooOldToMerge(d.AbsenceStart)
+func (t *Tracker) mayReturn(d partition.Departure, members []cluster.Member) bool {
+	return !hasNode(members, d.Node) && !t.isTooOldToMerge(d.AbsenceStart)
 }
 
 // commitTombstoneRelease decides whether the new view releases tombstones.
-func (a *Tracker) commitTombstoneRelease(c *Commit, shared *partition.Absences) {
-	r := &a.release
-	r.leavesNodesOut = slices.ContainsFunc(shared.Departed, func(d partition.Departure) bool { return a.mayReturn(d, c.View.Members) })
-	a.adoptReleases(c)
-	a.noteSharedView(c)
+func (t *Tracker) commitTombstoneRelease(c *Commit, shared *partition.Absences) {
+	r := &t.release
+	r.leavesNodesOut = slices.ContainsFunc(shared.Departed, func(d partition.Departure) bool { return t.mayReturn(d, c.View.Members) })
+	t.adoptReleases(c)
+	t.noteSharedView(c)
 
 	v, wanted := TombstoneReleases{MergesAll: c.MergesAll, Supported: true, SupportsAbsent: true}, false
 	for _, d := range c.DataAges {
@@ -113,8 +113,8 @@ func (a *Tracker) commitTombstoneRelease(c *Commit, shared *partition.Absences) 
 }
 
 // adoptReleases adopts the releases that the members know of. They are needed until no absent node can be merged.
-func (a *Tracker) adoptReleases(c *Commit) {
-	r := &a.release
+func (t *Tracker) adoptReleases(c *Commit) {
+	r := &t.release
 	var reported []lineage.Release
 	for _, d := range c.DataAges {
 		if d != nil {
@@ -139,20 +139,20 @@ func (a *Tracker) adoptReleases(c *Commit) {
 }
 
 // noteSharedView updates the state from which awaitsAbsentNode decides.
-func (a *Tracker) noteSharedView(c *Commit) {
-	r := &a.release
+func (t *Tracker) noteSharedView(c *Commit) {
+	r := &t.release
 	if c.Revived || hasMostOf(c.View.Members, r.membersAtCrash) {
 		r.membersAtCrash = nil
 	}
 
 	maps.DeleteFunc(r.lastSharedViews, func(id cluster.NodeID, _ uint64) bool {
-		_, isAbsent := a.departedNodes[id]
+		_, isAbsent := t.departedNodes[id]
 		return c.Revived || !isAbsent
 	})
 
 	// A node that left one side of an unmerged network partition may have the only replicas with that side's writes.
-	for id := range a.departedNodes {
-		if a.ages.lastViews[id].MergedUpToView > c.MergedUpToView && !c.Revived {
+	for id := range t.departedNodes {
+		if t.ages.lastViews[id].MergedUpToView > c.MergedUpToView && !c.Revived {
 			r.lastSharedViews[id] = max(r.lastSharedViews[id], c.View.Key.Counter)
 		}
 	}
@@ -166,23 +166,23 @@ func (a *Tracker) noteSharedView(c *Commit) {
 }
 
 // IsTombstoneReleaseDue reports whether the caller must call ReleaseTombstones once all members have stored the current view.
-func (a *Tracker) IsTombstoneReleaseDue() bool { return a.release.due }
+func (t *Tracker) IsTombstoneReleaseDue() bool { return t.release.due }
 
 // ReleaseTombstones allows the removal of the tombstones of all views before the current one, whatever their age. The
 // caller must store the result of Encode before it removes any.
-func (a *Tracker) ReleaseTombstones() {
-	r := &a.release
-	r.counter, r.removableBelow, r.due = a.lastView.Counter, a.lastView.Counter, false
+func (t *Tracker) ReleaseTombstones() {
+	r := &t.release
+	r.counter, r.removableBelow, r.due = t.lastView.Counter, t.lastView.Counter, false
 	if !r.leavesNodesOut {
 		return
 	}
 
-	release := lineage.Release{View: a.lastView, MergedUpTo: map[cluster.NodeID]uint64{}}
-	for id, v := range a.ages.lastViews {
+	release := lineage.Release{View: t.lastView, MergedUpTo: map[cluster.NodeID]uint64{}}
+	for id, v := range t.ages.lastViews {
 		release.MergedUpTo[id] = v.MergedUpToView
 	}
-	for _, id := range a.lastMembers {
-		release.MergedUpTo[id] = a.lastView.Counter
+	for _, id := range t.lastMembers {
+		release.MergedUpTo[id] = t.lastView.Counter
 	}
 	r.known = r.known.With(release)
 }

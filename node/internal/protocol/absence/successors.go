@@ -27,11 +27,11 @@ type Successors struct {
 }
 
 // Outdates reports whether the replica k may lack writes that no node in members can supply.
-func (x *Successors) Outdates(k lineage.Replica, members []cluster.Member) bool {
-	if k.State != lineage.Full || k.Key.Counter > x.ViewCounter || planted.Is(planted.SuccessorsForgotten) {
+func (s *Successors) Outdates(k lineage.Replica, members []cluster.Member) bool {
+	if k.State != lineage.Full || k.Key.Counter > s.ViewCounter || planted.Is(planted.SuccessorsForgotten) {
 		return false
 	}
-	return x.MasterStayed || slices.ContainsFunc(x.Nodes, func(id cluster.NodeID) bool { return !hasNode(members, id) })
+	return s.MasterStayed || slices.ContainsFunc(s.Nodes, func(id cluster.NodeID) bool { return !hasNode(members, id) })
 }
 
 // allPartitions is the partition number of an entry that applies to every partition. Releases up to 0.7 reject it.

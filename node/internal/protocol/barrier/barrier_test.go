@@ -26,28 +26,28 @@ func open() (*node, *Core) {
 	return h, h.core
 }
 
-func (h *node) Now() cluster.Instant { return h.now }
+func (n *node) Now() cluster.Instant { return n.now }
 
-func (h *node) send(queries ...Query) {
+func (n *node) send(queries ...Query) {
 	for _, q := range queries {
 		for _, to := range q.To {
-			h.to = append(h.to, to)
-			h.ids = append(h.ids, q.Seq)
+			n.to = append(n.to, to)
+			n.ids = append(n.ids, q.Seq)
 		}
 	}
 }
 
-func (h *node) hold(r RespondFunc) {
-	result, q := h.core.Hold(r)
-	h.send(q)
+func (n *node) hold(r RespondFunc) {
+	result, q := n.core.Hold(r)
+	n.send(q)
 	if result != Held {
 		r(result == Confirmed)
 	}
 }
 
-func (h *node) receive(from cluster.NodeID, seq uint64, ok bool) {
-	released, q := h.core.Receive(from, seq, ok)
-	h.send(q)
+func (n *node) receive(from cluster.NodeID, seq uint64, ok bool) {
+	released, q := n.core.Receive(from, seq, ok)
+	n.send(q)
 	for _, r := range released {
 		r(ok)
 	}

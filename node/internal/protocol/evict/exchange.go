@@ -71,9 +71,9 @@ type peer struct {
 
 // LargestCapacity returns the largest Load.Capacity among the other members, and makes the next Tick request current
 // values. The capacity of a member that has not reported it recently counts as unlimited.
-func (x *Exchange) LargestCapacity(now cluster.Instant) (largest uint64) {
-	for i := range x.peers {
-		p := &x.peers[i]
+func (e *Exchange) LargestCapacity(now cluster.Instant) (largest uint64) {
+	for i := range e.peers {
+		p := &e.peers[i]
 		p.requestCapacity = true
 		largest = max(largest, p.capacity)
 		if now >= p.capacityUntil {
@@ -84,19 +84,19 @@ func (x *Exchange) LargestCapacity(now cluster.Instant) (largest uint64) {
 }
 
 // Propose adds c to the known cutoffs, which Tick sends to the other members. It returns all known cutoffs.
-func (x *Exchange) Propose(c storage.Cutoffs) storage.Cutoffs {
-	if !x.knownCutoffs.Includes(c) {
-		x.knownCutoffs = x.knownCutoffs.Union(c...)
+func (e *Exchange) Propose(c storage.Cutoffs) storage.Cutoffs {
+	if !e.knownCutoffs.Includes(c) {
+		e.knownCutoffs = e.knownCutoffs.Union(c...)
 	}
-	return x.knownCutoffs
+	return e.knownCutoffs
 }
 
 // Commit continues the exchange with the members of a new View, all of which know r.All.
-func (x *Exchange) Commit(self cluster.NodeID, v *cluster.View, r ReportedCutoffs) {
-	x.peers = nil
+func (e *Exchange) Commit(self cluster.NodeID, v *cluster.View, r ReportedCutoffs) {
+	e.peers = nil
 	for _, m := range v.Members {
 		if m.Node != self && !r.Unsupported {
-			x.peers = append(x.peers, peer{node: m.Node, knownCutoffs: r.All, sentCutoffs: r.All})
+			e.peers = append(e.peers, peer{node: m.Node, knownCutoffs: r.All, sentCutoffs: r.All})
 		}
 	}
 }
@@ -115,19 +115,19 @@ type Send struct {
 }
 
 // Tick returns the messages to send and the cutoffs to put in force.
-func (x *Exchange) Tick(now cluster.Instant) TickResult {
-	r := TickResult{AgreedCutoffs: x.knownCutoffs}
-	for i := range x.peers {
-		p := &x.peers[i]
-		lacks := !p.knownCutoffs.Includes(x.knownCutoffs)
+func (e *Exchange) Tick(now cluster.Instant) TickResult {
+	r := TickResult{AgreedCutoffs: e.knownCutoffs}
+	for i := range e.peers {
+		p := &e.peers[i]
+		lacks := !p.knownCutoffs.Includes(e.knownCutoffs)
 		if lacks {
 			r.AgreedCutoffs = r.AgreedCutoffs.Intersect(p.knownCutoffs)
 			r.AwaitsAcks = true
 		}
-		if p.wantsReply || p.requestCapacity || !slices.Equal(p.sentCutoffs, x.knownCutoffs) || lacks && now.Sub(p.sentAt) >= resendAfter {
-			p.sentCutoffs, p.sentAt = x.knownCutoffs, now
+		if p.wantsReply || p.requestCapacity || !slices.Equal(p.sentCutoffs, e.knownCutoffs) || lacks && now.Sub(p.sentAt) >= resendAfter {
+			p.sentCutoffs, p.sentAt = e.knownCutoffs, now
 			r.Sends = append(r.Sends, Send{p.node,
-				wire.Cutoffs{WantReply: lacks || p.requestCapacity, Cutoffs: x.knownCutoffs.Append(nil)}})
+				wire.Cutoffs{WantReply: lacks || p.requestCapacity, Cutoffs: e.knownCutoffs.Append(nil)}})
 			p.wantsReply, p.requestCapacity = false, false
 		}
 	}
@@ -136,10 +136,10 @@ func (x *Exchange) Tick(now cluster.Instant) TickResult {
 
 // Receive handles a member's message m. The parameter "theirs" holds the decoded m.Cutoffs. It ignores nodes outside
 // the View.
-func (x *Exchange) Receive(now cluster.Instant, from cluster.NodeID, theirs storage.Cutoffs, m *wire.Cutoffs) {
-	if i := slices.IndexFunc(x.peers, func(p peer) bool { return p.node == from }); i >= 0 {
-		p := &x.peers[i]
-		x.knownCutoffs = x.knownCutoffs.Union(theirs...)
+func (e *Exchange) Receive(now cluster.Instant, from cluster.NodeID, theirs storage.Cutoffs, m *wire.Cutoffs) {
+	if i := slices.IndexFunc(e.peers, func(p peer) bool { return p.node == from }); i >= 0 {
+		p := &e.peers[i]
+		e.knownCutoffs = e.knownCutoffs.Union(theirs...)
 		p.knownCutoffs = theirs
 		p.wantsReply = p.wantsReply || m.WantReply
 		p.capacity, p.capacityUntil = m.Capacity, now.Add(capacityLifetime)

@@ -24,20 +24,20 @@ const (
 
 // observe updates the estimates for a heartbeat that arrived gap after the previous one. lost is
 // the number of sequence numbers missing between the two.
-func (t *arrivalStats) observe(gap, interval time.Duration, lost int) {
+func (s *arrivalStats) observe(gap, interval time.Duration, lost int) {
 	for range min(lost, 8) { // limit the effect of a long outage, which is not packet loss
-		t.lossRate += (1 - t.lossRate) * lossWeight
+		s.lossRate += (1 - s.lossRate) * lossWeight
 	}
-	t.lossRate -= t.lossRate * lossWeight
-	t.toleratedLosses = 0
-	if t.lossRate > 1e-3 {
-		for p := 1.0; p > falsePositiveRate; p *= min(t.lossRate, 0.5) {
-			t.toleratedLosses++
+	s.lossRate -= s.lossRate * lossWeight
+	s.toleratedLosses = 0
+	if s.lossRate > 1e-3 {
+		for p := 1.0; p > falsePositiveRate; p *= min(s.lossRate, 0.5) {
+			s.toleratedLosses++
 		}
 	}
 	if lost == 0 && gap < 3*interval {
 		// An early heartbeat reports a change, so it does not count as jitter.
-		t.jitter += (max(0, float64(gap-interval)) - t.jitter) * jitterWeight
+		s.jitter += (max(0, float64(gap-interval)) - s.jitter) * jitterWeight
 	}
 }
 
@@ -47,9 +47,9 @@ func (t *arrivalStats) observe(gap, interval time.Duration, lost int) {
 //	clamp(interval·(1 + n) + pause + 4·dev, base, 3·base), n: lossⁿ ≤ 1e-6
 //
 // with n at least 2, so that a lossless peer gets the base of six intervals.
-func (t *arrivalStats) timeout(interval, base time.Duration) time.Duration {
-	n := max(2, t.toleratedLosses)
-	dev := min(t.jitter, float64(interval))
+func (s *arrivalStats) timeout(interval, base time.Duration) time.Duration {
+	n := max(2, s.toleratedLosses)
+	dev := min(s.jitter, float64(interval))
 	want := time.Duration(float64(interval)*(1+n+allowedPauseIntervals) + 4*dev)
 	return min(max(want, base), maxTimeoutFactor*base)
 }

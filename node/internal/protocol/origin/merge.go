@@ -100,9 +100,9 @@ func groupRelatedMembers(members []Member, haveMet func(i, j int) bool) []int {
 // summarize combines the origins of related members. If one member restarts while others keep running,
 // the cluster itself has not restarted, so the NewestLoadedWriteMS and RevokedMS of the running members take
 // precedence.
-func (s *relatedGroup) summarize() *Origin {
+func (g *relatedGroup) summarize() *Origin {
 	var all, running Origin
-	for _, x := range s.members {
+	for _, x := range g.members {
 		all.Include(&x.Origin)
 		if x.Running {
 			running.Include(&x.Origin)

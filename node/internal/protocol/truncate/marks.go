@@ -98,32 +98,32 @@ func newMarks(list []Mark) *Marks {
 }
 
 // LastRegime returns the Regime of the newest mark for exactly that set, or zero.
-func (t *Marks) LastRegime(set string) uint32 {
-	if t == nil || len(t.bySet[set]) == 0 {
+func (m *Marks) LastRegime(set string) uint32 {
+	if m == nil || len(m.bySet[set]) == 0 {
 		return 0
 	}
-	return t.bySet[set][0].Regime
+	return m.bySet[set][0].Regime
 }
 
 // List returns the marks, newest first. The caller must not modify them.
-func (t *Marks) List() []Mark {
-	if t == nil {
+func (m *Marks) List() []Mark {
+	if m == nil {
 		return nil
 	}
-	return t.list
+	return m.list
 }
 
 // MayCover reports whether any truncation could apply to the version v. Whether one does depends on the record's set;
 // see CoveringMark.
-func (t *Marks) MayCover(v record.Version) bool { return t != nil && t.upperBound.covers(v) }
+func (m *Marks) MayCover(v record.Version) bool { return m != nil && m.upperBound.covers(v) }
 
 // CoveringMark returns the mark of a truncation that removes the record with version v and the given body, or nil. With a
 // nil body, it finds only marks for the whole namespace.
-func (t *Marks) CoveringMark(v record.Version, body []byte) *Mark {
-	if !t.MayCover(v) {
+func (m *Marks) CoveringMark(v record.Version, body []byte) *Mark {
+	if !m.MayCover(v) {
 		return nil
 	}
-	for _, list := range [...][]Mark{t.namespaceMarks, t.bySet[record.Body(body).Set()]} {
+	for _, list := range [...][]Mark{m.namespaceMarks, m.bySet[record.Body(body).Set()]} {
 		for i := range list {
 			if list[i].covers(v) {
 				return &list[i]
@@ -142,10 +142,10 @@ type Report struct {
 	lastRequestID uint64    // the ID of the last element of requests
 }
 
-// Append appends the encoding of t to b: Clock u64, lastRequestID u64, and Marks and requests as lists of marks.
-func (t *Report) Append(b []byte) []byte {
-	b = wire.AppendU64(wire.AppendU64(b, uint64(t.Clock)), t.lastRequestID)
-	return appendMarks(appendMarks(b, t.Marks), t.requests)
+// Append appends the encoding of r to b: Clock u64, lastRequestID u64, and Marks and requests as lists of marks.
+func (r *Report) Append(b []byte) []byte {
+	b = wire.AppendU64(wire.AppendU64(b, uint64(r.Clock)), r.lastRequestID)
+	return appendMarks(appendMarks(b, r.Marks), r.requests)
 }
 
 // ParseReport decodes a Report. It ignores trailing bytes, which a later release may add.

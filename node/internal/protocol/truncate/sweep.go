@@ -91,68 +91,68 @@ func NewSweep(ns Namespace, store Store, schedule Schedule) *Sweep {
 }
 
 // Reset cancels the passes in progress. Call it instead of Step while there are no truncation marks.
-func (w *Sweep) Reset() { clear(w.passes) }
+func (s *Sweep) Reset() { clear(s.passes) }
 
 // Step does a bounded part of the sweep. It returns true if no partition can make progress.
-func (w *Sweep) Step() (idle bool) {
-	if now := w.ns.Now(); w.ns.PendingDeletes() >= maxPendingDeletes && now.Sub(w.lastDeleteAt) < deleteTimeout {
+func (s *Sweep) Step() (idle bool) {
+	if now := s.ns.Now(); s.ns.PendingDeletes() >= maxPendingDeletes && now.Sub(s.lastDeleteAt) < deleteTimeout {
 		return false
 	}
-	for work := 0; work < recordsPerStep; w.nextPartition = (w.nextPartition + 1) % cluster.Partitions {
-		w.visitsWithoutProgress++
-		if w.visitsWithoutProgress > cluster.Partitions {
-			w.visitsWithoutProgress = 0
+	for work := 0; work < recordsPerStep; s.nextPartition = (s.nextPartition + 1) % cluster.Partitions {
+		s.visitsWithoutProgress++
+		if s.visitsWithoutProgress > cluster.Partitions {
+			s.visitsWithoutProgress = 0
 			return true
 		}
-		if !w.schedule.Due(w.nextPartition) {
+		if !s.schedule.Due(s.nextPartition) {
 			continue
 		}
-		examined, progress := w.advancePass(w.nextPartition)
+		examined, progress := s.advancePass(s.nextPartition)
 		work += 1 + examined
 		if progress {
-			w.visitsWithoutProgress = 0
+			s.visitsWithoutProgress = 0
 		}
 	}
 	return false
 }
 
 // AwaitsDeletes reports whether deletes are in flight that have not timed out.
-func (w *Sweep) AwaitsDeletes() bool {
-	return w.ns.PendingDeletes() > 0 && w.ns.Now().Sub(w.lastDeleteAt) < deleteTimeout
+func (s *Sweep) AwaitsDeletes() bool {
+	return s.ns.PendingDeletes() > 0 && s.ns.Now().Sub(s.lastDeleteAt) < deleteTimeout
 }
 
 // advancePass performs the next step of the pass through a partition.
-func (w *Sweep) advancePass(pid int) (examined int, progress bool) {
-	p := w.passes[pid]
+func (s *Sweep) advancePass(pid int) (examined int, progress bool) {
+	p := s.passes[pid]
 	if p == nil {
-		p = &partitionPass{requestsAtStart: w.schedule.RequestCount(pid)}
-		w.passes[pid] = p
+		p = &partitionPass{requestsAtStart: s.schedule.RequestCount(pid)}
+		s.passes[pid] = p
 	}
 	examined = len(p.pendingRecords)
-	sec := w.ns.ExpirySecond()
+	sec := s.ns.ExpirySecond()
 	var digest record.Digest // declared here, so that one heap allocation serves all records
 	p.pendingRecords = slices.DeleteFunc(p.pendingRecords, func(r truncatedRecord) bool {
 		digest = r.Digest
-		m, ok := w.store.Meta(&digest)
+		m, ok := s.store.Meta(&digest)
 		return !ok || !m.Live(sec) || m.Version != r.Version // the reaper removes expired records
 	})
 	if len(p.pendingRecords) == 0 && !p.searchDone {
-		n, ok := w.findTruncated(pid, p)
+		n, ok := s.findTruncated(pid, p)
 		examined += n
 		progress = ok
 		p.retryAt = 0
 	}
-	p.pendingRecords = slices.DeleteFunc(p.pendingRecords, func(r truncatedRecord) bool { return w.ns.Erase(r.DigestVersion) })
+	p.pendingRecords = slices.DeleteFunc(p.pendingRecords, func(r truncatedRecord) bool { return s.ns.Erase(r.DigestVersion) })
 	if len(p.pendingRecords) == 0 && p.searchDone { // a request that arrived during the pass keeps the partition due
-		w.schedule.MarkSwept(pid, p.requestsAtStart)
-		delete(w.passes, pid)
+		s.schedule.MarkSwept(pid, p.requestsAtStart)
+		delete(s.passes, pid)
 		return examined, true
 	}
-	if now := w.ns.Now(); len(p.pendingRecords) > 0 && now >= p.retryAt && w.ns.Serves(pid) {
+	if now := s.ns.Now(); len(p.pendingRecords) > 0 && now >= p.retryAt && s.ns.Serves(pid) {
 		p.retryAt = now.Add(deleteTimeout)
-		w.lastDeleteAt = now
+		s.lastDeleteAt = now
 		for _, r := range p.pendingRecords {
-			w.ns.Delete(r.DigestVersion, r.truncatedBefore-1, p.retryAt)
+			s.ns.Delete(r.DigestVersion, r.truncatedBefore-1, p.retryAt)
 		}
 		progress = true
 	}
@@ -161,14 +161,14 @@ func (w *Sweep) advancePass(pid int) (examined int, progress bool) {
 
 // findTruncated examines the next records of a pass. If a device fails to read one, it
 // returns false and leaves the cursor where it was.
-func (w *Sweep) findTruncated(pid int, p *partitionPass) (examined int, ok bool) {
-	marks := w.ns.Marks()
+func (s *Sweep) findTruncated(pid int, p *partitionPass) (examined int, ok bool) {
+	marks := s.ns.Marks()
 	if marks != nil && !p.hadCandidates {
-		p.cursor = w.store.SkipWrittenSince(pid, p.cursor, marks.upperBound.Before)
+		p.cursor = s.store.SkipWrittenSince(pid, p.cursor, marks.upperBound.Before)
 	}
 
 	var candidates []record.DigestVersion
-	next, done := w.store.ScanMeta(pid, p.cursor, recordsPerSearch, func(d *record.Digest, m *record.Meta) {
+	next, done := s.store.ScanMeta(pid, p.cursor, recordsPerSearch, func(d *record.Digest, m *record.Meta) {
 		examined++
 		if !m.Tombstone && marks.MayCover(m.Version) {
 			candidates = append(candidates, record.DigestVersion{Digest: *d, Version: m.Version})
@@ -181,7 +181,7 @@ func (w *Sweep) findTruncated(pid int, p *partitionPass) (examined int, ok bool)
 		mark := marks.CoveringMark(c.Version, nil)
 		if mark == nil {
 			var m record.Meta
-			m, body, _ = w.store.Get(&candidates[i].Digest, body[:0])
+			m, body, _ = s.store.Get(&candidates[i].Digest, body[:0])
 			if m.Failed() {
 				return examined, false
 			}

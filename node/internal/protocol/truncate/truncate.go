@@ -77,24 +77,24 @@ type Retention struct {
 	Namespaces int           // the number of namespaces that share the space in a report
 }
 
-// Unexpired returns a copy of marks without those that are older than k.Horizon. nowMS is the node time,
+// Unexpired returns a copy of marks without those that are older than r.Horizon. nowMS is the node time,
 // and safeMS a time that has certainly passed.
-func (k Retention) Unexpired(marks []Mark, nowMS, safeMS int64) []Mark {
+func (r Retention) Unexpired(marks []Mark, nowMS, safeMS int64) []Mark {
 	list := slices.Clone(marks)
 	for i := range list {
 		if list[i].truncatedAtMS > nowMS+hlc.MaxAheadMS { // truncatedAtMS came from a clock that was ahead, directly or through a stamp
 			list[i].truncatedAtMS = nowMS
 		}
 	}
-	oldest := safeMS - k.Horizon.Milliseconds()
+	oldest := safeMS - r.Horizon.Milliseconds()
 	return slices.DeleteFunc(list, func(m Mark) bool { return m.truncatedAtMS < oldest })
 }
 
 // marksThatFit returns the newest marks that fit into a report that also has the given number of
 // requests.
-func (k Retention) marksThatFit(list []Mark, requests int) []Mark {
+func (r Retention) marksThatFit(list []Mark, requests int) []Mark {
 	const head = 32 // the bytes of the clock, the ID and the counts
-	free := partition.MaxTruncationBytes/k.Namespaces - head - requests*(fixedMarkBytes+record.MaxSet)
+	free := partition.MaxTruncationBytes/r.Namespaces - head - requests*(fixedMarkBytes+record.MaxSet)
 	for i := range list {
 		free -= fixedMarkBytes + len(list[i].set)
 		if free < 0 {

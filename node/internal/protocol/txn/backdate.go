@@ -13,23 +13,23 @@ import (
 // data changed and not by when the maintenance ran.
 
 // isRestored reports whether the request is a put or delete of a restore.
-func (q *Request) isRestored() bool {
-	if q.Kind != wire.KindPut && q.Kind != wire.KindDelete {
+func (req *Request) isRestored() bool {
+	if req.Kind != wire.KindPut && req.Kind != wire.KindDelete {
 		return false
 	}
-	_, _, ok := wire.CutRestored(q.Body)
+	_, _, ok := wire.CutRestored(req.Body)
 	return ok
 }
 
 // keepsStamp reports whether the request's version was stamped by another cluster or comes from a backup.
 // Such a version keeps its stamp across a View change.
-func (q *Request) keepsStamp() bool {
-	return q.IsShipped() || (q.Kind == wire.KindPut && q.isRestored())
+func (req *Request) keepsStamp() bool {
+	return req.IsShipped() || (req.Kind == wire.KindPut && req.isRestored())
 }
 
 // isBackground reports whether the request is maintenance work that no application waits for.
-func (q *Request) isBackground() bool {
-	return q.isRestored() || q.ExpectedVersion != (record.Version{}) || q.isRenewal()
+func (req *Request) isBackground() bool {
+	return req.isRestored() || req.ExpectedVersion != (record.Version{}) || req.isRenewal()
 }
 
 // Evictions gives a Core the eviction state that affects new versions.

@@ -343,9 +343,9 @@ func (c *Core) runParkedRequests(now ClockReading) {
 	c.runWaitingRequests(now, todo)
 }
 
-func (q *Request) clone() *Request {
-	r := *q
-	r.Body = slices.Clone(q.Body)
+func (req *Request) clone() *Request {
+	r := *req
+	r.Body = slices.Clone(req.Body)
 	r.ownedByCore = true
 	return &r
 }
@@ -511,17 +511,17 @@ func (c *Core) computeWrite(now ClockReading, q *Request, r Record) (m record.Me
 	return m, body, bins, true, s
 }
 
-// matchesVersion reports whether the stored record has the version and the generation that q requires, if any.
-func (q *Request) matchesVersion(old *record.Meta, live bool) bool {
+// matchesVersion reports whether the stored record has the version and the generation that req requires, if any.
+func (req *Request) matchesVersion(old *record.Meta, live bool) bool {
 	switch {
-	case q.ExpectedVersion != (record.Version{}) && q.ExpectedVersion != old.Version:
+	case req.ExpectedVersion != (record.Version{}) && req.ExpectedVersion != old.Version:
 		return false
-	case !q.CheckGen:
+	case !req.CheckGen:
 		return true
 	case live:
-		return old.Generation == q.Generation
+		return old.Generation == req.Generation
 	}
-	return q.Generation == 0 || q.needsRecord()
+	return req.Generation == 0 || req.needsRecord()
 }
 
 // computeReadTouch computes the write that renews the TTL of a live record after a read. It keeps the generation, so

@@ -40,10 +40,10 @@ func (c *Core) applyRedis(now ClockReading, q *Request, r *Record) (redis.Result
 	return result, wire.StatusOK
 }
 
-// ReplacesRecord reports whether the write q can do without the contents of the stored record.
-func (q *Request) ReplacesRecord() bool {
-	if q.Kind == wire.KindRedis {
-		return redis.RequestDependency(q.Body) < redis.OnValue
+// ReplacesRecord reports whether the write req can do without the contents of the stored record.
+func (req *Request) ReplacesRecord() bool {
+	if req.Kind == wire.KindRedis {
+		return redis.RequestDependency(req.Body) < redis.OnValue
 	}
-	return q.Kind == wire.KindPut || q.Kind == wire.KindDelete
+	return req.Kind == wire.KindPut || req.Kind == wire.KindDelete
 }

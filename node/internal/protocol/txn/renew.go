@@ -14,7 +14,7 @@ import (
 // Nor may it undo an eviction, so its stamp has a mark, which the store and merges check (lineage/renewal.go).
 // Reads do not wait for a renewal, because they return the same whether or not it is rolled back.
 
-func (q *Request) isRenewal() bool { return q.IsRenewal(q.Kind) }
+func (req *Request) isRenewal() bool { return req.IsRenewal(req.Kind) }
 
 // executeRenewal stores and replicates a renewal. The response is StatusOK only if it has renewed the record.
 func (c *Core) executeRenewal(now ClockReading, p *partitionState, o *op) {

@@ -12,7 +12,7 @@ import (
 // is the latest. It gets the regime of this cluster's View, so that it wins on all replicas.
 
 // IsShipped reports whether the request carries a version from another cluster.
-func (q *Request) IsShipped() bool { return q.ShippedMeta != nil }
+func (req *Request) IsShipped() bool { return req.ShippedMeta != nil }
 
 // executeShipped executes a request that carries a version from another cluster. The response is StatusOK
 // if the version is stored, and StatusExists if it is evicted or this cluster has the same or a later

@@ -28,13 +28,13 @@ type StageTimes struct {
 }
 
 // Stages returns the time spent in each stage, if the reply is written at now.
-func (m *StageTimes) Stages(now cluster.Instant) wire.Stages {
-	if m.MasterStages != nil {
-		s := *m.MasterStages
-		s.Forward += max(0, now.Sub(m.Arrived)-s.Sum())
+func (t *StageTimes) Stages(now cluster.Instant) wire.Stages {
+	if t.MasterStages != nil {
+		s := *t.MasterStages
+		s.Forward += max(0, now.Sub(t.Arrived)-s.Sum())
 		return s
 	}
-	at := m.Arrived
+	at := t.Arrived
 	until := func(mark cluster.Instant) (d time.Duration) {
 		if mark > at {
 			d, at = mark.Sub(at), mark
@@ -42,11 +42,11 @@ func (m *StageTimes) Stages(now cluster.Instant) wire.Stages {
 		return d
 	}
 	return wire.Stages{
-		Queue:       until(m.Started),
-		Admission:   until(m.ExecutionStarted),
-		Storage:     until(m.StorageDone),
-		Replication: until(m.Finished),
-		Durable:     until(m.Durable),
+		Queue:       until(t.Started),
+		Admission:   until(t.ExecutionStarted),
+		Storage:     until(t.StorageDone),
+		Replication: until(t.Finished),
+		Durable:     until(t.Durable),
 		Reply:       until(now),
 	}
 }
@@ -63,8 +63,8 @@ func (c *Core) markExecuted(now ClockReading, q *Request) {
 }
 
 // markFinished records that the outcome of a sampled request is known.
-func (q *Request) markFinished(now ClockReading) {
-	if m := q.From.StageTimes; m != nil {
+func (req *Request) markFinished(now ClockReading) {
+	if m := req.From.StageTimes; m != nil {
 		m.Finished = now.Mono
 	}
 }

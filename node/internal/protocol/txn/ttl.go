@@ -17,15 +17,15 @@ func (c *Core) ttlSeconds(ttl uint32) uint32 {
 	return ttl
 }
 
-// ttlStart returns the Unix second from which the TTL of q counts. An expiry is a whole second, so this is normally
+// ttlStart returns the Unix second from which the TTL of req counts. An expiry is a whole second, so this is normally
 // the next second: the record then lives at least as long as its TTL.
-func (q *Request) ttlStart(now ClockReading) int64 {
+func (req *Request) ttlStart(now ClockReading) int64 {
 	second := now.WallMS / 1000
 
 	// An Aerospike client expects to read back the TTL that it wrote. A restore derives its TTL from an expiry, which
 	// must not move.
-	restores := q.Kind == wire.KindPut && q.isRestored()
-	if q.FromGateway || restores {
+	restores := req.Kind == wire.KindPut && req.isRestored()
+	if req.FromGateway || restores {
 		return second
 	}
 	return second + 1

@@ -157,7 +157,7 @@ type ClockReading struct {
 	LeaseExpiry cluster.Instant // the time until which this node may serve in its View
 }
 
-func (n ClockReading) unixSeconds() uint32 { return uint32(n.WallMS / 1000) }
+func (r ClockReading) unixSeconds() uint32 { return uint32(r.WallMS / 1000) }
 
 // RequestSource identifies the sender of a request, to which the reply goes. The Core passes it through.
 type RequestSource struct {
@@ -186,7 +186,7 @@ type Request struct {
 	awaitsFlush bool // the request is a write that was parked because no replica flushed in time, or until eviction frees space
 }
 
-func (q *Request) isRead() bool { return q.Kind == wire.KindGet || q.Kind == wire.KindGetHeader }
+func (req *Request) isRead() bool { return req.Kind == wire.KindGet || req.Kind == wire.KindGetHeader }
 
 // Reply is the response to a client's request.
 type Reply struct {

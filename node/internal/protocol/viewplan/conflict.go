@@ -14,8 +14,8 @@ import (
 // neither installs the View, which the others treat as a crash just before the commit. The node
 // that joined last then stops with an error. If it cannot, because it runs an older release or has
 // records to lose, the others exclude it.
-func (m *Cluster) Conflict(i, j int) string {
-	a, b, other := &m.Members[i], &m.Members[j], m.View.Members[j].Node
+func (cl *Cluster) Conflict(i, j int) string {
+	a, b, other := &cl.Members[i], &cl.Members[j], cl.View.Members[j].Node
 	if a.ClusterNumber != 0 && b.ClusterNumber != 0 && a.ClusterNumber != b.ClusterNumber {
 		return fmt.Sprintf("cluster-number is %d here and %d on %v: it must be the same on all nodes of a cluster",
 			a.ClusterNumber, b.ClusterNumber, other)
@@ -44,12 +44,12 @@ func (m *Cluster) Conflict(i, j int) string {
 			"upgrade all nodes before adding or removing a namespace",
 			strings.Join(a.NamespaceNames, ", "), other, strings.Join(b.NamespaceNames, ", "))
 	}
-	return m.originConflict(i, j)
+	return cl.originConflict(i, j)
 }
 
 // ignoresEvictionsOf reports whether a's release would ignore the cutoffs that b has for one of a's namespaces.
-func (a *Member) ignoresEvictionsOf(b *Member) bool {
-	return !a.knowsLRU && slices.ContainsFunc(b.evictedByLRU, func(name string) bool { return slices.Contains(a.NamespaceNames, name) })
+func (m *Member) ignoresEvictionsOf(b *Member) bool {
+	return !m.knowsLRU && slices.ContainsFunc(b.evictedByLRU, func(name string) bool { return slices.Contains(m.NamespaceNames, name) })
 }
 
 func consistencyName(strong bool) string {
@@ -64,8 +64,8 @@ func hasPrefix(list, prefix []string) bool {
 }
 
 // YieldsTo reports whether member i is the one that must stop, given that it conflicts with member j.
-func (m *Cluster) YieldsTo(i, j int) bool {
-	a, b := &m.Members[i], &m.Members[j]
+func (cl *Cluster) YieldsTo(i, j int) bool {
+	a, b := &cl.Members[i], &cl.Members[j]
 
 	// An older release does not know this rule, and a running node may have the only replica of its records.
 	servesRecords := a.HasCommittedView && !a.Empty
@@ -74,8 +74,8 @@ func (m *Cluster) YieldsTo(i, j int) bool {
 	}
 
 	// The smaller side yields. A member's side consists of the members that conflict with its opponent.
-	ourSide := m.countConflictingMembers(j)
-	theirSide := m.countConflictingMembers(i)
+	ourSide := cl.countConflictingMembers(j)
+	theirSide := cl.countConflictingMembers(i)
 	order := slices.Compare(ourSide[:], theirSide[:])
 	if order == 0 && b.OlderRelease {
 		return true
@@ -87,9 +87,9 @@ func (m *Cluster) YieldsTo(i, j int) bool {
 
 // countConflictingMembers returns three counts of the members that conflict with member i: those that are running
 // and have records, those that are running, and all of them.
-func (m *Cluster) countConflictingMembers(i int) (count [3]int) {
-	for j := range m.Members {
-		if x := &m.Members[j]; m.Conflict(i, j) != "" {
+func (cl *Cluster) countConflictingMembers(i int) (count [3]int) {
+	for j := range cl.Members {
+		if x := &cl.Members[j]; cl.Conflict(i, j) != "" {
 			for k, counts := range []bool{x.HasCommittedView && !x.Empty, x.HasCommittedView, true} {
 				if counts {
 					count[k]++

@@ -57,17 +57,17 @@ const NoNamespaceID = math.MaxUint8
 
 // RolledBackNodes lists the members whose replicas of unavailable partitions cannot serve because their files were rolled
 // back, for example to a snapshot.
-func (c *Namespace) RolledBackNodes() []cluster.NodeID { return c.rolledBackNodes }
+func (ns *Namespace) RolledBackNodes() []cluster.NodeID { return ns.rolledBackNodes }
 
 // planNamespace computes the table and the plan of a namespace. Members that do not have the namespace
 // count as absent.
-func (m *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name string) *Namespace {
-	c := m.selectMembers(name)
+func (cl *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name string) *Namespace {
+	c := cl.selectMembers(name)
 	members := make([]*partition.MemberReport, len(c.ClusterIndex))
 	reports := make([]*partition.Report, len(c.ClusterIndex))
 	c.AnnouncesStored = make([]bool, len(c.ClusterIndex))
 	for i, at := range c.ClusterIndex {
-		c.Settings = append(c.Settings, &m.Members[at].Settings)
+		c.Settings = append(c.Settings, &cl.Members[at].Settings)
 		members[i] = all[at]
 		if r := all[at].Namespace(name); r != nil {
 			reports[i] = r.Report
@@ -75,7 +75,7 @@ func (m *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name 
 		}
 	}
 	c.Policy = partition.PolicyOf(members, name)
-	c.Table = cfg.NewTable(m.placementView(c), c.Policy.RF)
+	c.Table = cfg.NewTable(cl.placementView(c), c.Policy.RF)
 	c.Policy.Revive = c.Policy.Revive && c.Table.RF() > 0 // otherwise no member could hold a revived replica
 	c.Eviction = evict.MergeReports(members, name)
 	if c.Policy.Strong {
@@ -86,7 +86,7 @@ func (m *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name 
 
 	// A strong-consistency namespace does not depend on this rule, because it serves only with a quorum.
 	lacksQuorum := c.RosterDecision != nil && !c.RosterDecision.MayServe
-	if m.Searching && (lacksQuorum || !c.Policy.Strong) {
+	if cl.Searching && (lacksQuorum || !c.Policy.Strong) {
 		c.AwaitsCluster = c.Plan.WithholdIfNeverServed()
 	}
 
@@ -98,8 +98,8 @@ func (m *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name 
 // placementView returns the View from which the table of a namespace is computed. In it, the members without a
 // working device are witnesses: they vote and forward requests, but hold no replicas. All members must compute the
 // same table, so the View is unchanged if one of them would ignore the failures.
-func (m *Cluster) placementView(c *Namespace) *cluster.View {
-	if m.IgnoresFailedDevices() {
+func (cl *Cluster) placementView(c *Namespace) *cluster.View {
+	if cl.IgnoresFailedDevices() {
 		return c.View
 	}
 	v := &cluster.View{Key: c.View.Key, Members: slices.Clone(c.View.Members)}
@@ -111,22 +111,22 @@ func (m *Cluster) placementView(c *Namespace) *cluster.View {
 }
 
 // IgnoresFailedDevices reports whether a member runs a release that assigns replicas to nodes without a working device.
-func (m *Cluster) IgnoresFailedDevices() bool {
-	return slices.ContainsFunc(m.Members, func(x Member) bool { return !x.ReportsDevices })
+func (cl *Cluster) IgnoresFailedDevices() bool {
+	return slices.ContainsFunc(cl.Members, func(x Member) bool { return !x.ReportsDevices })
 }
 
 // selectMembers returns a Namespace, still without a plan, whose View lists the members that have the
 // namespace. A node of an older release plans with all cluster members, so if such a node has the
 // namespace, the View lists all members.
-func (m *Cluster) selectMembers(name string) *Namespace {
-	c := &Namespace{View: m.View}
-	all := slices.ContainsFunc(m.Members, func(x Member) bool { return x.OlderRelease && slices.Contains(x.NamespaceNames, name) })
+func (cl *Cluster) selectMembers(name string) *Namespace {
+	c := &Namespace{View: cl.View}
+	all := slices.ContainsFunc(cl.Members, func(x Member) bool { return x.OlderRelease && slices.Contains(x.NamespaceNames, name) })
 	var members []cluster.Member
-	for i := range m.Members {
-		x := &m.Members[i]
+	for i := range cl.Members {
+		x := &cl.Members[i]
 		id := slices.Index(x.NamespaceNames, name)
 		if id < 0 {
-			c.MembersWithoutNamespace = append(c.MembersWithoutNamespace, m.View.Members[i].Node)
+			c.MembersWithoutNamespace = append(c.MembersWithoutNamespace, cl.View.Members[i].Node)
 			c.BeingRemoved = c.BeingRemoved || slices.Contains(x.RemovedNamespaces, name)
 			if !all {
 				continue
@@ -134,49 +134,49 @@ func (m *Cluster) selectMembers(name string) *Namespace {
 			id = NoNamespaceID
 		}
 		if slices.Contains(x.WithoutDevice, name) {
-			c.MembersWithoutDevice = append(c.MembersWithoutDevice, m.View.Members[i].Node)
+			c.MembersWithoutDevice = append(c.MembersWithoutDevice, cl.View.Members[i].Node)
 		}
-		members = append(members, m.View.Members[i])
+		members = append(members, cl.View.Members[i])
 		c.ClusterIndex = append(c.ClusterIndex, uint16(i))
 		c.IDs = append(c.IDs, uint8(id))
 	}
-	if len(members) < len(m.View.Members) {
-		c.View = &cluster.View{Key: m.View.Key, Members: members}
+	if len(members) < len(cl.View.Members) {
+		c.View = &cluster.View{Key: cl.View.Key, Members: members}
 	}
 	return c
 }
 
-// planAP computes the plan of an AP namespace. members and reports are indexed like c.View.Members.
-func (c *Namespace) planAP(cfg Config, members []*partition.MemberReport, reports []*partition.Report, name string) {
+// planAP computes the plan of an AP namespace. members and reports are indexed like ns.View.Members.
+func (ns *Namespace) planAP(cfg Config, members []*partition.MemberReport, reports []*partition.Report, name string) {
 	margin := partition.RollbackMargin + 2*cfg.ClockTolerance
-	ages := partition.AgesOf(c.View, members, partition.AgeLimits{MaxAbsence: cfg.MaxAbsence, RollbackMargin: margin})
+	ages := partition.AgesOf(ns.View, members, partition.AgeLimits{MaxAbsence: cfg.MaxAbsence, RollbackMargin: margin})
 	ages.DemoteRolledBack(reports)
 	partition.AwaitStalled(members, name, reports)
-	apart := partition.SeparationsInView(c.View, members, cfg.MaxAbsence).WithAges(ages)
-	apart = apart.WithEvictions(len(members), c.Eviction.All.MinUnevictedStamp(storage.AllRecords))
-	c.Plan = partition.NewPlan(apart.WithReleases(name, partition.MergedUpToView(c.View, members)), c.View, c.Table, reports)
-	c.Plan.Revive = c.Policy.Revive
-	c.Provenance = partition.ProvenanceAfter(c.Plan, members, name)
-	c.RollbackViewByNode = map[cluster.NodeID]uint64{}
+	apart := partition.SeparationsInView(ns.View, members, cfg.MaxAbsence).WithAges(ages)
+	apart = apart.WithEvictions(len(members), ns.Eviction.All.MinUnevictedStamp(storage.AllRecords))
+	ns.Plan = partition.NewPlan(apart.WithReleases(name, partition.MergedUpToView(ns.View, members)), ns.View, ns.Table, reports)
+	ns.Plan.Revive = ns.Policy.Revive
+	ns.Provenance = partition.ProvenanceAfter(ns.Plan, members, name)
+	ns.RollbackViewByNode = map[cluster.NodeID]uint64{}
 	for m, r := range reports {
-		id, counter := c.View.Members[m].Node, ages.RolledBackView(m)
+		id, counter := ns.View.Members[m].Node, ages.RolledBackView(m)
 		if counter == 0 || r == nil {
 			continue
 		}
-		c.RollbackViewByNode[id] = counter
+		ns.RollbackViewByNode[id] = counter
 		for pid, k := range &r.Replicas {
-			if k.State == lineage.Subset && k.Key.Counter <= counter && !c.Plan.Partitions[pid].Available {
-				c.rolledBackNodes = append(c.rolledBackNodes, id)
+			if k.State == lineage.Subset && k.Key.Counter <= counter && !ns.Plan.Partitions[pid].Available {
+				ns.rolledBackNodes = append(ns.rolledBackNodes, id)
 				break
 			}
 		}
 	}
-	slices.Sort(c.rolledBackNodes)
+	slices.Sort(ns.rolledBackNodes)
 }
 
 // planStrong computes the decision and the plan of a strong-consistency namespace.
-func (c *Namespace) planStrong(members []*partition.MemberReport, reports []*partition.Report, name string) {
-	v := c.View
+func (ns *Namespace) planStrong(members []*partition.MemberReport, reports []*partition.Report, name string) {
+	v := ns.View
 	list := make([]roster.Member, len(members))
 	served := make([]int64, len(members))
 	for i, m := range members {
@@ -198,9 +198,9 @@ func (c *Namespace) planStrong(members []*partition.MemberReport, reports []*par
 		}
 	}
 
-	c.Table = c.Table.WithMastersAt(decision.EffectiveRoster().MasterSite)
-	c.RosterDecision = decision
-	c.VoterReports = list
-	c.Plan = partition.NewStrongPlan(v, c.Table, reports,
-		partition.StrongPlanInput{MayServe: decision.MayServe, Revive: c.Policy.Revive, ServedUntilMS: served})
+	ns.Table = ns.Table.WithMastersAt(decision.EffectiveRoster().MasterSite)
+	ns.RosterDecision = decision
+	ns.VoterReports = list
+	ns.Plan = partition.NewStrongPlan(v, ns.Table, reports,
+		partition.StrongPlanInput{MayServe: decision.MayServe, Revive: ns.Policy.Revive, ServedUntilMS: served})
 }

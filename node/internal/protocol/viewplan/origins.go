@@ -31,16 +31,16 @@ type viewOrigins struct {
 }
 
 // Origin returns the cluster identity that all members have once they have committed the View.
-func (m *Cluster) Origin() origin.Origin { return m.origins.node.Origin }
+func (cl *Cluster) Origin() origin.Origin { return cl.origins.node.Origin }
 
 // NamespaceOrigin is like Origin, for a namespace.
-func (m *Cluster) NamespaceOrigin(name string) origin.Origin {
-	return m.origins.namespaces[name].Origin
+func (cl *Cluster) NamespaceOrigin(name string) origin.Origin {
+	return cl.origins.namespaces[name].Origin
 }
 
 // AbandonsHistory reports whether member i abandons its own cluster, which has no data, by joining the View. The plans
 // treat such a member as a new node.
-func (m *Cluster) AbandonsHistory(i int) bool { return m.origins.node.AbandonsCluster[i] }
+func (cl *Cluster) AbandonsHistory(i int) bool { return cl.origins.node.AbandonsCluster[i] }
 
 // isSearching reports whether the members may be cut off from their real cluster: none of them has found it, one misses a
 // node, and no operator has declared the missing nodes lost. A member of an older release never reports that it searches, so
@@ -226,8 +226,8 @@ func (o *viewOrigins) clearForeignAbsences(v *cluster.View, i int, reports []*pa
 // HasForeignMembers reports whether two members belong to separately founded clusters that must not merge. That can
 // happen if their origins have changed since their last heartbeats. The view is then not installed, and the next
 // heartbeats separate the two members.
-func (m *Cluster) HasForeignMembers() bool {
-	o := m.origins
+func (cl *Cluster) HasForeignMembers() bool {
+	o := cl.origins
 	for i := range o.reportsNoOrigin {
 		for j := range i {
 			if o.node.Group[i] == o.node.Group[j] || o.reportsNoOrigin[i] || o.reportsNoOrigin[j] {
@@ -243,27 +243,27 @@ func (m *Cluster) HasForeignMembers() bool {
 
 // originConflict returns why the origins of members i and j prevent them from sharing a view, or "" if there is no
 // conflict. It covers only the conflicts that cannot be detected from heartbeats.
-func (m *Cluster) originConflict(i, j int) string {
-	o := m.origins
+func (cl *Cluster) originConflict(i, j int) string {
+	o := cl.origins
 	describe := func(x reportedOrigins) string {
 		if x.Group[i] == x.Group[j] {
 			return ""
 		}
 		h, byThis := origin.DeletionConflict(&x.members[i].Origin, &x.members[j].Origin)
-		return h.DescribeForThisNode(byThis, m.View.Members[j].Node.String())
+		return h.DescribeForThisNode(byThis, cl.View.Members[j].Node.String())
 	}
 	if o.node.Group[i] != o.node.Group[j] {
 		bothLegacy := o.node.members[i].Legacy && o.node.members[j].Legacy
 		withoutIDs := o.reportsNoOrigin[i] || o.reportsNoOrigin[j] || bothLegacy
 		if why := describe(o.node); why != "" && withoutIDs && !o.hasUnknownCluster[i] && !o.hasUnknownCluster[j] {
-			return fmt.Sprintf("this node and %v have never been in one cluster, and %s: %s", m.View.Members[j].Node, why, origin.Remedy)
+			return fmt.Sprintf("this node and %v have never been in one cluster, and %s: %s", cl.View.Members[j].Node, why, origin.Remedy)
 		}
 		return ""
 	}
-	for _, name := range m.Members[i].NamespaceNames {
+	for _, name := range cl.Members[i].NamespaceNames {
 		if why := describe(o.namespaces[name]); why != "" {
 			return fmt.Sprintf("namespace %q was created separately here and on %v, and %s: on the node with the outdated namespace, "+
-				"move its devices and the files %s.* in data-dir elsewhere", name, m.View.Members[j].Node, why, name)
+				"move its devices and the files %s.* in data-dir elsewhere", name, cl.View.Members[j].Node, why, name)
 		}
 	}
 	return ""

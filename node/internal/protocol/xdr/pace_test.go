@@ -29,42 +29,42 @@ type runStats struct {
 
 // run simulates the link for d. cpuShort means that the node is short of CPU. The remote cluster
 // responds after rtt.
-func (c *loadedLink) run(d time.Duration, cpuShort bool, rtt time.Duration) (r runStats) {
+func (l *loadedLink) run(d time.Duration, cpuShort bool, rtt time.Duration) (r runStats) {
 	type frame struct {
 		id      uint64
 		records int
 		at      cluster.Instant
 	}
 	var inFlight []frame
-	turn := c.now
-	for end := c.now.Add(d); c.now < end; c.now = c.now.Add(time.Millisecond) {
-		for range c.rate {
-			c.writes++
-			if x := digest(c.writes % c.keys); !c.isMarked(&x) {
-				c.NoteWrite(c.now, &x, false)
+	turn := l.now
+	for end := l.now.Add(d); l.now < end; l.now = l.now.Add(time.Millisecond) {
+		for range l.rate {
+			l.writes++
+			if x := digest(l.writes % l.keys); !l.isMarked(&x) {
+				l.NoteWrite(l.now, &x, false)
 			}
 		}
-		for len(inFlight) > 0 && c.now >= inFlight[0].at {
-			c.ReceiveShipmentReply(c.now, inFlight[0].id, make([]wire.Status, inFlight[0].records))
+		for len(inFlight) > 0 && l.now >= inFlight[0].at {
+			l.ReceiveShipmentReply(l.now, inFlight[0].id, make([]wire.Status, inFlight[0].records))
 			inFlight = inFlight[1:]
 		}
-		if c.now < turn {
+		if l.now < turn {
 			continue
 		}
-		r.lag = max(r.lag, c.State(c.now).Lag)
-		c.Tick(c.now)
-		turn = c.now.Add(c.GatherDelay(c.now, cpuShort))
-		for id, sent := c.ship(c.now); sent != nil; id, sent = c.ship(c.now) {
-			inFlight = append(inFlight, frame{id, len(sent), c.now.Add(rtt)})
+		r.lag = max(r.lag, l.State(l.now).Lag)
+		l.Tick(l.now)
+		turn = l.now.Add(l.GatherDelay(l.now, cpuShort))
+		for id, sent := l.ship(l.now); sent != nil; id, sent = l.ship(l.now) {
+			inFlight = append(inFlight, frame{id, len(sent), l.now.Add(rtt)})
 			r.frames++
 			r.records += len(sent)
 		}
-		if c.IsWindowFull() {
-			turn = c.now
+		if l.IsWindowFull() {
+			turn = l.now
 		}
 	}
 	for _, f := range inFlight {
-		c.ReceiveShipmentReply(c.now, f.id, make([]wire.Status, f.records))
+		l.ReceiveShipmentReply(l.now, f.id, make([]wire.Status, f.records))
 	}
 	return r
 }

@@ -77,7 +77,7 @@ func Run(k *Cluster) *planfile.Health {
 
 // finishCheck adds the affected servers to the evidence. It turns an ok into "not run" if a trend is undecided
 // or a monitoring query failed, because either could hide a problem.
-func (k *Cluster) finishCheck(c *result) planfile.HealthCheck {
+func (cl *Cluster) finishCheck(c *result) planfile.HealthCheck {
 	if c.doubt != "" && c.Outcome != planfile.CheckAtRisk && !c.Inconclusive {
 		c.setInconclusive(c.Evidence+", but "+c.doubt, fmt.Sprintf("Watch for %s or more.", display.Seconds(c.SecondsToWatch)))
 	} else {
@@ -85,7 +85,7 @@ func (k *Cluster) finishCheck(c *result) planfile.HealthCheck {
 	}
 
 	switch servers := strings.Join(c.Servers, ", "); {
-	case c.Outcome == planfile.CheckOK && k.CurrentCluster.IsUnknown(requirements.UnknownQueries):
+	case c.Outcome == planfile.CheckOK && cl.CurrentCluster.IsUnknown(requirements.UnknownQueries):
 		c.skip(c.Evidence+", but a query failed", seeWarnings)
 		c.Inconclusive = c.Name == planfile.CheckAvailability // reported once
 	case servers == "" || c.Outcome == planfile.CheckNotRun && c.SecondsToWatch == 0:
@@ -111,33 +111,33 @@ const (
 
 // set records the outcome of a check that ran. If cause is empty, the outcome is ok, and remedy applies only if
 // the limit is reached within a month.
-func (c *result) set(cause planfile.RiskCause, evidence, remedy string) {
+func (r *result) set(cause planfile.RiskCause, evidence, remedy string) {
 	const month = 30 * 24 * 3600
-	c.Outcome, c.Evidence = planfile.CheckOK, evidence
+	r.Outcome, r.Evidence = planfile.CheckOK, evidence
 	if cause != "" {
-		c.Outcome, c.Cause, c.Remedy = planfile.CheckAtRisk, cause, remedy
-	} else if planfile.OrInf(c.SecondsLeft) < month {
-		c.Remedy = remedy
+		r.Outcome, r.Cause, r.Remedy = planfile.CheckAtRisk, cause, remedy
+	} else if planfile.OrInf(r.SecondsLeft) < month {
+		r.Remedy = remedy
 	}
 }
 
 // skip records that a check needs a setting, or a reading that this source never has. remedy says how to run it.
-func (c *result) skip(evidence, remedy string) {
-	c.Outcome, c.Evidence, c.Remedy = planfile.CheckNotRun, evidence, remedy
+func (r *result) skip(evidence, remedy string) {
+	r.Outcome, r.Evidence, r.Remedy = planfile.CheckNotRun, evidence, remedy
 }
 
 // setInconclusive records that the evidence of a check was cut short or withheld. remedy says how to get it.
-func (c *result) setInconclusive(evidence, remedy string) {
-	c.skip(evidence, remedy)
-	c.Inconclusive = true
+func (r *result) setInconclusive(evidence, remedy string) {
+	r.skip(evidence, remedy)
+	r.Inconclusive = true
 }
 
 // passIfCounted records that a check found no risk. It is ok only if the servers count the failures that it looks for.
-func (c *result) passIfCounted(e requirements.Events, failures, evidence, remedy string) {
+func (r *result) passIfCounted(e requirements.Events, failures, evidence, remedy string) {
 	if e.Count.Known {
-		c.set("", evidence, remedy)
+		r.set("", evidence, remedy)
 	} else {
-		c.skip(evidence+"; "+failures+" were not counted", "")
+		r.skip(evidence+"; "+failures+" were not counted", "")
 	}
 }
 
@@ -150,11 +150,11 @@ func causeIf(condition bool, cause planfile.RiskCause) planfile.RiskCause {
 }
 
 // checkFault reports whether a fault was observed. If so, it adds the fault and its servers to c.
-func (k *Cluster) checkFault(c *result, f requirements.Fault) bool {
-	if !slices.Contains(k.CurrentCluster.Faults, f) {
+func (cl *Cluster) checkFault(c *result, f requirements.Fault) bool {
+	if !slices.Contains(cl.CurrentCluster.Faults, f) {
 		return false
 	}
-	if servers := k.CurrentCluster.ServersAffectedBy(string(f)); len(servers) > 0 {
+	if servers := cl.CurrentCluster.ServersAffectedBy(string(f)); len(servers) > 0 {
 		if len(c.Faults) > 0 {
 			servers = slices.Concat(c.Servers, servers)
 		}
@@ -165,8 +165,8 @@ func (k *Cluster) checkFault(c *result, f requirements.Fault) bool {
 }
 
 // wasMeasured reports whether the cluster was watched, and the given aspect could be observed.
-func (k *Cluster) wasMeasured(aspect requirements.UnknownAspect) bool {
-	return k.CurrentCluster.WatchedSeconds > 0 && !k.CurrentCluster.IsUnknown(aspect)
+func (cl *Cluster) wasMeasured(aspect requirements.UnknownAspect) bool {
+	return cl.CurrentCluster.WatchedSeconds > 0 && !cl.CurrentCluster.IsUnknown(aspect)
 }
 
 // IsRecent reports whether an event is known to have happened within the last hour.
@@ -175,15 +175,15 @@ func IsRecent(e requirements.Events) bool {
 }
 
 // isRecurring reports whether an event is recent or frequent.
-func (k *Cluster) isRecurring(e requirements.Events) bool {
+func (cl *Cluster) isRecurring(e requirements.Events) bool {
 	const maxPerSecond = 2.0 / (24 * 3600) // tolerates a daily backup, which counts as a full sync, and a rare disconnect
-	return IsRecent(e) || e.Count.Value > maxPerSecond*k.CurrentCluster.Saturation.HistorySeconds
+	return IsRecent(e) || e.Count.Value > maxPerSecond*cl.CurrentCluster.Saturation.HistorySeconds
 }
 
 // pastEventsText returns a clause about past events: the verb, their number with the noun, and when they occurred.
-func (k *Cluster) pastEventsText(e requirements.Events, verb, noun string) string {
+func (cl *Cluster) pastEventsText(e requirements.Events, verb, noun string) string {
 	text := verb + " " + display.Plural(int64(e.Count.Value), noun)
-	if history := k.CurrentCluster.Saturation.HistorySeconds; history > 0 {
+	if history := cl.CurrentCluster.Saturation.HistorySeconds; history > 0 {
 		text += " in the last " + display.Seconds(history)
 	}
 	if e.SecondsSinceLast > 0 {

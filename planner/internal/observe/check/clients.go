@@ -20,27 +20,27 @@ const (
 	smallBufferBytes = 1 << 20
 )
 
-func (k *Cluster) checkConnections(c *result) {
-	remedy := "Pool the connections in the clients, or raise the server's limit (" + k.terms().connectionLimit + ")."
-	s, l := &k.CurrentCluster.Saturation, k.CurrentCluster.Saturation.Connections
+func (cl *Cluster) checkConnections(c *result) {
+	remedy := "Pool the connections in the clients, or raise the server's limit (" + cl.terms().connectionLimit + ")."
+	s, l := &cl.CurrentCluster.Saturation, cl.CurrentCluster.Saturation.Connections
 	evidence, cause := "their number is "+notMeasured, planfile.RiskCause("")
 	if l.Used.Known {
 		evidence = display.Thousands(l.Used.Value) + " connections are in use, and no limit is known"
 	}
 	if l.Used.Known && l.Limit.Value > 0 {
-		cause = k.checkLevel(c, l, l.Limit.Value, connectionRiskShare)
+		cause = cl.checkLevel(c, l, l.Limit.Value, connectionRiskShare)
 		evidence = fmt.Sprintf("%s of %s connections are in use%s", display.Thousands(l.Used.Value), display.Thousands(l.Limit.Value),
 			c.growthText(l, display.Number))
 	}
 	switch {
-	case k.checkFault(c, requirements.ConnectionsRejected):
+	case cl.checkFault(c, requirements.ConnectionsRejected):
 		c.SecondsLeft = new(0.0)
 		c.set(planfile.CauseFailsNow, requirements.ConnectionsRejected.Text()+"; "+evidence, remedy)
 	case cause == planfile.CauseGrowth:
-		c.set(cause, evidence, k.terms().closeLeaks)
-	case cause == "" && k.isRecurring(s.RejectedConnections):
-		c.set(planfile.CauseFailedBefore, k.pastEventsText(s.RejectedConnections, "it rejected", "connection")+"; "+evidence, remedy)
-	case cause == "" && k.IsRedis && l.Used.Known && l.Limit.Known:
+		c.set(cause, evidence, cl.terms().closeLeaks)
+	case cause == "" && cl.isRecurring(s.RejectedConnections):
+		c.set(planfile.CauseFailedBefore, cl.pastEventsText(s.RejectedConnections, "it rejected", "connection")+"; "+evidence, remedy)
+	case cause == "" && cl.IsRedis && l.Used.Known && l.Limit.Known:
 		c.passIfCounted(s.RejectedConnections, "rejections", evidence, remedy)
 	case l.Used.Known && l.Limit.Known:
 		c.set(cause, evidence, remedy)
@@ -53,17 +53,17 @@ func (k *Cluster) checkConnections(c *result) {
 
 // checkClientBuffers checks the largest buffer against its own limit, and all buffers against the memory that they share
 // with the data.
-func (k *Cluster) checkClientBuffers(c *result) {
+func (cl *Cluster) checkClientBuffers(c *result) {
 	const remedy = "Find the slow client or subscriber (omem and qbuf in CLIENT LIST), and speed it up or send it less."
-	s, b := &k.CurrentCluster.Saturation, k.CurrentCluster.Saturation.ClientBuffer
-	memory := cmp.Or(k.CurrentCluster.DataLimit, k.CurrentCluster.Memory, math.Inf(1))
+	s, b := &cl.CurrentCluster.Saturation, cl.CurrentCluster.Saturation.ClientBuffer
+	memory := cmp.Or(cl.CurrentCluster.DataLimit, cl.CurrentCluster.Memory, math.Inf(1))
 	limit, near := min(memory, cmp.Or(b.Limit.Value, memory)), largeBufferShare
 	if b.Limit.Value > 0 && bufferRiskShare*b.Limit.Value < largeBufferShare*memory {
 		near = bufferRiskShare
 	}
 	evidence, cause := "the largest holds "+display.Bytes(b.Used.Value), planfile.RiskCause("")
 	if (b.Used.Value >= smallBufferBytes || b.Growth+b.UnsteadyGrowth.P50 > 0) && !math.IsInf(limit, 1) { // every client has a small buffer
-		cause = k.checkLevel(c, b, limit, near)
+		cause = cl.checkLevel(c, b, limit, near)
 		evidence = fmt.Sprintf("a client's buffer holds %s of %s%s", display.Bytes(b.Used.Value), display.Bytes(limit),
 			c.growthText(b, display.Bytes))
 	}
@@ -75,8 +75,8 @@ func (k *Cluster) checkClientBuffers(c *result) {
 		c.set(planfile.CauseCombinedUsage, fmt.Sprintf("the buffers of all clients hold %s, which is %s of the memory for the data",
 			display.Bytes(s.ClientMemory), display.Percent(*c.Utilization)),
 			"Find the slow or idle clients (tot-mem in CLIENT LIST), and set maxmemory-clients.")
-	case k.isRecurring(s.Disconnects):
-		c.set(planfile.CauseFailedBefore, k.pastEventsText(s.Disconnects, "full buffers disconnected", "client"), remedy)
+	case cl.isRecurring(s.Disconnects):
+		c.set(planfile.CauseFailedBefore, cl.pastEventsText(s.Disconnects, "full buffers disconnected", "client"), remedy)
 	case !b.Used.Known:
 		c.skip(notMeasured, "")
 	case !b.Limit.Known && b.Used.Value >= smallBufferBytes:

@@ -11,7 +11,7 @@ import (
 	"headroom/workloads/display"
 )
 
-func (k *Cluster) checkAvailability(c *result) {
+func (cl *Cluster) checkAvailability(c *result) {
 	var clauses, remedies []string
 	for _, f := range []struct {
 		requirements.Fault
@@ -27,16 +27,16 @@ func (k *Cluster) checkAvailability(c *result) {
 		{requirements.Paused, "Unless a failover is in progress, run CLIENT UNPAUSE."},
 		{requirements.PersistenceFailing, "Check the space and permissions of the server's disk, and the free memory for a fork."},
 	} {
-		if k.checkFault(c, f.Fault) {
+		if cl.checkFault(c, f.Fault) {
 			clauses, remedies = append(clauses, f.Text()), append(remedies, f.remedy)
 		}
 	}
 	switch {
 	case len(clauses) > 0:
 		c.set(planfile.CauseFailsNow, strings.Join(clauses, "; "), strings.Join(remedies, " "))
-	case k.CurrentCluster.IsUnknown(requirements.UnknownAvailability):
+	case cl.CurrentCluster.IsUnknown(requirements.UnknownAvailability):
 		c.setInconclusive("some requests for the servers' state failed or stalled", seeWarnings)
-	case k.wasMeasured(requirements.UnknownTopology) && k.wasMeasured(requirements.UnknownRates):
+	case cl.wasMeasured(requirements.UnknownTopology) && cl.wasMeasured(requirements.UnknownRates):
 		c.set("", "no server was seen to be down, to restart or to fail a snapshot", "")
 	default:
 		c.setInconclusive("some servers or their statistics were not seen", seeWarnings)
@@ -45,9 +45,9 @@ func (k *Cluster) checkAvailability(c *result) {
 
 // checkNodeFindings reports what the nodes of a Headroom cluster have found. The first finding can cause the others, so
 // only its remedy is given.
-func (k *Cluster) checkNodeFindings(c *result) {
+func (cl *Cluster) checkNodeFindings(c *result) {
 	const maxListed = 3
-	findings := k.CurrentCluster.Findings
+	findings := cl.CurrentCluster.Findings
 	if len(findings) == 0 {
 		c.skip("none were recorded", "")
 		return
@@ -72,19 +72,19 @@ func (k *Cluster) checkNodeFindings(c *result) {
 	c.set(cause, strings.Join(clauses, "; "), remedy)
 }
 
-func (k *Cluster) checkRejectedWrites(c *result) {
-	t, past := &k.CurrentCluster, k.CurrentCluster.Saturation.RejectedWrites
-	remedy := k.rejectionRemedy()
-	switch stopped := k.checkFault(c, requirements.WritesStopped); {
-	case k.checkFault(c, requirements.TooFewReplicas):
+func (cl *Cluster) checkRejectedWrites(c *result) {
+	t, past := &cl.CurrentCluster, cl.CurrentCluster.Saturation.RejectedWrites
+	remedy := cl.rejectionRemedy()
+	switch stopped := cl.checkFault(c, requirements.WritesStopped); {
+	case cl.checkFault(c, requirements.TooFewReplicas):
 		c.set(planfile.CauseFailsNow, requirements.TooFewReplicas.Text(), "Restore the replicas, or lower min-replicas-to-write.")
 	case t.RejectedWrites > 0:
 		c.set(planfile.CauseFailsNow, fmt.Sprintf("it rejects %s writes a second", display.Number(t.RejectedWrites)), remedy)
 	case stopped:
 		c.set(planfile.CauseFailsNow, requirements.WritesStopped.Text(), remedy)
 	case past.Count.Value > 0:
-		c.set(planfile.CauseFailedBefore, k.pastEventsText(past, "it rejected", "write"), remedy)
-	case !k.wasMeasured(requirements.UnknownRejections):
+		c.set(planfile.CauseFailedBefore, cl.pastEventsText(past, "it rejected", "write"), remedy)
+	case !cl.wasMeasured(requirements.UnknownRejections):
 		c.setInconclusive("the servers do not count them", "")
 	case !past.Count.Known:
 		c.set("", "none in "+display.Seconds(t.WatchedSeconds)+"; earlier ones were not counted", "")
@@ -94,13 +94,13 @@ func (k *Cluster) checkRejectedWrites(c *result) {
 }
 
 // rejectionRemedy returns the remedy for rejected writes. It blames the memory only if that is full and cannot be evicted.
-func (k *Cluster) rejectionRemedy() string {
-	t, terms := &k.CurrentCluster, k.terms()
-	isFull := t.DataLimit > 0 && k.UnevictableMemory().Bytes >= planfile.NearlyFullShare*t.DataLimit
+func (cl *Cluster) rejectionRemedy() string {
+	t, terms := &cl.CurrentCluster, cl.terms()
+	isFull := t.DataLimit > 0 && cl.UnevictableMemory().Bytes >= planfile.NearlyFullShare*t.DataLimit
 	switch {
-	case !isFull || k.Store.EvictsAnyKey():
+	case !isFull || cl.Store.EvictsAnyKey():
 		return terms.otherRejections
-	case k.Store.EvictionPolicy != "":
+	case cl.Store.EvictionPolicy != "":
 		return "Keys without a TTL fill the memory and cannot be evicted: give them a TTL, delete them, or raise the limit (" +
 			terms.dataLimit + ")."
 	}
@@ -112,16 +112,16 @@ const maxStallShare = 0.01
 
 // checkSlowCommands checks for commands that block all other clients. Only those that ran during the watch are a risk.
 // A part of the slow log can show that risk, but not its absence.
-func (k *Cluster) checkSlowCommands(c *result) {
+func (cl *Cluster) checkSlowCommands(c *result) {
 	const remedy = "All clients wait meanwhile: find the callers with SLOWLOG GET, and do less at once, as with SCAN or UNLINK."
-	s, threshold := &k.CurrentCluster.Saturation, display.Seconds(requirements.StallSeconds)
+	s, threshold := &cl.CurrentCluster.Saturation, display.Seconds(requirements.StallSeconds)
 	slowest := strings.ToUpper(s.StallCommand) + " for up to " + display.Seconds(s.LongestStall)
 
 	switch {
 	case s.StallShare >= maxStallShare:
 		c.set(planfile.CauseNearLimit, fmt.Sprintf("slow commands stalled the server for at least %s of the watch, %s",
 			display.Percent(min(s.StallShare, 1)), slowest), remedy)
-	case k.CurrentCluster.IsUnknown(requirements.UnknownSlowLog):
+	case cl.CurrentCluster.IsUnknown(requirements.UnknownSlowLog):
 		c.setInconclusive("the slow log is off, denied, or was read for only a part of the watch",
 			"Allow SLOWLOG GET, and set slowlog-log-slower-than to 100000 and slowlog-max-len to 128.")
 	case !s.Stalls.Known:
@@ -135,21 +135,21 @@ func (k *Cluster) checkSlowCommands(c *result) {
 }
 
 // syncsInBackground reports whether the servers have an append-only file whose fsyncs can be delayed.
-func (k *Cluster) syncsInBackground() bool { return k.IsRedis && k.Store.AOF == "everysec" }
+func (cl *Cluster) syncsInBackground() bool { return cl.IsRedis && cl.Store.AOF == "everysec" }
 
 // checkStalls checks for stalls that the slow log lacks, from the waits of the observation and the delayed fsyncs. One or
 // two long waits may come from the network, and a single one as short as a retransmission is ignored.
-func (k *Cluster) checkStalls(c *result) {
+func (cl *Cluster) checkStalls(c *result) {
 	const minWaits, retransmissionSeconds = 3, 0.4
 	const fixDisk = "Writes wait for the disk: move the append-only file to a faster disk, or find what else uses that disk."
-	s, watched := &k.CurrentCluster.Saturation, k.CurrentCluster.WatchedSeconds
+	s, watched := &cl.CurrentCluster.Saturation, cl.CurrentCluster.WatchedSeconds
 	waits := fmt.Sprintf("a server delayed %s in %s, by up to %s", display.Plural(int64(s.LongWaits), "reading"),
 		display.Seconds(watched), display.Seconds(s.LongestWait))
 	isFrequent := s.LongWaits >= maxStallShare*watched
 
 	switch {
-	case k.isRecurring(s.DelayedFsyncs):
-		c.set(planfile.CauseFailedBefore, k.pastEventsText(s.DelayedFsyncs, "a slow disk delayed", "fsync"), fixDisk)
+	case cl.isRecurring(s.DelayedFsyncs):
+		c.set(planfile.CauseFailedBefore, cl.pastEventsText(s.DelayedFsyncs, "a slow disk delayed", "fsync"), fixDisk)
 	case s.StallShare >= maxStallShare:
 		c.skip("the slow commands hide other stalls", "")
 	case s.LongWaits >= minWaits && isFrequent:

@@ -25,33 +25,33 @@ var growingParts = map[requirements.MemoryPart]struct{ name, remedy string }{
 }
 
 // UnevictableShare returns the share of the data limit that eviction cannot free, and whether that is all of the data.
-func (k *Cluster) UnevictableShare() (share float64, all bool) {
-	t := &k.CurrentCluster
+func (cl *Cluster) UnevictableShare() (share float64, all bool) {
+	t := &cl.CurrentCluster
 	if t.DataLimit == 0 {
 		return 0, true
 	}
-	if u := k.UnevictableMemory(); u.Bytes < t.ForecastBaseBytes() {
+	if u := cl.UnevictableMemory(); u.Bytes < t.ForecastBaseBytes() {
 		return u.Bytes / t.DataLimit, false
 	}
-	return k.PeakBytes / t.DataLimit, true
+	return cl.PeakBytes / t.DataLimit, true
 }
 
 // TimeUntilLimit returns when the memory that cannot be evicted reaches the data limit or fills the server. For a cache,
 // it returns when eviction starts. It reports false if the capacity or the growth is unknown.
-func (k *Cluster) TimeUntilLimit() (requirements.Forecast, bool) {
-	if k.UnevictableMemory().Limit > 0 && k.CanKeepEvicting() {
-		return k.CurrentCluster.TimeUntilFull()
+func (cl *Cluster) TimeUntilLimit() (requirements.Forecast, bool) {
+	if cl.UnevictableMemory().Limit > 0 && cl.CanKeepEvicting() {
+		return cl.CurrentCluster.TimeUntilFull()
 	}
-	return k.TimeUntilExhausted()
+	return cl.TimeUntilExhausted()
 }
 
 // forecastFull returns the result of TimeUntilLimit for a file, or nil.
-func (k *Cluster) forecastFull() *planfile.Forecast {
-	name := cmp.Or(k.LimitName, "its limit")
-	if k.UnevictableMemory().Limit == 0 {
+func (cl *Cluster) forecastFull() *planfile.Forecast {
+	name := cmp.Or(cl.LimitName, "its limit")
+	if cl.UnevictableMemory().Limit == 0 {
 		name = "the server's memory"
 	}
-	f, ok := k.TimeUntilLimit()
+	f, ok := cl.TimeUntilLimit()
 	if !ok {
 		return nil
 	}
@@ -59,21 +59,21 @@ func (k *Cluster) forecastFull() *planfile.Forecast {
 		Name:                name,
 		EarliestSec:         planfile.FiniteOrNil(f.Earliest),
 		LatestSec:           planfile.FiniteOrNil(f.Latest),
-		WatchedSec:          k.CurrentCluster.WatchedSeconds,
+		WatchedSec:          cl.CurrentCluster.WatchedSeconds,
 		ObservationTooShort: f.ObservationTooShort,
 	}
 }
 
 // checkMemory checks the memory that cannot be evicted against the data limit.
-func (k *Cluster) checkMemory(c *result) {
-	t, u := &k.CurrentCluster, k.UnevictableMemory()
+func (cl *Cluster) checkMemory(c *result) {
+	t, u := &cl.CurrentCluster, cl.UnevictableMemory()
 	part, cause := growingParts[u.FastestGrowingPart], planfile.RiskCause("")
-	f, hasForecast := k.TimeUntilExhausted()
-	if hasForecast && (f.Latest > 0 || !k.IsCache) {
-		cause = k.checkForecast(c, f)
+	f, hasForecast := cl.TimeUntilExhausted()
+	if hasForecast && (f.Latest > 0 || !cl.IsCache) {
+		cause = cl.checkForecast(c, f)
 	}
-	if !k.IsCache && cmp.Or(cause, k.memoryLevel(c)) == planfile.CauseNearLimit {
-		k.describeFullMemory(c)
+	if !cl.IsCache && cmp.Or(cause, cl.memoryLevel(c)) == planfile.CauseNearLimit {
+		cl.describeFullMemory(c)
 		return
 	}
 	if servers := t.ServersAffectedBy(requirements.GrowthSubject); len(servers) > 0 && c.SecondsLeft != nil {
@@ -87,14 +87,14 @@ func (k *Cluster) checkMemory(c *result) {
 		c.set("", grows+" and would fill the memory in "+display.Seconds(*c.SecondsLeft), "")
 	case c.doubt != "":
 		c.set("", "the data showed no steady growth in "+display.Seconds(t.WatchedSeconds), "")
-	case k.IsCache && c.SecondsLeft != nil:
+	case cl.IsCache && c.SecondsLeft != nil:
 		c.set(cause, grows+" and cannot be evicted, so it may fill the cache in "+display.Seconds(*c.SecondsLeft), part.remedy)
-	case k.IsCache && (k.forecastFull() == nil || t.Evicting):
+	case cl.IsCache && (cl.forecastFull() == nil || t.Evicting):
 		c.set("", "the data is a cache, which evicts keys at its limit", "")
-	case k.IsCache:
-		c.set("", k.forecastText("the data", t.DataGrowth.P50), "")
-	case k.forecastFull() != nil:
-		c.set(cause, k.forecastText(part.name, u.Growth.P50), part.remedy)
+	case cl.IsCache:
+		c.set("", cl.forecastText("the data", t.DataGrowth.P50), "")
+	case cl.forecastFull() != nil:
+		c.set(cause, cl.forecastText(part.name, u.Growth.P50), part.remedy)
 	case u.Growth.P10 > 0:
 		c.setInconclusive(grows+", but its limit is unknown", setMemory)
 	case t.DataLimit+t.Memory == 0:
@@ -105,9 +105,9 @@ func (k *Cluster) checkMemory(c *result) {
 }
 
 // memoryLevel sets the utilization of the data limit. It returns a cause if the utilization is too high.
-func (k *Cluster) memoryLevel(c *result) planfile.RiskCause {
-	share, all := k.UnevictableShare()
-	for _, r := range k.Resources { // the requirements may have more data than was measured
+func (cl *Cluster) memoryLevel(c *result) planfile.RiskCause {
+	share, all := cl.UnevictableShare()
+	for _, r := range cl.Resources { // the requirements may have more data than was measured
 		if use := planfile.OrInf(r.HealthyUtilization); all && r.Resource == planfile.DataLimit && use > 1+plan.UtilizationEpsilon {
 			share, c.SecondsLeft = max(share, use), new(0.0)
 		}
@@ -119,17 +119,17 @@ func (k *Cluster) memoryLevel(c *result) planfile.RiskCause {
 }
 
 // describeFullMemory records the outcome of the memory check for a process that is at or near its limit.
-func (k *Cluster) describeFullMemory(c *result) {
-	t, f := &k.CurrentCluster, k.forecastFull()
-	remedy := "Writes fail at that limit: raise the limit (" + k.terms().dataLimit + ") or delete data."
+func (cl *Cluster) describeFullMemory(c *result) {
+	t, f := &cl.CurrentCluster, cl.forecastFull()
+	remedy := "Writes fail at that limit: raise the limit (" + cl.terms().dataLimit + ") or delete data."
 	var evidence string
-	switch _, all := k.UnevictableShare(); {
+	switch _, all := cl.UnevictableShare(); {
 	case !all:
 		evidence = fmt.Sprintf("memory that cannot be evicted takes %s of the data limit", display.Percent(planfile.OrInf(c.Utilization)))
 	case f == nil || c.Utilization != nil && planfile.OrInf(f.LatestSec) > 0:
 		evidence = fmt.Sprintf("the data takes %s of its limit", display.Percent(planfile.OrInf(c.Utilization)))
 	default:
-		evidence = k.forecastText("", 0)
+		evidence = cl.forecastText("", 0)
 	}
 	if scripts := t.MemoryBreakdown.Scripts; scripts > t.DataUsed/2 {
 		evidence, remedy = evidence+", of which "+display.Bytes(scripts)+" are cached Lua scripts", flushScriptsAdvice
@@ -145,8 +145,8 @@ func (k *Cluster) describeFullMemory(c *result) {
 
 // forecastText returns a clause that says when subject reaches its limit, at a growth of perHour bytes an hour. The cluster
 // must have a forecast.
-func (k *Cluster) forecastText(subject string, perHour float64) string {
-	t, f := &k.CurrentCluster, k.forecastFull()
+func (cl *Cluster) forecastText(subject string, perHour float64) string {
+	t, f := &cl.CurrentCluster, cl.forecastFull()
 	grows := fmt.Sprintf("%s grows by %s an hour", subject, display.Bytes(perHour))
 	switch {
 	case planfile.OrInf(f.LatestSec) == 0 && t.DataUsed < t.ForecastBaseBytes():
@@ -159,7 +159,7 @@ func (k *Cluster) forecastText(subject string, perHour float64) string {
 		return "only data that can be evicted showed a steady growth in " + display.Seconds(f.WatchedSec)
 	case f.LatestSec == nil:
 		return "the data showed no steady growth in " + display.Seconds(f.WatchedSec)
-	case k.IsCache:
+	case cl.IsCache:
 		grows += " and starts to evict at "
 	default:
 		grows += " and reaches "
@@ -174,24 +174,24 @@ func (k *Cluster) forecastText(subject string, perHour float64) string {
 
 // checkEvictions checks that the eviction policy cannot drop the jobs of a queue. Evictions long before the TTL cause
 // only a note, because a cache tolerates them.
-func (k *Cluster) checkEvictions(c *result) {
-	t, policy, anyKey := &k.CurrentCluster, k.Store.EvictionPolicy, k.Store.EvictsAnyKey()
+func (cl *Cluster) checkEvictions(c *result) {
+	t, policy, anyKey := &cl.CurrentCluster, cl.Store.EvictionPolicy, cl.Store.EvictsAnyKey()
 	f, _ := t.TimeUntilFull()
 	switch {
-	case k.EvictsQueue() && f.Outlook(k.Horizon) == requirements.ShortRise:
-		k.checkForecast(c, f)
+	case cl.EvictsQueue() && f.Outlook(cl.Horizon) == requirements.ShortRise:
+		cl.checkForecast(c, f)
 		c.set("", policy+" would evict the jobs of a queue in "+display.Seconds(f.Earliest), "")
-	case k.EvictsQueue():
+	case cl.EvictsQueue():
 		c.set(planfile.CauseMisconfigured, policy+" evicts keys without a TTL beside a queue, so waiting jobs can be lost",
 			"Give the queue a server with noeviction. A volatile-* policy keeps the jobs, but can evict their locks.")
-	case !k.IsRedis && anyKey && t.Evictions > 0 && max(t.DataUsed, t.DataPeak) < t.DataLimit/2:
+	case !cl.IsRedis && anyKey && t.Evictions > 0 && max(t.DataUsed, t.DataPeak) < t.DataLimit/2:
 		c.set(planfile.CauseMisconfigured, fmt.Sprintf("items are evicted although they take only %s of the memory, because other slab classes hold the rest",
 			display.Percent(t.DataUsed/t.DataLimit)), "Enable slab_automove, or move pages with slabs reassign (see stats slabs).")
 	case t.EvictsEarly():
 		c.set("", fmt.Sprintf("keys are evicted long before their TTL of %s, after about %s", display.Seconds(t.EvictedTTL),
 			display.Seconds(t.EvictionAgeSeconds)), "")
 		c.Remedy = "If any are sessions or locks, add memory or move them to another server."
-	case anyKey && !(t.MemoryBreakdown.Known() && k.wasMeasured(requirements.UnknownCommands)):
+	case anyKey && !(t.MemoryBreakdown.Known() && cl.wasMeasured(requirements.UnknownCommands)):
 		c.skip("it is unknown whether the server holds a queue", "")
 	case t.MemoryBreakdown.ServesQueue && anyKey:
 		c.set("", policy+" can evict the jobs of a queue, but does not yet", "")

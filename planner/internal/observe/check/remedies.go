@@ -12,11 +12,11 @@ type storeTerms struct {
 }
 
 // terms returns the terms of the observed store.
-func (k *Cluster) terms() storeTerms {
-	t := &k.CurrentCluster
+func (cl *Cluster) terms() storeTerms {
+	t := &cl.CurrentCluster
 	system, _, _ := strings.Cut(t.System, " ")
 	switch {
-	case k.IsRedis:
+	case cl.IsRedis:
 		return storeTerms{
 			dataLimit:       "maxmemory",
 			enableEviction:  "set maxmemory-policy",

@@ -13,24 +13,24 @@ import (
 // replica acknowledges once a second.
 const maxReplicaDelay = 5
 
-func (k *Cluster) checkReplicaLag(c *result) {
-	s, lag := &k.CurrentCluster.Saturation, k.CurrentCluster.Saturation.ReplicaLag
+func (cl *Cluster) checkReplicaLag(c *result) {
+	s, lag := &cl.CurrentCluster.Saturation, cl.CurrentCluster.Saturation.ReplicaLag
 	evidence, cause := "a replica lags by "+display.Bytes(lag.Used.Value), planfile.RiskCause("")
 	if s.ReplicaDelay > 0 {
 		evidence += " and at least " + display.Seconds(s.ReplicaDelay)
 	}
 	if lag.Used.Value >= smallBufferBytes || lag.Growth > 0 {
-		cause = k.checkLevel(c, lag, lag.Limit.Value, bufferRiskShare)
+		cause = cl.checkLevel(c, lag, lag.Limit.Value, bufferRiskShare)
 	}
 	cause = cmp.Or(cause, causeIf(lag.Growth > 0 && c.doubt == "", planfile.CauseGrowth),
 		causeIf(s.ReplicaDelay >= maxReplicaDelay, planfile.CauseNearLimit))
 	switch {
-	case k.checkFault(c, requirements.ReplicaDown):
+	case cl.checkFault(c, requirements.ReplicaDown):
 		c.set(planfile.CauseFailsNow, requirements.ReplicaDown.Text(),
 			"Restore the replica or its link: until then, a failure can lose data. If it was retired, make the cluster or Sentinel forget it.")
 	case cause == "" && !lag.Used.Known:
 		c.skip(notMeasured, "")
-	case cause == "" && lag.Used.Value >= smallBufferBytes && k.CurrentCluster.WatchedSeconds < maxReplicaDelay:
+	case cause == "" && lag.Used.Value >= smallBufferBytes && cl.CurrentCluster.WatchedSeconds < maxReplicaDelay:
 		c.setInconclusive(evidence+", which may be a burst of writes", watchLonger)
 	default:
 		c.set(cause, evidence+c.growthText(lag, display.Bytes), "A failover would lose those writes: check the replica's CPU, disk and network.")
@@ -38,21 +38,21 @@ func (k *Cluster) checkReplicaLag(c *result) {
 }
 
 // checkFullSyncs checks for repeated full synchronizations. It tolerates one repeat per replica, as after a restart.
-func (k *Cluster) checkFullSyncs(c *result) {
-	switch syncs, replicas := k.CurrentCluster.Saturation.FullSyncs, float64(max(k.CurrentCluster.Copies-1, 1)); {
+func (cl *Cluster) checkFullSyncs(c *result) {
+	switch syncs, replicas := cl.CurrentCluster.Saturation.FullSyncs, float64(max(cl.CurrentCluster.Copies-1, 1)); {
 	case !syncs.Count.Known:
 		c.skip(notMeasured, "")
 	case syncs.Count.Value == 0:
 		c.set("", "no replica needed a second one", "")
 	default:
-		c.set(causeIf(syncs.Count.Value > replicas && k.isRecurring(syncs), planfile.CauseFailedBefore),
-			k.pastEventsText(syncs, "replicas needed", "repeated full sync"),
+		c.set(causeIf(syncs.Count.Value > replicas && cl.isRecurring(syncs), planfile.CauseFailedBefore),
+			cl.pastEventsText(syncs, "replicas needed", "repeated full sync"),
 			"Raise repl-backlog-size and the client-output-buffer-limit of replicas, and check their links.")
 	}
 }
 
-func (k *Cluster) checkReplicaLimits(c *result) {
-	s := &k.CurrentCluster.Saturation
+func (cl *Cluster) checkReplicaLimits(c *result) {
+	s := &cl.CurrentCluster.Saturation
 	var limits []string
 	if v := s.ReplicaDataLimit.Value; v > 0 {
 		limits = append(limits, "maxmemory ("+display.Bytes(v)+")")
@@ -64,7 +64,7 @@ func (k *Cluster) checkReplicaLimits(c *result) {
 	case len(limits) > 0:
 		c.set(planfile.CauseMisconfigured, "a replica has a lower "+strings.Join(limits, " and ")+" than its primary",
 			"Give the replicas the limits of their primary: after a failover, theirs apply.")
-	case k.CurrentCluster.IsUnknown(requirements.UnknownReplicas):
+	case cl.CurrentCluster.IsUnknown(requirements.UnknownReplicas):
 		c.setInconclusive("some replicas were not observed", seeWarnings)
 	case !s.ReplicaDataLimit.Known:
 		c.skip(notMeasured, "")

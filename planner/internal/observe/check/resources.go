@@ -12,9 +12,9 @@ import (
 )
 
 // utilization returns the highest utilization among the given resources, or -1 if none was evaluated.
-func (k *Cluster) utilization(resources ...planfile.Resource) float64 {
+func (cl *Cluster) utilization(resources ...planfile.Resource) float64 {
 	use := -1.0
-	for _, r := range k.Resources {
+	for _, r := range cl.Resources {
 		if slices.ContainsFunc(resources, func(want planfile.Resource) bool { return want.Key() == r.Resource }) {
 			use = max(use, planfile.OrInf(r.HealthyUtilization))
 		}
@@ -25,21 +25,21 @@ func (k *Cluster) utilization(resources ...planfile.Resource) float64 {
 func exceedsLimit(use float64) bool { return use > 1+plan.UtilizationEpsilon }
 
 // setUtilization records the outcome of a resource's check from its utilization.
-func (c *result) setUtilization(resource string, use float64, remedy string) {
-	c.Utilization = planfile.FiniteOrNil(use)
+func (r *result) setUtilization(resource string, use float64, remedy string) {
+	r.Utilization = planfile.FiniteOrNil(use)
 	evidence := resource + " has no capacity"
-	if c.Utilization != nil {
+	if r.Utilization != nil {
 		evidence = fmt.Sprintf("%s is at %s of its limit", resource, display.Percent(use))
 	}
 	if exceedsLimit(use) {
-		c.SecondsLeft = new(0.0)
+		r.SecondsLeft = new(0.0)
 	}
-	c.set(causeIf(exceedsLimit(use), planfile.CauseNearLimit), evidence, remedy)
+	r.set(causeIf(exceedsLimit(use), planfile.CauseNearLimit), evidence, remedy)
 }
 
 // checkResidentMemory checks the resident memory of the processes against the memory of their machines.
-func (k *Cluster) checkResidentMemory(c *result) {
-	t, use := &k.CurrentCluster, k.utilization(planfile.Memory, planfile.IndexMemory)
+func (cl *Cluster) checkResidentMemory(c *result) {
+	t, use := &cl.CurrentCluster, cl.utilization(planfile.Memory, planfile.IndexMemory)
 	if use < 0 && t.Memory > 0 && t.Resident > 0 {
 		use = t.Resident * float64(max(t.Processes, 1)) / t.Memory / planfile.NearlyFullShare
 	} else if use < 0 {
@@ -47,7 +47,7 @@ func (k *Cluster) checkResidentMemory(c *result) {
 		return
 	}
 	c.setUtilization("the servers' memory", use, "Use servers with more memory, or more of them.")
-	if exceedsLimit(use) && k.PlansForDataPeak() {
+	if exceedsLimit(use) && cl.PlansForDataPeak() {
 		c.Evidence += " if the data reaches its planned peak (data-peak-factor)"
 	}
 	if t.Resident > 0 {
@@ -55,18 +55,18 @@ func (k *Cluster) checkResidentMemory(c *result) {
 	}
 }
 
-func (k *Cluster) checkDevices(c *result) {
-	c.setUtilization("the use of the devices", k.utilization(planfile.DeviceBytes, planfile.DeviceIOPS),
+func (cl *Cluster) checkDevices(c *result) {
+	c.setUtilization("the use of the devices", cl.utilization(planfile.DeviceBytes, planfile.DeviceIOPS),
 		"Add devices or servers, as in the recommended cluster.")
 }
 
 // checkCPU checks the CPU use of the busiest process. It also counts the wall-clock time in the process's most expensive
 // command, because a process that is throttled or waits for a core is busy without using CPU time.
-func (k *Cluster) checkCPU(c *result) {
-	t, s, use := &k.CurrentCluster, &k.CurrentCluster.Saturation, k.utilization(planfile.CPU)
-	cores, measured := max(t.CPUUsed, s.PeakCPU), k.wasMeasured(requirements.UnknownCPU)
-	if measured && k.Cores > 0 {
-		use = max(use, max(cores, s.TopCommandTime)/k.Cores/k.Limits.CPU.P50)
+func (cl *Cluster) checkCPU(c *result) {
+	t, s, use := &cl.CurrentCluster, &cl.CurrentCluster.Saturation, cl.utilization(planfile.CPU)
+	cores, measured := max(t.CPUUsed, s.PeakCPU), cl.wasMeasured(requirements.UnknownCPU)
+	if measured && cl.Cores > 0 {
+		use = max(use, max(cores, s.TopCommandTime)/cl.Cores/cl.Limits.CPU.P50)
 	}
 	if use < 0 || !measured && !exceedsLimit(use) { // an estimate can show a risk, but not its absence
 		c.skip(notMeasured, "")
@@ -88,10 +88,10 @@ func (k *Cluster) checkCPU(c *result) {
 	}
 }
 
-func (k *Cluster) checkNetwork(c *result) {
+func (cl *Cluster) checkNetwork(c *result) {
 	const remedy = "Transfer smaller values, or add servers or bandwidth."
-	traffic := "a process transfers " + display.Bytes(k.CurrentCluster.NetworkUsed) + " a second"
-	switch use, measured := k.utilization(planfile.Network), k.wasMeasured(requirements.UnknownNetwork); {
+	traffic := "a process transfers " + display.Bytes(cl.CurrentCluster.NetworkUsed) + " a second"
+	switch use, measured := cl.utilization(planfile.Network), cl.wasMeasured(requirements.UnknownNetwork); {
 	case measured && use < 0:
 		c.skip(traffic+", but the bandwidth is unknown", "Set today.type.")
 	case measured:

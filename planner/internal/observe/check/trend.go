@@ -12,15 +12,15 @@ import (
 
 // checkForecast sets c.SecondsLeft from a forecast, and returns a cause if the forecast shows a risk. If the forecast is
 // undecided, the check cannot end as ok.
-func (k *Cluster) checkForecast(c *result, f requirements.Forecast) planfile.RiskCause {
-	outlook := f.Outlook(k.Horizon)
+func (cl *Cluster) checkForecast(c *result, f requirements.Forecast) planfile.RiskCause {
+	outlook := f.Outlook(cl.Horizon)
 	if outlook == requirements.UnsteadyRise {
 		c.SecondsLeft = &f.Likely
 	} else if !math.IsInf(f.Latest, 1) {
 		c.SecondsLeft = &f.Earliest
 	}
 
-	watched := display.Seconds(k.CurrentCluster.WatchedSeconds)
+	watched := display.Seconds(cl.CurrentCluster.WatchedSeconds)
 	switch outlook {
 	case requirements.AtRisk:
 		return cmp.Or(causeIf(f.Latest == 0, planfile.CauseNearLimit), planfile.CauseGrowth)
@@ -39,20 +39,20 @@ func (k *Cluster) checkForecast(c *result, f requirements.Forecast) planfile.Ris
 
 // checkLevel sets the utilization of a limit. It returns a cause if the level exceeds the share near of the limit, or
 // will soon reach the limit. A limit of zero means no limit.
-func (k *Cluster) checkLevel(c *result, l requirements.LimitUsage, limit, near float64) planfile.RiskCause {
+func (cl *Cluster) checkLevel(c *result, l requirements.LimitUsage, limit, near float64) planfile.RiskCause {
 	if limit == 0 {
 		return ""
 	}
 	c.Utilization = new(l.Used.Value / limit)
-	return cmp.Or(k.checkForecast(c, l.Forecast(limit, k.CurrentCluster.WatchedSeconds)),
+	return cmp.Or(cl.checkForecast(c, l.Forecast(limit, cl.CurrentCluster.WatchedSeconds)),
 		causeIf(l.Used.Value > near*limit, planfile.CauseNearLimit))
 }
 
 // growthText describes the growth of a level, with a leading comma. It is empty if the level does not grow.
-func (c *result) growthText(l requirements.LimitUsage, format func(float64) string) string {
+func (r *result) growthText(l requirements.LimitUsage, format func(float64) string) string {
 	switch {
-	case c.SecondsLeft != nil && *c.SecondsLeft > 0:
-		return ", rising to the limit in " + display.Seconds(*c.SecondsLeft)
+	case r.SecondsLeft != nil && *r.SecondsLeft > 0:
+		return ", rising to the limit in " + display.Seconds(*r.SecondsLeft)
 	case l.Growth > 0:
 		return fmt.Sprintf(", rising by %s a minute", format(l.Growth/60))
 	}

@@ -23,7 +23,9 @@ type CommandClass struct {
 }
 
 // isReplicated reports whether the command writes a key or publishes a message.
-func (u CommandClass) isReplicated() bool { return u.Class.IsPlanned() && u.Class != observe.ClassRead }
+func (cc CommandClass) isReplicated() bool {
+	return cc.Class.IsPlanned() && cc.Class != observe.ClassRead
+}
 
 // groupFeatures holds the feature that the commands of a group need. The other groups need none.
 var groupFeatures = map[rediscmd.Group]requirements.Feature{
@@ -99,37 +101,37 @@ func opClass(name string, c rediscmd.Command) observe.OpClass {
 
 // callsInStats returns the number of calls in a line of commandstats. Failed reads are excluded, because this package
 // causes such failures itself: if TYPE is denied, it tries the commands of every data type on a key.
-func (u CommandClass) callsInStats(stats serverstats.Table) float64 {
-	if u.Class == observe.ClassIgnored && u.feature != requirements.Scripts {
+func (cc CommandClass) callsInStats(stats serverstats.Table) float64 {
+	if cc.Class == observe.ClassIgnored && cc.feature != requirements.Scripts {
 		return max(stats.Sum("calls")-stats.Sum("failed_calls"), 0)
 	}
 	return stats.Sum("calls")
 }
 
 // CountCalls adds calls of the named command to the counters of a namespace.
-func (u CommandClass) CountCalls(c observe.Counts, space, name string, calls float64) {
-	if u.Class == observe.ClassUnmodelled {
+func (cc CommandClass) CountCalls(c observe.Counts, space, name string, calls float64) {
+	if cc.Class == observe.ClassUnmodelled {
 		c[observe.ClassUnmodelled.NamedCounter(space, strings.ToUpper(name))] += calls
-	} else if u.Class != observe.ClassIgnored {
-		c[u.Class.Counter(space)] += calls
+	} else if cc.Class != observe.ClassIgnored {
+		c[cc.Class.Counter(space)] += calls
 	}
-	if u.isReplicated() && !u.ttlOnly {
+	if cc.isReplicated() && !cc.ttlOnly {
 		c[keyWrites] += calls
 	}
-	if u.feature != "" {
-		c[observe.ClassFeature.NamedCounter(space, string(u.feature))] += calls
+	if cc.feature != "" {
+		c[observe.ClassFeature.NamedCounter(space, string(cc.feature))] += calls
 	}
-	if prefix, _, _ := strings.Cut(name, "."); u.feature == requirements.Modules {
+	if prefix, _, _ := strings.Cut(name, "."); cc.feature == requirements.Modules {
 		c[observe.ClassModule.NamedCounter(space, strings.ToLower(prefix))] += calls
 	}
-	if u.multiKey {
+	if cc.multiKey {
 		c[observe.ClassCrossSlot.NamedCounter(space, strings.ToUpper(name))] += calls
 	}
 }
 
 // CountUse adds calls of the named command, if the application can depend on it.
-func (u CommandClass) CountUse(c observe.Counts, name string, calls float64) {
-	if !u.isAdmin || sessionCommands.MatchString(name) {
+func (cc CommandClass) CountUse(c observe.Counts, name string, calls float64) {
+	if !cc.isAdmin || sessionCommands.MatchString(name) {
 		c[commandCounter(name)] += calls
 	}
 }
@@ -139,14 +141,14 @@ func commandCounter(name string) observe.Counter {
 }
 
 // CountTime adds the microseconds that a command took.
-func (u CommandClass) CountTime(c observe.Counts, name string, us float64) {
+func (cc CommandClass) CountTime(c observe.Counts, name string, us float64) {
 	if name == "exec" { // EXEC includes the time of its commands
 		return
 	}
 	c[observe.Counter{Class: observe.ClassTime, Name: name}] += us
-	if u.isReplicated() {
+	if cc.isReplicated() {
 		c[WriteCommandMicros] += us
-	} else if !u.isAdmin {
+	} else if !cc.isAdmin {
 		c[ReadCommandMicros] += us
 	}
 }

@@ -82,12 +82,12 @@ func (p *patternTotals) addInspected(key *inspectedKey) {
 }
 
 // addDatabase adds the last scan of a database to the patterns. It returns the growth of each since the first scan.
-func (x *patternIndex) addDatabase(db *database, seconds float64) map[*patternTotals]keyGrowth {
+func (pi *patternIndex) addDatabase(db *database, seconds float64) map[*patternTotals]keyGrowth {
 	last := cmp.Or(db.rescanned, db)
 	weightBefore, weight := db.keyWeight(), last.keyWeight()
 	for _, key := range last.measuredKeys {
-		x.byKey[key.name].keys += weight
-		x.byKey[key.name].bytes += weight * key.storedBytes
+		pi.byKey[key.name].keys += weight
+		pi.byKey[key.name].bytes += weight * key.storedBytes
 	}
 	if db.rescanned == nil {
 		return nil
@@ -97,7 +97,7 @@ func (x *patternIndex) addDatabase(db *database, seconds float64) map[*patternTo
 	// add records that a key grew by bytes. chance is the part of that change which may be noise, because it depends on
 	// which keys were sampled or happened to exist.
 	add := func(name string, bytes, chance float64) {
-		p := x.byKey[name]
+		p := pi.byKey[name]
 		g := keyGrowth{bytes / seconds, chance * chance / (seconds * seconds)}
 		p.keyGrowth, byPattern[p] = p.plus(g), byPattern[p].plus(g)
 	}
@@ -206,8 +206,8 @@ func (r *redisSystem) recordPatterns(idle bool) (samples map[string]*observe.Key
 }
 
 // list returns the patterns by size, limited to requirements.MaxPatterns.
-func (x *patternIndex) list(growthKnown bool) (list []requirements.KeyPattern) {
-	all := slices.DeleteFunc(slices.Collect(maps.Values(x.byName)), func(p *patternTotals) bool { return p.keys == 0 })
+func (pi *patternIndex) list(growthKnown bool) (list []requirements.KeyPattern) {
+	all := slices.DeleteFunc(slices.Collect(maps.Values(pi.byName)), func(p *patternTotals) bool { return p.keys == 0 })
 	slices.SortFunc(all, func(a, b *patternTotals) int {
 		return cmp.Or(cmp.Compare(b.bytes, a.bytes), cmp.Compare(a.name, b.name))
 	})
