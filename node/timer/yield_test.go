@@ -76,11 +76,11 @@ func TestSuspendYieldPreventsPausesForAWhile(t *testing.T) {
 		defer processYielder.Store(nil)
 
 		SuspendYield()
-		time.Sleep(yieldSuspension - 1)
+		time.Sleep(yieldSuspension - time.Nanosecond)
 		if y.isPauseDue() {
 			t.Error("a pause is due during the suspension")
 		}
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		if !y.isPauseDue() {
 			t.Error("no pause is due after the suspension")
 		}
