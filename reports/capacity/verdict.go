@@ -51,6 +51,7 @@ const minUtilizationGap = 0.15
 func verdictLines(p *planfile.Plan) []string {
 	v := *p.Verification
 	v.Outcome = outcomeOf(p)
+
 	names := map[planfile.Verdict]string{}
 	var worse, capacity string
 	for _, k := range v.Checks {
@@ -63,6 +64,7 @@ func verdictLines(p *planfile.Plan) []string {
 	if v.Outcome == planfile.Consistent || v.Outcome == planfile.NotChecked {
 		capacity = "the capacity of the planned servers"
 	}
+
 	lines := []string{"Verification: " + v.Headline() + "."}
 	add := func(label string, parts ...string) {
 		if text := joinNonEmpty("; ", parts...); text != "" {
@@ -71,7 +73,8 @@ func verdictLines(p *planfile.Plan) []string {
 	}
 	add("Tested", describeTests(&v))
 	add("Did not hold", names[planfile.Refuted])
-	add("Held", names[planfile.Confirmed], withLabel("under the test's conditions", names[planfile.Consistent]))
+	add("Confirmed by measurement", names[planfile.Confirmed])
+	add("Passed on the test cluster", names[planfile.Consistent])
 	add("Worse than planned", worse)
 	add("Still an estimate", capacity, withLabel("not checked", names[planfile.NotChecked]))
 	if v.Outcome == planfile.NotChecked {

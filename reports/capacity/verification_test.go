@@ -47,7 +47,8 @@ func TestTheReportGivesAVerdictOnEachResource(t *testing.T) {
 	}
 	html, md := render(t, p)
 	for _, want := range []string{"Verification: the tests passed, but part of the plan remains an estimate",
-		"Held: CPU; under the test's conditions: device I/O.", "Still an estimate: the capacity of the planned servers.",
+		"Confirmed by measurement: CPU.", "Passed on the test cluster: device I/O.",
+		"Still an estimate: the capacity of the planned servers.",
 		"| CPU | confirmed by measurement | 20", "(bottleneck) | passed, partly estimated"} {
 		if !strings.Contains(md, want) {
 			t.Errorf("the report does not say %q", want)
@@ -76,7 +77,8 @@ func TestTheReportSaysWhatWasConfirmedAndAtWhichLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, text := render(t, p)
-	for _, want := range []string{"Held: memory; under the test's conditions: CPU.", "CPU at 50% of its limit instead of 7%",
+	for _, want := range []string{"Confirmed by measurement: memory.", "Passed on the test cluster: CPU.",
+		"CPU at 50% of its limit instead of 7%",
 		"Tested: real nodes, and the loss of 1 of 3 nodes at 2% of the planned load per core.",
 		"The capacity is an estimate, because the tests ran on another machine.", "agree with the plan: memory per record.",
 		"2,400 ops/s", "failover time of 300 ms (planned: 100 ms)"} {
