@@ -12,18 +12,23 @@ import (
 
 // findUnavailablePartitions finds partitions without a complete replica.
 func findUnavailablePartitions(_, now *PollRound) (list []Finding) {
-	worst, evidence := map[string]int{}, map[string]string{}
+	worst := map[string]int{}
+	evidence := map[string]string{}
 	for l := range now.nodesInService() {
 		for _, ns := range l.Status.Namespaces {
 			if len(ns.Awaited) > 0 {
 				evidence[ns.Name] = l.Node + " stopped before " + strings.Join(ns.Awaited, ", ") + ", which may have newer records"
 			}
-			reportedElsewhere := ns.Strong != nil && !ns.Strong.Open || l.Status.AwaitsSeeds && ns.Unavailable == cluster.Partitions
-			if !reportedElsewhere { // see findLostQuorums and findUnreachedSeeds
+
+			// findLostQuorums and findUnreachedSeeds report these two cases.
+			lostQuorum := ns.Strong != nil && !ns.Strong.Open
+			awaitsSeeds := l.Status.AwaitsSeeds && ns.Unavailable == cluster.Partitions
+			if !lostQuorum && !awaitsSeeds {
 				worst[ns.Name] = max(worst[ns.Name], ns.Unavailable)
 			}
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(worst)) {
 		if n := worst[name]; n > 0 {
 			list = append(list, Finding{

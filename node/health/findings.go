@@ -83,42 +83,25 @@ func findFullNamespaces(before, now *PollRound) []Finding {
 	return forEachNode(before, now, func(was, l *Response) (list []Finding) {
 		for i := range l.Status.Namespaces {
 			ns := &l.Status.Namespaces[i]
-			used := fmt.Sprintf("%.0f %% used", ns.UsedPct)
-			if when, ok := estimateFullTime(was, l, i); ok {
-				used += "; at the current growth rate, writes stop on " + when.Format("2 January 2006, 15:04 MST")
-			}
-			if ns.TombstoneCause != "" {
-				used += "; " + ns.TombstoneCause
-			}
-			if l.Status.Clock.ExpiryHeld && ns.DeadRecords > 0 {
-				used += fmt.Sprintf("; %d expired records stay until the node trusts its clock, as after a restart of all nodes", ns.DeadRecords)
-			}
 			f := Finding{
 				urgencyWeight: 50,
 				Cause:         "nearly-full",
 				Node:          l.Node,
 				Text:          fmt.Sprintf("namespace %s is nearly full on %s: writes will stop", ns.Name, l.Node),
-				Evidence:      used,
+				Evidence:      describeUsage(was, l, i),
 				Remedy:        "add a node, raise memory-limit with `headroom-node set`, or raise device-size and restart",
 			}
+
 			stopped := ns.StopWrites || ns.Capacity == "stopped" || rejectsWritesBelowLimit(namespaceOf(was, ns.Name), ns)
 			if ns.Eviction == "stalled" || ns.EvictionHeldBack {
-				stalled := f
-				stalled.urgencyWeight, stalled.Cause = 60, "eviction-stalled"
-				stalled.Text = fmt.Sprintf("eviction cannot free enough of namespace %s on %s: records without a TTL and tombstones fill it",
-					ns.Name, l.Node)
-				if ns.EvictionHeldBack {
-					stalled.Text = fmt.Sprintf("%s does not evict from namespace %s, because that would remove most records from all nodes", l.Node, ns.Name)
-					stalled.Remedy = "correct memory-limit, device-size or evict-used on this node, or lower them with `headroom-node set --all`"
-				}
-				if stopped {
-					stalled.urgencyWeight = 95 // rank the stalled eviction above the full namespace (94), which it causes
-				}
-				list = append(list, stalled)
+				list = append(list, asStalledEviction(f, ns, stopped))
 			}
+
 			switch {
 			case stopped:
-				f.urgencyWeight, f.Cause, f.Text = 94, "full", fmt.Sprintf("namespace %s is full on %s: writes are rejected", ns.Name, l.Node)
+				f.urgencyWeight = 94
+				f.Cause = "full"
+				f.Text = fmt.Sprintf("namespace %s is full on %s: writes are rejected", ns.Name, l.Node)
 			case ns.Capacity != "nearly full" || ns.Eviction == "stalled":
 				continue
 			}
@@ -126,6 +109,40 @@ func findFullNamespaces(before, now *PollRound) []Finding {
 		}
 		return list
 	})
+}
+
+// describeUsage describes how full a node's i-th namespace is, and any known causes.
+func describeUsage(was, l *Response, i int) string {
+	ns := &l.Status.Namespaces[i]
+	used := fmt.Sprintf("%.0f %% used", ns.UsedPct)
+	if when, ok := estimateFullTime(was, l, i); ok {
+		used += "; at the current growth rate, writes stop on " + when.Format("2 January 2006, 15:04 MST")
+	}
+	if ns.TombstoneCause != "" {
+		used += "; " + ns.TombstoneCause
+	}
+	if l.Status.Clock.ExpiryHeld && ns.DeadRecords > 0 {
+		used += fmt.Sprintf("; %d expired records stay until the node trusts its clock, as after a restart of all nodes", ns.DeadRecords)
+	}
+	return used
+}
+
+// asStalledEviction turns the nearly-full finding f into a finding about the namespace's eviction.
+func asStalledEviction(f Finding, ns *server.StatusNamespace, writesStopped bool) Finding {
+	f.Cause = "eviction-stalled"
+	f.urgencyWeight = 60
+	if writesStopped {
+		f.urgencyWeight = 95 // rank the stalled eviction above the full namespace (94), which it causes
+	}
+
+	f.Text = fmt.Sprintf("eviction cannot free enough of namespace %s on %s: records without a TTL and tombstones fill it",
+		ns.Name, f.Node)
+	if ns.EvictionHeldBack {
+		f.Text = fmt.Sprintf("%s does not evict from namespace %s, because that would remove most records from all nodes",
+			f.Node, ns.Name)
+		f.Remedy = "correct memory-limit, device-size or evict-used on this node, or lower them with `headroom-node set --all`"
+	}
+	return f
 }
 
 // almostFullPct is a usage, in percent of the stop-writes threshold. Above it, a namespace that has rejected
@@ -297,27 +314,13 @@ type deviceLatency struct {
 // findSlowDevices finds devices that are much slower than the median device.
 func findSlowDevices(before, now *PollRound) (list []Finding) {
 	var all []deviceLatency
-	forEachNode(before, now, func(was, l *Response) []Finding {
-		if secondsBetween(was, l) == 0 {
-			return nil
-		}
-		for i, d := range l.Status.Devices {
-			if i >= len(was.Status.Devices) || d.Load == nil ||
-				was.Status.Devices[i].Load == nil || was.Status.Devices[i].Path != d.Path {
-				continue
-			}
-			b := was.Status.Devices[i].Load
-			n := d.Load.Reads + d.Load.Writes + d.Load.Syncs - b.Reads - b.Writes - b.Syncs
-			us := d.Load.ReadUS + d.Load.WriteUS + d.Load.SyncUS - b.ReadUS - b.WriteUS - b.SyncUS
-			if n >= minDeviceRequests {
-				all = append(all, deviceLatency{l.Node, d.Path, float64(us) / float64(n) / 1e6})
-			}
-		}
-		return nil
-	})
+	for l := range now.respondingNodes() {
+		all = append(all, deviceLatencies(before.responseOf(l.Node), l)...)
+	}
 	if len(all) < 2 {
 		return nil
 	}
+
 	slices.SortFunc(all, func(a, b deviceLatency) int { return cmp.Compare(a.seconds, b.seconds) })
 	median := all[(len(all)-1)/2].seconds
 	for _, s := range all {
@@ -330,6 +333,30 @@ func findSlowDevices(before, now *PollRound) (list []Finding) {
 				Evidence:      fmt.Sprintf("a request takes %.1f ms, compared with %.1f ms on the median device", 1000*s.seconds, 1000*median),
 				Remedy:        "it may be failing: check its SMART data and replace it; quiesce the node until then",
 			})
+		}
+	}
+	return list
+}
+
+// deviceLatencies returns the mean latency of a node's devices between two responses. It omits devices with fewer than
+// minDeviceRequests requests.
+func deviceLatencies(was, l *Response) (list []deviceLatency) {
+	if secondsBetween(was, l) == 0 {
+		return nil
+	}
+
+	earlier := was.Status.Devices
+	for i, d := range l.Status.Devices {
+		sameDevice := i < len(earlier) && earlier[i].Path == d.Path
+		if !sameDevice || d.Load == nil || earlier[i].Load == nil {
+			continue
+		}
+
+		b := earlier[i].Load
+		requests := d.Load.Reads + d.Load.Writes + d.Load.Syncs - b.Reads - b.Writes - b.Syncs
+		totalUS := d.Load.ReadUS + d.Load.WriteUS + d.Load.SyncUS - b.ReadUS - b.WriteUS - b.SyncUS
+		if requests >= minDeviceRequests {
+			list = append(list, deviceLatency{l.Node, d.Path, float64(totalUS) / float64(requests) / 1e6})
 		}
 	}
 	return list

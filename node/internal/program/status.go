@@ -84,6 +84,7 @@ func printStatus(w io.Writer, s *server.Status) {
 	if v := s.Process.Version; v != "" {
 		fmt.Fprintln(w, "version", v)
 	}
+
 	if s.Problem != "" {
 		fmt.Fprintln(w, "problem:", s.Problem)
 	}
@@ -98,13 +99,15 @@ func printStatus(w io.Writer, s *server.Status) {
 		fmt.Fprintln(w, "revocation list:", s.RevocationError)
 	}
 	if s.State == "waiting" {
-		fmt.Fprintln(w,
-			"waiting: this node serves no requests until the other members confirm it; check for broken links below, and whether the others still list it as a member")
+		fmt.Fprintln(w, "waiting: this node serves no requests until the other members confirm it; "+
+			"check for broken links below, and whether the others still list it as a member")
 	}
+
 	if s.ClusterKey == "" {
 		fmt.Fprintln(w, "no view yet: looking for other nodes")
 		return
 	}
+
 	fmt.Fprintf(w, "view %s, principal %s, %s\n\n", s.ClusterKey, s.Principal, describeRedundancy(s))
 	printMembers(w, s.Members)
 	for _, why := range s.Excluded {
@@ -116,9 +119,11 @@ func printStatus(w io.Writer, s *server.Status) {
 	for _, l := range s.BrokenLinks {
 		fmt.Fprintln(w, "broken link:", l)
 	}
+
 	for i := range s.Namespaces {
 		printNamespace(w, s, &s.Namespaces[i])
 	}
+
 	if len(s.Devices) > 0 {
 		fmt.Fprintln(w)
 	}
@@ -267,9 +272,11 @@ func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
 	if n.DeadRecords > 0 {
 		fmt.Fprintf(w, "  %d more records have expired or are evicted, and still take space\n", n.DeadRecords)
 	}
-	if n.Compression && n.Damaged == 0 || n.Dictionaries > 0 {
+	compressedAndIntact := n.Compression && n.Damaged == 0
+	if compressedAndIntact || n.Dictionaries > 0 {
 		fmt.Fprintln(w, "  compression:", compressionText(n))
 	}
+
 	if n.Eviction == "stalled" {
 		fmt.Fprintln(w, "  eviction is stalled: records without a TTL and tombstones keep the usage above evict-used")
 	}
@@ -287,6 +294,7 @@ func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
 			"  CORRUPT: %d records cannot be read; the log says why, and headroom-node diagnose what to do\n",
 			n.Damaged)
 	}
+
 	if n.Strong != nil {
 		fmt.Fprintln(w, "  strong:", strongStatusText(n))
 	}
@@ -299,17 +307,10 @@ func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
 	if n.Balance.Note != "" {
 		fmt.Fprintln(w, "  balance:", n.Balance.Note)
 	}
-	switch {
-	case n.Migrations.PartitionsLeft == 0:
-		fmt.Fprintln(w, "  migrations driven by this node: none")
-	case n.Migrations.ETAS != nil:
-		fmt.Fprintf(w, "  migrations driven by this node: %d partitions, %.1f MB left, about %.0f s\n",
-			n.Migrations.PartitionsLeft, float64(n.Migrations.BytesLeft)/1e6, *n.Migrations.ETAS)
-	default:
-		fmt.Fprintf(w, "  migrations driven by this node: %d partitions, %.1f MB left\n",
-			n.Migrations.PartitionsLeft, float64(n.Migrations.BytesLeft)/1e6)
-	}
+
+	fmt.Fprintln(w, "  migrations driven by this node:", migrationProgressText(&n.Migrations))
 	printWaitingMigrations(w, &n.Migrations)
+
 	if n.Unavailable > 0 && n.Strong != nil {
 		fmt.Fprintf(w, "  UNAVAILABLE: %d partitions\n", n.Unavailable)
 		if n.Strong.Open {
@@ -323,12 +324,26 @@ func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
 	if len(n.Awaited) > 0 {
 		fmt.Fprintf(w, "  %s may have newer records: this node stopped first\n", strings.Join(n.Awaited, ", "))
 	}
+
 	printSetAside(w, n)
 	if n.ConflictsDiscarded > 0 {
 		fmt.Fprintf(w, "  writes lost to conflicts after network partitions: %d on this node (%d resolved by merging, %d on access)\n",
 			n.ConflictsDiscarded, n.Conflicts.Merge, n.Conflicts.Access)
 	}
 	printFullness(w, n)
+}
+
+// migrationProgressText describes how much is left to migrate.
+func migrationProgressText(m *server.StatusMigrations) string {
+	if m.PartitionsLeft == 0 {
+		return "none"
+	}
+
+	text := fmt.Sprintf("%d partitions, %.1f MB left", m.PartitionsLeft, float64(m.BytesLeft)/1e6)
+	if m.ETAS != nil {
+		text += fmt.Sprintf(", about %.0f s", *m.ETAS)
+	}
+	return text
 }
 
 // printFullness prints whether a namespace rejects writes, and whether tombstones fill it.
