@@ -109,29 +109,35 @@ func (c *Config) checkStorage() error {
 		if ns.OpenDevice != nil {
 			continue
 		}
+
 		started := c.hasDeviceState(ns.Name)
 		if started && len(ns.Devices) == 0 {
-			return fmt.Errorf("namespace %q has records on devices, but the configuration lists no device: add device: PATH, or, to start empty in memory, rename %s, without which those records cannot be read",
+			return fmt.Errorf("namespace %q has records on devices, but the configuration lists no device: "+
+				"add device: PATH, or, to start empty in memory, rename %s, without which those records cannot be read",
 				ns.Name, filepath.Join(c.DataDir, storage.StateFileName(ns.Name)))
 		}
-		var broken error
+
+		var missingErr error
 		for _, path := range ns.Devices {
 			identity, err := deviceSettings{Size: ns.DeviceSize, WriteBlock: ns.WriteBlock}.check(path)
 			var gone *missingDeviceError
 			if errors.As(err, &gone) {
-				broken = err // not fatal if another device of the namespace works
+				missingErr = err // not fatal if another device of the namespace works
 				continue
 			}
 			if err != nil {
 				return fmt.Errorf("namespace %s: %w", ns.Name, err)
 			}
+
 			if other, twice := taken[identity]; twice && identity != "" {
 				return fmt.Errorf("namespace %s: device %s is listed twice (first as %s): list each device once", ns.Name, path, other)
 			}
 			taken[identity] = path
 		}
-		if broken != nil && (!started || len(ns.Devices) == 1) {
-			return fmt.Errorf("namespace %s: %w", ns.Name, broken)
+
+		mayLackDevice := started && len(ns.Devices) > 1
+		if missingErr != nil && !mayLackDevice {
+			return fmt.Errorf("namespace %s: %w", ns.Name, missingErr)
 		}
 	}
 	return nil

@@ -204,6 +204,7 @@ func (c *Config) Validate() error {
 	if (record.Version{Node: c.Node}).IsDamaged() {
 		return fmt.Errorf("node-id %v: IDs from ffffffffffffffc0 up are reserved; choose another", c.Node)
 	}
+
 	if err := CheckAddr("listen", c.Listen); err != nil {
 		return err
 	}
@@ -220,6 +221,7 @@ func (c *Config) Validate() error {
 			return err
 		}
 	}
+
 	if err := c.validateTransports(); err != nil {
 		return err
 	}
@@ -228,6 +230,7 @@ func (c *Config) Validate() error {
 			return fmt.Errorf("multicast: %w", err)
 		}
 	}
+
 	if host, _, _ := net.SplitHostPort(c.Listen); !loopback.Is(host) && c.Credentials == "" && !c.Insecure {
 		return fmt.Errorf("listen %s is reachable from other machines, but there are no certificates: create them with "+
 			"`headroom-node certs init` and `headroom-node certs node` and pass --credentials DIR, "+
@@ -236,12 +239,24 @@ func (c *Config) Validate() error {
 	if err := c.checkGateways(); err != nil {
 		return err
 	}
+
 	if c.Site != 0 && c.Rack > cluster.MaxRackWithSite {
 		return fmt.Errorf("rack %d: with a site, the highest rack number is %d", c.Rack, cluster.MaxRackWithSite)
 	}
+	if err := c.validateNamespaces(); err != nil {
+		return err
+	}
+	if err := c.validateLinks(); err != nil {
+		return err
+	}
+	return c.validateLimits()
+}
+
+func (c *Config) validateNamespaces() error {
 	if len(c.Namespaces) > wire.MaxNamespaces {
 		return fmt.Errorf("%d namespaces exceed the limit of %d", len(c.Namespaces), wire.MaxNamespaces)
 	}
+
 	for i, ns := range c.Namespaces {
 		if err := ns.validate(); err != nil {
 			return err
@@ -256,10 +271,7 @@ func (c *Config) Validate() error {
 			return fmt.Errorf("namespace %q is configured twice", ns.Name)
 		}
 	}
-	if err := c.validateLinks(); err != nil {
-		return err
-	}
-	return c.validateLimits()
+	return nil
 }
 
 func (c *Config) validateLimits() error {
@@ -337,25 +349,31 @@ const minMemoryLimit = record.MaxSize
 func (n *NamespaceConfig) validate() error {
 	hasDeviceSettings := n.DeviceSize != 0 || n.WriteBlock != 0 || n.CommitToDevice ||
 		n.LowWater != 0 || n.StopWritesUsed != 0 || n.InMemory
+	validWriteBlock := n.WriteBlock >= 128<<10 && n.WriteBlock <= 8<<20 && n.WriteBlock&(n.WriteBlock-1) == 0
+	validKeepDeletes := n.KeepDeletes >= partition.MaxAbsence && n.KeepDeletes <= retention.MaxKeepDeletes
+	validDeviceTimeout := n.DeviceTimeout >= minDeviceTimeout && n.DeviceTimeout <= maxDeviceTimeout
+
 	switch {
 	case n.Name == "" || len(n.Name) > record.MaxNamespace:
 		return fmt.Errorf("namespace %q: %w", n.Name, record.ErrNamespace)
 	case n.ReplicationFactor < 1 || n.ReplicationFactor > maxRF:
 		return fmt.Errorf("namespace %q: replication-factor %d: must be 1 to %d", n.Name, n.ReplicationFactor, maxRF)
 	case len(n.Devices) == 0 && hasDeviceSettings:
-		return fmt.Errorf("namespace %q: device-size, write-block-size, commit-to-device, defrag-lwm, stop-writes-used and data-in-memory need a device: add device: PATH", n.Name)
+		return fmt.Errorf("namespace %q: device-size, write-block-size, commit-to-device, defrag-lwm, stop-writes-used "+
+			"and data-in-memory need a device: add device: PATH", n.Name)
 	case n.LowWater < 0 || n.LowWater > 90 || n.StopWritesUsed < 0 || n.StopWritesUsed > 95:
 		return fmt.Errorf("namespace %q: defrag-lwm must be 1 to 90 percent, and stop-writes-used 1 to 95", n.Name)
-	case n.WriteBlock != 0 && (n.WriteBlock < 128<<10 || n.WriteBlock > 8<<20 || n.WriteBlock&(n.WriteBlock-1) != 0):
+	case n.WriteBlock != 0 && !validWriteBlock:
 		return fmt.Errorf("namespace %q: write-block-size must be a power of two from 128KiB to 8MiB", n.Name)
-	case n.KeepDeletes != 0 && (n.KeepDeletes < partition.MaxAbsence || n.KeepDeletes > retention.MaxKeepDeletes):
+	case n.KeepDeletes != 0 && !validKeepDeletes:
 		return fmt.Errorf("namespace %q: keep-deletes %v: must be 24h to 90d", n.Name, n.KeepDeletes)
-	case n.DeviceTimeout != 0 && (n.DeviceTimeout < minDeviceTimeout || n.DeviceTimeout > maxDeviceTimeout):
+	case n.DeviceTimeout != 0 && !validDeviceTimeout:
 		return fmt.Errorf("namespace %q: device-timeout %v: must be %v to %v", n.Name, n.DeviceTimeout, minDeviceTimeout, maxDeviceTimeout)
-	case n.MemoryLimit < 0 || n.MemoryLimit > 0 && n.MemoryLimit < minMemoryLimit:
+	case n.MemoryLimit != 0 && n.MemoryLimit < minMemoryLimit:
 		return fmt.Errorf("namespace %q: memory-limit %v is too small for the largest record: must be at least %v",
 			n.Name, units.Bytes(n.MemoryLimit), units.Bytes(minMemoryLimit))
 	}
+
 	if err := record.CheckTTL(time.Now().Unix(), n.DefaultTTL); err != nil {
 		return fmt.Errorf("namespace %q: default-ttl: %w", n.Name, err)
 	}

@@ -18,15 +18,19 @@ func (m metricsCollector) Describe(ch chan<- *prometheus.Desc) { prometheus.Desc
 
 // Collect implements prometheus.Collector.
 func (m metricsCollector) Collect(ch chan<- prometheus.Metric) {
-	n, s := m.node, m.node.Status()
+	n := m.node
+	s := n.Status()
+
 	addGauge(ch, "headroom_node_info", "Always 1; the label node_id identifies this node.", 1, "node_id", s.Node)
 	addGauge(ch, "headroom_view_members", "Number of members in the current view.", len(s.Members))
 	if v := n.View(); v != nil {
 		addGauge(ch, "headroom_view_counter", "Counter of the current view; increases with each view change.",
 			v.Key.Counter, "cluster_id", n.clusterID())
 	}
+
 	addGauge(ch, "headroom_serving", "1 if this node serves requests.", boolToInt(s.State == "serving"))
-	addGauge(ch, "headroom_data_dir_hung", "1 while a file operation in data-dir has exceeded device-timeout.", boolToInt(s.DataDirError != ""))
+	addGauge(ch, "headroom_data_dir_hung", "1 while a file operation in data-dir has exceeded device-timeout.",
+		boolToInt(s.DataDirError != ""))
 	addGauge(ch, "headroom_link_faults", "One-way connectivity failures between live nodes, as known to this node.", len(s.LinkFaults))
 	addGauge(ch, "headroom_quiesced", "1 if an operator quiesced this node.", boolToInt(s.Quiesced))
 	if s.CertEndsS != 0 {
@@ -34,10 +38,13 @@ func (m metricsCollector) Collect(ch chan<- prometheus.Metric) {
 			"Earliest expiry in the certificate chains of this node and its XDR links, in seconds since the Unix epoch.",
 			s.CertEndsS)
 	}
+
 	addGauge(ch, "headroom_inflight_bytes", "Memory of the requests and responses in flight.", s.InFlight.Bytes)
-	addGauge(ch, "headroom_inflight_limit_bytes", "Limit on the bytes in flight, above which clients are throttled.", s.InFlight.LimitBytes)
+	addGauge(ch, "headroom_inflight_limit_bytes", "Limit on the bytes in flight, above which clients are throttled.",
+		s.InFlight.LimitBytes)
 	addCounters(ch, "headroom_throttled_total", "Requests that were delayed or rejected because of the in-flight limit.", "action",
 		map[string]uint64{"delayed": s.InFlight.Delayed, "rejected": s.InFlight.Rejected})
+
 	s.Clock.collect(ch, s.State)
 	for i := range s.Devices {
 		s.Devices[i].collect(ch)
@@ -50,10 +57,16 @@ func (m metricsCollector) Collect(ch chan<- prometheus.Metric) {
 	for i := range s.Links {
 		s.Links[i].collect(ch)
 	}
+	n.collectTraffic(ch, s)
+}
+
+// collectTraffic sends the metrics of client errors, the protocol gateways and dropped traffic.
+func (n *Node) collectTraffic(ch chan<- prometheus.Metric, s *Status) {
 	for protocol, counts := range n.clientErrors() {
 		addCounters(ch, "headroom_client_errors_total", "Error replies to clients, by protocol (headroom, redis or aerospike) and kind.",
 			"kind", counts, "protocol", protocol)
 	}
+
 	t := n.endpoint.Stats()
 	dropped := map[string]uint64{
 		"control_queue_full": n.eventsDropped.Load(),
@@ -69,12 +82,15 @@ func (m metricsCollector) Collect(ch chan<- prometheus.Metric) {
 		"connection_limit":   s.Network.RejectedConns,
 		"hung_connection":    t.Hung.Load(),
 	}
+
 	if c := s.ClientProtocol; c != nil {
 		addGauge(ch, "headroom_client_protocol_connections",
 			"Open connections of clients that speak the Aerospike wire protocol.", c.Connections)
 		addCounter(ch, "headroom_client_protocol_requests_total", "Requests from clients that speak the Aerospike wire protocol.", c.Requests)
-		dropped["client_protocol_malformed"], dropped["client_protocol_refused"] = c.Malformed, c.Refused
-		dropped["client_protocol_slow"], dropped["client_protocol_login"] = c.Slow, c.BadLogins
+		dropped["client_protocol_malformed"] = c.Malformed
+		dropped["client_protocol_refused"] = c.Refused
+		dropped["client_protocol_slow"] = c.Slow
+		dropped["client_protocol_login"] = c.BadLogins
 	}
 	if c := s.RedisProtocol; c != nil {
 		addGauge(ch, "headroom_redis_protocol_connections", "Open connections of Redis clients.", c.Connections)
@@ -84,7 +100,9 @@ func (m metricsCollector) Collect(ch chan<- prometheus.Metric) {
 		dropped["redis_protocol_slow"] = c.Slow
 		dropped["redis_protocol_login"] = c.BadLogins
 	}
-	addCounters(ch, "headroom_dropped_total", "Messages, requests and connections that were dropped or rejected, by reason.", "reason", dropped)
+
+	addCounters(ch, "headroom_dropped_total", "Messages, requests and connections that were dropped or rejected, by reason.",
+		"reason", dropped)
 }
 
 // clusterID returns a short hash that the nodes of a cluster share. It keeps alerting rules from

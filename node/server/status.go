@@ -359,6 +359,7 @@ func (ns *namespace) statusDevices() []StatusDevice {
 			Blocks:       d.Blocks,
 			UnflushedMS:  d.Unflushed.Milliseconds(),
 		}
+
 		if g := ns.guards[d.Slot]; g != nil {
 			hangs := g.Hangs()
 			s.Hangs, s.RecentHangs = hangs.Total, hangs.Recent
@@ -374,6 +375,7 @@ func (ns *namespace) statusDevices() []StatusDevice {
 			s.Threads = dev.Info().Threads
 		}
 		s.Load = ns.deviceLoad(d.Slot)
+
 		switch {
 		case d.Err != nil:
 			s.State, s.Error = "failed", d.Err.Error()
@@ -382,19 +384,21 @@ func (ns *namespace) statusDevices() []StatusDevice {
 		}
 		list = append(list, s)
 	}
-	if list == nil {
-		st := ns.store.Stats()
-		list = []StatusDevice{{
-			Path:      "memory:" + ns.cfg.Name,
-			Namespace: ns.cfg.Name,
-			Class:     "dram",
-			State:     "ok",
-			UsedBytes: st.IndexBytes + st.DataBytes,
-			SizeBytes: ns.currentConfig().MemoryLimit,
-		}}
-		list[0].SizeDerived = list[0].SizeBytes > 0 && ns.memoryLimit.Load() == 0
+	if list != nil {
+		return list
 	}
-	return list
+
+	st := ns.store.Stats()
+	limit := ns.currentConfig().MemoryLimit
+	return []StatusDevice{{
+		Path:        "memory:" + ns.cfg.Name,
+		Namespace:   ns.cfg.Name,
+		Class:       "dram",
+		State:       "ok",
+		UsedBytes:   st.IndexBytes + st.DataBytes,
+		SizeBytes:   limit,
+		SizeDerived: limit > 0 && ns.memoryLimit.Load() == 0,
+	}}
 }
 
 // StatusProcess describes the node's process.
