@@ -152,7 +152,7 @@ func readDataAge(outer *wire.Reader) *DataAge {
 
 // servedTimes returns ServedTime.Until and ServedTime.DelayedUntil for the i-th view of the member's history, or zeros if there is
 // no entry. A DelayedUntil time in the future came from a clock that was ahead, and is returned as zero.
-func (r *MemberReport) servedTimes(i int) (until, settled int64) {
+func (r *MemberReport) servedTimes(i int) (until, delayedUntil int64) {
 	d := r.Settings.DataAge
 	if i < 0 || i >= len(d.ServedTimes) {
 		return 0, 0
@@ -210,17 +210,19 @@ func AgesOf(v *cluster.View, members []*MemberReport, limits AgeLimits) *Ages {
 			return nil
 		}
 		for i, k := range m.History {
-			_, settled := m.servedTimes(i)
-			latest[k] = max(latest[k], settled)
+			_, delayedUntil := m.servedTimes(i)
+			latest[k] = max(latest[k], delayedUntil)
 		}
 	}
+
 	a := &Ages{
 		members:               members,
 		maxAbsenceSeconds:     int64(limits.MaxAbsence.Seconds()),
 		rollbackMarginSeconds: int64(limits.RollbackMargin.Seconds()),
+		tooOldCache:           map[mergeCandidate]bool{},
 	}
-	a.tooOldCache = map[mergeCandidate]bool{}
-	longest := longestServingMember(members)
+
+	// A tombstone release counts only if all members support the feature. A member that does not reports zero.
 	byReleased := func(x, y *MemberReport) int {
 		return cmp.Compare(x.dataAge().TombstoneReleaseView, y.dataAge().TombstoneReleaseView)
 	}
@@ -228,15 +230,22 @@ func AgesOf(v *cluster.View, members []*MemberReport, limits AgeLimits) *Ages {
 	if slices.MinFunc(members, byReleased).dataAge().TombstoneReleaseView != 0 && !planted.Is(planted.ReleaseForgotten) {
 		a.tombstoneReleaseView = releaser.dataAge().TombstoneReleaseView
 	}
+
+	longest := longestServingMember(members)
 	for index, m := range members {
-		last, _ := longest.lastView(v.Members[index].Node)
-		if a.tombstoneReleaseView > 1 && releaser.lastSharedCounter(v.Members[index].Node, m) != 0 { // a new node has missed no delete
+		node := v.Members[index].Node
+		last, _ := longest.lastView(node)
+		if a.tombstoneReleaseView > 1 && releaser.lastSharedCounter(node, m) != 0 { // a new node has missed no delete
 			last.ReturnedInView = max(last.ReturnedInView, a.tombstoneReleaseView)
 		}
 		a.returnCounters = append(a.returnCounters, last.ReturnedInView)
+
+		// A member was rolled back if it reports that it stopped serving in a view well before another member did.
 		counter := m.Settings.DataAge.RolledBackView
 		for i, k := range m.History {
-			if at, _ := m.servedTimes(i); at != 0 && latest[k]-at > a.rollbackMarginSeconds && !planted.Is(planted.RollbackUnnoticed) {
+			until, _ := m.servedTimes(i)
+			stoppedEarly := until != 0 && latest[k]-until > a.rollbackMarginSeconds
+			if stoppedEarly && !planted.Is(planted.RollbackUnnoticed) {
 				counter = max(counter, k.Counter)
 			}
 		}

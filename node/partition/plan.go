@@ -225,32 +225,42 @@ func (pl *planner) loadReplicas(pid int, ignored func(m uint16) bool) cluster.Vi
 
 func (pl *planner) planPartition(pid int, part *PartitionPlan) {
 	row := pl.table.RankedMembers(pid)
-	part.Master, part.Replicas = NoMember, pl.table.Replicas(pid)
+	part.Master = NoMember
+	part.Replicas = pl.table.Replicas(pid)
 	if len(part.Replicas) == 0 { // the View has only witnesses, which hold no replicas
 		part.BestReplica = NoMember
 		return
 	}
+
 	part.FinalMaster = row[0]
 	s := pl.findBestReplica(pid, row, nil)
 	if pl.absence != nil {
 		s = pl.preferLongerServingSide(pid, row, s)
 	}
 	part.ReportedEstablishedView = s.establishedView
-	switch {
-	case s.master == NoMember && (!s.establishedView.IsZero() && !planted.Is(planted.LostPartitionStartsEmpty) || s.hasRecords):
-		part.EstablishedView, part.BestReplica = s.establishedView, pl.mostCompleteMember(row)
+
+	// A partition that may have had data is unavailable without a complete replica. Starting empty would hide the loss.
+	lostEstablished := s.master == NoMember && !s.establishedView.IsZero() && !planted.Is(planted.LostPartitionStartsEmpty)
+	onlyIncomplete := s.master == NoMember && s.hasRecords
+	if lostEstablished || onlyIncomplete {
+		part.EstablishedView = s.establishedView
+		part.BestReplica = pl.mostCompleteMember(row)
 		return
-	case !s.hasRecords:
-		part.Available, part.StartsEmpty = true, true
-		part.Master, part.WriteSet, part.EstablishedView = part.FinalMaster, part.Replicas, pl.key
+	}
+
+	part.Available = true
+	part.EstablishedView = pl.key
+	if !s.hasRecords {
+		part.StartsEmpty = true
+		part.Master = part.FinalMaster
+		part.WriteSet = part.Replicas
 		if s.master != NoMember {
 			part.Lineages = []lineage.Views{pl.reports[s.master].Lineages[pid]}
 		}
 		return
 	}
-	part.Available = true
+
 	part.Master, part.masterReplica = s.master, s.bestReplica
-	part.EstablishedView = pl.key
 	if pl.strong {
 		part.Master = pl.strongMaster(pid, row, &s)
 	}
@@ -258,10 +268,12 @@ func (pl *planner) planPartition(pid int, part *PartitionPlan) {
 		row = pl.setOldReplicasAside(pid, row, part, &s)
 		pl.forgetOldReplicas(row, part, &s)
 	}
+
 	part.MayDiffer = pl.reportedMayDiffer(pid, part, part.masterReplica)
 	part.Uncompared = part.MayDiffer && slices.ContainsFunc(pl.mayDifferMembers, func(m uint16) bool {
 		return pl.reports[m].MayDiffer[pid]&lineage.Uncompared != 0
 	})
+
 	part.ReplicasToFill = pl.selectMembers(part.Replicas, func(_ uint16, c lineage.Replica) bool { return !part.InSync(c) })
 	part.WriteSet = pl.buildWriteSet(row, part)
 	if s.inSyncCount != s.replicaCount { // in this rare case, some replicas are not in sync
@@ -271,6 +283,7 @@ func (pl *planner) planPartition(pid int, part *PartitionPlan) {
 		})
 	}
 	pl.mergeOutdatedReplicas(pid, part)
+
 	part.Spares = pl.selectMembers(row[len(part.Replicas):], func(m uint16, c lineage.Replica) bool {
 		return m != part.Master && c.State != lineage.None
 	})

@@ -19,25 +19,32 @@ type Policy struct {
 // revive automatically. If a member runs an older release, only the first member's configuration decides on automatic
 // revival. A nil report has no namespace.
 func PolicyOf(members []*MemberReport, name string) (p Policy) {
-	firstFresh, allFresh, older := false, true, false
+	var firstAutoRevives, hasOlderRelease bool
+	allAutoRevive := true
 	for _, m := range members {
 		n := m.Namespace(name)
 		if n == nil {
 			continue
 		}
+
 		if p.RF == 0 {
-			p.RF, firstFresh = n.RF, n.AutoRevive
+			p.RF = n.RF
+			firstAutoRevives = n.AutoRevive
 		}
-		allFresh = allFresh && n.AutoRevive
-		older = older || m.Settings == nil
+		allAutoRevive = allAutoRevive && n.AutoRevive
+		hasOlderRelease = hasOlderRelease || m.Settings == nil
 		p.ReviveRequested = p.ReviveRequested || n.Revive
 		p.Strong = p.Strong || n.VoterState != nil
 		p.ShippedByXDR = p.ShippedByXDR || n.ShippedByXDR
-		if n.MaxRecordBytes != 0 && (p.MaxRecordBytes == 0 || n.MaxRecordBytes < p.MaxRecordBytes) {
+
+		isLowestLimit := p.MaxRecordBytes == 0 || n.MaxRecordBytes < p.MaxRecordBytes
+		if n.MaxRecordBytes != 0 && isLowestLimit {
 			p.MaxRecordBytes = n.MaxRecordBytes
 		}
 	}
-	p.Revive = p.ReviveRequested || firstFresh && (allFresh || older)
+
+	autoRevive := firstAutoRevives && (allAutoRevive || hasOlderRelease)
+	p.Revive = p.ReviveRequested || autoRevive
 	return p
 }
 

@@ -241,39 +241,28 @@ func (c *Core) byteLimits(u *storage.Usage) (threshold, halfway float64) {
 // If too little is evictable, evicting would only empty the cache. The node then evicts just enough to keep writes from
 // stopping, or nothing if even that is impossible. isSmall reports whether another member has far more capacity.
 func (c *Core) chooseCutoffs(now cluster.Instant, s Sample, short []storage.Usage, isSmall func() bool) storage.Cutoffs {
-	heldBack := c.suspended // the first time, the node may only be waiting for the other members' capacities
+	wasSuspended := c.suspended
 	c.suspended = false
+
 	p := cutoffPlanner{sample: s.Entries, lru: s.LRU, nowStamp: hlc.Stamp(s.NowMS) << 16, yield: s.Yield}
 	for _, p.writeTimeBound = range p.writeTimeBounds(hlc.Stamp(s.SafeMS) << 16) {
 		p.knownCutoffs = s.KnownCutoffs
 		c.targetUnreachable = false
 		for i := range short {
-			u := &short[i]
-			threshold, halfway := c.byteLimits(u)
-			p.recordCost = u.Cost
-			need := float64(u.Used) * (1 + float64(s.ReplicaCounts.Incomplete)/float64(max(s.ReplicaCounts.Complete, 1)))
-			tooMuch := maxShrinkFactor * thresholdBytes(u, c.thresholdPct)
-			if need > tooMuch && isSmall() || float64(u.Used) > tooMuch && s.HasAbsentMembers {
-				c.suspended = true
-				if need > thresholdBytes(u, 100) { // writes cannot have caused this usage
-					continue
-				}
-				threshold = suspendedLimitShare * float64(u.Capacity)
-				halfway = threshold
-			}
-			if !p.extendToLimit(u.Used, threshold) {
-				c.targetUnreachable = true
-				p.extendToLimit(u.Used, halfway)
-			}
+			c.extendForResource(&p, &s, &short[i], isSmall)
 		}
 		if !c.targetUnreachable {
 			break
 		}
 	}
+
+	// On its first suspension, the node may only be waiting for the other members' capacities.
+	staysSuspended := wasSuspended && c.suspended
 	c.nextSampleAt = now.Add(replanInterval)
-	if c.targetUnreachable || c.stalled || heldBack && c.suspended {
+	if c.targetUnreachable || c.stalled || staysSuspended {
 		c.nextSampleAt = now.Add(stalledReplanInterval)
 	}
+
 	byDeleting := s.EvictByDeleting || planted.Is(planted.EvictionLeavesTombstones)
 	freed, _ := p.estimateFreedShare(p.knownCutoffs)
 	switch {
@@ -283,6 +272,7 @@ func (c *Core) chooseCutoffs(now cluster.Instant, s Sample, short []storage.Usag
 	case freed > 0 && c.partitionsLeft == 0: // evicted records may also have arrived after the last sweep
 		c.partitionsLeft = cluster.Partitions
 	}
+
 	if byDeleting {
 		return nil
 	}
@@ -290,6 +280,31 @@ func (c *Core) chooseCutoffs(now cluster.Instant, s Sample, short []storage.Usag
 		return p.withHorizon(renewedShare)
 	}
 	return p.knownCutoffs
+}
+
+// extendForResource extends p's cutoffs for one resource. It sets c.suspended and c.targetUnreachable if they apply.
+func (c *Core) extendForResource(p *cutoffPlanner, s *Sample, u *storage.Usage, isSmall func() bool) {
+	threshold, halfway := c.byteLimits(u)
+	p.recordCost = u.Cost
+
+	// need estimates the usage once all assigned replicas are complete.
+	need := float64(u.Used) * (1 + float64(s.ReplicaCounts.Incomplete)/float64(max(s.ReplicaCounts.Complete, 1)))
+	tooMuch := maxShrinkFactor * thresholdBytes(u, c.thresholdPct)
+	undersized := need > tooMuch && isSmall()
+	mayBeUndersized := float64(u.Used) > tooMuch && s.HasAbsentMembers
+	if undersized || mayBeUndersized {
+		c.suspended = true
+		if need > thresholdBytes(u, 100) { // writes cannot have caused this usage
+			return
+		}
+		threshold = suspendedLimitShare * float64(u.Capacity)
+		halfway = threshold
+	}
+
+	if !p.extendToLimit(u.Used, threshold) {
+		c.targetUnreachable = true
+		p.extendToLimit(u.Used, halfway)
+	}
 }
 
 // EnforceCutoffs starts a new sweep if the cutoffs in force have changed. It reports whether a sweep is in

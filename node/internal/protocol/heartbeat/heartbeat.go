@@ -426,11 +426,14 @@ func (c *Core) BrokenLinks(now cluster.Instant) []BrokenLink {
 	var ls []BrokenLink
 	for _, p := range c.peers {
 		if !p.heard {
-			if p.member.Inc != 0 && (c.heardByOthers(p) || c.isAnnouncing(now, p)) {
+			isLive := p.member.Inc != 0 && (c.heardByOthers(p) || c.isAnnouncing(now, p))
+			if isLive {
 				ls = append(ls, BrokenLink{From: c.self.Node, To: p.member.Node})
 			}
 			continue
 		}
+
+		// Only a complete list shows which nodes p does not hear.
 		if p.heardListIsPartial {
 			continue
 		}
@@ -438,7 +441,8 @@ func (c *Core) BrokenLinks(now cluster.Instant) []BrokenLink {
 			ls = append(ls, BrokenLink{From: p.member.Node, To: c.self.Node})
 		}
 		for _, q := range c.peers {
-			if q != p && q.member.Inc != 0 && (q.heard || c.heardByOthers(q)) && !containsSorted(p.heardNodes, q.member.Node) {
+			shouldHear := q != p && q.member.Inc != 0 && (q.heard || c.heardByOthers(q))
+			if shouldHear && !containsSorted(p.heardNodes, q.member.Node) {
 				ls = append(ls, BrokenLink{From: p.member.Node, To: q.member.Node})
 			}
 		}
