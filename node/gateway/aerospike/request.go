@@ -82,32 +82,40 @@ func (w *worker) translateWrite(q *message.Request, a *nodeRequest) message.Resu
 			return message.BadParameter
 		}
 	}
-	if q.Info2&message.Delete != 0 && q.Info2&message.GenerationGreater == 0 && q.Key == nil {
+
+	isDelete := q.Info2&message.Delete != 0
+	if isDelete && q.Info2&message.GenerationGreater == 0 && q.Key == nil {
 		a.kind = wire.KindDelete
 		return message.OK
 	}
+
 	c := opList{ops: w.ops[:0]}
 	c.addConditions(q, key)
 	q.EachOp(c.add)
 	w.ops = c.ops
+
 	switch {
 	case c.result != message.OK:
 		return c.result
 	case len(c.ops) > record.MaxRequestOps:
 		return message.BadParameter
-	case q.Info2&message.Delete != 0:
+	case isDelete:
 		c.ops = append(c.ops, record.Op{Kind: record.OpClear})
 		c.deleteIfEmpty = true
-	case c.replaces && (c.needsOldBins || c.numWrites == 0 && !c.deleteIfEmpty): // a replace must set bins and use no old ones
+	case c.replaces && c.needsOldBins: // a replace discards the old bins
+		return message.BadParameter
+	case c.replaces && c.numWrites == 0 && !c.deleteIfEmpty: // a replace must set bins
 		return message.BadParameter
 	}
+
 	if !c.createsRecord || c.touches { // the record must already exist
 		c.ops = append(c.ops, record.Op{Kind: record.OpIfThere})
 	}
 	if c.deleteIfEmpty {
 		c.ops = append(c.ops, record.Op{Kind: record.OpPrune})
 	}
-	at := len(w.body)
+
+	bodyStart := len(w.body)
 	var err error
 	if c.isPlainPut() {
 		a.kind = wire.KindPut
@@ -123,8 +131,9 @@ func (w *worker) translateWrite(q *message.Request, a *nodeRequest) message.Resu
 	if err != nil {
 		return resultOfError(err)
 	}
+
 	w.ops = c.ops
-	a.Body = w.body[at:]
+	a.Body = w.body[bodyStart:]
 	return message.OK
 }
 

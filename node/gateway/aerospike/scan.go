@@ -94,10 +94,12 @@ func (s *scan) sendPartition(pid int, after *record.Digest) error {
 	if s.request.Rate > 0 { // a page holds at most one second's records
 		page = min(page, uint64(s.request.Rate))
 	}
+
 	for s.recordsLeft > 0 {
 		if s.worker.gateway.IsClosing() { // fail, because a normal end would tell the client that the scan is complete
 			return net.ErrClosed
 		}
+
 		q.Max = uint16(min(page, s.recordsLeft))
 		r := s.worker.gateway.node.Scan(q)
 		switch r.Status {
@@ -109,19 +111,30 @@ func (s *scan) sendPartition(pid int, after *record.Digest) error {
 			s.worker.appendHead(message.Head{Info3: message.PartitionDone, Result: message.Unavailable, Generation: uint32(pid)})
 			return s.sendIfFull()
 		}
-		slices.SortFunc(r.Items, func(a, b wire.ScanItem) int { return compareScanOrder(&a.Digest, &b.Digest) })
-		for i := range r.Items {
-			if it := &r.Items[i]; s.recordsLeft > 0 && (after == nil || compareScanOrder(&it.Digest, after) > 0) {
-				s.appendRecord(it)
-				if err := s.sendIfFull(); err != nil {
-					return err
-				}
-			}
+
+		if err := s.sendPage(r.Items, after); err != nil {
+			return err
 		}
 		if err := s.limitRate(); err != nil || r.Done {
 			return err
 		}
 		q.Cursor = r.Next
+	}
+	return nil
+}
+
+// sendPage sorts items into scan order and sends them, up to the scan's record limit. If after is not nil, it starts
+// after that digest.
+func (s *scan) sendPage(items []wire.ScanItem, after *record.Digest) error {
+	slices.SortFunc(items, func(a, b wire.ScanItem) int { return compareScanOrder(&a.Digest, &b.Digest) })
+	for i := 0; i < len(items) && s.recordsLeft > 0; i++ {
+		if after != nil && compareScanOrder(&items[i].Digest, after) <= 0 {
+			continue
+		}
+		s.appendRecord(&items[i])
+		if err := s.sendIfFull(); err != nil {
+			return err
+		}
 	}
 	return nil
 }
