@@ -55,7 +55,7 @@ func (e *Engine) getStored(d *record.Digest) (m record.Meta, body []byte, ok boo
 // getFromLog finds a record in the buffers or reads it from its device. It holds no lock during the read, and verifies
 // afterwards that it read the right record.
 func (e *Engine) getFromLog(d *record.Digest, dst []byte, mode readMode) (m record.Meta, body []byte, ok, ready bool) {
-	var at uint64 // location of the last read that failed or did not verify
+	var failedLoc uint64 // location of the last read that failed or did not verify
 	for range maxReadAttempts {
 		l, found := e.locate(d, dst, mode)
 		if !found || l.bodyReady {
@@ -64,21 +64,29 @@ func (e *Engine) getFromLog(d *record.Digest, dst []byte, mode readMode) (m reco
 		if mode == readBuffered {
 			return l.meta, dst, true, false
 		}
+
 		v := e.log.volumes[l.slot()]
 		r, body, err := v.read(&l, dst)
 		var broken *DeviceError
-		switch {
-		case errors.As(err, &broken) && (v.isFailed() || l.loc == at && !v.passesProbe()):
-			l.meta.Unreadable = true
-			return l.meta, dst, true, true
-		case err == nil && r.digest == *d && r.meta.Version == l.meta.Version:
+		if errors.As(err, &broken) {
+			// A second error at one location may be a bad sector. The probe distinguishes that from a failed device.
+			deviceFailed := v.isFailed() || l.loc == failedLoc && !v.passesProbe()
+			if deviceFailed {
+				l.meta.Unreadable = true
+				return l.meta, dst, true, true
+			}
+		}
+		if err == nil && r.digest == *d && r.meta.Version == l.meta.Version {
 			return l.meta, body, true, true
 		}
-		if l.loc == at { // the index still has the same location, so the record did not move
+
+		if l.loc == failedLoc { // the index still has the same location, so the record did not move
 			return e.markCorrupt(d, l), dst, true, true
 		}
-		at = l.loc
+		failedLoc = l.loc
 	}
+
+	// The record moved between all attempts. It is unreadable for now, unless it is in a buffer.
 	l, found := e.locate(d, dst, readBuffered)
 	l.meta.Unreadable = found && !l.bodyReady
 	return l.meta, l.body, found, true

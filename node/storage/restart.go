@@ -176,19 +176,22 @@ func (l *log) checkConfig() error {
 	case c.DefragThresholdPct < 0 || c.DefragThresholdPct > 90 || c.StopWritesPct < 0 || c.StopWritesPct > 100:
 		return errors.New("storage: the low-water mark must be 1 to 90 percent, and the stop-writes mark 1 to 100")
 	}
+
 	present := 0
 	for _, d := range c.Devices {
 		if d == nil {
 			continue
 		}
 		present++
+
 		if c.WriteBlock%d.BlockSize() != 0 || c.WriteBlock < 2*d.BlockSize() || c.WriteBlock > maxWriteBlock {
 			return fmt.Errorf("device %s: the write block size %d must be a multiple of the device's block size %d, and at most %d",
 				d.Info().Path, c.WriteBlock, d.BlockSize(), maxWriteBlock)
 		}
-		if least := MinDeviceSize(c.WriteBlock); d.Size() < least {
-			return fmt.Errorf("device %s: %d bytes is too small; the minimum is %d (%d write blocks of %d); set a larger device-size or a smaller write-block-size",
-				d.Info().Path, d.Size(), least, minBlocks, c.WriteBlock)
+		if minSize := MinDeviceSize(c.WriteBlock); d.Size() < minSize {
+			return fmt.Errorf("device %s: %d bytes is too small; the minimum is %d (%d write blocks of %d); "+
+				"set a larger device-size or a smaller write-block-size",
+				d.Info().Path, d.Size(), minSize, minBlocks, c.WriteBlock)
 		}
 	}
 	if present == 0 {

@@ -216,12 +216,14 @@ func (e *Engine) PutNewer(d *record.Digest, m record.Meta, body []byte) (applied
 	return e.store(d, &m, body, true)
 }
 
+// store implements Put and, with onlyNewer, PutNewer.
 func (e *Engine) store(
 	d *record.Digest, m *record.Meta, body []byte, onlyNewer bool,
 ) (applied bool, old record.Meta, existed bool, err error) {
 	if m.Tombstone {
 		body = nil
 	}
+
 	p := d.Partition()
 	stored := storedBody{data: body}
 	dict := e.compressor.forWrites.Load()
@@ -230,6 +232,7 @@ func (e *Engine) store(
 		defer putScratch(buf)
 		stored = dict.compress(buf, body)
 	}
+
 	e.paceCompaction()
 	var en entry
 	sh, exists := e.lockAndLookup(d, &en)
@@ -237,6 +240,7 @@ func (e *Engine) store(
 	if dict != nil && e.compressor.forWrites.Load() != dict { // the dictionary may be about to be deleted
 		stored = storedBody{data: body}
 	}
+
 	if exists {
 		e.readMeta(&en, &old)
 		if onlyNewer && !m.Version.Newer(old.Version) {
@@ -245,6 +249,8 @@ func (e *Engine) store(
 		// The master that wrote m may never have seen the version that m replaces here.
 		m.AlwaysHadTTL = m.AlwaysHadTTL && old.OnlyTTLs()
 	}
+
+	obeysStopWrites := !m.Tombstone && !onlyNewer
 	switch {
 	case sh.closed:
 		err = ErrClosed
@@ -252,9 +258,9 @@ func (e *Engine) store(
 		err = record.ErrTooBig
 	case m.Version.Stamp.IsRenewal() && !onlyNewer && old.Version.Written() < e.Cutoffs().MinUnevictedStamp(AllRecords):
 		err = errEvicted // a read may have missed the record since the caller fetched it
-	case !m.Tombstone && !onlyNewer && e.shouldStopWrites():
+	case obeysStopWrites && e.shouldStopWrites():
 		err = ErrStopWrites
-	case !m.Tombstone && !onlyNewer && e.log != nil && e.log.shouldStopWrites(p):
+	case obeysStopWrites && e.log != nil && e.log.shouldStopWrites(p):
 		err = ErrDeviceFull
 	case exists:
 		err = e.replaceLocked(p, &en, m, stored)

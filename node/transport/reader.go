@@ -233,13 +233,15 @@ func (c *Conn) handleFrames(buf *readBuffer) (frames int, err error) {
 		if h.Kind == wire.KindKeepalive && c.hasKeepalives && len(payload) == 0 {
 			continue
 		}
+
 		if frames >= maxLightFrames || !c.isNonblocking(h) {
 			c.lightReads = -1
 			if c.inLoop() {
-				buf.start -= wire.HeaderSize + len(payload)
+				buf.start -= wire.HeaderSize + len(payload) // leave the frame for the next reader
 				return frames, errChangeReader
 			}
 		}
+
 		if c.throttled && !c.inLoop() {
 			if err := c.admitFrame(h.Kind, buf); err != nil {
 				return frames, err
@@ -247,14 +249,18 @@ func (c *Conn) handleFrames(buf *readBuffer) (frames int, err error) {
 		}
 		c.handler.Frames(c, h, payload)
 		frames++
+
 		// An early flush costs a system call. Unless the buffer is full, that does not pay if most input has been handled.
-		if n := c.earlyFlushPending.Load(); n >= fullFlushBytes || n > 0 && 2*(buf.end-buf.start) >= buf.start {
+		pending := c.earlyFlushPending.Load()
+		flushPays := pending > 0 && 2*(buf.end-buf.start) >= buf.start
+		if pending >= fullFlushBytes || flushPays {
 			c.earlyFlushPending.Store(0)
 			c.Flush()
 		}
 		if c.closed.Load() {
 			return frames, c.err
 		}
+
 		if c.accepted && c.backlogOverThreshold.Load() && !c.inLoop() {
 			// The peer sends requests but does not read the replies, so this side stops reading until it does. Only the
 			// accepting side stops reading. If both sides did, each could wait for the other forever.

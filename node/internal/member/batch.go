@@ -90,44 +90,53 @@ func (n *Node) receiveBatch(c framing.Conn, s *Session, h wire.Header, payload [
 		n.rejectBatch(c, h.ID, len(q.Items), wire.StatusNamespace)
 		return
 	}
-	space, m := n.namespaces[q.Namespace], n.stageTimesIfRequested(c, h)
+
+	space := n.namespaces[q.Namespace]
+	stages := n.stageTimesIfRequested(c, h)
 	s.digests = s.digests[:0]
 	for i := range q.Items {
 		s.digests = append(s.digests, q.Items[i].Digest)
 	}
 	space.Stats.HotKeys.AddBatch(&s.sampler, s.digests)
 
-	if h.Kind == wire.KindBatchGet && !space.readsFromDevice && n.tryFastBatchGet(c, s, space, h.ID, m) {
+	if h.Kind == wire.KindBatchGet && !space.readsFromDevice && n.tryFastBatchGet(c, s, space, h.ID, stages) {
 		return
 	}
+
 	deadline, ok := n.requestDeadline(s, n.host.Now(), q.SentMS, q.DeadlineMS)
 	if !ok {
 		n.rejectBatch(c, h.ID, len(q.Items), wire.StatusTimeout)
 		return
 	}
-	j := newBatchReply(n, c, h.ID, len(q.Items))
+
+	reply := newBatchReply(n, c, h.ID, len(q.Items))
 	kind := wire.KindGet
 	if h.Kind == wire.KindBatchPut {
 		kind = wire.KindPut
 	} else {
-		j.reservedBytes = space.batchReplySize(s.digests)
-		n.reserveResponseBytes(c, j.reservedBytes)
+		reply.reservedBytes = space.batchReplySize(s.digests)
+		n.reserveResponseBytes(c, reply.reservedBytes)
 	}
+
 	var now txn.ClockReading
-	item := txn.Request{Kind: kind, From: txn.RequestSource{Conn: j}, Deadline: deadline,
+	item := txn.Request{Kind: kind, From: txn.RequestSource{Conn: reply}, Deadline: deadline,
 		Request: wire.Request{Namespace: q.Namespace, View: q.View, SentMS: q.SentMS, DeadlineMS: q.DeadlineMS, TTL: q.TTL}}
 	for i := range q.Items {
 		if i%recordsPerClockRead == 0 {
 			space.prefetchAll(kind, s.digests[i:min(i+recordsPerClockRead, len(s.digests))])
 			now = n.Now()
 		}
+
 		it := &q.Items[i]
 		s.req = item
-		s.req.Digest, s.req.Body, s.req.From.ID, s.req.From.StageTimes = it.Digest, it.Body, uint64(i), n.itemStageTimes(m)
+		s.req.Digest, s.req.Body = it.Digest, it.Body
+		s.req.From.ID = uint64(i)
+		s.req.From.StageTimes = n.itemStageTimes(stages)
+
 		if kind == wire.KindGet && h.Flags&wire.FlagReplica != 0 && space.votes == nil {
 			allowReplicaRead(&s.req)
 			if r, ok := n.tryLockFreeRead(s, space, &s.req); ok {
-				j.setItemReply(i, &r, s.req.From.StageTimes)
+				reply.setItemReply(i, &r, s.req.From.StageTimes)
 				continue
 			}
 		}
@@ -152,18 +161,21 @@ func (n *Node) rejectBatch(c framing.Conn, id uint64, items int, st wire.Status)
 }
 
 // tryFastBatchGet serves a batch of gets if this node is the master of every partition in it, and reports
-// whether it did. m is nil unless the batch is sampled.
-func (n *Node) tryFastBatchGet(c framing.Conn, s *Session, space *Namespace, id uint64, m *txn.StageTimes) bool {
+// whether it did. stages is nil unless the batch is sampled.
+func (n *Node) tryFastBatchGet(c framing.Conn, s *Session, space *Namespace, id uint64, stages *txn.StageTimes) bool {
 	if !s.captureRoutes(space) {
 		return false
 	}
+
 	began := n.Now()
 	sec := uint32(space.expiryTimeMS(began.WallMS) / 1000)
 	var term uint64
 	if space.votes != nil {
 		term = space.votes.Barrier.Term()
 	}
-	out, full := s.batchReplyBuf[:0], false
+
+	out := s.batchReplyBuf[:0]
+	full := false
 	space.store.GetMany(s.digests, func(i int, m record.Meta, body []byte, ok bool) {
 		if ok {
 			space.Eviction.NoteUse(began, &s.digests[i], &m)
@@ -174,29 +186,36 @@ func (n *Node) tryFastBatchGet(c framing.Conn, s *Session, space *Namespace, id 
 		}
 	})
 	s.batchReplyBuf = out
+
+	// The lease and the routes are checked after the reads, because this node may have lost a partition meanwhile.
 	now := n.Now()
-	if full || len(out)+wire.StagesSize > wire.MaxPayload || now.Mono >= now.LeaseExpiry || !s.routesStillValid(space) {
+	tooLarge := full || len(out)+wire.StagesSize > wire.MaxPayload
+	if tooLarge || now.Mono >= now.LeaseExpiry || !s.routesStillValid(space) {
 		return false
 	}
-	if m != nil {
-		m.ExecutionStarted, m.StorageDone = m.Started, now.Mono
+
+	if stages != nil {
+		stages.ExecutionStarted = stages.Started
+		stages.StorageDone = now.Mono
 	}
 	items := len(s.digests)
 	space.Stats.FastReads.Add(s.CounterStripe, uint64(items))
-	if space.votes != nil {
-		kept := framing.Encoded(slices.Clone(out))
-		n.reserveResponseBytes(c, len(kept))
-		space.votes.Barrier.WhenConfirmed(term, items, len(kept), func(ok bool) {
-			defer n.reserveResponseBytes(c, -len(kept))
-			if ok {
-				c.Reply(n.prependStages(wire.Header{Kind: wire.KindBatchReply, ID: id}, m, &kept))
-			} else {
-				n.rejectBatch(c, id, items, wire.StatusUnavailable)
-			}
-		})
+	if space.votes == nil {
+		c.Reply(n.prependStages(wire.Header{Kind: wire.KindBatchReply, ID: id}, stages, (*framing.Encoded)(&s.batchReplyBuf)))
 		return true
 	}
-	c.Reply(n.prependStages(wire.Header{Kind: wire.KindBatchReply, ID: id}, m, (*framing.Encoded)(&s.batchReplyBuf)))
+
+	// With strong consistency, the reply waits for the read barrier. It needs a copy, because the session reuses its buffer.
+	kept := framing.Encoded(slices.Clone(out))
+	n.reserveResponseBytes(c, len(kept))
+	space.votes.Barrier.WhenConfirmed(term, items, len(kept), func(ok bool) {
+		defer n.reserveResponseBytes(c, -len(kept))
+		if ok {
+			c.Reply(n.prependStages(wire.Header{Kind: wire.KindBatchReply, ID: id}, stages, &kept))
+		} else {
+			n.rejectBatch(c, id, items, wire.StatusUnavailable)
+		}
+	})
 	return true
 }
 

@@ -110,21 +110,31 @@ func (ns *Namespace) AwaitedNodes() (list []cluster.NodeID) {
 func (ns *Namespace) currentSuccessors(stopping bool) map[int]absence.Successors {
 	ns.migration.mu.Lock()
 	defer ns.migration.mu.Unlock()
+
 	c := ns.CommittedPlan()
 	all := map[int]absence.Successors{}
 	maps.Copy(all, ns.migration.successors)
-	if c == nil || ns.votes != nil || !ns.n.leaving.Load() && !ns.n.quiesced.Load() {
+	if c == nil || ns.votes != nil {
 		return all
 	}
+	if !ns.n.leaving.Load() && !ns.n.quiesced.Load() {
+		return all
+	}
+
 	self := uint16(c.View.Index(ns.n.id))
 	for pid := range c.Plan.Partitions {
-		part, full := &c.Plan.Partitions[pid], ns.migration.core.IsDurablyFull(pid)
-		if !part.Available || !full && !slices.Contains(part.WriteSet, self) {
+		part := &c.Plan.Partitions[pid]
+		hasReplica := ns.migration.core.IsDurablyFull(pid) || slices.Contains(part.WriteSet, self)
+		if !part.Available || !hasReplica {
 			continue
 		}
+
 		x := absence.Successors{ViewCounter: c.View.Key.Counter, Nodes: writeSetWithout(c, pid, ns.n.id)}
 		if m, ok := ns.Routes.Master(pid); ok && stopping {
-			x.Nodes = slices.DeleteFunc(x.Nodes, func(id cluster.NodeID) bool { return slices.Contains(ns.n.control.departedMembers, id) })
+			x.Nodes = slices.DeleteFunc(x.Nodes, func(id cluster.NodeID) bool {
+				return slices.Contains(ns.n.control.departedMembers, id)
+			})
+
 			master := c.View.Members[m]
 			// After a handover, the new master may not have stored yet that its replica is Full.
 			stored := ns.migration.core.ReplicaStates().EstablishedViews[pid] == c.View.Key && m == part.Master
