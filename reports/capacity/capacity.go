@@ -234,19 +234,22 @@ func evidenceVerdicts(p *ReportInput) page.Verdicts {
 			v = append(v, page.Verdict{Level: level, Rule: name, Text: text})
 		}
 	}
-	b := p.Best()
+
+	best := p.Best()
 	if p.RecommendedIndex == nil {
 		add("fail", "Feasibility", "no candidate meets the requirements")
 	}
 	if outcomeOf(p.Plan) == planfile.Refuted {
 		add("fail", "Plan refuted", replaceKeysWithNames(p.Verification.Text))
 	}
-	if s := p.Sizing; s != nil && b != nil && s.AllOptionsFail() {
+	if s := p.Sizing; s != nil && best != nil && s.AllOptionsFail() {
 		add("fail", "Latency target", missedTargetsText)
 	}
-	if s := p.Sizing; s.DisturbanceMatters() {
-		add("fail", "Disturbed", explain.DisturbanceText(s, explain.Report))
+	if p.Sizing.DisturbanceMatters() {
+		add("fail", "Disturbed", explain.DisturbanceText(p.Sizing, explain.Report))
 	}
+
+	// The other stores add only the warnings that the plan itself lacks.
 	warnings := planfile.Texts(p.Warnings)
 	add("warn", "Input", warnings...)
 	for _, r := range p.stores() {
@@ -258,25 +261,28 @@ func evidenceVerdicts(p *ReportInput) page.Verdicts {
 	}
 	add("warn", "Not tested", planfile.Texts(p.UntestedNotes)...)
 	add("warn", "Target not evaluated", explain.UnevaluatedTargetTexts(p.UnevaluatedTargets)...)
+
 	switch {
 	case p.Model.IsDefaultEstimate:
-		add("warn", "Default estimates",
-			"nothing was measured, so the plan uses default performance estimates; run headroom-planner size or fit to calibrate them")
+		add("warn", "Default estimates", "nothing was measured, so the plan uses default performance estimates; "+
+			"run headroom-planner size or fit to calibrate them")
 	case p.Model.UsesDefaultCPU:
 		add("warn", "Default estimates", "the model was fitted, but some or all of its CPU costs are default estimates")
 	}
-	if b != nil && b.CPUCostsScaled && !p.Model.IsDefaultEstimate {
+	if best != nil && best.CPUCostsScaled && !p.Model.IsDefaultEstimate {
 		add("warn", "Extrapolated",
-			"the measurements were not made on "+b.Type+"; its CPU and device performance are scaled from the catalog")
+			"the measurements were not made on "+best.Type+"; its CPU and device performance are scaled from the catalog")
 	}
+
 	if !p.Model.IsDefaultEstimate && p.Model.Name != "" {
 		add("info", "Model", fmt.Sprintf("%s, fitted to %s", p.Model.Name, describeRuns(p.Model.Runs)))
 	}
 	if slices.ContainsFunc(p.Candidates, func(c planfile.Candidate) bool { return c.Feasible && c.DerivedPrice }) {
 		add("info", "Prices", explain.DerivedPriceNote)
 	}
-	if b != nil && b.Confidence != "" && b.Confidence != "measured" {
-		add("info", "Catalog", fmt.Sprintf("the specifications of %s are %s (%s, %s)", b.Type, b.Confidence, b.Source, b.Date))
+	if best != nil && best.Confidence != "" && best.Confidence != "measured" {
+		add("info", "Catalog", fmt.Sprintf("the specifications of %s are %s (%s, %s)",
+			best.Type, best.Confidence, best.Source, best.Date))
 	}
 	return v
 }

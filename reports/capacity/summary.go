@@ -331,17 +331,22 @@ func utilizationBarChart(b *planfile.Candidate) *page.Figure {
 				u.failed = max(u.failed, *v)
 			}
 		}
-		minor := slices.Contains(targetResources, planfile.ParseResource(name)) ||
-			name == planfile.SerialSection.Key() && max(u.healthy, u.failed) < minSerialUtilization
-		if u.healthy+u.failed > 0 && (!minor || b.BusiestResource != nil && b.BusiestResource.Resource == name) {
+
+		isTarget := slices.Contains(targetResources, planfile.ParseResource(name))
+		isMinorSerial := name == planfile.SerialSection.Key() && max(u.healthy, u.failed) < minSerialUtilization
+		isBottleneck := b.BusiestResource != nil && b.BusiestResource.Resource == name
+		relevant := isBottleneck || !(isTarget || isMinorSerial)
+		if relevant && u.healthy+u.failed > 0 {
 			list = append(list, u)
 		}
 	}
 	if len(list) == 0 {
 		return nil
 	}
+
 	slices.SortStableFunc(list, func(a, b use) int { return cmp.Compare(max(b.healthy, b.failed), max(a.healthy, a.failed)) })
 	list = list[:min(len(list), maxSummaryRows)]
+
 	r := newUtilizationRows(joinNonEmpty(" ", bottleneckText(b), whyNotFewerText(b)))
 	if slices.ContainsFunc(list, func(u use) bool { return u.name == planfile.SerialSection.Key() }) {
 		r.Alt += " " + serialResourceNote

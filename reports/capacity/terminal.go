@@ -34,17 +34,11 @@ func addPlan(d *page.Document, plan *planfile.Plan, detail OptionalSections) {
 	} else {
 		addText(d, workloadHeading(p))
 	}
+
 	if detail.Verbose {
 		addLeadingSections(d, p.Headroom, detail, plan)
 		if len(p.UnsupportedFeatures) == 0 { // otherwise addLeadingSections has shown the whole summary
-			for _, s := range p.SummarySections {
-				lines := planfile.Texts(s.Lines)
-				if s.Topic == planfile.TopicRecommendation && p.Best() != nil {
-					v := confidenceValue(p)
-					lines = slices.Insert(lines, min(len(lines), 1), "Confidence: "+v.Text+" ("+v.Note+").")
-				}
-				d.Add(string(s.Topic), s.Title, page.List(lines))
-			}
+			addSummarySections(d, p)
 		}
 		addHeadroom(d, p.Headroom, true)
 	} else if len(p.Options) == 0 {
@@ -53,6 +47,7 @@ func addPlan(d *page.Document, plan *planfile.Plan, detail OptionalSections) {
 			addText(d, planfile.Texts(s.Lines)...)
 		}
 	}
+
 	if detail.AllCandidates {
 		addCandidates(d, p, fullCandidateView)
 	} else if detail.Verbose {
@@ -61,6 +56,7 @@ func addPlan(d *page.Document, plan *planfile.Plan, detail OptionalSections) {
 	if detail.Calculation {
 		addCalculation(d, p)
 	}
+
 	if !detail.Verbose {
 		return
 	}
@@ -72,6 +68,18 @@ func addPlan(d *page.Document, plan *planfile.Plan, detail OptionalSections) {
 	addConfiguration(d, p)
 	addAssumptions(d, p)
 	d.Add("untested", "Not verified", page.List(planfile.Texts(p.UntestedNotes)))
+}
+
+// addSummarySections adds the plan's summary, with the confidence after the first line of the recommendation.
+func addSummarySections(d *page.Document, p *ReportInput) {
+	for _, s := range p.SummarySections {
+		lines := planfile.Texts(s.Lines)
+		if s.Topic == planfile.TopicRecommendation && p.Best() != nil {
+			v := confidenceValue(p)
+			lines = slices.Insert(lines, min(len(lines), 1), "Confidence: "+v.Text+" ("+v.Note+").")
+		}
+		d.Add(string(s.Topic), s.Title, page.List(lines))
+	}
 }
 
 // nextStepRemarks returns remarks that introduce a store which the reader may not know, and suggest commands to run next.

@@ -176,60 +176,74 @@ var releasedOutcomes = map[planfile.Verdict]string{planfile.Confirmed: "Confirme
 
 // scenarioBlocks returns the table of all scenarios, for print and for browsers without scripts.
 func scenarioBlocks(p *ReportInput) []page.Block {
-	own := p.plannedScenario()
-	if own == nil {
-		return []page.Block{page.Placeholder("This plan file has no results for other loads, failures and prices. headroom-planner plan --out adds them.")}
+	planned := p.plannedScenario()
+	if planned == nil {
+		return []page.Block{page.Placeholder("This plan file has no results for other loads, failures and prices. " +
+			"headroom-planner plan --out adds them.")}
 	}
+
 	t := &page.Table{Name: "what-if", Label: "Servers and cost by load, tolerated failure and price type",
 		TextColumns: map[int]bool{1: true, 2: true, 3: true, 5: true, 7: true},
 		Head:        []string{"Load", "Survives", "Price", "Servers", "Per month", "Bottleneck", "Utilization", "Verification", "Confidence"},
 		Units:       map[int]string{4: "USD"}}
-	if own.Shards > 0 {
+	if planned.Shards > 0 {
 		t.Head = append(t.Head, "Shards")
 	}
+
 	list := slices.Clone(p.Scenarios)
 	order := func(s planfile.Scenario) int { // the planned price type comes first
-		if s.Price == own.Price {
+		if s.Price == planned.Price {
 			return -1
 		}
 		return slices.Index(catalog.PriceTypes, s.Price)
 	}
 	slices.SortStableFunc(list, func(a, b planfile.Scenario) int { return cmp.Compare(order(a), order(b)) })
 	for _, s := range list {
-		v := scenarioValues(p, &s)
-		row := page.TextCells(loadFactorLabel(s.LoadFactor), explain.FormatTolerance(s.FailureTolerance),
-			explain.PriceName(s.Price), v[0].Text,
-			v[1].Text, v[2].Text, v[3].Text, v[4].Text, "")
-		row[0].Raw, row[4].Raw = fmt.Sprint(s.LoadFactor), formatCSVNumber(s.USDPerMonth)
-		row[4].DerivedPrice = s.DerivedPrice
-		if verificationCovers(&s, own) {
-			row[7].Raw = releasedOutcomes[outcomeOf(p.Plan)]
-		}
-		if s.IsBaseline {
-			row[0].Note = "planned"
-		}
-		row[4].Note = joinNonEmpty(", ", priceFallbackNote(&s), priceCaveat("", s.StalePriceDate))
-		if s.OverBudget {
-			row[4].Note = joinNonEmpty(", ", "over budget", row[4].Note)
-		}
-		if own.Shards > 0 {
-			row = append(row, page.Cell{Text: explain.ShardCount(&s.Recommendation)})
-		}
-		if s.Nodes > 0 {
-			row[8] = page.Cell{Text: confidenceText(p.Plan, s.PFeasible), Raw: formatCSVNumber(&s.PFeasible)}
-		}
-		if s.BusiestResource != nil {
-			row[6] = shareCell(s.BusiestResource.Utilisation)
-		}
-		t.Rows = append(t.Rows, row)
+		t.Rows = append(t.Rows, scenarioRow(p, &s, planned))
 	}
+
 	note := page.Note(scenarioNote(p) + " Data changes the number of records, and load the request rates. " +
 		"Each cost is the whole bill, including traffic between zones.")
-	if p.scenario(own.FailureTolerance, catalog.Spot) != nil {
+	if p.scenario(planned.FailureTolerance, catalog.Spot) != nil {
 		note += " The provider may reclaim several spot servers at once, which can exceed the tolerated failures."
 	}
-	all := page.Details{Summary: fmt.Sprintf("All %d combinations for the planned data", len(list)), Blocks: []page.Block{t}, Fallback: true}
-	return []page.Block{note, all, dataScenarioTable(p, own)}
+	all := page.Details{Summary: fmt.Sprintf("All %d combinations for the planned data", len(list)),
+		Blocks: []page.Block{t}, Fallback: true}
+	return []page.Block{note, all, dataScenarioTable(p, planned)}
+}
+
+// scenarioRow returns the row of s in the table of all scenarios.
+func scenarioRow(p *ReportInput, s, planned *planfile.Scenario) []page.Cell {
+	const load, cost, utilization, verification, confidence = 0, 4, 6, 7, 8 // column indexes
+	v := scenarioValues(p, s)
+	row := page.TextCells(loadFactorLabel(s.LoadFactor), explain.FormatTolerance(s.FailureTolerance),
+		explain.PriceName(s.Price), v[0].Text, v[1].Text, v[2].Text, v[3].Text, v[4].Text, "")
+
+	row[load].Raw = fmt.Sprint(s.LoadFactor)
+	if s.IsBaseline {
+		row[load].Note = "planned"
+	}
+
+	row[cost].Raw = formatCSVNumber(s.USDPerMonth)
+	row[cost].DerivedPrice = s.DerivedPrice
+	row[cost].Note = joinNonEmpty(", ", priceFallbackNote(s), priceCaveat("", s.StalePriceDate))
+	if s.OverBudget {
+		row[cost].Note = joinNonEmpty(", ", "over budget", row[cost].Note)
+	}
+
+	if verificationCovers(s, planned) {
+		row[verification].Raw = releasedOutcomes[outcomeOf(p.Plan)]
+	}
+	if planned.Shards > 0 {
+		row = append(row, page.Cell{Text: explain.ShardCount(&s.Recommendation)})
+	}
+	if s.Nodes > 0 {
+		row[confidence] = page.Cell{Text: confidenceText(p.Plan, s.PFeasible), Raw: formatCSVNumber(&s.PFeasible)}
+	}
+	if s.BusiestResource != nil {
+		row[utilization] = shareCell(s.BusiestResource.Utilisation)
+	}
+	return row
 }
 
 // dataScenarioTable lists the scenarios that differ from the planned one only in the amount of data. It returns nil without any.

@@ -105,18 +105,13 @@ func WriteTerminal(w io.Writer, d *Document, verbose bool) error {
 		fmt.Fprintf(&head, "*** %s ***\n", strings.ToUpper(display.Printable(d.Stamp)))
 	}
 	fmt.Fprintln(&head, display.Wrap(display.Printable(cmp.Or(d.Lead, d.Title)), display.TerminalWidth))
-	omitted, seen := false, map[Verdict]bool{}
+
+	omitted := false
+	var verdicts Verdicts
 	d.eachBlock(func(block Block) {
 		switch x := block.(type) {
 		case Verdicts:
-			for _, v := range x {
-				if !verbose && v.Level != "fail" && v.Level != "warn" {
-					omitted = true
-				} else if !seen[v] {
-					fmt.Fprintln(&checks, v.plainLine())
-				}
-				seen[v] = true
-			}
+			verdicts = append(verdicts, x...)
 		case KeyNumbers:
 			head.WriteString("\n")
 			for _, v := range x {
@@ -130,22 +125,37 @@ func WriteTerminal(w io.Writer, d *Document, verbose bool) error {
 			}
 		}
 	})
-	for _, s := range d.Sections {
-		if text, ok := s.Blocks[0].(Text); ok && s.Layout == NoCard {
-			fmt.Fprintf(&head, "\n%s\n", display.Printable(string(text)))
+	writeSummarySections(&head, d)
+
+	seen := map[Verdict]bool{} // a verdict may appear in several sections
+	for _, v := range verdicts {
+		if !verbose && v.Level != "fail" && v.Level != "warn" {
+			omitted = true
+		} else if !seen[v] {
+			fmt.Fprintln(&checks, v.plainLine())
 		}
-		if list, ok := s.Blocks[0].(List); ok && s.ID == "verdict" {
-			fmt.Fprintf(&head, "\n%s\n", display.Printable(s.Title))
-			for _, item := range list {
-				fmt.Fprintln(&head, Bullet(item))
-			}
-		}
+		seen[v] = true
 	}
 	if omitted {
 		checks.WriteString(verboseHint + "\n")
 	}
 	_, err := io.WriteString(w, strings.TrimRight(head.String()+tables.String()+"\n"+checks.String(), "\n")+"\n")
 	return err
+}
+
+// writeSummarySections writes the opening text of each NoCard section, and the list of the section "verdict".
+func writeSummarySections(b *strings.Builder, d *Document) {
+	for _, s := range d.Sections {
+		if text, ok := s.Blocks[0].(Text); ok && s.Layout == NoCard {
+			fmt.Fprintf(b, "\n%s\n", display.Printable(string(text)))
+		}
+		if list, ok := s.Blocks[0].(List); ok && s.ID == "verdict" {
+			fmt.Fprintf(b, "\n%s\n", display.Printable(s.Title))
+			for _, item := range list {
+				fmt.Fprintln(b, Bullet(item))
+			}
+		}
+	}
 }
 
 // verboseHint ends terminal output from which details were omitted.

@@ -26,38 +26,28 @@ func Document(r *Result, gate bool) *page.Document {
 	if r.Options.Pairs {
 		d.Meta = fmt.Sprintf("%s, interleaved", display.Plural(int64(len(r.Runs)/2), "pair"))
 	}
+
 	var v page.Verdicts
 	if r.Forced != "" {
 		d.Stamp = "Different workloads"
 		v = append(v, newVerdict("fail", result.RuleSameWorkload, r.Forced+": compared because of --force"))
 	}
 	if gate {
-		whole, list := r.Gate()
-		if whole != Pass && d.Stamp == "" {
-			d.Stamp = "Gate: " + string(whole)
+		decision, list := r.Gate()
+		if decision != Pass && d.Stamp == "" {
+			d.Stamp = "Gate: " + string(decision)
 		}
-		for _, j := range list {
-			if j.Width > 0 && slices.ContainsFunc(list, func(e Evaluation) bool { return e.Run == j.Run && e.Width > j.Width }) {
-				continue // of a run's undecided metrics, report only the one with the widest interval
-			}
-			level := map[Decision]string{Pass: "info", Fail: "fail", Undecided: "warn"}[j.Decision]
-			text := j.Text
-			if len(r.Shifts) > 1 {
-				text = j.Run + ": " + text
-			}
-			if one := newVerdict(level, result.RuleGate, text); !slices.Contains(v, one) {
-				v = append(v, one)
-			}
-		}
+		v = appendGateVerdicts(v, r, list)
 	}
 	v = append(v, comparisonVerdicts(r, gate)...)
 	for _, x := range r.Runs {
 		v = append(v, runWarnings(x)...)
 	}
-	x := environmentDiff(r.Runs, r.Options.Pairs)
-	if x.table != nil {
-		v = append(v, newVerdict("warn", result.RuleEnvironment, "the runs differ in: "+differingProperties(x.table)))
+	env := environmentDiff(r.Runs, r.Options.Pairs)
+	if env.table != nil {
+		v = append(v, newVerdict("warn", result.RuleEnvironment, "the runs differ in: "+differingProperties(env.table)))
 	}
+
 	d.AddWithLayout(page.NoCard, "alerts", "Failed checks", v.Failures())
 	if len(r.Shifts) == 1 {
 		d.AddWithLayout(page.NoCard, "figures", "Key numbers", keyChanges(r.Shifts[0]))
@@ -70,11 +60,32 @@ func Document(r *Result, gate bool) *page.Document {
 		d.Add(id, head, comparisonChart(r, s, id), comparisonTable(s, id), page.Note(comparisonCaption(s)))
 	}
 	d.Add("verdicts", "Checks", sortedBySeverity(v))
-	d.Add("environment", "Differences in the environment", page.Text(environmentSentence(x)), x.table)
+	d.Add("environment", "Differences in the environment", page.Text(environmentSentence(env)), env.table)
 	d.Add("curves", "Percentiles", percentileChart(r))
 	d.Add("operations", "By operation", operationTable(r))
 	d.Add("commands", "Commands", commandBlocks(r)...)
 	return d
+}
+
+// appendGateVerdicts appends the gate's evaluations to v, without duplicates.
+func appendGateVerdicts(v page.Verdicts, r *Result, list []Evaluation) page.Verdicts {
+	levels := map[Decision]string{Pass: "info", Fail: "fail", Undecided: "warn"}
+	for _, e := range list {
+		// Only the widest interval among a run's undecided metrics is reported.
+		isWider := func(other Evaluation) bool { return other.Run == e.Run && other.Width > e.Width }
+		if e.Width > 0 && slices.ContainsFunc(list, isWider) {
+			continue
+		}
+
+		text := e.Text
+		if len(r.Shifts) > 1 {
+			text = e.Run + ": " + text
+		}
+		if verdict := newVerdict(levels[e.Decision], result.RuleGate, text); !slices.Contains(v, verdict) {
+			v = append(v, verdict)
+		}
+	}
+	return v
 }
 
 // comparisonVerdicts returns a verdict for each comparison with the baseline, and warnings about its validity. The gate

@@ -190,19 +190,13 @@ func axisValue(axis, v string) string {
 	return axis + " " + v
 }
 
-// pivotTable returns a pivot table with the values of one axis as rows and all other combinations
-// as columns. The row axis is the device type if there are several, or else the axis with the most values.
+// pivotTable returns a pivot table with the values of one axis as rows and all other combinations as columns.
 func pivotTable(m *result.Matrix) *page.Table {
-	axis := -1
-	for i, a := range m.Axes {
-		if len(a.Values) > 1 &&
-			(axis < 0 || a.Name == "device" || m.Axes[axis].Name != "device" && len(a.Values) > len(m.Axes[axis].Values)) {
-			axis = i
-		}
-	}
+	axis := rowAxis(m.Axes)
 	if axis < 0 {
 		return nil
 	}
+
 	by := m.Axes[axis]
 	t := &page.Table{Name: "by-" + by.Name, Label: "Rate and p99 by " + by.Name, Head: []string{by.Name}}
 	col := map[string]int{}
@@ -217,6 +211,7 @@ func pivotTable(m *result.Matrix) *page.Table {
 	if len(t.Head) > maxColumns {
 		return nil // too wide; the ranking has the same results
 	}
+
 	for _, v := range by.Values {
 		row := make([]page.Cell, len(t.Head))
 		row[0] = page.Cell{Text: v}
@@ -231,6 +226,23 @@ func pivotTable(m *result.Matrix) *page.Table {
 		t.Rows = append(t.Rows, row)
 	}
 	return t
+}
+
+// rowAxis returns the index of the device axis if it has several values, or else that of the axis with the most values.
+// It returns -1 if no axis has several values.
+func rowAxis(axes []result.Axis) int {
+	best := -1
+	for i, a := range axes {
+		if len(a.Values) <= 1 {
+			continue
+		}
+		if best < 0 || a.Name == "device" {
+			best = i
+		} else if axes[best].Name != "device" && len(a.Values) > len(axes[best].Values) {
+			best = i
+		}
+	}
+	return best
 }
 
 func rateCell(c result.Cell) page.Cell {
