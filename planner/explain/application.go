@@ -30,22 +30,29 @@ func observationWarnings(pl *plan.Planner) (list []planfile.Note) {
 	warn := func(code planfile.NoteCode, format string, args ...any) {
 		list = append(list, planfile.Notef(code, format, args...))
 	}
+
 	t := &pl.CurrentCluster
 	if slices.Contains(t.Faults, requirements.WritesStopped) || t.RejectedWrites > 0 {
 		warn(planfile.CodeIncomplete,
 			"today's cluster rejects writes: the plan is sized for the records that were accepted; raise records to hold the others")
 	}
+
+	// The stated memory use is that of one shard, whereas the planned data is that of all shards.
 	key, used := "today.data-used", t.DataUsed
 	if t.DataPeak > used {
 		key, used = "today.data-peak", t.DataPeak
 	}
-	if r := pl.Req; used > 0 && r.Source(key) == requirements.SourceStated && !r.PlansForDataPeak() && r.Targets.HitRatio == 0 {
+	r := pl.Req
+	isStated := used > 0 && r.Source(key) == requirements.SourceStated
+	if isStated && !r.PlansForDataPeak() && r.Targets.HitRatio == 0 {
 		const modelError = 1.25
-		parts := cmp.Or(t.Shards, max(t.Servers/cmp.Or(t.Copies, r.Redundancy.Copies[0]), 1))
-		if f := used * r.DataScale() * float64(parts) / plan.StatedBytes(cmp.Or(pl.CurrentStore, pl.Store), r); f > modelError {
+		shards := cmp.Or(t.Shards, max(t.Servers/cmp.Or(t.Copies, r.Redundancy.Copies[0]), 1))
+		planned := plan.StatedBytes(cmp.Or(pl.CurrentStore, pl.Store), r)
+		if f := used * r.DataScale() * float64(shards) / planned; f > modelError {
 			warn(planfile.CodeIncomplete, "%s implies %.1f times the planned data; set data-peak-factor=%.1[2]f to plan for it", key, f)
 		}
 	}
+
 	gaps := slices.DeleteFunc(slices.Clone(t.UnknownAspects), func(u requirements.UnknownAspect) bool {
 		return u != requirements.UnknownTopology && u != requirements.UnknownReplicas && u != requirements.UnknownRates &&
 			u != requirements.UnknownQueries
@@ -58,11 +65,13 @@ func observationWarnings(pl *plan.Planner) (list []planfile.Note) {
 	if t.IsUnknown(requirements.UnknownPersistence) {
 		warn(planfile.CodeIncomplete, "today's persistence settings are unknown; check the assumed store.snapshots and store.aof")
 	}
-	const month = 730
-	if g := pl.Req.UnevictableGrowth(); g.P10*month > t.DataUsed && t.DataUsed > 0 {
-		warn(planfile.CodeGrowing, "today's data grew by %s an hour, which doubles it within a month; the plan is sized for records and growth-per-month, not for that trend",
-			display.Bytes(g.P50))
+
+	const hoursPerMonth = 730
+	if g := r.UnevictableGrowth(); g.P10*hoursPerMonth > t.DataUsed && t.DataUsed > 0 {
+		warn(planfile.CodeGrowing, "today's data grew by %s an hour, which doubles it within a month; "+
+			"the plan is sized for records and growth-per-month, not for that trend", display.Bytes(g.P50))
 	}
+
 	if pl.MeasuredCPUFactor > 0 {
 		effect := "the plan uses the model, which was measured"
 		if pl.Model.UsesDefaultCPU() {

@@ -21,14 +21,13 @@ var replicationInputs = []string{"replica_cpu_us", "replica_batch_cpu_us", "migr
 
 // InputOrigins lists the inputs from which a candidate was computed, each with its origin.
 func InputOrigins(pl *plan.Planner, c *plan.Candidate) []planfile.InputOrigin {
-	mo := pl.Model
 	list := []planfile.InputOrigin{
 		{Input: "read_cpu_us", Name: "CPU per read"}, {Input: "write_cpu_us", Name: "CPU per write"},
 		{Input: "replica_cpu_us", Name: "CPU per replica write"}, {Input: "per_kib_cpu_us", Name: "CPU per KiB"},
 		{Input: "migrate_cpu_us", Name: "CPU per migrated record"}, {Input: "request_bytes", Name: "network bytes per request"},
 		{Input: "migrate_bytes_per_s", Name: "rebuild rate"}, {Input: "failover_s", Name: "failover time"},
 	}
-	if mo.HasBatchCosts() {
+	if pl.Model.HasBatchCosts() {
 		list = slices.Insert(list, len(cpuInputs), planfile.InputOrigin{Input: "batch_cpu_us", Name: "CPU per batch"},
 			planfile.InputOrigin{Input: "replica_batch_cpu_us", Name: "CPU per replica batch"},
 			planfile.InputOrigin{Input: "wake_cpu_us", Name: "CPU per wake-up"})
@@ -38,32 +37,41 @@ func InputOrigins(pl *plan.Planner, c *plan.Candidate) []planfile.InputOrigin {
 	}
 	for i := range list {
 		list[i].Origin = model.Measured
-		if mo.UsesDefault(list[i].Input) {
+		if pl.Model.UsesDefault(list[i].Input) {
 			list[i].Origin = model.Default
 		}
 	}
+
 	list = append(list, latencyOrigins(pl)...)
 	if d := pl.DeviceLimits(c.MachineType); d != nil {
-		name := fmt.Sprintf("device limits (%s read IOPS per server, from the catalog)", display.Thousands(d.ReadIOPS))
-		if v := c.MachineType.Volume; v != nil {
-			name = "device limits (" + DescribeVolume(v) + " per server)"
-		} else if d.LowerBound {
-			name = fmt.Sprintf("device limits (at least %s read IOPS per server, from a disturbed benchmark of %s)",
-				display.Thousands(d.ReadIOPS), d.Profile)
-		} else if d.Profile != "" {
-			name = fmt.Sprintf("device limits (%s read IOPS per server, from profile %s)", display.Thousands(d.ReadIOPS), d.Profile)
-		}
+		name := "device limits (" + describeDeviceLimits(c, d) + ")"
 		list = append(list, planfile.InputOrigin{Input: "device", Name: name, Origin: d.Origin})
 		if d.ReadWriteContention > 0 {
 			list = append(list, mixedLoadOrigin(c.MachineType))
 		}
 	}
+
+	machine := planfile.InputOrigin{Input: "machine", Origin: plan.CatalogOrigin(c.MachineType)}
 	if math.IsNaN(c.MachineType.BaselineBandwidth) {
-		return append(list, planfile.InputOrigin{Input: "machine", Name: "cores and memory of " + c.MachineType.Name,
-			Origin: plan.CatalogOrigin(c.MachineType)}, planfile.InputOrigin{Input: "network", Name: "network bandwidth", Origin: model.Default})
+		machine.Name = "cores and memory of " + c.MachineType.Name
+		return append(list, machine, planfile.InputOrigin{Input: "network", Name: "network bandwidth", Origin: model.Default})
 	}
-	return append(list, planfile.InputOrigin{Input: "machine", Name: "cores, memory and network bandwidth of " + c.MachineType.Name,
-		Origin: plan.CatalogOrigin(c.MachineType)})
+	machine.Name = "cores, memory and network bandwidth of " + c.MachineType.Name
+	return append(list, machine)
+}
+
+// describeDeviceLimits describes the candidate's network disks, or else its read IOPS and their source.
+func describeDeviceLimits(c *plan.Candidate, d *planfile.DeviceLimits) string {
+	iops := display.Thousands(d.ReadIOPS) + " read IOPS per server"
+	switch {
+	case c.MachineType.Volume != nil:
+		return DescribeVolume(c.MachineType.Volume) + " per server"
+	case d.LowerBound:
+		return fmt.Sprintf("at least %s, from a disturbed benchmark of %s", iops, d.Profile)
+	case d.Profile != "":
+		return iops + ", from profile " + d.Profile
+	}
+	return iops + ", from the catalog"
 }
 
 // latencyOrigins lists the origins of the latency of reads and writes, and of its growth with the load.

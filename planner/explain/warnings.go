@@ -20,29 +20,33 @@ func Warnings(pl *plan.Planner, best *plan.Candidate) []planfile.Note {
 	warn := func(code planfile.NoteCode, format string, args ...any) {
 		list = append(list, planfile.Notef(code, format, args...))
 	}
+
 	if p := pl.Req.Probability; p < 0.5 && !pl.Req.IsAssumed(nil, "probability") {
 		warn(planfile.CodeLowProbability,
-			"probability is %s, but a cluster must also meet the requirements with every input at its median, so a smaller one that reaches this probability may be rejected",
-			display.Probability(p))
+			"probability is %s, but a cluster must also meet the requirements with every input at its median, "+
+				"so a smaller one that reaches this probability may be rejected", display.Probability(p))
 	}
 	if !pl.Model.HasBatchCosts() {
-		warn(planfile.CodeNoBatchCost,
-			"the model has no cost per batch, so connections and pipeline have no effect; clients without pipelining may need several times the planned CPU; run size or fit again")
+		warn(planfile.CodeNoBatchCost, "the model has no cost per batch, so connections and pipeline have no effect; "+
+			"clients without pipelining may need several times the planned CPU; run size or fit again")
 	}
 	if pl.Req.Seed != requirements.Defaults().Seed {
 		warn(planfile.CodeSeedIgnored,
 			"seed has no effect: every plan uses the same Monte Carlo samples; raise draws for a more precise probability")
 	}
+
 	list = append(list, observationWarnings(pl)...)
 	if pl.EvictedShare > 0.005 {
-		warn(planfile.CodeFullCache, "today's cache evicts %s of the stated data, and the plan is for the rest; set cache.full=false to hold all",
-			display.Percent(pl.EvictedShare))
+		warn(planfile.CodeFullCache, "today's cache evicts %s of the stated data, and the plan is for the rest; "+
+			"set cache.full=false to hold all", display.Percent(pl.EvictedShare))
 	} else if cacheMayBeTooSmall(&pl.CurrentCluster) && pl.Req.Targets.HitRatio == 0 {
-		warn(planfile.CodeFullCache,
-			"today's cache is full and evicts keys: the plan is sized for the keys that were present, not for all that clients request; raise records to evict less")
+		warn(planfile.CodeFullCache, "today's cache is full and evicts keys: "+
+			"the plan is sized for the keys that were present, not for all that clients request; raise records to evict less")
 	}
+
 	for i := range pl.CatalogTypes {
-		if n := (planfile.Note{Code: planfile.CodeCatalog, Text: pl.CatalogTypes[i].Warning}); n.Text != "" && !slices.Contains(list, n) {
+		n := planfile.Note{Code: planfile.CodeCatalog, Text: pl.CatalogTypes[i].Warning}
+		if n.Text != "" && !slices.Contains(list, n) {
 			list = append(list, n)
 		}
 	}
@@ -50,14 +54,20 @@ func Warnings(pl *plan.Planner, best *plan.Candidate) []planfile.Note {
 	if best == nil {
 		return list
 	}
-	list = append(list, regionWarnings(pl, best)...)
-	list = append(list, planfile.Notes(planfile.CodeStore, deploymentOf(pl, best).Warnings...)...)
-	list = append(list, planfile.Notes(planfile.CodeStore, serviceCaveats(pl.Store, best.Offer())...)...)
-	list = slices.Concat(list, commandWarnings(pl), connectionWarnings(pl), fsyncWarnings(pl, best))
-	list = append(list, serviceWarnings(pl, best)...)
-	list = append(list, migrationWarnings(pl, best)...)
-	if t, shipped := best.MachineType, catalog.ShippedRegion(best.MachineType.Provider); t.Volume != nil &&
-		t.Region != "" && t.Region != shipped {
+
+	list = slices.Concat(list,
+		regionWarnings(pl, best),
+		planfile.Notes(planfile.CodeStore, deploymentOf(pl, best).Warnings...),
+		planfile.Notes(planfile.CodeStore, serviceCaveats(pl.Store, best.Offer())...),
+		commandWarnings(pl),
+		connectionWarnings(pl),
+		fsyncWarnings(pl, best),
+		serviceWarnings(pl, best),
+		migrationWarnings(pl, best))
+
+	t := best.MachineType
+	shipped := catalog.ShippedRegion(t.Provider)
+	if t.Volume != nil && t.Region != "" && t.Region != shipped {
 		warn(planfile.CodeCatalog, "the %s disks have the prices of %s, not of %s", t.Volume.Disk.Name, shipped, t.Region)
 	}
 	return list

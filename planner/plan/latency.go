@@ -46,21 +46,27 @@ func newLatencyModel(r *requirements.Requirements, m *model.Model) *latencyModel
 	some := func(f func(n requirements.Namespace) bool) bool { return slices.ContainsFunc(r.Namespaces, f) }
 	deviceReads := some(func(n requirements.Namespace) bool { return n.Flash && n.Reads.P90+n.Updates.P90 > 0 })
 	commits := some(func(n requirements.Namespace) bool { return n.Flash && n.SyncWrite })
+
 	name, dev := m.PlanDevice()
 	curves := [DeviceCurve + 1]model.LatencyCurve{DefaultLatency: model.DefaultCurve()}
 	if m.HasLatency() {
-		curves[MemoryCurve], curves[DeviceCurve] = m.Curves[model.InMemoryCurveKey], m.Curves[name]
+		curves[MemoryCurve] = m.Curves[model.InMemoryCurveKey]
+		curves[DeviceCurve] = m.Curves[name]
 	}
 	if m.HasLatency() && !m.IdleReadLatency.IsZero() {
 		curves[IdleLatency] = model.LatencyCurve{Reads: []model.LatencyPoint{m.IdleReadLatency.Point(0)},
 			Writes: []model.LatencyPoint{m.IdleWriteLatency.Point(0)}}
 	}
+
+	// The device curve applies only to operations that use the device as the measured ones did.
 	if !deviceReads {
 		curves[DeviceCurve].Reads = nil
 	}
 	if !r.OnFlash() || curves[DeviceCurve].CommitToDevice != commits {
 		curves[DeviceCurve].Writes = nil
 	}
+
+	// The curves are ordered from the weakest source to the strongest, so the last one with points wins.
 	t := &latencyModel{valueBytes: m.MeasuredRange.MaxValueBytes, awaitsReplicas: awaitsReplicas(r)}
 	for source, c := range curves {
 		if len(c.Reads) > 0 {
@@ -71,15 +77,20 @@ func newLatencyModel(r *requirements.Requirements, m *model.Model) *latencyModel
 				source: LatencySource(source), unreplicated: c.Copies == 1}
 		}
 	}
+
+	// Only the device curve includes the device's latency.
 	if deviceReads && t.read.source != DeviceCurve {
 		t.read.deviceTime = dev.ReadLatency
 	}
 	if commits && t.write.source != DeviceCurve {
-		t.write.deviceTime, t.commit = dev.CommitLatency, dev.CommitLatency.Mean()*1e-6
+		t.write.deviceTime = dev.CommitLatency
+		t.commit = dev.CommitLatency.Mean() * 1e-6
 		if dev.CommitLatency.IsZero() {
 			t.write.deviceTime = dev.ReadLatency // a read stands in for a commit whose cost is unknown
 		}
 	}
+
+	// Reads and writes share one sampled error; see opLatency.errorExponent.
 	read, write := t.withoutDefaults(t.read.Error(), t.write.Error())
 	t.p99Error = max(m.Errors.P99, read, write)
 	for _, op := range []*opLatency{&t.read, &t.write} {

@@ -46,41 +46,51 @@ func (pl *Planner) offeredWithDisks() []catalog.MachineType {
 // selectTypes sets the types that the requirements select, and the nodes of managed services that
 // are compared with them. For records on flash, diskless machines get network disks.
 func (pl *Planner) selectTypes() error {
-	r, types := pl.Req, pl.offeredWithDisks()
+	r := pl.Req
+	types := pl.offeredWithDisks()
 	for _, p := range r.Types {
 		if !slices.ContainsFunc(types, func(t catalog.MachineType) bool { return t.Match([]string{p}) }) {
 			return fmt.Errorf("catalog.types: no type matches %q%s", p, typeHint(p, typeNames(types)))
 		}
 	}
 	types = pl.searchableTypes(types)
+
 	provider, err := pl.selectedProvider(pl.CatalogTypes)
 	if err != nil {
 		return err
 	}
-	pl.Types, pl.otherHostingTypes, pl.Provider = nil, nil, provider
+	pl.Provider = provider
+
+	pl.Types, pl.otherHostingTypes = nil, nil
 	compare := len(r.Types) == 0 || pl.CurrentService != ""
 	for _, t := range types {
 		// Machines without a provider are the user's own, which compete with any cloud.
 		if provider != "" && t.Provider != "" && t.Provider != provider {
 			continue
 		}
-		_, runs := t.EnginePriceFactor(pl.Store.ID().Name)
+
+		_, runsStore := t.EnginePriceFactor(pl.Store.ID().Name)
 		t = pl.withStorePrices(t)
 		t.USDPerHour = t.BilledUSDPerHour(r.Price)
+
+		requested := len(r.Types) > 0 && t.Match(r.Types)
+		selectedByDefault := len(r.Types) == 0 && !t.Managed() && !t.OtherRegion
 		switch {
-		case len(r.Types) > 0 && t.Match(r.Types), len(r.Types) == 0 && !t.Managed() && !t.OtherRegion:
+		case requested || selectedByDefault:
 			pl.Types = append(pl.Types, t)
-		case compare && t.Managed() && runs && !t.OtherRegion:
+		case compare && t.Managed() && runsStore && !t.OtherRegion:
 			pl.otherHostingTypes = append(pl.otherHostingTypes, t)
 		}
 	}
+
 	// The profile of a network disk does not describe local devices.
 	if _, d := pl.Model.PlanDevice(); d.IsNetworkDisk {
 		pl.Types = matchingOrAll(pl.Types, func(t catalog.MachineType) bool { return t.Volume != nil })
 	}
 	pl.selectHosting()
 	if len(pl.Types) == 0 && len(pl.CatalogTypes) > 0 {
-		return fmt.Errorf("none of the selected server types is available for %s on %s; check catalog.files, catalog.types and catalog.provider",
+		return fmt.Errorf("none of the selected server types is available for %s on %s; "+
+			"check catalog.files, catalog.types and catalog.provider",
 			pl.Store.ID().Title(), cmp.Or(catalog.ProviderTitle(provider), "any provider"))
 	}
 	return nil

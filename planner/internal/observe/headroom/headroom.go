@@ -159,7 +159,7 @@ func recordNodes(s *observe.Observation, nodes []*server.Status) *observe.Namesp
 func addHeadroomNamespace(s *observe.Observation, ctx context.Context, c *client.Client, ns server.StatusNamespace,
 	flash bool, nodes []*server.Status) {
 	var replicas, bytes, expandedBytes float64
-	reported := true
+	allReportBytes := true
 	for _, node := range nodes {
 		for _, x := range node.Namespaces {
 			if x.Name != ns.Name {
@@ -169,7 +169,7 @@ func addHeadroomNamespace(s *observe.Observation, ctx context.Context, c *client
 			bytes += float64(x.RecordBytes)
 			expandedBytes += float64(x.RecordBytes) * max(x.CompressionRatio, 1)
 			if x.Records > 0 && x.RecordBytes == 0 {
-				reported = false
+				allReportBytes = false
 			}
 		}
 	}
@@ -177,17 +177,21 @@ func addHeadroomNamespace(s *observe.Observation, ctx context.Context, c *client
 		s.Note("The namespace %q is empty and left out.", ns.Name)
 		return
 	}
+
+	// The totals count each record once per replica.
 	share := 1 / CopiesOn(nodes, ns.Name)
 	space := observe.Namespace{
 		Name:       ns.Name,
 		Flash:      flash,
 		DefaultTTL: float64(ns.Limits.DefaultTTLS),
-		Records:    observe.SourcedValue{Value: replicas * share, Source: fmt.Sprintf("the replicas on all nodes / %.3g for each record", 1/share)},
+		Records: observe.SourcedValue{Value: replicas * share,
+			Source: fmt.Sprintf("the replicas on all nodes / %.3g for each record", 1/share)},
 	}
-	if !reported {
-		bytes = 0
+	if !allReportBytes {
+		bytes = 0 // the total is unknown
 		space.Warn("A node runs an older release, which counts updates and deletes as writes.")
 	}
+
 	scanner := headroomScanner{client: c, namespace: ns.Name, flash: flash, ratio: max(expandedBytes/max(bytes, 1), 1)}
 	records, complete, err := observe.SamplePartitions(ctx, space.Records.Value, observe.MaxSamplingTime, scanner.scan)
 	if err != nil {
@@ -195,16 +199,20 @@ func addHeadroomNamespace(s *observe.Observation, ctx context.Context, c *client
 	}
 	from := fmt.Sprintf("%d records of random partitions", len(records))
 	if len(records) == 0 {
-		records, from = observe.Sample{{Weight: 1, TTL: observe.UnknownTTL, SizeUnknown: true}}, "the server's total"
+		records = observe.Sample{{Weight: 1, TTL: observe.UnknownTTL, SizeUnknown: true}}
+		from = "the server's total"
 	}
+
 	records.ScaleTo(space.Records.Value)
-	records.Reconcile(observe.ServerTotal{Bytes: bytes * share, Name: "record_bytes of its status"}, complete, &space.Remarks).SetSizesAndTTL(&space, from)
+	total := observe.ServerTotal{Bytes: bytes * share, Name: "record_bytes of its status"}
+	records.Reconcile(total, complete, &space.Remarks).SetSizesAndTTL(&space, from)
 	if ns.Compression && scanner.ratio > 1 {
-		space.Storage.Compression, space.CompressionRatio =
-			requirements.DictionaryCompression, observe.SourcedValue{Value: scanner.ratio, Source: "compression_ratio of the nodes"}
+		space.Storage.Compression = requirements.DictionaryCompression
+		space.CompressionRatio = observe.SourcedValue{Value: scanner.ratio, Source: "compression_ratio of the nodes"}
 	} else {
 		space.SetCompressionRatio(&scanner.values)
 	}
+
 	s.Copies = observe.SourcedValue{Value: max(s.Copies.Value, float64(ns.RF)), Source: "as configured"}
 	s.StrongConsistency = s.StrongConsistency || ns.Mode == "strong"
 	s.Namespaces = append(s.Namespaces, space)
