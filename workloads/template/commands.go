@@ -18,18 +18,20 @@ type traits struct {
 	blockTimeout time.Duration
 }
 
-// markKeys sets IsKey in the arguments of a command.
+// markKeys sets IsKey in the arguments of a command and returns the command's traits.
 func markKeys(words []Word) (traits, error) {
 	upper := make([]string, len(words))
 	for i, w := range words {
 		upper[i] = strings.ToUpper(w.text())
 	}
 	name, args := upper[0], upper[1:]
+
 	info := rediscmd.Lookup(name)
 	changesReplies := name == "CLIENT" && len(args) > 0 && (args[0] == "REPLY" || args[0] == "TRACKING")
 	if info.Keys == rediscmd.ConnectionState || changesReplies {
 		return traits{}, errors.New("is not supported, because it changes the state of a connection that other operations share")
 	}
+
 	from, to, err := keyRange(info.Keys, args)
 	if err != nil {
 		return traits{}, err
@@ -46,22 +48,32 @@ func markKeys(words []Word) (traits, error) {
 			words[i].IsKey = true
 		}
 	}
-	t := traits{readOnly: info.ReadOnly, blockTimeout: blockingTime(name, args)}
+
+	return traits{
+		readOnly:     info.ReadOnly,
+		blockTimeout: blockingTime(name, args),
+		unsafeReason: unsafeReason(name, args, info.Keys, words),
+	}, nil
+}
+
+// unsafeReason explains why a command may reach beyond its marked keys, or returns "" if it cannot.
+// name and args are the words in upper case.
+func unsafeReason(name string, args []string, layout rediscmd.KeyLayout, words []Word) string {
 	switch {
-	case info.Keys == rediscmd.UnknownKeys:
-		t.unsafeReason = name + " is not a known command, so only its first argument is treated as a key"
-	case info.Keys == rediscmd.WholeServer:
-		t.unsafeReason = name + " affects the whole server"
+	case layout == rediscmd.UnknownKeys:
+		return name + " is not a known command, so only its first argument is treated as a key"
+	case layout == rediscmd.WholeServer:
+		return name + " affects the whole server"
 	case name == "COPY" && slices.Contains(args, "DB"):
-		t.unsafeReason = "COPY writes to another database"
+		return "COPY writes to another database"
 	case strings.HasPrefix(name, "SORT") && (slices.Contains(args, "BY") || slices.Contains(args, "GET")):
-		t.unsafeReason = "the patterns of SORT read keys without the key prefix"
+		return "the patterns of SORT read keys without the key prefix"
 	case strings.HasPrefix(name, "EVALSHA") || strings.HasPrefix(name, "FCALL"):
-		t.unsafeReason = name + " runs code that is not part of the workload"
+		return name + " runs code that is not part of the workload"
 	case strings.HasPrefix(name, "EVAL") && !usesOnlyDeclaredKeys(words[1].text()):
-		t.unsafeReason = UnsafeScriptReason
+		return UnsafeScriptReason
 	}
-	return t, nil
+	return ""
 }
 
 // blockingTime returns the timeout of a command that waits for data, or zero for any other command.
