@@ -57,12 +57,15 @@ func (d *Driver) FillLoadSettings(s *result.Summary) {
 func (d *Driver) Summarize(r *Report, s *result.Summary) {
 	d.FillLoadSettings(s)
 	s.MeasuredFrom = r.MeasuredFromWall
-	s.DurationSec, s.Interrupted = r.Duration.Seconds(), r.Interrupted
+	s.DurationSec = r.Duration.Seconds()
+	s.Interrupted = r.Interrupted
 	s.Operations, s.All, s.Stages = r.Operations, r.All, r.Stages
+
 	s.Audit = d.Audit()
 	s.Delivered = d.compareDelivered(r.lanes)
 	if replay := d.cfg.Replay; replay != nil { // the workload only summarizes the trace
-		s.Delivered, s.Replay = nil, replay.Describe()
+		s.Delivered = nil
+		s.Replay = replay.Describe()
 		if _, null := d.cfg.Target.(target.Null); !null {
 			s.Replay.HitRatio = result.ReadHitRatio(r.Operations)
 		}
@@ -72,35 +75,52 @@ func (d *Driver) Summarize(r *Report, s *result.Summary) {
 	}
 	s.Audit.Linear = d.checkLinearizability(r)
 	d.reportAuditCost(r, s)
-	g := &s.Generator
+
 	if s.DurationSec > 0 {
 		s.OfferedOpsPerSec = float64(r.Offered) / s.DurationSec
 		s.AchievedOpsPerSec = float64(r.Achieved) / s.DurationSec
-		g.CPUPct = 100 * r.CPU.Seconds() / s.DurationSec
+		s.Generator.CPUPct = 100 * r.CPU.Seconds() / s.DurationSec
 	}
-	s.GoodputOpsPerSec = s.AchievedOpsPerSec
 	s.NoSuccessFromSec = r.silenceStart()
 	s.SLO = r.EvaluateLimits(d.cfg.SLO)
+
+	// The strictest limit on all operations determines the goodput.
+	s.GoodputOpsPerSec = s.AchievedOpsPerSec
 	for i, limit := range d.cfg.SLO {
-		if good := r.SLO[i].Samples - r.SLO[i].Beyond; limit.Op == AllOps && s.DurationSec > 0 {
+		if limit.Op == AllOps && s.DurationSec > 0 {
+			good := r.SLO[i].Samples - r.SLO[i].Beyond
 			s.GoodputOpsPerSec = min(s.GoodputOpsPerSec, float64(good)/s.DurationSec)
 		}
 	}
-	g.CoresAwake, g.InFlightPeak = r.CoresAwake, r.InFlightPeak
+
+	r.summarizeGenerator(s)
+}
+
+// summarizeGenerator fills the generator's own statistics in s, whose offered rate must be set.
+// It also adds the health meters to r.
+func (r *Report) summarizeGenerator(s *result.Summary) {
+	g := &s.Generator
+	g.CoresAwake = r.CoresAwake
+	g.InFlightPeak = r.InFlightPeak
 	g.TimesHeldBack, g.Shed = r.TimesHeldBack, r.Shed
 	g.Health = &r.Health
 	r.Meters = append(r.Meters, r.Health.Meters()...)
 	g.SchedulingLag = r.All.SchedulingLag
 	g.InFlightMean, g.InFlightSamples = r.InFlightMean, r.InFlightSamples
 	g.LittlesLawResidual = r.littlesLawResidual()
+
 	for _, l := range r.LaneSchedulingLag {
-		if l.P99 != nil && (g.WorstLaneLagP99US == nil || *l.P99 > *g.WorstLaneLagP99US) {
+		if l.P99 == nil {
+			continue
+		}
+		if g.WorstLaneLagP99US == nil || *l.P99 > *g.WorstLaneLagP99US {
 			g.WorstLaneLagP99US = l.P99
 		}
 	}
+
 	if s.Loop == "open" && s.OfferedOpsPerSec > 0 && g.MaxSendOpsPerSec > 0 {
-		share := g.MaxSendOpsPerSec / s.OfferedOpsPerSec
-		g.MaxSendRateRatio = &share
+		ratio := g.MaxSendOpsPerSec / s.OfferedOpsPerSec
+		g.MaxSendRateRatio = &ratio
 	}
 }
 

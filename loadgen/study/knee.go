@@ -196,29 +196,23 @@ func (k *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) error {
 	k.probeNumber++
 	rate := units.Rate(math.Round(step.Rate))
 	rel := filepath.Join("runs", fmt.Sprintf("%03d-%s-%.0f", k.probeNumber, step.Phase, float64(rate)))
-	k.observer.Logf("%s %v, at most %v (%v of %v)", step.Phase, rate, step.Length, time.Since(k.start).Round(time.Second), k.kneeSpec.Budget)
-	k.Driver.SetRate(rate)
-	k.Driver.SetSeed(k.Spec.Seed + uint64(k.probeNumber)) // give each probe different arrivals, so that the probes are independent
-	var drill experiment.FaultFunc
+	k.observer.Logf("%s %v, at most %v (%v of %v)", step.Phase, rate, step.Length,
+		time.Since(k.start).Round(time.Second), k.kneeSpec.Budget)
+
 	state := &drillState{}
-	var planned []time.Duration
-	if k.kneeSpec.DuringFault != "" {
-		drill = k.drillFaults(state)
-		for t := time.Duration(0); t < step.Length; t += time.Second {
-			planned = append(planned, t) // the fault time is chosen during the run
-		}
-	}
-	k.Driver.SetPhases(kneeWarmup, step.Length, planned)
+	drill := k.configureDriver(rate, step.Length, state)
 	t, err := k.NewTrial(filepath.Join(k.dir, rel))
 	if err != nil {
 		return err
 	}
-	p := result.Probe{N: k.probeNumber, Phase: step.Phase, Dir: rel, AtSec: time.Since(k.start).Seconds(), RateOpsPerSec: float64(rate)}
-	j := newProbeEvaluator(k.Spec.SLO, step.Phase, drill != nil, float64(rate), state)
+	p := result.Probe{N: k.probeNumber, Phase: step.Phase, Dir: rel,
+		AtSec: time.Since(k.start).Seconds(), RateOpsPerSec: float64(rate)}
+	evaluator := newProbeEvaluator(k.Spec.SLO, step.Phase, drill != nil, float64(rate), state)
 	if k.Spec.Replay != nil {
-		j.rate = 0 // a quiet part of the trace is not an overload; the latency decides
+		evaluator.rate = 0 // a quiet part of the trace is not an overload; the latency decides
 	}
-	report, err := t.Measure(ctx, drill, j.addSecond)
+
+	report, err := t.Measure(ctx, drill, evaluator.addSecond)
 	if err != nil {
 		return errors.Join(err, t.Finish(nil))
 	}
@@ -235,7 +229,8 @@ func (k *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) error {
 	if state.err != nil {
 		return state.err
 	}
-	_, lean := j.finish(report, &p)
+
+	_, lean := evaluator.finish(report, &p)
 	k.fillProbe(&p, t, report)
 	k.recordTopologyChange(&t.Summary)
 	k.trials = append(k.trials, t.Outcome)
@@ -244,21 +239,45 @@ func (k *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) error {
 		slices.ContainsFunc(t.Summary.Verdicts, func(v result.Verdict) bool { return v.Rule == result.RuleRejected })
 	k.replays[k.probeNumber] = t.Summary.Replay
 	k.doc.Clients = t.Summary.Clients
+
 	k.AwaitRedundancy(ctx, experiment.DefaultSettle)
 	if p.Outcome == result.SLOMissed && !k.isRejected {
-		overloaded := j.overloadReason != ""
+		overloaded := evaluator.overloadReason != ""
 		d := findDisturbance(&t.Summary, p.Tests, overloaded)
-		if k.isGeneratorLimited(report, j) {
-			d = disturbance{text: cmp.Or(d.text, "the generator sent operations late: without that delay it would have held"), isGenerator: true}
+		if k.isGeneratorLimited(report, evaluator) {
+			const lagText = "the generator sent operations late: without that delay it would have held"
+			d = disturbance{text: cmp.Or(d.text, lagText), isGenerator: true}
 		}
 		k.reviewFailure(&p, d, overloaded)
 	}
+
+	// A probe that exceeds an error limit fails and is not repeated, even if it was disturbed.
 	if list := k.Spec.Limits.ErrorVerdicts(&t.Summary); len(list) > 0 {
-		p.Outcome, p.RepeatedByNext, p.Reason, lean = result.SLOMissed, false, list[0].Text, result.SLOMissed
+		p.Outcome, lean = result.SLOMissed, result.SLOMissed
+		p.Reason = list[0].Text
+		p.RepeatedByNext = false
 	}
+
 	k.addProbe(p, lean)
 	k.observer.Logf("%s %v: %s, %s", step.Phase, rate, p.Outcome, p.Reason)
 	return nil
+}
+
+// configureDriver prepares the driver for the next probe. It returns the probe's faults, or nil if it has none.
+func (k *kneeSearch) configureDriver(rate units.Rate, length time.Duration, state *drillState) experiment.FaultFunc {
+	k.Driver.SetRate(rate)
+	k.Driver.SetSeed(k.Spec.Seed + uint64(k.probeNumber)) // different arrivals make the probes independent
+
+	var drill experiment.FaultFunc
+	var planned []time.Duration
+	if k.kneeSpec.DuringFault != "" {
+		drill = k.drillFaults(state)
+		for t := time.Duration(0); t < length; t += time.Second {
+			planned = append(planned, t) // the fault time is chosen during the run
+		}
+	}
+	k.Driver.SetPhases(kneeWarmup, length, planned)
+	return drill
 }
 
 // addProbe adds a finished probe to the document, and to the search unless the probe is repeated. lean is the

@@ -66,33 +66,41 @@ func (r *remoteWatch) startPolling(ctx context.Context, addr string) {
 func (r *remoteWatch) poll(ctx context.Context, addr string) {
 	tick := time.NewTicker(slowPollInterval)
 	defer tick.Stop()
+
 	var n *node
 	for {
-		asked := time.Now()
+		polledAt := time.Now()
 		s, err := r.status(ctx, addr)
 		if ctx.Err() != nil {
 			return
 		}
+
 		if err == nil && n == nil {
 			if n = r.watcher.claimName(s.Node); n == nil {
 				return
 			}
 		}
 		if n != nil {
-			r.watcher.recordPoll(n, asked, s, minUseInterval)
+			r.watcher.recordPoll(n, polledAt, s, minUseInterval)
 		}
 		if s != nil {
-			for _, m := range s.Members {
-				select {
-				case r.discovered <- m.Addr:
-				default: // the queue is full; the next poll reports the member again
-				}
-			}
+			r.reportMembers(s)
 		}
+
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+		}
+	}
+}
+
+// reportMembers sends the addresses of the members in s to run, without blocking.
+func (r *remoteWatch) reportMembers(s *Status) {
+	for _, m := range s.Members {
+		select {
+		case r.discovered <- m.Addr:
+		default: // the queue is full; the next poll reports the member again
 		}
 	}
 }

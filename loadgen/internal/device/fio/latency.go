@@ -100,34 +100,38 @@ func (s *latencyStats) toLatencies(unit float64) (*latencies, error) {
 	if !(s.Min >= 0 && s.Mean >= s.Min && s.Max >= s.Mean) {
 		return nil, fmt.Errorf("latencies of %v to %v with a mean of %v are not a plausible measurement", s.Min, s.Max, s.Mean)
 	}
-	least, most := float64(s.Min), float64(s.Max)
+
+	low, high := float64(s.Min), float64(s.Max)
 	l := &latencies{
-		min:         least * unit,
-		max:         most * unit,
+		min:         low * unit,
+		max:         high * unit,
 		mean:        float64(s.Mean) * unit,
 		percentiles: map[float64]float64{},
 		bins:        map[float64]float64{},
 	}
+
 	// fio reports a percentile as the midpoint of a bin with a relative width of 1/64, rounded to whole
 	// units. It may therefore lie that far outside the observed minimum and maximum.
-	inside := func(v float64) bool { return v >= least*0.98-1 && v <= most*1.02+1 }
+	inRange := func(v float64) bool { return v >= low*0.98-1 && v <= high*1.02+1 }
 	for name, v := range s.Percentiles {
 		p, err := strconv.ParseFloat(name, 64)
 		switch {
 		case err != nil || p <= 0 || p >= 100:
 			continue // old versions pad the list with "0.00"
-		case !inside(float64(v)):
+		case !inRange(float64(v)):
 			return nil, fmt.Errorf("a p%g of %v among latencies of %v to %v is not a plausible measurement", p, v, s.Min, s.Max)
 		}
-		l.percentiles[p] = min(max(float64(v), least), most) * unit
+		l.percentiles[p] = min(max(float64(v), low), high) * unit
 	}
-	last := 0.0
+
+	previous := 0.0
 	for _, p := range slices.Sorted(maps.Keys(l.percentiles)) {
-		if l.percentiles[p] < last {
+		if l.percentiles[p] < previous {
 			return nil, fmt.Errorf("a p%g below the percentile before it is not a plausible measurement", p)
 		}
-		last = l.percentiles[p]
+		previous = l.percentiles[p]
 	}
+
 	if _, indexed := s.Bins["FIO_IO_U_PLAT_BITS"]; indexed {
 		return l, nil // up to fio 2.20, bins are keyed by index rather than by latency
 	}
@@ -136,10 +140,11 @@ func (s *latencyStats) toLatencies(unit float64) (*latencies, error) {
 			continue
 		}
 		at, err := strconv.ParseFloat(name, 64)
-		if err != nil || !(n >= 0) || !inside(at) {
-			return nil, fmt.Errorf("%v requests in the bin %q among latencies of %v to %v are not a plausible measurement", n, name, s.Min, s.Max)
+		if err != nil || !(n >= 0) || !inRange(at) {
+			return nil, fmt.Errorf("%v requests in the bin %q among latencies of %v to %v are not a plausible measurement",
+				n, name, s.Min, s.Max)
 		}
-		l.bins[min(max(at, least), most)*unit] += float64(n)
+		l.bins[min(max(at, low), high)*unit] += float64(n)
 	}
 	return l, nil
 }
