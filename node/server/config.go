@@ -70,7 +70,7 @@ type Config struct {
 	Deadline          time.Duration // deadline of requests that do not set one; zero: 2 s
 
 	// Cores is the number of cores for which the node sizes its transaction cores, device readers,
-	// sockets and connections to other nodes; zero: GOMAXPROCS.
+	// event loops, sockets and connections to other nodes; zero: GOMAXPROCS.
 	Cores int
 
 	// Number identifies this cluster in cross-datacenter replication (XDR); zero: no XDR.

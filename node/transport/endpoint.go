@@ -44,6 +44,7 @@ func Listen(cfg Config) (*Endpoint, error) {
 		}
 	}
 	h := newHost(cfg.Credentials, openPortSockets(pc, &cfg), cfg.Log, cfg.MaxPending)
+	h.loops.cores = cfg.Cores
 	h.budget, h.files = cfg.Budget, cfg.FDGuard
 	e := &Endpoint{host: h, cfg: cfg, tcp: tcp}
 	e.handshakeLimit.tokens = handshakeBurst

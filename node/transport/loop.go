@@ -29,6 +29,8 @@ var errChangeReader = errors.New("transport: the connection changes its reader")
 
 // eventLoops are the loops of a host, at most one for each core. A loop exists only while it has connections.
 type eventLoops struct {
+	cores int // Config.Cores; zero: GOMAXPROCS
+
 	mu   sync.Mutex // guards list, and is held to add or remove a connection; taken after socket.mu, before descriptor.mu
 	list []*eventLoop
 }

@@ -87,7 +87,7 @@ func (c *Conn) joinLoop() (ok bool) {
 
 // leastLoadedLoopLocked returns a new loop if a core has none, and otherwise the loop with the fewest connections.
 func (h *host) leastLoadedLoopLocked() (*eventLoop, error) {
-	if list := h.loops.list; len(list) >= runtime.GOMAXPROCS(0) {
+	if list := h.loops.list; len(list) >= cmp.Or(h.loops.cores, runtime.GOMAXPROCS(0)) {
 		return slices.MinFunc(list, func(a, b *eventLoop) int { return cmp.Compare(len(a.conns), len(b.conns)) }), nil
 	}
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)

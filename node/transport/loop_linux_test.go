@@ -40,10 +40,14 @@ type loopRig struct {
 }
 
 func newLoopRig(t *testing.T, hd handler, budget *inflight.Budget) *loopRig {
+	return newLoopRigWith(t, hd, func(cfg *Config) { cfg.Budget = budget })
+}
+
+func newLoopRigWith(t *testing.T, hd handler, configure func(*Config)) *loopRig {
 	dir, r := devDir(t, 1), &loopRig{T: t, opened: make(chan *Conn, 1)}
 	hd.opened = func(c *Conn) { r.opened <- c }
 	cfg := nodeConfig(t, dir, 1, loopHandler{hd})
-	cfg.Budget = budget
+	configure(&cfg)
 	r.node, r.dialer = listen(t, cfg), newDialer(t, dir, TCP)
 	return r
 }
@@ -108,16 +112,18 @@ func TestAClientIsInALoopOnlyWhileItsRequestsAreLight(t *testing.T) {
 
 func TestClientsAreSpreadEvenlyOverOneLoopForEachCore(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
-	r := newLoopRig(t, echo(), nil)
-	clients := map[*eventLoop]int{}
-	for range 6 {
-		_, node := r.join(handler{})
-		node.sock.desc.mu.Lock()
-		clients[node.sock.desc.loop]++
-		node.sock.desc.mu.Unlock()
-	}
-	if got := slices.Collect(maps.Values(clients)); !slices.Equal(got, []int{3, 3}) {
-		t.Errorf("clients per loop = %v, want [3 3]", got)
+	for cores, want := range map[int][]int{0: {3, 3}, 1: {6}, 3: {2, 2, 2}} {
+		r := newLoopRigWith(t, echo(), func(cfg *Config) { cfg.Cores = cores })
+		clients := map[*eventLoop]int{}
+		for range 6 {
+			_, node := r.join(handler{})
+			node.sock.desc.mu.Lock()
+			clients[node.sock.desc.loop]++
+			node.sock.desc.mu.Unlock()
+		}
+		if got := slices.Collect(maps.Values(clients)); !slices.Equal(got, want) {
+			t.Errorf("Cores = %d: clients per loop = %v, want %v", cores, got, want)
+		}
 	}
 }
 
