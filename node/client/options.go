@@ -215,7 +215,8 @@ func (c *Client) resolveOptions(opts []Option) callOptions {
 }
 
 // Key identifies a record by its set ("" for none) and an int, string or bytes value. The digest
-// of a Key literal is computed at each use; NewKey computes it once.
+// of a Key literal is computed at each use; NewKey computes it once. Do not change the fields of a key
+// from NewKey or KeyOf, because it would still identify the old record.
 type Key struct {
 	Set   string
 	Value record.Value

@@ -57,7 +57,8 @@ func (n *Node) closeStore(ns *namespace) (unsaved error) {
 		ns.DevicesChanged()
 	}
 	if unsaved != nil {
-		n.log.Error("stopping without all acknowledged writes: they are lost unless another replica has saved them", "err", unsaved)
+		n.log.Error("stopping without all acknowledged writes: they are lost unless another replica has saved them",
+			"namespace", ns.cfg.Name, "err", unsaved)
 	}
 
 	switch err := ns.Shutdown(); {
