@@ -154,7 +154,7 @@ type Config struct {
 	Replication Protocol
 
 	// Cores is the machine's number of cores. It determines the number of UDP sockets, and of
-	// connections with each node. Zero means one of each.
+	// connections with each node. Zero means one of each. It also limits the event loops; zero: GOMAXPROCS.
 	Cores int
 
 	// Handler receives frames of every connection.
