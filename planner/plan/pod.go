@@ -25,39 +25,44 @@ func (pl *Planner) Pod(c *Candidate) *planfile.Pod {
 	k := pl.MedianMachine(c.MachineType)
 	cpuUse, memoryUse := pl.plannedUtilization(c)
 
-	// A quarter of the system's reserve is for the overhead of the processes.
+	// Memory is sized for all pods of a server together. A quarter of the system's reserve is for their overhead.
 	usable := pl.MedianDemand.UsableMemory(&k)
 	overhead := (k.RAM - usable) / 4
 
 	pods := 1.0
-	threads := k.VCPU
+	threadsPerPod := k.VCPU
 	minMemory := minNamespaceMemory * float64(len(pl.Req.Namespaces))
 	if s := pl.Sharding(c); s != nil {
 		pods = float64(s.Processes)
-		threads = float64(max(s.Threads, 1))
+		threadsPerPod = float64(max(s.Threads, 1))
 		minMemory = minShardMemory * pods
-		overhead *= memoryUse // the demand includes the fixed memory of such a process
+		// memoryUse already counts the fixed memory of each shard's process, so the overhead scales with the use.
+		overhead *= memoryUse
 	}
-	needed := min(max(memoryUse*usable, minMemory), usable)
-	cpu := max(cpuUse*threads, minPodCPU)
+	serverMemory := min(max(memoryUse*usable, minMemory), usable) + overhead
 
 	// The store configures itself for a server that has only the memory of the pods.
 	small := *c
 	small.MachineType = new(*c.MachineType)
-	small.MachineType.RAMBytes = needed + overhead
-	small.MachineType.ReservedMemoryShare = overhead / (needed + overhead)
+	small.MachineType.RAMBytes = serverMemory
+	small.MachineType.ReservedMemoryShare = overhead / serverMemory
 
-	request := math.Floor((needed+overhead)/pods/mib) * mib
+	// One pod requests whole MiB and whole percent of a vCPU. The cap is rounded down, so that all pods fit.
+	podMemory := math.Floor(serverMemory/pods/mib) * mib
+	podCPUPercent := math.Ceil(100 * max(cpuUse*threadsPerPod, minPodCPU))
+	maxPodCPUPercent := math.Floor(100 * maxPodsCPUShare * k.VCPU / pods)
 	return &planfile.Pod{
 		PerServer:          int(pods),
-		CPU:                min(math.Ceil(100*cpu), math.Floor(100*maxPodsCPUShare*k.VCPU/pods)) / 100,
-		MemoryRequestBytes: request,
+		CPU:                min(podCPUPercent, maxPodCPUPercent) / 100,
+		MemoryRequestBytes: podMemory,
 		Config:             pl.Store.Deploy(pl.StoreCluster(&small)).Config,
-		MemoryBytes:        request,
+		MemoryBytes:        podMemory,
 	}
 }
 
 // plannedUtilization returns the utilizations that the busiest server stays below in every state, at the required probability.
+// A probability below 0.5 counts as 0.5, so a pod is sized for at least the median demand. Memory is capped at 1, which
+// gives the pods all usable memory of the server.
 func (pl *Planner) plannedUtilization(c *Candidate) (cpu, memory float64) {
 	var cpus, memories []float64
 	var l Loads

@@ -32,16 +32,28 @@ func (pl *Planner) ProvisionVolume(c *Candidate) {
 	if !c.Feasible || c.MachineType.Volume == nil || !c.MachineType.Volume.Unsized {
 		return
 	}
-	var last attempt
-	s, unsized := pl.Shapes.Of(c.Layout), c.SampledMachines()
-	machines := make([]Machine, len(unsized)) // shared by the attempts
-	usual := func() []volumeRequirement { return pl.volumeRequirements(c, s, pl.volumeSampleShare()) }
-	largest := sync.OnceValue(func() []volumeRequirement { return pl.volumeRequirements(c, s, 1) })
-	for _, try := range []struct {
+
+	// The requirements are only estimates, so each step provisions more than the one before.
+	s := pl.Shapes.Of(c.Layout)
+	mostSamples := func() []volumeRequirement { return pl.volumeRequirements(c, s, pl.volumeSampleShare()) }
+	allSamples := sync.OnceValue(func() []volumeRequirement { return pl.volumeRequirements(c, s, 1) })
+	steps := []struct {
 		needs  func() []volumeRequirement
 		margin float64
-	}{{usual, rebuildMargin}, {largest, rebuildMargin}, {largest, 4}, {largest, math.Inf(1)}} {
-		for _, t := range typesWithVolumes(c.MachineType, try.needs(), try.margin) {
+	}{
+		{mostSamples, rebuildMargin},
+		{allSamples, rebuildMargin},
+		{allSamples, 4},           // leaves three quarters of the performance for a rebuild
+		{allSamples, math.Inf(1)}, // as fast as the disk and the machine allow
+	}
+
+	// The attempts can share one buffer: a failed attempt never reads it again, and none follows a success.
+	unsized := c.SampledMachines()
+	machines := make([]Machine, len(unsized))
+
+	var closest attempt // the failed attempt with the smallest shortfall
+	for _, step := range steps {
+		for _, t := range typesWithVolumes(c.MachineType, step.needs(), step.margin) {
 			sized := *c
 			sized.MachineType = &t
 			sized.SampledMachines = sync.OnceValue(func() []Machine { return withVolume(machines, unsized, &t) })
@@ -51,29 +63,31 @@ func (pl *Planner) ProvisionVolume(c *Candidate) {
 				*c = sized
 				return
 			}
-			if last.nodes == 0 || a.shortfall < last.shortfall {
-				last = a
+			if closest.nodes == 0 || a.shortfall < closest.shortfall {
+				closest = a
 			}
 		}
 	}
 	c.Feasible = false
-	pl.recordFailure(c, &last)
+	pl.recordFailure(c, &closest)
 }
 
-// volumeSampleShare returns the share of the samples that a volume is sized for at first. It is higher than the required
-// probability, because size, IOPS and throughput can each fail in different samples.
+// volumeSampleShare returns the share of the samples that a volume is sized for at first. Size, IOPS and
+// throughput can fail in different samples. Each gets a quarter of the allowed failures, which leaves a quarter for
+// all other causes.
 func (pl *Planner) volumeSampleShare() float64 { return 1 - (1-pl.Req.Probability)/4 }
 
 // sampledDiskPrice is like minDiskPrice, but uses the Monte Carlo samples. It returns the price of the volume that
-// ProvisionVolume would choose with a perfectly even placement.
+// ProvisionVolume would try first with a perfectly even placement.
 func (pl *Planner) sampledDiskPrice(c *Candidate) float64 {
 	if c.MachineType.Volume == nil || c.NodesLowerBound == 0 {
 		return 0
 	}
 	layout := c.Layout
 	layout.Nodes = c.NodesLowerBound
-	return DiskPrice(&typesWithVolumes(c.MachineType, pl.volumeRequirements(c, pl.Shapes.Even(layout), pl.volumeSampleShare()),
-		rebuildMargin)[0])
+	needs := pl.volumeRequirements(c, pl.Shapes.Even(layout), pl.volumeSampleShare())
+	cheapest := &typesWithVolumes(c.MachineType, needs, rebuildMargin)[0]
+	return DiskPrice(cheapest)
 }
 
 // volumeRequirement is the size of a volume, and the IOPS and bytes per second of its foreground load.
@@ -162,11 +176,15 @@ func (pl *Planner) minDiskPrice(c *Candidate, nodes int, k *Machine) float64 {
 	layout := c.Layout
 	layout.Nodes = nodes
 	s := pl.Shapes.Even(layout)
+	d := &pl.MedianDemand
 	var l Loads
-	EvaluateStates(s, &pl.MedianDemand, k, &l)
-	t := c.MachineType.WithVolume(pl.MedianDemand.MaxFullestNodeShare(s)*pl.MedianDemand.FlashStoredBytes/volumeFill(&pl.MedianDemand,
-		maxVolumeLowWaterMark),
-		l.Highest(planfile.DeviceIOPS)*k.ReadIOPS*rebuildMargin, l.Highest(planfile.DeviceBandwidth)*k.ReadBytesPerSec*rebuildMargin)
+	EvaluateStates(s, d, k, &l)
+
+	// The volume is smallest at the highest low-water mark and without dead records.
+	size := d.MaxFullestNodeShare(s) * d.FlashStoredBytes / volumeFill(d, maxVolumeLowWaterMark)
+	iops := l.Highest(planfile.DeviceIOPS) * k.ReadIOPS * rebuildMargin
+	bandwidth := l.Highest(planfile.DeviceBandwidth) * k.ReadBytesPerSec * rebuildMargin
+	t := c.MachineType.WithVolume(size, iops, bandwidth)
 	return DiskPrice(&t)
 }
 
