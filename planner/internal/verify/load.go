@@ -68,8 +68,12 @@ func (v *verifier) pipelineDepth() int {
 }
 
 func (v *verifier) loadTestData() dataset {
+	const maxRecords, minFieldBytes, mib = 100_000, 1, 1 << 20
+	maxBytes := fullOrQuick[int64](v, 64*mib, 32*mib)
+
 	n := v.busiestNamespace()
-	d := v.splitIntoFields(newDataset(v.evaluator.Demand.OpBytes, 100_000, fullOrQuick[int64](v, 64<<20, 32<<20)), v.loadTestShape(), 1)
+	d := newDataset(v.evaluator.Demand.OpBytes, maxRecords, maxBytes)
+	d = v.splitIntoFields(d, v.loadTestShape(), minFieldBytes)
 	return d.withCollections(v.collectionsOf(n, meanValueBytes(n)), meanValueBytes(n))
 }
 
@@ -86,7 +90,9 @@ func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 	if err != nil {
 		return nil, err
 	}
-	spec.Clients, spec.Burst = v.clientsPerCore(), v.pipelineDepth()
+
+	spec.Clients = v.clientsPerCore()
+	spec.Burst = v.pipelineDepth()
 	serving := set.Primaries()
 	perCore := v.rig.PrimaryLoad(v.recommended, d.Reads+d.Writes, d.BusiestNodeShare) / v.rig.ProcessCores(d.VCPU)
 	if v.pinnedCores > 0 { // nodes that share a core share its load
@@ -95,6 +101,8 @@ func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 	spec.Closed = max(spec.Clients*v.pipelineDepth(), minInFlight*serving)
 	s := v.newSession(spec)
 	defer s.Close()
+
+	// The closed loop finds the highest throughput, which limits the rate of the open loop.
 	runs := loadRuns{testSetup: set, servingCores: float64(serving), ratePerCore: perCore}
 	if runs.closedLoop, err = s.measureClosedLoop(ctx, "load-saturated"); err != nil {
 		return nil, err
@@ -107,18 +115,27 @@ func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 			return nil, err
 		}
 	}
+
 	list := []finding{v.cpuFinding(&runs), v.networkFinding(runs.nearestRun(), set)}
 	if !withLatency {
 		return list, nil
 	}
-	timed := latencyRuns{runs.openLoop, runs.openLoop, runs.servedPlannedLoad(runs.openLoop), 1}
+	timed := latencyRuns{
+		nearestRun:        runs.openLoop,
+		lightRun:          runs.openLoop,
+		servedPlannedLoad: runs.servedPlannedLoad(runs.openLoop),
+		timeDilation:      1,
+	}
 
-	// A lighter load can only refute a target, and no target is refuted that a second of this load has met.
+	// A target is refuted only if even the best second at a light load misses it; see latencyFinding. The extra run is
+	// therefore needed only for a target that the open loop missed both overall and in every second.
 	missed := func(t latencyTarget) bool {
-		return timed.p99Millis(t) > 1e3*t.seconds && runs.openLoop.BestSecondP99(t.op) > 1e6*t.seconds
+		targetMillis, targetMicros := 1e3*t.seconds, 1e6*t.seconds
+		return timed.p99Millis(t) > targetMillis && runs.openLoop.BestSecondP99(t.op) > targetMicros
 	}
 	if rate > lightLoadRate && slices.ContainsFunc(v.latencyTargetsIn(runs.openLoop), missed) {
-		if timed.lightRun, err = s.measureOpenLoop(ctx, "load-light", max(min(lightLoadRate, highest/10), 1)); err != nil {
+		lightRate := max(min(lightLoadRate, highest/10), 1)
+		if timed.lightRun, err = s.measureOpenLoop(ctx, "load-light", lightRate); err != nil {
 			return nil, err
 		}
 	}
@@ -155,33 +172,43 @@ func (r *loadRuns) nearestRun() *rig.Run {
 // woken for every request spends more per operation than a busy one, so the cost at a moderate
 // load refutes a plan only if the cost at saturation does too.
 func (v *verifier) cpuFinding(r *loadRuns) finding {
-	m, limit := r.nearestRun(), v.cpuCost(r, r.closedLoop)
-	if s := r.closedLoop; r.onDevice && s.DeviceRates().Utilization > saturatedUtilization && s.Contention(0, s.Summary.DurationSec) == "" {
-		limit.whyUnreliable = "the nodes shared one device, which kept them from saturating their cores"
+	saturatedCost := v.cpuCost(r, r.closedLoop)
+	deviceBound := r.onDevice && r.closedLoop.DeviceRates().Utilization > saturatedUtilization
+	if deviceBound && r.closedLoop.Contention(0, r.closedLoop.Summary.DurationSec) == "" {
+		saturatedCost.whyUnreliable = "the nodes shared one device, which kept them from saturating their cores"
 	}
-	atLimit := v.evaluateCost(limit)
-	if m == r.closedLoop {
-		return atLimit
+	atSaturation := v.evaluateCost(saturatedCost)
+
+	nearest := r.nearestRun()
+	if nearest == r.closedLoop {
+		return atSaturation
 	}
-	c := v.cpuCost(r, m)
-	if atLimit.verdict != planfile.Refuted {
-		c.whyCannotRefute = fmt.Sprintf("the cost at saturation, %s, does not refute the plan", display.Quantity(limit.measured, "us"))
+	c := v.cpuCost(r, nearest)
+	if atSaturation.verdict != planfile.Refuted {
+		measured := display.Quantity(saturatedCost.measured, "us")
+		c.whyCannotRefute = fmt.Sprintf("the cost at saturation, %s, does not refute the plan", measured)
 	}
 	return v.evaluateCost(c)
 }
 
+// cpuCost returns the measured and the planned CPU time per operation for m, which is one of the runs in r.
 func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) measuredCost {
-	set, rate := r.testSetup, m.OpsPerSec()
+	set := r.testSetup
+	rate := m.OpsPerSec()
 	clients := m.Clients(set.Primaries())
 	if m != r.closedLoop { // the run folder does not record the bursts of an open loop
 		clients.PipelineDepth = float64(v.pipelineDepth())
 	}
-	reads := m.ReadShare()
+	readShare := m.ReadShare()
 	readBytes, writtenBytes := set.data.operationBytes()
-	bytes := reads*readBytes + (1-reads)*writtenBytes
-	cores := v.evaluator.PredictedCores(plan.TestLoad{Nodes: set.Nodes, Copies: set.Copies, Reads: rate * reads, Writes: rate * (1 - reads),
-		Cores: v.pinnedCores, RecordBytes: bytes, OnDevice: set.onDevice, Clients: clients,
-		Hashes: set.data.numFields > 0 || set.data.collections != nil})
+	cores := v.evaluator.PredictedCores(plan.TestLoad{
+		Nodes: set.Nodes, Copies: set.Copies, Cores: v.pinnedCores, OnDevice: set.onDevice, Clients: clients,
+		Reads:       rate * readShare,
+		Writes:      rate * (1 - readShare),
+		RecordBytes: readShare*readBytes + (1-readShare)*writtenBytes,
+		Hashes:      set.data.numFields > 0 || set.data.collections != nil,
+	})
+
 	c := measuredCost{resource: resourceCPU, name: cpuFindingName, unit: "us", tolerance: cpuTolerance,
 		runDir: m.Dir, dependsOnProcessor: true, opsPerSec: rate,
 		measured:      1e6 * m.CounterPerOp(rig.CPUTime),
@@ -191,6 +218,7 @@ func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) measuredCost {
 		c.conditions = fmt.Sprintf(" at saturation with %.0f operations/s per core, for the planned %.0f", rate/r.servingCores, r.ratePerCore)
 	}
 	c.conditions += set.data.describe()
+
 	if share := rate / r.plannedRate(); !r.servedPlannedLoad(m) && share < maxOpenLoopShare {
 		c.whyUnconfirmed = "the CPU test reached " + explain.LoadText(share)
 	} else if !r.servedPlannedLoad(m) {
@@ -203,6 +231,7 @@ func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) measuredCost {
 	if set.data.collections != nil {
 		set.data.collections.limitCPUVerdict(&c)
 	}
+
 	c.planned = 1e6 * cores / rate
 	c.disturbance = m.Disturbance(0, m.Summary.DurationSec)
 	if c.ratio() <= disturbedTolerance {
@@ -214,19 +243,25 @@ func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) measuredCost {
 // networkFinding compares the measured and the planned bytes in the busier direction, which is the one that plans limit.
 // No test fills a link, so the bytes can be confirmed but the link's capacity cannot.
 func (v *verifier) networkFinding(m *rig.Run, set testSetup) finding {
-	reads, copies := m.ReadShare(), float64(set.Copies)
-	header := v.evaluator.Costs.MessageOverheadBytes
-	read, written := set.data.operationBytes()
-	read, written = read+header, written+header
-	plannedOut := reads*read + (1-reads)*(header+(copies-1)*written)
-	plannedIn := header + (1-reads)*copies*written
+	readShare := m.ReadShare()
+	writeShare := 1 - readShare
+	copies := float64(set.Copies)
+	overhead := v.evaluator.Costs.MessageOverheadBytes
+	readBytes, writtenBytes := set.data.operationBytes()
+	readMessage, writeMessage := readBytes+overhead, writtenBytes+overhead
+
+	// The nodes send a response with data for a read. For a write, they send an empty response and a message to each
+	// other replica. They receive an empty request for every operation, plus a message on each replica for a write.
+	plannedOut := readShare*readMessage + writeShare*(overhead+(copies-1)*writeMessage)
+	plannedIn := overhead + writeShare*copies*writeMessage
+
 	out := m.CounterPerOp(rig.SentBytes)
 	in := m.CounterPerOp(rig.ReceivedBytes)
 	c := measuredCost{resource: resourceNetwork, name: "network traffic per operation", unit: "B", tolerance: countTolerance, runDir: m.Dir,
 		opsPerSec: m.OpsPerSec(), planned: math.Max(plannedIn, plannedOut), measured: math.Max(in, out),
 		setCorrection: func(c *plan.Correction, ratio float64) { c.Network = ratio }}
-	if headers := v.rig.Traits().UncountedHeaderBytes; headers > 0 {
-		c.measured += headers
+	if uncounted := v.rig.Traits().UncountedHeaderBytes; uncounted > 0 {
+		c.measured += uncounted
 		c.conditions = " with the headers of one packet added"
 	}
 	c.hasCollections = set.data.collections != nil
@@ -235,12 +270,14 @@ func (v *verifier) networkFinding(m *rig.Run, set testSetup) finding {
 		c.whyUnconfirmed = "no test filled the link"
 	}
 	c.conditions = fmt.Sprintf(" at %.0f operations/s", c.opsPerSec) + c.conditions
-	messages := 1 + (1-reads)*(copies-1)
+
+	// A correction of the model spreads the excess bytes over an operation's messages in the busier direction.
+	messages := 1 + writeShare*(copies-1)
 	if plannedIn > plannedOut {
-		messages = 1 + (1-reads)*copies
+		messages = 1 + writeShare*copies
 	}
 	c.raiseModelCost = func(m *model.Model) {
-		m.MessageOverheadBytes = m.MessageOverheadBytes.Times(1 + (c.measured-c.planned)/messages/max(header, 1))
+		m.MessageOverheadBytes = m.MessageOverheadBytes.Times(1 + (c.measured-c.planned)/messages/max(overhead, 1))
 	}
 	return v.evaluateCost(c)
 }
