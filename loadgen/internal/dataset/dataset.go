@@ -95,24 +95,23 @@ type Set struct {
 
 // Open reads the manifest of the key space. It writes nothing.
 func Open(ctx context.Context, cfg Config) (*Set, error) {
-	// Only the value size matters to this driver, and any target can do reads.
-	w := *cfg.Workload
-	w.Mix, w.Stages, w.Fields, w.Keys.Distribution = [workloads.NumOps]float64{workloads.Get: 100}, nil, 0, keys.Uniform
-	w.Commands, w.KeySpaces, w.LoadSteps = nil, nil, nil
-	ioConfig := drive.Config{Workload: &w, Target: cfg.Target, ClosedLoopClients: drive.MaxLanes, NoAudit: true}
-	io, err := drive.New(ioConfig)
+	valueSize := cfg.Workload.ValueSize
+	driver, err := newPassDriver(cfg, valueSize)
 	if err != nil {
 		return nil, err
 	}
-	s := &Set{cfg: cfg, driver: io, sizeQuantiles: w.ValueSize.Quantiles(numSizeQuantiles)}
-	err = io.RunPass(ctx, drive.Pass{
+	s := &Set{cfg: cfg, driver: driver, sizeQuantiles: valueSize.Quantiles(numSizeQuantiles)}
+
+	err = driver.RunPass(ctx, drive.Pass{
 		Op:            target.Op{Kind: target.Read},
 		Count:         1,
 		PipelineDepth: 1,
 		Key:           consecutiveKeysFrom(target.ManifestKey),
 		Visit: func(_ uint64, r *target.Result) {
-			if exists(r) && (r.ForeignData || json.Unmarshal(r.Value, &s.storedManifest) != nil ||
-				s.storedManifest.Format != manifestFormat) {
+			if !exists(r) {
+				return
+			}
+			if r.ForeignData || json.Unmarshal(r.Value, &s.storedManifest) != nil || s.storedManifest.Format != manifestFormat {
 				s.storedManifest, s.manifestKeyTaken = manifest{}, true
 			}
 		},
@@ -120,14 +119,27 @@ func Open(ctx context.Context, cfg Config) (*Set, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the manifest in %s: %w", cfg.Spec.DescribeKeySpace(), err)
 	}
+
+	// An earlier load may have left larger values, for which the driver must keep fewer reads in flight.
 	stored, err := workloads.ParseSize(s.storedManifest.LargestValueSize)
-	if err == nil && stored.Validate() == nil && stored.Mean() > w.ValueSize.Mean() {
-		w.ValueSize = stored
-		if s.driver, err = drive.New(ioConfig); err != nil {
+	if err == nil && stored.Validate() == nil && stored.Mean() > valueSize.Mean() {
+		if s.driver, err = newPassDriver(cfg, stored); err != nil {
 			return nil, err
 		}
 	}
 	return s, nil
+}
+
+// newPassDriver returns a driver for passes outside the measurement. Only the value size matters to it, so its workload
+// is reduced to plain reads, which any target supports.
+func newPassDriver(cfg Config, valueSize workloads.Size) (*drive.Driver, error) {
+	w := *cfg.Workload
+	w.ValueSize = valueSize
+	w.Mix = [workloads.NumOps]float64{workloads.Get: 100}
+	w.Keys.Distribution = keys.Uniform
+	w.Fields = 0
+	w.Stages, w.Commands, w.KeySpaces, w.LoadSteps = nil, nil, nil, nil
+	return drive.New(drive.Config{Workload: &w, Target: cfg.Target, ClosedLoopClients: drive.MaxLanes, NoAudit: true})
 }
 
 // runPass executes a pass outside the measurement.
@@ -222,39 +234,43 @@ func (s *Set) Load(ctx context.Context, d *drive.Driver, resume bool) (written i
 }
 
 func (s *Set) loadRecords(ctx context.Context, d *drive.Driver, resume bool) (int64, error) {
-	loaded := uint64(0)
-	if resume && s.storedManifest.dataSetProperties == s.properties() && s.storedManifest.LoadedKeyEnd > 0 {
-		missing, n, err := s.checkSample(ctx, s.storedManifest.LoadedKeyEnd)
-		switch loaded = s.storedManifest.LoadedKeyEnd; {
+	var first uint64 // the first key to write
+	loadedEnd := s.storedManifest.LoadedKeyEnd
+	if resume && s.storedManifest.dataSetProperties == s.properties() && loadedEnd > 0 {
+		missing, n, err := s.checkSample(ctx, loadedEnd)
+		switch {
 		case err != nil:
 			return 0, err
 		case missing > 0:
 			s.cfg.Logf("%d of %d sampled records of the earlier load are missing; loading all records again", missing, n)
-			loaded = 0
-		case loaded == uint64(s.storedManifest.Records):
+		case loadedEnd == uint64(s.storedManifest.Records):
 			return 0, nil
 		default:
-			s.cfg.Logf("resuming the earlier load at record %d", loaded)
+			first = loadedEnd
+			s.cfg.Logf("resuming the earlier load at record %d", first)
 		}
 	}
-	if err := s.claimKeySpace(ctx, loaded); err != nil {
+
+	if err := s.claimKeySpace(ctx, first); err != nil {
 		return 0, err
 	}
-	if err := s.clearForHashes(ctx, loaded); err != nil {
+	if err := s.clearForHashes(ctx, first); err != nil {
 		return 0, err
 	}
-	// The watcher does not compete with the checkpoints for the manifest: it writes only after inserts, and a load has none.
+
+	// The checkpoints need no lock, because guardCapacity's goroutine does not write the manifest during a load.
 	watched, stop := s.guardCapacity(ctx, d, true)
-	defer func(began time.Time) { s.writeTime = time.Since(began) }(time.Now())
-	err := d.LoadFrom(watched, loaded, s.cfg.Progress("load"), func(loaded uint64) error {
+	checkpoint := func(end uint64) error {
 		m := s.storedManifest
-		m.LoadedKeyEnd = loaded
+		m.LoadedKeyEnd = end
 		return s.saveManifest(watched, m)
-	})
+	}
+	defer func(began time.Time) { s.writeTime = time.Since(began) }(time.Now())
+	err := d.LoadFrom(watched, first, s.cfg.Progress("load"), checkpoint)
 	if full := stop(); full != nil {
 		err = full
 	}
-	return s.cfg.Workload.Records - int64(loaded), err
+	return s.cfg.Workload.Records - int64(first), err
 }
 
 // clearForHashes deletes the records of an earlier run, starting at key first, if the workload writes hashes
@@ -262,10 +278,13 @@ func (s *Set) loadRecords(ctx context.Context, d *drive.Driver, resume bool) (in
 // TTL.
 func (s *Set) clearForHashes(ctx context.Context, first uint64) error {
 	w := s.cfg.Workload
-	if _, typed := s.cfg.Target.(target.CounterKeys); !typed || w.Fields == 0 ||
-		s.countsBeforeLoad.records+s.countsBeforeLoad.foreign <= int64(first) {
+	_, typedKeys := s.cfg.Target.(target.CounterKeys) // separate counter keys are taken as the sign of typed keys
+	// A resumed load keeps the records below first, so only a higher count leaves any to delete.
+	hasLeftovers := s.countsBeforeLoad.records+s.countsBeforeLoad.foreign > int64(first)
+	if !typedKeys || w.Fields == 0 || !hasLeftovers {
 		return nil
 	}
+
 	end := uint64(w.Records)
 	if w.IssuesOp(workloads.Insert) {
 		end = s.storedManifest.UsedKeyEnd
@@ -293,19 +312,24 @@ func (s *Set) Preload(ctx context.Context, d *drive.Driver) error {
 	if err := s.claimKeySpace(ctx, 0); err != nil {
 		return err
 	}
+
 	// Records of an earlier run would turn the trace's misses into hits.
-	e, end := &s.countsBeforeLoad, uint64(s.cfg.Workload.Records)
-	if e.records+e.counters+e.foreign > 0 {
+	found := &s.countsBeforeLoad
+	end := uint64(s.cfg.Workload.Records)
+	if found.records+found.counters+found.foreign > 0 {
 		if err := s.deleteRange(ctx, target.Delete, 0, end); err != nil {
 			return err
 		}
 	}
-	if _, separate := s.cfg.Target.(target.CounterKeys); separate && e.counters+e.foreign > 0 &&
-		s.cfg.Workload.IssuesOp(workloads.Operate) {
+
+	// A counter under a separate key survives the deletion of its record.
+	_, separateCounters := s.cfg.Target.(target.CounterKeys)
+	if separateCounters && found.counters+found.foreign > 0 && s.cfg.Workload.IssuesOp(workloads.Operate) {
 		if err := s.deleteRange(ctx, target.DeleteCounter, 0, end); err != nil {
 			return err
 		}
 	}
+
 	if len(s.cfg.Workload.Commands) > 0 {
 		if _, err := s.loadCommands(ctx, d); err != nil {
 			return err
@@ -378,17 +402,23 @@ func (d dataSetProperties) differences(want dataSetProperties) string {
 // workload, and the sample size n. Finding data that the generator did not write is an error.
 func (s *Set) checkSample(ctx context.Context, end uint64) (missing, n uint64, err error) {
 	s.limitPipeline(ctx)
-	mix, w := keys.NewPermutation(end, end), s.cfg.Workload
+
+	// The size of each field is rounded, so a record may be off by one byte per field.
+	w := s.cfg.Workload
+	minSize, maxSize := int(w.ValueSize.Min)-w.Fields, int(w.ValueSize.Max)+w.Fields
 	var c keyCounts
-	n = min(end, numSampledRecords)
-	err = s.runPass(ctx, drive.Pass{Op: target.Op{Kind: s.readKind()}, Count: n, Key: mix.Map, Visit: func(key uint64, r *target.Result) {
-		before := c.bytes
-		own := c.add(key, target.Read, r) == contentGenerated && len(r.Fields) == w.Fields
-		// The size of each field is rounded.
-		if size := int(c.bytes - before); !own || size < int(w.ValueSize.Min)-w.Fields || size > int(w.ValueSize.Max)+w.Fields {
+	visit := func(key uint64, r *target.Result) {
+		bytesBefore := c.bytes
+		content := c.add(key, target.Read, r)
+		size := int(c.bytes - bytesBefore)
+		if content != contentGenerated || len(r.Fields) != w.Fields || size < minSize || size > maxSize {
 			missing++
 		}
-	}})
+	}
+
+	n = min(end, numSampledRecords)
+	shuffled := keys.NewPermutation(end, end)
+	err = s.runPass(ctx, drive.Pass{Op: target.Op{Kind: s.readKind()}, Count: n, Key: shuffled.Map, Visit: visit})
 	c.counters = 0 // counters left by deleted records are not foreign data
 	return missing, n, errors.Join(err, s.rejectForeignData(&c))
 }
