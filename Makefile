@@ -11,6 +11,7 @@ PREFIX   ?= /usr/local
 export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 
+# The programs are built without profile-guided optimization: its gain is within the noise, and it slows the first build.
 # Record the commit whenever git can tell it, even if GOFLAGS turns that off.
 BUILD = $(GO) build $(shell git status -s >/dev/null 2>&1 && echo -buildvcs=auto)
 

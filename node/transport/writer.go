@@ -220,6 +220,8 @@ func (c *Conn) spaceFreedLocked() <-chan struct{} {
 
 // flushLoop is the flusher goroutine. It sends the pending frames whenever it is woken, and is the only
 // writer that may block on the peer. It exits when the connection is closed or idle.
+//
+// QUIC's cost is per packet, so neither bypassing the flusher nor longer batches save a measurable share of it.
 func (c *Conn) flushLoop() {
 	contention.Label()
 	batching := false // the last batch had several frames, so the next one probably will too

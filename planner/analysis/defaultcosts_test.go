@@ -6,7 +6,9 @@ import (
 	"headroom/planner/plan"
 )
 
-// The measured values are those of hack/docs/benchmarks.md. Those against Aerospike are scaled to this release.
+// The ratios were measured on AMD EPYC, with the methods of hack/docs/benchmarks.md. Aerospike was compared with
+// release 0.5. The factors 0.92, 0.94 and 0.97 are this release's CPU time relative to that one, from
+// `hack/figures.sh waiting --base c39d2d5a`.
 func TestDefaultCostsHaveTheRatiosThatWereMeasuredSideBySide(t *testing.T) {
 	t.Parallel()
 	// maximum returns the predicted maximum, and the load that a plan allows.

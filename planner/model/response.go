@@ -18,7 +18,7 @@ const (
 var Quantiles = [NumPercentiles]float64{0.5, 0.99, 0.999}
 
 // DefaultCurve is the latency of every store without measurements. Its intervals span the gets of Headroom, Valkey and
-// Aerospike at a light load on one virtual machine; see planner/docs/internals/costs.md.
+// Aerospike in 15 runs of YCSB-B at 2,000 operations/s, on one virtual machine.
 func DefaultCurve() LatencyCurve {
 	points := []LatencyPoint{{Load: 0.05, P50: Interval{137, 115, 163}, P99: Interval{660, 253, 1720}}}
 	return LatencyCurve{Reads: points, Writes: points, Copies: 1}

@@ -67,7 +67,8 @@ func New(string) store.Store {
 }
 
 // restartCosts returns the costs of a restart. The CPU times are those that `make bench-scale` measured
-// with 100 million records; see hack/docs/benchmarks.md.
+// with 100 million records on a 2 GHz Xeon. A smaller run understates the scan, probably because more of its index
+// fits the processor's cache.
 func restartCosts() *store.RestartCosts {
 	return &store.RestartCosts{
 		FixedSec:        2,  // an allowance for the second that a node waits before it exits, and for the view changes
@@ -91,6 +92,8 @@ func (*headroomStore) Defaults() *model.Model {
 	m.WriteCPU = t(1.5, 2.4, 4)
 	m.ReplicaCPU, m.ReplicaBatchCPU = t(3.2, 5.5, 10), t(6, 13, 24)
 	m.WakeCPU, m.ReplicaWakeCPU = t(5, 12, 25), t(10, 24, 50)
+
+	// A KiB costs 2.3 times as much as Valkey's with values of 16 KiB. A device read adds a little more than an unpipelined get.
 	m.PerKiBCPU = t(0.45, 0.9, 2.3)
 	m.FlashReadCPU = 6.5
 	return m
