@@ -155,6 +155,27 @@ func TestTheConcurrencyRisesUntilSaturation(t *testing.T) {
 	expect.DeepEqual(t, "after a disturbed pilot", series[0].summarizeLoad(0, nil).limitedBy, result.ByConcurrency)
 }
 
+func TestAPassingDisturbanceDoesNotRaiseTheConcurrency(t *testing.T) {
+	for _, needed := range []int{4, 8, 16} {
+		for disturbedSlices := range maxDoublings * pilotSlices {
+			series := []Series{{Cores: 1, InFlight: 4}}
+			count := 0
+			err := Run(Config{}, series, func(_ int, step Step) (Sample, error) {
+				// Batching lets the throughput rise further after the CPU is busy.
+				s := Sample{OpsPerSec: 1000 * float64(step.InFlight), NodeUtilization: min(float64(step.InFlight)/float64(needed), 1)}
+				if count++; count <= disturbedSlices {
+					s.OpsPerSec /= 2
+					s.NodeUtilization /= 2
+				}
+				return s, nil
+			})
+			if got := series[0].InFlight; err != nil || got != needed {
+				t.Errorf("after %d disturbed slices: %d in flight, error %v; want %d", disturbedSlices, got, err, needed)
+			}
+		}
+	}
+}
+
 func TestARareStallOfTheServerIsInTheP99(t *testing.T) {
 	f := func(stalled Sample, want float64) {
 		t.Helper()

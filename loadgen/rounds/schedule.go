@@ -226,14 +226,33 @@ func (s *roundScheduler) saturate(i int) (opsPerSec float64, err error) {
 		return best.OpsPerSec, err
 	}
 
+	initial := c.InFlight
 	for n := 0; n < maxDoublings && best.NodeUtilization < MinBoundUtilization; n++ {
 		next, err := s.runPilot(i, 2*c.InFlight)
-		if err != nil || next.OpsPerSec <= minDoublingGain*best.OpsPerSec {
+		if err != nil {
+			return 0, err
+		}
+		if next.OpsPerSec <= minDoublingGain*best.OpsPerSec {
 			c.ReachedPlateau = true
-			return best.OpsPerSec, err
+			break
 		}
 		best = next
 		c.InFlight *= 2
+	}
+
+	// A passing disturbance can leave the CPUs idle, and cause needless doublings. The larger batches would favor this
+	// series in every round, so a doubling stands only if a second pilot confirms it.
+	for c.InFlight > initial {
+		lower, err := s.runPilot(i, c.InFlight/2)
+		if err != nil {
+			return 0, err
+		}
+		if lower.NodeUtilization < MinBoundUtilization {
+			break
+		}
+		best = lower
+		c.InFlight /= 2
+		c.ReachedPlateau = false
 	}
 	return best.OpsPerSec, nil
 }
