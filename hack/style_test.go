@@ -181,16 +181,25 @@ func hiddenStatements(f *ast.File) (list []token.Pos) {
 				list = append(list, n.Init.Pos())
 			}
 		case *ast.SwitchStmt:
-			var condition ast.Node = n.Body
-			if n.Tag != nil {
-				condition = n.Tag
-			}
-			if hidesStatement(n.Init, condition) {
+			if hidesStatement(n.Init, switchCondition(n)) {
 				list = append(list, n.Init.Pos())
 			}
 		}
 	}
 	return list
+}
+
+// switchCondition returns the tag of a switch, or else the conditions of its cases, without their bodies.
+func switchCondition(s *ast.SwitchStmt) ast.Node {
+	if s.Tag != nil {
+		return s.Tag
+	}
+
+	all := &ast.CaseClause{}
+	for _, c := range s.Body.List {
+		all.List = append(all.List, c.(*ast.CaseClause).List...)
+	}
+	return all
 }
 
 func TestNoConditionHidesAStatement(t *testing.T) {
@@ -223,6 +232,8 @@ func TestHiddenStatementsAreFound(t *testing.T) {
 	f("if sort(list); list[0] > 0", 1)
 	f("if ok {} else if x.n = 0; y.n > 0", 1)
 	f("switch a = 1; b", 1)
+	f("switch a = 1; { case b: use(a) };", 1)
+	f("switch a = 1; { case a > b: };", 0)
 	f("if p.conn, err = dial(); err != nil", 0)
 	f("if n++; n == 1", 0)
 	f("if r.n += 2; r.n > limit", 0)

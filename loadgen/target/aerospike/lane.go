@@ -170,7 +170,8 @@ func (l *lane) executeHash(op *target.Op, key *as.Key, r *target.Result) as.Erro
 	names, bins := make([]string, len(op.Fields)), make([]*as.Bin, len(op.Fields))
 	for i := range op.Fields {
 		f := &op.Fields[i]
-		switch names[i] = f.Name(); {
+		names[i] = f.Name()
+		switch {
 		case op.Kind == target.DeleteFields || op.Kind == target.ReadFields:
 			bins[i] = as.NewBin(names[i], nil)
 		case f.Counter:
