@@ -38,6 +38,9 @@
   reason: A significant rise of a high percentile passed if its interval was wide, and --gate-on could hide misses or a missing operation.
 
 "0.6":
+- reason: A correction below and that of 0.7 for local flash change the same values, and multiply.
+  values:
+    - planner:default-flags.json/candidates/0/states/0/resources/device_b* ±37%
 - reason: The release plans for its own index, which takes 46 bytes for each record instead of 32.
   values:
     - planner:default-flags.json/candidates/0/nodes = 5
@@ -69,6 +72,11 @@
   reason: It exited with 3 for a healthy cluster after set, unlike 0.5.
 
 "0.5":
+- reason: Corrections below and those of 0.7 for local flash and for the cost of writes change the same values, and multiply.
+  values:
+    - planner:default-flags.json/candidates/0/states/0/resources/device_b* ±61%
+    - planner:default-headroom.json/candidates/0/states/0/resources/cpu ±62%
+    - planner:default-headroom.json/candidates/0/states/0/resources/serial_section ±56%
 - reason: An import gave the default TTL to records that never expired, unlike 0.4.
   values:
     - node:imported.jsonl/0/expires = null
