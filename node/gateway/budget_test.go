@@ -4,6 +4,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -102,6 +103,23 @@ func TestReadingAheadResumesWhenThePressureEnds(t *testing.T) {
 		ls.cfg.Budget.Add(testBudget)
 		time.AfterFunc(2*tickInterval, func() { ls.cfg.Budget.Add(-testBudget) })
 		roundTrip(t, c, 32<<20)
+	}
+}
+
+func TestAReadThatTimesOutKeepsTheGrownBuffer(t *testing.T) {
+	timeOut := func([]byte) (int, error) { return 0, os.ErrDeadlineExceeded }
+
+	c := &Conn{readAhead: make([]byte, 1<<20)}
+	if c.readAheadWith(timeOut) || len(c.readAhead) != 1<<20 {
+		t.Fatalf("a failed read changed the input to %d bytes, or reported some", len(c.readAhead))
+	}
+	if free := cap(c.readAhead) - len(c.readAhead); free < SmallReadSize {
+		t.Errorf("the buffer has %d free bytes, so the next read must copy it again", free)
+	}
+
+	c = &Conn{}
+	if c.readAheadWith(timeOut) || c.readAhead != nil {
+		t.Error("a connection without input keeps a buffer")
 	}
 }
 

@@ -27,9 +27,12 @@ func (c *Conn) mayReadAhead() bool {
 func (c *Conn) readAheadWith(read func([]byte) (int, error)) bool {
 	b := slices.Grow(c.readAhead, SmallReadSize)
 	n, _ := read(b[len(b):min(cap(b), len(b)+FlushThreshold)])
-	if n > 0 {
+	c.Hold(n)
+
+	// A grown buffer is kept even if nothing was read. Copying a large one can outlast the deadline of the read, and
+	// would then do so at every attempt.
+	if len(b)+n > 0 {
 		c.readAhead = b[:len(b)+n]
-		c.Hold(n)
 	}
 	return n > 0
 }
