@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/binary"
@@ -11,6 +12,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -281,11 +283,30 @@ func TestTheOtherProtocolSpeaksTLS(t *testing.T) {
 	}
 }
 
-// awaitServing waits until the node is a cluster of its own, and its gateway knows.
+// A client keeps its first partition map for a second, and its operations fail meanwhile if that map is empty.
+func TestAStartingNodeIsAMemberOnlyWithItsPartitions(t *testing.T) {
+	n, err := Start(t.Context(), Config{Listen: "127.0.0.1:0", HTTP: "off", Insecure: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+
+	// The loop does not sleep, because the node installs a view within milliseconds.
+	c := (*gatewayNode)(n).Cluster()
+	for deadline := time.Now().Add(patience); !c.IsMember && time.Now().Before(deadline); runtime.Gosched() {
+		c = (*gatewayNode)(n).Cluster()
+	}
+
+	masters := c.Namespaces[0].PartitionBitmaps[0][:]
+	if full := bytes.Count(masters, []byte{0xff}); !c.IsMember || full != len(masters) {
+		t.Errorf("member %v, with %d of the %d bytes of the masters' bitmap set; want a member with all", c.IsMember, full, len(masters))
+	}
+}
+
+// awaitServing waits until the node is a cluster of its own.
 func awaitServing(t *testing.T, n *Node) {
 	t.Helper()
 	eventually(t, "the node serves", func() bool { return n.Status().State == "serving" })
-	n.gateway.Refresh()
 }
 
 // exchange sends a message and returns the one that comes back, or nothing if the node

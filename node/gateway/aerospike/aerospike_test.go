@@ -119,6 +119,34 @@ func dial(t *testing.T, g *Gateway) net.Conn {
 	return c
 }
 
+// joiningNode is a Node that is a member only when the test says so.
+type joiningNode struct {
+	shelf
+	isMember bool
+}
+
+func (n *joiningNode) Cluster() *Cluster {
+	c := n.shelf.Cluster()
+	c.IsMember = n.isMember
+	return c
+}
+
+func TestClientsCanConnectAsSoonAsTheNodeIsAMember(t *testing.T) {
+	n := &joiningNode{}
+	g := &Gateway{node: n} // without a listener, nothing refreshes it periodically
+	g.Refresh()
+
+	f := func(want string) {
+		t.Helper()
+		if got := string(g.appendInfo(nil, nil, "partition-generation")); got != want {
+			t.Errorf("member %v: partition-generation = %s, want %s", n.isMember, got, want)
+		}
+	}
+	f("-1")
+	n.isMember = true
+	f("1")
+}
+
 // Answers have no ids: one that comes late must not be overtaken.
 func TestResponsesKeepTheOrderOfRequests(t *testing.T) {
 	near, far, none := record.Digest{1}, record.Digest{2}, record.Digest{3}

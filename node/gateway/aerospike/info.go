@@ -60,6 +60,12 @@ func (w *worker) handleInfo(b []byte) error {
 
 // appendInfo appends the value of an info name. The switch handles the names that clients poll.
 func (g *Gateway) appendInfo(out []byte, c *gateway.Conn, name string) []byte {
+	// Clients fail to connect to a node that is not a member. The node may have joined, and reported that it is ready,
+	// since the last refresh.
+	if !g.snapshot.Load().IsMember {
+		g.Refresh()
+	}
+
 	f := g.snapshot.Load()
 	switch name {
 	case "node":

@@ -31,7 +31,7 @@ type Node interface {
 type Cluster struct {
 	Name       string
 	Node       string // the name of this node
-	IsMember   bool   // whether this node is in a View, and thus ready for clients
+	IsMember   bool   // whether this node is in a View and knows its partitions, and is thus ready for clients
 	Rack       uint32
 	Peers      []Peer // the other members that have a Gateway, in order
 	Size       int    // the number of members

@@ -89,6 +89,10 @@ func (n *Node) PushMap() {
 	n.pushReplicaList(subscribers...)
 }
 
+// HasPartitionMap reports whether the node has assigned the partitions of its first View, which happens a moment after
+// View returns that View.
+func (n *Node) HasPartitionMap() bool { return n.numbering.Load() != nil }
+
 // buildMap returns the partition map for the View of x. It returns nil before the first View, and while the
 // next View is being installed.
 func (n *Node) buildMap(x *namespaceNumbering) *wire.Map {
