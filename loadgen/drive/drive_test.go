@@ -336,7 +336,13 @@ func TestFailedOperationsDoNotCountAsThroughput(t *testing.T) {
 		n++
 		return []targettest.Fault{targettest.NoFault, targettest.FailUnapplied}[n%2]
 	}
-	r, _ := run(t, Config{Workload: mixOf(t, "get:100"), Target: fake, Rate: 1000, Duration: 1100 * time.Millisecond})
+
+	// There is no read-back, which would slow down for the failures and take its whole minute.
+	d := start(t, Config{Workload: mixOf(t, "get:100"), Target: fake, Rate: 1000, Duration: 1100 * time.Millisecond})
+	r, err := d.Run(t.Context(), nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
 	if len(r.Seconds) == 0 || r.Seconds[0].Rate != float64(r.Series[0].OK) || 2*r.Achieved > r.Offered+1 || 2*r.Achieved < r.Offered-1 {
 		t.Errorf("seconds %v, series %+v: %d of %d operations achieved, want half", r.Seconds, r.Series, r.Achieved, r.Offered)
 	}
