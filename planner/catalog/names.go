@@ -13,12 +13,24 @@ const azurePrefix = "standard_"
 // renamedTypes maps the former names of types to their current ones.
 var renamedTypes = map[string]string{"z3-highmem-88": "z3-highmem-88-standardlssd"}
 
-// shortNamePattern matches the prefixes that people and tools omit from, or add to, the node types of managed services.
-var shortNamePattern = regexp.MustCompile(`^(premium|enterprise|balanced|(memory|compute|flash)_?optimized)_|^redis[-_]`)
+// optionalPrefixes are those that people and tools omit from, or add to, the node types of managed services. A plan
+// shortens every name of the catalog hundreds of times, which is too often for a regular expression.
+var optionalPrefixes = []string{
+	"premium_", "enterprise_", "balanced_", "redis-", "redis_",
+	"memoryoptimized_", "computeoptimized_", "flashoptimized_",
+	"memory_optimized_", "compute_optimized_", "flash_optimized_",
+}
 
-// shortName returns a name without the prefixes of shortNamePattern, and with underscores replaced by hyphens.
+// shortName returns a name without its optional prefix, and with underscores replaced by hyphens.
 func shortName(name string) string {
-	return strings.ReplaceAll(shortNamePattern.ReplaceAllString(canonicalName(name), ""), "_", "-")
+	name = canonicalName(name)
+	for _, prefix := range optionalPrefixes {
+		if rest, ok := strings.CutPrefix(name, prefix); ok {
+			name = rest
+			break
+		}
+	}
+	return strings.ReplaceAll(name, "_", "-")
 }
 
 var tierPattern = regexp.MustCompile(`^(standard|premium|enterprise|balanced|memory|compute|flash)`)
@@ -56,6 +68,10 @@ func canonicalName(name string) string { return strings.TrimPrefix(normalizeName
 // IndexOfType returns the position of the named type in the list, or -1. It accepts every spelling, but
 // prefers the exact one. A type with a network disk is also found by the name of its machine.
 func IndexOfType(list []MachineType, name string) int {
+	if name == "" { // the usual name of the measured or current type; a miss costs all three passes
+		return -1
+	}
+
 	for pass, key := range []func(string) string{strings.TrimSpace, canonicalName, shortName} {
 		want := key(name)
 		for i := range list {
@@ -88,8 +104,9 @@ func (t *MachineType) Match(patterns []string) bool {
 		}
 		if t.Managed() {
 			ok, _ := path.Match(p, names[0])
-			return shortName(p) == shortName(t.Name) && t.hasTier(p) || ok && p != azurePrefix+"*" &&
-				strings.HasPrefix(p, firstWordPattern.FindString(names[0]))
+			matchesWithFirstWord := ok && p != azurePrefix+"*" && strings.HasPrefix(p, firstWordPattern.FindString(names[0]))
+			isShortName := shortName(p) == shortName(t.Name) && t.hasTier(p)
+			return matchesWithFirstWord || isShortName
 		}
 		return slices.ContainsFunc(names, func(name string) bool {
 			if t.Provider == "azure" && strings.HasPrefix(p, azurePrefix) {

@@ -32,7 +32,12 @@ func TestEverySpellingIdentifiesItsType(t *testing.T) {
 			t.Errorf("%s matches the pattern of a family of machines", k.Name)
 		}
 	}
-	for short, want := range map[string]string{"P3": "Premium_P3", "C3": "Standard_C3", "b10": "Balanced_B10", "REDIS_HIGHMEM_MEDIUM": "highmem-medium"} {
+	for short, want := range map[string]string{
+		"": "", "P3": "Premium_P3", "C3": "Standard_C3", "b10": "Balanced_B10",
+		"M10": "MemoryOptimized_M10", "Memory Optimized M10": "MemoryOptimized_M10",
+		"X10": "ComputeOptimized_X10", "Compute Optimized X10": "ComputeOptimized_X10",
+		"REDIS_HIGHMEM_MEDIUM": "highmem-medium",
+	} {
 		if k, _ := Find(types, short); k.Name != want {
 			t.Errorf("%s is %q, want %s", short, k.Name, want)
 		}

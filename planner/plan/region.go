@@ -30,15 +30,22 @@ func (pl *Planner) searchableTypes(types []catalog.MachineType) []catalog.Machin
 	selected := func(t catalog.MachineType) bool { return len(r.Types) > 0 && t.Match(r.Types) }
 	inRegion := map[string]bool{} // the providers that have a selected type in the region
 	for _, t := range types {
-		if !t.OtherRegion && selected(t) {
+		if !t.OtherRegion && !inRegion[t.Provider] && selected(t) {
 			inRegion[t.Provider] = true
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(types), func(t catalog.MachineType) bool {
 		isUnpricedInRegion := t.OtherRegion && (r.Region != "" && !selected(t) || inRegion[t.Provider])
+		if isUnpricedInRegion {
+			return true
+		}
+		if !t.SearchedOnlyOnRequest() {
+			return false
+		}
+
 		// A service that is being retired remains an option for its users.
 		isTodaysRetiringService := t.Service == pl.CurrentService && pl.Terms(&t).RetirementDate != ""
 		isRequested := selected(t) || t.MachineName() == pl.CurrentCluster.Type || isTodaysRetiringService
-		return isUnpricedInRegion || t.SearchedOnlyOnRequest() && !isRequested
+		return !isRequested
 	})
 }
