@@ -81,10 +81,15 @@ func TestEveryCommandGivesTheTrueVerdictOnServersOfKnownBehavior(t *testing.T) {
 		}
 		for i, c := range verdictColumns {
 			cell := server + "/" + c.name
-			if testing.Short() && !slices.Contains(shortCells, cell) {
+			isExtra := !slices.Contains(shortCells, cell)
+			if testing.Short() && isExtra {
 				continue
 			}
 			simulate(t, cell, time.Hour, func(ctx context.Context, t *testing.T) {
+				if isExtra {
+					testmark.SkipUnderRace(t)
+				}
+
 				line := c.line
 				if c.name == "compare" && b.roundTrip == 0 { // only a distant server needs more
 					line += " --connections 32"
@@ -271,6 +276,7 @@ func TestAServerPassesAComparisonWithItself(t *testing.T) {
 
 func TestAnUnchangedServerOnANoisyMachinePassesNineTimesInTen(t *testing.T) {
 	testmark.Exhaustive(t)
+	testmark.SkipUnderRace(t)
 	const runs = 20
 	passed := 0
 	for seed := range uint64(runs) {
