@@ -126,7 +126,7 @@ sim-planted: ## check that the simulator detects each injected protocol bug (a m
 	$(SIMULATE),planted -run TestPlantedBugsAreFound -bug-limit $(or $(BUG_LIMIT),2m)
 
 sim-figures: ## measure agreement, failure detection, traffic and balance in simulation (minutes)
-	nice $(GO) test ./node/internal/sim -run 'Within300ms|GrowsLinearly|KilledProcess|SilentNode|Merge' -figures -v
+	nice $(GO) test ./node/internal/sim -run 'Within300ms|GrowsLinearly|KilledProcess|SilentNode|ViewsMerge' -figures -v
 	nice $(GO) test ./node/partition -run MovesLittle -figures -v
 
 sim-verdicts: ## check that no healthy node is declared dead on a bad network: make sim-verdicts NODE_HOURS=1000

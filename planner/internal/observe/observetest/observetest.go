@@ -82,11 +82,14 @@ func SpecOf(t *testing.T, url string) target.Spec {
 // TotalBytes returns the bytes of all values.
 func TotalBytes(n *requirements.Namespace) float64 { return n.Records.P50 * MeanValueBytes(n) }
 
-// WantNear checks that got differs from want by at most the fraction off.
+// WantNear checks that got differs from want by at most the fraction off. It logs a smaller difference, for
+// planner/docs/accuracy.md.
 func WantNear(t *testing.T, what string, got, want, off float64) {
 	t.Helper()
 	if !(math.Abs(got-want) <= off*math.Abs(want)) {
 		t.Errorf("%s: %g, want %g within %g %%", what, got, want, off*100)
+	} else if got != want {
+		t.Logf("%s: %+.1f %%", what, 100*(got/want-1))
 	}
 }
 

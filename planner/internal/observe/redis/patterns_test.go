@@ -59,7 +59,6 @@ func TestFivePatternsAreWithinATenthOfTheirMemory(t *testing.T) {
 			if i < 0 || seen.Patterns[i].Type != w.Type || seen.Patterns[i].Keys != w.Keys {
 				r.Fatalf("no pattern like %v in %v", w, seen.Patterns)
 			}
-			r.Logf("%s: %.0f bytes, %+.1f %%", w.Name, w.Bytes, 100*(seen.Patterns[i].Bytes/w.Bytes-1))
 			observetest.WantNear(r.T, w.Name, seen.Patterns[i].Bytes, w.Bytes, 0.1)
 			observetest.WantNear(r.T, "TTLs of "+w.Name, seen.Patterns[i].ExpiringShare.Value, w.ExpiringShare.Value, 0.001)
 		}
