@@ -42,6 +42,7 @@ func startCluster(t *testing.T, product string) (nodes []*server) {
 }
 
 // commandCounts returns the calls of each command on all servers, and resets them. A call that failed counts separately.
+// The entry "connections" counts the accepted connections.
 func commandCounts(servers []*server) map[string]int {
 	counts := map[string]int{}
 	for _, s := range servers {
@@ -49,6 +50,10 @@ func commandCounts(servers []*server) map[string]int {
 			calls, _ := strconv.Atoi(m[2])
 			failed, _ := strconv.Atoi(m[3])
 			counts[m[1]], counts["failed "+m[1]] = counts[m[1]]+calls, counts["failed "+m[1]]+failed
+		}
+		if m := regexp.MustCompile(`total_connections_received:(\d+)`).FindStringSubmatch(s.cli("info", "stats")); m != nil {
+			connections, _ := strconv.Atoi(m[1])
+			counts["connections"] += connections
 		}
 		s.cli("flushall")
 		s.cli("config", "resetstat")
@@ -74,7 +79,7 @@ func TestTheServersCountTheSameCommandsAsUnderValkeyBenchmark(t *testing.T) {
 		ours := commandCounts(servers)
 		for name := range strings.FieldsSeq("ping set get incr lpush rpush lpop rpop sadd hset spop zadd zpopmin lrange mset mget xadd") {
 			// The generator also keeps a manifest, and each of its connections begins with PING.
-			allowed := map[string]int{"set": 5, "get": 5, "ping": 100}[name]
+			allowed := map[string]int{"set": 5, "get": 5, "ping": ours["connections"]}[name]
 			if diff := ours[name] - theirs[name]; theirs[name] < requests || diff < -clients || diff > allowed || ours["failed "+name] > 0 {
 				t.Errorf("%s: %s was called %d times and failed %d times, want %d calls", line, name, ours[name], ours["failed "+name], theirs[name])
 			}
