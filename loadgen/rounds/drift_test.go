@@ -53,6 +53,9 @@ func covers(e result.Estimate, v float64) float64 {
 }
 
 func TestRatiosArePreciseAndCoverOtherRunsDespiteDrift(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	const runs = 150
 	for name, next := range map[string]func(rng *rand.Rand, logSpeed float64) float64{
 		"steady":      func(*rand.Rand, float64) float64 { return 0 },

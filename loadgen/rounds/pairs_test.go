@@ -38,6 +38,9 @@ func comparePairs(t *testing.T, seed uint64, cfg PairConfig, change func(*Sample
 }
 
 func TestTheGateDecidesNineTimesInTenDespiteDrift(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	f := func(name string, metrics []string, want result.Decision, change func(*Sample)) {
 		t.Helper()
 		cfg, right := PairConfig{Gate: result.Gate{Threshold: 0.05, Metrics: metrics}, Budget: 100 * time.Second}, 0

@@ -76,6 +76,9 @@ func (m *machine) run(t *testing.T, budget time.Duration, limits Limits, seed ui
 }
 
 func TestARepetitionFallsInsideTheIntervalDespiteDriftAndStalls(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	f := func(m machine, minInside, maxSpread float64) {
 		t.Helper()
 		const pairs = 300

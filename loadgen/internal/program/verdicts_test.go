@@ -224,6 +224,9 @@ func TestASurveyFindsTheCapacity(t *testing.T) {
 }
 
 func TestAComparisonThatCouldNotFailDoesNotPass(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	testmark.SkipUnderRace(t)
 	distant, failing := behavior{cost: ms, roundTrip: 150 * ms}, behavior{cost: 2 * ms, rejectsEvery: 1}
 	f := func(name string, b behavior, flags string, want result.Decision, by result.Interference) {
@@ -239,6 +242,9 @@ func TestAComparisonThatCouldNotFailDoesNotPass(t *testing.T) {
 }
 
 func TestAComparisonNamesTheMetricThatFails(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	testmark.SkipUnderRace(t)
 	f := func(name string, b behavior, flags, metric string, wantValue float64) {
 		simulate(t, name, time.Hour, func(ctx context.Context, t *testing.T) {
@@ -317,6 +323,9 @@ func TestNoLoadExcusesAnOperationThatNeverSucceeds(t *testing.T) {
 }
 
 func TestAnOverloadWithoutAnSLOSeesARelapse(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	testmark.SkipUnderRace(t)
 	const line = "overload" + serverFlags + " --rate 300/s --under 100% --over 180% --before 5s --over-for 5s --after 15s"
 	for b, want := range map[behavior]result.Decision{

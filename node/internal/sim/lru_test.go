@@ -480,6 +480,9 @@ func zipfTrace(exponent float64, keys, reads int) []uint32 {
 }
 
 func TestLRUIsCloseToExactOnAZipfLoad(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	r := replayLRU(t, zipfTrace(0.9, 10_000, 20_000), 3*cacheMemory)
 	if r.hitPct < r.exactHitPct-2 || r.renewalsPerRead > 0.1 {
 		t.Errorf("%+v, want a hit ratio within 2 points of the exact one, and at most 0.1 renewals per read", r)

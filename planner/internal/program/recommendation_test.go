@@ -26,6 +26,9 @@ var runningClusters = []string{
 }
 
 func TestAllOutputsNameTheSameRecommendation(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	outcomes := map[string]bool{}
 	for seed := range max(*lawSeeds, len(runningClusters)) {
@@ -125,6 +128,9 @@ func TestSitesUsesTheFirstOption(t *testing.T) {
 }
 
 func TestTheFlagsOfARowKeepTodaysCluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	q := question{T: t, file: "--today=1xr5.4xlarge", flags: []string{"--store", "redis"}}
 	workload := []string{"--used-memory=53.44GiB", "--reads=2k/s", "--writes=1k/s", "--set=draws=100"}

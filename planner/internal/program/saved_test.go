@@ -14,6 +14,9 @@ import (
 )
 
 func TestASavedPlanHasTheRemarksOfANewOne(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	for _, flags := range []string{"--store headroom", "--store valkey", "--set catalog.price=spot"} {
 		file := filepath.Join(t.TempDir(), "plan.json")
