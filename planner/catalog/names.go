@@ -13,8 +13,8 @@ const azurePrefix = "standard_"
 // renamedTypes maps the former names of types to their current ones.
 var renamedTypes = map[string]string{"z3-highmem-88": "z3-highmem-88-standardlssd"}
 
-// optionalPrefixes are those that people and tools omit from, or add to, the node types of managed services. A plan
-// shortens every name of the catalog hundreds of times, which is too often for a regular expression.
+// optionalPrefixes are those that people and tools omit from, or add to, the node types of managed services. Each option of a
+// plan compares many names, so a regular expression would be too slow.
 var optionalPrefixes = []string{
 	"premium_", "enterprise_", "balanced_", "redis-", "redis_",
 	"memoryoptimized_", "computeoptimized_", "flashoptimized_",
@@ -68,7 +68,8 @@ func canonicalName(name string) string { return strings.TrimPrefix(normalizeName
 // IndexOfType returns the position of the named type in the list, or -1. It accepts every spelling, but
 // prefers the exact one. A type with a network disk is also found by the name of its machine.
 func IndexOfType(list []MachineType, name string) int {
-	if name == "" { // the usual name of the measured or current type; a miss costs all three passes
+	// A plan often has no measured or current type, and a miss would cost all three passes.
+	if name == "" {
 		return -1
 	}
 
