@@ -1,7 +1,7 @@
 package gateway
 
 import (
-	"io"
+	"errors"
 	"log/slog"
 	"net"
 	"os"
@@ -144,8 +144,9 @@ func TestAnEndlessRequestIsClosedAtTheLimit(t *testing.T) {
 	}
 	defer c.Close()
 	c.SetDeadline(time.Now().Add(time.Minute))
-	c.Write(make([]byte, 64<<20))
-	io.ReadAll(c)
+	if _, err := c.Write(make([]byte, 64<<20)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("the write returned %v, want a reset", err)
+	}
 
 	// The buffer doubles, so it may reach twice the limit.
 	eventually(t, "all bytes are released", func() bool { return ls.Conns() == 0 && ls.cfg.Budget.Stats().Used == 0 })

@@ -141,7 +141,7 @@ func (l *eventLoop) read(c *Conn) {
 
 	buf := l.readBuf[l.readBytes:][:largeReadSize]
 	had := copy(buf, c.partialRequest)
-	n, err := read(c.sock.fd, buf[had:])
+	n, err := c.sock.tryRead(buf[had:])
 	switch {
 	case err == unix.EAGAIN:
 		l.release(c)

@@ -20,8 +20,9 @@ type socket struct {
 	ready  chan struct{} // capacity 1: an event occurred while the socket had an owner
 	parked *Worker       // the Worker that waits for the node's replies, or nil; only the loop uses it
 
-	mu sync.Mutex // keeps shutdown from using fd while it is being closed
-	fd int        // -1 after close
+	mu         sync.Mutex // keeps shutdown from overlapping a read or close
+	fd         int        // -1 after close
+	isShutDown bool       // both directions have been shut down
 }
 
 // keepPartialRequest stores an incomplete request until more of it arrives. rest may be empty.
@@ -65,10 +66,24 @@ func (s *socket) release() bool {
 	return !s.owned.CompareAndSwap(false, true)
 }
 
+// tryRead reads without waiting. It returns unix.EAGAIN if there is no input yet.
+//
+// Linux still returns the buffered input of a socket that has been shut down, but that input must stay unread. It can
+// be tens of megabytes, and its requests cannot be answered. Unread input also makes close reset the connection,
+// without which a client that is blocked in a write would wait for a minute or more.
+func (s *socket) tryRead(b []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.isShutDown {
+		return 0, net.ErrClosed
+	}
+	return read(s.fd, b)
+}
+
 // Read waits for bytes. Only a goroutine that owns the socket may call it.
 func (s *socket) Read(b []byte) (int, error) {
 	for {
-		n, err := read(s.fd, b)
+		n, err := s.tryRead(b)
 		switch {
 		case n == len(b):
 			s.notify()
@@ -114,7 +129,7 @@ func (c *Conn) readAheadOrWait() {
 		case <-s.ready:
 		case <-time.After(tickInterval): // no event announces space in the budget
 		}
-	} else if !c.readAheadWith(func(b []byte) (int, error) { return read(s.fd, b) }) {
+	} else if !c.readAheadWith(s.tryRead) {
 		<-s.ready
 	}
 }
@@ -123,6 +138,9 @@ func (c *Conn) readAheadOrWait() {
 func (s *socket) shutdown(how int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if how == unix.SHUT_RDWR {
+		s.isShutDown = true
+	}
 	if s.fd >= 0 {
 		_ = unix.Shutdown(s.fd, how) // fails if the client has gone
 		s.notify()

@@ -3,6 +3,8 @@ package gateway
 import (
 	"io"
 	"net"
+	"runtime"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -72,4 +74,61 @@ func TestInputOfAClientThatHungUpDuringAPauseIsStale(t *testing.T) {
 	if !c.Stale || c.HasInput() {
 		t.Errorf("after the client has hung up: Stale = %v, HasInput = %v", c.Stale, c.HasInput())
 	}
+}
+
+// interrupter records its input, which is never a complete request. It calls interrupt after the first part.
+type interrupter struct {
+	echo
+	inLoop    bool
+	seen      *string
+	interrupt func(*Conn)
+}
+
+func (h interrupter) HandleInput(in []byte) ([]byte, error) {
+	if !h.inLoop && !h.MayBlock {
+		return in, ErrWouldBlock
+	}
+
+	if *h.seen == "" {
+		h.interrupt(h.Conn)
+	}
+	*h.seen = string(in)
+	return in, nil
+}
+
+func TestBufferedInputIsHandledInADrainButNotAfterAShutdown(t *testing.T) {
+	f := func(end func(*Conn), want string) {
+		t.Helper()
+		for _, inLoop := range []bool{false, true} {
+			ls, err := Listen(Config{Listen: "127.0.0.1:0"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			client := dial(t, ls)
+			client.Write([]byte("early"))
+
+			var seen string
+			var ended atomic.Bool
+			interrupt := func(c *Conn) {
+				client.Write([]byte(" late"))
+				for !c.HasInput() {
+					runtime.Gosched()
+				}
+				end(c)
+				ended.Store(true)
+			}
+			newHandler := func(w *Worker) Handler { return interrupter{echo{w}, inLoop, &seen, interrupt} }
+			if err := ls.Serve(Protocol{NewHandler: newHandler, OnTick: func() {}}); err != nil {
+				t.Fatal(err)
+			}
+
+			eventually(t, "the connection is closed", func() bool { return ended.Load() && ls.Conns() == 0 })
+			ls.Close()
+			if seen != want {
+				t.Errorf("in the event loop %v: handled %q, want %q", inLoop, seen, want)
+			}
+		}
+	}
+	f((*Conn).closeRead, "early late")
+	f((*Conn).shutdown, "early")
 }
