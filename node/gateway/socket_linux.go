@@ -15,10 +15,14 @@ import (
 type socket struct {
 	loop   *eventLoop
 	slot   int32         // the connection's index in eventLoop.conns
-	owned  atomic.Bool   // set while the loop or a goroutine serves the connection
 	hungUp atomic.Bool   // the client has closed its side, so no further event will come
 	ready  chan struct{} // capacity 1: an event occurred while the socket had an owner
 	parked *Worker       // the Worker that waits for the node's replies, or nil; only the loop uses it
+
+	// ownerMu makes a change of owner and the use of ready one step, so that only the owner takes a notification.
+	// It is separate from mu, because the loop must not wait for a goroutine's large read.
+	ownerMu sync.Mutex
+	owned   bool // set while the loop or a goroutine serves the connection
 
 	mu         sync.Mutex // keeps shutdown from overlapping a read or close
 	fd         int        // -1 after close
@@ -34,12 +38,14 @@ func (c *Conn) keepPartialRequest(rest []byte) {
 // takeOwnership makes the caller the owner. If a goroutine already owns the socket, takeOwnership
 // notifies it of the event and reports false.
 func (s *socket) takeOwnership() bool {
-	for !s.owned.CompareAndSwap(false, true) {
+	s.ownerMu.Lock()
+	defer s.ownerMu.Unlock()
+
+	if s.owned {
 		s.notify()
-		if s.owned.Load() {
-			return false
-		}
+		return false
 	}
+	s.owned = true
 	return true
 }
 
@@ -55,15 +61,20 @@ func (s *socket) notify() {
 // release returns the socket to its loop. It reports false if an event occurred meanwhile, in which
 // case the caller is still the owner and must handle the event.
 func (s *socket) release() bool {
-	s.owned.Store(false)
+	s.ownerMu.Lock()
+	defer s.ownerMu.Unlock()
+
 	select {
 	case <-s.ready:
+		return false
 	default:
-		if !s.hungUp.Load() && !s.loop.listener.IsClosing() { // otherwise no event may come
-			return true
-		}
 	}
-	return !s.owned.CompareAndSwap(false, true)
+	if s.hungUp.Load() || s.loop.listener.IsClosing() { // no further event may come
+		return false
+	}
+
+	s.owned = false
+	return true
 }
 
 // tryRead reads without waiting. It returns unix.EAGAIN if there is no input yet.

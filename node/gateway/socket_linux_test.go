@@ -4,6 +4,7 @@ import (
 	"io"
 	"net"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -131,4 +132,30 @@ func TestBufferedInputIsHandledInADrainButNotAfterAShutdown(t *testing.T) {
 	}
 	f((*Conn).closeRead, "early late")
 	f((*Conn).shutdown, "early")
+}
+
+// An owner that leaves input in the socket notifies itself. If the previous owner took that notification, nobody would
+// read the input, and a client with a full send buffer would wait forever.
+func TestOnlyTheOwnerOfASocketTakesItsNotifications(t *testing.T) {
+	s := &socket{loop: &eventLoop{listener: &Listener{}}, ready: make(chan struct{}, 1)}
+
+	var wg sync.WaitGroup
+	for range 2 {
+		wg.Go(func() {
+			for range 200_000 {
+				if !s.takeOwnership() {
+					continue
+				}
+
+				s.notify()
+				if s.release() {
+					t.Error("the socket was released with unread input")
+					return
+				}
+				for !s.release() {
+				}
+			}
+		})
+	}
+	wg.Wait()
 }
