@@ -25,16 +25,29 @@ func summary(t *testing.T, cfg Config) *result.Summary {
 }
 
 func TestAHealthyTargetIsLinearizable(t *testing.T) {
-	w := mixOf(t, "get:50,put:20,read-modify-write:10,delete:5,insert:5,batch-get:5,batch-put:5")
-	w.Records = 100
-	s := summary(t, Config{Workload: w, Target: targettest.NewFake(), Rate: 20_000, Duration: 500 * time.Millisecond, Seed: 1})
-	l := s.Audit.Linear
-	if l == nil || l.Violations+l.Undecided != 0 || l.Keys != numHistoryKeys || l.Operations < 2000 || !l.Promised {
-		t.Errorf("%+v, want %d keys, thousands of operations and no violation", l, numHistoryKeys)
+	f := func(cfg Config, minOperations int) {
+		t.Helper()
+		cfg.Workload = mixOf(t, "get:50,put:20,read-modify-write:10,delete:5,insert:5,batch-get:5,batch-put:5")
+		cfg.Workload.Records = 100
+		cfg.Target = targettest.NewFake()
+		cfg.MaxRequests = 10_000
+		cfg.Duration = 5 * time.Minute // only a limit
+		cfg.Seed = 1
+
+		a := summary(t, cfg).Audit
+		l := a.Linear
+		if l == nil || l.Violations+l.Undecided != 0 || l.Keys != numHistoryKeys || l.Operations < minOperations || !l.Promised {
+			t.Errorf("%+v, want %d keys, at least %d operations and no violation", l, numHistoryKeys, minOperations)
+		}
+		if a.CostReadNS <= 0 || a.CostWriteNS <= 0 || a.CostCPUPct <= 0 || a.CostCPUPct > 50 {
+			t.Errorf("cost of the audit: %+v", a)
+		}
 	}
-	if a := s.Audit; a.CostReadNS <= 0 || a.CostWriteNS <= 0 || a.CostCPUPct <= 0 || a.CostCPUPct > 50 {
-		t.Errorf("cost of the audit: %+v", a)
-	}
+
+	// Overlapping writes end a key's window, so scheduling decides how much of a concurrent run is checked.
+	// With one operation in flight, the seed decides it.
+	f(Config{Rate: 20_000}, numHistoryKeys)
+	f(Config{Rate: 20_000, Lanes: 1, MaxInFlight: 1}, 2000)
 }
 
 // An in-doubt write becomes visible and then disappears. Comparing reads with acknowledged writes cannot detect that.
