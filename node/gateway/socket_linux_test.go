@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // A client that got no response for so long has gone on. Its requests must not be applied, be it on a connection that
@@ -132,6 +134,27 @@ func TestBufferedInputIsHandledInADrainButNotAfterAShutdown(t *testing.T) {
 	}
 	f((*Conn).closeRead, "early late")
 	f((*Conn).shutdown, "early")
+}
+
+func TestAShutdownBetweenTwoRoundsLeavesTheInputUnread(t *testing.T) {
+	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(fds[1])
+	if _, err := unix.Write(fds[1], []byte("request")); err != nil {
+		t.Fatal(err)
+	}
+
+	l := &eventLoop{}
+	c := &Conn{listener: &Listener{}, sock: socket{loop: l, fd: fds[0]}}
+	l.conns = []*Conn{c}
+	c.shutdown()
+	l.read(c)
+
+	if open := len(l.openConns()); len(l.inputs) != 0 || open != 0 {
+		t.Errorf("the loop has %d inputs and %d connections, want none", len(l.inputs), open)
+	}
 }
 
 // An owner that leaves input in the socket notifies itself. If the previous owner took that notification, nobody would
