@@ -39,6 +39,7 @@ var defaultPackages = map[string][]string{
 	"planner/store":                  {"planner/plan", "planner/analysis"},
 	"planner/store/aerospike":        {"planner/plan", "planner/analysis"},
 	"planner/store/headroom":         {"planner/plan", "planner/analysis"},
+	"planner/store/memcached":        {"planner/plan", "planner/analysis"},
 	"planner/store/valkey":           {"planner/plan", "planner/analysis"},
 	"planner/internal/verify":        nil,
 

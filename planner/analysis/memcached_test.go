@@ -1,4 +1,4 @@
-package memcached_test
+package analysis_test
 
 import (
 	"bytes"
@@ -19,7 +19,7 @@ import (
 	"headroom/reports/page"
 )
 
-func cacheInput(t *testing.T, sets ...string) plan.Input {
+func memcachedInput(t *testing.T, sets ...string) plan.Input {
 	t.Helper()
 	r, err := requirements.Parse("needs.yaml", []byte(`version: 1
 namespaces: [{name: a, records: 90M, key-bytes: 16, value-size: 1024B, reads: 10k/s, writes: 1k/s}]
@@ -37,38 +37,38 @@ draws: 100
 	return plan.Input{Requirements: r, Store: model.StoreID{Name: memcached.Name}}
 }
 
-func planCache(t *testing.T, sets ...string) *planfile.Plan {
+func planMemcached(t *testing.T, sets ...string) *planfile.Plan {
 	t.Helper()
-	p, err := analysis.MakePlan(t.Context(), cacheInput(t, sets...))
+	p, err := analysis.MakePlan(t.Context(), memcachedInput(t, sets...))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return p
 }
 
-func TestTheRemainingNodesHoldTheWholeCache(t *testing.T) {
+func TestTheRemainingMemcachedNodesHoldTheWholeCache(t *testing.T) {
 	// The items take 90M x (1,185 + 11) bytes = 100.2 GiB, and a node may hold 42 GiB. In an uneven
 	// ring, the fullest of three nodes has 39% to 41% of them.
 	for failures, want := range map[string]int{"0": 3, "1": 4, "2": 5} {
-		p := planCache(t, "redundancy.fail-nodes="+failures)
+		p := planMemcached(t, "redundancy.fail-nodes="+failures)
 		if best := p.Best(); best == nil || best.Nodes != want || best.Copies != 1 {
 			t.Errorf("%s failures: want %d nodes with one replica: %s", failures, want, p.Summary)
 		}
 	}
 }
 
-func TestTheConfigurationIsACommandLine(t *testing.T) {
+func TestMemcachedsConfigurationIsACommandLine(t *testing.T) {
 	// The slabs get 90% of 60 GiB less 25.2 MB for connections, times 1,184.8 / 1,195.5 to leave room for the hash table.
 	const want = "\nmemcached --listen=ADDRESS --memory-limit=54778 --threads=8 --conn-limit=6000\n"
-	if got := planCache(t, "connections=3000").NodeConfig; !strings.HasSuffix(got, want) {
+	if got := planMemcached(t, "connections=3000").NodeConfig; !strings.HasSuffix(got, want) {
 		t.Errorf("got %q, want it to end in %q", got, want)
 	}
-	if got := planCache(t, "records=1000", "value-size=3MB", "reads=10/s", "writes=1/s").NodeConfig; !strings.Contains(got, "-size=3m\n") {
+	if got := planMemcached(t, "records=1000", "value-size=3MB", "reads=10/s", "writes=1/s").NodeConfig; !strings.Contains(got, "-size=3m\n") {
 		t.Errorf("got %q, want a limit of 3 MiB for an item", got)
 	}
 }
 
-func TestUnmetRequirementsAreNamed(t *testing.T) {
+func TestRequirementsThatMemcachedCannotMeetAreNamed(t *testing.T) {
 	for set, want := range map[string]string{
 		"redundancy.replication-factor=2": "set redundancy.replication-factor=1",
 		"storage=flash":                   "cannot use devices",
@@ -81,27 +81,27 @@ func TestUnmetRequirementsAreNamed(t *testing.T) {
 		"key-bytes=251":                   "at most 250 bytes",
 		"application.features=[hashes]":   "depends on hashes",
 	} {
-		if p := planCache(t, set); p.Best() != nil || !strings.Contains(p.Summary, want) {
+		if p := planMemcached(t, set); p.Best() != nil || !strings.Contains(p.Summary, want) {
 			t.Errorf("%s: want no plan because of %q, got %s", set, want, p.Summary)
 		}
 	}
 }
 
-func TestAListOfReplicationFactorsNeedsNoRemedy(t *testing.T) {
-	if p := planCache(t, "redundancy.replication-factor=[1,2]"); p.Best() == nil || p.Best().Copies != 1 {
+func TestAListOfReplicationFactorsNeedsNoRemedyForMemcached(t *testing.T) {
+	if p := planMemcached(t, "redundancy.replication-factor=[1,2]"); p.Best() == nil || p.Best().Copies != 1 {
 		t.Errorf("want a plan with one replica: %s", p.Summary)
 	}
 }
 
-func TestTheRemedyForReplicasIsToDropThem(t *testing.T) {
-	p := planCache(t, "redundancy.replication-factor=2")
+func TestTheRemedyForMemcachedReplicasIsToDropThem(t *testing.T) {
+	p := planMemcached(t, "redundancy.replication-factor=2")
 	if len(p.Remedies) != 1 || p.Remedies[0].Override != "redundancy.replication-factor=1" || p.Remedies[0].Nodes != 4 {
 		t.Errorf("remedies: %+v, want 4 nodes with one replica", p.Remedies)
 	}
 }
 
-func TestRedundancyOptionsHaveSpareNodesInsteadOfReplicas(t *testing.T) {
-	p := planCache(t)
+func TestMemcachedsRedundancyOptionsHaveSpareNodesInsteadOfReplicas(t *testing.T) {
+	p := planMemcached(t)
 	var got []string
 	for _, o := range p.TradeOffs {
 		got = append(got, fmt.Sprintf("%s: %d nodes, %d replica", o.ToleranceText, o.Nodes, o.Copies))
@@ -116,9 +116,9 @@ func TestRedundancyOptionsHaveSpareNodesInsteadOfReplicas(t *testing.T) {
 	}
 }
 
-func TestScenariosTolerateMoreFailuresWithoutReplicas(t *testing.T) {
-	p := planCache(t)
-	if err := analysis.AddScenarios(t.Context(), cacheInput(t), p); err != nil || len(p.Scenarios) == 0 {
+func TestMemcachedScenariosTolerateMoreFailuresWithoutReplicas(t *testing.T) {
+	p := planMemcached(t)
+	if err := analysis.AddScenarios(t.Context(), memcachedInput(t), p); err != nil || len(p.Scenarios) == 0 {
 		t.Fatalf("%d scenarios, %v", len(p.Scenarios), err)
 	}
 	// Memory is the bottleneck at every load.
@@ -130,9 +130,9 @@ func TestScenariosTolerateMoreFailuresWithoutReplicas(t *testing.T) {
 	}
 }
 
-func TestTheReportPromisesNoReplicas(t *testing.T) {
+func TestAMemcachedReportPromisesNoReplicas(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "plan.json")
-	if err := planCache(t, "today.store=memcached", "today.servers=6", "today.type=r7g.2xlarge").Write(path); err != nil {
+	if err := planMemcached(t, "today.store=memcached", "today.servers=6", "today.type=r7g.2xlarge").Write(path); err != nil {
 		t.Fatal(err)
 	}
 	doc, err := capacity.Open(path)
@@ -152,11 +152,11 @@ func TestTheReportPromisesNoReplicas(t *testing.T) {
 	}
 }
 
-func TestTheItemLimitAcceptsExistingItems(t *testing.T) {
+func TestMemcachedsItemLimitAcceptsExistingItems(t *testing.T) {
 	const large = "application.features=[large-values]"
 	f := func(wantFlag string, wantWarning bool, sets ...string) {
 		t.Helper()
-		p := planCache(t, append([]string{"records=200", "value-size=500kB", "reads=10/s", "writes=1/s"}, sets...)...)
+		p := planMemcached(t, append([]string{"records=200", "value-size=500kB", "reads=10/s", "writes=1/s"}, sets...)...)
 		_, flag, _ := strings.Cut(strings.TrimSpace(p.NodeConfig), "--max-item-size=")
 		warned := strings.Contains(strings.Join(planfile.Texts(p.Warnings), " "), "--max-item-size")
 		if flag != wantFlag || warned != wantWarning {
@@ -173,13 +173,13 @@ func TestTheItemLimitAcceptsExistingItems(t *testing.T) {
 	f("460m", true, "today.max-item-size=1GiB", "limits.memory-reserve=63GiB", "connections=1")
 }
 
-func TestConnectionsTakeMemory(t *testing.T) {
+func TestMemcachedConnectionsTakeMemory(t *testing.T) {
 	// A million connections take 8.4 GB of each node's 42 GiB, so three nodes cannot hold the items.
-	few, many := planCache(t, "connections=10").Best(), planCache(t, "connections=1M").Best()
+	few, many := planMemcached(t, "connections=10").Best(), planMemcached(t, "connections=1M").Best()
 	if few.Nodes != 4 || many.Nodes != 5 {
 		t.Errorf("%d nodes for 10 connections and %d for a million, want 4 and 5", few.Nodes, many.Nodes)
 	}
-	p := planCache(t, "connections=1M", "records=1000", "redundancy.fail-nodes=0")
+	p := planMemcached(t, "connections=1M", "records=1000", "redundancy.fail-nodes=0")
 	got := *p.Best().States[0].Resources[planfile.Memory.Key()]
 	if want := 8.4e9 / (42 << 30); got < want || got > 1.01*want {
 		t.Errorf("a nearly empty node uses %.4f of its memory, want %.4f", got, want)
@@ -215,9 +215,9 @@ func wantPhrases(t *testing.T, text string, phrases map[string]bool) {
 	}
 }
 
-func TestTheAdviceCanBeFollowed(t *testing.T) {
+func TestTheAdviceForMemcachedCanBeFollowed(t *testing.T) {
 	for _, today := range []string{"today.system=memcached 1.6.18", "today.store=memcached"} {
-		p := planCache(t, today, "today.servers=1", "today.evicting=true", "today.watched=5s", "today.data-used=60MB",
+		p := planMemcached(t, today, "today.servers=1", "today.evicting=true", "today.watched=5s", "today.data-used=60MB",
 			"today.data-limit=60MB", "today.hits=60/s", "today.misses=40/s", "today.evictions=20/s")
 		wantPhrases(t, allForms(t, p), map[string]bool{
 			"loadgen capture": false, "cache.trace=FILE": true,
@@ -227,13 +227,13 @@ func TestTheAdviceCanBeFollowed(t *testing.T) {
 	}
 }
 
-func TestThePlanDoesNotSpeakOfReplicasThatDoNotExist(t *testing.T) {
+func TestAMemcachedPlanDoesNotSpeakOfReplicasThatDoNotExist(t *testing.T) {
 	absent := map[string]bool{"Rebuild time": false, "restore redundancy": false, "live replicas": false, "of a replica": false,
 		"one replica of": false, "other replicas": false, "replica writes": false, "replica batches": false, "the rebuild": false,
 		"rebalancing": false, "of 1 servers": false, "e+04": false, "1 client connections": false}
 	f := func(want string, sets ...string) {
 		t.Helper()
-		text := allForms(t, planCache(t, sets...))
+		text := allForms(t, planMemcached(t, sets...))
 		wantPhrases(t, text, absent)
 		wantPhrases(t, text, map[string]bool{want: true})
 	}

@@ -1,4 +1,4 @@
-package valkey_test
+package analysis_test
 
 import (
 	"fmt"
@@ -17,8 +17,6 @@ import (
 	"headroom/planner/requirements"
 )
 
-var sharedShapes = plan.NewShapes()
-
 // managedInput plans today's store on ElastiCache.
 func managedInput(t *testing.T, sets ...string) plan.Input {
 	t.Helper()
@@ -35,7 +33,7 @@ draws: 100
 	if err != nil {
 		t.Fatal(err)
 	}
-	return plan.Input{Requirements: r, Store: r.CurrentCluster.Store, Shapes: sharedShapes}
+	return plan.Input{Requirements: r, Store: r.CurrentCluster.Store, Shapes: roundShapes}
 }
 
 // search returns the planner and its best candidate, which need not be feasible.
