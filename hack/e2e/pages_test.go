@@ -123,6 +123,46 @@ func TestAStretchOfTimeShowsTheRawPercentile(t *testing.T) {
 	}
 }
 
+func TestArrowKeysMoveTheSelectionWithinTheRun(t *testing.T) {
+	needsLong(t)
+	dir := sampleRun(t)
+	run, err := result.Open(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	end := run.Series[len(run.Series)-1].TSec + 1
+
+	page := renderReport(t, "html", dir)
+	b := openTab(t, 1200)
+	b.navigate(t, page)
+	const pressKey = `(async () => {
+		const panel = document.querySelector(".chooser");
+		await headroom.choose(%d, %d);
+		panel.parentNode.dispatchEvent(new KeyboardEvent("keydown", {key: %q, shiftKey: %t}));
+		await new Promise(resolve => setTimeout(resolve));
+		return panel.querySelector(".choice").textContent;
+	})()`
+	for _, c := range []struct {
+		before [2]int
+		key    string
+		shift  bool
+		after  [2]int
+	}{
+		{[2]int{3, 5}, "ArrowRight", false, [2]int{4, 6}},
+		{[2]int{3, 5}, "ArrowLeft", false, [2]int{2, 4}},
+		{[2]int{3, 5}, "ArrowRight", true, [2]int{3, 6}},
+		{[2]int{3, 4}, "ArrowLeft", true, [2]int{3, 4}},
+		{[2]int{0, 1}, "ArrowLeft", false, [2]int{0, 1}},
+		{[2]int{end - 1, end}, "ArrowRight", false, [2]int{end - 1, end}},
+	} {
+		got := eval[string](t, b, fmt.Sprintf(pressKey, c.before[0], c.before[1], c.key, c.shift))
+		if want := fmt.Sprintf("from %d s to %d s", c.after[0], c.after[1]); !strings.Contains(got, want) {
+			t.Errorf("%s with shift %t at %v shows %q, want %q", c.key, c.shift, c.before, got, want)
+		}
+	}
+	b.checkNoErrors(t, page)
+}
+
 func TestSeriesAreSwitchedOffAndValuesShown(t *testing.T) {
 	needsLong(t)
 	page := renderReport(t, "html", sampleRun(t))

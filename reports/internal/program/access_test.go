@@ -75,7 +75,6 @@ func pages(t *testing.T) map[string]string {
 func TestEveryPageIsAccessible(t *testing.T) {
 	testmark.SkipUnderRace(t)
 	for name, text := range pages(t) {
-		text, _, _ = strings.Cut(text, "<script>\"use strict\"")
 		level := 0
 		for _, m := range regexp.MustCompile(`<h([1-6])`).FindAllStringSubmatch(text, -1) {
 			l := int(m[1][0] - '0')

@@ -48,8 +48,7 @@ func document(t *testing.T, dir, name string, v any) string {
 		t.Fatal(err)
 	}
 	broken := regexp.MustCompile(`NaN|[+-]?\bInf\b|%!|<nil>|<script>alert`)
-	text := strings.Split(html.String(), "<script>\"use")[0] + md.String()
-	if m := broken.FindString(text); m != "" && !strings.Contains(html.String(), "// The page's only script") {
+	if m := broken.FindString(html.String() + md.String()); m != "" {
 		t.Errorf("the report holds %q", m)
 	}
 	return md.String()
