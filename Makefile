@@ -83,17 +83,20 @@ TEST = $(GO) test -vet=off -timeout 30m $(FLAGS)
 SHORT = $(if $(FULL),,-short)
 AT_ONCE = $$(($$(getconf _NPROCESSORS_ONLN) + 2))
 
+# No quick test uses go-redis, which takes almost as long to compile as the standard library.
+QUICK = $(if $(FULL),,-short -tags nogoredis)
+
 # The simulator and the storage engine treat all partitions alike, and their tests take half the time with 128.
 # That build also enables package invariants.
 PARTITIONS = 128
 
 # make lint runs the checks of the repository. FULL=1 adds them here, with the tests of the tools in hack.
 test-packages:
-	$(TEST) $(SHORT) -p $(AT_ONCE) $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | \
+	$(TEST) $(QUICK) -p $(AT_ONCE) $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | \
 		grep -vxE 'headroom/(node/internal/sim|node/storage|$(if $(FULL),hack/e2e,hack.*))')
 
 test-programs:
-	$(TEST) ./hack/e2e -run TestARunSurvivesAKill
+	$(TEST) -tags nogoredis ./hack/e2e -run TestARunSurvivesAKill
 
 test-sim:
 	GODEBUG=asyncpreemptoff=1 nice $(TEST) $(SHORT) -tags partitions$(PARTITIONS),invariants ./node/internal/sim -seeds $(if $(FULL),24,2)
@@ -133,7 +136,7 @@ RACE = CGO_ENABLED=1 $(TEST) -race -gcflags=headroom/...=-dwarf=false \
 race: export GORACE := atexit_sleep_ms=0
 race: ## run the quick tests of the concurrent packages under the race detector (needs a C compiler); FULL=1 adds the slow tests
 	@code=0; set -x; \
-	$(RACE) $(SHORT) -p $(AT_ONCE) $(RACED) || code=1; \
+	$(RACE) $(QUICK) -p $(AT_ONCE) $(RACED) || code=1; \
 	$(RACE) $(SHORT) -tags partitions128 ./node/storage -crash-ops 30 || code=1; \
 	$(RACE) -run '^TestRace$$' ./planner/analysis || code=1; \
 	exit $$code

@@ -1,3 +1,5 @@
+//go:build !nogoredis
+
 package e2e
 
 import (

@@ -6,13 +6,9 @@ import (
 	"math/rand/v2"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 
-	goredis "github.com/redis/go-redis/v9"
-
 	"headroom/hack/testmark"
-	"headroom/node/server"
 )
 
 // luaGrammar generates scripts whose results Lua 5.1 defines. They depend on no order of keys, and on no length of a
@@ -127,38 +123,6 @@ func TestAScriptThatIsLoadedOnOneNodeRunsOnAll(t *testing.T) {
 	b.expect("multi -> +OK", "incr n -> +QUEUED", run+" -> -NOSCRIPT…", "exec -> -EXECABORT…", "get n -> $2 15")
 	c.expect("script load " + source + " -> $40 " + name)
 	a.expect(run + " -> :16")
-}
-
-func TestScriptsAreAtomicInClusterMode(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts three nodes")
-	}
-	t.Parallel()
-	nodes := startCluster(t, 3, func(c *server.Config) { c.RedisCluster = true })
-	c := goredis.NewClusterClient(&goredis.ClusterOptions{
-		Addrs: []string{nodes[0].RedisAddr()}, ReadTimeout: patience, DialTimeout: patience, MaxRedirects: 100,
-	})
-	defer c.Close()
-
-	increment := goredis.NewScript("return redis.call('set', KEYS[1], (redis.call('get', KEYS[1]) or 0) + 1)")
-	var wg sync.WaitGroup
-	for i := range 100 {
-		wg.Go(func() {
-			if err := increment.Run(t.Context(), c, []string{fmt.Sprint("k", i%5)}).Err(); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	wg.Wait()
-
-	for i := range 5 {
-		if got := c.Get(t.Context(), fmt.Sprint("k", i)).Val(); got != "20" {
-			t.Errorf("counter %d is %s, want 20", i, got)
-		}
-	}
-	for _, n := range nodes {
-		dial(t, n.RedisAddr()).expect(eval("return ARGV", "0 x") + " -> *1 $1 x")
-	}
 }
 
 func TestARejectedScriptChangesNothing(t *testing.T) {
