@@ -69,6 +69,8 @@ func LoadRegion(list []string, region string) ([]MachineType, error) {
 			return nil, err
 		}
 		markOtherRegions(all, types)
+
+		all = slices.Grow(all, len(types))
 		for _, t := range types {
 			switch i, ok := index[t.Name]; {
 			case !ok:

@@ -80,20 +80,31 @@ type termsRow struct {
 // Terms returns the terms under which the type's service runs a version of an engine. An empty version stands for
 // the newest one.
 func (t *MachineType) Terms(engine, version string) (terms Terms) {
+	rows := serviceTerms[t.Service]
+	if len(rows) == 0 {
+		return Terms{}
+	}
+
 	cores := t.VCPU
 	if t.Hyperthreaded() {
 		cores = t.Cores
 	}
+	name := normalizeName(t.Name)
 	matchesName := func(pattern string) bool {
-		ok, _ := path.Match(strings.ToLower(pattern), normalizeName(t.Name)) // the shipped patterns are valid
+		ok, _ := path.Match(strings.ToLower(pattern), name) // the shipped patterns are valid
 		return ok
 	}
 
-	for _, row := range serviceTerms[t.Service] {
+	for _, row := range rows {
 		hasVersion := !IsOlderVersion(version, row.since) && (row.before == "" || IsOlderVersion(version, row.before))
 		hasEngine := row.engines == nil || slices.Contains(row.engines, engine)
-		hasType := row.types == nil || slices.ContainsFunc(row.types, matchesName)
-		if hasVersion && hasEngine && hasType && cores >= row.minCores {
+		hasCores := cores >= row.minCores
+		if !hasVersion || !hasEngine || !hasCores {
+			continue
+		}
+
+		// Matching patterns is slow, so it comes last.
+		if row.types == nil || slices.ContainsFunc(row.types, matchesName) {
 			terms.merge(&row.Terms)
 		}
 	}

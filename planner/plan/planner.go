@@ -161,8 +161,9 @@ func (pl *Planner) Variant(change func(*requirements.Requirements), known ...str
 		variant.Samples = variant.monteCarloSamples()
 	} else {
 		variant.Samples = &Samples{Points: pl.fixAtMedians(pl.Samples.Points, known)}
-		for _, z := range variant.Samples.Points {
-			variant.Samples.Demands = append(variant.Samples.Demands, variant.demand(z))
+		variant.Samples.Demands = make([]Demand, len(variant.Samples.Points))
+		for i, z := range variant.Samples.Points {
+			variant.Samples.Demands[i] = variant.demand(z)
 		}
 	}
 	variant.MedianDemand = variant.baseDemand()
