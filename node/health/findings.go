@@ -110,6 +110,9 @@ func describeUsage(was, resp *Response, i int) string {
 
 // WhyEvictionIsStalled returns the likely cause of a namespace's stalled eviction.
 func WhyEvictionIsStalled(ns *status.Namespace) string {
+	if ns.EvictionHeldBack {
+		return "the limit of this node is far below that of the others"
+	}
 	if ns.Limits.EvictPolicy == "lru" { // this policy also evicts records without a TTL
 		return "a node may be overloaded"
 	}

@@ -15,3 +15,12 @@ func TestTheCauseOfAStalledEvictionDependsOnThePolicy(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEvictionThatIsHeldBackBlamesTheLimit(t *testing.T) {
+	for _, policy := range []string{"expiry", "lru"} {
+		ns := &status.Namespace{EvictionHeldBack: true, Limits: status.Limits{EvictPolicy: policy}}
+		if got := WhyEvictionIsStalled(ns); !strings.Contains(got, "limit of this node") {
+			t.Errorf("policy %q: the cause is %q, want the node's limit", policy, got)
+		}
+	}
+}

@@ -230,7 +230,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "eviction cannot bring {{ $labels.namespace }} below evict-used on {{ $labels.instance }}"
-          do: "Records without a TTL and tombstones fill the namespace, or the limit of this node is far below the others. Raise the limit or add a node before writes stop."
+          do: "headroom-node status names the cause, such as records without a TTL, overload, or a limit far below that of the other nodes. Raise the limit or add a node before writes stop."
       - alert: HeadroomReplicasSetAside
         expr: max by (job, cluster, namespace) (headroom_replicas_set_aside) > 0
         for: 5m
