@@ -79,7 +79,7 @@ func (sp *Spec) PrepareDevice() error {
 // inserts. Each record is allowed two extra blocks for its header and alignment.
 func (sp *Spec) deviceSize() int64 {
 	const block = 4096
-	recordBytes := (float64(sp.Workload.ValueSize.Max) + 2*block) / block * block
+	recordBytes := float64(sp.Workload.ValueSize.Max) + 2*block
 	return int64(math.Ceil(deviceSizeFactor*recordBytes*float64(sp.Workload.Records)/block)) * block
 }
 
