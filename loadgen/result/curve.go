@@ -61,8 +61,8 @@ type Latency struct {
 	P99 *Estimate `json:"p99_us"`
 }
 
-// Estimate is a result of several rounds, with its 95 % interval. A repetition of all rounds at the same speed of the
-// machine is expected to fall between Low and High at least four times in five.
+// Estimate is a result of several rounds, with its 95 % prediction interval: the result of a second run is expected to
+// fall between Low and High 19 times in 20. That does not hold if either result is only a bound.
 type Estimate struct {
 	Value  float64 `json:"value"`
 	Low    float64 `json:"low"`

@@ -112,39 +112,35 @@ func (sr *Series) isEmulated() bool {
 	return sr.Device != nil && (sr.Device.Profile != "" || sr.Device.Dilation > 1)
 }
 
-// ratePerCore estimates the throughput of one load at the machine's typical speed.
-func (d drift) ratePerCore(c *Series, load float64) result.Estimate {
+// ratePerCore estimates the throughput of the samples of one load. The value is that at the machine's typical speed, but
+// the interval includes the drift, which a second run meets too.
+func (d drift) ratePerCore(c *Series, samples []Sample) result.Estimate {
 	rate := func(s *Sample) float64 { return s.OpsPerSec / float64(c.Cores) }
-	if load > 0 || !c.isCPUBound() { // the rate does not depend on the machine's speed
-		return robustEstimate(valuesOf(c.samplesAt(load), rate))
+	rates := valuesOf(samples, rate)
+	if len(samples) == 0 || samples[0].Load > 0 || !c.isCPUBound() { // the rate does not depend on the machine's speed
+		return c.predict(robustMean(rates), rates)
 	}
-	rateAtTypicalSpeed := func(s *Sample) float64 { return rate(s) * d.slowdown(s.Round, c) }
-	return driftFreeEstimate(valuesOf(c.samplesAt(load), rateAtTypicalSpeed))
+	atTypicalSpeed := valuesOf(samples, func(s *Sample) float64 { return rate(s) * d.slowdown(s.Round, c) })
+	return c.predict(robustMean(atTypicalSpeed), rates)
 }
 
-// cpuPerOp estimates the CPU time per operation of one load at the machine's typical speed.
-func (d drift) cpuPerOp(c *Series, load float64) result.Estimate {
-	return driftFreeEstimate(valuesOf(c.samplesAt(load), func(s *Sample) float64 { return s.CPUUS / d.slowdown(s.Round, c) }))
+// cpuPerOp is like ratePerCore, but estimates the CPU time per operation.
+func (d drift) cpuPerOp(c *Series, samples []Sample) result.Estimate {
+	atTypicalSpeed := valuesOf(samples, func(s *Sample) float64 { return s.CPUUS / d.slowdown(s.Round, c) })
+	return c.predict(robustMean(atTypicalSpeed), valuesOf(samples, func(s *Sample) float64 { return s.CPUUS }))
 }
 
-// ratioSpread returns the factor within which the ratio of two maximum throughputs is known.
-func ratioSpread(a, b *Series) float64 {
-	// A rate that a device limits does not follow the machine's speed, so the errors of the two rates are independent.
+// pairedRatios returns the ratio of two maximum throughputs in each round that has usable slices of both. The machine's
+// speed cancels in them. It returns nil if a device limits either rate, which then does not follow that speed.
+func pairedRatios(a, b *Series) []float64 {
 	if !a.isCPUBound() || !b.isCPUBound() {
-		logSpread := func(c *Series) float64 {
-			e := robustEstimate(valuesOf(c.samplesAt(closedLoop), func(s *Sample) float64 { return s.OpsPerSec }))
-			return math.Log(e.Spread())
-		}
-		return math.Exp(math.Hypot(logSpread(a), logSpread(b)))
+		return nil
 	}
-
-	// The machine's speed cancels in each round.
 	rates := map[int]float64{}
-	for _, s := range b.samplesAt(closedLoop) {
+	for _, s := range b.usableSamples(closedLoop) {
 		rates[s.Round] = s.OpsPerSec
 	}
-	e := driftFreeEstimate(valuesOf(a.samplesAt(closedLoop), func(s *Sample) float64 { return s.OpsPerSec / rates[s.Round] }))
-	return e.Spread()
+	return valuesOf(a.usableSamples(closedLoop), func(s *Sample) float64 { return s.OpsPerSec / rates[s.Round] })
 }
 
 // valuesOf returns a value of each sample. It omits unknown values, which are those that are not positive and finite.
@@ -171,8 +167,8 @@ func TypicalSamples(series []Series) (list []TypicalSample) {
 		c := &series[i]
 		for _, s := range c.Samples {
 			if s.Dir != "" {
-				s.OpsPerSec = d.ratePerCore(c, s.Load).Value * float64(c.Cores)
-				s.CPUUS = d.cpuPerOp(c, s.Load).Value
+				s.OpsPerSec = d.ratePerCore(c, c.samplesAt(s.Load)).Value * float64(c.Cores)
+				s.CPUUS = d.cpuPerOp(c, c.samplesAt(s.Load)).Value
 				list = append(list, TypicalSample{s, c.Cores})
 			}
 		}

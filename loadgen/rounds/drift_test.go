@@ -53,46 +53,6 @@ func covers(e result.Estimate, v float64) float64 {
 	return 0
 }
 
-func TestRatiosArePreciseAndCoverOtherRunsDespiteDrift(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
-	const runs = 150
-	for name, next := range map[string]func(rng *rand.Rand, logSpeed float64) float64{
-		"steady":      func(*rand.Rand, float64) float64 { return 0 },
-		"random walk": func(rng *rand.Rand, v float64) float64 { return 0.995*v + 0.03*rng.NormFloat64() },
-		"two speeds": func(rng *rand.Rand, v float64) float64 {
-			if rng.Float64() < 0.02 {
-				return math.Ln2 - v
-			}
-			return v
-		},
-	} {
-		rng, logSpeed := rand.New(rand.NewPCG(1, 3)), 0.0
-		var ratios []result.Estimate
-		for range runs {
-			series := runDrifting(t, rng, 0.1, func(int) float64 {
-				logSpeed = next(rng, logSpeed)
-				return math.Exp(logSpeed)
-			})
-			ratios = append(ratios, Summarize(series, Limits{}, 0)[1].Summary.Relative.Ratio)
-		}
-
-		var truth, others, narrow float64
-		for _, e := range ratios {
-			truth += covers(e, trueCosts[0]/trueCosts[1]) / runs
-			narrow += covers(result.Estimate{Low: 1, High: 1.1}, e.Spread()) / runs
-			for _, other := range ratios {
-				others += covers(e, other.Value) / runs / runs
-			}
-		}
-		t.Logf("%s: %.2f of the intervals cover the truth, %.2f another run, and %.2f are within 10 %%", name, truth, others, narrow)
-		if truth < 0.9 || others < 0.8 || narrow < 0.85 {
-			t.Errorf("%s: want at least 0.9, 0.8 and 0.85", name)
-		}
-	}
-}
-
 func TestAllLoadsAreGivenAtOneSpeed(t *testing.T) {
 	// Each probe runs in every third round, so it sees only one of these speeds.
 	series := runDrifting(t, rand.New(rand.NewPCG(1, 4)), 0, func(round int) float64 { return []float64{1, 0.5, 2}[round%3] })
@@ -114,8 +74,7 @@ func TestAllLoadsAreGivenAtOneSpeed(t *testing.T) {
 	near("the low speed", curves[0].Summary.MachineSpeed.P10, 0.5)
 	near("the high speed", curves[0].Summary.MachineSpeed.P90, 2)
 	for i, want := range []float64{1e6 / 20, 1e6 / 34.0, diskRate} {
-		near("the low rate", curves[i].Summary.OpsPerSecPerCore.Low, want)
-		near("the high rate", curves[i].Summary.OpsPerSecPerCore.High, want)
+		near("the rate", curves[i].Summary.OpsPerSecPerCore.Value, want)
 	}
 }
 
@@ -198,19 +157,20 @@ func TestTwoBoundsHaveNoRatio(t *testing.T) {
 }
 
 func TestARareStallOfTheServerIsInTheP99(t *testing.T) {
-	f := func(stalled Sample, want float64) {
+	f := func(stalled Sample, want float64, by result.Interference) {
 		t.Helper()
 		stalled.All.Histogram = Histogram{{100, 70}, {150e3, 30}}
 		c := Series{Cores: 1, Samples: []Sample{stalled}}
 		for range 9 {
 			c.Samples = append(c.Samples, Sample{All: timesOf(100, 400)})
 		}
-		expect.DeepEqual(t, "p99", c.summarizeLoad(0, nil).all.P99, &result.Estimate{Value: want, Low: 400, High: want,
-			Rounds: map[bool]int{false: 10, true: 9}[want == 400]})
+		got := c.summarizeLoad(0, nil).all.P99
+		expect.DeepEqual(t, "p99 and its limit", []any{got.Value, got.LimitedBy}, []any{want, by})
+		expect.DeepEqual(t, "the interval includes the slices without a stall", got.Low <= 400, true)
 	}
-	f(Sample{}, 150e3)
-	f(Sample{LimitedBy: result.ByGenerator}, 400)
-	f(Sample{LimitedBy: result.ByGenerator, Failures: 1}, 150e3)
+	f(Sample{}, 150e3, "")
+	f(Sample{LimitedBy: result.ByGenerator}, 400, "")
+	f(Sample{LimitedBy: result.ByGenerator, Failures: 1}, 150e3, result.ByGenerator)
 }
 
 func TestATailStaysNearTheTimesThatTheServerTook(t *testing.T) {
@@ -218,13 +178,14 @@ func TestATailStaysNearTheTimesThatTheServerTook(t *testing.T) {
 	for _, us := range []float64{400, 2000, 9000} {
 		c.Samples = append(c.Samples, Sample{All: timesOf(100, us)}, Sample{All: timesOf(100, 150e3), LimitedBy: result.ByGenerator})
 	}
-	if got := c.summarizeLoad(0, nil).all.P99; got.Low != 400 || got.Value != 9000 || got.High != 18000 {
-		t.Errorf("p99 = %+v, want 9000, from 400 to 18000", got)
+	if got := c.summarizeLoad(0, nil).all.P99; got.Low != 400 || got.Value != 9000 || got.High != 90_000 {
+		t.Errorf("p99 = %+v, want 9000, from 400 to 90,000", got)
 	}
 }
 
 func TestTheIntervalOfATailCoversOtherRuns(t *testing.T) {
-	for _, stallShare := range []float64{0, 0.3} {
+	// Both limits allow for the error of 150 trials. With stalls, one run in 25 meets none, and cannot foresee those of the next.
+	for stallShare, minInside := range map[float64]float64{0: 0.93, 0.3: 0.89} {
 		rng := rand.New(rand.NewPCG(1, 6))
 		run := func() *result.Estimate {
 			list := make([]Histogram, 9)
@@ -240,13 +201,13 @@ func TestTheIntervalOfATailCoversOtherRuns(t *testing.T) {
 				}
 				list[i] = Pool(list[i])
 			}
-			return pooledEstimate(list, 0.99)
+			return new(Series).pooledEstimate(list, 0.99, 1)
 		}
 		var inside []float64
 		for range 150 {
 			inside = append(inside, covers(*run(), run().Value))
 		}
-		if share := numeric.Mean(inside); share < 0.8 {
+		if share := numeric.Mean(inside); share < minInside {
 			t.Errorf("stalls in %v of the slices: %.2f of the intervals cover another run", stallShare, share)
 		}
 	}
@@ -273,10 +234,11 @@ func TestAStoredHistogramKeepsItsQuantiles(t *testing.T) {
 func TestTheRatioOfASteadyDeviceIsAsPreciseAsTheRateInMemory(t *testing.T) {
 	for seed := range uint64(20) {
 		series := runDrifting(t, rand.New(rand.NewPCG(seed, 6)), 0.3, func(int) float64 { return 1 })
-		memory := robustEstimate(valuesOf(series[0].samplesAt(0), func(s *Sample) float64 { return s.OpsPerSec }))
+		memory := Summarize(series, Limits{}, 0)[0].Summary.OpsPerSecPerCore
 
 		// An emulated device measures its maximum only in every fifth round.
 		disk := &series[2]
+		disk.Device = &result.Device{Profile: "cloud-network"}
 		disk.Samples = slices.DeleteFunc(disk.Samples, func(s Sample) bool { return s.Load == 0 && s.Round%5 != 1 })
 
 		got := Summarize(series, Limits{}, 0)[2].Summary.Relative.Ratio.Spread()

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"gonum.org/v1/gonum/floats"
 	"gonum.org/v1/gonum/stat"
 	"gonum.org/v1/gonum/stat/distuv"
 
@@ -14,13 +15,17 @@ import (
 const (
 	// numPeriods is the number of consecutive periods into which the slices of a load are divided to measure the drift.
 	numPeriods = 5
-	// numBatches is like numPeriods, but for values without drift, which are correlated only with their neighbors.
-	numBatches = 10
+	// driftWeight is the variance that drift adds between two runs, as a multiple of the variance that it causes between
+	// the periods of one run. It suffices for a machine whose speed stays correlated for as long as a run takes.
+	driftWeight = 4
+	// restartSpread is the factor by which two runs may differ for reasons that last for a whole run, and that its slices
+	// therefore cannot show. In five undisturbed runs, the ratio of flash to memory lay between 0.63 and 0.70.
+	restartSpread = 1.1
 	// One in outlierDivisor slices at each end of the range counts as an outlier.
 	outlierDivisor = 5
-	// freeTailSpread bounds the interval of a latency. The interval may extend beyond the values of all
-	// slices only while it stays within this factor of the estimate.
-	freeTailSpread = 2
+	// The tails of a few short slices are far from log-normal, so their spread can reach absurd values. These factors
+	// limit how far the interval of a latency extends below the estimate, and above the slowest slice.
+	maxTailFall, maxTailRise = 2, 10
 	// infiniteUS represents an infinite latency in the statistics. No operation of a slice may take that long.
 	infiniteUS = result.InfiniteUS
 )
@@ -39,45 +44,52 @@ func robustMean(values []float64) float64 {
 	return math.Exp(stat.Mean(winsorizedLogs(values, outliersPerEnd), nil))
 }
 
-// robustEstimate returns the robustMean of values, which are in the order of their measurement. The interval is the 95 %
-// prediction interval for the mean of one more period. It does not assume that drift averages out: a repetition may
-// differ from these rounds as much as one period differs from another.
-func robustEstimate(values []float64) result.Estimate {
-	n := min(len(values), numPeriods)
-
-	// The variance of one more period (1) adds to the variance of the mean of n periods (1/n).
-	return batchEstimate(values, n, math.Sqrt(1+1/float64(n)))
-}
-
-// driftFreeEstimate is like robustEstimate, but for values without the machine's drift, whose noise averages out. The
-// interval is the 95 % confidence interval of the mean, which covers a repetition about five times in six.
-func driftFreeEstimate(values []float64) result.Estimate {
-	n := min(len(values), numBatches)
-	return batchEstimate(values, n, math.Sqrt(1/float64(n)))
-}
-
-// batchEstimate divides values into n consecutive batches. The standard error of the result is errorScale times the
-// standard deviation of the batches' means. The result is zero if there are no values.
-func batchEstimate(values []float64, n int, errorScale float64) result.Estimate {
-	if len(values) == 0 {
-		return result.Estimate{}
+// predictionSpread returns the factor by which the robustMean of a second run differs from that of values, at most,
+// 19 times in 20. The values are in the order of their measurement.
+//
+// Consecutive slices are not independent, so the unit of evidence is a period of many slices. The spread is that of
+// a prediction for one more period: a second run may differ from this one as much as one period differs from another.
+// If the periods differ by more than the noise of their slices explains, the machine drifts. It drifts further
+// until the second run, so that part counts driftWeight more times.
+func predictionSpread(values []float64) float64 {
+	if len(values) < 2 {
+		return 1
 	}
 	outliersPerEnd := len(values) / outlierDivisor
-	var means []float64
-	for _, batch := range split(winsorizedLogs(values, outliersPerEnd), n) {
-		means = append(means, stat.Mean(batch, nil))
-	}
+	logs := winsorizedLogs(values, outliersPerEnd)
 
-	factor := 1.0
-	if n > 1 {
-		// Winsorizing shrinks the standard deviation. Tukey and McLaughlin correct it by the share of unchanged values.
-		unchangedShare := 1 - 2*float64(outliersPerEnd)/float64(len(values))
-		sd := stat.StdDev(means, nil) / unchangedShare
-		t := distuv.StudentsT{Sigma: 1, Nu: float64(n - 1)}.Quantile(0.975)
-		factor = math.Exp(t * sd * errorScale)
+	var means []float64
+	for _, period := range split(logs, min(len(logs), numPeriods)) {
+		means = append(means, stat.Mean(period, nil))
 	}
-	mean := robustMean(values)
-	return result.Estimate{Value: mean, Low: mean / factor, High: mean * factor, Rounds: len(values)}
+	periods, betweenPeriods := float64(len(means)), stat.Variance(means, nil)
+
+	// Neighboring slices share the drift, so half of their squared difference is the variance of the noise alone.
+	n := float64(len(logs))
+	sliceNoise := math.Pow(floats.Distance(logs[1:], logs[:len(logs)-1], 2), 2) / (n - 1) / 2
+	drift := max(betweenPeriods-sliceNoise*periods/n, 0)
+	variance := betweenPeriods*(1+1/periods) + driftWeight*drift
+
+	// Winsorizing shrinks the standard deviation. Tukey and McLaughlin correct it by the share of unchanged values.
+	unchangedShare := 1 - 2*float64(outliersPerEnd)/n
+	t := distuv.StudentsT{Sigma: 1, Nu: periods - 1}.Quantile(0.975)
+	return math.Exp(t * math.Sqrt(variance) / unchangedShare)
+}
+
+// combineSpreads returns the spread of a product or a ratio of two independent results.
+func combineSpreads(a, b float64) float64 { return math.Exp(math.Hypot(math.Log(a), math.Log(b))) }
+
+// predict returns an estimate of value, with the interval that follows from the values of its slices. The estimate is
+// zero if there are none, and has no interval if there is only one.
+func (sr *Series) predict(value float64, ofSlices []float64) result.Estimate {
+	if len(ofSlices) == 0 {
+		return result.Estimate{}
+	}
+	spread := predictionSpread(ofSlices)
+	if len(ofSlices) > 1 && !sr.isEmulated() { // an emulated device is the same in every run
+		spread = combineSpreads(spread, restartSpread)
+	}
+	return result.Estimate{Value: value, Low: value / spread, High: value * spread, Rounds: len(ofSlices)}
 }
 
 // split divides a list into n consecutive parts of about equal length.
@@ -89,9 +101,9 @@ func split[T any](list []T, n int) (parts [][]T) {
 }
 
 // pooledEstimate returns a quantile of the pooled response times of slices, or nil if it is infinite. The interval has
-// the spread of the ordinary slices. It also includes the quantile of each period, because a repetition may meet more or
-// fewer stalls.
-func pooledEstimate(list []Histogram, q float64) *result.Estimate {
+// the spread of the ordinary slices, but at least minSpread. A second run may meet fewer stalls, or more and longer ones,
+// so the interval includes the fastest slice and extends beyond the slowest.
+func (sr *Series) pooledEstimate(list []Histogram, q, minSpread float64) *result.Estimate {
 	list = slices.DeleteFunc(slices.Clone(list), func(h Histogram) bool { return len(h) == 0 })
 	value := Pool(list...).Quantile(q)
 	if value >= infiniteUS {
@@ -102,20 +114,15 @@ func pooledEstimate(list []Histogram, q float64) *result.Estimate {
 	for _, h := range list {
 		ofSlices = append(ofSlices, h.Quantile(q))
 	}
-	ordinary := robustEstimate(ofSlices)
-	e := &result.Estimate{Value: value, Low: value / ordinary.Spread(), High: value * ordinary.Spread(), Rounds: len(list)}
-
-	// Tails of short slices are far from log-normal, so their spread can reach many times the longest response time.
-	if len(list) > 0 {
-		e.Low = max(e.Low, min(slices.Min(ofSlices), value/freeTailSpread))
-		e.High = min(e.High, max(slices.Max(ofSlices), value*freeTailSpread))
+	e := sr.predict(value, ofSlices)
+	if len(list) < 2 {
+		return &e
 	}
 
-	for _, period := range split(list, min(len(list), numPeriods)) {
-		us := Pool(period...).Quantile(q)
-		e.Low, e.High = min(e.Low, us), max(e.High, us)
-	}
-	return e
+	spread, slowest := max(e.Spread(), minSpread), slices.Max(ofSlices)
+	e.Low = min(value/min(spread, maxTailFall), slices.Min(ofSlices))
+	e.High = slowest * min(spread, maxTailRise)
+	return &e
 }
 
 // winsorizedLogs returns the logarithms of values, with the k lowest and the k highest replaced by the nearest other.
@@ -154,6 +161,24 @@ func (sr *Series) LimitedBy(load float64) (by result.Interference) {
 	return by
 }
 
+// machineDisturbance returns the outside interference that limited most open loops in memory, if any did. An open loop
+// detects far less interference than a closed one, but the closed loops of the same rounds suffered from it too. Loads on
+// a device do not count, because a virtual disk causes steal time itself.
+func machineDisturbance(series []Series) result.Interference {
+	var open Series
+	for _, c := range series {
+		for _, s := range c.Samples {
+			if c.InMemory && s.Load > 0 {
+				open.Samples = append(open.Samples, Sample{LimitedBy: s.LimitedBy})
+			}
+		}
+	}
+	if by := open.LimitedBy(0); by.IsExternal() {
+		return by
+	}
+	return ""
+}
+
 // loads returns the distinct loads of the samples in ascending order.
 func (sr *Series) loads() (list []float64) {
 	for _, s := range sr.Samples {
@@ -163,9 +188,9 @@ func (sr *Series) loads() (list []float64) {
 	return slices.Compact(list)
 }
 
-// unlimitedSamples returns the slices of a load without those that the test rig limited, whose delays are not the
+// usableSamples returns the slices of a load without those that the test rig limited, whose results are not the
 // server's. If too few remain, it returns all, which give a bound. It omits no slice in which operations failed.
-func (sr *Series) unlimitedSamples(load float64) []Sample {
+func (sr *Series) usableSamples(load float64) []Sample {
 	unlimited := slices.DeleteFunc(sr.samplesAt(load), func(s Sample) bool { return s.LimitedBy != "" && s.Failures == 0 })
 	if len(unlimited) < minSlices && sr.LimitedBy(load) != "" {
 		return sr.samplesAt(load)
@@ -175,7 +200,7 @@ func (sr *Series) unlimitedSamples(load float64) []Sample {
 
 // typicalSample returns the slice of a load that has the median CPU time per operation.
 func (sr *Series) typicalSample(load float64) Sample {
-	samples := sr.unlimitedSamples(load)
+	samples := sr.usableSamples(load)
 	slices.SortStableFunc(samples, func(a, b Sample) int { return cmp.Compare(a.CPUUS, b.CPUUS) })
 
 	// An unknown CPU time is zero and sorts first. The median skips those slices, unless all are unknown.
@@ -208,7 +233,16 @@ type loadPoint struct {
 
 // summarizeLoad summarizes the samples of one load, without correcting for time dilation.
 func (sr *Series) summarizeLoad(load float64, d drift) loadPoint {
+	samples := sr.usableSamples(load)
 	p := loadPoint{load: load, limitedBy: sr.LimitedBy(load), typical: sr.typicalSample(load)}
+
+	// A result is a bound if most of its slices were limited, or if it includes any that was.
+	for _, s := range samples {
+		p.limitedBy = cmp.Or(p.limitedBy, s.LimitedBy)
+	}
+	if load == closedLoop && !sr.isEmulated() {
+		p.limitedBy = cmp.Or(p.limitedBy, sr.machineDisturbance)
+	}
 	if load == closedLoop && sr.isLimitedByConcurrency() {
 		p.limitedBy = cmp.Or(p.limitedBy, result.ByConcurrency)
 	}
@@ -219,18 +253,19 @@ func (sr *Series) summarizeLoad(load float64, d drift) loadPoint {
 		return e
 	}
 
-	p.opsPerCore = withLimit(new(d.ratePerCore(sr, load)))
-	if cpu := d.cpuPerOp(sr, load); cpu.Value > 0 {
+	p.opsPerCore = withLimit(new(d.ratePerCore(sr, samples)))
+	if cpu := d.cpuPerOp(sr, samples); cpu.Value > 0 {
 		p.cpuPerOp = withLimit(&cpu)
 	}
 
-	samples := sr.unlimitedSamples(load)
+	// A load has only a few slices. The maximum throughput has one in every round, and shows more of the drift.
+	drift := predictionSpread(valuesOf(sr.usableSamples(closedLoop), func(s *Sample) float64 { return s.OpsPerSec }))
 	latency := func(kind func(s *Sample) Percentiles) result.Latency {
 		var list []Histogram
 		for i := range samples {
 			list = append(list, kind(&samples[i]).Histogram)
 		}
-		return result.Latency{P50: withLimit(pooledEstimate(list, 0.5)), P99: withLimit(pooledEstimate(list, 0.99))}
+		return result.Latency{P50: withLimit(sr.pooledEstimate(list, 0.5, drift)), P99: withLimit(sr.pooledEstimate(list, 0.99, drift))}
 	}
 	p.all = latency(func(s *Sample) Percentiles { return s.All })
 	p.reads = latency(func(s *Sample) Percentiles { return s.Reads })

@@ -15,18 +15,18 @@ import (
 func TestAnEstimateIsAWinsorizedMeanWithThePredictionIntervalOfItsPeriods(t *testing.T) {
 	f := func(value, margin float64, values ...float64) {
 		t.Helper()
-		want := result.Estimate{Value: value, Low: value / math.Exp(margin), High: value * math.Exp(margin), Rounds: len(values)}
-		expect.DeepEqual(t, fmt.Sprint(values), robustEstimate(values), want)
+		expect.DeepEqual(t, fmt.Sprint(values), []float64{robustMean(values), predictionSpread(values)}, []float64{value, math.Exp(margin)})
 	}
-	// The margin is t * sd * sqrt(1 + 1/n). Student's t has closed forms for 1 and 2 degrees of freedom.
+	// The margin is t * sd * sqrt(1 + 1/n + 4d), where d is the share of the variance that the differences between
+	// neighbors leave unexplained. Student's t has closed forms for 1 and 2 degrees of freedom.
 	f(200, 0, 200)
 	f(200, math.Tan(0.475*math.Pi)*math.Sqrt2*math.Ln2*math.Sqrt(1.5), 100, 400)
-	f(200, 0.95*math.Sqrt(2/(1-0.95*0.95))*math.Ln2*math.Sqrt(4.0/3), 100, 200, 400)
-	f(200, 0.95*math.Sqrt(2/(1-0.95*0.95))*math.Log(10)*math.Sqrt(4.0/3), 20, 200, 2000)
+	f(200, 0.95*math.Sqrt(2/(1-0.95*0.95))*math.Ln2*math.Sqrt(4.0/3+4*0.5), 100, 200, 400)
+	f(200, 0.95*math.Sqrt(2/(1-0.95*0.95))*math.Log(10)*math.Sqrt(4.0/3), 20, 2000, 200)
 	f(1, 0, 1, 1, 900, 900, 1, 1, 1, 1, 1, 900, 1, 1, 0.1, 1, 1) // stalls
 	// The same values are noise if they alternate, and drift if they are consecutive.
 	f(2, 0, 1, 4, 1, 4, 1, 4, 1, 4, 1, 4)
-	f(2, 2.7764451051978*math.Ln2/0.6*math.Sqrt(1.2), 1, 1, 1, 1, 1, 4, 4, 4, 4, 4)
+	f(2, 2.7764451051978*math.Ln2/0.6*math.Sqrt(1.2+4*8.0/9), 1, 1, 1, 1, 1, 4, 4, 4, 4, 4)
 
 	a := &result.Estimate{Value: 20, Low: 10, High: 30, Rounds: 5}
 	b := &result.Estimate{Value: 2, Low: 1, High: 4, Rounds: 3, LimitedBy: result.BySteal}
@@ -150,7 +150,7 @@ func TestALatencyIsInfiniteIfMoreThanAHundredthOfItsOperationsFail(t *testing.T)
 	failing := Percentiles{Histogram: Histogram{{100, 97}, {infiniteUS, 3}}}
 	c.Samples = append(c.Samples, Sample{Step: Step{Load: 1000}, All: failing, Reads: failing, Writes: failing})
 	got := Summarize([]Series{c}, Limits{}, 0)[0]
-	p50 := &result.Estimate{Value: 100, Low: 100, High: 100, Rounds: 2}
+	p50 := &result.Estimate{Value: 100, Low: 100 / restartSpread, High: 100 * restartSpread, Rounds: 2}
 	expect.DeepEqual(t, "point", got.Points[0],
 		result.CurvePoint{OpsPerSec: 2000, P50US: new(100.0), P50: p50,
 			Reads: &result.Latency{P50: p50}, Writes: &result.Latency{P50: p50}})
@@ -243,7 +243,7 @@ func TestTheMaximumOfAnEmulatedDeviceTakesFewerSlices(t *testing.T) {
 	expect.DeepEqual(t, "slices", []int{len(series[0].samplesAt(0)), len(series[1].samplesAt(0))}, []int{30, 6})
 }
 
-func TestRoundsEndByPrecisionOrBudget(t *testing.T) {
+func TestRoundsEndWithTheBudget(t *testing.T) {
 	f := func(budget time.Duration, change func(s *Sample), rounds int) {
 		t.Helper()
 		steps := stepsOf(t, Config{Budget: budget}, []Series{{Cores: 1}}, change)
@@ -253,13 +253,7 @@ func TestRoundsEndByPrecisionOrBudget(t *testing.T) {
 	f(0, steady, 30)
 	f(38*time.Second, steady, 31) // after 37 s, of which the last round took two
 	f(39*time.Second, steady, 33)
-	f(time.Hour, steady, minPreciseRounds)
-	for _, value := range []func(s *Sample) *float64{
-		func(s *Sample) *float64 { return &s.OpsPerSec }, func(s *Sample) *float64 { return &s.CPUUS },
-		func(s *Sample) *float64 { return &s.All.Histogram[0].US }, func(s *Sample) *float64 { return &s.All.Histogram[1].US },
-	} {
-		f(time.Hour, func(s *Sample) { *value(s) *= 1 + float64(s.Round) }, maxRounds)
-	}
+	f(time.Hour, steady, maxRounds)
 
 	broken := errors.New("broken")
 	for failAt := 1; failAt <= 4; failAt++ {

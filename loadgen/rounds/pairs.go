@@ -249,7 +249,7 @@ func changeOf(series *[2]Series, value func(*Sample) float64) (_ result.Change, 
 	margin := t * sd / math.Sqrt(n)
 
 	noise = math.Expm1(sd / math.Sqrt2) // a ratio has the variance of two slices
-	typical := robustEstimate(baseline).Value
+	typical := robustMean(baseline)
 	return result.Change{
 		Baseline:  typical,
 		Candidate: typical * math.Exp(logRatio),

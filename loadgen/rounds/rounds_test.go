@@ -97,9 +97,9 @@ func TestARepetitionFallsInsideTheIntervalDespiteDriftAndStalls(t *testing.T) {
 			t.Errorf("%+v: %.0f of %d repetitions fell inside intervals with a median factor of %.2f", m, inside, pairs, spreads[pairs/2])
 		}
 	}
-	f(machine{noise: 0.05}, 0.95, 1.12)
-	f(machine{noise: 0.05, stalls: 0.05}, 0.95, 1.12)
-	f(machine{noise: 0.03, drift: 0.01}, 0.85, 1.2)
+	f(machine{noise: 0.05}, 0.95, 1.15)
+	f(machine{noise: 0.05, stalls: 0.05}, 0.95, 1.15)
+	f(machine{noise: 0.03, drift: 0.01}, 0.95, 1.25)
 }
 
 func TestAPersistentLimitGivesBoundsAndNoVerdict(t *testing.T) {

@@ -50,6 +50,8 @@ type Series struct {
 	InFlight int `json:"in_flight,omitempty"`
 	// ReachedPlateau reports that the device was busy, or that more connections did not raise the throughput.
 	ReachedPlateau bool `json:"reached_plateau,omitempty"`
+
+	machineDisturbance result.Interference // set by Summarize; see the function of that name
 }
 
 // Validate returns an error if the Series is incomplete, for example without samples of the closed loop or of
@@ -143,13 +145,7 @@ const (
 	roundsPerRotation = 10
 	// minSlices is the fewest slices of a load. With three, a single stall changes no mean.
 	minSlices = 3
-	// minPreciseRounds is the minimum number of rounds before the measurement may end because its results are precise.
-	// Fewer rounds would show too little of the machine's drift.
-	minPreciseRounds = 6 * roundsPerRotation
-	maxRounds        = 20 * roundsPerRotation
-	// A result is precise if its interval is within these factors of it: one for rates and CPU times, one for the
-	// median latency, and one for the p99.
-	maxRateSpread, maxP50Spread, maxP99Spread = 1.07, 1.12, 1.4
+	maxRounds = 20 * roundsPerRotation
 	// pilotSlices is the number of slices from whose highest throughput the loads are chosen. The first warms up the nodes.
 	pilotSlices = 2
 	// ReferenceLoad is the load at which latency is quoted, in operations per second and node core. It is fixed, so
@@ -188,8 +184,8 @@ type scheduledLoad struct {
 
 const everyRound = 0
 
-// Run measures the configurations in rounds and adds the samples to them. The rounds end when the results are precise
-// or the budget is spent.
+// Run measures the configurations in rounds and adds the samples to them. The rounds end when the budget is spent.
+// Ending as soon as the intervals are narrow would favor intervals that are narrow by chance.
 func Run(cfg Config, series []Series, measure MeasureFunc) error {
 	s := &roundScheduler{Config: cfg, series: series, measure: measure}
 	inFlight := 0
@@ -221,8 +217,7 @@ func Run(cfg Config, series []Series, measure MeasureFunc) error {
 
 		roundsDone := (group + 1) * groupSize
 		groupTime := s.timeSpent - before
-		isOutOfTime := roundsDone >= minSlices*s.rotation() && s.timeSpent+groupTime > s.Budget
-		if isOutOfTime || (roundsDone >= minPreciseRounds && s.isPrecise()) {
+		if roundsDone >= minSlices*s.rotation() && s.timeSpent+groupTime > s.Budget {
 			break
 		}
 	}
@@ -302,7 +297,7 @@ func (s *roundScheduler) convertShares() {
 	d := estimateDrift(s.series)
 	for i := range s.maxima {
 		c := &s.series[i]
-		s.maxima[i] = []float64{d.ratePerCore(c, closedLoop).Value} // loadAt now refers to the typical maximum
+		s.maxima[i] = []float64{d.ratePerCore(c, c.usableSamples(closedLoop)).Value} // loadAt now refers to the typical maximum
 		for n, sample := range c.Samples {
 			if sample.Share > 0 {
 				c.Samples[n].Load = s.loadAt(i, sample.Share)
@@ -440,23 +435,6 @@ func roundLoad(load float64) float64 {
 		}
 	}
 	return unit
-}
-
-// isPrecise reports whether the main results of every RoleCompared series are precise.
-func (s *roundScheduler) isPrecise() bool {
-	d := estimateDrift(s.series)
-	for i := range s.maxima {
-		c := &s.series[i]
-		rate, cpu := d.ratePerCore(c, closedLoop), d.cpuPerOp(c, closedLoop)
-		if max(rate.Spread(), cpu.Spread()) > maxRateSpread {
-			return false
-		}
-		latency := c.summarizeLoad(c.ReferenceLoad, d).all
-		if latency.P50.Spread() > maxP50Spread || latency.P99.Spread() > maxP99Spread {
-			return false
-		}
-	}
-	return true
 }
 
 func (sr *Series) dilation() float64 {

@@ -21,8 +21,10 @@ func Summarize(series []Series, limits Limits, deviceCPUUS float64) []result.Cur
 	}
 
 	d := estimateDrift(series)
+	disturbance := machineDisturbance(series)
 	for i := range series {
-		c := &series[i]
+		c := new(series[i])
+		c.machineDisturbance = disturbance
 		if c.Role == RoleProbe {
 			continue
 		}
@@ -46,22 +48,27 @@ func Summarize(series []Series, limits Limits, deviceCPUUS float64) []result.Cur
 		curve.Summary.MachineSpeed = d.speedRange()
 		curve.Summary.ReplicationUS = delay
 		if i > 0 && !list[0].isDerived {
-			curve.Summary.Relative = relativeThroughput(&curve, &curves[0], ratioSpread(c, &series[0]))
+			curve.Summary.Relative = c.relativeThroughput(&curve, &curves[0], pairedRatios(c, &series[0]))
 		}
 		curves = append(curves, curve)
 	}
 	return curves
 }
 
-// relativeThroughput returns the maximum throughput of c divided by that of base, which is known within the factor
-// spread. It returns nil if either has none, or if both are lower bounds, whose quotient says nothing.
-func relativeThroughput(c, base *result.Curve, spread float64) *result.RelativeThroughput {
+// relativeThroughput returns the maximum throughput of c, which is the curve of sr, divided by that of base. It returns nil
+// if either has none, or if both are lower bounds, whose quotient says nothing.
+func (sr *Series) relativeThroughput(c, base *result.Curve, paired []float64) *result.RelativeThroughput {
 	a, b := &c.Summary.OpsPerSecPerCore, &base.Summary.OpsPerSecPerCore
 	areBounds := a.LimitedBy != "" && b.LimitedBy != ""
 	if a.Value <= 0 || b.Value <= 0 || areBounds {
 		return nil
 	}
+
 	ratio := a.Value / b.Value
+	spread := combineSpreads(a.Spread(), b.Spread())
+	if len(paired) >= minSlices {
+		spread = new(sr.predict(ratio, paired)).Spread()
+	}
 	return &result.RelativeThroughput{To: base.Name, Ratio: result.Estimate{Value: ratio, Low: ratio / spread, High: ratio * spread,
 		Rounds: min(a.Rounds, b.Rounds), LimitedBy: cmp.Or(a.LimitedBy, b.LimitedBy)}}
 }

@@ -232,9 +232,10 @@ func TestTheModelGetsTheMeasuredLatencies(t *testing.T) {
 	j, m := roundJob(t, "headroom", 4), &model.Model{}
 	j.devices, j.Requirements.Namespaces[0].SyncWrite = []*deviceType{{label: "dram"}, onDevice("file", "")}, true
 	j.summarizeCurves([]rounds.Series{steadySeries(j.devices[0], ""), steadySeries(j.devices[1], "")}, m)
+	const restart = 1.1 // the spread of equal slices
 	at := func(p50, p99 float64) []model.LatencyPoint {
-		return []model.LatencyPoint{{Load: 0.02, P50: model.Interval{Value: p50, Low: p50, High: p50},
-			P99: model.Interval{Value: p99, Low: p99, High: p99}}}
+		return []model.LatencyPoint{{Load: 0.02, P50: model.Interval{Value: p50, Low: p50 / restart, High: p50 * restart},
+			P99: model.Interval{Value: p99, Low: p99 / restart, High: p99 * restart}}}
 	}
 	expect.DeepEqual(t, "curves", m.Curves, map[string]model.LatencyCurve{
 		model.InMemoryCurveKey: {Reads: at(90, 300), Writes: at(200, 700), PipelineDepth: 1, Copies: 2},
