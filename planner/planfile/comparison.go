@@ -84,6 +84,8 @@ type KillTest struct {
 	// ReadP99US and WriteP99US are the p99 response times before the node is killed, in microseconds.
 	ReadP99US  *float64 `json:"read_p99_us"`
 	WriteP99US *float64 `json:"write_p99_us"`
+	// Disturbed reports that other work on the machine disturbed the test, so its times are upper bounds.
+	Disturbed bool `json:"disturbed,omitempty"`
 	// FailoverMS is the time for which operations failed or stalled. It is also null if the
 	// service did not come back.
 	FailoverMS *float64 `json:"failover_ms"`

@@ -185,4 +185,7 @@ type CostComparison struct {
 	// HigherThanPlanned reports a cost that exceeds the planned one by more than the measurement error and any disturbance
 	// explain. For a rate, a higher cost means a lower value.
 	HigherThanPlanned bool `json:"higher_cost,omitempty"`
+	// Disturbed reports that Measured is only a bound: a lower one if HigherIsBetter, and otherwise an upper one.
+	Disturbed      bool `json:"disturbed,omitempty"`
+	HigherIsBetter bool `json:"higher_is_better,omitempty"`
 }

@@ -310,7 +310,7 @@ func TestASecondRunDecidesEachFindingByName(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, want := range []planfile.Verdict{planfile.Refuted, planfile.NotChecked, planfile.NotChecked, planfile.Refuted,
-		planfile.Confirmed, planfile.Refuted} {
+		planfile.NotChecked, planfile.Refuted} {
 		expect.Equal(t, got[i].name, got[i].verdict, want)
 	}
 	expect.Equal(t, "repeated text", got[0].text, "second")

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"headroom/planner/internal/rig"
+	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/workloads/expect"
 )
@@ -44,11 +45,9 @@ func TestTheVerdictAndTheFigureFollowTheEvidence(t *testing.T) {
 		c := v.result.Checks[slices.IndexFunc(v.result.Checks, func(c planfile.Check) bool { return c.Resource == resourceNetwork })]
 
 		name := fmt.Sprintf("seed %d, use %g, ratios %v: ", seed, use, ratios)
-		if misses > 0 {
-			expect.Equal(t, name+"runs", len(ratios), 2)
-		}
-		if misses != 1 {
-			expect.Equal(t, name+"undecided or refuted", c.Undecided || c.Verdict == planfile.Refuted, misses == 2)
+		expect.Equal(t, name+"undecided or refuted", c.Undecided || c.Verdict == planfile.Refuted, misses > 0)
+		if c.Verdict == planfile.Refuted {
+			expect.Equal(t, name+"misses", misses, 2)
 		}
 		if agreements == 0 {
 			expect.Equal(t, name+"has a figure", c.Measured != nil, reliable == 2)
@@ -57,11 +56,34 @@ func TestTheVerdictAndTheFigureFollowTheEvidence(t *testing.T) {
 	}
 }
 
-func TestASecondRunCanSettleAnUndecidedTest(t *testing.T) {
-	var undecided finding
-	undecided.markUndecided("the machine was busy")
-	expect.Equal(t, "after a pass", combineRuns(undecided, finding{verdict: planfile.Consistent}).verdict, planfile.Consistent)
-	expect.Equal(t, "undecided after one refutation", combineRuns(undecided, finding{verdict: planfile.Refuted}).isUndecided, true)
+func TestTwoRunsThatDisagreeAreUndecided(t *testing.T) {
+	results := map[string]finding{"pass": {verdict: planfile.Consistent}, "refutation": {verdict: planfile.Refuted},
+		"miss": {verdict: planfile.NotChecked, isUndecided: true}}
+	for a, first := range results {
+		for b, second := range results {
+			want := results["miss"]
+			if a == b {
+				want = first
+			}
+			got := combineRuns(first, second)
+			expect.Equal(t, "verdict after a "+a+" and a "+b, got.verdict, want.verdict)
+			expect.Equal(t, "undecided after a "+a+" and a "+b, got.isUndecided, want.isUndecided)
+		}
+	}
+}
+
+func TestATargetThatIsTooNoisyToConfirmDoesNotPass(t *testing.T) {
+	latency := resources[slices.Index(Resources(), resourceLatency)]
+	f := func(isNoisy bool, measured, want planfile.Verdict) {
+		t.Helper()
+		v := roundVerifier(t)
+		v.Plan.UnevaluatedTargets = []planfile.UnevaluatedTarget{{Target: "targets.read-p99", Undecided: isNoisy}}
+		check := v.checkResource(latency, []finding{{resource: resourceLatency, verdict: measured}}, plan.Correction{})
+		expect.Equal(t, "verdict", check.Verdict, want)
+	}
+	f(false, planfile.Consistent, planfile.Consistent)
+	f(true, planfile.Consistent, planfile.NotChecked)
+	f(true, planfile.Refuted, planfile.Refuted)
 }
 
 func TestAnUndecidedResourceKeepsThePlanFromPassing(t *testing.T) {

@@ -88,6 +88,7 @@ func (r *killRun) summarize(m *rig.Run) *planfile.KillTest {
 	k := &planfile.KillTest{Nodes: r.nodes, OpsPerSec: r.rate, Failed: s.All.Failed + s.All.InDoubt, Run: m.Dir,
 		AcknowledgedWrites: max(s.Operations[workloads.Put.String()].OK, s.Audit.Lost), // excludes the load phase
 		ReadP99US:          p99MicrosBefore(m, workloads.Get, until), WriteP99US: p99MicrosBefore(m, workloads.Put, until)}
+	k.Disturbed = m.Disturbance(0, s.DurationSec) != ""
 	if len(s.Faults) > 0 {
 		k.FailoverMS = s.FailoverMS(&s.Faults[0])
 		if s.Audit.LossChecked() && s.Audit.ReadBackFailed == 0 {

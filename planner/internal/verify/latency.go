@@ -92,6 +92,7 @@ func latencyFinding(t latencyTarget, r latencyRuns) finding {
 		whyUnconfirmed: "latency was measured without the planned network",
 		comparedRows:   []planfile.CostComparison{newComparedRow(t.name, "ms", t.plannedMS, p99)}}
 	f.comparedRows[0].OpsPerSec = load
+	f.comparedRows[0].Disturbed = r.nearestRun.Disturbance(0, r.nearestRun.Summary.DurationSec) != ""
 	f.text = fmt.Sprintf("%s is %s at %.0f operations/s (target: %s)",
 		t.name, display.Quantity(p99, "ms"), load, display.Quantity(target, "ms"))
 	if math.IsInf(p99, 0) {

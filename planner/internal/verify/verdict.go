@@ -179,6 +179,8 @@ func (v *verifier) evaluateCost(c measuredCost) finding {
 		return f
 	}
 	f.comparedRows[0].OpsPerSec = c.opsPerSec
+	f.comparedRows[0].Disturbed = cmp.Or(c.disturbance, c.whyUnreliable) != ""
+	f.comparedRows[0].HigherIsBetter = c.higherIsBetter
 
 	c.planned = max(c.planned, math.SmallestNonzeroFloat32) // avoids a division by zero
 	ratio := c.ratio()
@@ -362,6 +364,13 @@ func (v *verifier) checkResource(r resource, findings []finding, correction plan
 	}
 	if check.Verdict == planfile.NotChecked {
 		check.Reason = reasonNotChecked(findings, untested)
+	}
+
+	// One short run cannot settle a target that the longer measurements behind the plan left open.
+	isOpen := slices.ContainsFunc(v.Plan.UnevaluatedTargets, func(u planfile.UnevaluatedTarget) bool { return u.Undecided })
+	if r.key == resourceLatency && isOpen && check.Verdict == planfile.Consistent {
+		check.Verdict, check.Reason = planfile.NotChecked, "one run met the target, but earlier measurements reach beyond it"
+		texts = append(texts, check.Reason)
 	}
 	if note := v.coverageCaveat(r.key); note != "" {
 		texts = append(texts, note)

@@ -63,9 +63,10 @@ type Config struct {
 	Progress func(Progress)
 }
 
-// Progress describes the test that is about to start.
+// Progress describes the step that is about to start.
 type Progress struct {
-	Step, Steps int // Step counts from 1
+	Store       string // empty unless stores are compared
+	Step, Steps int    // Step counts from 1
 	Text        string
 	Remaining   time.Duration // an estimate that includes this step
 }
@@ -284,7 +285,7 @@ func (v *verifier) isSelected(resource string) bool {
 }
 
 // runTest runs a test. A timing refutes the plan, or raises a cost of the model, only if a second run repeats it: a few
-// slow seconds of the machine must not add servers. An undecided test is repeated too.
+// slow seconds of the machine must not add servers.
 func (v *verifier) runTest(ctx context.Context, t test, p Progress) ([]finding, error) {
 	run := func(suffix string) ([]finding, error) {
 		v.runSuffix = suffix
@@ -310,35 +311,29 @@ func (v *verifier) runTest(ctx context.Context, t test, p Progress) ([]finding, 
 	return first, err
 }
 
+// needsRepeat reports whether a finding counts only if a second run agrees. An undecided one is not repeated, because
+// no second result could settle it.
 func needsRepeat(f finding) bool {
-	isWorse := f.verdict == planfile.Refuted || f.isUndecided || f.raiseModelCost != nil
-	return isWorse && !f.deterministic
+	return !f.deterministic && (f.verdict == planfile.Refuted || f.raiseModelCost != nil)
 }
 
-// combineRuns returns the finding of a test that ran twice.
+// combineRuns returns the finding of a test that ran twice. It passes only if no run missed a limit, and is refuted only
+// if both runs refute the plan, or one that does not depend on timing. Two results that disagree are undecided.
 func combineRuns(first, second finding) finding {
-	isRefutedOnce := first.verdict == planfile.Refuted || second.verdict == planfile.Refuted
-	isCertain := first.verdict == planfile.Refuted || second.deterministic
-	secondPassed := second.verdict == planfile.Confirmed || second.verdict == planfile.Consistent
-	isHigherTwice := first.raiseModelCost != nil && second.raiseModelCost != nil
+	isRefuted := func(f finding) bool { return f.verdict == planfile.Refuted }
+	switch {
+	case isRefuted(second) && (isRefuted(first) || second.deterministic):
+		return second
+	case first.deterministic:
+		return first
+	}
 
 	f := first
-	switch {
-	case second.verdict == planfile.Refuted && isCertain:
-		return second
-	case !needsRepeat(first):
-		return first
-	case secondPassed && !isRefutedOnce && !isHigherTwice:
-		f = second
-		f.text += " (in a second run; the first was worse)"
-	default:
-		f.text += "; in a second run, " + second.text
-	}
-
-	if isRefutedOnce {
+	f.text += "; in a second run, " + second.text
+	if isRefuted(first) || isRefuted(second) || first.isUndecided != second.isUndecided {
 		f.markUndecided("the two runs disagree")
 	}
-	if f.raiseModelCost != nil && !isHigherTwice {
+	if f.raiseModelCost != nil && second.raiseModelCost == nil {
 		f.raiseModelCost = nil
 		f.isDiscarded = true
 	}
