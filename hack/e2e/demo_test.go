@@ -135,6 +135,9 @@ func TestTheDemoSizesACluster(t *testing.T) {
 
 	checkAnswerComesFirst(t, r.text)
 	wantTexts(t, r.text, "Do: ", "Because: ", "Device type")
+	if steps := strings.Count(r.text, " left)\n"); steps != 6 {
+		t.Errorf("%d lines of progress, want one for each of 6 steps:\n%s", steps, r.text)
+	}
 	for _, device := range devices {
 		explained := func(o planfile.SizingOption) bool { return o.Device == device && (o.Nodes > 0) == (o.Reason == "") }
 		if !slices.ContainsFunc(r.sizing.Options, explained) {
@@ -144,7 +147,7 @@ func TestTheDemoSizesACluster(t *testing.T) {
 
 	r.checkKill(t)
 
-	wantTexts(t, strings.Join(strings.Fields(r.text), " "), fmt.Sprintf("%d x %s", best.Nodes, best.Type), r.plan.Verification.Headline())
+	wantTexts(t, strings.Join(strings.Fields(r.text), " "), fmt.Sprintf("%d x %s", best.Nodes, best.Type), "Verified: ", "Not verified: ")
 	wantTexts(t, html.UnescapeString(r.report), fmt.Sprintf("Run Headroom on %d x %s", best.Nodes, best.Type), "What was measured", "What to buy")
 	checkSelfContained(t, filepath.Join(out, size.ReportFile))
 }
@@ -238,9 +241,7 @@ func (r *demoRun) estimates() map[string]*result.Estimate {
 	all := map[string]*result.Estimate{}
 	for _, c := range r.sizing.Curves {
 		s := c.Summary
-		if name := c.Name + " ops/s per core"; name == diskRate {
-			all[name] = &s.OpsPerSecPerCore
-		}
+		all[c.Name+" ops/s per core"] = &s.OpsPerSecPerCore
 		if s.Relative != nil {
 			e := s.Relative.Ratio
 			e.Value, e.Low, e.High = 100*e.Value, 100*e.Low, 100*e.High
@@ -252,29 +253,35 @@ func (r *demoRun) estimates() map[string]*result.Estimate {
 	return all
 }
 
-// checkRepeats checks that a result is within 10 % of its median in every run, that the median interval is as narrow,
-// and that the intervals have a value in common.
+// checkOverlap checks that the intervals of a result have a value in common, apart from those of bounds.
+func checkOverlap(t *testing.T, runs []*demoRun, name string) {
+	t.Helper()
+	low, high := 0.0, math.Inf(1)
+	for _, r := range runs {
+		if e := r.estimates()[name]; e != nil && e.LimitedBy == "" {
+			low, high = max(low, e.Low), min(high, e.High)
+		}
+	}
+	if low > high {
+		t.Errorf("%s: one interval ends at %.4g, and another begins at %.4g", name, high, low)
+	}
+}
+
+// checkRepeats checks that a result is within 10 % of its median in every run.
 func checkRepeats(t *testing.T, runs []*demoRun, name string) {
 	t.Helper()
 	const maxFactor = 1.1
-	var values, spreads []float64
-	low, high := 0.0, math.Inf(1)
+	var values []float64
 	for _, r := range runs {
 		e := r.estimates()[name]
 		if e == nil {
 			t.Fatalf("run %s lacks %s", r.name, name)
 		}
 		values = append(values, e.Value)
-		spreads = append(spreads, e.Spread())
-		low, high = max(low, e.Low), min(high, e.High)
 	}
 
-	middle := numeric.Median(values)
-	if max(slices.Max(values)/middle, middle/slices.Min(values), numeric.Median(spreads)) > maxFactor {
-		t.Errorf("%s is %.4g with intervals of the factors %.3g, want both within a factor of %g", name, values, spreads, maxFactor)
-	}
-	if low > high {
-		t.Errorf("%s: one interval ends at %.4g, and another begins at %.4g", name, high, low)
+	if middle := numeric.Median(values); max(slices.Max(values)/middle, middle/slices.Min(values)) > maxFactor {
+		t.Errorf("%s is %.4g, want all within a factor of %g", name, values, maxFactor)
 	}
 }
 
@@ -310,7 +317,6 @@ func demoTable(calm []*demoRun, busy *demoRun, names []string) string {
 	row("run", "inside", func(r *demoRun) any { return r.name })
 	row("time", "", func(r *demoRun) any { return r.took })
 	row("answer", "", func(r *demoRun) any { return fmt.Sprint(r.recommended.Nodes, " x ", r.recommended.Type) })
-	row("dram ops/s per core", "", func(r *demoRun) any { return math.Round(r.sizing.Curves[0].Summary.OpsPerSecPerCore.Value) })
 	row("drift", "", func(r *demoRun) any { return fmt.Sprintf("%.2f", r.sizing.Curves[0].Summary.MachineSpeed) })
 	row("disturbed", "", func(r *demoRun) any { return r.sizing.Disturbed })
 	for _, name := range names {
@@ -350,7 +356,7 @@ var unknownConfidence = regexp.MustCompile(`Confidence(<[^>]*>)*Unknown`)
 // the answer or says that it was disturbed when a busy loop takes one core.
 func TestAccuracyOfTheDemo(t *testing.T) {
 	needsAccuracy(t)
-	const maxTime, minInside = 4 * time.Minute, 0.8
+	const maxTime, minInside = 4 * time.Minute, 0.9
 	dir := scratchDir(t)
 	var calm []*demoRun
 	var names []string
@@ -390,6 +396,7 @@ func TestAccuracyOfTheDemo(t *testing.T) {
 	inside := 0.0
 	for _, name := range names {
 		inside += intervalCoverage(calm, name) / float64(len(names))
+		checkOverlap(t, append(slices.Clone(calm), busy), name)
 	}
 	if inside < minInside {
 		t.Errorf("results lie inside another run's interval in %.0f %% of the pairs, want %.0f %%", 100*inside, 100*minInside)

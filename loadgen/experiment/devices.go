@@ -66,7 +66,7 @@ func (h *Hosts) CheckStorage(ctx context.Context, s *Storage, fileBytes int64) (
 	}
 	first := &f.Nodes[0].CheckResult
 	if s.Profile == "" {
-		s.Class, s.ClassEvidence = first.Class, first.ClassReason
+		s.setDrive(&first.Drive, first.Class, first.ClassReason)
 	}
 	capacity = first.Capacity
 	for _, a := range f.Nodes {

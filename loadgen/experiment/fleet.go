@@ -76,7 +76,7 @@ func (f *fleet) reserve(ctx context.Context, cfg *testbed.Config) error {
 	}
 	if err == nil && o.Nodes > 0 && o.Storage.Prefix != nil && o.Storage.Profile == "" {
 		checked := &f.hosts.Nodes[0].CheckResult
-		o.Storage.Class, o.Storage.ClassEvidence = checked.Class, checked.ClassReason
+		o.Storage.setDrive(&checked.Drive, checked.Class, checked.ClassReason)
 	}
 	return err
 }

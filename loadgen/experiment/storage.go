@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -63,9 +64,19 @@ func ParseStorage(text, binary string) (Storage, error) {
 	if info, err := os.Stat(at); err != nil || !info.IsDir() {
 		return s, fmt.Errorf("--device %s: %s is not a directory: make it, or give another", text, at)
 	}
-	_, c, why, err := class.Detect(context.Background(), at)
-	s.Class, s.ClassEvidence = string(c), why
+	facts, c, why, err := class.Detect(context.Background(), at)
+	s.setDrive(&facts, string(c), why)
 	return s, err
+}
+
+// setDrive records the real device of s, with its class and the evidence for that.
+func (s *Storage) setDrive(f *class.Facts, deviceClass, evidence string) {
+	s.Class, s.ClassEvidence = deviceClass, evidence
+	s.Drive = cmp.Or(strings.TrimSpace(f.Model), f.Device)
+	s.IsVirtual = f.IsVirtual()
+	if f.Probe != nil {
+		s.ReadP50US = float64(f.Probe.P50.Microseconds())
+	}
 }
 
 // setDevice records the storage that --set device=PATH selects, so that the report names it.
@@ -93,8 +104,9 @@ func (sp *Spec) setDevice(path string) error {
 	if info, err := os.Stat(at); err != nil || info.Mode()&os.ModeDevice == 0 {
 		at = filepath.Dir(at)
 	}
-	_, c, why, err := class.Detect(context.Background(), at)
-	sp.Storage.Device = result.Device{Spec: "file:" + at, Class: string(c), ClassEvidence: why, Dilation: 1}
+	facts, c, why, err := class.Detect(context.Background(), at)
+	sp.Storage.Device = result.Device{Spec: "file:" + at, Dilation: 1}
+	sp.Storage.setDrive(&facts, string(c), why)
 	return err
 }
 

@@ -56,6 +56,8 @@ type CheckResult struct {
 	ServerPath         string   // the path of Needs.Server on the host
 	Class, ClassReason string   // the class of the first device, and the evidence for it
 	Capacity           int64    // bytes of the first device's file system
+
+	Drive class.Facts // the drive of the first device
 }
 
 func (c *CheckResult) addProblem(format string, args ...any) {
@@ -129,7 +131,8 @@ func (s *agentService) makeDeviceDirs(r *CheckRequest, out *CheckResult) error {
 	err := os.WriteFile(filepath.Join(s.dir, devicesFile), []byte(strings.Join(out.DeviceDirs, "\n")), 0o600)
 	for i, dir := range out.DeviceDirs {
 		if capacity := checkSpace(out, dir, r.DeviceBytes); i == 0 {
-			_, c, reason, _ := class.Detect(context.Background(), dir) // after an error, the class stays unknown
+			facts, c, reason, _ := class.Detect(context.Background(), dir) // after an error, the class stays unknown
+			out.Drive = facts
 			out.Class = string(c)
 			out.ClassReason = reason
 			out.Capacity = capacity

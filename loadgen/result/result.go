@@ -243,6 +243,11 @@ type Device struct {
 	ClassEvidence string  `json:"why"`               // the evidence for Class
 	Profile       string  `json:"profile,omitempty"` // the profile of an emulated device
 	Dilation      float64 `json:"dilation"`          // 1 means real time
+	// Drive is the model of a real device, or else the kernel's name for it. IsVirtual reports that a hypervisor provides it.
+	Drive     string `json:"drive,omitempty"`
+	IsVirtual bool   `json:"virtual,omitempty"`
+	// ReadP50US is the median time of random 4 KiB reads, one at a time. It is zero if the drive was not probed.
+	ReadP50US float64 `json:"read_p50_us,omitempty"`
 }
 
 // Workload identifies the workload of a run. Runs whose SHA256 differs are not comparable.

@@ -1,14 +1,13 @@
 package size
 
-import "time"
+import (
+	"time"
 
-// Progress describes the step that a job begins.
-type Progress struct {
-	Store       string // empty unless stores are compared
-	Step, Steps int    // Step counts from 1
-	Text        string
-	Remaining   time.Duration // an estimate for the whole job, this step included
-}
+	"headroom/planner/internal/verify"
+)
+
+// Progress describes the step that a job begins, or a part of it.
+type Progress = verify.Progress
 
 // progressTracker estimates the remaining time from the steps' nominal lengths, corrected by how long
 // the completed steps took.

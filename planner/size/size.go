@@ -298,6 +298,7 @@ func (j *job) verifyConfig(best *devicePlan) verify.Config {
 // verify tests the recommended plan on real nodes and adds the result to it. If the tests cannot
 // run, for example for lack of hosts, the plan stays valid and gets a note.
 func (j *job) verify(ctx context.Context, best *devicePlan, v verifier) (err error) {
+	j.progress.reportLastStep("verifying the plan on real nodes", j.effort.verifyingTime)
 	if best.plan.Verification, err = v.Run(ctx, j.verifyConfig(best)); err != nil && ctx.Err() == nil {
 		best.plan.Sizing.Notes = append(best.plan.Sizing.Notes, planfile.Notef("", "The plan was not verified: %v.", err))
 		return nil

@@ -1,6 +1,7 @@
 package capacity
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,10 +23,7 @@ const (
 
 // deviceTable returns the servers and the bill for each device type and level of redundancy. p must have device rows.
 func deviceTable(p *planfile.Plan) *page.Table {
-	t := layOutDevices(p, func(c *planfile.PricedCluster) string {
-		machine, _, _ := strings.Cut(c.Type, "+") // the row names the kind of disk
-		return fmt.Sprintf("%d x %s", c.Servers, machine)
-	})
+	t := layOutDevices(p, clusterName)
 
 	// A script gets one line for each cell.
 	t.CSVTable = &page.Table{Head: []string{"Device type", "Max ops/s per core", "Read p99 [ms]", "Survives", "Servers",
@@ -42,6 +40,12 @@ func deviceTable(p *planfile.Plan) *page.Table {
 		}
 	}
 	return t
+}
+
+// clusterName names the servers of a cluster without their disks, whose kind the row names.
+func clusterName(c *planfile.PricedCluster) string {
+	machine, _, _ := strings.Cut(c.Type, "+")
+	return fmt.Sprintf("%d x %s", c.Servers, machine)
 }
 
 // narrowDeviceTable is deviceTable for a terminal. It omits the server types.
@@ -159,10 +163,12 @@ func performanceCells(p *planfile.Plan, row *planfile.DeviceRow) []page.Cell {
 	case drives.Origin == model.Measured:
 		name.Note = "drive measured"
 	}
-	if s := p.Sizing; s != nil {
-		if i := slices.IndexFunc(s.Curves, func(c result.Curve) bool { return c.Name == row.Device && c.Summary != nil }); i >= 0 {
-			name.Note = measurementMethodCell(&s.Curves[i]).Text
-			throughput = estimateCell(&s.Curves[i].Summary.OpsPerSecPerCore, "≥ ", formatRate)
+	if c := measuredCurve(p, row); c != nil {
+		name.Note = originCell(c).Text
+		throughput = estimateCell(&c.Summary.OpsPerSecPerCore, "≥ ", formatRate)
+		if row.ReadP99MS != nil {
+			predicted := estimateCell(predictedP99(c, row), "≤ ", units.FormatMicros)
+			latency.Text, latency.Note = predicted.Text, joinNonEmpty(" ", predicted.Note, latency.Note)
 		}
 	}
 
@@ -173,6 +179,45 @@ func performanceCells(p *planfile.Plan, row *planfile.DeviceRow) []page.Cell {
 		name.Note = "not requested"
 	}
 	return []page.Cell{name, throughput, latency}
+}
+
+// measuredCurve returns the curve of the device type of row, or nil if it was not measured in rounds.
+func measuredCurve(p *planfile.Plan, row *planfile.DeviceRow) *result.Curve {
+	if p.Sizing == nil {
+		return nil
+	}
+	i := slices.IndexFunc(p.Sizing.Curves, func(c result.Curve) bool { return c.Name == row.Device && c.Summary != nil })
+	if i < 0 {
+		return nil
+	}
+	return &p.Sizing.Curves[i]
+}
+
+// predictedP99 returns the read p99 of row in microseconds. It is predicted from the points of c up to the first one
+// above the planned load, so it is as uncertain as the last two of them, and a bound if any of them is.
+func predictedP99(c *result.Curve, row *planfile.DeviceRow) *result.Estimate {
+	us := 1000 * *row.ReadP99MS
+	e := &result.Estimate{Value: us, Low: us, High: us, Rounds: 1}
+	plannedShare := row.LoadPerCore / max(row.MaxOpsPerSecPerCore, 1)
+
+	var below *result.Estimate
+	for _, p := range c.Points {
+		if p.ClosedLoop || p.Reads == nil || p.Reads.P99 == nil || p.Reads.P99.Value == 0 {
+			continue
+		}
+		at := p.Reads.P99
+		below = cmp.Or(below, at)
+		e.Low = us * min(at.Low/at.Value, below.Low/below.Value)
+		e.High = us * max(at.Spread(), below.Spread())
+		e.Rounds = at.Rounds
+		e.LimitedBy = cmp.Or(e.LimitedBy, at.LimitedBy)
+
+		if c.RatePerCoreOrNode(p.OpsPerSec) >= plannedShare*c.Summary.OpsPerSecPerCore.Value {
+			break
+		}
+		below = at
+	}
+	return e
 }
 
 // billText returns the monthly bill of a cluster with its caveats. It names a provider other than the given one.
@@ -200,10 +245,13 @@ func billText(c *planfile.PricedCluster, provider string) string {
 func deviceTableNote(p *planfile.Plan) string {
 	text := "Throughput is estimated for the planned servers, and includes the work of replicas."
 	if p.Sizing != nil {
-		text = "Throughput is that of the test nodes, with its 95 % interval."
+		text = "Throughput is that of the test nodes."
 	}
 	if slices.ContainsFunc(p.DeviceRows, func(row planfile.DeviceRow) bool { return isLatencyMeasured(p, &row) }) {
 		text += " The p99 is predicted for the planned servers, at the planned operations per second and core."
+	}
+	if p.Sizing != nil {
+		text = strings.Join(append([]string{text, rangesText(p.Sizing)}, driveCaveats(p.Sizing)...), " ")
 	}
 	return text
 }

@@ -35,14 +35,11 @@ func TestTheTerminalAndTheReportStartWithTheSameTable(t *testing.T) {
 	p.DeviceRows[0].Clusters[1].Recommendation = planfile.Recommendation{}
 	p.DeviceRows[0].Clusters[2].OverBudget = true
 
-	terminal := SizingOutput(p.Plan, OptionalSections{})
-	if n := len(terminal.Tables()); n != 1 {
-		t.Errorf("size prints %d tables, want 1", n)
-	}
+	terminal := SizingOutput(p.Plan, OptionalSections{Verbose: true})
 	html, markdown := render(t, p)
 	for _, text := range []string{plainText(t, terminal), markdown} {
 		first, _, _ := strings.Cut(text, "Verification")
-		wantAll(t, first, "≥ 30,000", "1.5 ms", "at 500", "2 servers may fail", "not feasible", "$900 > budget")
+		wantAll(t, first, "≥ 30,000", "≤ 1.5 ms", "at 500", "2 servers may fail", "not feasible", "$900 > budget")
 	}
 	wantAll(t, html, `class=" chosen`)
 	reporttest.Equal(t, "frontier", reporttest.ChartLines(reporttest.Figure(t, Document(p), "options"))[0], ": (3, 900) (7, 700)")

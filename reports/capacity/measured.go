@@ -34,12 +34,12 @@ func measuredTable(s *planfile.Sizing) *page.Table {
 			cpu = estimateCell(m.CPUUS, "≈ ", units.FormatMicros)
 		}
 		if m.EchoServerP99US != nil {
-			machine = estimateCell(m.EchoServerP99US, "", units.FormatMicros)
+			machine = estimateCell(m.EchoServerP99US, "≤ ", units.FormatMicros)
 		}
 		t.AddRow(deviceCell(s, c.Name), estimateCell(&m.OpsPerSecPerCore, "≥ ", formatRate), cpu,
 			page.Cell{Text: formatRate(m.LoadPerCore), Raw: formatCSVNumber(&m.LoadPerCore)},
 			estimateCell(m.P50US, "≤ ", units.FormatMicros), estimateCell(m.P99US, "≤ ", units.FormatMicros),
-			machine, measurementMethodCell(&c))
+			machine, originCell(&c))
 	}
 	return t.OrNil()
 }
@@ -53,22 +53,32 @@ func narrowMeasuredTable(s *planfile.Sizing) *page.Table {
 	return t.WithoutColumns("Origin")
 }
 
-// estimateCell shows an estimate and its interval. If the test machines limited the measurement, the value is prefixed
-// with sign, such as "≥ ".
+// estimateCell shows an estimate, with its interval as the note. If the test machines limited the measurement, it has
+// no interval that a second run would keep, and the value is prefixed with sign, such as "≥ ".
 func estimateCell(e *result.Estimate, sign string, format func(float64) string) page.Cell {
 	if e == nil {
 		return page.Cell{Text: "infinite", Bad: true}
 	}
-	if e.FromMemory {
-		return notMeasured
-	}
 
-	if e.LimitedBy == "" {
-		sign = ""
-	}
-	c := page.Cell{Text: sign + format(e.Value), Note: formatInterval(format(e.Low), format(e.High)), Raw: formatCSVNumber(&e.Value)}
-	if e.Rounds == 1 {
+	c := page.Cell{Text: format(e.Value), Raw: formatCSVNumber(&e.Value)}
+	switch {
+	case e.FromMemory:
+		return notMeasured
+	case e.LimitedBy != "":
+		c.Text = sign + c.Text
+	case e.Rounds == 1:
 		c.Note = "one sample"
+	default:
+		c.Note = formatInterval(format(e.Low), format(e.High))
+	}
+	return c
+}
+
+// withBoundMark prefixes a cell with sign, such as "≤ ", if its value is only a bound.
+func withBoundMark(c page.Cell, sign string, isBound bool) page.Cell {
+	if isBound && !c.Faint {
+		c.Raw = cmp.Or(c.Raw, c.Text)
+		c.Text = sign + c.Text
 	}
 	return c
 }
@@ -81,15 +91,48 @@ func formatInterval(low, high string) string {
 	return low + "–" + high
 }
 
-func measurementMethodCell(c *result.Curve) page.Cell {
+// originCell names the device on which a curve was measured. CSV says only whether it was measured or emulated.
+func originCell(c *result.Curve) page.Cell {
 	cell := page.Cell{Text: "measured", Note: display.Plural(c.Summary.OpsPerSecPerCore.Rounds, "round")}
-	if c.Device != nil && c.Device.Profile != "" {
+	switch d := cmp.Or(c.Device, &result.Device{}); {
+	case d.Profile != "":
 		cell.Text = "emulated"
+	case d.Drive != "":
+		cell.Text, cell.Raw = driveName(d), cell.Text
 	}
 	if c.Summary.OpsPerSecPerCore.LimitedBy != "" {
 		cell.Note = "lower bound"
 	}
 	return cell
+}
+
+func driveName(d *result.Device) string {
+	if d.IsVirtual {
+		return "virtual disk " + d.Drive
+	}
+	return d.Drive
+}
+
+// minNANDReadUS is the shortest time in which a drive reads 4 KiB from NAND flash. A faster read came from a cache.
+const minNANDReadUS = 40
+
+// driveCaveats names each measured drive whose latency cannot stand for that of a planned one. It names none if the
+// recommendation is for the measured machine.
+func driveCaveats(s *planfile.Sizing) (lines []string) {
+	if s.Recommended != nil && !s.Options[*s.Recommended].Extrapolated {
+		return nil
+	}
+	for _, c := range s.Curves {
+		switch d := c.Device; {
+		case d == nil || d.Drive == "":
+		case d.ReadP50US > 0 && d.ReadP50US < minNANDReadUS:
+			lines = append(lines, fmt.Sprintf("%s reads in %s, faster than NAND flash, so its latency cannot stand for the planned drive's.",
+				d.Drive, units.FormatMicros(d.ReadP50US)))
+		case d.IsVirtual:
+			lines = append(lines, d.Drive+" is a virtual disk, so its latency cannot stand for the planned drive's.")
+		}
+	}
+	return lines
 }
 
 // formatRate formats a rate with three significant digits.
@@ -166,6 +209,8 @@ func formatRatio(v float64) string {
 	return fmt.Sprintf("%.2f", v)
 }
 
+const intervalText = "A range covers a second run 19 times in 20."
+
 // measuredNotes explains measuredTable: the test conditions, the intervals and the bounds.
 func measuredNotes(s *planfile.Sizing) []string {
 	r := s.Rig
@@ -185,8 +230,8 @@ func measuredNotes(s *planfile.Sizing) []string {
 		replicas = ", and plans add the work of any replicas"
 	}
 	lines := []string{fmt.Sprintf("%s %s. %s kept up to %d requests in flight. Results are per node core%s. "+
-		"CPU per op is measured at the maximum throughput. Each value combines all rounds, and has its 95 %% interval.",
-		display.Plural(r.Nodes, "test node"), where, display.Plural(r.Clients, "client"), r.InFlight, replicas)}
+		"CPU per op is measured at the maximum throughput. %s",
+		display.Plural(r.Nodes, "test node"), where, display.Plural(r.Clients, "client"), r.InFlight, replicas, intervalText)}
 
 	if slices.ContainsFunc(s.Curves, func(c result.Curve) bool { return c.Summary != nil && c.Summary.EchoServerP99US != nil }) {
 		lines = append(lines, "The machine's p99 is that of a server that does nothing. It is part of every p99, and no store can lower it.")
@@ -241,7 +286,7 @@ func rigLimitNotes(list []result.Curve) (lines []string) {
 // append to the section.
 func addMeasurements(d *page.Document, s *planfile.Sizing, further ...page.Block) {
 	if len(s.Curves) > 0 {
-		notes := append(comparisonLines(s), measuredNotes(s)...)
+		notes := slices.Concat(comparisonLines(s), driveCaveats(s), measuredNotes(s))
 		d.Add("measured", "What was measured", slices.Concat([]page.Block{measuredTable(s)}, noteBlocks(notes...), further)...)
 	}
 }
@@ -295,9 +340,11 @@ func throughputChart(list []result.Curve) *page.Figure {
 		if !slices.Contains(r.Legend, kind) {
 			r.Legend = append(r.Legend, kind)
 		}
-		r.Rows = append(r.Rows, chart.Row{Label: c.Name, Text: estimateCell(e, "≥ ", formatRate).Text,
-			Bars:  []chart.Bar{{To: e.Value, Color: kind.Color}},
-			Spans: []chart.Span{{From: e.Low, To: e.High, Color: chart.Slate}}})
+		row := chart.Row{Label: c.Name, Text: estimateCell(e, "≥ ", formatRate).Text, Bars: []chart.Bar{{To: e.Value, Color: kind.Color}}}
+		if kind == exact {
+			row.Spans = []chart.Span{{From: e.Low, To: e.High, Color: chart.Slate}}
+		}
+		r.Rows = append(r.Rows, row)
 	}
 	if len(r.Rows) < 2 {
 		return nil
@@ -316,10 +363,8 @@ func pointTable(s *planfile.Sizing) *page.Table {
 		}
 		for _, p := range c.Points {
 			loop := "open"
-			boundSign := "≤ "
-			if p.ClosedLoop { // closed-loop latency depends on the number of clients, so it is not a bound
+			if p.ClosedLoop {
 				loop = "closed"
-				boundSign = ""
 			}
 
 			ops := formatRate(c.RatePerCoreOrNode(p.OpsPerSec))
@@ -334,8 +379,8 @@ func pointTable(s *planfile.Sizing) *page.Table {
 			row := page.TextCells(c.Name, loop, ops, formatLatency(p.P50US), formatLatency(p.P99US), reads, p.Dir, p.LimitedBy.Cause())
 			row[0] = deviceCell(s, c.Name)
 			if c.Summary != nil {
-				row[3] = estimateCell(p.P50, boundSign, units.FormatMicros)
-				row[4] = estimateCell(p.P99, boundSign, units.FormatMicros)
+				row[3] = estimateCell(p.P50, latencySign(&p), units.FormatMicros)
+				row[4] = estimateCell(p.P99, latencySign(&p), units.FormatMicros)
 			}
 			row[2].Raw = fmt.Sprintf("%.0f", p.OpsPerSec/float64(max(c.Nodes, 1)))
 			row[3].Raw = formatLatency(p.P50US)
@@ -345,6 +390,15 @@ func pointTable(s *planfile.Sizing) *page.Table {
 		}
 	}
 	return t
+}
+
+// latencySign returns the mark for a latency of p that the test rig limited. That of a closed loop depends on the number of
+// clients, so it is not a bound.
+func latencySign(p *result.CurvePoint) string {
+	if p.ClosedLoop {
+		return "≈ "
+	}
+	return "≤ "
 }
 
 // hideMemoryResults marks a cell as not measured if its value comes from the in-memory runs instead of the curve's

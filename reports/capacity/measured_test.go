@@ -7,6 +7,9 @@ import (
 
 	"headroom/loadgen/result"
 	"headroom/planner/planfile"
+	"headroom/reports/internal/reporttest"
+	"headroom/reports/page"
+	"headroom/workloads/expect"
 )
 
 func curveOf(name string, ops float64, by result.Interference) result.Curve {
@@ -17,7 +20,7 @@ func curveOf(name string, ops float64, by result.Interference) result.Curve {
 		Summary: &result.CurveSummary{OpsPerSecPerCore: *around(ops), CPUUS: around(40), LoadPerCore: 2000,
 			P50US: around(300), P99US: around(900)},
 		Points: []result.CurvePoint{{OpsPerSec: 2000, P99US: new(900.0), P50: around(300), P99: around(900),
-			LimitedBy: by, MeetsLimits: true},
+			Reads: &result.Latency{P99: around(900)}, LimitedBy: by, MeetsLimits: true},
 			{OpsPerSec: ops, ClosedLoop: true, P99US: new(9000.0), P50: around(3000), P99: around(9000), LimitedBy: by}}}
 }
 
@@ -65,12 +68,10 @@ func TestRatiosAndTheDriftArePrintedOnce(t *testing.T) {
 		c.Summary.ReplicationUS = &result.Estimate{Value: 85, Low: 60, High: 110}
 	}
 	s.Curves[1].Summary.Relative = &result.RelativeThroughput{To: "dram", Ratio: result.Estimate{Value: 0.6, Low: 0.56, High: 0.64}}
-	for _, verbose := range []bool{false, true} {
-		text := plainText(t, SizingOutput(&planfile.Plan{Sizing: s}, OptionalSections{Verbose: verbose}))
-		for _, want := range []string{"relative to memory", "0.60 (0.56–0.64)", "70–140%", "85 us for replicating a write"} {
-			if strings.Count(text, want) != 1 {
-				t.Errorf("want %q once in\n%s", want, text)
-			}
+	text := plainText(t, SizingOutput(&planfile.Plan{Sizing: s}, OptionalSections{Verbose: true}))
+	for _, want := range []string{"relative to memory", "0.60 (0.56–0.64)", "70–140%", "85 us for replicating a write"} {
+		if strings.Count(text, want) != 1 {
+			t.Errorf("want %q once in\n%s", want, text)
 		}
 	}
 }
@@ -85,4 +86,66 @@ func TestARatioWithABoundHasNoInterval(t *testing.T) {
 	f("", result.BySteal, " at least 0.56.")
 	f(result.ByGenerator, "", " at most 0.64.")
 	f(result.ByGenerator, result.BySteal, " unknown (both are bounds).")
+}
+
+func TestEveryTableMarksTheResultsOfDisturbedRunsAsBounds(t *testing.T) {
+	p := sizingWithDeviceRows(t, "big")
+	s := p.Sizing
+	s.Curves = s.Curves[:1]
+	s.Curves[0].Summary.EchoServerP99US = &result.Estimate{Value: 123, LimitedBy: result.BySteal}
+	s.Options = []planfile.SizingOption{{Device: s.Curves[0].Name, Measured: &s.Curves[0].Points[0]}}
+	f := func(table *page.Table, want ...string) {
+		t.Helper()
+		text := strings.Join(reporttest.TableLines(table), "\n")
+		wantAll(t, text, want...)
+		if strings.Contains(text, "0–") {
+			t.Errorf("a bound has an interval:\n%s", text)
+		}
+	}
+	f(shortDeviceTable(p.Plan), "≥ 30,000", "≤ 1.5 ms")
+	f(deviceTable(p.Plan), "≥ 30,000", "≤ 1.5 ms")
+	f(measuredTable(s), "≥ 30,000", "≤ 300 us", "≤ 900 us", "≤ 123 us")
+	f(pointTable(s), "≥ 30,000", "≤ 900 us")
+	f(optionTable(s), "≥ 2,000", "≤ 900 us")
+
+	f(measurementBlocks(&planfile.Verification{CostComparisons: []planfile.CostComparison{
+		{Unit: "ms", Measured: new(40.0), Disturbed: true}, {Unit: "IOPS", Measured: new(900.0), Disturbed: true, HigherIsBetter: true},
+	}})[0].(*page.Table), "≤ 40 ms", "≥ 900 IOPS")
+	kill := &planfile.KillTest{ReadP99US: new(700.0), Disturbed: true}
+	f(storeTable([]storeRow{newStoreRow(&planfile.StoreResult{Servers: 3, KillTest: kill}, p.Plan)}), "≤ 700 us")
+}
+
+func TestAPredictedLatencyIsAsCertainAsTheLoadsUpToThePlannedOne(t *testing.T) {
+	c := result.Curve{Cores: 1, Summary: &result.CurveSummary{OpsPerSecPerCore: result.Estimate{Value: 1000}}}
+	for i, by := range []result.Interference{"", "", result.ByGenerator} {
+		spread := float64(2 + i)
+		p99 := &result.Estimate{Value: 600, Low: 600 / spread, High: 600 * spread, Rounds: 4, LimitedBy: by}
+		c.Points = append(c.Points, result.CurvePoint{OpsPerSec: 100 + 300*float64(i), Reads: &result.Latency{P99: p99}})
+	}
+	f := func(load float64, want result.Estimate) {
+		t.Helper()
+		row := &planfile.DeviceRow{ReadP99MS: new(1.2), LoadPerCore: load, MaxOpsPerSecPerCore: 100}
+		want.Value, want.Rounds = 1200, 4
+		expect.DeepEqual(t, "p99", *predictedP99(&c, row), want)
+	}
+	f(5, result.Estimate{Low: 600, High: 2400})
+	f(30, result.Estimate{Low: 400, High: 3600})
+	f(50, result.Estimate{Low: 300, High: 4800, LimitedBy: result.ByGenerator})
+}
+
+func TestTheMeasuredDriveIsNamedWithTheLimitsOfItsLatency(t *testing.T) {
+	f := func(d result.Device, name, caveat string) {
+		t.Helper()
+		p := sizingWithDeviceRows(t, "big")
+		p.Sizing.Curves[0].Device = &d
+		_, markdown := render(t, p)
+		for _, text := range []string{plainText(t, SizingOutput(p.Plan, OptionalSections{})), markdown} {
+			wantAll(t, text, name, caveat)
+			expect.Equal(t, name+" has a caveat", strings.Contains(text, "cannot stand for"), caveat != "")
+		}
+	}
+	f(result.Device{Drive: "vda", IsVirtual: true, ReadP50US: 34}, "virtual disk vda", "34 us, faster than NAND flash")
+	f(result.Device{Drive: "vda", IsVirtual: true, ReadP50US: 90}, "virtual disk vda", "vda is a virtual disk")
+	f(result.Device{Drive: "sda", ReadP50US: 12}, "sda", "12 us, faster than NAND flash")
+	f(result.Device{Drive: "PM9A3", ReadP50US: 80}, "PM9A3", "")
 }

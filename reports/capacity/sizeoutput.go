@@ -4,70 +4,90 @@ import (
 	"slices"
 	"strings"
 
+	"headroom/loadgen/result"
 	"headroom/planner/explain"
 	"headroom/planner/planfile"
 	"headroom/reports/page"
 	"headroom/workloads/display"
 )
 
-// maxSizingLines limits the default output of the size command. Three more lines name the files that were written.
+// maxSizingLines limits the default output of a comparison of stores. Three more lines name the files that were written.
 const maxSizingLines = 36
 
-// SizingOutput returns the output of `headroom-planner size`: the short answer, the result of the verification, and
-// the measurements. detail.Verbose adds the test conditions, all clusters and the evidence of the verification.
+// SizingOutput returns the output of `headroom-planner size`: the four lines of a plan, what was verified, the results
+// of each device type, and the caveats that could change the decision. detail.Verbose adds the other levels of
+// redundancy, the test conditions, all clusters and the evidence of the verification.
 func SizingOutput(p *planfile.Plan, detail OptionalSections) *page.Document {
 	d, s := &page.Document{}, p.Sizing
-	details := addRecommendation(d, newReportInput(p)).Details
-	addText(d, slices.Concat(sizingAlerts(s), describeInfeasibleDevices(s))...)
+	caveats := slices.Concat(sizingAlerts(s), describeInfeasibleDevices(s))
 
-	var verdict []string
-	if p.Verification != nil {
-		verdict = verdictLines(p)
-	} else if p.KeepsUnchecked() {
-		verdict = []string{"Verification: not run, because " + planfile.ErrUnchecked.Error() + "."}
-	} else if p.Best() != nil {
-		verdict = []string{"Verification: not run; --verbose gives the reason."}
-	}
-
-	// The sections so far are saved, so that the verdict can be replaced by a shorter one below.
-	answer := slices.Clone(d.Sections)
-	addText(d, verdict...)
-
-	if detail.Verbose {
+	switch {
+	case detail.Verbose:
+		details := addRecommendation(d, newReportInput(p)).Details
+		addText(d, caveats...)
+		if p.Verification != nil {
+			addText(d, verdictLines(p)...)
+		}
 		d.Add("details", "Further remarks", page.List(details))
 		addOtherOptions(d, p, narrowRecommendationTable)
 		addSizingDetails(d, p)
-		return d
+
+	case len(p.DeviceRows) > 0:
+		answer := explain.NewAnswer(p, explain.Terminal)
+		d.Answer = answerLines(answer)
+		for _, text := range answer.Risks {
+			caveats = append(caveats, "Risk: "+text)
+		}
+		notes := slices.Concat([]string{rangesText(s)}, driveCaveats(s), p.Understood, caveats)
+		d.AddWithLayout(page.NoCard, "answer", "", append([]page.Block{shortDeviceTable(p)}, noteBlocks(notes...)...)...)
+
+	default: // the first table compares the options with today's cluster, so the measurements need a second one
+		addRecommendation(d, newReportInput(p))
+		addText(d, caveats...)
+		if measuredTable(s) != nil {
+			d.AddWithLayout(page.NoCard, "measured", "", append([]page.Block{narrowMeasuredTable(s)}, noteBlocks(driveCaveats(s)...)...)...)
+		}
 	}
 
-	t := measuredTable(s)
-	if t == nil {
-		return d
+	if p.Best() != nil {
+		d.Answer = append(d.Answer, page.AnswerLine{Label: "Verified", Text: verifiedText(p)})
 	}
-	if len(p.DeviceRows) > 0 { // the first table has the measurements
-		addTextWithinLimit(d, maxSizingLines, comparisonLines(s))
-		return d
-	}
-
-	// If the output is too long, the notes of the table are omitted first, and then the end of the verdict.
-	withoutTable := countLines(d)
-	narrow := narrowMeasuredTable(s)
-	blocks := append([]page.Block{narrow}, noteBlocks(comparisonLines(s)...)...)
-	d.AddWithLayout(page.NoCard, "measured", "", blocks...)
-	if countLines(d) > maxSizingLines {
-		t.Notes = page.NotesHidden
-		*narrow = *t // replaces the table in d and in blocks
-	}
-
-	// The length of the table is known. Build the output again, with as much of the verdict as fits.
-	tableLines := countLines(d) - withoutTable
-	d.Sections = answer
-	addTextWithinLimit(d, maxSizingLines-tableLines, verdict)
-	if countLines(d)+tableLines > maxSizingLines { // the report also has the ratios and the drift
-		blocks = blocks[:1]
-	}
-	d.AddWithLayout(page.NoCard, "measured", "", blocks...)
 	return d
+}
+
+// shortDeviceTable has one line for each device type, with the cheapest cluster that has the required redundancy. A
+// measurement appears as its range or as a bound. p must have device rows.
+func shortDeviceTable(p *planfile.Plan) *page.Table {
+	t := &page.Table{Name: "servers", MarkFirst: true, TextColumns: map[int]bool{1: true},
+		Head: []string{"Device type", "Origin", throughputHeader, p99Header, "Cheapest cluster"}}
+	asRange := func(c page.Cell) page.Cell {
+		if interval, _, _ := strings.Cut(c.Note, " at "); strings.Contains(interval, "–") {
+			c.Text = interval
+		}
+		c.Note = ""
+		return c
+	}
+
+	for _, row := range p.DeviceRows {
+		cluster := page.Cell{Text: "not feasible", Faint: true}
+		for _, c := range row.Clusters {
+			if c.IsRequiredLevel && c.Nodes > 0 {
+				cluster = textCell(clusterName(&c.PricedCluster) + ", " + strings.Replace(billText(&c.PricedCluster, p.Best().Provider), trafficMark, "", 1))
+			}
+		}
+		cells := performanceCells(p, &row)
+		t.AddRow(textCell(row.Name), textCell(cells[0].Note), asRange(cells[1]), asRange(cells[2]), cluster)
+	}
+	return t
+}
+
+// rangesText explains the intervals of a sizing, and its bounds if it has any.
+func rangesText(s *planfile.Sizing) string {
+	isBound := func(p result.CurvePoint) bool { return p.LimitedBy != "" }
+	if slices.ContainsFunc(s.Curves, func(c result.Curve) bool { return slices.ContainsFunc(c.Points, isBound) }) {
+		return intervalText + " ≥ and ≤ mark runs that the test machine limited."
+	}
+	return intervalText
 }
 
 // addSizingDetails adds the sections of size --verbose for one store.

@@ -8,6 +8,7 @@ import (
 	"headroom/loadgen/result"
 	"headroom/planner/planfile"
 	"headroom/reports/page"
+	"headroom/workloads/expect"
 )
 
 func optionOf(machine string, servers int) *planfile.PlanOption {
@@ -81,7 +82,7 @@ func TestSizePrintsTheAnswerFirstAndFitsOnAScreen(t *testing.T) {
 			t.Errorf("%d lines, want at most 36 before the names of the files", len(lines))
 		}
 		wantAll(t, strings.Join(lines[:5], "\n"), "7 x big", "$700")
-		wantAll(t, text, "Verification", "p99", "DISTURBED")
+		wantAll(t, text, "Verifi", "p99", "DISTURBED")
 	}
 }
 
@@ -137,18 +138,25 @@ func TestOptionsOnMeasuredDevicesTakeOneLineEach(t *testing.T) {
 	}
 }
 
-func TestSizeShortensALongVerdict(t *testing.T) {
-	p := disturbedSizing(t)
-	for i := range 40 {
-		p.Verification.Checks = append(p.Verification.Checks,
-			planfile.Check{Name: fmt.Sprint("a resource with the number ", i), Verdict: planfile.Confirmed})
+func TestSizeSaysWhatWasVerifiedAfterThePlansLines(t *testing.T) {
+	p := sizingWithDeviceRows(t, "big")
+	f := func(outcome planfile.Verdict, want string, checks ...planfile.Check) {
+		t.Helper()
+		p.Verification = &planfile.Verification{Outcome: outcome, Checks: checks}
+		d := SizingOutput(p.Plan, OptionalSections{})
+		expect.Equal(t, "first line", d.Answer[0].Label, "Do")
+		expect.Equal(t, "last line", d.Answer[len(d.Answer)-1], page.AnswerLine{Label: "Verified", Text: want})
+		if n := countLines(d); n > 16 {
+			t.Errorf("%d lines for a disturbed run, want at most 16:\n%s", n, plainText(t, d))
+		}
 	}
-	d := SizingOutput(p.Plan, OptionalSections{})
-	text := plainText(t, d)
-	if n := countLines(d); n > maxSizingLines {
-		t.Errorf("%d lines, want at most %d:\n%s", n, maxSizingLines, text)
-	}
-	wantAll(t, text, "Verification: ", "--verbose", "p99")
+	memory := planfile.Check{Name: "memory", Verdict: planfile.Confirmed}
+	f(planfile.NotChecked, "Memory; under test conditions: CPU. Not verified: latency (undecided), the planned servers' capacity.",
+		memory, planfile.Check{Name: "CPU", Verdict: planfile.Consistent},
+		planfile.Check{Name: "latency", Verdict: planfile.NotChecked, Undecided: true})
+	f(planfile.NotChecked, "Nothing. Not verified: the planned servers' capacity.")
+	f(planfile.Refuted, "No: a test refuted the plan; do not deploy it. Did not hold: CPU.",
+		memory, planfile.Check{Name: "CPU", Verdict: planfile.Refuted})
 }
 
 func TestWideIntervalsFitOneLine(t *testing.T) {

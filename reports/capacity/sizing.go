@@ -128,9 +128,10 @@ func optionTable(s *planfile.Sizing) *page.Table {
 		row := page.TextCells(o.Device, "target missed", "", "", o.Type, o.Bottleneck, strconv.Itoa(o.Copies), "none", "", string(o.Origin))
 		row[0] = deviceCell(s, o.Device)
 		if at := o.Measured; at != nil {
-			row[rate] = page.Cell{Text: display.Thousands(at.OpsPerSec), Raw: formatCSVNumber(&at.OpsPerSec)}
-			row[p50].Text = formatLatency(at.P50US)
-			row[p99].Text = formatLatency(at.P99US)
+			isBound := at.LimitedBy != ""
+			row[rate] = withBoundMark(page.Cell{Text: display.Thousands(at.OpsPerSec), Raw: formatCSVNumber(&at.OpsPerSec)}, "≥ ", isBound)
+			row[p50] = withBoundMark(textCell(formatLatency(at.P50US)), latencySign(at), isBound)
+			row[p99] = withBoundMark(textCell(formatLatency(at.P99US)), latencySign(at), isBound)
 			if i := slices.IndexFunc(s.Curves, func(c result.Curve) bool { return c.Name == o.Device }); i >= 0 {
 				hideMemoryResults(&s.Curves[i], at, row[rate:p99+1])
 			}

@@ -85,11 +85,11 @@ func newStoreRow(s *planfile.StoreResult, p *planfile.Plan) storeRow {
 // setMeasured fills in the results of the failure test.
 func (r *storeRow) setMeasured() {
 	k := r.KillTest
-	r.readP99 = optionalCell(k.ReadP99US, formatLatency(k.ReadP99US))
-	r.writeP99 = optionalCell(k.WriteP99US, formatLatency(k.WriteP99US))
+	r.readP99 = withBoundMark(optionalCell(k.ReadP99US, formatLatency(k.ReadP99US)), "≤ ", k.Disturbed)
+	r.writeP99 = withBoundMark(optionalCell(k.WriteP99US, formatLatency(k.WriteP99US)), "≤ ", k.Disturbed)
 
 	// The test kills a process. Some stores take longer to notice the loss of a whole server.
-	r.failover = optionalCell(k.FailoverMS, formatMillis(k.FailoverMS))
+	r.failover = withBoundMark(optionalCell(k.FailoverMS, formatMillis(k.FailoverMS)), "≤ ", k.Disturbed)
 	if crash := scaleOptional(k.FailoverMS, 1e-3); crash != nil && r.machineFailover(*crash) > *crash {
 		r.failover.Note = "server loss: about " + formatDuration(new(r.machineFailover(*crash)))
 	}

@@ -48,15 +48,7 @@ func verdictLines(p *planfile.Plan) []string {
 	v := *p.Verification
 	v.Outcome = outcomeOf(p)
 
-	names := map[planfile.Verdict]string{}
-	for _, k := range v.Checks {
-		if k.WorseThanPlanned && k.Planned != nil && k.Measured != nil {
-			k.Name += fmt.Sprintf(" (at %s of its limit instead of %s)", display.Percent(*k.Measured), display.Percent(*k.Planned))
-		}
-		if inHeadline := k.Undecided && v.Outcome == planfile.NotChecked; !inHeadline {
-			names[k.Verdict] = joinNonEmpty(", ", names[k.Verdict], k.Name)
-		}
-	}
+	names := namesByVerdict(&v)
 
 	var capacity string
 	if v.Outcome == planfile.Consistent || v.Outcome == planfile.NotChecked {
@@ -78,6 +70,43 @@ func verdictLines(p *planfile.Plan) []string {
 	add("Passed on the test cluster", names[planfile.Consistent])
 	add("Still an estimate", capacity, withLabel("not checked", names[planfile.NotChecked]))
 	return lines
+}
+
+// namesByVerdict lists the resources that have each verdict.
+func namesByVerdict(v *planfile.Verification) map[planfile.Verdict]string {
+	names := map[planfile.Verdict]string{}
+	for _, k := range v.Checks {
+		if k.Undecided {
+			k.Name += " (undecided)"
+		} else if k.WorseThanPlanned && k.Planned != nil && k.Measured != nil {
+			k.Name += fmt.Sprintf(" (at %s of its limit instead of %s)", display.Percent(*k.Measured), display.Percent(*k.Planned))
+		}
+		names[k.Verdict] = joinNonEmpty(", ", names[k.Verdict], k.Name)
+	}
+	return names
+}
+
+// verifiedText is the short form of verdictLines, which follows the label "Verified". It says what was verified and what
+// was not.
+func verifiedText(p *planfile.Plan) string {
+	switch {
+	case p.Verification == nil && p.KeepsUnchecked():
+		return "Nothing, because " + planfile.ErrUnchecked.Error() + "."
+	case p.Verification == nil:
+		return "Nothing; --verbose gives the reason."
+	}
+
+	names, outcome := namesByVerdict(p.Verification), outcomeOf(p)
+	if outcome == planfile.Refuted {
+		return "No: " + p.Verification.Headline() + ". " + withLabel("Did not hold", names[planfile.Refuted]) + "."
+	}
+
+	passed := joinNonEmpty("; ", names[planfile.Confirmed], withLabel("under test conditions", names[planfile.Consistent]))
+	open := names[planfile.NotChecked]
+	if outcome != planfile.Confirmed {
+		open = joinNonEmpty(", ", open, "the planned servers' capacity")
+	}
+	return joinNonEmpty(". ", display.Capitalize(cmp.Or(passed, "nothing")), withLabel("Not verified", open)) + "."
 }
 
 // withLabel puts a label before text, unless text is empty.

@@ -89,8 +89,13 @@ func measurementBlocks(c *planfile.Verification) (blocks []page.Block) {
 		if r.OpsPerSec > 0 {
 			load = display.Thousands(r.OpsPerSec) + " ops/s"
 		}
-		compared.Rows = append(compared.Rows, page.TextCells(display.Capitalize(r.Name), formatMeasured(r.Predicted, r.Unit),
-			formatMeasured(r.Measured, r.Unit), formatRelativeError(r.Error), load))
+		sign := "≤ "
+		if r.HigherIsBetter {
+			sign = "≥ "
+		}
+		measured := withBoundMark(textCell(formatMeasured(r.Measured, r.Unit)), sign, r.Disturbed && r.Measured != nil)
+		compared.AddRow(textCell(display.Capitalize(r.Name)), textCell(formatMeasured(r.Predicted, r.Unit)), measured,
+			textCell(formatRelativeError(r.Error)), textCell(load))
 	}
 
 	for _, t := range []*page.Table{trials, compared} {

@@ -106,7 +106,7 @@ func Classify(f *Facts) (Class, string) {
 	if f.Probe != nil && f.Probe.Reads > 0 {
 		return classifyByLatency(f.Probe, kernel, why)
 	}
-	if isVirtual(f) {
+	if f.IsVirtual() {
 		return Unknown, "a virtual drive, not probed"
 	}
 	return kernel, why
@@ -163,7 +163,8 @@ func classifyByLatency(p *Probe, kernel Class, why string) (Class, string) {
 	return Network, took
 }
 
-func isVirtual(f *Facts) bool {
+// IsVirtual reports whether a hypervisor provides the drive.
+func (f *Facts) IsVirtual() bool {
 	path := strings.Replace(f.SysPath, "/virtual/nvme-subsystem/", "/", 1) // sysfs lists real multipath drives as virtual
 	text := strings.ToLower(path + " " + f.Vendor + " " + f.Model)
 	return slices.ContainsFunc(virtualDriveNames, func(v string) bool { return strings.Contains(text, v) })

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"headroom/planner/internal/verify"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/planner/size"
@@ -71,12 +72,7 @@ func sizeCommand(f *pflag.FlagSet) command.RunFunc {
 		}
 		cfg.Dir = cmp.Or(cfg.Dir, filepath.Join("runs", "size-"+strings.TrimSuffix(name, filepath.Ext(name))))
 
-		cfg.Progress = func(p size.Progress) {
-			if p.Store != "" {
-				fmt.Fprint(c.Err, p.Store, " ")
-			}
-			fmt.Fprintf(c.Err, "[%d/%d] %s (about %v left)\n", p.Step, p.Steps, p.Text, p.Remaining)
-		}
+		cfg.Progress = progressPrinter(c.Err, command.IsTerminal(c.Err))
 		if o.json {
 			o.warnUnusedFlags("--json prints the whole plan", "verbose")
 		}
@@ -85,6 +81,24 @@ func sizeCommand(f *pflag.FlagSet) command.RunFunc {
 			return o.sizeStores(ctx, cfg, c.Out)
 		}
 		return o.sizeOneStore(ctx, cfg, c.Out)
+	}
+}
+
+// progressPrinter returns a function that prints one line for each step. On a terminal, the parts of a step replace
+// its line.
+func progressPrinter(w io.Writer, isTerminal bool) func(verify.Progress) {
+	const erasePreviousLine = "\033[A\033[K"
+	previous := ""
+	return func(p verify.Progress) {
+		step := strings.TrimSpace(fmt.Sprintf("%s [%d/%d]", p.Store, p.Step, p.Steps))
+		if step == previous {
+			if !isTerminal {
+				return
+			}
+			fmt.Fprint(w, erasePreviousLine)
+		}
+		previous = step
+		fmt.Fprintf(w, "%s %s (about %v left)\n", step, p.Text, p.Remaining)
 	}
 }
 
@@ -125,11 +139,13 @@ func (o *options) sizeOneStore(ctx context.Context, cfg size.Config, out io.Writ
 	} else {
 		fmt.Fprintln(o.stderr) // ends the progress messages
 		err = page.WritePlainText(out, capacity.SizingOutput(p, capacity.OptionalSections{Verbose: o.verbose}))
-		fmt.Fprintf(out, "\nReport: %s\n", filepath.Join(cfg.Dir, size.ReportFile))
-		if p.NodeConfig != "" && capacity.DeployCommand(p, planfile.PlanFile) == "" { // init writes the configuration
+		fmt.Fprintf(out, "Report: %s\n", filepath.Join(cfg.Dir, size.ReportFile))
+		if o.verbose {
+			printDeployCommand(out, p, planFile)
+		}
+		if p.NodeConfig != "" && capacity.DeployCommand(p, planFile) == "" { // init writes the configuration
 			fmt.Fprintf(out, "Node configuration: %s\n", filepath.Join(cfg.Dir, stores[0].Traits().ConfigFile))
 		}
-		printDeployCommand(out, p, planFile)
 	}
 
 	switch {

@@ -1,9 +1,12 @@
 package program
 
 import (
+	"strings"
 	"testing"
 
+	"headroom/planner/size"
 	"headroom/workloads/command"
+	"headroom/workloads/expect"
 )
 
 func TestSizeMeasuresNoOtherStoreThanTodays(t *testing.T) {
@@ -17,4 +20,18 @@ func TestSizeMeasuresNoOtherStoreThanTodays(t *testing.T) {
 	f(command.ExitUsage, "--store aerospike,headroom", "today.store=aerospike")
 	f(command.ExitUsage, "--store redis,headroom", "today.store=redis", "--device", "dram,file")
 	f(command.ExitUsage, "--store memcached,headroom", "today.system=memcached 1.6.21")
+}
+
+func TestProgressHasOneLineForEachStep(t *testing.T) {
+	f := func(isTerminal bool, want string) {
+		t.Helper()
+		var out strings.Builder
+		show := progressPrinter(&out, isTerminal)
+		show(size.Progress{Step: 1, Steps: 2, Text: "measuring"})
+		show(size.Progress{Step: 1, Steps: 2, Text: "round 1"})
+		show(size.Progress{Store: "valkey", Step: 1, Steps: 2, Text: "measuring"})
+		expect.Equal(t, "output", strings.ReplaceAll(out.String(), " (about 0s left)", ""), want)
+	}
+	f(false, "[1/2] measuring\nvalkey [1/2] measuring\n")
+	f(true, "[1/2] measuring\n\033[A\033[K[1/2] round 1\nvalkey [1/2] measuring\n")
 }

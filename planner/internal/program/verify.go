@@ -29,9 +29,7 @@ func runVerify(ctx context.Context, o *options, out io.Writer) error {
 		return err
 	}
 	if !o.json {
-		cfg.Progress = func(p verify.Progress) {
-			fmt.Fprintf(out, "[%d/%d] %s (about %v left)\n", p.Step, p.Steps, p.Text, p.Remaining)
-		}
+		cfg.Progress = progressPrinter(out, command.IsTerminal(out))
 	}
 	verification, err := verify.Run(ctx, cfg)
 	if err != nil {
