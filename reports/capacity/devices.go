@@ -23,7 +23,10 @@ const (
 
 // deviceTable returns the servers and the bill for each device type and level of redundancy. p must have device rows.
 func deviceTable(p *planfile.Plan) *page.Table {
-	t := layOutDevices(p, clusterName)
+	t := layOutDevices(p, func(c *planfile.PricedCluster) string {
+		machine, _, _ := strings.Cut(c.Type, "+") // the row names the kind of disk
+		return fmt.Sprintf("%d x %s", c.Servers, machine)
+	})
 
 	// A script gets one line for each cell.
 	t.CSVTable = &page.Table{Head: []string{"Device type", "Max ops/s per core", "Read p99 [ms]", "Survives", "Servers",
@@ -40,12 +43,6 @@ func deviceTable(p *planfile.Plan) *page.Table {
 		}
 	}
 	return t
-}
-
-// clusterName names the servers of a cluster without their disks, whose kind the row names.
-func clusterName(c *planfile.PricedCluster) string {
-	machine, _, _ := strings.Cut(c.Type, "+")
-	return fmt.Sprintf("%d x %s", c.Servers, machine)
 }
 
 // narrowDeviceTable is deviceTable for a terminal. It omits the server types.
@@ -167,8 +164,8 @@ func performanceCells(p *planfile.Plan, row *planfile.DeviceRow) []page.Cell {
 		name.Note = originCell(c).Text
 		throughput = estimateCell(&c.Summary.OpsPerSecPerCore, "≥ ", formatRate)
 		if row.ReadP99MS != nil {
-			predicted := estimateCell(predictedP99(c, row), "≤ ", units.FormatMicros)
-			latency.Text, latency.Note = predicted.Text, joinNonEmpty(" ", predicted.Note, latency.Note)
+			latency = estimateCell(predictedP99(c, row), "≤ ", units.FormatMicros)
+			latency.Raw = formatCSVNumber(row.ReadP99MS)
 		}
 	}
 

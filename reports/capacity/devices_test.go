@@ -39,7 +39,7 @@ func TestTheTerminalAndTheReportStartWithTheSameTable(t *testing.T) {
 	html, markdown := render(t, p)
 	for _, text := range []string{plainText(t, terminal), markdown} {
 		first, _, _ := strings.Cut(text, "Verification")
-		wantAll(t, first, "≥ 30,000", "≤ 1.5 ms", "at 500", "2 servers may fail", "not feasible", "$900 > budget")
+		wantAll(t, first, "≥ 30,000", "≤ 1.5 ms", "2 servers may fail", "not feasible", "$900 > budget")
 	}
 	wantAll(t, html, `class=" chosen`)
 	reporttest.Equal(t, "frontier", reporttest.ChartLines(reporttest.Figure(t, Document(p), "options"))[0], ": (3, 900) (7, 700)")

@@ -1,6 +1,7 @@
 package capacity
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -55,16 +56,15 @@ func SizingOutput(p *planfile.Plan, detail OptionalSections) *page.Document {
 	return d
 }
 
-// shortDeviceTable has one line for each device type, with the cheapest cluster that has the required redundancy. A
-// measurement appears as its range or as a bound. p must have device rows.
+// shortDeviceTable has one line for each device type, with the cheapest cluster that has the required redundancy. p must
+// have device rows.
 func shortDeviceTable(p *planfile.Plan) *page.Table {
 	t := &page.Table{Name: "servers", MarkFirst: true, TextColumns: map[int]bool{1: true},
-		Head: []string{"Device type", "Origin", throughputHeader, p99Header, "Cheapest cluster"}}
-	asRange := func(c page.Cell) page.Cell {
-		if interval, _, _ := strings.Cut(c.Note, " at "); strings.Contains(interval, "–") {
-			c.Text = interval
+		Head: []string{"Device type", "Origin", throughputHeader, p99Header, "Servers, bill"}}
+	onOneLine := func(c page.Cell) page.Cell {
+		if c.Note != "" {
+			c.Text, c.Note = c.Text+" ("+c.Note+")", ""
 		}
-		c.Note = ""
 		return c
 	}
 
@@ -72,11 +72,12 @@ func shortDeviceTable(p *planfile.Plan) *page.Table {
 		cluster := page.Cell{Text: "not feasible", Faint: true}
 		for _, c := range row.Clusters {
 			if c.IsRequiredLevel && c.Nodes > 0 {
-				cluster = textCell(clusterName(&c.PricedCluster) + ", " + strings.Replace(billText(&c.PricedCluster, p.Best().Provider), trafficMark, "", 1))
+				c.TrafficShare = 0 // the table has no footnote for it
+				cluster = textCell(fmt.Sprintf("%d, %s", c.Servers, billText(&c.PricedCluster, p.Best().Provider)))
 			}
 		}
 		cells := performanceCells(p, &row)
-		t.AddRow(textCell(row.Name), textCell(cells[0].Note), asRange(cells[1]), asRange(cells[2]), cluster)
+		t.AddRow(textCell(row.Name), textCell(cells[0].Note), onOneLine(cells[1]), onOneLine(cells[2]), cluster)
 	}
 	return t
 }
