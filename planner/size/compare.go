@@ -66,7 +66,6 @@ func (j *job) compareOptions(ctx context.Context, m *model.Model) (*devicePlan, 
 	j.options = all
 	best.plan.Options = j.listOptions(ctx, sizing)
 	best.plan.Sizing = sizing
-	sizing.Notes = append(sizing.Notes, j.extrapolationNote(best)...)
 	return best, nil
 }
 

@@ -17,10 +17,8 @@ import (
 	"headroom/loadgen/pace"
 	"headroom/loadgen/result"
 	"headroom/loadgen/rounds"
-	"headroom/planner/analysis"
 	"headroom/planner/catalog"
 	"headroom/planner/model"
-	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
 	"headroom/workloads"
@@ -353,23 +351,9 @@ func TestWhichNamespacesMoveToADevice(t *testing.T) {
 		[3]model.Estimate{model.Exact(100)})
 }
 
-func TestALoadBeyondTheMeasuredOneIsNoted(t *testing.T) {
-	j := roundJob(t, "headroom", 4)
-	if err := j.Requirements.Set("catalog.types=i4i.xlarge", "draws=100", "redundancy.replication-factor=1",
-		"redundancy.fail-nodes=0"); err != nil {
-		t.Fatal(err)
-	}
-	p, err := analysis.MakePlan(t.Context(), plan.Input{Requirements: j.Requirements})
-	if err != nil || p.Best().Nodes != 1 {
-		t.Fatalf("%v: %+v", err, p)
-	}
-	j.Requirements.Targets.ReadP99 = 1
-	for ops, notes := range map[float64]int{6000: 0, 5990: 1} { // the plan has 4,000/s on four vCPUs
-		s := &deviceType{curve: &result.Curve{Nodes: 2, Cores: 6, Points: []result.CurvePoint{{OpsPerSec: ops, MeetsLimits: true}}}}
-		best := &devicePlan{device: s, plan: p, row: planfile.SizingOption{Measured: s.ratePerNode()}}
-		expect.Equal(t, "rate of a node", best.row.Measured.OpsPerSec, ops/2)
-		expect.Equal(t, fmt.Sprint("notes at ", ops), len(j.extrapolationNote(best)), notes)
-	}
+func TestTheMeasuredRateIsGivenForOneNode(t *testing.T) {
+	s := &deviceType{curve: &result.Curve{Nodes: 2, Cores: 6, Points: []result.CurvePoint{{OpsPerSec: 6000, MeetsLimits: true}}}}
+	expect.Equal(t, "rate of a node", s.ratePerNode().OpsPerSec, 3000.0)
 }
 
 func TestFewDeviceReadsAreNoted(t *testing.T) {

@@ -1,7 +1,6 @@
 package size
 
 import (
-	"cmp"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
-	"headroom/workloads/units"
 )
 
 func (j *job) addNote(format string, args ...any) {
@@ -77,27 +75,4 @@ func (j *job) addDeviceNotes() {
 			j.addNote("%s served only %.2f device reads per get, so its curve mostly measures memory.", device.label, *readsPerGet)
 		}
 	}
-}
-
-// extrapolationNote returns a note if the recommended nodes get more load than a test node served
-// within the latency targets.
-func (j *job) extrapolationNote(best *devicePlan) []planfile.Note {
-	e, err := plan.NewEvaluator(best.plan, nil)
-	if err != nil || best.row.Measured == nil || !j.Requirements.Targets.HasLatencyTarget() {
-		return nil
-	}
-	d, curve := &e.Demand, best.device.curve
-	planned := j.rig.PrimaryLoad(best.plan.Best(), d.Reads+d.Writes, d.BusiestNodeShare) / j.rig.ProcessCores(d.VCPU)
-
-	// The primaries may not have been able to use all cores of the test nodes.
-	cores := float64(max(cmp.Or(curve.Cores, curve.Nodes), 1))
-	primaries := max(j.rig.ReplicationGroup(curve.Nodes, curve.Nodes).Primaries(), 1)
-	measured := curve.Best().OpsPerSec / min(cores, float64(primaries)*j.rig.ProcessCores(cores))
-	if planned <= measured {
-		return nil
-	}
-
-	const text = "The plan needs up to %v per core, but latency was measured within the target only up to %v. " +
-		"The latency at the planned load is predicted, not measured: confirm it on dedicated machines with verify --hosts."
-	return []planfile.Note{planfile.Notef("", text, units.RoundDownRate(planned), units.RoundDownRate(measured))}
 }

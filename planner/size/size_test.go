@@ -16,6 +16,7 @@ import (
 	"headroom/loadgen/result"
 	"headroom/planner/analysis"
 	"headroom/planner/fit"
+	"headroom/planner/internal/rig"
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
@@ -96,7 +97,7 @@ func TestBadInputIsRejectedBeforeAnyMeasurement(t *testing.T) {
 	if text, _ := os.ReadFile(data); string(text) != "records" {
 		t.Errorf("the device file now holds %q", text)
 	}
-	if _, err := checkSpace(dir, 1<<60); err == nil || !strings.Contains(err.Error(), "too little disk space") {
+	if _, err := rig.CheckSpace(dir, 1<<60); err == nil || !strings.Contains(err.Error(), "too little disk space") {
 		t.Errorf("checkSpace for an exbibyte: %v", err)
 	}
 }

@@ -13,8 +13,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"headroom/loadgen/experiment"
 	"headroom/loadgen/result"
 	"headroom/loadgen/study"
@@ -120,7 +118,7 @@ func (j *job) checkDevice(ctx context.Context, label string) (device *deviceType
 	fileBytes := study.DeviceSize(j.dataPerNode())
 	if j.Hosts == nil {
 		files := max(fit.ReplicationTestNodes, j.replicationFactor()*len(j.Devices)) // the nodes of all device types run at once
-		device.capacityBytes, err = checkSpace(device.dir(), units.Bytes(files)*fileBytes)
+		device.capacityBytes, err = rig.CheckSpace(device.dir(), units.Bytes(files)*fileBytes)
 	} else {
 		var capacity int64
 		capacity, err = j.Hosts.CheckStorage(ctx, &device.Storage, int64(fileBytes))
@@ -166,22 +164,6 @@ func checkDeviceDir(path string) error {
 		}
 	}
 	return nil
-}
-
-// checkSpace checks that dir is writable and has need bytes free. It returns the size of the
-// file system.
-func checkSpace(dir string, need units.Bytes) (size float64, err error) {
-	free, total, err := rig.DiskSpace(dir)
-	if err != nil {
-		return 0, fmt.Errorf("%s: %w", dir, err)
-	}
-	if err := unix.Access(dir, unix.W_OK); err != nil {
-		return 0, fmt.Errorf("%s is not writable: %w", dir, err)
-	}
-	if free < need {
-		return 0, fmt.Errorf("too little disk space in %s: %s free, the measurements need %s", dir, free.Human(), need.Human())
-	}
-	return float64(total), nil
 }
 
 // measureProfile measures the raw service times and limits of a real device and writes its

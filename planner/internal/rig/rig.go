@@ -8,6 +8,7 @@
 package rig
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -131,11 +132,14 @@ func Measure(ctx context.Context, spec *experiment.Spec, dir string) (*Run, erro
 	return openRun(dir, r.Interference)
 }
 
-// DiskSpace returns the free and the total bytes of the file system that holds dir.
-func DiskSpace(dir string) (free, total units.Bytes, err error) {
+// CheckSpace checks that dir is writable and has need bytes free. It returns the size of the file system in bytes.
+func CheckSpace(dir string, need units.Bytes) (size float64, err error) {
 	var fs unix.Statfs_t
-	if err := unix.Statfs(dir, &fs); err != nil {
-		return 0, 0, err
+	if err := cmp.Or(unix.Access(dir, unix.W_OK), unix.Statfs(dir, &fs)); err != nil {
+		return 0, fmt.Errorf("%s is not writable: %w", dir, err)
 	}
-	return units.Bytes(fs.Bavail * uint64(fs.Bsize)), units.Bytes(fs.Blocks * uint64(fs.Bsize)), nil
+	if free := units.Bytes(fs.Bavail * uint64(fs.Bsize)); free < need {
+		return 0, fmt.Errorf("too little disk space in %s: %s free, the tests need %s", dir, free.Human(), need.Human())
+	}
+	return float64(fs.Blocks * uint64(fs.Bsize)), nil
 }

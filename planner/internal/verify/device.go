@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"headroom/node/disk/emulate"
 	"headroom/node/disk/profile"
 	"headroom/planner/fit"
@@ -78,15 +76,9 @@ func (v *verifier) checkDeviceDirectory() error {
 	if !ok || !v.onFlash() || v.Hosts != nil { // hosts have a preflight check
 		return nil
 	}
-	free, _, err := rig.DiskSpace(dir)
-	if err := cmp.Or(unix.Access(dir, unix.W_OK), err); err != nil {
-		return fmt.Errorf("device %s: %w", v.Device, err)
-	}
 	need := units.Bytes(int64(v.recommended.Copies+1) * deviceSize(v.maxDeviceDataBytes(), 1<<20))
-	if free < need {
-		return fmt.Errorf("device %s: %s is free, but the tests need %s", v.Device, free.Human(), need.Human())
-	}
-	return nil
+	_, err := rig.CheckSpace(dir, need)
+	return err
 }
 
 // deviceSpec returns Config.Device in the form of experiment.ParseStorage, or "" for no device.
