@@ -79,6 +79,35 @@ func readThrottled(dirs []string) (sum time.Duration) {
 	return sum
 }
 
+// IOLimits holds the limits of a drive per second. Zero means no limit.
+type IOLimits struct{ Reads, ReadBytes, Writes, WriteBytes float64 }
+
+// LimitsOfDrive returns the limits of this process's cgroups on the drive with a device number such as "259:0".
+func LimitsOfDrive(number string) IOLimits { return readIOLimits(findGroups("/proc", "/"), number) }
+
+func readIOLimits(dirs []string, number string) IOLimits {
+	// A line starts with a device number. Its limits follow as key=value in cgroup v2, and as one value in v1.
+	lowest := func(key, v1File string) (limit float64) {
+		for _, dir := range dirs {
+			drive := ""
+			for _, word := range append(readFields(dir, "io.max"), readFields(dir, "blkio.throttle."+v1File)...) {
+				if strings.Contains(word, ":") {
+					drive = word
+				}
+				v, err := strconv.ParseFloat(strings.TrimPrefix(word, key+"="), 64)
+				if err == nil && drive == number && (limit == 0 || v < limit) {
+					limit = v
+				}
+			}
+		}
+		return limit
+	}
+	return IOLimits{
+		Reads: lowest("riops", "read_iops_device"), ReadBytes: lowest("rbps", "read_bps_device"),
+		Writes: lowest("wiops", "write_iops_device"), WriteBytes: lowest("wbps", "write_bps_device"),
+	}
+}
+
 // findGroups returns the directories of this process's cgroups and of their ancestors.
 func findGroups(proc, root string) (dirs []string) {
 	fs, err := procfs.NewFS(proc)
@@ -112,14 +141,14 @@ func findGroups(proc, root string) (dirs []string) {
 }
 
 // isHierarchyMount reports whether m is the mount of g's hierarchy: the cgroup v2 hierarchy, whose ID is zero, or a v1
-// hierarchy with the cpu or memory controller.
+// hierarchy with the cpu, memory or blkio controller.
 func isHierarchyMount(m *procfs.MountInfo, g *procfs.Cgroup) bool {
 	if g.HierarchyID == 0 {
 		return m.FSType == "cgroup2"
 	}
 	return m.FSType == "cgroup" && slices.ContainsFunc(g.Controllers, func(c string) bool {
 		_, has := m.SuperOptions[c]
-		return has && (c == "cpu" || c == "memory")
+		return has && (c == "cpu" || c == "memory" || c == "blkio")
 	})
 }
 

@@ -86,3 +86,15 @@ func TestThisProcessMayUseSomething(t *testing.T) {
 		t.Errorf("usable here: %+v", r)
 	}
 }
+
+func TestIOLimitsOfBothVersions(t *testing.T) {
+	root := write(t, map[string]string{
+		"proc/7/cgroup":                      "",
+		"v2/io.max":                          "8:0 rbps=1 wbps=1 riops=1 wiops=1\n259:0 rbps=max wbps=5000000 riops=900 wiops=max\n",
+		"v1/blkio.throttle.read_iops_device": "8:0 2\n259:0 700\n",
+	})
+	got := readIOLimits([]string{filepath.Join(root, "v2"), filepath.Join(root, "v1")}, "259:0")
+	if want := (IOLimits{Reads: 700, WriteBytes: 5e6}); got != want {
+		t.Errorf("readIOLimits() = %+v, want %+v", got, want)
+	}
+}

@@ -40,7 +40,8 @@ type osDevice struct {
 	info      Info
 	size      int64
 	blockSize int
-	onTmpfs   bool // the CPU copies the data; see copyPieceSize
+	onTmpfs   bool      // the CPU copies the data; see copyPieceSize
+	owner     *osDevice // the device whose file this queue shares, or nil; see NewQueue
 
 	mu       sync.Mutex // guards refCount and closed
 	refCount int        // number of requests in flight and open streams
@@ -81,6 +82,24 @@ func Open(path string, o Options) (Device, error) {
 	}
 	d.ring = r
 	return d, nil
+}
+
+// QueueDepth is the most requests that a device keeps in flight through io_uring. Further requests wait for those.
+const QueueDepth = ring.Depth
+
+// NewQueue returns another handle of a file or block device, for a benchmark. Its requests block threads if blocking is set or
+// io_uring is unavailable. Otherwise it keeps another QueueDepth requests in flight. Closing it leaves d open. NewQueue
+// returns nil for other devices, and for a closed one.
+func NewQueue(d Device, blocking bool) Device {
+	owner, ok := d.(*osDevice)
+	if !ok || !owner.addRef() {
+		return nil
+	}
+	q := &osDevice{f: owner.f, info: owner.info, size: owner.size, blockSize: owner.blockSize, onTmpfs: owner.onTmpfs, owner: owner}
+	if !blocking {
+		q.ring, _ = ring.New(int(q.f.Fd()), 0) // nil after an error
+	}
+	return q
 }
 
 // maxBlockingReaders returns the number of threads that may block on reads of a device: one fewer than GOMAXPROCS,
@@ -320,6 +339,11 @@ func (d *osDevice) free() error {
 	if errors.Is(err, ring.ErrAbandoned) {
 		return nil // the file stays locked, because requests in flight may still write to it
 	}
+	if d.owner != nil {
+		d.owner.removeRef()
+		return err
+	}
+
 	// Unlock explicitly, because the kernel releases the file only when it has torn down the closed ring.
 	_ = unix.Flock(int(d.f.Fd()), unix.LOCK_UN)
 	return errors.Join(err, d.f.Close())

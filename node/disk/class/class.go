@@ -60,6 +60,9 @@ type Probe struct {
 	Direct bool          `json:"direct"` // the reads bypassed the page cache
 }
 
+// IndicatesCache reports whether the reads used the page cache, or were faster than those of any drive.
+func (p *Probe) IndicatesCache() bool { return !p.Direct || p.P50 < maxCachedReadLatency }
+
 // Thresholds for the median latency of a random 4 KiB read. No drive is faster than maxCachedReadLatency.
 // Local NVMe takes 40 to 200 us; a virtual disk on such a drive measured 52 us. Network disks take 200 to
 // 1500 us. A rotating disk takes more than 3 ms: half a turn at 7,200 rpm is 4.2 ms.
@@ -151,7 +154,7 @@ func classifyByLatency(p *Probe, kernel Class, why string) (Class, string) {
 	took := fmt.Sprintf("random 4 KiB reads take %v at the median", p.P50.Round(time.Microsecond))
 	solid := kernel == NVMe || kernel == SSD
 	switch {
-	case !p.Direct || p.P50 < maxCachedReadLatency:
+	case p.IndicatesCache():
 		return kernel, why + "; " + took + ", which indicates a cache"
 	case p.P50 >= minRotatingReadLatency:
 		return HDD, took

@@ -1,6 +1,7 @@
 package emulate
 
 import (
+	"cmp"
 	"fmt"
 	"hash/fnv"
 	"strconv"
@@ -66,13 +67,20 @@ func Open(text string, o disk.Options, seed uint64) (*Device, error) {
 		return nil, err
 	}
 	if memory > 0 {
-		return New(disk.NewMemory(s.Backing, memory, memoryBlockSize), Config{Profile: p, Dilation: s.Dilation, Seed: seed})
+		return New(syncedMemory{disk.NewMemory(s.Backing, memory, memoryBlockSize)}, Config{Profile: p, Dilation: s.Dilation, Seed: seed})
 	}
 	backing, err := disk.Open(s.Backing, o)
 	if err != nil {
 		return nil, err
 	}
 	return New(backing, Config{Profile: p, Dilation: s.Dilation, Seed: seed})
+}
+
+// syncedMemory syncs every write, because disk.Memory keeps a copy of each write until the next sync.
+type syncedMemory struct{ *disk.Memory }
+
+func (m syncedMemory) WriteAt(p []byte, off int64) error {
+	return cmp.Or(m.Memory.WriteAt(p, off), m.Sync())
 }
 
 // LoadProfile loads the profile and checks that size, in bytes, is within the profile's capacity. A size of zero always
