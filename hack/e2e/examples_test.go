@@ -95,7 +95,7 @@ func runCertification(t *testing.T) {
 
 func runImport(t *testing.T) {
 	runExample(t, "fio", "cp "+quote(filepath.Join(sourceRoot, "loadgen/internal/device/testdata/act-storage.log"))+" act.log",
-		pageCommands(t, "loadgen/docs/devices.md", "fio", "/dev/nvme1n1", "a.dev --size=16M", "--runtime=60 --time_based", "--runtime=60"),
+		pageCommands(t, "loadgen/docs/devices.md", "fio", "/dev/nvme1n1", "a.dev --size=16M", "--runtime=300 --time_based", "--runtime=300"),
 		pageCommands(t, "loadgen/docs/devices.md", "--import-act")+" --slice 4s --limit '50%>1ms'",
 		"headroom-planner fit --device mine.yaml --device act.yaml")
 }

@@ -23,7 +23,7 @@ type Outcome string
 const (
 	Passed       Outcome = "passed"
 	Failed       Outcome = "failed"
-	Inconclusive Outcome = "inconclusive" // the test machine was at fault, or the test has not run to its end
+	Inconclusive Outcome = "inconclusive" // the test machine or a cache was at fault, or the test has not run to its end
 )
 
 // Document is the content of the file. The document of a set of devices has Devices, and no measurements of its own.
@@ -83,13 +83,14 @@ type SearchStep struct {
 // Cause is the reason why a run did not pass. Its values are stored in device.json.
 type Cause string
 
-// The causes. TestMachineFault and Interrupted say nothing about the device.
+// The causes. TestMachineFault, Interrupted and Cached say nothing about the device.
 const (
 	RequestFailed    Cause = "request-failed"
 	FellBehind       Cause = "fell-behind"
 	TooSlow          Cause = "latency"
 	TestMachineFault Cause = "machine"
 	Interrupted      Cause = "interrupted"
+	Cached           Cause = "cache" // the requests did not reach the drive
 )
 
 // Slice holds the results of one interval of the measured phase. A run passes only if every slice does.

@@ -12,8 +12,10 @@ import (
 
 	"headroom/loadgen/host"
 	"headroom/loadgen/internal/device"
+	"headroom/loadgen/internal/qualify"
 	"headroom/loadgen/result"
 	"headroom/node/disk"
+	"headroom/node/disk/class"
 	"headroom/node/disk/emulate"
 	"headroom/node/disk/profile"
 )
@@ -80,7 +82,7 @@ type ProfileRequest struct {
 	Dir                 string // on the device; set by ProfileStorage
 	FileBytes           int64  // the size of the scratch file
 	ReadBytes           int
-	Duration            time.Duration // the length of the measurement, after the file is filled
+	Duration            time.Duration // the time limit of the measurement, after the file is filled
 	Name, Class, Source string        // fields of the profile
 }
 
@@ -121,25 +123,30 @@ func measureProfile(ctx context.Context, r ProfileRequest) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	facts, errFacts := class.CollectFacts(scratch)
 	d, err := disk.Open(filepath.Join(scratch, "device"), disk.Options{Size: r.FileBytes})
 	os.RemoveAll(scratch) // the open file stays usable, and nothing is left if this process is killed
 	if err != nil {
 		return nil, err
 	}
 	defer d.Close()
+	if errFacts != nil {
+		return nil, errFacts
+	}
 
 	defer device.RaiseGOMAXPROCS()()
 	if err := device.Fill(ctx, d, 1, func(string) {}); err != nil {
 		return nil, err
 	}
-	p, err := device.MeasureProfile(ctx, d,
-		device.Load{RecordBytes: r.ReadBytes, BlockBytes: 128 << 10, AlignBytes: d.BlockSize()}, r.Duration, func(string) {})
+	p, err := qualify.MeasureProfile(ctx, device.ProfileConfig{Device: d, Drive: device.InspectDrive(&facts, class.Class(r.Class)),
+		Load:      device.Load{RecordBytes: r.ReadBytes, BlockBytes: 128 << 10, AlignBytes: d.BlockSize()},
+		TimeLimit: r.Duration, Progress: func(string) {}})
 	if err != nil {
 		return nil, err
 	}
 
 	p.Name = r.Name
 	p.Class = r.Class
-	p.Source = r.Source
+	p.PrependSource(r.Source)
 	return p.YAML(), nil
 }

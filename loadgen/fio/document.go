@@ -17,11 +17,20 @@ import (
 // document is the subset of fio's JSON output that this package uses. A field is a pointer if its absence
 // matters.
 type document struct {
-	Version string                  `json:"fio version"`
-	Global  options                 `json:"global options"`
-	Jobs    []job                   `json:"jobs"`
-	Clients []job                   `json:"client_stats"` // replaces Jobs when fio runs with --client
-	Disks   []struct{ Name string } `json:"disk_util"`    // the devices below the files of all jobs
+	Version string         `json:"fio version"`
+	Global  options        `json:"global options"`
+	Jobs    []job          `json:"jobs"`
+	Clients []job          `json:"client_stats"` // replaces Jobs when fio runs with --client
+	Disks   []diskCounters `json:"disk_util"`    // the devices below the files of all jobs
+}
+
+// diskCounters holds the requests that the kernel counted for a device.
+type diskCounters struct {
+	Name        string
+	Reads       lenientNumber `json:"read_ios"`
+	ReadMerges  lenientNumber `json:"read_merges"`
+	Writes      lenientNumber `json:"write_ios"`
+	WriteMerges lenientNumber `json:"write_merges"`
 }
 
 // options holds the options of a job file. The values are untyped because wrappers of fio write some as
@@ -46,20 +55,23 @@ func (n *lenientNumber) UnmarshalJSON(text []byte) error {
 }
 
 type job struct {
-	Name           string                   `json:"jobname"`
-	Group          *lenientNumber           `json:"groupid"`
-	Start          lenientNumber            `json:"job_start"`   // in milliseconds; since fio 3.37
-	Runtime        lenientNumber            `json:"job_runtime"` // in milliseconds
-	Error          lenientNumber            `json:"error"`
-	FailedRequests lenientNumber            `json:"total_err"`   // number of failed requests, with continue_on_error
-	FirstErrno     lenientNumber            `json:"first_error"` // errno of the first failed request
-	Options        options                  `json:"job options"`
-	Read           directionResult          `json:"read"`
-	Write          directionResult          `json:"write"`
-	Trim           directionResult          `json:"trim"`
-	Mixed          directionResult          `json:"mixed"` // reads, writes and trims combined, with unified_rw_reporting
-	Sync           directionResult          `json:"sync"`
-	QueueDepthPct  map[string]lenientNumber `json:"iodepth_level"` // percentage of requests at each queue depth
+	Name           string                                  `json:"jobname"`
+	Group          *lenientNumber                          `json:"groupid"`
+	Start          lenientNumber                           `json:"job_start"`   // in milliseconds; since fio 3.37
+	Runtime        lenientNumber                           `json:"job_runtime"` // in milliseconds
+	Error          lenientNumber                           `json:"error"`
+	FailedRequests lenientNumber                           `json:"total_err"`   // number of failed requests, with continue_on_error
+	FirstErrno     lenientNumber                           `json:"first_error"` // errno of the first failed request
+	Options        options                                 `json:"job options"`
+	Read           directionResult                         `json:"read"`
+	Write          directionResult                         `json:"write"`
+	Trim           directionResult                         `json:"trim"`
+	Mixed          directionResult                         `json:"mixed"` // reads, writes and trims combined, with unified_rw_reporting
+	Sync           directionResult                         `json:"sync"`
+	QueueDepthPct  map[string]lenientNumber                `json:"iodepth_level"` // percentage of requests at each queue depth
+	UserCPU        lenientNumber                           `json:"usr_cpu"`       // in percent of a core, for each process
+	SystemCPU      lenientNumber                           `json:"sys_cpu"`
+	SteadyState    struct{ Data struct{ IOPS []float64 } } `json:"steadystate"` // the rate in each of the last seconds
 }
 
 // directionResult holds a job's results for one I/O direction. Latencies are in microseconds up to fio 2.21, and in
@@ -108,7 +120,9 @@ func (d *document) option(j *job, name string) string {
 // blockDevices returns the paths below /dev that a job used. Colons separate the paths, unless they are escaped.
 func (d *document) blockDevices(j *job) []string {
 	paths := strings.Split(strings.ReplaceAll(d.option(j, "filename"), `\:`, "-"), ":")
-	return slices.DeleteFunc(paths, func(path string) bool { return !strings.HasPrefix(path, "/dev/") })
+	return slices.DeleteFunc(paths, func(path string) bool {
+		return !strings.HasPrefix(path, "/dev/") || strings.HasPrefix(path, "/dev/shm/")
+	})
 }
 
 // usesOnlyNVMe reports whether the output names the drives of a job, and all of them are NVMe drives.
@@ -128,7 +142,6 @@ func (d *document) flaw(j *job, k rowKey) string {
 	bypassesKernel := strings.Contains(engine, "spdk") || engine == "io_uring_cmd"
 	isDirect := isSet("direct") || d.option(j, "buffered") == "0" || bypassesKernel
 	isSynced := slices.ContainsFunc([]string{"sync", "fsync", "fdatasync", "end_fsync"}, isSet)
-	isRandom := strings.HasPrefix(cmp.Or(d.option(j, "rw"), d.option(j, "readwrite")), "rand")
 
 	// A log-structured database writes sequentially, and reads large blocks, so only small reads must be random.
 	switch {
@@ -140,10 +153,14 @@ func (d *document) flaw(j *job, k rowKey) string {
 		return "the writes may have stayed in the page cache: add --direct=1"
 	case k.op == Read && !isDirect:
 		return "the reads may have come from the page cache: add --direct=1"
-	case k.op == Read && !isRandom && k.size <= maxSmallRequestBytes:
+	case k.op == Read && !d.isRandom(j) && k.size <= maxSmallRequestBytes:
 		return "the reads were sequential, which is faster than a database's: use --rw=randread"
 	}
 	return ""
+}
+
+func (d *document) isRandom(j *job) bool {
+	return strings.HasPrefix(cmp.Or(d.option(j, "rw"), d.option(j, "readwrite")), "rand")
 }
 
 func (d *document) numberOption(j *job, name string, byDefault int64) int64 {

@@ -32,8 +32,10 @@ type Run struct {
 	// Notes are caveats about the results, as sentences for the user.
 	Notes []string
 
-	blockDevice string // the paths below /dev that the first job used, if any
-	isNVMe      bool   // all devices that fio names are NVMe drives
+	blockDevice string  // the paths below /dev that the first job used, if any
+	isNVMe      bool    // all devices that fio names are NVMe drives
+	driveBytes  float64 // the size of the drive, if a job wrote all of it
+	written     float64 // the bytes of all random writes
 }
 
 // Row holds the combined results of concurrent jobs for one request type and size.
@@ -51,9 +53,17 @@ type Row struct {
 	// the page cache. It is empty for a sound row.
 	Flaw string
 
-	drives    int    // the number of block devices that shared the requests; at least 1
-	options   string // the options, besides Size and Depth, that decide the rate
-	restraint string // a clause that says what kept the row below the drive's limit, apart from its depth
+	drives  int    // the number of block devices that shared the requests; at least 1
+	options string // the options, besides Size and Depth, that decide the rate
+	conditions
+}
+
+// conditions holds what a job contributes to the profile.Evidence of its rate.
+type conditions struct {
+	restraint     string // a clause that says what kept the rate below the drive's limit, apart from the depth
+	inflation     string // a clause that says why the requests may not have reached the drive
+	rounds        []float64
+	writtenBefore float64 // the bytes of random writes of the earlier groups
 }
 
 // Request types, the values of Row.Op.
@@ -73,8 +83,9 @@ const maxJobs = 4096
 // runBuilder accumulates a Run while its jobs are parsed.
 type runBuilder struct {
 	Run
-	results     map[rowKey][]jobResult
-	queueDepths map[rowKey]int64
+	results        map[rowKey][]jobResult
+	queueDepths    map[rowKey]int64
+	writtenByGroup [maxJobs]float64 // the bytes of random writes
 }
 
 // rowKey identifies the row that a jobResult belongs to.
@@ -197,14 +208,11 @@ func (r *runBuilder) addJob(d *document, j *job, group, procs int) error {
 	if err != nil {
 		return err
 	}
-	restraint := ""
-	if sides[Read].isActive() && sides[Write].isActive() {
-		restraint = "the job mixed reads and writes"
-		r.addNote("job %q mixed reads and writes, so each alone may be faster", j.Name)
-	}
-	if d.option(j, "rate_iops")+d.option(j, "rate") != "" {
-		restraint = "the job limited its own rate"
-		r.addNote("job %q limited its own rate, so the device may sustain more", j.Name)
+	restraint := r.restraintOf(d, j, sides)
+	r.driveBytes = max(r.driveBytes, d.driveBytes(j, procs))
+	if d.isRandom(j) {
+		r.writtenByGroup[group] += sides[Write].bytes()
+		r.written += sides[Write].bytes()
 	}
 
 	depth := d.queueDepth(j) * int64(procs)
@@ -227,7 +235,7 @@ func (r *runBuilder) addJob(d *document, j *job, group, procs int) error {
 		}
 
 		measured.jobs = procs
-		measured.restraint = restraint
+		measured.conditions = conditions{restraint: restraint, inflation: d.whyCached(j, op), rounds: j.rounds()}
 		measured.blockDevices = d.blockDevices(j)
 		for _, name := range strings.Fields("rw readwrite rwmixread rwmixwrite rate rate_iops ioengine sync fsync fdatasync") {
 			measured.options += d.option(j, name) + " "
@@ -250,6 +258,23 @@ func (r *runBuilder) addJob(d *document, j *job, group, procs int) error {
 		r.addNote("job %q made no request", j.Name)
 	}
 	return nil
+}
+
+// restraintOf returns what kept a job below the drive's limit, or "".
+func (r *runBuilder) restraintOf(d *document, j *job, sides map[string]*directionResult) (restraint string) {
+	const saturatedCPUPercent = 90
+	if j.UserCPU+j.SystemCPU > saturatedCPUPercent {
+		restraint = "the job was out of CPU"
+	}
+	if sides[Read].isActive() && sides[Write].isActive() {
+		restraint = "the job mixed reads and writes"
+		r.addNote("job %q mixed reads and writes, so each alone may be faster", j.Name)
+	}
+	if d.option(j, "rate_iops")+d.option(j, "rate") != "" {
+		restraint = "the job limited its own rate"
+		r.addNote("job %q limited its own rate, so the device may sustain more", j.Name)
+	}
+	return restraint
 }
 
 func (r *Run) addNote(format string, args ...any) {
@@ -275,6 +300,13 @@ func (r *runBuilder) buildRows() {
 			row.Bandwidth += measured.bandwidth
 			row.Flaw = cmp.Or(row.Flaw, measured.flaw)
 			row.restraint = cmp.Or(row.restraint, measured.restraint)
+			row.inflation = cmp.Or(row.inflation, measured.inflation)
+			if measured.rounds != nil {
+				row.rounds = measured.rounds
+			}
+		}
+		for _, written := range r.writtenByGroup[:key.group] {
+			row.writtenBefore += written
 		}
 
 		slices.Sort(devices)

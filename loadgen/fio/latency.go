@@ -53,10 +53,10 @@ var defaultPercentiles = []float64{1, 5, 10, 20, 30, 40, 50, 60, 70, 80, 90, 95,
 
 // jobResult holds one job's results for one request type.
 type jobResult struct {
-	jobs              int
-	flaw              string // see Row.Flaw
-	options           string // see Row.options
-	restraint         string // see Row.restraint
+	jobs    int
+	flaw    string // see Row.Flaw
+	options string // see Row.options
+	conditions
 	blockDevices      []string
 	rate, bandwidth   float64
 	count             float64

@@ -93,9 +93,12 @@ func (r *Run) append(next *Run) error {
 	}
 	for _, row := range next.Rows {
 		row.Group += firstGroup
+		row.writtenBefore += r.written
 		r.Rows = append(r.Rows, row)
 	}
 
+	r.written += next.written
+	r.driveBytes = max(r.driveBytes, next.driveBytes)
 	r.isNVMe = r.isNVMe || next.isNVMe
 	r.Version = cmp.Or(r.Version, next.Version)
 	for _, note := range next.Notes {

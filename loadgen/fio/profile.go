@@ -34,7 +34,7 @@ type profileBuilder struct {
 
 // Profile fits a profile to the results. It takes service times from the jobs with the lowest queue depth, and rates and
 // bandwidths from the fastest jobs. If no job measured the device's reads or its writes, the profile marks them as assumed.
-// It marks the rates that did not saturate the device as lower bounds.
+// It marks the rates that may not be its sustained limits as bounds.
 func (r *Run) Profile() (*profile.Profile, error) {
 	reads := r.RowsOf(Read)
 	writes := r.RowsOf(Write)
@@ -74,7 +74,11 @@ func (r *Run) Profile() (*profile.Profile, error) {
 	p.FitChannels()
 
 	p.Source = text.Truncate(strings.Join(slices.Concat([]string{r.Version}, f.notes, r.Notes), "; "), profile.MaxText)
-	p.LowerBounds = lowerBounds(p, reads, writes)
+	for _, rate := range profile.Rates {
+		if rows := [][]Row{profile.Read: reads, profile.Write: writes}; !p.IsAssumed(rate.Op()) {
+			p.SetBounds(rate, r.evidence(rate, rows[rate.Op()]))
+		}
+	}
 	if err := p.Validate(); err != nil {
 		return nil, fmt.Errorf("cannot create a device profile from fio's results: %w", err)
 	}
@@ -98,6 +102,12 @@ func (r *Run) RowsOf(op string) []Row {
 
 	if slices.ContainsFunc(rows, func(row Row) bool { return row.Flaw == "" }) {
 		rows = slices.DeleteFunc(rows, func(row Row) bool { return row.Flaw != "" })
+	}
+
+	// Writes before the end of the preconditioning are those of a fresh drive.
+	isFresh := func(row Row) bool { return r.whyFresh(&row) != "" }
+	if op == Write && slices.ContainsFunc(rows, func(row Row) bool { return !isFresh(row) }) {
+		rows = slices.DeleteFunc(rows, isFresh)
 	}
 
 	// A drive slows down as it fills, so the slowest repetition of a job is closest to the steady state.

@@ -1,7 +1,9 @@
 package fio
 
 import (
+	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"headroom/node/disk/profile"
@@ -16,10 +18,10 @@ func TestARateThatDidNotSaturateTheDriveIsALowerBound(t *testing.T) {
 	reads := func(depth, rate int) testJob {
 		return testJob{pattern: "randread", size: 4096, depth: depth, rate: rate}
 	}
-	f(profile.ReadIOPS, "", reads(32, 280_000))
-	f(profile.ReadIOPS, "", reads(1, 11_000), reads(32, 280_000))
+	f(profile.ReadIOPS, "only queue depth 32 was tried", reads(32, 280_000))
+	f(profile.ReadIOPS, "", reads(1, 11_000), reads(32, 280_000), reads(64, 290_000))
 	f(profile.ReadIOPS, "", reads(4, 3000), reads(8, 3010))
-	f(profile.ReadIOPS, "the queue depth was only 1", reads(1, 11_000))
+	f(profile.ReadIOPS, "only queue depth 1 was tried", reads(1, 11_000))
 	f(profile.ReadIOPS, "the rate still rose from queue depth 32 to 64", reads(1, 11_000), reads(32, 280_000), reads(64, 400_000))
 	f(profile.ReadIOPS, "the rate still rose from queue depth 1 to 32", reads(1, 11_000), reads(32, 350_000))
 	f(profile.ReadIOPS, "the job limited its own rate", testJob{pattern: "randread", size: 4096, rate: 900, options: `"rate_iops":"900",`})
@@ -27,9 +29,49 @@ func TestARateThatDidNotSaturateTheDriveIsALowerBound(t *testing.T) {
 	f(profile.WriteBandwidth, "", reads(32, 280_000)) // it is assumed, and no bound
 
 	writes := func(depth int) testJob { return testJob{pattern: "write", size: 1 << 20, depth: depth, rate: 900} }
-	f(profile.WriteBandwidth, "", writes(8))
-	f(profile.WriteBandwidth, "the queue depth was only 1", writes(1))
+	f(profile.WriteBandwidth, "", writes(8), writes(16))
+	f(profile.WriteBandwidth, "only queue depth 1 was tried", writes(1))
 	f(profile.WriteIOPS, "no job made small writes", writes(8))
+}
+
+// outputOf returns the output of fio for jobs that ran in sequence. Each job is its options, and further fields of its result.
+func outputOf(disks string, jobs ...[2]string) []byte {
+	var list []string
+	for i, j := range jobs {
+		op := map[bool]string{true: "write", false: "read"}[strings.Contains(j[0], "write")]
+		list = append(list, fmt.Sprintf(`{"groupid":%d,"job options":{"direct":"1","bs":"4k",%s},%s %q:{"iops":1000,"bw_bytes":4096000,
+			"total_ios":60000,"io_bytes":245760000,"clat_ns":{"min":90000,"mean":90000,"max":90000,"percentile":{"50.000000":90000}}}}`,
+			i, j[0], j[1], op))
+	}
+	return fmt.Appendf(nil, `{"fio version":"fio-3.33","jobs":[%s],"disk_util":[%s]}`, strings.Join(list, ","), disks)
+}
+
+func TestARateThatTheDriveMayNotSustainIsAnUpperBound(t *testing.T) {
+	f := func(rate profile.Rate, want, disks string, jobs ...[2]string) {
+		t.Helper()
+		p, err := importFio(outputOf(disks, jobs...))
+		if err != nil {
+			t.Fatal(err)
+		}
+		expect.Equal(t, string(rate), p.UpperBounds[rate], want)
+	}
+	precondition := func(loops string) [2]string {
+		return [2]string{`"rw":"randwrite","filename":"/dev/sdb","loops":"` + loops + `"`}
+	}
+	writes := func(seconds string) [2]string {
+		return [2]string{`"rw":"randwrite","filename":"/dev/sdb","runtime":"60"`, `"steadystate":{"data":{"iops":[` + seconds + `]}},`}
+	}
+	const steady = "1000,990,1010,1000,995"
+	f(profile.WriteIOPS, "", "", precondition("2"), writes(steady))
+	f(profile.WriteIOPS, "no job preconditioned the whole drive", "", writes(steady))
+	f(profile.WriteIOPS, "the benchmark did not check for a steady state", "", precondition("2"), writes(""))
+	f(profile.WriteIOPS, "the rate was still falling, so it was not steady", "", precondition("2"), writes("1100,1050,1000,950,900"))
+	f(profile.WriteIOPS, "the preconditioning wrote 0 B of the 234 MiB that a steady state needs", "", precondition("2"))
+
+	file := [2]string{`"rw":"randread","filename":"test.dev"`}
+	f(profile.ReadIOPS, "", `{"name":"sdb","read_ios":59800}`, file)
+	f(profile.ReadIOPS, "only 50 % of the reads reached the drive, and a cache served the others", `{"name":"sdb","read_ios":30000}`, file)
+	f(profile.ReadIOPS, profile.NoCounters, "", file)
 }
 
 // The drive serves a number of requests at once, so its rate is proportional to the queue depth up to that number.

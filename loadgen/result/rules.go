@@ -38,6 +38,7 @@ const (
 	RuleEvicted          Rule = "EVICTED"           // the target evicted records
 	RuleSLO              Rule = "SLO"               // the latency targets
 	RuleLimits           Rule = "LIMITS"            // the limits of a device test
+	RuleProfile          Rule = "PROFILE"           // the rates of a device profile that are only bounds
 	RuleGeneratorLimited Rule = "GENERATOR-LIMITED" // the generator was a bottleneck
 	RuleLowerBound       Rule = "LOWER-BOUND"       // the test rig limited the throughput
 	RuleRelayLimited     Rule = "RELAY-LIMITED"     // the relay between sites added latency of its own

@@ -145,7 +145,7 @@ func missingFacts(ctx context.Context, input plan.Input, best *planfile.PlanOpti
 		// The type that wins at the high end is the one worth measuring.
 		t := &lacking[max(catalog.IndexOfType(lacking, high.Type), 0)]
 		bounded := t.BoundedRates(fact)
-		list = append(list, planfile.MissingFact{Fact: fact, Type: t.Name, IsLowerBound: len(bounded) > 0, Rates: bounded,
+		list = append(list, planfile.MissingFact{Fact: fact, Type: t.Name, IsLowerBound: t.IsLowerBound(fact), Rates: bounded,
 			AtLowEnd: low, AtHighEnd: high})
 	}
 	return list

@@ -91,7 +91,7 @@ func (t *MachineType) AssumeMissingFacts(extreme Extreme) {
 	}
 
 	// A service does not expose the rates of its devices.
-	hasAllRates := !math.IsNaN(t.ReadIOPS+t.WriteIOPS) && slices.Max(t.Drives.AtLeast[:]) == 0
+	hasAllRates := !math.IsNaN(t.ReadIOPS+t.WriteIOPS) && t.Drives.Bounds == Drives{}.Bounds
 	if t.Devices == 0 || t.Managed() || hasAllRates {
 		return
 	}
@@ -102,11 +102,10 @@ func (t *MachineType) AssumeMissingFacts(extreme Extreme) {
 		t.ReadIOPS = typicalDrives * typical.ReadIOPS
 		t.ReadBytesPerSec = knownOr(t.ReadBytesPerSec, typicalDrives*typical.ReadBytesPerSec)
 	}
-	if len(t.BoundedRates(FactDriveReads)) > 0 {
-		t.raiseLowerBounds(profile.Read, assume(FactDriveReads), extreme.IsSet && extreme.Low != FactDriveReads)
-	}
-	if len(t.BoundedRates(FactDriveWrites)) > 0 {
-		t.raiseLowerBounds(profile.Write, assume(FactDriveWrites), extreme.IsSet && extreme.Low != FactDriveWrites)
+	for _, f := range driveFacts {
+		if len(t.BoundedRates(f)) > 0 {
+			t.combineBounds(f, assume(f), extreme)
+		}
 	}
 	if math.IsNaN(t.WriteIOPS) {
 		// A drive that reads slower than its class is unlikely to write as fast.
@@ -117,47 +116,64 @@ func (t *MachineType) AssumeMissingFacts(extreme Extreme) {
 	t.ReadWriteContention = t.readWriteInterference()
 }
 
-// BoundedRates returns the rates of a fact of which only a lower bound is known.
+// driveFacts holds the fact of each kind of request.
+var driveFacts = [...]Fact{profile.Read: FactDriveReads, profile.Write: FactDriveWrites}
+
+// BoundedRates returns the rates of a fact of which only a bound is known.
 func (t *MachineType) BoundedRates(f Fact) (list []profile.Rate) {
-	facts := [...]Fact{profile.Read: FactDriveReads, profile.Write: FactDriveWrites}
 	for i, rate := range profile.Rates {
-		if t.Drives.AtLeast[i] > 0 && facts[rate.Op()] == f {
+		if t.Drives.Bounds[i].Rate > 0 && driveFacts[rate.Op()] == f {
 			list = append(list, rate)
 		}
 	}
 	return list
 }
 
-// raiseLowerBounds combines the lower bounds of the reads or the writes with the class of the drives. A rate becomes that of
-// the typical drive times classFactor, unless its bound is higher, or what was measured shows a slower drive.
-func (t *MachineType) raiseLowerBounds(op profile.Op, classFactor float64, isHighEnd bool) {
+// IsLowerBound reports whether a fact has bounds, and all of them are lower bounds.
+func (t *MachineType) IsLowerBound(f Fact) bool {
+	isOther := func(r profile.Rate) bool { return t.Drives.Bounds[slices.Index(profile.Rates[:], r)].Sign != AtLeast }
+	return len(t.BoundedRates(f)) > 0 && !slices.ContainsFunc(t.BoundedRates(f), isOther)
+}
+
+// combineBounds combines the bounds of the reads or the writes with the class of the drives. A rate becomes that of the
+// typical drive times classFactor, unless its bound rules that out, or what was measured shows a slower drive.
+func (t *MachineType) combineBounds(f Fact, classFactor float64, extreme Extreme) {
 	const (
 		maxSlowdown     = 3 // reads that take this much longer than typical ones rule out the class, as those of a network disk do
 		maxLargeGain    = 8 // few drives move more than this multiple of the bytes in large requests than in small ones
 		minHighEndRatio = 2 // a drive beyond the range of its class may still be faster than its bound
+		maxFreshGain    = 5 // a fresh drive, or one with burst credits, is commonly this much faster than later
 	)
-	typical := t.driveClass().typical
-	if t.Drives.ReadSeconds[0] > maxSlowdown*typical.ReadSeconds[0] {
-		classFactor = 0
-	}
-	if hasReadLimit := t.Drives.AtLeast[0] == 0 && t.ReadIOPS > 0; hasReadLimit {
+	typical, bounds := t.driveClass().typical, &t.Drives.Bounds
+	if hasReadLimit := bounds[0].Rate == 0 && t.ReadIOPS > 0; hasReadLimit {
 		classFactor *= min(t.ReadIOPS/t.Devices/typical.ReadIOPS, 1)
 	}
 
-	for i, rate := range profile.Rates {
-		bound := t.Drives.AtLeast[i]
-		if bound == 0 || rate.Op() != op {
-			continue
-		}
-
-		assumed := *typical.rates()[i] * classFactor
-		if iops := i - 1; rate.IsBandwidth() && t.Drives.AtLeast[iops] == 0 && *t.DeviceRates()[iops] > 0 {
+	for _, rate := range t.BoundedRates(f) {
+		i := slices.Index(profile.Rates[:], rate)
+		b, assumed := bounds[i], *typical.rates()[i]*classFactor
+		if iops := i - 1; rate.IsBandwidth() && bounds[iops].Sign != AtLeast && *t.DeviceRates()[iops] > 0 {
 			assumed = min(assumed, *t.DeviceRates()[iops]/t.Devices*pageBytes*maxLargeGain)
 		}
-		if isHighEnd {
-			assumed = max(assumed, minHighEndRatio*bound)
+		raised := max(b.Rate, assumed)
+		if t.Drives.ReadSeconds[0] > maxSlowdown*typical.ReadSeconds[0] {
+			raised = b.Rate
 		}
-		*t.DeviceRates()[i] = t.Devices * max(bound, assumed)
+
+		// The low end of a lower bound is the bound itself, so that a plan shows if the guess decides its result.
+		switch isLowEnd := extreme.IsSet && extreme.Low == f; {
+		case isLowEnd && b.Sign == AtLeast:
+			assumed = b.Rate
+		case isLowEnd:
+			assumed = min(assumed, b.Rate/maxFreshGain)
+		case extreme.IsSet && b.Sign != AtMost:
+			assumed = max(raised, minHighEndRatio*b.Rate)
+		case b.Sign == AtLeast:
+			assumed = raised
+		default:
+			assumed = min(assumed, b.Rate)
+		}
+		*t.DeviceRates()[i] = t.Devices * assumed
 	}
 }
 
@@ -172,7 +188,7 @@ func knownOr(v, fallback float64) float64 {
 var confidenceSpread = map[Confidence]float64{Measured: 1.02, Published: 1.03, Stated: 1.03, Derived: 1.1, Uncertain: 1.3}
 
 // RateFactors returns the uncertainty of the devices' reads and writes, as factors on their rates. Rates that
-// were raised from a lower bound do not vary with their class: a plan names them as a missing fact instead.
+// come from a bound do not vary with their class: a plan names them as a missing fact instead.
 func (t *MachineType) RateFactors() (reads, writes Range) {
 	spread := confidenceSpread[t.Confidence]
 	factors := func(f Fact) Range {

@@ -38,6 +38,19 @@ func TestALowerBoundIsCombinedWithTheClass(t *testing.T) {
 	f("nvme >=1500 read IOPS >=6 MB/s read 650/900/2000us"+writes, [4]float64{1500, 6e6, 9e3, 40e6})
 }
 
+func TestAnUpperBoundIsCombinedWithTheClass(t *testing.T) {
+	f := func(writes string, wantLow, wantPlanned, wantHigh float64) {
+		t.Helper()
+		at := func(end Extreme) float64 { return ratesAt(t, "nvme 400k read IOPS 900k write IOPS "+writes, end)[3] / 1e6 }
+		got := [3]float64{at(Extreme{IsSet: true, Low: FactDriveWrites}), at(Extreme{}), at(Extreme{IsSet: true})}
+		expect.Equal(t, writes, got, [3]float64{wantLow, wantPlanned, wantHigh})
+	}
+	f("<=3000 MB/s write", 102.5, 1230, 3000)
+	f("<=100 MB/s write", 20, 100, 100)
+	f("~100 MB/s write", 20, 100, 4920)
+	f(">=100 MB/s write", 100, 1230, 4920)
+}
+
 func TestNoAssumedRateIsBelowItsBound(t *testing.T) {
 	for seed := range uint64(30) {
 		rng := rand.New(rand.NewPCG(seed, 1))

@@ -22,8 +22,34 @@ type Drives struct {
 	ReadBytesPerSec, WriteBytesPerSec float64
 	ReadSeconds                       [3]float64 // the p50, p99 and p99.9 of a read
 	DWPD                              float64
-	// AtLeast holds the rates that are only lower bounds, in the order of profile.Rates. The others are zero.
-	AtLeast [len(profile.Rates)]float64
+	// Bounds holds the rates that are only bounds, in the order of profile.Rates. The others are zero.
+	Bounds [len(profile.Rates)]Bound
+}
+
+// Bound is a rate that a benchmark did not settle.
+type Bound struct {
+	Rate float64
+	Sign string // AtLeast, AtMost or Around
+}
+
+// The signs of a Bound, as a description spells them.
+const (
+	AtLeast = ">="
+	AtMost  = "<="
+	Around  = "~" // the rate may be too low or too high
+)
+
+// SignOf returns the sign of a rate with the given bounds, or "" if it is measured.
+func SignOf(r profile.Rate, lower, upper profile.Bounds) string {
+	switch {
+	case lower.Has(r) && upper.Has(r):
+		return Around
+	case lower.Has(r):
+		return AtLeast
+	case upper.Has(r):
+		return AtMost
+	}
+	return ""
 }
 
 // The classes of drives. Each has a shipped profile of its name.
@@ -97,23 +123,20 @@ func describeProfile(path, class string) (string, error) {
 	}
 	d := drivesOfProfile(p)
 
-	// A rate that is only a lower bound says little about the class, so the name of the device decides.
-	if p.Class == nvme && len(p.LowerBounds) > 0 {
+	// A rate that is only a bound says little about the class, so the name of the device decides.
+	if p.Class == nvme && p.HasBounds() {
 		class = cmp.Or(class, nvme)
 	}
 	origin := "profile"
-	if p.Measured() && !p.Emulated() && len(p.LowerBounds) == 0 {
+	if p.Measured() && !p.Emulated() && !p.HasBounds() {
 		origin = "measured"
 	}
 	text := fmt.Sprintf("%s %s=%.24s", cmp.Or(class, ClassOfRate(d.ReadIOPS)), origin, unsafeNamePattern.ReplaceAllString(p.Name, "-"))
 
 	for i, rate := range profile.Rates {
-		sign := ""
-		if p.LowerBounds.Has(rate) {
-			sign = ">="
-		}
+		sign := SignOf(rate, p.LowerBounds, p.UpperBounds)
 		switch value := *d.rates()[i]; {
-		case p.IsAssumed(rate.Op()):
+		case p.IsAssumed(rate.Op()) && sign == "":
 		case rate.IsBandwidth():
 			text += fmt.Sprintf(" %s%.2f MB/s %v", sign, value/1e6, rate.Op())
 		default:

@@ -175,10 +175,10 @@ var spellings = []struct {
 		p.fail("%q has no currency: write $450/month, in single quotes so that the shell keeps the dollar sign", m[0])
 	}},
 
-	{compilePhrase(`(>= ?)?\b<number>([km]?) ?(?:(read|write) )?iops(?: (read|write)s?)?`), func(p *serverParser, m []string) {
+	{compilePhrase(`(?:(>=|<=|~) ?)?\b<number>([km]?) ?(?:(read|write) )?iops(?: (read|write)s?)?`), func(p *serverParser, m []string) {
 		p.setRate(cmp.Or(m[4], m[5], "read")+"-iops", p.rate(m[2]+m[3]), m[1])
 	}},
-	{compilePhrase(`(>= ?)?\b<number> ?([mg])b/s (read|write)s?`), func(p *serverParser, m []string) {
+	{compilePhrase(`(?:(>=|<=|~) ?)?\b<number> ?([mg])b/s (read|write)s?`), func(p *serverParser, m []string) {
 		p.setRate(m[4]+"-bandwidth", p.prefixedRate(m[2], m[3]), m[1])
 	}},
 	{compilePhrase(`\b(\d+)/(\d+)/(\d+)us\b`), func(p *serverParser, m []string) {
@@ -235,12 +235,12 @@ func (p *serverParser) prefixedRate(number, prefix string) float64 {
 	return p.number(number) * 1e9 // such as 3.125 Gb/s
 }
 
-// setRate stores a rate of the drives, which is a lower bound if it has a sign. name is that of a profile.Rate.
+// setRate stores a rate of the drives, which is a Bound if it has a sign. name is that of a profile.Rate.
 func (p *serverParser) setRate(name string, value float64, sign string) {
 	i := slices.Index(profile.Rates[:], profile.Rate(strings.ToLower(name)))
 	p.set(p.Drives.rates()[i], value, name+" of a drive")
 	if sign != "" {
-		p.Drives.AtLeast[i] = value
+		p.Drives.Bounds[i] = Bound{value, sign}
 	}
 }
 

@@ -75,11 +75,8 @@ func (s *Server) drivesText() string {
 		if rate.IsBandwidth() {
 			text = fmt.Sprintf("%.0f MB/s %v", value/1e6, rate.Op())
 		}
-		if s.Drives.AtLeast[i] > 0 {
-			text = "at least " + text
-		}
 		if value > 0 {
-			details = append(details, text)
+			details = append(details, map[string]string{AtLeast: "at least ", AtMost: "at most ", Around: "about "}[s.Drives.Bounds[i].Sign]+text)
 		}
 	}
 

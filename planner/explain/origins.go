@@ -73,8 +73,8 @@ func describeDeviceLimits(c *plan.Candidate, d *planfile.DeviceLimits) string {
 	switch {
 	case c.MachineType.Volume != nil:
 		return DescribeVolume(c.MachineType.Volume) + " per server"
-	case len(d.LowerBounds) > 0:
-		return iops + "; the benchmark did not saturate the drives, so some rates are assumed from their class"
+	case len(d.LowerBounds)+len(d.UpperBounds) > 0:
+		return iops + "; the benchmark gave only bounds of some rates, which are combined with the class of the drives"
 	case slices.Contains(d.Assumed, catalog.FactDriveReads):
 		return iops + ", assumed from the class of the drives"
 	case len(d.Assumed) > 0:

@@ -22,7 +22,7 @@ var factPhrases = map[catalog.Fact]struct{ name, command string }{
 // missingFactsText names the missing facts that matter, with the range of the recommendation.
 func missingFactsText(p *planfile.Plan) string {
 	var facts, commands []string
-	var bounded []profile.Rate
+	hasBounds := false
 	lastType := ""
 	for _, f := range p.MissingFacts {
 		if f.Fact == catalog.FactDrives { // only in older files, in place of a row with drives
@@ -35,8 +35,8 @@ func missingFactsText(p *planfile.Plan) string {
 		}
 		lastType = f.Type
 		facts = append(facts, name+" ("+outcomeRange(&f)+")")
-		bounded = append(bounded, f.Rates...)
-		if !f.IsLowerBound {
+		hasBounds = hasBounds || len(f.Rates) > 0
+		if len(f.Rates) == 0 {
 			commands = append(commands, factPhrases[f.Fact].command)
 		}
 	}
@@ -49,8 +49,8 @@ func missingFactsText(p *planfile.Plan) string {
 	if len(commands) > 0 {
 		text.addf("Measure with %s before you buy.", display.List(slices.Compact(commands), "and"))
 	}
-	if len(bounded) > 0 {
-		text.addf("The benchmark did not saturate the drive. Before you buy, run `%s` on an unused one.", profile.FioCommand(bounded...))
+	if hasBounds {
+		text.addf("The benchmark gave only bounds. Before you buy, %s.", profile.SettleAdvice)
 	}
 	return strings.Join(text, " ")
 }

@@ -99,7 +99,8 @@ func deviceFromProfile(ref string) (name string, d model.Device, err error) {
 		return "", d, err
 	}
 	d = model.Device{Channels: p.Channels, Origin: profileOrigin(ref, p), Source: p.Source, IsNetworkDisk: p.Class == networkClass,
-		AssumedReads: p.IsAssumed(profile.Read), AssumedWrites: p.IsAssumed(profile.Write), LowerBounds: p.LowerBounds,
+		AssumedReads: p.IsAssumed(profile.Read), AssumedWrites: p.IsAssumed(profile.Write),
+		LowerBounds: p.LowerBounds, UpperBounds: p.UpperBounds,
 		ReadIOPS: p.MaxRate(profile.Read, model.PageBytes), WriteIOPS: p.MaxRate(profile.Write, model.PageBytes),
 		ReadBytesPerSec:  p.MaxRate(profile.Read, writeBlockBytes) * writeBlockBytes,
 		WriteBytesPerSec: p.MaxRate(profile.Write, writeBlockBytes) * writeBlockBytes}

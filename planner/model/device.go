@@ -51,8 +51,10 @@ type Device struct {
 	TimeDilation float64 `json:"dilation,omitempty"`
 	// LowerBound reports that the benchmark was disturbed, so the device may reach higher rates.
 	LowerBound bool `json:"lower_bound,omitempty"`
-	// LowerBounds holds the rates at which the benchmark did not saturate the device, so Origin does not apply to them.
-	LowerBounds profile.LowerBounds `json:"lower_bounds,omitempty"`
+	// LowerBounds holds the rates that the device may exceed, with the reasons. Origin does not apply to them.
+	LowerBounds profile.Bounds `json:"lower_bounds,omitempty"`
+	// UpperBounds holds the rates that the device may not sustain. A rate in both lists may be too low or too high.
+	UpperBounds profile.Bounds `json:"upper_bounds,omitempty"`
 	// AssumedReads reports that the benchmark measured no small random reads, so Origin does not apply to their rates.
 	AssumedReads bool `json:"assumed_reads,omitempty"`
 	// AssumedWrites reports that the benchmark measured no writes, so Origin does not apply to their rates.
@@ -144,5 +146,5 @@ func (d Device) validate() error {
 		return fmt.Errorf("read_iops: %.3g, but %d channels at %.3g us a read give %.3g: the profile is contradicted by its own values",
 			d.ReadIOPS, d.Channels, d.ReadLatency.Mean(), top)
 	}
-	return cmp.Or(d.LowerBounds.Validate(), checkNonNegative("migrate_records_per_s", d.MigrateRecordsPerSec))
+	return cmp.Or(d.LowerBounds.Validate(), d.UpperBounds.Validate(), checkNonNegative("migrate_records_per_s", d.MigrateRecordsPerSec))
 }

@@ -34,15 +34,16 @@ func withDeviceProfile(types []catalog.MachineType, m *model.Model) []catalog.Ma
 			rate, listed := profile.Rates[k], t.DeviceRates()[k]
 			isAssumed := d.AssumedReads && rate.Op() == profile.Read || d.AssumedWrites && rate.Op() == profile.Write
 
+			bound := catalog.Bound{Rate: ofProfile, Sign: catalog.SignOf(rate, d.LowerBounds, d.UpperBounds)}
 			switch isListed := !math.IsNaN(*listed); {
-			case isAssumed && (measuredOnType || !isListed):
+			case isAssumed && bound.Sign == "" && (measuredOnType || !isListed):
 				*listed = math.NaN() // unknown, so the range of the drive's class applies
-			case d.LowerBounds.Has(rate) && !isListed:
-				*listed, t.Drives.AtLeast[k] = ofProfile*t.Devices, ofProfile
-				t.Drives.ReadSeconds[0] = d.ReadLatency.Quantile(0.5) / 1e6
-			case d.LowerBounds.Has(rate) && measuredOnType:
+			case bound.Sign == catalog.AtLeast && isListed && measuredOnType:
 				*listed = max(*listed, ofProfile*t.Devices)
-			case d.LowerBounds.Has(rate):
+			case bound.Sign != "" && (measuredOnType || !isListed), bound.Sign == catalog.AtMost && ofProfile*t.Devices < *listed:
+				*listed, t.Drives.Bounds[k] = ofProfile*t.Devices, bound
+				t.Drives.ReadSeconds[0] = d.ReadLatency.Quantile(0.5) / 1e6
+			case bound.Sign != "":
 			case measuredOnType || !isListed:
 				*listed = ofProfile * t.Devices
 			default:
@@ -88,8 +89,15 @@ func (pl *Planner) DeviceLimits(t *catalog.MachineType) *planfile.DeviceLimits {
 	if t.Assumes(catalog.FactDriveWrites) || (usesProfile && d.AssumedWrites) {
 		l.Assumed = append(l.Assumed, catalog.FactDriveWrites)
 	}
-	l.LowerBounds = slices.Concat(t.BoundedRates(catalog.FactDriveReads), t.BoundedRates(catalog.FactDriveWrites))
-	if len(l.Assumed) > 0 || usesProfile && len(d.LowerBounds) > 0 {
+	for i, b := range t.Drives.Bounds {
+		if b.Rate > 0 && b.Sign != catalog.AtMost {
+			l.LowerBounds = append(l.LowerBounds, profile.Rates[i])
+		}
+		if b.Rate > 0 && b.Sign != catalog.AtLeast {
+			l.UpperBounds = append(l.UpperBounds, profile.Rates[i])
+		}
+	}
+	if len(l.Assumed) > 0 || usesProfile && len(d.LowerBounds)+len(d.UpperBounds) > 0 {
 		l.Origin = model.Default
 	}
 	return l

@@ -180,8 +180,10 @@ type DeviceLimits struct {
 	Source  string       `json:"source,omitempty"`
 	// Assumed lists the rates that are those of the drives' class: drive_reads, drive_writes or both.
 	Assumed []catalog.Fact `json:"assumed,omitempty"`
-	// LowerBounds lists the assumed rates of which a benchmark gave a lower bound, because it did not saturate the drive.
+	// LowerBounds lists the assumed rates of which a benchmark gave a lower bound.
 	LowerBounds []profile.Rate `json:"lower_bounds,omitempty"`
+	// UpperBounds lists those of which it gave an upper bound. A rate in both lists may be too low or too high.
+	UpperBounds []profile.Rate `json:"upper_bounds,omitempty"`
 	// LowerBound reports that the rates come from a disturbed benchmark.
 	LowerBound bool `json:"lower_bound,omitempty"`
 	// Extrapolated reports that the profile was not measured on this server type.

@@ -34,7 +34,7 @@ type MissingFact struct {
 	Type string       `json:"type"`
 	// IsLowerBound reports that the fact was measured, but only as a lower bound, below which the range does not go.
 	IsLowerBound bool `json:"lower_bound,omitempty"`
-	// Rates lists the rates of the drives that have such a bound.
+	// Rates lists the rates of the drives of which a benchmark gave only a lower or an upper bound.
 	Rates []profile.Rate `json:"rates,omitempty"`
 	// AtLowEnd and AtHighEnd are the recommendations at the ends of that range, with other missing facts at their high
 	// ends. They are absent if none is feasible.

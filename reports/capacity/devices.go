@@ -151,7 +151,7 @@ func performanceCells(p *planfile.Plan, row *planfile.DeviceRow) []page.Cell {
 
 	switch drives := row.Limits; {
 	case drives == nil:
-	case len(drives.LowerBounds) > 0:
+	case len(drives.LowerBounds)+len(drives.UpperBounds) > 0:
 		name.Note = "limits assumed"
 	case slices.Contains(drives.Assumed, catalog.FactDriveReads):
 		name.Note = "rates assumed"

@@ -9,9 +9,8 @@ import (
 	"headroom/node/disk/profile"
 )
 
-// Profile returns a device profile for a run that passed. ACT offers a fixed load, so the profile uses that
-// load as its throughput limits: the device sustains at least this much within ACT's latency limits. Read times
-// are as measured under that load. Write times are assumed to equal read times.
+// Profile returns a device profile for a run that passed. ACT offers a fixed load, so the profile's limits are
+// that load, as lower bounds. Read times are as measured under that load. Write times are assumed to equal read times.
 func (a *ACT) Profile() (*profile.Profile, error) {
 	const page = 4096
 	config := a.config
@@ -43,6 +42,16 @@ func (a *ACT) Profile() (*profile.Profile, error) {
 	// Provide twice as many channels as the mean concurrency (Little's law), so that only the IOPS and
 	// bandwidth caps limit throughput.
 	p.Channels = int(min(math.Ceil(2*p.IOPS.Total*p.Mean(profile.Read, page).Seconds()), profile.MaxChannels))
+
+	// A day of ACT's load is the usual certification, and overwrites a drive many times.
+	const certificationSec = 24 * 3600
+	for _, rate := range profile.Rates {
+		e := profile.Evidence{Restraint: "ACT offered a fixed load"}
+		if rate.Op() == profile.Write && a.Slices[len(a.Slices)-1].ToSec < certificationSec {
+			e.Inflation = "ACT ran for less than a day, which may not precondition the drive"
+		}
+		p.SetBounds(rate, &e)
+	}
 
 	if err := p.Validate(); err != nil {
 		return nil, fmt.Errorf("cannot create a device profile from ACT's results: %w", err)

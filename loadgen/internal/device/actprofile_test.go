@@ -33,6 +33,9 @@ func TestAPassedACTRunMakesAProfileOfItsLoad(t *testing.T) {
 		if got := p.MaxRate(profile.Read, 4096); got != want {
 			t.Errorf("%s: %g reads/s, want %g", name, got, want)
 		}
+		if len(p.LowerBounds) != 4 || p.UpperBounds.Has(profile.ReadIOPS) || !p.UpperBounds.Has(profile.WriteBandwidth) {
+			t.Errorf("%s: %q, want lower bounds, and writes that may also be those of a fresh drive", name, p.BoundNotes())
+		}
 	}
 	for name, over := range map[string]time.Duration{"act-storage.log": time.Millisecond, "act-drive-too-slow.log": generous} {
 		if _, err := load(name, over); err == nil {

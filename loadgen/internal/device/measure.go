@@ -3,17 +3,10 @@ package device
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
-
-	hdr "github.com/HdrHistogram/hdrhistogram-go"
 
 	"headroom/loadgen/result"
 	"headroom/node/disk"
@@ -22,236 +15,259 @@ import (
 	"headroom/workloads/units"
 )
 
-// ProfileDuration is the usual length of MeasureProfile. Even a hard disk, at 100 flushes per second, then yields enough
+// MinProfileTime is the time limit of a quick profile. Even a hard disk, at 100 flushes per second, then yields enough
 // samples for a p99.
-const ProfileDuration = 12500 * time.Millisecond
+const MinProfileTime = 12500 * time.Millisecond
 
-// queueDepths lists the queue depths that are tried to find how many small requests a device serves concurrently.
-var queueDepths = []int{4, 16, 64}
+// ProfileConfig configures MeasureProfile.
+type ProfileConfig struct {
+	Device disk.Device // must already be filled with data
+	Drive  Drive
+	Load   Load // gives the sizes of the small and the large requests
+	// TimeLimit ends the measurement even if its rates have not settled.
+	TimeLimit time.Duration
+	// LostTime returns how long the test machine was paused or out of CPU since the last call.
+	LostTime func() time.Duration
+	Progress func(string)
+}
 
-// MeasureProfile fits a profile to a device. It measures service times at queue depth 1, and peak rates and
-// bandwidths at higher depths. The number of channels is rate x service time. The caller must set the
-// profile's name and capacity. MeasureProfile overwrites data anywhere on the device and blocks for up to about
-// length.
-func MeasureProfile(ctx context.Context, d disk.Device, l Load, length time.Duration, progress func(string)) (*profile.Profile, error) {
-	m := &closedLoopMeter{ctx: ctx, dev: d, progress: progress}
+const (
+	// A step measures one rate at one depth. It takes a share of the time limit, within these limits.
+	stepsPerTimeLimit = 64
+	minStep, maxStep  = 100 * time.Millisecond, 5 * time.Second
+	// stepsPerPhase is the time that is reserved for the rounds of the reads, and for those of the writes.
+	stepsPerPhase = 2 * (profile.SteadyRounds + 1)
+	// maxRounds is the number of rounds after which SNIA's specification stops waiting for a steady state.
+	maxRounds = 25
+	// maxBufferBytes limits the queue depth of large requests.
+	maxBufferBytes = 256 << 20
+)
+
+// meter holds the state of MeasureProfile.
+type meter struct {
+	ProfileConfig
+	loop  closedLoop
+	began time.Time
+	step  time.Duration
+	// written is the number of bytes of all random writes so far.
+	written float64
+}
+
+// gauge measures one rate, in requests per second.
+type gauge struct {
+	requests
+	profile.Evidence
+	rate    profile.Rate
+	samples []sample // one for each of the Rounds
+	// drainTime is how long the requests in flight took to complete at the end of the last step.
+	drainTime time.Duration
+}
+
+// sample is the record of one step.
+type sample struct {
+	took, lost    time.Duration // see ProfileConfig.LostTime
+	sent, counted float64       // the bytes of the requests, and those that the kernel counted for the drive
+}
+
+// MeasureProfile fits a profile to a device, whose data it overwrites. It raises the queue depth of each rate until that is
+// flat, preconditions the device, and repeats each rate until it is steady. Then it measures the service times at depth 1.
+// A rate that did not meet every condition of profile.Evidence is marked as a bound. MeasureProfile exceeds the time
+// limit only to complete the requests in flight, and at least one of each kind. The caller must name the profile.
+func MeasureProfile(ctx context.Context, cfg ProfileConfig) (*profile.Profile, error) {
+	m := &meter{ProfileConfig: cfg, loop: closedLoop{ctx: ctx, dev: cfg.Device}, began: time.Now()}
+	m.step = min(max(cfg.TimeLimit/stepsPerTimeLimit, minStep), maxStep)
+	small, large := cfg.Load.ReadSize(), cfg.Load.BlockBytes
+	gauges := []*gauge{
+		{rate: profile.ReadIOPS, requests: requests{profile.Read, small, 8}},
+		{rate: profile.ReadBandwidth, requests: requests{profile.Read, large, 2}},
+		{rate: profile.WriteBandwidth, requests: requests{profile.Write, large, 2}},
+		{rate: profile.WriteIOPS, requests: requests{profile.Write, small, 8}},
+	}
+	reads, writes := gauges[:2], gauges[2:]
+
+	// The service times of five kinds of requests take up to two fifths of the time.
+	serviceStep := min(cfg.TimeLimit*2/25, 2*maxStep)
+	end := cfg.TimeLimit - 5*serviceStep
+	phase := stepsPerPhase * m.step
+
+	// The writes follow each other without a pause, in which a drive would recover. The reads come last, because they
+	// may share burst credits with the writes.
+	for _, g := range gauges {
+		m.measureRound(g, end)
+	}
+	whyFresh := m.precondition(writes[0], end-2*phase)
+	m.settle(writes, end-phase)
+	whyBursting := cfg.Drive.whyBursting(time.Since(m.began))
+	m.settle(reads, end)
+
 	p := &profile.Profile{}
-	small := l.ReadSize()
-
-	// Up to five steps at queue depth 1 take two fifths of the time.
-	addServiceTimes := func(op profile.Op, size int) {
-		h, _ := m.runClosedLoop(op, size, 1, length*2/25)
-		p.Service = append(p.Service, profile.ServiceTimes{Op: op, Size: units.Bytes(size), Points: histogramQuantiles(h)})
-	}
-	for _, op := range []profile.Op{profile.Read, profile.Write} {
-		addServiceTimes(op, small)
-		if small < l.BlockBytes {
-			addServiceTimes(op, l.BlockBytes)
-		}
-	}
-	addServiceTimes(profile.Sync, 0)
-
-	// Each rate is measured once in each round, so that one stall cannot decide it. The rounds take the other three
-	// fifths of the time.
-	const stepsPerRound, blockDepth = 4, 8
-	step := length * 3 / 5 / time.Duration(stepsPerRound*len(queueDepths))
-	rate := func(op profile.Op, size, depth int) float64 {
-		_, perSec := m.runClosedLoop(op, size, depth, step)
-		return perSec
-	}
-	var smallReads, smallWrites, blockReads, blockWrites []float64
-	for _, depth := range queueDepths {
-		smallReads = append(smallReads, rate(profile.Read, small, depth))
-		smallWrites = append(smallWrites, rate(profile.Write, small, depth))
-		blockWrites = append(blockWrites, rate(profile.Write, l.BlockBytes, blockDepth))
-		blockReads = append(blockReads, rate(profile.Read, l.BlockBytes, blockDepth))
-	}
-	if m.err != nil {
-		return nil, m.err
+	m.addServiceTimes(p, serviceStep)
+	if err := m.loop.close(); err != nil {
+		return nil, err
 	}
 
-	// The rate of small requests depends on the depth, so the best round counts. The rounds of large ones are repetitions.
-	p.IOPS.Read = math.Round(slices.Max(smallReads))
-	p.IOPS.Write = math.Round(slices.Max(smallWrites))
-	p.Bandwidth.Read = math.Round(numeric.Median(blockReads) * float64(l.BlockBytes))
-	p.Bandwidth.Write = math.Round(numeric.Median(blockWrites) * float64(l.BlockBytes))
+	for _, g := range writes {
+		g.Inflation = whyFresh
+	}
+	for _, g := range gauges {
+		g.Inflation = cmp.Or(g.Inflation, whyBursting)
+		m.setBounds(p, g)
+	}
+	p.IOPS.Read, p.Bandwidth.Read = capsOf(p, reads[0], reads[1])
+	p.IOPS.Write, p.Bandwidth.Write = capsOf(p, writes[1], writes[0])
 	p.FitChannels()
 	return p, nil
 }
 
-// closedLoopMeter runs closed-loop measurements. After the first error, it skips the remaining ones.
-type closedLoopMeter struct {
-	ctx      context.Context
-	dev      disk.Device
-	progress func(string)
-	err      error
+// hasTime reports whether the measurement may go on, given its end as a time since its start.
+func (m *meter) hasTime(end time.Duration) bool {
+	return m.loop.err == nil && time.Since(m.began) < end
 }
 
-// runClosedLoop keeps depth requests in flight for the given length of time. It returns their service times and
-// their rate per second.
-func (m *closedLoopMeter) runClosedLoop(op profile.Op, size, depth int, length time.Duration) (*hdr.Histogram, float64) {
-	all := result.NewHistogram()
-	if m.err != nil || m.ctx.Err() != nil {
-		m.err = errors.Join(m.err, m.ctx.Err())
-		return all, 0
+// runStep makes one step with the requests of g.
+func (m *meter) runStep(g *gauge) sample {
+	m.LostTime()
+	before := m.Drive.countedBytes(g.op)
+	count, took := m.loop.run(g.requests, m.step, nil)
+	s := sample{took: took, lost: min(m.LostTime(), took), sent: float64(count) * float64(g.size)}
+	s.counted = m.Drive.countedBytes(g.op) - before
+
+	g.drainTime = took - m.step
+	if g.op == profile.Write {
+		m.written += s.sent
+	}
+	return s
+}
+
+// measureRound adds a round to g. While the rate is not flat, it raises the depth and starts the rounds anew. A stall
+// can make a rate look flat, so every round checks that again.
+func (m *meter) measureRound(g *gauge, end time.Duration) {
+	for {
+		m.Progress(fmt.Sprintf("measuring: %v, round %d", g.requests, len(g.Rounds)+1))
+		s := m.runStep(g)
+		if len(g.Rounds) == 0 {
+			g.Sweep = append(g.Sweep, profile.Step{Depth: g.depth})
+		}
+		g.samples = append(g.samples, s)
+		g.Rounds = append(g.Rounds, s.sent/float64(g.size)/s.took.Seconds())
+		g.Sweep[len(g.Sweep)-1].Rate = numeric.Mean(g.Window())
+
+		// While the rate is proportional to the depth, no request waits, and the depth can grow fast.
+		next, drain := 4*g.depth, g.drainTime
+		if g.isQueueing() {
+			next, drain = 2*g.depth, 2*g.drainTime
+		}
+		next = min(next, profile.MaxChannels, maxBufferBytes/g.size)
+		if g.WhyUnsaturated() == "" || next < 2*g.depth || !m.hasTime(end-drain) {
+			return
+		}
+		g.depth = next
+		g.Rounds, g.samples = nil, nil
+	}
+}
+
+// isQueueing reports whether the rate has grown less than the depth.
+func (g *gauge) isQueueing() bool {
+	first, last := g.Sweep[0], g.Sweep[len(g.Sweep)-1]
+	return last.Rate*profile.MaxGainPerDoubling < first.Rate*float64(last.Depth)/float64(first.Depth)
+}
+
+// precondition makes random writes until they have used up the drive's spare area and burst credits, or until the end.
+// It returns why the drive may still be fresh, or "".
+func (m *meter) precondition(g *gauge, end time.Duration) string {
+	need := profile.PreconditionPasses * float64(m.Device.Size())
+	if !m.Drive.hasSpareArea() {
+		need = 0
 	}
 
-	sizeText := ""
-	if size > 0 {
-		sizeText = " of " + units.Bytes(size).String()
+	for m.hasTime(end-g.drainTime) && (m.written < need || m.hasTime(m.Drive.burstTime())) {
+		s := m.runStep(g)
+		left := max(time.Duration((need-m.written)/max(s.sent, 1)*float64(s.took)), m.Drive.burstTime()-time.Since(m.began), 0)
+		text := fmt.Sprintf("preconditioning: %s written, about %v left", units.Bytes(m.written).Human(), left.Round(time.Second))
+		if allowed := max(end-time.Since(m.began), 0); allowed < left {
+			text += fmt.Sprintf(", but the time limit allows %v", allowed.Round(time.Second))
+		}
+		m.Progress(text)
 	}
-	m.progress(fmt.Sprintf("measuring: %v%s, %d at a time", op, sizeText, depth))
+	return m.Drive.whyFresh(m.written, m.Device.Size())
+}
 
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	var failed atomic.Pointer[error]
-	began := time.Now()
-	for w := range depth {
-		wg.Go(func() {
-			h := result.NewHistogram()
-			if err := m.runWorker(op, size, uint64(w), began.Add(length), h); err != nil {
-				failed.Store(&err)
+// settle measures the gauges in turn until all are steady, or until the end.
+func (m *meter) settle(gauges []*gauge, end time.Duration) {
+	isUnsteady := func(g *gauge) bool { return !g.IsSteady() }
+	for n := 0; n < profile.SteadyRounds || n < maxRounds && slices.ContainsFunc(gauges, isUnsteady); n++ {
+		for _, g := range gauges {
+			if m.hasTime(end - g.drainTime) {
+				m.measureRound(g, end)
 			}
-			mu.Lock()
-			all.Merge(h)
-			mu.Unlock()
-		})
-	}
-
-	wait := func() error {
-		wg.Wait()
-		return nil
-	}
-	if m.err = callWithHangTimeout(m.ctx, length, wait); m.err != nil {
-		return result.NewHistogram(), 0 // not the histogram "all", to which the workers may still write
-	}
-
-	took := time.Since(began)
-	if e := failed.Load(); e != nil {
-		m.err = *e
-	}
-	return all, float64(all.TotalCount()) / took.Seconds()
-}
-
-// runWorker issues one request at a time until the given time, and records the service times in h.
-func (m *closedLoopMeter) runWorker(op profile.Op, size int, id uint64, until time.Time, h *hdr.Histogram) error {
-	rng := rand.New(rand.NewPCG(id, uint64(size)))
-	buf := disk.AlignedBuffer(max(size, m.dev.BlockSize()))
-	for i := range buf {
-		buf[i] = byte(rng.Uint32())
-	}
-
-	for time.Now().Before(until) && m.ctx.Err() == nil {
-		if op == profile.Sync { // give the sync something to flush
-			if err := m.dev.WriteAt(buf[:m.dev.BlockSize()], 0); err != nil {
-				return err
-			}
 		}
-		if op == profile.Write {
-			markSectors(buf)
-		}
-
-		at := time.Now()
-		off := int64(0)
-		if size > 0 {
-			off = int64(size) * rng.Int64N(m.dev.Size()/int64(size))
-		}
-
-		var err error
-		switch op {
-		case profile.Read:
-			err = m.dev.ReadAt(buf, off)
-		case profile.Write:
-			err = m.dev.WriteAt(buf, off)
-		default:
-			err = m.dev.Sync()
-		}
-		if err != nil {
-			return err
-		}
-
-		recordClamped(h, time.Since(at))
-	}
-	return nil
-}
-
-// markSectors makes each sector of buf unique, so that storage cannot deduplicate it. Unlike new contents, this is too
-// cheap to lower a measured bandwidth.
-func markSectors(buf []byte) {
-	for i := 0; i < len(buf); i += sectorBytes {
-		binary.LittleEndian.PutUint64(buf[i:], rand.Uint64())
 	}
 }
 
-// errHung is the error for a device that stopped responding outside of Run.
-var errHung = fmt.Errorf("the device did not complete a request within %v", profile.MaxServiceTime)
-
-// callWithHangTimeout calls do, which is expected to take the given time. A request to a device cannot be canceled, so it
-// abandons the call if ctx ends or the device hangs.
-func callWithHangTimeout(ctx context.Context, expected time.Duration, do func() error) error {
-	done := make(chan error, 1)
-	go func() { done <- do() }()
-	// Count ticks instead of setting a deadline, so that time in which this process is suspended does not count.
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for range (expected + profile.MaxServiceTime) / time.Second {
-		select {
-		case err := <-done:
-			return err
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-tick.C:
+// addServiceTimes measures each kind of request at depth 1, for the given time.
+func (m *meter) addServiceTimes(p *profile.Profile, length time.Duration) {
+	add := func(op profile.Op, size int) {
+		r, times := requests{op, size, 1}, result.NewHistogram()
+		m.Progress(fmt.Sprint("measuring: ", r))
+		if m.loop.run(r, length, times); m.loop.err == nil { // otherwise a worker may still use the histogram
+			p.Service = append(p.Service, profile.ServiceTimes{Op: op, Size: units.Bytes(size), Points: histogramQuantiles(times)})
 		}
 	}
-	return errHung
+
+	for _, op := range []profile.Op{profile.Read, profile.Write} {
+		add(op, m.Load.ReadSize())
+		if m.Load.ReadSize() < m.Load.BlockBytes {
+			add(op, m.Load.BlockBytes)
+		}
+	}
+	add(profile.Sync, 0)
 }
 
-// histogramQuantiles converts a histogram to the quantiles of a profile, omitting those for which it has too few samples.
-func histogramQuantiles(h *hdr.Histogram) []profile.Point {
-	n := h.TotalCount()
-	var list []profile.Point
-	add := func(q float64, ns int64) {
-		t := time.Duration(min(max(ns, 1), int64(profile.MaxServiceTime))).Round(100 * time.Nanosecond)
-		if k := len(list); k > 0 && t < list[k-1].Time {
-			t = list[k-1].Time
-		}
-		list = append(list, profile.Point{Q: q, Time: t})
+// setBounds completes the evidence of g with what the machine and the kernel saw in its last rounds, and applies it to p.
+func (m *meter) setBounds(p *profile.Profile, g *gauge) {
+	const (
+		maxLostShare    = 0.1
+		maxCountedRatio = 1.25 // applies only to reads, because a file system adds writes of its own
+		minStepLength   = 10   // in service times; the drive is partly idle during the last one
+	)
+	var sum sample
+	for _, s := range g.samples[len(g.samples)-len(g.Window()):] {
+		sum.took += s.took
+		sum.lost += s.lost
+		sum.sent += s.sent
+		sum.counted += s.counted
 	}
 
-	if n == 0 {
-		return list
+	switch lost := sum.lost.Seconds() / sum.took.Seconds(); {
+	case m.Drive.isThrottled(g.requests, numeric.Mean(g.Window())):
+		g.Restraint = "the I/O limit of a cgroup throttled the test"
+	case lost > maxLostShare:
+		g.Restraint = fmt.Sprintf("the test machine was paused or out of CPU for %.0f %% of the time", 100*lost)
+	case g.op == profile.Read && sum.counted > maxCountedRatio*sum.sent:
+		g.Restraint = "the drive also served other reads"
+	case sum.took < time.Duration(minStepLength*len(g.Window()))*p.Quantile(g.op, int64(g.size), 0.5):
+		g.Restraint = "the time limit made the rounds too short for such slow requests"
 	}
 
-	add(0, h.Min())
-	for _, q := range []float64{0.05, 0.25, 0.5, 0.75, 0.9, 0.95, 0.99, 0.999, 0.9999} {
-		if float64(n)*(1-q) >= 1 { // at least one sample lies above the quantile
-			add(q, h.ValueAtPercentile(100*q))
-		}
+	// The service times of a cache must not pass as those of the drive either.
+	whyCached, isCertain := m.Drive.whyCached(g.op, sum.sent, sum.counted)
+	if isCertain && g.rate == profile.ReadIOPS {
+		p.Source = profile.SourceAssumed(profile.Read)
 	}
-	add(1, h.Max())
-	return list
+	g.Inflation = cmp.Or(whyCached, g.Inflation)
+	p.SetBounds(g.rate, &g.Evidence)
 }
 
-// fillChunkSize is the size of Fill's writes.
-const fillChunkSize = 4 << 20
-
-// Fill writes random bytes to the whole device, because reads of blocks that were never
-// written do not touch the medium.
-func Fill(ctx context.Context, d disk.Device, seed uint64, progress func(string)) error {
-	rng := rand.NewChaCha8([32]byte{byte(seed)})
-	buf := disk.AlignedBuffer(fillChunkSize)
-	began := time.Now()
-	total := d.Size()
-	for off := int64(0); off < total && ctx.Err() == nil; off += fillChunkSize {
-		n := min(fillChunkSize, total-off)
-		rng.Read(buf[:n])
-		if err := callWithHangTimeout(ctx, 0, func() error { return d.WriteAt(buf[:n], off) }); err != nil {
-			return err
-		}
-		if off/fillChunkSize%64 == 63 { // every 256 MiB
-			progress(fmt.Sprintf("filling: %v of %v, %v/s", units.Bytes(off+n).Human(), units.Bytes(total).Human(),
-				units.Bytes(float64(off+n)/time.Since(began).Seconds()).Human()))
-		}
+// capsOf returns the IOPS and the bandwidth of one direction. Each cap applies to requests of all sizes, so one that is
+// only a lower bound is raised until it allows the other.
+func capsOf(p *profile.Profile, small, large *gauge) (iops, bandwidth float64) {
+	smallRate, largeRate := numeric.Mean(small.Window()), numeric.Mean(large.Window())
+	iops, bandwidth = smallRate, largeRate*float64(large.size)
+	if p.LowerBounds.Has(small.rate) {
+		iops = max(iops, largeRate)
 	}
-	return cmp.Or(ctx.Err(), callWithHangTimeout(ctx, 0, d.Sync))
+	if p.LowerBounds.Has(large.rate) {
+		bandwidth = max(bandwidth, smallRate*float64(small.size))
+	}
+	return math.Ceil(iops), math.Ceil(bandwidth)
 }

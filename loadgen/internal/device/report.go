@@ -15,9 +15,9 @@ import (
 // Failure describes why a run did not pass.
 type Failure struct {
 	Cause  devicefile.Cause
-	Stream StreamKind // not set for Interrupted
+	Stream StreamKind // not set for Interrupted and Cached
 
-	Err            error         // the error of a request that failed
+	Err            error         // the error of a request that failed, or the evidence of a cache
 	BehindSchedule time.Duration // how far a stream fell behind
 	SyncShare      float64       // the share of that stream's service time that its syncs took, if they are separate requests
 	Limit          Limit         // the limit that a slice missed
@@ -34,7 +34,7 @@ func newRequestFailure(k StreamKind, err error) *Failure {
 
 // BlamesDevice reports whether the failure is the device's.
 func (f *Failure) BlamesDevice() bool {
-	return f.Cause != devicefile.TestMachineFault && f.Cause != devicefile.Interrupted
+	return f.Cause != devicefile.TestMachineFault && f.Cause != devicefile.Interrupted && f.Cause != devicefile.Cached
 }
 
 // String explains the failure.
@@ -43,6 +43,8 @@ func (f *Failure) String() string {
 	switch {
 	case f.Cause == devicefile.Interrupted:
 		return "the test was interrupted before the end of its duration"
+	case f.Cause == devicefile.Cached:
+		return f.Err.Error()
 	case f.Err != nil:
 		text = fmt.Sprintf("a %v failed: %v", f.Stream, f.Err)
 	case f.BehindSchedule > 0:

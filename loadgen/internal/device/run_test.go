@@ -276,7 +276,7 @@ func TestPreparingAHungDeviceEnds(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		d := emulated(t, "100us", "hang-after: 10ms")
 		errFill := Fill(t.Context(), d, 1, func(string) {})
-		_, errMeasure := MeasureProfile(t.Context(), d, act(1), ProfileDuration, func(string) {})
+		_, errMeasure := MeasureProfile(t.Context(), profileConfig(d, MinProfileTime))
 		if !errors.Is(errFill, errHung) || !errors.Is(errMeasure, errHung) {
 			t.Errorf("Fill: %v; MeasureProfile: %v", errFill, errMeasure)
 		}

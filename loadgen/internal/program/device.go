@@ -133,6 +133,8 @@ func (o *deviceOptions) run(ctx context.Context, obs qualify.Observer) error {
 		return err
 	case r.Cause == devicefile.TestMachineFault:
 		return errors.New("the test is inconclusive, because the test machine may have caused its failure")
+	case r.Cause == devicefile.Cached:
+		return fmt.Errorf("the test is inconclusive: %s", r.Reason)
 	case r.Cause == devicefile.Interrupted:
 		return command.TargetMissedf("the test is inconclusive: %s", r.Reason)
 	}
@@ -174,7 +176,10 @@ func (o *deviceOptions) defineFlags(f *pflag.FlagSet) (limits *[]string) {
 	f.BoolVar(&o.Overwrite, "overwrite", false, "destroy the data that DEVICE holds")
 	f.BoolVar(&o.SkipFill, "filled", false, "skip filling DEVICE because an earlier test filled it; needs --overwrite")
 	f.BoolVar(&o.KeepFile, "keep", false, "do not remove the file afterwards")
-	f.BoolVar(&o.MeasureProfile, "fit", true, "measure a device profile before the load (about 13 s)")
+	f.BoolVar(&o.MeasureProfile, "fit", true, "measure a device profile before the load")
+	command.Var(f, &o.ProfileTime, "fit-time", "",
+		"longest `TIME` for each device's profile; rates that need longer become bounds (default a quarter of --duration, at least 12.5s)",
+		wholeSecondsParser(time.Second))
 	f.StringVar(&o.profile, "profile", "", "also write the profile of the first device to `FILE`, for emulated:FILE and the planner")
 	f.StringArrayVar(&o.fioFiles, "import-fio", nil, "create a device profile from fio's output (--output-format=json+) in `FILE`, or in a folder with the results of one drive; repeatable")
 	f.StringArrayVar(&o.actFiles, "import-act", nil, "evaluate the ACT log or act_latency.py table in `FILE`, without accessing a device; repeatable")

@@ -88,18 +88,6 @@ func assumptionNotes(p *profile.Profile) (notes []string) {
 	return notes
 }
 
-// lowerBoundNotes names the rates in p that are only lower bounds, and the command that measures them.
-func lowerBoundNotes(p *profile.Profile) (notes []string) {
-	rates := slices.DeleteFunc(slices.Clone(profile.Rates[:]), func(r profile.Rate) bool { return !p.LowerBounds.Has(r) })
-	for _, rate := range rates {
-		notes = append(notes, fmt.Sprintf("%s is only a lower bound: %s", rate, p.LowerBounds[rate]))
-	}
-	if len(rates) > 0 {
-		notes = append(notes, "add the results of this command, whose writes destroy the drive's data: "+profile.FioCommand(rates...))
-	}
-	return notes
-}
-
 // runFioImport prints the results of one drive, and prints or saves its profile.
 func (o *deviceOptions) runFioImport() error {
 	run, p, err := importFio(o.fioFiles...)
@@ -115,7 +103,7 @@ func (o *deviceOptions) runFioImport() error {
 		return err
 	}
 
-	run.Notes = slices.Concat(run.Notes, assumptionNotes(p), lowerBoundNotes(p))
+	run.Notes = slices.Concat(run.Notes, assumptionNotes(p), p.BoundNotes())
 	figures := formatFioTable(run)
 	switch {
 	case o.json:
@@ -249,6 +237,9 @@ func (o *deviceOptions) runACTImport(file string) error {
 		return fmt.Errorf("%s: %w", file, err)
 	}
 	p.About = "imported from " + file
+	if !o.json {
+		fmt.Fprintln(o.stdout, strings.Join(p.BoundNotes(), "\n"))
+	}
 	return o.saveProfile(p)
 }
 

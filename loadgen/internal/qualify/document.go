@@ -46,7 +46,7 @@ func (d *Document) setOutcome(f *device.Failure) {
 	}
 	d.Cause = f.Cause
 	d.Reason = f.String()
-	if f.Cause != devicefile.Interrupted {
+	if f.Cause != devicefile.Interrupted && f.Cause != devicefile.Cached {
 		d.Stream = f.Stream.String()
 	}
 }
@@ -243,6 +243,9 @@ func (q *qualification) finish(ctx context.Context) (*Result, error) {
 
 // finish completes the device's document and run folder.
 func (t *testedDevice) finish() error {
+	if t.failure == nil && t.isCached {
+		t.failure = &device.Failure{Cause: devicefile.Cached, Err: errors.New(t.whyCached)}
+	}
 	t.setOutcome(t.failure)
 	if t.Report == nil && t.Passed { // another device has ended the search
 		t.setOutcome(&device.Failure{Cause: devicefile.Interrupted})
@@ -304,6 +307,8 @@ func (d *Document) addLimitsVerdict(spec *Spec) {
 		d.addVerdict(result.RuleGeneratorLimited, result.Fail, "%s; run the test again on an idle machine", d.Reason)
 	case d.Cause == devicefile.Interrupted:
 		d.addVerdict(result.RuleInterrupted, result.Fail, "%s, after %d s", d.Reason, d.MeasuredSec)
+	case d.Cause == devicefile.Cached:
+		d.addVerdict(result.RuleDataSize, result.Fail, "%s; test the block device, or a file system with direct I/O", d.Reason)
 	case d.Cause == devicefile.TooSlow:
 		d.addVerdict(result.RuleLimits, result.Fail, "%s (limits %s)", d.Reason, limits)
 	default:
@@ -340,8 +345,11 @@ func (t *testedDevice) addVerdicts() {
 		}
 		t.addVerdict(result.RuleEmulated, level, "%s", e)
 	}
-	if p := t.Facts.Probe; p != nil && !p.Direct {
-		t.addVerdict(result.RuleDataSize, result.Warn, "the file system does not support direct I/O, so these results measure the page cache")
+	if t.whyCached != "" && t.Cause != devicefile.Cached {
+		t.addVerdict(result.RuleDataSize, result.Warn, "these results may be those of a cache: %s", t.whyCached)
+	}
+	for _, note := range t.boundNotes {
+		t.addVerdict(result.RuleProfile, result.Warn, "%s", note)
 	}
 }
 

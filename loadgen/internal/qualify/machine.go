@@ -1,12 +1,15 @@
 package qualify
 
 import (
+	"context"
 	"time"
 
 	"headroom/loadgen/health"
+	"headroom/loadgen/internal/device"
 	"headroom/loadgen/pace"
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
+	"headroom/node/disk/profile"
 	"headroom/node/linux"
 )
 
@@ -36,4 +39,26 @@ func (w *machineWatch) takePauseTime() time.Duration {
 		return max(w.latest.TimeNotRunning(), time.Second)
 	}
 	return w.latest.TimeNotRunning()
+}
+
+// MeasureProfile is device.MeasureProfile on this machine, which it watches.
+func MeasureProfile(ctx context.Context, cfg device.ProfileConfig) (*profile.Profile, error) {
+	w := watchMachine()
+	defer w.Close()
+
+	// A closed loop also loses throughput without a pause: when it has to share the cores, or uses up its quota.
+	cpus := linux.Affinity()
+	last, lastAt := testbed.ReadCPUs(cpus, linux.OwnCPUTime()), time.Now()
+	cfg.LostTime = func() time.Duration {
+		now := testbed.ReadCPUs(cpus, linux.OwnCPUTime())
+		use, elapsed := now.Since(last), time.Since(lastAt)
+		last, lastAt = now, time.Now()
+
+		paused := w.TakeReading().TimeNotRunning()
+		if use.Own+use.Others+use.Steal > saturatedCPU || use.Own*float64(len(cpus)) > saturatedCPU*float64(w.cores) {
+			return elapsed
+		}
+		return max(paused, time.Duration(use.Steal*float64(elapsed)))
+	}
+	return device.MeasureProfile(ctx, cfg)
 }

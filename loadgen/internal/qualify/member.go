@@ -37,11 +37,16 @@ type testedDevice struct {
 	dev         disk.Device
 	loadDev     disk.Device // dev as the load's pattern opens it
 	createdFile string      // a file to remove after the test, or empty
-	dilation    float64     // 1 for a real device; rates are divided by it, and limits are multiplied
+	drive       device.Drive
+	boundNotes  []string // the bounds of the profile
+	dilation    float64  // 1 for a real device; rates are divided by it, and limits are multiplied
 
 	failure *device.Failure // why the latest run did not pass, or nil
 	broken  bool            // a request has failed or hung, so no rate can pass
-	health  result.Health   // the generator's health in the measured phase of the final run
+	// whyCached says why the requests of the final run may not have reached the drive, and isCached that they did not.
+	whyCached string
+	isCached  bool
+	health    result.Health // the generator's health in the measured phase of the final run
 }
 
 func (t *testedDevice) seed() uint64 { return t.spec.Seed + uint64(t.index) }
@@ -190,10 +195,17 @@ func (t *testedDevice) measure(ctx context.Context) error {
 	}
 	t.observer.Logf("%s is %s (%s), %v", t.Path, t.Class, t.ClassEvidence, units.Bytes(t.dev.Size()).Human())
 
+	t.drive.Class = t.Class
+	if !t.isEmulated() {
+		t.drive = device.InspectDrive(&t.Facts, t.Class)
+	}
+
 	if !t.spec.MeasureProfile || t.dilation != 1 { // a dilated device already has a profile
 		return nil
 	}
-	p, err := device.MeasureProfile(ctx, t.dev, t.load(), device.ProfileDuration, t.reportStatus)
+	p, err := MeasureProfile(ctx, device.ProfileConfig{Device: t.dev, Drive: t.drive, Load: t.load(),
+		TimeLimit: cmp.Or(t.spec.ProfileTime, max(t.spec.Duration/4, device.MinProfileTime)),
+		Progress:  func(text string) { t.observer.Statusf("%s", text) }})
 	if err != nil {
 		return fmt.Errorf("measure %s: %w", t.Path, err)
 	}
@@ -201,7 +213,7 @@ func (t *testedDevice) measure(ctx context.Context) error {
 	p.Name = t.profileName()
 	p.Class = string(t.Class)
 	p.About = fmt.Sprintf("%s of %v, measured by headroom-loadgen device", t.Path, units.Bytes(t.dev.Size()).Human())
-	p.Source = profile.SourceMeasured + " " + t.Started.UTC().Format(time.RFC3339) + ", service times at queue depth 1"
+	p.PrependSource(profile.SourceMeasured + " " + t.Started.UTC().Format(time.RFC3339) + ", service times at queue depth 1")
 	switch t.dev.Info().Kind {
 	case "emulated":
 		p.Source += "; " + profile.SourceEmulated
@@ -212,6 +224,7 @@ func (t *testedDevice) measure(ctx context.Context) error {
 		return fmt.Errorf("the measured profile: %w", err)
 	}
 
+	t.boundNotes = p.BoundNotes()
 	t.Profile = result.ProfileFile
 	err = os.WriteFile(filepath.Join(t.dir, result.ProfileFile), p.YAML(), 0o644)
 	if err != nil || t.spec.SaveProfile == nil || t.index > 0 {

@@ -39,6 +39,7 @@ type Spec struct {
 	Duration, Warmup time.Duration // the phases of the final run
 	SliceDuration    time.Duration // the limits apply to each slice of this length
 	StepDuration     time.Duration // the length of each step of the search
+	ProfileTime      time.Duration // the time limit for the profile of each device; zero means a quarter of Duration, or a quick profile
 	MaxLag           time.Duration // see device.Config
 
 	Overwrite      bool // destroy the data on the device

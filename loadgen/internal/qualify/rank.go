@@ -45,7 +45,7 @@ func (q *qualification) searchAlone(ctx context.Context, tested testedDevice) (_
 	tested.dir += "-alone"
 	tested.ID += "-alone"
 	tested.Report = nil
-	tested.Profile = ""
+	tested.Profile, tested.boundNotes = "", nil
 	tested.Verdicts = []result.Verdict{}
 	tested.folderFailed = false
 

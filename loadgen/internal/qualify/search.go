@@ -201,8 +201,9 @@ func (t *testedDevice) run(ctx context.Context, runLoad loadRunner, length time.
 	defer machine.Close()
 
 	dilated := func(d time.Duration) time.Duration { return time.Duration(float64(d) * t.dilation) }
+	counted := t.drive.Count(t.loadDev)
 	cfg := device.Config{
-		Device:           t.loadDev,
+		Device:           counted,
 		SyncedWrites:     t.loadDev != t.dev, // the two differ only after OpenLikeACT
 		Load:             t.load(),
 		Warmup:           min(t.spec.Warmup, time.Second),
@@ -234,6 +235,7 @@ func (t *testedDevice) run(ctx context.Context, runLoad loadRunner, length time.
 	t.broken = r.Failure != nil && r.Failure.BlamesDevice() && (r.Hung || r.Failure.Cause == devicefile.RequestFailed)
 	if kind == finalRun {
 		t.Report = r
+		t.whyCached, t.isCached = counted.WhyCached()
 		t.saveReport(r) // other devices may run on for hours
 	}
 	return nil

@@ -31,33 +31,60 @@ func (r Rate) Op() Op {
 // IsBandwidth reports whether the rate counts the bytes of large requests.
 func (r Rate) IsBandwidth() bool { return r == ReadBandwidth || r == WriteBandwidth }
 
-// LowerBounds holds the rates at which a benchmark did not saturate the device, each with a clause that says why. The
-// device reaches at least such a rate, and its limit is not measured.
-type LowerBounds map[Rate]string
+// Bounds holds rates that a benchmark only bounded, each with a clause that says why; see Evidence.
+type Bounds map[Rate]string
 
-// Has reports whether a rate is only a lower bound.
-func (b LowerBounds) Has(r Rate) bool { return b[r] != "" }
+// Has reports whether a rate is such a bound.
+func (b Bounds) Has(r Rate) bool { return b[r] != "" }
 
 // Validate returns an error for an unknown rate or a missing reason.
-func (b LowerBounds) Validate() error {
+func (b Bounds) Validate() error {
 	for rate, reason := range b {
 		if !slices.Contains(Rates[:], rate) || reason == "" || len(reason) > MaxText {
-			return fmt.Errorf("lower bound of %q: want one of %v, with a reason of 1 to %d characters", rate, Rates, MaxText)
+			return fmt.Errorf("bound of %q: want one of %v, with a reason of 1 to %d characters", rate, Rates, MaxText)
 		}
 	}
 	return nil
 }
 
-// FioCommand returns the command that measures the given rates. Its queue depths saturate even a fast NVMe drive.
-func FioCommand(rates ...Rate) string {
-	var b strings.Builder
-	b.WriteString("fio --filename=DRIVE --direct=1 --ioengine=libaio --runtime=60 --stonewall --output-format=json+ --output=limits.json")
-	for _, r := range rates {
-		requests := "--bs=4k --iodepth=256"
-		if r.IsBandwidth() {
-			requests = "--bs=128k --iodepth=64"
-		}
-		fmt.Fprintf(&b, " --name=%s --rw=rand%v %s", r, r.Op(), requests)
+// SettleAdvice says how to measure the rates that are only bounds. The command stops measuring when they are steady.
+const SettleAdvice = "run `headroom-loadgen device DRIVE --overwrite --fit-time 24h --profile drive.yaml` " +
+	"on an unused drive of an idle machine"
+
+// SetBounds marks a rate as a bound unless the evidence shows that it is the drive's sustained limit.
+func (p *Profile) SetBounds(r Rate, e *Evidence) {
+	lower, upper := e.Reasons(r.Op())
+	p.LowerBounds.add(r, lower)
+	p.UpperBounds.add(r, upper)
+}
+
+func (b *Bounds) add(r Rate, reason string) {
+	if reason == "" {
+		return
 	}
-	return b.String()
+	if *b == nil {
+		*b = Bounds{}
+	}
+	(*b)[r] = reason
+}
+
+// HasBounds reports whether any rate is only a bound.
+func (p *Profile) HasBounds() bool { return len(p.LowerBounds)+len(p.UpperBounds) > 0 }
+
+// BoundNotes names the rates that are only bounds, their reasons, and the command that settles them.
+func (p *Profile) BoundNotes() (notes []string) {
+	for _, r := range Rates {
+		switch lower, upper := p.LowerBounds[r], p.UpperBounds[r]; {
+		case lower != "" && upper != "":
+			notes = append(notes, fmt.Sprintf("%s may be too low or too high: %s", r, strings.Join(slices.Compact([]string{lower, upper}), "; ")))
+		case lower != "":
+			notes = append(notes, fmt.Sprintf("%s is only a lower bound: %s", r, lower))
+		case upper != "":
+			notes = append(notes, fmt.Sprintf("%s is only an upper bound: %s", r, upper))
+		}
+	}
+	if p.HasBounds() {
+		notes = append(notes, "to settle these rates, "+SettleAdvice)
+	}
+	return notes
 }

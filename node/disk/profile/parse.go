@@ -64,7 +64,8 @@ func (pp *profileParser) topLevelKeys() keySetters {
 		"service":      pp.readServiceRows,
 		"bandwidth":    pp.blockSetter("bandwidth", rateKeys(&p.Bandwidth, units.ParseByteRate)),
 		"iops":         pp.blockSetter("iops", rateKeys(&p.IOPS, units.ParseRate)),
-		"lower-bounds": pp.readLowerBounds,
+		"lower-bounds": pp.blockSetter("lower-bounds", boundKeys(&p.LowerBounds)),
+		"upper-bounds": pp.blockSetter("upper-bounds", boundKeys(&p.UpperBounds)),
 		"stalls": pp.blockSetter("stalls", keySetters{
 			"every": valueSetter(&p.Stalls.EveryBytes, units.ParseBytes),
 			"for":   valueSetter(&p.Stalls.Duration, units.ParseDuration),
@@ -79,16 +80,19 @@ func (pp *profileParser) topLevelKeys() keySetters {
 	}
 }
 
-func (pp *profileParser) readLowerBounds(n ast.Node) error {
-	pp.profile.LowerBounds = LowerBounds{}
+// boundKeys returns the setters for a block of bounds.
+func boundKeys(b *Bounds) keySetters {
 	keys := keySetters{}
 	for _, rate := range Rates {
 		keys[string(rate)] = scalarSetter(func(reason string) error {
-			pp.profile.LowerBounds[rate] = reason
+			if reason == "" {
+				return errors.New("want the reason for the bound")
+			}
+			b.add(rate, reason)
 			return nil
 		})
 	}
-	return pp.blockSetter("lower-bounds", keys)(n)
+	return keys
 }
 
 // strictSetter returns a strict.KeyHandler that calls the setter for each key, and rejects unknown keys.

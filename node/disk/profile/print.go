@@ -40,13 +40,10 @@ func (p *Profile) YAML() []byte {
 
 	printRateLimits(&b, "bandwidth", p.Bandwidth, func(v float64) string { return units.Bytes(math.Round(v)).String() + "/s" })
 	printRateLimits(&b, "iops", p.IOPS, func(v float64) string { return strconv.FormatFloat(math.Round(v*100)/100, 'f', -1, 64) + "/s" })
-	if len(p.LowerBounds) > 0 {
-		line("lower-bounds:")
-	}
-	for _, rate := range Rates {
-		if p.LowerBounds.Has(rate) {
-			line("  %s: %s", rate, strconv.Quote(p.LowerBounds[rate]))
-		}
+	printBounds(&b, "lower-bounds", p.LowerBounds)
+	printBounds(&b, "upper-bounds", p.UpperBounds)
+	if p.HasBounds() {
+		line("# To settle these rates, %s.", SettleAdvice)
 	}
 
 	if p.Stalls.EveryBytes > 0 {
@@ -65,6 +62,17 @@ func (p *Profile) YAML() []byte {
 		line("dilation: %s", strconv.FormatFloat(p.Dilation, 'f', -1, 64))
 	}
 	return []byte(b.String())
+}
+
+func printBounds(b *strings.Builder, name string, bounds Bounds) {
+	if len(bounds) > 0 {
+		fmt.Fprintf(b, "%s:\n", name)
+	}
+	for _, rate := range Rates {
+		if bounds.Has(rate) {
+			fmt.Fprintf(b, "  %s: %s\n", rate, strconv.Quote(bounds[rate]))
+		}
+	}
 }
 
 func printRateLimits(b *strings.Builder, name string, c Caps, form func(float64) string) {

@@ -74,10 +74,12 @@ type Profile struct {
 	Service   []ServiceTimes
 	Bandwidth Caps // bytes per second; zero: not limited
 	IOPS      Caps // requests per second; zero: not limited
-	// LowerBounds holds the caps that the device may exceed. An emulator treats them as limits.
-	LowerBounds LowerBounds
-	Stalls      Stalls
-	Burst       Burst
+	// LowerBounds holds the caps that the device may exceed, and UpperBounds those that it may not sustain. A cap in both
+	// may be wrong in either direction. An emulator treats all caps as limits.
+	LowerBounds, UpperBounds Bounds
+
+	Stalls Stalls
+	Burst  Burst
 	// DieAfter is how long after opening an emulated device fails permanently. Zero means never. It is
 	// not dilated.
 	DieAfter time.Duration
@@ -147,7 +149,8 @@ func (p *Profile) Validate() error {
 		return fmt.Errorf("dilation %g: want 1 (real time) to %d", p.Dilation, MaxDilation)
 	}
 
-	if err := errors.Join(p.Bandwidth.validate("bandwidth"), p.IOPS.validate("iops"), p.LowerBounds.Validate()); err != nil {
+	err := errors.Join(p.Bandwidth.validate("bandwidth"), p.IOPS.validate("iops"), p.LowerBounds.Validate(), p.UpperBounds.Validate())
+	if err != nil {
 		return err
 	}
 	return p.validateService()
@@ -369,6 +372,11 @@ const (
 
 // SourceAssumed returns the marker in Profile.Source for a kind of request that a benchmark did not measure.
 func SourceAssumed(op Op) string { return "no " + op.String() + "s measured" }
+
+// PrependSource puts the origin of the profile before the markers that its Source has so far.
+func (p *Profile) PrependSource(origin string) {
+	p.Source = strings.TrimSuffix(origin+"; "+p.Source, "; ")
+}
 
 // IsAssumed reports whether the profile comes from a benchmark that did not measure op, so that its values are a guess.
 func (p *Profile) IsAssumed(op Op) bool { return strings.Contains(p.Source, SourceAssumed(op)) }

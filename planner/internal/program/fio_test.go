@@ -21,16 +21,18 @@ type fioJob struct {
 	kib, depth, rate int
 }
 
-// writeFioResults saves the results of an NVMe drive in a folder, and returns its path.
+// writeFioResults saves the results of an NVMe drive in a folder, and returns its path. Each job is steady, and covers the
+// drive twice, so the first writes precondition it.
 func writeFioResults(t *testing.T, jobs ...fioJob) string {
 	t.Helper()
 	dir := t.TempDir()
 	for i, j := range jobs {
 		text := fmt.Sprintf(`{"fio version": "fio-3.33", "jobs": [{"jobname": "j",
-			"job options": {"rw": "rand%s", "bs": "%dk", "iodepth": "%d", "direct": "1", "ioengine": "libaio", "filename": "/dev/nvme1n1"},
-			%[1]q: {"iops": %[4]d, "bw_bytes": %d, "total_ios": %d,
-			"clat_ns": {"min": %d, "mean": %[7]d, "max": %[7]d, "percentile": {"50.000000": %[7]d}}}}]}`,
-			j.op, j.kib, j.depth, j.rate, j.rate*j.kib<<10, 60*j.rate, j.depth*1e9/j.rate)
+			"job options": {"rw": "rand%s", "bs": "%dk", "iodepth": "%d", "direct": "1", "ioengine": "libaio", "filename": "/dev/nvme1n1",
+			"loops": "2"}, "steadystate": {"data": {"iops": [%[4]d, %[4]d, %[4]d, %[4]d, %[4]d]}},
+			%[1]q: {"iops": %[4]d, "bw_bytes": %[5]d, "total_ios": %[6]d, "io_bytes": %[8]d,
+			"clat_ns": {"min": %[7]d, "mean": %[7]d, "max": %[7]d, "percentile": {"50.000000": %[7]d}}}}]}`,
+			j.op, j.kib, j.depth, j.rate, j.rate*j.kib<<10, 60*j.rate, j.depth*1e9/j.rate, 60*j.rate*j.kib<<10)
 		if err := os.WriteFile(filepath.Join(dir, fmt.Sprint(i, ".json")), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -54,7 +56,11 @@ func TestUnsaturatedFioResultsBuyNoMoreServers(t *testing.T) {
 	small := []fioJob{{"write", 4, 32, 50_000}, {"read", 4, 32, 280_000}}
 	single := []fioJob{{"write", 4, 1, 30_000}, {"read", 4, 1, 11_000}}
 
-	complete := plan("--type", server+writeFioResults(t, append(small, fioJob{"write", 128, 8, 11_000}, fioJob{"read", 128, 8, 22_000})...))
+	all := []fioJob{{"write", 128, 8, 30_000}}
+	for _, j := range append(small, fioJob{"write", 128, 8, 11_000}, fioJob{"read", 128, 8, 22_000}) {
+		all = append(all, j, fioJob{j.op, j.kib, 2 * j.depth, j.rate})
+	}
+	complete := plan("--type", server+writeFioResults(t, all...))
 	expect.Equal(t, "origin of complete results", complete.Best().Device.Origin, model.Measured)
 	expect.Equal(t, "their missing facts", len(complete.MissingFacts), 0)
 
@@ -62,8 +68,8 @@ func TestUnsaturatedFioResultsBuyNoMoreServers(t *testing.T) {
 		p := plan("--type", server+writeFioResults(t, jobs...))
 		expect.Equal(t, name+": servers", p.Best().Nodes, complete.Best().Nodes)
 		expect.Equal(t, name+": origin", p.Best().Device.Origin, model.Default)
-		if text := explain.NewAnswer(p, explain.Terminal).Unsure; !strings.Contains(text, "--rw=randwrite --bs=128k") {
-			t.Errorf("%s: want the fio command for large writes in %q", name, text)
+		if text := explain.NewAnswer(p, explain.Terminal).Unsure; !strings.Contains(text, profile.SettleAdvice) {
+			t.Errorf("%s: want the command that settles the bounds in %q", name, text)
 		}
 	}
 
@@ -73,7 +79,7 @@ func TestUnsaturatedFioResultsBuyNoMoreServers(t *testing.T) {
 	latency, _ := model.NewDist([]float64{0, 1}, []float64{80, 100})
 	m.Devices = map[string]model.Device{"mine": {Channels: 2, ReadLatency: latency, WriteLatency: latency, Origin: model.Measured,
 		ReadIOPS: 11_000, ReadBytesPerSec: 45e6, WriteIOPS: 30_000, WriteBytesPerSec: 123e6,
-		LowerBounds: profile.LowerBounds{profile.ReadIOPS: "a", profile.ReadBandwidth: "b",
+		LowerBounds: profile.Bounds{profile.ReadIOPS: "a", profile.ReadBandwidth: "b",
 			profile.WriteIOPS: "c", profile.WriteBandwidth: "d"}}}
 	text, _ := json.Marshal(m)
 	file := filepath.Join(t.TempDir(), "model.json")
@@ -84,6 +90,23 @@ func TestUnsaturatedFioResultsBuyNoMoreServers(t *testing.T) {
 	expect.Equal(t, "model: servers", p.Best().Nodes, complete.Best().Nodes)
 	expect.Equal(t, "model: origin", p.Best().Device.Origin, model.Default)
 	expect.Equal(t, "model: bounds", len(p.Best().Device.LowerBounds), 4)
+	expect.Equal(t, "model: facts that decide the count", len(p.MissingFacts), 2)
+
+	// The writes of a fresh drive are not raised, and the plan shows that they may fall.
+	d := m.Devices["mine"]
+	d.UpperBounds = profile.Bounds{profile.WriteIOPS: "a", profile.WriteBandwidth: "b"}
+	d.LowerBounds = profile.Bounds{profile.ReadIOPS: "a", profile.ReadBandwidth: "b"}
+	m.Devices["mine"] = d
+	text, _ = json.Marshal(m)
+	if err := os.WriteFile(file, text, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	p = plan("--type", server+"nvme", "--model", file)
+	expect.Equal(t, "fresh: bandwidth of two drives", p.Best().Device.WriteBytesPerSec, 246e6)
+	expect.Equal(t, "fresh: bounds", len(p.Best().Device.UpperBounds), 2)
+	if text := explain.NewAnswer(p, explain.Terminal).Unsure; !strings.Contains(text, "drive writes") {
+		t.Errorf("fresh: want the drive's writes in %q", text)
+	}
 }
 
 func TestTheAnswerShowsHowAServerWasRead(t *testing.T) {

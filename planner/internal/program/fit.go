@@ -129,11 +129,15 @@ func deviceRow(name string, d *model.Device, op profile.Op) table.Row {
 		return table.Row{name, "not measured", "assumed"}
 	}
 
-	origin := string(d.Origin)
-	for rate := range d.LowerBounds {
+	var signs []string // those of the IOPS and of the bandwidth
+	for _, rate := range profile.Rates {
 		if rate.Op() == op {
-			origin = "lower bound"
+			signs = append(signs, catalog.SignOf(rate, d.LowerBounds, d.UpperBounds))
 		}
 	}
-	return table.Row{name, display.Rate(iops) + " IOPS, " + display.Bytes(bytesPerSec) + "/s", origin}
+	origin := string(d.Origin)
+	if signs[0]+signs[1] != "" {
+		origin = "bound"
+	}
+	return table.Row{name, signs[0] + display.Rate(iops) + " IOPS, " + signs[1] + display.Bytes(bytesPerSec) + "/s", origin}
 }
