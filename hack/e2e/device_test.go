@@ -1,0 +1,85 @@
+package e2e
+
+import (
+	"fmt"
+	"math"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"headroom/loadgen/fio"
+	"headroom/node/disk/profile"
+	"headroom/workloads/numeric"
+)
+
+// TestAccuracyOfADeviceProfile measures one file with `device` and with fio in turns, and compares the medians. A rate
+// that the test machine held back in most rounds only has to be a true lower bound.
+func TestAccuracyOfADeviceProfile(t *testing.T) {
+	needsAccuracy(t)
+	if _, err := exec.LookPath("fio"); err != nil {
+		t.Skip("needs fio")
+	}
+
+	const rounds, tolerance = 5, 0.1
+	dir := scratchDir(t)
+	var ours, theirs []*profile.Profile
+	for range rounds {
+		ours = append(ours, profileFrom(t, dir, "mine.yaml", program("loadgen"), "device test.dev --size 1GiB --keep --overwrite "+
+			"--record-size 4KiB --rate 100/s --limit 5%>2s --warmup 0s --duration 1s --profile mine.yaml"))
+		theirs = append(theirs, profileFrom(t, dir, "fio.json", "fio", fioArguments()))
+	}
+
+	compare := func(name string, isLowerBound bool, value func(*profile.Profile) float64) {
+		var a, b []float64
+		for i := range rounds {
+			a, b = append(a, value(ours[i])), append(b, value(theirs[i]))
+		}
+		ratio := numeric.Median(a) / numeric.Median(b)
+		text := fmt.Sprintf("%s: %.2f times fio's, lower bound %v; device %.0f, fio %.0f", name, ratio, isLowerBound, a, b)
+		if t.Log(text); math.Abs(ratio-1) > tolerance && !(isLowerBound && ratio < 1) {
+			t.Errorf("%s is not within %g %% of fio's", name, 100*tolerance)
+		}
+	}
+	for i, rate := range profile.Rates {
+		bounded := 0
+		for _, p := range ours {
+			if strings.Contains(p.LowerBounds[rate], "out of CPU") {
+				bounded++
+			}
+		}
+		compare(string(rate), bounded > rounds/2, func(p *profile.Profile) float64 {
+			return []float64{p.IOPS.Read, p.Bandwidth.Read, p.IOPS.Write, p.Bandwidth.Write}[i]
+		})
+	}
+	for _, op := range []profile.Op{profile.Read, profile.Write} {
+		compare(op.String()+" p50 in ns", false, func(p *profile.Profile) float64 { return float64(p.Quantile(op, 4096, 0.5)) })
+	}
+}
+
+// fioArguments returns jobs for the latency at depth 1, and for each rate at a depth that saturates most drives.
+func fioArguments() string {
+	args := "--filename=test.dev --direct=1 --runtime=2 --time_based --stonewall --norandommap --randrepeat=0 " +
+		"--output-format=json+ --output=fio.json"
+	for _, op := range []string{"write", "read"} {
+		args += fmt.Sprintf(" --name=large --rw=rand%[1]s --bs=128k --ioengine=libaio --iodepth=64"+
+			" --name=small --rw=rand%[1]s --bs=4k --ioengine=libaio --iodepth=256"+
+			" --name=single --rw=rand%[1]s --bs=4k --ioengine=psync", op)
+	}
+	return args
+}
+
+// profileFrom runs a command in dir, and returns the profile of the file that it writes.
+func profileFrom(t *testing.T, dir, file, name, args string) *profile.Profile {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), name, strings.Fields(args)...)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", name, err, out)
+	}
+	p, err := fio.LoadProfile(filepath.Join(dir, file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
