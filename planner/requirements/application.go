@@ -1,7 +1,6 @@
 package requirements
 
 import (
-	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -121,7 +120,7 @@ func IsCommandOrModuleName(text string) bool { return namePattern.MatchString(te
 func (a *Application) fields() []field {
 	return markOptional(
 		enumListField("application.features", allFeatures, &a.Features),
-		parsedField(KeyProtocol, &a.Protocol, func(p string) string { return cmp.Or(p, "native") }, parseProtocol),
+		wordField(KeyProtocol, &a.Protocol, "native", RedisProtocol, RedisClusterProtocol),
 		nameListField("application.commands", &a.Commands),
 		nameListField("application.rare-commands", &a.RareCommands),
 		nameListField("application.modules", &a.Modules),
@@ -130,50 +129,22 @@ func (a *Application) fields() []field {
 	)
 }
 
-func parseProtocol(text string) (string, error) {
-	switch text {
-	case "native":
-		return "", nil
-	case RedisProtocol, RedisClusterProtocol:
-		return text, nil
-	}
-	return "", fmt.Errorf("%q: want native, %s or %s", text, RedisProtocol, RedisClusterProtocol)
-}
-
 // enumListField returns a field that holds a list of distinct words, each of which must be allowed.
 func enumListField[T ~string](name string, allowed []T, at *[]T) field {
-	return checkedListField(name, at, func(word T) error {
-		if !slices.Contains(allowed, word) {
-			return fmt.Errorf("%q: want some of %s", word, JoinList(allowed))
+	return listField(name, at, MaxCommandNames, func(s string) (T, error) {
+		if !slices.Contains(allowed, T(s)) {
+			return "", fmt.Errorf("%q: want some of %s", s, JoinList(allowed))
 		}
-		return nil
+		return T(s), nil
 	})
 }
 
 func nameListField(name string, at *[]string) field {
-	return checkedListField(name, at, func(word string) error {
-		if !IsCommandOrModuleName(word) {
-			return fmt.Errorf("%q: want names of at most 40 letters, digits, dots and dashes", word)
+	return listField(name, at, MaxCommandNames, func(s string) (string, error) {
+		if !IsCommandOrModuleName(s) {
+			return "", fmt.Errorf("%q: want names of at most 40 letters, digits, dots and dashes", s)
 		}
-		return nil
-	})
-}
-
-func checkedListField[T ~string](name string, at *[]T, check func(T) error) field {
-	return parsedField(name, at, JoinList, func(s string) (list []T, err error) {
-		for _, text := range splitList(s) {
-			word := T(text)
-			if slices.Contains(list, word) {
-				continue
-			}
-			if err := check(word); err != nil {
-				return nil, err
-			}
-			if list = append(list, word); len(list) > MaxCommandNames {
-				return nil, fmt.Errorf("want at most %d entries", MaxCommandNames)
-			}
-		}
-		return list, nil
+		return s, nil
 	})
 }
 

@@ -1,9 +1,6 @@
 package requirements
 
-import (
-	"fmt"
-	"strings"
-)
+import "strings"
 
 func (r *Requirements) formatReadFrom() string {
 	switch {
@@ -17,8 +14,8 @@ func (r *Requirements) formatReadFrom() string {
 
 func (r *Requirements) parseReadFrom(s string) error {
 	value := strings.ToLower(s)
-	if value != "master" && value != "zone" && value != "any" {
-		return fmt.Errorf("%q: want master, zone or any", s)
+	if err := checkWord(value, "master", "zone", "any"); err != nil {
+		return err
 	}
 	r.Traffic.ZoneLocalReads, r.Traffic.SpreadReads = value == "zone", value == "any"
 	return nil

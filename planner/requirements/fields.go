@@ -1,6 +1,7 @@
 package requirements
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -122,6 +123,41 @@ func textField(name string, at *string, parse func(string) (string, error)) fiel
 	return parsedField(name, at, func(s string) string { return s }, parse)
 }
 
+// wordField returns a field that holds one of the words. The first word is the default, which is stored as an empty text.
+func wordField(name string, at *string, words ...string) field {
+	return parsedField(name, at, func(s string) string { return cmp.Or(s, words[0]) }, func(s string) (string, error) {
+		return ifElse(s == words[0], "", s), checkWord(s, words...)
+	})
+}
+
+// checkWord returns an error unless s is one of the words.
+func checkWord[T ~string](s T, words ...T) error {
+	if slices.Contains(words, s) {
+		return nil
+	}
+	last := len(words) - 1
+	return fmt.Errorf("%q: want %s or %s", s, JoinList(words[:last]), words[last])
+}
+
+// listField returns a field that holds a list of at most maxLen distinct entries.
+func listField[T comparable](name string, at *[]T, maxLen int, parse func(string) (T, error)) field {
+	return parsedField(name, at, JoinList, func(s string) (list []T, err error) {
+		for _, text := range splitList(s) {
+			entry, err := parse(text)
+			if err != nil {
+				return nil, err
+			}
+			if !slices.Contains(list, entry) {
+				list = append(list, entry)
+			}
+			if len(list) > maxLen {
+				return nil, fmt.Errorf("want at most %d entries", maxLen)
+			}
+		}
+		return list, nil
+	})
+}
+
 // maxLengthParser returns a parser that accepts texts of up to n bytes.
 func maxLengthParser(n int) func(string) (string, error) {
 	return func(s string) (string, error) {
@@ -134,11 +170,10 @@ func maxLengthParser(n int) func(string) (string, error) {
 
 // choiceField returns a boolean field. The parameters no and yes are the words that stand for false and true.
 func choiceField(name, no, yes string, at *bool) field {
-	return field{
-		name: name,
-		get:  func() string { return ifElse(*at, yes, no) },
-		set:  func(s string) error { return parseChoice(at, s, no, yes) },
-	}
+	return parsedField(name, at, func(b bool) string { return ifElse(b, yes, no) }, func(s string) (bool, error) {
+		s = strings.ToLower(s)
+		return s == yes, checkWord(s, no, yes)
+	})
 }
 
 // fields lists the keys of a namespace.
@@ -231,10 +266,7 @@ func (r *Requirements) fields() []field {
 }
 
 func checkPrice(s string) (string, error) {
-	if !slices.Contains(catalog.PriceTypes, catalog.PriceType(s)) {
-		return "", fmt.Errorf("%q: want one of %v", s, catalog.PriceTypes)
-	}
-	return s, nil
+	return s, checkWord(catalog.PriceType(s), catalog.PriceTypes...)
 }
 
 func parseSeed(s string) (uint64, error) {
@@ -253,15 +285,6 @@ func ifElse(yes bool, a, b string) string {
 		return a
 	}
 	return b
-}
-
-// parseChoice parses one of two words, and sets *to to whether it was the word yes.
-func parseChoice(to *bool, s, no, yes string) error {
-	if !strings.EqualFold(s, no) && !strings.EqualFold(s, yes) {
-		return fmt.Errorf("%q: want %s or %s", s, no, yes)
-	}
-	*to = strings.EqualFold(s, yes)
-	return nil
 }
 
 // intField returns a field that holds an integer in the given range.

@@ -27,17 +27,11 @@ var findingPattern = regexp.MustCompile(`^(now|soon) ([a-z-]{1,40})$`)
 // maxFindings exceeds the number of causes that diagnose knows, at both urgencies.
 const maxFindings = 200
 
-// parseFindings parses a list of findings.
-func parseFindings(s string) (list []Finding, err error) {
-	for _, text := range splitList(s) {
-		match := findingPattern.FindStringSubmatch(text)
-		if match == nil {
-			return nil, fmt.Errorf(`%q: want now or soon with a cause, such as "now failed-device"`, text)
-		}
-		if len(list) == maxFindings {
-			return nil, fmt.Errorf("want at most %d entries", maxFindings)
-		}
-		list = append(list, Finding{Cause: match[2], IsUrgent: match[1] == "now"})
+// parseFinding parses the result of Finding.String.
+func parseFinding(text string) (Finding, error) {
+	match := findingPattern.FindStringSubmatch(text)
+	if match == nil {
+		return Finding{}, fmt.Errorf(`%q: want now or soon with a cause, such as "now failed-device"`, text)
 	}
-	return list, nil
+	return Finding{Cause: match[2], IsUrgent: match[1] == "now"}, nil
 }

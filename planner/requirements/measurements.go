@@ -1,7 +1,6 @@
 package requirements
 
 import (
-	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -138,12 +137,9 @@ func (m measurement) set(s string) (err error) {
 	case *model.Estimate:
 		*v, err = m.kind.parseEstimate(s)
 	case *bool:
-		err = parseChoice(v, s, "false", "true")
+		return boolField("", v).set(s)
 	case *string:
-		*v = s
-		if !CommandPattern.MatchString(s) {
-			err = fmt.Errorf("%q: want the name of a command", s)
-		}
+		*v, err = patternParser(CommandPattern, "the name of a command")(s)
 	}
 	return err
 }
@@ -197,9 +193,5 @@ func (k numberKind) formatRounded(v float64) string {
 // three decimals, which could be read as thousands.
 func FormatSignificant(v float64, digits int) string {
 	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(v, 'g', digits, 64), 64)
-	text := strconv.FormatFloat(rounded, 'f', -1, 64)
-	if _, decimals, _ := strings.Cut(text, "."); len(decimals) == 3 {
-		text += "0"
-	}
-	return text
+	return avoidThreeDecimals(kindPlain.format(rounded))
 }

@@ -57,10 +57,7 @@ func (k numberKind) format(v float64) string {
 	text := strconv.FormatFloat(v, 'f', -1, 64)
 	switch k {
 	case kindRate:
-		if _, decimals, _ := strings.Cut(text, "."); len(decimals) == 3 {
-			text += "0" // 1.500/s could be misread as 1500/s, with a thousands separator
-		}
-		return text + "/s"
+		return avoidThreeDecimals(text) + "/s"
 	case kindFraction:
 		if v > 1 {
 			return text + "e2%" // a bare number above 1 is percent
@@ -76,6 +73,14 @@ func (k numberKind) format(v float64) string {
 		return strconv.FormatFloat(v*8/1e9, 'f', -1, 64) + "Gbps"
 	}
 	return text
+}
+
+// avoidThreeDecimals appends a zero to a number such as 1.234, which could be misread as having a thousands separator.
+func avoidThreeDecimals(number string) string {
+	if _, decimals, _ := strings.Cut(number, "."); len(decimals) == 3 {
+		return number + "0"
+	}
+	return number
 }
 
 // formatBound formats the bound of a range for an error message.

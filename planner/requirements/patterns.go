@@ -76,16 +76,3 @@ func parsePattern(entry string) (KeyPattern, error) {
 	p.ExpiringShare.Value = math.Min(p.ExpiringShare.Value/100, 1)
 	return p, nil
 }
-
-func parsePatterns(s string) (list []KeyPattern, err error) {
-	for _, entry := range splitList(s) {
-		p, err := parsePattern(entry)
-		if err != nil {
-			return nil, err
-		}
-		if list = append(list, p); len(list) > MaxPatterns {
-			return nil, fmt.Errorf("want at most %d entries", MaxPatterns)
-		}
-	}
-	return list, nil
-}

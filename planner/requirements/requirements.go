@@ -366,6 +366,8 @@ func (n *Namespace) validate() error {
 // ValueResolver resolves an uncertain number to one value.
 type ValueResolver func(*model.Estimate) float64
 
+func median(t *model.Estimate) float64 { return t.P50 }
+
 // Sizes returns the distribution of value sizes.
 func (n *Namespace) Sizes(at ValueResolver) []SizeShare {
 	if len(n.ValueSizes) > 0 {

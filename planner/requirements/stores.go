@@ -80,7 +80,7 @@ func (r *Requirements) StatesUsedMemory() bool {
 func (r *Requirements) DataSizeAndRate() (data, rate float64) {
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]
-		for _, s := range n.Sizes(func(t *model.Estimate) float64 { return t.P50 }) {
+		for _, s := range n.Sizes(median) {
 			data += n.LiveRecords() * s.Share * (s.Bytes + n.StoredKeyBytes.P50)
 		}
 		rate += n.Reads.P50 + n.WriteRate()
@@ -209,14 +209,7 @@ func (r *Requirements) storeFields() []field {
 		utilizationField("today.network", &r.CurrentCluster.StatedNetwork, ParseNetwork),
 		boolField("today.independent-shards", &r.CurrentCluster.IndependentShards),
 		patternField("store.save", SavePattern, `pairs of seconds and changes, such as "3600 1 300 100"`, &r.Store.SnapshotSchedule),
-		field{name: "store.aof", get: func() string { return cmp.Or(r.Store.AOF, "off") },
-			set: func(s string) error {
-				if !slices.Contains([]string{"off", "no", "everysec", "always"}, s) {
-					return fmt.Errorf("%q: want off, or the value of appendfsync: no, everysec or always", s)
-				}
-				r.Store.AOF = ifElse(s == "off", "", s)
-				return nil
-			}},
+		wordField("store.aof", &r.Store.AOF, "off", "no", "everysec", "always"),
 		floatField("store.fsync-time", kindSeconds, 10, &r.Store.FsyncTime),
 		patternField("store.notify-keyspace-events", EventsPattern, "event classes, such as Ex", &r.Store.KeyspaceEvents),
 		field{name: "store.config", get: func() string { return JoinList(r.Store.Config) }, set: r.Store.parseConfig},

@@ -248,18 +248,14 @@ func (c *CurrentCluster) fields() []field {
 		// the processes on one server
 		intField("today.processes", 0, maxServers, &c.Processes),
 		// the keys by pattern, as observe --save-patterns writes them
-		parsedField("today.patterns", &c.Patterns, JoinList, parsePatterns),
+		listField("today.patterns", &c.Patterns, MaxPatterns, parsePattern),
 		// the server of each fault and check, such as "cpu 10.0.0.3:6379"
-		checkedListField("today.affected", &c.AffectedServers, func(entry string) error {
-			if !AffectedPattern.MatchString(entry) {
-				return fmt.Errorf(`%q: want a check or a fault with an address, such as "cpu 10.0.0.3:6379"`, entry)
-			}
-			return nil
-		}),
+		listField("today.affected", &c.AffectedServers, MaxCommandNames,
+			patternParser(AffectedPattern, `a check or a fault with an address, such as "cpu 10.0.0.3:6379"`)),
 		// the observed faults, such as replica-down
 		enumListField("today.faults", allFaults, &c.Faults),
 		// the problems that the nodes of a Headroom cluster report, such as "now failed-device"
-		parsedField("today.findings", &c.Findings, JoinList, parseFindings),
+		listField("today.findings", &c.Findings, maxFindings, parseFinding),
 		// the aspects that could not be observed, such as persistence
 		enumListField("today.unknown", allUnknownAspects, &c.UnknownAspects),
 	)...)
@@ -267,12 +263,16 @@ func (c *CurrentCluster) fields() []field {
 
 // patternField returns a field whose text must match a regular expression. want describes the expression.
 func patternField(name string, valid *regexp.Regexp, want string, at *string) field {
-	return textField(name, at, func(s string) (string, error) {
+	return textField(name, at, patternParser(valid, want))
+}
+
+func patternParser(valid *regexp.Regexp, want string) func(string) (string, error) {
+	return func(s string) (string, error) {
 		if !valid.MatchString(s) {
 			return "", fmt.Errorf("%q: want %s", s, want)
 		}
 		return s, nil
-	})
+	}
 }
 
 // EvictsEarly reports whether keys are evicted within a tenth of their TTL.

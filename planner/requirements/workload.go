@@ -68,7 +68,7 @@ func (r *Requirements) Workload() (*workloads.Workload, error) {
 		reads += read
 		total = total + read + write
 		zipf += n.Zipf.P50 * rate
-		for _, s := range n.Sizes(func(t *model.Estimate) float64 { return t.P50 }) {
+		for _, s := range n.Sizes(median) {
 			sizes[equivalentValueSize(n, s.Bytes)] += s.Share * rate
 			bytes += s.Share * rate * s.Bytes
 			compressedBytes += s.Share * rate * s.Bytes / max(n.DictionaryRatio.P50, 1)
@@ -112,7 +112,7 @@ func (r *Requirements) WorkloadNotes() (notes []string) {
 // namespace's record, with its bins, set name and key.
 func equivalentValueSize(n *Namespace, value float64) units.Bytes {
 	plain := model.RecordShape{ValueBytes: int(value + 0.5), Bins: 1, BinNameBytes: 2}
-	recordBytes, err := n.RecordShape(value, func(t *model.Estimate) float64 { return t.P50 }).BodyBytes()
+	recordBytes, err := n.RecordShape(value, median).BodyBytes()
 	if plainBytes, plainErr := plain.BodyBytes(); err == nil && plainErr == nil {
 		plain.ValueBytes += recordBytes - plainBytes
 	}
