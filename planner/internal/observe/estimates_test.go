@@ -166,7 +166,7 @@ func TestShapeAndTTLOfAWeightedSample(t *testing.T) {
 		ns.KeyBytes.Value}, []float64{4, 5, 6, 15})
 	expect.EqualSixDigits(t, "TTL", []float64{ns.ExpiringShare, ns.longestTTL, ns.typicalTTL, ns.TTL.Value},
 		[]float64{0.8, 700, 100, 0})
-	expect.EqualSixDigits(t, "sizes", ns.Sizes, []SizeClass{{100, 0.75}, {1000, 0.25}})
+	expect.EqualSixDigits(t, "sizes", ns.Sizes, []requirements.SizeShare{{Bytes: 100, Share: 0.75}, {Bytes: 1000, Share: 0.25}})
 	observetest.WantText(t, ns.SizesSource+strings.Join(ns.Notes, ""), "325 bytes on average",
 		"80 % of the records expire: half of them within 50s", "a 30 %, b 10 %")
 	for lasting, ttl := range map[float64]float64{1: 90, 1.1: 0} { // 99 % count as all
@@ -180,10 +180,10 @@ func TestSizeClassesAndLargeValues(t *testing.T) {
 	// Twelve classes from 1 to 4,096 bytes each span a factor of two. No class is narrower than 2 %.
 	expect.EqualSixDigits(t, "wide", Sample{{Weight: 1, ValueBytes: 4096}, {Weight: 3, ValueBytes: 100}, {Weight: 1, ValueBytes: 200},
 		{Weight: 2, ValueBytes: 201}, {Weight: 1}}.sizeClasses(),
-		[]SizeClass{{1, 0.125}, {125, 0.5}, {201, 0.25}, {4096, 0.125}})
+		[]requirements.SizeShare{{Bytes: 1, Share: 0.125}, {Bytes: 125, Share: 0.5}, {Bytes: 201, Share: 0.25}, {Bytes: 4096, Share: 0.125}})
 	expect.EqualSixDigits(t, "narrow", Sample{{Weight: 1, ValueBytes: 1000}, {Weight: 1, ValueBytes: 1020},
 		{Weight: 2, ValueBytes: 1021}}.sizeClasses(),
-		[]SizeClass{{1010, 0.5}, {1021, 0.5}})
+		[]requirements.SizeShare{{Bytes: 1010, Share: 0.5}, {Bytes: 1021, Share: 0.5}})
 
 	const limit = 1<<20 - 1024 - 3*(5+4) - 20 - 7
 	ns := &Namespace{Records: SourcedValue{Value: 100}, Bins: SourcedValue{Value: 3}, BinNameBytes: SourcedValue{Value: 5},
@@ -230,7 +230,7 @@ func TestASampleIsFittedToTheServersTotal(t *testing.T) {
 }
 
 func TestRequirementsCarryEveryNumber(t *testing.T) {
-	ns := Namespace{Name: "a", Records: SourcedValue{5000, "x"}, Sizes: []SizeClass{{100, 0.75}, {900, 0.25}},
+	ns := Namespace{Name: "a", Records: SourcedValue{5000, "x"}, Sizes: []requirements.SizeShare{{Bytes: 100, Share: 0.75}, {Bytes: 900, Share: 0.25}},
 		SizesSource: "x", Bins: SourcedValue{3, "x"},
 		BinNameBytes: SourcedValue{6, "x"}, SetBytes: SourcedValue{7, "x"}, KeyBytes: SourcedValue{22, "x"}, TTL: SourcedValue{59.1, "x"},
 		DataPeakFactor: SourcedValue{1.25, "x"},

@@ -118,8 +118,8 @@ type Namespace struct {
 	SyncWrite   bool // a write waits for the device
 	Storage     requirements.StorageOptions
 	Records     SourcedValue
-	Sizes       []SizeClass // the distribution of value sizes; empty if unknown
-	SizesSource string      // the source of Sizes
+	Sizes       []requirements.SizeShare // the distribution of value sizes; empty if unknown
+	SizesSource string                   // the source of Sizes
 	// These are means per record, or zero if unknown.
 	Bins, BinNameBytes, SetBytes, KeyBytes SourcedValue
 	TTL                                    SourcedValue // seconds; zero: unknown, or not all records expire
@@ -142,9 +142,6 @@ type Namespace struct {
 func (ns *Namespace) BoundTTL(meanSecondsLeft float64) {
 	ns.longestTTL = max(ns.longestTTL, 2*meanSecondsLeft)
 }
-
-// SizeClass is a class of values: their size in bytes, and their share of the records.
-type SizeClass struct{ Bytes, Share float64 }
 
 // Load is the operations per second on the records of a namespace.
 type Load struct {

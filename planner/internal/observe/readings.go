@@ -48,9 +48,7 @@ func (ns *Namespace) readings() requirements.Namespace {
 	setIfMeasured(&n.BinNameBytes, ns.BinNameBytes.Value)
 	setIfMeasured(&n.SetNameBytes, ns.SetBytes.Value)
 	setIfMeasured(&n.StoredKeyBytes, ns.KeyBytes.Value)
-	for _, size := range ns.Sizes {
-		n.ValueSizes = append(n.ValueSizes, requirements.SizeShare(size))
-	}
+	n.ValueSizes = ns.Sizes
 
 	setIfMeasured(&n.TTL, ns.TTL.Value)
 	n.DefaultTTL = ns.DefaultTTL

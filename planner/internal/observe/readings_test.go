@@ -34,7 +34,7 @@ func TestTheReadingsAndTheFileDescribeTheSameSystem(t *testing.T) {
 		n.Flash, n.SyncWrite = seed%2 == 0, seed%4 == 0
 		n.Storage = requirements.StorageOptions{FlashIndex: n.Flash}
 		n.Records.Value++
-		n.Sizes = []SizeClass{{10, 0.25}, {900, 0.75}}
+		n.Sizes = []requirements.SizeShare{{Bytes: 10, Share: 0.25}, {Bytes: 900, Share: 0.75}}
 		n.Load.PeakFactor, n.Load.PeakSource = 1.5, "a test"
 		for _, share := range []*float64{&n.ExpiringShare, &n.Costs.CollectionShare, &n.Costs.HashShare, &n.Costs.HotShardShare} {
 			*share /= 100

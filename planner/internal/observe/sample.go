@@ -212,18 +212,18 @@ func (s Sample) splitLargeValues(to *Namespace) Sample {
 }
 
 // sizeClasses groups similar sizes. Each class has the mean of its members, in whole bytes.
-func (s Sample) sizeClasses() []SizeClass {
-	var list []SizeClass // one for each item, with its number of records as the Share
+func (s Sample) sizeClasses() []requirements.SizeShare {
+	var list []requirements.SizeShare // one for each item, with its number of records as the Share
 	for _, it := range s {
-		list = append(list, SizeClass{max(it.ValueBytes, 1), it.Weight})
+		list = append(list, requirements.SizeShare{Bytes: max(it.ValueBytes, 1), Share: it.Weight})
 	}
-	slices.SortFunc(list, func(a, b SizeClass) int { return cmp.Compare(a.Bytes, b.Bytes) })
+	slices.SortFunc(list, func(a, b requirements.SizeShare) int { return cmp.Compare(a.Bytes, b.Bytes) })
 
 	// width is the largest ratio between two sizes of one class. It divides the range of sizes into maxSizeClasses
 	// steps on a logarithmic scale, with a margin for rounding. A class spans at least 2 %.
 	width := max(math.Pow(list[len(list)-1].Bytes/list[0].Bytes, 1.0/maxSizeClasses)*(1+1e-9), 1.02)
 
-	var out []SizeClass
+	var out []requirements.SizeShare
 	total := s.Records()
 	for len(list) > 0 {
 		var bytes, records float64
@@ -232,7 +232,7 @@ func (s Sample) sizeClasses() []SizeClass {
 			bytes += list[0].Bytes * list[0].Share
 			records += list[0].Share
 		}
-		c := SizeClass{math.Round(bytes / records), records / total}
+		c := requirements.SizeShare{Bytes: math.Round(bytes / records), Share: records / total}
 		if n := len(out); n > 0 && out[n-1].Bytes == c.Bytes {
 			out[n-1].Share += c.Share
 		} else {

@@ -138,12 +138,7 @@ func MeanValueBytes(n *requirements.Namespace) float64 {
 
 // ParseTable parses statistics of the form "key:value key:value".
 func ParseTable(text string) serverstats.Table {
-	t := serverstats.Table{}
-	for _, field := range strings.Fields(text) {
-		key, value, _ := strings.Cut(field, ":")
-		t[key] = value
-	}
-	return t
+	return serverstats.ParseTable(strings.Join(strings.Fields(text), " "), " ", ":")
 }
 
 // WantCounts checks the counters in want, and ignores the others.

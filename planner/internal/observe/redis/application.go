@@ -55,10 +55,8 @@ func (r *redisSystem) recordClients() {
 func (r *redisSystem) callsBeforeSampling() observe.Counts {
 	calls := observe.Counts{}
 	for _, s := range r.servers() {
-		for key := range s.info {
-			if name, ok := strings.CutPrefix(key, "cmdstat_"); ok {
-				calls[commandCounter(name)] += totalCalls(s.info, name)
-			}
+		for name, stats := range commandStats(s.info) {
+			calls[commandCounter(name)] += stats.Sum("calls")
 		}
 	}
 	return calls

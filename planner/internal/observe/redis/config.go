@@ -155,7 +155,7 @@ func recordRedisLayout(seen *observe.Observation, primaries []*redisServer) {
 // redisReplicas returns the lines of INFO of the form slave0:ip=10.0.0.9,port=6379,state=online.
 func redisReplicas(info serverstats.Table) (list []serverstats.Table) {
 	for _, key := range slices.Sorted(maps.Keys(info)) {
-		if r := serverstats.ParseTable(info[key], ",", "="); strings.HasPrefix(key, "slave") && r["ip"] != "" {
+		if r := subfields(info[key]); strings.HasPrefix(key, "slave") && r["ip"] != "" {
 			list = append(list, r)
 		}
 	}

@@ -2,7 +2,6 @@ package redis
 
 import (
 	"math"
-	"strings"
 	"time"
 
 	"headroom/planner/internal/observe"
@@ -73,12 +72,11 @@ var shrinkingCommands = anchoredPattern(`.*(del|pop|rem|trim|move|expire|flush|s
 // mayHaveShrunk reports whether the server may have held more data than now. If not, buffers caused its peak memory use.
 func (s *redisServer) mayHaveShrunk() bool {
 	hasStatistics := false
-	for key := range s.info {
-		name, ok := strings.CutPrefix(key, "cmdstat_")
-		if ok && shrinkingCommands.MatchString(name) && !ttlCommands.MatchString(name) {
+	for name := range commandStats(s.info) {
+		if shrinkingCommands.MatchString(name) && !ttlCommands.MatchString(name) {
 			return true
 		}
-		if ok && name != "info" {
+		if name != "info" {
 			hasStatistics = true
 		}
 	}

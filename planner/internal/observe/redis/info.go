@@ -31,17 +31,13 @@ func (s *redisServer) snapshot(known map[string]CommandClass) (observe.Snapshot,
 	isReplica := s.info["role"] == "slave" // the first role applies, or the counters would jump after a failover
 	counts := redisCostCounts(info)
 	counts[observe.ClassRead.Counter("redis")] = counts[observe.Hits] + counts[observe.Misses]
-	for key, value := range info { // cmdstat_set:calls=5,usec=…
-		name, ok := strings.CutPrefix(key, "cmdstat_")
-		if !ok {
-			continue
-		}
+	for name, stats := range commandStats(info) {
 		if _, ok := known[name]; !ok {
 			if known[name], err = s.classify(name); err != nil {
 				return observe.Snapshot{}, err
 			}
 		}
-		class, stats := known[name], serverstats.ParseTable(value, ",", "=")
+		class := known[name]
 		class.CountUse(counts, name, class.callsInStats(stats))
 		class.CountTime(counts, name, stats.Sum("usec"))
 		if !isReplica || !class.isReplicated() { // a replica repeats the writes of its primary
@@ -102,9 +98,9 @@ var WriteErrors = []string{"OOM", "MISCONF", "NOREPLICAS"}
 // rejectedWrites returns the number of writes that failed with one of WriteErrors.
 func rejectedWrites(info serverstats.Table) (total float64) {
 	rejectedCalls := 0.0
-	for key, value := range info {
-		if strings.HasPrefix(key, "cmdstat_") && key != "cmdstat_ping" {
-			rejectedCalls += serverstats.ParseTable(value, ",", "=").Sum("rejected_calls")
+	for name, stats := range commandStats(info) {
+		if name != "ping" {
+			rejectedCalls += stats.Sum("rejected_calls")
 		}
 	}
 
@@ -118,8 +114,22 @@ func rejectedWrites(info serverstats.Table) (total float64) {
 	return total
 }
 
+// subfields parses a value of INFO that has fields of its own, such as "calls=5,usec=20".
+func subfields(value string) serverstats.Table { return serverstats.ParseTable(value, ",", "=") }
+
+// commandStats returns the statistics in INFO of each command that has been called, by its name in lower case.
+func commandStats(info serverstats.Table) map[string]serverstats.Table {
+	stats := map[string]serverstats.Table{}
+	for key, value := range info {
+		if name, ok := strings.CutPrefix(key, "cmdstat_"); ok {
+			stats[name] = subfields(value)
+		}
+	}
+	return stats
+}
+
 func errorCount(info serverstats.Table, class string) float64 {
-	return serverstats.ParseTable(info["errorstat_"+class], ",", "=").Sum("count")
+	return subfields(info["errorstat_"+class]).Sum("count")
 }
 
 func hasIOThreads(info serverstats.Table) bool {
@@ -166,7 +176,7 @@ func redisBufferBytes(info serverstats.Table) float64 {
 
 func totalCalls(info serverstats.Table, commands ...string) (total float64) {
 	for _, name := range commands {
-		total += serverstats.ParseTable(info["cmdstat_"+name], ",", "=").Sum("calls")
+		total += subfields(info["cmdstat_"+name]).Sum("calls")
 	}
 	return total
 }

@@ -108,7 +108,7 @@ func redisDatabases(info serverstats.Table) map[int]serverstats.Table {
 	databases := map[int]serverstats.Table{}
 	for key, value := range info {
 		if n, err := strconv.Atoi(strings.TrimPrefix(key, "db")); err == nil {
-			databases[n] = serverstats.ParseTable(value, ",", "=")
+			databases[n] = subfields(value)
 		}
 	}
 	return databases

@@ -274,9 +274,8 @@ func (r *redisSystem) sampleKeys(ctx context.Context) error {
 
 // isWorthWatching reports whether a server without keys has had clients, or has a fault.
 func (s *redisServer) isWorthWatching() bool {
-	for key := range s.info {
-		name, isCommand := strings.CutPrefix(key, "cmdstat_")
-		if u, _ := Classify(name); isCommand && u.Class.IsPlanned() {
+	for name := range commandStats(s.info) {
+		if u, _ := Classify(name); u.Class.IsPlanned() {
 			return true
 		}
 	}
@@ -359,8 +358,7 @@ func (r *redisSystem) watch(ctx context.Context) error {
 	seen.AddDependencies(used)
 	r.recordClients()
 	RecordCommands(seen, used, totals)
-	isCommandStat := func(key string) bool { return strings.HasPrefix(key, "cmdstat_") }
-	if !slices.ContainsFunc(slices.Collect(maps.Keys(r.primaries[0].info)), isCommandStat) {
+	if len(commandStats(r.primaries[0].info)) == 0 {
 		seen.Warn("Writes, updates, deletes and the commands in use are not measured, because INFO has no commandstats. Add them by hand.")
 		MarkCommandsUnknown(seen)
 	}
@@ -431,9 +429,9 @@ func (r *redisSystem) readSnapshot(ctx context.Context, s *redisServer, known ma
 // servesQueue reports whether clients take jobs from the server, or wait for them.
 func (s *redisServer) servesQueue() bool {
 	calls := 0.0
-	for key := range s.info {
-		if name, ok := strings.CutPrefix(key, "cmdstat_"); ok && QueueCommands.MatchString(name) {
-			calls += totalCalls(s.info, name)
+	for name, stats := range commandStats(s.info) {
+		if QueueCommands.MatchString(name) {
+			calls += stats.Sum("calls")
 		}
 	}
 	hasWaitingWorkers := calls > 0 && s.info.Sum("blocked_clients") > 0
