@@ -42,48 +42,37 @@ const referenceScore = 21000 / HyperthreadSpeedShare
 // processorWithScore returns a processor with the given CoreMark score of a core. Each score is the median per vCPU
 // of the EC2 types with that processor, from large to 4xlarge. Where a vCPU is a hyperthread, the caller divides that
 // median by HyperthreadSpeedShare to get the score of a core.
-func processorWithScore(name string, year int, score float64, models string) Processor {
-	return Processor{Name: name, Year: year, Speed: score / referenceScore, modelPattern: regexp.MustCompile("(?i)" + models),
-		Source: "CoreMark on EC2, github.com/vantage-sh/ec2instances.info", Date: "2026-07-06"}
-}
-
-func (p Processor) withIDAndKernelFactor(id string, kernel float64) Processor {
-	p.ID, p.KernelTimeFactor = id, kernel
-	return p
+func processorWithScore(name, id string, year int, score, kernelFactor float64, models string) Processor {
+	return Processor{
+		Name:             name,
+		ID:               id,
+		Year:             year,
+		Speed:            score / referenceScore,
+		KernelTimeFactor: kernelFactor,
+		Source:           "CoreMark on EC2, github.com/vantage-sh/ec2instances.info",
+		Date:             "2026-07-06",
+		modelPattern:     regexp.MustCompile("(?i)" + models),
+	}
 }
 
 // xeonPrefix matches the part of a Xeon Scalable's model name before the digit of its generation.
 const xeonPrefix = `(Platinum|Gold|Silver) [4-9]`
 
 var processors = []Processor{
-	processorWithScore("Broadwell", 2016, 13500/HyperthreadSpeedShare, `E[57]-\d{4}\w? v4`).
-		withIDAndKernelFactor("GenuineIntel-6-79", 1.15),
-	processorWithScore("Skylake", 2017, 14500/HyperthreadSpeedShare, xeonPrefix+`[12]\d\d|Cascade ?Lake`).
-		withIDAndKernelFactor("GenuineIntel-6-85", 1.04),
-	processorWithScore("Ice Lake", 2021, 17100/HyperthreadSpeedShare, xeonPrefix+`3\d\d`).
-		withIDAndKernelFactor("GenuineIntel-6-106", 0.75),
-	processorWithScore("Sapphire Rapids", 2023, 23400/HyperthreadSpeedShare, xeonPrefix+`4\d\d`).
-		withIDAndKernelFactor("GenuineIntel-6-143", 0.75),
-	processorWithScore("Emerald Rapids", 2024, 22800/HyperthreadSpeedShare, xeonPrefix+`5\d\d`).
-		withIDAndKernelFactor("GenuineIntel-6-207", 0.61),
-	processorWithScore("Granite Rapids", 2025, 23600/HyperthreadSpeedShare, `Xeon(\(R\))? 6\d{3}P`).
-		withIDAndKernelFactor("GenuineIntel-6-173", 0.65),
-	processorWithScore("Naples", 2018, 13100/HyperthreadSpeedShare, `EPYC 7\w\w1`).
-		withIDAndKernelFactor("AuthenticAMD-23-1", 1.36),
-	processorWithScore("Rome", 2020, 18200/HyperthreadSpeedShare, `EPYC 7\w\w2`).
-		withIDAndKernelFactor("AuthenticAMD-23-49", 1.37),
-	processorWithScore("Milan", 2021, 21000/HyperthreadSpeedShare, `EPYC 7\w\w3`).
-		withIDAndKernelFactor("AuthenticAMD-25-1", 1.59),
-	processorWithScore("Genoa", 2023, 32800, `EPYC 9\w\w4`).
-		withIDAndKernelFactor("AuthenticAMD-25-17", 1.51),
-	processorWithScore("Turin", 2025, 46500, `EPYC 9\w\w5`).
-		withIDAndKernelFactor("AuthenticAMD-26-2", 0.78),
-	processorWithScore("Graviton2", 2020, 19600, `Neoverse.N1`).
-		withIDAndKernelFactor("arm-0x41-0xd0c", 1.02),
-	processorWithScore("Graviton3", 2022, 25600, `Neoverse.V1`).
-		withIDAndKernelFactor("arm-0x41-0xd40", 1.00),
-	processorWithScore("Graviton4", 2024, 30400, `Neoverse.V2`).
-		withIDAndKernelFactor("arm-0x41-0xd4f", 0.82),
+	processorWithScore("Broadwell", "GenuineIntel-6-79", 2016, 13500/HyperthreadSpeedShare, 1.15, `E[57]-\d{4}\w? v4`),
+	processorWithScore("Skylake", "GenuineIntel-6-85", 2017, 14500/HyperthreadSpeedShare, 1.04, xeonPrefix+`[12]\d\d|Cascade ?Lake`),
+	processorWithScore("Ice Lake", "GenuineIntel-6-106", 2021, 17100/HyperthreadSpeedShare, 0.75, xeonPrefix+`3\d\d`),
+	processorWithScore("Sapphire Rapids", "GenuineIntel-6-143", 2023, 23400/HyperthreadSpeedShare, 0.75, xeonPrefix+`4\d\d`),
+	processorWithScore("Emerald Rapids", "GenuineIntel-6-207", 2024, 22800/HyperthreadSpeedShare, 0.61, xeonPrefix+`5\d\d`),
+	processorWithScore("Granite Rapids", "GenuineIntel-6-173", 2025, 23600/HyperthreadSpeedShare, 0.65, `Xeon(\(R\))? 6\d{3}P`),
+	processorWithScore("Naples", "AuthenticAMD-23-1", 2018, 13100/HyperthreadSpeedShare, 1.36, `EPYC 7\w\w1`),
+	processorWithScore("Rome", "AuthenticAMD-23-49", 2020, 18200/HyperthreadSpeedShare, 1.37, `EPYC 7\w\w2`),
+	processorWithScore("Milan", "AuthenticAMD-25-1", 2021, 21000/HyperthreadSpeedShare, 1.59, `EPYC 7\w\w3`),
+	processorWithScore("Genoa", "AuthenticAMD-25-17", 2023, 32800, 1.51, `EPYC 9\w\w4`),
+	processorWithScore("Turin", "AuthenticAMD-26-2", 2025, 46500, 0.78, `EPYC 9\w\w5`),
+	processorWithScore("Graviton2", "arm-0x41-0xd0c", 2020, 19600, 1.02, `Neoverse.N1`),
+	processorWithScore("Graviton3", "arm-0x41-0xd40", 2022, 25600, 1.00, `Neoverse.V1`),
+	processorWithScore("Graviton4", "arm-0x41-0xd4f", 2024, 30400, 0.82, `Neoverse.V2`),
 	{
 		Name:             "Axion",
 		Year:             2024,
