@@ -36,19 +36,17 @@ func (f *fitter) fitRebuildAndFailover() {
 		}
 		failoverTimes = append(failoverTimes, o.failoverTimes...)
 	}
-	switch {
-	case len(byteRates) > 0:
+
+	if len(byteRates) > 0 {
 		f.model.MigrateBytesPerSec, f.model.MigrateRecordsPerSec = percentilesOf(byteRates), percentilesOf(recordRates)
-	case tooShort > 0:
-		f.markUnmeasured("the rebuild rate is the default: the rebuild was too short; use more records and --set migrate-rate=1GiB",
-			"migrate_bytes_per_s", "migrate_records_per_s")
-	case throttled > 0:
-		f.markUnmeasured("the rebuild rate is the default: the adaptive throttle, migrate-rate or a time-dilated device "+
-			"limited every rebuild; use --set migrate-rate=1GiB",
-			"migrate_bytes_per_s", "migrate_records_per_s")
-	default:
-		f.markUnmeasured("the rebuild rate is the default: no run has a kill followed by full redundancy",
-			"migrate_bytes_per_s", "migrate_records_per_s")
+	} else {
+		why := "no run has a kill followed by full redundancy"
+		if tooShort > 0 {
+			why = "the rebuild was too short; use more records and --set migrate-rate=1GiB"
+		} else if throttled > 0 {
+			why = "the adaptive throttle, migrate-rate or a time-dilated device limited every rebuild; use --set migrate-rate=1GiB"
+		}
+		f.markUnmeasured("the rebuild rate is the default: "+why, "migrate_bytes_per_s", "migrate_records_per_s")
 	}
 	if len(failoverTimes) > 0 {
 		f.model.Failover = percentilesOf(failoverTimes)

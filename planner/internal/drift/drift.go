@@ -49,20 +49,16 @@ func Check(ctx context.Context, p *planfile.Plan, cfg Config) (*planfile.Drift, 
 	if err != nil {
 		return nil, err
 	}
-	check := checkByMonitoring[s.Traits().Monitoring]
-	if check == nil {
-		return nil, exit.Usagef("drift does not support %s: run observe and plan to see its spare capacity", s.ID().Title())
+	switch s.Traits().Monitoring {
+	case store.MetricsEndpoints:
+		return checkNodes(ctx, p, cfg)
+	case store.InfoCommand:
+		return checkSystem(ctx, s, p, cfg)
 	}
-	return check(ctx, s, p, cfg)
+	return nil, exit.Usagef("drift does not support %s: run observe and plan to see its spare capacity", s.ID().Title())
 }
 
-// checkByMonitoring holds the implementation of Check for each monitoring interface.
-var checkByMonitoring = map[store.Monitoring]func(context.Context, store.Store, *planfile.Plan, Config) (*planfile.Drift, error){
-	store.MetricsEndpoints: checkNodes,
-	store.InfoCommand:      checkSystem,
-}
-
-func checkNodes(ctx context.Context, _ store.Store, p *planfile.Plan, cfg Config) (*planfile.Drift, error) {
+func checkNodes(ctx context.Context, p *planfile.Plan, cfg Config) (*planfile.Drift, error) {
 	seen, err := readHeadroom(ctx, cfg)
 	if err != nil {
 		return nil, err

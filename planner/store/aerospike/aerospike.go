@@ -73,7 +73,7 @@ func (s *server) Topology() topology.Topology { return partitioned.Topology{} }
 
 // Defaults returns CPU costs in the ratio to Headroom's that was measured side by side
 // (hack/docs/benchmarks.md). A get takes as much CPU time as Headroom's, a put 1.1 times as much, and a put
-// with two replicas 1.27 times. The other costs are estimates. Each estimate lists its p10, p50 and p90, and CPU times
+// with two replicas 1.27 times. Rebuilds are as in model.Priors, and the other costs are estimates. Each estimate lists its p10, p50 and p90, and CPU times
 // are in microseconds.
 func (s *server) Defaults() *model.Model {
 	m, estimate := model.Priors(), model.NewEstimate
@@ -89,10 +89,7 @@ func (s *server) Defaults() *model.Model {
 	m.ReplicaWakeCPU = estimate(10, 24, 50)
 	m.PerKiBCPU = estimate(0.2, 0.5, 1.5)
 	m.FlashReadCPU = 6.5
-	m.MigrateCPU = estimate(4, 10, 25)
 	m.MessageOverheadBytes = estimate(100, 130, 180)
-	m.MigrateBytesPerSec = estimate(50e6, 100e6, 200e6)
-	m.MigrateRecordsPerSec = estimate(20e3, 40e3, 100e3)
 	// Detection takes 10 heartbeats of 150 ms, and membership changes are batched every 1.8 s.
 	m.Failover = estimate(1.5, 2.4, 3.3)
 	m.BaseMemoryBytes = 1 << 30 // an empty server allocates the first 1 GiB stage of its index
