@@ -1,6 +1,16 @@
 # The wrong results of releases, under the last release that has each. See hack/docs/releasing.md.
 # Only `values` allow a difference. An entry with a `command` records a result that no script reaches.
 
+"0.9":
+- command: planner plan
+  reason: An unknown load counted as zero, so a busy cluster could be replaced by a smaller one, with a confidence of over 99%.
+- command: planner plan
+  reason: It added servers or moved to a cloud although another setting, a faster part or the relief of a hot key would do.
+- command: planner plan, fit
+  reason: A fio result that had not saturated the drive counted as the drive's limit.
+- command: planner plan
+  reason: It read 1.200 €/month as one dollar, and a U.2 drive as SATA.
+
 "0.8":
 - command: loadgen knee
   reason: One stall could cap the search, or fail it although the probe was repeated.
