@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"headroom/planner/catalog"
-	"headroom/planner/explain"
 	"headroom/workloads/display"
 )
 
@@ -59,9 +58,9 @@ func TestAGrowthStepMayChangeTheTypeOrBeInfeasible(t *testing.T) {
 	machines := []catalog.MachineType{small, large}
 	// A cluster needs at least three nodes, so small ones are cheaper at first.
 	p := randomCase{text: growingRequirements, typeNames: machines, sets: []string{"growth-per-month=10%"}}.plan(t)
-	if text := explain.GrowthText(p); p.Best().Type != "small" || p.Growth[numQuarters-1].Type != "large" ||
+	if p.Best().Type != "small" || p.Growth[numQuarters-1].Type != "large" ||
 		!strings.Contains(fmt.Sprint(p.Growth), "replace the cluster with 3 x large (the alternative, add ") {
-		t.Errorf("%s: %+v", text, p.Growth)
+		t.Errorf("%s: %+v", p.Best().Type, p.Growth)
 	}
 	machines[0].USDPerHour = 0 // nothing is cheaper than machines that are paid for
 	p = randomCase{text: growingRequirements, typeNames: machines, sets: []string{"growth-per-month=10%"}}.plan(t)

@@ -582,8 +582,8 @@ func TestMaxCapacityCoversTheWorkloadAtThePlannedSizeButNotBelow(t *testing.T) {
 
 func TestUnevaluatedTargetsAreReported(t *testing.T) {
 	got := cachedPlan(t, flashRequirements, "targets.read-p99=2ms")
-	if !slices.ContainsFunc(got.Assumptions, func(a planfile.Assumption) bool { return strings.Contains(a.Text, "p99 targets were not evaluated") }) {
-		t.Errorf("no word about the p99 targets in %v", got.Assumptions)
+	if len(got.UnevaluatedTargets) != 1 || !strings.Contains(got.Summary, "Not evaluated: targets.read-p99=2ms") {
+		t.Errorf("no word about the p99 target in %s", got.Summary)
 	}
 }
 

@@ -3,7 +3,6 @@ package explain
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
@@ -20,11 +19,15 @@ func doText(p *planfile.Plan) string {
 		return "Do not deploy " + deploymentName(best) + "."
 	}
 
-	text := actionText(best, today)
-	if best.Obstacle.Outcome == planfile.BelowMargin {
-		text += ", if you accept the risk below"
+	text := sentence(actionText(best, today))
+	if safe := p.Option(planfile.OptionWithMargin); safe != nil && best.Obstacle.Outcome == planfile.BelowMargin {
+		text += " For a safety margin, " + actionText(safe, today) + "."
 	}
-	return joinSentences(sentence(text), fewestServersText(p), timeUntilFullText(p))
+	text = joinSentences(text, fewestServersText(p))
+	if full := p.MonthsUntilFull; full != nil {
+		text += " At the stated growth, the cluster lasts " + FormatMonths(full.P10) + ", with 90% probability."
+	}
+	return text
 }
 
 // actionText describes the steps from today's cluster, which may be nil, to an option. It ends with the option's price.
@@ -44,7 +47,7 @@ func actionText(o, today *planfile.PlanOption) string {
 	if o.USDPerMonth == nil {
 		return text
 	}
-	text += ", for " + monthlyBill(&o.Recommendation)
+	text += ", for " + monthlyBill(o.USDPerMonth, o.DerivedPrice)
 	if today == nil || today.USDPerMonth == nil || o.InOtherRegion(&today.Offer) {
 		return text
 	}
@@ -64,23 +67,24 @@ func serverStep(o, today *planfile.PlanOption) string {
 		return "run " + deploymentName(o) + layoutText(o, &planfile.PlanOption{})
 	}
 
-	ownType, layout := cmp.Or(o.Action.BaseType, o.Type), layoutText(o, today)
+	ownType := cmp.Or(o.Action.BaseType, o.Type)
+	target := serversName(o.Servers, ownType) + layoutText(o, today)
 	isMove := o.Store.Name != today.Store.Name || o.Provider != today.Provider || o.Service != today.Service
 	switch {
 	case o.Kind == planfile.OptionCurrent:
 		return "keep your " + serversName(o.Servers, o.Type)
 	case isMove:
-		return "move to " + deploymentName(o) + layout
+		return "move to " + deploymentName(o) + layoutText(o, today)
 	case ownType != today.Type:
-		return fmt.Sprintf("replace your %s with %s%s", serversName(today.Servers, today.Type), serversName(o.Servers, ownType), layout)
+		return fmt.Sprintf("replace your %s with %s", serversName(today.Servers, today.Type), target)
 	case o.Servers > today.Servers:
-		return fmt.Sprintf("grow from %d to %s%s", today.Servers, serversName(o.Servers, ownType), layout)
+		return fmt.Sprintf("grow from %d to %s", today.Servers, target)
 	case o.Servers < today.Servers:
-		return fmt.Sprintf("shrink from %d to %s%s", today.Servers, serversName(o.Servers, ownType), layout)
+		return fmt.Sprintf("shrink from %d to %s", today.Servers, target)
 	case o.Shards != today.Shards && o.Shards > 0:
-		return "reshard your " + serversName(o.Servers, ownType) + layout
+		return "reshard your " + target
 	}
-	return "keep your " + serversName(o.Servers, ownType) + layout
+	return "keep your " + target
 }
 
 func serversName(n int, serverType string) string {
@@ -173,11 +177,12 @@ func resizeName(o, today *planfile.PlanOption) string {
 	return "more servers"
 }
 
-func monthlyBill(r *planfile.Recommendation) string {
-	if r.USDPerMonth == nil {
+// monthlyBill formats dollars a month, which are nil if the price is unknown.
+func monthlyBill(usd *float64, derived bool) string {
+	if usd == nil {
 		return "an unknown price"
 	}
-	return Price(*r.USDPerMonth, r.DerivedPrice) + " a month"
+	return Price(*usd, derived) + " a month"
 }
 
 // fewestServersText names a cluster with fewer servers than the recommended one. It is that of the recommended cell in the
@@ -202,30 +207,23 @@ func fewestServersText(p *planfile.Plan) string {
 	if fewest.Servers >= p.Options[0].Servers {
 		return ""
 	}
-	return fmt.Sprintf("%s would also suffice, for %s.", offerName(fewest, &p.Options[0]), monthlyBill(fewest))
+	return offerText(fewest, &p.Options[0], " would also suffice")
 }
 
-// offerName names the servers of r, and their cloud unless it is that of best.
-func offerName(r *planfile.Recommendation, best *planfile.PlanOption) string {
-	if r.Provider == best.Provider {
-		return serversName(r.Servers, r.Type)
-	}
-	return joinWords(serversName(r.Servers, r.Type), " on ", catalog.ProviderTitle(r.Provider))
-}
-
-// frontierText names the clusters with the fewest servers and with the lowest bill, unless they are recommended.
+// frontierText names the cluster with the fewest servers on any cloud, unless it is recommended.
 func frontierText(p *planfile.Plan) string {
 	best, frontier := &p.Options[0], p.Frontier()
-	if len(frontier) == 0 {
+	if len(frontier) == 0 || frontier[0].Servers >= best.Servers {
 		return ""
 	}
+	return offerText(&frontier[0], best, " are the fewest servers that suffice")
+}
 
-	var list sentences
-	add := func(applies bool, label string, r *planfile.Recommendation) {
-		list.addIf(applies, "%s for %s: %s, for %s.", label, storeName(best.Store, best.Store), offerName(r, best), monthlyBill(r))
+// offerText makes a claim about the servers of r, and adds their bill. It names their cloud unless it is that of best.
+func offerText(r *planfile.Recommendation, best *planfile.PlanOption, claim string) string {
+	name := serversName(r.Servers, r.Type)
+	if r.Provider != best.Provider {
+		name = joinWords(name, " on ", catalog.ProviderTitle(r.Provider))
 	}
-	fewest, cheapest := &frontier[0], &frontier[len(frontier)-1]
-	add(fewest.Servers < best.Servers, "Fewest servers", fewest)
-	add(math.Round(planfile.OrInf(cheapest.USDPerMonth)) < math.Round(planfile.OrInf(best.USDPerMonth)), "Lowest bill", cheapest)
-	return joinSentences(list...)
+	return name + claim + ", for " + monthlyBill(r.USDPerMonth, r.DerivedPrice) + "."
 }

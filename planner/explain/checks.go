@@ -99,13 +99,14 @@ func checkCountText(health *planfile.Health) string {
 		return text + "; all could run."
 	}
 	text += fmt.Sprintf("; %d could not run", health.NotChecked)
-	if named := text + " (" + checkTitles(health.WithOutcome(planfile.CheckNotRun)) + ")."; len(named) <= display.TerminalWidth {
+	if named := text + " (" + CheckTitles(health.WithOutcome(planfile.CheckNotRun)) + ")."; len(named) <= display.TerminalWidth {
 		return named
 	}
 	return text + "."
 }
 
-func checkTitles(list []planfile.HealthCheck) string {
+// CheckTitles names several checks, with commas between them.
+func CheckTitles(list []planfile.HealthCheck) string {
 	var titles []string
 	for _, c := range list {
 		titles = append(titles, CheckTitle(c.Name))

@@ -12,27 +12,25 @@ import (
 	"headroom/planner/planfile"
 	"headroom/planner/store/registry"
 	"headroom/workloads/display"
+	"headroom/workloads/numeric"
 )
 
 // writeCost writes the cost section of the summary.
 func writeCost(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, candidates []plan.Candidate) {
-	s.addf("%s.", describeTotalCost(pl, &candidates[0]))
-	s.addf("%s", missingPriceText(p))
+	s.add(describeTotalCost(pl, &candidates[0])+".", missingPriceText(p))
 	if len(p.CostItems) > 1 {
 		for _, item := range p.CostItems {
 			isDerived := item.Item == "machines" && candidates[0].HasDerivedPrice()
 			s.addf("%s: %s (%s).", Reword(item.Name), Price(item.USDPerMonth, isDerived), item.Basis)
 		}
 	}
-	s.add(planfile.CodeDetail, "Not included: "+strings.Join(p.CostExcluded, "; ")+".")
-	s.addf("%s", unpricedTypesText(candidates))
-	s.addf("%s", describeCheapest(p))
-	s.addf("%s", describeOtherProviders(p))
-	s.addf("%s", DescribeManagedOffer(p))
+	section := &(*s)[len(*s)-1]
+	section.Lines = append(section.Lines, planfile.Notef(planfile.CodeDetail, "Not included: %s.", strings.Join(p.CostExcluded, "; ")))
+	s.add(unpricedTypesText(candidates), describeCheapest(p), describeOtherProviders(p), DescribeManagedOffer(p))
 	if p.CurrentComparison != nil {
-		s.addf("%s", p.CurrentComparison.Text)
+		s.add(p.CurrentComparison.Text)
 	}
-	s.addf("%s", uncheckedTypeText(candidates))
+	s.add(uncheckedTypeText(candidates))
 }
 
 func describeTotalCost(pl *plan.Planner, c *plan.Candidate) string {
@@ -70,16 +68,12 @@ func Price(usd float64, derived bool) string { return MarkDerived(display.Dollar
 
 // formatMonthly formats dollars per hour for the servers of a candidate as dollars a month.
 func formatMonthly(c *plan.Candidate, usdPerHour float64) string {
-	return Price(usdPerHour*planfile.HoursPerMonth, c.HasDerivedPrice()) + " a month"
+	return monthlyBill(numeric.FiniteOrNil(usdPerHour*planfile.HoursPerMonth), c.HasDerivedPrice())
 }
 
-// describeCandidate names a feasible candidate and its total cost.
-func describeCandidate(c *plan.Candidate) string {
-	price := "at an unknown price"
-	if usd := c.TotalUSDPerHour(); !math.IsNaN(usd) {
-		price = formatMonthly(c, usd)
-	}
-	return fmt.Sprintf("%d x %s%s, replication factor %d, %s", c.Layout.Nodes, c.MachineType.Name, placementText(c), c.Layout.Copies, price)
+// describeCluster names the servers of a candidate, their zones and the replication factor.
+func describeCluster(c *plan.Candidate) string {
+	return fmt.Sprintf("%d x %s%s, replication factor %d", c.Layout.Nodes, c.MachineType.Name, placementText(c), c.Layout.Copies)
 }
 
 // placementText returns a phrase such as " in 3 zones", or "" for a single zone.
@@ -119,7 +113,8 @@ func uncheckedTypeText(candidates []plan.Candidate) string {
 	if i < 0 {
 		return text + ", and no checked type meets the requirements."
 	}
-	return fmt.Sprintf("%s; the cheapest checked option is %s.", text, describeCandidate(&candidates[i]))
+	c := &candidates[i]
+	return fmt.Sprintf("%s; the cheapest checked option is %s, for %s.", text, describeCluster(c), formatMonthly(c, c.TotalUSDPerHour()))
 }
 
 // priceTypeSuffixes names each price type after an amount. The on-demand price has no suffix.
@@ -237,7 +232,7 @@ func PriceTerms(best *planfile.Candidate) string {
 	var terms sentences
 	terms.addIf(best.Provider != "", "%s", ProviderAndRegion(best.Provider, best.Region))
 	terms.addIf(best.Provider != "" && best.Price != "", "%s", PriceName(best.Price))
-	terms.addf("%s", formatZones(max(best.Racks, 1)))
+	terms = append(terms, formatZones(max(best.Racks, 1)))
 	terms.addIf(best.Cost.Traffic() >= 1, "with %s of traffic", display.Dollars(best.Cost.Traffic()))
 	return "Prices: " + strings.Join(terms, ", ") + "."
 }

@@ -29,10 +29,7 @@ func DescribeOffer(p *planfile.Plan, o *planfile.Offer) string {
 	if best := p.Best(); best == nil || best.Copies != o.Copies {
 		text += fmt.Sprintf(" with replication factor %d", o.Copies)
 	}
-	if o.USDPerMonth == nil {
-		return text + " at an unknown price"
-	}
-	return fmt.Sprintf("%s for %s a month", text, Price(*o.USDPerMonth, o.DerivedPrice))
+	return text + " for " + monthlyBill(o.USDPerMonth, o.DerivedPrice)
 }
 
 // otherStoreText names a store that has a plan if the planned store has none. It may be empty.

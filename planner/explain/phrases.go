@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
 	"headroom/planner/catalog"
 	"headroom/planner/model"
@@ -32,26 +31,6 @@ func ProbabilityDropNote(p *planfile.Plan) string {
 // FormatFrequency formats a mean time between events, such as "once in 5,100 years".
 func FormatFrequency(years float64) string {
 	return "once in " + display.Years(years)
-}
-
-// GrowthText states when the cluster becomes too small, and the next step. It is empty without
-// growth.
-func GrowthText(p *planfile.Plan) string {
-	if p.MonthsUntilFull == nil {
-		return ""
-	}
-	for i := range p.Growth {
-		q := &p.Growth[i]
-		if q.Step == "" {
-			continue
-		}
-		text := fmt.Sprintf("%s The cheapest step that lasts until month %.0f: %s", timeUntilFullText(p), q.Months, Reword(q.Step))
-		if q.USDPerMonth != nil {
-			text += ", " + Price(*q.USDPerMonth, q.DerivedPrice) + " a month in total"
-		}
-		return text
-	}
-	return strings.TrimSuffix(timeUntilFullText(p), ".")
 }
 
 // TradeOffNote explains the risk in a table of redundancy options.
@@ -136,12 +115,4 @@ func FormatMonths(months *float64) string {
 		return display.Plural(int(*months*daysPerMonth), "day")
 	}
 	return fmt.Sprintf("%.1f months", math.Floor(*months*10)/10)
-}
-
-// timeUntilFullText says when growth fills the recommended cluster. It is empty without growth.
-func timeUntilFullText(p *planfile.Plan) string {
-	if p.MonthsUntilFull == nil {
-		return ""
-	}
-	return "At the stated growth, the cluster lasts " + FormatMonths(p.MonthsUntilFull.P10) + ", with 90% probability."
 }

@@ -267,12 +267,9 @@ const assumedRoundTripText = "an assumed round trip of 1 ms; set redundancy.zone
 func remedyText(list []planfile.Remedy) string {
 	var parts sentences
 	for _, r := range list {
-		price := ""
-		if r.USDPerMonth != nil {
-			price = ", " + Price(*r.USDPerMonth, r.DerivedPrice) + " a month"
-		}
 		overrides := append([]string{r.Override}, r.ExtraOverrides...)
-		parts.addf("%s (%d x %s%s)", requirements.DisplayedKey(strings.Join(overrides, " with ")), r.Nodes, r.Type, price)
+		parts.addf("%s (%d x %s, %s)", requirements.DisplayedKey(strings.Join(overrides, " with ")), r.Nodes, r.Type,
+			monthlyBill(r.USDPerMonth, r.DerivedPrice))
 	}
 	if len(parts) == 0 {
 		return "No change to the budget, server types, replication factor, tolerated failures or targets allows a plan."

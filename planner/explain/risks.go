@@ -48,25 +48,21 @@ func riskTexts(p *planfile.Plan, m Medium) []string {
 		[]string{missingPriceText(p), currentPriceText(p)}, others))
 }
 
-// keptRiskText says what may happen to today's cluster if it is kept without a margin, and how to get that margin.
+// keptRiskText says what may happen to today's cluster if it is kept without a margin.
 func keptRiskText(p *planfile.Plan) string {
-	best, text := &p.Options[0], "The recommended cluster lacks a default margin."
-	if best.Obstacle.Outcome != planfile.BelowMargin {
+	risk, effect := p.Options[0].AtRisk, "load delays requests"
+	if p.Options[0].Obstacle.Outcome != planfile.BelowMargin {
 		return ""
 	}
+	if risk == nil || risk.Utilisation == nil || risk.Limit <= 0 {
+		return "The recommended cluster lacks a default margin."
+	}
 
-	if risk := best.AtRisk; risk != nil && risk.Utilisation != nil && risk.Limit > 0 {
-		effect := "load delays requests"
-		switch planfile.ParseResource(risk.Resource) {
-		case planfile.Memory, planfile.IndexMemory, planfile.DeviceBytes:
-			effect = "data causes failed writes or evictions"
-		}
-		text = "The margin is used up (" + shareAndLimitText(risk) + "). At the capacity, more " + effect + "."
+	switch planfile.ParseResource(risk.Resource) {
+	case planfile.Memory, planfile.IndexMemory, planfile.DeviceBytes:
+		effect = "data causes failed writes or evictions"
 	}
-	if safe := p.Option(planfile.OptionWithMargin); safe != nil {
-		text += " The safe choice: " + actionText(safe, p.Option(planfile.OptionCurrent)) + "."
-	}
-	return text
+	return "The margin is used up (" + shareAndLimitText(risk) + "). At the capacity, more " + effect + "."
 }
 
 // shareAndLimitText quotes PlanOption.AtRisk, which must have a utilization.
@@ -87,7 +83,7 @@ func HealthAlert(h *planfile.Headroom, m Medium) string {
 		return text
 	}
 	if len(risks) > 1 {
-		others = " Also at risk: " + checkTitles(risks[1:]) + "."
+		others = " Also at risk: " + CheckTitles(risks[1:]) + "."
 	}
 	if m == Report {
 		return text + others

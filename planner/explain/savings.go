@@ -42,7 +42,7 @@ func CheaperOptionText(p *planfile.Plan) string {
 		return ""
 	}
 	return fmt.Sprintf("Not in the table: %s, for %s (%s).",
-		OptionName(cheapest, best, nil), monthlyBill(&cheapest.Recommendation), OptionNote(cheapest, best, nil))
+		OptionName(cheapest, best, nil), monthlyBill(cheapest.USDPerMonth, cheapest.DerivedPrice), OptionNote(cheapest, best, nil))
 }
 
 // savingTexts names the setting that would save most. In a terminal, it adds the flags that select each cheaper row.

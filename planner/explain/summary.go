@@ -2,9 +2,9 @@ package explain
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
-	"headroom/planner/catalog"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
@@ -20,15 +20,13 @@ func (s *summaryBuilder) beginSection(topic planfile.NoteCode, title string) {
 	*s = append(*s, planfile.Section{Topic: topic, Title: title})
 }
 
-// add adds a sentence to the last section, unless text is empty.
-func (s *summaryBuilder) add(code planfile.NoteCode, text string) {
-	if last := &(*s)[len(*s)-1]; text != "" {
-		last.Lines = append(last.Lines, planfile.Note{Code: code, Text: text})
-	}
+// add adds the sentences that are not empty to the last section.
+func (s *summaryBuilder) add(texts ...string) {
+	last := &(*s)[len(*s)-1]
+	last.Lines = append(last.Lines, planfile.Notes("", withoutEmpty(texts)...)...)
 }
 
-// addf adds a formatted sentence without a code.
-func (s *summaryBuilder) addf(format string, args ...any) { s.add("", fmt.Sprintf(format, args...)) }
+func (s *summaryBuilder) addf(format string, args ...any) { s.add(fmt.Sprintf(format, args...)) }
 
 // Summarize sets the summary of a plan from its other fields. candidates are sorted best first.
 func Summarize(pl *plan.Planner, p *planfile.Plan, candidates []plan.Candidate) {
@@ -38,13 +36,12 @@ func Summarize(pl *plan.Planner, p *planfile.Plan, candidates []plan.Candidate) 
 	case p.RecommendedIndex != nil:
 		writeFeasiblePlan(pl, s, p, candidates)
 	case len(p.UnsupportedFeatures) > 0:
-		s.addf("%s", explainRuledOutStore(pl))
+		s.add(explainRuledOutStore(pl))
 	default:
-		s.addf("%s", strings.Join(append(pl.Store.Topology().ScalingObstacles(pl.Req), whyNoRecommendation(p, candidates)), " "))
+		s.add(strings.Join(append(pl.Store.Topology().ScalingObstacles(pl.Req), whyNoRecommendation(p, candidates)), " "))
 		if len(candidates) > 0 {
 			s.beginSection(planfile.TopicRemedies, "Changes that would allow a plan")
-			s.addf("%s", remedyText(p.Remedies))
-			s.addf("%s", otherStoreText(p))
+			s.add(remedyText(p.Remedies), otherStoreText(p))
 		}
 	}
 	var lines []string
@@ -60,7 +57,7 @@ func Summarize(pl *plan.Planner, p *planfile.Plan, candidates []plan.Candidate) 
 func writeFeasiblePlan(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, candidates []plan.Candidate) {
 	c := &candidates[0]
 	writeRecommendation(pl, s, p, c)
-	s.addf("%s", strings.Join(pl.Store.Topology().ScalingObstacles(pl.Req), " "))
+	s.add(pl.Store.Topology().ScalingObstacles(pl.Req)...)
 	s.beginSection(planfile.TopicOrigins, "Origin of the inputs")
 	writeOrigins(pl, s, p)
 	s.beginSection(planfile.TopicCost, "Cost")
@@ -68,35 +65,31 @@ func writeFeasiblePlan(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, ca
 	s.beginSection(planfile.TopicTolerance, "Failure tolerance")
 	writeFailureTolerance(pl, s, c)
 	if c.Layout.Copies > 1 {
-		s.addf("%s", strings.Join(p.Guarantees, " "))
+		s.add(strings.Join(p.Guarantees, " "))
 	}
-	writeRestart(s, p.Best().Restart)
 	s.beginSection(planfile.TopicAssumptions, "Assumptions")
 	writeCostlyAssumptions(p, s)
 	if changes := sensitivitySentences(p); len(changes) > 0 {
 		s.beginSection(planfile.TopicSensitivity, "Sensitivity")
-		for _, text := range changes {
-			s.addf("%s.", text)
-		}
+		s.add(changes...)
 	}
 }
 
-// writeRecommendation names the cluster, the targets that were not evaluated, and the bottleneck.
+// writeRecommendation names the cluster, the targets that were not evaluated, and why fewer servers do not suffice.
 func writeRecommendation(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, c *plan.Candidate) {
 	best, meets := p.Best(), "the requirements in every failure scenario"
 	if len(p.UnevaluatedTargets) > 0 {
 		meets = "the requirements that could be evaluated"
 	}
-	cluster := fmt.Sprintf("%d x %s%s, replication factor %d", best.Nodes, best.Type, placementText(c), best.Copies)
 	if p.Options[0].Obstacle.Outcome == planfile.BelowMargin {
-		s.addf("Recommended: %s. %s The limits in this plan omit the default margin.", cluster, CurrentSufficiencyText(p))
+		s.addf("Recommended: %s. %s The limits in this plan omit the default margin.", describeCluster(c), CurrentSufficiencyText(p))
 		if !best.WhyNotFewer.LacksRedundancy() { // its figures would omit that margin too
 			best.WhyNotFewer.Text = "today's servers already lack the default margin"
 		}
 	} else {
-		s.addf("Recommended: %s. It meets %s.", cluster, meets)
+		s.addf("Recommended: %s. It meets %s.", describeCluster(c), meets)
 	}
-	s.addf("%s", p.ProbabilityConditions)
+	s.add(p.ProbabilityConditions)
 	if best.Sharding != nil {
 		s.addf("Store: %s, %s.", p.RecommendedStore().Title(), DescribeSharding(best.Sharding))
 	} else if about := pl.Store.Traits().Description; about != "" {
@@ -110,13 +103,7 @@ func writeRecommendation(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, 
 	for _, text := range UnevaluatedTargetTexts(p.UnevaluatedTargets) {
 		s.addf("Not evaluated: %s", text)
 	}
-	s.addf("%s", calibrationText(pl))
-	state, resource, use := pl.Busiest(c)
-	text := "Bottleneck, with every input at its median: %s."
-	if best.WhyNotFewer.LacksRedundancy() {
-		text = "No resource sets the server count. Busiest resource, with every input at its median: %s."
-	}
-	s.addf(text, usageText(pl, pl.Usage(c.MachineType, state, resource, use)))
+	s.add(calibrationText(pl))
 	s.addf("Why not fewer servers: %s.", best.WhyNotFewer.Text)
 }
 
@@ -153,15 +140,17 @@ func sensitivitySentences(p *planfile.Plan) []string {
 		if first.NeededJointly {
 			subject = strings.Join(additions, " and ") + ", together,"
 		}
-		list = append(list, subject+" would save "+FormatServers(first.NodesSaved))
+		list.addf("%s would save %s.", subject, FormatServers(first.NodesSaved))
 	}
 	if len(p.Sensitivities) > 0 {
 		t := p.Sensitivities[0]
-		list.addf("The result is most sensitive to %s: %s at its p10 and %s at its p90, with all other inputs at their medians",
+		list.addf("The result is most sensitive to %s: %s at its p10 and %s at its p90, with all other inputs at their medians.",
 			requirements.DisplayedKey(t.Input), formatNodesOrNone(t.NodesAtP10), formatNodesOrNone(t.NodesAtP90))
 	}
-	if text := GrowthText(p); text != "" {
-		list = append(list, text)
+	if i := slices.IndexFunc(p.Growth, func(q planfile.GrowthQuarter) bool { return q.Step != "" }); i >= 0 {
+		q := &p.Growth[i]
+		list.addf("The cheapest step that lasts until month %.0f: %s, for %s in total.", q.Months, Reword(q.Step),
+			monthlyBill(q.USDPerMonth, q.DerivedPrice))
 	}
 	return list
 }
@@ -179,14 +168,11 @@ func writeFailureTolerance(pl *plan.Planner, s *summaryBuilder, c *plan.Candidat
 	if len(lost) > 0 {
 		s.addf("The cluster tolerates the simultaneous loss of %s: %s.", strings.Join(lost, ", or of "), words.ToleratedFailure)
 	}
-	if c.MachineType.BilledPriceType(pl.Req.Price) == catalog.Spot {
-		s.addf("The provider may reclaim several spot servers at once, which can exceed this tolerance.")
-	}
 	switch {
 	case c.Layout.Nodes == 1:
 		s.addf("There is only one server. When it stops, no requests are served and records in memory are lost.")
 	case c.Layout.Copies == 1:
-		s.addf("%s", words.Unreplicated)
+		s.add(words.Unreplicated)
 	default:
 		writeRecovery(pl, s, c, words)
 	}
@@ -201,7 +187,7 @@ func writeRecovery(pl *plan.Planner, s *summaryBuilder, c *plan.Candidate, words
 	}
 	if words.Recovery != nil && pl.Req.KnowsData() {
 		failover := store.MachineFailoverTime(pl.Store, pl.Model.Failover.P50)
-		s.addf("%s", words.Recovery(topology.RecoveryTexts{
+		s.add(words.Recovery(topology.RecoveryTexts{
 			Nodes:         c.Layout.Nodes,
 			Copies:        copies,
 			Failover:      display.Seconds(failover) + defaultEstimateSuffix(pl.Model.UsesDefault("failover_s")),
@@ -211,32 +197,16 @@ func writeRecovery(pl *plan.Planner, s *summaryBuilder, c *plan.Candidate, words
 		}))
 	}
 	if hasSpareNode {
-		s.addf("%s", fillDelayText(&pl.MedianDemand, copies))
+		s.add(fillDelayText(&pl.MedianDemand, copies))
 	}
 	if slowest := pl.ThrottledRebuild(c, planfile.RollingRestart); slowest > 0 {
 		s.addf("Latency can exceed its target meanwhile. If you remove migrate-rate from the configuration, "+
 			"the rebuild yields to clients and takes up to %s.", display.Seconds(slowest+delay))
 	}
-	for _, text := range deploymentOf(pl, c).FailoverNotes {
-		s.addf("%s", text)
-	}
+	s.add(deploymentOf(pl, c).FailoverNotes...)
 	if c.Loads.MTTDL > 0 {
 		s.addf("With independent failures only, a %s is lost permanently %s%s.",
 			words.Unit, FormatFrequency(c.Loads.MTTDL/plan.SecondsPerYear), rebuildOrigin)
-	}
-}
-
-// writeRestart states the restart times and the space for the saved index. r may be nil.
-func writeRestart(s *summaryBuilder, r *planfile.Restart) {
-	if r == nil {
-		return
-	}
-	if r.SavedIndexBytes > 0 {
-		s.addf("A restart takes an estimated %s, or %s after a crash, and needs %s free in data-dir for the saved index.",
-			display.Seconds(r.CleanSec), display.Seconds(r.CrashSec), display.Bytes(r.SavedIndexBytes))
-	}
-	if r.RollingSec > 0 {
-		s.addf("A rolling upgrade takes an estimated %s.", display.Seconds(r.RollingSec))
 	}
 }
 

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strings"
@@ -12,16 +13,16 @@ import (
 )
 
 // FormatSpareCapacity formats the spare capacity of a resource, such as "40%" or "none".
-func FormatSpareCapacity(r *planfile.ResourceHeadroom) string {
+func FormatSpareCapacity(spare *float64) string {
 	switch {
-	case r.Spare == nil:
+	case spare == nil:
 		return "no limit"
-	case *r.Spare <= 0:
+	case *spare <= 0:
 		return "none"
-	case *r.Spare >= 9: // from ten times today's load on, show the multiple
-		return display.Thousands(math.Floor(*r.Spare+1)) + "x"
+	case *spare >= 9: // from ten times today's load on, show the multiple
+		return display.Thousands(math.Floor(*spare+1)) + "x"
 	}
-	return display.Percent(*r.Spare)
+	return display.Percent(*spare)
 }
 
 // TimeToLimitText says when a resource reaches its limit, such as "in 7 months". It is "-" if the resource does not run out.
@@ -54,7 +55,8 @@ func HeadroomText(h *planfile.Headroom, tightest, first *planfile.ResourceHeadro
 		if h.Health != nil && h.Health.Count(planfile.CheckAtRisk) > 0 {
 			text += "otherwise "
 		}
-		text += fmt.Sprintf("has %s spare capacity for more data and load; the bottleneck is %s.", FormatSpareCapacity(tightest), tightest.Name)
+		text += fmt.Sprintf("has %s spare capacity for more data and load; the bottleneck is %s.", FormatSpareCapacity(tightest.Spare),
+			tightest.Name)
 		switch {
 		case !grows && h.Health != nil: // the measured growth is reported instead
 		case !grows:
@@ -81,12 +83,8 @@ func FullCacheText(h *planfile.Headroom) string {
 
 // CompareWithCurrent compares the recommendation with today's servers. bill is their total monthly cost, or nil if unknown.
 func CompareWithCurrent(current *planfile.CurrentComparison, bill *planfile.Bill) string {
-	today := FormatServers(current.Servers)
-	price := "at an unknown price"
-	servers := "the same number of servers"
-	if current.Type != "" {
-		today = fmt.Sprintf("%d x %s", current.Servers, current.Type)
-	}
+	today := serversName(current.Servers, cmp.Or(current.Type, planfile.UnnamedType))
+	price, servers := "at an unknown price", "the same number of servers"
 	if bill != nil {
 		price = "for " + Price(bill.USDPerMonth, bill.DerivedPrice) + " a month in total"
 	}
@@ -185,7 +183,7 @@ func todayText(p *planfile.Plan) string {
 	case p.Requirements != nil && p.Requirements.Cache.Full:
 		text += ". It is a cache, so a full memory is normal; set targets.hit-ratio to size it by its misses"
 	case h != nil && h.Spare != nil && *h.Spare > 0:
-		text += fmt.Sprintf(", with %s spare capacity; %s runs out first", FormatSpareCapacity(&planfile.ResourceHeadroom{Spare: h.Spare}), h.Bottleneck)
+		text += fmt.Sprintf(", with %s spare capacity; %s runs out first", FormatSpareCapacity(h.Spare), h.Bottleneck)
 	}
 
 	// Another cluster may be recommended only because the user asked for it. A service that is retired cannot be kept.

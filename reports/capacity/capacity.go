@@ -29,15 +29,9 @@ func Document(p *ReportInput) *page.Document {
 	d := &page.Document{Kind: reportKind, Title: joinNonEmpty(": ", "Capacity plan", needs.Name), Meta: describeDates(p),
 		Footer: "Format: " + p.Format + "."}
 
-	feasible := p.Best() != nil
-	var answer explain.Answer
-	if feasible && len(p.Options) == 0 {
-		d.Lead = leadSentence(p, needs)
-	} else {
-		answer = explain.NewAnswer(p.Plan, explain.Report)
-		d.Answer = answerLines(answer)
-		d.Lead = describeTerms(p, needs)
-	}
+	feasible, answer := p.Best() != nil, reportAnswer(p, needs)
+	d.Answer = answerLines(answer)
+	d.Lead = describeTerms(p, needs)
 
 	if feasible {
 		addSummary(d, p, needs, answer.Risks)
@@ -47,8 +41,7 @@ func Document(p *ReportInput) *page.Document {
 		d.Add("curves", curvesTitle, latencyCurves(p, chart.WideWidth))
 	} else {
 		d.Stamp = "Not feasible"
-		d.Lead = "No cluster meets the requirements."
-		d.Add("answer", "Why no cluster fits", page.Text(infeasibleText(p)), remedyTable(p))
+		d.Add("answer", "Changes that would allow a plan", remedyTable(p))
 		d.Add("curves", curvesTitle, latencyCurves(p, chart.WideWidth))
 		d.Add("stores", "Stores compared", storeSummaryTable(p.stores()), storeLoadNote(p.stores(), needs))
 	}
@@ -292,13 +285,6 @@ func plannerSummary(p *ReportInput) (blocks []page.Block) {
 		return []page.Block{page.Text(p.Summary)}
 	}
 	return blocks
-}
-
-func infeasibleText(p *ReportInput) string {
-	if p.Summary != "" {
-		return p.Summary
-	}
-	return "No candidate passes every failure scenario. The table of server types gives the reason for each."
 }
 
 // evidenceVerdicts lists the failures, warnings and notes about the plan's evidence, the most severe first.

@@ -49,7 +49,7 @@ func TestTheAnswerIsSaidWithWhatItRestsOn(t *testing.T) {
 	_, md := render(t, load(t))
 	for _, want := range []string{
 		"# Capacity plan: sessions",
-		"Recommended: 7 × big.2x for $1,825 a month, with 100 million records in memory and 2 operations per second.",
+		"Run Headroom on 7 x big.2x (replication factor 2), for $1,825 a month.",
 		"- Servers: **7** big.2x, replication factor 2", "- Cost per month: **$1,825**",
 		"- Survives the loss of: **1 server**", "- Confidence: **97%**", "- Verification: **Not verified**",
 		"The bottleneck is index memory, at 97% of its limit (server failure).",

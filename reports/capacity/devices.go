@@ -99,13 +99,13 @@ func layOutDevices(p *planfile.Plan, servers func(*planfile.PricedCluster) strin
 		t.AddRow(cells...)
 	}
 
-	if p.Best().Cost != nil {
-		t.Footnote = "Bills are monthly."
-	}
 	if hasFewer {
-		t.Footnote = joinNonEmpty(" ", t.Footnote, "Each cell has the cheapest cluster, and below it the fewest servers.")
+		t.Footnote = "Each cell has the cheapest cluster, and below it the fewest servers."
 	}
 	t.Footnote = joinNonEmpty(" ", t.Footnote, trafficFootnote(trafficShares))
+	if t.Footnote != "" && p.Best().Cost != nil { // Do says so too, so this is not worth a line of its own
+		t.Footnote = "Bills are monthly. " + t.Footnote
+	}
 
 	if !hasThroughput {
 		t = t.WithoutColumns(throughputHeader)

@@ -1,6 +1,7 @@
 package capacity
 
 import (
+	"fmt"
 	"testing"
 
 	"headroom/loadgen/result"
@@ -94,9 +95,9 @@ func TestSummaryAddsUpNamespacesAndSites(t *testing.T) {
 		{"records": 300, "reads": "50/s"}]}`)
 	n := p.readRequirements()
 	// The peak is 3,100 * 2 * 1.5² + 50.
-	reporttest.Contains(t, leadSentence(p, n),
-		"6 × big at each of 2 sites for $1,460 a month, with 4,300 records in memory and 3,150 operations per second, plus 2 months of growth",
-		"peak of 14,000.")
+	reporttest.Equal(t, "peak", fmt.Sprint(n.peakRate()), "14000")
+	reporttest.Contains(t, reportAnswer(p, n).Do, "on 12 x big (replication factor 2, 3 zones, 6 per site), for $2,920 a month.")
+	reporttest.Equal(t, "bill", costValue(p.Best(), n).Text, "$2,920")
 	values := reporttest.ValueLines(serversValue(p.Best(), n), toleranceValue(p), confidenceValue(p))
 	reporttest.Equal(t, "servers", values[0], "Servers: 12 (big, replication factor 2, in 3 zones, 6 per site)")
 	reporttest.Contains(t, values[1]+values[2], "Survives the loss of: 2 ", "rebuild time 12 min", "Confidence: 97% ")

@@ -2,14 +2,12 @@ package capacity
 
 import (
 	"encoding/json"
-	"fmt"
 	"math"
 	"strconv"
 	"strings"
 
 	"headroom/planner/catalog"
 	"headroom/planner/planfile"
-	"headroom/workloads/display"
 )
 
 // requirementsView is the part of a plan's requirements that the summary mentions. It is decoded from the raw JSON
@@ -18,11 +16,11 @@ type requirementsView struct {
 	Name       string      `json:"name"`
 	Horizon    medianValue `json:"horizon-months"`
 	Namespaces []struct {
-		Records, Reads, Writes, Updates, Deletes medianValue
-		Inserts                                  medianValue `json:"insert-rate"`
-		Peak                                     medianValue `json:"peak-factor"`
-		Growth                                   medianValue `json:"growth-per-month"`
-		Storage                                  any
+		Reads, Writes, Updates, Deletes medianValue
+		Inserts                         medianValue `json:"insert-rate"`
+		Peak                            medianValue `json:"peak-factor"`
+		Growth                          medianValue `json:"growth-per-month"`
+		Storage                         any
 	} `json:"namespaces"`
 	Redundancy struct {
 		Sites medianValue `json:"sites"`
@@ -54,41 +52,11 @@ func (r *ReportInput) readRequirements() *requirementsView {
 		if r.Requirements != nil && !r.Requirements.KnowsRates() {
 			n.Namespaces[i].Reads, n.Namespaces[i].Writes = 0, 0
 		}
-		if r.Requirements != nil && !r.Requirements.KnowsData() {
-			n.Namespaces[i].Records = 0
-		}
 	}
 	return n
 }
 
 func (v *requirementsView) sites() int { return max(int(v.Redundancy.Sites), 1) }
-
-// describeLoad describes the records and their storage in a candidate, and the request rate.
-func (v *requirementsView) describeLoad(c *planfile.Candidate) string {
-	var records, ops medianValue
-	for _, ns := range v.Namespaces {
-		records += ns.Records
-		ops = ops + ns.Reads + ns.Writes + ns.Updates + ns.Deletes + ns.Inserts
-	}
-
-	text := "records " + v.describeStorage(c)
-	if records > 0 {
-		text = display.LargeCount(float64(records)) + " " + text
-	}
-
-	rate := display.LargeCount(float64(ops))
-	peak := display.LargeCount(v.peakRate())
-	if ops >= 1 {
-		text += " and " + rate + " operations per second"
-	}
-	if v.Horizon > 0 {
-		text += fmt.Sprintf(", plus %g months of growth", v.Horizon)
-	}
-	if v.peakRate() >= 1 && peak != rate {
-		text += ", sized for a peak of " + peak
-	}
-	return text
-}
 
 // peakRate returns the operations per second at the peak, at the planning horizon.
 func (v *requirementsView) peakRate() (ops float64) {

@@ -69,7 +69,7 @@ func TestAComparisonFileShowsMeasurementsAndTheRecommendedPlan(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantAll(t, md, "Recommended: Headroom on 7 × big.2x", "| Valkey 9.1 | 9 × big.2x | $2,346 | 400",
+	wantAll(t, md, "Run Headroom on 7 x big.2x", "| Valkey 9.1 | 9 × big.2x | $2,346 | 400",
 		"| not measured | 2.5 s | 1,234 | **3** (of 1,000) | confirmed by measurement |",
 		"measured at 4,000 operations per second", "appendonly no", "room for 40% more")
 	c.Stores[0].Plan = "../plan.json"

@@ -35,31 +35,17 @@ func describeTerms(p *ReportInput, n *requirementsView) string {
 	return joinNonEmpty(" ", append(terms, p.Understood...)...)
 }
 
-// leadSentence states the recommendation of a file that predates the table of options. p must have a recommendation.
-func leadSentence(p *ReportInput, n *requirementsView) string {
-	b := p.Best()
-	text := formatCluster(b.Nodes, b.Type)
-	if p.Store.Name != "" || len(p.stores()) > 0 {
-		text = p.RecommendedStore().Title() + " on " + text
+// reportAnswer returns the answer of a plan. For a file that predates the table of options, the recommendation is the only option.
+func reportAnswer(p *ReportInput, n *requirementsView) explain.Answer {
+	plan := *p.Plan
+	if best := p.Best(); best != nil && len(p.Options) == 0 {
+		o := planfile.PlanOption{Kind: planfile.OptionPlanned, Store: p.RecommendedStore(), Recommendation: planfile.NewRecommendation(best, n.sites())}
+		if p.CurrentComparison != nil && p.CurrentComparison.KeepsCurrent {
+			o.Kind = planfile.OptionCurrent
+		}
+		plan.Options = []planfile.PlanOption{o}
 	}
-	if n.sites() > 1 {
-		text += fmt.Sprintf(" at each of %d sites", n.sites())
-	}
-	if usd := monthlyTotal(b); usd != nil {
-		text += " for " + formatPrice(usd, b.DerivedPrice) + " a month"
-	}
-	if where := explain.ProviderAndRegion(b.Provider, b.Region); where != "" {
-		text += " on " + where
-	}
-	text += ", with " + n.describeLoad(b) + "."
-
-	switch {
-	case outcomeOf(p.Plan) == planfile.Refuted:
-		return "Do not deploy: " + text
-	case p.CurrentComparison != nil && p.CurrentComparison.KeepsCurrent:
-		return "Keep today's cluster: " + text
-	}
-	return "Recommended: " + text
+	return explain.NewAnswer(&plan, explain.Report)
 }
 
 // addSummary adds the first part of the report of a plan that has a recommendation. It prints on two pages.
@@ -102,7 +88,7 @@ func addFirstTable(d *page.Document, p *ReportInput, risks []string) {
 	case len(p.DeviceRows) > 0:
 		t := deviceTable(p.Plan)
 		t.TerminalTable = narrowDeviceTable(p.Plan)
-		t.Footnote += " " + deviceTableNote(p.Plan)
+		t.Footnote = joinNonEmpty(" ", t.Footnote, deviceTableNote(p.Plan))
 		d.Add("ranking", "Servers by device type and redundancy", t, page.List(risks))
 	case len(p.Options) > 0:
 		t := reportOptionsTable(p.Options)
@@ -190,12 +176,13 @@ func serversValue(b *planfile.Candidate, n *requirementsView) page.KeyNumber {
 }
 
 func costValue(b *planfile.Candidate, n *requirementsView) page.KeyNumber {
-	if monthlyTotal(b) == nil {
+	usd := planfile.NewRecommendation(b, n.sites()).USDPerMonth // older files have the price of one site
+	if usd == nil {
 		return page.KeyNumber{Label: "Cost per month", Text: "no price", Note: "the catalog has no price for this server"}
 	}
 	price := cmp.Or(b.Price, n.Catalog.Price)
 	caveat := priceCaveat(price, "")
-	return page.KeyNumber{Label: "Cost per month", Text: formatPrice(monthlyTotal(b), b.DerivedPrice),
+	return page.KeyNumber{Label: "Cost per month", Text: formatPrice(usd, b.DerivedPrice),
 		Note: joinNonEmpty("; ", costNote(b, price), caveat), Caution: caveat != ""}
 }
 

@@ -104,7 +104,7 @@ func headroomTable(h *planfile.Headroom) *page.Table {
 		if r.MonthsUntilLimit != nil {
 			left = page.Cell{Text: explain.TimeToLimitText(&r), Raw: formatCSVNumber(r.MonthsUntilLimit)}
 		}
-		spare := page.Cell{Text: explain.FormatSpareCapacity(&r), Raw: formatCSVNumber(r.Spare), Bad: r.Spare != nil && *r.Spare < 0}
+		spare := page.Cell{Text: explain.FormatSpareCapacity(r.Spare), Raw: formatCSVNumber(r.Spare), Bad: r.Spare != nil && *r.Spare < 0}
 		t.AddRow(textCell(display.Capitalize(r.Name)), use(r.HealthyUtilization), failed, spare, left, textCell(string(r.Origin)))
 	}
 	return t

@@ -60,7 +60,7 @@ func TestTheReportGivesAVerdictOnEachResource(t *testing.T) {
 	}
 	reporttest.Contains(t, reporttest.NamedTableLines(t, Document(p), "checks")[2], "=consistent under emulation")
 	p.Verification.Verdict, p.Verification.Outcome = "refuted", "refuted"
-	if _, md := render(t, p); !strings.Contains(md, "**Refuted by measurement**") || !strings.Contains(md, "Do not deploy: 7 ×") {
+	if _, md := render(t, p); !strings.Contains(md, "**Refuted by measurement**") || !strings.Contains(md, "Do not deploy Headroom on 7 x") {
 		t.Error("a refuted plan is not flagged at the top of the report")
 	}
 }

@@ -36,8 +36,8 @@ func randomPlanArguments(rng *rand.Rand) (args []string, store string) {
 	return append(args, "--set", "today.store="+store, "--set", "today.type="+machine, "--set", "today.servers="+pick("2", "6")), store
 }
 
-// oneScreen is the lines of a terminal.
-const oneScreen = 24
+// oneScreen is the lines that a terminal of 24 has left beside a command, a warning and the prompt.
+const oneScreen = 20
 
 func TestTheShortAnswerAgreesWithThePlanFileAndTheReport(t *testing.T) {
 	seeds := uint64(16)

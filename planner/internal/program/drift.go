@@ -25,12 +25,10 @@ func runDrift(ctx context.Context, o *options, out io.Writer) error {
 			return command.Usage(err)
 		}
 		cfg.System = &system
-		if system.Target.Scheme == "quic" {
-			o.warnUnusedFlags("it applies to Valkey and Redis", "within")
-		}
 	} else if len(o.metricsURLs) == 0 {
 		return command.Usagef("drift needs a TARGET, or --metrics for Headroom")
-	} else {
+	}
+	if cfg.System == nil || cfg.System.Target.Scheme == "quic" {
 		o.warnUnusedFlags("it applies to Valkey and Redis", "within")
 	}
 

@@ -233,7 +233,14 @@ func (o *options) observeForPlan(ctx context.Context) (*requirements.Requirement
 // dropImpossibleZoneFailure removes the requirement to survive a zone failure, if --zones implied it and no store
 // can meet it. If any store can, all stores keep the requirement, so that they are compared under the same failure.
 func (o *options) dropImpossibleZoneFailure(r *requirements.Requirements, stores []store.Store) {
-	if !o.impliesImpossibleZoneFailure(r, stores...) {
+	canSurvive := func(s store.Store) bool { // on any of the machine types that its plan would search
+		pl, err := plan.New(plan.Input{Requirements: r, Store: s.ID()})
+		if err != nil { // planning reports the error
+			return store.SurvivesZoneFailures(s, r, &catalog.MachineType{})
+		}
+		return slices.ContainsFunc(pl.Types, func(t catalog.MachineType) bool { return store.SurvivesZoneFailures(s, pl.Req, &t) })
+	}
+	if !o.zoneFailureImplied || slices.ContainsFunc(stores, canSurvive) {
 		return
 	}
 	r.Redundancy.FailRacks = 0
@@ -242,16 +249,4 @@ func (o *options) dropImpossibleZoneFailure(r *requirements.Requirements, stores
 		need = "--set redundancy.replication-factor=2"
 	}
 	o.warn("the plan does not survive the loss of a zone: that needs " + need)
-}
-
-// impliesImpossibleZoneFailure reports whether --zones implies a zone failure that none of the stores
-// can survive on the machine types that its plan would search.
-func (o *options) impliesImpossibleZoneFailure(r *requirements.Requirements, stores ...store.Store) bool {
-	return o.zoneFailureImplied && !slices.ContainsFunc(stores, func(s store.Store) bool {
-		pl, err := plan.New(plan.Input{Requirements: r, Store: s.ID()})
-		if err != nil { // planning reports the error
-			return store.SurvivesZoneFailures(s, r, &catalog.MachineType{})
-		}
-		return slices.ContainsFunc(pl.Types, func(t catalog.MachineType) bool { return store.SurvivesZoneFailures(s, pl.Req, &t) })
-	})
 }

@@ -29,8 +29,8 @@ func TestPlanPrintsTheResultOnOneScreen(t *testing.T) {
 	if code != command.ExitOK {
 		t.Fatalf("exit code %d: %s", code, errOut)
 	}
-	if lines := strings.Split(out, "\n"); len(lines) > oneScreen || !strings.HasPrefix(lines[0], "Do: ") || !strings.Contains(lines[0], "3 x i4i") {
-		t.Errorf("want the recommendation first, on one screen:\n%s", out)
+	if lines := strings.Split(out, "\n"); len(lines) > 18 || !strings.HasPrefix(lines[0], "Do: ") || !strings.Contains(lines[0], "3 x i4i") {
+		t.Errorf("want the recommendation first, in at most 17 lines:\n%s", out)
 	}
 	_, verbose, _ := run(t, append(args, "--verbose")...)
 	for _, want := range []string{"not measured", "The minimum is 3", "$377", file} {

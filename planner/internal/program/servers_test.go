@@ -94,7 +94,7 @@ func TestAnswersForOwnServers(t *testing.T) {
 		"give each server 2 NVMe SSDs", "x 8c-32g+hdd no price", "x 8c-32g+2xnvme no price")
 
 	// Two replicas are 14 GiB, and a server may use 70% of 6 GiB.
-	f("1 x 2 vCPUs, 8GB, 10Gb/s", "--store redis --used-memory 7G --reads 1k/s", "1 x 2c-16g", "The safe choice: grow from 1 to 2 x 2c-8g")
+	f("1 x 2 vCPUs, 8GB, 10Gb/s", "--store redis --used-memory 7G --reads 1k/s", "1 x 2c-16g", "For a safety margin, grow from 1 to 2 x 2c-8g")
 
 	// The server of github.com/redis/redis/issues/2136 was killed for lack of memory.
 	f("1 x 16 vCPUs, 122GB", "--store redis --used-memory 102.44G --reads 1k/s --set store.maxmemory-policy=allkeys-lru",

@@ -86,7 +86,6 @@ func (o *options) storeInputs(needs ...*requirements.Requirements) ([]plan.Input
 						path)
 				}
 				in.Model = m
-				ids[i].Name = name
 				used = true
 			}
 		}
@@ -101,30 +100,31 @@ func (o *options) storeInputs(needs ...*requirements.Requirements) ([]plan.Input
 			in.Store = cmp.Or(in.Store, saved.Store)
 			in.Model = saved.Model
 			in.ModelFromPlan = saved.ModelFromPlan
-			ids[i] = in.Store
 		}
 	}
 
-	if ids[0].Name == "" {
-		ids[0] = registry.CurrentStoreID(&needs[0].CurrentCluster)
-		inputs[0].Store = ids[0]
-		if _, err := registry.Open(ids[0]); err != nil {
+	if in := &inputs[0]; in.Store.Name == "" && len(o.modelFiles) == 0 {
+		in.Store = registry.CurrentStoreID(&needs[0].CurrentCluster)
+		if _, err := registry.Open(in.Store); err != nil {
 			return nil, command.Usagef("today.store: %v", err)
 		}
 	}
-	return o.adaptToStores(inputs, ids, needs)
+	return o.adaptToStores(inputs, needs)
 }
 
 // adaptToStores checks the requirements and flags against the store of each input, and applies --device.
-func (o *options) adaptToStores(inputs []plan.Input, ids []model.StoreID, needs []*requirements.Requirements) ([]plan.Input, error) {
-	stores, err := openStores(ids)
-	if err != nil {
-		return nil, err
-	}
-	for i, s := range stores {
-		if err := checkStoreLimits(s, needs); err != nil && len(stores) == 1 { // a comparison lists the store as infeasible instead
+func (o *options) adaptToStores(inputs []plan.Input, needs []*requirements.Requirements) ([]plan.Input, error) {
+	var stores []store.Store
+	for i := range inputs {
+		s, err := registry.Open(inputs[i].StoreID())
+		if err == nil && len(inputs) == 1 { // a comparison lists the store as infeasible instead
+			err = checkStoreLimits(s, needs)
+		}
+		if err != nil {
 			return nil, command.Usage(err)
 		}
+		stores = append(stores, s)
+
 		if o.deviceProfile != "" && s.Traits().Storage.Flash {
 			if inputs[i].Model, err = cmp.Or(inputs[i].Model, s.Defaults()).WithDevice(o.deviceProfile); err != nil {
 				return nil, command.Usage(err)

@@ -108,24 +108,14 @@ func (r *systemRow) cells() table.Row {
 
 	spare := unknown
 	share, limit := spareCapacity(r.headroom)
-	switch {
-	case limit == "":
-	case share <= 0:
-		spare = "none"
-	case share > 10:
-		spare = "over 1000%"
-	default:
-		spare = display.Percent(share)
+	if limit != "" {
+		spare = explain.FormatSpareCapacity(&share)
 	}
 
 	health := r.headroom.Health
-	var titles []string
-	for _, c := range health.WithOutcome(planfile.CheckAtRisk) {
-		titles = append(titles, explain.CheckTitle(c.Name))
-	}
 	checks := fmt.Sprintf("%d ok, %d not checked", health.Count(planfile.CheckOK), health.NotChecked)
-	if len(titles) > 0 {
-		checks = "at risk: " + strings.Join(titles, ", ") + "; " + checks
+	if risks := health.WithOutcome(planfile.CheckAtRisk); len(risks) > 0 {
+		checks = "at risk: " + explain.CheckTitles(risks) + "; " + checks
 	}
 	if health.Status == planfile.StatusIncomplete {
 		checks = "incomplete view; " + checks
