@@ -3,7 +3,6 @@ package analysis
 import (
 	"fmt"
 	"math"
-	"slices"
 
 	"headroom/planner/catalog"
 	"headroom/planner/explain"
@@ -15,10 +14,9 @@ import (
 
 // assumption is a limit or an estimate that may add nodes to a plan, together with the change that removes its effect.
 type assumption struct {
-	inputKey          string              // the assumption's key in the requirements, the model or the catalog
-	isDefault         bool                // the assumption is a default estimate
-	alwaysListed      bool                // the assumption is listed even if it costs nothing
-	relievedResources []planfile.Resource // the resources that the assumption constrains; nil means any
+	inputKey     string // the assumption's key in the requirements, the model or the catalog
+	isDefault    bool   // the assumption is a default estimate
+	alwaysListed bool   // the assumption is listed even if it costs nothing
 
 	// These fields describe how to plan without the assumption: by changing the requirements, by changing the machine
 	// type, or by fixing the named uncertain inputs at their medians. Each field may be nil.
@@ -28,18 +26,10 @@ type assumption struct {
 }
 
 // priceAssumptions computes how many nodes each limit and each uncertain input adds to a candidate.
-func priceAssumptions(pl *plan.Planner, c *plan.Candidate, machines plan.Machines) []planfile.Assumption {
-	var list []planfile.Assumption
-	var short []planfile.Resource // the resources that the next smaller cluster lacks
-	if c.Feasible && !c.NextSmaller.LacksRedundancy() {
-		short = smallerClusterUtilizations(pl, c, machines).overloadedResources()
-	}
-
+func priceAssumptions(pl *plan.Planner, c *plan.Candidate) (list []planfile.Assumption) {
 	for _, l := range append(limitAssumptions(pl), defaultAssumptions(pl, c.MachineType)...) {
 		a := planfile.Assumption{IsDefaultEstimate: l.isDefault, Input: l.inputKey}
-		isShort := func(r planfile.Resource) bool { return slices.Contains(short, r) }
-		isSmallest := c.Feasible && c.NextSmaller.Rule != planfile.RuleSufficient // otherwise no assumption sets the count
-		if isSmallest && (l.relievedResources == nil || slices.ContainsFunc(l.relievedResources, isShort)) {
+		if c.Feasible && c.NextSmaller.Rule != planfile.RuleSufficient { // otherwise no assumption sets the count
 			a.NodesSaved = nodesSaved(pl, c, &l)
 		}
 		if a.NodesSaved > 0 || l.alwaysListed {
@@ -60,24 +50,22 @@ func savedUSD(c *plan.Candidate, nodes int) float64 {
 
 // limitAssumptions lists the limits that the requirements set. Each comes with the value that lifts the limit.
 func limitAssumptions(pl *plan.Planner) (list []assumption) {
-	add := func(key, unlimited string, relieved ...planfile.Resource) {
+	add := func(key, unlimited string) {
 		lift := func(r *requirements.Requirements) { r.Assume(key, unlimited) }
-		list = append(list, assumption{inputKey: key, relievedResources: relieved, changeRequirements: lift})
+		list = append(list, assumption{inputKey: key, changeRequirements: lift})
 	}
 
-	add("limits.memory-reserve", "0", planfile.IndexMemory, planfile.Memory)
+	add("limits.memory-reserve", "0")
 	add("probability", "0.5")
 	if pl.Req.Redundancy.FailNodes > 0 {
 		add(requirements.KeyFailNodes, "0")
 	}
 	if fill := model.MaxFill(model.MaxLowWaterMark); pl.MedianDemand.FlashStoredBytes > 0 && pl.Req.Limits.Device.P50 < fill {
-		add("limits.device", fmt.Sprint(fill), planfile.DeviceBytes)
+		add("limits.device", fmt.Sprint(fill))
 	}
-	add("limits.memory", "100%", planfile.IndexMemory, planfile.Memory, planfile.NamespaceSize)
-	add("limits.device-iops", "100%", planfile.DeviceIOPS)
-	add("limits.device-bandwidth", "100%", planfile.DeviceBandwidth)
-	add("limits.cpu", "100%", planfile.CPU, planfile.SerialSection)
-	add("limits.network", "100%", planfile.Network, planfile.SerialSection, planfile.Packets)
+	for _, limit := range []string{"memory", "device-iops", "device-bandwidth", "cpu", "network"} {
+		add("limits."+limit, "100%")
+	}
 	return list
 }
 
@@ -91,36 +79,31 @@ var cpuInputs = []string{
 // defaultAssumptions lists the uncertain parameters of the model and the machine type.
 func defaultAssumptions(pl *plan.Planner, t *catalog.MachineType) []assumption {
 	list := []assumption{
-		{inputKey: "model.cpu", isDefault: pl.Model.UsesDefaultCPU(), relievedResources: []planfile.Resource{planfile.CPU},
-			fixedInputs: cpuInputs},
+		{inputKey: "model.cpu", isDefault: pl.Model.UsesDefaultCPU(), fixedInputs: cpuInputs},
 		{
-			inputKey:          "model.migration",
-			isDefault:         pl.Model.UsesDefaultRebuildRate(),
-			relievedResources: []planfile.Resource{planfile.Migration, planfile.Durability, planfile.Availability},
-			fixedInputs:       []string{"model.migrate_bytes_per_s", "model.migrate_records_per_s", "model.migrate_cpu_us", "model.failover_s"},
+			inputKey:    "model.migration",
+			isDefault:   pl.Model.UsesDefaultRebuildRate(),
+			fixedInputs: []string{"model.migrate_bytes_per_s", "model.migrate_records_per_s", "model.migrate_cpu_us", "model.failover_s"},
 		},
 		{
-			inputKey:          "catalog.device_iops",
-			isDefault:         t.Confidence == catalog.Uncertain,
-			relievedResources: []planfile.Resource{planfile.DeviceIOPS, planfile.DeviceBandwidth},
-			fixedInputs:       []string{"catalog.device_iops"},
+			inputKey:    "catalog.device_iops",
+			isDefault:   t.Confidence == catalog.Uncertain,
+			fixedInputs: []string{"catalog.device_iops"},
 		},
 	}
 	if math.IsNaN(t.BaselineBandwidth) {
 		list = append(list, assumption{
-			inputKey:          "catalog.network_baseline",
-			isDefault:         true,
-			alwaysListed:      true,
-			relievedResources: []planfile.Resource{planfile.Network},
-			changeMachine:     func(t *catalog.MachineType) { t.BaselineBandwidth = t.BurstBandwidth },
+			inputKey:      "catalog.network_baseline",
+			isDefault:     true,
+			alwaysListed:  true,
+			changeMachine: func(t *catalog.MachineType) { t.BaselineBandwidth = t.BurstBandwidth },
 		})
 	}
 	if p := t.PacketRateRange(); p.P10 < p.P90 {
 		list = append(list, assumption{
-			inputKey:          "catalog.network_packets",
-			isDefault:         true,
-			relievedResources: []planfile.Resource{planfile.Packets},
-			fixedInputs:       []string{"catalog.network_packets"},
+			inputKey:    "catalog.network_packets",
+			isDefault:   true,
+			fixedInputs: []string{"catalog.network_packets"},
 		})
 	}
 
@@ -129,11 +112,10 @@ func defaultAssumptions(pl *plan.Planner, t *catalog.MachineType) []assumption {
 	}
 	if math.IsNaN(t.ReadBytesPerSec) || math.IsNaN(t.WriteBytesPerSec) {
 		list = append(list, assumption{
-			inputKey:          "catalog.device_bandwidth",
-			isDefault:         true,
-			alwaysListed:      true,
-			relievedResources: []planfile.Resource{planfile.DeviceBandwidth},
-			changeMachine:     func(t *catalog.MachineType) { t.ReadBytesPerSec, t.WriteBytesPerSec = math.Inf(1), math.Inf(1) },
+			inputKey:      "catalog.device_bandwidth",
+			isDefault:     true,
+			alwaysListed:  true,
+			changeMachine: func(t *catalog.MachineType) { t.ReadBytesPerSec, t.WriteBytesPerSec = math.Inf(1), math.Inf(1) },
 		})
 	}
 
@@ -143,7 +125,6 @@ func defaultAssumptions(pl *plan.Planner, t *catalog.MachineType) []assumption {
 			inputKey:           "limits.drive-writes-per-day",
 			isDefault:          math.IsNaN(t.DWPD),
 			alwaysListed:       true,
-			relievedResources:  []planfile.Resource{planfile.Endurance},
 			changeRequirements: func(r *requirements.Requirements) { r.Limits.DWPD = model.Exact(0) },
 			changeMachine:      func(t *catalog.MachineType) { t.OwnsDevices = false },
 		})

@@ -221,8 +221,7 @@ func fewestServers(ctx context.Context, input plan.Input, cheapest *planfile.Pla
 		return cheapest
 	}
 
-	// With an overhead above any bill, one server fewer outweighs every difference in price.
-	input.CloneRequirements().ServerOverhead = 1e9
+	input.CloneRequirements().ServerOverhead = plan.ProhibitiveOverhead
 	if o := BestOption(ctx, input); o != nil && o.Servers < cheapest.Servers {
 		return o
 	}

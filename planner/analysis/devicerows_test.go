@@ -85,7 +85,7 @@ func checkFewestServers(t *testing.T, in plan.Input, got *planfile.PricedCluster
 		if c.NodesLowerBound == 0 || c.NodesLowerBound > got.Servers {
 			continue
 		}
-		pl.EvaluateCandidate(c, plan.InitialCostLimits(0))
+		pl.FindCluster(c)
 		if c.Feasible {
 			want = min(want, c.Layout.Nodes)
 		}

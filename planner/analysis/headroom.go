@@ -171,30 +171,12 @@ func (c *currentCluster) resourceHeadroom(g resourceGauge, survives bool) planfi
 		r.UtilizationAfterFailure = numeric.FiniteOrNil(failed)
 	}
 
-	// Search the logarithm of the factor on data and load, so that small and large factors get the same relative
-	// precision. The spare capacity is that factor minus one.
+	// The spare capacity is the largest factor on data and load, minus one.
 	const rounds = 30
-	limit := math.Log(plan.MaxDemandFactor)
-	logFactor, _ := bisect(-limit, limit, rounds, func(x float64) bool { return fits(0, math.Exp(x)) })
-	r.Spare = numeric.FiniteOrNil(math.Expm1(logFactor))
+	factor, _ := plan.Bisect(1/plan.MaxDemandFactor, plan.MaxDemandFactor, rounds, func(factor float64) bool { return fits(0, factor) })
+	r.Spare = numeric.FiniteOrNil(factor - 1)
 
-	monthsLeft, _ := bisect(0, maxGrowthMonths, rounds, func(months float64) bool { return fits(months, 1) })
+	monthsLeft, _ := plan.Bisect(minGrowthMonths, maxGrowthMonths, rounds, func(months float64) bool { return fits(months, 1) })
 	r.MonthsUntilLimit = numeric.FiniteOrNil(monthsLeft)
 	return r
-}
-
-// bisect halves the range from low to high the given number of times. It returns the ends of the remaining interval,
-// in which ok turns false. If ok still holds at high, both results are +Inf.
-func bisect(low, high float64, rounds int, ok func(float64) bool) (float64, float64) {
-	if ok(high) {
-		return math.Inf(1), math.Inf(1)
-	}
-	for range rounds {
-		if mid := (low + high) / 2; ok(mid) {
-			low = mid
-		} else {
-			high = mid
-		}
-	}
-	return low, high
 }

@@ -257,7 +257,7 @@ func TestTheSearchSkipsNoCheaperCluster(t *testing.T) {
 			if least := c.CostLowerBound(); c.NodesLowerBound == 0 || least > limit {
 				continue
 			}
-			pl.EvaluateCandidate(c, plan.InitialCostLimits(0))
+			pl.FindCluster(c)
 			more := c.RankedCost() - best.RankedCost()
 			if c.Feasible && (more < -1e-6 || more < 1e-6 && c.Layout.Nodes < best.Layout.Nodes) {
 				t.Errorf("%v: %d x %s at %g, but %d x %s at %g", sets, best.Layout.Nodes, best.MachineType.Name, best.TotalUSDPerHour(),

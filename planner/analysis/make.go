@@ -240,7 +240,7 @@ func buildPlan(ctx context.Context, pl *plan.Planner, candidates []plan.Candidat
 		p.Model.MeasuredCoresIfExceeded = pl.MeasuredCoresIfExceeded(best)
 		priced = analyzeRecommendation(ctx, pl, p, candidates)
 	default:
-		priced = priceAssumptions(pl, &candidates[0], plan.Machines{})
+		priced = priceAssumptions(pl, &candidates[0])
 	}
 
 	p.Assumptions = explain.Assumptions(pl, candidates, priced)
@@ -302,7 +302,7 @@ func analyzeRecommendation(ctx context.Context, pl *plan.Planner, p *planfile.Pl
 	if cluster.Sharding != nil {
 		best.Sharding.Placement, best.Sharding.Settings = cluster.Sharding.Placement, deployment.Settings
 	}
-	return priceAssumptions(pl, c, machines)
+	return priceAssumptions(pl, c)
 }
 
 // WhyInfeasible returns why no cluster meets the requirements, or "" if one does. It is faster than

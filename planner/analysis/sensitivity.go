@@ -1,7 +1,6 @@
 package analysis
 
 import (
-	"iter"
 	"math"
 	"slices"
 	"sync"
@@ -58,7 +57,7 @@ type sampledUtilizations [][planfile.NumResources]float64
 func smallerClusterUtilizations(pl *plan.Planner, c *plan.Candidate, machines plan.Machines) sampledUtilizations {
 	s := pl.Shapes.Of(c.Layout.WithNodes(c.NextSmaller.Nodes))
 	list := make(sampledUtilizations, machines.Len())
-	for i, l := range sampledLoads(pl, c, c.NextSmaller.Nodes, machines) {
+	for i, l := range pl.Samples.Loads(s, machines) {
 		plan.EvaluateLatency(s, pl.Samples.Demands.At(i), machines.At(i), l) // even if a resource exceeds its limit
 		for r := range planfile.NumResources {
 			list[i][r] = l.Highest(r)
@@ -173,7 +172,7 @@ func probabilityCurve(pl *plan.Planner, c *plan.Candidate, machines plan.Machine
 	// A sample in which no count is enough is taken to need one step more.
 	needed := slices.Repeat([]int{list[len(list)-1].Nodes + step}, machines.Len())
 	for j, point := range list {
-		for i, l := range sampledLoads(pl, c, point.Nodes, machines) {
+		for i, l := range pl.Samples.Loads(pl.Shapes.Of(c.Layout.WithNodes(point.Nodes)), machines) {
 			if l.Feasible() {
 				list[j].PFeasible++
 				needed[i] = min(needed[i], point.Nodes)
@@ -201,21 +200,6 @@ func regret(surplus float64) float64 {
 	return math.Pow(max(surplus, -surplus*regretShortageFactor), regretExponent)
 }
 
-// sampledLoads yields the loads of c in each sample, with the given number of nodes. It reuses the loads that it yields.
-func sampledLoads(pl *plan.Planner, c *plan.Candidate, nodes int, machines plan.Machines) iter.Seq2[int, *plan.Loads] {
-	s := pl.Shapes.Of(c.Layout.WithNodes(nodes))
-
-	return func(yield func(int, *plan.Loads) bool) {
-		var l plan.Loads
-		for i := range machines.Len() {
-			plan.Evaluate(s, 1, pl.Samples.Demands.At(i), machines.At(i), &l)
-			if !yield(i, &l) {
-				return
-			}
-		}
-	}
-}
-
 // tornadoAnalysis varies one uncertain input at a time and finds the fewest nodes of the recommended type
 // again. The input with the largest effect comes first, and inputs without an effect are omitted.
 func tornadoAnalysis(pl *plan.Planner, c *plan.Candidate) []planfile.InputSensitivity {
@@ -236,8 +220,8 @@ func swingWidth(s planfile.InputSensitivity) int {
 	return max(s.NodesAtP10-s.NodesAtP90, s.NodesAtP90-s.NodesAtP10)
 }
 
-// maxGrowthMonths is the longest time for which growth is followed.
-const maxGrowthMonths = 120
+// Growth is followed for about an hour to ten years.
+const minGrowthMonths, maxGrowthMonths = 0.001, 120
 
 // timeToFull returns the time until growth makes the plan infeasible, or nil without growth.
 func timeToFull(pl *plan.Planner, c *plan.Candidate, machines plan.Machines) *planfile.MonthsUntilFull {
@@ -248,26 +232,16 @@ func timeToFull(pl *plan.Planner, c *plan.Candidate, machines plan.Machines) *pl
 	const few = 200 // this many samples are enough to estimate a date
 	var months []float64
 	for i := range min(few, machines.Len()) {
-		months = append(months, monthsUntilFull(pl, s, i, machines.At(i)))
+		var l plan.Loads
+		last, _ := plan.Bisect(minGrowthMonths, maxGrowthMonths, 14, func(months float64) bool { // to within 0.1 %
+			plan.Evaluate(s, 1, new(pl.DemandAfter(pl.Samples.Point(i), months)), machines.At(i), &l)
+			return l.Feasible()
+		})
+		months = append(months, last)
 	}
 	slices.Sort(months)
 	at := func(p float64) *float64 { return numeric.FiniteOrNil(months[int(p*float64(len(months)))]) }
 	return &planfile.MonthsUntilFull{P10: at(0.1), P50: at(0.5), P90: at(0.9)}
-}
-
-func monthsUntilFull(pl *plan.Planner, s *plan.Shape, sample int, k *plan.Machine) float64 {
-	var l plan.Loads
-	fits := func(months float64) bool {
-		d := pl.DemandAfter(pl.Samples.Point(sample), months)
-		plan.Evaluate(s, 1, &d, k, &l)
-		return l.Feasible()
-	}
-
-	low, high := bisect(0, maxGrowthMonths, 12, fits) // 12 rounds narrow ten years to less than a day
-	if low == 0 {
-		return 0
-	}
-	return high
 }
 
 // setSeparatingQuantile finds the quantile of the samples that best separates c from the next smaller cluster. At that
@@ -277,12 +251,9 @@ func setSeparatingQuantile(pl *plan.Planner, out *planfile.SmallerCluster, c *pl
 	if smaller.LacksRedundancy() {
 		return
 	}
-	sortedUse := func(nodes int) (list []float64) {
-		for _, l := range sampledLoads(pl, c, nodes, machines) {
-			list = append(list, l.Utilization[smaller.State][smaller.Resource])
-		}
-		slices.Sort(list)
-		return list
+	sortedUse := func(nodes int) []float64 {
+		return pl.Samples.SortedUse(pl.Shapes.Of(c.Layout.WithNodes(nodes)), machines,
+			func(l *plan.Loads) float64 { return l.Utilization[smaller.State][smaller.Resource] })
 	}
 	plannedUse, smallerUse := sortedUse(c.Layout.Nodes), sortedUse(smaller.Nodes)
 

@@ -137,9 +137,14 @@ func (su *setup) withSufficientLayout() *setup {
 			continue
 		}
 		other := su.withCurrentLayout(copies, today.Shards)
-		if e := other.planner.EvaluateExistingCluster(); !e.Feasible && e.Resized != nil && today.Shards == 0 {
+		pl := other.planner
+		if e := pl.EvaluateExistingCluster(); e.Reason.IsOverload() && today.Shards == 0 {
 			// Try today's servers with the shard count that a resized cluster would have.
-			other = su.withCurrentLayout(copies, len(other.planner.Shapes.Of(e.Resized.Layout).Placement))
+			resized := pl.NewCandidate(e.MachineType, pl.NewLayout(copies, e.Layout.Racks))
+			pl.FindCluster(resized)
+			if s := pl.Sharding(resized); s != nil {
+				other = su.withCurrentLayout(copies, s.Shards)
+			}
 		}
 		if other.planner.EvaluateExistingCluster().Feasible {
 			return other

@@ -139,7 +139,7 @@ func (c *Candidate) nodePrice() float64 {
 
 // TotalUSDPerHour is the whole bill in dollars per hour, NaN if the machine's price is unknown.
 func (c *Candidate) TotalUSDPerHour() float64 {
-	return float64(c.Layout.Nodes)*c.nodePrice() + c.files.price(c.Layout.Nodes, c.Layout.Copies)*c.Sites + c.FixedUSDPerHour
+	return c.billWithNodes(c.Layout.Nodes, DiskPrice(c.MachineType))
 }
 
 // Bill returns the itemized bill of a candidate, or nil if the machine's price is unknown.

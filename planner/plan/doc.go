@@ -34,7 +34,7 @@
 // # Reading order
 //
 //   - planner.go resolves the input, and samples.go draws the samples.
-//   - search.go and rank.go list all candidates. prices.go finds only the winner, which is faster.
+//   - prices.go finds the winner, in the order of rank.go. search.go adds the alternatives and the runners-up.
 //   - minnodes.go finds the fewest nodes of one candidate.
 //   - probability.go evaluates one node count in all samples.
 //   - states.go evaluates one sample in all states, through nodeprocess.go or shards.go. load.go computes its demand.

@@ -20,10 +20,6 @@ type ExistingCluster struct {
 	Planner *Planner // the planner that evaluated the cluster, whose requirements hold the margins
 	// WasEvaluated reports that enough is known about the cluster for Feasible to be meaningful.
 	WasEvaluated bool
-	// Resized is set only if today's cluster is not feasible. It is the smallest feasible cluster of the same servers
-	// at the same price per server. It is nil if there is none, or if today's cluster cannot be evaluated or lacks
-	// redundancy. Its NextSmaller is not set.
-	Resized *Candidate
 }
 
 // EvaluateExistingCluster evaluates today's cluster with the planner's store. If the requirements allow several
@@ -40,8 +36,8 @@ func (pl *Planner) EvaluateExistingCluster() (e *ExistingCluster) {
 			return next
 		}
 
-		// If no number of zones suffices, report the first with which resizing would help.
-		if e == nil || e.Resized == nil {
+		// If no number of zones suffices, report the first that no rule rejects.
+		if e == nil || !e.Reason.IsOverload() {
 			e = next
 		}
 	}
@@ -51,27 +47,14 @@ func (pl *Planner) EvaluateExistingCluster() (e *ExistingCluster) {
 // existingIn evaluates today's cluster, assuming that it spans the given number of zones.
 func (pl *Planner) existingIn(racks int) *ExistingCluster {
 	today, red := &pl.CurrentCluster, &pl.Req.Redundancy
-	t := pl.existingType()
-	l := pl.NewLayout(cmp.Or(today.Copies, red.Copies[0]), racks)
-	c := pl.NewCandidate(t, l)
+	c := pl.NewCandidate(pl.existingType(), pl.NewLayout(cmp.Or(today.Copies, red.Copies[0]), racks))
 	c.Layout.Nodes = max(today.Servers/red.Sites, 1)
 	c.Layout.Shards.Count = pl.Store.Topology().ExistingLayout(c.Layout, today).Shards.Count
 	c.Layout.Shards.Independent = today.IndependentShards
 	if c.Layout.Shards.Count > 0 && pl.Req.FixedShards() == 0 {
 		c.Layout.Shards.ForNodes = c.Layout.Nodes
 	}
-	e := pl.checkExisting(c)
-	if e.Feasible || !pl.canEvaluate(t) || pl.lacksRedundancy(c.Layout).Rule != "" {
-		return e
-	}
-
-	resized := pl.NewCandidate(t, l)
-	pl.SetLowerBound(resized)
-	pl.findCluster(resized)
-	if resized.Feasible {
-		e.Resized = new(resized.result())
-	}
-	return e
+	return pl.checkExisting(c)
 }
 
 // Reevaluate evaluates today's cluster again, with the margins of pl.

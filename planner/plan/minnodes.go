@@ -94,16 +94,16 @@ func (pl *Planner) SetSampledLowerBound(c *Candidate) {
 		return pl.tryEvenPlacementSampled(c, t)
 	}
 
-	// Removing nodes never improves latency, so if the largest cluster misses a latency target, every cluster does. One
-	// attempt then replaces a whole search. Cost and reliability can worsen with more nodes, so with such a target the
-	// largest cluster says nothing about the others.
-	targets := &pl.Req.Targets
-	checksLatency := pl.latency.isMeasured() && targets.HasLatencyTarget()
-	largestIsBest := pl.MedianDemand.Budget+targets.Durability+targets.DowntimePerYear == 0
-	if checksLatency && largestIsBest {
+	// Removing nodes never improves latency, nor relieves the shard of a hot key. If the largest cluster fails for either
+	// reason, every cluster does, and one attempt replaces a whole search. Cost and reliability can worsen with more
+	// nodes, so with such a target the largest cluster says nothing about the others.
+	d := &pl.MedianDemand
+	checksLatency := pl.latency.isMeasured() && pl.Req.Targets.HasLatencyTarget()
+	hasHotShard := d.sharder != nil && d.hottestKeyShare > 0
+	if (checksLatency || hasHotShard) && d.Budget == 0 && !d.hasReliabilityTarget() {
 		step := c.Layout.NodeIncrement()
 		c.Layout.Nodes = c.NodesLowerBound + (pl.maxNodes(c, c.NodesLowerBound)-c.NodesLowerBound)/step*step
-		if a := check(newSearchState()); a.tooManySamplesFail && a.resource.IsLatency() {
+		if a := check(newSearchState()); a.tooManySamplesFail && (a.resource.IsLatency() || hasHotShard && a.resource == planfile.CPU) {
 			c.NodesLowerBound = 0
 			c.failedAtNodes = 0
 			pl.recordFailure(c, &a)
@@ -163,12 +163,7 @@ func (pl *Planner) searchNodes(c *Candidate, first, step int, check func(*search
 				closest = a
 			}
 
-			wantsOnlyWinner := c.abandonAtNodes > 0
-			switch {
-			case a.passes() && !wantsOnlyWinner:
-				// Any further attempt may be the last one. Search reports its probability, which must not be a bound.
-				state.mayReturnBound = false
-			case !a.passes() && wantsOnlyWinner && n >= c.abandonAtNodes:
+			if !a.passes() && c.abandonAtNodes > 0 && n >= c.abandonAtNodes {
 				c.failedAtNodes = n // a larger cluster would cost more than a rival
 			}
 			return a.passes()
@@ -182,16 +177,11 @@ func (pl *Planner) searchNodes(c *Candidate, first, step int, check func(*search
 		case lastIfBurstable < last:
 			c.Reason = InfeasibleReason{Rule: planfile.RuleBurstable}
 			return 0, state
-		case !state.returnedBound || c.hasFeasibleRival():
+		case !state.returnedBound:
 			pl.recordFailure(c, &closest)
 			return 0, state
 		}
 	}
-}
-
-// hasFeasibleRival reports whether BestByPrice has found another feasible cluster, so that a failure of c is not reported.
-func (c *Candidate) hasFeasibleRival() bool {
-	return c.abandonAtNodes > 0 && c.abandonAtNodes <= MaxNodes
 }
 
 // isAbandoned reports whether the last search stopped because c needs too many nodes to win; see abandonAtNodes.
@@ -222,21 +212,10 @@ func (pl *Planner) maxNodes(c *Candidate, first int) int {
 	return max(n, first)
 }
 
-// EvaluateCandidate finds the fewest nodes of c with real placements. It skips a candidate whose lower bound
-// already exceeds the cost limits.
-func (pl *Planner) EvaluateCandidate(c *Candidate, limits costLimits) {
-	if c.evaluated || c.NodesLowerBound == 0 || pl.skipIfTooExpensive(c, limits) {
-		return
-	}
-
-	// The sampled bound needs no partition tables, and may be high enough to skip the candidate.
-	pl.SetSampledLowerBound(c)
-	if c.NodesLowerBound == 0 || pl.skipIfTooExpensive(c, limits) {
-		return
-	}
-
+// FindCluster finds the fewest nodes with which a new candidate is feasible, whatever it costs. It does not set c.NextSmaller.
+func (pl *Planner) FindCluster(c *Candidate) {
+	pl.SetLowerBound(c)
 	pl.findCluster(c)
-	c.setSmallerCluster()
 }
 
 // findCluster finds the fewest nodes with which c is feasible. If there is such a cluster, findCluster also sizes its

@@ -55,7 +55,7 @@ type Planner struct {
 	tieredTypes       []catalog.MachineType         // see ForDataTiering
 	billLimits        map[catalog.PriceType]float64 // see WithBillLimits
 	// neverFailedSamples marks the samples in which no candidate has failed yet. The slice has no lock, so only
-	// BestByPrice, which evaluates one candidate at a time, sets it.
+	// evaluateUntilWinner, which evaluates one candidate at a time, sets it.
 	neverFailedSamples []bool
 	// CurrentProvider and CurrentService are the cloud and the managed service of today's cluster, or empty. If the
 	// catalogs lack today's type, both are inferred from the type's name. The service may then be missing from the

@@ -2,7 +2,6 @@ package plan
 
 import (
 	"math"
-	"slices"
 
 	"headroom/planner/planfile"
 )
@@ -23,7 +22,8 @@ const (
 // the process stays within the plan's limits in every state, at the required probability.
 func (pl *Planner) Pod(c *Candidate) *planfile.Pod {
 	k := pl.MedianMachine(c.MachineType)
-	cpuUse, memoryUse := pl.plannedUtilization(c)
+	cpuUse := pl.plannedUtilization(c, planfile.CPU)
+	memoryUse := min(pl.plannedUtilization(c, planfile.Memory, planfile.IndexMemory), 1) // at most all usable memory
 
 	// Memory is sized for all pods of a server together. A quarter of the system's reserve is for their overhead.
 	usable := pl.MedianDemand.UsableMemory(&k)
@@ -60,22 +60,9 @@ func (pl *Planner) Pod(c *Candidate) *planfile.Pod {
 	}
 }
 
-// plannedUtilization returns the utilizations that the busiest server stays below in every state, at the required probability.
-// A probability below 0.5 counts as 0.5, so a pod is sized for at least the median demand. Memory is capped at 1, which
-// gives the pods all usable memory of the server.
-func (pl *Planner) plannedUtilization(c *Candidate) (cpu, memory float64) {
-	var cpus, memories []float64
-	var l Loads
-	shape := pl.Shapes.Of(c.Layout)
-	machines := pl.Machines(c.MachineType)
-	for i := range machines.Len() {
-		EvaluateStates(shape, pl.Samples.Demands.At(i), machines.At(i), &l)
-		cpus = append(cpus, l.Highest(planfile.CPU))
-		memories = append(memories, l.Highest(planfile.Memory, planfile.IndexMemory))
-	}
-	slices.Sort(cpus)
-	slices.Sort(memories)
-
-	i := int(max(pl.Req.Probability, 0.5) * float64(len(cpus)-1))
-	return cpus[i], min(memories[i], 1)
+// plannedUtilization returns the utilization of the resources that the busiest server stays below in every state, at the
+// required probability. A probability below 0.5 counts as 0.5, so a pod is sized for at least the median demand.
+func (pl *Planner) plannedUtilization(c *Candidate, resources ...planfile.Resource) float64 {
+	use := pl.Samples.SortedUse(pl.Shapes.Of(c.Layout), pl.Machines(c.MachineType), func(l *Loads) float64 { return l.Highest(resources...) })
+	return use[int(max(pl.Req.Probability, 0.5)*float64(len(use)-1))]
 }

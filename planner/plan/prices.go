@@ -58,9 +58,6 @@ func (pl *Planner) bestOf(ctx context.Context, list []*Candidate, prices []catal
 		return nil
 	}
 
-	// Other goroutines may use the planner, so only a private copy may have neverFailedSamples.
-	pl = new(*pl)
-	pl.neverFailedSamples = slices.Repeat([]bool{true}, pl.Samples.Demands.Len())
 	ForEachParallel(ctx, list, pl.SetLowerBound)
 
 	// Node counts do not depend on prices, so each price type reuses the evaluations of the previous ones.
@@ -110,7 +107,7 @@ const typicalCostOverBound = 1.1
 // finds the winner first. The bound is loosest for large clusters, whose placement is more skewed, for network disks, and
 // for a CPU near its limit, because CPU costs are the most uncertain inputs.
 func (c *Candidate) likelyCost() float64 {
-	cost := c.knownCost() * (1 + float64(c.NodesLowerBound)/100)
+	cost := c.CostLowerBound() * (1 + float64(c.NodesLowerBound)/100)
 	if c.MachineType.Volume != nil {
 		cost *= 1.3
 	}
@@ -120,21 +117,27 @@ func (c *Candidate) likelyCost() float64 {
 	return cost
 }
 
+func compareLikelyCosts(a, b *Candidate) int { return cmp.Compare(a.likelyCost(), b.likelyCost()) }
+
 // evaluateUntilWinner evaluates candidates in the order of their likely costs, until none of the remaining
 // candidates can be recommended. It abandons a candidate as soon as the candidate needs too many nodes to win.
 func (pl *Planner) evaluateUntilWinner(ctx context.Context, list []*Candidate) {
+	// Other goroutines may use the planner, so only a private copy may have neverFailedSamples.
+	pl = new(*pl)
+	pl.neverFailedSamples = slices.Repeat([]bool{true}, pl.Samples.Demands.Len())
+
 	// The rivals are the feasible clusters so far, including those that were found for other price types.
 	var open, rivals []*Candidate
 	for _, c := range list {
 		if c.hasPrice() {
 			rivals = append(rivals, c)
-		} else if !c.evaluated && c.NodesLowerBound > 0 {
+		} else if c.isOpen() {
 			open = append(open, c)
 		}
 	}
 
 	for len(open) > 0 && ctx.Err() == nil {
-		i := slices.Index(open, slices.MinFunc(open, func(a, b *Candidate) int { return cmp.Compare(a.likelyCost(), b.likelyCost()) }))
+		i := slices.Index(open, slices.MinFunc(open, compareLikelyCosts))
 		c := open[i]
 		open = slices.Delete(open, i, i+1)
 
@@ -154,8 +157,7 @@ func (pl *Planner) evaluateUntilWinner(ctx context.Context, list []*Candidate) {
 			// Postpone the candidate unless it is likely to beat all rivals. A likely winner is evaluated at once,
 			// because its cost lets the other searches stop early.
 			// The bound is sampled only once, so no candidate is postponed twice.
-			expectedCost := c.CostLowerBound() * typicalCostOverBound
-			if slices.ContainsFunc(rivals, func(r *Candidate) bool { return r.RankedCost() <= expectedCost }) {
+			if isUndercut(c.CostLowerBound()*typicalCostOverBound, rivals) {
 				open = append(open, c)
 				continue
 			}
@@ -197,7 +199,7 @@ func (pl *Planner) maxUsefulNodes(c *Candidate, rivals []*Candidate) int {
 	return maxNodes
 }
 
-// isUndercut reports whether one of the rivals costs less than the given dollars per hour.
+// isUndercut reports whether a feasible one of the rivals costs less than the given dollars per hour.
 func isUndercut(usd float64, rivals []*Candidate) bool {
-	return slices.ContainsFunc(rivals, func(r *Candidate) bool { return monthlyCents(r.RankedCost()) < monthlyCents(usd) })
+	return slices.ContainsFunc(rivals, func(r *Candidate) bool { return r.Feasible && monthlyCents(r.RankedCost()) < monthlyCents(usd) })
 }

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"iter"
 	"math"
 	"slices"
 
@@ -24,25 +25,6 @@ func canStopSampling(share float64, n int, target float64) bool {
 
 // overloadCounts holds the number of samples in which each resource exceeds its limit in each state.
 type overloadCounts [planfile.NumStates][planfile.NumResources]int
-
-// evaluateSample reports whether a shape is feasible in one sample.
-func evaluateSample(s *Shape, lossFactor float64, d *Demand, k *Machine, l *Loads) bool {
-	EvaluateStates(s, d, k, l)
-	if !l.Feasible() {
-		return false
-	}
-
-	// Unlike Evaluate, a sample reports no durability or downtime, so they are computed only for a target.
-	if d.hasReliabilityTarget() {
-		evaluateReliability(s, lossFactor, d, k, l)
-	}
-	if !k.latency.isMeasured() { // evaluateReliability changes only the healthy state
-		return l.feasibleIn(planfile.Healthy)
-	}
-
-	EvaluateLatency(s, d, k, l)
-	return l.Feasible()
-}
 
 // probabilitySampler estimates probabilities for the successive node counts of one search. A node count usually fails
 // in the same samples as the previous count. The sampler therefore evaluates those samples first, and assumes that the
@@ -112,7 +94,8 @@ func (ps *probabilitySampler) sample(
 	var l Loads
 	for i := range total {
 		if !ps.passedSamples[i] {
-			ps.passedSamples[i] = evaluateSample(s, lossFactor, pl.Samples.Demands.At(i), machines.At(i), &l)
+			evaluateLimits(s, lossFactor, pl.Samples.Demands.At(i), machines.At(i), &l)
+			ps.passedSamples[i] = l.Feasible()
 		}
 		if !ps.passedSamples[i] {
 			failed++
@@ -157,4 +140,26 @@ func (l *Loads) countOverloads(over *overloadCounts) {
 func (pl *Planner) Probability(l Layout, machines Machines) float64 {
 	p, _ := new(probabilitySampler).sample(pl, pl.Shapes.Of(l), 1, machines, 0)
 	return p
+}
+
+// Loads yields the loads of a shape in each sample, as the search evaluates them. It reuses the loads that it yields.
+func (sm *Samples) Loads(s *Shape, machines Machines) iter.Seq2[int, *Loads] {
+	return func(yield func(int, *Loads) bool) {
+		var l Loads
+		for i := range machines.Len() {
+			evaluateLimits(s, 1, sm.Demands.At(i), machines.At(i), &l)
+			if !yield(i, &l) {
+				return
+			}
+		}
+	}
+}
+
+// SortedUse returns one utilization of a shape in each sample, in ascending order.
+func (sm *Samples) SortedUse(s *Shape, machines Machines, use func(*Loads) float64) (list []float64) {
+	for _, l := range sm.Loads(s, machines) {
+		list = append(list, use(l))
+	}
+	slices.Sort(list)
+	return list
 }

@@ -48,65 +48,56 @@ func (pl *Planner) HottestKeyLoad(t *catalog.MachineType) (rate float64, resourc
 	return d.Reads + d.Writes, resource, use
 }
 
+// scaled returns a planner whose demand is multiplied as in Demand.Scaled, at the medians and in every sample.
+func (pl *Planner) scaled(data, rates float64) *Planner {
+	w := *pl
+	w.MedianDemand = pl.MedianDemand.Scaled(data, rates)
+	w.Samples = &Samples{Demands: newSampled(pl.Samples.Demands.Len(), func(i int, d *Demand) {
+		*d = pl.Samples.Demands.At(i).Scaled(data, rates)
+	})}
+	return &w
+}
+
 // LikeliestOverload returns the state and resource that exceed their limit in most samples, at a multiple of the demand.
 func (pl *Planner) LikeliestOverload(s *Shape, machines Machines, factor float64) (planfile.State, planfile.Resource) {
-	var over overloadCounts
-	var l Loads
-	for i := range machines.Len() {
-		d := pl.Samples.Demands.At(i).Scaled(factor, factor)
-		evaluateLimits(s, 1, &d, machines.At(i), &l)
-		l.countOverloads(&over)
-	}
+	_, over := new(probabilitySampler).sample(pl.scaled(factor, factor), s, 1, machines, 0)
 	return mostFrequentOverload(&over)
 }
 
 // MaxFeasibleFactor returns the largest multiple of the demand with which a shape is feasible, or +Inf beyond MaxDemandFactor.
 // data and rates select what is multiplied: 1 scales the data size or the request rates, and 0 leaves them unchanged.
 func (pl *Planner) MaxFeasibleFactor(s *Shape, k *Machine, machines Machines, data, rates float64) float64 {
-	fits := func(factor float64) bool {
-		grow := func(weight float64) float64 { return 1 + (factor-1)*weight }
+	largest, _ := Bisect(1/MaxDemandFactor, MaxDemandFactor, 25, func(factor float64) bool {
 		var l Loads
-		base := pl.MedianDemand.Scaled(grow(data), grow(rates))
-		evaluateLimits(s, 1, &base, k, &l)
+		scaled := pl.scaled(math.Pow(factor, data), math.Pow(factor, rates))
+		evaluateLimits(s, 1, &scaled.MedianDemand, k, &l)
 		if !l.Feasible() {
 			return false
 		}
+		p, _ := newSearchState().probability(scaled, s, 1, machines)
+		return p >= pl.Req.Probability
+	})
+	return largest
+}
 
-		passed, need := 0, pl.Req.Probability*float64(machines.Len())
-		for i := range machines.Len() {
-			d := pl.Samples.Demands.At(i).Scaled(grow(data), grow(rates))
-			evaluateLimits(s, 1, &d, machines.At(i), &l)
-			if l.Feasible() {
-				passed++
-			}
-
-			// Stop as soon as too few samples would pass even if all remaining ones did.
-			if float64(passed+machines.Len()-1-i) < need {
-				return false
-			}
-		}
-		return true
+// Bisect returns the ends of the interval in which ok turns false. It halves the range from low to high the given number
+// of times, on a logarithmic scale, so that small and large results have the same relative precision. Both results are
+// +Inf if ok still holds at high, and the first is zero if ok does not hold at low.
+func Bisect(low, high float64, rounds int, ok func(float64) bool) (last, beyond float64) {
+	switch {
+	case !ok(low):
+		return 0, low
+	case ok(high):
+		return math.Inf(1), math.Inf(1)
 	}
-
-	// Find a factor that fits and one that does not, and then bisect on a logarithmic scale.
-	low, high := 1e-6, 1.0
-	if !fits(low) {
-		return 0
-	}
-	for fits(high) {
-		low, high = high, high*4
-		if high > MaxDemandFactor {
-			return math.Inf(1)
-		}
-	}
-	for range 20 {
-		if mid := math.Sqrt(low * high); fits(mid) {
+	for range rounds {
+		if mid := math.Sqrt(low * high); ok(mid) {
 			low = mid
 		} else {
 			high = mid
 		}
 	}
-	return low
+	return low, high
 }
 
 // FewestNodesAt returns the fewest nodes of the candidate's type for the input sample z, or 0 if no number is enough.
@@ -143,35 +134,34 @@ func (pl *Planner) ExpandWithinBudget(c *Candidate, dollars float64) {
 		last = int(affordable)
 	}
 
-	// An even placement gives a lower bound cheaply. The search with real placements starts at that bound.
-	step := c.Layout.NodeIncrement()
-	state := newScreeningState()
-	n, found := fewestPassingNodes(before, last, step, func(n int) bool {
-		c.Layout.Nodes = n
-		return pl.tryEvenPlacementSampled(c, state).passes()
-	})
-	if found {
-		n, found = fewestPassingNodes(n, last, step, func(n int) bool {
-			c.Layout.Nodes, state.lossFactor = n, initialLossFactor
-			return pl.tryLayout(c, state).passes()
-		})
-	}
-	c.Feasible = found
-	if !found {
-		n = before
-	}
-	c.Layout.Nodes = n
+	n, found := pl.fewestFeasibleNodes(c, before, last)
+	c.Feasible, c.Layout.Nodes = found, max(n, before)
 }
 
-// FewestNodesBelow returns the fewest nodes of a type that are feasible, if that is fewer than l.Nodes.
+// fewestFeasibleNodes returns the fewest nodes from first to last with which c is feasible. It changes c.
+func (pl *Planner) fewestFeasibleNodes(c *Candidate, first, last int) (n int, found bool) {
+	// An even placement gives a lower bound cheaply. The search with real placements starts at that bound.
+	state := newScreeningState()
+	for _, try := range []func(*Candidate, *searchState) attempt{pl.tryEvenPlacementSampled, pl.tryLayout} {
+		first, found = fewestPassingNodes(first, last, c.Layout.NodeIncrement(), func(n int) bool {
+			c.Layout.Nodes, state.lossFactor = n, initialLossFactor
+			return try(c, state).passes()
+		})
+		if !found {
+			break
+		}
+	}
+	return first, found
+}
+
+// FewestNodesBelow returns the fewest nodes of a type that are feasible, if the cluster that is one step smaller than l is.
 func (pl *Planner) FewestNodesBelow(t *catalog.MachineType, l Layout) (n int, found bool) {
 	c := pl.NewCandidate(t, l)
 	c.Layout = l
-	trial := newScreeningState()
 	first, _ := pl.MinNodesOf(t, l)
-	step := l.NodeIncrement()
-	return fewestPassingNodes(first, l.Nodes-step, step, func(n int) bool {
-		c.Layout.Nodes = n
-		return pl.tryLayout(c, trial).passes()
-	})
+	last := l.Nodes - l.NodeIncrement()
+	if last < first || !pl.IsFeasibleWithNodes(c, last) {
+		return 0, false
+	}
+	return pl.fewestFeasibleNodes(c, first, last)
 }

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"context"
+	"maps"
 	"math"
 	"runtime"
 	"slices"
@@ -21,7 +22,7 @@ type Candidate struct {
 	Probability      float64 // the probability of meeting the requirements
 	Feasible         bool
 	Reason           InfeasibleReason // why the candidate is not feasible
-	TooExpensive     bool             // the candidate was skipped, because its lower cost bound exceeds the cost limits
+	TooExpensive     bool             // the candidate was skipped, because the lower bound of its cost is too high
 	IsCurrentCluster bool             // the candidate is today's cluster
 	NextSmaller      smallerCluster
 
@@ -54,42 +55,81 @@ type smallerCluster struct {
 // LacksRedundancy reports whether redundancy, and not a resource, rules out the smaller cluster.
 func (c *smallerCluster) LacksRedundancy() bool { return c.MinNodes > 0 }
 
-// searchBatchSize is how many candidates are evaluated under the same cost limits. It does not
-// depend on the number of cores, so that every machine computes the same plan.
-const searchBatchSize = 4
+const (
+	// runnerUpMargin is how much more than the cheapest cluster a runner-up may cost and still be evaluated. It is a share
+	// of the price of that cluster's machines and disks.
+	runnerUpMargin = 0.5
+	// With at most maxExhaustiveCombinations combinations, every cluster of at most MaxExactSearchNodes nodes is evaluated,
+	// and every larger one within runnerUpMargin. With more, only the maxRunnersUp likeliest small ones within it are.
+	maxExhaustiveCombinations = 200
+	maxRunnersUp              = 20
+	// ProhibitiveOverhead is an overhead for each server, in dollars, with which one server fewer outweighs any bill.
+	ProhibitiveOverhead = 1e8
+)
 
-// Search evaluates every type with every replication factor and number of racks, on all cores. A perfectly even
-// placement gives a lower bound of each candidate's cost. The candidates are then evaluated with real placements,
-// lowest bound first, until the rest are too expensive to matter. The result is sorted by RankedCost. Search stops
-// early if ctx ends.
+// Search lists every type with every replication factor and number of racks, sorted by RankedCost. It evaluates the
+// clusters that a reader wants to see: the best of each provider, the one with the fewest nodes, the one with the
+// lowest bill, and the runners-up. The others are marked TooExpensive. Search stops early if ctx ends.
 func (pl *Planner) Search(ctx context.Context) ([]Candidate, error) {
 	list := pl.Candidates()
 	ForEachParallel(ctx, list, pl.SetLowerBound)
 
-	// A candidate without a bound is infeasible at any size. It stays in list, so that the plan can say why.
-	queue := slices.Clone(list)
-	slices.SortStableFunc(queue, compareCostBounds)
-	queue = slices.DeleteFunc(queue, func(c *Candidate) bool { return c.NodesLowerBound == 0 })
+	// The groups share no candidate, so neither the map's order nor the goroutines affect the result.
+	groups := map[string][]*Candidate{}
+	for _, c := range list {
+		groups[c.MachineType.Provider] = append(groups[c.MachineType.Provider], c)
+	}
+	ForEachParallel(ctx, slices.Collect(maps.Values(groups)), func(g []*Candidate) { pl.evaluateUntilWinner(ctx, g) })
 
-	limits := InitialCostLimits(len(list))
-	for next := 0; next < len(queue); {
-		// Nothing can be skipped until a candidate is feasible, so the first few are evaluated one at a time.
-		batch := queue[next:min(next+searchBatchSize, len(queue))]
-		if next < searchBatchSize && limits.numFeasible == 0 {
-			batch = batch[:1]
+	// The fewest nodes and the lowest bill win with other overheads. The last overhead is the stated one again.
+	for _, overhead := range []float64{ProhibitiveOverhead, 0, pl.Req.ServerOverhead} {
+		for _, c := range list {
+			c.overheadUSDPerHour = overhead / planfile.HoursPerMonth
 		}
-		next += len(batch)
-
-		// The limits change only between batches. Otherwise the plan would depend on which goroutine finishes first.
-		ForEachParallel(ctx, batch, func(c *Candidate) { pl.EvaluateCandidate(c, limits) })
-		for _, c := range batch {
-			limits.tighten(c)
-		}
+		pl.evaluateUntilWinner(ctx, list)
 	}
 
-	pl.evaluateAlternatives(ctx, list)
+	ForEachParallel(ctx, runnersUp(list), func(c *Candidate) {
+		c.abandonAtNodes = 0
+		pl.SetSampledLowerBound(c)
+		pl.findCluster(c)
+	})
+	ForEachParallel(ctx, list, pl.describeResult)
 	return sortedCandidates(list), ctx.Err()
 }
+
+// runnersUp returns the candidates that are worth evaluating although they cannot win. Those without a price always are.
+func runnersUp(list []*Candidate) (wanted []*Candidate) {
+	isExhaustive := len(list) <= maxExhaustiveCombinations
+	for _, c := range slices.SortedStableFunc(slices.Values(list), compareLikelyCosts) {
+		costlier := c.FixedUSDPerHour + (c.CostLowerBound()-c.FixedUSDPerHour)/(1+runnerUpMargin)
+		isClose, isQuick := !isUndercut(costlier, list), c.NodesLowerBound <= MaxExactSearchNodes
+		isAmongFirst := isClose && isQuick && len(wanted) < maxRunnersUp
+		if c.isOpen() && (c.CostLowerBound() == 0 || isAmongFirst || isExhaustive && (isClose || isQuick)) {
+			wanted = append(wanted, c)
+		}
+	}
+	return wanted
+}
+
+// describeResult sets NextSmaller if c is feasible, and marks c as TooExpensive if the search has skipped it.
+func (pl *Planner) describeResult(c *Candidate) {
+	c.setSmallerCluster()
+	if !c.isOpen() {
+		return
+	}
+
+	if c.isAbandoned() {
+		c.NodesLowerBound = c.failedAtNodes + c.Layout.NodeIncrement()
+		c.minDiskPrice = pl.minDiskPrice(c, c.NodesLowerBound, new(pl.MedianMachine(c.MachineType)))
+	}
+	c.TooExpensive, c.Layout.Nodes = true, c.NodesLowerBound
+	c.Reason = InfeasibleReason{Rule: planfile.RuleTooExpensive, Nodes: c.NodesLowerBound,
+		Value: c.billWithNodes(c.NodesLowerBound, c.minDiskPrice)}
+}
+
+// isOpen reports whether c may be feasible, and has not been evaluated with real placements.
+func (c *Candidate) isOpen() bool { return !c.evaluated && c.NodesLowerBound > 0 }
 
 // sortedCandidates returns the results of the candidates, the best first. The results do not keep the samples alive.
 func sortedCandidates(list []*Candidate) []Candidate {
@@ -135,7 +175,6 @@ type searchProgress struct {
 
 	// If abandonAtNodes is positive, a search is abandoned as soon as an attempt with at least that many nodes fails.
 	// failedAtNodes then holds the attempt's node count. The search can be repeated with a higher abandonAtNodes.
-	// Search leaves abandonAtNodes at zero. BestByPrice sets it, to math.MaxInt if no rival limits the candidate.
 	abandonAtNodes, failedAtNodes int
 }
 
@@ -184,8 +223,7 @@ func (pl *Planner) evaluateSmallerCluster(c *Candidate, machines Machines) small
 	k := pl.MedianMachine(c.MachineType)
 	var atMedians Loads
 	Evaluate(s, 1, &pl.MedianDemand, &k, &atMedians)
-	var sampler probabilitySampler
-	p, over := sampler.sample(pl, s, 1, machines, 0)
+	p, over := new(probabilitySampler).sample(pl, s, 1, machines, 0)
 
 	smaller := smallerCluster{Nodes: l.Nodes, Shards: len(s.Placement), Rule: planfile.RuleOverLimit, Probability: p}
 	smaller.State, smaller.Resource, smaller.Utilization = atMedians.Worst()
@@ -197,28 +235,10 @@ func (pl *Planner) evaluateSmallerCluster(c *Candidate, machines Machines) small
 	default: // the medians fit, so only the failing samples show the bottleneck
 		smaller.Rule = planfile.RuleLowProbability
 		smaller.State, smaller.Resource = mostFrequentOverload(&over)
-		smaller.Utilization = pl.medianOverload(s, machines, sampler.passedSamples, smaller.State, smaller.Resource)
+
+		// The figure is the median of the samples in which that resource exceeds its limit. They sort last.
+		use := pl.Samples.SortedUse(s, machines, func(l *Loads) float64 { return l.Utilization[smaller.State][smaller.Resource] })
+		smaller.Utilization = use[len(use)-max((over[smaller.State][smaller.Resource]+1)/2, 1)]
 	}
 	return smaller
-}
-
-// medianOverload returns the median utilization of a resource among the samples in which the resource exceeds its
-// limit. passed marks the feasible samples.
-func (pl *Planner) medianOverload(s *Shape, machines Machines, passed []bool, state planfile.State, resource planfile.Resource) float64 {
-	var list []float64
-	var l Loads
-	for i := range pl.Samples.Demands.Len() {
-		if passed[i] {
-			continue
-		}
-		Evaluate(s, 1, pl.Samples.Demands.At(i), machines.At(i), &l)
-		if v := l.Utilization[state][resource]; v > 1+UtilizationEpsilon {
-			list = append(list, v)
-		}
-	}
-	if len(list) == 0 {
-		return 0
-	}
-	slices.Sort(list)
-	return list[len(list)/2]
 }

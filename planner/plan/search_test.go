@@ -142,35 +142,36 @@ func TestBestByPriceChangesWithThePrices(t *testing.T) {
 	equal(t, "reserved", best[1].TotalUSDPerHour(), 3*0.6)
 }
 
-func TestCostLimitsSkipExpensiveCandidates(t *testing.T) {
-	pl := memoryBound(t, 22e6).planner()
-	priced := func(nodes int, machines float64) *Candidate {
+func TestOnlyCloseOrQuickCandidatesAreRunnersUp(t *testing.T) {
+	open := func(nodes int, machines float64) *Candidate {
 		kind := &catalog.MachineType{USDPerHour: machines / float64(nodes)}
 		return &Candidate{searchProgress: searchProgress{NodesLowerBound: nodes},
-			MachineType: kind, Layout: Layout{Nodes: nodes}, Feasible: true, Sites: 1, FixedUSDPerHour: 4}
+			MachineType: kind, Layout: Layout{Nodes: nodes}, Sites: 1, FixedUSDPerHour: 4}
 	}
-	f := func(combinations, feasible, nodes int, machines float64, want bool) {
+	f := func(combinations, cheaper, nodes int, machines float64, want bool) {
 		t.Helper()
-		limits := InitialCostLimits(combinations)
-		for i := range feasible {
-			limits.tighten(priced(4, 8+float64(i)))
+		winner, c := open(4, 8), open(nodes, machines)
+		winner.Feasible, winner.evaluated = true, true
+		list := []*Candidate{winner, c}
+		for range cheaper {
+			list = append(list, open(4, 8))
 		}
-		c := priced(nodes, machines)
-		if got := pl.skipIfTooExpensive(c, limits); got != want || got && math.Abs(c.Reason.Value-machines-4) > 1e-9 {
-			t.Errorf("%d nodes for $%g among %d with %d feasible: skipped %v, %+v", nodes, machines, combinations, feasible,
-				got, c.Reason)
+		for len(list) < combinations {
+			list = append(list, &Candidate{MachineType: winner.MachineType}) // rejected by a rule
+		}
+		if got := slices.Contains(runnersUp(list), c); got != want {
+			t.Errorf("%d nodes for $%g among %d, of which %d are cheaper: runner-up is %v", nodes, machines, combinations, cheaper, got)
 		}
 	}
 	// The cheapest machines cost $8, so the margin of 50% ends at $12.
-	f(200, 1, 64, 100, false)
-	f(200, 1, 65, 11.9, false)
-	f(200, 1, 65, 12.1, true)
-	f(201, 15, 64, 12, false)
-	f(201, 15, 64, 12.1, true)
-	f(201, 16, 64, 8, false)
-	f(201, 16, 64, 8.1, true)
-	f(201, 1, 65, 8.1, true)
-	f(201, 0, 65, 100, false)
+	f(200, 0, 64, 100, true)
+	f(200, 0, 65, 11.9, true)
+	f(200, 0, 65, 12.1, false)
+	f(201, 19, 64, 11.9, true)
+	f(201, 19, 64, 12.1, false)
+	f(201, 20, 64, 8.1, false)
+	f(201, 0, 65, 8.1, false)
+	f(201, 0, 65, math.NaN(), true)
 }
 
 func TestNearestMissPicksTheCandidateClosestToFeasible(t *testing.T) {

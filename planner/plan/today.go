@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"math"
-	"slices"
 
 	"headroom/planner/catalog"
 	"headroom/planner/model"
@@ -229,15 +228,9 @@ func (pl *Planner) chooseEvictionPolicy() {
 
 // memoryQuantile returns a quantile of the highest memory utilization in any state.
 func (c *CurrentCluster) memoryQuantile(q float64) float64 {
-	var list []float64
-	d, l := c.monteCarloSamples(), &Loads{}
-	machines := c.sampledMachines(&c.MachineType, d)
-	for i := range machines.Len() {
-		EvaluateStates(c.Shape, d.Demands.At(i), machines.At(i), l)
-		list = append(list, l.Highest(planfile.Memory))
-	}
-	slices.Sort(list)
-	return list[int(q*float64(len(list)-1))]
+	sm := c.monteCarloSamples()
+	use := sm.SortedUse(c.Shape, c.sampledMachines(&c.MachineType, sm), func(l *Loads) float64 { return l.Highest(planfile.Memory) })
+	return use[int(q*float64(len(use)-1))]
 }
 
 // applyObservedCPU sets MeasuredCPUFactor if today's servers use more CPU time than the model predicts, and raises default costs

@@ -1,8 +1,6 @@
 package plan
 
 import (
-	"math"
-
 	"headroom/planner/catalog"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
@@ -112,8 +110,9 @@ func IsUnknownUse(r *requirements.Requirements, resource planfile.Resource) bool
 	return false
 }
 
-// saturatedShare is the share of a resource from which its measured use is only a lower bound of the demand.
-const saturatedShare = 0.95
+// SaturatedShare is the share of its capacity from which a resource is saturated. A cluster is then insufficient, and the
+// measured use is only a lower bound of the demand.
+const SaturatedShare = 0.95
 
 // Unknowns returns the parts of the load that are not stated, each with the value up to which the feasible candidate c
 // meets the requirements at the median of the other inputs.
@@ -174,7 +173,7 @@ func (pl *Planner) unknownUse(c *Candidate) (list []planfile.Unknown) {
 
 	add := func(input planfile.UnknownInput, resource planfile.Resource, stated, probed, capacity float64) {
 		u := planfile.Unknown{Input: input, Flag: "--" + string(input), HoldsUpTo: probed / l.Highest(resource)}
-		u.IsLowerBound = stated >= saturatedShare*capacity && r.CurrentCluster.WatchedSeconds == 0
+		u.IsLowerBound = stated >= SaturatedShare*capacity && r.CurrentCluster.WatchedSeconds == 0
 		if u.IsLowerBound {
 			u.HoldsUpTo /= stated
 		}
@@ -198,18 +197,13 @@ func (pl *Planner) largestFitting(c *Candidate, set func(*requirements.Namespace
 	r.Budget = model.Exact(0)
 	in := NewInputs(r, pl.Store, pl.Model)
 
-	low, high := 1.0, 1e13
-	for range rounds {
+	const most = 1e13
+	largest, _ := Bisect(1, most, rounds, func(n float64) bool {
 		var l Loads
-		mid := math.Sqrt(low * high)
-		set(&r.Namespaces[0], mid)
+		set(&r.Namespaces[0], n)
 		Evaluate(s, 1, new(in.demand(in.Median())), &k, &l)
-		if l.Feasible() {
-			low = mid
-		} else {
-			high = mid
-		}
-	}
-	set(&r.Namespaces[0], low)
+		return l.Feasible()
+	})
+	set(&r.Namespaces[0], min(max(largest, 1), most))
 	return r
 }

@@ -80,9 +80,6 @@ type Input struct {
 	Measured *planfile.Headroom         // the use of each resource; nil if unknown
 }
 
-// saturatedUtilization is the share of a resource's capacity at which a cluster is insufficient.
-const saturatedUtilization = 0.95
-
 // Evaluate returns the verdict on today's cluster, or nil if the requirements describe none.
 func Evaluate(in Input) *Verdict {
 	cluster := in.Current.EvaluateExistingCluster()
@@ -152,7 +149,7 @@ func (in Input) decideShortfall(e *plan.ExistingCluster, measured measuredShares
 		return Verdict{Outcome: planfile.Unchecked, Reason: overCapacity}
 	case fails:
 		return Verdict{Outcome: planfile.Insufficient, Reason: overCapacity}
-	case slices.Max(measured[:]) >= saturatedUtilization:
+	case slices.Max(measured[:]) >= plan.SaturatedShare:
 		return Verdict{Outcome: planfile.Insufficient, Reason: overLimit}
 	case hasFullMemory(bare):
 		if relaxed := withoutDefaultMargins(e); relaxed != nil && relaxed.Feasible { // a missing replica must not hide the memory
@@ -192,7 +189,7 @@ func (in Input) decideShortfall(e *plan.ExistingCluster, measured measuredShares
 // hasFullMemory reports whether the memory of a cluster that does not evict is saturated even without a failure.
 func hasFullMemory(bare *plan.ExistingCluster) bool {
 	use := bare.Loads.Utilization[planfile.Healthy][planfile.Memory]
-	return bare.Feasible && use >= saturatedUtilization && !bare.Planner.MedianDemand.IsFullCache
+	return bare.Feasible && use >= plan.SaturatedShare && !bare.Planner.MedianDemand.IsFullCache
 }
 
 // failsOnlyByAssumption reports whether a cluster is overloaded, but would suffice if each missing fact about its servers
@@ -298,7 +295,7 @@ func applyMeasurements(e *plan.ExistingCluster, h *planfile.Headroom) (shares me
 
 		// A measured overload matters more than a modeled one, and saturation more than a missing replica.
 		isOverloaded := e.Reason.IsOverload() && e.Reason.Resource != planfile.Redundancy
-		outweighsReason := isOverloaded || shares[resource] >= saturatedUtilization
+		outweighsReason := isOverloaded || shares[resource] >= plan.SaturatedShare
 		isNews := e.Reason.Resource != resource || use > e.Loads.Highest(resource)
 		isMoreUrgent := shares[resource] > highestSoFar && isNews && outweighsReason
 		if !e.WasEvaluated || e.Feasible || isMoreUrgent {
