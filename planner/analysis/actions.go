@@ -11,8 +11,10 @@ import (
 	"headroom/planner/store"
 )
 
-// ioThreadsSettings are the I/O threads to try in a process that has none. More threads contend for the main one.
-var ioThreadsSettings = []string{"store.io-threads=4", "store.io-threads=8"}
+const keyIOThreads = "store.io-threads"
+
+// ioThreadCounts are the I/O threads to try in a process that has none. More threads contend for the main one.
+var ioThreadCounts = []string{"4", "8"}
 
 // with returns su after the changes of v, whose input must derive from that of su. The caller adds the changes to the
 // result's action. The result is nil if the changes contradict the requirements.
@@ -55,14 +57,13 @@ func (su *setup) withFlashIndex() *setup {
 
 // withIOThreads returns su with each number of I/O threads that the planner may choose.
 func (su *setup) withIOThreads() (list []*setup) {
-	const key = "store.io-threads"
 	pl := su.planner
-	isOpen := pl.Req.Store.IOThreads <= 1 && pl.Req.Source(key) != requirements.SourceStated
-	if !isOpen || !store.UsesKey(pl.Store, key) || pl.CurrentService != "" {
+	isOpen := pl.Req.Store.IOThreads <= 1 && pl.Req.Source(keyIOThreads) != requirements.SourceStated
+	if !isOpen || !store.UsesKey(pl.Store, keyIOThreads) || pl.CurrentService != "" {
 		return nil
 	}
-	for _, setting := range ioThreadsSettings {
-		list = append(list, su.withSetting(setting))
+	for _, n := range ioThreadCounts {
+		list = append(list, su.withSetting(keyIOThreads+"="+n))
 	}
 	return list
 }
@@ -89,8 +90,9 @@ func (su *setup) withoutHotKey(today *todayOption) *setup {
 
 	// The measurements are those of the busiest process, which is left with an even share of the load.
 	even := 1 / float64(cmp.Or(today.Shards, today.Nodes))
+	v.HotKeyRelief = even / (even*(1-share) + share)
 	for _, measured := range []*float64{&r.CurrentCluster.CPUUsed, &r.CurrentCluster.Saturation.PeakCPU, &r.CurrentCluster.NetworkUsed} {
-		*measured *= even / (even*(1-share) + share)
+		*measured *= v.HotKeyRelief
 	}
 
 	if !r.KnowsRates() {

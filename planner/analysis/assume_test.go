@@ -130,7 +130,7 @@ func TestLiftingAnAssumptionSavesTheReportedNodes(t *testing.T) {
 		kind := testCatalog(t)[rng.IntN(3)]
 		q.typeNames = []catalog.MachineType{kind}
 		pl, candidates := q.candidates(t)
-		for _, a := range priceAssumptions(pl, &candidates[0], pl.Machines(&kind)) {
+		for _, a := range priceAssumptions(pl, &candidates[0]) {
 			if said := strings.Contains(a.Text, fmt.Sprintf("costs %s", display.Plural(a.NodesSaved, "server"))); said != (a.NodesSaved > 0) {
 				t.Errorf("seed %d: %+v", seed, a)
 			}

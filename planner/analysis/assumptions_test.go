@@ -25,23 +25,20 @@ func assumptionInputs(list []assumption) (inputs []string) {
 }
 
 func TestRelaxingAnAssumptionLiftsOnlyItsOwnLimit(t *testing.T) {
-	type eases = []planfile.Resource
-	memory := eases{planfile.IndexMemory, planfile.Memory}
 	pl := smallPlanner(t, "storage=flash", "limits.device=0.5", "limits.device-iops=0.6", "limits.device-bandwidth=0.7")
 	list := limitAssumptions(pl)
 	want := []struct {
 		input, value string
-		eases        eases
 	}{
-		{"limits.memory-reserve", "0B", memory},
-		{"probability", "0.5", nil},
-		{"redundancy.fail-nodes", "0", nil},
-		{"limits.device", "", eases{planfile.DeviceBytes}},
-		{"limits.memory", "1", append(memory, planfile.NamespaceSize)},
-		{"limits.device-iops", "1", eases{planfile.DeviceIOPS}},
-		{"limits.device-bandwidth", "1", eases{planfile.DeviceBandwidth}},
-		{"limits.cpu", "1", eases{planfile.CPU, planfile.SerialSection}},
-		{"limits.network", "1", eases{planfile.Network, planfile.SerialSection, planfile.Packets}},
+		{"limits.memory-reserve", "0B"},
+		{"probability", "0.5"},
+		{"redundancy.fail-nodes", "0"},
+		{"limits.device", ""},
+		{"limits.memory", "1"},
+		{"limits.device-iops", "1"},
+		{"limits.device-bandwidth", "1"},
+		{"limits.cpu", "1"},
+		{"limits.network", "1"},
 	}
 	if len(list) != len(want) {
 		t.Fatalf("levers %v, want %v", assumptionInputs(list), want)
@@ -54,8 +51,8 @@ func TestRelaxingAnAssumptionLiftsOnlyItsOwnLimit(t *testing.T) {
 		} else if err := lifted.Set(w.input + "=" + w.value); err != nil {
 			t.Fatal(err)
 		}
-		wantSame(t, w.input, []any{list[i].inputKey, list[i].relievedResources, got.Limits, got.Probability, got.Redundancy},
-			[]any{w.input, w.eases, lifted.Limits, lifted.Probability, lifted.Redundancy})
+		wantSame(t, w.input, []any{list[i].inputKey, got.Limits, got.Probability, got.Redundancy},
+			[]any{w.input, lifted.Limits, lifted.Probability, lifted.Redundancy})
 	}
 	for _, c := range [][]string{{"redundancy.fail-nodes", "redundancy.fail-nodes=0"}, {"limits.device", "storage=dram"}} {
 		if slices.Contains(assumptionInputs(limitAssumptions(smallPlanner(t, c[1]))), c[0]) {
@@ -84,8 +81,7 @@ func TestUnknownRatesOfAMachineAreAssumptions(t *testing.T) {
 			t.Fatalf("levers %v, want %s as the fourth and last", assumptionInputs(list), input)
 		}
 		l := list[3]
-		wantSame(t, input, []any{l.inputKey, l.isDefault, l.alwaysListed, l.relievedResources},
-			[]any{input, prior, always, []planfile.Resource{eases}})
+		wantSame(t, input, []any{l.inputKey, l.isDefault, l.alwaysListed}, []any{input, prior, always})
 		wantSame(t, input+" applies to memory", len(defaultAssumptions(memory, &k)) == 4, eases == planfile.Network ||
 			eases == planfile.Packets)
 		if l.changeMachine != nil {

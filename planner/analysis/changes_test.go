@@ -152,7 +152,7 @@ func TestAFullCacheMeetsTheRequirements(t *testing.T) {
 	f("", "valkey@8.1", "2xr7g.xlarge", "records=30M", lru, evicting) // forks need memory too
 	f("", "valkey@8.1", "2xcache.r7g.large", "records=7M", lru)
 	f("", "memcached", "3xcache.r6g.xlarge", "records=60M")
-	f(planfile.BelowMargin, "memcached", "3xcache.r6g.xlarge", "records=100M")
+	f(planfile.Insufficient, "memcached", "3xcache.r6g.xlarge", "records=100M") // 100 GB in 3 x 26 GiB
 	f(planfile.BelowMargin, "valkey@8.1", "2xcache.r7g.large", "records=7M")
 	f(planfile.BelowMargin, "valkey@8.1", "2xcache.r7g.large", "records=7M", lru, "limits.memory=50%")
 	f(planfile.Insufficient, "valkey@8.1", "2xcache.r7g.large", "records=12M")

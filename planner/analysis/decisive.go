@@ -154,11 +154,7 @@ func missingFacts(ctx context.Context, input plan.Input, best *planfile.PlanOpti
 // recommendationAt returns the recommendation with the missing facts at the ends of their ranges, or zero if there is none.
 func recommendationAt(ctx context.Context, input plan.Input, end catalog.Extreme) planfile.Recommendation {
 	input.Extreme = end
-	rank, err := rankOptions(ctx, input)
-	if err != nil || rank.bestWithMargins() == nil {
-		return planfile.Recommendation{}
-	}
 
 	// Today's cluster may be kept without its margins at both ends. The fact then decides the size of the safe cluster.
-	return rank.bestWithMargins().Recommendation
+	return cmp.Or(rankOptions(ctx, input).bestWithMargins(), &rankedOption{}).Recommendation
 }

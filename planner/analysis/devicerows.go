@@ -170,18 +170,12 @@ type cellSearch struct {
 func (c *cellSearch) run(ctx context.Context, p *planfile.Plan) {
 	// Staying on one cloud makes the cells differ only in device type and redundancy, and shortens the search.
 	local := onSameCloud(c.input, &p.Options[0])
-	rank, err := rankOptions(ctx, local.Input)
-	foundNone := err != nil || rank.best().RuledOut
-	if foundNone && len(local.flags) > 0 {
+	best := rankOptions(ctx, local.Input).best()
+	if best.RuledOut && len(local.flags) > 0 {
 		local.Input = c.input
-		rank, err = rankOptions(ctx, c.input)
-	}
-	if err != nil {
-		c.cell.Reason = err.Error()
-		return
+		best = rankOptions(ctx, c.input).best()
 	}
 
-	best := rank.best()
 	c.cell.PricedCluster = pricedCluster(p, &best.PlanOption)
 	c.cell.Reason = best.whyRuledOut()
 	if best.RuledOut {

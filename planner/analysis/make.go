@@ -319,8 +319,11 @@ func WhyInfeasible(ctx context.Context, input plan.Input) (string, error) {
 
 // whyRuledOut returns why the option is not feasible, or "" if it is feasible or the catalogs are empty.
 func (o *rankedOption) whyRuledOut() string {
-	if !o.RuledOut || o.candidate.MachineType == nil {
+	switch {
+	case !o.RuledOut:
 		return ""
+	case o.candidate.MachineType == nil:
+		return o.Reason // that of an invalid input
 	}
 	return o.candidate.MachineType.Name + ": " + explain.WhyInfeasible(o.planner, &o.candidate)
 }

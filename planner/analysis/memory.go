@@ -3,6 +3,7 @@ package analysis
 import (
 	"cmp"
 	"math"
+	"sort"
 
 	"headroom/planner/catalog"
 	"headroom/planner/explain"
@@ -65,14 +66,10 @@ func MemoryBudget(s store.Store, r *requirements.Requirements) *planfile.MemoryB
 	}
 	available := math.Floor(t.Memory/max(processes, 1)/mib) * mib
 
-	// Find the largest data limit, in whole MiB, whose container limit fits in the available memory. This is a binary
-	// search that decides one bit at a time, from the highest.
-	largest := 0.0
-	for step := math.Exp2(math.Ceil(math.Log2(available))); step >= mib; step /= 2 {
-		if p.memoryBudget(largest+step).ContainerLimit <= available {
-			largest += step
-		}
-	}
+	// Find the largest data limit, in whole MiB, whose container limit fits in the available memory.
+	largest := mib * float64(sort.Search(int(available/mib), func(n int) bool {
+		return p.memoryBudget(float64(n+1)*mib).ContainerLimit > available
+	}))
 
 	b := p.memoryBudget(roundUpToMiB(p.dataLimit(largest)))
 	b.Setting = s.Traits().Limits.DataLimitSetting

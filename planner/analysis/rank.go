@@ -54,6 +54,7 @@ type ranking struct {
 	today      *todayOption      // nil unless a store of the planned family runs
 	working    []*rankedOption   // today's cluster at each of prices; nil if it is ruled out
 	properties []property        // the properties of today's cluster that an option should keep
+	err        error             // why the input is invalid, or why the search ended early
 	options    [][]*rankedOption // a list for each of prices, sorted by planfile.CompareOptions
 }
 
@@ -75,20 +76,21 @@ func (rank *ranking) bestWithMargins() *rankedOption {
 	return rank.first(func(o *rankedOption) bool { return !o.RuledOut && !o.LacksMargin })
 }
 
-// rankOptions returns the ranking of all options that the input allows, for each of the given price types. The default
-// is the stated price type.
-func rankOptions(ctx context.Context, input plan.Input, prices ...catalog.PriceType) (*ranking, error) {
-	return (&ranking{prices: prices}).of(ctx, input)
-}
+// rankOptions returns the ranking of all options that the input allows, for the stated price type.
+func rankOptions(ctx context.Context, input plan.Input) *ranking { return new(ranking).of(ctx, input) }
 
-// of fills the ranking with the options of the input, and returns it.
-func (rank *ranking) of(ctx context.Context, input plan.Input) (*ranking, error) {
+// of fills the ranking with the options of the input, and returns it. An invalid input has one option, which is ruled out.
+func (rank *ranking) of(ctx context.Context, input plan.Input) *ranking {
 	list, err := listSetups(input)
-	if err != nil {
-		return nil, err
+	if err == nil {
+		rank.fill(ctx, list)
+	} else {
+		invalid := &rankedOption{}
+		invalid.RuledOut, invalid.Reason = true, err.Error()
+		rank.options = slices.Repeat([][]*rankedOption{{invalid}}, max(len(rank.prices), 1))
 	}
-	rank.fill(ctx, list)
-	return rank, ctx.Err()
+	rank.err = cmp.Or(err, ctx.Err())
+	return rank
 }
 
 // ChooseStorage returns the input with the storage and compression of the recommended cluster. Pass the result to [MakePlan] to
@@ -108,11 +110,10 @@ func ChooseStorage(ctx context.Context, input plan.Input) (plan.Input, error) {
 
 // BestOption returns the recommendation alone. It returns nil if there is none or the input is invalid.
 func BestOption(ctx context.Context, input plan.Input) *planfile.PlanOption {
-	rank, err := rankOptions(ctx, input)
-	if err != nil || rank.best().RuledOut {
-		return nil
+	if rank := rankOptions(ctx, input); rank.err == nil && !rank.best().RuledOut {
+		return &rank.best().PlanOption
 	}
-	return &rank.best().PlanOption
+	return nil
 }
 
 // fill is the one search. It tries the actions on the setups, the least disruptive first, adds today's cluster, and
@@ -188,7 +189,8 @@ func (rank *ranking) searchActions(ctx context.Context, list []*setup) {
 	list = slices.Insert(list, 0, rank.current)
 
 	var relieved *setup
-	if !rank.onlyClusters && rank.needsAction() {
+	needsSteps := !rank.onlyClusters && rank.needsAction()
+	if needsSteps {
 		for _, su := range list {
 			if indexed := su.withFlashIndex(); indexed != nil {
 				list = append(list, indexed)
@@ -200,15 +202,15 @@ func (rank *ranking) searchActions(ctx context.Context, list []*setup) {
 	// The user's own servers come first, because an option on them makes the search of the clouds unnecessary.
 	pl := rank.current.planner
 	staysOnOwnServers := pl.CurrentCluster.Servers > 0 && pl.StaysOnOwnServers()
+	cloud := rank.cloud
 	if staysOnOwnServers {
-		rank.searchSetups(ctx, list, new(""), 0)
-	} else {
-		rank.searchSetups(ctx, list, rank.cloud, 0)
+		cloud = new("")
 	}
+	rank.searchSetups(ctx, list, cloud, 0)
 	if relieved != nil {
 		rank.searchSetups(ctx, []*setup{relieved}, rank.cloud, 0)
 	}
-	if !rank.onlyClusters && rank.needsAction() {
+	if needsSteps {
 		rank.searchUpgrades(ctx, list)
 	}
 

@@ -23,9 +23,9 @@ func describePurchase(a planfile.Recommendation) string {
 func TestNarrowingTheSearchNeverFindsACheaperComparableOption(t *testing.T) {
 	forRandomWorkloads(t, 18, func(t *testing.T, store string, sets []string) {
 		in := marketInput(t, store, sets...)
-		k, err := rankOptions(t.Context(), in)
-		if err != nil {
-			t.Fatal(err)
+		k := rankOptions(t.Context(), in)
+		if k.err != nil {
+			t.Fatal(k.err)
 		}
 		best := &k.best().PlanOption
 

@@ -51,6 +51,14 @@ func possibleRelaxations(r *requirements.Requirements, maxCopies int) []relaxati
 		add(key, values...)
 	}
 
+	// These help if shards cannot be divided further, because of a hot or large key, or a limit on their number.
+	if r.Store.IOThreads < 2 {
+		add(keyIOThreads, ioThreadCounts...)
+	}
+	if size := r.Store.MaxShardSize; size > 0 {
+		add("store.max-shard-size", append(doublings(size/1e9, withUnit("GB")), "0B")...)
+	}
+
 	// These changes only cost money.
 	if r.Budget.P90 > 0 {
 		add(keyBudget, "0") // zero means no budget
@@ -115,26 +123,13 @@ func withUnit(unit string) func(float64) string {
 	return func(v float64) string { return strconv.FormatFloat(v, 'f', -1, 64) + unit }
 }
 
-// shardRelaxations lists the changes that help a sharded store whose shards cannot be divided further,
-// because of a hot or large key, a fixed number of shards, or the limit on processes.
-func shardRelaxations(s *requirements.Store) (list []relaxation) {
-	if s.IOThreads < 2 {
-		list = append(list, relaxation{"store.io-threads", []string{"4", "8"}})
-	}
-	if s.MaxShardSize > 0 {
-		values := doublings(s.MaxShardSize/1e9, withUnit("GB"))
-		list = append(list, relaxation{"store.max-shard-size", append(values, "0B")})
-	}
-	return list
-}
-
 // findRemedies ranks the single relaxations that make the requirements feasible, or else returns a combination of them.
 func findRemedies(ctx context.Context, input plan.Input, pl *plan.Planner) (list []planfile.Remedy) {
 	r := input.CloneRequirements()
 	r.NumSamples = min(r.NumSamples, numRemedySamples)
 	r.PlannerChoices = requirements.PlannerChoices{}
 
-	all := slices.Concat(shardRelaxations(&pl.Req.Store), possibleRelaxations(pl.Req, pl.Store.Topology().MaxCopies()))
+	all := possibleRelaxations(pl.Req, pl.Store.Topology().MaxCopies())
 	all = slices.DeleteFunc(all, func(c relaxation) bool { return !store.UsesKey(pl.Store, c.key) })
 	for _, c := range all {
 		list = append(list, relax(ctx, input, []relaxation{c})...)
@@ -158,11 +153,11 @@ func relax(ctx context.Context, input plan.Input, changes []relaxation) []planfi
 		for _, c := range tried {
 			v = v.withEach(c.key+"="+c.values[len(c.values)-1], func(*requirements.Namespace) bool { return true })
 		}
-		rank, err := (&ranking{onlyClusters: true}).of(ctx, v.Input)
-		if v.invalid || err != nil || rank.best().RuledOut {
+		o := (&ranking{onlyClusters: true}).of(ctx, v.Input).best()
+		if v.invalid || o.RuledOut {
 			return false
 		}
-		best, changes = rank.best(), tried
+		best, changes = o, tried
 		return true
 	}
 	if !suffice(changes) {

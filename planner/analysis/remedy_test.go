@@ -69,6 +69,9 @@ func TestRequirementsAreRelaxedStepByStep(t *testing.T) {
 		t.Helper()
 		var got []string
 		for _, c := range list {
+			if strings.HasPrefix(c.key, "store.") != (len(want) > 0 && strings.HasPrefix(want[0], "store.")) {
+				continue // the store's settings are tested on their own
+			}
 			if v := c.values; len(v) > 5 {
 				c.values = []string{v[0], v[1], "...", v[11], fmt.Sprint(v[12:])}
 			}
@@ -91,9 +94,10 @@ func TestRequirementsAreRelaxedStepByStep(t *testing.T) {
 		math.MaxInt))
 	f(possibleRelaxations(smallWith(t, "max-nodes=255", "redundancy.replication-factor=3", "redundancy.fail-nodes=0"), math.MaxInt),
 		"max-nodes: 256 256", "redundancy.replication-factor: 4")
-	f(shardRelaxations(&requirements.Store{IOThreads: 1, MaxShardSize: 1.5e9}), "store.io-threads: 4 8",
-		"store.max-shard-size: 3GB 6GB ... 6144GB [0B]")
-	f(shardRelaxations(&requirements.Store{IOThreads: 2}))
+	r.Store = requirements.Store{IOThreads: 1, MaxShardSize: 1.5e9}
+	f(possibleRelaxations(r, 1), "store.io-threads: 4 8", "store.max-shard-size: 3GB 6GB ... 6144GB [0B]")
+	r.Store.IOThreads = 2
+	f(possibleRelaxations(r, 1), "store.max-shard-size: 3GB 6GB ... 6144GB [0B]")
 }
 
 func TestARemedyAsksForNoMoreThanItsClusterNeeds(t *testing.T) {

@@ -27,7 +27,8 @@ func PlanReplacement(ctx context.Context, input plan.Input, from, to planfile.Ma
 	input.ShareShapes()
 	today := &input.CloneRequirements().CurrentCluster
 	today.Type = cmp.Or(today.Type, from.Type) // the new machines must be on the cloud of the old ones
-	rank, err := (&ranking{onlyClusters: true}).of(ctx, input)
+	rank := (&ranking{onlyClusters: true}).of(ctx, input)
+	err := rank.err
 	if err != nil {
 		return nil, err
 	}
@@ -118,13 +119,8 @@ func oldAndNewMachines(planners [2]*plan.Planner, from, to planfile.Machines, l 
 		if err != nil {
 			return nil, err
 		}
-		l := pl.LayoutOn(t, l)
-		l.Nodes = x.Nodes
-		if err := checkNodeCount(pl, l); err != nil {
-			return nil, fmt.Errorf("%s: %w", x.Type, err)
-		}
-		if r := pl.RejectionReason(t, l); r.Rule != "" {
-			return nil, fmt.Errorf("%s: %s", t.Name, explain.RejectionText(pl, t, l, r))
+		if err := checkCluster(pl, t, pl.LayoutOn(t, l).WithNodes(x.Nodes), x.Nodes); err != nil {
+			return nil, err
 		}
 		both[i] = sampledType{pl, t, pl.Machines(t)}
 	}

@@ -32,25 +32,23 @@ func capacities(ctx context.Context, pl *plan.Planner, kind string, copies, rack
 	if err != nil {
 		return nil, err
 	}
-	layouts, err := survivingLayouts(pl, t, copies, racks)
-	if err != nil {
-		return nil, err
+	red := pl.Req.Redundancy
+	if copies != 0 {
+		red.Copies = []int{copies}
 	}
+
 	machines := pl.Machines(t)
 	var list []planfile.Capacity
 	for _, n := range sizes {
 		var best planfile.Capacity
 		var firstErr error
-		for _, l := range layouts {
-			if ctx.Err() != nil {
-				return nil, ctx.Err()
-			}
-			l.Nodes = n
-			if err := checkNodeCount(pl, l); err != nil {
+		for _, copies := range red.Copies {
+			l := pl.LayoutOn(t, pl.NewLayout(copies, cmp.Or(racks, red.Racks[0])))
+			if err := cmp.Or(ctx.Err(), checkCluster(pl, t, l, n)); err != nil {
 				firstErr = cmp.Or(firstErr, err)
 				continue
 			}
-			c := clusterCapacity(pl, t, l, machines)
+			c := clusterCapacity(pl, t, l.WithNodes(n), machines)
 			if best.Nodes == 0 || planfile.OrInf(c.MaxCombinedFactor) > planfile.OrInf(best.MaxCombinedFactor) {
 				best = c
 			}
@@ -60,48 +58,30 @@ func capacities(ctx context.Context, pl *plan.Planner, kind string, copies, rack
 		}
 		list = append(list, best)
 	}
-	return list, nil
+	return list, ctx.Err()
 }
 
-// checkNodeCount returns an error if the layout's node count is not allowed.
-func checkNodeCount(pl *plan.Planner, l plan.Layout) error {
+// checkCluster returns an error if a rule rejects the layout on type t, or does not allow the number of nodes. A service's
+// limit on its nodes applies only to l.Nodes, which may be zero.
+func checkCluster(pl *plan.Planner, t *catalog.MachineType, l plan.Layout, nodes int) error {
+	if l.Copies < 1 || l.Copies > requirements.MaxCopies || l.Racks < 1 {
+		return fmt.Errorf("RF %d in %d zones: want a replication factor of 1 to %d and at least one zone",
+			l.Copies, l.Racks, requirements.MaxCopies)
+	}
+	if r := pl.RejectionReason(t, l); r.Rule != "" {
+		return fmt.Errorf("%s, RF %d: %s", t.Name, l.Copies, explain.RejectionText(pl, t, l, r))
+	}
+
 	first, rule := pl.MinNodes(l)
-	if l.Nodes >= first && l.Nodes <= plan.MaxNodes && (l.Nodes%l.Racks == 0 || l.Nodes%l.NodeIncrement() == 0) {
+	if nodes >= first && nodes <= plan.MaxNodes && (nodes%l.Racks == 0 || nodes%l.NodeIncrement() == 0) {
 		return nil
 	}
 	racks := ""
 	if l.Racks > 1 {
 		racks = fmt.Sprintf(", a multiple of the %d zones", l.Racks)
 	}
-	return fmt.Errorf("%s: want %d to %d%s (%s)", explain.FormatServers(l.Nodes), first, plan.MaxNodes, racks, explain.WhyMinNodes(rule, l))
-}
-
-// survivingLayouts returns the layouts that survive the required failures. If copies or racks is zero, its value comes
-// from the requirements.
-func survivingLayouts(pl *plan.Planner, t *catalog.MachineType, copies, racks int) ([]plan.Layout, error) {
-	red := &pl.Req.Redundancy
-	l := pl.LayoutOn(t, pl.NewLayout(copies, cmp.Or(racks, red.Racks[0])))
-	tries := red.Copies
-	if copies != 0 {
-		tries = []int{copies}
-	}
-	var list []plan.Layout
-	var why error
-	for _, l.Copies = range tries {
-		if l.Copies < 1 || l.Copies > requirements.MaxCopies || l.Racks < 1 {
-			return nil, fmt.Errorf("RF %d in %d zones: want a replication factor of 1 to %d and at least one zone",
-				l.Copies, l.Racks, requirements.MaxCopies)
-		}
-		if r := pl.RejectionReason(t, l); r.Rule != "" {
-			why = cmp.Or(why, fmt.Errorf("%s, RF %d: %s", t.Name, l.Copies, explain.RejectionText(pl, t, l, r)))
-			continue
-		}
-		list = append(list, l)
-	}
-	if len(list) == 0 {
-		return nil, why
-	}
-	return list, nil
+	return fmt.Errorf("%s: %s: want %d to %d%s (%s)", t.Name, explain.FormatServers(nodes), first, plan.MaxNodes, racks,
+		explain.WhyMinNodes(rule, l))
 }
 
 // limitPrecision exceeds the relative error of plan.Planner.MaxFeasibleFactor.

@@ -11,11 +11,11 @@ import (
 	"headroom/planner/requirements"
 )
 
-// These are the loads, further amounts of data and failure tolerances of the scenarios. The plan's own tolerance is added if
+// These are the loads, amounts of data and failure tolerances of the scenarios. The plan's own tolerance is added if
 // it is not listed.
 var (
 	scenarioLoads      = []float64{1, 1.5, 2, 3}
-	scenarioData       = []float64{0.5, 2}
+	scenarioData       = []float64{0, 0.5, 2} // zero stands for the stated amount
 	scenarioTolerances = []planfile.FailureTolerance{{FailNodes: 1}, {FailNodes: 2}, {FailNodes: 1, FailRacks: 1}}
 )
 
@@ -41,12 +41,11 @@ func AddScenarios(ctx context.Context, input plan.Input, p *planfile.Plan) error
 	r := input.Requirements
 	own := requiredTolerance(input, p)
 	searches := scenarioSearches(onSameCloud(input, &p.Options[0]).Input, own, s.Topology().MaxCopies())
-	searches = append(searches, withOtherData(searches)...)
 	plan.ForEachParallel(ctx, searches, func(s *scenarioSearch) { s.run(ctx) })
+
 	var list []planfile.Scenario
 	for _, search := range searches {
 		for _, s := range search.results {
-			// A DataFactor of zero stands for the stated amount of data.
 			s.IsBaseline = s.DataFactor == 0 && s.LoadFactor == 1 && s.FailureTolerance == own && s.Price == r.Price
 			if s.IsBaseline {
 				s.Recommendation = p.Summarize()
@@ -75,14 +74,19 @@ func AddScenarios(ctx context.Context, input plan.Input, p *planfile.Plan) error
 	return ctx.Err()
 }
 
-// scenarioSearches returns a search for each tolerance and load.
+// scenarioSearches returns a search for each amount of data, tolerance and load.
 func scenarioSearches(input plan.Input, own planfile.FailureTolerance, maxCopies int) (list []*scenarioSearch) {
-	for _, tolerance := range toleranceLevels(own) {
-		for _, load := range scenarioLoads {
-			s := &scenarioSearch{Scenario: planfile.Scenario{LoadFactor: load, FailureTolerance: tolerance}}
-			s.input = withTolerance(input, own, tolerance, maxCopies)
-			s.input.Requirements.ScaleRates(load)
-			list = append(list, s)
+	for _, data := range scenarioData {
+		for _, tolerance := range toleranceLevels(own) {
+			for _, load := range scenarioLoads {
+				s := &scenarioSearch{Scenario: planfile.Scenario{LoadFactor: load, DataFactor: data, FailureTolerance: tolerance}}
+				s.input = withTolerance(input, own, tolerance, maxCopies)
+				s.input.Requirements.ScaleRates(load)
+				if data > 0 {
+					s.input.Requirements.ScaleData(data)
+				}
+				list = append(list, s)
+			}
 		}
 	}
 	return list
@@ -120,34 +124,14 @@ func exceedsBudget(r *requirements.Requirements, usdPerMonth *float64) bool {
 	return budget > 0 && usdPerMonth != nil && *usdPerMonth > budget*(1+plan.UtilizationEpsilon)
 }
 
-// withOtherData returns a copy of each search for each further amount of data.
-func withOtherData(searches []*scenarioSearch) (list []*scenarioSearch) {
-	for _, factor := range scenarioData {
-		for _, search := range searches {
-			s := *search
-			s.DataFactor = factor
-			s.input.CloneRequirements().ScaleData(factor)
-			list = append(list, &s)
-		}
-	}
-	return list
-}
-
 // run sets the results of s.
 func (s *scenarioSearch) run(ctx context.Context) {
-	rank, err := rankOptions(ctx, s.input, catalog.PriceTypes...)
-	for i, price := range catalog.PriceTypes {
-		r := s.Scenario
-		r.Price = price
-		if err != nil {
-			r.Reason = err.Error()
-		} else {
-			best := rank.options[i][0]
-			r.Recommendation = best.Recommendation
-			r.Reason = best.whyRuledOut()
-			if t := best.candidate.MachineType; r.USDPerMonth != nil && t.StalePrice(r.BilledPrice, best.planner.Now) {
-				r.StalePriceDate = t.PriceDate(r.BilledPrice)
-			}
+	for i, options := range (&ranking{prices: catalog.PriceTypes}).of(ctx, s.input).options {
+		r, best := s.Scenario, options[0]
+		r.Price, r.Recommendation = catalog.PriceTypes[i], best.Recommendation
+		r.Reason = best.whyRuledOut()
+		if t := best.candidate.MachineType; r.USDPerMonth != nil && t.StalePrice(r.BilledPrice, best.planner.Now) {
+			r.StalePriceDate = t.PriceDate(r.BilledPrice)
 		}
 		s.results = append(s.results, r)
 	}

@@ -183,9 +183,9 @@ func TestScenariosCoverFourLoadLevelsForEachFailureTolerance(t *testing.T) {
 	r.Namespaces[0].InsertRate = model.Exact(7)
 	in := plan.Input{Requirements: r}
 	list := scenarioSearches(in, planfile.FailureTolerance{}, 8)
-	wantSame(t, "scenarios with a further tolerance", len(list), 4*4)
-	wantSame(t, "scenarios", len(scenarioSearches(in, planfile.FailureTolerance{FailNodes: 2}, 8)), 3*4)
-	for i, s := range list {
+	wantSame(t, "scenarios with a further tolerance", len(list), 3*4*4)
+	wantSame(t, "scenarios", len(scenarioSearches(in, planfile.FailureTolerance{FailNodes: 2}, 8)), 3*3*4)
+	for i, s := range list[:4*4] { // those with the stated amount of data
 		load, n, red := []float64{1, 1.5, 2, 3}[i%4], s.input.Requirements.Namespaces[0], s.input.Requirements.Redundancy
 		want := [][2]int{{0, 0}, {1, 0}, {2, 0}, {1, 1}}[i/4]
 		wantSame(t, "tolerance", [][2]int{{s.FailNodes, s.FailRacks}, {red.FailNodes, red.FailRacks}}, [][2]int{want, want})

@@ -62,7 +62,7 @@ func smallerClusterUtilizations(pl *plan.Planner, c *plan.Candidate, machines pl
 		for r := range planfile.NumResources {
 			list[i][r] = l.Highest(r)
 		}
-		if use := list[i][planfile.CPU]; use > 1+plan.UtilizationEpsilon && !math.IsInf(use, 0) {
+		if use := list[i][planfile.CPU]; plan.Exceeds(use) && !math.IsInf(use, 0) {
 			list[i][planfile.CPU] = plan.VCPUsNeeded(s, pl.Samples.Demands.At(i), machines.At(i), use)
 		}
 	}
@@ -73,7 +73,7 @@ func smallerClusterUtilizations(pl *plan.Planner, c *plan.Candidate, machines pl
 func (u sampledUtilizations) overloadedResources() []planfile.Resource {
 	var list []planfile.Resource
 	for r := range planfile.NumResources {
-		if slices.ContainsFunc(u, func(use [planfile.NumResources]float64) bool { return use[r] > 1+plan.UtilizationEpsilon }) {
+		if slices.ContainsFunc(u, func(use [planfile.NumResources]float64) bool { return plan.Exceeds(use[r]) }) {
 			list = append(list, r)
 		}
 	}
@@ -89,7 +89,7 @@ func (u sampledUtilizations) growthNeeded(share float64, resources ...planfile.R
 		for r, v := range u[i] {
 			if slices.Contains(resources, planfile.Resource(r)) {
 				highest = max(highest, v)
-			} else if v > 1+plan.UtilizationEpsilon {
+			} else if plan.Exceeds(v) {
 				otherIsOverloaded = true
 			}
 		}

@@ -96,19 +96,15 @@ func computeTradeOff(pl *plan.Planner, c *plan.Candidate) planfile.RedundancyTra
 	if c.MachineType.TrafficPrices() == nil { // outside a cloud, the plan file says racks instead of zones
 		zonesKey = "fail-racks"
 	}
-	for _, check := range []struct {
-		key    string
-		missed bool
-	}{
-		{"fail-nodes", l.FailNodes < r.Redundancy.FailNodes},
-		{zonesKey, l.FailRacks < r.Redundancy.FailRacks},
-		{"durability-nines", plan.DurabilityUtilization(c.Loads.MTTDL, r.Targets.Durability) > 1+plan.UtilizationEpsilon},
-		{"unavailable-per-year", r.Targets.DowntimePerYear > 0 && c.Loads.DowntimeSecPerYear > r.Targets.DowntimePerYear*(1+plan.UtilizationEpsilon)},
-		{"budget-usd-per-hour", pl.MedianDemand.Budget > 0 && c.TotalUSDPerHour() > pl.MedianDemand.Budget*(1+plan.UtilizationEpsilon)},
-	} {
-		if check.missed {
-			row.MissedRequirements = append(row.MissedRequirements, check.key)
+	add := func(key string, isMissed bool) {
+		if isMissed {
+			row.MissedRequirements = append(row.MissedRequirements, key)
 		}
 	}
+	add("fail-nodes", l.FailNodes < r.Redundancy.FailNodes)
+	add(zonesKey, l.FailRacks < r.Redundancy.FailRacks)
+	add("durability-nines", plan.Exceeds(plan.DurabilityUtilization(c.Loads.MTTDL, r.Targets.Durability)))
+	add("unavailable-per-year", r.Targets.DowntimePerYear > 0 && plan.Exceeds(c.Loads.DowntimeSecPerYear/r.Targets.DowntimePerYear))
+	add(keyBudget, exceedsBudget(r, c.Cluster().USDPerMonth))
 	return row
 }

@@ -89,8 +89,8 @@ func (v variant) withCompression(on bool, selects func(*requirements.Namespace) 
 
 // options returns the best cluster with all margins for the variant as a list of one option, or an empty list if there is none.
 func (v variant) options(ctx context.Context, kind planfile.OptionKind) []planfile.PlanOption {
-	rank, err := (&ranking{onlyModestUpgrades: true}).of(ctx, v.Input)
-	if v.invalid || err != nil || rank.bestWithMargins() == nil {
+	rank := (&ranking{onlyModestUpgrades: true}).of(ctx, v.Input)
+	if v.invalid || rank.bestWithMargins() == nil {
 		return nil
 	}
 

@@ -22,9 +22,9 @@ func TestAClusterThatWasNotCheckedIsNeverRecommended(t *testing.T) {
 		sets := []string{"today.store=" + store, "today.type=" + machine, "today.servers=" + pick("1", "2", "3", "6"), "today.usd-per-hour=0.001",
 			fmt.Sprintf("records=%.0f", logUniform(rng, 1e5, 3e7)), fmt.Sprintf("reads=%.0f/s", logUniform(rng, 1e3, 3e5)),
 			pick("name=plain", "today.vcpus=4", "today.cores-used=0.8", "today.evicting=true", "redundancy.fail-servers=0")}
-		k, err := rankOptions(t.Context(), marketInput(t, store, sets...))
-		if err != nil {
-			t.Fatal(sets, err)
+		k := rankOptions(t.Context(), marketInput(t, store, sets...))
+		if k.err != nil {
+			t.Fatal(sets, k.err)
 		}
 
 		best := k.best()

@@ -186,6 +186,8 @@ func ExcludedCosts(pl *plan.Planner, c *plan.Candidate) []string {
 	list := deploymentOf(pl, c).ExcludedCosts
 	isCloud, statedPrices := c.MachineType.TrafficPrices() != nil, &pl.Req.Traffic
 	switch zoned := c.Layout.Racks > 1; {
+	case cmp.Or(pl.Bill(c), &planfile.Bill{}).LacksTraffic:
+		list = append(list, "traffic between zones or sites, whose amount is unknown")
 	case zoned && !isCloud && statedPrices.CrossZone == nil:
 		list = append(list, "traffic between zones, which is free in your own data center")
 	case !zoned && isCloud:
@@ -234,5 +236,6 @@ func PriceTerms(best *planfile.Candidate) string {
 	terms.addIf(best.Provider != "" && best.Price != "", "%s", PriceName(best.Price))
 	terms = append(terms, formatZones(max(best.Racks, 1)))
 	terms.addIf(best.Cost.Traffic() >= 1, "with %s of traffic", display.Dollars(best.Cost.Traffic()))
+	terms.addIf(best.Cost.LacksTraffic, "without traffic, which is unknown and may exceed the servers' price (--network)")
 	return "Prices: " + strings.Join(terms, ", ") + "."
 }

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"math"
 
 	"headroom/planner/catalog"
@@ -37,11 +38,23 @@ type billedTraffic struct {
 	AvoidableClientGiB float64
 }
 
+// trafficFactor returns the factor on the traffic that the rates of r would cause. Rates that were derived from a utilization
+// are only a stand-in. Today's network use then sets the traffic. Without it, the traffic is unknown, and no bill includes it.
+func trafficFactor(r *requirements.Requirements) float64 {
+	switch {
+	case r.KnowsRates():
+		return 1
+	case r.CurrentCluster.NetworkUsed == 0:
+		return 0
+	}
+	return cmp.Or(r.NetworkFactor, 1)
+}
+
 // BilledTraffic returns the billable traffic of a layout. Clients are spread evenly over the zones. They send every
 // operation to the partition's master, except for reads from their own zone. One site serves and ships each write, and
 // every site replicates it internally.
 func (d *Demand) BilledTraffic(load *trafficLoad, l Layout, k *Machine) billedTraffic {
-	const toMonthlyGiB = planfile.HoursPerMonth * 3600.0 / GiB // converts bytes per second to GiB a month
+	toMonthlyGiB := d.trafficFactor * planfile.HoursPerMonth * 3600 / GiB // converts bytes per second to GiB a month
 	zones := float64(max(l.Racks, 1))
 	crossZoneShare := (zones - 1) / zones // the share of operations whose client is outside the master's zone
 	remoteReplicas := replicasInOtherZones(l.Copies, max(l.Racks, 1))
@@ -150,6 +163,8 @@ func (pl *Planner) Bill(c *Candidate) *planfile.Bill {
 		return nil
 	}
 	b.DerivedPrice = c.HasDerivedPrice()
+	paysForTraffic := c.Layout.Racks > 1 && k.ZonePrice > 0 || pl.MedianDemand.XDRTargets > 0 && k.XDRPrice > 0
+	b.LacksTraffic = paysForTraffic && pl.MedianDemand.trafficFactor == 0
 	return &b
 }
 

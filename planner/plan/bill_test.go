@@ -41,7 +41,7 @@ func TestCrossZoneReplicaCountMatchesThePartitionTable(t *testing.T) {
 				}
 			}
 		}
-		d := Demand{siteDemand: siteDemand{Sites: 1}}
+		d := Demand{trafficFactor: 1, siteDemand: siteDemand{Sites: 1}}
 		got := d.BilledTraffic(&trafficLoad{writeBytes: GiB / (planfile.HoursPerMonth * 3600.0)}, l, &Machine{}).Replication
 		if math.Abs(got/remote-1) > 0.05 {
 			t.Errorf("%+v: %.3f remote replicas, the table has %.3f", l, got, remote)
@@ -67,7 +67,7 @@ func TestBilledCrossZoneReadsMatchThePartitionTable(t *testing.T) {
 			want -= float64(len(zones)) / float64(l.Racks) / cluster.Partitions
 		}
 		const one = GiB / (planfile.HoursPerMonth * 3600.0)
-		d := Demand{siteDemand: siteDemand{Sites: 1, ZoneReads: true}}
+		d := Demand{trafficFactor: 1, siteDemand: siteDemand{Sites: 1, ZoneReads: true}}
 		if got := d.BilledTraffic(&trafficLoad{opBytes: one, readBytes: one}, l, &Machine{}).Clients; math.Abs(got-want) > 0.01 {
 			t.Errorf("%+v: %.3f of the reads leave their zone, the table has %.3f", l, got, want)
 		}
@@ -94,7 +94,7 @@ func checkBill(t *testing.T, f *fixture, nodes int, want planfile.Bill) {
 	equal(t, "Cluster().USDPerMonth", *c.Cluster().USDPerMonth, total)
 	bounded := *c
 	bounded.searchProgress = searchProgress{NodesLowerBound: nodes, minDiskPrice: want.Disks / 730 / float64(nodes)}
-	least := bounded.BillLowerBound()
+	least := bounded.billWithNodes(bounded.NodesLowerBound, bounded.minDiskPrice)
 	equal(t, "LeastCost", least, total/730)
 }
 

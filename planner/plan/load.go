@@ -39,6 +39,7 @@ type Demand struct {
 	hottestKeyShare float64 // the share of all operations on the most popular record
 	largestOpBytes  float64 // the largest mean size of an operation in any namespace
 	networkFactor   float64 // see Requirements.NetworkFactor
+	trafficFactor   float64 // see the function trafficFactor
 	clients         model.Clients
 	forwards        bool // clients send requests to any node, which forwards them to the master
 	// commandReadCores and commandWriteCores are the cores that commands on collections need beyond GET and SET.
@@ -203,6 +204,7 @@ func (d *Demand) resolveCluster(at valueResolver, months float64) {
 	d.Downtime = at(&red.Downtime)
 	d.Budget = at(&r.Budget)
 	d.networkFactor = r.NetworkFactor
+	d.trafficFactor = trafficFactor(r)
 	d.ZoneReads, d.zoneRoundTrip = r.Traffic.ZoneLocalReads && !r.Redundancy.StrongConsistency, at(ZoneRoundTrip(r))
 	d.XDRTargets, d.Sites = float64(XDRTargets(r)), float64(r.Redundancy.Sites)
 	d.clients = model.Clients{Connections: max(at(&r.Connections), 1), PipelineDepth: max(at(&r.PipelineDepth), 1),
@@ -364,7 +366,6 @@ func (d *Demand) addFlashLoad(n *requirements.Namespace, size store.RecordSize, 
 func (d *Demand) addXDRWrites(body int, writes float64) {
 	c := model.XDRCostOf(body)
 	d.XDRCost.SendCPU += writes * c.SendCPU
-	d.XDRCost.ReceiveCPU += writes * c.ReceiveCPU
 	d.XDRCost.Bytes += writes * c.Bytes
 }
 

@@ -165,7 +165,7 @@ func TestVolumeIsSizedForTheLoad(t *testing.T) {
 
 	bounded := pl.Candidates()[0]
 	pl.SetLowerBound(bounded)
-	least := bounded.BillLowerBound()
+	least := bounded.billWithNodes(bounded.NodesLowerBound, bounded.minDiskPrice)
 	equal(t, "the lower bound, at the median rates", least, 0.5+(187*0.08+(33600-3000)*0.005+(231e6/(1<<20)-125)*0.04)/730)
 }
 

@@ -157,8 +157,7 @@ func (c *clientLoad) update(s *Shape, sp *Spread, d *Demand, k *Machine, mark fl
 	c.usedCores = work.Total()
 	c.allowedCores = d.AllowedCores(sp, k)
 
-	in, out := d.networkLoad(s, sp, k)
-	c.network = max(in, out)
+	c.network = d.networkTraffic(s, sp, k).busier()
 
 	// A node acknowledges as many batches of replica writes as it sends. The same holds for forwarded batches.
 	clientPackets := work.BatchRates.Client * (1 + 2*d.forwardedShare(sp.LiveNodes))

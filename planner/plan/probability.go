@@ -128,7 +128,7 @@ func (ps *probabilitySampler) sample(
 func (l *Loads) countOverloads(over *overloadCounts) {
 	for s := range planfile.NumStates {
 		for r, v := range l.Utilization[s] {
-			if v > 1+UtilizationEpsilon {
+			if Exceeds(v) {
 				over[s][r]++
 			}
 		}

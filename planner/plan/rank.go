@@ -66,7 +66,7 @@ func compareCandidates(a, b *Candidate) int {
 // shortfall measures how far a candidate is from being feasible: its highest utilization or, if that
 // is within the limit, the share of samples that fail.
 func (c *Candidate) shortfall() float64 {
-	if _, _, use := c.Loads.Worst(); use > 1+UtilizationEpsilon {
+	if _, _, use := c.Loads.Worst(); Exceeds(use) {
 		return use
 	}
 	return 1 - c.Probability

@@ -40,7 +40,7 @@ func (pl *Planner) ToPlanCandidate(c *Candidate) planfile.Candidate {
 
 	state, resource, use := pl.Busiest(c)
 	out.BusiestResource = &planfile.Bottleneck{State: state.Key(), Resource: resource.Key(), Utilisation: numeric.FiniteOrNil(use)}
-	out.BusiestResource.Limit = pl.LimitOf(c, resource)
+	out.BusiestResource.Limit = pl.LimitOf(t, resource)
 	out.DeviceBytesPerNode = c.Loads.onDeviceBytes
 	if pl.Req.KnowsData() {
 		out.BytesPerNode = c.Loads.storedBytes
@@ -93,14 +93,14 @@ func (c *smallerCluster) toPlan() *planfile.SmallerCluster {
 }
 
 // LimitOf returns the share of a machine's resource that may be used, or 0 if the limit is no such share.
-func (pl *Planner) LimitOf(c *Candidate, r planfile.Resource) float64 {
-	d, k := &pl.MedianDemand, pl.MedianMachine(c.MachineType)
-	memory := ZeroIfNaN(d.Limits.Memory * d.UsableMemory(&k) / k.RAM)
-	return map[planfile.Resource]float64{
-		planfile.Memory: memory, planfile.IndexMemory: memory, planfile.CPU: d.Limits.CPU, planfile.Network: d.Limits.Network,
-		planfile.Packets: d.Limits.Network, planfile.DeviceIOPS: d.Limits.IOPS, planfile.DeviceBandwidth: d.Limits.Bandwidth,
-		planfile.DeviceBytes: cmp.Or(d.Limits.Device, model.MaxPlannedFill()),
-	}[r]
+func (pl *Planner) LimitOf(t *catalog.MachineType, r planfile.Resource) float64 {
+	switch u := pl.Usage(t, planfile.Healthy, r, 0); r {
+	case planfile.Memory, planfile.IndexMemory:
+		return ZeroIfNaN(u.Allowed() / t.RAMBytes)
+	case planfile.CPU, planfile.Network, planfile.Packets, planfile.DeviceIOPS, planfile.DeviceBandwidth, planfile.DeviceBytes:
+		return u.Limit
+	}
+	return 0
 }
 
 // setRebuild fills in the rebuild after the tolerated node failures, or after one if none is tolerated.

@@ -22,7 +22,7 @@ func (d Demand) Scaled(data, rates float64) Demand {
 	for _, v := range []*float64{
 		&d.indexedReads, &d.indexedWrites, &d.averageIndexedWrites, &d.compressCores, &d.decompressCores,
 		&d.Reads, &d.Writes, &d.ReadBytes, &d.WriteBytes, &d.FlashReads, &d.flashWrites, &d.FlashReadPagesPerSec,
-		&d.FlashWriteBytesPerSec, &d.averageFlashWrites, &d.SyncWrites, &d.XDRCost.SendCPU, &d.XDRCost.ReceiveCPU, &d.XDRCost.Bytes,
+		&d.FlashWriteBytesPerSec, &d.averageFlashWrites, &d.SyncWrites, &d.XDRCost.SendCPU, &d.XDRCost.Bytes,
 		&d.commandReadCores, &d.commandWriteCores, &d.extraReads, &d.extraWrites, &d.Renewals,
 	} {
 		*v *= rates
@@ -41,7 +41,7 @@ func (pl *Planner) HottestKeyLoad(t *catalog.MachineType) (rate float64, resourc
 	var l Loads
 	EvaluateStates(pl.Shapes.Of(pl.LayoutOn(t, Layout{Nodes: 1, Copies: 1, Racks: 1})), &d, new(pl.MedianMachine(t)), &l)
 	for _, r := range []planfile.Resource{planfile.CPU, planfile.Network, planfile.DeviceIOPS, planfile.DeviceBandwidth} {
-		if share := l.Highest(r) * pl.LimitOf(&Candidate{MachineType: t}, r); share > use {
+		if share := l.Highest(r) * pl.LimitOf(t, r); share > use {
 			resource, use = r, share
 		}
 	}

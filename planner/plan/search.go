@@ -62,7 +62,7 @@ const (
 	// With at most maxExhaustiveCombinations combinations, every cluster of at most MaxExactSearchNodes nodes is evaluated,
 	// and every larger one within runnerUpMargin. With more, only the maxRunnersUp likeliest small ones within it are.
 	maxExhaustiveCombinations = 200
-	maxRunnersUp              = 20
+	maxRunnersUp              = 16
 	// ProhibitiveOverhead is an overhead for each server, in dollars, with which one server fewer outweighs any bill.
 	ProhibitiveOverhead = 1e8
 )
@@ -229,7 +229,7 @@ func (pl *Planner) evaluateSmallerCluster(c *Candidate, machines Machines) small
 	smaller.State, smaller.Resource, smaller.Utilization = atMedians.Worst()
 
 	switch {
-	case smaller.Utilization > 1+UtilizationEpsilon:
+	case Exceeds(smaller.Utilization):
 	case p >= pl.Req.Probability: // the search does not try every count, and today's cluster is not its result
 		smaller.Rule = planfile.RuleSufficient
 	default: // the medians fit, so only the failing samples show the bottleneck

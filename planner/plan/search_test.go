@@ -167,9 +167,9 @@ func TestOnlyCloseOrQuickCandidatesAreRunnersUp(t *testing.T) {
 	f(200, 0, 64, 100, true)
 	f(200, 0, 65, 11.9, true)
 	f(200, 0, 65, 12.1, false)
-	f(201, 19, 64, 11.9, true)
-	f(201, 19, 64, 12.1, false)
-	f(201, 20, 64, 8.1, false)
+	f(201, 15, 64, 11.9, true)
+	f(201, 15, 64, 12.1, false)
+	f(201, 16, 64, 8.1, false)
 	f(201, 0, 65, 8.1, false)
 	f(201, 0, 65, math.NaN(), true)
 }
@@ -380,7 +380,7 @@ func TestALargeSearchKeepsTheNotableCandidates(t *testing.T) {
 			got = append(got, fmt.Sprint(c.Layout.Nodes, " ", c.MachineType.Name))
 		}
 	}
-	// The runners-up are evaluated in batches of four, after the first one.
+	// The winner has 16 runners-up.
 	if len(got) != 17+2 || got[0] != "3 a0" || got[16] != "3 a16" || got[17] != "3 g2" || got[18] != "2 huge" {
 		t.Errorf("evaluated %q, want 17 of the cheapest, the best of the other provider, and the one with the fewest nodes", got)
 	}

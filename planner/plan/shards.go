@@ -192,8 +192,8 @@ func (processPerShard) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
 		use[planfile.DeviceBandwidth] = shareOfTarget(d.FileWrites(sp, k))
 
 		opShare, _ := d.BusiestNodeShares(sp)
-		in, out := d.networkLoad(s, sp, k)
-		use[planfile.Network] = utilization(max(in, out), k.NetworkBytesPerSec*d.Limits.Network)
+		traffic := d.networkTraffic(s, sp, k)
+		use[planfile.Network] = utilization(traffic.busier(), k.NetworkBytesPerSec*d.Limits.Network)
 		// The replication stream fills its packets, so only the clients' requests count.
 		use[planfile.Packets] = utilization(opShare*(d.OnBusiestMachine(s, sp).Reads+d.Writes)/d.clients.PipelineDepth,
 			k.PacketsPerSec*d.Limits.Network)
@@ -204,7 +204,7 @@ func (processPerShard) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
 		}
 		if sp.RebuildSendShare > 0 {
 			// A synchronization has no throttle, so it may use all the bandwidth that the sender's clients leave.
-			spare := max(k.NetworkBytesPerSec-out, k.NetworkBytesPerSec*minMigrationShare)
+			spare := max(k.NetworkBytesPerSec-traffic.sent(), k.NetworkBytesPerSec*minMigrationShare)
 			l.RebuildSec[state] = syncDelaySeconds + max(shard.syncSeconds, sp.RebuildSendShare*d.BodyBytes/spare)
 			use[planfile.Migration] = shareOfTarget(l.RebuildSec[state], d.Req.Targets.Rebuild)
 		}

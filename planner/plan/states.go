@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"math"
+	"slices"
 
 	"headroom/node/disk/profile"
 	"headroom/planner/catalog"
@@ -50,6 +51,9 @@ func (l *Loads) WorstState(r planfile.Resource) (state planfile.State, use float
 // UtilizationEpsilon is the rounding error by which a utilization may exceed 1.
 const UtilizationEpsilon = 1e-9
 
+// Exceeds reports whether a utilization is above its limit by more than a rounding error.
+func Exceeds(utilization float64) bool { return utilization > 1+UtilizationEpsilon }
+
 // Highest returns the highest utilization of the resources in any state.
 func (l *Loads) Highest(resources ...planfile.Resource) (use float64) {
 	for s := range planfile.NumStates {
@@ -69,16 +73,7 @@ func (l *Loads) HighestIn(s planfile.State, resources ...planfile.Resource) (use
 // Feasible reports whether every utilization is within its limit.
 func (l *Loads) Feasible() bool {
 	for s := range planfile.NumStates {
-		if !l.feasibleIn(s) {
-			return false
-		}
-	}
-	return true
-}
-
-func (l *Loads) feasibleIn(s planfile.State) bool {
-	for _, v := range &l.Utilization[s] {
-		if v > 1+UtilizationEpsilon {
+		if slices.ContainsFunc(l.Utilization[s][:], Exceeds) {
 			return false
 		}
 	}
@@ -162,6 +157,9 @@ type networkTraffic struct {
 func (t *networkTraffic) sent() float64     { return t.responses + t.replication + t.xdr + t.forwarded }
 func (t *networkTraffic) received() float64 { return t.requests + t.writes + t.forwarded }
 
+// busier returns the bytes per second in the busier direction.
+func (t networkTraffic) busier() float64 { return max(t.sent(), t.received()) }
+
 func (d *Demand) networkTraffic(s *Shape, sp *Spread, k *Machine) networkTraffic {
 	d = d.OnBusiestMachine(s, sp)
 	opShare, writeShare := d.BusiestNodeShares(sp)
@@ -180,12 +178,6 @@ func (d *Demand) networkTraffic(s *Shape, sp *Spread, k *Machine) networkTraffic
 		writes:      writeShare * writeBytes,
 		forwarded:   opShare * d.ForwardedBytes(sp.LiveNodes, k),
 	}
-}
-
-// networkLoad returns the bytes per second that the busiest node receives and sends, without a rebuild.
-func (d *Demand) networkLoad(s *Shape, sp *Spread, k *Machine) (in, out float64) {
-	traffic := d.networkTraffic(s, sp, k)
-	return traffic.received(), traffic.sent()
 }
 
 // ForwardedBytes returns the bytes per second of all requests and responses that the nodes forward to each other.

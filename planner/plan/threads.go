@@ -64,7 +64,7 @@ func (pl *Planner) MeasuredCoresIfExceeded(c *Candidate) float64 {
 	k.VCPU = measured
 	var l Loads
 	EvaluateStates(pl.Shapes.Of(c.Layout), &pl.MedianDemand, &k, &l)
-	if l.Highest(planfile.CPU) <= 1+UtilizationEpsilon {
+	if !Exceeds(l.Highest(planfile.CPU)) {
 		return 0
 	}
 	return measured

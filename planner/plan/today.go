@@ -102,9 +102,7 @@ func (c *CurrentCluster) AverageUsage(factor float64) AverageUsage {
 	a := AverageUsage{Demand: ResolveDemand(r, c.Store, P50, 0).Scaled(1, factor)}
 	d := &a.Demand
 	k := &c.Machine
-	healthy := &c.Shape.States[planfile.Healthy]
-	in, out := d.networkLoad(c.Shape, healthy, k)
-	a.Network = max(in, out)
+	a.Network = d.networkTraffic(c.Shape, &c.Shape.States[planfile.Healthy], k).busier()
 	a.Cores, a.CommandCores = d.server.busiestProcessCores(c.Shape, d, k)
 	return a
 }

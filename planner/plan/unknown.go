@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"cmp"
+
 	"headroom/planner/catalog"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
@@ -173,7 +175,7 @@ func (pl *Planner) unknownUse(c *Candidate) (list []planfile.Unknown) {
 
 	add := func(input planfile.UnknownInput, resource planfile.Resource, stated, probed, capacity float64) {
 		u := planfile.Unknown{Input: input, Flag: "--" + string(input), HoldsUpTo: probed / l.Highest(resource)}
-		u.IsLowerBound = stated >= SaturatedShare*capacity && r.CurrentCluster.WatchedSeconds == 0
+		u.IsLowerBound = stated/cmp.Or(pl.hotKeyRelief, 1) >= SaturatedShare*capacity && r.CurrentCluster.WatchedSeconds == 0
 		if u.IsLowerBound {
 			u.HoldsUpTo /= stated
 		}

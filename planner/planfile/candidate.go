@@ -248,6 +248,8 @@ type Bill struct {
 	Licenses    float64 `json:"licenses,omitempty"`
 	// DerivedPrice reports that the price of the machines is not published, but derived from other prices.
 	DerivedPrice bool `json:"derived_price,omitempty"`
+	// LacksTraffic reports that the bill omits traffic that has a price, because its amount is unknown.
+	LacksTraffic bool `json:"traffic_unknown,omitempty"`
 }
 
 // Traffic returns the cost of all network traffic.

@@ -58,7 +58,7 @@ func (m *margin) mayReject(c *plan.ExistingCluster) bool {
 		return slices.Contains(m.rules, c.Reason.Rule)
 	}
 	return slices.ContainsFunc(m.resources, func(r planfile.Resource) bool {
-		return r == c.Reason.Resource || c.Loads.Highest(r) > 1+plan.UtilizationEpsilon
+		return r == c.Reason.Resource || plan.Exceeds(c.Loads.Highest(r))
 	})
 }
 
@@ -81,7 +81,7 @@ type relaxedCluster struct {
 func withoutDefaultMargins(e *plan.ExistingCluster) *relaxedCluster {
 	pl := e.Planner
 	defaults := pl.Req.Clone()
-	defaults.Limits.Device = model.Exact(pl.LimitOf(&e.Candidate, planfile.DeviceBytes)) // this default depends on the store
+	defaults.Limits.Device = model.Exact(pl.LimitOf(e.MachineType, planfile.DeviceBytes)) // this default depends on the store
 
 	relaxed := &relaxedCluster{ExistingCluster: e}
 	for rest := slices.Clone(margins); !relaxed.Feasible && relaxed.WasEvaluated; {
@@ -95,7 +95,7 @@ func withoutDefaultMargins(e *plan.ExistingCluster) *relaxedCluster {
 			return nil
 		}
 
-		if relaxed.overloaded == nil && relaxed.Reason.IsOverload() && pl.LimitOf(&relaxed.Candidate, relaxed.Reason.Resource) > 0 {
+		if relaxed.overloaded == nil && relaxed.Reason.IsOverload() && pl.LimitOf(relaxed.MachineType, relaxed.Reason.Resource) > 0 {
 			relaxed.overloaded = relaxed.ExistingCluster
 		}
 		relaxed.setting = cmp.Or(relaxed.setting, requirements.DisplayedKey(m.key)+"="+defaults.Value(m.key))

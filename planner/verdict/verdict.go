@@ -156,8 +156,9 @@ func (in Input) decideShortfall(e *plan.ExistingCluster, measured measuredShares
 			overLimit.Shortfalls = relaxed.reason(e).Shortfalls
 		}
 		return Verdict{Outcome: planfile.Insufficient, Reason: overLimit}
-	case e.Reason.Rule == planfile.RuleRedundancy && bare.Reason.Resource == planfile.Memory:
-		overLimit = overCapacity // a cache that cannot hold the data has a larger problem than its missing redundancy
+	case plan.Exceeds(bare.Loads.Utilization[planfile.Healthy][planfile.Memory]) && !in.Stated.CurrentCluster.Evicting:
+		// A cache works even so, but nothing says that it may lose a part of the stated data.
+		return Verdict{Outcome: planfile.Insufficient, Reason: overCapacity}
 	case !bare.WasEvaluated:
 		overLimit.Doubt = whyUnchecked(bare).Doubt
 		wasSeenWorking := in.Stated.CurrentCluster.WatchedSeconds > 0
@@ -206,7 +207,7 @@ func failsOnlyByAssumption(bare *plan.ExistingCluster) bool {
 // exceedsAssumedCapacity reports whether the bottleneck of a cluster is overloaded, and its capacity is a missing fact.
 func exceedsAssumedCapacity(bare *plan.ExistingCluster) bool {
 	r := bare.Reason.Resource
-	return !bare.Feasible && bare.Loads.Highest(r) > 1+plan.UtilizationEpsilon && plan.AssumedUpside(bare.MachineType, r) > 1
+	return !bare.Feasible && plan.Exceeds(bare.Loads.Highest(r)) && plan.AssumedUpside(bare.MachineType, r) > 1
 }
 
 // whyUnchecked returns the reason why e could not be evaluated.
@@ -290,7 +291,7 @@ func applyMeasurements(e *plan.ExistingCluster, h *planfile.Headroom) (shares me
 		highestSoFar := slices.Max(shares[:])
 		if measurement.Origin == model.Measured || !hasModel {
 			// use is a share of the limit, and the limit is a share of the capacity.
-			shares[resource] = use * e.Planner.LimitOf(&e.Candidate, resource)
+			shares[resource] = use * e.Planner.LimitOf(e.MachineType, resource)
 		}
 
 		// A measured overload matters more than a modeled one, and saturation more than a missing replica.

@@ -114,6 +114,12 @@ func TestAHotKeyIsRelievedOnlyIfItIsTheCause(t *testing.T) {
 	o := f(planfile.ActionHotKey, "6xcache.r6g.large", managed+"--cpu 100%,20%,20%")
 	expect.Equal(t, "the cluster", describeAction(o), "relieve_hot_key: 6 x cache.r6g.large")
 	expect.Equal(t, "the key", fmt.Sprintf("%.2f %s", o.Action.HotKey.Share, o.Action.HotKey.Resource), "0.57 cpu")
+	isSaturated := func(cpu string) bool {
+		unknowns := planFor(t, actionArgs("6xcache.r6g.large", managed+"--cpu "+cpu)...).Unknowns
+		return slices.ContainsFunc(unknowns, func(u planfile.Unknown) bool { return u.Input == planfile.UnknownCPU && u.IsLowerBound })
+	}
+	expect.Equal(t, "100% is only a lower bound", isSaturated("100%,20%,20%"), true)
+	expect.Equal(t, "85% is only a lower bound", isSaturated("85%,20%,20%"), false)
 	f(planfile.ActionHotKey, "3xcache.r6g.large", managed+"--cpu 100%,20%,20%")
 	f(planfile.ActionReshard, "6xcache.r6g.large", managed+"--cpu 95% --set catalog.types=cache.r6g.large")
 
@@ -143,9 +149,6 @@ func TestTheRecommendedClusterIsSufficientAsToday(t *testing.T) {
 		p := planFor(t, actionArgs(today, workload+"--set limits.cpu=60% --set limits.memory=70%")...)
 		best := &p.Options[0]
 		kinds[best.Action.Kind] = true
-		if best.LacksMargin { // the plan says so itself
-			continue
-		}
 
 		after := fmt.Sprintf("%s --set today.replication-factor=%d --set today.shards=%d", workload, best.Copies, best.Shards)
 		if best.Storage == planfile.OnFlash {
@@ -162,7 +165,7 @@ func TestTheRecommendedClusterIsSufficientAsToday(t *testing.T) {
 		}
 
 		again := planFor(t, actionArgs(fmt.Sprint(best.Servers, " x ", server), after)...).Option(planfile.OptionCurrent)
-		if !again.Obstacle.IsZero() {
+		if again.Obstacle.Outcome != best.Obstacle.Outcome { // a margin may be missing only if the plan has said so
 			t.Errorf("seed %d: %s gets %s, which is %s: %s\n%s", seed, today, describeAction(best), again.Obstacle.Outcome, again.Reason, after)
 		}
 	}
@@ -221,4 +224,29 @@ func TestASavedActionIsPlannedAgainFromTheClusterBeforeIt(t *testing.T) {
 	}
 	f("3 x 16 cores, 64GB, 1Gb/s", "--store headroom --data 20GB --reads 20k/s --writes 1k/s --value-size 10kB", "reads=2k/s")
 	f("2 x 16 cores, 64GB, 10Gb/s", "--store valkey --data 9GB --reads 150k/s --writes 2k/s --value-size 200B", "reads=2k/s")
+}
+
+func TestACacheThatCannotHoldTheStatedDataIsInsufficient(t *testing.T) {
+	for _, servers := range []string{"1", "2", "3"} {
+		p := planFor(t, actionArgs(servers+" x 2 cores, 4GB", "--store memcached --data 30GB")...)
+		expect.Equal(t, servers+" servers", p.Option(planfile.OptionCurrent).Obstacle.Outcome, planfile.Insufficient)
+	}
+}
+
+func TestDerivedRatesDoNotSetThePriceOfTraffic(t *testing.T) {
+	bill := func(flags string) *planfile.Bill {
+		t.Helper()
+		const cluster = "--store valkey --shards 3 --used-memory 10GB --zones 3 --set catalog.files=aws --type r6g.* "
+		return planFor(t, actionArgs("6xr6g.large", cluster+flags)...).Option(planfile.OptionCurrent).Cost
+	}
+
+	unknown := bill("--cpu 40%")
+	expect.Equal(t, "the traffic without any figure", unknown.Traffic(), 0)
+	expect.Equal(t, "the bill says that it lacks traffic", unknown.LacksTraffic, true)
+
+	// The peak lowers the derived rates, but the stated use is the same.
+	stated, withPeak := bill("--cpu 40% --network 200Mb/s"), bill("--cpu 40% --network 200Mb/s --peak 20")
+	if ratio := withPeak.Traffic() / stated.Traffic(); stated.LacksTraffic || !(ratio > 0.99 && ratio < 1.01) {
+		t.Errorf("the same network use costs $%.0f, and $%.0f with a peak", stated.Traffic(), withPeak.Traffic())
+	}
 }

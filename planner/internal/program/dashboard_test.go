@@ -334,8 +334,9 @@ func randomLoad(rng *rand.Rand) (flags string, loads []load) {
 	return flags, loads
 }
 
-// The ranking prefers a smaller change to a lower bill, so the smaller load may cost more only if it changes less. The
-// cheaper cluster must then be an alternative.
+// Every cluster that serves a load also serves a smaller one, and the ranking orders clusters by effort and then by cost.
+// So a smaller load never needs more effort, and never costs more for the same effort. It can cost more only if it allows a
+// smaller change, or allows keeping today's cluster. The cheaper cluster must then be an alternative.
 func TestASmallerLoadNeverCostsMore(t *testing.T) {
 	for seed := range uint64(*loadSeeds) {
 		rng := rand.New(rand.NewPCG(seed, 121))
@@ -356,6 +357,8 @@ func TestASmallerLoadNeverCostsMore(t *testing.T) {
 		case larger == nil:
 		case smaller == nil:
 			t.Errorf("seed %d: %s has a plan, but not\n%s", seed, largerLine, smallerLine)
+		case smaller.Effort > max(larger.Effort, 0): // a negative effort is that of a step which a smaller load may not need
+			t.Errorf("seed %d: %s needs a larger change than\n%s", seed, smallerLine, largerLine)
 		case !costsMore(smaller, larger):
 		case smaller.Effort >= larger.Effort && smaller.Kind != planfile.OptionCurrent:
 			t.Errorf("seed %d: %s for %s, but\n%s for %s", seed,
