@@ -117,10 +117,15 @@ func (d *Drive) burstTime() time.Duration {
 	return time.Minute
 }
 
-// whyBursting returns why the drive may have burst credits left after a load of the given length, or "".
-func (d *Drive) whyBursting(load time.Duration) string {
-	if d.Class == class.Network && load < d.burstTime() {
+// whyBursting returns why the drive may have a cache or burst credits left for op after a load of the given length, or "".
+func (d *Drive) whyBursting(op profile.Op, load time.Duration) string {
+	switch {
+	case load >= d.burstTime():
+		return ""
+	case d.Class == class.Network:
 		return "the burst credits of a network disk can outlast a test of less than an hour"
+	case op == profile.Write:
+		return "a write cache or burst credits can look steady in a test of less than a minute"
 	}
 	return ""
 }

@@ -39,6 +39,8 @@ const (
 	stepsPerPhase = 2 * (profile.SteadyRounds + 1)
 	// maxRounds is the number of rounds after which SNIA's specification stops waiting for a steady state.
 	maxRounds = 25
+	// maxLostShare is the share of the time that the test machine may lose without limiting a result.
+	maxLostShare = 0.1
 	// maxBufferBytes limits the queue depth of large requests.
 	maxBufferBytes = 256 << 20
 )
@@ -97,7 +99,7 @@ func MeasureProfile(ctx context.Context, cfg ProfileConfig) (*profile.Profile, e
 	}
 	whyFresh := m.precondition(writes[0], end-2*phase)
 	m.settle(writes, end-phase)
-	whyBursting := cfg.Drive.whyBursting(time.Since(m.began))
+	loadTime := time.Since(m.began)
 	m.settle(reads, end)
 
 	p := &profile.Profile{}
@@ -110,7 +112,7 @@ func MeasureProfile(ctx context.Context, cfg ProfileConfig) (*profile.Profile, e
 		g.Inflation = whyFresh
 	}
 	for _, g := range gauges {
-		g.Inflation = cmp.Or(g.Inflation, whyBursting)
+		g.Inflation = cmp.Or(g.Inflation, cfg.Drive.whyBursting(g.op, loadTime))
 		m.setBounds(p, g)
 	}
 	p.IOPS.Read, p.Bandwidth.Read = capsOf(p, reads[0], reads[1])
@@ -214,6 +216,8 @@ func (m *meter) addServiceTimes(p *profile.Profile, length time.Duration) {
 		}
 	}
 
+	m.LostTime()
+	began := time.Now()
 	for _, op := range []profile.Op{profile.Read, profile.Write} {
 		add(op, m.Load.ReadSize())
 		if m.Load.ReadSize() < m.Load.BlockBytes {
@@ -221,12 +225,15 @@ func (m *meter) addServiceTimes(p *profile.Profile, length time.Duration) {
 		}
 	}
 	add(profile.Sync, 0)
+
+	if m.LostTime().Seconds() > maxLostShare*time.Since(began).Seconds() {
+		p.PrependSource("the service times are upper bounds, because the test machine was busy")
+	}
 }
 
 // setBounds completes the evidence of g with what the machine and the kernel saw in its last rounds, and applies it to p.
 func (m *meter) setBounds(p *profile.Profile, g *gauge) {
 	const (
-		maxLostShare    = 0.1
 		maxCountedRatio = 1.25 // applies only to reads, because a file system adds writes of its own
 		minStepLength   = 10   // in service times; the drive is partly idle during the last one
 	)
@@ -252,7 +259,7 @@ func (m *meter) setBounds(p *profile.Profile, g *gauge) {
 	// The service times of a cache must not pass as those of the drive either.
 	whyCached, isCertain := m.Drive.whyCached(g.op, sum.sent, sum.counted)
 	if isCertain && g.rate == profile.ReadIOPS {
-		p.Source = profile.SourceAssumed(profile.Read)
+		p.PrependSource(profile.SourceAssumed(profile.Read))
 	}
 	g.Inflation = cmp.Or(whyCached, g.Inflation)
 	p.SetBounds(g.rate, &g.Evidence)

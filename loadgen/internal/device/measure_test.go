@@ -181,7 +181,7 @@ func TestAnUnmetConditionMakesBounds(t *testing.T) {
 	// f compares the bounds of the reads and writes of small requests. < marks an upper bound, and > a lower bound.
 	f := func(want, reason string, change func(*ProfileConfig, *blankDevice)) *profile.Profile {
 		t.Helper()
-		p, _ := measureEmulated(t, driveWith(4, 10*time.Millisecond), 20*time.Second, change)
+		p, _ := measureEmulated(t, driveWith(2, 20*time.Millisecond), 150*time.Second, change)
 		got := ""
 		for _, r := range []profile.Rate{profile.ReadIOPS, profile.WriteIOPS} {
 			got += r.Op().String() + map[bool]string{true: ">"}[p.LowerBounds.Has(r)] + map[bool]string{true: "<"}[p.UpperBounds.Has(r)] + " "
@@ -210,9 +210,12 @@ func TestAnUnmetConditionMakesBounds(t *testing.T) {
 	f("read< write<", "from memory", on(InspectDrive(&class.Facts{Filesystem: "tmpfs"}, class.Tmpfs)))
 	f("read< write<", "burst credits", on(Drive{Class: class.Network}))
 	f("read write<", "too little to precondition", on(Drive{bytes: 2 * driveBytes}))
-	f("read> write", "cgroup", on(Drive{limits: cgroup.IOLimits{Reads: 400, Writes: 5000}}))
+	f("read write<", "less than a minute", func(c *ProfileConfig, _ *blankDevice) {
+		c.Drive.Class, c.TimeLimit = class.HDD, 30*time.Second
+	})
+	f("read> write", "cgroup", on(Drive{limits: cgroup.IOLimits{Reads: 100, Writes: 5000}}))
 	f("read> write>", "out of CPU", func(c *ProfileConfig, _ *blankDevice) {
-		c.LostTime = func() time.Duration { return 100 * time.Millisecond }
+		c.LostTime = func() time.Duration { return time.Second }
 	})
 }
 

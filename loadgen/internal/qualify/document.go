@@ -345,7 +345,7 @@ func (t *testedDevice) addVerdicts() {
 		}
 		t.addVerdict(result.RuleEmulated, level, "%s", e)
 	}
-	if t.whyCached != "" && t.Cause != devicefile.Cached {
+	if t.Passed && t.whyCached != "" {
 		t.addVerdict(result.RuleDataSize, result.Warn, "these results may be those of a cache: %s", t.whyCached)
 	}
 	for _, note := range t.boundNotes {

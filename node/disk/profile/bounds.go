@@ -73,14 +73,26 @@ func (p *Profile) HasBounds() bool { return len(p.LowerBounds)+len(p.UpperBounds
 
 // BoundNotes names the rates that are only bounds, their reasons, and the command that settles them.
 func (p *Profile) BoundNotes() (notes []string) {
-	for _, r := range Rates {
+	textOf := func(r Rate) string {
 		switch lower, upper := p.LowerBounds[r], p.UpperBounds[r]; {
 		case lower != "" && upper != "":
-			notes = append(notes, fmt.Sprintf("%s may be too low or too high: %s", r, strings.Join(slices.Compact([]string{lower, upper}), "; ")))
+			return "may be too low or too high: " + strings.Join(slices.Compact([]string{lower, upper}), "; ")
 		case lower != "":
-			notes = append(notes, fmt.Sprintf("%s is only a lower bound: %s", r, lower))
+			return "is only a lower bound: " + lower
 		case upper != "":
-			notes = append(notes, fmt.Sprintf("%s is only an upper bound: %s", r, upper))
+			return "is only an upper bound: " + upper
+		}
+		return ""
+	}
+
+	// Neighbors with the same reasons share a note.
+	for i, r := range Rates {
+		switch text := textOf(r); {
+		case text == "":
+		case i > 0 && text == textOf(Rates[i-1]):
+			notes[len(notes)-1] += "; likewise " + string(r)
+		default:
+			notes = append(notes, string(r)+" "+text)
 		}
 	}
 	if p.HasBounds() {
