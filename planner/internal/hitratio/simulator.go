@@ -22,6 +22,7 @@ import (
 	"headroom/loadgen/trace"
 	"headroom/planner/model"
 	"headroom/workloads"
+	"headroom/workloads/numeric"
 )
 
 const (
@@ -126,10 +127,8 @@ func Compute(ctx context.Context, t *trace.Trace, opts Options) (*model.HitCurve
 // isSampled reports whether a key belongs to the sample. Keys are numbered consecutively, so their
 // numbers are mixed with the finalizer of SplitMix64.
 func (s *simulator) isSampled(number uint32) bool {
-	x := uint64(number) + 0x9e3779b97f4a7c15
-	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
-	x = (x ^ x>>27) * 0x94d049bb133111eb
-	return float64((x^x>>31)>>11) < s.sampleShare*(1<<53) // a float64 holds 53 bits exactly
+	x := numeric.Mix64(uint64(number) + 0x9e3779b97f4a7c15)
+	return float64(x>>11) < s.sampleShare*(1<<53) // a float64 holds 53 bits exactly
 }
 
 func (c *readCount) add(sampled bool) {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"headroom/workloads/display"
 )
 
 // Selector is a list of PromQL label matchers. The zero Selector matches everything.
@@ -52,9 +54,7 @@ func (s Selector) String() string {
 }
 
 // ShellQuoted returns the matchers as one word of a shell command.
-func (s Selector) ShellQuoted() string {
-	return "'" + strings.ReplaceAll(s.String(), "'", `'\''`) + "'"
-}
+func (s Selector) ShellQuoted() string { return display.ShellQuote(s.String()) }
 
 // HasLabel reports whether a matcher names the label.
 func (s Selector) HasLabel(label string) bool {
