@@ -230,7 +230,7 @@ func TestTheAdviceForMemcachedCanBeFollowed(t *testing.T) {
 func TestAMemcachedPlanDoesNotSpeakOfReplicasThatDoNotExist(t *testing.T) {
 	absent := map[string]bool{"Rebuild time": false, "restore redundancy": false, "live replicas": false, "of a replica": false,
 		"one replica of": false, "to replicas": false, "replica writes": false, "replica batches": false, "the rebuild": false,
-		"rebalancing": false, "of 1 servers": false, "e+04": false, "1 client connections": false}
+		"rebalancing": false, "of 1 servers": false, "e+04": false, "1 connections": false}
 	f := func(want string, sets ...string) {
 		t.Helper()
 		text := allForms(t, planMemcached(t, sets...))

@@ -41,7 +41,9 @@ func TestALowerBoundIsCombinedWithTheClass(t *testing.T) {
 func TestAnUpperBoundIsCombinedWithTheClass(t *testing.T) {
 	f := func(writes string, wantLow, wantPlanned, wantHigh float64) {
 		t.Helper()
-		at := func(end Extreme) float64 { return ratesAt(t, "nvme 400k read IOPS 900k write IOPS "+writes, end)[3] / 1e6 }
+		at := func(end Extreme) float64 {
+			return ratesAt(t, "nvme 400k read IOPS 900k write IOPS "+writes, end)[3] / 1e6
+		}
 		got := [3]float64{at(Extreme{IsSet: true, Low: FactDriveWrites}), at(Extreme{}), at(Extreme{IsSet: true})}
 		expect.Equal(t, writes, got, [3]float64{wantLow, wantPlanned, wantHigh})
 	}

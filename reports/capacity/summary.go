@@ -39,7 +39,8 @@ func describeTerms(p *ReportInput, n *requirementsView) string {
 func reportAnswer(p *ReportInput, n *requirementsView) explain.Answer {
 	plan := *p.Plan
 	if best := p.Best(); best != nil && len(p.Options) == 0 {
-		o := planfile.PlanOption{Kind: planfile.OptionPlanned, Store: p.RecommendedStore(), Recommendation: planfile.NewRecommendation(best, n.sites())}
+		o := planfile.PlanOption{Kind: planfile.OptionPlanned, Store: p.RecommendedStore()}
+		o.Recommendation = planfile.NewRecommendation(best, n.sites())
 		if p.CurrentComparison != nil && p.CurrentComparison.KeepsCurrent {
 			o.Kind = planfile.OptionCurrent
 		}

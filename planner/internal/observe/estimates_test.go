@@ -180,7 +180,8 @@ func TestSizeClassesAndLargeValues(t *testing.T) {
 	// Twelve classes from 1 to 4,096 bytes each span a factor of two. No class is narrower than 2 %.
 	expect.EqualSixDigits(t, "wide", Sample{{Weight: 1, ValueBytes: 4096}, {Weight: 3, ValueBytes: 100}, {Weight: 1, ValueBytes: 200},
 		{Weight: 2, ValueBytes: 201}, {Weight: 1}}.sizeClasses(),
-		[]requirements.SizeShare{{Bytes: 1, Share: 0.125}, {Bytes: 125, Share: 0.5}, {Bytes: 201, Share: 0.25}, {Bytes: 4096, Share: 0.125}})
+		[]requirements.SizeShare{{Bytes: 1, Share: 0.125}, {Bytes: 125, Share: 0.5},
+			{Bytes: 201, Share: 0.25}, {Bytes: 4096, Share: 0.125}})
 	expect.EqualSixDigits(t, "narrow", Sample{{Weight: 1, ValueBytes: 1000}, {Weight: 1, ValueBytes: 1020},
 		{Weight: 2, ValueBytes: 1021}}.sizeClasses(),
 		[]requirements.SizeShare{{Bytes: 1010, Share: 0.5}, {Bytes: 1021, Share: 0.5}})
@@ -230,7 +231,8 @@ func TestASampleIsFittedToTheServersTotal(t *testing.T) {
 }
 
 func TestRequirementsCarryEveryNumber(t *testing.T) {
-	ns := Namespace{Name: "a", Records: SourcedValue{5000, "x"}, Sizes: []requirements.SizeShare{{Bytes: 100, Share: 0.75}, {Bytes: 900, Share: 0.25}},
+	ns := Namespace{Name: "a", Records: SourcedValue{5000, "x"},
+		Sizes:       []requirements.SizeShare{{Bytes: 100, Share: 0.75}, {Bytes: 900, Share: 0.25}},
 		SizesSource: "x", Bins: SourcedValue{3, "x"},
 		BinNameBytes: SourcedValue{6, "x"}, SetBytes: SourcedValue{7, "x"}, KeyBytes: SourcedValue{22, "x"}, TTL: SourcedValue{59.1, "x"},
 		DataPeakFactor: SourcedValue{1.25, "x"},

@@ -73,8 +73,8 @@ func (s *server) Topology() topology.Topology { return partitioned.Topology{} }
 
 // Defaults returns CPU costs in the ratio to Headroom's that was measured side by side
 // (hack/docs/benchmarks.md). A get takes as much CPU time as Headroom's, a put 1.1 times as much, and a put
-// with two replicas 1.27 times. Rebuilds are as in model.Priors, and the other costs are estimates. Each estimate lists its p10, p50 and p90, and CPU times
-// are in microseconds.
+// with two replicas 1.27 times. Rebuilds are as in model.Priors, and the other costs are estimates. Each estimate lists
+// its p10, p50 and p90, and CPU times are in microseconds.
 func (s *server) Defaults() *model.Model {
 	m, estimate := model.Priors(), model.NewEstimate
 	m.Store = Name
