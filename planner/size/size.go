@@ -20,6 +20,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"headroom/loadgen/experiment"
@@ -300,7 +301,8 @@ func (j *job) verifyConfig(best *devicePlan) verify.Config {
 func (j *job) verify(ctx context.Context, best *devicePlan, v verifier) (err error) {
 	j.progress.reportLastStep("verifying the plan on real nodes", j.effort.verifyingTime)
 	if best.plan.Verification, err = v.Run(ctx, j.verifyConfig(best)); err != nil && ctx.Err() == nil {
-		best.plan.Sizing.Notes = append(best.plan.Sizing.Notes, planfile.Notef("", "The plan was not verified: %v.", err))
+		why, _, _ := strings.Cut(err.Error(), "\n") // node logs may follow
+		best.plan.Sizing.Notes = append(best.plan.Sizing.Notes, planfile.Notef("", "The plan was not verified: %s.", why))
 		return nil
 	}
 	return err

@@ -86,7 +86,7 @@ func layOutDevices(p *planfile.Plan, servers func(*planfile.PricedCluster) strin
 		hasLatency = hasLatency || isLatencyMeasured(p, &row) || row.Obstacle.Outcome == planfile.Insufficient
 
 		for _, c := range row.Clusters {
-			cell := page.Cell{Text: "not feasible", Faint: true}
+			cell := noClusterCell(p, &row)
 			if c.Nodes > 0 {
 				cell = page.Cell{Text: describe(&c.PricedCluster), Marked: i == 0 && c.IsRequiredLevel}
 			}
@@ -176,6 +176,14 @@ func performanceCells(p *planfile.Plan, row *planfile.DeviceRow) []page.Cell {
 		name.Note = "not requested"
 	}
 	return []page.Cell{name, throughput, latency}
+}
+
+// noClusterCell stands for a cluster that was not found. A latency that is only an upper bound rules none out.
+func noClusterCell(p *planfile.Plan, row *planfile.DeviceRow) page.Cell {
+	if c := measuredCurve(p, row); c != nil && c.Best() == nil && c.Inconclusive() {
+		return page.Cell{Text: "undecided", Faint: true}
+	}
+	return page.Cell{Text: "not feasible", Faint: true}
 }
 
 // measuredCurve returns the curve of the device type of row, or nil if it was not measured in rounds.

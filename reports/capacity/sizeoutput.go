@@ -69,7 +69,7 @@ func shortDeviceTable(p *planfile.Plan) *page.Table {
 	}
 
 	for _, row := range p.DeviceRows {
-		cluster := page.Cell{Text: "not feasible", Faint: true}
+		cluster := noClusterCell(p, &row)
 		for _, c := range row.Clusters {
 			if c.IsRequiredLevel && c.Nodes > 0 {
 				c.TrafficShare = 0 // the table has no footnote for it
@@ -136,18 +136,22 @@ func sizingAlerts(s *planfile.Sizing) (list []string) {
 // describeInfeasibleDevices names the device types on which no cluster is feasible, with the reason for the first.
 func describeInfeasibleDevices(s *planfile.Sizing) []string {
 	var names []string
-	reason := ""
+	reason, isUndecided := "", false
 	for _, o := range s.Options {
 		if slices.ContainsFunc(s.Options, func(other planfile.SizingOption) bool { return other.Device == o.Device && other.Nodes > 0 }) {
 			continue
 		}
 		if len(names) == 0 {
 			reason = joinNonEmpty(": ", o.Type, o.Reason)
+			isUndecided = o.Inconclusive
 		}
 		names = slices.Compact(append(names, s.DeviceName(o.Device)))
 	}
 	if len(names) == 0 {
 		return nil
+	}
+	if isUndecided {
+		return []string{"No cluster was found with " + strings.Join(names, ", ") + ", but the measured latency is only an upper bound."}
 	}
 	return []string{"No cluster is feasible with " + strings.Join(names, ", ") + " (" + reason + ")."}
 }

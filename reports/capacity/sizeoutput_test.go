@@ -183,3 +183,18 @@ func TestADeviceTypeTakesOneLineWithItsRanges(t *testing.T) {
 	expect.Equal(t, "row", strings.Join(strings.Fields(lines[1]), " "),
 		"> local flash virtual disk vda 30,000 (27,000–33,000) 1.5 ms (667 us–1.65 ms) 7, $700")
 }
+
+func TestALatencyThatIsOnlyABoundRulesOutNoDeviceType(t *testing.T) {
+	f := func(by result.Interference, want ...string) {
+		t.Helper()
+		p := sizingWithDeviceRows(t, "big")
+		c := curveOf(p.DeviceRows[0].Device, 30_000, by)
+		c.Points[0].MeetsLimits = false
+		p.Sizing.Curves = []result.Curve{c}
+		p.Sizing.Options = []planfile.SizingOption{{Device: c.Name, Reason: "too slow", Inconclusive: by != ""}}
+		p.DeviceRows[0].Clusters[0].Nodes = 0
+		wantAll(t, plainText(t, SizingOutput(p.Plan, OptionalSections{})), want...)
+	}
+	f("", "not feasible", "No cluster is feasible")
+	f(result.BySteal, "undecided", "only an upper bound")
+}
