@@ -22,9 +22,13 @@ import (
 )
 
 const (
-	resendAfter         = 20 * time.Millisecond // a round without a majority after this time is resent to all voters
-	maxWaitingResponses = 1 << 16               // the most responses that may be held; further ones are rejected
-	maxRoundsInFlight   = 4                     // the most confirmation rounds that may await their votes
+	// A round without a majority after resendAfter is resent to all voters. The delay then doubles up to maxResendAfter,
+	// because repeats at a fixed rate would keep a congested link congested.
+	resendAfter    = 20 * time.Millisecond
+	maxResendAfter = 32 * resendAfter
+
+	maxWaitingResponses = 1 << 16 // the most responses that may be held; further ones are rejected
+	maxRoundsInFlight   = 4       // the most confirmation rounds that may await their votes
 	// One round in roundsPerBroadcast goes to all voters. The following rounds go to those that responded
 	// first.
 	roundsPerBroadcast = 64
@@ -164,8 +168,10 @@ func (c *Core) Receive(from cluster.NodeID, seq uint64, ok bool) (ready []Respon
 // if any round is in flight.
 func (c *Core) Tick() (resend []Query, busy bool) {
 	for i := range c.rounds {
-		if r := &c.rounds[i]; c.cfg.Clock.Now().Sub(r.sentAt) >= resendAfter {
-			r.sentAt = c.cfg.Clock.Now()
+		r, now := &c.rounds[i], c.cfg.Clock.Now()
+		delay := min(resendAfter+r.sentAt.Sub(r.startedAt), maxResendAfter)
+		if now.Sub(r.sentAt) >= delay {
+			r.sentAt = now
 			resend = append(resend, Query{To: slices.Clone(c.otherVoters), Seq: r.seq, View: c.view})
 		}
 	}

@@ -116,3 +116,22 @@ func TestQuorumListsVotersOnlyIfTheyFormAMajority(t *testing.T) {
 		t.Errorf("the client has to ask %v, who are no majority", ask)
 	}
 }
+
+// Repeats must not add much load to a congested link, and a lost one must be followed by another in time.
+func TestResendsBackOff(t *testing.T) {
+	h, c := open()
+	h.hold(func(bool) {})
+
+	var gaps []time.Duration
+	last := h.now
+	for range 3000 {
+		h.now = h.now.Add(time.Millisecond)
+		if resend, _ := c.Tick(); len(resend) > 0 {
+			gaps = append(gaps, h.now.Sub(last)/time.Millisecond)
+			last = h.now
+		}
+	}
+	if want := []time.Duration{20, 40, 80, 160, 320, 640, 640, 640}; !slices.Equal(gaps, want) {
+		t.Errorf("the resends are %d ms apart, want %d", gaps, want)
+	}
+}

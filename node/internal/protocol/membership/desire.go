@@ -373,13 +373,20 @@ func (c *Core) staleMemberDeadline() cluster.Instant {
 	for _, s := range c.staleMembers {
 		deadline = min(deadline, s.since.Add(staleMemberTimeout))
 		if resends {
-			deadline = min(deadline, max(s.resentAt, s.since).Add(resendInterval))
+			deadline = min(deadline, s.nextResendAt())
 		}
 	}
 	if c.Frozen() {
 		deadline = min(deadline, c.frozenAt.Add(staleMemberTimeout))
 	}
 	return deadline
+}
+
+// nextResendAt returns when the commit is next sent to the member. The interval doubles, because a commit is large, and the
+// member may only be slow to receive or store it.
+func (s *staleMember) nextResendAt() cluster.Instant {
+	last := max(s.since, s.resentAt)
+	return last.Add(resendInterval + last.Sub(s.since))
 }
 
 // resendCommit makes the principal resend the commit to the members that report an older View.
@@ -390,7 +397,7 @@ func (c *Core) resendCommit(now cluster.Instant) {
 
 	for i := range c.staleMembers {
 		s := &c.staleMembers[i]
-		if now.Sub(max(s.since, s.resentAt)) < resendInterval {
+		if now < s.nextResendAt() {
 			continue
 		}
 		s.resentAt = now

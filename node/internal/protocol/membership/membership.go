@@ -78,8 +78,8 @@ const (
 	// of roundTimeout, those rounds take 2.3 s. If it sends no Promise, no node freezes.
 	maxMissedRounds = 5
 	exclusionPeriod = time.Second
-	// The principal resends the commit every resendInterval to a member that reports an older
-	// View. After staleMemberTimeout, it starts a new round. That leaves time for several resends. If the
+	// The principal resends the commit after resendInterval to a member that reports an older
+	// View. After staleMemberTimeout, it starts a new round. That leaves time for three resends. If the
 	// member catches up within maxMissedRounds, the round ends before any node freezes (abortIfUnneeded).
 	resendInterval     = 50 * time.Millisecond
 	staleMemberTimeout = 400 * time.Millisecond

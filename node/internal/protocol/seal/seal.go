@@ -21,8 +21,12 @@ import (
 	"headroom/node/wire"
 )
 
-// pollInterval is how often this node asks lagging members which stage they have stored.
-const pollInterval = 50 * time.Millisecond
+// A node asks lagging members which stage they have stored. The time between two polls doubles from minPollInterval to
+// maxPollInterval, because polls at a fixed rate would crowd out the replies on a congested link.
+const (
+	minPollInterval = 50 * time.Millisecond
+	maxPollInterval = 16 * minPollInterval
+)
 
 // Core is one node's progress in opening its View. The zero value has nothing to open.
 //
@@ -37,6 +41,7 @@ type Core struct {
 	// node has not committed yet.
 	latestMessages map[cluster.NodeID]wire.Seal
 	pollAt         cluster.Instant // when to poll the members that are behind
+	pollInterval   time.Duration   // the time from the last message to pollAt
 }
 
 // Send is a message to another member. It may be lost, because Poll repeats the exchange.
@@ -63,7 +68,8 @@ func (c *Core) Abort() { c.opening = false }
 func (c *Core) HandleStageStored(now cluster.Instant, stage wire.SealStage) (sends []Send) {
 	c.opening = true
 	c.storedStage = stage
-	c.pollAt = now.Add(pollInterval)
+	c.pollInterval = minPollInterval
+	c.pollAt = now.Add(c.pollInterval)
 	for _, id := range c.otherMembers {
 		sends = append(sends, Send{id, wire.Seal{View: c.view, Stage: c.storedStage}})
 	}
@@ -127,7 +133,8 @@ func (c *Core) Deadline() cluster.Instant {
 
 // Poll returns a message for each member that is behind this node. The message requests that member's stage.
 func (c *Core) Poll(now cluster.Instant) (sends []Send) {
-	c.pollAt = now.Add(pollInterval)
+	c.pollInterval = min(2*c.pollInterval, maxPollInterval)
+	c.pollAt = now.Add(c.pollInterval)
 	for _, id := range c.otherMembers {
 		if c.isBehind(id) {
 			sends = append(sends, Send{id, wire.Seal{View: c.view, Stage: c.storedStage, WantReply: true}})

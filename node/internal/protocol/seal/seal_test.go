@@ -143,3 +143,22 @@ func TestAbortedViewNeverOpens(t *testing.T) {
 		t.Errorf("NextAction() = %v with deadline %v, want Wait and no deadline", got, c.Deadline())
 	}
 }
+
+func TestPollsBackOffWithinEachStage(t *testing.T) {
+	var c Core
+	c.Begin(view1, []cluster.NodeID{2})
+	for _, stage := range []wire.SealStage{wire.SealCommitted, wire.SealSealed} {
+		var now cluster.Instant
+		c.HandleStageStored(now, stage)
+
+		var gapsMS []int64
+		for range 6 {
+			gapsMS = append(gapsMS, c.Deadline().Sub(now).Milliseconds())
+			now = c.Deadline()
+			c.Poll(now)
+		}
+		if want := []int64{50, 100, 200, 400, 800, 800}; !slices.Equal(gapsMS, want) {
+			t.Errorf("stage %v: the polls are %v ms apart, want %v", stage, gapsMS, want)
+		}
+	}
+}

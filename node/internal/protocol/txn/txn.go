@@ -86,9 +86,9 @@ const (
 const (
 	// resendDelay is the delay before a message is first resent. Applying a message twice is harmless.
 	resendDelay = 50 * time.Millisecond
-	// The resend delay doubles with each resend, up to 0.8 s. Connections are reliable, so a silent peer
+	// The resend delay doubles with each resend, up to 3.2 s. Connections are reliable, so a silent peer
 	// is probably busy, and duplicates would only add to its load.
-	maxResendDoublings = 4
+	maxResendDoublings = 6
 	// A record of at least largeRecordBytes bytes that a connection has accepted is sent again only
 	// after largeResendDelay. Under overload, earlier repeats would crowd out the first transmissions.
 	largeRecordBytes = 16 << 10
