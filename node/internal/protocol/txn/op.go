@@ -214,8 +214,7 @@ func (c *Core) runOp(now ClockReading, p *partitionState, o *op) {
 // in-sync replicas, because a conflict is decided against the newest version among those replicas.
 func (c *Core) queryDuplicates(now ClockReading, p *partitionState, o *op) {
 	o.queriedDuplicates = true
-	o.sentAt = now.Mono
-	o.awaitedNodes = o.awaitedNodes[:0]
+	o.await(now)
 	for _, d := range p.Duplicates {
 		o.awaitedNodes = append(o.awaitedNodes, d.Node)
 	}

@@ -2,8 +2,11 @@ package txn
 
 import (
 	"errors"
+	"maps"
 	"testing"
+	"time"
 
+	"headroom/node/cluster"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -44,5 +47,23 @@ func TestRequestWaitsUntilTheNewerVersionOfADuplicateIsStored(t *testing.T) {
 		if w.status(get) != wire.StatusOK || w.status(increment) != wire.StatusOK || w.stored(2, 1) != 21 {
 			t.Errorf("%s: read %v, increment %v, value %d; want ok, ok and 21", name, w.status(get), w.status(increment), w.stored(2, 1))
 		}
+	}
+}
+
+// A request that waits for another replica's version is as late as one that waits for its acknowledgement.
+func TestAWaitForADuplicateIsReportedWithItsLength(t *testing.T) {
+	w := newWorld(t, 2)
+	v := newView(8, 2, 1)
+	w.commitOn(v, 1, 2, nil)
+	w.commitOn(v, 2, 2, []Duplicate{{Node: 1, Lineages: splitLineages(8)}})
+
+	w.tick(time.Minute)
+	w.request(2, wire.KindGet, 1, nil)
+	w.tick(time.Millisecond) // the query is not delivered
+
+	waits := map[cluster.NodeID]time.Duration{}
+	w.nodes[2].core.EachLateAck(w.now.Mono, 0, func(n cluster.NodeID, waited time.Duration) { waits[n] = waited })
+	if want := map[cluster.NodeID]time.Duration{1: time.Millisecond}; !maps.Equal(waits, want) {
+		t.Errorf("the waits are %v, want %v", waits, want)
 	}
 }

@@ -23,11 +23,12 @@ func (c *Core) EachWriteInFlight(f func(pid int, isRepeated bool)) {
 	}
 }
 
-// EachLateAck calls f for each replica that has not responded to a write for at least the given time. A node may be
-// passed more than once. A frozen Core ignores responses, and reports none.
+// EachLateAck calls f for each replica that has not responded to a write, or to a request for its version, for at least the
+// given time. A node may be passed more than once. A frozen Core ignores responses, and reports none. A new master is not
+// reported either, because it waits for its own replicas.
 func (c *Core) EachLateAck(now cluster.Instant, atLeast time.Duration, f func(replica cluster.NodeID, waited time.Duration)) {
 	for _, o := range c.opsByAge {
-		if waited := now.Sub(o.unansweredSince); waited >= atLeast && o.phase == phaseReplicating && !c.frozen {
+		if waited := now.Sub(o.unansweredSince); waited >= atLeast && o.phase != phaseHandingOver && !c.frozen {
 			for _, n := range o.awaitedNodes {
 				f(n, waited)
 			}
