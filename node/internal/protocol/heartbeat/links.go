@@ -40,7 +40,7 @@ func (c *Core) EachLink(now cluster.Instant, f func(Link)) {
 			Withdrawn: p.clock.Withdrawn(),
 			EchoAge:   now.Sub(p.echoedSentAt),
 			RoundTrip: p.roundTrip,
-			Loss:      p.arrivals.lossRate,
+			Loss:      p.arrivals.recentLossRate,
 			Report:    p.received,
 		})
 	}

@@ -40,3 +40,20 @@ func TestAHolderNeverOutlastsItsGrant(t *testing.T) {
 		t.Errorf("%v are left of the lease of an excluded node", left)
 	}
 }
+
+// Package liveness acts on a loss rate of 45 %. Heavy loss must reach that within a failover, and one outage never.
+func TestRecentLossSeparatesHeavyLossFromAnOutage(t *testing.T) {
+	var outage arrivalStats
+	outage.observe(time.Second, DefaultInterval, 100)
+	if outage.recentLossRate > 0.25 {
+		t.Errorf("one outage counts as a loss rate of %.2f, want at most 0.25", outage.recentLossRate)
+	}
+
+	var lossy arrivalStats
+	for range 7 { // two of three heartbeats are lost for 2.1 s
+		lossy.observe(3*DefaultInterval, DefaultInterval, 2)
+	}
+	if lossy.recentLossRate < 0.45 {
+		t.Errorf("heavy loss counts as a rate of %.2f, want at least 0.45", lossy.recentLossRate)
+	}
+}

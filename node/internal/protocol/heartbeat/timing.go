@@ -6,6 +6,7 @@ import "time"
 type arrivalStats struct {
 	jitter          float64 // the smoothed delay of heartbeats in nanoseconds, measured when none was lost
 	lossRate        float64 // the smoothed fraction of heartbeats that are lost
+	recentLossRate  float64 // like lossRate, but quick enough for package liveness to act within a failover
 	toleratedLosses float64 // the number of consecutive losses whose probability is below falsePositiveRate
 }
 
@@ -14,6 +15,10 @@ type arrivalStats struct {
 const (
 	jitterWeight = 1.0 / 16
 	lossWeight   = 1.0 / 50
+	// recentLossRate follows about 16 heartbeats. A gap counts as at most maxRecentLosses, so that one short outage stays well
+	// below the rate at which a node is excluded.
+	recentLossWeight = 1.0 / 16
+	maxRecentLosses  = 4
 	// falsePositiveRate is the accepted probability that packet loss alone causes a timeout. At ten
 	// heartbeats per second, that is one timeout per peer in 28 h, and a second member must still
 	// agree.
@@ -29,6 +34,11 @@ func (s *arrivalStats) observe(gap, interval time.Duration, lost int) {
 		s.lossRate += (1 - s.lossRate) * lossWeight
 	}
 	s.lossRate -= s.lossRate * lossWeight
+
+	for range min(lost, maxRecentLosses) {
+		s.recentLossRate += (1 - s.recentLossRate) * recentLossWeight
+	}
+	s.recentLossRate -= s.recentLossRate * recentLossWeight
 
 	// Find the smallest n with lossRateⁿ ≤ falsePositiveRate. Up to a rate of 1e-3, n is at most 2, which timeout
 	// allows anyway. Capping the rate at 0.5 limits n to 20.

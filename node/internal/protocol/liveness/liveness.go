@@ -6,9 +6,9 @@
 //
 // Each node measures two delays for each peer (measure.go):
 //
-//   - The link's delay is the age of the newest heartbeat that the peer has echoed, or of the oldest replica write that
-//     either end has not acknowledged. The second shows a narrow link, through which heartbeats still pass.
-//     Heavy packet loss counts as a delay too.
+//   - The link's delay is the age of the newest heartbeat that the peer has echoed, or of the oldest replica write or
+//     query that either end has not answered. The second shows a narrow link, through which heartbeats still
+//     pass. Heavy packet loss counts as a delay too.
 //   - The disk's delay is reported by the peer. When any disk is slow, all nodes probe theirs, so that an idle disk does
 //     not pass for a fast one.
 //
