@@ -252,6 +252,29 @@ func TestADeviceThatHangsRepeatedlyFailsOverOnce(t *testing.T) {
 	})
 }
 
+// With the default heartbeat, each hang is long enough to exclude the node, which then waits ever longer before it returns.
+func TestANodeWhoseDeviceHangsRepeatedlyIsExcludedAndReturns(t *testing.T) {
+	onStallingDevices(t, 3, 1, committing, func(b *bubble, s *stallingCluster) {
+		b.fillFor(2*time.Second, 10)
+		device := s.devices[1][0]
+		device.freeze()
+		time.AfterFunc(testDeviceTimeout*19/20, device.thaw)
+		for k := range 10 {
+			go b.put(k, k) // may be in doubt
+		}
+		b.await("the exclusion", func() bool { return b.nodes[2].View().Index(1) < 0 })
+
+		time.Sleep(testDeviceTimeout)
+		b.hangRepeatedly(5, device)
+		b.fill(20)
+		b.await("the node's return", func() bool {
+			time.Sleep(100 * time.Millisecond) // it may wait for minutes
+			return b.agreed(3) && b.redundant()
+		})
+		b.check(20, same)
+	})
+}
+
 func TestADeviceThatHangsRepeatedlyStaysInUseIfItIsNeeded(t *testing.T) {
 	t.Run("alone", func(t *testing.T) {
 		onStallingDevices(t, 1, 1, committing, func(b *bubble, s *stallingCluster) {
