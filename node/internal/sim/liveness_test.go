@@ -46,6 +46,8 @@ type liveness struct {
 	calls    []finishedCall    // the calls that ended after the first episode began
 	commits  map[*Node]int     // the number of each node's commits before the first episode
 	healed   bool
+
+	newestView *cluster.View // the last view of the healthy nodes
 }
 
 // finishedCall is the outcome of a call.
@@ -95,6 +97,9 @@ func (s livenessSetup) start(r *rand.Rand, nodes, rf int, f slowFault) *liveness
 	cfg := Config{Nodes: nodes, Seed: s.seed, Net: net, Hardware: RandomHardware(s.seed), Log: s.log, MaxProbation: targetPeriod}
 	d := NewDataPlane(cfg, DataConfig{Namespaces: []NamespaceConfig{ns}, Keys: 96, UsedPartitions: 24, DeletableKeys: 20, Shards: 2})
 	d.lateReadsDisabled = true
+	if !s.strong {
+		d.ledger = newConflictLedger(d)
+	}
 
 	l := &liveness{DataPlane: d, r: r, commits: map[*Node]int{}}
 	if d.startTwoClients() != nil || d.WriteAllKeys(d.Clients[0]) != nil {
@@ -143,6 +148,7 @@ func slowMinorityWith(s livenessSetup, r *rand.Rand, f slowFault) *liveness {
 	l.checkNoCallFails(f)
 	l.checkMembers(f, l.healthyNodes())
 	l.checkViewCount(f, l.healthyNodes())
+	l.checkNoLastingSplit(f)
 	l.healAndCheck()
 	return l
 }
@@ -161,7 +167,9 @@ func allSlow(s livenessSetup) *liveness {
 	l.run(2 * adaptTime)
 
 	l.checkServed(f, nil)
-	l.checkMembers(f, l.World.Nodes)
+	if !f.hasNarrowLink() { // equal links are not equally late: only the node with the most traffic may be
+		l.checkMembers(f, l.World.Nodes)
+	}
 	l.checkViewCount(f, l.World.Nodes)
 	l.healAndCheck()
 	return l
@@ -184,10 +192,13 @@ func slowLastCopy(s livenessSetup) *liveness {
 
 	n := l.masterNamespace(0, l.keys[0].pid()).p.n
 	l.slow = []*Node{n}
-	lostIfDead := map[*testKey]bool{}
-	for _, k := range l.keys {
-		lostIfDead[k] = l.masterNamespace(0, k.pid()).p.n == n
+	dependsOnNode := map[*testKey]bool{}
+	addKeysOfNode := func() {
+		for _, k := range l.keys {
+			dependsOnNode[k] = dependsOnNode[k] || n.proc.namespaces[0].Routes.Serves(k.pid())
+		}
 	}
+	addKeysOfNode()
 
 	l.setThinkTime(time.Second)
 	l.begin(f)
@@ -199,7 +210,8 @@ func slowLastCopy(s livenessSetup) *liveness {
 		l.checkServed(f, nil)
 		l.checkViewCount(f, l.healthyNodes())
 	} else {
-		l.checkServed(f, lostIfDead)
+		addKeysOfNode() // the quiesced node has handed some of its partitions to the slow one
+		l.checkServed(f, dependsOnNode)
 	}
 	l.healAndCheck()
 	return l
@@ -217,10 +229,48 @@ func (l *liveness) begin(f slowFault) {
 		l.commits[n] = len(n.Commits)
 	}
 	l.onCall = func(x *call, st wire.Status) { l.calls = append(l.calls, finishedCall{x.key, x.start, w.now, st}) }
+	l.newestView = w.Nodes[0].View()
+	w.OnCommit = func(n *Node, v *cluster.View) { l.observeCommit(f, n, v) }
 
 	l.episodes = []cluster.Instant{w.now}
 	for _, n := range l.slow {
 		l.inject(n, f)
+	}
+}
+
+// observeCommit records the two costs of slowness that no protocol can avoid.
+func (l *liveness) observeCommit(f slowFault, n *Node, v *cluster.View) {
+	// Until its first late packet arrives, a sudden delay is a network partition, and both sides of an AP namespace serve.
+	if !l.isStrong(l.keys[0]) && l.isSplitOff(n, v) {
+		l.AllowSplitBrain = true
+	}
+
+	// A link can show that it is too narrow only under load, so each return is a trial. The return of one of two nodes
+	// at the threshold may cause two exclusions in a row.
+	isReturn := l.newestView.Key.Less(v.Key) && len(v.Members) > len(l.newestView.Members)
+	if isReturn && (f.hasNarrowLink() || len(l.slow) > 1) {
+		l.episodes = append(l.episodes, l.World.now)
+	}
+	if l.newestView.Key.Less(v.Key) && !l.isSplitOff(n, v) {
+		l.newestView = v
+	}
+}
+
+// isSplitOff reports whether v is the view of a slow node that has lost the healthy nodes.
+func (l *liveness) isSplitOff(n *Node, v *cluster.View) bool {
+	isHealthy := func(m cluster.Member) bool { return !slices.Contains(l.slow, l.World.Node(m.Node)) }
+	return len(l.slow) < len(l.World.Nodes) && slices.Contains(l.slow, n) && !slices.ContainsFunc(v.Members, isHealthy)
+}
+
+// checkNoLastingSplit asserts that no slow node serves apart from the others once their packets reach it.
+func (l *liveness) checkNoLastingSplit(f slowFault) {
+	if f.isDead || f.comesAndGoes() || max(f.In.Loss, f.Out.Loss) > 0 { // a silence may have just begun
+		return
+	}
+	for _, n := range l.slow {
+		if l.isSplitOff(n, n.View()) && n.proc.core.Now().LeaseExpiry > n.Now() {
+			l.fail(f, "node%d still serves in %v", n.ID, n.View())
+		}
 	}
 }
 
@@ -349,7 +399,10 @@ func (l *liveness) checkMembers(f slowFault, nodes []*Node) {
 
 // checkViewCount asserts that the fault has caused at most maxViewChanges on each of the nodes.
 func (l *liveness) checkViewCount(f slowFault, nodes []*Node) {
-	const limit = maxViewChanges + 1 // for requestViewChange
+	limit := maxViewChanges + 1 // for requestViewChange
+	if f.hasNarrowLink() && len(l.slow) == len(l.World.Nodes) {
+		limit += maxViewChanges // an exclusion moves traffic to the other links, which may saturate in turn
+	}
 	for _, n := range nodes {
 		if count := len(n.Commits) - l.commits[n]; count > limit {
 			l.fail(f, "node%d has committed %d views, want at most %d", n.ID, count, limit)
@@ -377,7 +430,12 @@ func (l *liveness) healAndCheck() {
 	}
 	l.run(maxLinkBacklog)
 
-	if l.Await("the healed nodes are members", maxRejoinTime, l.IsConverged) == nil && l.stopAndCheck() == nil {
+	if l.Await("the healed nodes are members", maxRejoinTime, l.IsConverged) != nil || l.stopAndCheck() != nil {
+		return
+	}
+	if l.AllowSplitBrain {
+		l.ledger.check()
+	} else {
 		_ = l.checkLinear()
 	}
 }

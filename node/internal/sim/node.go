@@ -421,6 +421,9 @@ func (n *Node) recordCommit(c *wire.Commit) {
 	n.w.addToTrace("commit", uint64(n.ID), v.Key.Counter, uint64(v.Key.Proposer))
 	n.w.logf("node%d commits %v", n.ID, &v)
 	n.w.checkCommit(n, c)
+	if n.w.OnCommit != nil {
+		n.w.OnCommit(n, &v)
+	}
 	n.compute(n.w.cfg.Hardware.ViewTime)
 }
 

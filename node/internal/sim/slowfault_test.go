@@ -21,6 +21,8 @@ const minHealthyTime = failoverGrace
 
 func (f slowFault) comesAndGoes() bool { return f.slowFor > 0 || f.runFor > time.Second }
 
+func (f slowFault) hasNarrowLink() bool { return f.In.BytesPerSecond > 0 || f.Out.BytesPerSecond > 0 }
+
 // String lists the parts of the fault that are set.
 func (f slowFault) String() string {
 	var parts []string

@@ -77,6 +77,8 @@ type World struct {
 	rostersConflict bool   // nodes may leave because conflicting rosters were forced
 	// OnEvent, if not nil, is called for each event of a node's failure detector.
 	OnEvent func(n *Node, e heartbeat.Event)
+	// OnCommit, if not nil, is called for each view that a node commits.
+	OnCommit func(n *Node, v *cluster.View)
 	// OnFrame, if not nil, is called with the kind of each frame that a node has handled.
 	OnFrame func(k wire.Kind)
 	// onCrashPoint, if not nil, is called at each step of a view change or a migration: see Node.markCrashPoint.
