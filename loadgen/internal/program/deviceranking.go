@@ -86,6 +86,10 @@ func (o *deviceOptions) rateFio(file string) (devicefile.Rating, *profile.Profil
 		r.Note = notes[0]
 	default:
 		r.MixedRate, err = o.Load.MixedRate(p)
+		r.Note = "estimated from separate reads and writes"
+		if p.HasBounds() {
+			r.Note += ", whose profile lists some rates as bounds"
+		}
 	}
 	return r, p, err
 }
@@ -112,7 +116,7 @@ func formatRanking(list []devicefile.Rating, limits []string) string {
 		// fio's own rate counts only reads, so it does not belong in the column.
 		switch {
 		case r.MixedRate > 0:
-			r.Note = "estimated from separate reads and writes; reads within the limits: " + rate
+			r.Note += "; reads within the limits: " + rate
 			rate = "about " + display.Rate(r.MixedRate) + "/s"
 		case r.Origin == devicefile.OriginFio && r.Rate > 0:
 			r.Note = "reads within the limits: " + rate + "; " + r.Note
