@@ -36,8 +36,8 @@ func TestAccuracyOfADeviceProfile(t *testing.T) {
 			a, b = append(a, value(ours[i])), append(b, value(theirs[i]))
 		}
 		ratio := numeric.Median(a) / numeric.Median(b)
-		text := fmt.Sprintf("%s: %.2f times fio's, lower bound %v; device %.0f, fio %.0f", name, ratio, isLowerBound, a, b)
-		if t.Log(text); math.Abs(ratio-1) > tolerance && !(isLowerBound && ratio < 1) {
+		t.Logf("%s: %.2f times fio's, lower bound %v; device %.0f, fio %.0f", name, ratio, isLowerBound, a, b)
+		if math.Abs(ratio-1) > tolerance && !(isLowerBound && ratio < 1) {
 			t.Errorf("%s is not within %g %% of fio's", name, 100*tolerance)
 		}
 	}

@@ -211,7 +211,8 @@ func (m *meter) addServiceTimes(p *profile.Profile, length time.Duration) {
 	add := func(op profile.Op, size int) {
 		r, times := requests{op, size, 1}, result.NewHistogram()
 		m.Progress(fmt.Sprint("measuring: ", r))
-		if m.loop.run(r, length, times); m.loop.err == nil { // otherwise a worker may still use the histogram
+		m.loop.run(r, length, times)
+		if m.loop.err == nil { // otherwise a worker may still use the histogram
 			p.Service = append(p.Service, profile.ServiceTimes{Op: op, Size: units.Bytes(size), Points: histogramQuantiles(times)})
 		}
 	}
