@@ -416,3 +416,22 @@ func TestDisksAreProbedOnlyWhileOneIsSlow(t *testing.T) {
 		t.Errorf("%d probes in a minute beside a slow disk, want about one every two seconds", n)
 	}
 }
+
+// On a machine without spare CPU time, a disk operation seems slow whenever its goroutine has to wait.
+func TestStarvedNodesBlameNoDisk(t *testing.T) {
+	tc := newTestCluster(4)
+	for turn := range 40 {
+		stalled := &tc.conditions[turn%4]
+		stalled.paused = true
+		tc.run(2 * interval)
+		stalled.paused = false
+		tc.run(3 * interval)
+
+		if turn == 4 { // every node has paused
+			tc.conditions[1].disk = 600 * time.Millisecond
+		}
+		if tc.cores[2].Excludes(2) {
+			t.Fatalf("node 2 is excluded in turn %d", turn)
+		}
+	}
+}

@@ -62,7 +62,7 @@ func (c *Core) advanceTime(now cluster.Instant) time.Duration {
 }
 
 // isStarved reports whether this node has lacked CPU time recently. On a machine that is busy, every process is late or silent
-// now and then, so this node then blames no peer for that.
+// now and then, and its disks seem slow. This node then blames no peer.
 func (c *Core) isStarved() bool { return c.pause > 0 }
 
 // measureLink sets the delay of the link with p. An outage is no delay: package heartbeat deals with it.
@@ -115,7 +115,7 @@ func (c *Core) MayBeSlow() bool {
 // updateLateTime fills or drains the bucket of p.
 func (c *Core) updateLateTime(now cluster.Instant, p *peer, elapsed time.Duration) {
 	switch {
-	case c.hasLateDisk(p):
+	case c.hasLateDisk(p) && !c.isStarved():
 		p.cause, p.lastDelay = Disk, p.Report.DiskDelay
 		p.isLateOnlyUnderLoad = false
 	case c.hasLateLink(p) && !c.isStarved():
