@@ -255,10 +255,8 @@ func alternativeOffers(candidates []plan.Candidate) (cheapest *planfile.Offer, p
 	if c := lowestBill(candidates); c != nil {
 		cheapest = c.Offer()
 	}
-	for i := range candidates {
-		if plan.IsFirstOfProvider(candidates, i) {
-			providers = append(providers, *candidates[i].Offer())
-		}
+	for _, c := range plan.FirstOfEachProvider(candidates) {
+		providers = append(providers, *c.Offer())
 	}
 	if len(providers) < 2 {
 		return cheapest, nil

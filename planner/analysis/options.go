@@ -111,10 +111,10 @@ func listOptions(pl *plan.Planner, candidates []plan.Candidate, hosting *plan.Ca
 	}
 
 	var elsewhere []planfile.PlanOption // the best cluster of each other provider
-	for i := range others {
-		switch c := &others[i]; {
-		case c.MachineType.Provider == best.MachineType.Provider || !plan.IsFirstOfProvider(others, i):
-		case c.MachineType.Provider == "":
+	for _, c := range plan.FirstOfEachProvider(others) {
+		switch c.MachineType.Provider {
+		case best.MachineType.Provider:
+		case "":
 			elsewhere = append(elsewhere, describe(planfile.OptionPlanned, c))
 		default:
 			elsewhere = append(elsewhere, describe(planfile.OptionProvider, c))

@@ -25,7 +25,11 @@ func doText(p *planfile.Plan) string {
 	}
 	text = joinSentences(text, fewestServersText(p))
 	if full := p.MonthsUntilFull; full != nil {
-		text += " At the stated growth, the cluster lasts " + FormatMonths(full.P10) + ", with 90% probability."
+		certainty := "with 90% probability"
+		if len(p.Unknowns) > 0 { // no probability covers them
+			certainty = "as far as its load is known"
+		}
+		text += " At the stated growth, the cluster lasts " + FormatMonths(full.P10) + ", " + certainty + "."
 	}
 	return text
 }

@@ -156,9 +156,6 @@ func (pl *Planner) evaluateExisting(c *Candidate) {
 	outcome := pl.tryLayout(c, newSearchState())
 	if !outcome.passes() {
 		pl.recordFailure(c, &outcome)
-		if !outcome.tooManySamplesFail {
-			c.Reason.State, c.Reason.Resource, _ = c.Loads.Worst()
-		}
 		return
 	}
 

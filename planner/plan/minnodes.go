@@ -103,7 +103,9 @@ func (pl *Planner) SetSampledLowerBound(c *Candidate) {
 	if (checksLatency || hasHotShard) && d.Budget == 0 && !d.hasReliabilityTarget() {
 		step := c.Layout.NodeIncrement()
 		c.Layout.Nodes = c.NodesLowerBound + (pl.maxNodes(c, c.NodesLowerBound)-c.NodesLowerBound)/step*step
-		if a := check(newSearchState()); a.tooManySamplesFail && (a.resource.IsLatency() || hasHotShard && a.resource == planfile.CPU) {
+		a := check(newSearchState())
+		isInherent := a.reason.Resource.IsLatency() || hasHotShard && a.reason.Resource == planfile.CPU
+		if a.reason.Rule == planfile.RuleLowProbability && isInherent {
 			c.NodesLowerBound = 0
 			c.failedAtNodes = 0
 			pl.recordFailure(c, &a)
@@ -192,10 +194,8 @@ func (pl *Planner) recordFailure(c *Candidate, closest *attempt) {
 	c.Layout.Nodes = closest.nodes
 	c.Probability = closest.probability
 	c.Loads = closest.loads
-	c.Reason = InfeasibleReason{Rule: planfile.RuleOverLimit, Nodes: pl.maxNodes(c, 0), State: closest.state, Resource: closest.resource}
-	if closest.tooManySamplesFail {
-		c.Reason.Rule = planfile.RuleLowProbability
-	}
+	c.Reason = closest.reason
+	c.Reason.Nodes = pl.maxNodes(c, 0)
 }
 
 // maxNodes returns the largest node count to try, which is at least first. The budget caps the count, because the
@@ -293,10 +293,7 @@ type attempt struct {
 	nodes                  int
 	shortfall, probability float64
 	loads                  Loads
-	// If too many samples fail, state and resource name the most common overload.
-	tooManySamplesFail bool
-	state              planfile.State
-	resource           planfile.Resource
+	reason                 InfeasibleReason // names the highest overload or, if only samples fail, the most common one
 }
 
 func (a attempt) passes() bool { return a.shortfall <= 0 }
@@ -342,8 +339,10 @@ func (pl *Planner) tryLayout(c *Candidate, state *searchState) attempt {
 
 // overLimitAttempt returns the result of an attempt that fails at the median of every input.
 func (c *Candidate) overLimitAttempt() attempt {
-	_, _, use := c.Loads.Worst()
-	return attempt{nodes: c.Layout.Nodes, shortfall: use, loads: c.Loads}
+	a := attempt{nodes: c.Layout.Nodes, loads: c.Loads}
+	a.reason.Rule = planfile.RuleOverLimit
+	a.reason.State, a.reason.Resource, a.shortfall = c.Loads.Worst()
+	return a
 }
 
 // trySamples sets the probability of c in the shape s, and checks it against the required one.
@@ -354,8 +353,9 @@ func (pl *Planner) trySamples(c *Candidate, s *Shape, lossFactor float64, t *sea
 		return attempt{nodes: c.Layout.Nodes}
 	}
 
-	a := attempt{nodes: c.Layout.Nodes, shortfall: 1 - p, probability: p, loads: c.Loads, tooManySamplesFail: true}
-	a.state, a.resource = mostFrequentOverload(&over)
+	a := attempt{nodes: c.Layout.Nodes, shortfall: 1 - p, probability: p, loads: c.Loads}
+	a.reason.Rule = planfile.RuleLowProbability
+	a.reason.State, a.reason.Resource = mostFrequentOverload(&over)
 	return a
 }
 

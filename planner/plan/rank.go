@@ -58,9 +58,11 @@ func compareCandidates(a, b *Candidate) int {
 		if !c.Feasible {
 			return []float64{1, use, rebuild, copies}
 		}
-		return []float64{0, monthlyCents(c.RankedCost()), float64(c.Layout.Nodes), -float64(c.MachineType.ProcessorYear()), use, rebuild, copies}
+		age := -float64(c.MachineType.ProcessorYear())
+		return []float64{0, monthlyCents(c.RankedCost()), float64(c.Layout.Nodes), age, use, rebuild, copies}
 	}
-	return cmp.Or(slices.Compare(rankOf(a), rankOf(b)), strings.Compare(a.MachineType.Name, b.MachineType.Name), a.Layout.Racks-b.Layout.Racks)
+	return cmp.Or(slices.Compare(rankOf(a), rankOf(b)), strings.Compare(a.MachineType.Name, b.MachineType.Name),
+		a.Layout.Racks-b.Layout.Racks)
 }
 
 // shortfall measures how far a candidate is from being feasible: its highest utilization or, if that
@@ -87,9 +89,14 @@ func NearestMiss(candidates []Candidate) int {
 	return near
 }
 
-// IsFirstOfProvider reports whether candidates[i] is the first feasible and priced candidate of its provider.
-func IsFirstOfProvider(candidates []Candidate, i int) bool {
-	provider := candidates[i].MachineType.Provider
-	return candidates[i].hasPrice() &&
-		i == slices.IndexFunc(candidates, func(c Candidate) bool { return c.hasPrice() && c.MachineType.Provider == provider })
+// FirstOfEachProvider returns the first feasible and priced candidate of each provider, in the order of the candidates.
+func FirstOfEachProvider(candidates []Candidate) (list []*Candidate) {
+	seen := map[string]bool{}
+	for i := range candidates {
+		if c := &candidates[i]; c.hasPrice() && !seen[c.MachineType.Provider] {
+			seen[c.MachineType.Provider] = true
+			list = append(list, c)
+		}
+	}
+	return list
 }

@@ -435,3 +435,13 @@ func TestStrongConsistencyNeedsAMajorityOfZones(t *testing.T) {
 		}
 	}
 }
+
+// An upgrade enlarges the part that this reason names.
+func TestAnInfeasibleCandidateNamesItsBottleneck(t *testing.T) {
+	_, candidates := memoryBound(t, 22e6, "records=1k", "reads=100M/s", "max-nodes=4").search()
+	c := &candidates[0]
+	_, worst, _ := c.Loads.Worst()
+	if c.Reason.Rule != planfile.RuleOverLimit || c.Reason.Resource != worst || worst == planfile.IndexMemory {
+		t.Errorf("the reason is %s of %s, but %s is overloaded most", c.Reason.Rule, c.Reason.Resource.Name(), worst.Name())
+	}
+}
