@@ -152,6 +152,9 @@ func tradeOffTable(p *ReportInput) *page.Table {
 			if b.USDPerMonth != b.Machines {
 				cost.Note = billParts(b)
 			}
+			if b.LacksTraffic {
+				cost.Note = "without traffic, which is unknown"
+			}
 		}
 
 		t.AddRow(level, countCell(o.Copies), countCell(o.Racks), countCell(o.Nodes), cost,
