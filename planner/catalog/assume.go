@@ -155,6 +155,11 @@ func (t *MachineType) combineBounds(f Fact, classFactor float64, extreme Extreme
 		if iops := i - 1; rate.IsBandwidth() && bounds[iops].Sign != AtLeast && *t.DeviceRates()[iops] > 0 {
 			assumed = min(assumed, *t.DeviceRates()[iops]/t.Devices*pageBytes*maxLargeGain)
 		}
+
+		// The small requests of a fresh drive can move more bytes than its large ones sustain.
+		if rate.IsBandwidth() && b.Sign == AtLeast && b.Rate > assumed && bounds[i-1].Rate > 0 && bounds[i-1].Sign != AtLeast {
+			b.Sign = Around
+		}
 		raised := max(b.Rate, assumed)
 		if t.Drives.ReadSeconds[0] > maxSlowdown*typical.ReadSeconds[0] {
 			raised = b.Rate

@@ -53,6 +53,12 @@ func TestAnUpperBoundIsCombinedWithTheClass(t *testing.T) {
 	f(">=100 MB/s write", 100, 1230, 4920)
 }
 
+func TestTheSmallWritesOfAFreshDriveAreNoFloorForItsBandwidth(t *testing.T) {
+	const drives = "nvme 400k read IOPS ~400k write IOPS >=1640 MB/s write"
+	expect.Equal(t, "planned", ratesAt(t, drives, Extreme{})[3], 1230e6)
+	expect.Equal(t, "low end", ratesAt(t, drives, Extreme{IsSet: true, Low: FactDriveWrites})[3], 102.5e6)
+}
+
 func TestNoAssumedRateIsBelowItsBound(t *testing.T) {
 	for seed := range uint64(30) {
 		rng := rand.New(rand.NewPCG(seed, 1))

@@ -35,12 +35,13 @@ func withDeviceProfile(types []catalog.MachineType, m *model.Model) []catalog.Ma
 			isAssumed := d.AssumedReads && rate.Op() == profile.Read || d.AssumedWrites && rate.Op() == profile.Write
 
 			bound := catalog.Bound{Rate: ofProfile, Sign: catalog.SignOf(rate, d.LowerBounds, d.UpperBounds)}
+			limitsType := bound.Sign == catalog.AtMost || bound.Sign == catalog.Around && measuredOnType
 			switch isListed := !math.IsNaN(*listed); {
 			case isAssumed && bound.Sign == "" && (measuredOnType || !isListed):
 				*listed = math.NaN() // unknown, so the range of the drive's class applies
 			case bound.Sign == catalog.AtLeast && isListed && measuredOnType:
 				*listed = max(*listed, ofProfile*t.Devices)
-			case bound.Sign != "" && (measuredOnType || !isListed), bound.Sign == catalog.AtMost && ofProfile*t.Devices < *listed:
+			case bound.Sign != "" && !isListed, limitsType && ofProfile*t.Devices < *listed:
 				*listed, t.Drives.Bounds[k] = ofProfile*t.Devices, bound
 				t.Drives.ReadSeconds[0] = d.ReadLatency.Quantile(0.5) / 1e6
 			case bound.Sign != "":

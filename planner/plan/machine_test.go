@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"headroom/node/disk/profile"
 	"headroom/planner/catalog"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
@@ -52,6 +53,18 @@ func TestMeasuredCPUCostsAreScaledToAFasterMachineType(t *testing.T) {
 	equal(t, "batch", batch, 10e-6*0.33*1.44)
 	read, _ = costs(valkeyFixture(t))
 	equal(t, "read of a process that had a core to itself", read, 2e-6*0.33/0.66*1.2)
+}
+
+func TestAnUpperBoundDoesNotRaiseAListedRate(t *testing.T) {
+	f := flashFixture(t)
+	f.machineType().WriteBytesPerSec = 300e6
+	f.Model.Host.Type = f.machineType().Name
+	f.Model.Devices = map[string]model.Device{"cached": {Origin: model.Measured, ReadIOPS: 200e3, ReadBytesPerSec: 1e9,
+		WriteIOPS: 100e3, WriteBytesPerSec: 5e9, UpperBounds: profile.Bounds{profile.WriteBandwidth: "a cache"}}}
+
+	k := withDeviceProfile(f.Types, f.Model)[0]
+	k.AssumeMissingFacts(catalog.Extreme{})
+	equal(t, "write bandwidth", k.WriteBytesPerSec, 300e6)
 }
 
 func TestLowerCatalogConfidenceWidensTheRangesOfMachineRates(t *testing.T) {
