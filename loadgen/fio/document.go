@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"headroom/workloads/numeric"
 )
@@ -57,8 +58,7 @@ func (n *lenientNumber) UnmarshalJSON(text []byte) error {
 type job struct {
 	Name           string                                  `json:"jobname"`
 	Group          *lenientNumber                          `json:"groupid"`
-	Start          lenientNumber                           `json:"job_start"`   // in milliseconds; since fio 3.37
-	Runtime        lenientNumber                           `json:"job_runtime"` // in milliseconds
+	Start          lenientNumber                           `json:"job_start"` // in milliseconds; since fio 3.37
 	Error          lenientNumber                           `json:"error"`
 	FailedRequests lenientNumber                           `json:"total_err"`   // number of failed requests, with continue_on_error
 	FirstErrno     lenientNumber                           `json:"first_error"` // errno of the first failed request
@@ -107,6 +107,11 @@ func (j *job) groupID() string {
 	return fmt.Sprint(*j.Group)
 }
 
+// runtime returns how long the job ran. fio's job_runtime does not, because it is the sum over the processes of a group.
+func (j *job) runtime() time.Duration {
+	return nanoseconds(1e6 * float64(max(j.Read.Runtime, j.Write.Runtime, j.Trim.Runtime, j.Mixed.Runtime)))
+}
+
 // option returns the value of a job's option, falling back to the global options.
 func (d *document) option(j *job, name string) string {
 	for _, o := range []options{j.Options, d.Global} {
@@ -115,6 +120,11 @@ func (d *document) option(j *job, name string) string {
 		}
 	}
 	return ""
+}
+
+// hasOption reports whether a job sets any of the options.
+func (d *document) hasOption(j *job, names ...string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return !slices.Contains([]string{"", "0", "none"}, d.option(j, name)) })
 }
 
 // blockDevices returns the paths below /dev that a job used. Colons separate the paths, unless they are escaped.
@@ -137,11 +147,10 @@ func (d *document) usesOnlyNVMe(j *job) bool {
 
 // flaw returns the Row.Flaw of a job's reads or writes. Output without options gives no evidence of a flaw.
 func (d *document) flaw(j *job, k rowKey) string {
-	isSet := func(name string) bool { return !slices.Contains([]string{"", "0", "none"}, d.option(j, name)) }
 	engine := d.option(j, "ioengine")
 	bypassesKernel := strings.Contains(engine, "spdk") || engine == "io_uring_cmd"
-	isDirect := isSet("direct") || d.option(j, "buffered") == "0" || bypassesKernel
-	isSynced := slices.ContainsFunc([]string{"sync", "fsync", "fdatasync", "end_fsync"}, isSet)
+	isDirect := d.hasOption(j, "direct") || d.option(j, "buffered") == "0" || bypassesKernel
+	isSynced := d.hasOption(j, "sync", "fsync", "fdatasync", "end_fsync")
 
 	// A log-structured database writes sequentially, and reads large blocks, so only small reads must be random.
 	switch {

@@ -20,6 +20,7 @@ import (
 	"syscall"
 	"time"
 
+	"headroom/workloads/numeric"
 	"headroom/workloads/units"
 )
 
@@ -63,6 +64,8 @@ type conditions struct {
 	restraint     string // a clause that says what kept the rate below the drive's limit, apart from the depth
 	inflation     string // a clause that says why the requests may not have reached the drive
 	rounds        []float64
+	runtime       time.Duration
+	isPartial     bool    // see document.isPartial
 	writtenBefore float64 // the bytes of random writes of the earlier groups
 }
 
@@ -117,6 +120,9 @@ func Parse(text []byte) (*Run, error) {
 			return nil, fmt.Errorf("job %q: %w", jobs[i].Name, err)
 		}
 	}
+	if containsAny(text, "terminating on signal") { // the job did not reach the end of the drive
+		r.driveBytes = 0
+	}
 	r.buildRows()
 	if len(r.Rows) == 0 {
 		return nil, errors.New("fio made no request, or none after its ramp time: run it for longer (--runtime, --time_based)")
@@ -151,11 +157,12 @@ func phasesByStartTime(d *document, jobs []job) []int {
 	if slices.ContainsFunc(jobs, func(j job) bool { return j.Start == 0 }) {
 		return phasesByGroup(d, jobs)
 	}
+	middle := func(j *job) lenientNumber { return j.Start + lenientNumber(j.runtime().Milliseconds())/2 }
 	var first []*job // the first job of each phase
 	out := make([]int, len(jobs))
 	for i := range jobs {
 		j := &jobs[i]
-		together := func(f *job) bool { return max(j.Start, f.Start) <= min(j.Start+j.Runtime/2, f.Start+f.Runtime/2) }
+		together := func(f *job) bool { return max(j.Start, f.Start) <= min(middle(j), middle(f)) }
 		out[i] = slices.IndexFunc(first, together)
 		if out[i] < 0 {
 			out[i] = len(first)
@@ -235,7 +242,16 @@ func (r *runBuilder) addJob(d *document, j *job, group, procs int) error {
 		}
 
 		measured.jobs = procs
-		measured.conditions = conditions{restraint: restraint, inflation: d.whyCached(j, op), rounds: j.rounds()}
+		measured.conditions = conditions{restraint: restraint, inflation: d.whyCached(j, op), rounds: j.rounds(),
+			runtime: j.runtime(), isPartial: d.isPartial(j)}
+
+		// fio's mean includes the time before the steady state, in which a drive is often faster. fio pads the
+		// seconds of a short job with zeros.
+		seconds := j.SteadyState.Data.IOPS
+		if steady := numeric.Mean(seconds); steady > 0 && steady < measured.rate && j.runtime().Seconds() > float64(len(seconds)) {
+			measured.bandwidth *= steady / measured.rate
+			measured.rate = steady
+		}
 		measured.blockDevices = d.blockDevices(j)
 		for _, name := range strings.Fields("rw readwrite rwmixread rwmixwrite rate rate_iops ioengine sync fsync fdatasync") {
 			measured.options += d.option(j, name) + " "
@@ -270,7 +286,10 @@ func (r *runBuilder) restraintOf(d *document, j *job, sides map[string]*directio
 		restraint = "the job mixed reads and writes"
 		r.addNote("job %q mixed reads and writes, so each alone may be faster", j.Name)
 	}
-	if d.option(j, "rate_iops")+d.option(j, "rate") != "" {
+	if sides[Write].isActive() && d.hasOption(j, "sync", "fsync", "fdatasync") {
+		restraint = "the job waited for syncs"
+	}
+	if d.hasOption(j, "rate_iops", "rate", "thinktime", "latency_target") {
 		restraint = "the job limited its own rate"
 		r.addNote("job %q limited its own rate, so the device may sustain more", j.Name)
 	}
@@ -301,6 +320,7 @@ func (r *runBuilder) buildRows() {
 			row.Flaw = cmp.Or(row.Flaw, measured.flaw)
 			row.restraint = cmp.Or(row.restraint, measured.restraint)
 			row.inflation = cmp.Or(row.inflation, measured.inflation)
+			row.runtime, row.isPartial = measured.runtime, measured.isPartial
 			if measured.rounds != nil {
 				row.rounds = measured.rounds
 			}

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"headroom/node/cgroup"
 	"headroom/node/disk"
@@ -69,16 +68,19 @@ func (d *Drive) countedBytes(op profile.Op) float64 {
 // whyCached returns why requests may not have reached the drive, or "" if they did. isCertain distinguishes evidence of a
 // cache from a lack of evidence.
 func (d *Drive) whyCached(op profile.Op, sent, counted float64) (why string, isCertain bool) {
-	switch {
-	case d.counters != nil:
-		why = profile.WhyCached(op, sent, counted)
-		return why, why != ""
-	case !d.hasFilesystem:
-		return "", false
-	case d.looksCached:
+	switch why = profile.WhyCached(op, sent, counted); {
+	case d.counters != nil && why != "":
+		return why, true
+	case d.counters == nil && d.hasFilesystem && d.looksCached:
 		return "the file system served the requests from memory or a cache", true
+	case d.counters == nil && d.hasFilesystem:
+		return profile.NoCounters, false
+	case d.Class == class.Loop: // its counters include the requests that the page cache served
+		return "the page cache may serve the file behind a loop device", false
+	case d.looksCached:
+		return profile.TooFast, false
 	}
-	return profile.NoCounters, false
+	return "", false
 }
 
 // isThrottled reports whether requests at the given rate came close to a limit of a cgroup.
@@ -106,28 +108,6 @@ func (d *Drive) whyFresh(written float64, size int64) string {
 		return fmt.Sprintf("the test covered %s of a drive of %s, too little to precondition it", units.Bytes(size).Human(), units.Bytes(d.bytes).Human())
 	}
 	return profile.WhyFresh(written, float64(size))
-}
-
-// burstTime returns how long a drive is loaded before its rates are measured, if the time limit allows it. The burst
-// credits of a network disk commonly last half an hour.
-func (d *Drive) burstTime() time.Duration {
-	if d.Class == class.Network {
-		return time.Hour
-	}
-	return time.Minute
-}
-
-// whyBursting returns why the drive may have a cache or burst credits left for op after a load of the given length, or "".
-func (d *Drive) whyBursting(op profile.Op, load time.Duration) string {
-	switch {
-	case load >= d.burstTime():
-		return ""
-	case d.Class == class.Network:
-		return "the burst credits of a network disk can outlast a test of less than an hour"
-	case op == profile.Write:
-		return "a write cache or burst credits can look steady in a test of less than a minute"
-	}
-	return ""
 }
 
 // A CountingDevice compares the requests to a device with the kernel's counters for its drive.

@@ -10,6 +10,7 @@ import (
 
 	"headroom/loadgen/result"
 	"headroom/node/disk"
+	"headroom/node/disk/class"
 	"headroom/node/disk/profile"
 	"headroom/workloads/numeric"
 	"headroom/workloads/units"
@@ -112,7 +113,7 @@ func MeasureProfile(ctx context.Context, cfg ProfileConfig) (*profile.Profile, e
 		g.Inflation = whyFresh
 	}
 	for _, g := range gauges {
-		g.Inflation = cmp.Or(g.Inflation, cfg.Drive.whyBursting(g.op, loadTime))
+		g.Inflation = cmp.Or(g.Inflation, profile.WhyBursting(g.op, cfg.Drive.Class == class.Network, loadTime))
 		m.setBounds(p, g)
 	}
 	p.IOPS.Read, p.Bandwidth.Read = capsOf(p, reads[0], reads[1])
@@ -182,9 +183,10 @@ func (m *meter) precondition(g *gauge, end time.Duration) string {
 		need = 0
 	}
 
-	for m.hasTime(end-g.drainTime) && (m.written < need || m.hasTime(m.Drive.burstTime())) {
+	burstTime := profile.BurstTime(m.Drive.Class == class.Network)
+	for m.hasTime(end-g.drainTime) && (m.written < need || m.hasTime(burstTime)) {
 		s := m.runStep(g)
-		left := max(time.Duration((need-m.written)/max(s.sent, 1)*float64(s.took)), m.Drive.burstTime()-time.Since(m.began), 0)
+		left := max(time.Duration((need-m.written)/max(s.sent, 1)*float64(s.took)), burstTime-time.Since(m.began), 0)
 		text := fmt.Sprintf("preconditioning: %s written, about %v left", units.Bytes(m.written).Human(), left.Round(time.Second))
 		if allowed := max(end-time.Since(m.began), 0); allowed < left {
 			text += fmt.Sprintf(", but the time limit allows %v", allowed.Round(time.Second))

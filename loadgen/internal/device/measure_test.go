@@ -208,6 +208,8 @@ func TestAnUnmetConditionMakesBounds(t *testing.T) {
 	}
 	f("read< write<", "no counters", on(Drive{hasFilesystem: true}))
 	f("read< write<", "from memory", on(InspectDrive(&class.Facts{Filesystem: "tmpfs"}, class.Tmpfs)))
+	f("read< write<", "loop device", on(Drive{Class: class.Loop}))
+	f("read< write<", "faster than flash", on(InspectDrive(&class.Facts{Probe: &class.Probe{Direct: true, P50: 9000}}, class.SSD)))
 	f("read< write<", "burst credits", on(Drive{Class: class.Network}))
 	f("read write<", "too little to precondition", on(Drive{bytes: 2 * driveBytes}))
 	f("read write<", "less than a minute", func(c *ProfileConfig, _ *blankDevice) {

@@ -63,6 +63,9 @@ type Probe struct {
 // IndicatesCache reports whether the reads used the page cache, or were faster than those of any drive.
 func (p *Probe) IndicatesCache() bool { return !p.Direct || p.P50 < maxCachedReadLatency }
 
+// IndicatesNetwork reports whether the reads were slower than those of local flash.
+func (p *Probe) IndicatesNetwork() bool { return p.P50 >= maxLocalReadLatency }
+
 // Thresholds for the median latency of a random 4 KiB read. No drive is faster than maxCachedReadLatency.
 // Local NVMe takes 40 to 200 us; a virtual disk on such a drive measured 52 us. Network disks take 200 to
 // 1500 us. A rotating disk takes more than 3 ms: half a turn at 7,200 rpm is 4.2 ms.
@@ -160,7 +163,7 @@ func classifyByLatency(p *Probe, kernel Class, why string) (Class, string) {
 		return HDD, took
 	case solid && p.P50 < 2*maxLocalReadLatency: // a local drive under load may take longer
 		return kernel, why + "; " + took
-	case p.P50 < maxLocalReadLatency:
+	case !p.IndicatesNetwork():
 		return NVMe, took
 	}
 	return Network, took

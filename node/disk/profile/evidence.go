@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"headroom/workloads/numeric"
 	"headroom/workloads/units"
@@ -39,13 +40,15 @@ func (e *Evidence) Reasons(op Op) (lower, upper string) {
 	case n == 0: // reads do not wear a drive, so their mean suffices
 	case n < SteadyRounds:
 		lower = fmt.Sprintf("the benchmark ended after %d of the %d rounds that show a steady state", n, SteadyRounds)
-		if op == Write {
-			upper = lower
-		}
 	case e.trend() < -maxTrend:
 		upper = "the rate was still falling, so it was not steady"
 	case !e.IsSteady():
 		lower = "the rate was not steady"
+	}
+
+	// Rounds of writes that are not steady may also have missed the stalls of garbage collection.
+	if op == Write {
+		upper = cmp.Or(upper, lower)
 	}
 	return cmp.Or(e.Restraint, e.WhyUnsaturated(), lower), cmp.Or(e.Inflation, upper)
 }
@@ -111,8 +114,33 @@ func WhyFresh(written, size float64) string {
 	return ""
 }
 
-// NoCounters is the Inflation of a benchmark of a file whose drive has no counters.
-const NoCounters = "the kernel has no counters to show that the requests reached a drive"
+// BurstTime returns how long a drive must be loaded before its rates count. The burst credits of a network disk commonly
+// last half an hour.
+func BurstTime(isNetworkDisk bool) time.Duration {
+	if isNetworkDisk {
+		return time.Hour
+	}
+	return time.Minute
+}
+
+// WhyBursting returns why a drive may have a cache or burst credits left for op after a load of the given length, or "".
+func WhyBursting(op Op, isNetworkDisk bool, load time.Duration) string {
+	switch {
+	case load >= BurstTime(isNetworkDisk):
+		return ""
+	case isNetworkDisk:
+		return "the burst credits of a network disk can outlast a test of less than an hour"
+	case op == Write:
+		return "a write cache or burst credits can look steady in a test of less than a minute"
+	}
+	return ""
+}
+
+// Values of Evidence.Inflation.
+const (
+	NoCounters = "the kernel has no counters to show that the requests reached a drive"
+	TooFast    = "reads were faster than flash, like those of a cache or of blocks that were never written"
+)
 
 // WhyCached compares the traffic that a benchmark sent with that which the kernel counted for the drive. It returns ""
 // unless a cache served a share that matters.

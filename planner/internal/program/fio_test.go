@@ -30,7 +30,7 @@ func writeFioResults(t *testing.T, jobs ...fioJob) string {
 		text := fmt.Sprintf(`{"fio version": "fio-3.33", "jobs": [{"jobname": "j",
 			"job options": {"rw": "rand%s", "bs": "%dk", "iodepth": "%d", "direct": "1", "ioengine": "libaio", "filename": "/dev/nvme1n1",
 			"loops": "2"}, "steadystate": {"data": {"iops": [%[4]d, %[4]d, %[4]d, %[4]d, %[4]d]}},
-			%[1]q: {"iops": %[4]d, "bw_bytes": %[5]d, "total_ios": %[6]d, "io_bytes": %[8]d,
+			%[1]q: {"iops": %[4]d, "bw_bytes": %[5]d, "runtime": 60000, "total_ios": %[6]d, "io_bytes": %[8]d,
 			"clat_ns": {"min": %[7]d, "mean": %[7]d, "max": %[7]d, "percentile": {"50.000000": %[7]d}}}}]}`,
 			j.op, j.kib, j.depth, j.rate, j.rate*j.kib<<10, 60*j.rate, j.depth*1e9/j.rate, 60*j.rate*j.kib<<10)
 		if err := os.WriteFile(filepath.Join(dir, fmt.Sprint(i, ".json")), []byte(text), 0o644); err != nil {
