@@ -115,6 +115,9 @@ func Assumptions(pl *plan.Planner, candidates []plan.Candidate, priced []planfil
 		add(estimated, "the rates are unknown: %s operations/s, a tenth of them writes, stand in for today's use", display.Thousands(rate))
 	}
 	add(mo.UsesDefault("failover_s"), "failover takes %v s after a process crash", mo.Failover)
+	if !mo.HasLatency() && pl.Req.Targets.HasLatencyTarget() {
+		add(estimated, "the p99 targets were not evaluated: the model has no latency measurements")
+	}
 	if read, write := pl.LatencySources(); max(read, write) > plan.IdleLatency {
 		add(given, "at the same share of its maximum throughput, a server has the latency of the test cluster, over the test's network")
 	}
@@ -160,18 +163,16 @@ func Assumptions(pl *plan.Planner, candidates []plan.Candidate, priced []planfil
 // rebuilds.
 func addCostAssumptions(pl *plan.Planner, add addAssumption) {
 	mo := pl.Model
-	add(mo.UsesDefault("read_cpu_us", "write_cpu_us", "per_kib_cpu_us"), "CPU time: %v us per read, %v us per write, plus %v us per KiB",
-		mo.ReadCPU, mo.WriteCPU, mo.PerKiBCPU)
-	addClientAssumptions(pl, add)
 	if !pl.Replicates() {
+		add(mo.UsesDefault("read_cpu_us", "write_cpu_us", "per_kib_cpu_us"),
+			"CPU time: %v us per read, %v us per write, plus %v us per KiB",
+			mo.ReadCPU, mo.WriteCPU, mo.PerKiBCPU)
+		addClientAssumptions(pl, add)
 		return
 	}
-
-	add(mo.UsesDefault("replica_cpu_us"), "a write takes %v us of CPU time on each replica", mo.ReplicaCPU)
-	if mo.HasBatchCosts() {
-		add(mo.UsesDefault("replica_batch_cpu_us", "replica_wake_cpu_us"),
-			"each batch of replica writes takes a further %v us, and %v us if it wakes an idle thread", mo.ReplicaBatchCPU, mo.ReplicaWakeCPU)
-	}
+	add(mo.UsesDefaultCPU(), "CPU time: %v us per read, %v us per write on the master, %v us per write on a replica, plus %v us per KiB",
+		mo.ReadCPU, mo.WriteCPU, mo.ReplicaCPU, mo.PerKiBCPU)
+	addClientAssumptions(pl, add)
 	if mo.ReplicaKiBCPU.P50 > 0 {
 		add(mo.UsesDefault("replica_per_kib_cpu_us"), "each KiB sent to a replica takes a further %v us of CPU time", mo.ReplicaKiBCPU)
 	}
@@ -204,10 +205,21 @@ func addClientAssumptions(pl *plan.Planner, add addAssumption) {
 		add(estimated, "clients batch their requests as in the model's runs")
 		return
 	}
-	add(mo.UsesDefault("batch_cpu_us"), "each batch of requests takes a further %v us of CPU time", mo.BatchCPU)
-	add(mo.UsesDefault("wake_cpu_us"), "a batch that wakes an idle thread takes a further %v us", mo.WakeCPU)
-	add(given, "each server process has %s with a pipeline depth of %v",
-		CountWithNoun(formatConnectionCount(r.Connections), "connections from clients"), r.PipelineDepth)
+	const batch = "each batch of requests takes a further %v us of CPU time"
+	const wake = "a batch that wakes an idle thread takes a further %v us"
+	if pl.Replicates() {
+		add(mo.UsesDefault("batch_cpu_us", "replica_batch_cpu_us"), batch+", and each batch of replica writes %v us",
+			mo.BatchCPU, mo.ReplicaBatchCPU)
+		add(mo.UsesDefault("wake_cpu_us", "replica_wake_cpu_us"), wake+", or %v us with replica writes", mo.WakeCPU, mo.ReplicaWakeCPU)
+	} else {
+		add(mo.UsesDefault("batch_cpu_us"), batch, mo.BatchCPU)
+		add(mo.UsesDefault("wake_cpu_us"), wake, mo.WakeCPU)
+	}
+	count, noun := formatConnectionCount(r.Connections), "client connections"
+	if count == "1" {
+		noun = "client connection"
+	}
+	add(given, "each server process has %s %s with a pipeline depth of %v", count, noun, r.PipelineDepth)
 	if r.Multiplexing && !pl.Store.Traits().API.ExclusiveConnections {
 		add(given, "clients multiplex, so requests that they send at nearly the same time share a batch")
 	}
@@ -230,10 +242,7 @@ func addTypeAssumptions(pl *plan.Planner, c *plan.Candidate, add addAssumption) 
 	addMachineAssumptions(pl, c, add)
 	addPriceAssumptions(pl, c, add)
 	addShardAssumptions(pl, c, add)
-	for _, a := range pl.Store.Caveats(pl.Req).Assumptions {
-		add(a.IsDefaultEstimate, "%s", a.Text)
-	}
-	addDeadRecords(pl, c, add)
+	addStoreAssumptions(pl, c, add)
 	if t.Hyperthreaded() && t.MachineName() != pl.Model.Host.Type {
 		add(estimated, "%s: its %g vCPUs are hyperthreads of %g cores, and each does %s of the work of a core",
 			t.Name, t.VCPU, t.Cores, display.Percent(t.VCPUShare()))
@@ -241,6 +250,9 @@ func addTypeAssumptions(pl *plan.Planner, c *plan.Candidate, add addAssumption) 
 	if c.Loads.DriveWritesPerDay > 0 && c.Loads.Utilization[planfile.Healthy][planfile.Endurance] == 0 {
 		add(given, "%s: its devices are written %.2g times a day; endurance was not checked, because the provider replaces worn devices (limits.drive-writes-per-day sets a limit)",
 			t.Name, c.Loads.DriveWritesPerDay)
+	}
+	if pl.Req.Price == catalog.Spot {
+		add(estimated, "the provider may reclaim many spot servers at once, which redundancy.server-mttf does not include")
 	}
 }
 
@@ -301,18 +313,30 @@ func describeReadRouting(pl *plan.Planner, c *plan.Candidate) string {
 	return fmt.Sprintf("%s (traffic.read-from=zone would save $%s a month)", routing, display.Thousands(saving))
 }
 
-// addDeadRecords reports the share of deleted or expired records that stay stored until a device scan, if it is noticeable.
-func addDeadRecords(pl *plan.Planner, c *plan.Candidate, add addAssumption) {
+// addStoreAssumptions lists the store's own assumptions, and the deleted or expired records that still take space.
+func addStoreAssumptions(pl *plan.Planner, c *plan.Candidate, add addAssumption) {
+	for _, a := range pl.Store.Caveats(pl.Req).Assumptions {
+		add(a.IsDefaultEstimate, "%s", a.Text)
+	}
+	if text := deadRecordsText(pl, c); text != "" {
+		add(given, "%s", text)
+	}
+}
+
+// deadRecordsText reports the share of deleted or expired records that stay stored until a device scan. It returns ""
+// if that share is below 5%.
+func deadRecordsText(pl *plan.Planner, c *plan.Candidate) string {
 	const noticeable = 0.05
 	if !c.Feasible {
-		return
+		return ""
 	}
 	k := pl.MedianMachine(c.MachineType)
 	d := pl.MedianDemand.WithDeadRecordsOn(pl.Shapes.Of(c.Layout), &k)
-	if d.PendingDeadRecords >= noticeable*d.Records {
-		add(given, "%s of the stored records are deleted or expired ones that a server keeps until a scan of its %s of devices finds no older version of them; a smaller device-size frees them sooner",
-			display.Percent(d.PendingDeadRecords/d.Records), display.Bytes(k.DeviceBytes))
+	if d.PendingDeadRecords < noticeable*d.Records {
+		return ""
 	}
+	return fmt.Sprintf("%s of the stored records are deleted or expired ones that a server keeps until a scan of its %s of devices finds no older version of them; a smaller device-size frees them sooner",
+		display.Percent(d.PendingDeadRecords/d.Records), display.Bytes(k.DeviceBytes))
 }
 
 // PricedAssumption describes an assumption about machines of type t, and how many extra servers the assumption

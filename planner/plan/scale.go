@@ -67,7 +67,7 @@ func (pl *Planner) LikeliestOverload(s *Shape, machines Machines, factor float64
 // MaxFeasibleFactor returns the largest multiple of the demand with which a shape is feasible, or +Inf beyond MaxDemandFactor.
 // data and rates select what is multiplied: 1 scales the data size or the request rates, and 0 leaves them unchanged.
 func (pl *Planner) MaxFeasibleFactor(s *Shape, k *Machine, machines Machines, data, rates float64) float64 {
-	largest, _ := Bisect(1/MaxDemandFactor, MaxDemandFactor, 25, func(factor float64) bool {
+	fits := func(factor float64) bool {
 		var l Loads
 		scaled := pl.scaled(math.Pow(factor, data), math.Pow(factor, rates))
 		evaluateLimits(s, 1, &scaled.MedianDemand, k, &l)
@@ -76,7 +76,16 @@ func (pl *Planner) MaxFeasibleFactor(s *Shape, k *Machine, machines Machines, da
 		}
 		p, _ := newSearchState().probability(scaled, s, 1, machines)
 		return p >= pl.Req.Probability
-	})
+	}
+
+	// Most factors are small, so the range grows from 1.
+	low, high := 1/MaxDemandFactor, 1.0
+	for ; fits(high); low, high = high, 4*high {
+		if 4*high > MaxDemandFactor {
+			return math.Inf(1)
+		}
+	}
+	largest, _ := Bisect(low, high, 20, fits)
 	return largest
 }
 
