@@ -64,6 +64,10 @@ func (n *Node) admitView(c *wire.Commit) bool {
 		}
 		admitted = false
 	}
+
+	for _, ns := range n.namespaces {
+		admitted = ns.checkSuccessorsHaveNamespace(plans) && admitted
+	}
 	return admitted && !plans.HasForeignMembers()
 }
 

@@ -94,6 +94,10 @@ type migrator struct {
 	// These are guarded by mu; see successors.go.
 	successors       map[int]absence.Successors // by partition; loaded at startup, kept until the partition is served
 	reportedAsSubset []int                      // partitions whose Full replica the last report listed as a Subset
+	// withoutNamespace lists the processes that lacked the namespace in the last commit. reportIsInvalid means that the
+	// last report relied on one of them; see checkSuccessorsHaveNamespace.
+	withoutNamespace []cluster.Member
+	reportIsInvalid  bool
 
 	drainMu           sync.Mutex // guards drainedPartitions
 	drainedPartitions []int      // partitions that the shards have finished draining

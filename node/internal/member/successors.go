@@ -55,8 +55,10 @@ func (ns *Namespace) reportOutdatedAsSubsetLocked(r *partition.Report, members [
 		ns.migration.reportedAsSubset = append(ns.migration.reportedAsSubset, pid)
 	}
 
+	ns.migration.reportIsInvalid = false
+	withNamespace := slices.DeleteFunc(slices.Clone(members), ns.isKnownToLackNamespaceLocked)
 	for pid, successors := range ns.migration.successors {
-		if successors.Outdates(r.Replicas[pid], members) {
+		if successors.Outdates(r.Replicas[pid], withNamespace) {
 			reportAsSubset(pid)
 		}
 	}
@@ -70,6 +72,37 @@ func (ns *Namespace) reportOutdatedAsSubsetLocked(r *partition.Report, members [
 			}
 		}
 	}
+}
+
+func (ns *Namespace) isKnownToLackNamespaceLocked(m cluster.Member) bool {
+	return slices.ContainsFunc(ns.migration.withoutNamespace, func(o cluster.Member) bool { return o.Node == m.Node && o.Inc == m.Inc })
+}
+
+// checkSuccessorsHaveNamespace reports whether this node's report for a View still holds. A successor that has restarted
+// without the namespace is a member, but cannot supply its newer records. Only the commit reveals that, so this node must
+// reject the View. Its next report lists the replica as a Subset.
+func (ns *Namespace) checkSuccessorsHaveNamespace(plans *viewplan.Cluster) bool {
+	m := &ns.migration
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	v := plans.Namespaces[ns.cfg.Name].View
+	without := slices.DeleteFunc(slices.Clone(plans.View.Members), func(x cluster.Member) bool { return v.Index(x.Node) >= 0 })
+	if ns.isStrong() || len(without) == 0 {
+		return !m.reportIsInvalid
+	}
+
+	unexpected := slices.DeleteFunc(slices.Clone(without), ns.isKnownToLackNamespaceLocked)
+	isUnexpected := func(id cluster.NodeID) bool {
+		return slices.ContainsFunc(unexpected, func(x cluster.Member) bool { return x.Node == id })
+	}
+	for _, successors := range m.successors {
+		if !successors.MasterStayed && slices.ContainsFunc(successors.Nodes, isUnexpected) {
+			m.reportIsInvalid = true
+		}
+	}
+	m.withoutNamespace = without
+	return !m.reportIsInvalid
 }
 
 // demoteOutdatedLocked demotes the replicas that reportOutdatedAsSubsetLocked reported as Subsets, if another member

@@ -106,6 +106,29 @@ func TestARestartedNodeWaitsForNodesThatStoppedAfterIt(t *testing.T) {
 	}
 }
 
+func TestARestartedNodeWaitsForASuccessorThatLacksTheNamespace(t *testing.T) {
+	for _, ids := range [][2]cluster.NodeID{{1, 2}, {2, 1}} { // either may be the principal
+		first, last := ids[0], ids[1]
+		onDevice := NamespaceConfig{RF: 2, DeviceConfig: onOneDevice}
+		x := startOperatorRun(t, 2, onDevice, onDevice)
+		x.stop(0, first)
+		x.must(x.WriteAllKeys(x.Clients[0]))
+		x.stop(time.Second, last)
+
+		x.SetHasNamespace(x.World.Node(last), 1, false)
+		x.start(first, last)
+		x.countServed()
+		if awaited := x.World.Node(first).proc.namespaces[1].AwaitedNodes(); !slices.Equal(awaited, []cluster.NodeID{last}) {
+			t.Errorf("node%d waits for %v, want node%d", first, awaited, last)
+		}
+
+		x.stop(time.Second, last)
+		x.SetHasNamespace(x.World.Node(last), 1, true)
+		x.start(last)
+		x.must(x.stopAndCheck())
+	}
+}
+
 func TestTheNodeThatLeftLastServesAlone(t *testing.T) {
 	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, DeviceConfig: onOneDevice})
 	for id := range cluster.NodeID(3) {
