@@ -145,7 +145,11 @@ func TestObservingAFullCacheEvictsNothingOrSaysSo(t *testing.T) {
 		}
 		r.do("CONFIG", "RESETSTAT") // frees the latency histograms, which the next observation allocates again
 		limit(60_000)
-		if text := observetest.Warnings(r.seen()); r.statistic("evicted_keys") == 0 || !strings.Contains(text, "Observing may have evicted") {
+
+		// If the server evicts before the watch ends, the evictions look like the application's, and get only a note.
+		seen := r.seen()
+		text := observetest.Warnings(seen) + strings.Join(seen.Notes, "\n")
+		if r.statistic("evicted_keys") == 0 || !strings.Contains(text, "may have evicted") {
 			r.Errorf("%v keys were evicted: %s", r.statistic("evicted_keys"), text)
 		}
 	})
