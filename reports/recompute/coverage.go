@@ -28,6 +28,7 @@ var configFieldPatterns = compilePatterns(
 	"clients.pipeline",
 	"clients.reconnect_interval",
 	"device.dilation",
+	"device.read_p50_us", // a probe before the run
 	"servers[*].cores",
 	"slo[*].limit.p",
 	"slo[*].limit.latency_us",
