@@ -231,7 +231,7 @@ demo: build ## measure three device types, size a cluster, verify it, report in 
 
 .PHONY: screenshot
 screenshot: ## save the first screen of the report from "make demo" for the README (needs Chromium)
-	chromium --headless --hide-scrollbars --window-size=1280,955 --host-resolver-rules='MAP * ~NOTFOUND' $(FLAGS) \
+	chromium --headless --hide-scrollbars --window-size=1280,1000 --host-resolver-rules='MAP * ~NOTFOUND' $(FLAGS) \
 		--screenshot=reports/docs/capacity.png out/demo/report.html
 
 .PHONY: reference
