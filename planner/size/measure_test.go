@@ -165,19 +165,26 @@ func TestSettingsOfTheFailoverRun(t *testing.T) {
 }
 
 func TestADisturbedStepIsRepeatedWhileItsLengthFitsTheBudget(t *testing.T) {
-	for budget, want := range map[time.Duration]string{9: "1 9ns", 10: "2 0s", 19: "2 9ns", 50: "3 30ns"} {
-		runs := 0
-		j, s := roundJob(t, "headroom", 1), &step{name: "a", duration: 10,
-			run: func(context.Context, string) (result.Interference, error) {
-				runs++
-				return result.BySteal, nil
-			}}
-		j.progress = &progressTracker{}
-		if err := j.runStep(t.Context(), s, &budget); err != nil {
-			t.Fatal(err)
+	j := roundJob(t, "headroom", 1)
+	j.progress = &progressTracker{}
+	f := func(nominal, actual time.Duration) {
+		for budget, want := range map[time.Duration]string{9: "1 9ns", 10: "2 0s", 19: "2 9ns", 50: "3 30ns"} {
+			virtualtime.Test(t, func(t *testing.T) {
+				runs := 0
+				s := &step{name: "a", duration: nominal, run: func(context.Context, string) (result.Interference, error) {
+					runs++
+					time.Sleep(actual)
+					return result.BySteal, nil
+				}}
+				if err := j.runStep(t.Context(), s, &budget); err != nil {
+					t.Fatal(err)
+				}
+				expect.Equal(t, "runs and remaining budget", fmt.Sprint(runs, budget), want)
+			})
 		}
-		expect.Equal(t, "runs and remaining budget", fmt.Sprint(runs, budget), want)
 	}
+	f(10, 0)
+	f(5, 10) // a slow machine
 }
 
 func TestRemainingTimeFollowsThePace(t *testing.T) {

@@ -93,7 +93,7 @@ func (j *job) runSteps(ctx context.Context, steps []step, later []time.Duration)
 	return nil
 }
 
-// runStep runs a step, and repeats it while it is disturbed. It subtracts the nominal length of
+// runStep runs a step, and repeats it while it is disturbed. It subtracts the expected length of
 // each repeat from *repeatTime.
 func (j *job) runStep(ctx context.Context, s *step, repeatTime *time.Duration) error {
 	dir := j.stepDir(s.name)
@@ -101,13 +101,16 @@ func (j *job) runStep(ctx context.Context, s *step, repeatTime *time.Duration) e
 		if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755)); err != nil {
 			return err
 		}
+		began := time.Now()
 		cause, err := s.run(ctx, dir)
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
 
-		if cause != "" && repeats < j.effort.maxRepeats && s.duration <= *repeatTime {
-			*repeatTime -= s.duration
+		// A small machine can take twice the nominal time.
+		length := max(s.duration, time.Since(began))
+		if cause != "" && repeats < j.effort.maxRepeats && length <= *repeatTime {
+			*repeatTime -= length
 			j.progress.reportSubstep("repeating the run, which was disturbed by " + cause.Cause())
 			continue
 		}
