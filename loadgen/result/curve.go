@@ -62,7 +62,8 @@ type Latency struct {
 }
 
 // Estimate is a result of several rounds, with its 95 % prediction interval: the result of a second run is expected to
-// fall between Low and High 19 times in 20. That does not hold if either result is only a bound.
+// fall between Low and High 19 times in 20. That does not hold if either result is only a bound, or for the
+// latency of a run with a longer stall.
 type Estimate struct {
 	Value  float64 `json:"value"`
 	Low    float64 `json:"low"`

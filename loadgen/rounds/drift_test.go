@@ -167,6 +167,7 @@ func TestARareStallOfTheServerIsInTheP99(t *testing.T) {
 		got := c.summarizeLoad(0, nil).all.P99
 		expect.DeepEqual(t, "p99 and its limit", []any{got.Value, got.LimitedBy}, []any{want, by})
 		expect.DeepEqual(t, "the interval includes the slices without a stall", got.Low <= 400, true)
+		expect.DeepEqual(t, "the interval ends near the slowest slice", want <= got.High && got.High < 1.2*want, true)
 	}
 	f(Sample{}, 150e3, "")
 	f(Sample{LimitedBy: result.ByGenerator}, 400, "")
@@ -183,12 +184,12 @@ func TestATailStaysNearTheTimesThatTheServerTook(t *testing.T) {
 	}
 }
 
-func TestTheIntervalOfATailCoversOtherRuns(t *testing.T) {
-	// Both limits allow for the error of 150 trials. With stalls, one run in 25 meets none, and cannot foresee those of the next.
-	for stallShare, minInside := range map[float64]float64{0: 0.93, 0.3: 0.89} {
+// No interval can foresee a stall that is longer than all of its own run, so the output excludes those from its claim.
+func TestTheIntervalOfATailCoversOtherRunsWithoutALongerStall(t *testing.T) {
+	for _, stallShare := range []float64{0, 0.05, 0.3} {
 		rng := rand.New(rand.NewPCG(1, 6))
-		run := func() *result.Estimate {
-			list := make([]Histogram, 9)
+		run := func() (p99 *result.Estimate, longestStallUS float64) {
+			list := make([]Histogram, 3+rng.IntN(7))
 			for i := range list {
 				speed := math.Exp(0.2 * rng.NormFloat64())
 				for range 200 {
@@ -197,19 +198,54 @@ func TestTheIntervalOfATailCoversOtherRuns(t *testing.T) {
 				if rng.Float64() < stallShare { // a request arrives every 3 ms
 					for us := 20e3 * rng.ExpFloat64(); us > 0; us -= 3000 {
 						list[i] = append(list[i], Bin{us, 1})
+						longestStallUS = max(longestStallUS, us)
 					}
 				}
 				list[i] = Pool(list[i])
 			}
-			return new(Series).pooledEstimate(list, 0.99, 1)
+			return new(Series).pooledEstimate(list, 0.99, 1), longestStallUS
 		}
+
 		var inside []float64
-		for range 150 {
-			inside = append(inside, covers(*run(), run().Value))
+		for range 300 {
+			first, stall := run()
+			if second, nextStall := run(); nextStall <= stall {
+				inside = append(inside, covers(*first, second.Value))
+			}
 		}
-		if share := numeric.Mean(inside); share < minInside {
-			t.Errorf("stalls in %v of the slices: %.2f of the intervals cover another run", stallShare, share)
+		t.Logf("stalls in %v of the slices: %.3f of %d intervals cover another run", stallShare, numeric.Mean(inside), len(inside))
+		if numeric.Mean(inside) < 0.95 {
+			t.Error("want at least 0.95")
 		}
+	}
+}
+
+// The speed also jumps, as when a neighbor on the same host starts or stops.
+func TestARatioCoversOtherRunsOnAMachineWithTwoSpeeds(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	rng, speed := rand.New(rand.NewPCG(1, 3)), 1.0
+	ratio := func() result.Estimate {
+		return Summarize(runDrifting(t, rng, 0.1, func(int) float64 {
+			if rng.Float64() < 0.02 {
+				speed = 2 / speed
+			}
+			return speed
+		}), Limits{}, 0)[1].Summary.Relative.Ratio
+	}
+
+	var truth, others, spreads []float64
+	for range 75 {
+		e := ratio()
+		truth = append(truth, covers(e, trueCosts[0]/trueCosts[1]))
+		others = append(others, covers(e, ratio().Value))
+		spreads = append(spreads, e.Spread())
+	}
+	t.Logf("%.2f of the intervals cover the truth, and %.2f another run; the median spread is %.2f",
+		numeric.Mean(truth), numeric.Mean(others), numeric.Median(spreads))
+	if min(numeric.Mean(truth), numeric.Mean(others)) < 0.95 || numeric.Median(spreads) > 1.3 {
+		t.Error("want at least 0.95, and a spread of at most 1.3")
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"sort"
 
 	"headroom/planner/catalog"
+	"headroom/planner/explain"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
 )
@@ -193,6 +194,7 @@ func (c *cellSearch) run(ctx context.Context, p *planfile.Plan) {
 	}
 	if c.hasLatency(p, best) {
 		c.row.ReadP99MS = pl.ToPlanCandidate(cluster).States[planfile.Healthy].P99
+		c.row.ReadP99RangeMS = explain.ReadP99RangeMS(pl, cluster)
 	}
 	if load := pl.MedianDemand.Reads + pl.MedianDemand.Writes; load > 0 && cores > 0 {
 		c.row.LoadPerCore = load / cores

@@ -159,6 +159,34 @@ func TestMovingATargetWithinTheMeasuredIntervalKeepsTheCount(t *testing.T) {
 	}
 }
 
+func TestATargetIsUndecidedExactlyIfTheRangeInTheTableExceedsIt(t *testing.T) {
+	t.Parallel()
+	seen := map[bool]bool{}
+	for seed := range uint64(8) {
+		rng := rand.New(rand.NewPCG(seed, 123))
+		targetMS := logUniform(rng, 5, 20)
+		in := deviceInput(t, "storage=dram", fmt.Sprintf("targets.read-p99=%fms", targetMS))
+		in.Model = curveModel(logUniform(rng, 2, 8), 2000, 2500, 3000)
+		if seed%2 == 1 {
+			in.Requirements.Targets.DegradedReadP99 = 1
+		}
+
+		p := mustRecommend(t, in)
+		if err := AddDeviceRows(t.Context(), p, CatalogDevices(in, p)[:1]); err != nil {
+			t.Fatal(err)
+		}
+		ends := p.DeviceRows[0].ReadP99RangeMS
+		isUndecided := strings.Contains(fmt.Sprint(explain.NewAnswer(p, explain.Terminal)), "too noisy to confirm read-p99")
+		if ends == nil || isUndecided != (ends[1] > targetMS) {
+			t.Errorf("seed %d: the range is %v ms, and a target of %.1f ms is undecided: %v", seed, ends, targetMS, isUndecided)
+		}
+		seen[isUndecided] = true
+	}
+	if len(seen) < 2 {
+		t.Errorf("want decided and undecided targets, got %v", seen)
+	}
+}
+
 func TestCPUDependsOnClientsAndLoad(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")

@@ -147,18 +147,11 @@ func UnevaluatedTargets(pl *plan.Planner, c *plan.Candidate) []planfile.Unevalua
 		}
 	}
 
-	// Without a target of their own, the states with a failure have that of the healthy state.
 	targets := &pl.Req.Targets
-	healthy, worst := highestMeasuredP99(pl, c)
-	if targets.DegradedReadP99 == 0 {
-		healthy.read = worst.read
-	}
-	if targets.DegradedWriteP99 == 0 {
-		healthy.write = worst.write
-	}
-	add("read-p99", targets.ReadP99, readReason, healthy.read)
+	normal, worst := highestMeasuredP99(pl, c)
+	add("read-p99", targets.ReadP99, readReason, normal.read)
 	add("degraded-read-p99", targets.DegradedReadP99, readReason, worst.read)
-	add("write-p99", targets.WriteP99, writeReason, healthy.write)
+	add("write-p99", targets.WriteP99, writeReason, normal.write)
 	add("degraded-write-p99", targets.DegradedWriteP99, writeReason, worst.write)
 	list = append(list, unevaluatedHitRatio(pl.Req)...)
 	return list
@@ -167,9 +160,20 @@ func UnevaluatedTargets(pl *plan.Planner, c *plan.Candidate) []planfile.Unevalua
 // p99Seconds holds a p99 of reads and of writes.
 type p99Seconds struct{ read, write float64 }
 
-// highestMeasuredP99 returns the high end of the p99 of c when it is healthy, and in its worst state. It is zero for an
-// operation that has no load or no measured curve.
-func highestMeasuredP99(pl *plan.Planner, c *plan.Candidate) (healthy, worst p99Seconds) {
+// ReadP99RangeMS returns the range of the read p99 of c, or nil if no measured curve limits it. Its high end is the one
+// that UnevaluatedTargets compares with targets.read-p99.
+func ReadP99RangeMS(pl *plan.Planner, c *plan.Candidate) *[2]float64 {
+	healthy, _ := pl.P99Ranges(c, planfile.Healthy)
+	highest, _ := highestMeasuredP99(pl, c)
+	if highest.read == 0 || math.IsInf(highest.read, 1) {
+		return nil
+	}
+	return &[2]float64{1e3 * healthy[0], 1e3 * highest.read}
+}
+
+// highestMeasuredP99 returns the high end of the p99 of c in the states to which the normal targets apply, and in its
+// worst state. It is zero for an operation that has no load or no measured curve.
+func highestMeasuredP99(pl *plan.Planner, c *plan.Candidate) (normal, worst p99Seconds) {
 	readSource, writeSource := pl.LatencySources()
 	for state := range planfile.NumStates {
 		if !pl.Shapes.Of(c.Layout).States[state].IsRequiredState {
@@ -183,10 +187,18 @@ func highestMeasuredP99(pl *plan.Planner, c *plan.Candidate) (healthy, worst p99
 			worst.write = max(worst.write, write[1])
 		}
 		if state == planfile.Healthy { // the first state
-			healthy = worst
+			normal = worst
 		}
 	}
-	return healthy, worst
+
+	// Without a target of their own, the states with a failure have that of the healthy state.
+	if pl.Req.Targets.DegradedReadP99 == 0 {
+		normal.read = worst.read
+	}
+	if pl.Req.Targets.DegradedWriteP99 == 0 {
+		normal.write = worst.write
+	}
+	return normal, worst
 }
 
 // formatShortDuration formats seconds as the requirements file does: "1us", "2.5ms".

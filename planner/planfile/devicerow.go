@@ -10,7 +10,7 @@ type DeviceRow struct {
 	// the requirements state another storage.
 	Obstacle Obstacle `json:"obstacle,omitzero"`
 
-	// The following three fields describe the healthy cluster with the required redundancy. They are absent without one.
+	// The following four fields describe the healthy cluster with the required redundancy. They are absent without one.
 
 	// LoadPerCore is the planned operations per second for each vCPU.
 	LoadPerCore float64 `json:"load_ops_per_s_per_core,omitempty"`
@@ -19,6 +19,9 @@ type DeviceRow struct {
 	// ReadP99MS is the predicted p99 of reads at the planned load. It is also absent if the model lacks this latency.
 	// It is a default estimate, which no table shows, unless the device type or the latency was measured.
 	ReadP99MS *float64 `json:"read_p99_ms,omitempty"`
+	// ReadP99RangeMS is the range of ReadP99MS, if a latency curve was measured. It includes the failures in which
+	// targets.read-p99 must hold, and a target below its high end is undecided.
+	ReadP99RangeMS *[2]float64 `json:"read_p99_ms_range,omitempty"`
 
 	// Clusters has the same levels of redundancy in every row of a plan.
 	Clusters []DeviceCluster `json:"clusters"`

@@ -3,6 +3,8 @@ package size
 import (
 	"context"
 	"fmt"
+	"math"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -245,6 +247,35 @@ func TestTheModelGetsTheMeasuredLatencies(t *testing.T) {
 	expect.DeepEqual(t, "curves", m.Curves, map[string]model.LatencyCurve{
 		model.InMemoryCurveKey: {Reads: at(90, 300), Writes: at(200, 700), PipelineDepth: 1, Copies: 2},
 		"file":                 {Reads: at(90, 300), Writes: at(200, 700), PipelineDepth: 1, Copies: 2, CommitToDevice: true}})
+}
+
+// Each load has three slices, as in a quick job. Their tails share the level of the run, and scatter around it.
+func TestTheRangeOfAPredictedP99CoversASecondRun(t *testing.T) {
+	const pairs = 400
+	rng, inside := rand.New(rand.NewPCG(1, 123)), 0
+	for range pairs {
+		scatter, share := 0.1+0.9*rng.Float64(), 0.05+0.6*rng.Float64()
+		run := func() *model.ResponseTimeCurve {
+			s, level := steadySeries(&deviceType{label: "dram"}, ""), math.Exp(0.025*rng.NormFloat64())
+			s.Samples = slices.DeleteFunc(s.Samples, func(s rounds.Sample) bool { return s.Load > 0 })
+			for _, load := range slices.Repeat(loadShares, 3) {
+				p99 := 1000 * level * model.Slowdown(load) * math.Exp(scatter*rng.NormFloat64())
+				times := rounds.Percentiles{Histogram: rounds.Histogram{{US: 10, Count: 9}, {US: p99, Count: 1}}}
+				s.Samples = append(s.Samples, rounds.Sample{Step: rounds.Step{Load: 100e3 * load}, OpsPerSec: 100e3 * load, All: times, Reads: times})
+			}
+			curve := rounds.Summarize([]rounds.Series{s}, rounds.Limits{}, 0)[0]
+			return model.NewResponseTimeCurve(latencyPoints(&curve, func(p *result.CurvePoint) *result.Latency { return p.Reads }))
+		}
+
+		first, second := run(), run().At(model.P99, share)
+		if low, high := first.P99Range(share, 1+first.Error()); low <= second && second <= high {
+			inside++
+		}
+	}
+	t.Logf("%d of %d ranges cover a second run", inside, pairs)
+	if inside < pairs*19/20 {
+		t.Error("want at least 19 in 20")
+	}
 }
 
 func TestALatencyThatTheRigLimitedBuysNoServers(t *testing.T) {

@@ -1,7 +1,6 @@
 package capacity
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -162,10 +161,9 @@ func performanceCells(p *planfile.Plan, row *planfile.DeviceRow) []page.Cell {
 	}
 	if c := measuredCurve(p, row); c != nil {
 		name.Note = originCell(c).Text
-		throughput = estimateCell(&c.Summary.OpsPerSecPerCore, "≥ ", formatRate)
+		throughput = estimateCell(&c.Summary.OpsPerSecPerCore, atLeast, formatRate)
 		if row.ReadP99MS != nil {
-			latency = estimateCell(predictedP99(c, row), "≤ ", units.FormatMicros)
-			latency.Raw = formatCSVNumber(row.ReadP99MS)
+			latency = predictedP99Cell(c, row)
 		}
 	}
 
@@ -198,31 +196,32 @@ func measuredCurve(p *planfile.Plan, row *planfile.DeviceRow) *result.Curve {
 	return &p.Sizing.Curves[i]
 }
 
-// predictedP99 returns the read p99 of row in microseconds. It is predicted from the points of c up to the first one
-// above the planned load, so it is as uncertain as the last two of them, and a bound if any of them is.
-func predictedP99(c *result.Curve, row *planfile.DeviceRow) *result.Estimate {
-	us := 1000 * *row.ReadP99MS
-	e := &result.Estimate{Value: us, Low: us, High: us, Rounds: 1}
-	plannedShare := row.LoadPerCore / max(row.MaxOpsPerSecPerCore, 1)
+// predictedP99Cell shows the read p99 of row with the range by which the plan evaluates its target.
+func predictedP99Cell(c *result.Curve, row *planfile.DeviceRow) page.Cell {
+	formatMS := func(ms float64) string { return units.FormatMicros(1000 * ms) }
+	ends := row.ReadP99RangeMS
+	if ends == nil {
+		return page.Cell{Text: about + formatMS(*row.ReadP99MS), Raw: formatCSVNumber(row.ReadP99MS)}
+	}
 
-	var below *result.Estimate
+	plannedShare := row.LoadPerCore / max(row.MaxOpsPerSecPerCore, 1)
+	p99 := &result.Estimate{Value: *row.ReadP99MS, Low: ends[0], High: ends[1], LimitedBy: readsLimitedBy(c, plannedShare)}
+	return estimateCell(p99, atMost, formatMS)
+}
+
+// readsLimitedBy returns the interference that limited the read p99 of c at a share of its maximum throughput. That p99
+// is predicted from the points up to the first one above that load, so it is a bound if any of them is.
+func readsLimitedBy(c *result.Curve, share float64) result.Interference {
 	for _, p := range c.Points {
 		if p.ClosedLoop || p.Reads == nil || p.Reads.P99 == nil || p.Reads.P99.Value == 0 {
 			continue
 		}
-		at := p.Reads.P99
-		below = cmp.Or(below, at)
-		e.Low = us * min(at.Low/at.Value, below.Low/below.Value)
-		e.High = us * max(at.Spread(), below.Spread())
-		e.Rounds = at.Rounds
-		e.LimitedBy = cmp.Or(e.LimitedBy, at.LimitedBy)
-
-		if c.RatePerCoreOrNode(p.OpsPerSec) >= plannedShare*c.Summary.OpsPerSecPerCore.Value {
-			break
+		isLast := c.RatePerCoreOrNode(p.OpsPerSec) >= share*c.Summary.OpsPerSecPerCore.Value
+		if by := p.Reads.P99.LimitedBy; by != "" || isLast {
+			return by
 		}
-		below = at
 	}
-	return e
+	return ""
 }
 
 // billText returns the monthly bill of a cluster with its caveats. It names a provider other than the given one.

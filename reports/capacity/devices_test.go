@@ -19,7 +19,8 @@ func sizingWithDeviceRows(t *testing.T, machine string) *ReportInput {
 		{Feasible: true, Type: "wasteful", Nodes: 5, Cost: &planfile.Bill{USDPerMonth: 950}}, {Type: "infeasible", Nodes: 2}}
 	p.RecommendedIndex = new(0)
 
-	row := planfile.DeviceRow{Name: "local flash", Device: "file:/mnt/0", LoadPerCore: 500, ReadP99MS: new(1.5)}
+	row := planfile.DeviceRow{Name: "local flash", Device: "file:/mnt/0", LoadPerCore: 500, ReadP99MS: new(1.5),
+		ReadP99RangeMS: &[2]float64{0.7, 4}}
 	for i, level := range []planfile.FailureTolerance{{FailNodes: 1}, {FailNodes: 2}, {FailNodes: 1, FailRacks: 1}} {
 		c := planfile.DeviceCluster{FailureTolerance: level, IsRequiredLevel: i == 0}
 		c.Recommendation = optionOf(machine, 7+i).Recommendation
@@ -39,7 +40,7 @@ func TestTheTerminalAndTheReportStartWithTheSameTable(t *testing.T) {
 	html, markdown := render(t, p)
 	for _, text := range []string{plainText(t, terminal), markdown} {
 		first, _, _ := strings.Cut(text, "Verification")
-		wantAll(t, first, "≥ 30,000", "≤ 1.5 ms", "2 servers may fail", "not feasible", "$900 > budget")
+		wantAll(t, first, "≥ 27,000", "≤ 4 ms", "2 servers may fail", "not feasible", "$900 > budget")
 	}
 	wantAll(t, html, `class=" chosen`)
 	reporttest.Equal(t, "frontier", reporttest.ChartLines(reporttest.Figure(t, Document(p), "options"))[0], ": (3, 900) (7, 700)")
@@ -60,7 +61,7 @@ func TestEachCellHasTheFewestServersAndNamesItsTraffic(t *testing.T) {
 func TestADefaultLatencyIsNotShown(t *testing.T) {
 	p := sizingWithDeviceRows(t, "big").Plan
 	p.Origins = []planfile.InputOrigin{{Input: "read_us", Origin: model.Default}}
-	wantAll(t, deviceTable(p).Markdown(), "1.5 ms") // a measured device type has its own model
+	wantAll(t, deviceTable(p).Markdown(), "4 ms") // a measured device type has its own model
 
 	p.DeviceRows[0].Device = ""
 	if text := deviceTable(p).Markdown() + deviceTableNote(p); strings.Contains(text, "p99") {

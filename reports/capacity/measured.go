@@ -31,14 +31,14 @@ func measuredTable(s *planfile.Sizing) *page.Table {
 
 		cpu, machine := notMeasured, notMeasured
 		if m.CPUUS != nil {
-			cpu = estimateCell(m.CPUUS, "≈ ", units.FormatMicros)
+			cpu = estimateCell(m.CPUUS, about, units.FormatMicros)
 		}
 		if m.EchoServerP99US != nil {
-			machine = estimateCell(m.EchoServerP99US, "≤ ", units.FormatMicros)
+			machine = estimateCell(m.EchoServerP99US, atMost, units.FormatMicros)
 		}
-		t.AddRow(deviceCell(s, c.Name), estimateCell(&m.OpsPerSecPerCore, "≥ ", formatRate), cpu,
+		t.AddRow(deviceCell(s, c.Name), estimateCell(&m.OpsPerSecPerCore, atLeast, formatRate), cpu,
 			page.Cell{Text: formatRate(m.LoadPerCore), Raw: formatCSVNumber(&m.LoadPerCore)},
-			estimateCell(m.P50US, "≤ ", units.FormatMicros), estimateCell(m.P99US, "≤ ", units.FormatMicros),
+			estimateCell(m.P50US, atMost, units.FormatMicros), estimateCell(m.P99US, atMost, units.FormatMicros),
 			machine, originCell(&c))
 	}
 	return t.OrNil()
@@ -53,8 +53,11 @@ func narrowMeasuredTable(s *planfile.Sizing) *page.Table {
 	return t.WithoutColumns("Origin")
 }
 
-// estimateCell shows an estimate, with its interval as the note. If the test machines limited the measurement, it has
-// no interval that a second run would keep, and the value is prefixed with sign, such as "≥ ".
+// These signs precede a result that the test machines limited.
+const atLeast, atMost, about = "≥ ", "≤ ", "≈ "
+
+// estimateCell shows an estimate, with its interval as the note. If the test machines limited the measurement, the
+// nodes may do better than its interval, so the cell has only the end that sign selects.
 func estimateCell(e *result.Estimate, sign string, format func(float64) string) page.Cell {
 	if e == nil {
 		return page.Cell{Text: "infinite", Bad: true}
@@ -65,7 +68,7 @@ func estimateCell(e *result.Estimate, sign string, format func(float64) string) 
 	case e.FromMemory:
 		return notMeasured
 	case e.LimitedBy != "":
-		c.Text = sign + c.Text
+		c.Text = sign + format(boundOf(e, sign))
 	case e.Rounds == 1:
 		c.Note = "one sample"
 	default:
@@ -74,7 +77,18 @@ func estimateCell(e *result.Estimate, sign string, format func(float64) string) 
 	return c
 }
 
-// withBoundMark prefixes a cell with sign, such as "≤ ", if its value is only a bound.
+// boundOf returns the number that may follow sign. The value itself is no bound, because the next run may do worse.
+func boundOf(e *result.Estimate, sign string) float64 {
+	switch sign {
+	case atLeast:
+		return e.Low
+	case atMost:
+		return e.High
+	}
+	return e.Value
+}
+
+// withBoundMark prefixes the result of a single run with sign, if the test machines limited that run.
 func withBoundMark(c page.Cell, sign string, isBound bool) page.Cell {
 	if isBound && !c.Faint {
 		c.Raw = cmp.Or(c.Raw, c.Text)
@@ -209,7 +223,8 @@ func formatRatio(v float64) string {
 	return fmt.Sprintf("%.2f", v)
 }
 
-const intervalText = "A range covers a second run 19 times in 20."
+// intervalText states the coverage of the intervals. A run that met no stall cannot tell how long one would last.
+const intervalText = "A range covers a second run 19 times in 20, unless that run meets a longer stall."
 
 // measuredNotes explains measuredTable: the test conditions, the intervals and the bounds.
 func measuredNotes(s *planfile.Sizing) []string {
@@ -340,9 +355,11 @@ func throughputChart(list []result.Curve) *page.Figure {
 		if !slices.Contains(r.Legend, kind) {
 			r.Legend = append(r.Legend, kind)
 		}
-		row := chart.Row{Label: c.Name, Text: estimateCell(e, "≥ ", formatRate).Text, Bars: []chart.Bar{{To: e.Value, Color: kind.Color}}}
+		row := chart.Row{Label: c.Name, Text: estimateCell(e, atLeast, formatRate).Text, Bars: []chart.Bar{{To: e.Value, Color: kind.Color}}}
 		if kind == exact {
 			row.Spans = []chart.Span{{From: e.Low, To: e.High, Color: chart.Slate}}
+		} else {
+			row.Bars[0].To = boundOf(e, atLeast)
 		}
 		r.Rows = append(r.Rows, row)
 	}
@@ -367,24 +384,20 @@ func pointTable(s *planfile.Sizing) *page.Table {
 				loop = "closed"
 			}
 
-			ops := formatRate(c.RatePerCoreOrNode(p.OpsPerSec))
+			ops := formatRate(shownRate(&c, &p, c.RatePerCoreOrNode(p.OpsPerSec)))
 			if p.ClosedLoop && p.LimitedBy != "" {
-				ops = "≥ " + ops
+				ops = atLeast + ops
 			}
 			reads := ""
 			if p.DeviceReadsPerGet != nil {
 				reads = fmt.Sprintf("%.2f", *p.DeviceReadsPerGet)
 			}
 
-			row := page.TextCells(c.Name, loop, ops, formatLatency(p.P50US), formatLatency(p.P99US), reads, p.Dir, p.LimitedBy.Cause())
+			row := page.TextCells(c.Name, loop, ops, "", "", reads, p.Dir, p.LimitedBy.Cause())
 			row[0] = deviceCell(s, c.Name)
-			if c.Summary != nil {
-				row[3] = estimateCell(p.P50, latencySign(&p), units.FormatMicros)
-				row[4] = estimateCell(p.P99, latencySign(&p), units.FormatMicros)
-			}
 			row[2].Raw = fmt.Sprintf("%.0f", p.OpsPerSec/float64(max(c.Nodes, 1)))
-			row[3].Raw = formatLatency(p.P50US)
-			row[4].Raw = formatLatency(p.P99US)
+			row[3] = pointLatencyCell(&p, p.P50, p.P50US)
+			row[4] = pointLatencyCell(&p, p.P99, p.P99US)
 			hideMemoryResults(&c, &p, row[2:5])
 			t.Rows = append(t.Rows, row)
 		}
@@ -392,13 +405,33 @@ func pointTable(s *planfile.Sizing) *page.Table {
 	return t
 }
 
+// shownRate returns the number to print for rate, which is the throughput of p in any unit. If p is a maximum throughput
+// that is only a bound, that is the low end of its interval.
+func shownRate(c *result.Curve, p *result.CurvePoint, rate float64) float64 {
+	if !p.ClosedLoop || p.LimitedBy == "" || c.Summary == nil || rate == 0 {
+		return rate
+	}
+	maximum := &c.Summary.OpsPerSecPerCore
+	return rate * boundOf(maximum, atLeast) / maximum.Value
+}
+
+// pointLatencyCell shows a percentile of p, whose estimate is e. A point that was not measured in rounds has only us.
+func pointLatencyCell(p *result.CurvePoint, e *result.Estimate, us *float64) page.Cell {
+	if e == nil {
+		return withBoundMark(textCell(formatLatency(us)), latencySign(p), p.LimitedBy != "" && us != nil)
+	}
+	c := estimateCell(e, latencySign(p), units.FormatMicros)
+	c.Raw = formatLatency(us)
+	return c
+}
+
 // latencySign returns the mark for a latency of p that the test rig limited. That of a closed loop depends on the number of
 // clients, so it is not a bound.
 func latencySign(p *result.CurvePoint) string {
 	if p.ClosedLoop {
-		return "≈ "
+		return about
 	}
-	return "≤ "
+	return atMost
 }
 
 // hideMemoryResults marks a cell as not measured if its value comes from the in-memory runs instead of the curve's

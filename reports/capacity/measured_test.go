@@ -38,10 +38,10 @@ func TestMeasurementsAndPurchasesAreShownSeparately(t *testing.T) {
 	p.Sizing.Options[2].Measured = nil
 	p.Sizing.SetIndexes()
 	html, md := render(t, p)
-	wantAll(t, md, "What was measured", "30,000", "27,000–33,000", "≥ 12,000", "≤ 900", "Runs on file were limited by CPU steal time",
+	wantAll(t, md, "What was measured", "30,000", "27,000–33,000", "≥ 10,800", "≤ 990", "Runs on file were limited by CPU steal time",
 		"What to buy", "7 × c6gd.large", "6 × 21,000 = 126,000")
 	wantAll(t, html, "lower bound", "file (bound)")
-	if strings.Contains(md, "≥ 30,000") || strings.Contains(md, "6 × c6gd.large") || strings.Contains(html, "Disturbed") {
+	if strings.Contains(md, "≥ 27,000") || strings.Contains(md, "6 × c6gd.large") || strings.Contains(html, "Disturbed") {
 		t.Errorf("the report has a false bound, a second row for one machine, or a false disturbance:\n%s", md)
 	}
 	p.Sizing.Disturbed, p.Sizing.Disturbances = true, []planfile.Disturbance{{Step: "CPU per read", Cause: result.ByOtherProcess}}
@@ -88,12 +88,14 @@ func TestARatioWithABoundHasNoInterval(t *testing.T) {
 	f(result.ByGenerator, result.BySteal, " unknown (both are bounds).")
 }
 
+// A bound is the worse end of its interval, which curveOf puts 10 % from the value.
 func TestEveryTableMarksTheResultsOfDisturbedRunsAsBounds(t *testing.T) {
 	p := sizingWithDeviceRows(t, "big")
 	s := p.Sizing
 	s.Curves = s.Curves[:1]
-	s.Curves[0].Summary.EchoServerP99US = &result.Estimate{Value: 123, LimitedBy: result.BySteal}
-	s.Options = []planfile.SizingOption{{Device: s.Curves[0].Name, Measured: &s.Curves[0].Points[0]}}
+	s.Curves[0].Summary.EchoServerP99US = &result.Estimate{Value: 100, Low: 80, High: 123, LimitedBy: result.BySteal}
+	s.Options = []planfile.SizingOption{{Device: s.Curves[0].Name, Measured: &s.Curves[0].Points[0]},
+		{Device: s.Curves[0].Name, Measured: &s.Curves[0].Points[1]}}
 	f := func(table *page.Table, want ...string) {
 		t.Helper()
 		text := strings.Join(reporttest.TableLines(table), "\n")
@@ -102,11 +104,14 @@ func TestEveryTableMarksTheResultsOfDisturbedRunsAsBounds(t *testing.T) {
 			t.Errorf("a bound has an interval:\n%s", text)
 		}
 	}
-	f(shortDeviceTable(p.Plan), "≥ 30,000", "≤ 1.5 ms")
-	f(deviceTable(p.Plan), "≥ 30,000", "≤ 1.5 ms")
-	f(measuredTable(s), "≥ 30,000", "≤ 300 us", "≤ 900 us", "≤ 123 us")
-	f(pointTable(s), "≥ 30,000", "≤ 900 us")
-	f(optionTable(s), "≥ 2,000", "≤ 900 us")
+	f(shortDeviceTable(p.Plan), "≥ 27,000", "≤ 4 ms")
+	f(deviceTable(p.Plan), "≥ 27,000", "≤ 4 ms")
+	f(measuredTable(s), "≥ 27,000", "≤ 330 us", "≤ 990 us", "≤ 123 us")
+	f(pointTable(s), "≥ 27,000", "≤ 990 us", "≈ 9 ms")
+	f(optionTable(s), "≥ 2,000", "≤ 990 us", "≥ 27,000")
+
+	p.DeviceRows[0].ReadP99RangeMS = nil // as in the plans of release 0.9
+	f(shortDeviceTable(p.Plan), "≈ 1.5 ms")
 
 	f(measurementBlocks(&planfile.Verification{CostComparisons: []planfile.CostComparison{
 		{Unit: "ms", Measured: new(40.0), Disturbed: true}, {Unit: "IOPS", Measured: new(900.0), Disturbed: true, HigherIsBetter: true},
@@ -115,22 +120,22 @@ func TestEveryTableMarksTheResultsOfDisturbedRunsAsBounds(t *testing.T) {
 	f(storeTable([]storeRow{newStoreRow(&planfile.StoreResult{Servers: 3, KillTest: kill}, p.Plan)}), "≤ 700 us")
 }
 
-func TestAPredictedLatencyIsAsCertainAsTheLoadsUpToThePlannedOne(t *testing.T) {
-	c := result.Curve{Cores: 1, Summary: &result.CurveSummary{OpsPerSecPerCore: result.Estimate{Value: 1000}}}
-	for i, by := range []result.Interference{"", "", result.ByGenerator} {
-		spread := float64(2 + i)
-		p99 := &result.Estimate{Value: 600, Low: 600 / spread, High: 600 * spread, Rounds: 4, LimitedBy: by}
-		c.Points = append(c.Points, result.CurvePoint{OpsPerSec: 100 + 300*float64(i), Reads: &result.Latency{P99: p99}})
-	}
-	f := func(load float64, want result.Estimate) {
+func TestAPredictedLatencyIsABoundIfALoadUpToThePlannedOneIs(t *testing.T) {
+	f := func(limitedPoint int, load float64, want string) {
 		t.Helper()
-		row := &planfile.DeviceRow{ReadP99MS: new(1.2), LoadPerCore: load, MaxOpsPerSecPerCore: 100}
-		want.Value, want.Rounds = 1200, 4
-		expect.DeepEqual(t, "p99", *predictedP99(&c, row), want)
+		c := result.Curve{Cores: 1, Summary: &result.CurveSummary{OpsPerSecPerCore: result.Estimate{Value: 1000}}}
+		for _, rate := range []float64{100, 400, 700} {
+			c.Points = append(c.Points, result.CurvePoint{OpsPerSec: rate, Reads: &result.Latency{P99: &result.Estimate{Value: 600}}})
+		}
+		c.Points[limitedPoint].Reads.P99.LimitedBy = result.ByGenerator
+
+		row := &planfile.DeviceRow{ReadP99MS: new(1.2), ReadP99RangeMS: &[2]float64{1, 5}, LoadPerCore: load, MaxOpsPerSecPerCore: 100}
+		expect.Equal(t, "p99", predictedP99Cell(&c, row).Text, want)
 	}
-	f(5, result.Estimate{Low: 600, High: 2400})
-	f(30, result.Estimate{Low: 400, High: 3600})
-	f(50, result.Estimate{Low: 300, High: 4800, LimitedBy: result.ByGenerator})
+	f(1, 5, "1.2 ms")
+	f(2, 30, "1.2 ms")
+	f(2, 50, "≤ 5 ms")
+	f(0, 50, "≤ 5 ms")
 }
 
 func TestTheMeasuredDriveIsNamedWithTheLimitsOfItsLatency(t *testing.T) {

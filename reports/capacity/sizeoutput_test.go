@@ -175,13 +175,12 @@ func TestADeviceTypeTakesOneLineWithItsRanges(t *testing.T) {
 	p := sizingWithDeviceRows(t, "big")
 	c := curveOf(p.DeviceRows[0].Device, 30_000, "")
 	c.Device = &result.Device{Drive: "vda", IsVirtual: true}
-	c.Points[0].Reads.P99.Low = 400
 	p.Sizing.Curves = []result.Curve{c}
 
 	lines := strings.Split(shortDeviceTable(p.Plan).String(), "\n")
 	expect.Equal(t, "lines", len(lines), 2)
 	expect.Equal(t, "row", strings.Join(strings.Fields(lines[1]), " "),
-		"> local flash virtual disk vda 30,000 (27,000–33,000) 1.5 ms (667 us–1.65 ms) 7, $700")
+		"> local flash virtual disk vda 30,000 (27,000–33,000) 1.5 ms (700 us–4 ms) 7, $700")
 }
 
 func TestALatencyThatIsOnlyABoundRulesOutNoDeviceType(t *testing.T) {

@@ -128,13 +128,16 @@ func optionTable(s *planfile.Sizing) *page.Table {
 		row := page.TextCells(o.Device, "target missed", "", "", o.Type, o.Bottleneck, strconv.Itoa(o.Copies), "none", "", string(o.Origin))
 		row[0] = deviceCell(s, o.Device)
 		if at := o.Measured; at != nil {
-			isBound := at.LimitedBy != ""
-			row[rate] = withBoundMark(page.Cell{Text: display.Thousands(at.OpsPerSec), Raw: formatCSVNumber(&at.OpsPerSec)}, "≥ ", isBound)
-			row[p50] = withBoundMark(textCell(formatLatency(at.P50US)), latencySign(at), isBound)
-			row[p99] = withBoundMark(textCell(formatLatency(at.P99US)), latencySign(at), isBound)
+			curve := &result.Curve{}
 			if i := slices.IndexFunc(s.Curves, func(c result.Curve) bool { return c.Name == o.Device }); i >= 0 {
-				hideMemoryResults(&s.Curves[i], at, row[rate:p99+1])
+				curve = &s.Curves[i]
 			}
+			row[rate] = page.Cell{Text: display.Thousands(shownRate(curve, at, at.OpsPerSec)), Raw: formatCSVNumber(&at.OpsPerSec)}
+			row[rate] = withBoundMark(row[rate], atLeast, at.LimitedBy != "")
+			row[p50] = pointLatencyCell(at, at.P50, at.P50US)
+			row[p99] = pointLatencyCell(at, at.P99, at.P99US)
+			row[p50].Note, row[p99].Note = "", "" // the table of measured points has the intervals
+			hideMemoryResults(curve, at, row[rate:p99+1])
 		} else if o.Inconclusive {
 			row[rate].Text = "inconclusive"
 		}
