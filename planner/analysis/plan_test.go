@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -461,6 +462,11 @@ func TestFeaturesThatVerifyDoesNotTestAreMarked(t *testing.T) {
 		if !strings.Contains(s.Text, "verify does not test") {
 			t.Errorf("%q is not marked", s)
 		}
+	}
+
+	// A target cluster takes 50,000 writes a second, and each costs it 8.1 us.
+	if notes := fmt.Sprint(p.UntestedNotes); !regexp.MustCompile(`and 0\.4\d? in each target cluster`).MatchString(notes) {
+		t.Errorf("want 0.4 cores in the target cluster: %s", notes)
 	}
 }
 

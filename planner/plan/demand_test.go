@@ -57,6 +57,7 @@ func TestDemandOfTwoNamespacesOnFlash(t *testing.T) {
 		small, large, deleted := model.XDRCostOf(1200), model.XDRCostOf(4400), model.XDRCostOf(0)
 		shipped := 525*small.Bytes + 175*large.Bytes + 70*deleted.Bytes
 		equal(t, "Linked.Ship", d.XDRCost.SendCPU, rates*peak*(525*small.SendCPU+175*large.SendCPU+70*deleted.SendCPU))
+		equal(t, "Linked.Take", d.XDRCost.ReceiveCPU, rates*peak*(525*small.ReceiveCPU+175*large.ReceiveCPU+70*deleted.ReceiveCPU))
 		equal(t, "Linked.Bytes", d.XDRCost.Bytes, rates*peak*shipped)
 		for f, factor := range map[*trafficLoad]float64{&d.StatedLoad: 2 * rates, &d.LoadAfterGrowth: grown} {
 			want := []float64{3770, 3700 * 2000, 770, 700 * 2000, 3000, 3000 * 2000, shipped}

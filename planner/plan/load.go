@@ -366,6 +366,7 @@ func (d *Demand) addFlashLoad(n *requirements.Namespace, size store.RecordSize, 
 func (d *Demand) addXDRWrites(body int, writes float64) {
 	c := model.XDRCostOf(body)
 	d.XDRCost.SendCPU += writes * c.SendCPU
+	d.XDRCost.ReceiveCPU += writes * c.ReceiveCPU
 	d.XDRCost.Bytes += writes * c.Bytes
 }
 

@@ -29,6 +29,7 @@ func TestXDRAddsItsMeasuredCosts(t *testing.T) {
 		}
 	}
 	f("cores to ship", d.xdrCores(&k), writes*clusters*8.1e-6)
+	f("us a second to take", d.XDRCost.ReceiveCPU, writes*8.1)
 	f("bytes a second", d.XDRCost.Bytes, writes*1128)
 	shape, alone := testShapes.Even(Layout{Nodes: 4, Copies: 2, Racks: 1}), d
 	alone.XDRTargets = 0

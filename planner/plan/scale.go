@@ -22,7 +22,7 @@ func (d Demand) Scaled(data, rates float64) Demand {
 	for _, v := range []*float64{
 		&d.indexedReads, &d.indexedWrites, &d.averageIndexedWrites, &d.compressCores, &d.decompressCores,
 		&d.Reads, &d.Writes, &d.ReadBytes, &d.WriteBytes, &d.FlashReads, &d.flashWrites, &d.FlashReadPagesPerSec,
-		&d.FlashWriteBytesPerSec, &d.averageFlashWrites, &d.SyncWrites, &d.XDRCost.SendCPU, &d.XDRCost.Bytes,
+		&d.FlashWriteBytesPerSec, &d.averageFlashWrites, &d.SyncWrites, &d.XDRCost.SendCPU, &d.XDRCost.ReceiveCPU, &d.XDRCost.Bytes,
 		&d.commandReadCores, &d.commandWriteCores, &d.extraReads, &d.extraWrites, &d.Renewals,
 	} {
 		*v *= rates
