@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"strings"
 	"testing"
 
+	"headroom/planner/explain"
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
+	"headroom/workloads/display"
 )
 
 // In random plans, the terms of every utilization must add up to the value that the search used.
@@ -35,6 +38,8 @@ func TestThePrintedCalculationMatchesEachUtilization(t *testing.T) {
 		if !c.Feasible {
 			continue
 		}
+		checkPrintedCalculation(t, pl, c)
+
 		for state := range planfile.NumStates {
 			for resource := range planfile.NumResources {
 				want := c.Loads.Utilization[state][resource]
@@ -59,5 +64,20 @@ func TestThePrintedCalculationMatchesEachUtilization(t *testing.T) {
 	}
 	if len(seen) < 8 {
 		t.Errorf("seen %v: too few resources to say anything", seen)
+	}
+}
+
+// checkPrintedCalculation checks that the text has every term of the bottleneck, and ends with its utilization.
+func checkPrintedCalculation(t *testing.T, pl *plan.Planner, c *plan.Candidate) {
+	t.Helper()
+	state, resource, use := pl.Busiest(c)
+	_, terms := pl.Breakdown(c, state, resource)
+	if len(terms) == 0 {
+		return
+	}
+
+	lines := explain.BottleneckCalculation(pl, c)
+	if len(lines) != len(terms)+2 || !strings.Contains(lines[len(lines)-1], " which is "+display.Percent(use)+" of ") {
+		t.Errorf("want a heading, %d terms and the result %s:\n%s", len(terms), display.Percent(use), strings.Join(lines, "\n"))
 	}
 }

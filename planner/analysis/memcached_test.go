@@ -143,7 +143,7 @@ func TestAMemcachedReportPromisesNoReplicas(t *testing.T) {
 	if err := page.WriteHTML(&report, doc); err != nil {
 		t.Fatal(err)
 	}
-	for text, want := range map[string]bool{" 4 x ": true, "its share of the cache is lost": true, "were not measured": true,
+	for text, want := range map[string]bool{"from 6 to 4 x r7g.2xlarge": true, "its share of the cache is lost": true, "were not measured": true,
 		"keeps a replica": false, "over the partitions": false, "does not tolerate": false, "a rebuild sends": false,
 		"replica write": false, "three replicas": false, "factor must be 1": false, "rebuild rate": false} {
 		if got := strings.Contains(report.String(), text); got != want {
@@ -229,7 +229,7 @@ func TestTheAdviceForMemcachedCanBeFollowed(t *testing.T) {
 
 func TestAMemcachedPlanDoesNotSpeakOfReplicasThatDoNotExist(t *testing.T) {
 	absent := map[string]bool{"Rebuild time": false, "restore redundancy": false, "live replicas": false, "of a replica": false,
-		"one replica of": false, "to replicas": false, "replica writes": false, "replica batches": false, "the rebuild": false,
+		"one replica of": false, "to replicas": false, "replica writes": false, "replica batch": false, "the rebuild": false,
 		"rebalancing": false, "of 1 servers": false, "e+04": false, "1 connections": false}
 	f := func(want string, sets ...string) {
 		t.Helper()

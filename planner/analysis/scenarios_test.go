@@ -185,14 +185,15 @@ func TestScenariosCoverFourLoadLevelsForEachFailureTolerance(t *testing.T) {
 	list := scenarioSearches(in, planfile.FailureTolerance{}, 8)
 	wantSame(t, "scenarios with a further tolerance", len(list), 3*4*4)
 	wantSame(t, "scenarios", len(scenarioSearches(in, planfile.FailureTolerance{FailNodes: 2}, 8)), 3*3*4)
-	for i, s := range list[:4*4] { // those with the stated amount of data
+	for i, s := range list {
 		load, n, red := []float64{1, 1.5, 2, 3}[i%4], s.input.Requirements.Namespaces[0], s.input.Requirements.Redundancy
-		want := [][2]int{{0, 0}, {1, 0}, {2, 0}, {1, 1}}[i/4]
+		want := [][2]int{{0, 0}, {1, 0}, {2, 0}, {1, 1}}[i/4%4]
+		records := []float64{1e6, 0.5e6, 2e6}[i/16]
 		wantSame(t, "tolerance", [][2]int{{s.FailNodes, s.FailRacks}, {red.FailNodes, red.FailRacks}}, [][2]int{want, want})
 		wantSame(t, "load, budget, records and rates",
 			[]float64{s.LoadFactor, s.input.Requirements.Budget.P50, n.Records.P50, n.Reads.P50, n.Writes.P50, n.Updates.P50, n.Deletes.P50,
 				n.InsertRate.P50},
-			[]float64{load, 0, 1e6, load * 10e3, load * 1e3, load * 30, load * 20, load * 7})
+			[]float64{load, 0, records, load * 10e3, load * 1e3, load * 30, load * 20, load * 7})
 	}
 }
 

@@ -57,7 +57,9 @@ func TestADescriptionIsShownAsItWasRead(t *testing.T) {
 }
 
 func TestAPriceIsReadCorrectlyOrNotAtAll(t *testing.T) {
-	for seed := range uint64(400) {
+	const seeds = 400
+	read := 0
+	for seed := range uint64(seeds) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		pick := func(list ...string) string { return list[rng.IntN(len(list))] }
 
@@ -74,8 +76,16 @@ func TestAPriceIsReadCorrectlyOrNotAtAll(t *testing.T) {
 
 		text := "64GB, 10Gb/s, " + fmt.Sprintf(pick("$%s", "%s €", "€%s", "EUR %s", "%s CHF"), amount) + "/month"
 		s, err := ParseServer(text)
-		if got := s.USDPerHour * hoursPerMonth; err == nil && got != 0 && math.Abs(got-want) > 0.01 {
+		if err != nil || s.USDPerHour == 0 {
+			continue
+		}
+
+		read++
+		if got := s.USDPerHour * hoursPerMonth; !(math.Abs(got-want) <= 0.01) {
 			t.Errorf("%s is read as %g a month, want %g", text, got, want)
 		}
+	}
+	if read < seeds/2 {
+		t.Errorf("only %d of %d prices were read", read, seeds)
 	}
 }

@@ -71,6 +71,7 @@ func TestTheShortAnswerAgreesWithThePlanFileAndTheReport(t *testing.T) {
 func checkAgreement(t *testing.T, p *planfile.Plan, terminal, report string) {
 	t.Helper()
 	checkFourLines(t, p, terminal)
+	checkReportStartsWithAnswer(t, p, report)
 
 	// In both, the rows start on the third line: after a heading and a header, or after a header and its rule.
 	_, terminalTable, _ := strings.Cut(terminal, "\n\n")
@@ -122,6 +123,17 @@ func checkFourLines(t *testing.T, p *planfile.Plan, terminal string) {
 	}
 }
 
+// checkReportStartsWithAnswer checks that a report has each line of the answer before its first section.
+func checkReportStartsWithAnswer(t *testing.T, p *planfile.Plan, report string) {
+	t.Helper()
+	start, _, _ := strings.Cut(report, "\n##")
+	for _, line := range explain.NewAnswer(p, explain.Report).Lines() {
+		if want := fmt.Sprintf("\n**%s:** %s\n", line.Label, line.Text); !strings.Contains(start, want) {
+			t.Errorf("want%sin:\n%s", want, start)
+		}
+	}
+}
+
 // checkOptionRows checks the table of options, whose rows start on the third line of text.
 func checkOptionRows(t *testing.T, p *planfile.Plan, text string) {
 	t.Helper()
@@ -169,10 +181,17 @@ func checkNamesFewestServers(t *testing.T, p *planfile.Plan, text string) {
 			t.Errorf("the fewest servers are said to be %d, but %d x %s suffice", fewest.Nodes, c.Nodes, c.Type)
 		}
 	}
-	if len(p.DeviceRows) > 0 && fewest.Provider != p.Options[0].Provider { // the table is for one cloud
-		text = fmt.Sprint(explain.NewAnswer(p, explain.Terminal).Details)
+
+	// The screen ends with the first table. That of device types is for one cloud, so the details name a cluster on another.
+	screen := text
+	if before, table, isReport := strings.Cut(text, "\n|"); isReport {
+		table, _, _ = strings.Cut(table, "\n##")
+		screen = before + table
 	}
-	if !regexp.MustCompile(fmt.Sprintf(`\b%d\s+(x|servers?)\s*`, fewest.Servers)).MatchString(text) {
-		t.Errorf("want a cluster of %d servers:\n%s", fewest.Servers, text)
+	if len(p.DeviceRows) > 0 && fewest.Provider != p.Options[0].Provider {
+		screen = strings.Join(explain.NewAnswer(p, explain.Terminal).Details, " ")
+	}
+	if !regexp.MustCompile(fmt.Sprintf(`\b%d\s+x\s`, fewest.Servers)).MatchString(screen) {
+		t.Errorf("want a cluster of %d servers:\n%s", fewest.Servers, screen)
 	}
 }

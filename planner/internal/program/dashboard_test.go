@@ -288,8 +288,10 @@ func TestASavedPlanKeepsItsRatesUnknown(t *testing.T) {
 	if err != nil || p.Requirements.KnowsRates() || p.Requirements.KnowsData() {
 		t.Fatalf("the saved plan states rates or data (%v)", err)
 	}
-	if _, out, errs := run(t, "whatif", file, "--set", "today.cpu=80%"); !strings.Contains(out, "26") {
-		t.Errorf("twice the CPU does not need 13 shards:\n%s%s", out, errs)
+
+	// 3 * 80 % * 3 is 7.2 cores, and a shard may use 0.6.
+	if out := outputOf(t, "whatif --set today.cpu=80%", file); !strings.Contains(out, "to 26 ×") {
+		t.Errorf("twice the CPU does not need 13 shards: %s", out)
 	}
 }
 
@@ -338,6 +340,7 @@ func randomLoad(rng *rand.Rand) (flags string, loads []load) {
 // So a smaller load never needs more effort, and never costs more for the same effort. It can cost more only if it allows a
 // smaller change, or allows keeping today's cluster. The cheaper cluster must then be an alternative.
 func TestASmallerLoadNeverCostsMore(t *testing.T) {
+	compared := 0
 	for seed := range uint64(*loadSeeds) {
 		rng := rand.New(rand.NewPCG(seed, 121))
 		flags, loads := randomLoad(rng)
@@ -353,8 +356,12 @@ func TestASmallerLoadNeverCostsMore(t *testing.T) {
 		largerLine, larger := best()
 		loads[rng.IntN(len(loads))].value *= 0.4 + 0.55*rng.Float64()
 		smallerLine, smaller := best()
+		if larger == nil {
+			continue
+		}
+
+		compared++
 		switch {
-		case larger == nil:
 		case smaller == nil:
 			t.Errorf("seed %d: %s has a plan, but not\n%s", seed, largerLine, smallerLine)
 		case smaller.Effort > max(larger.Effort, 0): // a negative effort is that of a step which a smaller load may not need
@@ -369,6 +376,9 @@ func TestASmallerLoadNeverCostsMore(t *testing.T) {
 				t.Errorf("seed %d: %s lists nothing as cheap as %s (%v)", seed, smallerLine, purchase(&larger.Recommendation), err)
 			}
 		}
+	}
+	if compared < *loadSeeds/2 {
+		t.Errorf("only %d of %d questions have a plan", compared, *loadSeeds)
 	}
 }
 

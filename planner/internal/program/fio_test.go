@@ -43,14 +43,9 @@ func writeFioResults(t *testing.T, jobs ...fioJob) string {
 func TestUnsaturatedFioResultsBuyNoMoreServers(t *testing.T) {
 	plan := func(flags ...string) *planfile.Plan {
 		t.Helper()
-		args := strings.Fields("plan --store aerospike --data 1TB --value-size 4kB --reads 80k/s --writes 60k/s --peak 1 --json " +
+		args := strings.Fields("plan --store aerospike --data 1TB --value-size 4kB --reads 80k/s --writes 60k/s --peak 1 " +
 			"--set pipeline=1 --set draws=100 --set storage=flash")
-		_, out, errOut := run(t, append(args, flags...)...)
-		var p planfile.Plan
-		if err := json.Unmarshal([]byte(out), &p); err != nil {
-			t.Fatal(err, errOut)
-		}
-		return &p
+		return planFor(t, append(args, flags...)...)
 	}
 	const server = "32 cores, 256GB, 25Gb/s, $300/month, 2x3.84TB "
 	small := []fioJob{{"write", 4, 32, 50_000}, {"read", 4, 32, 280_000}}

@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// planText runs plan, and returns its output on one line. more holds the arguments that contain spaces.
-func planText(t *testing.T, line string, more ...string) string {
+// outputOf runs a command that must succeed, and returns its output on one line. more holds the arguments that contain spaces.
+func outputOf(t *testing.T, line string, more ...string) string {
 	t.Helper()
-	code, out, errOut := run(t, append(strings.Fields("plan "+line), more...)...)
+	code, out, errOut := run(t, append(strings.Fields(line), more...)...)
 	if code != 0 {
 		t.Fatalf("%s: exit code %d: %s", line, code, errOut)
 	}
@@ -18,10 +18,13 @@ func planText(t *testing.T, line string, more ...string) string {
 
 func TestFewerServersAreRuledOutOnlyForAReasonThatHolds(t *testing.T) {
 	t.Parallel()
-	const line = "--store redis --used-memory 100GB --reads 80k/s --writes 20k/s --peak 1 --set pipeline=1 --set draws=400 --verbose " +
+	const line = "plan --store redis --used-memory 100GB --reads 80k/s --writes 20k/s --peak 1 --set pipeline=1 --set draws=400 --verbose " +
 		"--set today.shards=20 --set today.independent-shards=true"
 	for _, servers := range []string{"10", "13"} {
-		text := planText(t, line, "--type", "4 cores, 32GB", "--today", servers+" x 4 cores, 32GB")
+		text := outputOf(t, line, "--type", "4 cores, 32GB", "--today", servers+" x 4 cores, 32GB")
+		if !strings.Contains(text, " Because: ") {
+			t.Errorf("%s servers: the plan gives no reason:\n%s", servers, text)
+		}
 		if nonsense := regexp.MustCompile(`over 99%, below|only over 99%|by -\d+%|index memory|met too.*assumption costs|-\d+% more`).FindString(text); nonsense != "" {
 			t.Errorf("%s servers: the plan says %q:\n%s", servers, nonsense, text)
 		}
@@ -32,7 +35,7 @@ func TestARiskIsExplainedByTheFigureThatDecided(t *testing.T) {
 	t.Parallel()
 	f := func(usedMemory, want string) {
 		t.Helper()
-		text := planText(t, "--store valkey --today 3xcache.r7g.2xlarge --reads 3k/s --writes 1k/s --value-size 20kB --peak 1 --set pipeline=1 "+
+		text := outputOf(t, "plan --store valkey --today 3xcache.r7g.2xlarge --reads 3k/s --writes 1k/s --value-size 20kB --peak 1 --set pipeline=1 "+
 			"--set catalog.types=cache.r7g.2xlarge,cache.r8g.2xlarge --used-memory "+usedMemory)
 		if !regexp.MustCompile(want).MatchString(text) {
 			t.Errorf("%s: want %s in:\n%s", usedMemory, want, text)

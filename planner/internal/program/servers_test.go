@@ -1,7 +1,6 @@
 package program
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
@@ -10,21 +9,15 @@ import (
 
 	"headroom/planner/catalog"
 	"headroom/planner/planfile"
-	"headroom/workloads/command"
 	"headroom/workloads/expect"
 )
 
 // planOnOwnServers plans 300 GB without the catalogs of the clouds.
 func planOnOwnServers(t *testing.T, args ...string) *planfile.Plan {
 	t.Helper()
-	common := strings.Fields("plan --json --data 300GB --value-size 1kB --peak 1 --store headroom " +
+	common := strings.Fields("plan --data 300GB --value-size 1kB --peak 1 --store headroom " +
 		"--set pipeline=1 --set draws=100 --set catalog.files=onprem-example")
-	code, out, errOut := run(t, append(common, args...)...)
-	p := &planfile.Plan{}
-	if err := json.Unmarshal([]byte(out), p); err != nil || code != command.ExitOK {
-		t.Fatalf("%q: exit code %d, %v: %s", args, code, err, errOut)
-	}
-	return p
+	return planFor(t, append(common, args...)...)
 }
 
 func TestEveryWayToDescribeAServerGivesTheSamePlan(t *testing.T) {

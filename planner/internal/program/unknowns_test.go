@@ -9,13 +9,6 @@ import (
 	"headroom/planner/explain"
 )
 
-// quickOutput runs a command with few samples, and returns its output on one line.
-func quickOutput(t *testing.T, line string, more ...string) string {
-	t.Helper()
-	_, out, errs := run(t, append(strings.Fields(line+" --set draws=100"), more...)...)
-	return strings.Join(strings.Fields(out+errs), " ")
-}
-
 func TestAnAnswerSaysWhatItRestsOn(t *testing.T) {
 	f := func(flags, want string) {
 		t.Helper()
@@ -49,22 +42,22 @@ func TestAnAnswerSaysWhatItRestsOn(t *testing.T) {
 
 func TestWhatIfNeitherShowsNorScalesDerivedRates(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "plan.json")
-	quickOutput(t, "plan "+threeShards+"--cpu 30%"+sameType, "-o", file)
+	outputOf(t, "plan --set draws=100 "+threeShards+"--cpu 30%"+sameType, "-o", file)
 
-	if out := quickOutput(t, "whatif --set peak-factor=3", file); strings.Contains(out, "/s") || !strings.Contains(out, "to 10 ×") {
+	if out := outputOf(t, "whatif --set peak-factor=3", file); strings.Contains(out, "/s") || !strings.Contains(out, "to 10 ×") {
 		t.Errorf("three times the load: want 10 servers and no rate in %q", out)
 	}
-	if out := quickOutput(t, "whatif --set reads=5k/s", file); !strings.Contains(out, "50% of the limit 50% of the limit") {
+	if out := outputOf(t, "whatif --set reads=5k/s", file); !strings.Contains(out, "50% of the limit 50% of the limit") {
 		t.Errorf("the first stated rate changes the stated CPU use: %q", out)
 	}
 
-	if out := quickOutput(t, "whatif --set today.cpu=90%,20%", file); !strings.Contains(out, "relieve the hot key") {
+	if out := outputOf(t, "whatif --set today.cpu=90%,20%", file); !strings.Contains(out, "relieve the hot key") {
 		t.Errorf("the same servers suffice only without the hot key, which %q omits", out)
 	}
 }
 
 func TestVerboseShowsNoDefaultLatencyAndNoBareProbability(t *testing.T) {
-	out := quickOutput(t, "plan -v "+threeShards+"--cpu 30%"+sameType)
+	out := outputOf(t, "plan -v --set draws=100 "+threeShards+"--cpu 30%"+sameType)
 	if strings.Contains(out, "Predicted latency") || strings.Count(out, "The probabilities do not cover the unknown") != 2 {
 		t.Errorf("want no latency, and a note below both tables of probabilities: %q", out)
 	}

@@ -11,6 +11,7 @@ import (
 	"headroom/planner/internal/observe"
 	"headroom/planner/internal/observe/observetest"
 	"headroom/planner/requirements"
+	"headroom/workloads/expect"
 )
 
 func (r *realRedis) statistic(name string) float64 {
@@ -153,6 +154,36 @@ func TestObservingAFullCacheEvictsNothingOrSaysSo(t *testing.T) {
 			r.Errorf("%v keys were evicted: %s", r.statistic("evicted_keys"), text)
 		}
 	})
+}
+
+// The evictions happen between two readings, so their time cannot vary.
+func TestEvictionsBeyondTheApplicationsRateCauseAWarning(t *testing.T) {
+	r := startRedis(t, "redis-server", "--maxmemory-policy", "allkeys-lru")
+	r.fill(4000, 2000, "'set','key:'..i,v")
+	system := &redisSystem{cfg: &observe.Config{Target: observetest.SpecOf(t, "redis://"+r.addr)}, observation: &observe.Observation{}}
+	if err := system.connectPrimaries(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	defer system.primaries[0].Close()
+
+	r.do("CONFIG", "SET", "maxmemory-eviction-tenacity", "100", "maxmemory", fmt.Sprintf("%.0f", r.statistic("used_memory")-2e6))
+	observetest.Await(t, "the server evicts", func() bool { return r.statistic("evicted_keys") > 0 })
+	r.do("CONFIG", "SET", "maxmemory", "1gb")
+	evicted := r.statistic("evicted_keys")
+
+	f := func(byApplication float64, want string) {
+		t.Helper()
+		system.observation = &observe.Observation{}
+		processes := []observe.Process{{Rates: observe.Counts{observe.Evictions: byApplication / 10}}}
+		if err := system.reportOwnEvictions(processes, 10*time.Second); err != nil {
+			t.Fatal(err)
+		}
+		got, _, _ := strings.Cut(observetest.Warnings(system.observation), ",")
+		expect.Equal(t, fmt.Sprintf("the warning if the application evicts %g of %g keys", byApplication, evicted), got, want)
+	}
+	f(0, fmt.Sprintf("Observing may have evicted about %.0f keys", evicted))
+	f(100, fmt.Sprintf("Observing may have evicted about %.0f keys", evicted-100))
+	f(0.8*evicted, "")
 }
 
 func TestAPastReplyIsNotPlannedAsData(t *testing.T) {
