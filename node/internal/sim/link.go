@@ -20,6 +20,8 @@ type clientLink struct {
 	to   *Node
 	inc  cluster.Incarnation
 	dead bool // the client has closed the link, or has noticed that it is broken
+	// closedByNode means that the node reads no more frames. The client learns that later, and may still send some.
+	closedByNode bool
 
 	dialedAt cluster.Instant
 	onLost   func() // called within maxLinkLossDetectionDelay after the link dies
@@ -187,7 +189,7 @@ func (l *clientLink) receive(k *testKey, h wire.Header, payload []byte) {
 	}
 	isRead := h.Kind == wire.KindGet || h.Kind == wire.KindGetHeader || h.Kind == wire.KindBatchGet
 	switch {
-	case !l.alive():
+	case !l.alive() || l.closedByNode:
 	case l.readInterrupted:
 		l.blockedFrames = append(l.blockedFrames, func() { l.receive(k, h, payload) })
 	case isRead && p.d.rand.Float64() < p.d.cfg.InterruptedReads:
@@ -257,10 +259,11 @@ func (l *clientLink) reply(h wire.Header, m framing.Message) {
 	})
 }
 
-// Close implements framing.Conn. Clients never send invalid frames, so any reason except a
-// renumbering of namespaces fails the run.
+// Close implements framing.Conn. Clients never send invalid frames, so any reason except an
+// exclusion or a renumbering of namespaces fails the run.
 func (l *clientLink) Close(reason error) {
 	if errors.Is(reason, member.ErrRenumbered) || errors.Is(reason, member.ErrExcluded) {
+		l.closedByNode = true
 		l.send(&l.toClient, l.disconnect)
 		return
 	}
