@@ -167,7 +167,7 @@ func allSlow(s livenessSetup) *liveness {
 	l.run(2 * adaptTime)
 
 	l.checkServed(f, nil)
-	if !f.hasNarrowLink() { // equal links are not equally late: only the node with the most traffic may be
+	if !f.hasNarrowLink() { // the busiest of equal links looks like the only narrow one until its node has been excluded
 		l.checkMembers(f, l.World.Nodes)
 	}
 	l.checkViewCount(f, l.World.Nodes)
@@ -400,9 +400,6 @@ func (l *liveness) checkMembers(f slowFault, nodes []*Node) {
 // checkViewCount asserts that the fault has caused at most maxViewChanges on each of the nodes.
 func (l *liveness) checkViewCount(f slowFault, nodes []*Node) {
 	limit := maxViewChanges + 1 // for requestViewChange
-	if f.hasNarrowLink() && len(l.slow) == len(l.World.Nodes) {
-		limit += maxViewChanges // an exclusion moves traffic to the other links, which may saturate in turn
-	}
 	for _, n := range nodes {
 		if count := len(n.Commits) - l.commits[n]; count > limit {
 			l.fail(f, "node%d has committed %d views, want at most %d", n.ID, count, limit)

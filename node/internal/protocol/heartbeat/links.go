@@ -13,6 +13,7 @@ type Link struct {
 	Peer      wire.Process
 	Works     bool          // heartbeats pass in both directions
 	Withdrawn bool          // the peer has taken itself out of service
+	IsAhead   bool          // the peer has committed a newer View than this node
 	EchoAge   time.Duration // the time since this node sent the newest heartbeat that the peer has echoed
 	RoundTrip time.Duration // EchoAge when that echo first arrived
 	Loss      float64       // the fraction of the peer's recent heartbeats that were lost
@@ -38,6 +39,7 @@ func (c *Core) EachLink(now cluster.Instant, f func(Link)) {
 			Peer:      wire.Process{Node: p.member.Node, Inc: p.member.Inc},
 			Works:     !isSilent && c.peerHearsThisNode(p),
 			Withdrawn: p.clock.Withdrawn(),
+			IsAhead:   viewKeyOf(c.view).Less(p.view),
 			EchoAge:   now.Sub(p.echoedSentAt),
 			RoundTrip: p.roundTrip,
 			Loss:      p.arrivals.recentLossRate,

@@ -41,7 +41,7 @@ func TestAHolderNeverOutlastsItsGrant(t *testing.T) {
 	}
 }
 
-// Package liveness acts on a loss rate of 45 %. Heavy loss must reach that within a failover, and one outage never.
+// Package liveness acts on a loss rate of 55 %. Heavy loss must reach that within a failover, and one outage never.
 func TestRecentLossSeparatesHeavyLossFromAnOutage(t *testing.T) {
 	var outage arrivalStats
 	outage.observe(time.Second, DefaultInterval, 100)
@@ -50,10 +50,10 @@ func TestRecentLossSeparatesHeavyLossFromAnOutage(t *testing.T) {
 	}
 
 	var lossy arrivalStats
-	for range 7 { // two of three heartbeats are lost for 2.1 s
+	for range 10 { // two of three heartbeats are lost for 3 s
 		lossy.observe(3*DefaultInterval, DefaultInterval, 2)
 	}
-	if lossy.recentLossRate < 0.45 {
-		t.Errorf("heavy loss counts as a rate of %.2f, want at least 0.45", lossy.recentLossRate)
+	if lossy.recentLossRate < 0.55 {
+		t.Errorf("heavy loss counts as a rate of %.2f, want at least 0.55", lossy.recentLossRate)
 	}
 }

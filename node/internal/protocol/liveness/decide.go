@@ -24,6 +24,8 @@ const (
 	// reprieve is how long a peer stays after its exclusion was ended because the cluster needed it. If Config.CanSpare should
 	// be wrong about the peer, that causes two View changes in this time, and not an endless series.
 	reprieve = 2 * time.Minute
+	// reliefIntervals is the time in which the queue of a saturated link drains after its node's exclusion.
+	reliefIntervals = 20
 	// isolatedExclusion is how long an excluded node stays out of service when it hears no peer. Otherwise a node with a
 	// flapping link would serve its outdated replicas during each outage. It also limits the effect of MayServe.
 	isolatedExclusion = 10 * time.Second
@@ -38,7 +40,12 @@ type probation struct {
 	// droppedByHalf means that the members split into equal halves, so the drop counts only if the process admits a pause.
 	droppedByHalf  bool
 	reprievedUntil cluster.Instant
+	reliefDeadline cluster.Instant // until then, a link that is in time shows that the exclusion has relieved it
+	saturatedAt    cluster.Instant // when the link last seemed late because of its load, or zero
 }
+
+// hasLateNetwork reports whether p was last in trouble for a delay of its link, and not for silence.
+func (p *peer) hasLateNetwork() bool { return p.cause == Network && p.lastDelay > 0 }
 
 // SetView records a committed View, and counts a drop for each member of the previous View that it lacks.
 func (c *Core) SetView(now cluster.Instant, v *cluster.View) {
@@ -165,6 +172,31 @@ func (c *Core) probationEnd(p *peer) cluster.Instant {
 	return p.troubleAt.Add(min(d, c.cfg.MaxProbation))
 }
 
+// watchOverload sets overloadedUntil if more links have recently been saturated than could be excluded. Equal links do not saturate
+// together, so the busiest looks like a narrow one until its exclusion moves the load to the next.
+func (c *Core) watchOverload(now cluster.Instant) {
+	saturated := 0
+	for _, p := range c.peers {
+		if !p.excluded {
+			p.reliefDeadline = now.Add(c.intervals(reliefIntervals))
+		}
+
+		// A link's own traffic was the cause if its heartbeats were in time, or if the exclusion has ended the delay.
+		isInTime := p.Works && p.linkDelay <= c.Limit()
+		isRelieved := p.excluded && p.hasLateNetwork() && isInTime && now < p.reliefDeadline
+		if isRelieved || (p.onProbation && p.isLateOnlyUnderLoad) {
+			p.saturatedAt = now
+		}
+		if p.saturatedAt != 0 && now.Sub(p.saturatedAt) < reprieve {
+			saturated++
+		}
+	}
+
+	if saturated > min(len(c.peers)/2, wire.MaxSlowVotes) && now >= c.overloadedUntil {
+		c.overloadedUntil = now.Add(relapseMemory)
+	}
+}
+
 // vote selects the peers on probation that the cluster can spare together. A peer of an older release gets no vote, because
 // it would not withdraw.
 //
@@ -174,7 +206,8 @@ func (c *Core) vote(now cluster.Instant) {
 	var nodes []cluster.NodeID
 	for _, heard := range []bool{true, false} {
 		for _, p := range c.peers {
-			isCandidate := p.heard == heard && p.onProbation && p.Report.Present && now >= p.reprievedUntil
+			isReprieved := now < p.reprievedUntil || (p.hasLateNetwork() && now < c.overloadedUntil)
+			isCandidate := p.heard == heard && p.onProbation && p.Report.Present && !isReprieved
 			if !isCandidate || len(c.votes) == wire.MaxSlowVotes || planted.Is(planted.SlowMemberKept) {
 				continue
 			}

@@ -23,6 +23,8 @@
 // quorum needs. Heartbeats carry the votes, and a peer is excluded while most other nodes vote for that (decide.go).
 // Package membership then treats it as dead. The excluded node is told so, and does not serve on its own.
 //
+// If the exclusions only move a load from link to link, the cluster is overloaded, and no link is blamed for ten minutes.
+//
 // A slow peer that stays gets and grants longer leases, so that the cluster serves as fast as its hardware allows.
 //
 // # Returning
@@ -88,6 +90,7 @@ type Link struct {
 	Peer      wire.Process
 	Works     bool          // heartbeats pass in both directions
 	Withdrawn bool          // the peer has taken itself out of service
+	IsAhead   bool          // the peer has committed a newer View than this node
 	EchoAge   time.Duration // the time since this node sent the newest heartbeat that the peer has echoed
 	RoundTrip time.Duration // EchoAge when that echo first arrived
 	Loss      float64       // the fraction of the peer's recent heartbeats that were lost
@@ -120,7 +123,8 @@ type Core struct {
 	slowLinksAt cluster.Instant // when most of this node's links were last slow, or zero
 	symptom     symptom
 
-	votes []wire.Process // the peers that this node wants to exclude
+	votes           []wire.Process  // the peers that this node wants to exclude
+	overloadedUntil cluster.Instant // see watchOverload
 
 	lostMajority    *cluster.View   // the previous View if most of its members are not in this one, or nil
 	majorityHeardAt cluster.Instant // see watchLostMajority
@@ -175,6 +179,7 @@ func (c *Core) Check(now cluster.Instant, m *Measurements) (changed bool) {
 
 	c.watchOwnLinks(now)
 	c.watchLostMajority(now)
+	c.watchOverload(now)
 	c.vote(now)
 	changed = c.countVotes()
 	for _, p := range c.peers {
@@ -201,7 +206,12 @@ func (c *Core) storeMeasurements(now cluster.Instant, m *Measurements) {
 			*p = peer{failedAt: now, excluded: p.excluded} // countVotes reports the end of the exclusion
 		}
 		p.Link, p.heard, p.heardAt = l, true, now
-		p.ackDelay = m.AckDelays[l.Peer.Node]
+
+		// A peer ignores the writes of an older View. Their age would keep this node excluded, and so in that View.
+		p.ackDelay = 0
+		if !l.IsAhead {
+			p.ackDelay = m.AckDelays[l.Peer.Node]
+		}
 	}
 
 	c.peers = slices.DeleteFunc(c.peers, func(p *peer) bool { return now.Sub(p.heardAt) > relapseMemory })

@@ -18,6 +18,7 @@ type condition struct {
 	acks       time.Duration // how long its own replica writes wait, while heartbeats pass
 	loss       float64       // the fraction of its heartbeats that are lost
 	lossIn     float64       // the fraction of the heartbeats to it that are lost
+	behind     bool          // its View is older than that of the others
 	silent     bool          // no heartbeat passes
 	paused     bool          // its process does not run
 }
@@ -78,7 +79,7 @@ func (tc *testCluster) measure(i int) *Measurements {
 			continue
 		}
 		roundTrip := own.link + tc.conditions[j].link
-		m.Links = append(m.Links, Link{Peer: peer.cfg.Self, Works: true, EchoAge: roundTrip + interval, RoundTrip: roundTrip,
+		m.Links = append(m.Links, Link{Peer: peer.cfg.Self, Works: true, IsAhead: own.behind, EchoAge: roundTrip + interval, RoundTrip: roundTrip,
 			Loss: max(tc.conditions[j].loss, own.lossIn), Report: peer.ReportFor(tc.cores[i].cfg.Self.Node)})
 		m.AckDelays[peer.cfg.Self.Node] = own.acks
 	}
@@ -171,6 +172,54 @@ func TestNoNodeIsExcludedIfAllAreSlowOrAllAreFastEnough(t *testing.T) {
 		if len(tc.changes) > 0 {
 			t.Fatalf("seed %d: %d View changes with delays between %v and %v", seed, len(tc.changes), low, high)
 		}
+	}
+}
+
+// The members ignore the writes that an excluded node still has in flight.
+func TestWritesOfAnOldViewKeepNoNodeExcluded(t *testing.T) {
+	tc := newTestCluster(3)
+	tc.conditions[1].disk = time.Second
+	tc.run(2 * time.Second)
+
+	tc.conditions[1] = condition{acks: time.Minute, behind: true}
+	for began := tc.now; !tc.isMember(1); tc.run(interval) {
+		if tc.now.Sub(began) > 2*minProbation {
+			t.Fatal("the node has not returned")
+		}
+	}
+}
+
+// The load may delay only the replica writes, or fill a buffer and delay the heartbeats too.
+func TestALoadThatSaturatesEachLinkInTurnEndsTheExclusions(t *testing.T) {
+	for _, saturated := range []condition{{acks: time.Second}, {link: time.Second}} {
+		for nodes := 3; nodes <= 7; nodes++ {
+			tc := newTestCluster(nodes)
+			busiest := 1
+			for end := tc.now.Add(relapseMemory); tc.now < end; tc.run(interval) {
+				if !tc.isMember(busiest) {
+					busiest = 1 + busiest%(nodes-1)
+				}
+				clear(tc.conditions)
+				tc.conditions[busiest] = saturated
+			}
+
+			if len(tc.view.Members) != nodes || len(tc.changes) > 10 {
+				t.Errorf("%+v: the View is %v after %d changes, want all %d nodes after at most 10", saturated, tc.view, len(tc.changes), nodes)
+			}
+		}
+	}
+}
+
+func TestALastingDelayIsExcludedOnEachNodeInTurn(t *testing.T) {
+	tc := newTestCluster(3)
+	for i := range 4 {
+		slow := 1 + i%2
+		tc.conditions[slow].link = time.Second
+		tc.run(5 * time.Second)
+		if tc.isMember(slow) {
+			t.Fatalf("delay %d has not excluded node%d", i, slow+1)
+		}
+		tc.timeUntilMember(slow)
 	}
 }
 

@@ -13,7 +13,7 @@ const (
 	// a longer delay interrupts it.
 	limitIntervals = 3
 	// maxLoss is the fraction of lost packets that counts like that delay.
-	maxLoss = 0.45
+	maxLoss = 0.55
 	// outlierFactor is how many times longer than the typical delay a late one must be.
 	outlierFactor = 3
 	// bucketIntervals is the late time that begins a probation. A single silence adds at most three intervals, because
