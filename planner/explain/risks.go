@@ -67,7 +67,11 @@ func keptRiskText(p *planfile.Plan) string {
 
 // shareAndLimitText quotes PlanOption.AtRisk, which must have a utilization.
 func shareAndLimitText(risk *planfile.Bottleneck) string {
-	used := math.Ceil(100**risk.Utilisation-1e-9) / 100 // rounding down could hide that it is above the limit
+	// The share is rounded as in the reason, unless that hides that it is above the limit.
+	used := *risk.Utilisation
+	if display.Percent(used) == display.Percent(risk.Limit) {
+		used = math.Ceil(100*used-1e-9) / 100
+	}
 	return fmt.Sprintf("%s %s, limit %s", planfile.ResourceName(risk.Resource), display.Percent(used), display.Percent(risk.Limit))
 }
 

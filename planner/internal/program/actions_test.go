@@ -205,6 +205,21 @@ func TestAnUpgradeSufficesAndNeedsEachOfItsParts(t *testing.T) {
 	}
 }
 
+func TestMoreCoresAreTheFewestThatSuffice(t *testing.T) {
+	const workload = "--store headroom --data 20GB --value-size 100B --reads 600k/s --writes 0 --set max-servers=3 --set limits.cpu=60%"
+	planWith := func(vcpus float64) *planfile.Plan {
+		return planFor(t, actionArgs(fmt.Sprintf("3 x %g vCPUs, 64GB, 25Gb/s", vcpus), workload)...)
+	}
+	suffices := func(vcpus float64) bool { return planWith(vcpus).Option(planfile.OptionCurrent).Obstacle.IsZero() }
+
+	parts := planWith(2).Options[0].Action.Parts
+	if parts.VCPU <= 2 || parts != (planfile.ServerParts{VCPU: parts.VCPU}) {
+		t.Fatalf("the parts are %+v, want only more cores", parts)
+	}
+	expect.Equal(t, "these cores suffice", suffices(parts.VCPU), true)
+	expect.Equal(t, "half of them suffice", suffices(parts.VCPU/2), false)
+}
+
 func TestASavedActionIsPlannedAgainFromTheClusterBeforeIt(t *testing.T) {
 	f := func(today, flags, relief string) {
 		t.Helper()
