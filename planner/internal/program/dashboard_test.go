@@ -84,6 +84,14 @@ func TestStatedCPUIsProportionalToTheLoad(t *testing.T) {
 	f(7, "--network 25% --cpu 5% --peak 5 --reads 1k/s --writes 0")
 }
 
+// Requests this small would overload the CPU before they fill a quarter of the link, but their rate is only a guess.
+func TestDerivedRatesDoNotMakeTheCPUTheBottleneck(t *testing.T) {
+	o := quickBest(t, threeShards+"--network 25% --peak 5 --value-size 20B"+sameType)
+	if o.BusiestResource.Resource != planfile.Network.Key() || o.Shards > 9 {
+		t.Errorf("%d shards, of which %s is busiest; want at most 9, for the network", o.Shards, o.BusiestResource.Resource)
+	}
+}
+
 func TestUtilizationSizesEveryStore(t *testing.T) {
 	for _, store := range []string{"headroom", "aerospike", "memcached", "valkey"} {
 		today := "--today 12xm6g.xlarge --type m6g.xlarge --used-memory 2GB --store " + store
@@ -172,6 +180,23 @@ func TestAPlanHoldsUpToTheValueThatItNames(t *testing.T) {
 	f(planfile.UnknownWrites, "--store redis --data 1GB --value-size 100B --reads 1k/s")
 }
 
+func TestANewWorkloadWithoutRatesNamesBothAsUnknown(t *testing.T) {
+	p, err := analysis.MakePlan(t.Context(), quickInput(t, "--store redis --data 1GB"+sameType))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var flags []string
+	for _, u := range p.Unknowns {
+		if u.HoldsUpTo > 0 {
+			flags = append(flags, u.Flag)
+		}
+	}
+	if !slices.Equal(flags, []string{"--reads", "--writes"}) {
+		t.Errorf("the unknowns are %+v, want both rates with a bound", p.Unknowns)
+	}
+}
+
 func TestASaturatedCPUIsALowerBound(t *testing.T) {
 	p, err := analysis.MakePlan(t.Context(), quickInput(t, threeShards+"--cpu 100% --network 1% --used-memory 1GB"+sameType))
 	if err != nil || len(p.Unknowns) != 1 || !p.Unknowns[0].IsLowerBound {
@@ -205,6 +230,7 @@ func TestDashboardFiguresAreReadAsTheyAreShown(t *testing.T) {
 	hot := func(r *requirements.Requirements) float64 { return r.Namespaces[0].Observed.HotShardShare }
 	f(threeShards+"--cpu 20%,90%,20%", hot, 70.0/130, "hot key")
 	f(threeShards+"--cpu 90%,20%", hot, 70.0/130, "hot key")
+	f(threeShards+"--cpu 90%,30%,10%", hot, 70.0/130, "hot key")
 	f(threeShards+"--cpu 90%max,50%mean", hot, 60.0/150, "hot key")
 	f("--today 4xr6g.large --store memcached --network 700Mb/s,50Mb/s,50Mb/s,50Mb/s", hot, 650.0/850, "hot key")
 
@@ -212,6 +238,7 @@ func TestDashboardFiguresAreReadAsTheyAreShown(t *testing.T) {
 	for _, text := range []string{"240Mb/s", "240Mbps", "30MB/s", "30MBps", "1.8GB/min", "32%"} {
 		f(threeShards+"--network "+text, network, 30e6, "240 Mb/s")
 	}
+	f("--today 3xr6g.xlarge --store redis --set today.processes=2 --network 240Mb/s", network, 15e6, "240 Mb/s")
 
 	f(threeShards+"--used-memory 50%", func(r *requirements.Requirements) float64 { return r.UsedMemory },
 		3*0.5*0.75*13.07*plan.GiB, "without replicas")
@@ -243,6 +270,7 @@ func TestBadDashboardFiguresAreRejected(t *testing.T) {
 		threeShards + "--cpu 140%":                  "up to 100%",
 		threeShards + "--cpu 0.4":                   "such as 40%",
 		threeShards + "--cpu 40,5%":                 "such as 40%",
+		threeShards + "--network 120%":              "up to 100%",
 		threeShards + "--cpu 2cores":                "can use 1",
 		threeShards + "--cpu 9%,8%,7%,6%":           "4 figures for 3 shards",
 		threeShards + "--cpu 90%max,10%mean":        "mean",
