@@ -112,6 +112,9 @@ func (in *Inputs) resolveType(t *catalog.MachineType, z InputSample, at valueRes
 	deviates := normalDeviates{packets: z[n-4], iops: z[n-3], network: z[n-2], transfer: z[n-1]}
 
 	k := resolveMachine(t, in.Model, at, deviates, at(&in.Errors.CPU))
+	if in.Req.NetworkFactor != 0 { // today's traffic is stated, and includes the real overhead
+		k.MessageOverheadBytes = in.Model.MessageOverheadBytes.P50
+	}
 	k.latency = latencySample{latencyModel: in.latency, errorFactor: at(&in.Errors.Latency)}
 	k.serviceIO = in.ServiceThreads(t)
 	k.ZonePrice, k.XDRPrice = trafficPrices(t, &in.Req.Traffic)

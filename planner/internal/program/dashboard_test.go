@@ -87,8 +87,8 @@ func TestStatedCPUIsProportionalToTheLoad(t *testing.T) {
 // Requests this small would overload the CPU before they fill a quarter of the link, but their rate is only a guess.
 func TestDerivedRatesDoNotMakeTheCPUTheBottleneck(t *testing.T) {
 	o := quickBest(t, threeShards+"--network 25% --peak 5 --value-size 20B"+sameType)
-	if o.BusiestResource.Resource != planfile.Network.Key() || o.Shards > 9 {
-		t.Errorf("%d shards, of which %s is busiest; want at most 9, for the network", o.Shards, o.BusiestResource.Resource)
+	if o.BusiestResource.Resource != planfile.Network.Key() || o.Shards != 7 {
+		t.Errorf("%d shards, of which %s is busiest; want 7, for the network", o.Shards, o.BusiestResource.Resource)
 	}
 }
 
