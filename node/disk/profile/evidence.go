@@ -33,6 +33,7 @@ type Step struct {
 // Reasons returns why the rate of op is only a lower bound, and why it is only an upper bound. Both are empty for a
 // measured limit. If neither is, the errors may cancel, and the rate is no bound at all.
 func (e *Evidence) Reasons(op Op) (lower, upper string) {
+	const notSteady = "the rate was not steady"
 	switch n := len(e.Rounds); {
 	case len(e.Sweep) == 0: // the benchmark did not aim at this rate
 	case n == 0 && op == Write:
@@ -42,8 +43,15 @@ func (e *Evidence) Reasons(op Op) (lower, upper string) {
 		lower = fmt.Sprintf("the benchmark ended after %d of the %d rounds that show a steady state", n, SteadyRounds)
 	case e.trend() < -maxTrend:
 		upper = "the rate was still falling, so it was not steady"
+
+		// A stall or a slow phase of the test machine has such a trend too, and leaves the rate too low. The drive is
+		// the likely cause only for writes, and only if no round recovered.
+		neverRecovered := slices.IsSortedFunc(e.Window(), func(a, b float64) int { return cmp.Compare(b, a) })
+		if op == Read || !neverRecovered {
+			lower = notSteady
+		}
 	case !e.IsSteady():
-		lower = "the rate was not steady"
+		lower = notSteady
 	}
 
 	// Rounds of writes that are not steady may also have missed the stalls of garbage collection.
