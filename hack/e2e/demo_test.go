@@ -267,21 +267,26 @@ func checkOverlap(t *testing.T, runs []*demoRun, name string) {
 	}
 }
 
-// checkRepeats checks that a result is within 10 % of its median in every run.
-func checkRepeats(t *testing.T, runs []*demoRun, name string) {
+// checkRepeats checks that a result is within 10 % of its median in every run, and that the median interval extends
+// by at most the factor maxSpread.
+func checkRepeats(t *testing.T, runs []*demoRun, name string, maxSpread float64) {
 	t.Helper()
 	const maxFactor = 1.1
-	var values []float64
+	var values, spreads []float64
 	for _, r := range runs {
 		e := r.estimates()[name]
 		if e == nil {
 			t.Fatalf("run %s lacks %s", r.name, name)
 		}
 		values = append(values, e.Value)
+		spreads = append(spreads, e.Spread())
 	}
 
 	if middle := numeric.Median(values); max(slices.Max(values)/middle, middle/slices.Min(values)) > maxFactor {
 		t.Errorf("%s is %.4g, want all within a factor of %g", name, values, maxFactor)
+	}
+	if numeric.Median(spreads) > maxSpread {
+		t.Errorf("%s has intervals of the factors %.3g, want a median of at most %g", name, spreads, maxSpread)
 	}
 }
 
@@ -389,8 +394,8 @@ func TestAccuracyOfTheDemo(t *testing.T) {
 			t.Errorf("run %s took %v, want about three minutes", r.name, r.took)
 		}
 	}
-	checkRepeats(t, calm, flashRatio)
-	checkRepeats(t, calm, diskRate)
+	checkRepeats(t, calm, flashRatio, 1.25) // the allowance for a restart alone is a factor of 1.1
+	checkRepeats(t, calm, diskRate, 1.1)
 
 	// Twenty pairs of runs are too few to test the coverage of a single result, so all results count together.
 	inside := 0.0
