@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"headroom/node/cluster"
 	"headroom/node/internal/member/quorum"
 	"headroom/node/status"
 	"headroom/node/transport/certs"
@@ -34,6 +35,7 @@ const (
 	AdminForeground = "foreground"         // returns Foreground
 
 	AdminRemove       = "remove"        // takes node IDs, separated by spaces; returns Outcome
+	AdminForce        = "--force"       // may precede the node IDs of AdminRemove
 	AdminAdd          = "add"           // undoes AdminRemove; returns Outcome
 	AdminAnnounceStop = "announce-stop" // sets Status.Stopping for a minute, or until AdminQuiesce or AdminUnquiesce; returns Outcome
 )
@@ -130,7 +132,9 @@ func (n *Node) handleAdminQuery(command, argument string) any {
 func (n *Node) handleAdminChange(command, argument string) any {
 	switch command {
 	case AdminRemove:
-		return n.newOutcome("is removing "+argument, n.changeMembers(n.core.Remove, argument))
+		nodes, force := strings.CutPrefix(argument, AdminForce+" ")
+		remove := func(now cluster.Instant, ids []cluster.NodeID) error { return n.core.Remove(now, ids, force) }
+		return n.newOutcome("is removing "+nodes, n.changeMembers(remove, nodes))
 	case AdminAdd:
 		return n.newOutcome("has added "+argument, n.changeMembers(n.core.Add, argument))
 	case AdminAnnounceStop:

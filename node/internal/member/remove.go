@@ -22,7 +22,7 @@ const drainedGracePeriod = 2 * time.Second
 
 // Remove starts to remove nodes from the cluster. A member of the View drains first, and any other node is removed at
 // once. After an error, nothing has changed. Only the control plane may call it, and must then call RunControlPlane.
-func (n *Node) Remove(now cluster.Instant, ids []cluster.NodeID) error {
+func (n *Node) Remove(now cluster.Instant, ids []cluster.NodeID, force bool) error {
 	if n.IsRemoved() {
 		return errors.New(RemovedReason)
 	}
@@ -30,7 +30,7 @@ func (n *Node) Remove(now cluster.Instant, ids []cluster.NodeID) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	if err := n.checkRemovable(ids); err != nil {
+	if err := n.checkRemovable(ids, force); err != nil {
 		return err
 	}
 
@@ -64,13 +64,13 @@ func (n *Node) setIntent(now cluster.Instant, id cluster.NodeID, to registry.Int
 }
 
 // checkRemovable rejects a removal that could lose records, or could not finish.
-func (n *Node) checkRemovable(ids []cluster.NodeID) error {
+func (n *Node) checkRemovable(ids []cluster.NodeID, force bool) error {
 	switch shortfall := n.Copies().Shortfall; {
 	case shortfall == copies.Unconfirmed:
 		return quorum.ErrViewChanging
 	case n.numbering.Load().IgnoresRecords():
 		return errors.New("a member runs a release that cannot remember a removal: upgrade all nodes first")
-	case shortfall == copies.Unavailable && !n.lacksOnlyCachedRecords():
+	case shortfall == copies.Unavailable && !force && !n.lacksOnlyCachedRecords():
 		return errors.New("some partitions are unavailable, and an absent node may hold their only replica: " +
 			"start it, or accept the loss with `headroom-node revive` first")
 	}

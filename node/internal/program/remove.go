@@ -27,12 +27,15 @@ func removeCommand(f *pflag.FlagSet) command.RunFunc {
 	var wait time.Duration
 	command.Var(f, &wait, "wait", "1h", "how long to wait for the nodes to drain; exit 3 on timeout, while they go on draining",
 		units.ParseDuration)
-	return func(ctx context.Context, c *command.Invocation) error { return a.removeNodes(ctx, c, wait) }
+	force := f.Bool("force", false, "remove absent nodes without a majority, if their servers are really gone; "+
+		"remove running nodes even if too few would stay")
+	return func(ctx context.Context, c *command.Invocation) error { return a.removeNodes(ctx, c, wait, *force) }
 }
 
-func (a *adminFlags) removeNodes(ctx context.Context, c *command.Invocation, wait time.Duration) error {
+func (a *adminFlags) removeNodes(ctx context.Context, c *command.Invocation, wait time.Duration, force bool) error {
 	return a.changeMembers(ctx, c, memberChange{
 		request: server.AdminRemove,
+		force:   force,
 		wait:    wait,
 		isDone:  func(state string) bool { return state == server.MemberRemoved },
 		done:    "is removed, and serves nothing until you run `headroom-node add`",
@@ -56,6 +59,7 @@ func (a *adminFlags) addNodes(ctx context.Context, c *command.Invocation) error 
 // memberChange describes remove or add.
 type memberChange struct {
 	request string
+	force   bool
 	wait    time.Duration
 	isDone  func(state string) bool // reports whether a node with this server.MemberRecord.State needs no more waiting
 	done    string                  // the outcome for each node
@@ -73,7 +77,11 @@ func (a *adminFlags) changeMembers(ctx context.Context, c *command.Invocation, c
 	}
 	defer p.Close()
 
-	if _, err := a.send(change.request + " " + strings.Join(nodes, " ")); err != nil {
+	request := []string{change.request}
+	if change.force {
+		request = append(request, server.AdminForce)
+	}
+	if _, err := a.send(strings.Join(append(request, nodes...), " ")); err != nil {
 		return err
 	}
 

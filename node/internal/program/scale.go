@@ -47,7 +47,7 @@ func scalePodsCommand(f *pflag.FlagSet) command.RunFunc {
 
 			switch isScaleDown := *replicas < pods; {
 			case err == nil && isScaleDown:
-				return a.removeNodes(ctx, withNodeRange(c, *replicas+1, pods), math.MaxInt64)
+				return a.removeNodes(ctx, withNodeRange(c, *replicas+1, pods), math.MaxInt64, false)
 			case err != nil && !isScaleDown:
 				// The upgrade loses nothing, and may be the one that repairs the cluster.
 				fmt.Fprintln(c.Err, "warning: any removed nodes stay removed until the next upgrade:", err)

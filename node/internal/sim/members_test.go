@@ -19,6 +19,10 @@ var memberScenarios = []scenario{{"members-removals", onData(runRemovals)}, {"me
 // memberCommand is member.Node.Remove or Add.
 type memberCommand func(*member.Node, cluster.Instant, []cluster.NodeID) error
 
+func removeUnforced(n *member.Node, now cluster.Instant, ids []cluster.NodeID) error {
+	return n.Remove(now, ids, false)
+}
+
 // changeMembers runs a command on the node via. Like the command, it retries during a view change.
 func (d *DataPlane) changeMembers(via *Node, change memberCommand, nodes ...*Node) (err error) {
 	var ids []cluster.NodeID
@@ -39,7 +43,7 @@ func (d *DataPlane) changeMembers(via *Node, change memberCommand, nodes ...*Nod
 }
 
 func (d *DataPlane) remove(via *Node, nodes ...*Node) {
-	if err := d.changeMembers(via, (*member.Node).Remove, nodes...); err != nil {
+	if err := d.changeMembers(via, removeUnforced, nodes...); err != nil {
 		d.World.fail("remove: %v", err)
 	}
 }
@@ -256,7 +260,7 @@ func TestRemovalsThatCouldLoseRecordsAreRejected(t *testing.T) {
 			x.must(x.World.Run(2 * time.Second))
 		}
 
-		if err := x.changeMembers(n[0], (*member.Node).Remove, n[1:]...); err == nil || !strings.Contains(err.Error(), want) {
+		if err := x.changeMembers(n[0], removeUnforced, n[1:]...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 		if r := n[0].proc.core.Records()[2]; r.Revision != 0 {
