@@ -135,6 +135,14 @@ func unmeasuredCoresText(p *planfile.Plan) string {
 	return fmt.Sprintf("The plan relies on more than %.0f cores per server, which no measurement had.", p.Model.MeasuredCoresIfExceeded)
 }
 
+// replannedText names the costs that a verification found higher than the first measurements did, or is empty.
+func replannedText(p *planfile.Plan) string {
+	if p.Verification == nil || len(p.Verification.ReplannedWith) == 0 {
+		return ""
+	}
+	return "The plan uses the worse of two measurements: " + CostsText(p.Verification.ReplannedWith) + "."
+}
+
 // undecidedTargetsText names the targets that lie within the measured interval, or is empty.
 func undecidedTargetsText(p *planfile.Plan) string {
 	var targets []string

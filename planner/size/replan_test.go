@@ -9,6 +9,7 @@ import (
 
 	"headroom/hack/testmark"
 	"headroom/loadgen/result"
+	"headroom/planner/explain"
 	"headroom/planner/internal/verify"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
@@ -68,6 +69,9 @@ func TestAHigherCostIsPlannedWith(t *testing.T) {
 		}
 		if c := p.Verification; (c == nil) != (v.err != nil) || c != nil && len(c.ReplannedWith) != plans-1 {
 			t.Errorf("verification: %+v", c)
+		}
+		if unsure := explain.NewAnswer(p, explain.Terminal).Unsure; strings.Contains(unsure, "CPU time of 20 us") != (plans > 1) {
+			t.Errorf("after %d plans, the answer is unsure of: %s", plans, unsure)
 		}
 		if notes := strings.Join(planfile.Texts(p.Sizing.Notes), "\n"); !strings.Contains(notes, note) ||
 			strings.Count(notes, "Planned again") != min(plans-1, 1) {

@@ -128,6 +128,9 @@ func TestWhatACostConfirmsAndWhenItIsRaised(t *testing.T) {
 		consistent+"|traffic with typical collections|typical|false")
 	f(0.1, 1.5, func(c *measuredCost) { c.higherIsBetter = true }, consistent+"||other|false")
 	f(0.1, 1.5, func(c *measuredCost) { c.higherIsBetter, c.whyUnconfirmed = true, "emulated" }, consistent+"||emulated|false")
+	f(0.1, 1.6, func(c *measuredCost) { c.plannedError = 0.61 }, confirmed+"|||false")
+	f(0.1, 1.6, func(c *measuredCost) { c.plannedError = 0.59 }, confirmed+"|||true")
+	f(0.8, 1.6, func(c *measuredCost) { c.plannedError = 0.61 }, string(planfile.NotChecked)+"|||true") // it exceeds the limit
 	f(0.1, 3, func(c *measuredCost) { c.whyUnreliable = "busy" }, confirmed+"|||false")
 	f(0.1, 3, func(c *measuredCost) { c.disturbance = "steal" }, confirmed+"|||false")
 	f(0.8, 3, func(c *measuredCost) { c.disturbance, c.whyUnconfirmed = "steal", "loopback" }, string(planfile.Refuted)+"||loopback|true")

@@ -214,6 +214,7 @@ func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) measuredCost {
 		name:               cpuFindingName,
 		unit:               "us",
 		tolerance:          cpuTolerance,
+		plannedError:       v.evaluator.Model.Errors.Throughput,
 		runDir:             m.Dir,
 		dependsOnProcessor: true,
 		opsPerSec:          rate,

@@ -85,6 +85,13 @@ func (v *verifier) recordScope(f *finding, c *measuredCost, correction plan.Corr
 		f.isDiscarded = true
 		return
 	}
+
+	// The plan's error includes the drift of the machine. Adding a slow moment to the cost would count that twice.
+	isAllowedFor := c.ratio() <= 1+c.plannedError && v.evaluator.Utilization(correction, planResourcesOf(c.resource)...) <= 1
+	if isAllowedFor {
+		return
+	}
+
 	f.raiseModelCost = c.raiseModelCost
 	if f.raiseModelCost == nil {
 		f.raiseModelCost = func(m *model.Model) { raiseCosts(m, correction) }

@@ -132,6 +132,8 @@ type measuredCost struct {
 	dependsOnProcessor bool
 	hasCollections     bool    // the test used typical collections in place of the application's
 	opsPerSec          float64 // operations per second of the test, if the cost depends on them
+	// plannedError is the relative error of the cost that the plan already allows for.
+	plannedError float64
 	// whyUnreliable, if not empty, is why a bad result may be the test machine's fault.
 	whyUnreliable string
 	// disturbance, if not empty, names outside interference, even if that cannot explain the result.
