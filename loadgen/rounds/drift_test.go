@@ -53,6 +53,12 @@ func covers(e result.Estimate, v float64) float64 {
 	return 0
 }
 
+func TestARateFromASlowRoundIsRaisedToTheTypicalSpeed(t *testing.T) {
+	c := &Series{Cores: 1, Samples: []Sample{{Step: Step{Round: 1}, OpsPerSec: 500, NodeUtilization: 1}}}
+	halfSpeed := drift{1: {{series: &Series{}, value: 2}}}
+	expect.Equal(t, "rate", math.Round(halfSpeed.ratePerCore(c, c.Samples).Value), 1000)
+}
+
 func TestAllLoadsAreGivenAtOneSpeed(t *testing.T) {
 	// Each probe runs in every third round, so it sees only one of these speeds.
 	series := runDrifting(t, rand.New(rand.NewPCG(1, 4)), 0, func(round int) float64 { return []float64{1, 0.5, 2}[round%3] })
