@@ -55,3 +55,22 @@ func TestTheChartInstallsTheAlertRules(t *testing.T) {
 		t.Errorf("the manifests lack the rules: %v\n%s", err, out)
 	}
 }
+
+// The rules tell clusters apart by job and cluster, and the job has the same name in every Kubernetes namespace.
+func TestReleasesInTwoNamespacesHaveDifferentClusterLabels(t *testing.T) {
+	if _, err := exec.LookPath("helm"); err != nil {
+		t.Skip(err)
+	}
+	for _, namespace := range []string{"staging", "production"} {
+		out, err := exec.Command("helm", "template", "db", "deploy/chart", "-n", namespace, "--set=serviceMonitor.enabled=true").CombinedOutput()
+		if want := `targetLabel: cluster, replacement: "` + namespace + "/db"; err != nil || !strings.Contains(string(out), want) {
+			t.Errorf("the manifests lack %s: %v\n%s", want, err, out)
+		}
+	}
+
+	for _, labels := range regexp.MustCompile(`\b(?:by|on) \((.*?)\)`).FindAllStringSubmatch(readPage(t, "hack/deploy/alerts.yaml"), -1) {
+		if !strings.HasPrefix(labels[1], "job, cluster") && labels[1] != "job, instance" {
+			t.Errorf("a rule mixes clusters in %s", labels[0])
+		}
+	}
+}

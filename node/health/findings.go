@@ -641,19 +641,17 @@ func findUnderReplication(before, now *PollRound) []Finding {
 	return []Finding{f}
 }
 
-// findTooFewNodes finds namespaces whose replication factor exceeds the number of nodes with a working device.
+// findTooFewNodes finds namespaces that have fewer nodes than replicas. findCapacityShortfalls reports the planned failures.
 func findTooFewNodes(now *PollRound) []Finding {
 	for resp := range now.nodesInService() {
-		for _, ns := range resp.Status.Namespaces {
-			members := len(resp.Status.Members)
-			hadPeers := members > 1 || len(resp.Status.Away)+len(resp.Status.AbsentS) > 0 // otherwise a single node counts as intended
-			if n := members - len(ns.WithoutDevice); hadPeers && ns.RF > n {
+		for i := range resp.Status.Namespaces {
+			if v := status.CheckPresent(resp.Status, &resp.Status.Namespaces[i]); v.MissingReplicas > 0 {
 				return []Finding{{
 					urgencyWeight: 32,
 					layer:         layerData,
 					Cause:         "under-replicated",
-					Remedy:        now.startNodesAdvice(", or ") + "add nodes",
-					Text:          fmt.Sprintf("namespace %s has replication factor %d, but only %d of the nodes can store it", ns.Name, ns.RF, n),
+					Remedy:        now.startNodesAdvice(", or ") + "add nodes, or lower replication-factor",
+					Text:          v.Reason,
 				}}
 			}
 		}

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"slices"
 	"strings"
 
 	"headroom/node/status"
@@ -46,24 +47,73 @@ func findMemberChanges(_, now *PollRound) (list []Finding) {
 
 // WhyDrainIsBlocked returns the reason why no draining node can finish without an operator, or "".
 func WhyDrainIsBlocked(s *status.Status) string {
-	staying := 0
-	for _, r := range s.MemberRecords {
-		if r.State == status.MemberPresent {
-			staying++
-		}
-	}
-
 	for i := range s.Namespaces {
-		switch ns := &s.Namespaces[i]; {
+		ns := &s.Namespaces[i]
+		plan, members := status.PlanOf(s, ns)
+		switch v := plan.Check(members, drainingNodes(s), nil); {
 		case ns.Unavailable > 0:
 			return "namespace " + ns.Name + " has unavailable partitions: start the absent nodes, and erase none"
-		case staying < ns.RF: // commands on several nodes at once can each pass the check
-			return "too few nodes stay for the replicas of namespace " + ns.Name + ": start another, or keep one with `headroom-node add`"
+		case v.MissingReplicas > 0: // a node may have failed since the command
+			return v.Reason + ": start another, or keep one with `headroom-node add`"
 		case ns.Migrations.NoRoom+ns.Migrations.Declined > 0:
 			return "the nodes that stay have no space for the replicas of namespace " + ns.Name
 		}
 	}
 	return ""
+}
+
+// LacksMajority reports whether at most half of the members are in the view of s. The absent ones may then be the cluster,
+// so no advice may suggest their removal.
+func LacksMajority(s *status.Status) bool {
+	return s.IntendedMembers > 0 && 2*len(s.Members) <= s.IntendedMembers
+}
+
+// hasMajority reports whether a node in service is in a view of more than half of the members.
+func (r *PollRound) hasMajority() bool {
+	for resp := range r.nodesInService() {
+		if !LacksMajority(resp.Status) {
+			return true
+		}
+	}
+	return false
+}
+
+func drainingNodes(s *status.Status) (nodes []string) {
+	for _, r := range s.MemberRecords {
+		if r.State == status.MemberDraining {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	return nodes
+}
+
+// CheckRemoval returns the verdicts of the namespaces whose plan would not be met without the given nodes, according to the
+// member with the status s. An objection concerns a namespace that one of the nodes stores and has yet to drain. The other
+// verdicts are warnings, because keeping the nodes would not help.
+func CheckRemoval(now PollRound, s *status.Status, nodes []string) (objections, warnings []status.Verdict) {
+	draining := drainingNodes(s)
+	startsDrain := func(m status.Member) bool {
+		return slices.Contains(nodes, m.Node) && !slices.Contains(draining, m.Node)
+	}
+
+	for i := range s.Namespaces {
+		plan, members := status.PlanOf(s, &s.Namespaces[i])
+		usage := map[string]*status.Namespace{}
+		for resp := range now.respondingNodes() {
+			if resp.Status.ClusterKey == s.ClusterKey {
+				usage[resp.Node] = namespaceOf(resp, plan.Namespace)
+			}
+		}
+
+		switch v := plan.Check(members, slices.Concat(nodes, draining), usage); {
+		case v.Lack == status.LacksNothing:
+		case slices.ContainsFunc(members, startsDrain):
+			objections = append(objections, v)
+		default:
+			warnings = append(warnings, v)
+		}
+	}
+	return objections, warnings
 }
 
 // findOverruledSettings finds settings that do not apply, because too few members have them.

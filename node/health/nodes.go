@@ -237,7 +237,7 @@ func describeSilence(before, now *PollRound, resp *Response) Finding {
 		}
 	}
 
-	if f.layer == layerAbsent && gone >= expectedRebootTime {
+	if f.layer == layerAbsent && gone >= expectedRebootTime && now.hasMajority() {
 		f.Remedy += "; if it will not return, run `headroom-node remove " + resp.Node + "`"
 	}
 	return f

@@ -26,7 +26,9 @@ var alertCases = []alertCase{
 	{"all nodes dead", "NodeDown ClusterMissing", after(2, nil, func(b *bubble) { b.crash(1, 2) })},
 	{"no quorum", "NodeDown NodeMissing MemberAbsent Unavailable", after(3, strongly, func(b *bubble) { b.crash(2, 3) })},
 	{"removed node that still runs", "", after(3, withDataDirs, (*bubble).removeNode3)},
-	{"split in halves", "ViewsDiffer MemberAbsent", after(2, nil, func(b *bubble) { b.cutLink(1, 2) })},
+	{"dead node that is removed and not replaced", "UnderReplicated", recordMissingSuccessor},
+	{"single node", "", after(1, nil, func(*bubble) {})},
+	{"split in halves", "ViewsDiffer MemberAbsent UnderReplicated", after(2, nil, func(b *bubble) { b.cutLink(1, 2) })},
 	{"broken link", "LinkFault ViewsDiffer MemberAbsent NotServing", after(3, nil, func(b *bubble) { b.cutLink(2, 3) })},
 	{"healed split", "WritesDiscarded", during(2, nil, (*bubble).writeOnBothSides)},
 	{"lost replicas", "Unavailable", after(3, nil, (*bubble).restartTwoEmpty)},
@@ -194,6 +196,13 @@ func (b *bubble) returnAfterRevive() {
 	time.Sleep(21 * time.Minute) // until the time is proven and the grace period has ended
 	b.with = withSeed(b.with, b.nodes[1].Addr())
 	b.start(2, 12, 0)
+}
+
+func recordMissingSuccessor(t *testing.T, r *recording) {
+	inBubbleWith(t, 3, withReplicas(3), func(b *bubble) {
+		b.giveUpNode3()
+		r.measure(t, b.nodes, func() { time.Sleep(2 * time.Second) })
+	})
 }
 
 func recordStuckMigration(t *testing.T, r *recording) {

@@ -19,6 +19,7 @@ import (
 	"headroom/node/partition"
 	"headroom/node/record"
 	"headroom/node/retention"
+	"headroom/node/status"
 	"headroom/node/storage"
 	"headroom/node/transport"
 	"headroom/node/wire"
@@ -172,7 +173,7 @@ const (
 const (
 	DefaultListen  = "127.0.0.1:4300"
 	DefaultCluster = "headroom"
-	DefaultRF      = 2
+	DefaultRF      = status.DefaultRF
 	maxRF          = 16
 )
 

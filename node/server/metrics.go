@@ -63,7 +63,7 @@ func (m metricsCollector) Collect(ch chan<- prometheus.Metric) {
 	for i := range s.Namespaces {
 		ns := &s.Namespaces[i]
 		collectNamespace(ch, ns, s.Node, n.namespaces[i])
-		collectTakeovers(ch, ns, s)
+		collectRedundancy(ch, ns, s)
 	}
 	for i := range s.Links {
 		collectXDRLink(ch, &s.Links[i])
@@ -169,9 +169,6 @@ func collectNamespace(ch chan<- prometheus.Metric, s *StatusNamespace, node stri
 			v, "namespace", s.Name, "kind", kind)
 	}
 	addGauge(ch, "headroom_migrate_partitions_left", "Partitions that this node has yet to migrate.", s.Migrations.PartitionsLeft, of...)
-	addGauge(ch, "headroom_partitions_under_replicated",
-		"Partitions mastered by this node that have too few complete replicas and are not being copied.",
-		s.Migrations.UnderReplicated, of...)
 	for reason, v := range map[string]int{"fill_delay": s.Migrations.Delayed, "no_room": s.Migrations.NoRoom} {
 		addGauge(ch, "headroom_migrate_partitions_waiting",
 			"Partitions mastered by this node whose migration is postponed, by reason: fill_delay or no_room.", v, "namespace", s.Name,
@@ -217,7 +214,16 @@ func collectCapacity(ch chan<- prometheus.Metric, s *StatusNamespace, ns *namesp
 	}
 }
 
-func collectTakeovers(ch chan<- prometheus.Metric, s *StatusNamespace, node *Status) {
+func collectRedundancy(ch chan<- prometheus.Metric, s *StatusNamespace, node *Status) {
+	// The view of a removed or excluded node is outdated.
+	underReplicated := s.Migrations.UnderReplicated
+	if node.State == "serving" && status.CheckPresent(node, s).MissingReplicas > 0 {
+		underReplicated = s.Masters[node.Node]
+	}
+	addGauge(ch, "headroom_partitions_under_replicated",
+		"Partitions mastered by this node that have too few complete replicas and are not being copied.",
+		underReplicated, "namespace", s.Name)
+
 	for _, t := range node.PlannedTakeovers(s) {
 		addGauge(ch, "headroom_absorbs_failure",
 			"1 if this node has space for its share of the replicas after a planned failure (server or zone), and no quiesced node is needed. Absent during migrations.",

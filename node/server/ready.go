@@ -160,8 +160,16 @@ func (n *Node) readyz(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, why, http.StatusServiceUnavailable)
 		return
 	}
+
+	// whyNotReady leaves this out, because a node's start must not wait for the nodes that start after it.
+	s := n.Status()
+	if v := findLackOfMembers(s); check == checkRedundant && v.LacksMembers() {
+		http.Error(w, v.Reason, http.StatusServiceUnavailable)
+		return
+	}
+
 	fmt.Fprintln(w, "ready")
-	for _, d := range n.Status().Devices {
+	for _, d := range s.Devices {
 		if d.Error != "" {
 			fmt.Fprintf(w, "device %s failed: %s\n", d.Path, d.Error)
 		}

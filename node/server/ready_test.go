@@ -162,7 +162,10 @@ func TestReviveMakesARestartedNodeReadyWithoutItsFormerMembers(t *testing.T) {
 		}
 		b.await("service", b.allReady("?check=serving"))
 		time.Sleep(time.Second)
-		b.wantProbes(1, isOK, isOK, isOK)
+		b.wantProbes(1, isOK, isOK, isDown)
+		if _, why := probe(b.nodes[1], "?check=redundant"); !strings.Contains(why, "needs 2 nodes") {
+			t.Errorf("the node is not redundant because %q, want only the lack of a second node", why)
+		}
 	})
 }
 

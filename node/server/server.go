@@ -282,6 +282,7 @@ func (n *Node) createCore() {
 		Inc:            n.incarnation,
 		Rack:           cluster.RackAtSite(n.cfg.Site, n.cfg.Rack),
 		Witness:        n.cfg.Witness,
+		Failures:       n.cfg.PlannedFailures,
 		Cluster:        n.cfg.ClusterName,
 		DefaultTimeout: n.cfg.Deadline,
 		ClusterNumber:  n.cfg.Number,

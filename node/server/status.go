@@ -10,7 +10,6 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/disk/emulate"
 	"headroom/node/internal/member"
-	"headroom/node/internal/member/copies"
 	"headroom/node/internal/member/stats"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/txn"
@@ -174,11 +173,11 @@ func (n *Node) Status() *Status {
 		n.statusMembers(s, v)
 	}
 	n.addMemberRecords(s, v)
-	n.addCopies(s)
 	for _, ns := range n.namespaces {
 		s.Namespaces = append(s.Namespaces, n.statusNamespace(ns))
 		s.Devices = append(s.Devices, ns.statusDevices()...)
 	}
+	n.addCopies(s)
 	s.Links = n.statusLinks()
 	s.Network = n.statusNetwork()
 	s.InFlight = n.statusInFlight()
@@ -191,11 +190,24 @@ func (n *Node) Status() *Status {
 // addCopies fills in the fields that say where the copies of the records are.
 func (n *Node) addCopies(s *Status) {
 	a := n.core.Copies()
-	s.Redundant = a.Shortfall == copies.None
-	s.Shortfall = string(a.Shortfall)
 	s.Away = nodeNames(a.Away)
 	s.PartsLeft, s.BytesLeft = a.Progress.Partitions, a.Progress.Bytes
 	s.Waiting = waitingReason(&a.Progress)
+
+	s.Shortfall = cmp.Or(string(a.Shortfall), string(findLackOfMembers(s).Lack))
+	s.Redundant = s.Shortfall == ""
+}
+
+// findLackOfMembers returns the verdict on the first namespace that lacks nodes or zones, or the zero Verdict. Members
+// without a namespace count as if they had it, because the rolling restart that adds or removes it must go on.
+func findLackOfMembers(s *Status) status.Verdict {
+	for _, ns := range s.Namespaces {
+		ns.Lacking = nil
+		if v := status.CheckPresent(s, &ns); v.LacksMembers() {
+			return v
+		}
+	}
+	return status.Verdict{}
 }
 
 func (n *Node) statusProcess() StatusProcess {
@@ -229,17 +241,10 @@ func (n *Node) statusMembers(s *Status, v *cluster.View) {
 		up[p.Member.Node] = true
 	}
 	for _, m := range v.Members {
-		s.Members = append(s.Members, StatusMember{
-			Node:             m.Node.String(),
-			Addr:             m.Addr,
-			Rack:             m.Rack.Number(),
-			Site:             uint8(m.Rack.Site()),
-			Witness:          m.Rack.Witness(),
-			Up:               up[m.Node],
-			Quiesced:         m.Quiesced && !m.Rack.Witness(),
-			Replication:      string(n.replicationProtocol(m.Node)),
-			ReplicationConns: n.replicationConns(m.Node),
-		})
+		sm := status.MemberOf(m)
+		sm.Up = up[m.Node]
+		sm.Replication, sm.ReplicationConns = string(n.replicationProtocol(m.Node)), n.replicationConns(m.Node)
+		s.Members = append(s.Members, sm)
 	}
 }
 
@@ -295,6 +300,10 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 
 	if committed := ns.CommittedPlan(); committed != nil {
 		ns.countOwners(committed, &s)
+		s.IncompleteReplicas, s.SurplusReplicas = ns.CountMovingReplicas(committed)
+		if committed.Policy.RF != s.RF {
+			s.EffectiveRF = committed.Policy.RF
+		}
 		s.Balance = balanceOf(committed.View, committed.Table)
 		s.Awaited, s.Lacking = nodeNames(ns.AwaitedNodes()), nodeNames(committed.MembersWithoutNamespace)
 		s.OfflineReplicas = ns.MigrationProgress().Offline

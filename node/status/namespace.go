@@ -26,6 +26,12 @@ type Namespace struct {
 	WithoutDevice []string `json:"without_device,omitempty"`
 	// OfflineReplicas counts the replicas that this node keeps on devices that are stalled, have failed or are missing.
 	OfflineReplicas int `json:"offline_replicas,omitempty"`
+	// IncompleteReplicas counts the replicas that are assigned to this node, and that it has yet to receive in full.
+	IncompleteReplicas int `json:"incomplete_replicas,omitempty"`
+	// SurplusReplicas counts the complete replicas that this node keeps until the nodes to which they are assigned have them.
+	SurplusReplicas int `json:"surplus_replicas,omitempty"`
+	// EffectiveRF is the replication factor in force, if the settings of the other members override RF.
+	EffectiveRF int `json:"effective_rf,omitempty"`
 	// SetAside lists the members whose replicas are set aside until an operator runs `resolve`.
 	SetAside []SetAside `json:"set_aside,omitempty"`
 	// RolledBack lists the members whose replicas of unavailable partitions come from snapshots.

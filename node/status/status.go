@@ -40,7 +40,7 @@ type Status struct {
 	Set         map[string]string `json:"set,omitempty"`      // runtime overrides that are not in the configuration file
 	Quiesced    bool              `json:"quiesced"`           // an operator quiesced this node
 	Members     []Member          `json:"members"`
-	Redundant   bool              `json:"redundant"`                    // no migrations remain and no partition is unavailable
+	Redundant   bool              `json:"redundant"`                    // every partition has its configured replicas, in enough zones
 	PartsLeft   uint32            `json:"partitions_left"`              // partitions left to migrate in the whole cluster
 	BytesLeft   uint64            `json:"bytes_left"`                   // estimated bytes left to migrate in the whole cluster
 	Waiting     string            `json:"migrations_waiting,omitempty"` // why all remaining migrations are postponed: no-room or fill-delay
@@ -94,7 +94,7 @@ type Status struct {
 	// Foreign lists the nodes of other clusters whose heartbeats this node ignores.
 	Foreign []ForeignNode `json:"foreign_nodes,omitempty"`
 	// Shortfall says why the cluster is not redundant: unconfirmed, unavailable, copying, rebalancing (no replica is missing),
-	// no-room, fill-delay, set-aside or failed-devices.
+	// no-room, fill-delay, set-aside, failed-devices, too-few-nodes or too-few-zones.
 	Shortfall string `json:"shortfall,omitempty"`
 	// Away lists the former members that may hold replicas.
 	Away []string `json:"away_nodes,omitempty"`

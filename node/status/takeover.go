@@ -14,7 +14,7 @@ import (
 const StandInPct = 100 * sizing.StandInUsageLimit
 
 // PlannedFailures are the failures that a cluster was sized for: that many servers at once, or that many zones. They
-// affect only diagnose and the metrics.
+// do not affect the placement of replicas.
 type PlannedFailures struct {
 	Servers int `json:"servers"`
 	Zones   int `json:"zones"` // a zone is a rack
@@ -41,22 +41,34 @@ func (s *Status) PlannedTakeovers(ns *Namespace) (list []Takeover) {
 		return nil
 	}
 
+	planned := cmp.Or(s.PlannedFailures, &PlannedFailures{Servers: 1})
+	for _, t := range worstFailures(s.Node, s.replicaNodes(ns), *planned) {
+		// A lack of nodes is reported only if failures were planned for.
+		if s.PlannedFailures == nil || t.FilledPct == 0 {
+			t.FilledPct = s.TakeoverOf(ns, t.Lost).FilledPct
+		}
+		if s.PlannedFailures != nil {
+			t.Quiesced = s.neededQuiesced(ns, t.Lost)
+		}
+		list = append(list, t)
+	}
+	return list
+}
+
+// worstFailures returns, for each kind of planned failure, the loss that gives the member self the most replicas.
+// FilledPct is set only if the failure would leave no node.
+func worstFailures(self string, members []Member, planned PlannedFailures) (list []Takeover) {
 	// Order the servers and the zones so that the worst loss comes first. The servers of this node's zone lead,
 	// because their replicas tend to stay in the zone. The servers of the smallest zones follow, because those zones
 	// vanish first. Among whole zones, the largest lead, because they hold the most replicas.
-	own, others := s.groupPeers(ns, zoneOf)
+	own, others := groupPeers(self, members, zoneOf)
 	servers := slices.Concat(append([][]string{own}, others...)...)
 	slices.Reverse(others)
 
-	planned := cmp.Or(s.PlannedFailures, &PlannedFailures{Servers: 1})
 	add := func(failure string, lost []string, leavesNone bool) {
-		t := s.TakeoverOf(ns, lost)
-		t.Failure = failure
-		if s.PlannedFailures != nil { // a lack of nodes is reported only if failures were planned for
-			t.Quiesced = s.neededQuiesced(ns, lost)
-			if leavesNone {
-				t.FilledPct = math.Inf(1)
-			}
+		t := Takeover{Failure: failure, Lost: lost}
+		if leavesNone {
+			t.FilledPct = math.Inf(1)
 		}
 		list = append(list, t)
 	}
@@ -67,6 +79,11 @@ func (s *Status) PlannedTakeovers(ns *Namespace) (list []Takeover) {
 		add("zone", slices.Concat(others[:min(k, len(others))]...), k > len(others))
 	}
 	return list
+}
+
+// replicaNodes returns the members to which replicas of ns are assigned.
+func (s *Status) replicaNodes(ns *Namespace) []Member {
+	return slices.DeleteFunc(slices.Clone(s.Members), func(m Member) bool { return ns.Copies[m.Node] == 0 })
 }
 
 // neededQuiesced returns the quiesced members if, without them and the lost nodes, too few nodes remain for all
@@ -89,29 +106,48 @@ func (s *Status) neededQuiesced(ns *Namespace, lost []string) (quiesced []string
 // TakeoverOf estimates the effect on the reporting node if other nodes are lost. ns is one of s.Namespaces.
 func (s *Status) TakeoverOf(ns *Namespace, lost []string) Takeover {
 	t := Takeover{Failure: "server", Lost: lost}
-	held := ns.Copies[s.Node]
-	if held == 0 || len(lost) == 0 || slices.Contains(lost, s.Node) || ns.Eviction == Evicting {
-		return t
-	}
-
-	// Replicas are spread over sites if all members have one, and otherwise over zones.
-	domainOf := zoneOf
-	if !slices.ContainsFunc(s.Members, func(m Member) bool { return m.Site == 0 }) {
-		domainOf = func(m *Member) failureDomain { return failureDomain{site: m.Site} }
-	}
-	own, others := s.groupPeers(ns, domainOf)
-
-	// Count the surviving nodes of each domain. This node's domain comes first, and the 1 is this node itself.
-	isLost := func(node string) bool { return slices.Contains(lost, node) }
-	sizes := []int{1 + len(slices.DeleteFunc(own, isLost))}
-	for _, nodes := range others {
-		sizes = append(sizes, len(slices.DeleteFunc(nodes, isLost)))
-	}
-
-	if after := math.Floor(partitionShare(sizes, ns.RF) * cluster.Partitions); after > float64(held) {
-		t.FilledPct = ns.FilledPct * after / float64(held)
+	if ns.Copies[s.Node] > 0 && len(lost) > 0 && !slices.Contains(lost, s.Node) {
+		t.FilledPct, _ = filledAfter(s.Node, ns, without(s.replicaNodes(ns), lost), ns.RF)
 	}
 	return t
+}
+
+// filledAfter returns the range of the FilledPct of the member self once members hold all replicas. ns is that member's
+// report. Both limits are zero if it takes over nothing, or evicts records to make space. They differ while it has
+// incomplete replicas, which may be empty or nearly complete.
+func filledAfter(self string, ns *Namespace, members []Member, rf int) (low, high float64) {
+	// Replicas are spread over sites if all members have one, and otherwise over zones.
+	domainOf := zoneOf
+	if !slices.ContainsFunc(members, func(m Member) bool { return m.Site == 0 }) {
+		domainOf = func(m *Member) failureDomain { return failureDomain{site: m.Site} }
+	}
+
+	// Count the nodes of each domain. This node's domain comes first, and the 1 is this node itself.
+	own, others := groupPeers(self, members, domainOf)
+	sizes := []int{1 + len(own)}
+	for _, nodes := range others {
+		sizes = append(sizes, len(nodes))
+	}
+	after := math.Floor(partitionShare(sizes, rf) * cluster.Partitions)
+
+	held := float64(ns.Copies[self] + ns.SurplusReplicas)
+	complete := held - float64(ns.IncompleteReplicas)
+	switch {
+	case after <= complete || ns.evictsForSpace():
+		return 0, 0
+	case complete <= 0:
+		return 0, math.Inf(1)
+	case after <= held:
+		return 0, ns.FilledPct * after / complete
+	}
+	return ns.FilledPct * after / held, ns.FilledPct * after / complete
+}
+
+// evictsForSpace reports whether the namespace is a cache, which evicts records to make space for more replicas.
+func (ns *Namespace) evictsForSpace() bool {
+	allAreEvictable := ns.Limits.EvictPolicy == "lru" || ns.Limits.DefaultTTLS > 0
+	wouldEvict := (ns.Eviction == "idle" || ns.Eviction == "soon") && allAreEvictable && len(ns.Overruled) == 0
+	return ns.Eviction == Evicting || wouldEvict
 }
 
 // failureDomain identifies a site, a rack, or a node without a rack.
@@ -128,16 +164,15 @@ func zoneOf(m *Member) failureDomain {
 	return failureDomain{site: m.Site, rack: m.Rack}
 }
 
-// groupPeers returns the other members that hold replicas of ns: those in the reporting node's domain, and those of each
-// other domain, smallest first.
-func (s *Status) groupPeers(ns *Namespace, domainOf func(*Member) failureDomain) (own []string, others [][]string) {
+// groupPeers returns the members other than self: those in its domain, and those of each other domain, smallest first.
+func groupPeers(self string, members []Member, domainOf func(*Member) failureDomain) (own []string, others [][]string) {
 	var ownDomain failureDomain
 	byDomain := map[failureDomain][]string{}
-	for i := range s.Members {
-		m := &s.Members[i]
-		if m.Node == s.Node {
+	for i := range members {
+		m := &members[i]
+		if m.Node == self {
 			ownDomain = domainOf(m)
-		} else if ns.Copies[m.Node] > 0 {
+		} else {
 			byDomain[domainOf(m)] = append(byDomain[domainOf(m)], m.Node)
 		}
 	}

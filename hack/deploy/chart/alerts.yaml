@@ -28,7 +28,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.job }} lacks {{ $value }} of its members"
-          do: "`headroom-node status` names them. Start or reconnect them, or give them up with `headroom-node remove`."
+          do: "`headroom-node status` names them. Start or reconnect them. Replace those that are gone for good, and run `headroom-node remove` for them."
       # A member that relapses is excluded and readmitted in turn, so the rule bridges gaps, and ignores the state.
       - alert: HeadroomMemberSlow
         expr: group by (job, cluster, namespace, member, cause) (last_over_time(headroom_member_slow{state!="all"}[1m]))
@@ -75,7 +75,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} partitions of {{ $labels.namespace }} have too few replicas and are not being copied"
-          do: "Start the missing node or add one. If migrate-fill-delay is longer than 15 minutes, lengthen this rule's wait to match."
+          do: "Start the missing node or add one; `headroom-node diagnose` gives the cause. If migrate-fill-delay is longer than 15 minutes, lengthen this rule's wait to match."
       - alert: HeadroomNotServing
         expr: headroom_serving == 0 unless headroom_quiesced == 1 unless headroom_removed == 1
         for: 1m

@@ -92,6 +92,7 @@ import (
 	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/internal/protocol/wallclock"
 	"headroom/node/partition"
+	"headroom/node/status"
 	"headroom/node/wire"
 )
 
@@ -177,6 +178,8 @@ type Config struct {
 	RoundTrip func(peer cluster.NodeID) time.Duration
 	// CountNodes is identity.Config.CountNodes.
 	CountNodes func(seed string) int
+	// Failures are the planned failures, which the members that stay after a removal must survive. It may be nil.
+	Failures *status.PlannedFailures
 	// MaxAbsence is how long nodes may be separated and still merge their data. Zero means
 	// partition.MaxAbsence.
 	MaxAbsence time.Duration

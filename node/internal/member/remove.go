@@ -35,7 +35,7 @@ func (n *Node) Remove(now cluster.Instant, ids []cluster.NodeID, force bool) err
 	}
 
 	for _, id := range ids {
-		if n.View().Index(id) >= 0 {
+		if n.View().Index(id) >= 0 && !(force && n.mayEndDrain(id)) {
 			n.setIntent(now, id, registry.Draining)
 		} else {
 			n.setIntent(now, id, registry.Removed)
@@ -88,19 +88,8 @@ func (n *Node) checkRemovable(ids []cluster.NodeID, force bool) error {
 				"`headroom-node roster set --namespace %[1]s --nodes ID,…` with nodes that stay", name)
 		}
 
-		draining, staying := 0, 0
-		for _, m := range c.View.Members {
-			switch {
-			case m.Rack.Witness() || slices.Contains(c.MembersWithoutDevice, m.Node):
-			case slices.Contains(ids, m.Node):
-				draining++
-			case !n.isBeingRemoved(m.Node):
-				staying++
-			}
-		}
-		if draining > 0 && staying < c.Policy.RF {
-			return fmt.Errorf("namespace %s needs %d nodes for its replicas, and only %d would stay: "+
-				"add a node or lower replication-factor first", name, c.Policy.RF, staying)
+		if err := n.checkStaying(name, c, ids); err != nil && !force {
+			return err
 		}
 	}
 	return nil

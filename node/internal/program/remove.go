@@ -28,7 +28,7 @@ func removeCommand(f *pflag.FlagSet) command.RunFunc {
 	command.Var(f, &wait, "wait", "1h", "how long to wait for the nodes to drain; exit 3 on timeout, while they go on draining",
 		units.ParseDuration)
 	force := f.Bool("force", false, "remove absent nodes without a majority, if their servers are really gone; "+
-		"remove running nodes even if too few would stay")
+		"remove running nodes even if the others lack the nodes, zones or space")
 	return func(ctx context.Context, c *command.Invocation) error { return a.removeNodes(ctx, c, wait, *force) }
 }
 
@@ -77,6 +77,11 @@ func (a *adminFlags) changeMembers(ctx context.Context, c *command.Invocation, c
 	}
 	defer p.Close()
 
+	warnings, err := a.checkRemoval(ctx, p, nodes, change)
+	if err != nil {
+		return err
+	}
+
 	request := []string{change.request}
 	if change.force {
 		request = append(request, server.AdminForce)
@@ -85,9 +90,18 @@ func (a *adminFlags) changeMembers(ctx context.Context, c *command.Invocation, c
 		return err
 	}
 
+	for _, v := range warnings {
+		fmt.Fprintln(c.Err, "warning:", v.Reason)
+	}
+
 	start := time.Now()
 	for printed := start; ; time.Sleep(waitPollInterval) {
-		why := change.whyPending(p.PollAll(ctx), nodes)
+		round := p.PollAll(ctx)
+		if change.force {
+			a.finishForcedDrains(round, nodes)
+		}
+
+		why := change.whyPending(round, nodes)
 		if why == "" {
 			break
 		}
@@ -178,10 +192,16 @@ func printMemberRecords(w io.Writer, s *server.Status) {
 			if s.SlowMember(r.Node) != nil { // it is running, and printStatus names it
 				continue
 			}
-			fmt.Fprintf(w, "ABSENT: %s at %s, for %v; start it, or run `headroom-node remove %[1]s`\n",
-				r.Node, r.Addr, time.Duration(r.AbsentS)*time.Second)
+			fmt.Fprintf(w, "ABSENT: %s at %s, for %v; %s\n", r.Node, r.Addr, time.Duration(r.AbsentS)*time.Second, absenceAdvice(s, r.Node))
 		case server.MemberDraining, server.MemberRemoved:
 			fmt.Fprintf(w, "%s: %s\n", r.State, r.Node)
 		}
 	}
+}
+
+func absenceAdvice(s *server.Status, node string) string {
+	if health.LacksMajority(s) {
+		return "start it, or check the network: this node has no majority, so the others may be serving without it"
+	}
+	return "start it, or run `headroom-node remove " + node + "`"
 }

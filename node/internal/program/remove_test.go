@@ -42,4 +42,8 @@ func TestNodesAreRemovedAndAddedAgain(t *testing.T) {
 	run(first, "status", 0, "2 of 3 members are present\nABSENT: node3")
 	run(first, "remove 3", 0, "node3 is removed")
 	run(first, "status --json", 0, `"intended_members": 2`)
+
+	run(first, "remove 2", 1, "only 1 would stay")
+	run(first, "remove 2 --force", 0, "warning: namespace default needs 2 nodes")
+	run(first, "status", 0, "the cluster has only 1")
 }

@@ -96,7 +96,7 @@ func nodeSettings(c *server.Config) settings {
 		{"rack", "NUMBER", valueSetter(parseRack, &c.Rack),
 			"zone (failure domain) of this node; replicas are placed in different racks (default: each node is its own rack)"},
 		{"fail-servers", "NUMBER", func(v string) error { return valueSetter(parseFailures, &plannedFailures(c).Servers)(v) },
-			"number of servers whose replicas the others should have space for; only diagnose and an alert use it (default 1)"},
+			"number of servers whose replicas the others should have space for; remove, diagnose and an alert use it (default 1)"},
 		{"fail-zones", "NUMBER", func(v string) error { return valueSetter(parseFailures, &plannedFailures(c).Zones)(v) },
 			"like fail-servers, for racks (default 0)"},
 		{"cluster-number", "NUMBER", valueSetter(parseByteID[uint8], &c.Number),

@@ -172,8 +172,8 @@ func printView(w io.Writer, s *server.Status) {
 // the cluster is not redundant.
 func describeRedundancy(s *server.Status) string {
 	switch shortfall := copies.Shortfall(s.Shortfall); {
-	case s.Redundant:
-		return describeMissingReplicas(s, "full redundancy")
+	case s.Redundant, s.Shortfall == string(status.LacksNodes), s.Shortfall == string(status.LacksZones):
+		return describeMissingReplicas(s)
 	case shortfall == copies.Unavailable:
 		return "some partitions are UNAVAILABLE"
 	case shortfall == copies.SetAside:
@@ -223,25 +223,21 @@ func addressWidth(members []server.StatusMember) int {
 	return width
 }
 
-// describeMissingReplicas reports a namespace that has fewer nodes than replicas, or that is unavailable
-// because members lack it. No migrations remain in those cases, yet the cluster is not redundant. If there is
-// no such namespace, it returns its second argument.
-func describeMissingReplicas(s *server.Status, otherwise string) string {
+// describeMissingReplicas describes a cluster in which no migrations remain. A namespace may yet lack nodes or zones, or be
+// unavailable because members lack it.
+func describeMissingReplicas(s *server.Status) string {
 	for _, ns := range s.Namespaces {
-		n := len(s.Members) - len(ns.Lacking)
 		if len(ns.Lacking) > 0 && ns.Unavailable > 0 && (ns.Strong == nil || ns.Strong.Roster != nil) {
 			return fmt.Sprintf("%d partitions of namespace %s are unavailable", ns.Unavailable, ns.Name)
 		}
-		if ns.RF > n {
-			verb := "are"
-			if n == 1 {
-				verb = "is"
-			}
-			return fmt.Sprintf("only %d of %d replicas of namespace %s: it needs %d nodes, but there %s %d",
-				n, ns.RF, ns.Name, ns.RF, verb, n)
+
+		// Unlike status.CheckPresent, this also tells a single node that it has only one replica.
+		plan, members := status.PlanOf(s, &ns)
+		if v := plan.Check(members, nil, nil); v.LacksMembers() {
+			return v.Reason
 		}
 	}
-	return otherwise
+	return "full redundancy"
 }
 
 // printDevice writes a device's class with the evidence for it, its state and its usage. For an

@@ -47,6 +47,17 @@ func TestStatusDoesNotTakeASlowMemberForADeadOne(t *testing.T) {
 	}
 }
 
+func TestStatusAdvisesARemovalOnlyInAMajority(t *testing.T) {
+	for present := 1; present < 5; present++ {
+		var out strings.Builder
+		printMemberRecords(&out, &server.Status{Members: make([]server.StatusMember, present), IntendedMembers: present + 2,
+			MemberRecords: []server.MemberRecord{{Node: "node9", State: server.MemberAbsent}}})
+		if got := strings.Contains(out.String(), "remove"); got != (present > 2) {
+			t.Errorf("%d members are present and 2 absent:\n%s", present, &out)
+		}
+	}
+}
+
 func TestStatusColumnsFitLongAddresses(t *testing.T) {
 	var out strings.Builder
 	printStatus(&out, &server.Status{ClusterKey: "1", Members: []server.StatusMember{

@@ -17,4 +17,7 @@ spec:
       interval: {{ .Values.serviceMonitor.interval | quote }}
       # The node's metrics have a label named namespace, which Prometheus would otherwise rename.
       honorLabels: true
+      # That hides the Kubernetes namespace, so the alerts need another label to tell releases of the same name apart.
+      relabelings:
+        - {action: replace, targetLabel: cluster, replacement: "{{ .Release.Namespace }}/{{ include "headroom.name" . }}"}
 {{- end }}
