@@ -52,7 +52,8 @@ type Client struct {
 	countersByNode map[cluster.NodeID]*nodeCounters // statistics for every node ID ever seen
 	mapsSeen       uint64
 	mapsApplied    uint64
-	seedErr        error // the last error from dialing a seed, or a member while none was connected
+	seedErr        error  // the last error from dialing a seed, or a member while none was connected
+	removedSeed    string // what the last node said that has been removed from its cluster, or ""
 
 	parkMu        sync.Mutex      // guards all below
 	parked        []*Call         // calls that wait for a master, or for their next attempt
@@ -122,6 +123,9 @@ func (c *Client) awaitMember(ctx context.Context) error {
 		case <-ctx.Done():
 			c.mu.Lock()
 			defer c.mu.Unlock()
+			if c.removedSeed != "" {
+				return fmt.Errorf("client: no member responds at %v: %s (%w)", c.cfg.Seeds, c.removedSeed, context.Cause(ctx))
+			}
 			if c.seedErr == nil {
 				c.seedErr = errors.New("no response")
 			}
@@ -129,6 +133,15 @@ func (c *Client) awaitMember(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// recordRemovedNode records the explanation of a node that has been removed from its cluster.
+func (c *Client) recordRemovedNode(id cluster.NodeID, text []byte) {
+	const maxBytes = 1024
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.removedSeed = fmt.Sprintf("%v says %q", id, text[:min(len(text), maxBytes)])
 }
 
 func (c *Client) recordSeedError(err error) {

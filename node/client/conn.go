@@ -314,6 +314,8 @@ func (cn *conn) handleFrame(h wire.Header, payload []byte) {
 		cn.supportsConfirm.Store(h.Flags&wire.FlagUnconfirmed != 0)
 		cn.setNamespaceNumbers(m)
 		cn.client.receiveMap(cn.peerID(), m)
+	case wire.KindRemoved:
+		cn.client.recordRemovedNode(cn.peerID(), payload)
 	case wire.KindReplicas:
 		cn.receiveReplicas(payload)
 	case wire.KindVoters:

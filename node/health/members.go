@@ -65,7 +65,7 @@ func WhyDrainIsBlocked(s *status.Status) string {
 // LacksMajority reports whether at most half of the members are in the view of s. The absent ones may then be the cluster,
 // so no advice may suggest their removal.
 func LacksMajority(s *status.Status) bool {
-	return s.IntendedMembers > 0 && 2*len(s.Members) <= s.IntendedMembers
+	return s.NoMajority != "" || (s.IntendedMembers > 0 && 2*len(s.Members) <= s.IntendedMembers)
 }
 
 // hasMajority reports whether a node in service is in a view of more than half of the members.

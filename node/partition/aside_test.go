@@ -31,11 +31,11 @@ func TestDataAgeAndProvenanceSurviveTheWire(t *testing.T) {
 	}
 }
 
-// Each release up to 0.7 ends its settings earlier than 0.8, which has no Records.
+// Each release up to 0.7 ends its settings earlier than 0.8, which has no Records and no MemberRequests.
 func TestOnlyTheSettingsOfRelease08AndLaterAreComplete(t *testing.T) {
 	s := &Settings{HasCommittedView: true, Absences: &Absences{}, DataAge: &DataAge{}, Origin: []byte{1}, RedisAddr: "host:1"}
 	first, current := len((&Settings{}).Append(nil)), s.Append(nil)
-	release08 := len(current) - 1
+	release08 := len(current) - 2
 
 	for end := first; end <= len(current); end++ {
 		got, err := ParseSettings(current[:end])

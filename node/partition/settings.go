@@ -34,6 +34,8 @@ type Settings struct {
 	RedisAddr      string
 	// Records holds the encoded registry.Records. It is empty if the member runs release 0.8.
 	Records []byte
+	// MemberRequests holds the encoded registry.Requests. It is empty if the member runs release 0.8 or 0.9.
+	MemberRequests []byte
 }
 
 // IsSupported reports whether r comes from release 0.8 or a later one. Only then are its Settings complete.
@@ -123,7 +125,7 @@ func readNamespaceSettings(in *wire.Reader, n *NamespaceReport) {
 //
 //	ClusterNumber u8 | Lease in ms uvarint | HasCommittedView u8 | Empty u8 | NamesByNumber | RemovedNamespaces |
 //	Absences | DataAge bytes | Origin bytes | 1 u8 | WithoutDevice | 1 u8 | RedisNamespace string | RedisAddr string |
-//	1 u8 | Records bytes (since 0.9)
+//	1 u8 | Records bytes (since 0.9) | MemberRequests bytes (after 0.9)
 //
 // A list of names is a count uvarint followed by strings. Releases 0.8 and 0.9 read each 1 as the support for a feature.
 func (s *Settings) Append(b []byte) []byte {
@@ -144,6 +146,7 @@ func (s *Settings) Append(b []byte) []byte {
 		b = wire.AppendString(b, s.RedisAddr)
 		b = wire.AppendBool(b, true)
 		b = wire.AppendBytes(b, s.Records)
+		b = wire.AppendBytes(b, s.MemberRequests)
 	}
 	return b
 }
@@ -178,6 +181,9 @@ func ParseSettings(b []byte) (*Settings, error) {
 
 	if in.Len() > 0 {
 		full.Records = append([]byte(nil), in.Bytes(in.Len())...)
+	}
+	if in.Len() > 0 {
+		full.MemberRequests = append([]byte(nil), in.Bytes(in.Len())...)
 	}
 	return &full, in.Err()
 }

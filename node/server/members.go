@@ -16,6 +16,7 @@ import (
 func (n *Node) addMemberRecords(s *Status, v *cluster.View) {
 	records, departures := n.core.Records(), n.core.Departures()
 	s.MemberRecordsUnstored = !n.core.HasStoredRecords()
+	s.NoMajority = n.core.WhyNoMajority()
 	s.Stopping = n.core.IsLeaving() || int64(n.monotonicNow()) < n.stopAnnouncedUntil.Load()
 
 	for _, id := range records.IDs() {
@@ -30,10 +31,13 @@ func (n *Node) addMemberRecords(s *Status, v *cluster.View) {
 		case !isInView && id != n.id:
 			m.State = MemberAbsent
 			m.Stopped = r.Presence == registry.Stopped
-		case r.Revision.Intent() == registry.Draining:
+		case r.IsDraining():
 			m.State = MemberDraining
 		}
 
+		if r.IsDraining() {
+			m.Draining, m.Blocked = true, n.core.WhyDrainCannotFinish(id)
+		}
 		s.MemberRecords = append(s.MemberRecords, m)
 		if !r.IsRemoved() {
 			s.IntendedMembers++

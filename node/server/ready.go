@@ -130,7 +130,7 @@ func (n *Node) whyOutOfService(check string) string {
 	case "joining":
 		return cmp.Or(n.core.WhyAwaitingCluster(), s)
 	case MemberRemoved:
-		return s + ": " + member.RemovedReason
+		return s + ": " + n.core.RemovedReason()
 	case "revoked":
 		return s + ": " + n.revokedProblem()
 	default:

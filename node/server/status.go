@@ -143,7 +143,7 @@ func (n *Node) Status() *Status {
 	s.Problem = cmp.Or(n.core.FatalProblem(), n.core.RejectionReason(), n.revokedProblem(), n.clockProblem(), s.DataDirError, s.Problem,
 		n.slownessProblem(), n.expiryProblem(time.Now()), n.core.WhyAwaitingCluster())
 	if n.core.IsRemoved() {
-		s.Problem = member.RemovedReason
+		s.Problem = n.core.RemovedReason()
 	}
 	s.AwaitsSeeds = n.core.WhyAwaitingCluster() != ""
 	if n.cfg.PendingRestart != nil {

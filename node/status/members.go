@@ -28,11 +28,13 @@ const (
 
 // MemberRecord is a node that belongs to the cluster, or was removed from it.
 type MemberRecord struct {
-	Node    string  `json:"node"`
-	Addr    string  `json:"addr"`               // its last address; empty if that is unknown or reused
-	State   string  `json:"state"`              // present, draining, absent or removed
-	AbsentS float64 `json:"absent_s,omitempty"` // the seconds since it left, if known
-	Stopped bool    `json:"stopped,omitempty"`  // the absent node has shut down cleanly
+	Node     string  `json:"node"`
+	Addr     string  `json:"addr"`               // its last address; empty if that is unknown or reused
+	State    string  `json:"state"`              // present, draining, absent or removed
+	AbsentS  float64 `json:"absent_s,omitempty"` // the seconds since it left, if known
+	Stopped  bool    `json:"stopped,omitempty"`  // the absent node has shut down cleanly
+	Draining bool    `json:"draining,omitempty"` // its removal has begun, even if it is absent
+	Blocked  string  `json:"blocked,omitempty"`  // why the reporting node's view cannot finish that removal
 }
 
 // MemberState returns the MemberRecord.State of a node, or "" if the node is unknown.

@@ -81,6 +81,8 @@ type Status struct {
 	SlowMembers []SlowMember `json:"slow_members,omitempty"`
 	// AbsentS maps each former member that left in the last 24 hours to the number of seconds since it left.
 	AbsentS map[string]float64 `json:"absent_nodes_s,omitempty"`
+	// NoMajority says why this node's view is too small to remove or add a node, or is empty.
+	NoMajority string `json:"no_majority,omitempty"`
 	// MemberRecords lists the nodes that belong to the cluster or were removed from it.
 	MemberRecords []MemberRecord `json:"member_records,omitempty"`
 	// IntendedMembers counts the nodes that belong to the cluster, present or not.

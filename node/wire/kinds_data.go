@@ -45,6 +45,7 @@ const (
 	KindScanReply  Kind = 78
 	KindAdmin      Kind = 79 // a text command, see node/server/admin.go -> KindAdminReply, JSON
 	KindAdminReply Kind = 80
+	KindRemoved    Kind = 95 // a text that names the members; a removed node responds to a Hello with it
 )
 
 // FlagForwarded marks a client request that a node has forwarded: it is not

@@ -77,6 +77,9 @@ type Heartbeat struct {
 	// Liveness takes the place of one element of Endpoints, after the revisions, if it is present.
 	Liveness Liveness
 
+	// Standing takes the place of one element of Endpoints, after the Liveness, if it is present.
+	Standing Standing
+
 	// Clock is the sender's time. If it is set, it takes the place of one element of Endpoints, or of two if it has SafeTimeLagMS
 	// or SinceEmptyStartMS.
 	Clock Clock
@@ -94,14 +97,15 @@ const RevisionsBytes = len(revisionsTag) + 16
 
 func (h *Heartbeat) hasRevisions() bool { return h.Revision != 0 || h.ToRevision != 0 }
 
-// SetRevisions sets Revision and ToRevision, and drops the Endpoints that may not fit beside them.
-func (h *Heartbeat) SetRevisions(own, to uint64) {
-	const reserved = 5 // the Origin, the revisions, the Liveness, and two for the Clock
-
-	h.Revision, h.ToRevision = own, to
-	if h.hasRevisions() {
-		h.Endpoints = h.Endpoints[:min(len(h.Endpoints), MaxEndpoints-reserved)]
+// LimitEndpoints drops the Endpoints that may not fit beside the fields that take their place.
+func (h *Heartbeat) LimitEndpoints() {
+	free := MaxEndpoints - 2 // the Clock may take two
+	for _, isSet := range [...]bool{h.Origin != "", h.hasRevisions(), h.Liveness.Present, h.Standing.Present} {
+		if isSet {
+			free--
+		}
 	}
+	h.Endpoints = h.Endpoints[:min(len(h.Endpoints), free)]
 }
 
 // parseRevisions sets the revisions, and reports whether addr holds any.
@@ -148,7 +152,7 @@ func (h *Heartbeat) encodeFlags() (f uint8) {
 //	endpoints: count uvarint | (node u64, addr string)...
 //
 // ClusterHash is the 64-bit FNV-1a hash of the cluster's name. Endpoints with the sender's own ID carry
-// the Origin, the revisions, the Liveness and the Clock.
+// the Origin, the revisions, the Liveness, the Standing and the Clock.
 func (h *Heartbeat) Append(b []byte) []byte {
 	b = AppendU64(b, h.ClusterHash)
 	b = AppendU64(b, uint64(h.To))
@@ -191,6 +195,9 @@ func (h *Heartbeat) appendEndpoints(b []byte) []byte {
 	if h.Liveness.Present {
 		endpoints++
 	}
+	if h.Standing.Present {
+		endpoints++
+	}
 	b = AppendUvarint(b, uint64(endpoints))
 
 	if h.Origin != "" {
@@ -204,6 +211,10 @@ func (h *Heartbeat) appendEndpoints(b []byte) []byte {
 	if h.Liveness.Present {
 		b = AppendU64(b, uint64(h.Node))
 		b = h.Liveness.append(AppendUvarint(b, uint64(h.Liveness.Size())))
+	}
+	if h.Standing.Present {
+		b = AppendU64(b, uint64(h.Node))
+		b = h.Standing.append(AppendUvarint(b, StandingBytes))
 	}
 
 	for _, e := range h.Endpoints {
@@ -278,8 +289,12 @@ func (h *Heartbeat) parseEndpoints(r *Reader) {
 		node := cluster.NodeID(r.U64())
 		addr := r.Bytes(MaxAddr)
 
-		// The origin comes first, then the revisions, and then the liveness.
-		if node == h.Node && len(h.Endpoints) == 0 && !h.Liveness.Present {
+		// The origin comes first, then the revisions, the liveness and the standing.
+		isLeading := node == h.Node && len(h.Endpoints) == 0
+		if isLeading && h.Standing.parse(addr) {
+			continue
+		}
+		if isLeading && !h.Liveness.Present && !h.Standing.Present {
 			isFirst := h.Origin == "" && !h.hasRevisions()
 			if isFirst && len(addr) > 1 && addr[0] == originTag[0] {
 				h.Origin = string(addr[1:])

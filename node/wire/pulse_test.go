@@ -83,11 +83,28 @@ func TestAnOriginTravelsAsAnEndpointOfTheSender(t *testing.T) {
 	}
 }
 
+func TestAStandingTravelsAsAnEndpointOfTheSender(t *testing.T) {
+	p := fullPulse()
+	p.SameView, p.HeardBits, p.SuspectBits, p.Origin, p.Revision = false, nil, nil, "o", 3
+	older := *p
+	p.Standing = Standing{Present: true, Directory: 1, Overruled: 2, ToDirectory: 3, ToForced: 4, ToReplaced: true}
+	p.LimitEndpoints()
+	if got, err := ParseHeartbeat(p.Append(nil)); err != nil || !cmp.Equal(p, got) {
+		t.Errorf("ParseHeartbeat = %+v, %v; want %+v", got, err, p)
+	}
+
+	older.Endpoints = append([]Endpoint{{Node: p.Node, Addr: string(p.Standing.append(nil))}}, p.Endpoints...)
+	if string(older.Append(nil)) != string(p.Append(nil)) {
+		t.Error("an earlier release would not parse the standing as an endpoint")
+	}
+}
+
 func TestRevisionsTravelAsAnEndpointOfTheSender(t *testing.T) {
 	p := fullPulse()
 	p.SameView, p.HeardBits, p.SuspectBits, p.Origin = false, nil, nil, strings.Repeat("o", MaxOriginBytes)
 	older := *p
-	p.SetRevisions(3, 2)
+	p.Revision, p.ToRevision = 3, 2
+	p.LimitEndpoints()
 	if got, err := ParseHeartbeat(p.Append(nil)); err != nil || !cmp.Equal(p, got) {
 		t.Errorf("ParseHeartbeat = %+v, %v; want %+v", got, err, p)
 	}

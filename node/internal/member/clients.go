@@ -44,6 +44,11 @@ func (n *Node) receiveHello(c framing.Conn, s *Session, flags uint8, payload []b
 		return
 	}
 
+	// The last map, if there is one, still leads the client to the members.
+	if n.IsRemoved() {
+		c.ReplyOrDrop(wire.Header{Kind: wire.KindRemoved}, new(framing.Encoded(n.RemovedReason())))
+	}
+
 	n.clients.mu.Lock()
 	if !slices.Contains(n.clients.conns, c) {
 		n.clients.conns = append(n.clients.conns, c)

@@ -154,12 +154,7 @@ func (n *Node) ReceiveHeartbeat(now cluster.Instant, p *wire.Heartbeat, from str
 	if changed {
 		n.checkClock(now) // takes this node out of service if its seeds belong to a cluster that it cannot join
 	}
-	switch {
-	case foreign: // the sender belongs to another cluster
-	case n.receiveRevisions(now, p): // the sender or this node is removed
-		senderKnows := n.Records()[p.Node].IsRemoved() && registry.Revision(p.Revision) == n.Records()[p.Node].Revision
-		n.control.heartbeat.RejectRemoved(now, p, senderKnows)
-	default:
+	if !foreign && !n.receiveRevisions(now, p) {
 		n.control.heartbeat.Receive(now, p, from)
 	}
 	if n.control.heartbeat.HasEffects() {
@@ -259,7 +254,7 @@ func (n *Node) maintainView(now cluster.Instant) {
 		n.finishCompletedMerges()
 		n.storeTimesFile(now)
 		n.applyOwnIntent(now)
-		n.finishDraining(now)
+		n.updateRequests(now)
 		n.storeRecords()
 		n.requestViewForRecords(now)
 	}

@@ -17,6 +17,7 @@ func (n *Node) renewLease() {
 	until := n.control.heartbeat.LeaseExpiry(n.control.membership.View())
 	now := n.host.Now()
 	isOutOfService := n.withdrawn.Load() || n.Records()[n.id].IsRemoved() || !n.control.liveness.MayServe(now)
+	isOutOfService = isOutOfService || now < n.records.disputedUntil
 	if n.control.membership.Frozen() || n.control.saidGoodbye || n.fatalProblem.Load() != nil || isOutOfService {
 		until = 0
 	}

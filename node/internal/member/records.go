@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -10,7 +11,7 @@ import (
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/registry"
 	"headroom/node/internal/protocol/viewplan"
-	"headroom/node/wire"
+	"headroom/node/partition"
 )
 
 // memberRecords is this node's copy of the cluster's member records; see package registry. Only the control plane changes it.
@@ -21,8 +22,12 @@ type memberRecords struct {
 	failed  atomic.Bool                      // the last write failed
 	intent  atomic.Uint32                    // this node's own registry.Intent, which every request reads
 
-	unreported   bool            // an intent has changed since this node's last report
-	drainedSince cluster.Instant // since when this draining node has held nothing, or zero
+	unreported bool // a heartbeat has changed the records since this node's last report
+	requests   memberRequests
+
+	// See Node.awaitOwnMajority.
+	disputedDecision uint64
+	disputedUntil    cluster.Instant
 }
 
 // Records returns the member records, which the caller must not modify. It may be called from any goroutine.
@@ -50,8 +55,11 @@ func (n *Node) loadRecords(last *cluster.View) {
 
 	records := registry.Merge(stored, registry.OfView(last))
 	for id, r := range records {
-		r.Settings = stored[id].Settings
+		r.Settings, r.Standing = stored[id].Settings, stored[id].Standing
 		records[id] = r
+	}
+	if n.cfg.Dir != nil && len(records) == 0 {
+		records[n.id] = registry.Record{Standing: registry.Standing{Directory: uint64(n.cfg.Inc)}}
 	}
 	n.records.current.Store(&records)
 	n.records.stored.Store(&records)
@@ -83,6 +91,27 @@ func (n *Node) HasStoredRecords() bool {
 	return n.cfg.Dir == nil || n.records.current.Load() == n.records.stored.Load()
 }
 
+// reportRecords adds the records and the requests to this node's report for a proposed View of members.
+func (n *Node) reportRecords(s *partition.Settings, members []cluster.Member) {
+	records, v := n.Records(), n.View()
+	n.records.unreported = false
+	s.Records = records.Report(n.id, v, members)
+
+	requests := registry.Requests{HasStored: true}
+	for id, r := range records {
+		if n.cfg.Dir != nil && r.Revision != (*n.records.stored.Load())[id].Revision {
+			requests.HasStored = false
+		}
+	}
+
+	// The checks of the requests hold only for the current members.
+	isNew := func(m cluster.Member) bool { return !v.Has(m.Node, m.Inc) }
+	if v != nil && len(members) == len(v.Members) && !slices.ContainsFunc(members, isNew) {
+		requests.List = n.records.requests.due
+	}
+	s.MemberRequests = requests.Encode()
+}
+
 // commitRecords adopts the records of a View. stopped lists the nodes that have just shut down gracefully.
 func (n *Node) commitRecords(plans *viewplan.Cluster, stopped []cluster.NodeID) {
 	own, next := n.Records(), maps.Clone(plans.Records)
@@ -110,46 +139,17 @@ func (n *Node) commitRecords(plans *viewplan.Cluster, stopped []cluster.NodeID) 
 	}
 
 	for id, r := range own {
-		if r.Revision > next[id].Revision { // it changed after this node's report
-			next = registry.Merge(next, registry.Records{id: {Revision: r.Revision, Addr: r.Addr}})
+		if r.Revision > next[id].Revision && r.Forced == 0 { // it changed after this node's report
+			next = next.WithRevision(id, r.Addr, r.Revision)
 		}
 	}
+	self := next[n.id]
+	self.Directory, self.Overruled = own[n.id].Directory, cmp.Or(own[n.id].Overruled, self.Overruled)
+	next[n.id] = self
+	next.Undo(self.Overruled)
+
+	n.records.requests.due, n.records.requests.drainedSince = nil, 0
 	n.records.current.Store(&next)
-}
-
-// raiseRevision adopts a node's revision if it is new. addr is used only for an unknown node.
-func (n *Node) raiseRevision(now cluster.Instant, id cluster.NodeID, addr string, to registry.Revision) {
-	if to <= n.Records()[id].Revision {
-		return
-	}
-	n.records.current.Store(new(registry.Merge(n.Records(), registry.Records{id: {Revision: to, Addr: addr, Presence: registry.Absent}})))
-	n.records.unreported = true
-	n.storeRecords()
-	n.control.nextClockCheck = now
-	n.applyOwnIntent(now)
-}
-
-// receiveRevisions adopts the revisions in a heartbeat. That is how a node learns of its removal or return, which happen
-// outside its views. It reports whether the sender or this node is removed.
-func (n *Node) receiveRevisions(now cluster.Instant, p *wire.Heartbeat) (removed bool) {
-	if p.ClusterHash != hashName(n.cfg.Cluster) || p.Node == n.id {
-		return false
-	}
-
-	n.raiseRevision(now, p.Node, p.Addr, registry.Revision(p.Revision))
-	if n.Records()[p.Node].IsRemoved() {
-		return true // its opinion does not count, or the two sides of a network partition could remove each other
-	}
-	if p.To == n.id {
-		n.raiseRevision(now, n.id, n.control.self.Addr, registry.Revision(p.ToRevision))
-	}
-	return n.IsRemoved()
-}
-
-// addRevisions completes an outgoing heartbeat.
-func (n *Node) addRevisions(p *wire.Heartbeat) {
-	records := n.Records()
-	p.SetRevisions(uint64(records[n.id].Revision), uint64(records[p.To].Revision))
 }
 
 // applyOwnIntent quiesces this node, takes it out of service, or undoes that, as its record says.

@@ -32,6 +32,10 @@ type oldReplicaDecision struct {
 // whyReplicasAreTooOld returns the cause for which a new view may find this node's replicas too old to merge. Call it
 // before the view is installed.
 func (ns *Namespace) whyReplicasAreTooOld(committed *viewplan.Namespace) string {
+	if slices.Contains(committed.Overruled, ns.n.id) {
+		return "this node's side of a network partition removed the other side by force, but that side went on serving"
+	}
+
 	self, purged := uint16(committed.View.Index(ns.n.id)), ns.n.absences.TombstonePurges().ViewCounter
 	missedPurge := false
 	ns.WithReplicaStates(func(r *partition.Report) {
@@ -63,7 +67,11 @@ func (ns *Namespace) planOldReplicaDisposal(committed *viewplan.Namespace) (list
 			if k := r.Replicas[pid]; slices.Contains(committed.Plan.Partitions[pid].SetAside, self) && !k.IsSetAside() {
 				old := partition.OldReplica{Partition: pid, Member: self, Copy: k, Regimes: ns.store.Regimes(pid),
 					CommitsOnMaster: ns.cfg.CommitMaster}
-				list = append(list, oldReplicaDecision{pid, committed.Plan.DecideDisposal(ns.cfg.Name, &old)})
+				disposal := committed.Plan.DecideDisposal(ns.cfg.Name, &old)
+				if disposal == partition.Merge && slices.Contains(committed.Overruled, ns.n.id) {
+					disposal = partition.Keep // this side may have revived partitions, and written over records that it lacked
+				}
+				list = append(list, oldReplicaDecision{pid, disposal})
 			}
 		}
 	})

@@ -108,7 +108,7 @@ func (n *Node) SetRoster(name string, c quorum.RosterChange) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return ns.votes.SetRoster(plan, c)
+	return ns.votes.SetRoster(plan, c, n.isBeingRemoved)
 }
 
 // strongNamespaceOnPrincipal looks up a strong-consistency namespace for a command that only the principal can execute. It also

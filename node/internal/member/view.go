@@ -28,8 +28,7 @@ func (n *Node) freezeAndReport(members []cluster.Member) []byte {
 		}
 	}
 
-	n.records.unreported = false
-	report.Settings.Records = n.Records().Report(members)
+	n.reportRecords(report.Settings, members)
 	n.reportAbsences(&report, members)
 	n.Identity.AddToReport(&report, members)
 	return report.Append(nil)

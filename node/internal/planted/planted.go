@@ -134,6 +134,10 @@ const (
 	AbsentSettingsIgnored
 	RemovalForgotten
 	RemovedBeforeDrained
+	MinorityRemovesMembers
+	ForcedRemovalStands
+	AbsentDrainNeverEnds
+	RemovedWhileUnavailable
 	SlowMemberKept
 	LastReplicaExcluded
 	ProbationNotGrowing
@@ -266,6 +270,10 @@ var ViolatedRules = [BugLimit]string{
 	AbsentSettingsIgnored:     "nothing irreversible follows from a short absence or a minority's setting",
 	RemovalForgotten:          "a removal survives restarts",
 	RemovedBeforeDrained:      "a running node is removed only when it holds no replica",
+	MinorityRemovesMembers:    "only a majority changes the members",
+	ForcedRemovalStands:       "a majority that went on overrules a forced removal",
+	AbsentDrainNeverEnds:      "the cluster finishes the drain of an absent node",
+	RemovedWhileUnavailable:   "an absent node is not removed while it may hold the only replica",
 	SlowMemberKept:            "a member that cannot do its part in time is excluded",
 	LastReplicaExcluded:       "slowness never takes the last replica of a partition out of service",
 	ProbationNotGrowing:       "the time before an excluded node returns grows with each relapse",

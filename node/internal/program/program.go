@@ -120,18 +120,19 @@ func nodeCommands() []command.Subcommand {
 func memberCommands() []command.Subcommand {
 	return []command.Subcommand{
 		{
-			Name:     "remove",
-			Args:     "NODE…",
-			About:    "remove running or dead nodes from the cluster",
-			LongHelp: "A running node first hands all its replicas over. The cluster remembers the removal, so the node serves nothing even if it restarts.",
-			Example:  "headroom-node remove node4 node5 --addr 10.0.0.2:4300 --credentials admin",
-			Setup:    removeCommand,
+			Name:  "remove",
+			Args:  "NODE…",
+			About: "remove running or dead nodes from the cluster",
+			LongHelp: "More than half of the members must be present. A running node first hands all its replicas over. " +
+				"The cluster remembers the removal, so the node serves nothing even if it restarts.",
+			Example: "headroom-node remove node4 node5 --addr 10.0.0.2:4300 --credentials admin",
+			Setup:   removeCommand,
 		},
 		{
 			Name:     "add",
 			Args:     "NODE…",
 			About:    "let removed nodes join again, or cancel their removal",
-			LongHelp: "A node with a new ID joins without this command.",
+			LongHelp: "A node with a new ID or a new data-dir joins without this command.",
 			Example:  "headroom-node add node4 --addr 10.0.0.2:4300 --credentials admin",
 			Setup:    addCommand,
 		},

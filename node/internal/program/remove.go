@@ -3,8 +3,10 @@ package program
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +15,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/health"
+	"headroom/node/internal/member"
 	"headroom/node/server"
 	"headroom/workloads/command"
 	"headroom/workloads/units"
@@ -20,6 +23,9 @@ import (
 
 // removalProgressInterval is the interval at which remove prints its progress.
 const removalProgressInterval = 10 * time.Second
+
+// maxChangeStall is how long remove and add wait while no member works on their change.
+const maxChangeStall = 2 * member.MemberCommandTTL
 
 // removeCommand removes nodes from the cluster.
 func removeCommand(f *pflag.FlagSet) command.RunFunc {
@@ -37,8 +43,8 @@ func (a *adminFlags) removeNodes(ctx context.Context, c *command.Invocation, wai
 		request: server.AdminRemove,
 		force:   force,
 		wait:    wait,
-		isDone:  func(state string) bool { return state == server.MemberRemoved },
-		done:    "is removed, and serves nothing until you run `headroom-node add`",
+		isDone:  func(r server.MemberRecord) bool { return r.State == server.MemberRemoved },
+		done:    "is removed, and its data-dir serves nothing until you run `headroom-node add`",
 	})
 }
 
@@ -51,7 +57,7 @@ func (a *adminFlags) addNodes(ctx context.Context, c *command.Invocation) error 
 	return a.changeMembers(ctx, c, memberChange{
 		request: server.AdminAdd,
 		wait:    time.Minute,
-		isDone:  func(state string) bool { return state != server.MemberRemoved && state != server.MemberDraining },
+		isDone:  func(r server.MemberRecord) bool { return r.State != server.MemberRemoved && !r.Draining },
 		done:    "is a member whenever it runs",
 	})
 }
@@ -61,11 +67,11 @@ type memberChange struct {
 	request string
 	force   bool
 	wait    time.Duration
-	isDone  func(state string) bool // reports whether a node with this server.MemberRecord.State needs no more waiting
-	done    string                  // the outcome for each node
+	isDone  func(server.MemberRecord) bool // reports whether a node needs no more waiting
+	done    string                         // the outcome for each node
 }
 
-// changeMembers sends a change for the nodes in the arguments, and waits until all members have stored it.
+// changeMembers sends a change for the nodes in the arguments, and waits until a majority has stored it.
 func (a *adminFlags) changeMembers(ctx context.Context, c *command.Invocation, change memberChange) error {
 	nodes, err := a.resolveNodes(c, change.request)
 	if err != nil {
@@ -95,15 +101,20 @@ func (a *adminFlags) changeMembers(ctx context.Context, c *command.Invocation, c
 	}
 
 	start := time.Now()
-	for printed := start; ; time.Sleep(waitPollInterval) {
+	for printed, advanced := start, start; ; time.Sleep(waitPollInterval) {
 		round := p.PollAll(ctx)
 		if change.force {
 			a.finishForcedDrains(round, nodes)
 		}
 
-		why := change.whyPending(round, nodes)
+		why, isAdvancing := change.whyPending(round, nodes)
 		if why == "" {
 			break
+		}
+		if isAdvancing {
+			advanced = time.Now()
+		} else if time.Since(advanced) >= maxChangeStall {
+			return errors.New("not finished: " + why)
 		}
 		if time.Since(start) >= change.wait || ctx.Err() != nil {
 			return command.TargetMissedf("not finished: %s; the cluster goes on, so run the command again to wait", why)
@@ -120,26 +131,43 @@ func (a *adminFlags) changeMembers(ctx context.Context, c *command.Invocation, c
 	return err
 }
 
-// whyPending returns why the change is not complete on all members that respond, or "".
-func (m memberChange) whyPending(round health.PollRound, nodes []string) string {
-	why := "no member responds"
+// whyPending returns why the change is not complete, or "". It is complete if a majority has stored it, and no member that
+// responds in a majority's view lacks it. isAdvancing means that some member is working on the change.
+func (m memberChange) whyPending(round health.PollRound, nodes []string) (why string, isAdvancing bool) {
+	stored, needed := 0, 1
+	whyStalled := "fewer than half of the members confirm the change; start the others, and run the command again"
 	for _, r := range round.Responses {
 		s := r.Status
 		if s == nil || !slices.Contains([]string{"serving", "frozen", "waiting", "joining"}, s.State) {
 			continue // a node that is out of service learns of the change when it returns
 		}
 
-		for _, node := range nodes {
-			if !m.isDone(s.MemberState(node)) {
-				return describeWait(s, node)
+		pending := slices.DeleteFunc(slices.Clone(s.MemberRecords), func(r server.MemberRecord) bool {
+			return !slices.Contains(nodes, r.Node) || m.isDone(r)
+		})
+		stalled := slices.IndexFunc(pending, func(r server.MemberRecord) bool {
+			return m.request != server.AdminRemove || !r.Draining || r.Blocked != ""
+		})
+		switch {
+		case stalled >= 0:
+			x := pending[stalled]
+			whyStalled = x.Node + " is " + x.State + "; " + cmp.Or(x.Blocked, "the command was undone, or no majority has decided it")
+			if s.NoMajority == "" && !m.force { // the members of a minority cannot learn of the change
+				needed = math.MaxInt
 			}
+		case len(pending) > 0:
+			why = describeWait(s, pending[0].Node)
+		case s.MemberRecordsUnstored:
+			whyStalled = s.Node + " has not stored the change"
+		default: // a view can be smaller than half of the members after add or --force
+			stored, needed = stored+1, max(needed, min(len(s.Members), s.IntendedMembers/2+1))
 		}
-		if s.MemberRecordsUnstored {
-			return s.Node + " has not stored the change"
-		}
-		why = ""
 	}
-	return why
+
+	if why != "" || stored >= needed {
+		return why, true
+	}
+	return whyStalled, false
 }
 
 // describeWait says how far the change of a node is, according to the member with the status s.
@@ -171,10 +199,6 @@ func (a *adminFlags) resolveNodes(c *command.Invocation, request string) (nodes 
 		id, err := cluster.ParseNodeID(arg)
 		if err != nil {
 			return nil, command.Usagef("%q is neither a node ID nor an address that headroom-node status lists", arg)
-		}
-
-		if s.MemberState(id.String()) == "" && request == server.AdminRemove {
-			fmt.Fprintf(c.Err, "warning: %s has no record of %v\n", s.Node, id)
 		}
 		nodes = append(nodes, id.String())
 	}

@@ -246,7 +246,7 @@ func TestACacheRestartsLostPartitionsWithoutRevive(t *testing.T) {
 	})
 	f("a minority waits for their removal", func(c *lruCache, n []*Node) {
 		wantWait(c, 12*time.Minute, 0)
-		c.remove(n[0], n[1], n[2])
+		c.forceRemoval(n[0], n[1], n[2])
 	})
 }
 

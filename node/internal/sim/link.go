@@ -221,7 +221,7 @@ func (l *clientLink) ReplyBuffered(h wire.Header, m framing.Message) {
 }
 
 func (l *clientLink) reply(h wire.Header, m framing.Message) {
-	if l.dead || !l.alive() {
+	if l.dead || !l.alive() || h.Kind == wire.KindRemoved {
 		return
 	}
 	if h.Kind == wire.KindMap {

@@ -14,7 +14,13 @@ import (
 	"headroom/node/wire"
 )
 
-var memberScenarios = []scenario{{"members-removals", onData(runRemovals)}, {"members-minority", onData(runMinoritySetting)}}
+var memberScenarios = []scenario{
+	{"members-removals", onData(runRemovals)},
+	{"members-minority", onData(runMinoritySetting)},
+	{"members-forced", onData(runForcedRemoval)},
+}
+
+var randomOperatorScenario = scenario{"members-operator", onData(runRandomOperator)}
 
 // memberCommand is member.Node.Remove or Add.
 type memberCommand func(*member.Node, cluster.Instant, []cluster.NodeID) error
@@ -23,12 +29,13 @@ func removeUnforced(n *member.Node, now cluster.Instant, ids []cluster.NodeID) e
 	return n.Remove(now, ids, false)
 }
 
+func removeForced(n *member.Node, now cluster.Instant, ids []cluster.NodeID) error {
+	return n.Remove(now, ids, true)
+}
+
 // changeMembers runs a command on the node via. Like the command, it retries during a view change.
 func (d *DataPlane) changeMembers(via *Node, change memberCommand, nodes ...*Node) (err error) {
-	var ids []cluster.NodeID
-	for _, n := range nodes {
-		ids = append(ids, n.ID)
-	}
+	ids := idsOfNodes(nodes)
 	for range 100 {
 		err = change(via.proc.core, via.Now(), ids)
 		via.runControlTurn()
@@ -39,6 +46,11 @@ func (d *DataPlane) changeMembers(via *Node, change memberCommand, nodes ...*Nod
 		_ = d.World.Run(100 * time.Millisecond) // an error is in World.Err
 	}
 	d.World.logf("node%d changes the members %v: %v", via.ID, ids, err)
+
+	// The command waits for a view to decide it.
+	if v := via.View(); err == nil {
+		_ = d.World.RunUntil(d.World.now.Add(time.Second), func() bool { return via.View() != v && via.Serves() }) // an error is in World.Err
+	}
 	return err
 }
 
@@ -67,7 +79,7 @@ func (d *DataPlane) awaitRemoval(staying, leaving []*Node) {
 }
 
 // runRemovals removes several nodes at once under load, through different members, while nodes are dead or restart. The removed
-// nodes then restart, some without their files, and must serve nothing until they are added again. No record may be lost, and
+// nodes then restart, and must serve nothing until they are added again or wiped. No record may be lost, and
 // no deleted record may return.
 func runRemovals(seed uint64, log func(string)) (*DataPlane, int, error) {
 	r := rand.New(rand.NewPCG(seed, 0x7e30))
@@ -95,7 +107,15 @@ func runRemovals(seed uint64, log func(string)) (*DataPlane, int, error) {
 		x.awaitRemoval(staying, leaving)
 		x.checkRemovedStayOut(staying, leaving)
 
-		x.add(staying[0], leaving...)
+		for _, n := range leaving {
+			if r.IntN(2) == 0 {
+				x.add(staying[0], n)
+			} else { // a successor needs no add
+				x.stop(n, true)
+				x.wipeNode(n)
+				n.Start()
+			}
+		}
 		x.checkRecovered()
 	}
 	return x.DataPlane, rounds, x.World.Err
@@ -112,9 +132,6 @@ func (f *sharedFaults) checkRemovedStayOut(staying, leaving []*Node) {
 	for _, n := range leaving {
 		if f.r.IntN(3) > 0 {
 			f.stop(n, true)
-		}
-		if !n.Up && f.r.IntN(2) == 0 {
-			f.wipeNode(n)
 		}
 	}
 	if f.r.IntN(2) == 0 {
@@ -250,26 +267,27 @@ func TestDrainingNodesStayUntilTheirReplicasAreCopied(t *testing.T) {
 }
 
 func TestRemovalsThatCouldLoseRecordsAreRejected(t *testing.T) {
-	f := func(nsConfig NamespaceConfig, crash bool, want string) {
+	f := func(nsConfig NamespaceConfig, crashes int, want string) {
 		t.Helper()
 		x := startOperatorRun(t, 3, nsConfig)
 		n := x.World.Nodes
-		if crash {
-			n[1].Crash(false)
-			n[2].Crash(false)
-			x.must(x.World.Run(2 * time.Second))
+		for _, node := range n[1 : 1+crashes] {
+			node.Crash(false)
 		}
+		x.must(x.World.Run(2 * time.Second))
 
 		if err := x.changeMembers(n[0], removeUnforced, n[1:]...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
+		x.must(x.World.Run(2 * time.Second))
 		if r := n[0].proc.core.Records()[2]; r.Revision != 0 {
 			t.Errorf("the rejected command has changed a record to %+v", r)
 		}
 	}
-	f(NamespaceConfig{RF: 2}, false, "only 1 would stay")
-	f(NamespaceConfig{RF: 2}, true, "may hold their only replica")
-	f(NamespaceConfig{RF: 2, Strong: true}, false, "roster set")
+	f(NamespaceConfig{RF: 2}, 0, "only 1 would stay")
+	f(NamespaceConfig{RF: 1}, 1, "may hold their only replica")
+	f(NamespaceConfig{RF: 3}, 2, "only 1 of the 3 voting members")
+	f(NamespaceConfig{RF: 2, Strong: true}, 0, "roster set")
 }
 
 func TestARestartedClusterInMemoryDoesNotWaitForARemovedSeed(t *testing.T) {
@@ -308,5 +326,42 @@ func TestNoNodeCountsOnAQuiescedOne(t *testing.T) {
 		if safe, why := x.World.Node(id).proc.core.SafeToStop(); safe != want {
 			t.Errorf("%v is safe to stop: %v, because %s", id, safe, why)
 		}
+	}
+}
+
+func TestTheClusterFinishesTheDrainOfANodeThatDies(t *testing.T) {
+	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2})
+	n := x.World.Nodes
+	x.World.Net.Drop = func(_, _ cluster.NodeID, kind wire.Kind, _ []byte) bool { return kind == wire.KindMigrate }
+	x.remove(n[0], n[2])
+	n[2].Crash(false)
+	x.World.Net.Drop = nil
+
+	x.must(x.World.Run(5 * time.Second))
+	if !n[0].proc.core.Records()[3].IsDraining() {
+		t.Error("the node was given no time to restart")
+	}
+	x.awaitRemoval(n[:2], n[2:])
+	x.must(x.stopAndCheck())
+}
+
+func TestADrainingNodeDoesNotBecomeAVoter(t *testing.T) {
+	x := startOperatorRun(t, 4, NamespaceConfig{RF: 2, Strong: true})
+	n := x.World.Nodes
+	setRoster := func(ids ...cluster.NodeID) (string, error) {
+		defer func() { x.must(x.World.Run(time.Second)) }()
+		return n[3].proc.core.SetRoster(namespaceName(0), quorum.RosterChange{Nodes: ids})
+	}
+	_, err := setRoster(2, 3, 4)
+	x.must(err)
+
+	x.World.Net.Drop = func(_, _ cluster.NodeID, kind wire.Kind, _ []byte) bool { return kind == wire.KindMigrate }
+	x.remove(n[1], n[0])
+	x.must(x.World.Run(time.Second))
+	if result, err := setRoster(1, 2, 3); err == nil || !strings.Contains(err.Error(), "cannot become a voter") {
+		t.Errorf("a roster with the draining node %s, %v", result, err)
+	}
+	if result, err := setRoster(); err != nil || strings.Contains(result, "node1") {
+		t.Errorf("the roster of all members %s, %v", result, err)
 	}
 }

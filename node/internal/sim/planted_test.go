@@ -204,6 +204,10 @@ func testFor(b planted.Bug) string {
 // without data.
 func scenarioFor(b planted.Bug) string {
 	switch {
+	case b == planted.MinorityRemovesMembers, b == planted.AbsentDrainNeverEnds, b == planted.RemovedWhileUnavailable:
+		return "members-operator"
+	case b == planted.ForcedRemovalStands:
+		return "members-forced"
 	case b == planted.LastReplicaExcluded:
 		return "liveness-last-copy-ap"
 	case b >= planted.SlowMemberKept && b <= planted.ExtraLeaseNotReported:

@@ -76,7 +76,7 @@ var scenarios = slices.Concat([]scenario{
 	safeToStopScenario,
 	lruScenario,
 }, linkedScenarios, crowdedScenarios, operatorScenarios, replicaScenarios, stripedScenarios, narrowScenarios, compressedScenarios,
-	purgingScenarios, denseScenarios, redisScenarios, memberScenarios, livenessScenarios)
+	purgingScenarios, denseScenarios, redisScenarios, memberScenarios, []scenario{randomOperatorScenario}, livenessScenarios)
 
 // strong and linkedScenarios are not in rounds: seeds run them in addition.
 var (
@@ -348,6 +348,9 @@ func historiesOf(seed uint64, i int) (list []history) {
 	}
 	if i%8 == 6 {
 		list = append(list, history{seed, memberScenarios[i/8%len(memberScenarios)]})
+	}
+	if i%8 == 1 {
+		list = append(list, history{seed, randomOperatorScenario})
 	}
 	if i%16 == 4 {
 		list = append(list, history{seed, narrowScenarios[i/16%len(narrowScenarios)]})

@@ -14,7 +14,7 @@ import (
 
 // RosterChange is an operator's command to set the voters of a strong-consistency namespace.
 type RosterChange struct {
-	Nodes      []cluster.NodeID // empty means all members, or nine spread over sites and racks
+	Nodes      []cluster.NodeID // empty means all members that stay, or nine spread over sites and racks
 	TieBreaker cluster.NodeID   // the tie-breaker; zero means a witness, or else the lowest ID
 	MasterSite cluster.SiteID   // the preferred site for masters; zero means no preference
 	// Force starts a new history because a majority of the voters is permanently lost. Writes that
@@ -30,19 +30,22 @@ var ErrViewChanging = errors.New("a view change is in progress; try again")
 // SetRoster starts a roster change and returns a description of it, or rejects it. plan is the
 // namespace's state in the current View, of which this node must be the principal. SetRoster may be
 // called from any goroutine.
-func (v *Votes) SetRoster(plan *viewplan.Namespace, c RosterChange) (string, error) {
+func (v *Votes) SetRoster(plan *viewplan.Namespace, c RosterChange, isBeingRemoved func(cluster.NodeID) bool) (string, error) {
 	name := v.cfg.Name
 	for _, id := range plan.MembersWithoutNamespace {
-		if len(c.Nodes) == 0 || slices.Contains(c.Nodes, id) {
+		if (len(c.Nodes) == 0 && !isBeingRemoved(id)) || slices.Contains(c.Nodes, id) {
 			return "", fmt.Errorf("%v does not have namespace %s: add it to that node's configuration first", id, name)
 		}
 	}
 
+	if i := slices.IndexFunc(c.Nodes, isBeingRemoved); i >= 0 {
+		return "", fmt.Errorf("%v is draining or removed, and cannot become a voter: run `headroom-node add %[1]v` first", c.Nodes[i])
+	}
 	if len(c.Nodes) == 0 {
-		c.Nodes = defaultVoters(plan.View.Members)
+		c.Nodes = defaultVoters(slices.DeleteFunc(slices.Clone(plan.View.Members), func(m cluster.Member) bool { return isBeingRemoved(m.Node) }))
 	}
 	switch {
-	case len(c.Nodes) > roster.MaxVoters:
+	case len(c.Nodes) == 0 || len(c.Nodes) > roster.MaxVoters:
 		return "", fmt.Errorf("a roster must have 1 to %d nodes", roster.MaxVoters)
 	case c.TieBreaker != 0 && !slices.Contains(c.Nodes, c.TieBreaker):
 		return "", fmt.Errorf("the tie-breaker (--casting) must be in the roster, and %v is not", c.TieBreaker)

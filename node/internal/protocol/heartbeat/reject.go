@@ -15,6 +15,15 @@ func (c *Core) SetOrigin(origin string) { c.encodedOrigin = origin }
 // sender does not count as heard, and cannot displace a node with its ID. It gets a response, from
 // which it can reach the same conclusion. RejectForeign reports whether the sender is a seed of this node.
 func (c *Core) RejectForeign(now cluster.Instant, m *wire.Heartbeat) (isSeed bool) {
+	return c.reject(now, m, wire.Standing{})
+}
+
+// RejectReplaced is like RejectForeign, if another data directory has taken over the sender's ID. The response says so.
+func (c *Core) RejectReplaced(now cluster.Instant, m *wire.Heartbeat) {
+	c.reject(now, m, wire.Standing{Present: true, ToReplaced: true})
+}
+
+func (c *Core) reject(now cluster.Instant, m *wire.Heartbeat, standing wire.Standing) (isSeed bool) {
 	c.checkPause(now)
 	defer c.queueDueHeartbeats(now)
 	if p := c.findPeer(m.Node); p != nil && p.heard && p.member.Inc == m.Inc && p.advertisedAddr == m.Addr {
@@ -25,7 +34,7 @@ func (c *Core) RejectForeign(now cluster.Instant, m *wire.Heartbeat) (isSeed boo
 	isResponse := !m.WantReply && m.Seq == 0
 	if !isResponse && m.Addr != "" {
 		response := c.newHeartbeat(now)
-		response.To = m.Node
+		response.To, response.Standing = m.Node, standing
 		if m.To == 0 {
 			response.SeedAddr = m.SeedAddr
 		}

@@ -142,6 +142,9 @@ func (c *Core) addMissingAddresses(m *wire.Heartbeat, p *peer) {
 	free := wire.MaxHeartbeatBytes - used - fixedEndpointBytes - wire.RevisionsBytes
 	free -= fixedEndpointBytes + m.Liveness.Size()
 	slots := wire.MaxEndpoints - 3 // the liveness takes one endpoint slot, and the clock may take two
+	if !m.SameView {
+		free -= fixedEndpointBytes + wire.StandingBytes
+	}
 	if m.Origin != "" {
 		free -= fixedEndpointBytes + len(m.Origin)
 		slots--

@@ -18,7 +18,9 @@ const maxEncodedBytes = 24 << 10
 //
 //	records:  record bytes... | 0
 //	record:   node u64 | Revision uvarint | LastView uvarint | Presence u8 | Addr string |
-//	          count uvarint | (name string, settings bytes)...
+//	          count uvarint | (name string, settings bytes)... | standing (release 0.9 has none)
+//	standing: Directory u64 | count uvarint | FormerDirectories u64... | Provisional u8 | Outvoted u8 |
+//	          Forced uvarint | Overruled uvarint
 //	settings: EvictsLRU u8 | AutoRevives u8 | NeverEvicts u8 | RF u32 | DefaultTTL u32
 func (rs Records) Encode() (b []byte) {
 	// A Revision above zero results from an operator's command. All such records rank equally, ahead of the others.
@@ -48,7 +50,13 @@ func (r Record) append(b []byte) []byte {
 		b = wire.AppendString(b, name)
 		b = wire.AppendBytes(b, wire.AppendU32(wire.AppendU32(flags, s.RF), s.DefaultTTL))
 	}
-	return b
+
+	b = wire.AppendUvarint(wire.AppendU64(b, r.Directory), uint64(len(r.FormerDirectories)))
+	for _, dir := range r.FormerDirectories {
+		b = wire.AppendU64(b, dir)
+	}
+	b = wire.AppendBool(wire.AppendBool(b, r.Provisional), r.Outvoted)
+	return wire.AppendUvarint(wire.AppendUvarint(b, r.Forced), r.Overruled)
 }
 
 // Decode is the inverse of Encode. After an error, it returns the records before the error.
@@ -69,9 +77,41 @@ func Decode(b []byte) (Records, error) {
 			s := wire.NewReader(in.Bytes(in.Len()))
 			r.Settings[name] = Settings{EvictsLRU: s.Bool(), AutoRevives: s.Bool(), NeverEvicts: s.Bool(), RF: s.U32(), DefaultTTL: s.U32()}
 		}
+
+		if in.Len() > 0 {
+			r.Directory = in.U64()
+			for range in.Count(maxFormerDirectories, 8) {
+				r.FormerDirectories = append(r.FormerDirectories, in.U64())
+			}
+			r.Provisional, r.Outvoted, r.Forced, r.Overruled = in.Bool(), in.Bool(), in.Uvarint(), in.Uvarint()
+		}
 		if in.Err() != nil {
 			return rs, in.Err()
 		}
 		rs[id] = r
 	}
+}
+
+// Encode returns the requests for a report: HasStored u8 | count uvarint | (Node u64, To uvarint, Force u8, ForSuccessor u8)...
+func (qs *Requests) Encode() []byte {
+	list := qs.List[:min(len(qs.List), cluster.MaxMembers)]
+	b := wire.AppendUvarint(wire.AppendBool(nil, qs.HasStored), uint64(len(list)))
+	for _, q := range list {
+		b = wire.AppendUvarint(wire.AppendU64(b, uint64(q.Node)), uint64(q.To))
+		b = wire.AppendBool(wire.AppendBool(b, q.Force), q.ForSuccessor)
+	}
+	return b
+}
+
+// DecodeRequests is the inverse of Requests.Encode. It returns nil if b is empty or corrupt.
+func DecodeRequests(b []byte) *Requests {
+	in := wire.NewReader(b)
+	qs := &Requests{HasStored: in.Bool()}
+	for range in.Count(cluster.MaxMembers, 11) {
+		qs.List = append(qs.List, Request{Node: cluster.NodeID(in.U64()), To: Revision(in.Uvarint()), Force: in.Bool(), ForSuccessor: in.Bool()})
+	}
+	if in.Err() != nil {
+		return nil
+	}
+	return qs
 }

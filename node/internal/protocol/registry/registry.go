@@ -5,9 +5,10 @@
 // observation of the node is ordered by the view in which the node was last a member. Package absence measures how long
 // ago that was.
 //
-// Invariant: only an operator's command starts a removal or undoes one, however long a node is absent.
+// Invariant: only an operator's command starts a removal, however long a node is absent. Only a committed view raises a
+// Revision, and only with more than half of the members, unless the operator forces it.
 //
-// Start reading at Record, then Records.InView and settings.go.
+// Start reading at Record, then decide.go and settings.go.
 package registry
 
 import (
@@ -62,6 +63,36 @@ type Record struct {
 	Presence Presence
 	Addr     string              // empty if it is unknown, or another node has taken the address over
 	Settings map[string]Settings // by namespace, as of LastView; empty if they are unknown
+	Standing
+}
+
+// Standing is the part of an observation that releases up to 0.9 do not keep.
+type Standing struct {
+	// Directory identifies the node's data directory by the incarnation that first used it. It is zero if the node has no
+	// data directory, or one of an older release. FormerDirectories are those that it has replaced.
+	Directory         uint64
+	FormerDirectories []uint64
+
+	// Provisional means that the node has no vote, because it has not been in a view of a majority since it joined or was
+	// removed. Otherwise new nodes could turn a minority into a majority.
+	Provisional bool
+	// Outvoted means that a majority has formed a view without the node since LastView.
+	Outvoted bool
+
+	// Forced identifies a decision that a minority has forced in the node's absence, or is zero. The node may then dispute
+	// its Revision, because it may belong to a majority.
+	Forced uint64
+	// Overruled identifies the last forced decision that the node knows to be void, or is zero.
+	Overruled uint64
+}
+
+// IsDraining reports whether the node's removal has begun, and is not complete.
+func (r Record) IsDraining() bool { return r.Revision.Intent() == Draining }
+
+// IsReplaced reports whether a process with this data directory and address is a predecessor of the node. At the node's own
+// address, a former directory is more likely a volume that was not mounted for a while.
+func (r Record) IsReplaced(directory uint64, addr string) bool {
+	return addr != r.Addr && slices.Contains(r.FormerDirectories, directory)
 }
 
 // IsRemoved reports whether the node's removal is complete.
@@ -103,13 +134,33 @@ func Merge(all ...Records) Records {
 			order := cmp.Or(cmp.Compare(r.LastView, known.LastView), cmp.Compare(r.Presence, known.Presence),
 				cmp.Compare(len(r.Settings), len(known.Settings)))
 			if !isKnown || order > 0 {
-				known = r
+				known, r = r, known
 			}
-			known.Revision = revision
+
+			// The marks of an absence may have been added at any time during it.
+			if isKnown && r.LastView == known.LastView {
+				known.Provisional = known.Provisional || r.Provisional
+				known.Outvoted = known.Outvoted || r.Outvoted
+				known.Forced = max(known.Forced, r.Forced)
+			}
+			known.Revision, known.Overruled = revision, cmp.Or(known.Overruled, r.Overruled)
 			merged[id] = known
 		}
 	}
 	return merged
+}
+
+// WithRevision returns a copy of the records in which a node has the given revision. addr is used only if no view has had the node.
+func (rs Records) WithRevision(id cluster.NodeID, addr string, to Revision) Records {
+	r := rs[id]
+	if r.LastView == 0 {
+		r.Addr, r.Presence = addr, Absent
+	}
+	r.Revision = to
+
+	next := maps.Clone(rs)
+	next[id] = r
+	return next
 }
 
 // OfView returns the records of the members of v, without their intents and settings.
@@ -133,7 +184,10 @@ func (rs Records) InView(v *cluster.View, settings []map[string]Settings) Record
 	}
 
 	for i, m := range v.Members {
-		next[m.Node] = Record{Revision: rs[m.Node].Revision, LastView: v.Key.Counter, Addr: m.Addr, Settings: settings[i]}
+		r := rs[m.Node]
+		r.LastView, r.Presence, r.Addr, r.Settings = v.Key.Counter, Present, m.Addr, settings[i]
+		r.Outvoted, r.Forced = false, 0
+		next[m.Node] = r
 	}
 	return next
 }
@@ -149,12 +203,14 @@ func (rs Records) Select(matches func(Record) bool) (list []cluster.Member) {
 	return list
 }
 
-// Report encodes the records for a proposed view. It leaves out those that InView restores, so that the size of a commit
-// does not grow with the square of the members.
-func (rs Records) Report(members []cluster.Member) []byte {
+// Report encodes the records of the node self for a proposed view of members. current is its view, or nil. Report leaves out
+// the records that the other members report themselves, so that the size of a commit does not grow with the square of the members.
+func (rs Records) Report(self cluster.NodeID, current *cluster.View, members []cluster.Member) []byte {
 	needed := maps.Clone(rs)
 	for _, m := range members {
-		if rs[m.Node].Revision == 0 {
+		r := rs[m.Node]
+		mayBeWiped := r.Presence != Present || (current != nil && !current.Has(m.Node, m.Inc))
+		if m.Node != self && r.Revision == 0 && r.Forced == 0 && !mayBeWiped {
 			delete(needed, m.Node)
 		}
 	}

@@ -38,6 +38,8 @@ type Namespace struct {
 	BeingRemoved            bool
 	// MembersWithoutDevice lists the members whose devices for the namespace have all failed; see placementView.
 	MembersWithoutDevice []cluster.NodeID
+	// Overruled lists the members that return in this View from a minority whose forced removal is void.
+	Overruled []cluster.NodeID
 	// RosterDecision and VoterReports are set only for a strong-consistency namespace. VoterReports holds the members'
 	// reports, and RosterDecision says whether the View may serve, and with which roster.
 	RosterDecision *roster.Decision
@@ -131,7 +133,7 @@ func placementView(c *Namespace) *cluster.View {
 // selectMembers returns a Namespace, still without a plan, whose View lists the members that have the
 // namespace.
 func (cl *Cluster) selectMembers(name string) *Namespace {
-	c := &Namespace{View: cl.View}
+	c := &Namespace{View: cl.View, Overruled: cl.overruled}
 
 	var members []cluster.Member
 	for i := range cl.Members {

@@ -93,7 +93,7 @@ func mergeOrigins(v *cluster.View, reports []*partition.MemberReport) *viewOrigi
 
 	for i, r := range reports {
 		if o.node.AbandonsCluster[i] {
-			clearHistory(r)
+			clearHistory(r, v.Members[i].Node)
 		} else if o.node.MergedHistoryCount > 1 {
 			o.clearForeignAbsences(v, i, reports)
 		}
@@ -150,12 +150,13 @@ func mergeNamespace(k cluster.ViewKey, reports []*partition.MemberReport, name s
 
 // clearHistory erases the past views and absences from a member's report, and demotes its replicas to Leftovers. It is
 // used for a member that moves from an empty cluster to another one, so that the member joins like a new node.
-func clearHistory(r *partition.MemberReport) {
+func clearHistory(r *partition.MemberReport, id cluster.NodeID) {
 	r.History, r.HistoryAgesSec = nil, nil
 	r.Settings.Absences = &partition.Absences{}
 	r.Settings.RemovedNamespaces = nil
 	if len(r.Settings.Records) > 0 {
-		r.Settings.Records = registry.Records{}.Encode()
+		records, _ := registry.Decode(r.Settings.Records)
+		r.Settings.Records = registry.Records{id: {Standing: registry.Standing{Directory: records[id].Directory}}}.Encode()
 	}
 	for i := range r.Namespaces {
 		r.Namespaces[i].Report.DemoteAllToSpares()

@@ -9,22 +9,40 @@ import (
 	"headroom/node/partition"
 )
 
-// mergeRecords returns the member records that follow from the reports for v.
-func mergeRecords(v *cluster.View, reports []*partition.MemberReport) registry.Records {
-	var all []registry.Records
-	settings := make([]map[string]registry.Settings, len(reports))
+// decideRecords returns the member records that follow from the reports for v, and the members whose side is overruled.
+func decideRecords(v *cluster.View, reports []*partition.MemberReport) (registry.Records, []cluster.NodeID) {
+	list := make([]registry.Report, len(reports))
 	for i, r := range reports {
 		records, _ := registry.Decode(r.Settings.Records) // release 0.8 reports none
-		all = append(all, records)
+		list[i] = registry.Report{Records: records, Settings: map[string]registry.Settings{}}
+		list[i].Requests = registry.DecodeRequests(r.Settings.MemberRequests)
 
-		settings[i] = map[string]registry.Settings{}
 		for _, n := range r.Namespaces {
-			settings[i][n.Name] = registry.Settings{
+			list[i].Settings[n.Name] = registry.Settings{
 				EvictsLRU: n.EvictsLRU, AutoRevives: n.AutoRevive, NeverEvicts: n.NeverEvicts, RF: uint32(n.RF), DefaultTTL: n.DefaultTTL,
 			}
 		}
 	}
-	return registry.Merge(all...).InView(v, settings)
+	return registry.Decide(v, list)
+}
+
+// markOverruledAsTooOld edits the reports so that the overruled members have been absent for too long. The other side then
+// serves each partition of which it has a complete replica, and their replicas are set aside.
+func (cl *Cluster) markOverruledAsTooOld(reports []*partition.MemberReport, maxAbsence time.Duration) {
+	tooLongAgo := partition.AbsenceStart{AgeSeconds: uint32(maxAbsence/time.Second) + 1}
+	for _, id := range cl.overruled {
+		reports[cl.View.Index(id)].Settings.Absences.ServiceTimeMS = 0
+		for _, r := range reports {
+			a := r.Settings.Absences
+			a.Departed = slices.DeleteFunc(a.Departed, func(d partition.Departure) bool { return d.Node == id })
+			a.Departed = append(a.Departed, partition.Departure{Node: id, AbsenceStart: tooLongAgo})
+		}
+	}
+}
+
+// CannotChangeMembers reports whether a member runs release 0.9 or an earlier one, in whose views no request is decided.
+func (cl *Cluster) CannotChangeMembers() bool {
+	return slices.ContainsFunc(cl.Members, func(m Member) bool { return len(m.MemberRequests) == 0 })
 }
 
 // IgnoresRecords reports whether a member runs release 0.8, which keeps no member records.

@@ -47,7 +47,8 @@ type Cluster struct {
 	// Records has the merged member records.
 	Records registry.Records
 
-	origins *viewOrigins
+	origins   *viewOrigins
+	overruled []cluster.NodeID // see Namespace.Overruled
 }
 
 // Member describes a member's configuration, as given in its report.
@@ -88,7 +89,8 @@ func Compute(c *wire.Commit, cfg Config) *Cluster {
 	// This step edits the reports of members from other clusters, so it must precede all other uses of the reports.
 	m.origins = mergeOrigins(&v, reports)
 	m.Searching = m.origins.isSearching(reports)
-	m.Records = mergeRecords(&v, reports)
+	m.Records, m.overruled = decideRecords(&v, reports)
+	m.markOverruledAsTooOld(reports, cfg.MaxAbsence)
 	for i, r := range reports {
 		m.Members[i] = memberOf(r)
 	}

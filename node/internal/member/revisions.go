@@ -1,0 +1,149 @@
+package member
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/registry"
+	"headroom/node/wire"
+)
+
+// Only views decide who is a member. Heartbeats carry those decisions to the nodes outside the view, which is how a node
+// learns of its removal or return.
+
+// disputePeriod is how long a node waits for a majority with which to overrule a forced decision.
+const disputePeriod = 10 * time.Second
+
+// addRevisions completes an outgoing heartbeat.
+func (n *Node) addRevisions(p *wire.Heartbeat) {
+	records := n.Records()
+	own, to := records[n.id], records[p.To]
+	p.Revision, p.ToRevision = uint64(own.Revision), uint64(to.Revision)
+
+	if s := &p.Standing; !p.SameView {
+		s.Directory, s.Overruled = own.Directory, own.Overruled
+		s.ToDirectory, s.ToForced = to.Directory, to.Forced
+		if records.IsOverruled(to.Forced) {
+			s.ToForced = 0
+		}
+		s.Present = *s != wire.Standing{} || to.IsRemoved()
+	}
+	p.LimitEndpoints()
+}
+
+// receiveRevisions adopts the decisions in a heartbeat of this node's cluster. It reports whether it has rejected the
+// heartbeat, because the sender or this node is removed, replaced or disputed.
+func (n *Node) receiveRevisions(now cluster.Instant, p *wire.Heartbeat) (rejected bool) {
+	sender, s := n.Records()[p.Node], &p.Standing
+	switch {
+	case p.ClusterHash != hashName(n.cfg.Cluster):
+		return false
+	case s.ToReplaced && p.To == n.id:
+		n.refuseToJoin("another server has replaced this one as " + n.id.String() + ", so this data-dir is outdated: wipe this server " +
+			"and give it a new ID, or stop the other one and run `headroom-node remove` and then `add` for the ID")
+		return true
+	case !p.SameView && sender.IsReplaced(s.Directory, p.Addr):
+		n.control.heartbeat.RejectReplaced(now, p)
+		return true
+	case p.Node == n.id:
+		return false
+	}
+
+	n.raiseRevision(now, p.Node, p.Addr, registry.Revision(p.Revision))
+	if p.To == n.id && n.acceptsOwnRevision(now, p) {
+		n.raiseRevision(now, n.id, n.control.self.Addr, registry.Revision(p.ToRevision))
+	}
+
+	sender = n.Records()[p.Node]
+	isDisputed := s.ToForced != 0 && now < n.records.disputedUntil
+	if !sender.IsRemoved() && !n.IsRemoved() && !isDisputed {
+		return false
+	}
+
+	senderKnows := sender.IsRemoved() && registry.Revision(p.Revision) == sender.Revision
+	isNewDirectory := s.Directory != 0 && s.Directory != sender.Directory && !slices.Contains(sender.FormerDirectories, s.Directory)
+	if sender.IsRemoved() && !senderKnows && isNewDirectory {
+		n.admitSuccessor(now, p.Node)
+	}
+	n.control.heartbeat.RejectRemoved(now, p, senderKnows)
+	return true
+}
+
+// acceptsOwnRevision reports whether the sender of p may tell this node its revision. If one of the two has followed a forced
+// decision, it also settles which side prevails.
+func (n *Node) acceptsOwnRevision(now cluster.Instant, p *wire.Heartbeat) bool {
+	s := &p.Standing
+	if forced := n.Records()[p.Node].Forced; forced != 0 && (s.Overruled == forced || s.ToForced > forced) {
+		n.overrule(now, forced)
+	}
+
+	records, v := n.Records(), n.View()
+	sender, isKnown := records[p.Node]
+	saysRemoved := registry.Revision(p.ToRevision).Intent() == registry.Removed
+	wentOnWithoutSender := (sender.Outvoted || !isKnown) && sender.Forced == 0 && !n.IsRemoved()
+	directory := records[n.id].Directory
+	switch {
+	case s.ToForced == 0: // a majority has decided, which counts even if this side has removed the sender by force
+	case sender.Forced != 0 && !records.IsOverruled(sender.Forced): // both sides have forced, and the sender's will yield
+		return false
+	case records.IsOverruled(s.ToForced), wentOnWithoutSender && v != nil && records.CountVotes(v).IsMajority():
+		n.overrule(now, s.ToForced)
+		return false
+	case wentOnWithoutSender:
+		n.awaitOwnMajority(now, p, saysRemoved)
+		return false
+	}
+
+	// The removal of an earlier data directory does not apply to its successor.
+	isSuccessor := saysRemoved && s.Present && directory != 0 && directory != s.ToDirectory
+	return !isSuccessor && (!sender.IsRemoved() || sender.Forced != 0)
+}
+
+// awaitOwnMajority handles a forced decision that this node cannot overrule yet, because the rest of its majority may only be
+// restarting. For disputePeriod, the node neither serves nor joins the other side. If that side has removed it, every heartbeat
+// renews the period, because the node would otherwise serve old records beside the cluster.
+func (n *Node) awaitOwnMajority(now cluster.Instant, p *wire.Heartbeat, isRemoved bool) {
+	r := &n.records
+	isNew := r.disputedDecision != p.Standing.ToForced
+	if isNew {
+		n.log.Error("a minority has forced a removal while this node was with the majority; start the other members to overrule it",
+			"by", p.Node.String(), "removes_this_node", isRemoved)
+	}
+	if isNew || isRemoved {
+		r.disputedDecision, r.disputedUntil = p.Standing.ToForced, now.Add(disputePeriod)
+		n.DropLease()
+	}
+}
+
+// overrule records that a forced decision is void, and undoes it if this node has followed it.
+func (n *Node) overrule(now cluster.Instant, decision uint64) {
+	n.records.disputedUntil = 0
+	own := n.Records()[n.id]
+	if own.Overruled == decision {
+		return
+	}
+
+	next := maps.Clone(n.Records())
+	own.Overruled = decision
+	next[n.id] = own
+	n.log.Warn("a forced removal is void, because the removed nodes went on serving", "forced_by_this_side", next.Undo(decision))
+	n.changeRecords(now, next)
+}
+
+// raiseRevision adopts a node's revision if it is new. addr is used only for an unknown node.
+func (n *Node) raiseRevision(now cluster.Instant, id cluster.NodeID, addr string, to registry.Revision) {
+	if to > n.Records()[id].Revision {
+		n.changeRecords(now, n.Records().WithRevision(id, addr, to))
+	}
+}
+
+// changeRecords adopts records that the other members of the view may lack.
+func (n *Node) changeRecords(now cluster.Instant, next registry.Records) {
+	n.records.current.Store(&next)
+	n.records.unreported = true
+	n.storeRecords()
+	n.control.nextClockCheck = now
+	n.applyOwnIntent(now)
+}

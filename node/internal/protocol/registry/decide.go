@@ -1,0 +1,256 @@
+package registry
+
+import (
+	"cmp"
+	"hash/fnv"
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+	"headroom/node/wire"
+)
+
+// A removal takes two views, as in Raft's joint consensus. The first makes the node Draining. The second removes it, if
+// all its members have stored the first step. Any later majority of the old members thus includes a node that knows of the
+// drain, even if it has missed the second commit. That node requires a majority of the members that stay too
+// (Votes.CanDecide), so the old and the new members cannot decide separately.
+
+// maxFormerDirectories limits Standing.FormerDirectories.
+const maxFormerDirectories = 4
+
+// Request asks a view to raise a node's revision. It has no effect once the node has reached that revision.
+type Request struct {
+	Node cluster.NodeID
+	To   Revision
+	// Force removes an absent node without a majority.
+	Force bool
+	// ForSuccessor means that a new data directory has asked for the node's return, and not an operator.
+	ForSuccessor bool
+}
+
+// Requests is a member's input to the decisions of a view.
+type Requests struct {
+	List      []Request
+	HasStored bool // the member's data directory has the revisions of its reported records
+}
+
+// Report is the part of a member's report that determines the records.
+type Report struct {
+	Records  Records
+	Settings map[string]Settings
+	Requests *Requests // nil if the member runs release 0.9 or an earlier one
+}
+
+// Votes counts the members that are in a view, and those that are not.
+type Votes struct {
+	Present, Absent               int
+	StayingPresent, StayingAbsent int // the same, without the draining members
+}
+
+// CountVotes counts the votes of v.
+func (rs Records) CountVotes(v *cluster.View) (votes Votes) {
+	for id, r := range rs {
+		if !r.IsIntended() || r.Provisional {
+			continue
+		}
+
+		all, staying := &votes.Absent, &votes.StayingAbsent
+		if v.Index(id) >= 0 {
+			all, staying = &votes.Present, &votes.StayingPresent
+		}
+		*all++
+		if !r.IsDraining() {
+			*staying++
+		}
+	}
+	return votes
+}
+
+// IsMajority reports whether the view has more than half of the members. A new cluster has none yet.
+func (v Votes) IsMajority() bool {
+	return v.Absent == 0 || v.Present > v.Absent || planted.Is(planted.MinorityRemovesMembers)
+}
+
+// CanDecide reports whether the view may change the members.
+func (v Votes) CanDecide() bool {
+	return v.IsMajority() && (v.Absent == 0 || v.StayingPresent > v.StayingAbsent) || planted.Is(planted.MinorityRemovesMembers)
+}
+
+// Decide returns the records after a commit of v, and the members whose side of a network partition a majority has
+// overruled. It may modify the reports, which are by member index.
+func Decide(v *cluster.View, reports []Report) (next Records, overruled []cluster.NodeID) {
+	// All members must compute the same records, and older releases only merge them.
+	hasOlderRelease := slices.ContainsFunc(reports, func(r Report) bool { return r.Requests == nil })
+	if !hasOlderRelease {
+		overruled = undoOverruledRemovals(v, reports)
+	}
+
+	var all []Records
+	var settings []map[string]Settings
+	for _, r := range reports {
+		all = append(all, r.Records)
+		settings = append(settings, r.Settings)
+	}
+	merged := Merge(all...)
+	next = merged.InView(v, settings)
+	if hasOlderRelease {
+		return next, nil
+	}
+
+	for i, m := range v.Members {
+		r := next[m.Node]
+		r.Provisional = r.Provisional || merged[m.Node].LastView == 0
+		r.Overruled = cmp.Or(reports[i].Records[m.Node].Overruled, r.Overruled)
+		r.Directory = reports[i].Records[m.Node].Directory
+		r.FormerDirectories = otherDirectories(m.Node, r.Directory, reports)
+		next[m.Node] = r
+	}
+	next.recordMajority(v)
+	next.applyRequests(v, reports)
+	return next, overruled
+}
+
+// otherDirectories returns the newest data directories that the members know for a node, other than current.
+func otherDirectories(id cluster.NodeID, current uint64, reports []Report) (list []uint64) {
+	for _, report := range reports {
+		if r := report.Records[id]; r.LastView != 0 {
+			list = append(append(list, r.Directory), r.FormerDirectories...)
+		}
+	}
+	slices.Sort(list)
+	list = slices.DeleteFunc(slices.Compact(list), func(dir uint64) bool { return dir == current })
+	return append([]uint64(nil), list[max(len(list)-maxFormerDirectories, 0):]...)
+}
+
+// recordMajority gives the new members of v their votes, and marks the absent nodes as outvoted, if v is a majority.
+func (rs Records) recordMajority(v *cluster.View) {
+	if !rs.CountVotes(v).IsMajority() {
+		return
+	}
+	for id, r := range rs {
+		if v.Index(id) >= 0 {
+			r.Provisional = false
+		} else {
+			r.Outvoted = true
+		}
+		rs[id] = r
+	}
+}
+
+// applyRequests carries out the requests that v may decide. Their senders repeat the others.
+func (rs Records) applyRequests(v *cluster.View, reports []Report) {
+	canDecide := rs.CountVotes(v).CanDecide()
+	var drainer cluster.NodeID // the member whose requests have started drains
+	for i, report := range reports {
+		sender := v.Members[i].Node
+		for _, q := range report.Requests.List {
+			r, isKnown := rs[q.Node]
+			isAbsent := v.Index(q.Node) < 0
+			isStoredByAll := !slices.ContainsFunc(reports, func(o Report) bool {
+				return !o.Requests.HasStored || o.Records[q.Node].Revision != r.Revision
+			})
+
+			switch {
+			case !isKnown || q.To <= r.Revision:
+				continue
+			case !canDecide && q.Force && isAbsent && q.To.Intent() == Removed:
+				rs.markForced(v)
+				r = rs[q.Node]
+				r.Revision = q.To
+			case !canDecide:
+				continue
+			case q.To.Intent() == Member:
+				r.Revision = q.To
+				if !q.ForSuccessor {
+					r.FormerDirectories = nil
+				}
+			case !r.IsDraining() && (drainer == 0 || drainer == sender): // another sender must first repeat its checks
+				r.Revision, drainer = r.Revision.Advance(Draining), sender
+			case r.IsDraining() && isStoredByAll && (isAbsent || sender == q.Node):
+				r.Revision = q.To
+			}
+			r.Provisional = r.Provisional || r.IsRemoved()
+			rs[q.Node] = r
+		}
+	}
+}
+
+// markForced sets Standing.Forced for the members that are absent from v.
+func (rs Records) markForced(v *cluster.View) {
+	// The size of the view comes first, so that the larger side wins if both sides force a removal.
+	h := fnv.New64a()
+	h.Write(wire.AppendViewKey(nil, v.Key))
+	decision := uint64(len(v.Members))<<56 | h.Sum64()>>8
+
+	for id, r := range rs {
+		if v.Index(id) < 0 && r.IsIntended() {
+			r.Forced = cmp.Or(r.Forced, decision)
+			rs[id] = r
+		}
+	}
+}
+
+// IsOverruled reports whether a forced decision is void.
+func (rs Records) IsOverruled(decision uint64) bool {
+	if decision == 0 {
+		return false
+	}
+	for _, r := range rs {
+		if r.Overruled == decision {
+			return true
+		}
+	}
+	return false
+}
+
+// Undo undoes a forced decision, and reports whether the records had it. The marks remain until a view has set the
+// replicas of that side aside. The other side has the true revisions, which any merge restores.
+func (rs Records) Undo(decision uint64) (found bool) {
+	for id, r := range rs {
+		if r.Forced == decision && decision != 0 && !planted.Is(planted.ForcedRemovalStands) {
+			r.Revision, r.Provisional, r.Outvoted = 0, false, false
+			rs[id], found = r, true
+		}
+	}
+	return found
+}
+
+// undoOverruledRemovals undoes in all reports the forced decisions that any member knows to be void. It returns the members
+// that had followed one, provided that v has a member of the other side.
+func undoOverruledRemovals(v *cluster.View, reports []Report) (followers []cluster.NodeID) {
+	void := map[uint64]bool{}
+	for _, report := range reports {
+		for _, r := range report.Records {
+			if r.Overruled != 0 {
+				void[r.Overruled] = true
+			}
+		}
+	}
+
+	for decision := range void {
+		for i, report := range reports {
+			if report.Records.Undo(decision) {
+				followers = append(followers, v.Members[i].Node)
+			}
+		}
+	}
+
+	isOfOtherSide := func(m cluster.Member) bool {
+		return !slices.Contains(followers, m.Node) &&
+			slices.ContainsFunc(reports, func(o Report) bool { return void[o.Records[m.Node].Forced] })
+	}
+	if len(followers) == 0 || !slices.ContainsFunc(v.Members, isOfOtherSide) {
+		return nil
+	}
+
+	for _, report := range reports {
+		for id, r := range report.Records {
+			if void[r.Forced] {
+				r.Forced = 0
+				report.Records[id] = r
+			}
+		}
+	}
+	slices.Sort(followers)
+	return slices.Compact(followers)
+}

@@ -1,0 +1,132 @@
+package registry
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"headroom/node/cluster"
+)
+
+// world is the records of each node, which only commits change.
+type world struct {
+	records map[cluster.NodeID]Records
+	counter uint64
+}
+
+func newWorld(nodes int) (*world, []cluster.NodeID) {
+	w := &world{records: map[cluster.NodeID]Records{}}
+	var ids []cluster.NodeID
+	for id := range cluster.NodeID(nodes) {
+		ids = append(ids, id+1)
+		w.records[id+1] = Records{}
+	}
+	w.commit(ids, ids, nil)
+	return w, ids
+}
+
+func viewOf(counter uint64, ids []cluster.NodeID) *cluster.View {
+	v := &cluster.View{Key: cluster.ViewKey{Counter: counter}}
+	for _, id := range ids {
+		v.Members = append(v.Members, cluster.Member{Node: id, Addr: fmt.Sprint(id)})
+	}
+	cluster.SortMembers(v.Members)
+	return v
+}
+
+// commit decides a view of members, all of which make the requests. Only the learners get the commit.
+func (w *world) commit(members, learners []cluster.NodeID, list []Request) Records {
+	w.counter++
+	v := viewOf(w.counter, members)
+	var reports []Report
+	for _, m := range v.Members {
+		requests := DecodeRequests((&Requests{List: list, HasStored: true}).Encode())
+		reports = append(reports, Report{Records: maps.Clone(w.records[m.Node]), Requests: requests})
+	}
+
+	next, _ := Decide(v, reports)
+	for _, id := range learners {
+		w.records[id] = next
+	}
+	return next
+}
+
+// Both sides of each partition try to remove each other, and any member may miss any commit.
+func TestTwoSidesNeverRemoveEachOther(t *testing.T) {
+	removals := 0
+	for seed := range uint64(2000) {
+		r := rand.New(rand.NewPCG(seed, 3))
+		w, ids := newWorld(2 + r.IntN(5))
+		removedBy := map[[2]cluster.NodeID]bool{}
+
+		for range 8 {
+			r.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
+			at := 1 + r.IntN(len(ids)-1)
+			for _, sides := range [][2][]cluster.NodeID{{ids[:at], ids[at:]}, {ids[at:], ids[:at]}} {
+				isRejected := func(id cluster.NodeID) bool {
+					return slices.ContainsFunc(sides[0], func(by cluster.NodeID) bool { return w.records[by][id].IsRemoved() })
+				}
+				members := slices.DeleteFunc(slices.Clone(sides[0]), isRejected)
+				var list []Request
+				for _, id := range sides[1] {
+					list = append(list, Request{Node: id, To: Revision(Removed)})
+				}
+
+				for i := 0; len(members) > 0 && i < 2; i++ {
+					next := w.commit(members, members[:1+r.IntN(len(members))], list)
+					for _, id := range sides[1] {
+						for _, by := range members {
+							removedBy[[2]cluster.NodeID{id, by}] = removedBy[[2]cluster.NodeID{id, by}] || next[id].IsRemoved()
+						}
+					}
+				}
+			}
+		}
+
+		// Some node must be left that no other has removed.
+		isRemoved := func(id cluster.NodeID) bool {
+			return slices.ContainsFunc(ids, func(by cluster.NodeID) bool { return removedBy[[2]cluster.NodeID{id, by}] })
+		}
+		left := slices.DeleteFunc(slices.Clone(ids), isRemoved)
+		if len(left) == 0 {
+			t.Fatalf("seed %d: all nodes are removed", seed)
+		}
+		removals += len(ids) - len(left)
+	}
+	if removals == 0 {
+		t.Error("no node was ever removed")
+	}
+}
+
+func TestOnlyForceRemovesWithoutAMajority(t *testing.T) {
+	for nodes := 2; nodes <= 6; nodes++ {
+		for present := 1; present < nodes; present++ {
+			for _, force := range []bool{false, true} {
+				w, ids := newWorld(nodes)
+				last := ids[nodes-1]
+				list := []Request{{Node: last, To: Revision(Removed), Force: force}}
+				w.commit(ids[:present], ids[:present], list)
+
+				got, isMajority := w.commit(ids[:present], nil, list)[last], 2*present > nodes
+				if got.IsRemoved() != (isMajority || force) || (got.Forced != 0) != (force && !isMajority) {
+					t.Errorf("%d of %d nodes with force %v decide %+v", present, nodes, force, got)
+				}
+			}
+		}
+	}
+}
+
+func TestOnlyAFormerDirectoryAtAnotherAddressIsReplaced(t *testing.T) {
+	w, ids := newWorld(3)
+	for _, directory := range []uint64{7, 8} {
+		w.records[3] = Records{3: {Standing: Standing{Directory: directory}}}
+		w.commit(ids, ids, nil)
+	}
+
+	r := w.records[1][3]
+	if !r.IsReplaced(7, "other") || r.IsReplaced(7, r.Addr) || r.IsReplaced(8, "other") || r.IsReplaced(9, "other") {
+		t.Errorf("the record is %+v", r)
+	}
+}
