@@ -54,14 +54,15 @@ var alertCases = []alertCase{
 		s.dataDirs.freeze()
 		b.await("the hang", func() bool { return b.nodes[1].Status().DataDirError != "" })
 	})},
-	{"hanging device", "DeviceHangs DeviceFailed RequestsFailing", onDevicesDuring(func(b *bubble, s *stallingCluster) {
+	{"failed device", "DeviceFailed", recordFailedDevice},
+	{"hanging device", "DeviceHangs MemberSlow NotServing UnderReplicated", onDevicesDuring(func(b *bubble, s *stallingCluster) {
 		b.hangRepeatedly(6, s.devices[1][0])
 	})},
 	{"slow device", "SlowRequests", onDevicesDuring(func(b *bubble, s *stallingCluster) {
 		s.eachDevice(func(d *stallingDevice) { d.syncTime.Store(int64(80 * time.Millisecond)) })
 		b.putConcurrently(1000, 10)
 	})},
-	{"overloaded device", "DeviceOverload RequestsFailing NearlyFull SlowRequests",
+	{"overloaded device", "DeviceOverload RequestsFailing NearlyFull SlowRequests ClusterSlow",
 		onDevicesDuring(func(b *bubble, s *stallingCluster) {
 			s.eachDevice(func(d *stallingDevice) { d.syncTime.Store(int64(400 * time.Millisecond)) })
 			b.putConcurrently(2000, 10)
@@ -201,6 +202,16 @@ func (b *bubble) returnAfterRevive() {
 func recordMissingSuccessor(t *testing.T, r *recording) {
 	inBubbleWith(t, 3, withReplicas(3), func(b *bubble) {
 		b.giveUpNode3()
+		r.measure(t, b.nodes, func() { time.Sleep(2 * time.Second) })
+	})
+}
+
+func recordFailedDevice(t *testing.T, r *recording) {
+	f := newFailableDevices(t, NamespaceConfig{Name: "default"})
+	inBubbleWith(t, 3, f.configure, func(b *bubble) {
+		b.fill(20)
+		f.fail(b, 1, 0)
+		time.Sleep(15 * time.Second)
 		r.measure(t, b.nodes, func() { time.Sleep(2 * time.Second) })
 	})
 }

@@ -59,14 +59,17 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x4320}
   - {series: 'headroom_members{instance="1",state="present"}', values: 3x4320}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x4320}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x4320}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 0x4320}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x4320}
   - {series: 'headroom_members{instance="2",state="present"}', values: 3x4320}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x4320}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x4320}
   - {series: 'headroom_members{instance="3",state="absent"}', values: 0x4320}
   - {series: 'headroom_members{instance="3",state="draining"}', values: 0x4320}
   - {series: 'headroom_members{instance="3",state="present"}', values: 3x4320}
   - {series: 'headroom_members{instance="3",state="removed"}', values: 0x4320}
+  - {series: 'headroom_members{instance="3",state="slow"}', values: 0x4320}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x4320}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x4320}
   - {series: 'headroom_migrate_bytes_total{instance="3",namespace="default"}', values: 0+0.00x4320}

@@ -47,10 +47,12 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 1x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 1134+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 1071+0.00x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
@@ -146,6 +148,7 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 1x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="rf3"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
@@ -238,14 +241,17 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 1x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 1x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="3",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="3",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="3",state="present"}', values: 0x70}
   - {series: 'headroom_members{instance="3",state="removed"}', values: 1x70}
+  - {series: 'headroom_members{instance="3",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 1134+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 1071+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="3",namespace="default"}', values: 0+0.00x70}
@@ -305,6 +311,141 @@ tests:
   - {series: 'up{instance="1",}', values: 1x70}
   - {series: 'up{instance="2",}', values: 1x70}
   - {series: 'up{instance="3",}', values: 1x70}
+- name: dead node that is removed and not replaced
+  interval: 1m
+  promql_expr_test:
+  - expr: group by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1w]))
+    eval_time: 70m
+    exp_samples:
+    - {labels: '{alertname="HeadroomUnderReplicated"}', value: 1}
+  input_series:
+  - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
+  - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
+  - {series: 'headroom_capacity{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
+  - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="1",cause="access",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="1",cause="merge",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="2",cause="access",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="2",cause="merge",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_data_dir_hung{instance="1",}', values: 0x70}
+  - {series: 'headroom_data_dir_hung{instance="2",}', values: 0x70}
+  - {series: 'headroom_device_damaged_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
+  - {series: 'headroom_device_damaged_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
+  - {series: 'headroom_device_failed{instance="1",class="dram",path="memory:default"}', values: 0x70}
+  - {series: 'headroom_device_failed{instance="2",class="dram",path="memory:default"}', values: 0x70}
+  - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
+  - {series: 'headroom_device_hangs_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
+  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
+  - {series: 'headroom_device_overloads_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
+  - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
+  - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
+  - {series: 'headroom_members{instance="1",state="removed"}', values: 1x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
+  - {series: 'headroom_members{instance="2",state="removed"}', values: 1x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
+  - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_left{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="fill_delay"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="no_room"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="fill_delay"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="no_room"}', values: 0x70}
+  - {series: 'headroom_operations_total{instance="1",kind="forwarded",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="1",kind="read",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="2",kind="forwarded",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="2",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="2",kind="read",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_partitions_unavailable{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_partitions_unavailable{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 2048x70}
+  - {series: 'headroom_partitions_under_replicated{instance="2",namespace="default"}', values: 2048x70}
+  - {series: 'headroom_quiesced{instance="1",}', values: 0x70}
+  - {series: 'headroom_quiesced{instance="2",}', values: 0x70}
+  - {series: 'headroom_removed{instance="1",}', values: 0x70}
+  - {series: 'headroom_removed{instance="2",}', values: 0x70}
+  - {series: 'headroom_replicas_set_aside{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_replicas_set_aside{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_restart_pending{instance="1",}', values: 0x70}
+  - {series: 'headroom_restart_pending{instance="2",}', values: 0x70}
+  - {series: 'headroom_serving{instance="1",}', values: 1x70}
+  - {series: 'headroom_serving{instance="2",}', values: 1x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0x70}
+  - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 3x70}
+  - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 3x70}
+  - {series: 'headroom_view_members{instance="1",}', values: 2x70}
+  - {series: 'headroom_view_members{instance="2",}', values: 2x70}
+  - {series: 'up{instance="1",}', values: 1x70}
+  - {series: 'up{instance="2",}', values: 1x70}
+- name: single node
+  interval: 1m
+  promql_expr_test:
+  - expr: group by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1w]))
+    eval_time: 70m
+    exp_samples:
+  input_series:
+  - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
+  - {series: 'headroom_capacity{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="1",cause="access",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="1",cause="merge",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_data_dir_hung{instance="1",}', values: 0x70}
+  - {series: 'headroom_device_damaged_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
+  - {series: 'headroom_device_failed{instance="1",class="dram",path="memory:default"}', values: 0x70}
+  - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
+  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
+  - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="present"}', values: 1x70}
+  - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
+  - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="fill_delay"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="no_room"}', values: 0x70}
+  - {series: 'headroom_operations_total{instance="1",kind="forwarded",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="1",kind="read",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 50+0.00x70}
+  - {series: 'headroom_partitions_unavailable{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_quiesced{instance="1",}', values: 0x70}
+  - {series: 'headroom_removed{instance="1",}', values: 0x70}
+  - {series: 'headroom_replicas_set_aside{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_restart_pending{instance="1",}', values: 0x70}
+  - {series: 'headroom_serving{instance="1",}', values: 1x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000016061302996992772x70}
+  - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 2x70}
+  - {series: 'headroom_view_members{instance="1",}', values: 1x70}
+  - {series: 'up{instance="1",}', values: 1x70}
 - name: split in halves
   interval: 1m
   promql_expr_test:
@@ -313,6 +454,7 @@ tests:
     exp_samples:
     - {labels: '{alertname="HeadroomViewsDiffer"}', value: 1}
     - {labels: '{alertname="HeadroomMemberAbsent"}', value: 1}
+    - {labels: '{alertname="HeadroomUnderReplicated"}', value: 1}
   input_series:
   - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
@@ -348,10 +490,12 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 1x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 1x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 1x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
@@ -372,8 +516,8 @@ tests:
   - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 24+0.00x70}
   - {series: 'headroom_partitions_unavailable{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_unavailable{instance="2",namespace="default"}', values: 0x70}
-  - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 0x70}
-  - {series: 'headroom_partitions_under_replicated{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 4096x70}
+  - {series: 'headroom_partitions_under_replicated{instance="2",namespace="default"}', values: 4096x70}
   - {series: 'headroom_quiesced{instance="1",}', values: 0x70}
   - {series: 'headroom_quiesced{instance="2",}', values: 0x70}
   - {series: 'headroom_removed{instance="1",}', values: 0x70}
@@ -413,7 +557,7 @@ tests:
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="3",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
-  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
   - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 0.001x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
@@ -452,14 +596,17 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 3x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="3",state="absent"}', values: 1x70}
   - {series: 'headroom_members{instance="3",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="3",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="3",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="3",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 945+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="3",namespace="default"}', values: 1071+0.00x70}
@@ -534,14 +681,14 @@ tests:
   - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
   - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
   - {series: 'headroom_conflicts_discarded_total{instance="1",cause="access",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_conflicts_discarded_total{instance="1",cause="merge",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_conflicts_discarded_total{instance="2",cause="access",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_conflicts_discarded_total{instance="2",cause="merge",namespace="default"}', values: 10+87.06x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="2",cause="merge",namespace="default"}', values: 10+87.82x70}
   - {series: 'headroom_data_dir_hung{instance="1",}', values: 0x70}
   - {series: 'headroom_data_dir_hung{instance="2",}', values: 0x70}
   - {series: 'headroom_device_damaged_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
@@ -562,12 +709,14 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 630+5484.62x70}
+  - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 630+5532.79x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_left{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="fill_delay"}', values: 0x70}
@@ -578,12 +727,12 @@ tests:
   - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="1",kind="read",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 24+0.00x70}
-  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 36+87.06x70}
+  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 36+87.82x70}
   - {series: 'headroom_operations_total{instance="2",kind="forwarded",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="2",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="2",kind="read",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 26+0.00x70}
-  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 34+87.06x70}
+  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 34+87.82x70}
   - {series: 'headroom_partitions_unavailable{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_unavailable{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 0x70}
@@ -624,7 +773,7 @@ tests:
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="3",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 0.001x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
@@ -663,14 +812,17 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 3x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 3x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="3",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="3",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="3",state="present"}', values: 3x70}
   - {series: 'headroom_members{instance="3",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="3",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 2079+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="3",namespace="default"}', values: 0+0.00x70}
@@ -722,9 +874,9 @@ tests:
   - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.000001060045997801523x70}
   - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000004818390899097832x70}
   - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="memory"}', values: 0.0000005782069078917398x70}
-  - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 2x70}
-  - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 2x70}
-  - {series: 'headroom_view_counter{instance="3",cluster_id="0cdf5456"}', values: 2x70}
+  - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 3x70}
+  - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 3x70}
+  - {series: 'headroom_view_counter{instance="3",cluster_id="0cdf5456"}', values: 3x70}
   - {series: 'headroom_view_members{instance="1",}', values: 3x70}
   - {series: 'headroom_view_members{instance="2",}', values: 3x70}
   - {series: 'headroom_view_members{instance="3",}', values: 3x70}
@@ -744,12 +896,12 @@ tests:
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_capacity{instance="1",namespace="default"}', values: 2x70}
   - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 2x70}
-  - {series: 'headroom_client_errors_total{instance="1",kind="out_of_space",protocol="headroom"}', values: 21+123.67x70}
-  - {series: 'headroom_client_errors_total{instance="2",kind="out_of_space",protocol="headroom"}', values: 20+117.79x70}
+  - {series: 'headroom_client_errors_total{instance="1",kind="out_of_space",protocol="headroom"}', values: 21+123.69x70}
+  - {series: 'headroom_client_errors_total{instance="2",kind="out_of_space",protocol="headroom"}', values: 20+117.80x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
-  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
   - {series: 'headroom_conflicts_discarded_total{instance="1",cause="access",namespace="default"}', values: 0+0.00x70}
@@ -776,10 +928,12 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
@@ -831,13 +985,13 @@ tests:
   - {series: 'headroom_operations_total{instance="1",kind="forwarded",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="1",kind="read",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 69+265.02x70}
-  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 93+394.58x70}
+  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 69+265.04x70}
+  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 93+394.62x70}
   - {series: 'headroom_operations_total{instance="2",kind="forwarded",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="2",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="2",kind="read",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 72+270.91x70}
-  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 89+382.80x70}
+  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 72+270.93x70}
+  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 89+382.84x70}
   - {series: 'headroom_partitions_unavailable{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_unavailable{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 0x70}
@@ -874,7 +1028,7 @@ tests:
   - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 1x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
@@ -902,10 +1056,12 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
@@ -965,7 +1121,7 @@ tests:
   - {series: 'headroom_clock_ignored_step_seconds{instance="3",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
-  - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 0.001x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="3",}', values: 0x70}
@@ -1003,14 +1159,17 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 3x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 3x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="3",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="3",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="3",state="present"}', values: 3x70}
   - {series: 'headroom_members{instance="3",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="3",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="3",namespace="default"}', values: 0+0.00x70}
@@ -1091,7 +1250,7 @@ tests:
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
   - {series: 'headroom_conflicts_discarded_total{instance="1",cause="access",namespace="default"}', values: 0+0.00x70}
@@ -1118,18 +1277,20 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 1x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
-  - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 1143990+0.00x70}
-  - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 662310+0.00x70}
-  - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 56x70}
-  - {series: 'headroom_migrate_partitions_left{instance="2",namespace="default"}', values: 64x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
+  - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 1123920+0.00x70}
+  - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 802800+0.00x70}
+  - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 57x70}
+  - {series: 'headroom_migrate_partitions_left{instance="2",namespace="default"}', values: 59x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="fill_delay"}', values: 0x70}
-  - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="no_room"}', values: 56x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="no_room"}', values: 57x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="fill_delay"}', values: 0x70}
-  - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="no_room"}', values: 64x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="no_room"}', values: 59x70}
   - {series: 'headroom_operations_total{instance="1",kind="forwarded",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="1",kind="read",namespace="default"}', values: 0+0.00x70}
@@ -1142,8 +1303,8 @@ tests:
   - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 114+0.00x70}
   - {series: 'headroom_partitions_unavailable{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_unavailable{instance="2",namespace="default"}', values: 0x70}
-  - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 56x70}
-  - {series: 'headroom_partitions_under_replicated{instance="2",namespace="default"}', values: 64x70}
+  - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 57x70}
+  - {series: 'headroom_partitions_under_replicated{instance="2",namespace="default"}', values: 59x70}
   - {series: 'headroom_quiesced{instance="1",}', values: 0x70}
   - {series: 'headroom_quiesced{instance="2",}', values: 0x70}
   - {series: 'headroom_removed{instance="1",}', values: 0x70}
@@ -1155,10 +1316,10 @@ tests:
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
   - {series: 'headroom_serving{instance="3",}', values: 1 stale}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.8804526004263477x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.000007572025094669848x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.8978528494466312x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.00000782337862478337x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.8978528494466312x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000077291210509908x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.8943727996425745x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.00000779195943351918x70}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 2x70}
   - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 2x70}
   - {series: 'headroom_view_members{instance="1",}', values: 2x70}
@@ -1208,10 +1369,12 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
@@ -1306,7 +1469,7 @@ tests:
   - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
@@ -1334,10 +1497,12 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
@@ -1397,7 +1562,7 @@ tests:
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="3",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
   - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 172800.001x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
@@ -1437,14 +1602,17 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 1x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="3",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="3",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="3",state="present"}', values: 0x70}
   - {series: 'headroom_members{instance="3",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="3",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 1134+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 1071+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="3",namespace="default"}', values: 0+0.00x70}
@@ -1521,7 +1689,7 @@ tests:
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="3",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
   - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 5.001x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
@@ -1561,14 +1729,17 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 3x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 3x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="3",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="3",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="3",state="present"}', values: 3x70}
   - {series: 'headroom_members{instance="3",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="3",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 1134+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 1071+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="3",namespace="default"}', values: 0+0.00x70}
@@ -1776,9 +1947,9 @@ tests:
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="3",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="3",}', values: 0x70}
@@ -1909,7 +2080,7 @@ tests:
   - {series: 'headroom_clock_ignored_step_seconds{instance="3",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.451x70}
   - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.451x70}
-  - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 0.45x70}
+  - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 0.451x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="3",}', values: 0x70}
@@ -2036,7 +2207,7 @@ tests:
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
-  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
   - {series: 'headroom_conflicts_discarded_total{instance="1",cause="access",namespace="default"}', values: 0+0.00x70}
@@ -2044,7 +2215,7 @@ tests:
   - {series: 'headroom_conflicts_discarded_total{instance="2",cause="access",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_conflicts_discarded_total{instance="2",cause="merge",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_data_dir_hung{instance="1",}', values: 1x70}
-  - {series: 'headroom_data_dir_hung{instance="2",}', values: 1x70}
+  - {series: 'headroom_data_dir_hung{instance="2",}', values: 0x70}
   - {series: 'headroom_device_damaged_total{instance="1",class="unknown",path="0"}', values: 0+0.00x70}
   - {series: 'headroom_device_damaged_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
   - {series: 'headroom_device_failed{instance="1",class="unknown",path="0"}', values: 0x70}
@@ -2063,10 +2234,12 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
@@ -2109,6 +2282,135 @@ tests:
   - {series: 'headroom_view_members{instance="2",}', values: 2x70}
   - {series: 'up{instance="1",}', values: 1x70}
   - {series: 'up{instance="2",}', values: 1x70}
+- name: failed device
+  interval: 1m
+  promql_expr_test:
+  - expr: group by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1w]))
+    eval_time: 70m
+    exp_samples:
+    - {labels: '{alertname="HeadroomDeviceFailed"}', value: 1}
+  input_series:
+  - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
+  - {series: 'headroom_absorbs_failure{instance="3",failure="server",namespace="default"}', values: 1x70}
+  - {series: 'headroom_capacity{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_capacity{instance="3",namespace="default"}', values: 0x70}
+  - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
+  - {series: 'headroom_clock_ignored_step_seconds{instance="3",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 0.001x70}
+  - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
+  - {series: 'headroom_clock_wrong{instance="3",}', values: 0x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="1",cause="access",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="1",cause="merge",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="2",cause="access",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="2",cause="merge",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="3",cause="access",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="3",cause="merge",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_data_dir_hung{instance="1",}', values: 0x70}
+  - {series: 'headroom_data_dir_hung{instance="2",}', values: 0x70}
+  - {series: 'headroom_data_dir_hung{instance="3",}', values: 0x70}
+  - {series: 'headroom_device_damaged_total{instance="1",class="unknown",path="default"}', values: 0+0.00x70}
+  - {series: 'headroom_device_damaged_total{instance="2",class="unknown",path="default"}', values: 0+0.00x70}
+  - {series: 'headroom_device_damaged_total{instance="3",class="unknown",path="default"}', values: 0+0.00x70}
+  - {series: 'headroom_device_failed{instance="1",class="unknown",path="default"}', values: 1x70}
+  - {series: 'headroom_device_failed{instance="2",class="unknown",path="default"}', values: 0x70}
+  - {series: 'headroom_device_failed{instance="3",class="unknown",path="default"}', values: 0x70}
+  - {series: 'headroom_device_hangs_total{instance="1",class="unknown",path="default"}', values: 0+0.00x70}
+  - {series: 'headroom_device_hangs_total{instance="2",class="unknown",path="default"}', values: 0+0.00x70}
+  - {series: 'headroom_device_hangs_total{instance="3",class="unknown",path="default"}', values: 0+0.00x70}
+  - {series: 'headroom_device_overloads_total{instance="1",class="unknown",path="default"}', values: 0+0.00x70}
+  - {series: 'headroom_device_overloads_total{instance="2",class="unknown",path="default"}', values: 0+0.00x70}
+  - {series: 'headroom_device_overloads_total{instance="3",class="unknown",path="default"}', values: 0+0.00x70}
+  - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_eviction_lru{instance="3",namespace="default"}', values: 0x70}
+  - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_eviction{instance="3",namespace="default"}', values: 0x70}
+  - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
+  - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
+  - {series: 'headroom_link_faults{instance="3",}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="present"}', values: 3x70}
+  - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="present"}', values: 3x70}
+  - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
+  - {series: 'headroom_members{instance="3",state="absent"}', values: 0x70}
+  - {series: 'headroom_members{instance="3",state="draining"}', values: 0x70}
+  - {series: 'headroom_members{instance="3",state="present"}', values: 3x70}
+  - {series: 'headroom_members{instance="3",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="3",state="slow"}', values: 0x70}
+  - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 315+0.00x70}
+  - {series: 'headroom_migrate_bytes_total{instance="3",namespace="default"}', values: 378+0.00x70}
+  - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_left{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_left{instance="3",namespace="default"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="fill_delay"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="no_room"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="fill_delay"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="no_room"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="3",namespace="default",reason="fill_delay"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="3",namespace="default",reason="no_room"}', values: 0x70}
+  - {series: 'headroom_operations_total{instance="1",kind="forwarded",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="1",kind="read",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 5+0.00x70}
+  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 6+0.00x70}
+  - {series: 'headroom_operations_total{instance="2",kind="forwarded",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="2",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="2",kind="read",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 7+0.00x70}
+  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 7+0.00x70}
+  - {series: 'headroom_operations_total{instance="3",kind="forwarded",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="3",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="3",kind="read",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="3",kind="replica_write",namespace="default"}', values: 8+0.00x70}
+  - {series: 'headroom_operations_total{instance="3",kind="write",namespace="default"}', values: 7+0.00x70}
+  - {series: 'headroom_partitions_unavailable{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_partitions_unavailable{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_partitions_unavailable{instance="3",namespace="default"}', values: 0x70}
+  - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_partitions_under_replicated{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_partitions_under_replicated{instance="3",namespace="default"}', values: 0x70}
+  - {series: 'headroom_quiesced{instance="1",}', values: 1x70}
+  - {series: 'headroom_quiesced{instance="2",}', values: 0x70}
+  - {series: 'headroom_quiesced{instance="3",}', values: 0x70}
+  - {series: 'headroom_removed{instance="1",}', values: 0x70}
+  - {series: 'headroom_removed{instance="2",}', values: 0x70}
+  - {series: 'headroom_removed{instance="3",}', values: 0x70}
+  - {series: 'headroom_replicas_set_aside{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_replicas_set_aside{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_replicas_set_aside{instance="3",namespace="default"}', values: 0x70}
+  - {series: 'headroom_restart_pending{instance="1",}', values: 0x70}
+  - {series: 'headroom_restart_pending{instance="2",}', values: 0x70}
+  - {series: 'headroom_restart_pending{instance="3",}', values: 0x70}
+  - {series: 'headroom_serving{instance="1",}', values: 1x70}
+  - {series: 'headroom_serving{instance="2",}', values: 1x70}
+  - {series: 'headroom_serving{instance="3",}', values: 1x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.0005902882820397412x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000006283838252838048x70}
+  - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="device"}', values: 0.0005902882820397412x70}
+  - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="memory"}', values: 0.0000006283838252838048x70}
+  - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 2x70}
+  - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 2x70}
+  - {series: 'headroom_view_counter{instance="3",cluster_id="0cdf5456"}', values: 2x70}
+  - {series: 'headroom_view_members{instance="1",}', values: 3x70}
+  - {series: 'headroom_view_members{instance="2",}', values: 3x70}
+  - {series: 'headroom_view_members{instance="3",}', values: 3x70}
+  - {series: 'up{instance="1",}', values: 1x70}
+  - {series: 'up{instance="2",}', values: 1x70}
+  - {series: 'up{instance="3",}', values: 1x70}
 - name: hanging device
   interval: 1m
   promql_expr_test:
@@ -2116,14 +2418,14 @@ tests:
     eval_time: 70m
     exp_samples:
     - {labels: '{alertname="HeadroomDeviceHangs"}', value: 1}
-    - {labels: '{alertname="HeadroomDeviceFailed"}', value: 1}
-    - {labels: '{alertname="HeadroomRequestsFailing"}', value: 1}
+    - {labels: '{alertname="HeadroomMemberSlow"}', value: 1}
+    - {labels: '{alertname="HeadroomNotServing"}', value: 1}
+    - {labels: '{alertname="HeadroomUnderReplicated"}', value: 1}
   input_series:
+  - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_capacity{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 0x70}
-  - {series: 'headroom_client_errors_total{instance="1",kind="in_doubt",protocol="headroom"}', values: 1+5.00x70}
-  - {series: 'headroom_client_errors_total{instance="1",kind="overloaded",protocol="headroom"}', values: 4+20.00x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
@@ -2138,9 +2440,9 @@ tests:
   - {series: 'headroom_data_dir_hung{instance="2",}', values: 0x70}
   - {series: 'headroom_device_damaged_total{instance="1",class="unknown",path="0"}', values: 0+0.00x70}
   - {series: 'headroom_device_damaged_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
-  - {series: 'headroom_device_failed{instance="1",class="unknown",path="0"}', values: 1x70}
+  - {series: 'headroom_device_failed{instance="1",class="unknown",path="0"}', values: 0x70}
   - {series: 'headroom_device_failed{instance="2",class="unknown",path="0"}', values: 0x70}
-  - {series: 'headroom_device_hangs_total{instance="1",class="unknown",path="0"}', values: 5+25.00x70}
+  - {series: 'headroom_device_hangs_total{instance="1",class="unknown",path="0"}', values: 2+10.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
   - {series: 'headroom_device_overloads_total{instance="1",class="unknown",path="0"}', values: 0+0.00x70}
   - {series: 'headroom_device_overloads_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
@@ -2150,16 +2452,20 @@ tests:
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
+  - {series: 'headroom_member_slow{instance="1",cause="disk",member="node1",state="excluded"}', values: 1x70}
+  - {series: 'headroom_member_slow{instance="2",cause="disk",member="node1",state="excluded"}', values: 1x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
-  - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
+  - {series: 'headroom_members{instance="2",state="present"}', values: 1x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 1x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 63+315.00x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_left{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="fill_delay"}', values: 0x70}
@@ -2170,17 +2476,17 @@ tests:
   - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="1",kind="read",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 50+0.00x70}
-  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 58+40.00x70}
+  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 52+10.00x70}
   - {series: 'headroom_operations_total{instance="2",kind="forwarded",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="2",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="2",kind="read",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 54+20.00x70}
-  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 53+15.00x70}
+  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 52+10.00x70}
+  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 56+30.00x70}
   - {series: 'headroom_partitions_unavailable{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_unavailable{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 0x70}
-  - {series: 'headroom_partitions_under_replicated{instance="2",namespace="default"}', values: 0x70}
-  - {series: 'headroom_quiesced{instance="1",}', values: 1x70}
+  - {series: 'headroom_partitions_under_replicated{instance="2",namespace="default"}', values: 4096x70}
+  - {series: 'headroom_quiesced{instance="1",}', values: 0x70}
   - {series: 'headroom_quiesced{instance="2",}', values: 0x70}
   - {series: 'headroom_removed{instance="1",}', values: 0x70}
   - {series: 'headroom_removed{instance="2",}', values: 0x70}
@@ -2188,15 +2494,15 @@ tests:
   - {series: 'headroom_replicas_set_aside{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_restart_pending{instance="1",}', values: 0x70}
   - {series: 'headroom_restart_pending{instance="2",}', values: 0x70}
-  - {series: 'headroom_serving{instance="1",}', values: 1x70}
+  - {series: 'headroom_serving{instance="1",}', values: 0x70}
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.0002951441410198706x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000003141919126419024x70}
   - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.0002951441410198706x70}
   - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000003141919126419024x70}
-  - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 2x70}
-  - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 2x70}
+  - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 4x70}
   - {series: 'headroom_view_members{instance="1",}', values: 2x70}
-  - {series: 'headroom_view_members{instance="2",}', values: 2x70}
+  - {series: 'headroom_view_members{instance="2",}', values: 1x70}
   - {series: 'up{instance="1",}', values: 1x70}
   - {series: 'up{instance="2",}', values: 1x70}
 - name: slow device
@@ -2241,10 +2547,12 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
@@ -2337,20 +2645,21 @@ tests:
     - {labels: '{alertname="HeadroomRequestsFailing"}', value: 1}
     - {labels: '{alertname="HeadroomNearlyFull"}', value: 1}
     - {labels: '{alertname="HeadroomSlowRequests"}', value: 1}
+    - {labels: '{alertname="HeadroomClusterSlow"}', value: 1}
   input_series:
   - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_capacity{instance="1",namespace="default"}', values: 1x70}
   - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 1x70}
-  - {series: 'headroom_client_errors_total{instance="1",kind="in_doubt",protocol="headroom"}', values: 11+14.20x70}
-  - {series: 'headroom_client_errors_total{instance="1",kind="overloaded",protocol="headroom"}', values: 1414+1825.41x70}
-  - {series: 'headroom_client_errors_total{instance="1",kind="timeout",protocol="headroom"}', values: 13+16.78x70}
-  - {series: 'headroom_client_errors_total{instance="2",kind="in_doubt",protocol="headroom"}', values: 14+18.07x70}
-  - {series: 'headroom_client_errors_total{instance="2",kind="overloaded",protocol="headroom"}', values: 1247+1609.82x70}
-  - {series: 'headroom_client_errors_total{instance="2",kind="timeout",protocol="headroom"}', values: 13+16.78x70}
+  - {series: 'headroom_client_errors_total{instance="1",kind="in_doubt",protocol="headroom"}', values: 10+12.91x70}
+  - {series: 'headroom_client_errors_total{instance="1",kind="overloaded",protocol="headroom"}', values: 1305+1684.73x70}
+  - {series: 'headroom_client_errors_total{instance="1",kind="timeout",protocol="headroom"}', values: 16+20.66x70}
+  - {series: 'headroom_client_errors_total{instance="2",kind="in_doubt",protocol="headroom"}', values: 15+19.36x70}
+  - {series: 'headroom_client_errors_total{instance="2",kind="overloaded",protocol="headroom"}', values: 1033+1333.58x70}
+  - {series: 'headroom_client_errors_total{instance="2",kind="timeout",protocol="headroom"}', values: 17+21.95x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
   - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
@@ -2366,22 +2675,26 @@ tests:
   - {series: 'headroom_device_failed{instance="2",class="unknown",path="0"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="unknown",path="0"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="unknown",path="0"}', values: 2030+2620.64x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="unknown",path="0"}', values: 1687+2177.85x70}
+  - {series: 'headroom_device_overloads_total{instance="1",class="unknown",path="0"}', values: 2089+2696.86x70}
+  - {series: 'headroom_device_overloads_total{instance="2",class="unknown",path="0"}', values: 1625+2097.84x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
+  - {series: 'headroom_member_slow{instance="1",cause="disk",member="node1",state="all"}', values: 1x70}
+  - {series: 'headroom_member_slow{instance="2",cause="disk",member="node2",state="all"}', values: 1x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
@@ -2403,7 +2716,7 @@ tests:
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.1"}', values: 1+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.25"}', values: 1+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.5"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1"}', values: 28+34.86x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1"}', values: 29+36.15x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5"}', values: 32+40.02x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5e-05"}', values: 0+0.00x70}
@@ -2431,15 +2744,15 @@ tests:
   - {series: 'headroom_operation_duration_seconds_count{instance="1",kind="write",namespace="default"}', values: 32+40.02x70}
   - {series: 'headroom_operation_duration_seconds_count{instance="2",kind="write",namespace="default"}', values: 32+40.02x70}
   - {series: 'headroom_operations_total{instance="1",kind="forwarded",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 11+14.20x70}
+  - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 10+12.91x70}
   - {series: 'headroom_operations_total{instance="1",kind="read",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 5076+6488.35x70}
-  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 2499+3161.56x70}
+  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 5075+6487.18x70}
+  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 2387+3017.02x70}
   - {series: 'headroom_operations_total{instance="2",kind="forwarded",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="2",kind="in_doubt",namespace="default"}', values: 14+18.07x70}
+  - {series: 'headroom_operations_total{instance="2",kind="in_doubt",namespace="default"}', values: 15+19.36x70}
   - {series: 'headroom_operations_total{instance="2",kind="read",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 5077+6489.64x70}
-  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 2333+2947.26x70}
+  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 5074+6485.89x70}
+  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 2120+2672.33x70}
   - {series: 'headroom_partitions_unavailable{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_unavailable{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 0x70}
@@ -2454,9 +2767,9 @@ tests:
   - {series: 'headroom_restart_pending{instance="2",}', values: 0x70}
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.9338360621868705x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.9311915706833325x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000012567676505676096x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.9323249241848488x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.9345916311878814x70}
   - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000012567676505676096x70}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 1x70}
   - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 1x70}
@@ -2475,11 +2788,11 @@ tests:
   input_series:
   - {series: 'headroom_capacity{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 0x70}
-  - {series: 'headroom_client_errors_total{instance="1",kind="unavailable",protocol="headroom"}', values: 466+1749.77x70}
+  - {series: 'headroom_client_errors_total{instance="1",kind="unavailable",protocol="headroom"}', values: 529+1766.65x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
   - {series: 'headroom_conflicts_discarded_total{instance="1",cause="access",namespace="default"}', values: 0+0.00x70}
@@ -2488,7 +2801,7 @@ tests:
   - {series: 'headroom_conflicts_discarded_total{instance="2",cause="merge",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_data_dir_hung{instance="1",}', values: 0x70}
   - {series: 'headroom_data_dir_hung{instance="2",}', values: 0x70}
-  - {series: 'headroom_device_damaged_total{instance="1",class="unknown",path="0"}', values: 30+112.65x70}
+  - {series: 'headroom_device_damaged_total{instance="1",class="unknown",path="0"}', values: 29+96.85x70}
   - {series: 'headroom_device_damaged_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
   - {series: 'headroom_device_failed{instance="1",class="unknown",path="0"}', values: 0x70}
   - {series: 'headroom_device_failed{instance="2",class="unknown",path="0"}', values: 0x70}
@@ -2506,108 +2819,90 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
-  - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 381330+1431842.58x70}
-  - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 200700+753601.36x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
+  - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 381330+1273488.08x70}
+  - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 180630+603231.20x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_left{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="fill_delay"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="no_room"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="fill_delay"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="no_room"}', values: 0x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="read",namespace="default",le="+Inf"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="read",namespace="default",le="0.0001"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="read",namespace="default",le="0.00025"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="read",namespace="default",le="0.0005"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="read",namespace="default",le="0.001"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="read",namespace="default",le="0.0025"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="read",namespace="default",le="0.005"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="read",namespace="default",le="0.01"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="read",namespace="default",le="0.025"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="read",namespace="default",le="0.05"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="read",namespace="default",le="0.1"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="read",namespace="default",le="0.25"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="read",namespace="default",le="0.5"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="read",namespace="default",le="1"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="read",namespace="default",le="1e-05"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="read",namespace="default",le="2.5"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="read",namespace="default",le="2.5e-05"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="read",namespace="default",le="5e-05"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="read",namespace="default",le="5e-06"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="+Inf"}', values: 2+3.75x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="+Inf"}', values: 2+3.34x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0001"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.00025"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0005"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.001"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0025"}', values: 2+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.005"}', values: 2+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.01"}', values: 2+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.025"}', values: 2+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.05"}', values: 2+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.1"}', values: 2+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.25"}', values: 2+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.5"}', values: 2+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1"}', values: 2+3.75x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0025"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.005"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.01"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.025"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.05"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.1"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.25"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.5"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1"}', values: 2+3.34x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1e-05"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5"}', values: 2+3.75x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5"}', values: 2+3.34x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="5e-06"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="+Inf"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.0001"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.00025"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.0005"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.001"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.0025"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.005"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.01"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.025"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.05"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.1"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.25"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.5"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="1"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="1e-05"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="2.5"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="2.5e-05"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="5e-05"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="5e-06"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="+Inf"}', values: 2+3.75x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="+Inf"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.0001"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.00025"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.0005"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.001"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.0025"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.005"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.01"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.025"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.05"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.1"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.25"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.5"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="1"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="1e-05"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="2.5"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="2.5e-05"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="5e-05"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="5e-06"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="+Inf"}', values: 2+3.34x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0001"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.00025"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0005"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.001"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0025"}', values: 2+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.005"}', values: 2+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.01"}', values: 2+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.025"}', values: 2+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.05"}', values: 2+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.1"}', values: 2+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.25"}', values: 2+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.5"}', values: 2+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1"}', values: 2+3.75x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0025"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.005"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.01"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.025"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.05"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.1"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.25"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.5"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1"}', values: 2+3.34x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1e-05"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5"}', values: 2+3.75x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5"}', values: 2+3.34x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="5e-06"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_count{instance="1",kind="read",namespace="default"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_count{instance="1",kind="write",namespace="default"}', values: 2+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_count{instance="2",kind="read",namespace="default"}', values: 1+3.75x70}
-  - {series: 'headroom_operation_duration_seconds_count{instance="2",kind="write",namespace="default"}', values: 2+3.75x70}
+  - {series: 'headroom_operation_duration_seconds_count{instance="1",kind="write",namespace="default"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_count{instance="2",kind="read",namespace="default"}', values: 1+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_count{instance="2",kind="write",namespace="default"}', values: 2+3.34x70}
   - {series: 'headroom_operations_total{instance="1",kind="forwarded",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="1",kind="read",namespace="default"}', values: 486+1824.86x70}
-  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 70+75.10x70}
-  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 70+75.10x70}
+  - {series: 'headroom_operations_total{instance="1",kind="read",namespace="default"}', values: 549+1833.44x70}
+  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 70+66.79x70}
+  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 70+66.79x70}
   - {series: 'headroom_operations_total{instance="2",kind="forwarded",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="2",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="2",kind="read",namespace="default"}', values: 20+75.10x70}
-  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 70+75.10x70}
-  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 70+75.10x70}
+  - {series: 'headroom_operations_total{instance="2",kind="read",namespace="default"}', values: 20+66.79x70}
+  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 70+66.79x70}
+  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 70+66.79x70}
   - {series: 'headroom_partitions_unavailable{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_unavailable{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 0x70}
@@ -2626,8 +2921,8 @@ tests:
   - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000012567676505676096x70}
   - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.29656083289676594x70}
   - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000012567676505676096x70}
-  - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 17x70}
-  - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 17x70}
+  - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 19x70}
+  - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 19x70}
   - {series: 'headroom_view_members{instance="1",}', values: 2x70}
   - {series: 'headroom_view_members{instance="2",}', values: 2x70}
   - {series: 'up{instance="1",}', values: 1x70}
@@ -2645,7 +2940,7 @@ tests:
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
-  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
   - {series: 'headroom_conflicts_discarded_total{instance="1",cause="access",namespace="default"}', values: 0+0.00x70}
@@ -2672,10 +2967,12 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 80280+0.00x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
@@ -2732,7 +3029,7 @@ tests:
   - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
@@ -2760,10 +3057,12 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
@@ -2844,6 +3143,7 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 1x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="orders"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="users"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="orders"}', values: 0x70}
@@ -2874,7 +3174,7 @@ tests:
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="orders",resource="memory"}', values: 0x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="users",resource="memory"}', values: 0x70}
-  - {series: 'headroom_view_counter{instance="1",cluster_id="bf5f55c4"}', values: 1x70}
+  - {series: 'headroom_view_counter{instance="1",cluster_id="cc87c68e"}', values: 1x70}
   - {series: 'headroom_view_members{instance="1",}', values: 1x70}
   - {series: 'up{instance="1",}', values: 1x70}
 - name: half-applied change
@@ -2891,13 +3191,13 @@ tests:
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_capacity{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 0x70}
-  - {series: 'headroom_certificate_ends_seconds{instance="1",}', values: 157679999x70}
-  - {series: 'headroom_certificate_ends_seconds{instance="2",}', values: 157679999x70}
-  - {series: 'headroom_client_errors_total{instance="2",kind="wrong_login",protocol="redis"}', values: 1+241.85x70}
+  - {series: 'headroom_certificate_ends_seconds{instance="1",}', values: 157680000x70}
+  - {series: 'headroom_certificate_ends_seconds{instance="2",}', values: 157680000x70}
+  - {series: 'headroom_client_errors_total{instance="2",kind="wrong_login",protocol="redis"}', values: 1+1172.73x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.014x70}
-  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.053x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
   - {series: 'headroom_conflicts_discarded_total{instance="1",cause="access",namespace="default"}', values: 0+0.00x70}
@@ -2920,16 +3220,18 @@ tests:
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
-  - {series: 'headroom_logins_info{instance="1",cluster_id="c53912ec",logins_id="e3292fbc"}', values: 1x70}
-  - {series: 'headroom_logins_info{instance="2",cluster_id="c53912ec",logins_id="2e2072eb"}', values: 1x70}
+  - {series: 'headroom_logins_info{instance="1",cluster_id="b34907fd",logins_id="ff15e86c"}', values: 1x70}
+  - {series: 'headroom_logins_info{instance="2",cluster_id="b34907fd",logins_id="430b078e"}', values: 1x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
@@ -2964,8 +3266,8 @@ tests:
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0x70}
   - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0x70}
-  - {series: 'headroom_view_counter{instance="1",cluster_id="c53912ec"}', values: 1x70}
-  - {series: 'headroom_view_counter{instance="2",cluster_id="c53912ec"}', values: 1x70}
+  - {series: 'headroom_view_counter{instance="1",cluster_id="b34907fd"}', values: 1x70}
+  - {series: 'headroom_view_counter{instance="2",cluster_id="b34907fd"}', values: 1x70}
   - {series: 'headroom_view_members{instance="1",}', values: 2x70}
   - {series: 'headroom_view_members{instance="2",}', values: 2x70}
   - {series: 'up{instance="1",}', values: 1x70}
@@ -3006,7 +3308,7 @@ tests:
   - {series: 'headroom_eviction{instance="1",namespace="users"}', values: 0x70}
   - {series: 'headroom_link_clock_seconds{instance="1",link="two"}', values: 0x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
-  - {series: 'headroom_link_lag_seconds{instance="1",link="two",namespace="orders"}', values: 1.09+55.57x70}
+  - {series: 'headroom_link_lag_seconds{instance="1",link="two",namespace="orders"}', values: 1.031+58.45x70}
   - {series: 'headroom_link_lag_seconds{instance="1",link="two",namespace="users"}', values: 0+0.00x70}
   - {series: 'headroom_link_refused_total{instance="1",link="two",namespace="orders",reason="ahead"}', values: 0+0.00x70}
   - {series: 'headroom_link_refused_total{instance="1",link="two",namespace="orders",reason="bad"}', values: 0+0.00x70}
@@ -3021,6 +3323,7 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 1x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="orders"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="users"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="orders"}', values: 0x70}
@@ -3051,7 +3354,7 @@ tests:
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="orders",resource="memory"}', values: 0.000000032357077570583977x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="users",resource="memory"}', values: 0x70}
-  - {series: 'headroom_view_counter{instance="1",cluster_id="56d3ef33"}', values: 1x70}
+  - {series: 'headroom_view_counter{instance="1",cluster_id="f3effa1e"}', values: 1x70}
   - {series: 'headroom_view_members{instance="1",}', values: 1x70}
   - {series: 'up{instance="1",}', values: 1x70}
 - name: clock of the linked cluster
@@ -3104,6 +3407,7 @@ tests:
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 1x70}
   - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="orders"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="users"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="orders"}', values: 0x70}
@@ -3134,6 +3438,6 @@ tests:
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="orders",resource="memory"}', values: 0x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="users",resource="memory"}', values: 0x70}
-  - {series: 'headroom_view_counter{instance="1",cluster_id="4d6899fc"}', values: 1x70}
+  - {series: 'headroom_view_counter{instance="1",cluster_id="f3d1ec31"}', values: 1x70}
   - {series: 'headroom_view_members{instance="1",}', values: 1x70}
   - {series: 'up{instance="1",}', values: 1x70}
