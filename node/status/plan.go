@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"headroom/node/cluster"
@@ -92,8 +93,8 @@ func (p Plan) checkSpace(members []Member, planned PlannedFailures, usage map[st
 		// The first Takeover is that of no failure.
 		for _, t := range append([]Takeover{{}}, worstFailures(m.Node, members, planned)...) {
 			low, high := filledAfter(m.Node, ns, without(members, t.Lost), p.RF)
-			need := fmt.Sprintf("%s would need %.0f %% of its stop-writes limit for namespace %s, and re-replication pauses at %.0f %%",
-				m.Node, low, p.Namespace, StandInPct)
+			need := fmt.Sprintf("%s would need at least %.0f %% of its stop-writes limit for namespace %s; re-replication pauses at %.0f %%",
+				m.Node, math.Ceil(low), p.Namespace, StandInPct)
 			switch {
 			case low > StandInPct && t.Failure == "":
 				return Verdict{Lack: LacksSpace, Reason: need}
