@@ -50,7 +50,7 @@ func WhyDrainIsBlocked(s *status.Status) string {
 	for i := range s.Namespaces {
 		ns := &s.Namespaces[i]
 		plan, members := status.PlanOf(s, ns)
-		switch v := plan.Check(members, drainingNodes(s), nil); {
+		switch v := plan.Check(members, DrainingNodes(s), nil); {
 		case ns.Unavailable > 0:
 			return "namespace " + ns.Name + " has unavailable partitions: start the absent nodes, and erase none"
 		case v.MissingReplicas > 0: // a node may have failed since the command
@@ -78,7 +78,8 @@ func (r *PollRound) hasMajority() bool {
 	return false
 }
 
-func drainingNodes(s *status.Status) (nodes []string) {
+// DrainingNodes lists the members of the view of s that are being removed.
+func DrainingNodes(s *status.Status) (nodes []string) {
 	for _, r := range s.MemberRecords {
 		if r.State == status.MemberDraining {
 			nodes = append(nodes, r.Node)
@@ -91,7 +92,7 @@ func drainingNodes(s *status.Status) (nodes []string) {
 // member with the status s. An objection concerns a namespace that one of the nodes stores and has yet to drain. The other
 // verdicts are warnings, because keeping the nodes would not help.
 func CheckRemoval(now PollRound, s *status.Status, nodes []string) (objections, warnings []status.Verdict) {
-	draining := drainingNodes(s)
+	draining := DrainingNodes(s)
 	startsDrain := func(m status.Member) bool {
 		return slices.Contains(nodes, m.Node) && !slices.Contains(draining, m.Node)
 	}

@@ -83,7 +83,7 @@ func (a *adminFlags) changeMembers(ctx context.Context, c *command.Invocation, c
 	}
 	defer p.Close()
 
-	warnings, err := a.checkRemoval(ctx, p, nodes, change)
+	check, err := a.checkRemoval(ctx, p, nodes, change)
 	if err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (a *adminFlags) changeMembers(ctx context.Context, c *command.Invocation, c
 		return err
 	}
 
-	for _, v := range warnings {
+	for _, v := range check.warnings {
 		fmt.Fprintln(c.Err, "warning:", v.Reason)
 	}
 
@@ -105,6 +105,8 @@ func (a *adminFlags) changeMembers(ctx context.Context, c *command.Invocation, c
 		round := p.PollAll(ctx)
 		if change.force {
 			a.finishForcedDrains(round, nodes)
+		} else if err := a.recheckRemoval(round, check); err != nil {
+			return err
 		}
 
 		why, isAdvancing := change.whyPending(round, nodes)

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/pflag"
+
+	"headroom/node/health"
 	"headroom/node/server"
 )
 
@@ -46,4 +49,38 @@ func TestNodesAreRemovedAndAddedAgain(t *testing.T) {
 	run(first, "remove 2", 1, "only 1 would stay")
 	run(first, "remove 2 --force", 0, "warning: namespace default needs 2 nodes")
 	run(first, "status", 0, "the cluster has only 1")
+}
+
+func TestADrainIsCancelledIfAnotherHasTakenItsSpace(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	n := startMember(t, 1, dir, "")
+	f := pflag.NewFlagSet("remove", pflag.ContinueOnError)
+	a := newAdminFlags(f)
+	if err := f.Parse([]string{"--addr", n.Addr(), "--credentials", dir + "/certs", "--timeout", "2m"}); err != nil {
+		t.Fatal(err)
+	}
+
+	// Four nodes are half full, which leaves space for one drain. The running node only receives the cancellation.
+	recheck := func(draining ...string) error {
+		copies := map[string]int{"node1": 2048, "node2": 2048, "node3": 2048, "node4": 2048}
+		s := &server.Status{Namespaces: []server.StatusNamespace{{RF: 2, FilledPct: 50, Copies: copies}}}
+		var round health.PollRound
+		for node := range copies {
+			s.Members = append(s.Members, server.StatusMember{Node: node})
+			round.Responses = append(round.Responses, health.Response{Node: node, Status: s})
+		}
+		later := *s
+		for _, node := range draining {
+			later.MemberRecords = append(later.MemberRecords, server.MemberRecord{Node: node, State: server.MemberDraining})
+		}
+		check := &removalCheck{starting: []string{"node1"}, round: round, status: s}
+		return a.recheckRemoval(health.PollRound{Responses: []health.Response{{Status: &later}}}, check)
+	}
+	if err := recheck("node1"); err != nil {
+		t.Errorf("one drain: %v", err)
+	}
+	if err := recheck("node1", "node2"); err == nil || !strings.Contains(err.Error(), "the drain is cancelled") {
+		t.Errorf("two drains: %v", err)
+	}
 }

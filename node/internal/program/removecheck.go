@@ -2,8 +2,10 @@ package program
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"headroom/node/health"
@@ -15,29 +17,44 @@ import (
 // removalCheckTimeout is how long remove waits for a member that is silent or in another view. That outlasts a failover.
 const removalCheckTimeout = 15 * time.Second
 
+// removalCheck is the result of checking a removal against the plan.
+type removalCheck struct {
+	warnings []status.Verdict
+	// starting lists the running nodes whose drain has passed the check, until it has begun.
+	starting []string
+	// round and status are the input of the check. The usage is clearer in them than during the drain.
+	round  health.PollRound
+	status *server.Status
+}
+
 // checkRemoval returns an error if the members that would stay do not meet the plan, unless the removal is forced or concerns
 // no running node. It then returns warnings instead. It waits for running migrations if the verdict depends on their end.
-func (a *adminFlags) checkRemoval(ctx context.Context, p *poll.Poller, nodes []string, change memberChange) ([]status.Verdict, error) {
+func (a *adminFlags) checkRemoval(ctx context.Context, p *poll.Poller, nodes []string, change memberChange) (*removalCheck, error) {
 	if change.request != server.AdminRemove {
-		return nil, nil
+		return &removalCheck{}, nil
 	}
 
 	for start := time.Now(); ; time.Sleep(waitPollInterval) {
 		var s server.Status
 		if err := a.SendCommand(server.AdminStatus, &s); err != nil || s.State == server.MemberRemoved {
-			return nil, err // a removed node explains that in its response to the command
+			return &removalCheck{}, err // a removed node explains that in its response to the command
 		}
+
 		round := p.PollAll(ctx)
 		objections, warnings := health.CheckRemoval(round, &s, nodes)
-		if len(objections) == 0 || change.force {
-			return append(objections, warnings...), nil
+		if change.force {
+			return &removalCheck{warnings: append(objections, warnings...)}, nil
+		}
+		if len(objections) == 0 {
+			isNotPresent := func(node string) bool { return s.MemberState(node) != server.MemberPresent }
+			return &removalCheck{warnings, slices.DeleteFunc(slices.Clone(nodes), isNotPresent), round, &s}, nil
 		}
 
 		// A silent node may be dead, and about to leave the view.
 		mayBeDead := slices.ContainsFunc(round.Responses, func(r health.Response) bool {
 			return r.Status == nil && slices.Contains(nodes, r.Node) && s.MemberState(r.Node) == server.MemberPresent
 		})
-		known := slices.IndexFunc(objections, func(v status.Verdict) bool { return v.Lack != status.LacksEvidence })
+		known := slices.IndexFunc(objections, isKnown)
 		if known >= 0 && (!mayBeDead || time.Since(start) >= removalCheckTimeout) {
 			return nil, fmt.Errorf("%s: %s", objections[known].Reason, status.RemovalAdvice)
 		}
@@ -47,6 +64,34 @@ func (a *adminFlags) checkRemoval(ctx context.Context, p *poll.Poller, nodes []s
 			return nil, fmt.Errorf("cannot tell whether the nodes that stay have enough space: %s; try again, or use --force", objections[0].Reason)
 		}
 	}
+}
+
+func isKnown(v status.Verdict) bool { return v.Lack != status.LacksEvidence }
+
+// recheckRemoval repeats the check once the drains have begun, and cancels them if they fail it. Two commands at once can each
+// pass the first check, but drains begin in order, so the later command sees the earlier one here.
+func (a *adminFlags) recheckRemoval(round health.PollRound, check *removalCheck) error {
+	i := slices.IndexFunc(round.Responses, func(r health.Response) bool {
+		return len(check.starting) > 0 && r.Status != nil && r.Status.MemberState(check.starting[0]) == server.MemberDraining
+	})
+	if i < 0 {
+		return nil
+	}
+	nodes := check.starting
+	check.starting = nil
+
+	leaving := slices.Concat(nodes, health.DrainingNodes(round.Responses[i].Status))
+	objections, _ := health.CheckRemoval(check.round, check.status, leaving)
+	known := slices.IndexFunc(objections, isKnown)
+	if known < 0 {
+		return nil
+	}
+
+	why := "another removal has begun at the same time, and " + objections[known].Reason
+	if _, err := a.send(server.AdminAdd + " " + strings.Join(nodes, " ")); err != nil {
+		return fmt.Errorf("%s; cancel the drain with `headroom-node add`, which failed here: %w", why, err)
+	}
+	return errors.New(why + "; the drain is cancelled")
 }
 
 // finishForcedDrains repeats a forced removal on each draining node whose replicas have no other node to go to. The node
