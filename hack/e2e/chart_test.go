@@ -74,7 +74,7 @@ func TestTheChartLeavesTimeForTheHookAndTheHandover(t *testing.T) {
 		"config: {drain-timeout: 1h}\nnamespaces: {default: {consistency: strong}}": false,
 	} {
 		out, _ := renderChart(t, "recoverySeconds: 1000000\nhandoverSeconds: 2000000\n"+values)
-		wantTexts(t, out, "terminationGracePeriodSeconds: 3003600\n", "--unless-safe\n", "--wait=1000000s\n")
+		wantTexts(t, out, "terminationGracePeriodSeconds: 5595600\n", "--unless-safe\n", "--wait=1000000s\n")
 		if got := strings.Contains(out, "--drain-timeout=2000000s"); got != overridesConfig {
 			t.Errorf("%s: handoverSeconds is the drain-timeout: %v, want %v", values, got, overridesConfig)
 		}
@@ -82,7 +82,7 @@ func TestTheChartLeavesTimeForTheHookAndTheHandover(t *testing.T) {
 
 	// With --reuse-values, the values of an earlier release lack the newer keys.
 	out, _ := renderChart(t, "{recoverySeconds: null, devices: null, legacyPods: null}")
-	wantTexts(t, out, "terminationGracePeriodSeconds: 7320\n", "--wait=3600s\n")
+	wantTexts(t, out, "terminationGracePeriodSeconds: 2599320\n", "--wait=3600s\n")
 }
 
 func TestTheChartActsOnReadinessUnlessLegacyPodsExist(t *testing.T) {
@@ -115,8 +115,11 @@ func TestTheChartOrdersImageTagsAsReleases(t *testing.T) {
 	needsHelm(t)
 	for _, minor := range []int{1, 7, 8, 9, 10, 11, 20} {
 		out, _ := renderChart(t, fmt.Sprintf("redis: {enabled: true, usersSecret: u}\nimage: {tag: 0.%d.0}", minor))
-		if got := strings.Contains(out, "- scale-pods"); got != (minor >= 9) {
-			t.Errorf("0.%d has a Job for scaling: %v", minor, got)
+		if got := strings.Contains(out, "HEADROOM_STATEFULSET, value: default/db-headroom}"); got != (minor >= 10) {
+			t.Errorf("0.%d follows the size of the StatefulSet: %v", minor, got)
+		}
+		if got := strings.Contains(out, "terminationGracePeriodSeconds: 7320\n"); got != (minor < 10) {
+			t.Errorf("0.%d is killed after two hours: %v", minor, got)
 		}
 		if got := strings.Contains(out, "client-protocol-users: /users/users"); got != (minor >= 8) {
 			t.Errorf("0.%d reads the mounted Secret: %v", minor, got)
@@ -157,7 +160,7 @@ func TestTheChartGuidesThroughGrowingTheVolumes(t *testing.T) {
 	needsHelm(t)
 	a := startAPIServer(t)
 	helm := func(args ...string) (string, int) {
-		return runCommand(t, 2*time.Minute, "helm", append([]string{"--namespace=lab", "upgrade", "--install", "--no-hooks", "headroom", chartDir}, args...)...)
+		return runCommand(t, 2*time.Minute, "helm", append([]string{"--namespace=lab", "upgrade", "--install", "headroom", chartDir}, args...)...)
 	}
 	for range 2 { // the API server normalizes this size, which must not count as a change
 		if out, code := helm("--set=replicas=2,persistence.size=9.9Gi"); code != 0 {
@@ -221,7 +224,7 @@ func (a *apiServer) finishOrphaning() {
 	a.kubectl("", "patch", "statefulset", "headroom", "--type=json", "-p", `[{"op": "test", "path": "/metadata/finalizers", "value": ["orphan"]}, {"op": "remove", "path": "/metadata/finalizers"}]`)
 }
 
-// No controller runs, so the commands cannot wait for pods, for a hook or for a deletion.
+// No controller runs, so the commands cannot wait for pods or for a deletion.
 func TestTheManualRotatesTheCAAndGrowsTheVolumes(t *testing.T) {
 	testmark.Exhaustive(t)
 	needsHelm(t)
@@ -240,7 +243,7 @@ func TestTheManualRotatesTheCAAndGrowsTheVolumes(t *testing.T) {
 	sh(pageCommands(t, "node/docs/kubernetes.md", "my-ca"))
 	sh("helm install headroom " + chart + " --set existingCASecret=my-ca")
 	sh(pageCommands(t, "node/docs/kubernetes.md", "new-ca"))
-	sh(pageCommands(t, "node/docs/kubernetes.md", "existingCASecret", "hack/deploy/chart", chart, " --wait", " --no-hooks"))
+	sh(pageCommands(t, "node/docs/kubernetes.md", "existingCASecret", "hack/deploy/chart", chart, " --wait", ""))
 	wantTexts(t, statefulSet(".spec.template.spec.volumes"), `"ca-1"`)
 
 	a.createClaims(3)
@@ -250,6 +253,6 @@ func TestTheManualRotatesTheCAAndGrowsTheVolumes(t *testing.T) {
 	}
 	sh(pageCommands(t, "node/docs/kubernetes.md", "delete statefulset", "=orphan", "=orphan --wait=false"))
 	a.finishOrphaning()
-	sh(pageCommands(t, "node/docs/kubernetes.md", "persistence.size", "hack/deploy/chart", chart+" --no-hooks"))
+	sh(pageCommands(t, "node/docs/kubernetes.md", "persistence.size", "hack/deploy/chart", chart))
 	wantTexts(t, statefulSet(".spec.volumeClaimTemplates[0].spec.resources.requests.storage"), "20Gi")
 }

@@ -46,6 +46,8 @@ func startChartLab(t *testing.T, chart, tag string, is137 bool, helmArgs ...stri
 	images := map[string]string{"headroom:new": program("node")}
 	if tag == "old" {
 		images["headroom:old"] = releasedProgram(t, release.Seventh, "node")
+	}
+	if tag != "new" {
 		images["headroom:0.9.0"] = releasedProgram(t, release.Ninth, "node")
 	}
 	l := &chartLab{apiServer: startAPIServer(t)}
@@ -230,7 +232,7 @@ func TestTheChartUpgradesFromRelease07OnePodAtATime(t *testing.T) {
 
 			l.helm(chartDir)
 			s, _ := l.statefulSet()
-			hasJob := l.kubectl("", "get", "jobs,roles", "-o=name") != ""
+			hasJob := strings.Contains(l.kubectl("", "get", "jobs,roles", "-o=name"), "update")
 			if s.Spec.UpdateStrategy.RollingUpdate.Partition != 0 || listsUnreadyPods() || hasJob {
 				t.Error("the repeated upgrade has left its precautions in place")
 			}
@@ -267,9 +269,7 @@ func TestTheChartSurvivesUpdatesDrainsAndBrokenPods(t *testing.T) {
 	l.checkNothingLost()
 
 	t.Log("a new pod beside a dead one")
-	l.kubelet.mu.Lock()
-	l.kubelet.held = "headroom-2"
-	l.kubelet.mu.Unlock()
+	l.hold("headroom-2")
 	l.kubectl("", "delete", "pod", "headroom-2")
 	l.helm(chartDir, "--set=replicas=4")
 	l.kubelet.pod("headroom-3")
@@ -278,58 +278,4 @@ func TestTheChartSurvivesUpdatesDrainsAndBrokenPods(t *testing.T) {
 	if l.evict("headroom-0") == nil {
 		t.Error("a healthy pod was evicted although another is dead")
 	}
-}
-
-// A deleted pod gets two seconds here, which is too short to hand anything over.
-func TestTheChartScalesDownWithoutLossOrRefuses(t *testing.T) {
-	l := startChartLab(t, chartDir, "new", false, "--set=recoverySeconds=1,scaleGuard=true")
-	awaitPods := func(count int) {
-		t.Helper()
-		l.await(fmt.Sprint(count, " pods exist"), func() bool {
-			return strings.Count(l.kubectl("", "get", "pods", "-l=app.kubernetes.io/name", "-o=name"), "\n") == count
-		})
-		l.awaitRollout(count)
-		l.checkAllRecordsExist()
-	}
-	wantRefusal := func(reason string, args ...string) {
-		t.Helper()
-		if out, code := l.tryHelm(chartDir, args...); code == 0 || !strings.Contains(out, reason) {
-			t.Fatalf("%v: exit code %d, want a failure with %q:\n%s", args, code, reason, out)
-		}
-		wantTexts(t, l.kubectl("", "get", "statefulset", "headroom", "-o=jsonpath={.spec.replicas}"), "5")
-	}
-	setMigrateRate := func(rate string) {
-		poll(t, "the rate is set", func() error { return l.nodeCommand("headroom-0", "", "set", "--all", "migrate-rate="+rate) })
-	}
-	l.helm(chartDir, "--set=replicas=5")
-	awaitPods(5)
-
-	t.Log("without the Job, and with too few nodes")
-	_, err := l.tryKubectl("", "scale", "statefulset", "headroom", "--replicas=3")
-	wantTexts(t, fmt.Sprint(err), "which moves them first")
-	wantRefusal("which moves them first", "--set=replicas=3", "--no-hooks")
-	wantRefusal("headroom-scale", "--set=replicas=1")
-
-	t.Log("a drain that outlasts Helm, and is canceled")
-	setMigrateRate("1KiB/s")
-	wantRefusal("headroom-scale", "--set=replicas=3", "--timeout=10s")
-	l.helm(chartDir, "--set=replicas=5")
-	setMigrateRate("20KiB/s")
-	awaitPods(5)
-
-	t.Log("from five pods to three")
-	l.helm(chartDir, "--set=replicas=3")
-	awaitPods(3)
-
-	t.Log("back to five, with an old and a new volume")
-	os.RemoveAll(l.path("headroom-4"))
-	l.helm(chartDir, "--set=replicas=5")
-	awaitPods(5)
-
-	t.Log("a rollback to three, without a StatefulSet")
-	l.kubectl("", "delete", "statefulset", "headroom", "--cascade=orphan")
-	if out, code := runCommand(t, 5*time.Minute, "helm", "--namespace=lab", "rollback", "headroom"); code != 0 {
-		t.Fatal(out)
-	}
-	awaitPods(3)
 }

@@ -36,6 +36,7 @@ type (
 	kubeContainer struct {
 		Name, Image                   string
 		Args                          []string
+		Env                           []struct{ Name, Value string }
 		ReadinessProbe, LivenessProbe kubeProbe
 		Lifecycle                     struct {
 			PreStop struct{ Exec struct{ Command []string } }
@@ -218,7 +219,20 @@ func (k *fakeKubelet) mount(p *fakePod) error {
 			return err
 		}
 	}
-	return nil
+	return k.mountToken(p)
+}
+
+// mountToken writes the files with which the pod uses the permissions of its service account.
+func (k *fakeKubelet) mountToken(p *fakePod) error {
+	dir := filepath.Join(p.dir, "run/secrets/kubernetes.io/serviceaccount")
+	if err := os.MkdirAll(dir, 0o700); err != nil || p.Spec.ServiceAccountName == "" {
+		return err
+	}
+
+	var request struct{ Status struct{ Token string } }
+	err := k.api.call(http.MethodPost, "/api/v1/namespaces/lab/serviceaccounts/"+p.Spec.ServiceAccountName+"/token", "{}", &request)
+	ca, _ := os.ReadFile(k.api.path("tls/apiserver.crt"))
+	return cmp.Or(err, os.WriteFile(dir+"/token", []byte(request.Status.Token), 0o600), os.WriteFile(dir+"/ca.crt", ca, 0o600))
 }
 
 // localize replaces the paths and addresses of a container with those of its process.
@@ -228,27 +242,25 @@ func (p *fakePod) localize(text string) string {
 
 // command returns a command of headroom-node in the pod.
 func (k *fakeKubelet) command(p *fakePod, args []string) *exec.Cmd {
-	cmd := exec.CommandContext(k.t.Context(), "unshare", "--mount", "--map-root-user", "sh", "-ec", `mount --bind "$0" /etc/hosts; exec "$@" >>../log 2>&1`,
+	cmd := exec.CommandContext(k.t.Context(), "unshare", "--mount", "--map-root-user", "sh", "-ec",
+		`mount -n --bind "$0" /etc/hosts; mount -n --bind ../run /var/run; exec "$@" >>../log 2>&1`,
 		k.api.path("hosts"), k.images[p.Spec.Containers[0].Image])
 	for _, arg := range args {
 		cmd.Args = append(cmd.Args, p.localize(arg))
 	}
 	cmd.Dir = filepath.Join(p.dir, "pod")
+
+	host, port, _ := strings.Cut(k.api.addr, ":")
+	cmd.Env = append(os.Environ(), "KUBERNETES_SERVICE_HOST="+host, "KUBERNETES_SERVICE_PORT="+port)
+	for _, v := range p.Spec.Containers[0].Env {
+		cmd.Env = append(cmd.Env, v.Name+"="+v.Value)
+	}
 	return cmd
 }
 
-// runJob runs a Job of the chart with the permissions of its service account.
+// runJob runs a Job of the chart.
 func (k *fakeKubelet) runJob(alive context.Context, p *fakePod) error {
-	token, err := k.api.tryKubectl("", "create", "token", p.Spec.ServiceAccountName)
-	ca, _ := os.ReadFile(k.api.path("tls/apiserver.crt"))
-	err = cmp.Or(err, os.WriteFile(p.dir+"/token", []byte(token), 0o600), os.WriteFile(p.dir+"/ca.crt", ca, 0o600))
-	if err != nil {
-		return err
-	}
-
-	host, port, _ := strings.Cut(k.api.addr, ":")
-	cmd := k.command(p, append(p.Spec.Containers[0].Args, "--service-account=/"))
-	cmd.Env = append(os.Environ(), "KUBERNETES_SERVICE_HOST="+host, "KUBERNETES_SERVICE_PORT="+port)
+	cmd := k.command(p, p.Spec.Containers[0].Args)
 	if err := cmd.Start(); err != nil {
 		return err
 	}

@@ -28,7 +28,9 @@ var (
 var longestTests = []string{
 	"TestTheDemoSizesACluster",
 	"TestTheChartSurvivesUpdatesDrainsAndBrokenPods",
-	"TestTheChartScalesDownWithoutLossOrRefuses",
+	"TestTheMembersFollowTheSizeOfTheStatefulSet",
+	"TestAScaleDownThatCannotFinishKeepsItsPodsUntilItIsCanceled",
+	"TestTheChartUpgradesFromThePreviousReleaseAndRollsBack",
 	"TestTheChartUpgradesFromRelease07OnePodAtATime",
 	"TestTheDeploymentPageLeadsToAMonitoredCluster",
 	"TestTheTutorialLeadsFromAServerToAReport",

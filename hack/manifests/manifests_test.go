@@ -23,7 +23,6 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/prometheus/prometheus/promql/parser"
-	admissionv1 "k8s.io/api/admissionregistration/v1"
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -43,22 +42,16 @@ func read(t *testing.T, name string) []byte {
 	return b
 }
 
-func TestKubernetesKnowsEveryFieldOfTheJobs(t *testing.T) {
-	checkJob(t, "update-job.yaml")
-	checkJob(t, "scale-job.yaml", &admissionv1.ValidatingAdmissionPolicy{}, &admissionv1.ValidatingAdmissionPolicyBinding{})
-}
-
-// checkJob decodes a template that renders the given objects, followed by a Job with its permissions.
-func checkJob(t *testing.T, template string, objects ...any) {
+func TestKubernetesKnowsEveryFieldOfTheJob(t *testing.T) {
 	if _, err := exec.LookPath("helm"); err != nil {
 		t.Skip(err)
 	}
 	text, err := exec.Command("helm", "template", "db", "../deploy/chart", "--set=legacyPods=true,image.tag=0.9.0,scaleGuard=true",
-		"--show-only=templates/"+template).Output()
+		"--show-only=templates/update-job.yaml").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	objects = append(objects, &corev1.ServiceAccount{}, &rbacv1.Role{}, &rbacv1.RoleBinding{}, &batchv1.Job{})
+	objects := []any{&corev1.ServiceAccount{}, &rbacv1.Role{}, &rbacv1.RoleBinding{}, &batchv1.Job{}}
 	parts := bytes.Split(text, []byte("\n---\n"))
 	if len(parts) != len(objects) {
 		t.Fatalf("%d documents, want %d", len(parts), len(objects))
@@ -75,13 +68,13 @@ func TestKubernetesKnowsEveryFieldOfTheChart(t *testing.T) {
 		t.Skip(err)
 	}
 	text, err := exec.Command("helm", "template", "db", "../deploy/chart", "--set", "zones={a,b},redis.enabled=true,redis.usersSecret=users",
-		"--set", "devices.a.size=1Ti,devices.b.size=1Ti,devices.b.volumeMode=Filesystem", "--no-hooks").Output()
+		"--set", "devices.a.size=1Ti,devices.b.size=1Ti,devices.b.volumeMode=Filesystem").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
 	kinds := map[string]any{"Service": &corev1.Service{}, "PodDisruptionBudget": &policyv1.PodDisruptionBudget{}, "StatefulSet": &appsv1.StatefulSet{},
 		"Secret": &corev1.Secret{}, "ConfigMap": &corev1.ConfigMap{}, "ServiceAccount": &corev1.ServiceAccount{},
-		"ClusterRole": &rbacv1.ClusterRole{}, "ClusterRoleBinding": &rbacv1.ClusterRoleBinding{}}
+		"Role": &rbacv1.Role{}, "RoleBinding": &rbacv1.RoleBinding{}, "ClusterRole": &rbacv1.ClusterRole{}, "ClusterRoleBinding": &rbacv1.ClusterRoleBinding{}}
 	parts := bytes.Split(text, []byte("\n---\n"))
 	kinds["Redis Service"] = &corev1.Service{}
 	if len(parts) != len(kinds) {

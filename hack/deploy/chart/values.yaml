@@ -1,7 +1,6 @@
 # The number of nodes. Pod NAME-0 is node1, NAME-1 is node2, and so on.
 replicas: 3
-# Makes Kubernetes 1.30 or later reject a scale-down that bypasses Helm's hook, such as `kubectl scale`.
-# Turn it on if you may create cluster-wide objects: it is a ValidatingAdmissionPolicy.
+# Deprecated, and without effect: the nodes of surplus pods move their data first, however the StatefulSet is scaled.
 scaleGuard: false
 
 image:
@@ -53,7 +52,7 @@ resources:
 
 # Values of the label topology.kubernetes.io/zone. Each zone is a rack, so the replicas of a
 # record are in different zones. Add new zones at the end. This creates a ClusterRole that
-# allows the init container to read the machines' labels.
+# allows the pods to read the machines' labels.
 zones: []
 
 # preferred lets nodes share a machine if there are too few; required leaves such pods Pending.

@@ -77,7 +77,17 @@ func quiesceCommand(f *pflag.FlagSet) command.RunFunc {
 	unlessAlone := f.Bool("unless-alone", false, "do nothing if the cluster has no other node, instead of waiting for one to join")
 	unlessSafe := f.Bool("unless-safe", false, "announce the stop, and quiesce only if the node is in service and not safe to stop")
 
-	return func(_ context.Context, c *command.Invocation) error {
+	return func(ctx context.Context, c *command.Invocation) error {
+		if *unlessSafe && isInStatefulSet() {
+			wantedAgain, err := a.awaitRemoval(ctx)
+			if err != nil {
+				return err
+			}
+			if wantedAgain != 0 {
+				a.awaitNextNode(wantedAgain, wait)
+			}
+		}
+
 		if *unlessAlone {
 			var s safeToStopResult
 			if err := a.SendCommand(server.AdminSafeToStop, &s); err != nil {

@@ -91,7 +91,7 @@ func TestTheUnitAndTheChartLeaveTimeToSaveTheLargestIndex(t *testing.T) {
 
 	unit := regexp.MustCompile(`(?m)^TimeoutStopSec=(.*)`).FindStringSubmatch(deployed(t, "headroom-node.service"))
 	chart := regexp.MustCompile(`GracePeriodSeconds: .*handoverSeconds (\d+)`).FindStringSubmatch(deployed(t, "chart/templates/statefulset.yaml"))
-	for name, text := range map[string]string{"unit": unit[1], "chart": chart[1] + "s"} {
+	for name, text := range map[string]string{"unit": unit[1], "chart": chart[1] + "s", "pod": indexSaveTimeout.String()} {
 		if got, err := time.ParseDuration(text); err != nil || got < want {
 			t.Errorf("the %s allows %s, want at least %v", name, text, want)
 		}

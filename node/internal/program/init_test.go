@@ -217,7 +217,7 @@ func TestInitWritesHelmValuesWithoutAList(t *testing.T) {
 	var got, want any
 	text, _ := os.ReadFile("My_Shop/values.yaml")
 	yaml.Unmarshal(text, &got)
-	yaml.Unmarshal([]byte(`{replicas: 3, antiAffinity: required, existingCASecret: my-shop-ca, zones: [a, b, "1"], scaleGuard: true,
+	yaml.Unmarshal([]byte(`{replicas: 3, antiAffinity: required, existingCASecret: my-shop-ca, zones: [a, b, "1"],
   resources: {limits: {memory: 2048Mi}, requests: {cpu: 1500m}}, persistence: {size: 10Gi}, devices: {flash0: {size: 100Gi}, flash1: {size: 100Gi}},
   config: {cluster-name: My_Shop, fail-servers: 2, fail-zones: 1, migrate-rate: 1102KiB},
   namespaces: {default: null, "no": {replication-factor: 3, memory-limit: 1GiB},

@@ -216,7 +216,7 @@ func deploymentCommands() []command.Subcommand {
 			Name:          "scale-pods",
 			RequiredFlags: "--statefulset NAMESPACE/NAME --replicas N",
 			About:         "remove the nodes of surplus pods, and add those of the other pods",
-			LongHelp:      "The Helm chart runs this command in a Job, before it changes the StatefulSet.",
+			LongHelp:      "Chart 0.9 runs this command in a Job, before it changes the StatefulSet. Later charts do not need it.",
 			Example:       "headroom-node scale-pods --statefulset default/headroom --replicas 3",
 			Setup:         scalePodsCommand,
 		},

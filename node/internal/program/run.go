@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -70,6 +71,14 @@ func (l *liveConfig) run(ctx context.Context, cfg server.Config, stdout io.Write
 		debug.SetGCPercent(maxGCPercent)
 	}
 
+	// A pod's grace period is long enough for any drain, so Kubernetes would not end a stop that hangs.
+	if isInStatefulSet() {
+		context.AfterFunc(ctx, func() {
+			time.Sleep(cfg.DrainTimeout + indexSaveTimeout)
+			panic("the node has not stopped in time")
+		})
+	}
+
 	cfg.Pages = console.New
 	manager := systemd{cfg.Log}
 	cfg.OnProgress = manager.progress
@@ -93,6 +102,9 @@ func (l *liveConfig) run(ctx context.Context, cfg server.Config, stdout io.Write
 	wg.Go(func() { limitHeap(running, n.Status()) })
 	wg.Go(func() { freeHeapWhenQuiet(running) })
 	wg.Go(func() { l.watchConfigFile(running, n) })
+	if isInStatefulSet() {
+		wg.Go(func() { followStatefulSet(running, n, cfg) })
+	}
 
 	starting, stopStarting := context.WithCancel(ctx)
 	defer stopStarting()

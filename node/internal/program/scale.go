@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
 
 	"headroom/node/internal/admin/adminclient"
+	"headroom/node/internal/admin/pod"
 	"headroom/node/server"
 	"headroom/node/transport/certs"
 	"headroom/workloads/command"
@@ -40,17 +40,14 @@ func scalePodsCommand(f *pflag.FlagSet) command.RunFunc {
 			for i := range min(pods, *replicas, maxPodsTried) {
 				staying = append(staying, fmt.Sprintf("%s-%d.%[1]s.%[3]s.svc:4300", name, i, namespace))
 			}
-			a, err := findMemberPod(*ca, staying)
+			a, s, err := findMemberPod(*ca, staying)
 			if err == nil {
-				err = a.addNodes(ctx, withNodeRange(c, 1, *replicas))
+				err = a.applyChanges(ctx, c.Out, pod.Size{Name: name, Replicas: *replicas}.Changes(s), math.MaxInt64)
 			}
 
-			switch isScaleDown := *replicas < pods; {
-			case err == nil && isScaleDown:
-				return a.removeNodes(ctx, withNodeRange(c, *replicas+1, pods), math.MaxInt64, false)
-			case err != nil && !isScaleDown:
+			if err != nil && *replicas >= pods {
 				// The upgrade loses nothing, and may be the one that repairs the cluster.
-				fmt.Fprintln(c.Err, "warning: any removed nodes stay removed until the next upgrade:", err)
+				fmt.Fprintln(c.Err, "warning: the members stay as they are until the next upgrade:", err)
 				return nil
 			}
 			return err
@@ -58,11 +55,11 @@ func scalePodsCommand(f *pflag.FlagSet) command.RunFunc {
 	}
 }
 
-// findMemberPod issues a client certificate, and returns the flags for the first address whose node is a member.
-func findMemberPod(caDir string, addrs []string) (*adminFlags, error) {
+// findMemberPod issues a client certificate, and returns the flags and the status of the first node that is a member.
+func findMemberPod(caDir string, addrs []string) (*adminFlags, *server.Status, error) {
 	credentials := certs.Request{CADir: caDir, Dir: "scale-pods", Identity: certs.Identity{Role: certs.RoleClient, Name: "scale-pods"}}
 	if _, err := credentials.Apply(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 
 	failures := errors.New("found no member among the pods that stay")
@@ -71,18 +68,9 @@ func findMemberPod(caDir string, addrs []string) (*adminFlags, error) {
 		var s server.Status
 		err := a.SendCommand(server.AdminStatus, &s)
 		if s.ClusterKey != "" && s.State != server.MemberRemoved {
-			return a, nil
+			return a, &s, nil
 		}
 		failures = errors.Join(failures, err)
 	}
-	return nil, failures
-}
-
-// withNodeRange returns an invocation like c, whose arguments are the node IDs from first to last.
-func withNodeRange(c *command.Invocation, first, last int) *command.Invocation {
-	c = &command.Invocation{Out: c.Out, Err: c.Err}
-	for id := first; id <= last; id++ {
-		c.Args = append(c.Args, strconv.Itoa(id))
-	}
-	return c
+	return nil, nil, failures
 }

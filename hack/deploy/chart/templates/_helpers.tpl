@@ -21,15 +21,6 @@ labels:
   app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
-{{/* The metadata of the objects in scale-job.yaml. It ends with their annotations. */}}
-{{- define "headroom.scaleHook" -}}
-name: {{ include "headroom.name" . }}-scale
-{{ include "headroom.metadata" . }}
-annotations:
-  helm.sh/hook: pre-upgrade,pre-rollback
-  helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-{{- end }}
-
 {{- define "headroom.caSecret" -}}
 {{ .Values.existingCASecret | default (printf "%s-ca" (include "headroom.name" .)) }}
 {{- end }}
@@ -81,6 +72,9 @@ env:
   - name: MACHINE
     valueFrom:
       fieldRef: {fieldPath: spec.nodeName}
+  {{- if include "headroom.followsSize" . }}
+  - {name: HEADROOM_STATEFULSET, value: {{ .Release.Namespace }}/{{ include "headroom.name" . }}}
+  {{- end }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
@@ -148,6 +142,23 @@ namespace that is in memory or has strong consistency.
 {{- range (include "headroom.config" . | fromYaml).namespaces }}
 {{- if or (not .device) (eq (toString .consistency) "strong") }}true{{ end }}
 {{- else }}true
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Fails if a scale-down could not finish, or the surplus pods would not wait for it. `helm template` cannot check that. */}}
+{{- define "headroom.checkScaleDown" -}}
+{{- $name := include "headroom.name" . }}
+{{- $replicas := int .Values.replicas }}
+{{- $pod := lookup "v1" "Pod" .Release.Namespace (printf "%s-%d" $name $replicas) }}
+{{- if and $replicas $pod }}
+{{- if not (and (contains "HEADROOM_STATEFULSET" (toJson $pod.spec)) (include "headroom.followsSize" .)) }}
+{{- fail "replicas: a scale-down needs chart and image 0.10 or later in all pods: finish the upgrade with the present number first" }}
+{{- end }}
+{{- range (include "headroom.config" . | fromYaml).namespaces }}
+{{- if lt $replicas (index . "replication-factor" | default 2 | int) }}
+{{- fail (printf "replicas: too few nodes would stay for namespace %s: lower its replication-factor in an upgrade of its own first" .name) }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

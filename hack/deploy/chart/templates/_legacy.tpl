@@ -32,3 +32,8 @@ Kubernetes deletes all unready pods of an old revision at once, unless they are 
 {{- define "headroom.hasLegacyImage" -}}
 {{- if regexMatch "^v?0\\.[1-7]($|[^0-9])" (include "headroom.string" .Values.image.tag) }}true{{ end }}
 {{- end }}
+
+{{/* Not empty unless the image's tag is that of release 0.9 or earlier, whose nodes ignore the size of the StatefulSet. */}}
+{{- define "headroom.followsSize" -}}
+{{- if not (regexMatch "^v?0\\.[1-9]($|[^0-9])" (include "headroom.string" .Values.image.tag)) }}true{{ end }}
+{{- end }}

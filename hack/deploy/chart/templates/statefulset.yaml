@@ -3,6 +3,7 @@
 {{- $redisPort := include "headroom.redisPort" . }}
 {{- $recoverySeconds := .Values.recoverySeconds | default 3600 | int64 }}
 {{- include "headroom.checkVolumes" . }}
+{{- include "headroom.checkScaleDown" . }}
 {{- if gt (len (printf "%s-999.%s:4300" $name $service)) 120 }}{{ fail "a node's address would exceed 120 characters: shorten the release name" }}{{ end -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -33,9 +34,13 @@ spec:
         {{ quote $key }}: {{ include "headroom.string" $value | quote }}
         {{- end }}
     spec:
-      # The hook, the handover, and the saving of the index. The pod ends as soon as the node exits.
-      terminationGracePeriodSeconds: {{ add $recoverySeconds .Values.handoverSeconds 3600 }}
-      automountServiceAccountToken: false
+      # The hook, the handover, and the saving of the index. The hook of a surplus pod also waits until its
+      # node is removed, for which it gets 30 days. The pod ends as soon as the node exits.
+      terminationGracePeriodSeconds: {{ add (empty (include "headroom.followsSize" .) | ternary 0 2592000) $recoverySeconds .Values.handoverSeconds 3600 }}
+      # Kubernetes fills each of these fields from the other. Helm must own both, or a rollback to a
+      # chart without the account would keep its name, and no pod could be created.
+      serviceAccountName: {{ $name }}
+      serviceAccount: {{ $name }}
       {{- include "headroom.podSettings" . | nindent 6 }}
       {{- $pods := dict "matchLabels" (include "headroom.selector" . | fromYaml) }}
       {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $pods }}
@@ -54,10 +59,9 @@ spec:
                   - {key: topology.kubernetes.io/zone, operator: In, values: {{ toJson .Values.zones }}}
       topologySpreadConstraints:
         - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: DoNotSchedule, labelSelector: {{ toJson $pods }}}
-      serviceAccountName: {{ $name }}
       {{- end }}
       initContainers:
-        # Only this container mounts the certificate authority and the token.
+        # Only this container mounts the certificate authority.
         - name: init
           {{- include "headroom.container" . | nindent 10 }}
           resources:
@@ -84,9 +88,6 @@ spec:
             - {name: config, mountPath: /config, readOnly: true}
             {{- if $redisPort }}
             - {name: users, mountPath: /users, readOnly: true}
-            {{- end }}
-            {{- if .Values.zones }}
-            - {name: token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
             {{- end }}
       containers:
         - name: node
@@ -136,6 +137,7 @@ spec:
             failureThreshold: 3
           # Replicas may be missing although all pods are ready, and some deletions ignore readiness.
           # Pods that are all deleted together find each other quiesced, and do not wait.
+          # With HEADROOM_STATEFULSET, a surplus pod first waits until its node is removed.
           lifecycle:
             preStop:
               exec:
@@ -172,13 +174,6 @@ spec:
         {{- if $redisPort }}
         - name: users
           secret: {secretName: {{ quote .Values.redis.usersSecret }}, defaultMode: 288}
-        {{- end }}
-        {{- if .Values.zones }}
-        - name: token
-          projected:
-            sources:
-              - serviceAccountToken: {path: token, expirationSeconds: 600}
-              - configMap: {name: kube-root-ca.crt}
         {{- end }}
   volumeClaimTemplates:
     - metadata:

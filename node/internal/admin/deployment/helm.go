@@ -48,9 +48,6 @@ func (d *deployment) helmValues() string {
 			}
 		}
 		values = values.with("zones", inRackOrder)
-
-		// Zones already need the permission to create cluster-wide objects.
-		values = values.with("scaleGuard", "true")
 	}
 
 	resources := block{{"limits", block{{"memory", fmt.Sprintf("%dMi", memory/mib)}}}}

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -19,6 +20,9 @@ const (
 	// maxObjectBytes limits a response of the API server. It holds a list of a thousand pods.
 	maxObjectBytes = 32 << 20
 )
+
+// ErrDenied is wrapped by the error for a request that the pod may not make.
+var ErrDenied = errors.New("the API server rejected the request")
 
 // API is the Kubernetes API server, as a pod reaches it.
 type API struct {
@@ -69,8 +73,11 @@ func (a API) call(ctx context.Context, r request, v any) error {
 	if resp.StatusCode == http.StatusNotFound {
 		return fmt.Errorf("%s: %w", r.path, os.ErrNotExist)
 	}
+	if resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden {
+		return fmt.Errorf("%w with %s; the pod's service account needs the permission to %s", ErrDenied, resp.Status, r.permission)
+	}
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("the API server responded with %s; the pod's service account needs the permission to %s", resp.Status, r.permission)
+		return fmt.Errorf("the API server responded with %s", resp.Status)
 	}
 	return json.NewDecoder(io.LimitReader(resp.Body, maxObjectBytes)).Decode(v)
 }

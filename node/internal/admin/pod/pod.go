@@ -1,9 +1,8 @@
 // Package pod prepares a node's Kubernetes pod, in the init container of the Helm chart. It
 // issues the node's certificate and derives its rack from the zone of its machine. It also steps through
-// the update from an earlier chart, and prepares a change of the number of pods.
+// the update from an earlier chart, and compares the members with the size of the StatefulSet.
 //
-// Invariant: the output holds neither the key of the certificate authority nor the
-// service account's token. The node's container mounts only the output.
+// Invariant: the output does not hold the key of the certificate authority, which the node's container never mounts.
 //
 // Start reading at Prepare.
 package pod

@@ -11,7 +11,7 @@ import (
 )
 
 // PrepareScale prepares a StatefulSet for a number of replicas. It calls resize with the present number of pods, and
-// then writes the annotation without which the chart's admission policy rejects a scale-down. It does nothing if
+// then writes the annotation without which the admission policy of chart 0.9 rejects a scale-down. It does nothing if
 // either number is zero, because the whole cluster then starts or stops.
 func (a API) PrepareScale(ctx context.Context, namespace, name string, replicas int, resize func(pods int) error) error {
 	// The pods run without a StatefulSet while the operator changes their volumes.

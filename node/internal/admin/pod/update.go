@@ -16,11 +16,12 @@ type statefulSet struct {
 	Metadata struct{ Generation int64 }
 	Spec     struct {
 		Replicas       int
+		Ordinals       struct{ Start int }
 		UpdateStrategy struct{ RollingUpdate struct{ Partition int } }
 	}
 	Status struct {
-		ObservedGeneration             int64
-		ReadyReplicas, UpdatedReplicas int
+		ObservedGeneration                       int64
+		Replicas, ReadyReplicas, UpdatedReplicas int
 	}
 }
 

@@ -1,0 +1,158 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"headroom/hack/release"
+	"headroom/node/status"
+)
+
+// firstStatus returns the status of node1, which is empty if that node does not respond.
+func (l *chartLab) firstStatus() (s status.Status) {
+	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+	if resp, err := client.Get("http://" + l.kubelet.pod("headroom-0").ip + ":9300/status"); err == nil {
+		defer resp.Body.Close()
+		json.NewDecoder(resp.Body).Decode(&s)
+	}
+	return s
+}
+
+// awaitSize waits until the cluster has count pods and the same members, and checks that it has all records.
+func (l *chartLab) awaitSize(count int) {
+	l.t.Helper()
+	l.await(fmt.Sprint("there are ", count, " pods and members"), func() bool {
+		pods, err := l.listPods()
+		for _, p := range pods {
+			if p.Metadata.DeletionTimestamp != "" {
+				return false
+			}
+		}
+		s := l.firstStatus()
+		return err == nil && len(pods) == count && len(s.Members) == count && s.IntendedMembers == count && s.Redundant
+	})
+	l.awaitRollout(count)
+	l.checkAllRecordsExist()
+}
+
+func (l *chartLab) scale(replicas int) {
+	l.t.Helper()
+	l.kubectl("", "scale", "statefulset", "headroom", fmt.Sprint("--replicas=", replicas))
+}
+
+func (l *chartLab) wantHelmFailure(reason string, args ...string) {
+	l.t.Helper()
+	if out, code := l.tryHelm(chartDir, args...); code == 0 || !strings.Contains(out, reason) {
+		l.t.Fatalf("%v: exit code %d, want a failure with %q:\n%s", args, code, reason, out)
+	}
+}
+
+func (l *chartLab) setMigrateRate(rate string) {
+	poll(l.t, "the rate is set", func() error { return l.nodeCommand("headroom-0", "", "set", "--all", "migrate-rate="+rate) })
+}
+
+// hold keeps the next pod with a name from starting.
+func (l *chartLab) hold(name string) {
+	l.kubelet.mu.Lock()
+	defer l.kubelet.mu.Unlock()
+	l.kubelet.held = name
+}
+
+// A pod that does not wait for its removal gets two seconds here, which is too short to hand anything over.
+func TestTheMembersFollowTheSizeOfTheStatefulSet(t *testing.T) {
+	l := startChartLab(t, chartDir, "new", false, "--set=recoverySeconds=1,scaleGuard=true")
+	l.scale(5)
+	l.awaitSize(5)
+
+	t.Log("an upgrade that fails removes nothing")
+	l.wantHelmFailure("conflict", "--set=podAnnotations.build=2")
+	l.wantHelmFailure("too few nodes", "--set=replicas=1")
+	wait(t, 5*time.Second)
+	for _, r := range l.firstStatus().MemberRecords {
+		if r.State != status.MemberPresent {
+			t.Fatalf("%s is %s", r.Node, r.State)
+		}
+	}
+
+	t.Log("kubectl scale from five to two, which is no majority")
+	l.scale(2)
+	l.awaitSize(2)
+
+	t.Log("Helm from two to five, with two old volumes and a new one")
+	os.RemoveAll(l.path("headroom-4"))
+	l.helm(chartDir, "--set=replicas=5,podAnnotations.build=null", "--force-conflicts")
+	l.awaitSize(5)
+
+	t.Log("Helm from five to three, with a dead pod, and without a StatefulSet")
+	l.hold("headroom-4")
+	l.kubectl("", "delete", "pod", "headroom-4")
+	l.kubectl("", "delete", "statefulset", "headroom", "--cascade=orphan")
+	l.helm(chartDir, "--set=replicas=3")
+	l.awaitSize(3)
+}
+
+func TestAScaleDownThatCannotFinishKeepsItsPodsUntilItIsCanceled(t *testing.T) {
+	l := startChartLab(t, chartDir, "new", false)
+
+	t.Log("too few nodes would stay")
+	surplus := l.kubelet.pod("headroom-2")
+	l.scale(1)
+	l.await("node1 logs the reason", func() bool {
+		log, _ := os.ReadFile(l.path("headroom-0/log"))
+		return strings.Contains(string(log), "do not follow the StatefulSet")
+	})
+	wait(t, 10*time.Second)
+	if s := l.firstStatus(); len(s.Members) != 3 || !s.Redundant || l.kubelet.pod("headroom-2").ip != surplus.ip {
+		t.Fatalf("the surplus pods have not waited: %+v", s.MemberRecords)
+	}
+	l.scale(3)
+	l.awaitSize(3)
+
+	t.Log("a slow drain")
+	l.setMigrateRate("1KiB/s")
+	l.scale(2)
+	l.await("node3 drains", func() bool { return new(l.firstStatus()).MemberState("node3") == status.MemberDraining })
+	l.scale(3)
+	l.setMigrateRate("20KiB/s")
+	l.awaitSize(3)
+
+	t.Log("an uninstallation ends the wait")
+	l.scale(1)
+	wait(t, 5*time.Second)
+	wantSuccessWith(t, "", "helm", "--namespace=lab", "uninstall", "headroom")
+	l.await("no pod is left", func() bool {
+		pods, err := l.listPods()
+		return err == nil && len(pods) == 0
+	})
+}
+
+func TestTheChartUpgradesFromThePreviousReleaseAndRollsBack(t *testing.T) {
+	old, err := release.Ninth.SourceDir()
+	if err != nil {
+		t.Skip(err)
+	}
+	oldChart := filepath.Join(old, "hack/deploy/chart")
+	l := startChartLab(t, oldChart, "0.9.0", false, "--set=scaleGuard=true")
+
+	l.wantHelmFailure("finish the upgrade", "--set=image.tag=new,replicas=2")
+	l.helm(chartDir, "--set=image.tag=new")
+	l.awaitRollout(3)
+	l.checkNothingLost()
+	l.scale(2)
+	l.awaitSize(2)
+
+	t.Log("a rollback, after the removed node has returned")
+	l.scale(3)
+	l.awaitSize(3)
+	if out, code := runCommand(t, 5*time.Minute, "helm", "--namespace=lab", "rollback", "headroom"); code != 0 {
+		t.Fatal(out)
+	}
+	l.awaitRollout(3)
+	l.checkNothingLost()
+}
