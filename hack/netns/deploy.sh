@@ -2,12 +2,12 @@
 # Runs the commands of node/docs/deployment.md: three servers are deployed from a plan, with TLS
 # and logins. Under audited loads of SDK and Redis clients, a server is added, a password is
 # rotated, the certificates are renewed, a server is removed and boots again, and two drives swap
-# their names. No operation may fail. Then a dead server is replaced, which may lose no write, and
-# a lost directory is rebuilt.
+# their names. No operation may fail. Then a dead server is replaced, which may lose no write, the
+# removed one is reused, and a lost directory is rebuilt.
 #
 # Each server is a network namespace with its own /etc, /var/lib and /mnt. Scripts stand in for
-# make, ssh, scp, apt and systemctl; they use the package's files and the unit's command and
-# user. Needs root, iproute2, Prometheus and the programs (make build, or HEADROOM_BIN=DIR).
+# make, ssh, scp, apt, blkdiscard and systemctl; they use the package's files and the unit's command
+# and user. Needs root, iproute2, Prometheus and the programs (make build, or HEADROOM_BIN=DIR).
 set -euo pipefail
 
 source "$(dirname "$0")/lib.sh" deploy hd 10.0.0 5
@@ -36,6 +36,7 @@ cat >tools/systemctl <<END
 #!/bin/sh -e
 case \$1 in
 enable) ;;
+disable) [ ! -e "\$HOME/../pid" ] ;; # the test has stopped the node
 is-active) [ -e "\$HOME/../pid" ] && echo active ;;
 start)
 	cd /
@@ -51,6 +52,7 @@ start)
 *) exit 1 ;;
 esac
 END
+printf '#!/bin/sh\nrm /mnt/a.dev /mnt/b.dev\n' >tools/blkdiscard # two files stand for the page's drive
 chmod 755 tools/*
 for n in $machines; do
 	mkdir -p "$net.$n"/{etc,lib,mnt,home}
@@ -216,13 +218,17 @@ run_block 8
 wait_for "the successor of the dead server does not join" settled 2 4 5
 finish_loads
 
-mv shop lost
+stop_server 1 TERM
 run_block 9
+wait_for "the reused server does not join" settled 1 2 4 5
+
+mv shop lost
+run_block 10
 sed -i '/address:/d' hosts.yaml
-printf '  - {address: 10.0.0.%s, node-id: %s, zone: %s}\n' 4 4 a 2 2 b 5 5 c >>hosts.yaml
+printf '  - {address: 10.0.0.%s, node-id: %s, zone: %s}\n' 4 4 a 2 2 b 1 6 b 5 5 c >>hosts.yaml
 bin/headroom-node init plan.json --hosts hosts.yaml -o shop
 push
 cmp {lost,shop}/"$net.2/node.yaml"
 operator bin/headroom-node reload --all --addr "$net.5:4300" --credentials shop/clients/admin --timeout 30s
-wait_for "the rebuilt directory breaks the cluster" settled 2 4 5
+wait_for "the rebuilt directory breaks the cluster" settled 1 2 4 5
 echo "deploy: ok: $writes writes of one load during the planned changes, $(audited steady acknowledged_writes) during the crash, none lost"

@@ -110,8 +110,10 @@ func (c *Config) storedMeta(id cluster.NodeID) (*nodeMeta, error) {
 	}
 
 	if !c.Insecure && c.Credentials != "" && hasNodeCertificate(c.Credentials) {
-		return nil, fmt.Errorf("data-dir %s belongs to %v, but the credentials are those of %v: if the directory is left from a trial start, "+
-			"stop that node and empty it; otherwise use the credentials of %[2]v", c.DataDir, m.Node, id)
+		return nil, fmt.Errorf("data-dir %s belongs to %v, but the credentials are those of %v: if the directory is left from a trial start "+
+			"or an earlier use of this server, stop that node and empty it; otherwise use the credentials of %[2]v%[4]s",
+			c.DataDir, m.Node, id, c.usedDevicesAdvice())
 	}
-	return nil, fmt.Errorf("data-dir %s belongs to %v, but node-id is %v: use another directory, or omit node-id", c.DataDir, m.Node, id)
+	return nil, fmt.Errorf("data-dir %s belongs to %v, but node-id is %v: use another directory, or omit node-id%s",
+		c.DataDir, m.Node, id, c.usedDevicesAdvice())
 }

@@ -170,6 +170,25 @@ func TestCheckFailsWhereTheStartFails(t *testing.T) {
 	}
 }
 
+func TestTheFirstErrorOfAReusedServerNamesAllThatMustBeErased(t *testing.T) {
+	testmark.SkipUnderRace(t)
+	for _, isDataDirEmptied := range []bool{false, true} {
+		cfg := twoNamespaces(t)
+		storeRecords(t, cfg, 0)
+		cfg.Node = 77
+		if isDataDirEmptied {
+			cfg.DataDir = "emptied"
+		}
+
+		_, devices, _ := strings.Cut(wantRejected(t, cfg, "erased").Error(), "file): ")
+		for device := range strings.FieldsSeq(devices) {
+			noError(t, os.Remove(device))
+		}
+		cfg.DataDir = "emptied"
+		accepted(t, "one wipe", cfg)
+	}
+}
+
 func TestCheckAndStartAgreeAboutEveryCorruptFile(t *testing.T) {
 	cfg := twoNamespaces(t)
 	cfg.Namespaces[1].Strong = true

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	"headroom/node/disk"
@@ -118,17 +119,42 @@ func (c *Config) checkEngines() error {
 		for _, d := range ns.inspected {
 			log.Devices = append(log.Devices, d.preview(ns.DeviceSize))
 		}
-		if err := storage.Check(*log); err != nil {
+		if err := storage.Check(*log); err != nil && c.isDataDirUnused() {
+			return fmt.Errorf("namespace %s: %w%s", ns.Name, err, c.usedDevicesAdvice())
+		} else if err != nil {
 			return fmt.Errorf("namespace %s: %w", ns.Name, err)
 		}
 	}
 	return nil
 }
 
+// isDataDirUnused reports whether no node has run in the data-dir.
+func (c *Config) isDataDirUnused() bool {
+	_, err := os.Stat(filepath.Join(c.DataDir, metaFileName))
+	return err != nil || c.DataDir == ""
+}
+
+// usedDevicesAdvice continues an error with all devices that a node has used, so that one wipe prepares a reused server.
+func (c *Config) usedDevicesAdvice() string {
+	var used []string
+	for _, ns := range c.Namespaces {
+		for _, path := range ns.Devices {
+			if ns.OpenDevice == nil && ns.findDevice(path).geometry != nil {
+				used = append(used, path)
+			}
+		}
+	}
+	if used == nil {
+		return ""
+	}
+	return "; if the old records are not needed, a new node also needs these devices erased (blkdiscard --zeroout, or delete a file): " +
+		strings.Join(used, " ")
+}
+
 // checkStateFiles opens the namespaces as Start does, but with empty engines and a read-only data-dir.
 func (c *Config) checkStateFiles() error {
-	if _, err := os.Stat(filepath.Join(c.DataDir, metaFileName)); err != nil || c.DataDir == "" {
-		return nil // no node has run here
+	if c.isDataDirUnused() {
+		return nil
 	}
 
 	if err := certs.CheckKeptRevocations(c.DataDir); err != nil && !c.Insecure {

@@ -392,6 +392,23 @@ func TestALaterInitChangesOnlyWhatItMust(t *testing.T) {
 		"shop/clients/admin/ca.crt shop/clients/app/ca.crt")
 }
 
+func TestOnlyListedServersHaveAScript(t *testing.T) {
+	w := newWorkspace(t)
+	f := func(fourth, wantOut string, wantScripts ...string) {
+		t.Helper()
+		if out := w.init(threeHosts + fourth); !strings.Contains(out, wantOut) {
+			t.Errorf("the output lacks %q:\n%s", wantOut, out)
+		}
+		if got, _ := filepath.Glob("shop/10.0.0.[4-9]/install.sh"); !slices.Equal(got, wantScripts) {
+			t.Errorf("scripts %q, want %q", got, wantScripts)
+		}
+	}
+	f("  - {address: 10.0.0.4, zone: a}", "node4", "shop/10.0.0.4/install.sh")
+	f("  - {address: 10.0.0.5, zone: a, node-id: 4}", "10.0.0.4 is not in the list: its node has moved", "shop/10.0.0.5/install.sh")
+	f("", "10.0.0.5 is not in the list: whether it runs or is dead, run `headroom-node remove node4`")
+	f("  - {address: 10.0.0.5, zone: a}", "node4 in zone a: updated", "shop/10.0.0.5/install.sh")
+}
+
 func TestInitOverwritesNothingThatItCannotCreateAgain(t *testing.T) {
 	for want, harm := range map[string]func(w workspace){
 		"shop/ca is missing":              func(w workspace) { os.RemoveAll("shop/ca") },

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -283,10 +284,30 @@ func (d *deployment) writeFiles() error {
 		}
 	}
 
+	// The script of a former server would start a removed node, or a second one with the ID of a node that has moved.
+	for _, address := range d.formerServers() {
+		script := filepath.Join(d.Dir, address, scriptFile)
+		if err := os.Rename(script, script+".unlisted"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+
 	for _, f := range d.files {
 		d.state.Checksums[f.name] = checksum(f.text)
 	}
 	return d.state.write(d.Dir)
+}
+
+// formerServers returns the addresses that have left the list, and still have a directory from an earlier run.
+func (d *deployment) formerServers() (addresses []string) {
+	for _, name := range slices.Sorted(maps.Keys(d.state.Checksums)) {
+		address := path.Dir(name)
+		isListed := slices.ContainsFunc(d.hosts.hosts, func(h *host) bool { return h.address == address })
+		if _, err := os.Stat(filepath.Join(d.Dir, address)); err == nil && path.Base(name) == scriptFile && !isListed {
+			addresses = append(addresses, address)
+		}
+	}
+	return addresses
 }
 
 func (d *deployment) strongNamespaces() (names []string) {

@@ -23,6 +23,9 @@ const (
 	dashboardFile  = "dashboard.json"
 )
 
+// scriptFile is the script in the directory of each listed server.
+const scriptFile = "install.sh"
+
 var sharedFiles = []string{caDir, clientsDir, usersFile, stateFile, valuesFile, prometheusFile, targetsFile, rulesFile, dashboardFile}
 
 const (

@@ -40,7 +40,7 @@ func (d *deployment) serverFiles(h *host) ([]file, error) {
 	const header = "# Written by `headroom-node init`. To change it, edit the list of hosts, and repeat init and install.sh.\n"
 	files := []file{
 		{path.Join(h.address, "node.yaml"), header + config, publicMode},
-		{path.Join(h.address, "install.sh"), script, scriptMode},
+		{path.Join(h.address, scriptFile), script, scriptMode},
 	}
 	if d.hosts.hasLogins() {
 		files = append(files, file{path.Join(h.address, usersFile), d.users, secretMode})

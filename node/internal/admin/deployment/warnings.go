@@ -3,7 +3,6 @@ package deployment
 import (
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -29,14 +28,12 @@ func (d *deployment) warnings() (list []string) {
 		list = append(list, `the plan uses XDR: give this cluster its own cluster-number, and xdr or xdr-accept, under "config:" in the list`)
 	}
 
-	for _, address := range slices.Sorted(maps.Keys(d.state.NodeIDs)) {
-		dir := filepath.Join(d.Dir, address)
-		isListed := slices.ContainsFunc(d.hosts.hosts, func(h *host) bool { return h.address == address })
-		if _, err := os.Stat(dir); err == nil && !isListed {
-			list = append(list, fmt.Sprintf(
-				"%s (%v) is not in the list: whether it runs or is dead, run `headroom-node remove %[2]v` on another server; then disable its unit, and delete %s",
-				address, d.state.NodeIDs[address], dir))
+	for _, address := range d.formerServers() {
+		advice := "its node has moved, so disable its unit"
+		if id, isMember := d.state.NodeIDs[address]; isMember {
+			advice = fmt.Sprintf("whether it runs or is dead, run `headroom-node remove %v` on another server; then disable its unit", id)
 		}
+		list = append(list, fmt.Sprintf("%s is not in the list: %s, and delete %s", address, advice, filepath.Join(d.Dir, address)))
 	}
 	return list
 }
