@@ -21,7 +21,7 @@ for ARCH in ${ARCHS:-amd64 arm64}; do
 		CGO_ENABLED=0 GOARCH=$ARCH go build -trimpath -buildvcs="$(git status -s >/dev/null 2>&1 && echo auto || echo false)" -ldflags '-s -w' -o "$root/usr/bin/headroom-$p" "./$p"
 	done
 	install -D -m 644 hack/deploy/headroom-node.service "$root/usr/lib/systemd/system/headroom-node.service"
-	install -D -m 644 hack/deploy/90-headroom.conf "$root/usr/lib/sysctl.d/90-headroom.conf"
+	install -D -m 644 hack/deploy/90-headroom.conf "$root/usr/lib/sysctl.d/00-headroom.conf" # at boot, all later files override it
 	install -D -m 644 hack/deploy/node.yaml "$root/etc/headroom/node.yaml"
 	install -D -m 644 hack/deploy/needrestart.conf "$root/etc/needrestart/conf.d/headroom.conf"
 	install -D -m 644 -t "$root/usr/share/headroom" hack/deploy/{alerts.yaml,dashboard.json,node.yaml}

@@ -83,6 +83,10 @@ guest 'apt-get install -y /new.deb && cmp shop/127.0.0.1/node.yaml /etc/headroom
 guest "$deploy"
 [ "$(node_pid)" = "$before" ]
 
+say "so does a downgrade"
+guest 'dpkg -i --force-confold /old.deb && cmp shop/127.0.0.1/node.yaml /etc/headroom/node.yaml && apt-get install -y /new.deb'
+[ "$(node_pid)" = "$before" ]
+
 say "without the package's rule, needrestart restarts the node"
 guest 'rm /etc/needrestart/conf.d/headroom.conf && needrestart -l'
 [ "$(node_pid)" != "$before" ]

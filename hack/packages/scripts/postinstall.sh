@@ -9,7 +9,13 @@ chgrp headroom /etc/headroom/credentials
 [ -e /etc/headroom/node.yaml ] || [ -L /etc/headroom/node.yaml ] || install -m 644 /usr/share/headroom/node.yaml /etc/headroom
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload
-/usr/lib/systemd/systemd-sysctl /usr/lib/sysctl.d/90-headroom.conf || echo "headroom: the UDP buffers stay as they are"
+
+# Raise the socket buffers without waiting for a boot, but keep larger ones.
+sed -n 's/^net\.core\.\(.*\) = /\1 /p' /usr/lib/sysctl.d/00-headroom.conf | while read -r key bytes; do
+	limit=/proc/sys/net/core/$key
+	[ "$(cat "$limit")" -ge "$bytes" ] || echo "$bytes" >"$limit" || echo "headroom: net.core.$key stays as it is"
+done
+
 if systemctl is-active --quiet headroom-node; then
 	echo "headroom: when 'headroom-node safe-to-stop' says yes: systemctl restart headroom-node"
 else
