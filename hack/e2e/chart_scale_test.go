@@ -41,6 +41,14 @@ func (l *chartLab) awaitSize(count int) {
 	l.checkAllRecordsExist()
 }
 
+func (l *chartLab) awaitNoPods() {
+	l.t.Helper()
+	l.await("no pod is left", func() bool {
+		pods, err := l.listPods()
+		return err == nil && len(pods) == 0
+	})
+}
+
 func (l *chartLab) scale(replicas int) {
 	l.t.Helper()
 	l.kubectl("", "scale", "statefulset", "headroom", fmt.Sprint("--replicas=", replicas))
@@ -126,10 +134,20 @@ func TestAScaleDownThatCannotFinishKeepsItsPodsUntilItIsCanceled(t *testing.T) {
 	l.scale(1)
 	wait(t, 5*time.Second)
 	wantSuccessWith(t, "", "helm", "--namespace=lab", "uninstall", "headroom")
-	l.await("no pod is left", func() bool {
-		pods, err := l.listPods()
-		return err == nil && len(pods) == 0
-	})
+	l.awaitNoPods()
+}
+
+// The surplus pods run no hook, and leave no majority behind.
+func TestAStoppedClusterStartsWithFewerPodsIfTheyHaveAllRecords(t *testing.T) {
+	l := startChartLab(t, chartDir, "new", false, "--set=namespaces.default.device-size=64MiB,namespaces.default.replication-factor=3")
+	l.scale(0)
+	l.awaitNoPods()
+	l.scale(1)
+	l.await("node1 is the only member", func() bool { return l.firstStatus().IntendedMembers == 1 })
+	l.checkAllRecordsExist()
+
+	l.scale(3)
+	l.awaitSize(3)
 }
 
 func TestTheChartUpgradesFromThePreviousReleaseAndRollsBack(t *testing.T) {

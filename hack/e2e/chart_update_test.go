@@ -55,8 +55,10 @@ func startChartLab(t *testing.T, chart, tag string, is137 bool, helmArgs ...stri
 	l.startControllers(is137)
 
 	l.kubectl("", "create", "secret", "generic", "users", "--from-literal=users=default:secret")
-	l.helm(chart, append(helmArgs, "--set=image.tag="+tag+",redis.enabled=true,redis.usersSecret=users,handoverSeconds=1",
-		"--set=namespaces.default.device-size=null,namespaces.default.memory-limit=64MiB,config.heartbeat-interval=1s,config.migrate-rate=20KiB/s")...)
+	l.helm(chart, append([]string{
+		"--set=image.tag=" + tag + ",redis.enabled=true,redis.usersSecret=users,handoverSeconds=1",
+		"--set=namespaces.default.device-size=null,namespaces.default.memory-limit=64MiB,config.heartbeat-interval=1s,config.migrate-rate=20KiB/s",
+	}, helmArgs...)...)
 	l.awaitRollout(3)
 
 	var records strings.Builder

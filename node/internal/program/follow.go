@@ -58,8 +58,7 @@ func followStatefulSet(ctx context.Context, n *server.Node, cfg server.Config) {
 
 		size, err := readOwnSize(ctx)
 		if err == nil && !size.IsSurplus(n.ID()) {
-			flags := adminclient.Flags{Addr: localAddr(cfg.Listen), Credentials: cfg.Credentials, Insecure: cfg.Insecure, Timeout: podTimeout}
-			a := &adminFlags{Flags: &flags}
+			a := &adminFlags{Flags: &adminclient.Flags{Addr: localAddr(cfg.Listen), Credentials: cfg.Credentials, Timeout: podTimeout}}
 			out := slog.NewLogLogger(cfg.Log.Handler(), slog.LevelInfo).Writer()
 			err = a.applyChanges(ctx, out, size.Changes(n.Status()), sizePollInterval)
 		}

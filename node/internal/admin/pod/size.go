@@ -55,7 +55,7 @@ func (z Size) Changes(s *status.Status) (c Changes) {
 		switch {
 		case isSurplus && r.State != status.MemberRemoved:
 			c.Remove = append(c.Remove, r.Node)
-		case z.wants(id) && (r.State == status.MemberRemoved || r.State == status.MemberDraining):
+		case z.wants(id) && (r.State == status.MemberRemoved || r.State == status.MemberDraining || r.Draining):
 			c.Add = append(c.Add, r.Node)
 		}
 
@@ -67,9 +67,8 @@ func (z Size) Changes(s *status.Status) (c Changes) {
 		}
 	}
 
-	lacksOnlySurplus := absent == absentSurplus && absent == len(c.Remove)
-	lacksMajority := 2*absent >= s.IntendedMembers
+	lacksOnlySurplus := absent > 0 && absent == absentSurplus && absent == len(c.Remove)
 	lacksPartitions := s.State != "serving" || slices.ContainsFunc(s.Namespaces, func(ns status.Namespace) bool { return ns.Unavailable > 0 })
-	c.Force = z.IsReached && lacksOnlySurplus && lacksMajority && !lacksPartitions
+	c.Force = z.IsReached && lacksOnlySurplus && s.NoMajority != "" && !lacksPartitions
 	return c
 }

@@ -11,7 +11,10 @@ import (
 // clusterOf returns a status with one member for each letter: present, absent, draining, removed, or x for an absent
 // server outside Kubernetes.
 func clusterOf(states string) *status.Status {
-	s := &status.Status{State: "serving", IntendedMembers: len(states) - strings.Count(states, "r")}
+	s := &status.Status{State: "serving"}
+	if 2*strings.Count(states, "p") <= len(states) && !strings.Contains(states, "d") {
+		s.NoMajority = "too few"
+	}
 	names := map[rune]string{'p': "present", 'a': "absent", 'd': "draining", 'r': "removed", 'x': "absent"}
 	for i, letter := range states {
 		r := status.MemberRecord{Node: fmt.Sprint("node", i+1), Addr: fmt.Sprintf("db-%d.db.lab.svc:4300", i), State: names[letter]}
