@@ -62,3 +62,14 @@ func TestOldReleasesOpenSwappedDrivesInTheOrderOfStatus(t *testing.T) {
 		run(releasedProgram(t, to, "node"), listed, "lamp", "get", "7")
 	})
 }
+
+func TestARollbackKeepsRemovalsAndAbsences(t *testing.T) {
+	needsLong(t)
+	forEachRelease(t, releasesSince(release.Ninth), func(t *testing.T, to release.Commit) {
+		old, dir, addr := releasedProgram(t, to, "node"), t.TempDir(), freeAddr(t)
+		writeMembers(t, program("node"), dir)
+
+		startMemoryNode(t, old, filepath.Join(dir, "node1"), "--node-id", "1", "--listen", addr)
+		awaitMemberStates(t, old, addr, map[string]string{"node2": status.MemberAbsent, "node3": status.MemberRemoved})
+	})
+}
