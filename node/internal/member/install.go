@@ -72,7 +72,7 @@ func (n *Node) applyStoredView(in *installation, truncationErrs []error) {
 	}
 	n.frozen.Store(false)
 	n.commitView(in.effects.Commit, truncationErrs)
-	n.control.liveness.SetView(n.host.Now(), n.view.Load())
+	n.control.liveness.SetView(n.host.Now(), n.view.Load(), n.isRemovedOrStopped)
 	n.sendViewMessages(in.effects.Send)
 
 	writes := n.namespaceNumberWrites()

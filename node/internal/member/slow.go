@@ -8,6 +8,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/liveness"
+	"headroom/node/internal/protocol/registry"
 	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/partition"
 )
@@ -152,6 +153,12 @@ func (a *ackDelays) add(replica cluster.NodeID, waited time.Duration) {
 func (n *Node) isAloneButForSlowPeers(v *cluster.View) bool {
 	isOnProbation := func(s liveness.SlowMember) bool { return s.ReturnsIn > 0 }
 	return len(v.Members) == 1 && slices.ContainsFunc(n.SlowMembers(), isOnProbation) && !n.IsExcludedAsSlow()
+}
+
+// isRemovedOrStopped reports whether a node is out of the View because it was removed or has shut down.
+func (n *Node) isRemovedOrStopped(id cluster.NodeID) bool {
+	r := n.Records()[id]
+	return r.IsRemoved() || r.Presence == registry.Stopped
 }
 
 // canSpare implements liveness.Config.CanSpare.

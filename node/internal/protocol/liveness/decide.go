@@ -47,8 +47,9 @@ type probation struct {
 // hasLateNetwork reports whether p was last in trouble for a delay of its link, and not for silence.
 func (p *peer) hasLateNetwork() bool { return p.cause == Network && p.lastDelay > 0 }
 
-// SetView records a committed View, and counts a drop for each member of the previous View that it lacks.
-func (c *Core) SetView(now cluster.Instant, v *cluster.View) {
+// SetView records a committed View, and counts a drop for each member of the previous View that it lacks. hasLeft reports
+// whether a node was removed or has shut down, which is no drop.
+func (c *Core) SetView(now cluster.Instant, v *cluster.View, hasLeft func(cluster.NodeID) bool) {
 	previous := c.view
 	c.view = v
 	if previous == nil {
@@ -71,7 +72,7 @@ func (c *Core) SetView(now cluster.Instant, v *cluster.View) {
 	for _, m := range previous.Members {
 		if v.Index(m.Node) >= 0 {
 			remaining++
-		} else if p := c.find(m.Node); p != nil && p.Peer.Inc == m.Inc {
+		} else if p := c.find(m.Node); p != nil && p.Peer.Inc == m.Inc && !hasLeft(m.Node) {
 			dropped = append(dropped, p)
 		}
 	}

@@ -79,8 +79,9 @@ func (tc *testCluster) measure(i int) *Measurements {
 			continue
 		}
 		roundTrip := own.link + tc.conditions[j].link
-		m.Links = append(m.Links, Link{Peer: peer.cfg.Self, Works: true, IsAhead: own.behind, EchoAge: roundTrip + interval, RoundTrip: roundTrip,
-			Loss: max(tc.conditions[j].loss, own.lossIn), Report: peer.ReportFor(tc.cores[i].cfg.Self.Node)})
+		m.Links = append(m.Links, Link{Peer: peer.cfg.Self, Works: true, IsAhead: own.behind,
+			EchoAge: roundTrip + interval, RoundTrip: roundTrip, Loss: max(tc.conditions[j].loss, own.lossIn),
+			Report: peer.ReportFor(tc.cores[i].cfg.Self.Node)})
 		m.AckDelays[peer.cfg.Self.Node] = own.acks
 	}
 	return m
@@ -100,9 +101,11 @@ func (tc *testCluster) updateView() {
 
 	tc.view, tc.changes = v, append(tc.changes, tc.now)
 	for _, m := range v.Members {
-		tc.cores[m.Node-1].SetView(tc.now, v)
+		tc.cores[m.Node-1].SetView(tc.now, v, noneHasLeft)
 	}
 }
+
+func noneHasLeft(cluster.NodeID) bool { return false }
 
 func (tc *testCluster) isMember(i int) bool { return tc.view.Index(cluster.NodeID(i+1)) >= 0 }
 
@@ -204,7 +207,8 @@ func TestALoadThatSaturatesEachLinkInTurnEndsTheExclusions(t *testing.T) {
 			}
 
 			if len(tc.view.Members) != nodes || len(tc.changes) > 10 {
-				t.Errorf("%+v: the View is %v after %d changes, want all %d nodes after at most 10", saturated, tc.view, len(tc.changes), nodes)
+				t.Errorf("%+v: the View is %v after %d changes, want all %d nodes after at most 10",
+					saturated, tc.view, len(tc.changes), nodes)
 			}
 		}
 	}
@@ -417,7 +421,7 @@ func TestANodeStopsServingAloneWhenLateHeartbeatsArrive(t *testing.T) {
 	tc.conditions[1].silent = true
 	tc.run(time.Second)
 	alone := tc.cores[1]
-	alone.SetView(tc.now, &cluster.View{Members: []cluster.Member{{Node: 2, Inc: 1}}})
+	alone.SetView(tc.now, &cluster.View{Members: []cluster.Member{{Node: 2, Inc: 1}}}, noneHasLeft)
 	tc.run(time.Second)
 	if !alone.MayServe(tc.now) {
 		t.Error("one side of a network partition may not serve")
