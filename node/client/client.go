@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode"
 
 	"headroom/node/client/route"
 	"headroom/node/cluster"
@@ -53,7 +55,7 @@ type Client struct {
 	mapsSeen       uint64
 	mapsApplied    uint64
 	seedErr        error  // the last error from dialing a seed, or a member while none was connected
-	removedSeed    string // what the last node said that has been removed from its cluster, or ""
+	removedSeed    string // the last explanation from a node that has been removed from its cluster
 
 	parkMu        sync.Mutex      // guards all below
 	parked        []*Call         // calls that wait for a master, or for their next attempt
@@ -139,9 +141,16 @@ func (c *Client) awaitMember(ctx context.Context) error {
 func (c *Client) recordRemovedNode(id cluster.NodeID, text []byte) {
 	const maxBytes = 1024
 
+	printable := strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return -1
+	}, string(text[:min(len(text), maxBytes)]))
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.removedSeed = fmt.Sprintf("%v says %q", id, text[:min(len(text), maxBytes)])
+	c.removedSeed = id.String() + " says: " + printable
 }
 
 func (c *Client) recordSeedError(err error) {

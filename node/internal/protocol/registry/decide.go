@@ -107,6 +107,7 @@ func Decide(v *cluster.View, reports []Report) (next Records, overruled []cluste
 	}
 	next.recordMajority(v)
 	next.applyRequests(v, reports)
+	next.recordMajority(v) // a forced removal may have made v a majority
 	return next, overruled
 }
 
