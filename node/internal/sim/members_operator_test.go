@@ -113,7 +113,8 @@ func (o *memberOperator) act() {
 		}
 		ids := idsOfNodes(o.shuffled(o.World.Nodes)[:1+o.r.IntN(2)])
 		if o.r.IntN(3) == 0 { // remove the nodes that status lists as absent
-			ids = slices.DeleteFunc(idsOfNodes(o.World.Nodes), func(id cluster.NodeID) bool { return via.View() == nil || via.View().Index(id) >= 0 })
+			v := via.View()
+			ids = slices.DeleteFunc(idsOfNodes(o.World.Nodes), func(id cluster.NodeID) bool { return v == nil || v.Index(id) >= 0 })
 		}
 
 		if core := via.proc.core; o.r.IntN(4) == 0 {
@@ -171,7 +172,8 @@ func (o *memberOperator) awaitSameMembers() (members []*Node) {
 			}
 			for _, n := range o.World.Nodes {
 				r := m.proc.core.Records()[n.ID]
-				if r.IsDraining() && canDrain || r.IsRemoved() == slices.Contains(members, n) || r.Revision != members[0].proc.core.Records()[n.ID].Revision {
+				differs := r.IsRemoved() == slices.Contains(members, n) || r.Revision != members[0].proc.core.Records()[n.ID].Revision
+				if differs || r.IsDraining() && canDrain {
 					return false
 				}
 			}

@@ -49,7 +49,7 @@ func (d *DataPlane) changeMembers(via *Node, change memberCommand, nodes ...*Nod
 
 	// The command waits for a view to decide it.
 	if v := via.View(); err == nil {
-		_ = d.World.RunUntil(d.World.now.Add(time.Second), func() bool { return via.View() != v && via.Serves() }) // an error is in World.Err
+		d.World.RunUntil(d.World.now.Add(time.Second), func() bool { return via.View() != v && via.Serves() })
 	}
 	return err
 }

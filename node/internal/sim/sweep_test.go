@@ -347,10 +347,7 @@ func historiesOf(seed uint64, i int) (list []history) {
 		list = append(list, history{seed, lruScenario})
 	}
 	if i%8 == 6 {
-		list = append(list, history{seed, memberScenarios[i/8%len(memberScenarios)]})
-	}
-	if i%8 == 1 {
-		list = append(list, history{seed, randomOperatorScenario})
+		list = append(list, history{seed, memberScenarios[i/8%len(memberScenarios)]}, history{seed, randomOperatorScenario})
 	}
 	if i%16 == 4 {
 		list = append(list, history{seed, narrowScenarios[i/16%len(narrowScenarios)]})

@@ -42,7 +42,8 @@ func (v *Votes) SetRoster(plan *viewplan.Namespace, c RosterChange, isBeingRemov
 		return "", fmt.Errorf("%v is draining or removed, and cannot become a voter: run `headroom-node add %[1]v` first", c.Nodes[i])
 	}
 	if len(c.Nodes) == 0 {
-		c.Nodes = defaultVoters(slices.DeleteFunc(slices.Clone(plan.View.Members), func(m cluster.Member) bool { return isBeingRemoved(m.Node) }))
+		staying := slices.DeleteFunc(slices.Clone(plan.View.Members), func(m cluster.Member) bool { return isBeingRemoved(m.Node) })
+		c.Nodes = defaultVoters(staying)
 	}
 	switch {
 	case len(c.Nodes) == 0 || len(c.Nodes) > roster.MaxVoters:

@@ -108,7 +108,8 @@ func DecodeRequests(b []byte) *Requests {
 	in := wire.NewReader(b)
 	qs := &Requests{HasStored: in.Bool()}
 	for range in.Count(cluster.MaxMembers, 11) {
-		qs.List = append(qs.List, Request{Node: cluster.NodeID(in.U64()), To: Revision(in.Uvarint()), Force: in.Bool(), ForSuccessor: in.Bool()})
+		q := Request{Node: cluster.NodeID(in.U64()), To: Revision(in.Uvarint()), Force: in.Bool(), ForSuccessor: in.Bool()}
+		qs.List = append(qs.List, q)
 	}
 	if in.Err() != nil {
 		return nil

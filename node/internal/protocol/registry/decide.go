@@ -130,7 +130,7 @@ func (rs Records) recordMajority(v *cluster.View) {
 	}
 	for id, r := range rs {
 		if v.Index(id) >= 0 {
-			r.Provisional = false
+			r.Provisional = r.IsRemoved()
 		} else {
 			r.Outvoted = true
 		}

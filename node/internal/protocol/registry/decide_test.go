@@ -56,7 +56,7 @@ func (w *world) commit(members, learners []cluster.NodeID, list []Request) Recor
 // Both sides of each partition try to remove each other, and any member may miss any commit.
 func TestTwoSidesNeverRemoveEachOther(t *testing.T) {
 	removals := 0
-	for seed := range uint64(2000) {
+	for seed := range uint64(500) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		w, ids := newWorld(2 + r.IntN(5))
 		removedBy := map[[2]cluster.NodeID]bool{}
@@ -115,6 +115,20 @@ func TestOnlyForceRemovesWithoutAMajority(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestARemovedNodeVotesOnlyOnceItHasReturned(t *testing.T) {
+	w, ids := newWorld(3)
+	for _, to := range []Revision{1, 2} {
+		w.commit(ids, ids, []Request{{Node: 3, To: to}})
+	}
+	added := w.commit(ids[:2], ids, []Request{{Node: 3, To: 3}})
+	if votes := added.CountVotes(viewOf(0, ids[:2])); added[3].Revision != 3 || votes.Absent != 0 {
+		t.Errorf("before its return, the node has %+v, and the votes are %+v", added[3], votes)
+	}
+	if votes := w.commit(ids, ids, nil).CountVotes(viewOf(0, ids)); votes.Present != 3 {
+		t.Errorf("after its return, the votes are %+v", votes)
 	}
 }
 

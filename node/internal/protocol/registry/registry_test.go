@@ -19,7 +19,9 @@ func randomRecords(r *rand.Rand) Records {
 		rs[cluster.NodeID(1+r.IntN(4))] = Record{
 			Revision: Revision(r.IntN(7)), LastView: view, Presence: Presence(r.IntN(4)), Addr: fmt.Sprint("host", view),
 			Settings: map[string]Settings{"users": s},
-			Standing: Standing{Directory: view, FormerDirectories: []uint64{view + 1}, Provisional: view == 1, Outvoted: view == 2, Forced: view, Overruled: 1},
+			Standing: Standing{
+				Directory: view, FormerDirectories: []uint64{view + 1}, Provisional: view == 1, Outvoted: view == 2, Forced: view, Overruled: 1,
+			},
 		}
 	}
 	return rs
