@@ -20,7 +20,8 @@ func randomRecords(r *rand.Rand) Records {
 			Revision: Revision(r.IntN(7)), LastView: view, Presence: Presence(r.IntN(4)), Addr: fmt.Sprint("host", view),
 			Settings: map[string]Settings{"users": s},
 			Standing: Standing{
-				Directory: view, FormerDirectories: []uint64{view + 1}, Provisional: view == 1, Outvoted: view == 2, Forced: view, Overruled: 1,
+				Directory: view, FormerDirectories: []uint64{view + 1}, Provisional: view == 1, Outvoted: view == 2,
+				Forced: view, Overruled: 1,
 			},
 		}
 	}
