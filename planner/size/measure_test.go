@@ -261,7 +261,8 @@ func TestTheRangeOfAPredictedP99CoversASecondRun(t *testing.T) {
 			for _, load := range slices.Repeat(loadShares, 3) {
 				p99 := 1000 * level * model.Slowdown(load) * math.Exp(scatter*rng.NormFloat64())
 				times := rounds.Percentiles{Histogram: rounds.Histogram{{US: 10, Count: 9}, {US: p99, Count: 1}}}
-				s.Samples = append(s.Samples, rounds.Sample{Step: rounds.Step{Load: 100e3 * load}, OpsPerSec: 100e3 * load, All: times, Reads: times})
+				rate := 100e3 * load
+				s.Samples = append(s.Samples, rounds.Sample{Step: rounds.Step{Load: rate}, OpsPerSec: rate, All: times, Reads: times})
 			}
 			curve := rounds.Summarize([]rounds.Series{s}, rounds.Limits{}, 0)[0]
 			return model.NewResponseTimeCurve(latencyPoints(&curve, func(p *result.CurvePoint) *result.Latency { return p.Reads }))

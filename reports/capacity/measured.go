@@ -223,8 +223,9 @@ func formatRatio(v float64) string {
 	return fmt.Sprintf("%.2f", v)
 }
 
-// intervalText states the coverage of the intervals. A run that met no stall cannot tell how long one would last.
-const intervalText = "A range covers a second run 19 times in 20, unless that run meets a longer stall."
+// intervalText states the coverage of the intervals. A run cannot tell how long a stall would last if it met none, nor
+// how fast the machine will be in an hour.
+const intervalText = "A range covers an immediate rerun 19 times in 20, unless that meets a longer stall."
 
 // measuredNotes explains measuredTable: the test conditions, the intervals and the bounds.
 func measuredNotes(s *planfile.Sizing) []string {
@@ -355,7 +356,8 @@ func throughputChart(list []result.Curve) *page.Figure {
 		if !slices.Contains(r.Legend, kind) {
 			r.Legend = append(r.Legend, kind)
 		}
-		row := chart.Row{Label: c.Name, Text: estimateCell(e, atLeast, formatRate).Text, Bars: []chart.Bar{{To: e.Value, Color: kind.Color}}}
+		row := chart.Row{Label: c.Name, Text: estimateCell(e, atLeast, formatRate).Text}
+		row.Bars = []chart.Bar{{To: e.Value, Color: kind.Color}}
 		if kind == exact {
 			row.Spans = []chart.Span{{From: e.Low, To: e.High, Color: chart.Slate}}
 		} else {
