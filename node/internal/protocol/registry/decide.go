@@ -47,15 +47,23 @@ type Votes struct {
 	StayingPresent, StayingAbsent int // the same, without the draining members
 }
 
-// CountVotes counts the votes of v.
+func (r Record) isVoter() bool { return r.IsIntended() && !r.Provisional }
+
+// CountVotes counts the votes of v. A node that is Replacing counts as absent, unless v has all members. Without that
+// exception, one of two servers could never be replaced.
 func (rs Records) CountVotes(v *cluster.View) (votes Votes) {
+	hasAll := true
 	for id, r := range rs {
-		if !r.IsIntended() || r.Provisional {
+		hasAll = hasAll && (!r.isVoter() || v.Index(id) >= 0)
+	}
+
+	for id, r := range rs {
+		if !r.isVoter() {
 			continue
 		}
 
 		all, staying := &votes.Absent, &votes.StayingAbsent
-		if v.Index(id) >= 0 {
+		if hasAll || v.Index(id) >= 0 && !r.Replacing {
 			all, staying = &votes.Present, &votes.StayingPresent
 		}
 		*all++
@@ -103,6 +111,10 @@ func Decide(v *cluster.View, reports []Report) (next Records, overruled []cluste
 		r.Overruled = cmp.Or(reports[i].Records[m.Node].Overruled, r.Overruled)
 		r.Directory = reports[i].Records[m.Node].Directory
 		r.FormerDirectories = otherDirectories(m.Node, r.Directory, reports)
+
+		// A node that has replaced a directory in an earlier view knows that directory.
+		isNewlyReplaced := func(dir uint64) bool { return !slices.Contains(reports[i].Records[m.Node].FormerDirectories, dir) }
+		r.Replacing = !r.Provisional && (r.Replacing || slices.ContainsFunc(r.FormerDirectories, isNewlyReplaced))
 		next[m.Node] = r
 	}
 	next.recordMajority(v)
@@ -130,7 +142,7 @@ func (rs Records) recordMajority(v *cluster.View) {
 	}
 	for id, r := range rs {
 		if v.Index(id) >= 0 {
-			r.Provisional = r.IsRemoved()
+			r.Provisional, r.Replacing = r.IsRemoved(), false
 		} else {
 			r.Outvoted = true
 		}
@@ -160,11 +172,11 @@ func (rs Records) applyRequests(v *cluster.View, reports []Report) {
 				r.Revision = q.To
 			case !canDecide:
 				continue
+			case q.ForSuccessor: // the removed directory may be running, and must not join in its successor's place
+				kept := r.FormerDirectories[max(len(r.FormerDirectories)+1-maxFormerDirectories, 0):]
+				r.Revision, r.FormerDirectories = q.To, append(slices.Clone(kept), r.Directory)
 			case q.To.Intent() == Member:
-				r.Revision = q.To
-				if !q.ForSuccessor {
-					r.FormerDirectories = nil
-				}
+				r.Revision, r.FormerDirectories = q.To, nil
 			case !r.IsDraining() && (drainer == 0 || drainer == sender): // another sender must first repeat its checks
 				r.Revision, drainer = r.Revision.Advance(Draining), sender
 			case r.IsDraining() && isStoredByAll && (isAbsent || sender == q.Node):

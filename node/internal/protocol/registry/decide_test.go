@@ -144,3 +144,51 @@ func TestOnlyAFormerDirectoryAtAnotherAddressIsReplaced(t *testing.T) {
 		t.Errorf("the record is %+v", r)
 	}
 }
+
+// replace gives a node a new data directory.
+func (w *world) replace(id cluster.NodeID, directory uint64) {
+	w.records[id] = Records{id: {Standing: Standing{Directory: directory}}}
+}
+
+func TestSuccessorsGiveAMinorityNoMajority(t *testing.T) {
+	for nodes := 2; nodes <= 7; nodes++ {
+		for original := 1; original < nodes; original++ {
+			w, ids := newWorld(nodes)
+			for present := original + 1; present <= nodes; present++ {
+				view, successor := ids[:present], ids[present-1]
+				w.replace(successor, 7)
+				w.commit(view, view, nil)
+
+				next, err := Decode(w.commit(view, view, nil).Encode())
+				want := 2*original > nodes || present == nodes
+				canDecide, isReplaced := next.CountVotes(viewOf(0, view)).CanDecide(), next[successor].IsReplaced(0, "other")
+				if err != nil || canDecide != want || isReplaced != want {
+					t.Errorf("%d of %d members with %d successors: can decide %v, have replaced %v, want %v (%v)",
+						original, nodes, present-original, canDecide, isReplaced, want, err)
+				}
+			}
+		}
+	}
+}
+
+func TestTheAdmissionOfASuccessorKeepsItsPredecessorOut(t *testing.T) {
+	w, ids := newWorld(5)
+	const id = 5
+	staying, revision := ids[:4], Revision(0)
+	for directory := range uint64(2 * maxFormerDirectories) {
+		for range 2 {
+			w.commit(staying, staying, []Request{{Node: id, To: revision.Advance(Removed)}})
+		}
+
+		// The first node misses the admission.
+		revision = revision.Advance(Removed).Advance(Member)
+		w.commit(staying[1:], staying[1:], []Request{{Node: id, To: revision, ForSuccessor: true}})
+		next, err := Decode(Merge(w.records[1], w.records[2]).Encode())
+		if r := next[id]; err != nil || r.Revision != revision || !r.IsReplaced(directory, r.Addr) || r.IsReplaced(directory+1, r.Addr) {
+			t.Fatalf("after directory %d, the record is %+v (%v)", directory, r, err)
+		}
+
+		w.replace(id, directory+1)
+		w.commit(ids, ids, nil)
+	}
+}

@@ -69,9 +69,13 @@ type Record struct {
 // Standing is the part of an observation that releases up to 0.9 do not keep.
 type Standing struct {
 	// Directory identifies the node's data directory by the incarnation that first used it. It is zero if the node has no
-	// data directory, or one of an older release. FormerDirectories are those that it has replaced.
+	// data directory, or one of an older release. FormerDirectories are those that it has replaced. They include Directory
+	// itself between the admission of a successor and its first view.
 	Directory         uint64
 	FormerDirectories []uint64
+	// Replacing means that Directory has not been in a view of a majority. The vote then still belongs to its predecessor,
+	// which may be serving on the other side of a network partition.
+	Replacing bool
 
 	// Provisional means that the node has no vote, because it has not been in a view of a majority since it joined or was
 	// removed. Otherwise new nodes could turn a minority into a majority.
@@ -92,7 +96,9 @@ func (r Record) IsDraining() bool { return r.Revision.Intent() == Draining }
 // IsReplaced reports whether a process with this data directory and address is a predecessor of the node. At the node's own
 // address, a former directory is more likely a volume that was not mounted for a while.
 func (r Record) IsReplaced(directory uint64, addr string) bool {
-	return addr != r.Addr && slices.Contains(r.FormerDirectories, directory)
+	awaitsSuccessor := slices.Contains(r.FormerDirectories, r.Directory)
+	isDecided := !r.Replacing || r.IsRemoved()
+	return slices.Contains(r.FormerDirectories, directory) && (awaitsSuccessor || isDecided && addr != r.Addr)
 }
 
 // IsRemoved reports whether the node's removal is complete.
@@ -130,9 +136,9 @@ func Merge(all ...Records) Records {
 			revision := max(known.Revision, r.Revision)
 
 			// The observation from the later view wins. For the same view, the higher Presence is the later one. If
-			// that is equal too, the record that knows more settings wins.
+			// that is equal too, the record that knows more settings wins, and then the one with the later decision.
 			order := cmp.Or(cmp.Compare(r.LastView, known.LastView), cmp.Compare(r.Presence, known.Presence),
-				cmp.Compare(len(r.Settings), len(known.Settings)))
+				cmp.Compare(len(r.Settings), len(known.Settings)), cmp.Compare(r.Revision, known.Revision))
 			if !isKnown || order > 0 {
 				known, r = r, known
 			}
