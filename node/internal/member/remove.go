@@ -43,7 +43,7 @@ func (n *Node) Remove(now cluster.Instant, ids []cluster.NodeID, force bool) err
 	ids = slices.DeleteFunc(slices.Clone(ids), func(id cluster.NodeID) bool {
 		return records[id].IsRemoved() || records[id].IsDraining() && v.Index(id) >= 0 && !endsDrain(id)
 	})
-	if len(ids) == 0 {
+	if len(ids) == 0 && (force || n.WhyNoMajority() == "") { // a minority cannot tell whether the others have run add
 		return nil
 	}
 	if err := n.checkRemoval(slices.Concat(ids, n.unforcedRemovals()), force); err != nil {
@@ -65,7 +65,7 @@ func (n *Node) Add(now cluster.Instant, ids []cluster.NodeID) error {
 	if err := n.checkCommand(ids); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(ids, n.isBeingRemoved) {
+	if slices.ContainsFunc(ids, n.isBeingRemoved) || n.WhyNoMajority() != "" { // a minority may have missed a removal
 		if err := n.checkMajority(); err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member"
 	"headroom/node/internal/protocol/registry"
 	"headroom/node/partition"
 	"headroom/node/wire"
@@ -367,5 +368,29 @@ func TestNewNodesGiveAMinorityNoMajority(t *testing.T) {
 	x.run(5 * time.Second)
 	if err := x.changeMembers(n[0], removeUnforced, n[1:3]...); x.World.Err != nil || len(n[0].View().Members) != 3 || err == nil {
 		t.Errorf("the view %v removes the other side: %v, %v", n[0].View(), err, x.World.Err)
+	}
+}
+
+func TestAMinorityDoesNotConfirmItsOutdatedRecords(t *testing.T) {
+	x := newMemberOperator(Config{Nodes: 4, Seed: 1}, 2)
+	defer x.Close()
+	n := x.World.Nodes
+	x.remove(n[0], n[3])
+	x.awaitRemoval(n[:3], n[3:])
+
+	x.split(n[:1])
+	x.run(3 * time.Second)
+	x.remove(n[1], n[0])
+	x.awaitRemoval(n[1:3], n[:1])
+	x.add(n[1], n[3])
+	if x.World.Err != nil {
+		t.Fatal(x.World.Err)
+	}
+
+	if x.changeMembers(n[0], (*member.Node).Add, n[0]) == nil {
+		t.Error("add succeeds in a minority, although the majority has removed the node")
+	}
+	if x.changeMembers(n[0], removeUnforced, n[3]) == nil {
+		t.Error("remove succeeds in a minority, although the majority has added the node")
 	}
 }
