@@ -83,7 +83,7 @@ func (a *adminFlags) applyChanges(ctx context.Context, out io.Writer, c pod.Chan
 	return a.removeNodes(ctx, &command.Invocation{Args: c.Remove, Out: out, Err: out}, wait, c.Force)
 }
 
-// awaitRemoval blocks while the node is in service and its pod is surplus. It returns the node's ID if the pod has been
+// awaitRemoval blocks while the node may drain and its pod is surplus. It returns the node's ID if the pod has been
 // surplus and is wanted again, and otherwise zero.
 func (a *adminFlags) awaitRemoval(ctx context.Context) (wantedAgain cluster.NodeID, err error) {
 	wasSurplus := false
@@ -98,8 +98,7 @@ func (a *adminFlags) awaitRemoval(ctx context.Context) (wantedAgain cluster.Node
 		}
 		responded = time.Now()
 
-		mayDrain := s.IntendedMembers > 1 && slices.Contains([]string{"serving", "frozen", "waiting", "joining"}, s.State)
-		if !mayDrain {
+		if !mayDrain(&s) {
 			return 0, nil
 		}
 
@@ -120,6 +119,13 @@ func (a *adminFlags) awaitRemoval(ctx context.Context) (wantedAgain cluster.Node
 			return 0, nil
 		}
 	}
+}
+
+// mayDrain reports whether a node may still hand its replicas over. One that is slow, or has a wrong clock or a stalled
+// data-dir, may recover and have the last replica of a partition. If it has not, the others remove it in its absence.
+func mayDrain(s *server.Status) bool {
+	isOutForGood := slices.Contains([]string{server.MemberRemoved, "rejected", "duplicate", "leaving", "revoked"}, s.State)
+	return s.IntendedMembers > 1 && !isOutForGood
 }
 
 // awaitNextNode waits until the node with the next ID has stopped, for at most wait. Kubernetes cannot undo a deletion,

@@ -84,3 +84,24 @@ func TestADrainIsCancelledIfAnotherHasTakenItsSpace(t *testing.T) {
 		t.Errorf("two drains: %v", err)
 	}
 }
+
+func TestAForcedRemovalWarnsOfNodesThatStillServe(t *testing.T) {
+	s := &server.Status{Node: "node1", State: "serving"}
+	round := health.PollRound{Responses: []health.Response{{Node: "node2", Status: s}, {Node: "node3"}, {Node: "node4", Status: s}}}
+	for node, state := range map[string]string{"node2": server.MemberAbsent, "node3": server.MemberAbsent, "node4": server.MemberPresent} {
+		s.MemberRecords = append(s.MemberRecords, server.MemberRecord{Node: node, State: state})
+	}
+
+	got := findServingElsewhere(round, s, []string{"node2", "node3", "node4"})
+	if len(got) != 1 || !strings.HasPrefix(got[0].Reason, "node2 is not gone") {
+		t.Errorf("got %+v, want a warning of node2", got)
+	}
+}
+
+func TestASurplusPodOutlastsATemporaryFault(t *testing.T) {
+	for state, want := range map[string]bool{"serving": true, "slow": true, "wrong-clock": true, "unstored": true, "removed": false} {
+		if got := mayDrain(&server.Status{State: state, IntendedMembers: 5}); got != want {
+			t.Errorf("in state %s, the hook waits: %v, want %v", state, got, want)
+		}
+	}
+}

@@ -43,7 +43,7 @@ func (a *adminFlags) checkRemoval(ctx context.Context, p *poll.Poller, nodes []s
 		round := p.PollAll(ctx)
 		objections, warnings := health.CheckRemoval(round, &s, nodes)
 		if change.force {
-			return &removalCheck{warnings: append(objections, warnings...)}, nil
+			return &removalCheck{warnings: slices.Concat(objections, warnings, findServingElsewhere(round, &s, nodes))}, nil
 		}
 		if len(objections) == 0 {
 			isNotPresent := func(node string) bool { return s.MemberState(node) != server.MemberPresent }
@@ -64,6 +64,18 @@ func (a *adminFlags) checkRemoval(ctx context.Context, p *poll.Poller, nodes []s
 			return nil, fmt.Errorf("cannot tell whether the nodes that stay have enough space: %s; try again, or use --force", objections[0].Reason)
 		}
 	}
+}
+
+// findServingElsewhere returns a warning for each of nodes that is absent according to s, but responds that it is serving.
+func findServingElsewhere(round health.PollRound, s *server.Status, nodes []string) (warnings []status.Verdict) {
+	for _, r := range round.Responses {
+		isServing := r.Status != nil && r.Status.State == "serving"
+		if isServing && slices.Contains(nodes, r.Node) && s.MemberState(r.Node) == server.MemberAbsent {
+			warnings = append(warnings, status.Verdict{Reason: r.Node + " is not gone, but serves apart from " + s.Node +
+				"; stop one side now, because the writes of only one will stay readable"})
+		}
+	}
+	return warnings
 }
 
 func isKnown(v status.Verdict) bool { return v.Lack != status.LacksEvidence }
