@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"headroom/loadgen/result"
 	"headroom/planner/analysis"
 	"headroom/planner/model"
 	"headroom/planner/plan"
@@ -41,14 +42,21 @@ func (j *job) planBestAndWorstCase(ctx context.Context) error {
 	if !sizing.AllOptionsFail() {
 		planned = new(j.recommended.tableRow())
 	}
-	sizing.RecommendationRange = planfile.NewRecommendationRange(planned, j.recommendWith(ctx, j.bestCase),
-		j.recommendWith(ctx, j.worstCase))
+
+	// The best case is what an idle machine may recommend, so it favors no type. The worst case asks whether the
+	// recommended type still does.
+	keptType := ""
+	if row := &j.recommended.row; row.Nodes > 0 {
+		keptType = row.Type
+	}
+	sizing.RecommendationRange = planfile.NewRecommendationRange(planned, j.recommendWith(ctx, j.bestCase, ""),
+		j.recommendWith(ctx, j.worstCase, keptType))
 	return ctx.Err()
 }
 
 // recommendWith returns the recommendation if each option has the model that modelOf returns, or nil if no cluster is
-// feasible. A nil model rules an option out. The recommended machine type stays unless another is clearly cheaper.
-func (j *job) recommendWith(ctx context.Context, modelOf func(*devicePlan) *model.Model) *planfile.PlanOption {
+// feasible. A nil model rules an option out. The machine type keptType, if any, stays unless another is clearly cheaper.
+func (j *job) recommendWith(ctx context.Context, modelOf func(*devicePlan) *model.Model, keptType string) *planfile.PlanOption {
 	var list []*planfile.PlanOption
 	search := func(o *devicePlan, in plan.Input) {
 		in.Model = modelOf(o)
@@ -61,9 +69,9 @@ func (j *job) recommendWith(ctx context.Context, modelOf func(*devicePlan) *mode
 		}
 	}
 
-	// The recommended type is searched alone first, and gets KeepsType, with which the ranking favors it.
-	if best := j.recommended; best.row.Nodes > 0 {
-		search(best, restrictToType(best.input, best.row.Type))
+	// That type is searched alone first, and gets KeepsType, with which the ranking favors it.
+	if keptType != "" {
+		search(j.recommended, restrictToType(j.recommended.input, keptType))
 	}
 	if len(list) > 0 {
 		list[0].KeepsType = true
@@ -88,6 +96,11 @@ func (j *job) bestCase(o *devicePlan) *model.Model {
 	}
 	if j.disturbedTimings&idleLatency != 0 {
 		m = m.ScaleLatency(latencyFactor)
+	}
+
+	// Nodes that other processes starve also give a poor fit of the bytes per record.
+	if slices.ContainsFunc(j.disturbances, func(d planfile.Disturbance) bool { return d.Cause == result.ByOtherProcess }) {
+		m.Errors.Bytes = 0
 	}
 
 	recoverySpeedup := 1.0

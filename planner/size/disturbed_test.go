@@ -106,3 +106,22 @@ func TestADeviceIsDisturbedByItsOwnSlicesOnly(t *testing.T) {
 	f("", result.BySteal, idleLatency)
 	f(result.ByOtherProcess, "", cpuTime|idleLatency)
 }
+
+func TestAPoorFitOfTheBytesOnABusyMachineMovesTheAnswer(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	cfg, m := config(t), fitted(t)
+	cfg.Type, cfg.Devices = "i4i.xlarge", []string{"dram"}
+	m.Errors.Bytes = 0.3
+	j := plannedJob(t, cfg, m, "- {name: a, records: 40M, value-size: 1KiB, reads: 1k/s}\ncatalog: {types: [i4i.xlarge]}")
+	for cause, want := range map[result.Interference]bool{result.BySteal: false, result.ByOtherProcess: true} {
+		j.disturbances = []planfile.Disturbance{{Cause: cause}}
+		if err := j.planBestAndWorstCase(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if got := j.recommended.plan.Sizing.RecommendationRange.ChangesDecision; got != want {
+			t.Errorf("disturbed by %s: the decision changes: %v, want %v", cause, got, want)
+		}
+	}
+}
