@@ -82,8 +82,11 @@ func (n *Node) acceptsOwnRevision(now cluster.Instant, p *wire.Heartbeat) bool {
 	records, v := n.Records(), n.View()
 	sender, isKnown := records[p.Node]
 	saysRemoved := registry.Revision(p.ToRevision).Intent() == registry.Removed
-	wentOnWithoutSender := (sender.Outvoted || !isKnown) && sender.Forced == 0 && !n.IsRemoved()
 	directory := records[n.id].Directory
+
+	// An unknown sender may have joined the minority later. A new node knows no sender either, but has outvoted nobody.
+	hasOutvotedSender := sender.Outvoted || !isKnown && records.HasOutvoted()
+	wentOnWithoutSender := hasOutvotedSender && sender.Forced == 0 && !n.IsRemoved()
 	switch {
 	case s.ToForced == 0: // a majority has decided, which counts even if this side has removed the sender by force
 	case sender.Forced != 0 && !records.IsOverruled(sender.Forced): // both sides have forced, and the sender's will yield

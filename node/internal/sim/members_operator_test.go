@@ -347,6 +347,30 @@ func TestAForcedRemovalOfNodesThatAreGoneStands(t *testing.T) {
 	})
 }
 
+// New nodes are a majority of all that they know, until they have met the cluster.
+func TestSuccessorsDoNotOverruleAForcedRemoval(t *testing.T) {
+	x := newMemberOperator(Config{Nodes: 3, Seed: 1}, 3)
+	defer x.Close()
+	n := x.World.Nodes
+	x.stopAll(n[1:], true)
+	x.run(2 * time.Second)
+	x.forceRemoval(n[0], n[1:]...)
+	x.awaitRemoval(n[:1], n[1:])
+
+	x.split(n[:1])
+	for _, successor := range n[1:] {
+		x.wipeNode(successor)
+		successor.Start()
+	}
+	x.run(3 * time.Second)
+	x.World.Net.HealAll()
+	x.checkRecovered()
+
+	if r := n[0].proc.core.Records()[n[0].ID]; x.World.Err != nil || r.Overruled != 0 {
+		t.Errorf("the survivor has the record %+v, want it not overruled; error: %v", r, x.World.Err)
+	}
+}
+
 func TestNewNodesGiveAMinorityNoMajority(t *testing.T) {
 	x := newMemberOperator(Config{Nodes: 5, Seed: 1}, 3)
 	defer x.Close()

@@ -203,6 +203,16 @@ func (rs Records) markForced(v *cluster.View) {
 	}
 }
 
+// HasOutvoted reports whether a majority has gone on without any of the nodes.
+func (rs Records) HasOutvoted() bool {
+	for _, r := range rs {
+		if r.Outvoted {
+			return true
+		}
+	}
+	return false
+}
+
 // IsOverruled reports whether a forced decision is void.
 func (rs Records) IsOverruled(decision uint64) bool {
 	if decision == 0 {
