@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -71,6 +72,11 @@ func TestServersThatAreGoneAreRemovedByForceAndReplaced(t *testing.T) {
 		awaitMemberStates(t, node, addr, all(status.MemberPresent))
 	}
 	wantFailure("node4 has never been a member", "remove", "node4", "--addr", addrs[0])
+
+	// A single node without records may join its successor's cluster, and forget its own.
+	poll(t, "a record is written", func() error {
+		return exec.Command(node, "put", "1", "v=1", "--insecure", "--addr", addrs[0]).Run()
+	})
 
 	kill2()
 	kill3()
