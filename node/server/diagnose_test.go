@@ -48,7 +48,7 @@ var diagnoses = map[string]diagnosis{
 	"hung data-dir":             {first: "node3 .* data-dir"},
 	"hung data-dir, not needed": {first: "data-dir of node3"},
 	"full data-dir":             {first: "node3 .* data-dir"},
-	"failed device":             {first: "device dev of node2 failed", also: "replication factor 2, but only 1 of the nodes"},
+	"failed device":             {first: "device dev of node2 failed", also: "needs 2 nodes for its replicas, and the cluster has only 1"},
 	"failed device, no replica": {first: "device dev of node2 failed"},
 	"hung device":               {first: "device dev of node2 failed"},
 	"full namespace":            {first: "default is full"},
