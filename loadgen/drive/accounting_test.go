@@ -90,8 +90,8 @@ func twoSeconds(t *testing.T) *collector {
 	c := newLedger(t, Config{Rate: 100, SLO: []result.Limit{{P: 0.75, LatencyUS: 35e3}, {Op: "get", P: 0.75, LatencyUS: 19e3}}})
 	a, b := c.report.lanes[0], c.report.lanes[1]
 	a.offeredBySecond[get], b.offeredBySecond[get], b.offeredBySecond[put] = []uint32{60}, []uint32{40}, []uint32{0, 6}
-	a.secondCounters = laneSecondCounters{peakInFlight: 3, heldBack: 1, shedArrivals: 10}
-	b.secondCounters = laneSecondCounters{peakInFlight: 4, heldBack: 2, shedArrivals: 20}
+	a.second.counters = LaneCounters{InFlightPeak: 3, Queued: 1, Shed: 10}
+	b.second.counters = LaneCounters{InFlightPeak: 4, Queued: 2, Shed: 20}
 	recordFinished(a, finished{n: 50, kind: get, out: target.OK, lag: 1 * msec, service: 9 * msec},
 		finished{n: 1, kind: get, out: target.OK, due: 100 * msec, lag: 50 * msec, service: 30 * msec, held: true},
 		finished{n: 1, kind: get, out: target.Failed, due: 100 * msec, lag: 3 * msec, service: 7 * msec},
@@ -99,7 +99,7 @@ func twoSeconds(t *testing.T) *collector {
 	recordFinished(b, finished{n: 40, kind: get, out: target.NotFound, lag: 2 * msec, service: 18 * msec},
 		finished{n: 8, kind: get, out: target.OK, due: 100 * msec, lag: 4 * msec, service: 36 * msec})
 	c.closeSecond(0)
-	a.secondCounters = laneSecondCounters{peakInFlight: 5, heldBack: 100, shedArrivals: 1000}
+	a.second.counters = LaneCounters{InFlightPeak: 5, Queued: 100, Shed: 1000}
 	recordFinished(a, finished{n: 3, kind: put, out: target.OK, due: 1200 * msec, lag: msec, service: 299 * msec},
 		finished{n: 1, kind: put, out: target.Failed, due: 1200 * msec, service: 100 * msec, unsent: true})
 	recordFinished(b, finished{n: 2, kind: put, out: target.InDoubt, due: 1200 * msec, lag: msec, service: 4 * msec},

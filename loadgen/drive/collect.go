@@ -37,10 +37,8 @@ type collector struct {
 	hasCPUAtStart bool
 	lastSampleAt  time.Duration      // the time of the last in-flight sample; owned by the sampling goroutine
 	timeline      result.TimelineRow // the row of the current second
+	pausesFrom    time.Duration      // the pauses that began earlier have been recorded
 	laneTotals    LaneCounters       // the lanes' counters over the measured phase so far
-
-	mu              sync.Mutex   // guards inFlightSamples
-	inFlightSamples LaneCounters // the in-flight samples since the last closeSecond
 }
 
 func newCollector(d *Driver, r *Report, w runWindow, m *health.Monitor) *collector {
@@ -63,7 +61,7 @@ func (c *collector) collect(done <-chan struct{}) {
 			c.hasCPUAtStart = true
 		}
 
-		next := c.window.measureFrom + time.Duration(k+1)*time.Second
+		next := c.window.startOf(k + 1)
 		if now >= next {
 			c.closeSecond(k)
 			k++
@@ -77,23 +75,12 @@ func (c *collector) collect(done <-chan struct{}) {
 		case <-time.After(next - now):
 		case <-done:
 			stopSampling() // later samples would belong to no second
-			c.closeSeconds(k)
+			for last := c.window.secondAt(c.driver.clock.Now()); k <= last; k++ {
+				c.closeSecond(k)
+			}
 			return
 		}
 	}
-}
-
-// closeSeconds closes second k at the end of the run. If the collector was paused and has fallen behind,
-// closeSeconds also closes all later seconds of the measured phase that have begun.
-func (c *collector) closeSeconds(k int) {
-	now := c.driver.clock.Now()
-	for ; c.window.measureFrom+time.Duration(k+1)*time.Second < min(now, c.window.end); k++ {
-		c.closeSecond(k)
-	}
-	if now >= c.window.measureFrom {
-		k = max(k, 0)
-	}
-	c.closeSecond(k)
 }
 
 // startSampling samples the number of operations in flight at random times, until stop is called.
@@ -126,38 +113,23 @@ func (c *collector) startSampling() (stop func()) {
 // sampleInFlight takes one sample of the number of operations in flight. The sample is weighted by
 // the time since the previous one, because samples are sparser while the process is starved of CPU.
 func (c *collector) sampleInFlight(now time.Duration) {
-	if now >= c.window.measureFrom && now < c.window.end && c.lastSampleAt >= c.window.measureFrom {
-		dt, n := (now - c.lastSampleAt).Seconds(), c.countInFlight()
-		c.mu.Lock()
-		c.inFlightSamples.InFlightSec += float64(n) * dt
-		c.inFlightSamples.LookedSec += dt
-		c.inFlightSamples.Looks++
-		c.mu.Unlock()
-	}
+	since := c.lastSampleAt
 	c.lastSampleAt = now
-}
-
-// addInFlightSamples moves the pending in-flight samples into s, the counters of second k, and returns s. Unless k is
-// in the warm-up, it also adds s to the totals of the measured phase.
-func (c *collector) addInFlightSamples(k int, s LaneCounters) LaneCounters {
-	c.mu.Lock()
-	s.InFlightSec = c.inFlightSamples.InFlightSec
-	s.LookedSec = c.inFlightSamples.LookedSec
-	s.Looks = c.inFlightSamples.Looks
-	c.inFlightSamples = LaneCounters{}
-	c.mu.Unlock()
-
-	if k < 0 {
-		return s
+	if since < c.window.measureFrom || now >= c.window.end {
+		return
 	}
-	c.laneTotals.InFlightPeak = max(c.laneTotals.InFlightPeak, s.InFlightPeak)
-	c.laneTotals.Queued += s.Queued
-	c.laneTotals.Shed += s.Shed
-	c.laneTotals.InFlightSec += s.InFlightSec
-	c.laneTotals.LookedSec += s.LookedSec
-	c.laneTotals.Looks += s.Looks
-	c.laneTotals.Target += s.Target
-	return s
+
+	dt := (now - since).Seconds()
+	for i, l := range c.report.lanes {
+		l.mu.Lock()
+		l.advanceLocked(now)
+		l.second.counters.InFlightSec += float64(l.countInFlightLocked()) * dt
+		if i == 0 { // the lanes' counters are added, and the sample must count once
+			l.second.counters.LookedSec += dt
+			l.second.counters.Looks++
+		}
+		l.mu.Unlock()
+	}
 }
 
 func (c *collector) countInFlight() int {
@@ -173,14 +145,14 @@ func (c *collector) countInFlight() int {
 // closeSecond collects the lanes' statistics for second k of the measured phase. k is negative during
 // the warm-up.
 func (c *collector) closeSecond(k int) {
-	counters := c.mergeLanes()
+	counters := c.mergeLanes(k)
 	c.saveTimeline(k)
 
 	c.secondTotal.reset()
 	firstRow := len(c.report.Series)
 	for op, stats := range c.secondByOp {
-		if stats == nil || k < 0 {
-			continue // do not reset stats: a late warm-up tick may see operations that belong to second 0
+		if stats == nil {
+			continue
 		}
 		c.saveSecond(k, c.driver.cfg.Workload.OpName(workloads.Op(op)), stats)
 		c.secondTotal.outcomeCounts.add(&stats.outcomeCounts)
@@ -192,7 +164,10 @@ func (c *collector) closeSecond(k int) {
 
 	c.saveSecondTotal(k)
 	counters.Target = c.secondTotal.busyTime
-	counters = c.addInFlightSamples(k, counters)
+	if k >= 0 {
+		c.laneTotals.add(counters)
+		c.report.InFlightPeak = max(c.report.InFlightPeak, counters.InFlightPeak)
+	}
 
 	if c.onProgress == nil {
 		return
@@ -218,24 +193,20 @@ func (c *collector) closeSecond(k int) {
 	})
 }
 
-// mergeLanes moves the lanes' statistics into the current second, and returns the sum of their counters.
-func (c *collector) mergeLanes() (sum LaneCounters) {
-	// All lanes swap their intervals first, so that the second ends at the same time for each.
+// mergeLanes moves the lanes' statistics up to second k into the collector's, and returns the sum of their counters.
+func (c *collector) mergeLanes(k int) (sum LaneCounters) {
 	for _, l := range c.report.lanes {
-		n := l.swapInterval()
-		sum.InFlightPeak += n.peakInFlight
-		sum.Queued += n.heldBack
-		sum.Shed += n.shedArrivals
-		c.timeline.Add(&n.timeline)
-	}
-
-	for _, l := range c.report.lanes {
-		for op, stats := range l.spareInterval {
-			if stats != nil {
-				stats.latencies[lagHist].addTo(l.schedulingLag)
-				stats.addTo(c.secondByOp[op])
-				stats.reset()
+		for second, ok := l.takeSecond(k); ok; second, ok = l.takeSecond(k) {
+			sum.add(second.counters)
+			c.timeline.Add(&second.timeline)
+			for op, stats := range second.byOp {
+				if stats != nil {
+					stats.latencies[lagHist].addTo(l.schedulingLag)
+					stats.addTo(c.secondByOp[op])
+					stats.reset()
+				}
 			}
+			l.recycle(second.byOp)
 		}
 	}
 	return sum
@@ -247,7 +218,7 @@ func (c *collector) isReported(k int, s *opStats) bool {
 	if k < 0 {
 		return false
 	}
-	beginsInWindow := c.window.measureFrom+time.Duration(k)*time.Second < c.window.end
+	beginsInWindow := c.window.startOf(k) < c.window.end
 	return beginsInWindow || s.ok+s.numInfinite() > 0
 }
 
@@ -264,7 +235,7 @@ func (c *collector) saveSecond(k int, op string, stats *opStats) {
 	if c.sink == nil {
 		return
 	}
-	from := c.driver.clock.ToWall(c.window.measureFrom + time.Duration(k)*time.Second)
+	from := c.driver.clock.ToWall(c.window.startOf(k))
 	for i, kind := range result.Kinds {
 		c.sink.WriteInterval(op, kind, stats.hist[i], from, from.Add(time.Second))
 	}
@@ -277,7 +248,7 @@ func (c *collector) saveSecondTotal(k int) {
 	}
 	c.blocksOf(AllOps).AddCounts(k, c.secondTotal.hist[responseHist].Values(), c.secondTotal.numInfinite())
 	c.countSLO(AllOps, c.secondTotal)
-	if c.window.measureFrom+time.Duration(k+1)*time.Second <= c.window.end { // a full second
+	if c.window.startOf(k+1) <= c.window.end { // a full second
 		c.report.Seconds = pace.Append(c.report.Seconds, runstats.SecondStats{Rate: float64(c.secondTotal.ok),
 			P99US: c.secondTotal.quantileMicros(responseHist, .99)})
 	}
@@ -330,7 +301,6 @@ func (c *collector) finish() {
 
 	r.TimesHeldBack = c.laneTotals.Queued
 	r.Shed = c.laneTotals.Shed
-	r.InFlightPeak = c.laneTotals.InFlightPeak
 	r.InFlightSamples = c.laneTotals.Looks
 	r.TotalServiceTime = c.laneTotals.Target
 	r.Seconds = r.Seconds[:min(len(r.Seconds), int(r.Duration/time.Second))] // drop the seconds after a stop

@@ -27,6 +27,8 @@ func (l *lane) complete(r *target.Result) {
 		return
 	}
 
+	now = l.advanceLocked(now)
+
 	// The records of a batch are audited one by one. The operation ends with a result of its own.
 	if r.IsBatchItem {
 		it := &s.batch[r.ItemIndex]
@@ -110,9 +112,9 @@ func (l *lane) endRequestLocked(i uint32, s *slot, r *target.Result, now time.Du
 		out = target.NotFound // the read of this read-modify-write missed
 	}
 	if s.breakdown != nil && l.isMeasured(s) {
-		l.currentInterval[s.kind].sampled++
+		l.second.byOp[s.kind].sampled++
 		if l.driver.breakdownSampler.record(s, succeeded, now) {
-			l.currentInterval[s.kind].numWithStages++
+			l.second.byOp[s.kind].numWithStages++
 		}
 	}
 	l.driver.quota.Complete(s.reservedBytes)
@@ -135,8 +137,8 @@ func (l *lane) endRequestLocked(i uint32, s *slot, r *target.Result, now time.Du
 	return l.wakeOn == wakeOnCompletion || canResume
 }
 
-// recordLocked adds a finished operation to the lane's statistics. site is the site of the node
-// that responded.
+// recordLocked adds a finished operation to the lane's statistics, and to its current second. site is the site of the
+// node that responded.
 func (l *lane) recordLocked(s *slot, out target.Outcome, now time.Duration, site int) {
 	response := now - s.intendedStart
 	failed := out == target.Failed
@@ -164,7 +166,7 @@ func (l *lane) recordLocked(s *slot, out target.Outcome, now time.Duration, site
 	if s.sentAt < 0 { // see shedUnstarted
 		lag = lagNeverSent
 	}
-	l.currentInterval[s.kind].record(out, response, now-s.sentAt, lag)
+	l.second.byOp[s.kind].record(out, response, now-s.sentAt, lag)
 }
 
 // abandonOverdue ends the operations that the target should have completed long ago.
@@ -173,6 +175,8 @@ func (l *lane) abandonOverdue(now time.Duration) {
 	defer l.mu.Unlock()
 
 	limit := now - l.driver.cfg.Deadline - abandonGracePeriod
+	now = l.advanceLocked(now)
+
 	// The loop runs backward, because ending an operation moves the last busy slot into its place.
 	for _, i := range slices.Backward(l.busySlots) {
 		s := &l.slots[i]
@@ -189,16 +193,4 @@ func (l *lane) abandonOverdue(now time.Duration) {
 		l.driver.errs.add(errAbandoned)
 		l.endRequestLocked(i, s, &target.Result{Outcome: out, Err: errAbandoned}, now)
 	}
-}
-
-// swapInterval returns the lane's counters since the last call, and leaves its latencies in spareInterval. The caller
-// must empty that interval before the next call.
-func (l *lane) swapInterval() laneSecondCounters {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-
-	second := l.secondCounters
-	l.currentInterval, l.spareInterval = l.spareInterval, l.currentInterval
-	l.secondCounters = laneSecondCounters{peakInFlight: l.countInFlightLocked()}
-	return second
 }

@@ -20,8 +20,8 @@
 //
 //  1. No arrival is omitted. The schedule advances only past an operation that was issued or shed, so a slow target
 //     delays arrivals but cannot remove them (lane.run, lane.issue).
-//  2. Each operation is counted once. It ends under its lane's mutex, and a later result for its slot is ignored
-//     (lane.complete, lane.endRequestLocked, collector.closeSecond).
+//  2. Each operation is counted once, in the second in which it ended. It ends under its lane's mutex, and a later
+//     result for its slot is ignored (lane.complete, lane.advanceLocked, collector.closeSecond).
 //  3. Concurrency causes no false finding. A write is registered before it is sent, and a read must reflect only
 //     the writes that were acknowledged before it was sent (auditTable, audit.checkRead, Driver.ReadBack).
 //  4. The generator's own delay is measured separately. A limit that was missed only with that delay is undecided
@@ -445,8 +445,9 @@ func (d *Driver) initLane(l *lane, i, n int, w runWindow) (err error) {
 		slots:          l.slots,
 		freeSlots:      make([]uint32, 0, capacity),
 		resumableSlots: make([]uint32, 0, capacity),
-		laneStats:      laneStats{currentInterval: newLaneInterval(d.cfg.Workload), spareInterval: newLaneInterval(d.cfg.Workload)},
+		laneStats:      laneStats{spareInterval: newLaneInterval(d.cfg.Workload)},
 	}
+	l.second = laneSecond{start: w.startOf(w.secondAt(w.start)), byOp: newLaneInterval(d.cfg.Workload)}
 
 	if n := d.cfg.Workload.Fields; n > 0 && d.cfg.Replay == nil {
 		l.fieldResults = make([]target.Result, n)

@@ -191,7 +191,8 @@ func TestAStarvedWorkerFailsTheRunAsGeneratorLimited(t *testing.T) {
 
 // Eight operations in flight for two of ten seconds average 1.6, however rarely the idle seconds are sampled.
 func TestInFlightSamplesAreWeightedByTime(t *testing.T) {
-	l := &lane{slots: make([]slot, 8)}
+	d := start(t, Config{Workload: mixOf(t, "get:100"), Target: target.Null{}, ClosedLoopClients: 8})
+	l := &lane{driver: d, slots: make([]slot, 8)}
 	c := &collector{report: &Report{lanes: []*lane{l}}, window: runWindow{end: 10 * time.Second}}
 	for at := time.Duration(0); at < 10*time.Second; at += 5 * time.Millisecond {
 		quiet := at < 4*time.Second || at >= 6*time.Second
@@ -203,7 +204,11 @@ func TestInFlightSamplesAreWeightedByTime(t *testing.T) {
 			c.sampleInFlight(at)
 		}
 	}
-	if mean := c.inFlightSamples.InFlightSec / c.inFlightSamples.LookedSec; math.Abs(mean-1.6) > 0.05 {
+	sum := l.second.counters
+	for _, second := range l.pastSeconds {
+		sum.add(second.counters)
+	}
+	if mean := sum.InFlightSec / sum.LookedSec; math.Abs(mean-1.6) > 0.05 {
 		t.Errorf("%.2f in flight, want 1.6", mean)
 	}
 }

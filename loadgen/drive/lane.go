@@ -10,7 +10,6 @@ import (
 	"headroom/loadgen/hlog"
 	"headroom/loadgen/internal/render"
 	"headroom/loadgen/pace"
-	"headroom/loadgen/result"
 	"headroom/loadgen/target"
 	"headroom/workloads"
 	"headroom/workloads/keys"
@@ -159,28 +158,19 @@ func (h *heldOp) mayRedrawKey() bool { return h.kind >= int(workloads.FirstComma
 
 // laneStats holds the statistics of a lane's completed operations.
 type laneStats struct {
-	secondCounters  laneSecondCounters
-	currentInterval *laneInterval // receives the latencies of the current second
-	spareInterval   *laneInterval // owned by the collector; see swapInterval
-	delivery        deliveryStats
-	faultImpacts    impactRecorder
-	sites           siteStats
-	lateResults     int64 // the number of results for operations that were already abandoned
+	second        laneSecond    // the current second
+	pastSeconds   []laneSecond  // the seconds that the collector has not taken, oldest first
+	spareInterval *laneInterval // empty statistics for the next second; may be nil
+	delivery      deliveryStats
+	faultImpacts  impactRecorder
+	sites         siteStats
+	lateResults   int64 // the number of results for operations that were already abandoned
 
 	backlog           time.Duration   // the delay that the generator's earlier lag still causes at the target
 	backlogExpiry     time.Duration   // when the target must have worked that backlog off
 	overLimitByTarget []int64         // the lane's part of SLOCount.ByService, for each limit
 	stalledTime       []time.Duration // the time that SLOCount.StalledShare counts, for each limit
 	lastResponseAt    time.Duration
-}
-
-// laneSecondCounters holds a lane's counters for one second.
-type laneSecondCounters struct {
-	peakInFlight int   // the highest number of operations in flight
-	heldBack     int64 // times that the in-flight limit or ErrFull held arrivals back
-	shedArrivals int64 // arrivals that never started
-
-	timeline result.TimelineRow
 }
 
 // runWindow holds the times of a run on the driver's clock. Arrivals lie in [start, end), and those in
@@ -201,7 +191,14 @@ func (l *lane) run(stop *atomic.Bool) {
 		// sees the difference and does not sleep beside a free slot.
 		l.mu.Lock()
 		completedBefore := l.numCompleted
+		now = l.advanceLocked(now)
+		isQueueFull := len(l.pastSeconds) >= maxQueuedSeconds
 		l.mu.Unlock()
+
+		if isQueueFull { // the wait counts as scheduling lag
+			time.Sleep(maxSleep)
+			continue
+		}
 
 		l.resumeSlots()
 		if stop.Load() && !l.stopped {
@@ -277,7 +274,7 @@ func (l *lane) issueDueOps(now time.Duration) bool {
 			// its in-flight limit, so it counts nothing.
 			if l.schedule != nil {
 				l.mu.Lock()
-				l.secondCounters.heldBack++
+				l.second.counters.Queued++
 				l.mu.Unlock()
 			}
 			return false
@@ -373,7 +370,7 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 
 	i := l.freeSlots[len(l.freeSlots)-1]
 	l.freeSlots = l.freeSlots[:len(l.freeSlots)-1]
-	l.secondCounters.peakInFlight = max(l.secondCounters.peakInFlight, l.countInFlightLocked())
+	l.second.counters.InFlightPeak = max(l.second.counters.InFlightPeak, l.countInFlightLocked())
 	generation := l.slots[i].generation + 1
 	batch := l.slots[i].batch[:0]
 
@@ -634,6 +631,7 @@ func (l *lane) shedUnstarted() {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.advanceLocked(l.drainedAt) // the arrivals fail now, because until now they could have started
 	for ; l.nextArrival < l.window.end; l.advanceSchedule() {
 		// The first arrival may be the held operation, which issue has already drawn and counted.
 		kind := workloads.Op(l.held.kind)
@@ -648,6 +646,6 @@ func (l *lane) shedUnstarted() {
 
 		// A negative sentAt means that the operation was never sent.
 		l.recordLocked(&slot{kind: kind, intendedStart: l.nextArrival, sentAt: -1}, target.Failed, l.nextArrival, 0)
-		l.secondCounters.shedArrivals++
+		l.second.counters.Shed++
 	}
 }

@@ -54,6 +54,16 @@ type LaneCounters struct {
 	Target       time.Duration // the total service time of the operations that ended
 }
 
+func (c *LaneCounters) add(o LaneCounters) {
+	c.InFlightPeak += o.InFlightPeak
+	c.Queued += o.Queued
+	c.Shed += o.Shed
+	c.InFlightSec += o.InFlightSec
+	c.LookedSec += o.LookedSec
+	c.Looks += o.Looks
+	c.Target += o.Target
+}
+
 // SLOCount counts the operations to which a latency limit applies (Samples), those whose response
 // time exceeded it (Beyond), and those that exceeded it even without the generator's own delay (ByService).
 // ByService and StalledShare are set only in a Report.

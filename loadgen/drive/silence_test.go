@@ -79,12 +79,14 @@ func TestTheCollectorAccountsForIntervalsMissedDuringAPause(t *testing.T) {
 	defer monitor.Close()
 	clock.Store(int64(now))
 	c := newCollector(d, &Report{Blocks: map[string]*runstats.Blocks{}}, w, monitor)
-	c.closeSeconds(1)
+	done := make(chan struct{})
+	close(done)
+	c.collect(done)
 	if got := c.report.Health.Paused; got.Round(100*time.Millisecond) != 4500*time.Millisecond {
 		t.Errorf("paused for %v of the measured phase, want 4.5 s", got)
 	}
-	if rows := c.report.Series; len(rows) != 5 || rows[4].TSec != 5 {
-		t.Errorf("series %+v, want seconds 1 to 5", rows)
+	if rows := c.report.Series; len(rows) != 6 || rows[5].TSec != 5 {
+		t.Errorf("series %+v, want seconds 0 to 5", rows)
 	}
 	if got := pausedTime(c.report.Timeline, 0, 6*time.Second); got < 4400*time.Millisecond {
 		t.Errorf("paused for %v, want 4.5 s", got)

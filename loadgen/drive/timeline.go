@@ -20,7 +20,7 @@ func (l *lane) recordTimelineLocked(s *slot, out target.Outcome, now time.Durati
 	}
 	op := result.Span{At: start - l.window.measureFrom, Length: now - start}
 
-	row := &l.secondCounters.timeline
+	row := &l.second.timeline
 	row.Operations++
 	if op.Length > row.Slowest.Length {
 		row.Slowest = op
@@ -46,43 +46,35 @@ func (l *lane) recordTimelineLocked(s *slot, out target.Outcome, now time.Durati
 	row.Add(&affected)
 }
 
-// recordHealth adds the generator's pauses since the last call to the report and to the timeline row of a second. The
-// seconds of the warm-up are negative.
+// recordHealth adds the generator's pauses that began in a second to the report and to the timeline row. The seconds of
+// the warm-up are negative.
 func (c *collector) recordHealth(second int) {
-	h := c.monitor.TakeReading()
-	if c.driver.cfg.isSimulated() {
-		h.Throttled = 0 // throttling takes no virtual time
-	}
-
-	// The longest pause may begin before the measured phase or end after it. Only the part within that phase counts.
-	pause := h.LongestPauseSpan
-	end := c.measuredEnd()
-	measuredPart := max(0, min(pause.End(), end)-max(pause.At, c.window.measureFrom))
-
-	// A pause after the measured phase can still explain a slow response.
-	mayDelayOperations := second >= 0 || measuredPart > 0
-	if mayDelayOperations && pause.Length > c.timeline.Pause.Length {
-		c.timeline.Pause = result.Span{At: pause.At - c.window.measureFrom, Length: pause.Length}
-	}
-
-	// The signal that resumed a stopped process may appear in a later reading than the pause itself.
-	if second >= 0 && h.Stopped {
-		c.report.Health.Stopped = true
-	}
-
-	// During the warm-up and the wait for the last responses, a pause counts only if it reaches into the measured
-	// phase.
-	secondStart := c.window.measureFrom + time.Duration(second)*time.Second
-	if second < 0 || secondStart >= end {
-		if measuredPart == 0 {
-			return
+	measured := result.Span{At: c.window.measureFrom, Length: c.measuredEnd() - c.window.measureFrom}
+	end := c.window.startOf(second + 1)
+	for _, pause := range c.monitor.PausesBetween(c.pausesFrom, end) {
+		part := pause.Overlap(measured)
+		if part > 0 {
+			c.report.Health.Add(result.Health{Pauses: 1, Paused: part, LongestPause: part})
 		}
-		h.Health = result.Health{Pauses: 1, Paused: h.LongestPause, Stopped: h.Stopped}
-	}
 
-	h.Paused -= pause.Length - measuredPart
-	h.LongestPause = measuredPart
-	c.report.Health.Add(h.Health)
+		// A pause after the measured phase can still explain a slow response.
+		mayDelayOperations := second >= 0 || part > 0
+		if mayDelayOperations && pause.Length > c.timeline.Pause.Length {
+			c.timeline.Pause = result.Span{At: pause.At - measured.At, Length: pause.Length}
+		}
+	}
+	c.pausesFrom = end
+
+	// The causes of pauses have no time of their own. The signal that resumed a stopped process may even
+	// appear in a later reading than the pause.
+	causes := c.monitor.TakeReading()
+	if second >= 0 || c.timeline.Pause.Length > 0 {
+		c.report.Health.Stopped = c.report.Health.Stopped || causes.Stopped
+	}
+	isMeasured := second >= 0 && c.window.startOf(second) < measured.End()
+	if isMeasured && !c.driver.cfg.isSimulated() { // throttling takes no virtual time
+		c.report.Health.Throttled += causes.Throttled
+	}
 }
 
 // measuredEnd returns the end of the measured phase, which is earlier than planned once all lanes have stopped.
@@ -100,8 +92,8 @@ func (c *collector) measuredEnd() time.Duration {
 	return end
 }
 
-// saveTimeline stores the timeline row of second k. If k is in the warm-up, any operations recorded so
-// far are kept for second 0.
+// saveTimeline stores the timeline row of second k. A pause that reaches from the warm-up into the measured phase is
+// kept for second 0.
 func (c *collector) saveTimeline(k int) {
 	c.recordHealth(k)
 	if k < 0 {

@@ -7,7 +7,6 @@ import (
 
 	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/result"
-	"headroom/loadgen/runstats"
 	"headroom/loadgen/target"
 	"headroom/workloads"
 )
@@ -98,25 +97,5 @@ func TestTheLatencySamplingIntervalGrowsWithTheRequestRate(t *testing.T) {
 		if got := waterfallInterval(rate); got != want {
 			t.Errorf("at %v a second one in %d, want %d", rate, got, want)
 		}
-	}
-}
-
-func TestALateTickOfTheWarmUpLosesNoOperation(t *testing.T) {
-	d := start(t, Config{Workload: mixOf(t, "get:100"), Target: targettest.NewFake(), Rate: 100, Duration: time.Second})
-	r := &Report{Blocks: map[string]*runstats.Blocks{}}
-	w := runWindow{measureFrom: d.clock.Now(), end: d.clock.Now() + time.Second}
-	l, err := d.newLane(0, 1, w)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.lanes = []*lane{l}
-	defer r.closeLanes()
-	c := newCollector(d, r, w, idleMonitor(t))
-	l.currentInterval[workloads.Get].record(target.OK, time.Millisecond, time.Millisecond, 0) // of second 0
-	c.closeSecond(-1)
-	c.closeSecond(0)
-	c.finish()
-	if n := r.Operations["get"].OK; n != 1 || len(r.Series) != 1 || r.Series[0].OK != 1 {
-		t.Errorf("%d operations in the summary, series %+v", n, r.Series)
 	}
 }

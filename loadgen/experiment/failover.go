@@ -60,7 +60,7 @@ func (t *Trial) summarizeOutsideFailover(r *drive.Report) *result.Summary {
 		s.DurationSec -= min(max(t.Summary.DurationSec-float64(second), 0), 1)
 	}
 
-	s.Operations, s.All = countOperations(r.Series, func(second int) bool { return !excused[second] })
+	s.Operations, s.All = result.CountOperations(r.Series, func(second int) bool { return !excused[second] })
 	s.AchievedOpsPerSec = float64(s.All.OK) / max(s.DurationSec, 1)
 	if s.Outages != nil {
 		isExcused := func(o result.Outage) bool { return excused[int(o.EndSec())] }

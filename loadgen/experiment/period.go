@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"headroom/loadgen/drive"
 	"headroom/loadgen/result"
@@ -13,17 +14,12 @@ import (
 // pause, because the backlog must drain.
 const BacklogFactor = 3
 
-// Period is the seconds of a measured phase from From up to, but not including, To.
-type Period struct{ From, To int }
-
-func (p Period) contains(second int) bool { return p.From <= second && second < p.To }
-
 // ExpectFailureDuring declares that the load of the finished trial was too high during p. The limit on errors and the
 // given limits on latency then apply to the time before p and to the time after it, in place of the whole trial.
 // heldAfterwards is true if the target met the limits after p, or if that is undecided.
-func (t *Trial) ExpectFailureDuring(p Period, r *drive.Report, limits []result.Limit) (heldAfterwards bool) {
-	before, numBefore := t.evaluatePeriod(Period{0, p.From}, r, limits)
-	after, numAfter := t.evaluatePeriod(Period{p.To, math.MaxInt32}, r, limits)
+func (t *Trial) ExpectFailureDuring(p result.Period, r *drive.Report, limits []result.Limit) (heldAfterwards bool) {
+	before, numBefore := t.evaluatePeriod(result.Period{To: p.From}, r, limits)
+	after, numAfter := t.evaluatePeriod(result.Period{From: p.To, To: math.MaxInt32}, r, limits)
 
 	o := t.Outcome
 	o.verdicts = slices.DeleteFunc(o.verdicts, func(v result.Verdict) bool { return v.Rule == result.RuleSLO })
@@ -40,8 +36,8 @@ func (t *Trial) ExpectFailureDuring(p Period, r *drive.Report, limits []result.L
 
 // evaluatePeriod evaluates the operations that ended during p. It returns a verdict for each missed limit, and the
 // number of those operations.
-func (t *Trial) evaluatePeriod(p Period, r *drive.Report, limits []result.Limit) (list []result.Verdict, numOps int64) {
-	counts, all := countOperations(r.Series, p.contains)
+func (t *Trial) evaluatePeriod(p result.Period, r *drive.Report, limits []result.Limit) (list []result.Verdict, numOps int64) {
+	counts, all := result.CountOperations(r.Series, p.Contains)
 	list = t.Spec.Limits.ErrorVerdicts(&result.Summary{Operations: counts})
 
 	end := min(p.To, len(r.Seconds))
@@ -65,7 +61,11 @@ func (t *Trial) evaluatePeriod(p Period, r *drive.Report, limits []result.Limit)
 
 		// slowSec expresses the excess of slow operations as seconds of load, to compare it with the pauses.
 		slowSec := float64(slow-allowed) / float64(samples) * float64(end-p.From)
-		if BacklogFactor*pausedSec(r, Period{p.From - 1, end}, l) > slowSec { // a backlog may reach into the next second
+
+		// A pause can make an operation miss the limit if it lasts half as long. Its backlog may reach into the next second.
+		shortest := time.Duration(l.LatencyUS / 2 * float64(time.Microsecond))
+		paused := result.PausedDuring(r.Timeline, result.Period{From: p.From - 1, To: end}.Span(), shortest)
+		if BacklogFactor*paused.Seconds() > slowSec {
 			v = result.RuleGeneratorLimited.Undecidedf("pauses of the generator can explain why %s", v.Text)
 		}
 		list = append(list, v)
@@ -75,29 +75,4 @@ func (t *Trial) evaluatePeriod(p Period, r *drive.Report, limits []result.Limit)
 		list[i].Text = fmt.Sprintf("from second %d to %d, %s", p.From, end, list[i].Text)
 	}
 	return list, all.Count
-}
-
-// countOperations returns the Count and OK of each kind of operation, and of all, in the selected seconds.
-func countOperations(series []result.SeriesRow, selects func(second int) bool) (byKind map[string]result.Operation, all result.Operation) {
-	byKind = map[string]result.Operation{}
-	for _, row := range series {
-		if selects(row.TSec) {
-			n := row.OK + row.Failed + row.InDoubt
-			addCounts(byKind, map[string]result.Operation{row.Op: {Count: n, OK: row.OK}})
-			all.Count += n
-			all.OK += row.OK
-		}
-	}
-	return byKind, all
-}
-
-// pausedSec returns the total length of the generator's pauses during p that can make an operation miss the limit. A
-// pause counts if it lasts at least half of the limit.
-func pausedSec(r *drive.Report, p Period, l result.Limit) (sum float64) {
-	for _, row := range r.Timeline {
-		if p.contains(row.TSec) && 2*float64(row.Pause.Length.Microseconds()) >= l.LatencyUS {
-			sum += row.Pause.Length.Seconds()
-		}
-	}
-	return sum
 }

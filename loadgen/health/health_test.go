@@ -30,10 +30,10 @@ func TestMonitorCountsEveryPause(t *testing.T) {
 				t.Fatalf("seed %d: PausedDuring = %v, want %v", seed, during, pause)
 			}
 			if r.IntN(50) == 0 {
-				got.Add(m.TakeReading().Health)
+				got.Add(m.TakeReading())
 			}
 		}
-		got.Add(m.TakeReading().Health)
+		got.Add(m.TakeReading())
 		if got != want {
 			t.Errorf("seed %d: readings add up to %+v, want %+v", seed, got, want)
 		}

@@ -25,7 +25,7 @@ const (
 	wakeInterval = 5 * time.Millisecond
 	// minPause is the shortest delay of a wake-up that counts as a pause. Go's timers are up to 1 ms late.
 	minPause = 2 * time.Millisecond
-	// maxRecentPauses bounds the pauses that a Monitor keeps for PausedDuring. They cover at least 28 s.
+	// maxRecentPauses bounds the pauses that a Monitor keeps. They cover at least 28 s.
 	maxRecentPauses = 4096
 )
 
@@ -40,14 +40,8 @@ type Monitor struct {
 	mu            sync.Mutex    // guards all below
 	lastAwake     time.Duration // when the process was last seen running
 	lastThrottled time.Duration // the throttling counter at the last TakeReading
-	reading       Reading       // the pauses since the last TakeReading
+	reading       result.Health // the pauses since the last TakeReading
 	recentPauses  []result.Span // the latest pauses, in order of time
-}
-
-// Reading describes the generator's pauses between two calls of TakeReading.
-type Reading struct {
-	result.Health
-	LongestPauseSpan result.Span // the longest pause, on the Monitor's clock
 }
 
 // Start starts a Monitor whose times are readings of the monotonic clock now. The caller must Close it.
@@ -98,9 +92,6 @@ func (m *Monitor) markAwakeLocked() {
 	}
 
 	m.reading.Add(result.Health{Pauses: 1, Paused: pause.Length, LongestPause: pause.Length})
-	if pause.Length > m.reading.LongestPauseSpan.Length {
-		m.reading.LongestPauseSpan = pause
-	}
 
 	// Dropping the older half at once avoids a copy for each pause.
 	if len(m.recentPauses) == 2*maxRecentPauses {
@@ -110,7 +101,7 @@ func (m *Monitor) markAwakeLocked() {
 }
 
 // TakeReading returns the pauses since the previous call, or since Start. It reads a file, so call it about once a second.
-func (m *Monitor) TakeReading() Reading {
+func (m *Monitor) TakeReading() result.Health {
 	throttled := m.readThrottledTime()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -122,8 +113,22 @@ func (m *Monitor) TakeReading() Reading {
 		r.Stopped = true
 	default:
 	}
-	m.reading, m.lastThrottled = Reading{}, throttled
+	m.reading, m.lastThrottled = result.Health{}, throttled
 	return r
+}
+
+// PausesBetween returns the recent pauses that began in [from, to) on the Monitor's clock, the latest first.
+func (m *Monitor) PausesBetween(from, to time.Duration) (list []result.Span) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.markAwakeLocked()
+
+	for i := len(m.recentPauses) - 1; i >= 0 && m.recentPauses[i].At >= from; i-- {
+		if m.recentPauses[i].At < to {
+			list = append(list, m.recentPauses[i])
+		}
+	}
+	return list
 }
 
 // PausedDuring returns how long the process was paused during a recent interval of the Monitor's clock.
@@ -132,7 +137,7 @@ func (m *Monitor) PausedDuring(s result.Span) (sum time.Duration) {
 	defer m.mu.Unlock()
 	m.markAwakeLocked()
 	for i := len(m.recentPauses) - 1; i >= 0 && m.recentPauses[i].End() > s.At; i-- {
-		sum += max(0, min(m.recentPauses[i].End(), s.End())-max(m.recentPauses[i].At, s.At))
+		sum += m.recentPauses[i].Overlap(s)
 	}
 	return sum
 }

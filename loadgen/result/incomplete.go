@@ -113,11 +113,7 @@ func newOperationSum() *operationSum {
 
 func (o *operationSum) addRow(row SeriesRow) {
 	o.offered += row.Offered
-	o.Count += row.OK + row.Failed + row.InDoubt
-	o.OK += row.OK
-	o.Failed += row.Failed
-	o.InDoubt += row.InDoubt
-	o.NotFound += row.NotFound
+	o.Operation.addRow(row)
 }
 
 func (o *operationSum) summary() Operation {

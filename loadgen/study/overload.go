@@ -136,7 +136,7 @@ func runOverload(
 
 // measureRecovery derives the baseline, the severity of the overload and the recovery time from the per-second p99 of
 // the run. It returns the period in which failure is expected, and the limit on latency outside it.
-func measureRecovery(r *drive.Report, spec *OverloadSpec, doc *result.Overload) (experiment.Period, result.Limit) {
+func measureRecovery(r *drive.Report, spec *OverloadSpec, doc *result.Overload) (result.Period, result.Limit) {
 	overloadStart := int(spec.BeforeDuration / time.Second)
 	overloadEnd := overloadStart + int(spec.OverloadDuration/time.Second)
 	var p99 []float64
@@ -191,12 +191,12 @@ func measureRecovery(r *drive.Report, spec *OverloadSpec, doc *result.Overload) 
 
 	if second, ok := findRecovery(r, overloadEnd, doc.ThresholdUS); ok {
 		doc.RecoverSec = new(float64(second - overloadEnd))
-		return experiment.Period{From: overloadStart, To: second}, limit
+		return result.Period{From: overloadStart, To: second}, limit
 	}
 	if r.Interrupted { // the target may still have recovered
-		return experiment.Period{From: overloadStart, To: math.MaxInt32}, limit
+		return result.Period{From: overloadStart, To: math.MaxInt32}, limit
 	}
-	return experiment.Period{From: overloadStart, To: overloadEnd}, limit
+	return result.Period{From: overloadStart, To: overloadEnd}, limit
 }
 
 // findRecovery returns the first second, from overloadEnd on, that begins recoveryStableSeconds seconds with a p99 within

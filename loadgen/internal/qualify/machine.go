@@ -31,7 +31,7 @@ const saturatedCPU = 0.9
 // takePauseTime implements device.Config.MachinePauseTime. A second in which this process saturated the cores counts as entirely lost.
 func (w *machineWatch) takePauseTime() time.Duration {
 	before := w.cpu
-	w.latest = w.TakeReading().Health
+	w.latest = w.TakeReading()
 	w.cpu = linux.OwnCPUTime()
 
 	// The calls are one second apart, so the CPU seconds since the last call equal the number of busy cores.
