@@ -35,6 +35,9 @@ type MemberRecord struct {
 	Stopped  bool    `json:"stopped,omitempty"`  // the absent node has shut down cleanly
 	Draining bool    `json:"draining,omitempty"` // its removal has begun, even if it is absent
 	Blocked  string  `json:"blocked,omitempty"`  // why the reporting node's view cannot finish that removal
+
+	// Replacing means that the node has taken over the ID of another server without a majority, and has no vote.
+	Replacing bool `json:"replacing,omitempty"`
 }
 
 // MemberState returns the MemberRecord.State of a node, or "" if the node is unknown.

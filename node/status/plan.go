@@ -73,11 +73,11 @@ func (p Plan) Check(members []Member, leaving []string, usage map[string]*Namesp
 	case planned.Zones > 0 && (zones <= planned.Zones || zones < zonesInUse):
 		return lack(LacksZones, "zones for fail-zones", max(planned.Zones+1, zonesInUse), zones)
 	}
-	return p.checkSpace(staying, planned, usage)
+	return p.checkSpace(staying, usage)
 }
 
 // checkSpace returns the verdict on the space of the members, for all replicas and after each planned failure.
-func (p Plan) checkSpace(members []Member, planned PlannedFailures, usage map[string]*Namespace) Verdict {
+func (p Plan) checkSpace(members []Member, usage map[string]*Namespace) Verdict {
 	var spare, unknown Verdict
 	for _, m := range members {
 		ns := usage[m.Node]
@@ -91,16 +91,21 @@ func (p Plan) checkSpace(members []Member, planned PlannedFailures, usage map[st
 		}
 
 		// The first Takeover is that of no failure.
-		for _, t := range append([]Takeover{{}}, worstFailures(m.Node, members, planned)...) {
-			low, high := filledAfter(m.Node, ns, without(members, t.Lost), p.RF)
+		takeovers := make([]Takeover, 1)
+		takeovers[0].FilledPct, takeovers[0].maxFilledPct = filledAfter(m.Node, ns, members, p.RF)
+		if p.Failures != nil {
+			takeovers = append(takeovers, p.takeovers(m.Node, ns, members)...)
+		}
+
+		for _, t := range takeovers {
 			need := fmt.Sprintf("%s would need at least %.0f %% of its stop-writes limit for namespace %s; re-replication pauses at %.0f %%",
-				m.Node, math.Ceil(low), p.Namespace, StandInPct)
+				m.Node, math.Ceil(t.FilledPct), p.Namespace, StandInPct)
 			switch {
-			case low > StandInPct && t.Failure == "":
+			case !t.Fits() && t.Failure == "":
 				return Verdict{Lack: LacksSpace, Reason: need}
-			case low > StandInPct:
+			case !t.Fits():
 				spare = Verdict{Lack: LacksSpareSpace, Reason: fmt.Sprintf("after the failure that fail-%ss plans for, %s", t.Failure, need)}
-			case high > StandInPct:
+			case t.maxFilledPct > StandInPct:
 				reason := fmt.Sprintf("%s is still receiving replicas of namespace %s, so its usage is not final", m.Node, p.Namespace)
 				unknown = Verdict{Lack: LacksEvidence, Reason: reason}
 			}

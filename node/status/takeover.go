@@ -29,6 +29,8 @@ type Takeover struct {
 	FilledPct float64
 	// Quiesced lists the quiesced members if too few others would remain for all replicas.
 	Quiesced []string
+
+	maxFilledPct float64 // the upper limit of FilledPct, which differs while the node has incomplete replicas
 }
 
 // Fits reports whether the replicas could be restored, as far as the node can tell.
@@ -41,16 +43,24 @@ func (s *Status) PlannedTakeovers(ns *Namespace) (list []Takeover) {
 		return nil
 	}
 
-	planned := cmp.Or(s.PlannedFailures, &PlannedFailures{Servers: 1})
-	for _, t := range worstFailures(s.Node, s.replicaNodes(ns), *planned) {
-		// A lack of nodes is reported only if failures were planned for.
-		if s.PlannedFailures == nil || t.FilledPct == 0 {
-			t.FilledPct = s.TakeoverOf(ns, t.Lost).FilledPct
-		}
+	plan, _ := PlanOf(s, ns)
+	list = plan.takeovers(s.Node, ns, s.replicaNodes(ns))
+	for i, t := range list {
 		if s.PlannedFailures != nil {
-			t.Quiesced = s.neededQuiesced(ns, t.Lost)
+			list[i].Quiesced = s.neededQuiesced(ns, t.Lost)
 		}
-		list = append(list, t)
+	}
+	return list
+}
+
+// takeovers returns the effect of each planned failure on the member self, whose report is ns. Without planned failures,
+// it assumes that of one server, and reports no lack of nodes.
+func (p Plan) takeovers(self string, ns *Namespace, members []Member) []Takeover {
+	list := worstFailures(self, members, *cmp.Or(p.Failures, &PlannedFailures{Servers: 1}))
+	for i, t := range list {
+		if p.Failures == nil || t.FilledPct == 0 {
+			list[i].FilledPct, list[i].maxFilledPct = filledAfter(self, ns, without(members, t.Lost), p.RF)
+		}
 	}
 	return list
 }
