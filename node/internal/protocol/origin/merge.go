@@ -9,6 +9,8 @@ import (
 type Member struct {
 	Origin
 	Running bool // the member's process has committed a view before
+	// HasSuccessor means that the member's cluster knows another member's ID, but with another data directory.
+	HasSuccessor bool
 }
 
 // MergeResult is the result of merging the origins of a view's members.
@@ -33,6 +35,15 @@ type relatedGroup struct {
 	allEmpty     bool // the origins of all members are empty
 }
 
+// rank orders the groups without data by their claim to be kept.
+func (g *relatedGroup) rank() []int {
+	hasSuccessor := 0
+	if slices.ContainsFunc(g.members, func(m *Member) bool { return m.HasSuccessor }) {
+		hasSuccessor = 1
+	}
+	return []int{hasSuccessor, len(g.members), g.runningCount}
+}
+
 // Merge combines the origins of a view's members. Two members are related if they share an ID, or if haveMet returns
 // true for their indexes. The relation is transitive. If no member has an ID, the merged cluster gets newID. Merge does not
 // check for conflicts.
@@ -53,10 +64,10 @@ func Merge(members []Member, haveMet func(i, j int) bool, newID uint64) *MergeRe
 		}
 	}
 
-	// Groups without data are abandoned. If no group has data, the largest is kept.
+	// Groups without data are abandoned. If no group has data, the largest is kept, but successors always join their cluster.
 	largest := 0
 	for i, s := range sides {
-		if cmp.Or(cmp.Compare(len(s.members), len(sides[largest].members)), cmp.Compare(s.runningCount, sides[largest].runningCount)) > 0 {
+		if slices.Compare(s.rank(), sides[largest].rank()) > 0 {
 			largest = i
 		}
 	}

@@ -62,6 +62,10 @@ func TestMerge(t *testing.T) {
 	f([]uint64{1}, []bool{false, false}, of(0), of(0, 1))
 	f([]uint64{2}, []bool{true, false}, of(0, 1), of(5, 2))
 	f([]uint64{2}, []bool{true, false, false}, of(0, 1), of(0, 2), of(0, 2))
+	survivor := of(0, 1)
+	survivor.HasSuccessor = true
+	f([]uint64{1}, []bool{true, true, false}, of(0, 2), of(0, 2), survivor)
+	f([]uint64{2}, []bool{false, true}, of(5, 2), survivor)
 	f([]uint64{2, 1}, []bool{false, false}, of(7, 1), of(5, 2))
 	f([]uint64{1, 3, 2}, []bool{false, false, false}, of(5, 1), of(0, 3), of(0, 1, 2, 3))
 	f([]uint64{1, 8, 2, 3, 4, 5, 6}, []bool{false, false}, of(9, 8), of(5, 1, 2, 3, 4, 5, 6, 7))
@@ -70,8 +74,8 @@ func TestMerge(t *testing.T) {
 func TestTheRestartOfOneMemberIsNoRestartOfTheHistory(t *testing.T) {
 	f := func(running bool, wantMS int64) {
 		t.Helper()
-		m := Merge([]Member{{Origin{IDs: []uint64{1}, OldestWriteMS: 1, NewestLoadedWriteMS: 10, RevokedMS: 10}, running},
-			{Origin{IDs: []uint64{1}, OldestWriteMS: 1, NewestLoadedWriteMS: 20, RevokedMS: 20}, false}},
+		m := Merge([]Member{{Origin: Origin{IDs: []uint64{1}, OldestWriteMS: 1, NewestLoadedWriteMS: 10, RevokedMS: 10}, Running: running},
+			{Origin: Origin{IDs: []uint64{1}, OldestWriteMS: 1, NewestLoadedWriteMS: 20, RevokedMS: 20}}},
 			func(int, int) bool { return false }, 99)
 		if m.Origin.NewestLoadedWriteMS != wantMS || m.Origin.RevokedMS != wantMS {
 			t.Errorf("running %v: got %+v, want NewestLoadedWriteMS and RevokedMS %d", running, m.Origin, wantMS)

@@ -64,7 +64,9 @@ func mergeOrigins(v *cluster.View, reports []*partition.MemberReport) *viewOrigi
 		hasUnknownCluster: make([]bool, len(reports)),
 	}
 	members := make([]origin.Member, len(reports))
+	hasSuccessor := findSuccessors(v, reports)
 	for i, r := range reports {
+		members[i].HasSuccessor = hasSuccessor[i]
 		members[i].Running = r.Settings.HasCommittedView
 		if reported := origin.Parse(r.Settings.Origin); reported != nil {
 			members[i].Origin = *reported

@@ -26,6 +26,27 @@ func decideRecords(v *cluster.View, reports []*partition.MemberReport) (registry
 	return registry.Decide(v, list)
 }
 
+// findSuccessors reports, by member index, whether a member knows another with a different data directory.
+func findSuccessors(v *cluster.View, reports []*partition.MemberReport) []bool {
+	found := make([]bool, len(reports))
+	var records []registry.Records
+	for _, r := range reports {
+		if len(r.Settings.MemberRequests) == 0 { // all members must compute the same plan
+			return found
+		}
+		decoded, _ := registry.Decode(r.Settings.Records)
+		records = append(records, decoded)
+	}
+
+	for i := range reports {
+		for j, m := range v.Members {
+			known := records[i][m.Node]
+			found[i] = found[i] || known.LastView != 0 && known.Directory != records[j][m.Node].Directory
+		}
+	}
+	return found
+}
+
 // markOverruledAsTooOld edits the reports so that the overruled members have been absent for too long. The other side then
 // serves each partition of which it has a complete replica, and their replicas are set aside.
 func (cl *Cluster) markOverruledAsTooOld(reports []*partition.MemberReport, maxAbsence time.Duration) {
