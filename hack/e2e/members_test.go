@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -73,11 +72,6 @@ func TestServersThatAreGoneAreRemovedByForceAndReplaced(t *testing.T) {
 	}
 	wantFailure("node4 has never been a member", "remove", "node4", "--addr", addrs[0])
 
-	// A single node without records may join its successor's cluster, and forget its own.
-	poll(t, "a record is written", func() error {
-		return exec.Command(node, "put", "1", "v=1", "--insecure", "--addr", addrs[0]).Run()
-	})
-
 	kill2()
 	kill3()
 	awaitMemberStates(t, node, addrs[0], all(status.MemberAbsent))
@@ -92,4 +86,33 @@ func TestServersThatAreGoneAreRemovedByForceAndReplaced(t *testing.T) {
 	awaitMemberStates(t, node, addrs[0], map[string]string{"node3": status.MemberPresent})
 	killSuccessor()
 	wantFailure("another server has replaced this one", append(append([]string{"run"}, flags(2)...), "--http", "off", "--data-dir", dirs[2]+"/data")...)
+}
+
+func TestSuccessorsOfMostServersVoteOnlyByForce(t *testing.T) {
+	needsLong(t)
+	node, first := program("node"), freeAddr(t)
+	start := func(id int, addr string) (kill func()) {
+		return startMemoryNode(t, node, t.TempDir(), "--node-id", fmt.Sprint(id), "--listen", addr, "--seed", first,
+			"--replication-factor", "3", "--heartbeat-interval", slowHeartbeats)
+	}
+	await := func(state string) {
+		awaitMemberStates(t, node, first, map[string]string{"node2": state, "node3": state})
+	}
+
+	start(1, first)
+	kill2, kill3 := start(2, freeAddr(t)), start(3, freeAddr(t))
+	awaitStatusWith(t, `"redundant": true`, node, "--insecure", "--addr", first)
+	await(status.MemberPresent)
+	kill2()
+	kill3()
+	await(status.MemberAbsent)
+
+	start(2, freeAddr(t))
+	start(3, freeAddr(t))
+	await(status.MemberPresent)
+	if out, code := runCommand(t, time.Minute, node, "add", "node2", "--insecure", "--addr", first); code == 0 || !strings.Contains(out, "add --force") {
+		t.Fatalf("add exits with %d, want a failure that names add --force:\n%s", code, out)
+	}
+	wantSuccessWith(t, "node3 is a member", node, "add", "--force", "node2", "node3", "--insecure", "--addr", first)
+	wantSuccessWith(t, "node2 is a member", node, "add", "node2", "--insecure", "--addr", first)
 }

@@ -35,7 +35,7 @@ const (
 	AdminForeground = "foreground"         // returns Foreground
 
 	AdminRemove       = "remove"        // takes node IDs, separated by spaces; returns Outcome
-	AdminForce        = "--force"       // may precede the node IDs of AdminRemove
+	AdminForce        = "--force"       // may precede the node IDs of AdminRemove and AdminAdd
 	AdminAdd          = "add"           // undoes AdminRemove; returns Outcome
 	AdminAnnounceStop = "announce-stop" // sets Status.Stopping for a minute, or until AdminQuiesce or AdminUnquiesce; returns Outcome
 )
@@ -136,7 +136,12 @@ func (n *Node) handleAdminChange(command, argument string) any {
 		remove := func(now cluster.Instant, ids []cluster.NodeID) error { return n.core.Remove(now, ids, force) }
 		return n.newOutcome("is removing "+nodes, n.changeMembers(remove, nodes))
 	case AdminAdd:
-		return n.newOutcome("has added "+argument, n.changeMembers(n.core.Add, argument))
+		add := n.core.Add
+		nodes, force := strings.CutPrefix(argument, AdminForce+" ")
+		if force {
+			add = n.core.Replace
+		}
+		return n.newOutcome("has added "+nodes, n.changeMembers(add, nodes))
 	case AdminAnnounceStop:
 		n.stopAnnouncedUntil.Store(int64(n.monotonicNow().Add(stopAnnouncementTTL)))
 		return n.newOutcome("is about to stop", nil)

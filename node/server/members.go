@@ -21,7 +21,7 @@ func (n *Node) addMemberRecords(s *Status, v *cluster.View) {
 
 	for _, id := range records.IDs() {
 		r := records[id]
-		m := MemberRecord{Node: id.String(), Addr: r.Addr, State: MemberPresent, AbsentS: departures[id].Seconds()}
+		m := MemberRecord{Node: id.String(), Addr: r.Addr, State: MemberPresent, AbsentS: departures[id].Seconds(), Replacing: r.Replacing}
 		isInView := v != nil && v.Index(id) >= 0
 		switch {
 		case r.IsRemoved():

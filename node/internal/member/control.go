@@ -254,6 +254,7 @@ func (n *Node) maintainView(now cluster.Instant) {
 		n.finishCompletedMerges()
 		n.storeTimesFile(now)
 		n.applyOwnIntent(now)
+		n.confirmVotes()
 		n.updateRequests(now)
 		n.storeRecords()
 		n.requestViewForRecords(now)

@@ -60,7 +60,7 @@ func (n *Node) admitSuccessor(now cluster.Instant, id cluster.NodeID) {
 func (n *Node) updateRequests(now cluster.Instant) {
 	r, records := &n.records.requests, n.Records()
 	maps.DeleteFunc(r.commands, func(id cluster.NodeID, c memberCommand) bool {
-		return now >= c.expiresAt || c.To <= records[id].Revision
+		return now >= c.expiresAt || c.IsDone(records[id])
 	})
 	if n.frozen.Load() || n.numbering.Load() == nil || n.numbering.Load().CannotChangeMembers() || n.IsRemoved() {
 		return
@@ -95,7 +95,7 @@ func (n *Node) dueRequests(now cluster.Instant) (due []registry.Request) {
 		isGone := n.View().Index(id) < 0 && (hasCommand || !isAbsenceKnown || absence >= drainRestartPeriod)
 		isGone = isGone && (hasCommand || !planted.Is(planted.AbsentDrainNeverEnds))
 
-		mayForce := c.Force && (id != n.id || !records[id].IsDraining() || n.mayEndDrain(id))
+		mayForce := c.Force && (c.ForSuccessor || id != n.id || !records[id].IsDraining() || n.mayEndDrain(id))
 		switch {
 		case mayForce, hasCommand && c.To.Intent() == registry.Member && n.WhyNoMajority() == "":
 			due = append(due, c.Request)

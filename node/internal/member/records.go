@@ -28,6 +28,8 @@ type memberRecords struct {
 	// See Node.awaitOwnMajority.
 	disputedDecision uint64
 	disputedUntil    cluster.Instant
+
+	disputesReplacement bool // Node.disputeReplacement has logged its error
 }
 
 // Records returns the member records, which the caller must not modify. It may be called from any goroutine.
@@ -56,6 +58,12 @@ func (n *Node) loadRecords(last *cluster.View) {
 	records := registry.Merge(stored, registry.OfView(last))
 	for id, r := range records {
 		r.Settings, r.Standing = stored[id].Settings, stored[id].Standing
+
+		// The last view may have given the node a vote that the other members have confirmed.
+		isNew := r.LastView > stored[id].LastView && (stored[id].LastView == 0 || r.Provisional)
+		if isNew && len(stored) > 1 {
+			r.Provisional, r.NewVote = false, registry.Added
+		}
 		records[id] = r
 	}
 	if n.cfg.Dir != nil && len(records) == 0 {
@@ -150,6 +158,19 @@ func (n *Node) commitRecords(plans *viewplan.Cluster, stopped []cluster.NodeID) 
 
 	n.records.requests.due, n.records.requests.drainedSince = nil, 0
 	n.records.current.Store(&next)
+}
+
+// confirmVotes ends the joint count of new votes once all members have reported their progress in the current view.
+func (n *Node) confirmVotes() {
+	v := n.View()
+	if v == nil {
+		return
+	}
+	if next := n.Records().ConfirmVotes(v); next != nil {
+		if _, silent := n.ClusterProgress(v); silent == 0 {
+			n.records.current.Store(&next)
+		}
+	}
 }
 
 // applyOwnIntent quiesces this node, takes it out of service, or undoes that, as its record says.

@@ -77,6 +77,26 @@ func (n *Node) Add(now cluster.Instant, ids []cluster.NodeID) error {
 	return nil
 }
 
+// Replace gives successors the votes of their predecessors without a majority. For other nodes, it is the same as Add.
+func (n *Node) Replace(now cluster.Instant, ids []cluster.NodeID) error {
+	if err := n.checkCommand(ids); err != nil {
+		return err
+	}
+
+	isSuccessor := func(id cluster.NodeID) bool { return n.Records()[id].Replacing && !n.Records()[id].IsRemoved() }
+	if others := slices.DeleteFunc(slices.Clone(ids), isSuccessor); len(others) > 0 {
+		if err := n.Add(now, others); err != nil {
+			return err
+		}
+	}
+	for _, id := range ids {
+		if isSuccessor(id) {
+			n.submit(now, registry.Request{Node: id, Force: true, ForSuccessor: true})
+		}
+	}
+	return nil
+}
+
 // checkCommand has the checks that Remove and Add share.
 func (n *Node) checkCommand(ids []cluster.NodeID) error {
 	switch {
@@ -118,11 +138,17 @@ func (n *Node) checkMajority() error {
 	if n.numbering.Load().CannotChangeMembers() {
 		return errOlderRelease
 	}
-	if why := n.WhyNoMajority(); why != "" {
-		return errors.New(why + ", and a change of the members needs more than half; the others may be cut off and still serving, " +
-			"so start them or run the command there; only if their servers are really gone, run `headroom-node remove --force` for them")
+	why := n.WhyNoMajority()
+	if why == "" {
+		return nil
 	}
-	return nil
+
+	remedy := "`headroom-node remove --force` for them"
+	if successors := n.Records().Select(func(r registry.Record) bool { return r.Replacing && r.IsPresent() }); len(successors) > 0 {
+		remedy = "`headroom-node add --force " + successors[0].Node.String() + "`, which gives that successor its vote"
+	}
+	return errors.New(why + ", and a change of the members needs more than half; the others may be cut off and still serving, " +
+		"so start them or run the command there; only if their servers are really gone, run " + remedy)
 }
 
 // checkRemoval rejects a removal that the current view cannot decide or finish.

@@ -40,6 +40,9 @@ func (n *Node) receiveRevisions(now cluster.Instant, p *wire.Heartbeat) (rejecte
 	switch {
 	case p.ClusterHash != hashName(n.cfg.Cluster):
 		return false
+	case s.ToReplaced && p.To == n.id && sender.Forced == 0 && n.View() != nil && n.Records().CountVotes(n.View()).IsMajority():
+		n.disputeReplacement(p)
+		return true
 	case s.ToReplaced && p.To == n.id:
 		n.refuseToJoin("another server has replaced this one as " + n.id.String() + ", so this data-dir is outdated: wipe this server " +
 			"and give it a new ID, or stop the other one and run `headroom-node remove` and then `add` for the ID")
@@ -69,6 +72,15 @@ func (n *Node) receiveRevisions(now cluster.Instant, p *wire.Heartbeat) (rejecte
 	}
 	n.control.heartbeat.RejectRemoved(now, p, senderKnows)
 	return true
+}
+
+// disputeReplacement keeps a majority serving. Only a forced decision can have replaced it.
+func (n *Node) disputeReplacement(p *wire.Heartbeat) {
+	if !n.records.disputesReplacement {
+		n.records.disputesReplacement = true
+		n.log.Error("a minority has replaced this node, which keeps serving with its majority; stop the successors, and back up the minority's records",
+			"by", p.Node.String(), "at", p.Addr)
+	}
 }
 
 // acceptsOwnRevision reports whether the sender of p may tell this node its revision. If one of the two has followed a forced

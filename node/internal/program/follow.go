@@ -73,7 +73,7 @@ func followStatefulSet(ctx context.Context, n *server.Node, cfg server.Config) {
 // applyChanges runs add and remove. wait limits the wait for the drain.
 func (a *adminFlags) applyChanges(ctx context.Context, out io.Writer, c pod.Changes, wait time.Duration) error {
 	if len(c.Add) > 0 {
-		if err := a.addNodes(ctx, &command.Invocation{Args: c.Add, Out: out, Err: out}); err != nil {
+		if err := a.addNodes(ctx, &command.Invocation{Args: c.Add, Out: out, Err: out}, false); err != nil {
 			return err
 		}
 	}

@@ -50,15 +50,20 @@ func (a *adminFlags) removeNodes(ctx context.Context, c *command.Invocation, wai
 
 // addCommand undoes removeCommand.
 func addCommand(f *pflag.FlagSet) command.RunFunc {
-	return newAdminFlags(f).addNodes
+	a := newAdminFlags(f)
+	force := f.Bool("force", false, "give successors their votes without a majority, if the servers that they replace are really gone")
+	return func(ctx context.Context, c *command.Invocation) error { return a.addNodes(ctx, c, *force) }
 }
 
-func (a *adminFlags) addNodes(ctx context.Context, c *command.Invocation) error {
+func (a *adminFlags) addNodes(ctx context.Context, c *command.Invocation, force bool) error {
 	return a.changeMembers(ctx, c, memberChange{
 		request: server.AdminAdd,
+		force:   force,
 		wait:    time.Minute,
-		isDone:  func(r server.MemberRecord) bool { return r.State != server.MemberRemoved && !r.Draining },
-		done:    "is a member whenever it runs",
+		isDone: func(r server.MemberRecord) bool {
+			return r.State != server.MemberRemoved && !r.Draining && !r.Replacing
+		},
+		done: "is a member whenever it runs",
 	})
 }
 
@@ -103,7 +108,7 @@ func (a *adminFlags) changeMembers(ctx context.Context, c *command.Invocation, c
 	start := time.Now()
 	for printed, advanced := start, start; ; time.Sleep(waitPollInterval) {
 		round := p.PollAll(ctx)
-		if change.force {
+		if change.force && change.request == server.AdminRemove {
 			a.finishForcedDrains(round, nodes)
 		} else if err := a.recheckRemoval(round, check); err != nil {
 			return err

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"hash/fnv"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -416,5 +417,24 @@ func TestAMinorityDoesNotConfirmItsOutdatedRecords(t *testing.T) {
 	}
 	if x.changeMembers(n[0], removeUnforced, n[3]) == nil {
 		t.Error("remove succeeds in a minority, although the majority has added the node")
+	}
+}
+
+func TestOnlyANodeWithoutAMajorityYieldsToItsSuccessor(t *testing.T) {
+	x := newMemberOperator(Config{Nodes: 3, Seed: 1}, 3)
+	defer x.Close()
+	x.run(2 * time.Second)
+	x.split(x.World.Nodes[:1])
+	x.run(3 * time.Second)
+
+	name := fnv.New64a()
+	name.Write([]byte("sim"))
+	for i, n := range x.World.Nodes[:2] {
+		core, sender := n.proc.core, x.World.Nodes[1-i].ID
+		rejection := wire.Heartbeat{ClusterHash: name.Sum64(), Node: sender, To: n.ID, Standing: wire.Standing{Present: true, ToReplaced: true}}
+		core.ReceiveHeartbeat(n.Now(), &rejection, "")
+		if yields := core.FatalProblem() != ""; yields != (i == 0) {
+			t.Errorf("node%d with the view %v yields: %v", n.ID, core.View(), yields)
+		}
 	}
 }

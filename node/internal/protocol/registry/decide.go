@@ -3,6 +3,7 @@ package registry
 import (
 	"cmp"
 	"hash/fnv"
+	"maps"
 	"slices"
 
 	"headroom/node/cluster"
@@ -14,18 +15,35 @@ import (
 // all its members have stored the first step. Any later majority of the old members thus includes a node that knows of the
 // drain, even if it has missed the second commit. That node requires a majority of the members that stay too
 // (Votes.CanDecide), so the old and the new members cannot decide separately.
+//
+// A new vote is joint too. Nodes 4 and 5 join 1, 2 and 3, and a network partition keeps the commit from 2 and 3:
+//
+//	side     voters that it knows    majority of the old    of the new
+//	2 3      1 2 3                   yes                    -
+//	1 4 5    1 2 3, and new: 4 5     no                     yes
+//
+// So a view needs a majority of both, until all members of a majority's view have been heard in it (Records.ConfirmVotes).
 
 // maxFormerDirectories limits Standing.FormerDirectories.
 const maxFormerDirectories = 4
 
-// Request asks a view to raise a node's revision. It has no effect once the node has reached that revision.
+// Request asks a view to raise a node's revision.
 type Request struct {
 	Node cluster.NodeID
 	To   Revision
 	// Force removes an absent node without a majority.
 	Force bool
-	// ForSuccessor means that a new data directory has asked for the node's return, and not an operator.
+	// ForSuccessor means that a new data directory has asked for the node's return, and not an operator. With Force, it
+	// gives a node that is Replacing its vote without a majority, and To is unused.
 	ForSuccessor bool
+}
+
+// IsDone reports whether the request has no effect on a node with the record r.
+func (q Request) IsDone(r Record) bool {
+	if q.Force && q.ForSuccessor {
+		return !r.Replacing
+	}
+	return q.To <= r.Revision
 }
 
 // Requests is a member's input to the decisions of a view.
@@ -49,29 +67,57 @@ type Votes struct {
 
 func (r Record) isVoter() bool { return r.IsIntended() && !r.Provisional }
 
-// CountVotes counts the votes of v. A node that is Replacing counts as absent, unless v has all members. Without that
-// exception, one of two servers could never be replaced.
-func (rs Records) CountVotes(v *cluster.View) (votes Votes) {
-	hasAll := true
+// CountVotes counts the votes of v with and without the new ones, and returns the worse result.
+func (rs Records) CountVotes(v *cluster.View) Votes {
+	before := maps.Clone(rs)
 	for id, r := range rs {
-		hasAll = hasAll && (!r.isVoter() || v.Index(id) >= 0)
+		r.Provisional = r.Provisional || r.NewVote == Added
+		r.Replacing = r.Replacing || r.NewVote == Inherited
+		before[id] = r
 	}
 
-	for id, r := range rs {
-		if !r.isVoter() {
-			continue
-		}
+	old, current := before.countVotes(v), rs.countVotes(v)
+	if current.IsMajority() && !old.IsMajority() || current.CanDecide() && !old.CanDecide() {
+		return old
+	}
+	return current
+}
 
+// countVotes counts a node that is Replacing as absent. The exception is a view of all members whose predecessors
+// are no majority. Without it, one of two servers could never be replaced.
+func (rs Records) countVotes(v *cluster.View) (votes Votes) {
+	voters := rs.Select(Record.isVoter)
+	successors := rs.Select(func(r Record) bool { return r.isVoter() && r.Replacing })
+	hasAll := !slices.ContainsFunc(voters, func(m cluster.Member) bool { return v.Index(m.Node) < 0 })
+	successorsVote := hasAll && 2*len(successors) <= len(voters)
+
+	for _, m := range voters {
+		r := rs[m.Node]
 		all, staying := &votes.Absent, &votes.StayingAbsent
-		if hasAll || v.Index(id) >= 0 && !r.Replacing {
+		if v.Index(m.Node) >= 0 && (!r.Replacing || successorsVote) {
 			all, staying = &votes.Present, &votes.StayingPresent
 		}
+
 		*all++
 		if !r.IsDraining() {
 			*staying++
 		}
 	}
 	return votes
+}
+
+// ConfirmVotes returns the records once all members of v are known to have committed it, or nil if that changes nothing.
+func (rs Records) ConfirmVotes(v *cluster.View) Records {
+	if len(rs.Select(func(r Record) bool { return r.NewVote != Confirmed })) == 0 || !rs.CountVotes(v).IsMajority() {
+		return nil
+	}
+
+	next := Records{}
+	for id, r := range rs {
+		r.NewVote = Confirmed
+		next[id] = r
+	}
+	return next
 }
 
 // IsMajority reports whether the view has more than half of the members. A new cluster has none yet.
@@ -111,16 +157,31 @@ func Decide(v *cluster.View, reports []Report) (next Records, overruled []cluste
 		r.Overruled = cmp.Or(reports[i].Records[m.Node].Overruled, r.Overruled)
 		r.Directory = reports[i].Records[m.Node].Directory
 		r.FormerDirectories = otherDirectories(m.Node, r.Directory, reports)
-
-		// A node that has replaced a directory in an earlier view knows that directory.
-		isNewlyReplaced := func(dir uint64) bool { return !slices.Contains(reports[i].Records[m.Node].FormerDirectories, dir) }
-		r.Replacing = !r.Provisional && (r.Replacing || slices.ContainsFunc(r.FormerDirectories, isNewlyReplaced))
+		r.Replacing = !r.Provisional && isReplacing(m, reports[i].Records[m.Node], reports)
 		next[m.Node] = r
 	}
 	next.recordMajority(v)
 	next.applyRequests(v, reports)
 	next.recordMajority(v) // a forced removal may have made v a majority
 	return next, overruled
+}
+
+// isReplacing reports whether the vote of m may belong to another data directory. own is the record in its own report.
+func isReplacing(m cluster.Member, own Record, reports []Report) bool {
+	return own.Replacing || slices.ContainsFunc(reports, func(report Report) bool {
+		switch known := report.Records[m.Node]; {
+		case known.LastView == 0:
+			return false
+		case known.Directory == own.Directory: // m may have missed a commit
+			return known.Replacing && known.LastView > own.LastView
+		case slices.Contains(own.FormerDirectories, known.Directory): // an earlier view has decided that
+			return false
+		case known.Replacing: // a predecessor that returns still has its vote
+			return !slices.Contains(known.FormerDirectories, own.Directory)
+		default: // a predecessor at the same address cannot be running
+			return known.Addr != m.Addr
+		}
+	})
 }
 
 // otherDirectories returns the newest data directories that the members know for a node, other than current.
@@ -141,10 +202,13 @@ func (rs Records) recordMajority(v *cluster.View) {
 		return
 	}
 	for id, r := range rs {
-		if v.Index(id) >= 0 {
-			r.Provisional, r.Replacing = r.IsRemoved(), false
-		} else {
+		switch {
+		case v.Index(id) < 0:
 			r.Outvoted = true
+		case r.Provisional && !r.IsRemoved():
+			r.Provisional, r.NewVote = false, Added
+		case r.Replacing:
+			r.Replacing, r.NewVote = false, cmp.Or(r.NewVote, Inherited)
 		}
 		rs[id] = r
 	}
@@ -164,8 +228,10 @@ func (rs Records) applyRequests(v *cluster.View, reports []Report) {
 			})
 
 			switch {
-			case !isKnown || q.To <= r.Revision:
+			case !isKnown || q.IsDone(r):
 				continue
+			case q.Force && q.ForSuccessor:
+				r.Replacing = false
 			case !canDecide && q.Force && isAbsent && q.To.Intent() == Removed:
 				rs.markForced(v)
 				r = rs[q.Node]

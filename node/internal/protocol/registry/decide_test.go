@@ -14,10 +14,11 @@ import (
 type world struct {
 	records map[cluster.NodeID]Records
 	counter uint64
+	moved   map[cluster.NodeID]bool // the nodes that run at a second address
 }
 
 func newWorld(nodes int) (*world, []cluster.NodeID) {
-	w := &world{records: map[cluster.NodeID]Records{}}
+	w := &world{records: map[cluster.NodeID]Records{}, moved: map[cluster.NodeID]bool{}}
 	var ids []cluster.NodeID
 	for id := range cluster.NodeID(nodes) {
 		ids = append(ids, id+1)
@@ -41,12 +42,18 @@ func (w *world) commit(members, learners []cluster.NodeID, list []Request) Recor
 	w.counter++
 	v := viewOf(w.counter, members)
 	var reports []Report
-	for _, m := range v.Members {
+	for i, m := range v.Members {
+		if w.moved[m.Node] {
+			v.Members[i].Addr += " moved"
+		}
 		requests := DecodeRequests((&Requests{List: list, HasStored: true}).Encode())
 		reports = append(reports, Report{Records: maps.Clone(w.records[m.Node]), Requests: requests})
 	}
 
 	next, _ := Decide(v, reports)
+	if confirmed := next.ConfirmVotes(v); confirmed != nil && len(learners) >= len(members) {
+		next = confirmed
+	}
 	for _, id := range learners {
 		w.records[id] = next
 	}
@@ -157,10 +164,11 @@ func TestSuccessorsGiveAMinorityNoMajority(t *testing.T) {
 			for present := original + 1; present <= nodes; present++ {
 				view, successor := ids[:present], ids[present-1]
 				w.replace(successor, 7)
+				w.moved[successor] = true
 				w.commit(view, view, nil)
 
 				next, err := Decode(w.commit(view, view, nil).Encode())
-				want := 2*original > nodes || present == nodes
+				want := 2*original > nodes || 2*original == nodes && present == nodes
 				canDecide, isReplaced := next.CountVotes(viewOf(0, view)).CanDecide(), next[successor].IsReplaced(0, "other")
 				if err != nil || canDecide != want || isReplaced != want {
 					t.Errorf("%d of %d members with %d successors: can decide %v, have replaced %v, want %v (%v)",
@@ -168,6 +176,87 @@ func TestSuccessorsGiveAMinorityNoMajority(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestSuccessorsVoteIfTheirPredecessorsAreGone(t *testing.T) {
+	for _, moved := range []bool{false, true} {
+		w, ids := newWorld(3)
+		var list []Request
+		for _, id := range ids[1:] {
+			w.replace(id, 7)
+			w.moved[id] = moved
+			list = append(list, Request{Node: id, Force: true, ForSuccessor: true})
+		}
+
+		if got := w.commit(ids, ids, nil).CountVotes(viewOf(0, ids)).CanDecide(); got == moved {
+			t.Errorf("successors at other addresses (%v) can decide: %v", moved, got)
+		}
+		if votes := w.commit(ids, ids, list[:1]).CountVotes(viewOf(0, ids)); votes.Present != 3 {
+			t.Errorf("after a forced replacement at other addresses (%v), the votes are %+v", moved, votes)
+		}
+	}
+}
+
+func TestPredecessorsThatReturnKeepTheirVotes(t *testing.T) {
+	w, ids := newWorld(3)
+	predecessors := maps.Clone(w.records)
+	for _, id := range ids[1:] {
+		w.replace(id, 7)
+		w.moved[id] = true
+	}
+	w.commit(ids, ids, nil)
+
+	for _, id := range ids[1:] {
+		w.records[id], w.moved[id] = predecessors[id], false
+	}
+	next := w.commit(ids, ids, nil)
+	if votes := next.CountVotes(viewOf(0, ids)); votes.Present != 3 || !next[2].IsReplaced(7, "other") {
+		t.Errorf("the votes are %+v, and a predecessor has %+v", votes, next[2])
+	}
+}
+
+// Nodes join, any member may miss any commit, and the network splits in any way.
+func TestTwoSidesNeverBothHaveAMajority(t *testing.T) {
+	majorities := 0
+	for seed := range uint64(500) {
+		r := rand.New(rand.NewPCG(seed, 4))
+		w, ids := newWorld(1 + r.IntN(4))
+		shuffle := func() { r.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] }) }
+
+		// Nodes that have never been in a view would found a cluster of their own.
+		knowsCluster := func(side []cluster.NodeID) bool {
+			return slices.ContainsFunc(side, func(id cluster.NodeID) bool { return len(w.records[id]) > 0 })
+		}
+		for range 1 + r.IntN(3) {
+			shuffle()
+			members := slices.Clone(ids[:1+r.IntN(len(ids))])
+			for range r.IntN(4) {
+				id := cluster.NodeID(len(ids) + 1)
+				ids, members = append(ids, id), append(members, id)
+			}
+			r.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
+			if knowsCluster(members) {
+				w.commit(members, members[:1+r.IntN(len(members))], nil)
+			}
+		}
+
+		isMajority := func(side []cluster.NodeID) bool {
+			return knowsCluster(side) && w.commit(side, nil, nil).CountVotes(viewOf(0, side)).IsMajority()
+		}
+		for at := 1; at < len(ids); at++ {
+			shuffle()
+			first, second := isMajority(ids[:at]), isMajority(ids[at:])
+			if first && second {
+				t.Fatalf("seed %d: %v and %v both have a majority", seed, ids[:at], ids[at:])
+			}
+			if first || second {
+				majorities++
+			}
+		}
+	}
+	if majorities == 0 {
+		t.Error("no side ever had a majority")
 	}
 }
 

@@ -74,12 +74,14 @@ type Standing struct {
 	Directory         uint64
 	FormerDirectories []uint64
 	// Replacing means that Directory has not been in a view of a majority. The vote then still belongs to its predecessor,
-	// which may be serving on the other side of a network partition.
+	// which may be serving at another address, on the other side of a network partition.
 	Replacing bool
 
 	// Provisional means that the node has no vote, because it has not been in a view of a majority since it joined or was
 	// removed. Otherwise new nodes could turn a minority into a majority.
 	Provisional bool
+	// NewVote is set from the view that gives the node its vote until all members of a majority's view have committed that view.
+	NewVote NewVote
 	// Outvoted means that a majority has formed a view without the node since LastView.
 	Outvoted bool
 
@@ -89,6 +91,16 @@ type Standing struct {
 	// Overruled identifies the last forced decision that the node knows to be void, or is zero.
 	Overruled uint64
 }
+
+// NewVote says where a vote has come from while some members may not know of it.
+type NewVote uint8
+
+// The values of NewVote.
+const (
+	Confirmed NewVote = iota
+	Added             // the node was Provisional
+	Inherited         // the node was Replacing
+)
 
 // IsDraining reports whether the node's removal has begun, and is not complete.
 func (r Record) IsDraining() bool { return r.Revision.Intent() == Draining }
@@ -146,6 +158,7 @@ func Merge(all ...Records) Records {
 			// The marks of an absence may have been added at any time during it.
 			if isKnown && r.LastView == known.LastView {
 				known.Provisional = known.Provisional || r.Provisional
+				known.NewVote = min(known.NewVote, r.NewVote)
 				known.Outvoted = known.Outvoted || r.Outvoted
 				known.Forced = max(known.Forced, r.Forced)
 			}
