@@ -8,7 +8,10 @@ package address
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
+	"sync"
 )
 
 // MaskedPlaceholder is the placeholder that replaces a password.
@@ -16,23 +19,63 @@ const MaskedPlaceholder = "***"
 
 // Secret is a string that is masked when it is printed or marshalled. The zero value is empty.
 type Secret struct {
-	text *string // a pointer, because fmt bypasses the methods of a Secret in an unexported field
+	text *secretText // a pointer, because fmt bypasses the methods of a Secret in an unexported field
+}
+
+// maxFormerTexts bounds the former texts of a renewable Secret that Hide masks. They may still be valid.
+const maxFormerTexts = 8
+
+type secretText struct {
+	read func() string // nil if the text never changes
+
+	mu    sync.Mutex // guards texts
+	texts []string   // the current text is the last
 }
 
 // NewSecret returns a Secret that holds text.
-func NewSecret(text string) Secret {
-	if text == "" {
+func NewSecret(text string) Secret { return NewRenewableSecret(text, nil) }
+
+// NewRenewableSecret returns a Secret whose text can change, like a token that expires. Each Reveal calls read, and
+// keeps the previous text if the result is empty. If the first text is empty, the Secret stays empty.
+func NewRenewableSecret(first string, read func() string) Secret {
+	if first == "" {
 		return Secret{}
 	}
-	return Secret{text: &text}
+	return Secret{&secretText{read: read, texts: []string{first}}}
 }
 
-// Reveal returns the unmasked text.
+// Reveal returns the unmasked text. Call it for each login, because the text may have been renewed.
 func (s Secret) Reveal() string {
-	if s.text == nil {
+	t := s.text
+	if t == nil {
 		return ""
 	}
-	return *s.text
+	var latest string
+	if t.read != nil {
+		latest = t.read()
+	}
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if latest != "" && latest != t.texts[len(t.texts)-1] {
+		t.texts = append(t.texts[max(0, len(t.texts)-maxFormerTexts):], latest)
+	}
+	return t.texts[len(t.texts)-1]
+}
+
+// Hide masks the secret in text, including its former values.
+func (s Secret) Hide(text string) string {
+	if s.Reveal() == "" {
+		return text
+	}
+	s.text.mu.Lock()
+	defer s.text.mu.Unlock()
+
+	// Longer values go first, because they may contain shorter ones.
+	for _, secret := range slices.SortedFunc(slices.Values(s.text.texts), func(a, b string) int { return len(b) - len(a) }) {
+		text = strings.ReplaceAll(text, secret, MaskedPlaceholder)
+	}
+	return text
 }
 
 // Empty reports whether the secret is empty.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"headroom/loadgen/drive"
@@ -29,6 +30,7 @@ type fleet struct {
 	rateProfile       *pace.Profile    // the rate profile that was last sent to the generators
 	audits            []result.Audit   // the last audit of each generator
 	preflightWarnings []result.Verdict // the warnings of the preflight check
+	stopRenewal       func()           // ends forwardRenewedPasswords; may be nil
 
 	targetServers      []result.Server  // the target's servers, as the first generator saw them
 	targetDataVerdicts []result.Verdict // all generators' verdicts on the target's data
@@ -111,15 +113,16 @@ func (f *fleet) load(ctx context.Context) error {
 		Target:           o.Address.Reveal(),
 		KeySpace:         string(o.Target.KeySpace),
 		User:             o.Target.User,
-		Password:         o.Target.Password.Reveal(),
 		SentinelUser:     o.Target.SentinelLogin.User,
-		SentinelPassword: o.Target.SentinelLogin.Password.Reveal(),
+		Passwords:        f.currentPasswords(),
 	}
 	spec.Clients = ceilDiv(o.Clients, n)
 	if f.Cluster != nil {
-		spec.Target, spec.Password = f.Cluster.Target()
+		spec.Target, spec.Passwords.Target = f.Cluster.Target()
 		spec.OwnCluster = true
 		spec.Insecure = false
+	} else if spec.Passwords != (Passwords{}) {
+		f.stopRenewal = f.forwardRenewedPasswords(spec.Passwords)
 	}
 
 	f.recordPhase("load: %d records", w.Records)
@@ -150,6 +153,26 @@ func (f *fleet) load(ctx context.Context) error {
 	}
 	f.observer.Logf("generators ready: %d; loading the records took %.1f s", n, f.LoadSec)
 	return nil
+}
+
+func (f *fleet) currentPasswords() Passwords {
+	return Passwords{Target: f.Spec.Target.Password.Reveal(), Sentinel: f.Spec.Target.SentinelLogin.Password.Reveal()}
+}
+
+// forwardRenewedPasswords sends each change of the passwords to the generators, until the returned function is called.
+func (f *fleet) forwardRenewedPasswords(sent Passwords) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	for _, a := range f.hosts.Generators {
+		wg.Go(func() {
+			for known := sent; timer.Sleep(ctx, target.PasswordPollInterval); {
+				if p := f.currentPasswords(); p != known && a.Call(ctx, "Generator.RenewPasswords", p, nil) == nil {
+					known = p
+				}
+			}
+		})
+	}
+	return func() { cancel(); wg.Wait() }
 }
 
 // ceilDiv returns total divided by n, rounded up.
@@ -233,6 +256,9 @@ func (f *fleet) servers() []result.Server {
 // close stops the agents, which then remove their processes and files. With Hosts.Keep, it leaves the cluster running.
 func (f *fleet) close() {
 	f.Watcher.Close()
+	if f.stopRenewal != nil {
+		f.stopRenewal()
+	}
 	if len(f.audits) > 0 && f.failure() == nil { // all generators are open and idle
 		_ = f.callAll("Generator.Close", struct{}{}) // an error is harmless, because the agents are stopped next
 	}

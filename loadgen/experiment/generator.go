@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"headroom/loadgen/address"
@@ -56,7 +57,7 @@ func serveAgent(ctx context.Context, cfg host.ServeConfig) error {
 }
 
 // generator is one shard of a session's load, on a generator host. Its exported methods are
-// remote procedures. The controller calls them one at a time, except Next, Stop and BulkProgress.
+// remote procedures. The controller calls them one at a time, except Next, Stop, BulkProgress and RenewPasswords.
 type generator struct {
 	Quiet
 	dir     string
@@ -64,6 +65,8 @@ type generator struct {
 	trial   *Trial
 	report  *drive.Report
 	failure error // the error of the trial's Measure
+
+	passwords atomic.Pointer[Passwords]
 
 	mu              sync.Mutex // guards all below
 	bulkProgress    drive.BulkProgress
@@ -74,13 +77,22 @@ type generator struct {
 // GeneratorSpec is the part of a Spec that a generator needs. It describes the whole load.
 type GeneratorSpec struct {
 	GeneratorOptions
-	Index, Of                      int // the generator's number, from 0, and the number of generators
-	Dir                            string
-	Workload                       []byte // as YAML
-	Target, KeySpace, Credentials  string
-	User, Password                 string
-	SentinelUser, SentinelPassword string
-	OwnCluster, SharedMachine      bool // OwnCluster means that the controller has started the target's nodes
+	Index, Of                     int // the generator's number, from 0, and the number of generators
+	Dir                           string
+	Workload                      []byte // as YAML
+	Target, KeySpace, Credentials string
+	User, SentinelUser            string
+	Passwords                     Passwords
+	OwnCluster, SharedMachine     bool // OwnCluster means that the controller has started the target's nodes
+}
+
+// Passwords holds the passwords of a target and of its Sentinels.
+type Passwords struct{ Target, Sentinel string }
+
+// RenewPasswords sets the passwords for later logins.
+func (g *generator) RenewPasswords(p Passwords, _ *struct{}) error {
+	g.passwords.Store(&p)
+	return nil
 }
 
 // OpenResult is the result of a generator's Open.
@@ -112,8 +124,10 @@ func (g *generator) Open(r GeneratorSpec, out *OpenResult) error {
 	}
 	o.Target.KeySpace = target.KeySpace(r.KeySpace)
 	o.Target.User = r.User
-	o.Target.Password = address.NewSecret(r.Password)
-	o.Target.SentinelLogin = target.Login{User: r.SentinelUser, Password: address.NewSecret(r.SentinelPassword)}
+	g.passwords.CompareAndSwap(nil, &r.Passwords) // a renewal may have overtaken this call
+	o.Target.Password = address.NewRenewableSecret(r.Passwords.Target, func() string { return g.passwords.Load().Target })
+	o.Target.SentinelLogin.User = r.SentinelUser
+	o.Target.SentinelLogin.Password = address.NewRenewableSecret(r.Passwords.Sentinel, func() string { return g.passwords.Load().Sentinel })
 	o.reduceToShard(r.Index, r.Of)
 	if err := w.Validate(); err != nil {
 		return err

@@ -136,11 +136,11 @@ func (fl *Flags) setCredentials(spec *target.Spec) error {
 	if !spec.Password.Empty() {
 		return errors.New("--target-password-file, but the target's address has a password, too: give one")
 	}
-	password, err := readPassword(fl.passwordFile)
+	password, err := openPasswordFile(fl.passwordFile)
 	if err != nil {
 		return fmt.Errorf("--target-password-file: %w", err)
 	}
-	spec.Password = address.NewSecret(password)
+	spec.Password = password
 	return nil
 }
 
@@ -152,14 +152,27 @@ func (fl *Flags) setSentinelCredentials(spec *target.Spec) (err error) {
 		}
 		return nil
 	}
-	password := os.Getenv(fl.Rename(SentinelPasswordEnvVar))
+	password := address.NewSecret(os.Getenv(fl.Rename(SentinelPasswordEnvVar)))
 	if fl.sentinelPasswordFile != "" {
-		if password, err = readPassword(fl.sentinelPasswordFile); err != nil {
+		if password, err = openPasswordFile(fl.sentinelPasswordFile); err != nil {
 			return fmt.Errorf("--target-sentinel-password-file: %w", err)
 		}
 	}
-	spec.SentinelLogin = target.Login{User: fl.sentinelUser, Password: address.NewSecret(password)}
+	spec.SentinelLogin = target.Login{User: fl.sentinelUser, Password: password}
 	return nil
+}
+
+// openPasswordFile returns the password in a file. A regular file is read again for each login, because another program
+// may renew a token in it. Standard input and pipes can be read only once.
+func openPasswordFile(path string) (address.Secret, error) {
+	first, err := readPassword(path)
+	if info, statErr := os.Stat(path); path == text.Stdin || statErr != nil || !info.Mode().IsRegular() {
+		return address.NewSecret(first), err
+	}
+	return address.NewRenewableSecret(first, func() string {
+		password, _ := readPassword(path) // while the file is being replaced, the previous password applies
+		return password
+	}), err
 }
 
 // readPassword reads a file that contains a password and an optional trailing newline.

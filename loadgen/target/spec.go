@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	"headroom/loadgen/address"
 )
@@ -67,6 +68,9 @@ type Spec struct {
 	Transport     string       // the transport protocol of Headroom clients
 	Device        DeviceConfig // the caller sets Device.Value before Open
 }
+
+// PasswordPollInterval is the interval at which a client that cannot read Spec.Password for each login checks it for a renewal.
+const PasswordPollInterval = 100 * time.Millisecond
 
 // Login is a user, which may be empty, and a password.
 type Login struct {
@@ -199,10 +203,7 @@ func CheckAddrs(addrs []string) error {
 // HideSecrets masks the target's passwords, and any URL with a password, in the output of another program.
 func (s *Spec) HideSecrets(text string) string {
 	// Without a password, the user may be the password; see Spec.User.
-	for _, secret := range []string{cmp.Or(s.Password.Reveal(), s.User), s.SentinelLogin.Password.Reveal()} {
-		if secret != "" {
-			text = strings.ReplaceAll(text, secret, address.MaskedPlaceholder)
-		}
-	}
+	text = cmp.Or(s.Password, address.NewSecret(s.User)).Hide(text)
+	text = s.SentinelLogin.Password.Hide(text)
 	return address.MaskSecrets(text, strings.Fields(text))
 }

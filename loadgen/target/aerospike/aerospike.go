@@ -13,13 +13,16 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	as "github.com/aerospike/aerospike-client-go/v8"
 	"github.com/aerospike/aerospike-client-go/v8/types"
 
+	"headroom/loadgen/address"
 	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/target"
+	"headroom/node/timer"
 )
 
 // Driver returns the driver for aerospike://.
@@ -45,6 +48,8 @@ const (
 	maxWorkers = 4096
 	// spareFileDescriptors is the number of file descriptors that the connection pool leaves for other uses.
 	spareFileDescriptors = 64
+	// clientRetireDelay is the time that a replaced client gets to complete its operations.
+	clientRetireDelay = time.Minute
 )
 
 // clientAPI is the subset of *as.Client that the driver uses.
@@ -63,8 +68,9 @@ type clientAPI interface {
 // flight holds a goroutine and a connection, and allocates. The generator therefore needs a few
 // microseconds more per operation than with the other drivers.
 type Target struct {
-	api            clientAPI
-	client         *as.Client // the same as api; nil if api is a fake
+	api            func() clientAPI          // returns client, or a fake
+	client         atomic.Pointer[as.Client] // replaced when the password is renewed
+	stopRenewal    func()                    // ends followPassword; nil with a fake
 	policy         *as.ClientPolicy
 	namespace      string
 	set            target.KeySpace
@@ -116,13 +122,18 @@ func Dial(ctx context.Context, cfg *target.Spec) (*Target, error) {
 		return nil, wrapError(err)
 	}
 
-	a := &Target{api: c, client: c, policy: policy, namespace: cfg.Namespace, set: cfg.KeySpace,
+	a := &Target{policy: policy, namespace: cfg.Namespace, set: cfg.KeySpace,
 		workersPerLane: max(1, min(maxWorkers, policy.ConnectionQueueSize/runtime.GOMAXPROCS(0)))}
 	if !slices.ContainsFunc(c.GetNodes(), func(n *as.Node) bool { return !n.SupportsBatchAny() }) {
 		a.loadBatchSize = 256
 	}
-	a.openConns = func() { _, _ = c.WarmUp(1) } // the first operation reports any error
-	a.fetchStats = func(ctx context.Context) ([]map[string]string, error) { return namespaceStats(ctx, c, a.namespace) }
+	a.client.Store(c)
+	a.api = func() clientAPI { return a.client.Load() }
+	a.stopRenewal = a.followPassword(cfg.Password, hosts)
+	a.openConns = func() { _, _ = a.client.Load().WarmUp(1) } // the first operation reports any error
+	a.fetchStats = func(ctx context.Context) ([]map[string]string, error) {
+		return namespaceStats(ctx, a.client.Load(), a.namespace)
+	}
 	return a, nil
 }
 
@@ -139,6 +150,45 @@ func connect(ctx context.Context, policy *as.ClientPolicy, hosts []*as.Host) (*a
 		}
 		policy.Timeout *= 2
 	}
+}
+
+// followPassword replaces the client whenever the password changes, because a client keeps its first password. It runs
+// until the returned function is called.
+func (t *Target) followPassword(password address.Secret, hosts []*as.Host) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for policy := *t.policy; !password.Empty() && timer.Sleep(ctx, target.PasswordPollInterval); {
+			renewed := policy
+			renewed.Password = password.Reveal()
+			if renewed.Password == policy.Password {
+				continue
+			}
+
+			// Any node will do, because the seeds may have been replaced.
+			seeds := slices.Clone(hosts)
+			for _, node := range t.client.Load().GetNodes() {
+				seeds = append(seeds, node.GetHost())
+			}
+			c, err := connect(ctx, &renewed, seeds)
+			if err != nil { // the servers may not accept the new password yet
+				timer.Sleep(ctx, connectTimeout)
+				continue
+			}
+
+			t.mu.Lock()
+			conns := t.openedConns
+			t.mu.Unlock()
+			_, _ = c.WarmUp(max(conns, 1)) // the first operation reports any error
+			old := t.client.Swap(c)
+			policy = renewed
+			wg.Go(func() {
+				timer.Sleep(ctx, clientRetireDelay)
+				old.Close()
+			})
+		}
+	})
+	return func() { cancel(); wg.Wait() }
 }
 
 // prepareWorker opens a connection to each node for a new worker, unless the pool has spare ones from a closed
@@ -162,7 +212,13 @@ func (t *Target) LoadBatchSize() int { return t.loadBatchSize }
 func (t *Target) Connections(inFlight int) int { return min(inFlight, spareFileDescriptors) }
 
 // Close implements target.Target.
-func (t *Target) Close() error { t.api.Close(); return nil }
+func (t *Target) Close() error {
+	if t.stopRenewal != nil {
+		t.stopRenewal()
+	}
+	t.api().Close()
+	return nil
+}
 
 func (t *Target) newKey(k uint64) (*as.Key, as.Error) {
 	return as.NewKey(t.namespace, t.set.String(), int64(k))
@@ -174,7 +230,7 @@ func (t *Target) Expiry(_ context.Context, key uint64) (at time.Time, found bool
 	if aerr != nil {
 		return at, false, wrapError(aerr)
 	}
-	rec, aerr := t.api.Get(as.NewPolicy(), k)
+	rec, aerr := t.api().Get(as.NewPolicy(), k)
 	if aerr != nil {
 		_, err = outcomeOf(aerr)
 		return at, false, err

@@ -108,7 +108,7 @@ func (f *fakeAerospike) Close() {}
 
 func TestAerospikeOutcomesAreThoseOfItsClient(t *testing.T) {
 	store := &fakeAerospike{data: map[int64]as.BinMap{}}
-	d := targettest.NewRecorder(t, &Target{api: store, namespace: "test", workersPerLane: 8}, 8)
+	d := targettest.NewRecorder(t, &Target{api: func() clientAPI { return store }, namespace: "test", workersPerLane: 8}, 8)
 	token := uint64(0)
 	f := func(op target.Op, outcome target.Outcome, value string) {
 		t.Helper()

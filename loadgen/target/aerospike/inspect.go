@@ -19,7 +19,7 @@ const recordOverheadBytes = 48
 
 // Servers returns the addresses of the nodes that the client currently knows.
 func (t *Target) Servers() (list []string) {
-	for _, node := range t.client.GetNodes() {
+	for _, node := range t.client.Load().GetNodes() {
 		list = append(list, node.GetHost().String())
 	}
 	return list
@@ -33,7 +33,7 @@ func (t *Target) ServerInfo(ctx context.Context, addr string, commands ...string
 	if !ok {
 		deadline = time.Now().Add(connectTimeout)
 	}
-	for _, node := range t.client.GetNodes() {
+	for _, node := range t.client.Load().GetNodes() {
 		if node.GetHost().String() != addr {
 			continue
 		}
@@ -182,7 +182,7 @@ func (t *Target) Sample(ctx context.Context, q SampleRequest) (list []SampledRec
 	if deadline, ok := ctx.Deadline(); ok {
 		p.TotalTimeout = time.Until(deadline)
 	}
-	set, failure := t.api.ScanPartitions(p, as.NewPartitionFilterByRange(q.FirstPartition, q.Partitions), t.namespace, q.Set)
+	set, failure := t.api().ScanPartitions(p, as.NewPartitionFilterByRange(q.FirstPartition, q.Partitions), t.namespace, q.Set)
 	if failure != nil {
 		return nil, wrapError(failure)
 	}

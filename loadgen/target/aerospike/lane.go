@@ -47,7 +47,7 @@ func (l *lane) runOp(op *target.Op, r *target.Result) {
 }
 
 func (l *lane) execute(op *target.Op, key *as.Key, r *target.Result) as.Error {
-	api := l.target.api
+	api := l.target.api()
 	switch op.Kind {
 	case target.Read, target.ReadCounter, target.ReadHash:
 		rec, err := api.Get(readPolicy(op), key)
@@ -102,7 +102,7 @@ func (l *lane) executeBatch(op *target.Op, r *target.Result) as.Error {
 	}
 
 	deadline := time.Now().Add(op.Timeout)
-	err := l.target.api.BatchOperate(batchPolicy(op), list)
+	err := l.target.api().BatchOperate(batchPolicy(op), list)
 	if err != nil && op.Kind == target.BatchRead {
 		l.target.retryKeysWithoutResponse(list, deadline)
 	}
@@ -144,7 +144,7 @@ func anyResponded(list []as.BatchRecordIfc) bool {
 // executeScan reads records, starting at the partition of the key.
 func (l *lane) executeScan(op *target.Op, key *as.Key, r *target.Result) as.Error {
 	first := key.PartitionId()
-	set, err := l.target.api.ScanPartitions(scanPolicy(op),
+	set, err := l.target.api().ScanPartitions(scanPolicy(op),
 		as.NewPartitionFilterByRange(first, min(target.MaxScanPartitions, numPartitions-first)),
 		l.target.namespace, l.target.set.String())
 	if err != nil {
@@ -169,7 +169,7 @@ func ttlToExpiration(ttl time.Duration) uint32 {
 
 // executeHash executes an operation on some or all bins of an Aerospike record.
 func (l *lane) executeHash(op *target.Op, key *as.Key, r *target.Result) as.Error {
-	api := l.target.api
+	api := l.target.api()
 	names := make([]string, len(op.Fields))
 	bins := make([]*as.Bin, len(op.Fields))
 	for i := range op.Fields {

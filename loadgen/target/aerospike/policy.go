@@ -158,7 +158,7 @@ func (t *Target) retryKeysWithoutResponse(list []as.BatchRecordIfc, deadline tim
 		}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			record, err := t.api.Get(readPolicy(&target.Op{Timeout: left}), rec.Key, b.(*as.BatchRead).BinNames...)
+			record, err := t.api().Get(readPolicy(&target.Op{Timeout: left}), rec.Key, b.(*as.BatchRead).BinNames...)
 			if err == nil {
 				rec.ResultCode, rec.Record = types.OK, record
 			} else if err.Matches(types.KEY_NOT_FOUND_ERROR) {

@@ -38,7 +38,7 @@ func TestAerospikeDoesNotKeepTheDialDeadlineAsItsTimeout(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	got := a.client.Cluster().ClientPolicy().Timeout
+	got := a.client.Load().Cluster().ClientPolicy().Timeout
 	if got > 4*connectTimeout { // a busy machine may need a second or third attempt
 		t.Errorf("the client's timeout is %v, want %v", got, connectTimeout)
 	}

@@ -258,8 +258,8 @@ func authenticate(rw *bufio.ReadWriter, user string, password address.Secret) er
 	}
 	if e, ok := errors.AsType[*replyError](err); ok { // every error response to AUTH is permanent
 		text := e.text
-		if e.class == classErr && !password.Empty() { // a proxy may quote the request
-			text = strings.ReplaceAll(text, password.Reveal(), address.MaskedPlaceholder)
+		if e.class == classErr { // a proxy may quote the request
+			text = password.Hide(text)
 		}
 		return &replyError{class: e.class, text: text, permanent: true}
 	}
