@@ -165,6 +165,14 @@ func (w *Workload) LoadStepsTotal() (n int64) {
 	return n
 }
 
+// LoadedScripts returns the scripts that the load steps pass to SCRIPT LOAD.
+func (w *Workload) LoadedScripts() (scripts []string) {
+	for _, s := range w.LoadSteps {
+		scripts = append(scripts, s.LoadedScripts()...)
+	}
+	return scripts
+}
+
 // KeyPatterns returns the patterns of all keys that the commands and load steps can use. A few may overlap.
 func (w *Workload) KeyPatterns() (list []KeyPattern) {
 	for _, t := range w.Templates() {

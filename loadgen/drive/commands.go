@@ -117,6 +117,16 @@ func (d *Driver) LoadCommands(ctx context.Context, progress func(BulkProgress)) 
 				progress(BulkProgress{Done: total + p.Done, Total: w.LoadStepsTotal(), Left: p.Left})
 			}
 		}
+
+		// A step without keys, such as FUNCTION LOAD, prepares a server. Every primary needs it.
+		if slots := d.commandSupport.ShardSlots; len(slots) > 0 && len(step.Keys()) == 0 && step.Times == 0 {
+			count := pass.Count
+			pass = Pass{Count: count * uint64(len(slots))}
+			prepare = func(op *target.Op, i uint64) {
+				r.RenderCombination(op, i%count)
+				op.Key = uint64(slots[i/count])
+			}
+		}
 		if err := d.RunCommandPass(ctx, pass, prepare); err != nil {
 			return total, fmt.Errorf("load step %d (%.60s): %w", i+1, step.Source[0], err)
 		}

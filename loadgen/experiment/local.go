@@ -83,6 +83,7 @@ func (l *localMachine) connect(ctx context.Context) (err error) {
 	}
 
 	targetSpec.FindReplicas = spec.Pool.ReadReplicas
+	targetSpec.Scripts = spec.Workload.LoadedScripts()
 	if targetSpec.Scheme == "quic" { // each client has its own timeout, so an unreachable cluster still fails soon
 		timeout += time.Duration(cmp.Or(targetSpec.Connections, spec.Clients, runtime.GOMAXPROCS(0))) * time.Second
 	}

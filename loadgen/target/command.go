@@ -9,10 +9,11 @@ type CommandTarget interface {
 
 // CommandSupport describes how a target executes commands.
 type CommandSupport struct {
-	Supported bool
-	KeyPrefix string // must precede every key
-	Sharded   bool   // the keys of one operation must share a hash slot
-	NeedsKey  bool   // the target is a proxy that closes the connection at a command without a key
+	Supported  bool
+	KeyPrefix  string   // must precede every key
+	Sharded    bool     // the keys of one operation must share a hash slot
+	ShardSlots []uint16 // one hash slot of each primary, if Sharded is set
+	NeedsKey   bool     // the target is a proxy that closes the connection at a command without a key
 	// IsMemcached means that the driver translates only the basic commands on strings. LacksMultiGet excludes MGET.
 	IsMemcached, LacksMultiGet bool
 }

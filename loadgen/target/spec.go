@@ -57,6 +57,8 @@ type Spec struct {
 	Connections int
 	// FindReplicas makes Open discover the replicas of each primary, for Pool.ReadReplicas.
 	FindReplicas bool
+	// Scripts lists the Lua scripts that each connection of a Redis load loads, so that EVALSHA works on every server.
+	Scripts []string
 	// AcceptFailing makes Open accept Redis servers that cannot take a load, so that their statistics can be read.
 	AcceptFailing bool
 

@@ -92,7 +92,9 @@ type Op struct {
 	// TTL, which should therefore be the remaining time.
 	KeepTTL bool
 	// NumCommands is the number of commands in the Value of a Command or ReadCommand.
-	NumCommands uint8
+	NumCommands uint16
+	// Asking precedes the operation with ASKING. Only the Redis driver sets it, after an ASK redirect.
+	Asking bool
 	// MemoryGrowth is an upper estimate of the bytes by which a Command increases the server's memory usage; see Quota.
 	MemoryGrowth int64
 }

@@ -141,6 +141,16 @@ func (t *Template) checkTransaction() error {
 // Name returns the name of command i in upper case.
 func (t *Template) Name(i int) string { return strings.ToUpper(t.Commands[i][0].text()) }
 
+// LoadedScripts returns the scripts without placeholders that the commands pass to SCRIPT LOAD.
+func (t *Template) LoadedScripts() (scripts []string) {
+	for i, words := range t.Commands {
+		if t.Name(i) == "SCRIPT" && len(words) == 3 && strings.EqualFold(words[1].text(), "LOAD") && words[2].text() != "" {
+			scripts = append(scripts, words[2].text())
+		}
+	}
+	return scripts
+}
+
 // Keys returns the arguments that are keys.
 func (t *Template) Keys() (keys []Word) {
 	for _, words := range t.Commands {

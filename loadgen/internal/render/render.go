@@ -44,7 +44,7 @@ type Config struct {
 type Renderer struct {
 	cfg         Config
 	kind        target.Kind
-	numCommands uint8
+	numCommands uint16
 	overhead    int64 // the part of target.Op.MemoryGrowth that does not depend on the request's size
 	draws       []keyDraw
 	args        []argument
@@ -77,7 +77,7 @@ type part struct {
 
 // New returns a Renderer for one of the workload's templates.
 func New(cfg Config, t *template.Template) (*Renderer, error) {
-	r := &Renderer{cfg: cfg, kind: target.Command, numCommands: uint8(len(t.Commands))}
+	r := &Renderer{cfg: cfg, kind: target.Command, numCommands: uint16(len(t.Commands))}
 	r.cfg.Place.Position = cmp.Or(cfg.Place.Position, new(atomic.Uint64))
 	r.positionRand = rand.New(&r.positionSeed)
 	if t.ReadOnly {
@@ -218,7 +218,7 @@ func (r *Renderer) RenderSameKeys(op *target.Op) {
 		}
 	}
 	if !hasSlot {
-		op.Key = r.cfg.Rand.Uint64N(stream.NumSlots) // commands without a key go to all servers
+		op.Key = r.cfg.Rand.Uint64N(stream.NumSlots) // commands without a key are spread over the servers
 	}
 
 	r.request = append(b, r.tail...)

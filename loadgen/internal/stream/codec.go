@@ -34,18 +34,25 @@ type Reauthenticator interface {
 	Reauthenticate(rw *bufio.ReadWriter) error
 }
 
-// ReplicaReader is a Codec whose connections must be prepared before a replica serves their reads.
-type ReplicaReader interface {
+// LoadPreparer is a Codec whose connections need more than a Handshake before they carry a load.
+type LoadPreparer interface {
 	AllowReplicaReads(rw *bufio.ReadWriter) error
+	// LoadScripts loads Spec.Scripts.
+	LoadScripts(rw *bufio.ReadWriter) error
+}
+
+// PushSkipper is a Codec whose server may send messages that are no replies.
+type PushSkipper interface {
+	// SkipPushes discards such messages until a reply begins.
+	SkipPushes(in *bufio.Reader) error
 }
 
 // Only codecs see these kinds. BatchWriteWithTTL is a BatchWrite with a TTL. HashWriteWithTTL is a write to a hash,
-// followed by a command that sets its TTL. Asking is the ASKING command that precedes a request after an ASK
-// redirect.
+// followed by a command that sets its TTL. In an AskedHashWriteWithTTL, ASKING precedes that command.
 const (
 	BatchWriteWithTTL target.Kind = 200 + iota
 	HashWriteWithTTL
-	Asking
+	AskedHashWriteWithTTL
 )
 
 // RenewsHashTTL reports whether a write to a hash is followed by PEXPIRE, because HSET sets no TTL.
@@ -59,6 +66,9 @@ var InitialCounterValue = []byte("1")
 // ErrReadOnly matches the error of a replica that rejects a write.
 var ErrReadOnly = errors.New("the server is a replica")
 
+// ErrNoScript matches the error of a server that lacks a script.
+var ErrNoScript = errors.New("the server lacks the script")
+
 // Redirect is a MOVED or ASK error, with which a cluster node points to the node that serves a key's slot.
 type Redirect struct {
 	Ask  bool   // the redirect applies only to this request
@@ -67,7 +77,7 @@ type Redirect struct {
 
 // Error implements error.
 func (r *Redirect) Error() string {
-	return "redis: MOVED: this is a node of a Redis Cluster, and CLUSTER SLOTS does not name the node that has the key"
+	return "redis: MOVED: this is a node of a Redis Cluster, and neither its redirects nor CLUSTER SLOTS lead to the key"
 }
 
 // ErrHungUp reports that the server closed a new connection, as it does if it requires TLS.

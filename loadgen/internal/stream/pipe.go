@@ -34,6 +34,7 @@ type pendingRequest struct {
 	size         int // encoded length in bytes
 	batchLen     int // number of records in a batch, or of commands in a target.Command
 	kind         target.Kind
+	asking       bool // the reply to ASKING comes first
 	expired      bool // the request has timed out, and a late reply is dropped
 }
 
@@ -44,19 +45,21 @@ type pendingRequest struct {
 // The usual clients would cost the generator at least 1 µs more per operation: go-redis and gomemcache
 // hold a goroutine per request, and rueidis allocates and uses a channel for each.
 type pipe struct {
-	lane       *serverLane
-	codec      Codec
-	in         *bufio.Reader // reads from the current connection
-	onComplete func(*target.Result)
+	lane        *serverLane
+	codec       Codec
+	pushSkipper PushSkipper   // the codec, or nil
+	in          *bufio.Reader // reads from the current connection
+	onComplete  func(*target.Result)
 	// afterBurst, if not nil, is called when the reader has handled all replies received so far. It is set before
 	// the first submit. inBurst, which only the reader uses, means that such a call is due.
-	afterBurst func()
-	inBurst    bool
-	needsFlush bool          // the pipe is in lane.unflushed; guarded by lane.mu
-	epoch      time.Time     // the origin of the pipe's deadlines and other times
-	done       chan struct{} // closed when run has returned
-	wake       chan struct{} // capacity 1: wakes up run
-	timer      *time.Timer   // wakes up run at timerAt; an idle pipe has no timer running
+	afterBurst   func()
+	inBurst      bool
+	lacksScripts bool          // the server has replied NOSCRIPT; only the reader uses it
+	needsFlush   bool          // the pipe is in lane.unflushed; guarded by lane.mu
+	epoch        time.Time     // the origin of the pipe's deadlines and other times
+	done         chan struct{} // closed when run has returned
+	wake         chan struct{} // capacity 1: wakes up run
+	timer        *time.Timer   // wakes up run at timerAt; an idle pipe has no timer running
 	// expireMu keeps a batch from timing out while one of its records is reported. It is taken before all other locks.
 	expireMu sync.Mutex
 
@@ -104,6 +107,7 @@ func newPipe(l *serverLane, limit int, complete func(*target.Result)) *pipe {
 		timer:       time.NewTimer(never),
 		timerAt:     never,
 	}
+	p.pushSkipper, _ = p.codec.(PushSkipper)
 	p.markAvailableLocked()
 	go p.run()
 	return p
@@ -145,27 +149,20 @@ func (p *pipe) armTimerLocked(at time.Duration) {
 	}
 }
 
-// submit queues op. If first is not nil, it is queued immediately before op.
-func (p *pipe) submit(first, op *target.Op) error {
+// submit queues op.
+func (p *pipe) submit(op *target.Op) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	needed := 1
-	if first != nil {
-		needed = 2
-	}
 	switch {
 	case p.closing:
 		return target.ErrClosed
-	case p.numPending+needed > len(p.pendingRing) || len(p.unsentBytes) > maxQueuedBytes:
+	case p.numPending == len(p.pendingRing) || len(p.unsentBytes) > maxQueuedBytes:
 		return target.ErrFull
 	}
 
 	if p.batchStart == 0 || p.conn == nil {
 		p.batchStart = time.Since(p.epoch)
-	}
-	if first != nil {
-		p.queueLocked(first, p.batchStart)
 	}
 	p.queueLocked(op, p.batchStart)
 	return nil
@@ -179,6 +176,8 @@ func (p *pipe) queueLocked(op *target.Op, now time.Duration) {
 	kind := op.Kind
 	if kind == target.BatchWrite && op.TTL > 0 {
 		kind = BatchWriteWithTTL
+	} else if RenewsHashTTL(op) && op.Asking {
+		kind = AskedHashWriteWithTTL
 	} else if RenewsHashTTL(op) {
 		kind = HashWriteWithTTL
 	}
@@ -187,7 +186,7 @@ func (p *pipe) queueLocked(op *target.Op, now time.Duration) {
 	if tail >= len(p.pendingRing) {
 		tail -= len(p.pendingRing)
 	}
-	p.pendingRing[tail] = pendingRequest{token: op.Token, kind: kind, batchLen: len(op.Keys) + int(op.NumCommands),
+	p.pendingRing[tail] = pendingRequest{token: op.Token, kind: kind, asking: op.Asking, batchLen: len(op.Keys) + int(op.NumCommands),
 		deadline: now + op.Timeout, streamOffset: p.bytesQueued, size: size}
 	p.bytesQueued += uint64(size)
 	p.numPending++
@@ -395,12 +394,12 @@ func (p *pipe) readReplies() error {
 	reportItem := func(r *target.Result) { p.reportBatchItem(r, complete) }
 
 	began := time.Now()
-	demoted := false
+	mustReconnect := false
 	for {
 		if in.Buffered() == 0 {
 			p.flush() // retry the bytes that did not fit in the socket buffer
 		}
-		if _, err := in.Peek(1); err != nil {
+		if err := p.awaitReply(); err != nil {
 			return err
 		}
 
@@ -413,23 +412,24 @@ func (p *pipe) readReplies() error {
 		oldest = p.pendingRing[p.ringHead]
 		p.mu.Unlock()
 
-		r = target.Result{Token: oldest.token}
 		var err error
-		if buf, err = p.codec.Decode(in, oldest.kind, oldest.batchLen, buf, &r, reportItem); err != nil {
+		if buf, err = p.decodeReply(&oldest, buf, &r, reportItem); err != nil {
 			return err
 		}
 
 		// A demoted primary keeps its connections open, but its DNS name or load balancer now leads to the new primary.
-		// The pipe therefore reconnects, once nothing is in flight, so that no write ends in doubt.
-		if r.Err != nil && errors.Is(r.Err, ErrReadOnly) && time.Since(began) > MaxRedialDelay {
-			demoted = true
+		// The pipe therefore reconnects, once nothing is in flight, so that no write ends in doubt. A new connection
+		// also restores lost scripts.
+		if r.Err != nil && time.Since(began) > MaxRedialDelay {
+			p.lacksScripts = p.lacksScripts || errors.Is(r.Err, ErrNoScript) && len(p.lane.server.Spec.Scripts) > 0
+			mustReconnect = mustReconnect || p.lacksScripts || errors.Is(r.Err, ErrReadOnly)
 		}
 
 		p.mu.Lock()
 		expired := p.pendingRing[p.ringHead].expired
 		p.popLocked()
 		p.noReplySinceCheck = false
-		if demoted && p.numPending == 0 {
+		if mustReconnect && p.numPending == 0 {
 			p.conn = nil
 		}
 		detached := p.conn == nil
@@ -448,6 +448,35 @@ func (p *pipe) readReplies() error {
 			return errRetired
 		}
 	}
+}
+
+// awaitReply blocks until a reply begins.
+func (p *pipe) awaitReply() error {
+	if p.pushSkipper != nil {
+		return p.pushSkipper.SkipPushes(p.in)
+	}
+	_, err := p.in.Peek(1)
+	return err
+}
+
+// decodeReply reads the reply to e into r. A server that denies ASKING redirects the request back, so the denial takes
+// the place of that error.
+func (p *pipe) decodeReply(e *pendingRequest, buf []byte, r *target.Result, item func(*target.Result)) (_ []byte, err error) {
+	var denial error
+	if e.asking {
+		*r = target.Result{}
+		if buf, err = p.codec.Decode(p.in, target.Write, 0, buf, r, nil); err != nil {
+			return buf, err
+		}
+		denial = r.Err
+	}
+
+	*r = target.Result{Token: e.token}
+	buf, err = p.codec.Decode(p.in, e.kind, e.batchLen, buf, r, item)
+	if r.Err != nil && denial != nil {
+		r.Err = denial
+	}
+	return buf, err
 }
 
 // reportBatchItem passes a record of the oldest request to complete, unless that batch has timed out. The token of such a

@@ -21,7 +21,7 @@ const (
 )
 
 // errRetired ends a connection that is replaced on purpose: it has served Pool.ReconnectInterval requests, or its
-// server has become a replica.
+// server has become a replica or lost its scripts.
 var errRetired = errors.New("the connection was being replaced")
 
 // run keeps a connection open and expires requests, until the pipe is closed and empty.
@@ -122,8 +122,15 @@ func (p *pipe) logIn(ctx context.Context) (net.Conn, error) {
 	} else {
 		err = p.codec.Handshake(rw)
 	}
-	if r, ok := p.codec.(ReplicaReader); ok && err == nil && p.lane.pool.ReadReplicas {
-		err = r.AllowReplicaReads(rw)
+	preparer, _ := p.codec.(LoadPreparer)
+	if preparer != nil && err == nil && p.lane.pool.ReadReplicas {
+		err = preparer.AllowReplicaReads(rw)
+	}
+
+	// The server may be new, restarted or promoted, and scripts are neither saved nor replicated.
+	if preparer != nil && err == nil && !p.lane.server.Proxy && (!isChurn || p.lacksScripts) {
+		err = preparer.LoadScripts(rw)
+		p.lacksScripts = false
 	}
 
 	if !stop() {

@@ -8,7 +8,7 @@ import (
 
 // route is the server to which a new request is sent.
 type route struct {
-	addr      string // empty if no server owns the slot
+	addr      string
 	isReplica bool
 }
 
@@ -29,14 +29,13 @@ func (l *routerLane) routeLocked(m *SlotMap, kind target.Kind, key uint64) route
 		}
 		l.router.Refresh("") // the primary may have a new replica
 	}
-	return route{addr: m.Node(slot)}
+	return route{addr: m.serverFor(slot)}
 }
 
 // hasCapacityLocked reports whether the pool's limits allow another request on a route. Redirected
-// requests are exempt from these limits. The default pool, whose Connections is zero, has no limits. A
-// route without a server passes too, so that sending fails at once.
+// requests are exempt from these limits. The default pool, whose Connections is zero, has no limits.
 func (l *routerLane) hasCapacityLocked(to route) bool {
-	return l.pool.Connections == 0 || to.addr == "" || l.serverLocked(to.addr).hasCapacity()
+	return l.pool.Connections == 0 || l.serverLocked(to.addr).hasCapacity()
 }
 
 // sendNewLocked sends a request for the first time.

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"headroom/loadgen/target"
 )
@@ -25,8 +24,9 @@ type Router struct {
 	// Refresh reports that Slots may be out of date, and must not block. If addr is not empty,
 	// that server should be queried first.
 	Refresh func(addr string)
-	// HoldReadOnlyErrors makes a request that fails with ErrReadOnly wait until ResendWaiting finds a new primary.
-	HoldReadOnlyErrors bool
+	// MayRetry reports whether a request that a server rejected with err is sent again until its deadline. It is nil if
+	// slots never move. Otherwise Refresh must cause calls of ResendWaiting until no request waits.
+	MayRetry func(err error) bool
 
 	mu    sync.Mutex // guards lanes
 	lanes []*routerLane
@@ -179,34 +179,31 @@ func (r *Router) PollStalledServers() (addrs []string) {
 	return addrs
 }
 
-// shouldHold reports whether a request that failed with err waits for a new primary.
-func (r *Router) shouldHold(err error) bool {
-	return err != nil && r.HoldReadOnlyErrors && errors.Is(err, ErrReadOnly)
+// isRetryable reports whether a request that failed with err is sent again.
+func (r *Router) isRetryable(err error) bool {
+	return err != nil && r.MayRetry != nil && r.MayRetry(err)
 }
 
-// heldRequest is a request that a former primary has rejected with err.
+// heldRequest is a request that waits, because a server has rejected it with err.
 type heldRequest struct {
 	*request
 	err error
 }
 
-// resendHeld resends the held requests if the primary has changed, and fails those that are
-// overdue or whose lane is closed. It reports whether any remain.
+// resendHeld resends the held requests, and fails those that are overdue or whose lane is closed. A request that a
+// former primary has rejected waits for the new one. resendHeld reports whether any request remains.
 func (l *routerLane) resendHeld() (waiting bool) {
 	var failed []target.Result
 	l.mu.Lock()
-	primary := l.router.Slots.Load().Node(0) // behind Sentinels, one primary owns every slot
 	held := len(l.heldRequests)
 	l.heldRequests = slices.DeleteFunc(l.heldRequests, func(h heldRequest) bool {
-		alive := !l.closed && time.Now().Before(h.deadline)
-		if alive && h.addr == primary {
-			return false
-		}
-		if !alive || l.sendLocked(h.request, primary, false) != nil {
-			h.redirects = MaxRedirects // keeps onResult from holding the request again
+		if !l.isAliveLocked(h.request) {
 			failed = append(failed, target.Result{Token: h.op.Token, Outcome: target.Failed, Err: h.err})
+			return true
 		}
-		return true
+		owner := l.ownerOf(h.request)
+		awaitsPrimary := owner == h.addr && errors.Is(h.err, ErrReadOnly)
+		return !awaitsPrimary && l.sendLocked(h.request, owner, false) == nil
 	})
 	waiting = len(l.heldRequests) > 0
 	l.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"headroom/loadgen/target"
 )
 
-// MaxRedirects limits the redirects of one operation. A slot that is being migrated causes two.
+// MaxRedirects limits the redirects that an operation follows without a pause. A slot that is being migrated causes two.
 const MaxRedirects = 5
 
 // routerLane sends each operation to its server. It keeps a copy of each operation in flight, in order
@@ -38,16 +38,17 @@ type routerLane struct {
 // A batch as a whole also has a request. That request is never sent, and only collects the results of the
 // parts.
 type request struct {
-	op           target.Op // a deep copy, whose Token identifies the request
-	userToken    uint64    // the token of the submitted operation
-	deadline     time.Time
-	redirects    int
-	addr         string        // the server to which the request was last sent
-	toReplica    bool          // the request was sent to a replica on purpose
-	batch        *request      // the batch that the request belongs to, or nil
-	batchIndexes []int         // the index in the batch of each record
-	pendingParts int           // the number of parts of a batch that are in flight
-	result       target.Result // the merged results of the parts of a batch
+	op             target.Op // a deep copy, whose Token identifies the request
+	userToken      uint64    // the token of the submitted operation
+	deadline       time.Time
+	redirects      int
+	addr           string        // the server to which the request was last sent
+	toReplica      bool          // the request was sent to a replica on purpose
+	mayHaveWritten bool          // some commands were executed, and op holds only the others
+	batch          *request      // the batch that the request belongs to, or nil
+	batchIndexes   []int         // the index in the batch of each record
+	pendingParts   int           // the number of parts of a batch that are in flight
+	result         target.Result // the merged results of the parts of a batch
 }
 
 // newRequestLocked returns a request with a new token. The low 32 bits of a token are an index into l.requests, and the
@@ -81,31 +82,24 @@ func (l *routerLane) serverLocked(addr string) *serverLane {
 	return server
 }
 
-var errNoNode = errors.New("redis: no node of the cluster has the slot")
-
-// sendLocked sends a request to the server at addr. If ask is set, the command ASKING precedes the
-// request, as an ASK redirect requires.
+// sendLocked sends a request to the server at addr. ask follows an ASK redirect.
 func (l *routerLane) sendLocked(t *request, addr string, ask bool) error {
 	t.addr = addr
 	t.toReplica = false
-	if addr == "" {
-		return errNoNode
-	}
+	t.op.Asking = ask
 	t.op.Timeout = time.Until(t.deadline)
 	if t.op.Timeout <= 0 {
 		return errOverdue
 	}
 
-	var first *target.Op
-	if ask {
-		// The token matches no request, so onResult ignores the reply to ASKING.
-		first = &target.Op{Kind: Asking, Token: ^uint64(0), Timeout: t.op.Timeout}
-	}
 	server := l.serverLocked(addr)
 	if server.isDown() {
 		l.router.Refresh("") // another node may have taken over
 	}
-	return server.submitWithPrefix(first, &t.op)
+	if ask && t.op.NumCommands > 1 {
+		return server.submitUnlimited(withAsking(t.op))
+	}
+	return server.submitUnlimited(&t.op)
 }
 
 // errRerouted fails requests that waited for a server that has lost its slots.
@@ -140,15 +134,18 @@ func (l *routerLane) reroute(m *SlotMap) (waiting bool) {
 	return waiting
 }
 
-// resendLocked sends a rerouted request to the current owner of its slot. That server redirects the
-// records of a batch that it does not own.
-func (l *routerLane) resendLocked(t *request) (*serverLane, bool) {
+// ownerOf returns the current owner of a request's slot. That server redirects the records of a batch that it does not own.
+func (l *routerLane) ownerOf(t *request) string {
 	key := t.op.Key
 	if len(t.op.Keys) > 0 {
 		key = t.op.Keys[0]
 	}
-	addr := l.router.Slots.Load().Node(SlotOf(l.router.Spec.KeySpace, t.op.Kind, key))
+	return l.router.Slots.Load().serverFor(SlotOf(l.router.Spec.KeySpace, t.op.Kind, key))
+}
 
+// resendLocked sends a rerouted request to the owner of its slot.
+func (l *routerLane) resendLocked(t *request) (*serverLane, bool) {
+	addr := l.ownerOf(t)
 	t.redirects++
 	if t.redirects > MaxRedirects || l.closed || l.sendLocked(t, addr, false) != nil {
 		return nil, false
@@ -210,6 +207,7 @@ func (l *routerLane) initRequestLocked(t *request, op *target.Op) {
 	t.op.Token = token
 	t.userToken = op.Token
 	t.redirects = 0
+	t.mayHaveWritten = false
 	t.batchIndexes = t.batchIndexes[:0]
 	t.deadline = time.Now().Add(op.Timeout)
 }
@@ -265,7 +263,7 @@ func (l *routerLane) onResult(r *target.Result) {
 	l.mu.Lock()
 	at := uint32(r.Token)
 	if int(at) >= len(l.requests) || l.requests[at].op.Token != r.Token {
-		l.mu.Unlock() // the reply to ASKING, or to an operation that has timed out
+		l.mu.Unlock() // the reply to an operation that has timed out
 		return
 	}
 	req := l.requests[at]
@@ -278,16 +276,17 @@ func (l *routerLane) onResult(r *target.Result) {
 			return
 		}
 	}
-	redirect, _ := errors.AsType[*Redirect](r.Err)
-	switch {
-	case redirect != nil && l.followRedirectLocked(req, r, redirect):
+	if partial, ok := r.Err.(*PartialRejection); ok && l.router.isRetryable(r.Err) {
+		keepCommands(&req.op, partial.Rejected)
+		req.mayHaveWritten = req.op.Kind == target.Command
+		r.Err = partial.Err
+	}
+	if l.router.isRetryable(r.Err) && l.retryLocked(req, r) {
 		l.mu.Unlock()
 		l.Flush()
 		return
-	case l.router.shouldHold(r.Err) && l.holdLocked(req, r):
-		l.mu.Unlock()
-		return
-	case redirect == nil && (r.Outcome == target.Failed || r.Outcome == target.InDoubt) && !r.IsBatchItem:
+	}
+	if (r.Outcome == target.Failed || r.Outcome == target.InDoubt) && !r.IsBatchItem {
 		l.router.Refresh("") // perhaps a replica has taken over
 	}
 
@@ -296,6 +295,9 @@ func (l *routerLane) onResult(r *target.Result) {
 	out.Stages = nil
 	out.InBurst = false
 	out.FromReplica = req.toReplica
+	if req.mayHaveWritten && out.Outcome == target.Failed {
+		out.Outcome = target.InDoubt
+	}
 	if req.batch != nil {
 		l.completePartLocked(req, &out)
 		return
@@ -320,9 +322,7 @@ func (l *routerLane) completePartLocked(part *request, out *target.Result) {
 
 	// The result of a part repeats the error of its records. A record with a retryable error completes on
 	// its own, so that error must not fail the batch through the part.
-	_, isRedirect := out.Err.(*Redirect)
-	isRetryable := isRedirect || l.router.shouldHold(out.Err)
-	if isRetryable && endsPart && !isRetriedRecord {
+	if l.router.isRetryable(out.Err) && endsPart && !isRetriedRecord {
 		out.Outcome, out.Err = target.OK, nil
 	}
 
@@ -359,39 +359,18 @@ func (l *routerLane) completePartLocked(part *request, out *target.Result) {
 	l.onComplete(&batchResult)
 }
 
-// followRedirectLocked sends a request to the node that a redirect names. It returns false if the request was not
-// resent, in which case the caller must complete it.
-func (l *routerLane) followRedirectLocked(t *request, r *target.Result, to *Redirect) bool {
-	addr := FillMissingHost(to.Addr, t.addr)
-	if !to.Ask {
-		l.router.Refresh(addr)
-	}
-	return l.retryLocked(t, r, func(t *request) error { return l.sendLocked(t, addr, to.Ask) })
-}
-
-// holdLocked queues a request until the primary changes; see resendHeld. It returns false if the request
-// cannot be retried, in which case the caller must complete it.
-func (l *routerLane) holdLocked(t *request, r *target.Result) bool {
-	l.router.Refresh("")
-	return l.retryLocked(t, r, func(one *request) error {
-		one.addr = t.addr
-		l.heldRequests = append(l.heldRequests, heldRequest{one, r.Err})
-		return nil
-	})
-}
-
-// retryLocked calls send to retry a request that the server did not execute, and reports whether send succeeded. If r
-// is the result of one record of a batch, that record is retried as a separate request.
-func (l *routerLane) retryLocked(t *request, r *target.Result, send func(*request) error) bool {
-	if t.redirects >= MaxRedirects || l.closed {
+// retryLocked retries a request that the server did not execute. If r is the result of one record of a batch, that record
+// is retried as a separate request. If retryLocked returns false, the caller must complete the request.
+func (l *routerLane) retryLocked(t *request, r *target.Result) bool {
+	if !l.isAliveLocked(t) {
 		return false
 	}
 	if !r.IsBatchItem {
 		if t.op.Kind == target.BatchRead || t.op.Kind == target.BatchWrite {
-			return false // its records were redirected individually
+			return false // its records were retried individually
 		}
-		t.redirects++
-		return send(t) == nil
+		l.redirectOrHoldLocked(t, r.Err)
+		return true
 	}
 
 	one := l.newRequestLocked()
@@ -400,16 +379,37 @@ func (l *routerLane) retryLocked(t *request, r *target.Result, send func(*reques
 		op.Kind, op.Value = target.Write, t.op.Values[r.ItemIndex]
 	}
 	l.initRequestLocked(one, &op)
-	one.redirects = t.redirects + 1
+	one.redirects = t.redirects
+	one.addr = t.addr
 	one.batch = t.batch
 	one.batchIndexes = append(one.batchIndexes, t.batchIndexes[r.ItemIndex])
-
-	if send(one) != nil {
-		l.freeLocked(one)
-		return false
-	}
 	t.batch.pendingParts++
+	l.redirectOrHoldLocked(one, r.Err)
 	return true
+}
+
+// isAliveLocked reports whether a request may still be sent.
+func (l *routerLane) isAliveLocked(t *request) bool {
+	return !l.closed && time.Now().Before(t.deadline)
+}
+
+// redirectOrHoldLocked follows the redirect in err, or else holds the request for resendHeld. Nodes redirect to each other
+// until both know a slot's new owner, so a request is also held after MaxRedirects.
+func (l *routerLane) redirectOrHoldLocked(t *request, err error) {
+	if to, ok := err.(*Redirect); ok && t.redirects < MaxRedirects {
+		addr := FillMissingHost(to.Addr, t.addr)
+		if !to.Ask {
+			l.router.Refresh(addr)
+		}
+		t.redirects++
+		if l.sendLocked(t, addr, to.Ask) == nil {
+			return
+		}
+	}
+
+	t.redirects = 0
+	l.heldRequests = append(l.heldRequests, heldRequest{t, err})
+	l.router.Refresh("")
 }
 
 // Flush implements target.Lane.

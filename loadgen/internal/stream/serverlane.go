@@ -55,7 +55,7 @@ func (s *Server) newLane(pool target.Pool, capacity int, complete func(*target.R
 // Submit implements target.Lane.
 func (l *serverLane) Submit(op *target.Op) error {
 	if l.available == nil {
-		return l.submitWithPrefix(nil, op)
+		return l.submitUnlimited(op)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -65,7 +65,7 @@ func (l *serverLane) Submit(op *target.Op) error {
 	if err := l.server.Protocol.CheckTTL(op.TTL); err != nil {
 		return err
 	}
-	return l.submitLocked(nil, op)
+	return l.submitLocked(op)
 }
 
 // hasCapacity reports whether the pool's limits allow another request.
@@ -90,23 +90,23 @@ func (l *serverLane) hasCapacityLocked() bool {
 	return true
 }
 
-// submitWithPrefix queues op on the connection that hasCapacity chose, or else on the next one that is
-// not full. If first is not nil, it is queued immediately before op.
-func (l *serverLane) submitWithPrefix(first, op *target.Op) error {
+// submitUnlimited queues op regardless of the pool's limits. It uses the connection that hasCapacity chose, or else
+// the next one that is not full.
+func (l *serverLane) submitUnlimited(op *target.Op) error {
 	if err := l.server.Protocol.CheckTTL(op.TTL); err != nil {
 		return err
 	}
 	if len(l.pipes) == 1 {
-		return l.pipes[0].submit(first, op)
+		return l.pipes[0].submit(op)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.submitLocked(first, op)
+	return l.submitLocked(op)
 }
 
-func (l *serverLane) submitLocked(first, op *target.Op) error {
+func (l *serverLane) submitLocked(op *target.Op) error {
 	if len(l.pipes) == 1 {
-		return l.pipes[0].submit(first, op)
+		return l.pipes[0].submit(op)
 	}
 
 	// Try the current pipe, if there is one, and then each pipe in turn.
@@ -116,7 +116,7 @@ func (l *serverLane) submitLocked(first, op *target.Op) error {
 			p = l.pipes[l.nextPipe]
 			l.nextPipe = (l.nextPipe + 1) % len(l.pipes)
 		}
-		err := p.submit(first, op)
+		err := p.submit(op)
 		if err == nil && !p.needsFlush {
 			p.needsFlush = true
 			l.unflushed = append(l.unflushed, p)

@@ -30,6 +30,10 @@ func (m *SlotMap) Node(slot uint16) string {
 	return ""
 }
 
+// serverFor returns the server for a slot's requests. If the map has a gap there, any node can name the owner, or report
+// that the slot has none.
+func (m *SlotMap) serverFor(slot uint16) string { return m.Nodes[max(m.Owner[slot], 0)] }
+
 // serversUnderLoad returns the addresses of the primaries and, if replicas is set, of their replicas.
 func (m *SlotMap) serversUnderLoad(replicas bool) []string {
 	if !replicas {

@@ -1,10 +1,6 @@
 package stream
 
-import (
-	"time"
-
-	"headroom/loadgen/target"
-)
+import "headroom/loadgen/target"
 
 // sendWaiting sends queued requests while their server's pipelines have capacity. It fails the requests whose deadline
 // has passed, and all requests once the lane is closed. See target.Pool.Queues.
@@ -15,7 +11,7 @@ func (l *routerLane) sendWaiting() {
 		for ; len(queue) > 0; queue = queue[1:] {
 			t := queue[0]
 			to := l.routeLocked(l.router.Slots.Load(), t.op.Kind, t.op.Key) // the slot may have moved
-			if !l.closed && time.Now().Before(t.deadline) && !l.hasCapacityLocked(to) {
+			if l.isAliveLocked(t) && !l.hasCapacityLocked(to) {
 				break
 			}
 

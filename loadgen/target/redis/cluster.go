@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
@@ -21,8 +22,6 @@ import (
 // cluster is a router whose slots can move: a Redis Cluster, or a primary behind Sentinels.
 type cluster struct {
 	stream.Router
-	// sentinels lists the Sentinels that are polled, starting with the one that first reported the primary.
-	sentinels []string
 	// slotMapSource is the node that sent the latest map. It is queried before the others, because a
 	// node that does not respond delays a failover by a timeout. Only refreshSlots uses it.
 	slotMapSource string
@@ -33,6 +32,7 @@ type cluster struct {
 	refreshing     bool       // a background refresh of the slot map is running
 	refreshPending bool       // another refresh was requested meanwhile
 	stalledNodes   []string   // nodes that leave requests unanswered
+	sentinels      []string   // the Sentinels that are polled, starting with the one that first reported the primary
 	wg             sync.WaitGroup
 
 	// servers caches a *stream.Server for each address and announced host name, because a Server remembers its round-trip time.
@@ -44,7 +44,7 @@ func newCluster(s *target.Spec, m *stream.SlotMap) *cluster {
 	c.Spec = s
 	c.Server = c.serverAt
 	c.Refresh = c.refreshSlots
-	c.HoldReadOnlyErrors = s.Sentinel != ""
+	c.MayRetry = isRetried
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.Slots.Store(m)
 	return c
@@ -84,7 +84,7 @@ func (c *cluster) Settings() map[string]string {
 		settings["failover"] = fmt.Sprintf("polls each Sentinel every %v; a write rejected with READONLY waits for the new primary", sentinelPollInterval)
 		return settings
 	}
-	settings["redirects"] = fmt.Sprintf("MOVED and ASK, at most %d", stream.MaxRedirects)
+	settings["redirects"] = fmt.Sprintf("MOVED and ASK; after %d of them or TRYAGAIN, retried until the deadline", stream.MaxRedirects)
 	settings["slot_refresh"] = fmt.Sprintf("after a redirect, an error or a stall, at most every %v", minRefreshInterval)
 	if !c.Spec.FindReplicas {
 		settings["read_from"] = "masters"
@@ -132,6 +132,7 @@ func (c *cluster) refreshSlots(addr string) {
 		for again := true; again; {
 			if c.Spec.Sentinel == "" {
 				c.fetchSlotsFromAny(addr)
+				addr = ""
 			}
 			c.ResendWaiting()
 			c.refreshReplicas()
@@ -169,13 +170,14 @@ func (c *cluster) fetchSlotsFromAny(first string) {
 	c.mu.Unlock()
 
 	m := c.Slots.Load()
-	sources := slices.Concat([]string{first, c.slotMapSource}, m.Nodes, m.Replicas, c.Spec.Addrs)
+	nodes := slices.Clone(m.Nodes)
+	rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+	sources := slices.Concat([]string{first, c.slotMapSource}, nodes, m.Replicas, c.Spec.Addrs)
 	sources = slices.DeleteFunc(sources, func(a string) bool { return slices.Contains(stalled, a) })
 
 	tried := map[string]bool{"": true} // skips first and slotMapSource if they are empty
 	for _, addr := range append(sources, stalled...) {
 		if !tried[addr] && c.fetchSlots(addr) == nil {
-			c.slotMapSource = addr
 			return
 		}
 		tried[addr] = true
@@ -194,10 +196,17 @@ func (c *cluster) fetchSlots(addr string) error {
 			return err
 		}
 		m, err := parseSlots(r, addr)
-		if err == nil {
-			c.Slots.Store(m)
+		if err != nil {
+			return err
 		}
-		return err
+		c.Slots.Store(m)
+
+		// A node that is cut off from the others never learns of its successor, so the next refresh tries a random node.
+		c.slotMapSource = addr
+		if info, _ := query(rw, "CLUSTER", "INFO"); InfoField(info.text, "cluster_state") == "fail" {
+			c.slotMapSource = ""
+		}
+		return nil
 	})
 }
 

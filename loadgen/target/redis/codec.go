@@ -2,7 +2,6 @@ package redis
 
 import (
 	"bufio"
-	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -14,11 +13,8 @@ import (
 // codec implements stream.Codec for RESP2 and RESP3.
 type codec struct {
 	protocol
-	sentAsking bool           // the last encoded request was ASKING; only Encode uses it
-	fields     []target.Field // the fields of the last reply; only Decode uses them
+	fields []target.Field // the fields of the last reply; only Decode uses them
 }
-
-const askingCommand = "*1\r\n$6\r\nASKING\r\n"
 
 func (c *codec) appendKey(b []byte, key uint64, kind target.Kind) []byte {
 	var name [96]byte
@@ -27,8 +23,9 @@ func (c *codec) appendKey(b []byte, key uint64, kind target.Kind) []byte {
 
 // Encode implements stream.Codec.
 func (c *codec) Encode(b []byte, op *target.Op) []byte {
-	asked := c.sentAsking
-	c.sentAsking = op.Kind == stream.Asking
+	if op.Asking {
+		b = append(b, stream.AskingCommand...)
+	}
 
 	switch op.Kind {
 	case target.Read, target.ReadCounter:
@@ -38,7 +35,7 @@ func (c *codec) Encode(b []byte, op *target.Op) []byte {
 	case target.WriteCounter:
 		b = c.appendSet(b, op, op.Key, stream.InitialCounterValue)
 	case target.ReadHash, target.WriteHash, target.ReadFields, target.WriteFields, target.DeleteFields, target.IncrementField:
-		b = c.encodeHash(b, op, asked)
+		b = c.encodeHash(b, op)
 	case target.Delete, target.DeleteCounter:
 		b = c.appendKey(append(b, "*2\r\n$3\r\nDEL\r\n"...), op.Key, op.Kind)
 	case target.Operate:
@@ -47,8 +44,6 @@ func (c *codec) Encode(b []byte, op *target.Op) []byte {
 		b = c.appendTouch(b, op)
 	case target.Command, target.ReadCommand:
 		b = append(b, op.Value...)
-	case stream.Asking:
-		b = append(b, askingCommand...)
 	case target.BatchRead:
 		if c.splitsBatches {
 			for _, k := range op.Keys {
@@ -102,6 +97,12 @@ func appendMillis(b []byte, d time.Duration) []byte {
 	return stream.AppendBulk(b, strconv.AppendUint(digits[:0], uint64(max(d.Milliseconds(), 1)), 10))
 }
 
+// SkipPushes implements stream.PushSkipper.
+func (*codec) SkipPushes(in *bufio.Reader) error {
+	_, err := peekType(in)
+	return err
+}
+
 // Decode implements stream.Codec.
 func (c *codec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []byte, r *target.Result, item func(*target.Result)) ([]byte, error) {
 	r.Outcome = target.OK
@@ -110,8 +111,8 @@ func (c *codec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []byte, r 
 		return c.decodeFields(in, kind, buf, r)
 	case kind.IsCommand():
 		return buf, decodeCommands(in, n, r)
-	case kind == stream.HashWriteWithTTL:
-		return c.decodeHashWriteWithTTL(in, buf, r)
+	case kind == stream.HashWriteWithTTL || kind == stream.AskedHashWriteWithTTL:
+		return c.decodeHashWriteWithTTL(in, kind, buf, r)
 	case kind == target.BatchRead && !c.splitsBatches:
 		return c.decodeArray(in, n, buf, r, item)
 	case kind == stream.BatchWriteWithTTL, c.splitsBatches && (kind == target.BatchRead || kind == target.BatchWrite):
@@ -124,12 +125,9 @@ func (c *codec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []byte, r 
 
 // decodeOne reads a reply that is not an array.
 func (c *codec) decodeOne(in *bufio.Reader, kind target.Kind, buf []byte, r *target.Result) ([]byte, error) {
-	line, err := stream.ReadLine(in)
+	line, err := readHeader(in)
 	if err != nil {
 		return buf, err
-	}
-	if len(line) == 0 {
-		return buf, errors.New("redis: an empty reply")
 	}
 
 	r.Outcome = target.OK
@@ -145,8 +143,6 @@ func (c *codec) decodeOne(in *bufio.Reader, kind target.Kind, buf []byte, r *tar
 		} else if string(line) == ":0" && repliesWithNumAffected(kind) {
 			r.Outcome = target.NotFound
 		}
-	case '_': // the nil of RESP3
-		r.Outcome = target.NotFound
 	case '$':
 		if string(line) == "$-1" {
 			r.Outcome = target.NotFound
@@ -174,15 +170,15 @@ func repliesWithNumAffected(kind target.Kind) bool {
 
 // decodeArray reads the n values of an MGET.
 func (c *codec) decodeArray(in *bufio.Reader, n int, buf []byte, r *target.Result, item func(*target.Result)) ([]byte, error) {
-	line, err := stream.ReadLine(in)
+	line, err := readHeader(in)
 	if err != nil {
 		return buf, err
 	}
-	if len(line) > 0 && line[0] == '-' {
+	if line[0] == '-' {
 		r.Outcome, r.Err = target.Failed, parseError(line[1:])
 		return buf, nil
 	}
-	if got, ok := stream.ParseUint(line[min(1, len(line)):]); !ok || got != n || line[0] != '*' {
+	if got, ok := stream.ParseUint(line[1:]); !ok || got != n || line[0] != '*' {
 		return buf, fmt.Errorf("redis: got %.40q instead of an array of %d", line, n)
 	}
 

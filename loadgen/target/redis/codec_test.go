@@ -20,14 +20,20 @@ func TestARedirectedWriteToAHashStillSetsItsTTL(t *testing.T) {
 		Fields: []target.Field{{Value: []byte("v")}},
 		TTL:    time.Hour,
 	}
-	request := string(c.Encode(c.Encode(c.Encode(nil, &target.Op{Kind: stream.Asking}), write), write))
+	asked := *write
+	asked.Asking = true
+	request := string(c.Encode(c.Encode(nil, &asked), write))
 	if strings.Count(request, "ASKING") != 2 {
 		t.Errorf("want ASKING before the HSET and the PEXPIRE of the first write only: %q", request)
 	}
-	in := bufio.NewReader(strings.NewReader(":1\r\n+OK\r\n:1\r\n" + ":0\r\n:1\r\n" + ":0\r\n-ERR no\r\n" + "-ERR no\r\n:0\r\n"))
-	for _, want := range []target.Outcome{target.OK, target.OK, target.InDoubt, target.Failed} {
+	in := bufio.NewReader(strings.NewReader(":1\r\n+OK\r\n:1\r\n" + "-MOVED 1 a:1\r\n-NOPERM\r\n-MOVED 1 a:1\r\n" + ":0\r\n:1\r\n" + ":0\r\n-ERR no\r\n" + "-ERR no\r\n:0\r\n"))
+	for i, want := range []target.Outcome{target.OK, target.Failed, target.OK, target.InDoubt, target.Failed} {
+		kind := stream.HashWriteWithTTL
+		if i < 2 {
+			kind = stream.AskedHashWriteWithTTL
+		}
 		var r target.Result
-		if _, err := c.Decode(in, stream.HashWriteWithTTL, 0, nil, &r, nil); err != nil || r.Outcome != want {
+		if _, err := c.Decode(in, kind, 0, nil, &r, nil); err != nil || r.Outcome != want {
 			t.Errorf("outcome %d, %v, want %d", r.Outcome, err, want)
 		}
 	}
@@ -92,11 +98,19 @@ func TestRepliesOfRESP3(t *testing.T) {
 		t.Helper()
 		in := bufio.NewReader(strings.NewReader(strings.ReplaceAll(reply+" ", " ", "\r\n")))
 		var r target.Result
-		if _, err := new(codec).Decode(in, kind, 1, nil, &r, nil); err != nil || r.Outcome != want || in.Buffered() > 0 {
+		if _, err := new(codec).Decode(in, kind, 1, nil, &r, func(*target.Result) {}); err != nil || r.Outcome != want || in.Buffered() > 0 {
 			t.Errorf("%q: outcome %d, %v, %d bytes left, want outcome %d", reply, r.Outcome, err, in.Buffered(), want)
 		}
 	}
 	f(target.Read, "_", target.NotFound)
+	f(target.Read, "!5 ERR_x", target.Failed)
+	for _, extra := range []string{">2 $10 invalidate *1 $1 k", ">2 +invalidate _", "|1 +popularity %1 |1 +a :1 $1 > ,0.5", ">0 |0"} {
+		f(target.Read, extra+" $1 a", target.OK)
+		f(target.Write, extra+" -ERR", target.Failed)
+		f(target.BatchRead, extra+" *1 |1 +a +b _", target.OK)
+		f(target.ReadHash, extra+" %1 $1 a |1 +a +b $1 b", target.OK)
+		f(target.Command, extra+" *1 |1 +a +b _", target.NotFound)
+	}
 	f(target.ReadHash, "%0", target.NotFound)
 	f(target.ReadHash, "%1 $1 a $1 b", target.OK)
 	f(target.ReadFields, "*2 _ _", target.NotFound)

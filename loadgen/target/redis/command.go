@@ -2,6 +2,7 @@ package redis
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -16,55 +17,68 @@ const classExecAbort replyClass = "EXECABORT"
 
 // transientClasses lists the errors that depend on the state of the server and not on the command.
 var transientClasses = []replyClass{
-	classReadOnly, classInDoubt, classUnavailable, "LOADING", "BUSY", "TRYAGAIN", "CLUSTERDOWN", "MASTERDOWN", "NOREPLICAS",
+	classReadOnly, classInDoubt, classUnavailable, classLoading, classTryAgain, classMasterDown, "BUSY", "CLUSTERDOWN", "NOREPLICAS",
 }
 
 // CommandSupport implements target.CommandTarget.
 func (protocol) CommandSupport() target.CommandSupport { return target.CommandSupport{Supported: true} }
 
-// decodeCommands reads the replies to the n commands of one operation. The first error reply fails the operation,
-// even if it is an element of an array. Otherwise the last reply decides: nil, or an array without any value, means NotFound.
-func decodeCommands(in *bufio.Reader, n int, r *target.Result) error {
-	var last commandReply
-	executed := false
-	for range n {
-		reply, err := skipReply(in)
-		if err != nil {
+// LoadScripts implements stream.LoadPreparer. It ignores error replies, which the load step or the operations report.
+func (c *codec) LoadScripts(rw *bufio.ReadWriter) error {
+	for _, script := range c.Spec.Scripts {
+		if _, err := query(rw, "SCRIPT", "LOAD", script); err != nil {
 			return err
 		}
-
-		if reply.isError && (last.isQueued || errorClass(reply.err) == classExecAbort) {
-			executed = false // the earlier replies only acknowledged a transaction that is now discarded
-		}
-		executed = executed || !reply.isError
-
-		// A write that is in doubt overrides an earlier error, because Failed promises that nothing was applied.
-		if r.Err == nil || errorClass(reply.err) == classInDoubt {
-			r.Err = reply.err
-		}
-		last = reply
-	}
-
-	switch {
-	case r.Err == nil && last.isEmpty:
-		r.Outcome = target.NotFound
-	case r.Err == nil:
-		r.Count = last.number
-	case executed && isRetried(r.Err):
-		// A retry would repeat the commands that have been executed, so the error must not cause one.
-		r.Outcome, r.Err = target.InDoubt, errPartlyExecuted
-	default:
-		r.Outcome = errorOutcome(r.Err)
 	}
 	return nil
 }
 
-var errPartlyExecuted = errors.New("redis: the key moved to another server between the commands of one operation")
+// decodeCommands reads the replies to the n commands of one operation. The first error reply fails the operation,
+// even if it is an element of an array. Otherwise the last reply decides: nil, or an array without any value, means NotFound.
+//
+// If the only errors are those that allow a retry, Result.Err says which commands must be sent again.
+func decodeCommands(in *bufio.Reader, n int, r *target.Result) (err error) {
+	var last commandReply
+	var rejection stream.PartialRejection
+	isTransaction := false
+	for i := range n {
+		if last, err = skipReply(in); err != nil {
+			return err
+		}
 
-// isRetried reports whether a router sends an operation again after err.
+		isAborted := errorClass(last.err) == classExecAbort
+		isTransaction = isTransaction || last.isQueued || isAborted
+		switch {
+		case last.isError && isRetried(last.err):
+			rejection.Rejected = append(rejection.Rejected, i)
+			rejection.Err = cmp.Or(rejection.Err, last.err)
+		case isAborted && rejection.Err != nil: // a consequence of the rejection
+		case r.Err == nil || errorClass(last.err) == classInDoubt: // Failed would promise that nothing was applied
+			r.Err = last.err
+		}
+	}
+
+	switch {
+	case r.Err != nil && isRetried(r.Err): // an element of an array; a retry would repeat the other elements
+		r.Outcome, r.Err = target.InDoubt, errors.New(r.Err.Error())
+	case r.Err != nil:
+		r.Outcome = errorOutcome(r.Err)
+	case len(rejection.Rejected) == n || isTransaction && last.isError: // nothing was executed
+		r.Outcome, r.Err = target.Failed, rejection.Err
+	case rejection.Err != nil && !isTransaction:
+		r.Outcome, r.Err = target.InDoubt, new(rejection)
+	case last.isEmpty:
+		r.Outcome = target.NotFound
+	default:
+		r.Count = last.number
+	}
+	return nil
+}
+
+// isRetried reports whether err says that another server, or this one in a moment, will execute the command.
 func isRetried(err error) bool {
-	_, redirected := err.(*stream.Redirect)
-	return redirected || errors.Is(err, stream.ErrReadOnly)
+	_, redirected := errors.AsType[*stream.Redirect](err)
+	return redirected || errorClass(err) == classTryAgain || errorClass(err) == classReadOnly
 }
 
 // blamesCommand reports whether e matches target.ErrBadCommand.
@@ -88,9 +102,6 @@ func skipReply(in *bufio.Reader) (reply commandReply, _ error) {
 		line, err := readHeader(in)
 		if err != nil {
 			return reply, err
-		}
-		if len(line) == 0 {
-			return reply, errors.New("redis: an empty reply")
 		}
 
 		kind, rest := line[0], line[1:]

@@ -29,7 +29,11 @@ func TestRepliesOfCommandsDecideTheOutcome(t *testing.T) {
 	f("-MOVED 1 a:1|-MOVED 1 a:1", 2, target.Failed, true)
 	f("+OK|-ASK 1 a:1|-EXECABORT x", 3, target.Failed, true)
 	f("+OK|+QUEUED|-MOVED 1 a:1", 3, target.Failed, true)
-	f("+OK|-MOVED 1 a:1", 2, target.InDoubt, false)
+	f("+OK|-TRYAGAIN x|-EXECABORT x", 3, target.Failed, true)
+	f("+OK|-MOVED 1 a:1", 2, target.InDoubt, true) // only the second command is sent again
+	f("-ASK 1 a:1|-WRONGTYPE x", 2, target.Failed, false)
+	f("-ASK 1 a:1|+OK|+QUEUED|*1|:1", 4, target.OK, false)
+	f("+OK|+QUEUED|+QUEUED|*2|:1|-READONLY x", 4, target.InDoubt, false)
 }
 
 func TestSkippingAReplyAllocatesNothing(t *testing.T) {

@@ -20,7 +20,9 @@ const (
 	classMisconf    replyClass = "MISCONF"
 	classNoAuth     replyClass = "NOAUTH"
 	classNoPerm     replyClass = "NOPERM"
+	classNoScript   replyClass = "NOSCRIPT"
 	classReadOnly   replyClass = "READONLY"
+	classTryAgain   replyClass = "TRYAGAIN" // a part of the command's keys has been migrated
 
 	// Only Headroom nodes send these.
 	classInDoubt     replyClass = "INDOUBT"     // the write may or may not take effect
@@ -57,6 +59,8 @@ func (e *replyError) Is(err error) bool {
 	switch err {
 	case stream.ErrReadOnly:
 		return e.class == classReadOnly
+	case stream.ErrNoScript:
+		return e.class == classNoScript
 	case target.ErrBadCommand:
 		return e.blamesCommand()
 	}

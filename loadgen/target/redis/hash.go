@@ -15,8 +15,8 @@ import (
 // can make a hash larger than any record, but not this large.
 const maxHashReplyBytes = 64 << 20
 
-// encodeHash appends the request for an operation on a hash. afterAsking reports that ASKING precedes it.
-func (c *codec) encodeHash(b []byte, op *target.Op, afterAsking bool) []byte {
+// encodeHash appends the request for an operation on a hash.
+func (c *codec) encodeHash(b []byte, op *target.Op) []byte {
 	n := len(op.Fields)
 	command, argsPerField := "HSET", 2
 	switch {
@@ -46,8 +46,8 @@ func (c *codec) encodeHash(b []byte, op *target.Op, afterAsking bool) []byte {
 	if !stream.RenewsHashTTL(op) {
 		return b
 	}
-	if afterAsking { // ASKING applies to one command only
-		b = append(b, askingCommand...)
+	if op.Asking { // ASKING applies to one command only
+		b = append(b, stream.AskingCommand...)
 	}
 	return c.appendTouch(b, op)
 }
@@ -64,13 +64,13 @@ func (c *codec) appendTouch(b []byte, op *target.Op) []byte {
 }
 
 // decodeHashWriteWithTTL reads the replies to HSET and PEXPIRE.
-func (c *codec) decodeHashWriteWithTTL(in *bufio.Reader, buf []byte, r *target.Result) ([]byte, error) {
+func (c *codec) decodeHashWriteWithTTL(in *bufio.Reader, kind target.Kind, buf []byte, r *target.Result) ([]byte, error) {
 	buf, err := c.decodeOne(in, target.Write, buf, r)
 	if err != nil {
 		return buf, err
 	}
-	if next, _ := in.Peek(1); string(next) == "+" { // the reply to ASKING; decodeOne reports a read error
-		if _, err := stream.ReadLine(in); err != nil {
+	if kind == stream.AskedHashWriteWithTTL { // skip the reply to ASKING
+		if _, err := readHeader(in); err != nil {
 			return buf, err
 		}
 	}
@@ -85,7 +85,7 @@ func (c *codec) decodeHashWriteWithTTL(in *bufio.Reader, buf []byte, r *target.R
 
 // decodeFields reads the reply to HGETALL, HMGET or HGET.
 func (c *codec) decodeFields(in *bufio.Reader, kind target.Kind, buf []byte, r *target.Result) ([]byte, error) {
-	if next, _ := in.Peek(1); string(next) != "*" && string(next) != "%" { // decodeOne reports a read error
+	if next, _ := peekType(in); next != '*' && next != '%' { // decodeOne reports a read error
 		return c.decodeOne(in, kind, buf, r)
 	}
 
@@ -141,7 +141,7 @@ func appendElement(in *bufio.Reader, buf []byte) (_, value []byte, err error) {
 	if err != nil || string(line) == "$-1" {
 		return buf, nil, err
 	}
-	size, ok := stream.ParseUint(line[min(1, len(line)):])
+	size, ok := stream.ParseUint(line[1:])
 	if !ok || line[0] != '$' {
 		return buf, nil, fmt.Errorf("redis: got %.40q instead of a string", line)
 	}

@@ -13,7 +13,7 @@ import (
 	"headroom/loadgen/target"
 )
 
-// AllowReplicaReads implements stream.ReplicaReader. Without READONLY, a cluster's replica redirects reads
+// AllowReplicaReads implements stream.LoadPreparer. Without READONLY, a cluster's replica redirects reads
 // to its primary.
 func (c *codec) AllowReplicaReads(rw *bufio.ReadWriter) error {
 	if inCluster := c.splitsBatches && c.Spec.Sentinel == ""; !inCluster {

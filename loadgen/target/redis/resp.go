@@ -2,6 +2,8 @@ package redis
 
 import (
 	"bufio"
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -64,12 +66,50 @@ func appendCommand(b []byte, words []string) []byte {
 // nilHeader is the nil of RESP2. Callers of readHeader must not change it.
 var nilHeader = []byte("$-1")
 
-// readHeader reads the first line of a reply, and translates a type of RESP3 to the type of RESP2 with the same framing.
-// Servers send pushes and attributes only to clients that request them.
+// peekType returns the first byte of the next value, without consuming it. It first discards the pushes and attributes of
+// RESP3. A server may send a push before any reply, and an attribute before any value.
+func peekType(in *bufio.Reader) (byte, error) {
+	// An aggregate adds its elements to the number of values that are left to discard, so nesting needs no recursion.
+	for left := 0; ; {
+		next, err := in.Peek(1)
+		if err != nil {
+			return 0, err
+		}
+		kind := next[0]
+		if kind != '>' && kind != '|' {
+			if left == 0 {
+				return kind, nil
+			}
+			left--
+		}
+
+		line, err := stream.ReadLine(in)
+		if err != nil {
+			return 0, err
+		}
+		n, isLength := stream.ParseUint(line[min(1, len(line)):])
+		switch {
+		case !isLength || n > math.MaxInt32:
+		case kind == '>' || kind == '*' || kind == '~':
+			left += n
+		case kind == '|' || kind == '%':
+			left += 2 * n
+		case kind == '$' || kind == '=' || kind == '!':
+			if _, err := in.Discard(n + 2); err != nil { // the string and its CRLF
+				return 0, err
+			}
+		}
+	}
+}
+
+// readHeader reads the first line of a value, which is never empty, and translates a type of RESP3 to its equivalent in RESP2.
 func readHeader(in *bufio.Reader) ([]byte, error) {
+	if _, err := peekType(in); err != nil {
+		return nil, err
+	}
 	line, err := stream.ReadLine(in)
 	if err != nil || len(line) == 0 {
-		return line, err
+		return nil, cmp.Or(err, errors.New("not a Redis server: it responds with an empty line"))
 	}
 
 	switch line[0] {
@@ -79,6 +119,11 @@ func readHeader(in *bufio.Reader) ([]byte, error) {
 		line[0] = '+'
 	case '=': // a verbatim string
 		line[0] = '$'
+	case '!': // an error with a length
+		if n, ok := stream.ParseUint(line[1:]); ok {
+			text, err := stream.ReadValue(in, n, nil)
+			return append([]byte("-"), text...), err
+		}
 	case '~': // a set
 		line[0] = '*'
 	case '%': // a map, whose length counts pairs
@@ -92,15 +137,15 @@ func readHeader(in *bufio.Reader) ([]byte, error) {
 // readReply reads one reply with at most depth levels of nesting, and subtracts its size from budget.
 func readReply(in *bufio.Reader, depth int, budget *ReplyLimits) (r respReply, err error) {
 	r.size = -1
-	next, _ := in.Peek(1) // readHeader reports a read error
-	isVerbatim := string(next) == "="
+	next, _ := peekType(in) // readHeader reports a read error
+	isVerbatim := next == '='
 	line, err := readHeader(in)
 	if err != nil {
 		return r, err
 	}
 
 	budget.Items--
-	if budget.Items < 0 || depth == 0 || len(line) == 0 {
+	if budget.Items < 0 || depth == 0 {
 		return r, fmt.Errorf("not a Redis server: its reply begins with %.40q", line)
 	}
 

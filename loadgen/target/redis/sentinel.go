@@ -20,6 +20,8 @@ const (
 	// address before it publishes +switch-master, so polling detects a failover sooner than a subscription
 	// does.
 	sentinelPollInterval = 20 * time.Millisecond
+	// pollsPerPeerQuery refreshes the list of Sentinels about once a second. They announce themselves every two seconds.
+	pollsPerPeerQuery = 50
 	// maxSentinels bounds the Sentinels that are polled; three or five are usual.
 	maxSentinels = 16
 )
@@ -55,13 +57,33 @@ func dialSentinel(ctx context.Context, cfg *target.Spec) (target.Target, error) 
 		return nil, err
 	}
 
-	for _, addr := range slices.Concat(cfg.Addrs[at:at+1], cfg.Addrs, peers[at]) {
+	c.addSentinels(slices.Concat(cfg.Addrs[at:at+1], cfg.Addrs, peers[at]))
+	return c, nil
+}
+
+// addSentinels starts polling those of addrs that are new.
+func (c *cluster) addSentinels(addrs []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	primary := c.Slots.Load().Nodes[0]
+	for _, addr := range addrs {
 		if len(c.sentinels) < maxSentinels && !slices.Contains(c.sentinels, addr) {
 			c.sentinels = append(c.sentinels, addr)
-			c.wg.Go(func() { c.followSentinel(addr, primaries[at]) })
+			c.wg.Go(func() { c.followSentinel(addr, primary) })
 		}
 	}
-	return c, nil
+}
+
+// dropSentinel removes a Sentinel that has failed if the list is full, as it is when Sentinels keep changing their
+// addresses. It reports whether it did. The Sentinels of the Spec always stay.
+func (c *cluster) dropSentinel(addr string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.sentinels) < maxSentinels || slices.Contains(c.Spec.Addrs, addr) {
+		return false
+	}
+	c.sentinels = slices.DeleteFunc(c.sentinels, func(a string) bool { return a == addr })
+	return true
 }
 
 // querySentinel logs in on a new connection and returns the address of the primary. If no Sentinel
@@ -105,11 +127,13 @@ func (c *cluster) queryPrimaryAddr(rw *bufio.ReadWriter) (string, error) {
 	return net.JoinHostPort(r.elements[0].text, r.elements[1].text), nil
 }
 
-// queryPeerSentinels returns the addresses of a Sentinel's peers, or none if it denies the request.
+// queryPeerSentinels returns the addresses of a Sentinel's live peers, or none if it denies the request.
 func (c *cluster) queryPeerSentinels(rw *bufio.ReadWriter) (addrs []string) {
 	r, _ := query(rw, "SENTINEL", "SENTINELS", c.Spec.Sentinel)
 	for _, peer := range r.elements {
-		addrs = append(addrs, net.JoinHostPort(peer.field("ip"), peer.field("port")))
+		if !strings.Contains(peer.field("flags"), "s_down") {
+			addrs = append(addrs, net.JoinHostPort(peer.field("ip"), peer.field("port")))
+		}
 	}
 	return addrs
 }
@@ -186,6 +210,9 @@ func (c *cluster) confirmPrimary(ctx context.Context, addr string) error {
 func (c *cluster) followSentinel(addr, known string) {
 	for open := true; open; open = timer.Sleep(c.ctx, stream.MaxRedialDelay) {
 		known = c.pollSentinel(addr, known)
+		if c.dropSentinel(addr) {
+			return
+		}
 	}
 }
 
@@ -204,7 +231,7 @@ func (c *cluster) pollSentinel(addr, known string) string {
 
 	rw := bufio.NewReadWriter(bufio.NewReader(conn), bufio.NewWriter(conn))
 	poll := c.querySentinel // only the first request logs in
-	for {
+	for round := 1; ; round++ {
 		_ = conn.SetDeadline(time.Now().Add(s.OpenTimeout())) // the request reports any error
 		primary, err := poll(rw)
 		if err != nil {
@@ -216,6 +243,9 @@ func (c *cluster) pollSentinel(addr, known string) string {
 			return known
 		}
 		known = primary
+		if round%pollsPerPeerQuery == 0 {
+			c.addSentinels(c.queryPeerSentinels(rw))
+		}
 		if !timer.Sleep(c.ctx, sentinelPollInterval) {
 			return known
 		}
