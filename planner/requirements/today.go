@@ -116,12 +116,15 @@ const (
 	RequestsRejected    Fault = "requests-rejected" // for a reason other than capacity, such as a wrong password
 	NoQuorum            Fault = "no-quorum"
 	NoCandidate         Fault = "no-candidate"
+	PromotionRejected   Fault = "promotion-rejected"
+	WritesWouldStop     Fault = "writes-would-stop" // after a failover, because of min-replicas-to-write
 	OpenSlot            Fault = "open-slot"
 	WritableReplica     Fault = "writable-replica"
 )
 
 var allFaults = []Fault{WritesStopped, Unavailable, ServerDown, Restarted, ReplicaDown, PersistenceFailing, ConnectionsRejected,
-	Loading, Paused, TooFewReplicas, PrimaryDown, RoleChanged, RequestsRejected, NoQuorum, NoCandidate, OpenSlot, WritableReplica}
+	Loading, Paused, TooFewReplicas, PrimaryDown, RoleChanged, RequestsRejected, NoQuorum, NoCandidate, OpenSlot, WritableReplica,
+	PromotionRejected, WritesWouldStop}
 
 // Text describes the fault as a clause.
 func (f Fault) Text() string {
@@ -141,6 +144,8 @@ func (f Fault) Text() string {
 		RequestsRejected:    "it rejects the requests of some clients",
 		NoQuorum:            "a failover would find no quorum",
 		NoCandidate:         "a primary has no replica that may be promoted",
+		PromotionRejected:   "a replica would reject the commands with which Sentinel promotes it",
+		WritesWouldStop:     "after a failover, too few replicas would be left for min-replicas-to-write",
 		OpenSlot:            "a slot is being migrated, which a failover can leave half done",
 		WritableReplica:     "a replica accepts writes, which a failover or a full sync discards",
 	}[f]
@@ -166,13 +171,14 @@ const (
 	UnknownQueries      UnknownAspect = "queries"      // a query of the history failed, so any result may be too low
 	UnknownAvailability UnknownAspect = "availability" // some readings of the servers' state failed
 	UnknownSlowLog      UnknownAspect = "slow-log"     // a slow log does not cover the watch
+	UnknownFailover     UnknownAspect = "failover"     // a condition of a failover could not be read
 	UnknownLargestKey   UnknownAspect = "largest-key"  // only a part of the Redis keys was measured
 )
 
 var allUnknownAspects = []UnknownAspect{UnknownTopology, UnknownReplicas, UnknownRates, UnknownCommands,
 	UnknownKeySlots, UnknownPersistence,
 	UnknownRejections, UnknownGrowth, UnknownCPU, UnknownNetwork, UnknownResident, UnknownHits, UnknownQueries,
-	UnknownAvailability, UnknownSlowLog, UnknownLargestKey}
+	UnknownAvailability, UnknownSlowLog, UnknownLargestKey, UnknownFailover}
 
 // IsUnknown reports whether an aspect could not be observed.
 func (c *CurrentCluster) IsUnknown(u UnknownAspect) bool { return slices.Contains(c.UnknownAspects, u) }

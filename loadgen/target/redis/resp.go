@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strconv"
 
 	"headroom/loadgen/internal/stream"
@@ -34,15 +35,16 @@ type respReply struct {
 	err      error // the server's error reply
 }
 
-// field returns the value of a key in a reply that lists keys and values alternately.
-func (r *respReply) field(key string) string {
-	for i := 0; i+1 < len(r.elements); i += 2 {
-		if r.elements[i].text == key {
-			return r.elements[i+1].text
-		}
+// fields returns the contents of a reply that lists keys and values alternately.
+func (r respReply) fields() map[string]string {
+	m := map[string]string{}
+	for pair := range slices.Chunk(r.elements, 2) {
+		m[pair[0].text] = pair[len(pair)-1].text
 	}
-	return ""
+	return m
 }
+
+func (r respReply) field(key string) string { return r.fields()[key] }
 
 // query sends a command and reads its reply.
 func query(rw *bufio.ReadWriter, words ...string) (r respReply, err error) {

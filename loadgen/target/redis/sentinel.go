@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -106,11 +107,13 @@ func (c *cluster) querySentinel(rw *bufio.ReadWriter) (string, error) {
 	if err = logIn(rw, c.Spec); err == nil {
 		primary, err = c.queryPrimaryAddr(rw)
 	}
-	if target.IsPermanent(err) {
+	if target.IsPermanent(err) && !errors.Is(err, errNotMonitored) {
 		err = fmt.Errorf("%w; give the Sentinel's own password with --target-sentinel-password-file", err)
 	}
 	return primary, err
 }
+
+var errNotMonitored = &target.PermanentError{Text: "it monitors no primary"}
 
 // queryPrimaryAddr returns the address that a Sentinel gives for the primary.
 func (c *cluster) queryPrimaryAddr(rw *bufio.ReadWriter) (string, error) {
@@ -122,7 +125,7 @@ func (c *cluster) queryPrimaryAddr(rw *bufio.ReadWriter) (string, error) {
 		return "", err
 	}
 	if len(r.elements) != 2 {
-		return "", &target.PermanentError{Text: fmt.Sprintf("it monitors no primary named %q", c.Spec.Sentinel)}
+		return "", fmt.Errorf("%w named %q", errNotMonitored, c.Spec.Sentinel)
 	}
 	return net.JoinHostPort(r.elements[0].text, r.elements[1].text), nil
 }
@@ -138,51 +141,77 @@ func (c *cluster) queryPeerSentinels(rw *bufio.ReadWriter) (addrs []string) {
 	return addrs
 }
 
-// SentinelState is a Sentinel's knowledge of whether it could replace a primary.
-type SentinelState struct {
-	DownReplicas []string
-	HasCandidate bool // a replica is up, and its priority allows a promotion
-	LacksQuorum  bool // too few Sentinels are reachable to agree on a failover
+// SentinelView is the knowledge of one Sentinel about a primary. The maps hold the fields of its replies.
+type SentinelView struct {
+	Addr string
+	ID   string // empty if the Sentinel does not reveal it
+	Err  error  // why the view could not be read
+	// Primary is nil if the Sentinel does not monitor the primary.
+	Primary         map[string]string
+	Replicas, Peers []map[string]string
+	InTilt          bool // the Sentinel distrusts its clock, and takes no action
 }
 
-// ReadSentinel returns the state of the first responding Sentinel of s. With an error, the state may be incomplete.
-func ReadSentinel(ctx context.Context, s *target.Spec) (state SentinelState, err error) {
+// ReadSentinels returns the views of the Sentinels of s, and of all the Sentinels that they know.
+func ReadSentinels(ctx context.Context, s *target.Spec) (views []SentinelView) {
 	c := newCluster(s, &stream.SlotMap{})
 	defer c.Close()
-	for _, sentinel := range s.Addrs {
-		err = c.Server(sentinel).Exchange(ctx, func(rw *bufio.ReadWriter) error {
-			if _, err := c.querySentinel(rw); err != nil {
+
+	addrs := slices.Clone(s.Addrs)
+	for len(views) < len(addrs) {
+		pending := addrs[len(views):]
+		read := make([]SentinelView, len(pending))
+		errs := stream.ForEachAddr(ctx, pending, func(ctx context.Context, i int) error {
+			return c.Server(pending[i]).Exchange(ctx, func(rw *bufio.ReadWriter) (err error) {
+				read[i], err = c.querySentinelView(rw)
 				return err
-			}
-			state, err = querySentinelState(rw, s.Sentinel)
-			return err
+			})
 		})
-		if err == nil {
-			break
+
+		for i, v := range read {
+			v.Addr, v.Err = pending[i], errs[i]
+			views = append(views, v)
+			for _, peer := range v.Peers {
+				addr := net.JoinHostPort(peer["ip"], peer["port"])
+				isDown := strings.Contains(peer["flags"], "s_down")
+				if !isDown && len(addrs) < len(s.Addrs)+maxSentinels && !slices.Contains(addrs, addr) {
+					addrs = append(addrs, addr)
+				}
+			}
 		}
 	}
-	return state, err
+	return views
 }
 
-func querySentinelState(rw *bufio.ReadWriter, name string) (state SentinelState, _ error) {
-	replicas, err := query(rw, "SENTINEL", "REPLICAS", name)
-	if err != nil {
-		return state, err
-	}
-	for _, r := range replicas.elements {
-		if strings.Contains(r.field("flags"), "s_down") {
-			state.DownReplicas = append(state.DownReplicas, net.JoinHostPort(r.field("ip"), r.field("port")))
-		} else if cmp.Or(r.field("slave-priority"), r.field("replica-priority")) != "0" {
-			state.HasCandidate = true
-		}
+func (c *cluster) querySentinelView(rw *bufio.ReadWriter) (v SentinelView, _ error) {
+	if _, err := c.querySentinel(rw); errors.Is(err, errNotMonitored) {
+		return v, nil
+	} else if err != nil {
+		return v, err
 	}
 
-	quorum, err := query(rw, "SENTINEL", "CKQUORUM", name)
-	state.LacksQuorum = errorClass(quorum.err) == "NOQUORUM"
-	if state.LacksQuorum {
-		return state, replicas.err
+	var failure error
+	ask := func(words ...string) respReply {
+		r, err := query(rw, words...)
+		failure = cmp.Or(failure, err, r.err)
+		return r
 	}
-	return state, cmp.Or(err, replicas.err, quorum.err)
+	name := c.Spec.Sentinel
+	v.Primary = ask("SENTINEL", "MASTER", name).fields()
+	for _, replica := range ask("SENTINEL", "REPLICAS", name).elements {
+		v.Replicas = append(v.Replicas, replica.fields())
+	}
+	for _, peer := range ask("SENTINEL", "SENTINELS", name).elements {
+		v.Peers = append(v.Peers, peer.fields())
+	}
+
+	// The user that Sentinel's documentation recommends for clients may not run INFO. TILT ends after 30 seconds,
+	// so it is not essential. MYID needs Redis 6.2.
+	info, _ := query(rw, "INFO", "sentinel")
+	id, _ := query(rw, "SENTINEL", "MYID")
+	v.InTilt = InfoField(info.text, "sentinel_tilt") == "1"
+	v.ID = id.text
+	return v, failure
 }
 
 // confirmPrimary logs in at addr and checks that the server is not a replica, which it may be if a Sentinel's

@@ -65,7 +65,7 @@ func Run(k *Cluster) *planfile.Health {
 		{planfile.CheckReplicaLag, replicates, k.checkReplicaLag},
 		{planfile.CheckFullSyncs, replicates, k.checkFullSyncs},
 		{planfile.CheckReplicaLimits, replicates, k.checkReplicaLimits},
-		{planfile.CheckFailover, false, k.checkFailover},
+		{planfile.CheckFailover, t.IsUnknown(requirements.UnknownFailover), k.checkFailover},
 	} {
 		c := &result{HealthCheck: planfile.HealthCheck{Name: check.name, Servers: t.ServersAffectedBy(string(check.name))}}
 		check.evaluate(c)

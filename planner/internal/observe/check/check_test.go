@@ -85,6 +85,7 @@ func TestMissingEvidenceIsNotHealthy(t *testing.T) {
 	f(planfile.CheckCPU, unknown(requirements.UnknownQueries))
 	f(planfile.CheckRejectedWrites, unknown(requirements.UnknownRejections))
 	f(planfile.CheckSlowCommands, unknown(requirements.UnknownSlowLog))
+	f(planfile.CheckFailover, unknown(requirements.UnknownFailover))
 	f(planfile.CheckReplicaLimits, unknown(requirements.UnknownReplicas))
 	f(planfile.CheckMemory, unknown(requirements.UnknownGrowth))
 	f(planfile.CheckMemory, func(d *readings) { d.DataLimit, d.Memory = 0, 0 })
@@ -153,6 +154,7 @@ func TestEveryFaultFailsWithARemedy(t *testing.T) {
 
 func TestAnObstacleToAFailoverIsARisk(t *testing.T) {
 	for _, f := range []requirements.Fault{requirements.NoQuorum, requirements.NoCandidate,
+		requirements.PromotionRejected, requirements.WritesWouldStop,
 		requirements.OpenSlot, requirements.WritableReplica} {
 		k := healthyCluster()
 		k.CurrentCluster.Faults = []requirements.Fault{f}

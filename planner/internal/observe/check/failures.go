@@ -31,12 +31,19 @@ func (cl *Cluster) checkFaults(c *result, cause planfile.RiskCause, list []fault
 
 // checkFailover checks whether Sentinel or a cluster could replace a primary.
 func (cl *Cluster) checkFailover(c *result) {
-	cl.checkFaults(c, planfile.CauseMisconfigured, []faultRemedy{
-		{requirements.NoQuorum, "Run enough Sentinels for SENTINEL CKQUORUM to succeed, or at least three primaries in a cluster."},
-		{requirements.NoCandidate, "Give each primary a live replica without replica-priority 0 or cluster-replica-no-failover."},
+	hasFault := cl.checkFaults(c, planfile.CauseMisconfigured, []faultRemedy{
+		{requirements.NoQuorum, "The quorum and a majority of the Sentinels must monitor the primary from other machines. " +
+			"A cluster needs three primaries."},
+		{requirements.NoCandidate, "Give each primary a live, synchronized replica without replica-priority 0 or " +
+			"cluster-replica-no-failover."},
+		{requirements.PromotionRejected, "Allow Sentinel's user MULTI, SLAVEOF, CONFIG REWRITE, CLIENT KILL and EXEC on every server."},
+		{requirements.WritesWouldStop, "Add a replica, or lower min-replicas-to-write on every server."},
 		{requirements.OpenSlot, "Let the resharding finish, or run valkey-cli --cluster fix."},
 		{requirements.WritableReplica, "Set replica-read-only to yes."},
 	})
+	if !hasFault && cl.CurrentCluster.IsUnknown(requirements.UnknownFailover) {
+		c.setInconclusive("some of its conditions could not be read", seeWarnings)
+	}
 }
 
 func (cl *Cluster) checkAvailability(c *result) {

@@ -301,6 +301,9 @@ func (r *redisSystem) recordSubscribers(known map[string]CommandClass) error {
 			appUsesPubSub = true
 		}
 	}
+	if monitored && r.cfg.Target.Sentinel == "" {
+		markFailoverUnchecked(s, "the address is not that of a Sentinel: observe redis://SENTINEL?sentinel=NAME")
+	}
 	if monitored && !appUsesPubSub {
 		known["publish"], known["subscribe"] = CommandClass{isAdmin: true}, CommandClass{isAdmin: true}
 		s.Note("Sentinel monitors the server. Its traffic is not a dependency of the application.")

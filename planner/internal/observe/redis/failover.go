@@ -1,35 +1,42 @@
 package redis
 
 import (
-	"context"
+	"fmt"
 	"slices"
 
 	"headroom/loadgen/serverstats"
-	"headroom/loadgen/target/redis"
 	"headroom/planner/internal/observe"
 	"headroom/planner/requirements"
 )
 
-// checkSentinel records the replicas that are down, which a primary does not list, and the obstacles to a failover.
-func (r *redisSystem) checkSentinel(ctx context.Context) {
-	if r.cfg.Target.Sentinel == "" {
+// markFailoverUnchecked records that a condition of a failover could not be read.
+func markFailoverUnchecked(seen *observe.Observation, format string, args ...any) {
+	seen.MarkUnknown(requirements.UnknownFailover)
+	seen.Warn("The failover is not checked, because %s.", fmt.Sprintf(format, args...))
+}
+
+// checkWritesAfterPromotion checks the min-replicas-to-write of a replica. After its promotion, only the other replicas of
+// its primary are left to satisfy that setting.
+func (r *redisSystem) checkWritesAfterPromotion(s *redisServer) {
+	if s.info[goodReplicasField] == "" {
 		return
 	}
 
-	seen := r.observation
-	state, err := observe.Connect(ctx, r.cfg, redis.ReadSentinel)
-	if err != nil {
-		seen.MarkUnknown(requirements.UnknownTopology)
-		seen.Warn("A failover may be impossible, because Sentinel does not report its replicas or its quorum: %v.", err)
+	others := -1.0
+	for _, p := range r.primaries {
+		for _, replica := range redisReplicas(p.info) {
+			if p.info["master_replid"] == s.info["master_replid"] && replica["state"] == "online" {
+				others++
+			}
+		}
 	}
-	if len(state.DownReplicas) > 0 {
-		seen.AddFault(requirements.ReplicaDown, state.DownReplicas...)
-	}
-	if state.LacksQuorum {
-		seen.AddFault(requirements.NoQuorum)
-	}
-	if err == nil && !state.HasCandidate {
-		seen.AddFault(requirements.NoCandidate, r.primaries[0].Addr)
+
+	const setting = "min-replicas-to-write"
+	config, _ := serverstats.ReadRedisConfig(s.request, []string{setting}) // the watch reports a lost connection
+	if max(config.Sum(setting), 1) > others {
+		r.observation.AddFault(requirements.WritesWouldStop, s.Addr)
+	} else if config[setting] == "" {
+		markFailoverUnchecked(r.observation, "%s hides its %s", s.Addr, setting)
 	}
 }
 

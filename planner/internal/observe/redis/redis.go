@@ -60,8 +60,14 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, er
 	if err := r.checkCluster(); err != nil {
 		return nil, err
 	}
-	r.checkSentinel(ctx)
 	r.connectReplicas(ctx)
+	if cfg.Target.Sentinel != "" {
+		r.checkSentinels(ctx)
+	} else if r.primaries[0].info.Sum("cluster_enabled") > 0 {
+		for _, s := range r.replicas {
+			r.checkWritesAfterPromotion(s)
+		}
+	}
 
 	seen := r.observation
 	ns := &seen.Namespaces[0]
