@@ -108,3 +108,17 @@ func TestNoSpellingShowsARandomPassword(t *testing.T) {
 		}
 	}
 }
+
+func TestARenewedSecretOutlastsAnEmptyReadingAndHidesItsFormerText(t *testing.T) {
+	var current string
+	s := NewRenewableSecret("plum", func() string { return current })
+	for _, step := range [][2]string{{"", "plum"}, {"plum-2", "plum-2"}, {"", "plum-2"}} {
+		current = step[0]
+		if got := s.Reveal(); got != step[1] {
+			t.Errorf("after reading %q, Reveal() = %q, want %q", current, got, step[1])
+		}
+	}
+	if got, want := s.Hide("a plum, a plum-2"), "a ***, a ***"; got != want {
+		t.Errorf("Hide = %q, want %q", got, want)
+	}
+}

@@ -204,6 +204,35 @@ func TestAerospikeTakesALogin(t *testing.T) {
 	}
 }
 
+func TestAerospikeLogsInWithARenewedPassword(t *testing.T) {
+	testmark.SkipUnderRace(t)
+	sec := &aeroSecurity{user: "ada", password: "secret", ttl: 3600}
+	s := startAeroServer(t, listen(t), sec)
+	password := address.NewRenewableSecret("secret", func() string {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return sec.password
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), loginLimit)
+	defer cancel()
+	to, err := Dial(ctx, &target.Spec{Addrs: []string{s.ln.Addr().String()}, User: "ada", Password: password, Namespace: "test"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer to.Close()
+
+	first := to.client.Load()
+	s.mu.Lock()
+	sec.password, sec.expired = "päss word", sec.session
+	s.mu.Unlock()
+	for to.client.Load() == first && ctx.Err() == nil {
+		<-time.After(10 * time.Millisecond)
+	}
+	if r := targettest.NewRecorder(t, to, 8).Do(t, target.Op{Kind: target.Write, Value: []byte("x")}); r.Outcome != target.OK {
+		t.Errorf("a write ends as %d, %v", r.Outcome, r.Err)
+	}
+}
+
 // TestAnAerospikeWithoutSecurityLetsALoginIn: the client goes on without it.
 func TestAnAerospikeWithoutSecurityLetsALoginIn(t *testing.T) {
 	s := newAeroServer(t)

@@ -287,3 +287,70 @@ func TestWhatWaitsForADeadMasterGoesToItsSuccessor(t *testing.T) {
 		t.Errorf("the batch reported %d of %d records", n, len(keys))
 	}
 }
+
+// intercept lets reply answer for node i. The node behaves as usual if the result is empty.
+func (c *fakeCluster) intercept(i int, reply func(words []string) string) {
+	c.nodes[i].mu.Lock()
+	defer c.nodes[i].mu.Unlock()
+	c.nodes[i].cluster = func(w []string) string {
+		if text := reply(w); text != "" {
+			return text
+		}
+		return c.answer(i, w)
+	}
+}
+
+func TestAClusterThatIsStillConvergingFailsNothing(t *testing.T) {
+	f := func(name string, reply func(self string, words []string) string) {
+		t.Helper()
+		c := newFakeCluster(t, 2)
+		for i, s := range c.nodes {
+			left := 3 * stream.MaxRedirects
+			c.intercept(i, func(w []string) string {
+				text := reply(s.l.Addr().String(), w)
+				if text == "" || left == 0 {
+					return ""
+				}
+				left--
+				return text
+			})
+		}
+		d := targettest.NewRecorder(t, c.target(t), 8)
+		for key := range uint64(8) {
+			if r := d.Do(t, target.Op{Kind: target.BatchRead, Keys: []uint64{key, key + 1, key + 2}, Token: key}); r.Outcome != target.OK {
+				t.Errorf("%s: outcome %d, %v", name, r.Outcome, r.Err)
+			}
+		}
+	}
+	f("a loop of redirects", func(self string, w []string) string {
+		return map[string]string{"GET": "-MOVED 1 " + self + "\r\n"}[w[0]]
+	})
+	f("TRYAGAIN", func(_ string, w []string) string { return map[string]string{"GET": "-TRYAGAIN x\r\n"}[w[0]] })
+	f("a gap in the map", func(self string, w []string) string {
+		return map[string]string{"CLUSTER": "*1\r\n*3\r\n:0\r\n:0\r\n*2\r\n_\r\n:" + strings.Split(self, ":")[1] + "\r\n"}[w[0]]
+	})
+	f("a push after the last reply", func(_ string, w []string) string { return map[string]string{"GET": "_\r\n>1\r\n+a\r\n"}[w[0]] })
+}
+
+func TestTheMapOfAPrimaryThatIsCutOffIsNotTrusted(t *testing.T) {
+	c := newFakeCluster(t, 2)
+	stale := c.slotsLocked()
+	c.intercept(0, func(w []string) string {
+		return map[string]string{
+			"CLUSTER SLOTS": stale, "CLUSTER INFO": "+cluster_state:fail\r\n", "GET headroom:17": "-CLUSTERDOWN x\r\n",
+		}[strings.Join(w, " ")]
+	})
+	d := targettest.NewRecorder(t, c.target(t), 8)
+	c.mu.Lock()
+	for slot := range c.owner {
+		c.owner[slot], c.told[slot] = 1, 1
+	}
+	c.mu.Unlock()
+
+	for token := uint64(0); d.Do(t, target.Op{Kind: target.Read, Key: 17, Token: token}).Outcome == target.Failed; token++ {
+		if token == 2000 {
+			t.Fatal("the successor is never found")
+		}
+		<-time.After(10 * time.Millisecond)
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"headroom/loadgen/serverstats"
@@ -89,7 +90,9 @@ func (r *Remarks) Note(format string, args ...any) {
 
 // Warn adds a warning.
 func (r *Remarks) Warn(format string, args ...any) {
-	r.Warnings = append(r.Warnings, fmt.Sprintf(format, args...))
+	if text := fmt.Sprintf(format, args...); !slices.Contains(r.Warnings, text) {
+		r.Warnings = append(r.Warnings, text)
+	}
 }
 
 // AllWarnings returns the warnings about the system and about each namespace.

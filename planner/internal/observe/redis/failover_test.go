@@ -37,12 +37,12 @@ func TestObstaclesToTheFailoverOfACluster(t *testing.T) {
 }
 
 func TestObstaclesToTheFailoverOfASentinel(t *testing.T) {
-	f := func(want string, quorum int, priority, readOnly string) {
+	f := func(want string, quorum int, settings ...string) {
 		t.Helper()
 		r := startRedis(t, "redis-server", "--repl-diskless-sync", "no")
 		r.do("SET", "a", "1")
 		host, port, _ := net.SplitHostPort(r.addr)
-		replica := startRedis(t, "redis-server", "--replicaof", host, port, "--replica-priority", priority, "--replica-read-only", readOnly)
+		replica := startRedis(t, "redis-server", append([]string{"--replicaof", host, port}, settings...)...)
 		replica.awaitReply("master_link_status:up", "INFO")
 
 		config := filepath.Join(t.TempDir(), "sentinel.conf")
@@ -55,8 +55,11 @@ func TestObstaclesToTheFailoverOfASentinel(t *testing.T) {
 			replies, err := sentinel.Do([]string{"SENTINEL", "REPLICAS", "main"})
 			return err == nil && strings.Contains(fmt.Sprint(replies[0].Words()), "master-link-status ok")
 		})
-		r.wantFaults("redis://"+addr+"?sentinel=main", want)
+		got := r.wantFaults("redis://"+addr+"?sentinel=main", want)
+		expect.Equal(t, "the failover is unchecked", got.CurrentCluster.IsUnknown(requirements.UnknownFailover), false)
 	}
-	f("", 1, "100", "yes")
-	f("no-candidate, no-quorum, writable-replica", 2, "0", "no")
+	f("", 1)
+	f("no-candidate, no-quorum, writable-replica", 2, "--replica-priority", "0", "--replica-read-only", "no")
+	f("promotion-rejected, writes-would-stop", 1, "--min-replicas-to-write", "1", "--rename-command", "CONFIG", "")
+	f("promotion-rejected", 1, "--user", "default", "on", "nopass", "~*", "&*", "+@all", "-slaveof")
 }
