@@ -50,6 +50,8 @@ const (
 	// all operations. Any other rise passes.
 	chanceZ, significantZ = 2, 3
 	shareTolerance        = 0.001
+	// minSuspectRise is the relative rise from which a p99.9 can be suspect without a confidence interval that shows it.
+	minSuspectRise = 1.0
 	// minFailingOutageSec is the length from which a new outage in every pair fails the gate.
 	minFailingOutageSec = 1
 	// maxLoneStallSec is the length from which even one stall counts. It is the default timeout of an operation.
@@ -76,13 +78,14 @@ type Evidence struct {
 	Pairs      [][2]Tally // the runs or slices, each with the baseline first
 	Throughput Change
 	// Latency estimates the change of the percentile p of the successful operations of one kind, or of all kinds if op is
-	// AllOps. It returns false if there are too few.
+	// AllOps. It returns false if there are too few for an interval, but still sets the measured values.
 	Latency func(op string, p float64) (Change, bool)
 }
 
 // Tally holds the events of a run or a slice that percentiles can hide.
 type Tally struct {
 	Operations map[string]Operation // only Count, OK and NotFound are used
+	LongestUS  []float64            // the longest response time of a success in each slice, or in each block of a run's seconds
 	StallsSec  []float64            // the length of each stall, other than a LoneStall
 	SLO        []LimitTest
 }
@@ -150,7 +153,8 @@ func sumOperations(pairs [][2]Tally) map[string][2]Operation {
 func (g Gate) judgeLatencies(e Evidence, errors Change) (list []Change) {
 	for _, p := range slices.Sorted(maps.Keys(GatedPercentiles)) {
 		c, isMeasured := e.Latency(errors.Op, p)
-		if !isMeasured {
+		isSuspect := p == 0.999 && errors.Op == AllOps && g.hasRecurringSlowOps(e, c)
+		if !isMeasured && !isSuspect {
 			// A pass needs the p50 of each operation, and at least one tail.
 			isRequired := p == 0.5 || (p == 0.9 && errors.Op == AllOps)
 			if !isRequired {
@@ -162,6 +166,13 @@ func (g Gate) judgeLatencies(e Evidence, errors Change) (list []Change) {
 		c.Op = errors.Op
 		c = g.Judge(c)
 
+		isProven := isMeasured && c.Decision == GateFail
+		if isSuspect && !isProven && c.Decision != GateSkipped {
+			c.Decision = GateUndecided
+			c.Note = fmt.Sprintf("it is %.1f times the baseline's, but there are too few operations to be sure; measure longer",
+				c.Candidate/c.Baseline)
+		}
+
 		// Failed operations count as infinitely slow only if they have become more frequent. They reach the percentile p
 		// if their share exceeds 1-p.
 		if c.Decision != GateSkipped && errors.Decision == GateFail && errors.Candidate > 1-p {
@@ -172,6 +183,25 @@ func (g Gate) judgeLatencies(e Evidence, errors Change) (list []Change) {
 		list = append(list, c)
 	}
 	return list
+}
+
+// hasRecurringSlowOps reports whether the candidate's tail c is much higher than the baseline's, and such slow operations
+// occur in more of its slices than chance explains. Unlike an interval of the percentile, this test needs only a few slow
+// operations. It counts slices, because one stall delays many operations.
+func (g Gate) hasRecurringSlowOps(e Evidence, c Change) bool {
+	limitUS := (1 + max(g.Threshold, minSuspectRise)) * c.Baseline
+	var slow [2]share
+	for _, pair := range e.Pairs {
+		for side, tally := range pair {
+			for _, us := range tally.LongestUS {
+				slow[side].total++
+				if us > limitUS {
+					slow[side].n++
+				}
+			}
+		}
+	}
+	return c.Candidate > limitUS && (Gate{}).judgeShare(GateTails, AllOps, slow[0], slow[1]).Decision != GatePass
 }
 
 // Judge adds the decision to the change of a throughput or a latency. A change with a Note is undecided.

@@ -105,6 +105,9 @@ func evaluatePairs(cfg PairConfig, series *[2]Series) []result.Change {
 		for i, s := range series[side].Samples {
 			e.Pairs[i][side].Operations = s.counts()
 		}
+		for i, s := range usable[side].Samples {
+			e.Pairs[i][side].LongestUS = []float64{s.successes().Quantile(1)}
+		}
 		if !isDisturbed { // stalls are too rare to be paired, so only their sums count
 			e.Pairs[0][side].StallsSec = stallsOf(usable[side].Samples)
 		}

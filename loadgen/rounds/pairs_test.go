@@ -151,3 +151,51 @@ func TestARareOperationThatIsSlowerFailsTheGate(t *testing.T) {
 	}
 	expect.DeepEqual(t, "failed medians", failed, []string{"put p50"})
 }
+
+// slicesWithSlowOps returns 20 slices with n operations in all. They take about 100 ms, every 30th 300 ms, and a random
+// share of them slowUS.
+func slicesWithSlowOps(rng *rand.Rand, n int, share, slowUS float64) (s Series) {
+	for round := range 20 {
+		var bins Histogram
+		for i := range n / 20 {
+			us := 100e3
+			if rng.Float64() < share {
+				us = slowUS
+			} else if i%30 == 0 {
+				us = 300e3
+			}
+			bins = append(bins, Bin{US: us * (1 + 0.01*rng.Float64()), Count: 1})
+		}
+		x := Sample{Step: Step{Round: round + 1, Load: 200}, Elapsed: time.Second, OpsPerSec: 200, Operations: int64(len(bins)),
+			All: Percentiles{P50US: new(100e3), Histogram: Pool(bins)}}
+		x.ByOp = map[string]Sample{"get": x}
+		s.Samples = append(s.Samples, x)
+	}
+	return s
+}
+
+func TestAMuchHigherP999NeverPasses(t *testing.T) {
+	cfg := PairConfig{Gate: result.Gate{Threshold: 0.25}}
+	decide := func(seed uint64, n int, share, baselineUS float64) result.Decision {
+		rng := rand.New(rand.NewPCG(seed, uint64(n)))
+		series := [2]Series{slicesWithSlowOps(rng, n, share, baselineUS), slicesWithSlowOps(rng, n, share, 1500e3)}
+		return result.WorstDecision(evaluatePairs(cfg, &series))
+	}
+
+	// A p99.9 has an interval from 6,629 operations. Each case has about 16 slow ones.
+	for _, n := range []int{2000, 3000, 5000, 7000} {
+		share, equalPassed := 16/float64(n), 0
+		for seed := range uint64(10) {
+			if decide(seed, n, share, 100e3) == result.GatePass {
+				t.Errorf("seed %d: a p99.9 of five times the baseline's passed with %d operations", seed, n)
+			}
+			if decide(seed, n, share, 1500e3) == result.GatePass {
+				equalPassed++
+			}
+		}
+		if n > 2000 && equalPassed < 9 { // with fewer operations, chance puts the slow ones into the p99
+			t.Errorf("equal targets passed %d of 10 times with %d operations", equalPassed, n)
+		}
+	}
+	expect.Equal(t, "with 20,000 operations", decide(1, 20_000, 0.005, 100e3), result.GateFail)
+}

@@ -74,13 +74,17 @@ func tallyRuns(runs []*Run) (tallies [][2]result.Tally, gateRuns []*Run) {
 				tally.StallsSec = append(tally.StallsSec, o.DurationSec-o.GeneratorPauseMS/1000)
 			}
 		}
-		tallies[pair][side] = tally
 
 		omitsSomething := filtered.omittedStall != nil || r.All.Infinite > 0
 		if omitsSomething && filtered.read() {
 			r = filtered
 		}
 		gateRuns = append(gateRuns, r)
+
+		for _, block := range r.Blocks {
+			tally.LongestUS = append(tally.LongestUS, block.Quantile(1)/1e3)
+		}
+		tallies[pair][side] = tally
 	}
 	return tallies, gateRuns
 }

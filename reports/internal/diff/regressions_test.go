@@ -182,3 +182,21 @@ func TestResamplingReachesTheLastSecondOfARunOfAnyLength(t *testing.T) {
 		}
 	}
 }
+
+func TestSlowOperationsThatRecurDoNotPassInShortRuns(t *testing.T) {
+	run := func(name string, slowSeconds int) *Run {
+		var seconds []sample.Second
+		for s := range 20 {
+			ok := sample.Latencies{2500: 100}
+			if s < slowSeconds {
+				ok[12_500] = 1
+			}
+			seconds = append(seconds, sample.Second{T: s, Op: "get", OK: ok})
+		}
+		return readExact(t, name, 20, seconds...)
+	}
+	whole, metrics := objections(t, Options{Threshold: 0.5}, run("a", 0), run("b", 8))
+	reporttest.Equal(t, "in eight seconds", append(metrics, string(whole)), []string{"p99.9", "undecided"})
+	whole, _ = objections(t, Options{Threshold: 0.5}, run("a", 0), run("b", 3))
+	reporttest.Equal(t, "in three seconds", whole, Pass)
+}
