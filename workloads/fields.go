@@ -31,6 +31,8 @@ func (w *Workload) fields() []field {
 		// A fixed size such as `1KiB`, or a distribution: `uniform(200B..2KiB)`,
 		// `log-normal(median=1KiB,sigma=0.8,min=64B,max=64KiB)` or `histogram(120B:70,2KiB:30)`.
 		{"value-size", setter(&w.ValueSize, ParseSize)},
+		// The hash of the file that `--values` gave to a run. The workload then runs only with `--values`.
+		{"values-sha256", setter(&w.ValuesSHA256, parseSHA256)},
 		// Makes each record a hash with this number of fields, which share value-size evenly.
 		{"fields", setter(&w.Fields, parseInt)},
 		// The size of a value divided by its size after general-purpose compression.

@@ -91,6 +91,10 @@ type Workload struct {
 	Name      string
 	Records   int64 // number of records loaded before the measurement
 	ValueSize Size  // size of each value, including the audit header
+	// ValueFile, unless it is nil, replaces the generated values; see UseValues. The YAML form has only the file's hash,
+	// ValuesSHA256, because a workload is shared as data and must not read or reveal a file.
+	ValueFile    *ValueFile
+	ValuesSHA256 string
 	// Fields, unless it is zero, makes each record a hash with that many fields, which share ValueSize evenly.
 	Fields int
 	// CompressionRatio is a value's size divided by its size after a good general-purpose compressor. 1 means
@@ -280,6 +284,8 @@ func (w *Workload) validateFields() error {
 	case w.Fields == 0 && w.IssuesOp(GetField):
 		return errors.New("mix: get-field needs records with fields; add a line such as 'fields: 10'")
 	case w.Fields == 0:
+	case w.ValuesSHA256 != "":
+		return errors.New("fields: the values from a file cannot be divided into fields")
 	case w.IssuesOp(BatchGet) || w.IssuesOp(BatchPut):
 		return errors.New("mix: batch-get and batch-put cannot be combined with fields")
 	case largest < w.Fields || largest > MaxValueSize-FieldOverhead*w.Fields:
@@ -317,6 +323,9 @@ func (w *Workload) YAML() []byte {
 	writeUnlessDefault("  hot-partitions", float64(w.Keys.HotPartitions), 1)
 	writeUnlessDefault("  hot-node", float64(w.Keys.HotNode), 1)
 	fmt.Fprintf(&b, "scan-length: %d\nttl: %v\n", w.ScanLength, w.TTL)
+	if w.ValuesSHA256 != "" {
+		fmt.Fprintf(&b, "values-sha256: %q\n", w.ValuesSHA256)
+	}
 	writeUnlessDefault("fields", float64(w.Fields), 0)
 	writeUnlessDefault("compression-ratio", w.CompressionRatio, 1)
 	writeUnlessDefault("dictionary-ratio", w.DictionaryRatio, 0)

@@ -248,6 +248,9 @@ func (c *Config) peakOrMeanRate() float64 {
 	return float64(c.Profile.Peak())
 }
 
+// ErrValuesMissing rejects a workload that was saved by a run with values from a file, if no such file was given.
+var ErrValuesMissing = errors.New("the workload's values came from a file; give it with --values, or remove values-sha256 from the workload")
+
 // Validate returns an error for the first invalid field.
 func (c *Config) Validate() error {
 	loads := 0
@@ -263,6 +266,8 @@ func (c *Config) Validate() error {
 	switch {
 	case c.Workload == nil || c.Target == nil:
 		return errors.New("drive: no workload or no target")
+	case c.Workload.ValuesSHA256 != "" && c.Workload.ValueFile == nil:
+		return ErrValuesMissing
 	case c.Rate < 0 || loads == 0:
 		return errors.New("drive: neither a rate nor a number of closed clients")
 	case loads > 1:
@@ -387,6 +392,9 @@ func (d *Driver) initAudit() {
 	case !w.UsesRecords():
 		d.audit.enabled = false
 		d.audit.disabledReason = "it cannot detect " + commandsNotAudited(w)
+	case w.ValueFile != nil:
+		d.audit.enabled = false
+		d.audit.disabledReason = "the values of --values lack the audit's header"
 	case w.Fields > 0 && int(w.ValueSize.Min) < w.Fields*headerSize:
 		d.audit.enabled = false
 		d.audit.disabledReason = fmt.Sprintf("value-size %v leaves each of the %d fields less than the %d bytes of the audit's header",

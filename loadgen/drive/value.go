@@ -58,13 +58,15 @@ type valueGenerator struct {
 	fillerPool       []byte
 	size             workloads.Size
 	compressionRatio float64
-	phrases          *phraseFiller // nil unless the workload has a dictionary ratio
+	file             *workloads.ValueFile // nil unless the values come from a file
+	phrases          *phraseFiller        // nil unless the workload has a dictionary ratio
 }
 
 func newValueGenerator(w *workloads.Workload, seed uint64) *valueGenerator {
 	f := &valueGenerator{
 		fillerPool:       make([]byte, min(maxPoolBytes, w.ValueSize.Max&^7+poolSpareBytes)),
 		size:             w.ValueSize,
+		file:             w.ValueFile,
 		compressionRatio: w.CompressionRatio,
 	}
 	if w.DictionaryRatio > 0 {
@@ -88,10 +90,23 @@ func (g *valueGenerator) writeValue(buf []byte, h valueHeader) []byte {
 func (h valueHeader) seed() uint64 { return numeric.Mix64(h.key ^ uint64(h.seq)<<40) }
 
 // sizeOf returns the size that the workload gives the value for h.
-func (g *valueGenerator) sizeOf(h valueHeader) int { return g.size.Sample(numeric.Mix64(h.seed())) }
+func (g *valueGenerator) sizeOf(h valueHeader) int {
+	if g.file != nil {
+		return len(g.fileValue(h))
+	}
+	return g.size.Sample(numeric.Mix64(h.seed()))
+}
+
+// fileValue returns the value from the user's file for h. Consecutive keys get consecutive values, so that a load uses
+// all of them equally often.
+func (g *valueGenerator) fileValue(h valueHeader) []byte { return g.file.At(h.key + uint64(h.seq)) }
 
 // writeSizedValue is like writeValue, for a value that fills buf.
 func (g *valueGenerator) writeSizedValue(buf []byte, h valueHeader) []byte {
+	if g.file != nil {
+		return buf[:copy(buf, g.fileValue(h))]
+	}
+
 	word := h.seed()
 	if len(buf) < headerSize {
 		g.fill(buf, word, float64(len(buf))/g.compressionRatio)

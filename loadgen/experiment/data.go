@@ -190,7 +190,7 @@ func (l *localMachine) restoreManifest() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), restoreTimeout)
 	defer cancel()
-	_ = l.dataSet.RestoreManifest(ctx) // the target may be down; Clean also works without a manifest
+	_ = l.dataSet.RestoreManifest(ctx, l.Driver) // the target may be down; Clean also works without a manifest
 }
 
 // watch returns a context that is canceled before the load would fill a shared target.

@@ -116,6 +116,9 @@ func (f *fleet) load(ctx context.Context) error {
 		SentinelUser:     o.Target.SentinelLogin.User,
 		Passwords:        f.currentPasswords(),
 	}
+	if w.ValueFile != nil {
+		spec.Values = w.ValueFile.Content
+	}
 	spec.Clients = ceilDiv(o.Clients, n)
 	if f.Cluster != nil {
 		spec.Target, spec.Passwords.Target = f.Cluster.Target()

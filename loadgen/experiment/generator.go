@@ -80,6 +80,7 @@ type GeneratorSpec struct {
 	Index, Of                     int // the generator's number, from 0, and the number of generators
 	Dir                           string
 	Workload                      []byte // as YAML
+	Values                        []byte // the content of the workload's ValueFile, if it has one
 	Target, KeySpace, Credentials string
 	User, SentinelUser            string
 	Passwords                     Passwords
@@ -105,6 +106,9 @@ type OpenResult struct {
 // Open connects to the target and loads the shard's records.
 func (g *generator) Open(r GeneratorSpec, out *OpenResult) error {
 	w, err := workloads.Parse("workload", r.Workload)
+	if err == nil && len(r.Values) > 0 {
+		err = w.UseValues(r.Values)
+	}
 	if err != nil {
 		return err
 	}

@@ -28,7 +28,8 @@ var memtierOptions = optionTable{
 		-4,--ipv4 -6,--ipv6 --reconnect-on-error --generate-keys --statsd-port= --statsd-prefix= --statsd-run-label= --graphite-port=`,
 	outputs: `--out-file,-o= --json-out-file= --client-stats= --hdr-file-prefix= --statsd-host= --print-percentiles=`,
 	rejected: map[string]string{
-		"a workload cannot read another file; 'run --replay' replays the output of MONITOR": `--data-import= --data-verify
+		"a workload cannot read another file; give it to 'run --values'": `--data-import=`,
+		"a workload cannot read another file; 'run --replay' replays the output of MONITOR": `--data-verify
 			--verify-only --no-expiry --monitor-input= --monitor-pattern=`,
 		"all clients connect before the run; 'knee' raises the load in steps": `--clients-start= --clients-step= --step-duration=
 			--thread-conn-start-min-jitter-micros= --thread-conn-start-max-jitter-micros=`,

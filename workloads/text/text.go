@@ -57,7 +57,7 @@ func DisplayName(path string) string {
 // most limit bytes and rejects a longer file. Errors begin with the file's name; the error for a
 // missing file wraps fs.ErrNotExist.
 func Read(path string, limit int64) ([]byte, error) {
-	b, err := readRaw(path, limit)
+	b, err := ReadRaw(path, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +68,8 @@ func Read(path string, limit int64) ([]byte, error) {
 	return b, err
 }
 
-func readRaw(path string, limit int64) ([]byte, error) {
+// ReadRaw is like Read, but returns the bytes as they are.
+func ReadRaw(path string, limit int64) ([]byte, error) {
 	var from io.Reader
 	if path == Stdin {
 		from = os.Stdin

@@ -49,7 +49,7 @@ func (s *Set) Clean(ctx context.Context) (r Removed, err error) {
 	}
 
 	// Beyond the known keys, the search goes on while each window holds some of the generator's data.
-	var counts keyCounts
+	counts := s.newKeyCounts()
 	for foundData := true; foundData || r.KeysChecked <= knownKeys; {
 		window := uint64(cleanGapKeys)
 		if r.KeysChecked < knownKeys {

@@ -32,7 +32,7 @@ type commandData struct {
 // commandFingerprint identifies the keys of a workload's templates and the data that its load steps write.
 func commandFingerprint(w *workloads.Workload) string {
 	data := workloads.Workload{
-		Records: w.Records, ValueSize: w.ValueSize, LoadSteps: w.LoadSteps,
+		Records: w.Records, ValueSize: w.ValueSize, LoadSteps: w.LoadSteps, ValuesSHA256: w.ValuesSHA256,
 		CompressionRatio: w.CompressionRatio, DictionaryRatio: w.DictionaryRatio,
 	}
 	for _, k := range w.KeySpaces {

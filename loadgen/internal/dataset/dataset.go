@@ -59,6 +59,9 @@ type manifest struct {
 	UsedKeyEnd   uint64 `json:"extent"`             // all lower keys may be in use
 	HasCounters  bool   `json:"counters,omitempty"` // a workload with increments has used the data set
 	Shards       int    `json:"shards,omitempty"`   // the generators that shared the load; zero if it was not sharded
+	// FileValueKeyEnd is the key below which records may hold values from a user's file. Such a value does not
+	// identify its writer, so the generator owns its key because the key was free before the load.
+	FileValueKeyEnd uint64 `json:"file_values_extent,omitempty"`
 	// LargestValueSize is the value size distribution that had the largest mean among all loads so far. It is used to limit the
 	// number of reads in flight.
 	LargestValueSize string       `json:"largest_value_size"`
@@ -72,8 +75,9 @@ type dataSetProperties struct {
 	CompressionRatio float64 `json:"compression_ratio"` // a value's size divided by its compressed size
 	// DictionaryRatio is the compression ratio with a dictionary. If it is set, it replaces CompressionRatio.
 	DictionaryRatio float64 `json:"dictionary_ratio,omitempty"`
-	TTLSec          float64 `json:"ttl_s"`            // zero: records never expire
-	Fields          int     `json:"fields,omitempty"` // the fields of each record, if records are hashes
+	TTLSec          float64 `json:"ttl_s"`                   // zero: records never expire
+	Fields          int     `json:"fields,omitempty"`        // the fields of each record, if records are hashes
+	ValuesSHA256    string  `json:"values_sha256,omitempty"` // the hash of the file that the values came from
 }
 
 // Set is the generator's data in one key space. Its methods must not be called concurrently.
@@ -177,6 +181,7 @@ func (s *Set) properties() dataSetProperties {
 		DictionaryRatio:  w.DictionaryRatio,
 		TTLSec:           w.TTL.Seconds(),
 		Fields:           w.Fields,
+		ValuesSHA256:     w.ValuesSHA256,
 	}
 }
 
@@ -205,11 +210,18 @@ func (s *Set) writeManifest(ctx context.Context, m manifest) error {
 }
 
 // RestoreManifest writes the manifest again if the target has lost it, for example by eviction or
-// a restart. Clean needs it to find the records written since. It does nothing after a read-only use.
-func (s *Set) RestoreManifest(ctx context.Context) error {
+// a restart. Clean needs it to find the records written since, and to recognize the values from a file that d
+// has inserted. It does nothing after a read-only use. d may be nil.
+func (s *Set) RestoreManifest(ctx context.Context, d *drive.Driver) error {
 	if !s.keySpaceClaimed || !s.Exists() {
 		return nil
 	}
+	if m := s.storedManifest; d != nil && s.cfg.Workload.ValueFile != nil && d.NumKeys() > m.FileValueKeyEnd {
+		m.FileValueKeyEnd = d.NumKeys()
+		m.UsedKeyEnd = max(m.UsedKeyEnd, m.FileValueKeyEnd)
+		return s.writeManifest(ctx, m)
+	}
+
 	lost := false
 	err := s.runPass(ctx, drive.Pass{Op: target.Op{Kind: target.Read}, Count: 1, Key: consecutiveKeysFrom(target.ManifestKey),
 		Visit: func(_ uint64, r *target.Result) { lost = !exists(r) }})
@@ -395,7 +407,8 @@ func (d dataSetProperties) differences(want dataSetProperties) string {
 	var list []string
 	for _, p := range [][3]any{{"records", d.Records, want.Records}, {"value-size", d.ValueSize, want.ValueSize},
 		{"compression-ratio", d.CompressionRatio, want.CompressionRatio}, {"ttl in seconds", d.TTLSec, want.TTLSec},
-		{"fields", d.Fields, want.Fields}, {"dictionary-ratio", d.DictionaryRatio, want.DictionaryRatio}} {
+		{"fields", d.Fields, want.Fields}, {"dictionary-ratio", d.DictionaryRatio, want.DictionaryRatio},
+		{"the file of values", cmp.Or(d.ValuesSHA256, "none"), cmp.Or(want.ValuesSHA256, "none")}} {
 		if p[1] != p[2] {
 			list = append(list, fmt.Sprintf("%v is %v, the workload has %v", p[:]...))
 		}
@@ -411,7 +424,7 @@ func (s *Set) checkSample(ctx context.Context, end uint64) (missing, n uint64, e
 	// The size of each field is rounded, so a record may be off by one byte per field.
 	w := s.cfg.Workload
 	minSize, maxSize := int(w.ValueSize.Min)-w.Fields, int(w.ValueSize.Max)+w.Fields
-	var c keyCounts
+	c := s.newKeyCounts()
 	visit := func(key uint64, r *target.Result) {
 		bytesBefore := c.bytes
 		content := c.add(key, target.Read, r)

@@ -204,7 +204,7 @@ func TestCleanFindsSparseRecordsAfterTheTargetLostItsData(t *testing.T) {
 	for key := range uint64(records - 1) {
 		to.Drop(key)
 	}
-	wantError(t, s.RestoreManifest(t.Context()), "")
+	wantError(t, s.RestoreManifest(t.Context(), nil), "")
 	s, d = open(t, to, records, nil)
 	wantError(t, s.Reuse(t.Context(), d), "were deleted, evicted or have expired")
 	s, _ = open(t, to, 100, nil)

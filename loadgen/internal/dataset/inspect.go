@@ -55,6 +55,11 @@ type keyCounts struct {
 	foreignKind                       target.Kind
 	recordEnd                         uint64 // one more than the highest key of a record
 	lastCounter                       uint64 // the highest key of a counter
+	fileValueKeyEnd                   uint64 // see manifest.FileValueKeyEnd
+}
+
+func (s *Set) newKeyCounts() keyCounts {
+	return keyCounts{fileValueKeyEnd: s.storedManifest.FileValueKeyEnd}
 }
 
 // add classifies and counts the result of a read.
@@ -68,7 +73,8 @@ func (c *keyCounts) add(key uint64, kind target.Kind, r *target.Result) keyConte
 		return contentCounter
 	}
 
-	if size, ok := drive.IsGeneratedRecord(key, r); ok {
+	isFileValue := key < c.fileValueKeyEnd && !r.ForeignData && len(r.Fields) == 0
+	if size, isGenerated := drive.IsGeneratedRecord(key, r); isGenerated || isFileValue {
 		c.records++
 		c.bytes += int64(size)
 		c.recordEnd = max(c.recordEnd, key+1)
@@ -147,10 +153,16 @@ func (s *Set) claimKeySpace(ctx context.Context, loaded uint64) error {
 		UsedKeyEnd:        max(s.storedManifest.UsedKeyEnd, uint64(w.Records)+checkedInserts),
 		HasCounters:       s.storedManifest.HasCounters || w.IssuesOp(workloads.Operate),
 		Commands:          s.storedManifest.Commands,
+		FileValueKeyEnd:   s.storedManifest.FileValueKeyEnd,
+	}
+	if w.ValueFile != nil {
+		m.FileValueKeyEnd = m.UsedKeyEnd
 	}
 
 	usage, inspectErr := s.inspect(ctx)
-	counts := &keyCounts{records: int64(loaded), bytes: int64(float64(loaded) * w.ValueSize.Mean())}
+	counts := new(s.newKeyCounts())
+	counts.records = int64(loaded)
+	counts.bytes = int64(float64(loaded) * w.ValueSize.Mean())
 	s.pipelineDepth = pipelineDepth(usage)
 	if inspectErr == nil && usage.Records > 0 {
 		if err := s.precheckCapacity(usage); err != nil {

@@ -33,6 +33,7 @@ func compareCommand(f *pflag.FlagSet) command.RunFunc {
 	command.ChoicesVar(f, &cfg.Gate.Metrics, "gate-on", "the metrics that decide", result.GateMetrics...)
 	command.ChoiceVar(f, &undecided, "undecided", result.GateFail, "result of an undecided comparison", result.GateFail, result.GatePass)
 	f.StringArrayVar(&r.overrides, "set", nil, "override `KEY=VALUE` of the workload (records, value-size, …); repeatable")
+	r.addValuesFlag(f)
 	f.BoolVar(&o.NoLoad, "no-load", false, "reuse the data sets of an earlier load")
 	f.StringVarP(&o.Dir, "out", "o", "", "`DIR` to create for the results (default runs/compare-WORKLOAD-TIME)")
 	f.BoolVar(&o.json, "json", false, "print comparison.json on stdout instead of the table")

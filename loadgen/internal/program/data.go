@@ -46,6 +46,7 @@ func addDataFlags(f *pflag.FlagSet) (*options, func(c *command.Invocation, fallb
 	r := &rawFlags{flags: f, device: "dram"}
 	f.StringVar(&r.target, "target", "", "`TARGET`: quic://HOST:PORT,… (Headroom), redis://…, memcached://… or aerospike://HOST:PORT/NAMESPACE")
 	f.StringArrayVar(&r.overrides, "set", nil, "override `KEY=VALUE` of the workload (records, value-size, …); repeatable")
+	r.addValuesFlag(f)
 	f.StringVar(&r.shard, "shard", "", "`I/N`: only the records of shard I (0 to N-1)")
 	addConnectionFlags(f, o, r)
 
@@ -73,7 +74,7 @@ func addDataFlags(f *pflag.FlagSet) (*options, func(c *command.Invocation, fallb
 		if o.Target.Scheme != "quic" && !o.Target.ThirdParty {
 			return fmt.Errorf("--target %s keeps no data set; give a running database", o.Address)
 		}
-		if err := errors.Join(o.UseKeySpace(r.keySpace), o.ApplySettings(r.overrides)); err != nil {
+		if err := errors.Join(o.UseKeySpace(r.keySpace), o.ApplySettings(r.overrides), r.applyValues(o.Workload)); err != nil {
 			return err
 		}
 		if err := o.Workload.Validate(); err != nil || r.shard == "" {

@@ -54,6 +54,7 @@ type rawFlags struct {
 	hosts                                                string
 	kubernetes                                           host.KubernetesFlags
 	leaveRunning                                         bool
+	values                                               string
 	replay                                               string
 	speed                                                float64
 	siteLatency                                          string
@@ -111,6 +112,7 @@ func addCommonFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
 	f.BoolVar(&o.json, "json", false, "print run.json on stdout instead of the table")
 	f.StringVar(&r.device, "device", "dram", "`STORAGE` of local nodes: dram, file[:DIR], or emulated:PROFILE[@DILATION] (nvme, sata-ssd, hdd, cloud-network, FILE.yaml)")
 	f.StringArrayVar(&r.overrides, "set", nil, "override `KEY=VALUE` of the workload or of the nodes; repeatable\nKeys are records, value-size, mix.get, replication-factor, …; with --store, also shards and any setting of the server")
+	r.addValuesFlag(f)
 	f.BoolVar(&o.Audit, "audit", true, "count lost writes, stale reads, corrupt values and false not-founds")
 	command.Var(f, &o.ReadBack, "read-back", "30s", "time limit for reading back all written keys at the end", durationParser(0))
 	command.Var(f, &o.Waterfall, "waterfall", "auto",
@@ -261,6 +263,7 @@ func (l loadCommand) completeOptions(o *options, r *rawFlags, workload string) (
 	for _, step := range []func() error{
 		func() error { return o.parseTarget(r) },
 		func() error { return o.ApplySettings(r.overrides) },
+		func() error { return r.applyValues(o.Workload) },
 		func() error { return o.applyTestDefaults(r) },
 		func() error { return o.parseLoad(r) },
 		func() error { return o.parseSites(r) },

@@ -49,7 +49,7 @@ func (r *rawFlags) checkWorkloadOrReplay(workload string) error {
 		return errors.New("--speed and --rate both set the pace of the replay; give one of them")
 	}
 
-	for _, name := range []string{"closed", "trace", "arrivals", "no-load", "shard", "hosts", "kubernetes", "clusters"} {
+	for _, name := range []string{"closed", "trace", "arrivals", "no-load", "shard", "hosts", "kubernetes", "clusters", "values"} {
 		if r.flags.Changed(name) {
 			return fmt.Errorf("--replay cannot be combined with --%s; 'headroom-loadgen convert' summarizes the trace as a workload, which can", name)
 		}

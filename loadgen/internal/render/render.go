@@ -73,6 +73,7 @@ type part struct {
 	draw    int    // the index in Renderer.draws of a KeySpaceNumber
 	numbers workloads.NumberRange
 	size    workloads.Size
+	file    *workloads.ValueFile // nil unless the part is a value from a file
 }
 
 // New returns a Renderer for one of the workload's templates.
@@ -161,6 +162,9 @@ func (r *Renderer) compilePart(p template.Part, drawOf map[template.Part]int) (c
 		c.numbers = w.RangeOf(p)
 	case template.Value:
 		c.size, err = w.SizeOf(p)
+		if p.Text == "" { // the placeholder has no size of its own
+			c.file = w.ValueFile
+		}
 	case template.Filler:
 		c.size, err = w.SizeOf(p)
 		c.text = bytes.Repeat([]byte{'x'}, int(c.size.Max))
@@ -241,6 +245,10 @@ func (r *Renderer) appendParts(b []byte, parts []part) []byte {
 		case template.Filler:
 			b = append(b, p.text[:r.drawSize(&p.size)]...)
 		case template.Value:
+			if p.file != nil {
+				b = append(b, p.file.At(r.cfg.Rand.Uint64())...)
+				continue
+			}
 			at, n := len(b), r.drawSize(&p.size)
 			b = slices.Grow(b, n)[:at+n]
 			r.cfg.Fill(b[at:], r.cfg.Rand.Uint64())

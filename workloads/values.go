@@ -1,0 +1,164 @@
+package workloads
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"headroom/workloads/units"
+)
+
+const (
+	// MaxValueFileBytes and maxFileValues limit a file of values, which every generator holds in memory.
+	MaxValueFileBytes = 64 << 20
+	maxFileValues     = 1_000_000
+	// maxSizeGroups is the number of sizes by which a workload describes those of a file, besides the two extremes.
+	maxSizeGroups = 6
+	// A file for memtier_benchmark's --data-import begins with this header, and has the value in its last column.
+	memtierHeader  = "dumpflags,"
+	memtierColumns = 10
+)
+
+// ValueFile holds the values from a user's file.
+type ValueFile struct {
+	Content []byte   // the whole file
+	Values  [][]byte // at least one, and none is empty
+}
+
+// UseValues makes the workload write the values in a file with the given content. The file has one value per line, or
+// the format of memtier_benchmark's --data-import. Empty values are skipped.
+func (w *Workload) UseValues(content []byte) error {
+	f := &ValueFile{Content: content}
+	cutValue := cutLine
+	if bytes.HasPrefix(content, []byte(memtierHeader)) {
+		_, content, _ = cutLine(content)
+		cutValue = cutMemtierRecord
+	}
+
+	for len(content) > 0 {
+		value, rest, err := cutValue(content)
+		if len(value) > MaxValueSize {
+			err = fmt.Errorf("a value of %d bytes, want at most %d", len(value), MaxValueSize)
+		}
+		if len(value) > 0 && len(f.Values) == maxFileValues {
+			err = fmt.Errorf("more than %d values; use a sample of them", maxFileValues)
+		}
+		if err != nil {
+			before := f.Content[:len(f.Content)-len(content)]
+			return fmt.Errorf("line %d: %w", 1+bytes.Count(before, []byte("\n")), err)
+		}
+
+		if len(value) > 0 {
+			f.Values = append(f.Values, value)
+		}
+		content = rest
+	}
+	if len(f.Values) == 0 {
+		return errors.New("no values; want one on each line")
+	}
+
+	sum := sha256.Sum256(f.Content)
+	w.ValueFile, w.ValuesSHA256 = f, hex.EncodeToString(sum[:])
+	w.ValueSize = f.describeSizes()
+	w.CompressionRatio, w.DictionaryRatio = 1, 0 // they describe generated values
+	return nil
+}
+
+func cutLine(b []byte) (line, rest []byte, _ error) {
+	line, rest, _ = bytes.Cut(b, []byte("\n"))
+	return bytes.TrimSuffix(line, []byte("\r")), rest, nil
+}
+
+// cutMemtierRecord returns the value of the first record of b. Package csv would change the line endings in binary data.
+func cutMemtierRecord(b []byte) (value, rest []byte, err error) {
+	if line, rest, _ := cutLine(b); len(line) == 0 {
+		return nil, rest, nil
+	}
+
+	for column := 1; column <= memtierColumns; column++ {
+		if value, b, err = cutField(b); err != nil {
+			return nil, nil, err
+		}
+		var hasMore bool
+		b, hasMore = bytes.CutPrefix(b, []byte(","))
+		if hasMore != (column < memtierColumns) {
+			return nil, nil, fmt.Errorf("want the %d columns of memtier_benchmark's --data-import", memtierColumns)
+		}
+	}
+
+	extra, rest, _ := cutLine(b)
+	if len(extra) > 0 {
+		return nil, nil, errors.New(`text after the closing quote; write a quote within a value as ""`)
+	}
+	return value, rest, nil
+}
+
+// cutField returns the first CSV field of b, without its quotes.
+func cutField(b []byte) (field, rest []byte, _ error) {
+	quote := []byte(`"`)
+	b, isQuoted := bytes.CutPrefix(bytes.TrimLeft(b, " "), quote)
+	if !isQuoted {
+		end := bytes.IndexAny(b, ",\r\n")
+		if end < 0 {
+			end = len(b)
+		}
+		return b[:end], b[end:], nil
+	}
+
+	for {
+		part, after, found := bytes.Cut(b, quote)
+		if !found {
+			return nil, nil, errors.New("a quote is not closed")
+		}
+		field = append(field, part...)
+		if b, found = bytes.CutPrefix(after, quote); !found {
+			return field, after, nil
+		}
+		field = append(field, quote...) // two quotes stand for one
+	}
+}
+
+// describeSizes returns a short histogram with the minimum, the maximum and nearly the mean of the values' sizes.
+func (f *ValueFile) describeSizes() Size {
+	sizes := make([]int, len(f.Values))
+	for i, v := range f.Values {
+		sizes[i] = len(v)
+	}
+	slices.Sort(sizes)
+	last := len(sizes) - 1
+	if sizes[0] == sizes[last] {
+		return FixedSize(units.Bytes(sizes[0]))
+	}
+
+	// The sizes between the extremes form groups of equal counts, each of which is replaced by its mean.
+	counts := map[int]float64{sizes[0]: 1, sizes[last]: 1}
+	for group := range slices.Chunk(sizes[1:last], 1+last/maxSizeGroups) {
+		sum := 0
+		for _, size := range group {
+			sum += size
+		}
+		n := float64(len(group))
+		counts[int(math.Round(float64(sum)/n))] += n
+	}
+
+	s := Size{Kind: sizeHistogram, Min: units.Bytes(sizes[0]), Max: units.Bytes(sizes[last])}
+	for _, size := range slices.Sorted(maps.Keys(counts)) {
+		s.Bars = append(s.Bars, SizeBucket{Size: units.Bytes(size), Weight: counts[size]})
+	}
+	return s
+}
+
+// At returns value number i. The values repeat after the last one.
+func (f *ValueFile) At(i uint64) []byte { return f.Values[i%uint64(len(f.Values))] }
+
+func parseSHA256(s string) (string, error) {
+	if sum, err := hex.DecodeString(s); err != nil || len(sum) != sha256.Size {
+		return "", errors.New("want 64 hexadecimal digits")
+	}
+	return s, nil
+}
