@@ -44,20 +44,10 @@ func (d *Driver) timeLeft(elapsed time.Duration) time.Duration {
 // setRate sets the throughput of an operation, computed over only those stages of the workload that issue it. It adds
 // the total length of these stages to r.Meters.
 func (r *Report) setRate(op workloads.Op, name string, sum *result.Operation) {
-	// A stage starts when the first lane enters it. The stage after the last one starts at the end of the run.
-	stageStart := func(stage int) time.Duration {
-		at := r.Duration
-		for _, l := range r.lanes {
-			if stage < len(l.stageMixes) {
-				at = min(at, l.stageMixes[stage].actualStart)
-			}
-		}
-		return at
-	}
 	var active time.Duration
 	for i, m := range r.lanes[0].stageMixes {
 		if slices.Contains(m.ops, op) {
-			active += stageStart(i+1) - stageStart(i)
+			active += r.stageStart(i+1) - r.stageStart(i)
 		}
 	}
 	if active > 0 {

@@ -1,10 +1,12 @@
 package drive
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
 	"headroom/loadgen/pace"
+	"headroom/loadgen/result"
 	"headroom/workloads"
 	"headroom/workloads/units"
 )
@@ -34,6 +36,52 @@ func (d *Driver) stageMixes(length time.Duration) []stageMix {
 			}
 		}
 		list = append(list, m)
+	}
+	return list
+}
+
+// stageStart returns the time at which the first lane entered a stage. The stage after the last one starts at the end
+// of the run.
+func (r *Report) stageStart(stage int) time.Duration {
+	at := r.Duration
+	for _, l := range r.lanes {
+		if stage < len(l.stageMixes) {
+			at = min(at, l.stageMixes[stage].actualStart)
+		}
+	}
+	return at
+}
+
+// Periods returns the names and the seconds of the workload's stages in the run r, or else those of the steps of a
+// changing rate. A second in which one period ends and the next begins belongs to neither.
+func (d *Driver) Periods(r *Report) (list []result.PeriodResult) {
+	var starts []time.Duration
+	var names []string
+	if w := d.cfg.Workload; len(w.Stages) > 0 {
+		for i, s := range w.Segments(0, d.cfg.Duration) {
+			if d.cfg.MaxRequests > 0 {
+				s.StartOffset = r.stageStart(i)
+			}
+			starts = append(starts, s.StartOffset)
+			names = append(names, cmp.Or(s.Name, fmt.Sprint("stage ", i+1)))
+		}
+	} else if d.cfg.Profile != nil {
+		starts = d.cfg.Profile.StepStarts()
+		for i := range starts {
+			names = append(names, fmt.Sprint("step ", i+1))
+		}
+	}
+
+	roundUp := func(t time.Duration) int { return int((t + time.Second - 1) / time.Second) }
+	for i, start := range starts {
+		if start >= r.Duration { // the run ended earlier
+			break
+		}
+		p := result.PeriodResult{Name: names[i], FromSec: roundUp(start), ToSec: roundUp(r.Duration)}
+		if i+1 < len(starts) && starts[i+1] < r.Duration {
+			p.ToSec = max(p.FromSec, int(starts[i+1]/time.Second))
+		}
+		list = append(list, p)
 	}
 	return list
 }

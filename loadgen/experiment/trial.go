@@ -201,6 +201,10 @@ func (t *Trial) Finish(report *drive.Report) error {
 	if measured {
 		zero = report.MeasuredFromWall
 		t.evaluate(report, extras)
+
+		t.recorder.writer.Flush() // the periods are read from the logs
+		folder := result.Run{Dir: t.Dir, Summary: *summary, Series: report.Series}
+		summary.Periods, err = folder.MeasurePeriods(t.Driver.Periods(report))
 	} else {
 		summary.MeasuredFrom = zero
 		summary.Interrupted = true

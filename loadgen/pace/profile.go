@@ -16,6 +16,8 @@ const (
 	sineSegments = 256
 	// maxSteps bounds the steps of a profile.
 	maxSteps = 1000
+	// stepsPerRamp is the number of steps into which StepStarts divides a ramp.
+	stepsPerRamp = 10
 	// minSinePeriod is the shortest period of a sine. The lanes cannot follow faster changes.
 	minSinePeriod = 100 * time.Millisecond
 )
@@ -255,6 +257,32 @@ func (p *Profile) IsConstant() bool {
 	}
 	return true
 }
+
+// StepStarts returns the times at which the steps of a changing rate begin. A ramp is divided into up to stepsPerRamp
+// steps of whole seconds. A constant or repeating profile has no steps.
+func (p *Profile) StepStarts() (list []time.Duration) {
+	if p.repeats || p.IsConstant() {
+		return nil
+	}
+
+	// The last segment is endless. It continues a constant step, and is a step of its own after a ramp.
+	last := len(p.segments) - 1
+	for i, seg := range p.segments[:last] {
+		length, steps := p.segments[i+1].start-seg.start, 1.0
+		if seg.slope != 0 {
+			steps = max(1, min(stepsPerRamp, math.Floor(length)))
+		}
+		for k := 0.0; k < steps; k++ {
+			list = append(list, fromSeconds(seg.start+math.Round(k*length/steps)))
+		}
+	}
+	if p.segments[last-1].slope != 0 {
+		list = append(list, fromSeconds(p.lengthSeconds))
+	}
+	return list
+}
+
+func fromSeconds(s float64) time.Duration { return time.Duration(math.Round(s * 1e9)) }
 
 // expectedArrivals returns the expected number of arrivals in the first t seconds, including the warm-up (warmupSeconds).
 func (p *Profile) expectedArrivals(t float64) float64 {

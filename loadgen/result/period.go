@@ -1,12 +1,17 @@
 package result
 
-import "time"
+import (
+	"fmt"
+	"io"
+	"path/filepath"
+	"sort"
+	"time"
+
+	"headroom/loadgen/hlog"
+)
 
 // Period is the seconds of a measured phase from From up to, but not including, To.
-type Period struct {
-	From int `json:"from_s"`
-	To   int `json:"to_s"`
-}
+type Period struct{ From, To int }
 
 // Contains reports whether a second is part of p.
 func (p Period) Contains(second int) bool { return p.From <= second && second < p.To }
@@ -49,4 +54,85 @@ func (o *Operation) addRow(row SeriesRow) {
 	o.Failed += row.Failed
 	o.InDoubt += row.InDoubt
 	o.NotFound += row.NotFound
+}
+
+// PeriodResult holds the results of one stage of a workload, or of one step of a changing rate. It covers the
+// operations that ended in the period's seconds. The last period also has those that ended after the measured phase.
+type PeriodResult struct {
+	Name    string `json:"name"`
+	FromSec int    `json:"from_s"` // the first second of the period
+	ToSec   int    `json:"to_s"`   // the second after its last one
+	// The rates are nil if the stage or step contains no whole second.
+	OfferedOpsPerSec  *float64    `json:"offered_ops_per_s"`
+	AchievedOpsPerSec *float64    `json:"achieved_ops_per_s"`
+	OK                int64       `json:"ok"`
+	Failed            int64       `json:"failed"`
+	InDoubt           int64       `json:"in_doubt"`
+	Response          Percentiles `json:"response_us"`
+}
+
+// MeasurePeriods computes the results of periods from r.Series and the response logs. It uses only the
+// names and the seconds of those periods, which must be in order and must not overlap.
+func (r *Run) MeasurePeriods(periods []PeriodResult) (list []PeriodResult, _ error) {
+	if len(periods) == 0 {
+		return nil, nil
+	}
+
+	// The extra sum takes the seconds that belong to no period.
+	sums := make([]*operationSum, len(periods)+1)
+	times := make([]*hlog.Counts, len(sums))
+	for i := range sums {
+		sums[i], times[i] = &operationSum{}, hlog.NewCounts()
+	}
+	for _, row := range r.Series {
+		sums[periodIndex(periods, row.TSec)].addRow(row)
+	}
+	for op := range r.Summary.Operations {
+		err := r.eachResponseInterval(op, func(second int, bins []hlog.Bin) { times[periodIndex(periods, second)].Add(bins) })
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	for i, p := range periods {
+		sum := sums[i]
+		row := PeriodResult{Name: p.Name, FromSec: p.FromSec, ToSec: p.ToSec, OK: sum.OK, Failed: sum.Failed, InDoubt: sum.InDoubt,
+			Response: Summarize(times[i].Histogram(), max(0, sum.Count-times[i].Total))}
+		if sec := min(float64(p.ToSec), r.Summary.DurationSec) - float64(p.FromSec); sec > 0 {
+			row.OfferedOpsPerSec = new(float64(sum.offered) / sec)
+			row.AchievedOpsPerSec = new(float64(sum.OK) / sec)
+		}
+		list = append(list, row)
+	}
+	return list, nil
+}
+
+// periodIndex returns the index of the period in which the operations of a second count, or len(list) if there is none.
+func periodIndex(list []PeriodResult, second int) int {
+	i := sort.Search(len(list)-1, func(i int) bool { return second < list[i].ToSec })
+	if p := list[i]; second < p.FromSec || p.FromSec == p.ToSec {
+		return len(list)
+	}
+	return i
+}
+
+// eachResponseInterval calls f with each second of an operation's response log. A run without seconds has no log.
+func (r *Run) eachResponseInterval(op string, f func(second int, bins []hlog.Bin)) error {
+	log, err := hlog.Open(filepath.Join(r.Dir, op+"-"+string(Response)+".hlog"))
+	if err != nil {
+		return ignoreNotExist(err)
+	}
+	defer log.Close()
+
+	for {
+		interval, err := log.Next()
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("the response log of %s: %w", op, err)
+		}
+		sinceStart := time.UnixMilli(interval.FromMS).Sub(r.Summary.MeasuredFrom)
+		f(int(sinceStart.Round(time.Second)/time.Second), interval.Bins)
+	}
 }

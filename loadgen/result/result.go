@@ -155,6 +155,8 @@ type Summary struct {
 	Schedule string `json:"schedule"`
 	// All summarizes all kinds of operation together.
 	All Operation `json:"all"`
+	// Periods holds the results of each stage of the workload, or else of each step of a changing rate.
+	Periods []PeriodResult `json:"periods,omitempty"`
 	// GoodputOpsPerSec counts the operations that succeeded within the SLO's latency, or within
 	// their deadline if there is no SLO.
 	GoodputOpsPerSec float64 `json:"goodput_ops_per_s"`

@@ -13,6 +13,7 @@ import (
 type Digest struct {
 	Reasons Verdicts // the checks that decided the stamp, the gravest first
 	Table   *Table   // the table that answers the user's question, or nil
+	Periods *Table   // the results of each stage or step of the load, or nil
 	Facts   []string // lines that explain or complete the table
 	Notes   Verdicts // the other checks that could change a decision
 	Report  string   // the path of the HTML report or the command that writes it, or empty
@@ -43,8 +44,11 @@ func formatDigest(d *Document, verbose bool) string {
 	if verbose {
 		lines = append(lines, detailLines(d)...)
 		notes = d.checksExcept(digest.Reasons)
-	} else if digest.Table != nil {
-		lines = append(lines, digest.Table.String(), "")
+	}
+	for _, t := range []*Table{digest.Table, digest.Periods} {
+		if t != nil && !verbose {
+			lines = append(lines, t.String(), "")
+		}
 	}
 
 	// These lines are not wrapped, so that their commands can be copied.

@@ -29,6 +29,8 @@ var configFieldPatterns = compilePatterns(
 	"clients.reconnect_interval",
 	"device.dilation",
 	"device.read_p50_us", // a probe before the run
+	"periods[*].from_s",
+	"periods[*].to_s",
 	"servers[*].cores",
 	"slo[*].limit.p",
 	"slo[*].limit.latency_us",

@@ -77,6 +77,9 @@ func TestNoNumberOfRunJSONIsForgotten(t *testing.T) {
 		if strings.Contains(pattern, "service_us.boot95") || strings.Contains(pattern, "lateness_us.boot95") {
 			continue // only response times have bootstrap intervals; any other is reported as StateDiffers
 		}
+		if strings.HasPrefix(pattern, "periods[*].response_us.boot95") {
+			continue // a period has no bootstrap interval either
+		}
 		if pattern == "all.ops_per_s" {
 			continue // the total is achieved_ops_per_s
 		}

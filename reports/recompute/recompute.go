@@ -94,6 +94,7 @@ func Check(dir string) (*Report, error) {
 	c.checkOutages()
 	c.checkSLO()
 	c.checkSteadyState()
+	c.checkPeriods()
 	c.checkStages()
 	c.checkAudit()
 	c.checkClients()

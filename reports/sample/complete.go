@@ -141,6 +141,16 @@ func (c *completeRun) finish() error {
 	c.writer.WriteDeviceSample("node1", result.DeviceSample{TSec: completeRunSeconds, Device: "node1.device", OverSec: completeRunSeconds, ReadsPerS: 700})
 	c.summary.DeviceReadsPerGet = new(700 * completeRunSeconds / float64(c.summary.Operations["get"].OK-c.summary.Operations["get"].NotFound))
 	c.writer.WriteSummary(&c.summary)
+	run, err := result.Open(c.writer.Dir())
+	if err != nil {
+		return err
+	}
+
+	c.summary.Periods, err = run.MeasurePeriods([]result.PeriodResult{{Name: "day", ToSec: completeRunSeconds}})
+	if err != nil {
+		return err
+	}
+	c.writer.WriteSummary(&c.summary)
 	return c.writer.Close()
 }
 

@@ -46,7 +46,7 @@ var summaryRules = map[rule]string{
 	elsewhere: `ID Command MeasuredFrom Schedule Interrupted MergedShards Files Operations Verdicts Outages Stages Clients
 		All.Response All.Service All.SchedulingLag Generator.SchedulingLag Generator.MaxSendRateRatio
 		Audit.Enabled Audit.Why Audit.NotChecked Audit.EvictedWhy Audit.Linear Generator.SharedHost Generator.CoresAwake
-		Generator.Health`,
+		Generator.Health Periods`,
 	notMerged: `Replay DeviceReadsPerGet`,
 }
 
@@ -227,4 +227,14 @@ func TestMergedSendRateIsComparedWithTheOfferedRateOfAnOpenLoop(t *testing.T) {
 	f("open", 500, new(9000.0/1500))
 	f("open", 0, nil)
 	f("closed", 500, nil)
+}
+
+func TestThePeriodsOfAMergedRunCoverAllShards(t *testing.T) {
+	shards := threeShards()
+	for _, s := range shards {
+		s.Periods = []result.PeriodResult{{Name: "all", ToSec: int(s.DurationSec) + 1}}
+	}
+	got := mustMerge(t, shards, Spec{}).Summary
+	check(t, "successes", got.Periods[0].OK, got.All.OK)
+	check(t, "median", got.Periods[0].Response.P50, got.All.Response.P50)
 }

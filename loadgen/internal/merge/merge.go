@@ -87,7 +87,7 @@ func WriteMergedRun(o *Spec) (*result.Summary, error) {
 	m.startSummary(o)
 	m.summary.Verdicts = append(ShardVerdicts(m.runs, func(result.Verdict) bool { return true }), aligned.verdict())
 	err = errors.Join(m.mergeSeries(), m.mergeStages())
-	m.finish(missing)
+	err = errors.Join(err, m.finish(missing))
 	return &m.summary, errors.Join(err, m.writer.Close())
 }
 
@@ -351,7 +351,7 @@ func (m *merger) writeSeries() []result.SeriesRow {
 }
 
 // finish writes the series, the events, the outages and the summary.
-func (m *merger) finish(missing int) {
+func (m *merger) finish(missing int) (err error) {
 	s := &m.summary
 	series := m.writeSeries()
 	if missing > 0 {
@@ -360,7 +360,12 @@ func (m *merger) finish(missing int) {
 			missing, m.runs[0].Summary.Shard.NumShards))
 	}
 	m.detectOutages(series, m.mergeEvents())
+
+	m.writer.Flush() // the periods are read from the logs
+	folder := result.Run{Dir: m.writer.Dir(), Summary: *s, Series: series}
+	s.Periods, err = folder.MeasurePeriods(s.Periods)
 	m.writer.WriteSummary(s)
+	return err
 }
 
 // mergeEvents merges the shards' events. All shards saw the same nodes, so it writes and returns the node

@@ -15,6 +15,7 @@ import (
 func fillDigest(g *page.Digest, f *stats.RunStats) {
 	s := &f.Run.Summary
 	g.Table = mainTable(f)
+	g.Periods = Compact(periodTable(f))
 
 	g.AddFact("Latency", describeOverallLatency(f))
 	if all := &f.Total; all.Failed+all.InDoubt > 0 {

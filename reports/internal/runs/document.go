@@ -46,6 +46,9 @@ func Document(f *stats.RunStats) *page.Document {
 
 	d.AddWithLayout(page.NoCard, "figures", "Key numbers", measuredValues(f))
 	addTimeSeries(d, f)
+	if t := periodTable(f); t != nil {
+		d.Add("periods", "Stages and steps", t)
+	}
 	d.Add("verdicts", "Checks", append(page.VerdictBlocks(checks), MethodNote)...)
 	if t := sloTable(f); t != nil {
 		d.Add("slo", "Latency targets", t)

@@ -213,6 +213,33 @@ func operationTable(f *stats.RunStats) *page.Table {
 	return t
 }
 
+// periodTable has a row for each stage of the workload, or for each step of a changing rate.
+func periodTable(f *stats.RunStats) *page.Table {
+	t := &page.Table{
+		Name:  "periods",
+		Label: "The operations that ended in the whole seconds of each stage or step",
+		Head:  []string{"Period", "seconds", "offered", "achieved", "failed", "in doubt", "p50", "p90", "p99", "p99.9", "max"},
+		Units: map[int]string{2: "ops/s", 3: "ops/s", 6: "us", 7: "us", 8: "us", 9: "us", 10: "us"},
+	}
+
+	for _, p := range f.Run.Summary.Periods {
+		if p.OfferedOpsPerSec == nil || p.AchievedOpsPerSec == nil {
+			missing := slices.Repeat([]string{page.Missing}, len(t.Head)-2)
+			t.Rows = append(t.Rows, append(page.TextCells(p.Name, "too short"), page.TextCells(missing...)...))
+			continue
+		}
+
+		row := append(page.TextCells(p.Name, fmt.Sprintf("%d to %d", p.FromSec, p.ToSec)),
+			tabular.NumberCell(*p.OfferedOpsPerSec, display.Rate), tabular.NumberCell(*p.AchievedOpsPerSec, display.Rate),
+			tabular.ProblemCountCell(p.Failed), tabular.ProblemCountCell(p.InDoubt))
+		for _, name := range result.PercentileNames {
+			row = append(row, percentileCell(p.Response, name))
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t.OrNil()
+}
+
 // latencyKindTable holds the values behind the percentile curves.
 func latencyKindTable(f *stats.RunStats) *page.Table {
 	if len(f.Curves) == 0 {
