@@ -126,10 +126,15 @@ func checkSecondsWithPauses(t *testing.T, seed uint64) {
 		t.Fatal(err)
 	}
 
+	compareSeconds(t, r, progressOK, server.completions)
+}
+
+// compareSeconds compares the seconds of a report and of its progress with the target's record of completions.
+func compareSeconds(t *testing.T, r *Report, progressOK []int64, completions [][2]time.Time) {
 	// The target cannot tell on which side of a pause within its callback the generator saw the response.
 	certain, possible := map[int]int64{}, map[int]int64{}
 	var total int64
-	for _, c := range server.completions {
+	for _, c := range completions {
 		w := runWindow{}
 		first, last := w.secondAt(c[0].Sub(r.MeasuredFromWall)), w.secondAt(c[1].Sub(r.MeasuredFromWall))
 		possible[first]++

@@ -13,7 +13,7 @@ var commandGroups = []command.Group{
 // flagGroups groups the flags of the large commands in the help text. Flags without a group are listed last.
 var flagGroups = []command.Group{
 	{Title: "common flags", Names: "target local-nodes store workload nodes follow check rate duration slo threshold gate-on undecided during budget size fault set out json verbose"},
-	{Title: "load", Names: "think replay speed trace arrivals warmup deadline seed over under before over-for after"},
+	{Title: "load", Names: "values think replay speed trace arrivals warmup deadline seed over under before over-for after"},
 	{Title: "clients", Names: "connections pipeline reconnect-interval read-from"},
 	{Title: "rate search", Names: "confirm probe start max resolution hysteresis down"},
 	{Title: "device test", Names: "limit slice step read-share record-size write-block low-water"},
