@@ -98,7 +98,8 @@ func TestRepliesOfRESP3(t *testing.T) {
 		t.Helper()
 		in := bufio.NewReader(strings.NewReader(strings.ReplaceAll(reply+" ", " ", "\r\n")))
 		var r target.Result
-		if _, err := new(codec).Decode(in, kind, 1, nil, &r, func(*target.Result) {}); err != nil || r.Outcome != want || in.Buffered() > 0 {
+		_, err := new(codec).Decode(in, kind, 1, nil, &r, func(*target.Result) {})
+		if err != nil || r.Outcome != want || in.Buffered() > 0 {
 			t.Errorf("%q: outcome %d, %v, %d bytes left, want outcome %d", reply, r.Outcome, err, in.Buffered(), want)
 		}
 	}
