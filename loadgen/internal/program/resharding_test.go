@@ -9,12 +9,13 @@ import (
 
 	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/target"
+	"headroom/node/record"
 	"headroom/workloads/expect"
 )
 
 // commandOp returns an operation on the slot of the hash tag {t}. Semicolons separate its commands.
 func commandOp(commands string) target.Op {
-	op := target.Op{Kind: target.Command, Key: uint64(stream.SlotOfName([]byte("t")))}
+	op := target.Op{Kind: target.Command, Key: uint64(record.RedisSlot([]byte("t")))}
 	for command := range strings.SplitSeq(commands, ";") {
 		words := strings.Fields(command)
 		op.Value = stream.AppendRESPHeader(op.Value, '*', len(words))

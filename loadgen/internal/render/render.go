@@ -15,6 +15,7 @@ import (
 
 	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/target"
+	"headroom/node/record"
 	"headroom/workloads"
 	"headroom/workloads/template"
 )
@@ -217,7 +218,7 @@ func (r *Renderer) RenderSameKeys(op *target.Op) {
 			text = r.scratch
 		}
 		if arg.setsSlot {
-			op.Key = slotOf(text)
+			op.Key = uint64(record.RedisSlot(text))
 			hasSlot = true
 		}
 	}
@@ -261,16 +262,6 @@ func (r *Renderer) appendParts(b []byte, parts []part) []byte {
 func SetKeyCommand(op *target.Op, command string, key []byte) {
 	op.Kind = target.Command
 	op.NumCommands = 1
-	op.Key = slotOf(key)
+	op.Key = uint64(record.RedisSlot(key))
 	op.Value = stream.AppendBulk(stream.AppendBulk(stream.AppendRESPHeader(nil, '*', 2), []byte(command)), key)
-}
-
-// slotOf returns the hash slot of a key. Only the hash tag counts if the key has one (Redis Cluster specification).
-func slotOf(key []byte) uint64 {
-	if open := bytes.IndexByte(key, '{'); open >= 0 {
-		if n := bytes.IndexByte(key[open+1:], '}'); n > 0 {
-			key = key[open+1 : open+1+n]
-		}
-	}
-	return uint64(stream.SlotOfName(key))
 }

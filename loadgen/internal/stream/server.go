@@ -81,6 +81,16 @@ func (s *Server) Exchange(ctx context.Context, exchange func(*bufio.ReadWriter) 
 	return err
 }
 
+// Query is like Exchange, but logs in first.
+func (s *Server) Query(ctx context.Context, query func(*bufio.ReadWriter) error) error {
+	return s.Exchange(ctx, func(rw *bufio.ReadWriter) error {
+		if err := s.Protocol.NewCodec().Handshake(rw); err != nil {
+			return err
+		}
+		return query(rw)
+	})
+}
+
 // Dial opens a connection without logging in.
 func (s *Server) Dial(ctx context.Context) (net.Conn, error) {
 	return Dial(ctx, s.Spec.Addrs, s.Spec.TLS)
@@ -91,10 +101,7 @@ func (s *Server) EvictionCount(ctx context.Context) (n int64, err error) {
 	if s.Proxy {
 		return 0, ErrProxy
 	}
-	err = s.Exchange(ctx, func(rw *bufio.ReadWriter) error {
-		if err := s.Protocol.NewCodec().Handshake(rw); err != nil {
-			return err
-		}
+	err = s.Query(ctx, func(rw *bufio.ReadWriter) error {
 		n, err = s.Protocol.EvictionCount(rw)
 		return err
 	})

@@ -5,10 +5,11 @@ import (
 	"slices"
 
 	"headroom/loadgen/target"
+	"headroom/node/record"
 )
 
 // NumSlots is the number of hash slots of a Redis Cluster.
-const NumSlots = 16384
+const NumSlots = record.RedisSlots
 
 // SlotMap maps hash slots to primaries. It is immutable.
 type SlotMap struct {
@@ -68,30 +69,5 @@ func SlotOf(k target.KeySpace, kind target.Kind, key uint64) uint16 {
 		return uint16(key)
 	}
 	var buf [96]byte
-	return SlotOfName(k.AppendName(buf[:0], key, kind))
+	return record.RedisSlot(k.AppendName(buf[:0], key, kind))
 }
-
-// SlotOfName returns the slot of a key without braces, which is its CRC16 (XMODEM) modulo NumSlots
-// (Redis Cluster specification).
-func SlotOfName(name []byte) uint16 {
-	crc := uint16(0)
-	for _, c := range name {
-		crc = crc<<8 ^ crcTable[byte(crc>>8)^c]
-	}
-	return crc % NumSlots
-}
-
-var crcTable = func() (table [256]uint16) {
-	for i := range table {
-		c := uint16(i) << 8
-		for range 8 {
-			if c&0x8000 != 0 {
-				c = c<<1 ^ 0x1021 // the generator polynomial of CRC16 (XMODEM)
-			} else {
-				c <<= 1
-			}
-		}
-		table[i] = c
-	}
-	return table
-}()

@@ -11,6 +11,7 @@ import (
 	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/target"
+	"headroom/node/record"
 )
 
 // fakeCluster is a Redis Cluster of fake servers with even parts of the slots.
@@ -59,7 +60,7 @@ func (c *fakeCluster) answer(i int, w []string) string {
 	}
 	asked := c.asked[i]
 	c.asked[i] = false
-	slot := stream.SlotOfName([]byte(w[1]))
+	slot := record.RedisSlot([]byte(w[1]))
 	to, moving := c.ask[slot]
 	switch {
 	case moving && i == to && asked:
@@ -101,12 +102,12 @@ func (c *fakeCluster) target(t *testing.T) target.Target {
 // TestKeysHaveTheirSlots: the values are those of redis-cli's CLUSTER KEYSLOT.
 func TestKeysHaveTheirSlots(t *testing.T) {
 	for key, want := range map[string]uint16{"123456789": 12739, "foo": 12182, "headroom:17": 1033, "headroom:17:n": 14103} {
-		if got := stream.SlotOfName([]byte(key)); got != want {
+		if got := record.RedisSlot([]byte(key)); got != want {
 			t.Errorf("slot of %s is %d, want %d", key, got, want)
 		}
 	}
-	if stream.SlotOf(target.DefaultKeySpace, target.Read, 17) != stream.SlotOfName([]byte("headroom:17")) ||
-		stream.SlotOf(target.DefaultKeySpace, target.Operate, 17) != stream.SlotOfName([]byte("headroom:17:n")) {
+	if stream.SlotOf(target.DefaultKeySpace, target.Read, 17) != record.RedisSlot([]byte("headroom:17")) ||
+		stream.SlotOf(target.DefaultKeySpace, target.Operate, 17) != record.RedisSlot([]byte("headroom:17:n")) {
 		t.Error("a record's slot is not that of its key")
 	}
 }

@@ -187,10 +187,7 @@ func (c *cluster) fetchSlotsFromAny(first string) {
 // fetchSlots updates the slot map from the node at addr.
 func (c *cluster) fetchSlots(addr string) error {
 	s := c.Server(addr)
-	return s.Exchange(c.ctx, func(rw *bufio.ReadWriter) error {
-		if err := s.Protocol.NewCodec().Handshake(rw); err != nil {
-			return err
-		}
+	return s.Query(c.ctx, func(rw *bufio.ReadWriter) error {
 		r, err := query(rw, "CLUSTER", "SLOTS")
 		if err = cmp.Or(err, r.err); err != nil {
 			return err

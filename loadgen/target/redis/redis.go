@@ -161,10 +161,7 @@ func (p protocol) Describe() (dialect, batch string) {
 
 // identifyServer logs in and returns the server's slot map, which is nil outside a cluster. It sets s.Proxy.
 func identifyServer(ctx context.Context, s *stream.Server) (m *stream.SlotMap, err error) {
-	err = s.Exchange(ctx, func(rw *bufio.ReadWriter) error {
-		if err := s.Protocol.NewCodec().Handshake(rw); err != nil {
-			return err
-		}
+	err = s.Query(ctx, func(rw *bufio.ReadWriter) error {
 		reply, err := query(rw, "CLUSTER", "SLOTS")
 		switch {
 		case stream.IsHangUp(err): // twemproxy closes the connection at a command that it does not support

@@ -28,11 +28,7 @@ func queryReplicas(ctx context.Context, s *stream.Server) (addrs []string, err e
 		return nil, errors.New("a proxy does not name its replicas")
 	}
 
-	err = s.Exchange(ctx, func(rw *bufio.ReadWriter) error {
-		if err := s.Protocol.NewCodec().Handshake(rw); err != nil {
-			return err
-		}
-
+	err = s.Query(ctx, func(rw *bufio.ReadWriter) error {
 		// A primary replies with its role, its replication offset and a list of its replicas. Each entry
 		// of that list starts with a host and a port.
 		r, err := query(rw, "ROLE")
@@ -78,13 +74,7 @@ func checkReplicas(ctx context.Context, m *stream.SlotMap, server func(addr stri
 	return cmp.Or(stream.ForEachAddr(ctx, addrs, func(ctx context.Context, i int) error {
 		s := server(addrs[i])
 		c := &codec{protocol: s.Protocol.(protocol)}
-		err := s.Exchange(ctx, func(rw *bufio.ReadWriter) error {
-			if err := c.Handshake(rw); err != nil {
-				return err
-			}
-			return c.AllowReplicaReads(rw)
-		})
-		if err != nil {
+		if err := s.Query(ctx, c.AllowReplicaReads); err != nil {
 			return fmt.Errorf("the replica %s: %w", addrs[i], err)
 		}
 		return nil

@@ -218,10 +218,7 @@ func (c *cluster) querySentinelView(rw *bufio.ReadWriter) (v SentinelView, _ err
 // information is stale. A server that denies ROLE is assumed to be the primary.
 func (c *cluster) confirmPrimary(ctx context.Context, addr string) error {
 	s := c.Server(addr)
-	err := s.Exchange(ctx, func(rw *bufio.ReadWriter) error {
-		if err := s.Protocol.NewCodec().Handshake(rw); err != nil {
-			return err
-		}
+	err := s.Query(ctx, func(rw *bufio.ReadWriter) error {
 		r, err := query(rw, "ROLE")
 		if err == nil && len(r.elements) > 0 && r.elements[0].text != "master" {
 			err = fmt.Errorf("its role is %.20q", r.elements[0].text)
