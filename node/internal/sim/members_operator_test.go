@@ -431,7 +431,8 @@ func TestOnlyANodeWithoutAMajorityYieldsToItsSuccessor(t *testing.T) {
 	name.Write([]byte("sim"))
 	for i, n := range x.World.Nodes[:2] {
 		core, sender := n.proc.core, x.World.Nodes[1-i].ID
-		rejection := wire.Heartbeat{ClusterHash: name.Sum64(), Node: sender, To: n.ID, Standing: wire.Standing{Present: true, ToReplaced: true}}
+		rejection := wire.Heartbeat{ClusterHash: name.Sum64(), Node: sender, To: n.ID}
+		rejection.Standing = wire.Standing{Present: true, ToReplaced: true}
 		core.ReceiveHeartbeat(n.Now(), &rejection, "")
 		if yields := core.FatalProblem() != ""; yields != (i == 0) {
 			t.Errorf("node%d with the view %v yields: %v", n.ID, core.View(), yields)
