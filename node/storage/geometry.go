@@ -84,3 +84,6 @@ func readSuperblock(path string, blockSize int, read func(b []byte, off int64) e
 	}
 	return newest, unread, nil
 }
+
+// MaxBody returns the size of the largest record body that e stores.
+func (e *Engine) MaxBody() int { return e.maxBody }

@@ -95,6 +95,9 @@ func (w *worker) info(out *resp.Writer, args [][]byte) resp.Error {
 			texts = append(texts, "# "+s.title+"\r\n"+s.fields)
 		}
 	}
+	if all || asked("generation") {
+		texts = append(texts, "# Generation\r\n"+w.gateway.generationFields())
+	}
 	out.Text(strings.Join(texts, "\r\n"))
 	return ""
 }

@@ -58,6 +58,10 @@ type Cluster struct {
 	Masters   [cluster.Partitions]cluster.NodeID
 	IsEmpty   bool // this node holds no records
 	EvictsLRU bool // the eviction policy is LRU
+
+	View           cluster.View
+	IsSettled      bool // the View found every replica complete and up to date
+	MaxRecordBytes int  // the size of the largest record that this node stores
 }
 
 // Member is a node with a Gateway.

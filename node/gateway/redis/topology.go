@@ -23,6 +23,7 @@ type topology struct {
 	owners       [cluster.Partitions]uint16    // the index in Members to which each partition's clients go
 	forwardUntil [cluster.Partitions]time.Time // see redirectDelay
 	scans        *scanMap
+	intactSince  cluster.ViewKey
 	// slotsReply is the reply to CLUSTER SLOTS, which some clients request for every connection. It has thousands of ranges.
 	slotsReply func() []byte
 }
@@ -46,7 +47,7 @@ func (c *Cluster) equals(o *Cluster) bool {
 }
 
 func newTopology(c *Cluster, old *topology, now time.Time) *topology {
-	t := &topology{Cluster: c}
+	t := &topology{Cluster: c, intactSince: intactSince(c, old)}
 	t.slotsReply = sync.OnceValue(t.encodeSlots)
 
 	// Clients need an owner for every slot. The first member stands in for a master that is missing or has no Gateway.
