@@ -48,6 +48,10 @@ var longestTests = []string{
 }
 
 func TestMain(m *testing.M) {
+	if addrs := os.Getenv(delayProxy); addrs != "" {
+		fmt.Fprintln(os.Stderr, serveDelayProxy(addrs))
+		os.Exit(1)
+	}
 	if script := os.Getenv(networkShell); script != "" {
 		fmt.Fprintln(os.Stderr, "e2e:", runAsNetworkShell(script)) // runAsNetworkShell returns only on error
 		os.Exit(1)

@@ -1,6 +1,9 @@
 package e2e
 
 import (
+	"io"
+	"net"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -32,6 +35,9 @@ shop() {
 today() { valkey-cli -h 10.0.0.9 "$@"; }
 new() { REDISCLI_AUTH=$(cat password) valkey-cli -h 10.0.0.1 --tls --cacert shop/ca/ca.crt --user app "$@"; }
 
+# enqueue is an application that stays on the old server, in database 3.
+enqueue() { printf '%s\n' "HSET job:$1 state waiting" "RPUSH waiting job:$1" | today -n 3; }
+
 # browse writes until the file stop exists. Its carts expire all the time, and many are extended just before that.
 browse() {
 	set +x
@@ -60,10 +66,15 @@ for h in 10.0.0.{1,2,3}; do await settled $h; done
 `
 
 // TestTheMigrationPageMovesACache follows the page while a shop uses a real Valkey, lets the shop use the nodes, and
-// moves it back.
+// moves it back. The old server is 20 ms away, and keeps a queue.
 func TestTheMigrationPageMovesACache(t *testing.T) {
 	needsLong(t)
 	pauseFile := filepath.Join(t.TempDir(), "pause")
+
+	// inDatabase returns a command of the page, limited to the database $db.
+	inDatabase := func(flag string) string {
+		return pageCommands(t, "node/docs/migration.md", flag, "10.0.0.9:6379", "10.0.0.9:6380/$db")
+	}
 
 	runExample(t, "valkey-server valkey-cli", shopApplication,
 		"start_valkey 10.0.0.9 6379", "today config set maxmemory 1gb maxmemory-policy allkeys-lru", "shop today 1 200",
@@ -79,18 +90,20 @@ func TestTheMigrationPageMovesACache(t *testing.T) {
 		"grep 'evict-policy: lru' shop/10.0.0.1/node.yaml", "grep 'evict-policy: lru' shop/values.yaml",
 		startDeployedNodes,
 
-		"serve browse", "browser=$!",
+		"serve env "+delayProxy+"=10.0.0.9:6380,10.0.0.9:6379 "+quote(os.Args[0]), "await today -p 6380 ping",
+		"serve browse", "browser=$!", "enqueue 1",
 		pageCommands(t, "node/docs/migration.md", "shop/users"),
-		pageCommands(t, "node/docs/migration.md", "--follow")+" >>servers.log 2>&1 &", "copy=$!", "servers+=($copy)",
-		"await grep 'Caught up' servers.log",
+		"for db in 0 1 2; do "+inDatabase("--follow")+" >copy$db.log 2>&1 & copies+=($!); servers+=($!); done",
+		"for db in 0 1 2; do await grep 'Caught up' copy$db.log; done",
 
 		// The shop goes on, and a job holds its lock throughout the switch.
 		"shop today 151 250", "today set lock:job owner nx px 3600000",
 		`hasExpired() { today info stats | grep -E 'expired_keys:[0-9]{3}'; }`, "await hasExpired",
 
-		"touch stop", "wait $browser", "stopped=$(date +%s%N)", "kill -INT $copy", "wait $copy || { tail servers.log; exit 1; }",
+		"touch stop", "wait $browser", "stopped=$(date +%s%N)", "kill -INT ${copies[@]}",
+		"for copy in ${copies[@]}; do wait $copy || { tail copy?.log; exit 1; }; done",
 		`[ "$(new -n 2 get clicks)" = "$(today -n 2 get clicks)" ]`, "echo $(($(date +%s%N) - stopped))ns >"+quote(pauseFile),
-		pageCommands(t, "node/docs/migration.md", "--check")+" | grep ' 0 left behind, 0 differing'",
+		"for db in 0 1 2; do "+inDatabase("--check")+" | grep ' 0 left behind, 0 differing'; done", `[ "$(new -n 3 dbsize)" = 0 ]`,
 
 		// Two nodes of one cluster are not two sides.
 		"headroom-loadgen copy rediss://app@10.0.0.{1,2} --{source,target}-ca=shop/ca/ca.crt --{source,target}-password-file=password"+
@@ -101,7 +114,9 @@ func TestTheMigrationPageMovesACache(t *testing.T) {
 		`[ "$(new exists lock:300)" = 0 ]`, `[ "$(new set lock:job other nx)" = "" ]`,
 		`[ "$(new eval "$release" 1 lock:job other)" = 0 ]`, `[ "$(new eval "$release" 1 lock:job owner)" = 1 ]`,
 
-		pageCommands(t, "node/docs/migration.md", "--overwrite"),
+		"enqueue 2", "today -n 3 hset job:1 state done",
+		"for db in 0 1; do "+inDatabase("--overwrite")+"; done",
+		`[ "$(today -n 3 hget job:1 state) $(today -n 3 exists job:2) $(today -n 3 llen waiting)" = "done 1 2" ]`,
 		`[ "$(today get visits)" = 350 ]`, `[ "$(today exists lock:job)" = 0 ]`, `[ "$(today -n 1 dbsize)" = 100 ]`,
 		`[ "$(today -n 1 pexpiretime session:300)" = "$(new -n 1 pexpiretime session:300)" ]`)
 
@@ -112,5 +127,51 @@ func TestTheMigrationPageMovesACache(t *testing.T) {
 	t.Logf("the shop paused for %v", pause)
 	if pause >= 5*time.Second {
 		missedTarget(t, "the pause is %v, want less than 5 s", pause)
+	}
+}
+
+// delayProxy names the environment variable that makes this test binary a TCP proxy with a round trip of 20 ms. Its value
+// is LISTEN,SERVER. Not every kernel has netem.
+const delayProxy = "HEADROOM_DELAY_PROXY"
+
+func serveDelayProxy(addrs string) error {
+	listen, to, _ := strings.Cut(addrs, ",")
+	l, err := net.Listen("tcp", listen)
+	if err != nil {
+		return err
+	}
+	for {
+		client, err := l.Accept()
+		if err != nil {
+			return err
+		}
+		server, err := net.Dial("tcp", to)
+		if err != nil {
+			return err
+		}
+		go copyDelayed(server, client)
+		go copyDelayed(client, server)
+	}
+}
+
+// copyDelayed passes on all data 10 ms after its arrival, and then closes to.
+func copyDelayed(to io.WriteCloser, from io.Reader) {
+	type packet struct {
+		due  time.Time
+		data []byte
+	}
+	packets := make(chan packet, 1024)
+	go func() {
+		defer to.Close()
+		for p := range packets {
+			time.Sleep(time.Until(p.due))
+			_, _ = to.Write(p.data) // the opposite direction notices a closed connection
+		}
+	}()
+
+	defer close(packets)
+	buf := make([]byte, 64<<10)
+	for n, err := from.Read(buf); err == nil; n, err = from.Read(buf) {
+		packets <- packet{time.Now().Add(10 * time.Millisecond), append([]byte(nil), buf[:n]...)}
 	}
 }

@@ -61,9 +61,12 @@ type Spec struct {
 	Scripts []string
 	// AcceptFailing makes Open accept Redis servers that cannot take a load, so that their statistics can be read.
 	AcceptFailing bool
+	// Dial, if set, replaces the network of the Redis and memcached drivers, as in a simulation.
+	Dial func(addr string) (net.Conn, error)
 
 	Namespace     string       // the Aerospike namespace
 	DB            int          // the Redis database
+	NamesDB       bool         // the address names DB, even if that is zero
 	Sentinel      string       // the name of the primary that the Redis Sentinels at Addrs monitor
 	SentinelLogin Login        // set if the Sentinels have other credentials than the primary
 	Dialect       string       // "text" or "binary" for memcached, "resp2" or "resp3" for Redis, or empty for the default

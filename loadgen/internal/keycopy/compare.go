@@ -25,6 +25,7 @@ const (
 	extra        difference = "it is only on the target"
 	otherValue   difference = "the values differ"
 	otherExpiry  difference = "the expiry times differ"
+	occupied     difference = "the target has a key of this name that no copy can have written, and keeps it"
 )
 
 // pair is one key on both sides.
@@ -61,7 +62,9 @@ func (p pair) compare(t tolerance) difference {
 		return noDifference
 	case target.kind == absent:
 		return missing
-	case !target.isCopyable() || source.text != target.text || !maps.Equal(source.fields, target.fields):
+	case !target.isCopyable():
+		return occupied
+	case source.text != target.text || !maps.Equal(source.fields, target.fields):
 		return otherValue
 	case max(source.expiresMS-target.expiresMS, target.expiresMS-source.expiresMS) > t.expiryMS:
 		return otherExpiry
@@ -69,9 +72,9 @@ func (p pair) compare(t tolerance) difference {
 	return noDifference
 }
 
-func (a *attempt) tolerance() tolerance {
-	t := tolerance{nowMS: time.Now().Add(a.maxClockLead).UnixMilli()}
-	if !a.source.hasExpireTime || !a.target.hasExpireTime { // other clients' commands can run between PTTL and TIME
+func (c *copier) tolerance() tolerance {
+	t := tolerance{nowMS: time.Now().Add(c.maxClockLead).UnixMilli()}
+	if !c.source.hasExpireTime || !c.target.hasExpireTime { // other clients' commands can run between PTTL and TIME
 		t.expiryMS = time.Second.Milliseconds()
 	}
 	return t
@@ -79,41 +82,44 @@ func (a *attempt) tolerance() tolerance {
 
 // readPairs reads keys on both sides, and passes them to handle in batches. With onlyExtra, it skips the keys that the
 // source has.
-func (a *attempt) readPairs(database int, names []string, onlyExtra bool, handle func([]pair) error) error {
-	sources, err := a.source.readKinds(database, names)
+func (c *copier) readPairs(keys []Key, onlyExtra bool, handle func([]pair) error) error {
+	sources, err := c.source.readKinds(keys)
 	if err != nil {
 		return err
 	}
 	if onlyExtra {
 		sources = slices.DeleteFunc(sources, func(e *entry) bool { return e.kind != absent })
-		names = nil
+		keys = nil
 		for _, e := range sources {
-			names = append(names, e.name)
+			keys = append(keys, e.Key)
 		}
 	}
 
-	targets, err := a.target.readKinds(database, names)
+	targets, err := c.target.readKinds(keys)
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(a.source.readSizes(sources), a.target.readSizes(targets)); err != nil {
+	if err := cmp.Or(c.source.readSizes(sources), c.target.readSizes(targets)); err != nil {
 		return err
 	}
-	for i := range sources {
-		a.addKnownObstacles(pair{Key{database, names[i]}, sources[i], targets[i]})
+	for i, k := range keys {
+		c.addKnownObstacles(pair{k, sources[i], targets[i]})
 	}
 
 	for len(sources) > 0 {
 		var batch []pair
 		for bytes := int64(0); len(batch) < len(sources) && bytes < maxBatchBytes; {
 			source, target := sources[len(batch)], targets[len(batch)]
-			batch = append(batch, pair{Key{database, source.name}, source, target})
+			batch = append(batch, pair{source.Key, source, target})
 			bytes += source.estimatedBytes + target.estimatedBytes
 		}
 
 		n := len(batch)
-		if err := cmp.Or(a.source.readValues(sources[:n]), a.target.readValues(targets[:n])); err != nil {
+		if err := cmp.Or(c.source.readValues(sources[:n]), c.target.readValues(targets[:n])); err != nil {
 			return err
+		}
+		for _, p := range batch {
+			c.addSizeObstacle(p)
 		}
 		if err := handle(batch); err != nil {
 			return err
@@ -124,18 +130,31 @@ func (a *attempt) readPairs(database int, names []string, onlyExtra bool, handle
 }
 
 // addKnownObstacles marks the entries whose values need not be read.
-func (a *attempt) addKnownObstacles(p pair) {
-	if p.source.isCopyable() && a.target.selected != p.Database {
+func (c *copier) addKnownObstacles(p pair) {
+	if p.source.isCopyable() && !c.target.hasDatabase[p.Database] {
 		p.source.obstacle = "the target lacks this database"
 	}
-	if p.target.isCopyable() && a.source.selected != p.Database {
+	if p.target.isCopyable() && !c.source.hasDatabase[p.Database] {
 		p.target.obstacle = "the source lacks this database"
+	}
+	if p.target.isCopyable() && p.source.kind == absent {
+		p.target.obstacle = c.inDoubt[p.Key]
 	}
 
 	// Reading an oversized hash after each of its changes would load the source, so it must shrink first.
-	earlier := a.leftBehind[p.Key]
+	earlier := c.leftBehind[p.Key]
 	wasOversized := earlier.obstacle == tooLarge && earlier.estimatedBytes > record.MaxSize
 	if wasOversized && p.source.estimatedBytes >= earlier.estimatedBytes {
 		p.source.obstacle = tooLarge
+	}
+}
+
+// addSizeObstacle marks a key that only the target has, and that the source would have rejected in the opposite direction.
+func (c *copier) addSizeObstacle(p pair) {
+	const maxRecordOverhead = 128 // exceeds the header of a record, the name of its set, and the names and lengths of its bins
+
+	mayNotFit := len(p.Name)+p.target.bytes+maxRecordOverhead > c.source.maxRecordBytes
+	if c.source.isHeadroom && p.source.kind == absent && p.target.isCopyable() && mayNotFit {
+		p.target.obstacle = "it may be too large for the source"
 	}
 }

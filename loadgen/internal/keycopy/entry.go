@@ -38,7 +38,7 @@ const (
 // readValues. The steps use no transaction, which a full server would reject. A key that changes between them is copied
 // again, or fails the check.
 type entry struct {
-	name           string
+	Key
 	kind           kind
 	estimatedBytes int64
 	obstacle       string // why the key cannot be copied; empty if it can
@@ -51,13 +51,17 @@ type entry struct {
 
 func (e *entry) isCopyable() bool { return e.kind != absent && e.obstacle == "" }
 
-func (e *entry) markAbsent() { *e = entry{name: e.name, kind: absent} }
+func (e *entry) hasOtherType() bool {
+	return e.kind != absent && e.kind != stringKind && e.kind != hashKind
+}
+
+func (e *entry) markAbsent() { *e = entry{Key: e.Key, kind: absent} }
 
 // exchange sends the commands for each entry, if there are any, and passes their replies to handle.
 func (s *side) exchange(entries []*entry, commands func(*entry) [][]string, handle func(*entry, []redis.Reply) error) error {
 	requests := make([]redis.Request, len(entries))
 	for i, e := range entries {
-		requests[i] = redis.Request{Key: e.name, Commands: commands(e)}
+		requests[i] = redis.Request{Database: s.number(e.Database), Key: e.Name, Commands: commands(e)}
 	}
 	replies, err := s.Do(requests, redis.ReplyLimits{Items: 2 * resp.MaxArguments, TextBytes: record.MaxSize})
 	if err != nil {
@@ -77,20 +81,22 @@ func (s *side) exchange(entries []*entry, commands func(*entry) [][]string, hand
 	return nil
 }
 
-// readKinds selects the database for the later steps, and returns an entry for each name.
-func (s *side) readKinds(database int, names []string) ([]*entry, error) {
-	entries := make([]*entry, len(names))
-	for i, name := range names {
-		entries[i] = &entry{name: name, kind: absent}
-	}
-	if exists, err := s.selectDatabase(database); !exists {
-		return entries, err
+// readKinds returns an entry for each key.
+func (s *side) readKinds(keys []Key) ([]*entry, error) {
+	entries := make([]*entry, len(keys))
+	for i, k := range keys {
+		entries[i] = &entry{Key: k, kind: absent}
 	}
 
-	commands := func(e *entry) [][]string { return [][]string{{"TYPE", e.name}} }
+	commands := func(e *entry) [][]string {
+		if !s.hasDatabase[e.Database] {
+			return nil
+		}
+		return [][]string{{"TYPE", e.Name}}
+	}
 	return entries, s.exchange(entries, commands, func(e *entry, replies []redis.Reply) error {
 		e.kind = kind(replies[0].Text)
-		if e.kind != absent && e.kind != stringKind && e.kind != hashKind {
+		if e.hasOtherType() {
 			e.obstacle = "its type is " + string(e.kind)
 		}
 		return replies[0].Err
@@ -103,11 +109,11 @@ func (s *side) readSizes(entries []*entry) error {
 		case !e.isCopyable():
 			return nil
 		case e.kind == stringKind:
-			return [][]string{{"STRLEN", e.name}}
+			return [][]string{{"STRLEN", e.Name}}
 		case s.isHeadroom:
-			return [][]string{{"HLEN", e.name}}
+			return [][]string{{"HLEN", e.Name}}
 		}
-		return [][]string{{"HLEN", e.name}, {"MEMORY", "USAGE", e.name, "SAMPLES", "10000"}}
+		return [][]string{{"HLEN", e.Name}, {"MEMORY", "USAGE", e.Name, "SAMPLES", "10000"}}
 	}
 
 	return s.exchange(entries, commands, func(e *entry, replies []redis.Reply) error {
@@ -135,14 +141,14 @@ func (s *side) readValues(entries []*entry) error {
 		if !e.isCopyable() {
 			return nil
 		}
-		read := []string{"GET", e.name}
+		read := []string{"GET", e.Name}
 		if e.kind == hashKind {
 			read[0] = "HGETALL"
 		}
 		if s.hasExpireTime {
-			return [][]string{read, {"PEXPIRETIME", e.name}}
+			return [][]string{read, {"PEXPIRETIME", e.Name}}
 		}
-		return [][]string{read, {"PTTL", e.name}, {"TIME"}}
+		return [][]string{read, {"PTTL", e.Name}, {"TIME"}}
 	}
 
 	if err := s.exchange(entries, commands, (*entry).setValue); err != nil || !s.hasFieldTTLs {
@@ -171,7 +177,7 @@ func (e *entry) setValue(replies []redis.Reply) error {
 	for _, size := range value.Sizes() {
 		e.bytes += 1 + size // a record also holds the length
 	}
-	if len(e.name)+e.bytes > record.MaxSize { // a part of the reply may have been discarded
+	if len(e.Name)+e.bytes > record.MaxSize { // a part of the reply may have been discarded
 		e.obstacle = tooLarge
 		return nil
 	}
@@ -198,7 +204,7 @@ func (s *side) readFieldTTLs(entries []*entry) error {
 		if len(e.fields) == 0 {
 			return nil
 		}
-		return [][]string{slices.AppendSeq([]string{"HPTTL", e.name, "FIELDS", strconv.Itoa(len(e.fields))}, maps.Keys(e.fields))}
+		return [][]string{slices.AppendSeq([]string{"HPTTL", e.Name, "FIELDS", strconv.Itoa(len(e.fields))}, maps.Keys(e.fields))}
 	}
 
 	return s.exchange(entries, commands, func(e *entry, replies []redis.Reply) error {
@@ -210,10 +216,30 @@ func (s *side) readFieldTTLs(entries []*entry) error {
 }
 
 // write replaces each key in one step, or deletes it if its entry is not copyable. An entry that the server rejects gets
-// an obstacle, and its key is deleted too, so that no old value remains.
+// an obstacle, and its key is deleted too, so that no old value remains. entries must not be empty.
 func (s *side) write(entries []*entry) error {
+	// See Primaries.Do. A single database is selected first, because a full server accepts a DEL only outside a transaction.
+	first := entries[0].Database
+	spansDatabases := slices.ContainsFunc(entries, func(e *entry) bool { return e.Database != first })
+	if !spansDatabases {
+		if err := s.Select(s.number(first)); err != nil {
+			return s.blame(err)
+		}
+	}
+
+	commands := func(e *entry) [][]string {
+		list := e.writeCommands()
+		if spansDatabases {
+			list = slices.Insert(list, 0, redis.SelectCommand(s.number(e.Database)))
+		}
+		if len(list) == 1 {
+			return list
+		}
+		return slices.Concat([][]string{{"MULTI"}}, list, [][]string{{"EXEC"}})
+	}
+
 	var rejected []*entry
-	err := s.exchange(entries, (*entry).writeCommands, func(e *entry, replies []redis.Reply) error {
+	err := s.exchange(entries, commands, func(e *entry, replies []redis.Reply) error {
 		err := redis.FirstError(replies)
 		if e.isCopyable() && redis.IsRejection(err) && !target.IsPermanent(err) {
 			e.obstacle = "the target rejects it: " + err.Error()
@@ -231,22 +257,20 @@ func (s *side) write(entries []*entry) error {
 
 func (e *entry) writeCommands() [][]string {
 	if !e.isCopyable() {
-		return [][]string{{"DEL", e.name}}
+		return [][]string{{"DEL", e.Name}}
 	}
 
-	commands := [][]string{{"MULTI"}}
-	if e.kind == stringKind {
-		commands = append(commands, []string{"SET", e.name, e.text})
-	} else {
-		set := []string{"HSET", e.name}
+	commands := [][]string{{"SET", e.Name, e.text}}
+	if e.kind == hashKind {
+		set := []string{"HSET", e.Name}
 		for name, value := range e.fields {
 			set = append(set, name, value)
 		}
-		commands = append(commands, []string{"DEL", e.name}, set)
+		commands = [][]string{{"DEL", e.Name}, set}
 	}
 
 	if e.expiresMS != 0 {
-		commands = append(commands, []string{"PEXPIREAT", e.name, strconv.FormatInt(e.expiresMS, 10)})
+		commands = append(commands, []string{"PEXPIREAT", e.Name, strconv.FormatInt(e.expiresMS, 10)})
 	}
-	return append(commands, []string{"EXEC"})
+	return commands
 }

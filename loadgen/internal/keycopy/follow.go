@@ -1,81 +1,114 @@
 package keycopy
 
 import (
-	"context"
+	"maps"
 	"slices"
 	"time"
-
-	"headroom/node/timer"
 )
 
 const (
 	// changeInterval is the pause between two rounds of copying changes. A hot key is copied once in each round.
 	changeInterval = 100 * time.Millisecond
-	// quietPeriod is how long the source must remain unchanged at the end.
-	quietPeriod = 250 * time.Millisecond
+	// serverCheckInterval is the time between two calls of checkServers.
+	serverCheckInterval = time.Second
 )
 
-// follow copies changes until ctx ends, and then all that the source has acknowledged.
-func (a *attempt) follow(ctx context.Context) error {
-	a.startPhase(Following)
-	for timer.Sleep(ctx, changeInterval) {
-		if err := a.keepUp(); err != nil {
-			return err
-		}
-	}
-	if err := a.copyChanges(); err != nil {
-		return err
-	}
-
-	// Keys expire on both sides by themselves, so another write means that a client is still running.
-	writes := a.status.Written + a.status.Deleted
-	time.Sleep(quietPeriod)
-	if err := a.copyChanges(); err != nil {
-		return err
-	}
-	a.status.StillWritten = a.status.Written+a.status.Deleted > writes
-	return a.checkServers()
-}
-
 // keepUp does the periodic work that is due, and reports the progress.
-func (a *attempt) keepUp() error {
-	if time.Since(a.serversCheckedAt) >= serverCheckInterval {
-		if err := a.checkServers(); err != nil {
+func (c *copier) keepUp() error {
+	if time.Since(c.serversCheckedAt) >= serverCheckInterval {
+		if err := c.checkServers(); err != nil {
 			return err
 		}
 	}
-	if a.Follow && a.accepted && time.Since(a.changesCopiedAt) >= changeInterval {
-		if err := a.copyChanges(); err != nil {
+	if time.Since(c.changesCopiedAt) >= changeInterval {
+		if err := c.copyChanges(); err != nil {
 			return err
 		}
 	}
-	a.Observer.Progress(a.status)
+
+	status := c.status
+	if status.Phase == Following && c.leastAdvanced() != nil { // a new generation has just been seen
+		status.Phase = Copying
+	}
+	c.Observer.Progress(status)
 	return nil
 }
 
-// copyChanges copies every key that has changed before the call.
-func (a *attempt) copyChanges() error {
+// copyChanges copies every key that has changed on the source before the call. It checks those that have changed on the
+// target, where another client may have written them.
+func (c *copier) copyChanges() error {
 	began := time.Now()
-	if err := a.tracker.Sync(); err != nil {
-		return a.source.blame(err)
+	writes := c.status.Written + c.status.Deleted
+
+	// A later pass covers the slots at lower stages.
+	if err := c.handleChanges(c.source, toWrite, c.copyOrRecheck); err != nil {
+		return err
 	}
-	names := a.tracker.Take()
+	if err := c.handleChanges(c.target, toCheck, c.recheckBatch); err != nil {
+		return err
+	}
+
+	// Keys expire on both sides by themselves, so a write shows that a client is running.
+	if c.status.Written+c.status.Deleted > writes {
+		if !c.lastChangeAt.IsZero() {
+			c.longestGap = max(c.longestGap, began.Sub(c.lastChangeAt))
+		}
+		c.lastChangeAt = began
+	}
+
+	c.changesCopiedAt = time.Now()
+	c.status.Lag = time.Since(began)
+	return nil
+}
+
+// copyOrRecheck copies changed keys. A key that cannot be written must not pass for copied.
+func (c *copier) copyOrRecheck(batch []pair) error {
+	t := c.tolerance()
+	blocked := slices.DeleteFunc(slices.Clone(batch), func(p pair) bool { return p.compare(t) != occupied })
+	if err := c.copyBatch(batch); err != nil {
+		return err
+	}
+	return c.recheckBatch(blocked)
+}
+
+// handleChanges passes to handle the keys that have changed on one side, if their slots have reached the stage from.
+// One pipeline covers all databases, so the number of round trips does not depend on theirs.
+func (c *copier) handleChanges(s *side, from stage, handle func([]pair) error) (err error) {
+	if err := s.collectChanges(c.Pattern); err != nil {
+		return err
+	}
+	changed := s.changed
+	s.changed = map[string]bool{}
+	if len(changed) == 0 || !c.accepted || c.CheckOnly {
+		return nil
+	}
+	defer func() {
+		if err != nil {
+			maps.Copy(s.changed, changed)
+		}
+	}()
 
 	// A notification names no database, and the change may be the first in its database.
-	if len(names) > 0 {
-		if err := a.source.readInfo(); err != nil {
+	if err := c.refresh(s); err != nil {
+		return err
+	}
+	if err := c.addDatabases(); err != nil {
+		return err
+	}
+
+	databases := c.sortedDatabases()
+	for names := range slices.Chunk(slices.Sorted(maps.Keys(changed)), maxBatchKeys) {
+		var keys []Key
+		for _, db := range databases {
+			if c.isOnSource(db.number) || s.hasHadKeys[s.number(db.number)] {
+				keys = appendKeys(keys, db, names)
+			}
+		}
+		keys = slices.DeleteFunc(keys, func(k Key) bool { return c.slotOf(k).stage < from })
+
+		if err := c.readPairs(keys, false, handle); err != nil {
 			return err
 		}
 	}
-	for database := range a.source.databases {
-		for some := range slices.Chunk(names, maxBatchKeys) {
-			if err := a.readPairs(database, some, false, a.copyBatch); err != nil {
-				return err
-			}
-		}
-	}
-
-	a.changesCopiedAt = time.Now()
-	a.status.Lag = time.Since(began)
 	return nil
 }

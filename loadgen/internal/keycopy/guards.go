@@ -3,123 +3,94 @@ package keycopy
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"errors"
 	"slices"
+	"strings"
 	"time"
 )
 
 // maxClockSkew limits the difference between the clocks of the two sides, by which a copied key expires early or late.
 const maxClockSkew = time.Second
 
-// checkServers returns an error if the keys that were compared so far may have changed unnoticed.
-func (a *attempt) checkServers() error {
-	a.serversCheckedAt = time.Now()
-	for _, s := range []*side{a.source, a.target} {
-		if err := cmp.Or(s.readInfo(), s.blame(s.CheckTopology())); err != nil {
+// checkServers refreshes the generations, and returns an error if the connections no longer reach all keys.
+func (c *copier) checkServers() error {
+	c.serversCheckedAt = time.Now()
+	for _, s := range c.sides() {
+		if err := c.refresh(s); err != nil {
 			return err
 		}
+		if err := s.CheckTopology(); err != nil {
+			return s.blame(err)
+		}
 	}
-	a.status.Evicted = max(a.target.evictions()-a.initialEvictions, 0)
-
-	if a.Follow && slices.Contains(a.source.infoFields("role"), "slave") {
-		return a.source.blame(errors.New("it is a replica, which may lack the latest writes: follow its primary"))
+	if err := c.checkClocks(); err != nil {
+		return err
 	}
-	if !a.CheckOnly && slices.Contains(a.target.infoFields("role"), "slave") {
-		return a.target.blame(errors.New("it is a replica: copy to its primary"))
-	}
-	if !slices.Equal(a.bulkChanges(), a.initialBulkChanges) {
-		return errors.New("a database was swapped or flushed")
-	}
-	return cmp.Or(a.checkSourceKeptKeys(), a.checkClocks())
-}
-
-// checkSourceKeptKeys returns an error if a followed source has lost most of its keys in a restart or a failover. The target
-// may then have the only copy of them.
-func (a *attempt) checkSourceKeptKeys() error {
-	if slices.Contains(a.source.infoFields("loading"), "1") {
-		return a.source.blame(errors.New("it is loading its data"))
-	}
-
-	runIDs := a.source.infoFields("run_id")
-	if a.Follow && !slices.Equal(runIDs, a.sourceRunIDs) && a.source.keys < a.sourceKeys/2 {
-		return refuse("the source has come back with %d of its %d keys; the target keeps the others, unless you copy again with --overwrite",
-			a.source.keys, a.sourceKeys)
-	}
-	a.sourceRunIDs = runIDs
-	a.sourceKeys = a.source.keys
-	return nil
-}
-
-// bulkChanges returns the statistics of the commands that change keys without a notification.
-func (a *attempt) bulkChanges() []string {
-	return slices.Concat(a.source.infoFields("cmdstat_swapdb"), a.target.infoFields("cmdstat_swapdb"),
-		a.target.infoFields("cmdstat_flushdb"), a.target.infoFields("cmdstat_flushall"))
+	return c.addDatabases()
 }
 
 // checkClocks returns an error if the clocks of the two sides certainly differ by more than maxClockSkew. It also sets
 // maxClockLead.
-func (a *attempt) checkClocks() error {
-	sources, sourceErr := a.source.readClocks()
-	targets, targetErr := a.target.readClocks()
+func (c *copier) checkClocks() error {
+	sources, sourceErr := c.source.readClocks()
+	targets, targetErr := c.target.readClocks()
 	if err := cmp.Or(sourceErr, targetErr); err != nil {
 		return err
 	}
 
-	a.maxClockLead = sources[0].max
+	c.maxClockLead = sources[0].max
 	for _, s := range sources {
 		for _, t := range targets {
 			if skew := max(s.min-t.max, t.min-s.max); skew > maxClockSkew {
 				return refuse("the clocks of the source and the target differ by %.1f s, so keys would expire at the wrong time; "+
 					"synchronize them", skew.Seconds())
 			}
-			a.maxClockLead = max(a.maxClockLead, s.max, t.max)
+			c.maxClockLead = max(c.maxClockLead, s.max, t.max)
 		}
 	}
 	return nil
 }
 
 // checkDistinct returns an error if a write to the target would change the source.
-func (a *attempt) checkDistinct() error {
-	errSame := refuse("the source and the target are the same server or cluster, or one replicates the other")
-	haveSame := func(field string) bool {
-		targets := a.target.infoFields(field)
-		return slices.ContainsFunc(a.source.infoFields(field), func(id string) bool { return slices.Contains(targets, id) })
-	}
-	isSameNode := haveSame("headroom_addr") && haveSame("process_id")
-	if isSameNode || haveSame("run_id") || haveSame("master_replid") {
-		return errSame
-	}
-	if a.CheckOnly || !a.source.isHeadroom || !a.target.isHeadroom {
-		return nil
+func (c *copier) checkDistinct() error {
+	sources, targets := c.source.identities(), c.target.identities()
+	if slices.ContainsFunc(sources, func(id string) bool { return slices.Contains(targets, id) }) {
+		return refuse("the source and the target are the same server or cluster, or one replicates the other")
 	}
 
-	// A node does not name its cluster, so only a temporary key reveals two nodes of the same one.
-	probe := &entry{name: "headroom:copy:" + rand.Text(), kind: stringKind, expiresMS: a.tolerance().nowMS + time.Minute.Milliseconds()}
-	if err := a.target.write([]*entry{probe}); err != nil {
-		return err
+	isUnknown := c.source.isHeadroom && c.target.isHeadroom && (len(sources) == 0 || len(targets) == 0)
+	if isUnknown && !c.CheckOnly {
+		return refuse("a node of release 0.9 or earlier does not name its cluster, so both sides may be the same one; upgrade it")
 	}
-	seen, err := a.source.readKinds(0, []string{probe.name})
-	if err == nil && seen[0].kind != absent {
-		err = errSame
-	}
-	probe.markAbsent() // the next write deletes the key
-	return cmp.Or(err, a.target.write([]*entry{probe}))
+	return nil
 }
 
-// checkTargetData returns an error if the copy would destroy data against the user's wishes.
-func (a *attempt) checkTargetData(ctx context.Context) error {
-	advice := "--overwrite replaces or deletes such keys, and resumes an earlier copy"
-	if a.Overwrite {
-		if hasKeys, err := a.source.hasKeys(); hasKeys || err != nil {
-			return err
-		}
-		advice = "the source is empty, so check the order of the addresses"
+// identities returns the IDs of the processes and of the replication streams.
+func (s *side) identities() (ids []string) {
+	for _, g := range s.generations {
+		ids = append(ids, g.fields["run_id"], g.fields["master_replid"])
+		ids = append(ids, strings.Split(g.fields["headroom_members"], ",")...)
 	}
+	return slices.DeleteFunc(ids, func(id string) bool { return id == "" })
+}
 
-	a.startPhase(Inspecting)
-	return a.scanSide(ctx, a.target, func(batch []pair) error {
-		t := a.tolerance()
+// refuseLostKeys is the pass over suspect slots.
+func (c *copier) refuseLostKeys(ctx context.Context, db *database) error {
+	return c.scanPairs(ctx, c.target, db, true, func(batch []pair) error {
+		t := c.tolerance()
+		for _, p := range batch {
+			if p.compare(t) == extra {
+				return refuse("the source may have lost keys, such as %v, because %s. The target keeps them. "+
+					"Restore the source, or copy again with --overwrite, which deletes them", p.Key, db.suspicion)
+			}
+		}
+		return nil
+	})
+}
+
+// refuseOtherData returns an error if the target has a key that the copy would change.
+func (c *copier) refuseOtherData(ctx context.Context, db *database, advice string) error {
+	return c.scanPairs(ctx, c.target, db, false, func(batch []pair) error {
+		t := c.tolerance()
 		for _, p := range batch {
 			differs := p.target.obstacle != "" || p.compare(t) != noDifference
 			if differs && p.target.kind != absent { // the key may have been evicted since the scan
@@ -130,16 +101,81 @@ func (a *attempt) checkTargetData(ctx context.Context) error {
 	})
 }
 
-func (s *side) hasKeys() (bool, error) {
-	errFound := errors.New("found a key")
-	err := s.scan(maxBatchKeys, func(_ int, names []string) error {
-		if len(names) > 0 {
-			return errFound
+// inspect is the pass that precedes the first write.
+func (c *copier) inspect(ctx context.Context, db *database) error {
+	if !c.Overwrite {
+		return c.refuseOtherData(ctx, db, "--overwrite replaces or deletes such keys, and resumes an earlier copy")
+	}
+
+	// Most databases of a node are empty, and need no closer look.
+	occupied, err := c.findOccupied(ctx, c.target, db)
+	if err != nil || !slices.Contains(occupied, true) {
+		return err
+	}
+
+	for _, other := range c.sortedDatabases() {
+		occupied, err := c.findOccupied(ctx, c.source, other)
+		if err != nil {
+			return err
+		}
+		if slices.Contains(occupied, true) {
+			return c.protect(ctx, db)
+		}
+	}
+	return c.refuseOtherData(ctx, db, "the source is empty, so check the order of the addresses")
+}
+
+// protect adds to inDoubt the keys that only the target has, unless the source has probably deleted them.
+func (c *copier) protect(ctx context.Context, db *database) error {
+	occupied, err := c.findOccupied(ctx, c.source, db)
+	if err != nil {
+		return err
+	}
+
+	// Other types belong to an application that cannot have moved, such as a queue, which may have strings and hashes too.
+	// A user who limits the scope has ruled that out.
+	isShared := false
+	if !c.source.spec.NamesDB && c.Pattern == AllKeys {
+		err = c.scanPairs(ctx, c.target, db, true, func(batch []pair) error {
+			isShared = isShared || slices.ContainsFunc(batch, func(p pair) bool { return p.target.hasOtherType() })
+			return nil
+		})
+	}
+	if err != nil || !isShared && !slices.Contains(occupied, false) {
+		return err
+	}
+
+	return c.scanPairs(ctx, c.target, db, true, func(batch []pair) error {
+		t := c.tolerance()
+		for _, p := range batch {
+			switch {
+			case p.compare(t) != extra:
+			case !occupied[c.source.Owner(p.Name)]:
+				c.inDoubt[p.Key] = "its shard and database are empty on the source, so it never moved or was lost there"
+			case isShared:
+				c.inDoubt[p.Key] = "it may belong to an application that stayed; name the database in the addresses to delete it"
+			}
+		}
+
+		c.status.InDoubt = int64(len(c.inDoubt))
+		if len(c.inDoubt) > maxRememberedKeys {
+			return refuse("more than %d keys of the target may never have moved; limit the copy to those that did", maxRememberedKeys)
 		}
 		return nil
 	})
-	if errors.Is(err, errFound) {
-		return true, nil
+}
+
+// findOccupied reports for each primary whether it has a key in the scope.
+func (c *copier) findOccupied(ctx context.Context, s *side, db *database) ([]bool, error) {
+	occupied := make([]bool, len(s.Consoles))
+	for i := range occupied {
+		err := c.scanPrimary(ctx, s, i, db, func(keys []Key) (more bool, _ error) {
+			occupied[i] = len(keys) > 0
+			return !occupied[i], nil
+		})
+		if err != nil {
+			return nil, err
+		}
 	}
-	return false, err
+	return occupied, nil
 }

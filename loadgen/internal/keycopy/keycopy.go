@@ -1,10 +1,3 @@
-// Package keycopy copies strings and hashes between servers that speak the Redis protocol, follows their changes, and
-// checks the copy.
-//
-// Invariant: a write replaces a key of the target with its whole state on the source. No command is replayed, so copying
-// a key again is always safe, and the remedy for every failure is to compare all keys again.
-//
-// Start reading at Run, then attempt.run and pair.compare.
 package keycopy
 
 import (
@@ -18,18 +11,27 @@ import (
 	"headroom/node/timer"
 )
 
-// Without Config.Follow, a copy ends after maxAttempts attempts. Together they last longer than a failover.
 const (
-	maxAttempts = 60
+	// Without Config.Follow, a copy ends after maxSetbacks failures or new generations. The failures together last longer
+	// than a failover.
+	maxSetbacks = 60
 	retryDelay  = time.Second
+	// finishTimeout limits the work that follows the end of the context, which includes the quiet period.
+	finishTimeout = 2 * maxQuietPeriod
 )
 
 // ErrInterrupted means that the context ended before the copy or the check was complete.
 var ErrInterrupted = errors.New("interrupted before all keys were compared")
 
+// AllKeys is the pattern that matches every key.
+const AllKeys = "*"
+
 // Config describes a copy.
 type Config struct {
-	Source, Target *target.Spec // DB must be zero
+	// Source and Target may name a database, which limits the copy to it. If only one does, it applies to both.
+	Source, Target *target.Spec
+	// Pattern limits the copy to the keys that match it, as in SCAN. AllKeys sets no limit.
+	Pattern string
 	// KeysPerSec limits the passes over all keys, and must be positive. Changes are followed without a limit.
 	KeysPerSec float64
 	Follow     bool // copy changes until the context ends
@@ -44,13 +46,15 @@ type Observer interface {
 	Progress(Status)
 	// Found names a key that is not the same on both sides. The reason contains no value.
 	Found(f Finding, k Key, reason string)
-	// Retrying reports a failure, after which all keys are compared again.
-	Retrying(error)
+	// Repeating reports a failure or a new generation, after which some keys are compared again.
+	Repeating(reason string)
+	// Waiting announces the quiet period at the end.
+	Waiting(time.Duration)
 }
 
 // Key identifies a key.
 type Key struct {
-	Database int
+	Database int // its number on the source
 	Name     string
 }
 
@@ -63,7 +67,7 @@ type Finding string
 // The findings.
 const (
 	LeftBehind Finding = "left behind"        // the source's key cannot be copied
-	Kept       Finding = "kept on the target" // only the target has the key, and no copy can have written it
+	Kept       Finding = "kept on the target" // only the target has the key, and no copy may have written it
 	Differs    Finding = "differs"
 )
 
@@ -87,6 +91,7 @@ type Status struct {
 
 	Written, Deleted int64 // the writes to the target
 	LeftBehind       int64
+	InDoubt          int64 // the keys that only the target has, and that may or may not be outdated
 	Evicted          int64 // the target's evictions during the copy
 
 	// The check puts each key that can be copied into one of these classes. Expired counts the keys that expired
@@ -94,38 +99,99 @@ type Status struct {
 	Equal, Expired, Changed, Differing int64
 
 	Lag          time.Duration // how long the latest changes took to copy
-	StillWritten bool          // the source changed after the context had ended
+	StillWritten bool          // the source changed during the quiet period
+	Writers      []string      // the clients that were active then, as far as the source names them
 }
 
-// copier holds the state that outlasts an attempt.
+// copier is the state of a copy. All of it outlasts a failure.
 type copier struct {
 	Config
-	status   Status
-	accepted bool // both sides have passed the checks that precede the first write
+	source, target *side
+	status         Status
+	databases      map[int]*database // those in the scope that have had keys on either side, by their number on the source
+	leftBehind     map[Key]leftKey   // the keys that have been reported as LeftBehind
+	inDoubt        map[Key]string    // the reason for each key in Status.InDoubt
 
-	// The source's processes and its number of keys, at the last call of checkSourceKeptKeys.
-	sourceRunIDs []string
-	sourceKeys   int64
+	accepted    bool // both sides have passed the checks that precede the first write
+	hasCaughtUp bool
+	setbacks    int
+
+	maxClockLead     time.Duration // no server's clock is further ahead of the local one
+	serversCheckedAt time.Time
+	changesCopiedAt  time.Time
+	pacedUntil       time.Time     // when the rate limit allowed the current batch to start
+	lastChangeAt     time.Time     // when the last change by a client was copied; zero before the first
+	longestGap       time.Duration // the longest time between two such changes
 }
 
-// Run copies all databases and checks the copy. With Follow, it continues until ctx ends, and then copies the last changes.
+// Run copies the scope and checks the copy. With Follow, it continues until ctx ends, and then copies the last changes.
 func Run(ctx context.Context, cfg Config) (Status, error) {
-	c := &copier{Config: cfg}
-	for attempts := 1; ; attempts++ {
-		c.status = Status{Written: c.status.Written, Deleted: c.status.Deleted}
-		err := c.runAttempt(ctx)
+	c := &copier{Config: cfg, databases: map[int]*database{}, leftBehind: map[Key]leftKey{}, inDoubt: map[Key]string{},
+		source: newSide(Source, cfg.Source, cfg.Target), target: newSide(Target, cfg.Target, cfg.Source)}
+	defer c.source.close()
+	defer c.target.close()
 
-		mayRetry := c.accepted && (c.Follow || attempts < maxAttempts)
-		if err == nil || errors.Is(err, ErrInterrupted) || !mayRetry || !redis.MayRecover(err) {
+	for {
+		err := c.work(ctx)
+		c.setbacks++
+
+		mayRetry := c.accepted && ctx.Err() == nil && (c.Follow || c.setbacks < maxSetbacks)
+		if err == nil || !mayRetry || !redis.MayRecover(err) {
 			return c.status, err
 		}
 
-		c.Observer.Retrying(err)
+		c.Observer.Repeating(err.Error())
 		if !timer.Sleep(ctx, retryDelay) {
 			return c.status, ErrInterrupted
 		}
 	}
 }
+
+// work connects, and continues the copy until it is complete or fails.
+func (c *copier) work(ctx context.Context) error {
+	if err := c.connect(ctx); err != nil {
+		return err
+	}
+
+	err := c.runPasses(ctx)
+	for c.Follow && err == nil && timer.Sleep(ctx, changeInterval) {
+		err = c.runPasses(ctx)
+	}
+
+	// After the copy has caught up, the end of the context means that the user has stopped the application.
+	if c.Follow && c.hasCaughtUp && (err == nil || errors.Is(err, ErrInterrupted)) {
+		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
+		defer cancel()
+		return c.finish(last)
+	}
+	if err != nil || c.CheckOnly {
+		return err
+	}
+	return c.finish(ctx)
+}
+
+func (c *copier) connect(ctx context.Context) error {
+	for _, s := range c.sides() {
+		// Tracking starts before any scan, so that one of the two finds every key.
+		err := s.connect(ctx)
+		if errors.Is(err, redis.ErrNoTracking) {
+			if !c.Follow || s == c.target {
+				continue
+			}
+			err = refuse("%v; stop the application, and copy without --follow", err)
+		}
+		if err != nil {
+			return s.blame(err)
+		}
+	}
+
+	if err := c.checkServers(); err != nil {
+		return err
+	}
+	return c.checkDistinct()
+}
+
+func (c *copier) sides() []*side { return []*side{c.source, c.target} }
 
 // refuse returns an error that no further attempt can resolve.
 func refuse(format string, args ...any) error {

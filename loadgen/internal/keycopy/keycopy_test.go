@@ -32,7 +32,7 @@ func TestOnlyExpiryExcusesADifference(t *testing.T) {
 	f(until(200), until(99), otherExpiry)
 	f(until(99), until(0), otherExpiry)
 	f(until(0), entry{kind: hashKind, fields: map[string]string{"": ""}}, otherValue)
-	f(until(0), list, otherValue)
+	f(until(0), list, occupied)
 	f(list, until(0), otherValue)
 	f(list, none, "")
 	f(none, list, "")
@@ -87,13 +87,15 @@ type silentObserver struct{}
 
 func (silentObserver) Progress(Status)            {}
 func (silentObserver) Found(Finding, Key, string) {}
-func (silentObserver) Retrying(error)             {}
+func (silentObserver) Repeating(string)           {}
+func (silentObserver) Waiting(time.Duration)      {}
 
 func TestClocksAndRelativeExpiryTimes(t *testing.T) {
 	expires := time.Now().Add(time.Hour)
 	check := func(to oldServer) (Status, error) {
 		source := oldServer{expires: expires}.start(t)
-		return Run(t.Context(), Config{Source: source, Target: to.start(t), KeysPerSec: 1e6, CheckOnly: true, Observer: silentObserver{}})
+		return Run(t.Context(), Config{Source: source, Target: to.start(t), Pattern: AllKeys, KeysPerSec: 1e6,
+			CheckOnly: true, Observer: silentObserver{}})
 	}
 
 	if s, err := check(oldServer{-900 * time.Millisecond, expires.Add(500 * time.Millisecond)}); err != nil || s.Equal != 1 {
@@ -107,20 +109,4 @@ func TestClocksAndRelativeExpiryTimes(t *testing.T) {
 			t.Errorf("a lead of %v: got %v, want an error about the clocks", lead, err)
 		}
 	}
-}
-
-func TestASourceThatRestartsEmptyStopsTheCopy(t *testing.T) {
-	a := &attempt{copier: &copier{Config: Config{Follow: true}}}
-	f := func(info string, keys int64, wantStop bool) {
-		t.Helper()
-		a.source = &side{infos: []string{"# Server\r\n" + info + "\r\n"}, keys: keys}
-		if err := a.checkSourceKeptKeys(); target.IsPermanent(err) != wantStop {
-			t.Errorf("%q with %d keys: error %v, want a stop: %v", info, keys, err, wantStop)
-		}
-	}
-	f("run_id:a", 5000, false)
-	f("run_id:a", 1000, false) // clients have deleted keys
-	f("run_id:b\r\nloading:1", 10, false)
-	f("run_id:b", 900, false)
-	f("run_id:c", 3, true)
 }

@@ -1,10 +1,10 @@
 package keycopy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -14,6 +14,7 @@ import (
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/redis"
 	"headroom/node/record"
+	noderedis "headroom/node/redis"
 )
 
 // Role distinguishes the two sides of a copy.
@@ -39,46 +40,108 @@ func (e *SideError) Unwrap() error { return e.Err }
 
 // side is the connections to the source or the target, and the state that its servers have reported.
 type side struct {
-	*redis.Primaries
-	role     Role
-	selected int // the database of all connections; -1 after a failed SELECT
+	*redis.Primaries // nil before the first connection
+	role             Role
+	spec             target.Spec
+	hasDatabase      map[int]bool // whether the servers have each of copier.databases
+	hasHadKeys       map[int]bool // the databases in which a refresh has seen keys, by this side's numbers
 
-	infos         []string     // each primary's latest reply to INFO
-	databases     map[int]bool // the databases that may have held keys since the connections were opened
-	keys          int64        // the number of keys in infos
-	hasFieldTTLs  bool         // some field of a hash has a TTL of its own
-	isHeadroom    bool
-	hasExpireTime bool // the servers have PEXPIRETIME, which came with Redis 7
+	streams map[string]*changeStream // by the address of the primary; empty if the servers do not report changes
+	changed map[string]bool          // the names in the scope that have been reported, and not handled yet
+
+	// The generation of each primary and the slot map, at the last call of copier.refresh.
+	generations []*generation
+	knownSlots  *stream.SlotMap
+
+	hasFieldTTLs   bool // some field of a hash has a TTL of its own
+	hasExpireTime  bool // the servers have PEXPIRETIME, which came with Redis 7
+	isHeadroom     bool
+	maxRecordBytes int // the limit of a Headroom node
 }
 
+// changeStream is the notifications of one primary, without a gap.
+type changeStream struct {
+	*redis.Tracker
+	taken int64 // the number of names that were taken from it, in any database
+}
+
+const (
+	connectTimeout = 30 * time.Second
+	// clientName distinguishes the connections of copies from those of the application.
+	clientName = "headroom-copy"
+)
+
 var (
-	databaseLine = regexp.MustCompile(`(?m)^db(\d+):keys=(\d+)`)
 	fieldTTLs    = regexp.MustCompile(`,(subexpiry|keys_with_volatile_items)=[1-9]`) // as Redis and Valkey count them
 	beforeRedis7 = regexp.MustCompile(`(?m)^redis_version:[1-6]\.`)
 )
 
-func openSide(ctx context.Context, role Role, spec *target.Spec) (*side, error) {
-	primaries, err := redis.OpenPrimaries(ctx, spec)
-	if err != nil {
-		return nil, &SideError{role, err}
+func newSide(role Role, spec, other *target.Spec) *side {
+	s := &side{role: role, spec: *spec, hasDatabase: map[int]bool{}, hasHadKeys: map[int]bool{}, changed: map[string]bool{}}
+	if !spec.NamesDB {
+		s.spec.DB = other.DB
+		s.spec.NamesDB = other.NamesDB
 	}
+	return s
+}
 
-	s := &side{Primaries: primaries, role: role, databases: map[int]bool{}, infos: make([]string, len(primaries.Consoles))}
-	if err := s.readInfo(); err != nil {
-		s.Close()
-		return nil, err
+// number returns this side's number for a database of the source.
+func (s *side) number(database int) int {
+	if s.spec.NamesDB {
+		return s.spec.DB
 	}
-	s.isHeadroom = redis.InfoField(s.infos[0], "headroom_addr") != ""
-	s.hasExpireTime = !slices.ContainsFunc(s.infos, beforeRedis7.MatchString)
+	return database
+}
 
-	if s.isHeadroom { // a node's INFO covers only a sample of its own keys
-		for database := range int(record.RedisDatabases) {
-			s.databases[database] = true
-		}
+// connect connects to the current primaries. It keeps the streams of changes that still work.
+func (s *side) connect(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+
+	if s.Primaries == nil {
+		s.streams = map[string]*changeStream{}
+		s.Primaries, err = redis.OpenPrimaries(ctx, &s.spec)
 	} else {
-		_ = s.sendToAll("CLIENT", "NO-TOUCH", "ON") // keeps the eviction order, if the server has the command
+		err = s.Reconnect(ctx)
 	}
-	return s, nil
+	if err != nil {
+		return err
+	}
+
+	// NO-TOUCH keeps the eviction order. A server may reject either command.
+	err = s.ForEach(func(_ int, c *redis.Console) error {
+		_, err := c.Do([]string{"CLIENT", "SETNAME", clientName}, []string{"CLIENT", "NO-TOUCH", "ON"})
+		return err
+	})
+	if err != nil {
+		return err
+	}
+
+	for addr, changes := range s.streams {
+		if !slices.Contains(s.Slots.Nodes, addr) || changes.Sync() != nil {
+			changes.Close()
+			delete(s.streams, addr)
+		}
+	}
+	for _, addr := range s.Slots.Nodes {
+		if s.streams[addr] == nil {
+			tracker, err := s.Track(ctx, addr)
+			if err != nil {
+				return err
+			}
+			s.streams[addr] = &changeStream{Tracker: tracker}
+		}
+	}
+	return nil
+}
+
+func (s *side) close() {
+	for _, changes := range s.streams {
+		changes.Close()
+	}
+	if s.Primaries != nil {
+		s.Close()
+	}
 }
 
 // blame attributes err, which may be nil, to this side.
@@ -92,99 +155,83 @@ func (s *side) blame(err error) error {
 	return &SideError{s.role, err}
 }
 
-func (s *side) sendToAll(command ...string) error {
-	return s.blame(s.ForEach(func(_ int, c *redis.Console) error {
-		_, err := c.DoAll(command)
-		return err
-	}))
-}
-
-// readInfo updates infos, databases, keys and hasFieldTTLs.
-func (s *side) readInfo() error {
-	err := s.ForEach(func(i int, c *redis.Console) error {
-		replies, err := c.DoAll([]string{"INFO"}, []string{"INFO", "commandstats"})
-		if err == nil {
-			s.infos[i] = replies[0].Text + replies[1].Text
+// collectChanges adds to changed the names that match pattern, of all keys that have changed before the call.
+func (s *side) collectChanges(pattern string) error {
+	err := s.ForEach(func(i int, _ *redis.Console) error {
+		if changes := s.streams[s.Slots.Nodes[i]]; changes != nil {
+			return changes.Sync()
 		}
-		return err
+		return nil
 	})
 
-	s.keys = 0
-	for _, info := range s.infos {
-		for _, match := range databaseLine.FindAllStringSubmatch(info, -1) {
-			s.databases[int(parseInt(match[1]))] = true
-			s.keys += parseInt(match[2])
-		}
-	}
-	s.hasFieldTTLs = slices.ContainsFunc(s.infos, fieldTTLs.MatchString)
-	return s.blame(err)
-}
-
-// infoFields returns the values that the primaries report for a field of INFO.
-func (s *side) infoFields(name string) (values []string) {
-	for _, info := range s.infos {
-		if value := redis.InfoField(info, name); value != "" {
-			values = append(values, value)
-		}
-	}
-	return values
-}
-
-func (s *side) evictions() (sum int64) {
-	for _, n := range s.infoFields("evicted_keys") {
-		sum += parseInt(n)
-	}
-	return sum
-}
-
-// selectDatabase reports whether the servers have the database. SELECT is never part of a pipeline, whose other commands
-// would use the wrong database after a failure.
-func (s *side) selectDatabase(database int) (exists bool, _ error) {
-	if database == s.selected {
-		return true, nil
-	}
-
-	s.selected = -1 // only some primaries may accept it
-	err := s.sendToAll("SELECT", strconv.Itoa(database))
-	if err == nil {
-		s.selected = database
-	} else if redis.IsRejection(err) && !s.databases[database] {
-		return false, nil
-	}
-	return err == nil, err
-}
-
-// scan calls visit for all keys, with about count at a time. visit may select another database.
-func (s *side) scan(count int, visit func(database int, names []string) error) error {
-	for _, database := range slices.Sorted(maps.Keys(s.databases)) {
-		for _, c := range s.Consoles {
-			if err := s.scanPrimary(c, database, count, visit); err != nil {
-				return err
+	for _, changes := range s.streams {
+		for _, name := range changes.Take() {
+			changes.taken++
+			if noderedis.Match([]byte(pattern), []byte(name)) {
+				s.changed[name] = true
 			}
 		}
 	}
-	return nil
+	return s.blame(err)
 }
 
-func (s *side) scanPrimary(c *redis.Console, database, count int, visit func(int, []string) error) error {
-	for cursor := "0"; ; {
-		if _, err := s.selectDatabase(database); err != nil {
-			return err
-		}
-		replies, err := c.DoAll([]string{"SCAN", cursor, "COUNT", strconv.Itoa(count)})
+// readGenerations returns the current generation of each primary, and updates the features of the servers.
+func (s *side) readGenerations() ([]*generation, error) {
+	list := make([]*generation, len(s.Consoles))
+	err := s.ForEach(func(i int, c *redis.Console) error {
+		list[i] = newGeneration(s.streams[s.Slots.Nodes[i]])
+		replies, err := c.Do([]string{"INFO"}, []string{"INFO", "commandstats"}, []string{"INFO", "generation"})
 		if err != nil {
-			return s.blame(err)
-		}
-		page := replies[0].Elements()
-		if len(page) != 2 {
-			return s.blame(refuse("the reply to SCAN is invalid"))
-		}
-
-		cursor = page[0].Text
-		if err := visit(database, page[1].Words()); err != nil || cursor == "0" {
 			return err
+		}
+		list[i].setInfo(replies[0].Text + replies[1].Text + replies[2].Text)
+		return redis.FirstError(replies[:2]) // only a node has the last section
+	})
+	if err != nil {
+		return nil, s.blame(err)
+	}
+
+	for _, g := range list {
+		for number := range g.keys {
+			s.hasHadKeys[number] = true
 		}
 	}
+
+	anyMatches := func(r *regexp.Regexp) bool {
+		return slices.ContainsFunc(list, func(g *generation) bool { return r.MatchString(g.info) })
+	}
+	s.hasFieldTTLs = anyMatches(fieldTTLs)
+	s.hasExpireTime = !anyMatches(beforeRedis7)
+	s.isHeadroom = list[0].fields["headroom_addr"] != ""
+	s.maxRecordBytes = cmp.Or(int(list[0].number("headroom_max_record_bytes")), record.MaxSize)
+	return list, nil
+}
+
+// probeDatabase records whether the servers have a database.
+func (s *side) probeDatabase(database int) error {
+	err := s.Select(s.number(database))
+	s.hasDatabase[database] = err == nil
+	if redis.IsRejection(err) && !s.hasHadKeys[s.number(database)] {
+		return nil
+	}
+	return s.blame(err)
+}
+
+// scanPage returns about count keys of one primary that match pattern, and the next cursor.
+func (s *side) scanPage(primary, database int, cursor, pattern string, count int) (names []string, next string, _ error) {
+	if err := s.Select(s.number(database)); err != nil {
+		return nil, "", s.blame(err)
+	}
+	replies, err := s.Consoles[primary].DoAll([]string{"SCAN", cursor, "MATCH", pattern, "COUNT", strconv.Itoa(count)})
+	if err != nil {
+		return nil, "", s.blame(err)
+	}
+
+	page := replies[0].Elements()
+	if len(page) != 2 {
+		return nil, "", s.blame(refuse("the reply to SCAN is invalid"))
+	}
+	return page[1].Words(), page[0].Text, nil
 }
 
 // clockLead bounds how far a server's clock is ahead of the local one.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -19,22 +19,20 @@ import (
 )
 
 const (
-	copyHelp = `Both sides must speak the Redis protocol. Strings and hashes of up to 1 MiB are copied whole, with their expiry times,
-in all databases. Other keys are named and left behind. The exit code is 3 unless the copy is whole and up to date.`
+	copyHelp = `Both sides must speak the Redis protocol. Strings and hashes of up to 1 MiB are copied whole, with their expiry times.
+Other keys are named and left behind. An address that ends in /N limits the copy to that database.
+The exit code is 3 unless the copy is whole and up to date.`
 
-	// maxNamedDifferences keeps the check of an unrelated target from listing all keys.
-	maxNamedDifferences = 100
+	// maxNamed keeps the check of an unrelated target from listing all keys. It also limits the list of clients.
+	maxNamed = 100
 	// maxCaughtUpLag is the longest delay at which a switch takes only seconds.
 	maxCaughtUpLag = 2 * time.Second
 )
 
-// namesDatabaseZero matches an address with the database 0, which target.Spec does not distinguish from none.
-var namesDatabaseZero = regexp.MustCompile(`(/|[?&]db=)0+/?($|[?&])`)
-
 func copySubcommand() command.Subcommand {
 	return command.Subcommand{Name: "copy", Args: "SOURCE DEST", LongHelp: copyHelp,
 		About:     "copy the keys of Redis or Valkey to Headroom or back, and check the copy",
-		MainFlags: "follow check overwrite rate",
+		MainFlags: "follow match check overwrite rate",
 		Example:   "headroom-loadgen copy redis://10.0.0.9:6379 redis://10.0.0.1:6379 --follow", SavesOnInterrupt: true, Setup: copyCommand}
 }
 
@@ -44,6 +42,7 @@ func copyCommand(f *pflag.FlagSet) command.RunFunc {
 	f.BoolVar(&cfg.Follow, "follow", false, "keep copying changes; Ctrl-C copies the last ones and exits")
 	f.BoolVar(&cfg.CheckOnly, "check", false, "only compare all keys, and write nothing")
 	f.BoolVar(&cfg.Overwrite, "overwrite", false, "replace the target's keys, and delete those that the source lacks")
+	f.StringVar(&cfg.Pattern, "match", keycopy.AllKeys, "read, write and delete only the keys that match this `PATTERN`, as in SCAN")
 	command.Var(f, &rate, "rate", "20k/s", "limit on the keys scanned; each 4 KiB counts as another key", units.ParseRate)
 	insecure := f.Bool("insecure", false, "do not verify the certificates of either side")
 
@@ -55,6 +54,9 @@ func copyCommand(f *pflag.FlagSet) command.RunFunc {
 		if cfg.CheckOnly && (cfg.Follow || cfg.Overwrite) {
 			return command.Usagef("--check writes nothing, so it excludes --follow and --overwrite")
 		}
+		if cfg.Pattern == "" {
+			return command.Usagef("--match needs a pattern, such as 'session:*'")
+		}
 		if cfg.Source, err = parseCopySide(c.Args[0], sourceLogin, *insecure); err != nil {
 			return err
 		}
@@ -62,7 +64,7 @@ func copyCommand(f *pflag.FlagSet) command.RunFunc {
 			return err
 		}
 
-		p := &copyPrinter{out: c.Out, progress: newProgressPrinter(c.Err), checkOnly: cfg.CheckOnly}
+		p := &copyPrinter{out: c.Out, progress: newProgressPrinter(c.Err), checkOnly: cfg.CheckOnly, isFinishing: !cfg.Follow}
 		cfg.Observer = p
 		cfg.KeysPerSec = float64(rate)
 		status, err := keycopy.Run(ctx, cfg)
@@ -87,9 +89,6 @@ func parseCopySide(server string, flags *login.Flags, insecure bool) (*target.Sp
 	if err != nil {
 		return nil, command.Usagef("%s", flags.Rename(err.Error()))
 	}
-	if spec.DB != 0 || namesDatabaseZero.MatchString(server) {
-		return nil, command.Usagef("copy covers all databases; remove the database from the address")
-	}
 	return spec, nil
 }
 
@@ -97,13 +96,20 @@ func parseCopySide(server string, flags *login.Flags, insecure bool) (*target.Sp
 func copyVerdict(s keycopy.Status) error {
 	switch {
 	case s.StillWritten:
-		return command.TargetMissedf("a client still writes to the source; repeat the copy with --overwrite, and stop all clients first")
+		active := ""
+		if len(s.Writers) > 0 {
+			active = ". Active clients:\n  " + strings.Join(s.Writers[:min(len(s.Writers), maxNamed)], "\n  ")
+		}
+		return command.TargetMissedf("a client still writes to the source; repeat the copy with --overwrite, and stop all clients first%s", active)
 	case s.Evicted > 0:
 		return command.TargetMissedf("the target has evicted at least %s; it needs more space for a complete copy",
 			display.Plural(s.Evicted, "key"))
 	case s.Differing > 0:
 		return command.TargetMissedf("the sides differ in %s; stop the application or use --follow, and copy with --overwrite",
 			display.Plural(s.Differing, "key"))
+	case s.InDoubt > 0:
+		return command.TargetMissedf("the target keeps %s that the source lacks; delete those that are outdated, "+
+			"or limit the copy with a database in the addresses or --match", display.Plural(s.InDoubt, "key"))
 	case s.LeftBehind > 0:
 		return command.TargetMissedf("the copy is complete except for %s left behind", display.Plural(s.LeftBehind, "key"))
 	}
@@ -119,6 +125,7 @@ type copyPrinter struct {
 	progressAt  time.Time // when the last line of progress was printed
 	differences int
 	isCaughtUp  bool
+	isFinishing bool // the advice on the switch is too late, or does not apply
 }
 
 func (p *copyPrinter) printf(format string, args ...any) {
@@ -129,20 +136,31 @@ func (p *copyPrinter) printf(format string, args ...any) {
 func (p *copyPrinter) Found(f keycopy.Finding, k keycopy.Key, reason string) {
 	if f == keycopy.Differs {
 		p.differences++
-		if p.differences > maxNamedDifferences {
+		if p.differences > maxNamed {
 			return
 		}
 	}
 	p.printf("%s: %v: %s", f, k, display.Printable(reason))
 }
 
-func (p *copyPrinter) Retrying(err error) {
+func (p *copyPrinter) Repeating(reason string) {
 	p.isCaughtUp = false
 	p.differences = 0
-	p.printf("Comparing all keys again: %v", err)
+	p.printf("Comparing the affected keys again: %s", reason)
+}
+
+func (p *copyPrinter) Waiting(quiet time.Duration) {
+	p.isFinishing = true
+	if quiet > time.Second {
+		p.printf("Watching for %s whether a client still writes.", display.MeasuredSeconds(quiet.Seconds()))
+	}
 }
 
 func (p *copyPrinter) Progress(s keycopy.Status) {
+	if p.isFinishing && s.Phase == keycopy.Following {
+		return
+	}
+
 	wasCaughtUp := p.isCaughtUp
 	p.isCaughtUp = s.Phase == keycopy.Following && s.Lag <= maxCaughtUpLag
 	if p.isCaughtUp && !wasCaughtUp {
@@ -151,7 +169,7 @@ func (p *copyPrinter) Progress(s keycopy.Status) {
 			p.printf("Warning: %v.", err)
 		}
 		p.printf("Caught up. To switch, stop the application, press Ctrl-C here, and then start the application on the target.")
-	} else if wasCaughtUp && !p.isCaughtUp {
+	} else if wasCaughtUp && !p.isCaughtUp && !p.isFinishing {
 		p.printf("Fell behind: wait before you switch.")
 	}
 

@@ -129,7 +129,7 @@ func (r *copyRun) output() string {
 
 func (r *copyRun) isCaughtUp() bool {
 	text := r.output()
-	return strings.LastIndex(text, "Caught up") > strings.LastIndex(text, "all keys again")
+	return strings.LastIndex(text, "Caught up") > strings.LastIndex(text, "keys again")
 }
 
 func (r *copyRun) awaitCaughtUp() {
@@ -177,11 +177,50 @@ func TestCopyMovesWholeKeysAndNamesTheOthers(t *testing.T) {
 
 	// The way back keeps what was left behind.
 	to.send("del wide", "select 3", "hdel cart a", "set new secret")
-	startCopy(t, to.url(), old.url(), "--overwrite").want(command.ExitOK, "2 written", `kept on the target: "queue"`)
-	if got := old.send("del prices queue report", "select 17", "get far"); got[0].Text != "3" || got[2].Text != "secret" {
+	startCopy(t, to.url(), old.url(), "--overwrite").want(command.ExitTargetMissed, "2 written, 0 deleted", "keeps 1 key",
+		`kept on the target: "wide" in database 0: it may belong`)
+	startCopy(t, to.url()+"/0", old.url(), "--overwrite").want(command.ExitOK, "1 deleted", `kept on the target: "queue"`,
+		`kept on the target: "almost"`)
+	if got := old.send("del prices queue report almost", "select 17", "get far"); got[0].Text != "4" || got[2].Text != "secret" {
 		t.Errorf("the way back deleted keys that were left behind: %v", got)
 	}
 	wantSameContents(t, to, old)
+}
+
+func TestSeveralSourcesShareATarget(t *testing.T) {
+	t.Parallel()
+	shop, blog, to := startValkey(t), startValkey(t), startRedisNode(t, false)
+	shop.send("mset cart:1 secret page:1 shop", "select 3", "set job secret")
+	blog.send("mset post:1 secret page:1 blog")
+
+	startCopy(t, shop.url()+"/0", to.url(), "--match", "cart:*").want(command.ExitOK, "1 written")
+	startCopy(t, blog.url(), to.url()+"/0", "--match", "post:*", "--overwrite").want(command.ExitOK, "1 written, 0 deleted")
+	startCopy(t, blog.url()+"/0", to.url()+"/3", "--match", "page:*").want(command.ExitOK, "1 written")
+
+	want := map[string]string{"select 0 cart:1": "secret -1", "select 0 post:1": "secret -1", "select 3 page:1": "blog -1"}
+	if diff := cmp.Diff(want, to.contents()); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestCopyNoticesWhatTheTargetLosesBeforeTheSwitch(t *testing.T) {
+	t.Parallel()
+	old := startValkey(t)
+	old.send("mset a secret b secret", "select 3", "set c secret")
+
+	for _, to := range []*server{startValkey(t), startRedisNode(t, true)} {
+		run := startCopy(t, old.url(), to.url(), "--follow")
+		run.awaitCaughtUp()
+		old.send("incr visits", "select 3", "incr visits") // one round for two databases
+		to.send("select 3", "flushdb")
+		await(t, "the repair", func() bool { return to.send("select 3", "exists c")[1].Text == "1" && run.isCaughtUp() })
+
+		to.send("del a")
+		run.interrupt()
+		run.want(command.ExitTargetMissed, `differs: "a" in database 0: it is missing`)
+		to.send("set a secret")
+		wantSameContents(t, old, to)
+	}
 }
 
 func TestCopyLeavesHashesWithFieldTTLsBehind(t *testing.T) {
@@ -207,7 +246,7 @@ func TestCopyReadsAHugeHashOnlyIfItsSizeIsUnknown(t *testing.T) {
 func TestTheCheckOfACopyTellsExpiryFromLoss(t *testing.T) {
 	t.Parallel()
 	old, to := startValkey(t), startRedisNode(t, false)
-	old.send("mset lost secret value secret ttl secret", "hset hash a secret b secret")
+	old.send("mset lost secret value secret ttl secret", "hset hash a secret b secret", "select 3", "set stays secret")
 	old.repeat(3000, "set session:# secret px #1")
 	startCopy(t, old.url(), to.url()).want(command.ExitOK, " 0 differing")
 
@@ -232,21 +271,28 @@ func TestCopyFollowsAnyHistory(t *testing.T) {
 			old.send(lines...)
 		}
 
-		run := startCopy(t, old.url(), to.url(), "--follow", "--rate", "1k/s")
+		// The copy follows a flush or a swap only if that affects a small part of the keys.
+		ballast := "mset"
+		for i := range 1500 {
+			ballast += fmt.Sprint(" b", i, " 1")
+		}
+		old.send("set k0 1", "select 3", "set k0 1", "select 5", ballast)
+
+		run := startCopy(t, old.url(), to.url(), "--follow")
 		run.awaitCaughtUp()
 		for _, event := range []string{"flushdb", "client kill type pubsub", "swapdb 0 3"} {
-			retries := strings.Count(run.output(), "all keys again")
+			retries := strings.Count(run.output(), "keys again")
 			write()
 			old.send(event)
 			await(t, "a comparison after "+event, func() bool {
 				write()
-				return strings.Count(run.output(), "all keys again") > retries && run.isCaughtUp()
+				return strings.Count(run.output(), "keys again") > retries && run.isCaughtUp()
 			})
 		}
 
 		write()
 		run.interrupt()
-		run.want(command.ExitOK, "was flushed", "broke", "swapped")
+		run.want(command.ExitOK, "flushed or swapped", "broke")
 		wantSameContents(t, old, to)
 	})
 }
@@ -273,18 +319,26 @@ func TestCopyReportsAClientThatStillWrites(t *testing.T) {
 	t.Parallel()
 	old, to := startValkey(t), startValkey(t)
 
-	// A busy machine can stall this writer for so long that the source is indeed quiet.
-	await(t, "the report", func() bool {
-		run := startCopy(t, old.url(), to.url(), "--follow", "--overwrite")
-		run.awaitCaughtUp()
-		run.interrupt()
-		await(t, "the final summary", func() bool {
-			old.send("incr visits")
-			return strings.Contains(run.output()[strings.LastIndex(run.output(), "Caught up"):], "Check:")
-		})
-		run.done.Wait()
-		return run.code == command.ExitTargetMissed && strings.Contains(run.output(), "still writes")
+	worker, err := redis.Connect(t.Context(), &target.Spec{Addrs: []string{old.addr()}}, old.addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer worker.Close()
+	work := func() {
+		if _, err := worker.DoAll([]string{"client", "setname", "mailer"}, []string{"incr", "visits"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	run := startCopy(t, old.url(), to.url(), "--follow")
+	run.awaitCaughtUp()
+	work()
+	run.interrupt()
+	await(t, "the final summary", func() bool {
+		work()
+		return strings.Contains(run.output()[strings.LastIndex(run.output(), "Caught up"):], "Check:")
 	})
+	run.want(command.ExitTargetMissed, "still writes", `(name "mailer"`)
 }
 
 func TestCopyBetweenClustersSurvivesResharding(t *testing.T) {
@@ -332,8 +386,10 @@ func TestCopyRefusesWhatWouldLoseData(t *testing.T) {
 	old.send("set ours secret", "acl setuser limited on >secret ~* +@all -client|tracking")
 	startCopy(t, old.url(), to.url()).want(command.ExitFailed, `other data, such as "theirs" in database 3`)
 	startCopy(t, old.url(), "localhost:"+old.port, "--overwrite").want(command.ExitFailed, "the same server")
-	startCopy(t, old.url(), to.url()+"/0", "--overwrite").want(command.ExitUsage, "all databases")
-	startCopy(t, old.url()+"/3", to.url(), "--overwrite").want(command.ExitUsage, "all databases")
+	startCopy(t, old.url()+"/0", old.url()+"/1", "--overwrite").want(command.ExitFailed, "the same server")
+	startCopy(t, old.url()+"/3", to.url(), "--overwrite").want(command.ExitFailed, "the source is empty")
+	startCopy(t, old.url()+"/99", to.url(), "--overwrite").want(command.ExitFailed, "the source: ", "database 99")
+	startCopy(t, old.url(), to.url(), "--overwrite", "--match", "").want(command.ExitUsage, "--match")
 	startCopy(t, old.url(), to.url(), "--overwrite", "--check").want(command.ExitUsage)
 	startCopy(t, "redis://limited:secret@"+old.addr(), to.url(), "--overwrite", "--follow").want(command.ExitFailed, "without --follow")
 	if diff := cmp.Diff(map[string]string{"select 3 theirs": "secret -1"}, to.contents()); diff != "" {

@@ -93,6 +93,9 @@ func (s *Server) Query(ctx context.Context, query func(*bufio.ReadWriter) error)
 
 // Dial opens a connection without logging in.
 func (s *Server) Dial(ctx context.Context) (net.Conn, error) {
+	if s.Spec.Dial != nil {
+		return s.Spec.Dial(s.Spec.Addrs[0])
+	}
 	return Dial(ctx, s.Spec.Addrs, s.Spec.TLS)
 }
 

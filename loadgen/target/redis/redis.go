@@ -60,6 +60,7 @@ func parseSpec(s *target.Spec, scheme, text string) error {
 	if !slices.Contains([]string{"", dialectRESP2, dialectRESP3}, s.Dialect) {
 		return fmt.Errorf("protocol %q, want %s or %s", s.Dialect, dialectRESP2, dialectRESP3)
 	}
+	s.NamesDB = db != ""
 	if s.DB, err = strconv.Atoi(cmp.Or(db, "0")); err != nil || s.DB < 0 {
 		return errors.New("the database is not a number")
 	}

@@ -9,9 +9,8 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
-
-	"headroom/loadgen/target"
 )
 
 const (
@@ -22,35 +21,39 @@ const (
 	pongTimeout = 10 * time.Second
 )
 
-// Tracker collects the names of the keys that change on any primary, with CLIENT TRACKING. The servers do not report the
-// database of a key, or SWAPDB. Only one goroutine may call its methods.
+// ErrNoTracking is wrapped by the error of Track if the server lacks or forbids CLIENT TRACKING.
+var ErrNoTracking = errors.New("it does not report changes with CLIENT TRACKING")
+
+// Tracker collects the names of the keys that change on one server, with CLIENT TRACKING. The server does not report the
+// database of a key or of a flush, and does not report SWAPDB. Only one goroutine at a time may call its methods.
 type Tracker struct {
-	consoles []*Console
-	readers  sync.WaitGroup
-	pongs    chan struct{} // buffers one from each console
-	failures chan error    // likewise
+	console *Console
+	pongs   chan struct{} // buffers one reply to PING
+	stopped chan struct{} // closed when readChanges has returned
+	err     error         // the result of readChanges
+	flushes atomic.Int64
 
 	mu      sync.Mutex // guards all below
 	changed map[string]bool
 	bytes   int
 }
 
-// Track starts a Tracker on connections of its own. The context applies only to connecting.
-func (p *Primaries) Track(ctx context.Context) (*Tracker, error) {
-	n := len(p.Consoles)
-	t := &Tracker{changed: map[string]bool{}, pongs: make(chan struct{}, n), failures: make(chan error, n)}
-	for _, addr := range p.slots.Nodes {
-		c, err := p.connect(ctx, addr)
-		if err == nil {
-			t.consoles = append(t.consoles, c)
-			err = subscribeToChanges(c)
-		}
-		if err != nil {
-			t.Close()
-			return nil, err
-		}
-		t.readers.Go(func() { t.failures <- t.readChanges(c) })
+// Track starts a Tracker on a connection of its own to the primary at addr. The context applies only to connecting.
+func (p *Primaries) Track(ctx context.Context, addr string) (*Tracker, error) {
+	c, err := p.connect(ctx, addr)
+	if err != nil {
+		return nil, err
 	}
+	if err := subscribeToChanges(c); err != nil {
+		c.Close()
+		return nil, err
+	}
+
+	t := &Tracker{console: c, changed: map[string]bool{}, pongs: make(chan struct{}, 1), stopped: make(chan struct{})}
+	go func() {
+		defer close(t.stopped)
+		t.err = t.readChanges()
+	}()
 	return t, nil
 }
 
@@ -64,8 +67,7 @@ func subscribeToChanges(c *Console) error {
 	}
 
 	if IsRejection(err) || errorClass(err) == classNoPerm {
-		return &target.PermanentError{Text: fmt.Sprintf("it does not report changes with CLIENT TRACKING, "+
-			"so stop the application and copy without --follow: %v", err)}
+		return fmt.Errorf("%w: %v", ErrNoTracking, err)
 	}
 	if err != nil {
 		return err
@@ -73,11 +75,12 @@ func subscribeToChanges(c *Console) error {
 	return c.SetDeadline(time.Time{})
 }
 
-// readChanges records the notifications of one server. It returns an error as soon as a change may have
+// readChanges records the notifications. It returns an error as soon as a change may have
 // been missed.
-func (t *Tracker) readChanges(c *Console) error {
+func (t *Tracker) readChanges() error {
 	for {
-		r, err := readReply(c.RW.Reader, maxReplyDepth, &ReplyLimits{Items: maxTrackedBytes / trackedKeyOverhead, TextBytes: math.MaxInt})
+		limits := ReplyLimits{Items: maxTrackedBytes / trackedKeyOverhead, TextBytes: math.MaxInt}
+		r, err := readReply(t.console.RW.Reader, maxReplyDepth, &limits)
 		if err = cmp.Or(err, r.err); err != nil {
 			return fmt.Errorf("the stream of changes broke: %w", err)
 		}
@@ -92,7 +95,7 @@ func (t *Tracker) readChanges(c *Console) error {
 				return errors.New("the stream of changes has an unexpected reply")
 			}
 		case r.elements[2].elements == nil:
-			return errors.New("a database was flushed")
+			t.flushes.Add(1)
 		case !t.add(r.elements[2].elements):
 			return errors.New("keys change faster than they are copied")
 		}
@@ -117,31 +120,25 @@ func (t *Tracker) add(keys []respReply) bool {
 func (t *Tracker) Sync() error {
 	// A server notifies at the end of a turn of its event loop, so the first PING can overtake a change.
 	for range 2 {
-		for _, c := range t.consoles {
-			if _, err := c.Write(appendCommand(nil, []string{"PING"})); err != nil {
-				return fmt.Errorf("the stream of changes broke: %w", err)
-			}
+		if _, err := t.console.Write(appendCommand(nil, []string{"PING"})); err != nil {
+			return fmt.Errorf("the stream of changes broke: %w", err)
 		}
 
-		for range t.consoles {
-			select {
-			case <-t.pongs:
-			case err := <-t.failures:
-				return err
-			case <-time.After(pongTimeout):
-				return errors.New("the stream of changes has stalled")
-			}
+		select {
+		case <-t.pongs:
+		case <-t.stopped:
+			return t.err
+		case <-time.After(pongTimeout):
+			t.console.Close() // a late reply would satisfy the next call too early
+			<-t.stopped
+			return errors.New("the stream of changes has stalled")
 		}
 	}
 	return nil
 }
 
-// HasChanged reports whether the next Take returns key.
-func (t *Tracker) HasChanged(key string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.changed[key]
-}
+// Flushes returns the number of flushes that have been reported.
+func (t *Tracker) Flushes() int64 { return t.flushes.Load() }
 
 // Take returns the keys that have changed since the previous call.
 func (t *Tracker) Take() []string {
@@ -155,8 +152,6 @@ func (t *Tracker) Take() []string {
 
 // Close stops the tracking.
 func (t *Tracker) Close() {
-	for _, c := range t.consoles {
-		c.Close()
-	}
-	t.readers.Wait()
+	t.console.Close()
+	<-t.stopped
 }

@@ -1,0 +1,196 @@
+package keycopy
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// smallShare is the share of a shard's keys below which a client's flush or swap is copied. Clearing a scratch database
+// is routine, but losing the main one is more likely an accident.
+const smallShare = 0.1
+
+var databaseLine = regexp.MustCompile(`(?m)^db(\d+):keys=(\d+)`)
+
+// generation is the state of one primary at one time. Only a node reports a generation for each database. For other
+// servers, hasChanged derives it from two states.
+type generation struct {
+	info   string
+	fields map[string]string // the fields of info
+	keys   map[int]int64     // the number of keys in each database
+
+	// The stream of changes, which may be nil, and its counts before info was requested.
+	changes        *changeStream
+	taken, flushes int64
+}
+
+func newGeneration(changes *changeStream) *generation {
+	g := &generation{changes: changes, fields: map[string]string{}, keys: map[int]int64{}}
+	if changes != nil {
+		g.taken = changes.taken
+		g.flushes = changes.Flushes()
+	}
+	return g
+}
+
+func (g *generation) setInfo(info string) {
+	g.info = info
+	for line := range strings.Lines(info) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
+		g.fields[name] = value
+	}
+	for _, match := range databaseLine.FindAllStringSubmatch(info, -1) {
+		g.keys[int(parseInt(match[1]))] = parseInt(match[2])
+	}
+}
+
+func (g *generation) number(field string) int64 { return parseInt(g.fields[field]) }
+
+func (g *generation) differsIn(old *generation, fields ...string) bool {
+	return slices.ContainsFunc(fields, func(f string) bool { return g.fields[f] != old.fields[f] })
+}
+
+// isSameServer reports whether g and old come from one process, which has not been a replica in between.
+func (g *generation) isSameServer(old *generation) bool {
+	return !g.differsIn(old, "run_id", "process_id", "headroom_addr", "master_replid2")
+}
+
+// continues reports whether g comes from the server of old, or from a replica that had all of its writes.
+func (g *generation) continues(old *generation) bool {
+	hasTakenOver := g.fields["master_replid2"] == old.fields["master_replid"] &&
+		g.number("second_repl_offset") > old.number("master_repl_offset")
+	return hasTakenOver || g.isSameServer(old)
+}
+
+// hasSameStream reports whether all single changes since old have been reported.
+func (g *generation) hasSameStream(old *generation) bool {
+	return g.changes != nil && g.changes == old.changes
+}
+
+// hasBulkChange reports whether any database may have been flushed or swapped since old. The stream counts too, because
+// a client can reset the statistics.
+func (g *generation) hasBulkChange(old *generation) bool {
+	return g.differsIn(old, "cmdstat_flushdb", "cmdstat_flushall", "cmdstat_swapdb") || g.hasSameStream(old) && g.flushes != old.flushes
+}
+
+// hasChanged reports whether a database has a new generation. g must continue old, and its stream must be up to date.
+func (g *generation) hasChanged(old *generation, database int) bool {
+	if field := fmt.Sprint("headroom_generation_db", database); g.fields[field] != "" {
+		return g.differsIn(old, field)
+	}
+	if !g.hasBulkChange(old) || !g.hasSameStream(old) {
+		return g.hasBulkChange(old)
+	}
+
+	// Each reported name adds or removes at most one key of a database. The database is therefore the same if its size
+	// cannot have come from zero, or from that of another database.
+	mayComeFrom := func(size int64) bool {
+		return max(g.keys[database]-size, size-g.keys[database]) <= g.changes.taken-old.taken
+	}
+	for other, size := range old.keys {
+		if other != database && mayComeFrom(size) && g.differsIn(old, "cmdstat_swapdb") {
+			return true
+		}
+	}
+	return mayComeFrom(0) || !mayComeFrom(old.keys[database])
+}
+
+// refresh reads the generations of one side, and sets back the slots of each unit that has a new one. It is the only
+// function that takes back progress.
+func (c *copier) refresh(s *side) error {
+	now, err := s.readGenerations()
+	if err != nil {
+		return err
+	}
+	for _, g := range now {
+		if err := c.checkRole(s, g); err != nil {
+			return s.blame(err)
+		}
+	}
+
+	successors := make([]*generation, len(s.generations)) // nil if no primary continues the old one
+	for i, old := range s.generations {
+		if at := slices.IndexFunc(now, func(g *generation) bool { return g.continues(old) }); at >= 0 {
+			successors[i] = now[at]
+		}
+		if successors[i] != nil && successors[i].hasBulkChange(old) {
+			if err := s.collectChanges(c.Pattern); err != nil {
+				return err
+			}
+		}
+	}
+
+	for i, old := range s.generations {
+		c.compareGenerations(s, old, successors[i], func(slot int) bool { return int(s.knownSlots.Owner[slot]) == i })
+	}
+	if s.knownSlots != nil && s.knownSlots != s.Slots {
+		hasMoved := func(slot int) bool { return s.knownSlots.Node(uint16(slot)) != s.Slots.Node(uint16(slot)) }
+		for _, db := range c.databases {
+			c.setBack(db, toWrite, hasMoved)
+		}
+	}
+
+	s.generations = now
+	s.knownSlots = s.Slots
+	return nil
+}
+
+// checkRole returns an error if a server's keys cannot be trusted at present.
+func (c *copier) checkRole(s *side, g *generation) error {
+	isReplica := g.fields["role"] == "slave"
+	switch {
+	case g.fields["loading"] == "1":
+		return errors.New("it is loading its data")
+	case isReplica && s == c.source && c.Follow:
+		return errors.New("it is a replica, which may lack the latest writes: follow its primary")
+	case isReplica && s == c.target && !c.CheckOnly:
+		return errors.New("it is a replica: copy to its primary")
+	}
+	return nil
+}
+
+// compareGenerations sets back the units of one shard, whose slots are those for which owns is true. now is nil if no
+// primary continues old.
+func (c *copier) compareGenerations(s *side, old, now *generation, owns func(slot int) bool) {
+	var changed []*database
+	var changedKeys, allKeys int64
+	for _, db := range c.sortedDatabases() {
+		number := s.number(db.number)
+		allKeys += old.keys[number]
+
+		switch {
+		case now == nil || now.hasChanged(old, number):
+			changed = append(changed, db)
+			changedKeys += old.keys[number]
+		case now.changes != old.changes || !now.isSameServer(old): // single changes may have been missed
+			c.setBack(db, toWrite, owns)
+		}
+	}
+	if s == c.target && now != nil && now.isSameServer(old) {
+		c.status.Evicted += max(now.number("evicted_keys")-old.number("evicted_keys"), 0)
+	}
+	if len(changed) == 0 {
+		return
+	}
+
+	cause := "a database was flushed or swapped"
+	if now == nil || s.isHeadroom {
+		cause = "a server has restarted or failed over, or was flushed"
+	}
+
+	// The counts include the keys that the pattern excludes, and those of a node are estimates.
+	isSmall := changedKeys == 0 || c.Pattern == AllKeys && float64(changedKeys) < smallShare*float64(allKeys)
+	isRoutine := isSmall && now != nil && now.hasSameStream(old)
+	for _, db := range changed {
+		if s == c.source && !isRoutine {
+			db.suspicion = cause
+			c.setBack(db, suspect, owns)
+		} else {
+			c.setBack(db, toWrite, owns)
+		}
+	}
+	c.setbacks++
+	c.Observer.Repeating(s.blame(errors.New(cause)).Error())
+}

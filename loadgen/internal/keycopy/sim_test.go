@@ -1,0 +1,510 @@
+package keycopy
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"headroom/node/timer"
+)
+
+var seeds = flag.Int("seeds", 60, "the number of simulated migrations")
+
+// The simulated applications use two large databases with the same names, and a tiny one that they clear.
+const (
+	scratchDatabase = 2
+	keysPerPrefix   = 40
+)
+
+// simCopy is one direction of a simulated migration.
+type simCopy struct {
+	t             *testing.T
+	from, to      *simCluster
+	fromDB, toDB  int // negative for all databases
+	prefix        string
+	follow        bool
+	mayDelete     map[Key]int // the serial numbers of the target's values that came from another client, a swap or a snapshot
+	lastEventAt   time.Time
+	caughtUp      chan struct{}
+	closeCaughtUp func()
+	lag           time.Duration
+}
+
+func newSimCopy(t *testing.T, from, to *simCluster) *simCopy {
+	c := &simCopy{t: t, from: from, to: to, fromDB: -1, toDB: -1, follow: true, mayDelete: map[Key]int{}, caughtUp: make(chan struct{})}
+	c.closeCaughtUp = sync.OnceFunc(func() { close(c.caughtUp) })
+	return c
+}
+
+func (c *simCopy) Found(f Finding, k Key, reason string) {}
+func (c *simCopy) Repeating(reason string)               { c.t.Log("repeating:", reason) }
+func (c *simCopy) Waiting(time.Duration)                 {}
+
+func (c *simCopy) Progress(s Status) {
+	if s.Phase == Following {
+		c.lag = max(c.lag, s.Lag)
+		c.closeCaughtUp()
+	}
+}
+
+func (c *simCopy) isInScope(k Key, database int) bool {
+	return strings.HasPrefix(k.Name, c.prefix) && (database < 0 || k.Database == database)
+}
+
+// scope returns the keys in the scope, under the source's database numbers.
+func (c *simCopy) scope(side *simCluster, database int) simData {
+	data := simData{}
+	for k, v := range side.all() {
+		if c.isInScope(k, database) {
+			data[c.onSource(k)] = v
+		}
+	}
+	return data
+}
+
+func (c *simCopy) onSource(k Key) Key {
+	if c.fromDB >= 0 {
+		k.Database = c.fromDB
+	}
+	return k
+}
+
+// run copies until ctx ends, checks the invariants, and reports whether the command would exit with 0.
+func (c *simCopy) run(ctx context.Context) (_ Status, isComplete bool, _ error) {
+	c.from.mu.Lock()
+	c.from.onCommand = func(command string, k Key, _ bool) {
+		if !c.isInScope(k, c.fromDB) || slices.Contains([]string{"SET", "HSET", "DEL", "PEXPIREAT"}, command) {
+			c.t.Errorf("the source got %s for %v", command, k)
+		}
+	}
+	c.to.onCommand = c.checkTargetCommand
+	c.from.mu.Unlock()
+
+	s, err := Run(ctx, Config{Source: c.from.spec(c.fromDB), Target: c.to.spec(c.toDB), Pattern: c.prefix + "*",
+		KeysPerSec: 200, Follow: c.follow, Overwrite: !c.follow, Observer: c})
+	c.t.Logf("%s to %s: %+v, %v", c.from.name, c.to.name, s, err)
+	isComplete = err == nil && !s.StillWritten && s.Differing+s.InDoubt+s.Evicted == 0
+
+	// No copy can see an event during its last round trips.
+	c.from.mu.Lock()
+	defer c.from.mu.Unlock()
+	if isComplete && time.Since(c.lastEventAt) > 12*max(c.from.roundTrip, c.to.roundTrip) {
+		want, got := c.scope(c.from, c.fromDB), c.scope(c.to, c.toDB)
+		for _, data := range []simData{want, got} {
+			maps.DeleteFunc(data, func(_ Key, v simValue) bool { return v.kind == "list" })
+		}
+		if diff := cmp.Diff(want, got, cmp.AllowUnexported(simValue{})); diff != "" {
+			c.t.Errorf("the copy is complete, but the sides differ (-source +target):\n%s", diff)
+		}
+	}
+	return s, isComplete, err
+}
+
+// checkTargetCommand checks that a command is in the scope, and that a deletion repeats one on the source.
+func (c *simCopy) checkTargetCommand(command string, k Key, isReplaced bool) {
+	if !c.isInScope(k, c.toDB) {
+		c.t.Errorf("the target got %s for %v", command, k)
+	}
+
+	v, exists := c.to.owner(k.Name).data[k]
+	if exists && v.kind == "list" && command != "TYPE" {
+		c.t.Errorf("the target got %s for the list %v", command, k)
+	}
+	if command == "DEL" && exists && !isReplaced && c.from.deletedAt[c.onSource(k)] < v.serial && c.mayDelete[k] != v.serial {
+		c.t.Errorf("the copy deleted the last copy of %v", k)
+	}
+}
+
+func randomKey(r *rand.Rand) Key {
+	if r.IntN(10) == 0 {
+		return Key{scratchDatabase, "a0"}
+	}
+	return Key{r.IntN(2), fmt.Sprintf("%c%d", "ab"[r.IntN(2)], r.IntN(keysPerPrefix))}
+}
+
+// useKey is one command of an application.
+func useKey(r *rand.Rand, side *simCluster, k Key) {
+	switch r.IntN(6) {
+	case 0:
+		side.owner(k.Name).put(k, simValue{})
+	case 1:
+		side.write(k, hashKind, time.Hour)
+	case 2:
+		side.write(k, stringKind, time.Duration(1+r.IntN(3000))*time.Millisecond)
+	default:
+		side.write(k, stringKind, 0)
+	}
+}
+
+// injectFault applies one event that changes many keys, or breaks connections.
+func (c *simCopy) injectFault(r *rand.Rand, side *simCluster) {
+	s := side.shards[r.IntN(len(side.shards))]
+	before := maps.Clone(s.data)
+	isDeliberate := false // a client has asked for the deletions
+
+	fault := []string{"clear", "clear", "flush", "swap", "disconnect", "save", "restart", "restart empty", "lagging failover", "failover",
+		"failover", "reshard"}[r.IntN(12)]
+	c.t.Logf("%v: %s on %s", time.Now().Format("04:05.000"), fault, s.addr)
+	switch {
+	case fault == "clear":
+		s.flush(scratchDatabase)
+		isDeliberate = true
+	case fault == "flush":
+		s.flush(r.IntN(2))
+		isDeliberate = 5*(len(before)-len(s.data)) < len(before) // the database had shrunk to a scratch one
+	case fault == "disconnect":
+		s.disconnect()
+	case fault == "save":
+		s.save()
+	case fault == "restart empty":
+		s.saved = simData{}
+		s.restart()
+	case fault == "restart":
+		s.restart()
+	case side.isNode:
+		s.loseThird()
+	case fault == "swap":
+		s.swap(0, 1)
+	case fault == "failover":
+		s.save()
+		s.failOver()
+	case fault == "lagging failover":
+		s.failOver()
+	case len(side.shards) > 1:
+		side.reshard(2000 + r.IntN(8000))
+		return
+	}
+
+	for k := range before {
+		if _, exists := s.data[k]; !exists && isDeliberate {
+			side.deletedAt[k] = side.next()
+		}
+	}
+	for k, v := range s.data {
+		if side == c.to && before[k] != v {
+			c.mayDelete[k] = v.serial
+		}
+	}
+}
+
+// disturb applies random events until ctx ends. A node reports no single writes, so it gets none during a copy from it.
+func (c *simCopy) disturb(ctx context.Context, r *rand.Rand) {
+	oneIn := 20 + r.IntN(100) // the share of faults
+	for timer.Sleep(ctx, time.Duration(1+r.IntN(60))*time.Millisecond) {
+		c.from.mu.Lock()
+		k := randomKey(r)
+		switch n := r.IntN(oneIn); {
+		case n == 0:
+			c.injectFault(r, c.from)
+		case n == 1:
+			c.injectFault(r, c.to)
+		case n == 2 && r.IntN(4) == 0 && (c.follow || !c.to.isNode), n < 10 && !c.isInScope(k, c.toDB):
+			useKey(r, c.to, k)
+			c.mayDelete[k] = c.to.owner(k.Name).data[k].serial
+		case c.follow || !c.isInScope(k, c.fromDB):
+			useKey(r, c.from, k)
+		default:
+			c.from.mu.Unlock()
+			continue
+		}
+		c.lastEventAt = time.Now()
+		c.from.mu.Unlock()
+	}
+}
+
+// runDisturbed runs the copy, with events from when it has connected until shortly before the user stops it.
+func (c *simCopy) runDisturbed(r *rand.Rand) (isComplete bool) {
+	ctx, stop := context.WithCancel(c.t.Context())
+	var events sync.WaitGroup
+	events.Go(func() {
+		timer.Sleep(ctx, 40*max(c.from.roundTrip, c.to.roundTrip))
+		running, cancel := context.WithTimeout(ctx, time.Duration(r.IntN(8000))*time.Millisecond)
+		defer cancel()
+		c.disturb(running, r)
+
+		if c.follow {
+			select {
+			case <-c.caughtUp:
+			case <-ctx.Done():
+			case <-time.After(time.Minute):
+				c.t.Error("the copy has not caught up a minute after the last event")
+			}
+			timer.Sleep(ctx, time.Duration(r.IntN(3000))*time.Millisecond)
+			stop()
+		}
+	})
+
+	_, isComplete, _ = c.run(ctx)
+	stop()
+	events.Wait()
+	return isComplete
+}
+
+// simulate runs f in virtual time.
+func simulate(t *testing.T, f func(*testing.T, *simWorld)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &simWorld{}
+		defer w.conns.Wait()
+		f(t, w)
+	})
+}
+
+func TestMigrationsUnderFaultsLoseNothing(t *testing.T) {
+	var forward, back int
+	for seed := range uint64(*seeds) {
+		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
+			simulate(t, func(t *testing.T, w *simWorld) {
+				r := rand.New(rand.NewPCG(seed, 0))
+				roundTrip := func() time.Duration { return time.Duration(1+r.IntN(20)) * time.Millisecond }
+				old := w.newCluster("old", 1+r.IntN(3), false, roundTrip())
+				to := w.newCluster("new", 1, true, roundTrip())
+				if r.IntN(2) == 0 {
+					to = w.newCluster("new", 1+r.IntN(3), false, roundTrip())
+				}
+				for range 300 {
+					useKey(r, old, randomKey(r))
+				}
+				old.write(Key{1, "queue"}, "list", 0)
+
+				c := newSimCopy(t, old, to)
+				c.prefix = []string{"", "", "a"}[r.IntN(3)]
+				if r.IntN(2) == 0 {
+					c.fromDB, c.toDB = 0, r.IntN(2)
+				}
+				if !c.runDisturbed(r) {
+					return
+				}
+				forward++
+
+				// The application runs on the new side, while everything else stays on the old one.
+				w.mu.Lock()
+				for range 200 {
+					if k := randomKey(r); c.isInScope(k, c.toDB) {
+						useKey(r, to, k)
+					} else if !c.isInScope(k, c.fromDB) {
+						useKey(r, old, k)
+					}
+				}
+				w.mu.Unlock()
+
+				b := newSimCopy(t, to, old)
+				b.fromDB, b.toDB, b.prefix, b.follow = c.toDB, c.fromDB, c.prefix, false
+				if b.runDisturbed(r) {
+					back++
+				}
+			})
+		})
+	}
+
+	t.Logf("%d copies and %d ways back were complete", forward, back)
+	if flag.Lookup("test.run").Value.String() == "" && (forward < *seeds/4 || back < *seeds/12) {
+		t.Errorf("only %d copies and %d ways back of %d were complete", forward, back, *seeds)
+	}
+}
+
+// fill writes n strings to a database.
+func (c *simCluster) fill(database, n int) {
+	for i := range n {
+		c.write(Key{database, fmt.Sprint("a", i)}, stringKind, 0)
+	}
+}
+
+// locked runs an event.
+func (w *simWorld) locked(event func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	event()
+}
+
+// runUntil follows the source, calls during once the copy has caught up, and stops the copy when during returns.
+func (c *simCopy) runUntil(during func()) (_ Status, isComplete bool, _ error) {
+	ctx, stop := context.WithCancel(c.t.Context())
+	var user sync.WaitGroup
+	defer user.Wait()
+	defer stop()
+	user.Go(func() {
+		defer stop()
+		select {
+		case <-c.caughtUp:
+			during()
+		case <-ctx.Done():
+		}
+	})
+	return c.run(ctx)
+}
+
+func TestOnlyAUnitWithANewGenerationIsComparedAgain(t *testing.T) {
+	type unit struct{ Shard, Database int }
+	f := func(name string, event func(old, to *simCluster), want ...unit) {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, w *simWorld) {
+				old, to := w.newCluster("old", 2, false, time.Millisecond), w.newCluster("new", 1, false, time.Millisecond)
+				old.fill(0, 200)
+				old.fill(1, 6)
+
+				var scanned []unit
+				_, isComplete, err := newSimCopy(t, old, to).runUntil(func() {
+					time.Sleep(2 * time.Second)
+					w.locked(func() {
+						old.onScan = func(s *simShard, database int) {
+							if u := (unit{slices.Index(old.shards, s), database}); !slices.Contains(scanned, u) {
+								scanned = append(scanned, u)
+							}
+						}
+						event(old, to)
+					})
+					time.Sleep(10 * time.Second)
+				})
+				if !isComplete {
+					t.Errorf("the copy is incomplete: %v", err)
+				}
+				if diff := cmp.Diff(want, scanned); diff != "" {
+					t.Errorf("the scanned units of the source (-want +got):\n%s", diff)
+				}
+			})
+		})
+	}
+
+	f("an unused database is flushed", func(old, to *simCluster) { old.shards[0].flush(5); to.shards[0].flush(5) })
+	f("unused databases are swapped", func(old, _ *simCluster) { old.shards[0].swap(5, 6) })
+	f("the target is flushed", func(_, to *simCluster) { to.shards[0].flush(1) }, unit{0, 1}, unit{1, 1})
+	f("a small database is flushed", func(old, _ *simCluster) {
+		for k := range old.shards[1].data {
+			if k.Database == 1 {
+				old.deletedAt[k] = old.next()
+			}
+		}
+		old.shards[1].flush(1)
+	}, unit{1, 1})
+	f("the first address fails over", func(old, _ *simCluster) {
+		old.shards[0].save()
+		old.shards[0].failOver()
+	}, unit{0, 0}, unit{0, 1})
+}
+
+func TestASourceThatLosesKeysStopsTheCopy(t *testing.T) {
+	for name, event := range map[string]func(*simShard){
+		"restart":          (*simShard).restart,
+		"lagging failover": (*simShard).failOver,
+		"flush":            func(s *simShard) { s.flush(0) },
+		"swap":             func(s *simShard) { s.swap(0, 1) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, w *simWorld) {
+				old, to := w.newCluster("old", 3, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
+				old.fill(0, 90)
+				s, _, err := newSimCopy(t, old, to).runUntil(func() {
+					w.locked(func() { event(old.shards[1]) })
+					time.Sleep(10 * time.Second)
+				})
+				if !strings.Contains(fmt.Sprint(err), "may have lost keys") || s.Deleted > 0 {
+					t.Errorf("got %v after %d deletions, want a stop before any", err, s.Deleted)
+				}
+
+				// The repetition does not know of the loss, but finds an empty shard.
+				again := newSimCopy(t, old, to)
+				again.follow = false
+				if s, _, err := again.run(t.Context()); err != nil || s.InDoubt == 0 {
+					t.Errorf("the repetition has %d keys in doubt and the error %v, want only the former", s.InDoubt, err)
+				}
+			})
+		})
+	}
+}
+
+func TestAWiderWayBackKeepsWhatStayed(t *testing.T) {
+	simulate(t, func(t *testing.T, w *simWorld) {
+		old, node := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
+		node.fill(0, 5)
+		node.fill(2, 1)
+		old.fill(1, 3) // never moved
+		old.fill(2, 3) // the jobs of a queue, of which an earlier copy has taken one along
+		old.write(Key{2, "queue"}, "list", 0)
+		old.write(Key{0, "a0"}, "list", 0)
+
+		c := newSimCopy(t, node, old)
+		c.follow = false
+		if s, _, err := c.run(t.Context()); err != nil || s.InDoubt != 5 || s.Differing != 1 {
+			t.Errorf("got %+v, %v, want 5 keys in doubt, and one that differs", s, err)
+		}
+	})
+}
+
+func TestTheQuietPeriodOutlastsTheGapsOfAClient(t *testing.T) {
+	const connected = "addr=10.0.0.7:5000 name=worker idle=0 flags=N db=0 cmd=incr user=default\n" +
+		"addr=10.0.0.8:5000 name= idle=0 flags=N db=0 cmd=info user=default\n"
+
+	for gap := 300 * time.Millisecond; gap < 30*time.Second; gap *= 3 {
+		for _, isHidden := range []bool{false, true} { // by a busier client, which stops in time
+			simulate(t, func(t *testing.T, w *simWorld) {
+				old, to := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
+				var clients sync.WaitGroup
+				writeEvery := func(ctx context.Context, name string, interval time.Duration) {
+					for timer.Sleep(ctx, interval) {
+						w.locked(func() { old.write(Key{0, name}, stringKind, 0) })
+					}
+				}
+
+				worker, stopWorker := context.WithCancel(t.Context())
+				clients.Go(func() { writeEvery(worker, "orders", gap) })
+				if isHidden {
+					old.clients = connected
+				}
+				s, _, err := newSimCopy(t, old, to).runUntil(func() {
+					web, stop := context.WithTimeout(t.Context(), 3*gap+gap/10)
+					defer stop()
+					if isHidden {
+						writeEvery(web, "visits", 90*time.Millisecond)
+					}
+					<-web.Done()
+				})
+				stopWorker()
+				clients.Wait()
+
+				if !s.StillWritten && (!isHidden || gap < connectedQuietPeriod) {
+					t.Errorf("a client that writes every %v went unnoticed (hidden: %v, error: %v)", gap, isHidden, err)
+				}
+				if isHidden && s.StillWritten && (len(s.Writers) != 1 || !strings.Contains(s.Writers[0], `10.0.0.7:5000 (name "worker"`)) {
+					t.Errorf("the writers are %q, want only the worker", s.Writers)
+				}
+			})
+		}
+	}
+}
+
+func TestTheLagDoesNotGrowWithTheDatabases(t *testing.T) {
+	const roundTrip = 20 * time.Millisecond
+	simulate(t, func(t *testing.T, w *simWorld) {
+		old, to := w.newCluster("old", 1, false, roundTrip), w.newCluster("new", 1, true, roundTrip)
+		writeAll := func() {
+			for database := range 16 {
+				old.fill(database, 2)
+			}
+		}
+		writeAll()
+
+		c := newSimCopy(t, old, to)
+		_, isComplete, err := c.runUntil(func() {
+			for range 20 {
+				w.locked(writeAll)
+				time.Sleep(100 * time.Millisecond)
+			}
+		})
+		if !isComplete {
+			t.Errorf("the copy is incomplete: %v", err)
+		}
+		if trips := int(c.lag / roundTrip); trips < 1 || trips > 12 {
+			t.Errorf("a round of changes took %d round trips, want at most 12", trips)
+		}
+	})
+}
