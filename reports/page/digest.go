@@ -90,5 +90,13 @@ func (d *Document) checksExcept(shown Verdicts) (out Verdicts) {
 
 // Line formats a check for a terminal: "Warning (Steady state): …".
 func (v Verdict) Line() string {
-	return display.Printable(fmt.Sprintf("%s (%s): %s", display.Capitalize(levelLabel(v.Level)), CheckTitle(v.Rule), v.Text))
+	return display.Printable(fmt.Sprintf("%s (%s): %s", display.Capitalize(levelLabel(v.Level)), v.title(), v.Text))
+}
+
+// title names the check by its rule, or by its own name unless the text begins with that.
+func (v Verdict) title() string {
+	if strings.HasPrefix(v.Text, v.Check) {
+		return CheckTitle(v.Rule)
+	}
+	return display.Capitalize(v.Check)
 }

@@ -125,7 +125,10 @@ type Heading string
 type Code string
 
 // Verdict is the result of a check. Level is fail, undecided, warn, pass or info, and Rule is the check's name.
-type Verdict struct{ Level, Rule, Text string }
+type Verdict struct {
+	Level, Rule, Text string
+	Check             string // the name of the limit or proof that it decides, if any
+}
 
 // Verdicts is a list of check results, the most severe first.
 type Verdicts []Verdict

@@ -1,6 +1,7 @@
 package page
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -15,13 +16,24 @@ func (d *Document) Failure() error {
 	return errors.New(d.Stamp + ": " + d.Lead)
 }
 
-// TestCases returns the summary and the checks of d, for junit.Format.
+// TestCases returns a case for each limit and proof of d, and for each other rule that it breaks, for junit.Format. The
+// first case has the summary and the remaining checks.
 func (d *Document) TestCases() []junit.TestCase {
-	list := []junit.TestCase{{Name: "Summary", Text: d.Lead}}
+	list := []junit.TestCase{{Name: junit.ResultName, Text: d.Lead}}
+	var seen Verdicts // the digest repeats some checks
 	for _, v := range d.checksExcept(nil) {
-		if !slices.ContainsFunc(list, func(c junit.TestCase) bool { return c.Text == v.Text }) {
-			list = append(list, junit.TestCase{Name: CheckTitle(v.Rule), Text: v.Text, Failed: v.Level == "fail" || v.Level == "undecided"})
+		if slices.ContainsFunc(seen, func(x Verdict) bool { return x.Text == v.Text && x.Check == v.Check }) {
+			continue
 		}
+		seen = append(seen, v)
+
+		failed := v.Level == "fail" || v.Level == "undecided"
+		if v.Check == "" && !failed && v.Level != "pass" {
+			list[0].Text += "\n" + v.Line()
+			continue
+		}
+		// A warning that names a check says that the user has waived it.
+		list = append(list, junit.TestCase{Name: cmp.Or(v.Check, CheckTitle(v.Rule)), Text: v.Text, Failed: failed, Skipped: v.Level == "warn"})
 	}
 	return list
 }

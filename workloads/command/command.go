@@ -151,7 +151,13 @@ func (p *Program) parse(v *Subcommand, args []string) (*Invocation, RunFunc, err
 	if v.OutputFormats == FolderOrJUnit {
 		run = p.withJUnit(run)
 	}
-	if err := f.Parse(args); err != nil { // flagError wraps pflag.ErrHelp
+	err := f.Parse(args)
+	if !errors.Is(err, pflag.ErrHelp) && strings.Contains(v.OutputFormats, ".xml") {
+		if err := revokeJUnit(args); err != nil {
+			return nil, nil, err
+		}
+	}
+	if err != nil { // flagError wraps pflag.ErrHelp
 		return nil, nil, p.flagError(v, f, err)
 	}
 	return &Invocation{Args: f.Args(), Flags: f}, run, p.checkArgs(v, f.Args())

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"headroom/workloads/junit"
@@ -14,7 +15,7 @@ import (
 const FolderOrJUnit = ".xml"
 
 // withJUnit handles --out NAME.xml: the verb writes its folder to NAME, and its verdict goes to NAME.xml. The file is
-// written even if the verb could not run, so that it never shows the result of an earlier run that passed.
+// written even if the verb could not run.
 func (p *Program) withJUnit(run RunFunc) RunFunc {
 	return func(ctx context.Context, c *Invocation) error {
 		file, _ := c.Flags.GetString("out")
@@ -40,4 +41,29 @@ func (p *Program) withJUnit(run RunFunc) RunFunc {
 		}
 		return errors.Join(outcome, os.WriteFile(file, junit.Format(filepath.Base(dir), redacted, checks), 0o644))
 	}
+}
+
+// revokeJUnit replaces an earlier JUnit report at the --out of a command line with a failure. The file then shows no
+// pass if the process is killed, or ends before its verdict. The arguments are not parsed, because they may be invalid.
+func revokeJUnit(args []string) error {
+	for i, arg := range args {
+		flag, file, _ := strings.Cut(arg, "=")
+		switch isOut := slices.Contains([]string{"-o", "--out", "--output"}, flag); {
+		case isOut && flag == arg && i+1 < len(args):
+			file = args[i+1]
+		case !isOut && strings.HasPrefix(arg, "-o"):
+			file = arg[len("-o"):]
+		case !isOut:
+			continue
+		}
+
+		name := strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))
+		if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() || !strings.EqualFold(filepath.Ext(file), ".xml") {
+			continue
+		}
+		if earlier, _ := os.ReadFile(file); junit.IsReport(earlier) {
+			return os.WriteFile(file, junit.Format(name, errors.New("the command has not reached a verdict"), nil), 0o644)
+		}
+	}
+	return nil
 }

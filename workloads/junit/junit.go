@@ -2,14 +2,20 @@
 package junit
 
 import (
+	"bytes"
 	"encoding/xml"
 	"fmt"
+	"slices"
+	"strings"
 )
+
+// ResultName is the name of the case that holds the verdict of the whole gate.
+const ResultName = "Result"
 
 // TestCase is one check of a gate.
 type TestCase struct {
-	Name, Text string
-	Failed     bool
+	Name, Text      string
+	Failed, Skipped bool
 }
 
 type xmlSuite struct {
@@ -36,26 +42,22 @@ type xmlMessage struct {
 // Format returns the result of a gate as JUnit XML: a case for its verdict, which fails unless outcome is nil, and one for
 // each check. The file agrees with the exit code, so a failed check counts as skipped if the gate has passed.
 func Format(name string, outcome error, checks []TestCase) []byte {
-	verdict := TestCase{Name: "Result"}
+	verdict := TestCase{Name: ResultName}
 	if outcome != nil {
 		verdict.Failed, verdict.Text = true, outcome.Error()
 	}
 
-	suite := xmlSuite{Name: name, Tests: 1 + len(checks)}
-	uses := map[string]int{}
-	for _, check := range append([]TestCase{verdict}, checks...) {
+	cases := mergeByName(append([]TestCase{verdict}, checks...))
+	suite := xmlSuite{Name: name, Tests: len(cases)}
+	for _, check := range cases {
 		c := xmlCase{Name: check.Name, Class: name, Output: check.Text}
-		uses[check.Name]++
-		if n := uses[check.Name]; n > 1 { // CI systems merge the cases of one name
-			c.Name += fmt.Sprint(" ", n)
-		}
-
+		message, _, _ := strings.Cut(check.Text, "\n")
 		switch {
 		case check.Failed && outcome != nil:
-			c.Failure = &xmlMessage{check.Text}
+			c.Failure = &xmlMessage{message}
 			suite.Failures++
-		case check.Failed:
-			c.Skipped = &xmlMessage{check.Text}
+		case check.Failed, check.Skipped:
+			c.Skipped = &xmlMessage{message}
 			suite.Skipped++
 		}
 		suite.Cases = append(suite.Cases, c)
@@ -64,3 +66,20 @@ func Format(name string, outcome error, checks []TestCase) []byte {
 	text, _ := xml.MarshalIndent(suite, "", "  ") // strings and numbers cannot fail
 	return fmt.Appendf(nil, "%s%s\n", xml.Header, text)
 }
+
+// mergeByName joins the cases of one name, because a CI system would show only one of them.
+func mergeByName(cases []TestCase) (list []TestCase) {
+	for _, c := range cases {
+		i := slices.IndexFunc(list, func(x TestCase) bool { return x.Name == c.Name })
+		if i < 0 {
+			list = append(list, c)
+			continue
+		}
+		list[i].Text = strings.TrimSpace(list[i].Text + "\n" + c.Text)
+		list[i].Failed = list[i].Failed || c.Failed
+	}
+	return list
+}
+
+// IsReport reports whether data begins like a result of Format.
+func IsReport(data []byte) bool { return bytes.HasPrefix(data, []byte(xml.Header+"<testsuite ")) }
