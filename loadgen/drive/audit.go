@@ -44,6 +44,7 @@ type audit struct {
 	sharesRecords atomic.Bool
 
 	auditCounters
+	witnesses atomic.Pointer[result.Witnesses] // nil until CheckWitnesses
 
 	mu                     sync.Mutex        // guards all below
 	numListedFindings      int               // the number of findings listed so far, at most maxFindings
@@ -59,6 +60,7 @@ type auditCounters struct {
 	staleOnReplica                        atomic.Int64 // the part of stale that replicas served
 	keysWritten, readBack, readBackFailed atomic.Int64
 	unread                                atomic.Int64 // the keys that the last read-back had no time for
+	witnessesChecked                      atomic.Int64
 	staleAgeMaxMS                         atomic.Int64
 	evictedRecords, evictionMisses        atomic.Int64 // evicted records, and reads that missed because of eviction
 	lostIncrements, uncheckedIncrements   atomic.Int64
@@ -274,6 +276,8 @@ func (a *audit) summary(final bool) result.Audit {
 		ReadBackFailed:     a.readBackFailed.Load(),
 		Evicted:            a.evictedRecords.Load(),
 		EvictedReads:       a.evictionMisses.Load(),
+		WitnessesChecked:   a.witnessesChecked.Load(),
+		Witnesses:          a.witnesses.Load(),
 		StaleAgeMaxMS:      float64(a.staleAgeMaxMS.Load()),
 	}
 }

@@ -314,6 +314,7 @@ type Driver struct {
 	// lastLoadBatchSize is the batch size that the last load reached; the next one starts with it.
 	lastLoadBatchSize atomic.Int64
 	audit             *audit
+	witnesses         *witnessStream // nil unless PlanWitnesses has set it
 	valueGen          *valueGenerator
 	commandSupport    target.CommandSupport
 	quota             *target.Quota // nil unless LimitGrowth has set it

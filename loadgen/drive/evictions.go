@@ -26,6 +26,9 @@ type evictionTracker struct {
 	// extraFields is the number of additional misses that one evicted record causes, because the audit
 	// checks each of its fields.
 	extraFields int64
+	// sampled returns the evictions in the servers' samples, and may be nil. Unlike the target's count, it includes those of
+	// a primary that has been replaced.
+	sampled func() int64
 
 	mu                sync.Mutex // guards all below
 	pendingReads      int64      // pending reads that found no record during the run
@@ -61,6 +64,24 @@ func (e *evictionTracker) queryEvictions(timeout time.Duration) (int64, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	return e.evicter.EvictionCount(ctx)
+}
+
+// UseSampledEvictions gives the audit the number of evictions in the servers' samples. Call it before the Run.
+func (d *Driver) UseSampledEvictions(count func() int64) { d.audit.evictions.sampled = count }
+
+// hasEvicted reports whether the target may have evicted any record since recordInitialCount.
+func (e *evictionTracker) hasEvicted() (bool, error) {
+	if isSampled := e.sampled != nil && e.sampled() > 0; isSampled || e.evicter == nil {
+		return isSampled, nil
+	}
+
+	e.queryMu.Lock()
+	defer e.queryMu.Unlock()
+	count, err := e.queryEvictions(finalQueryTimeout)
+	if err == nil && count > 0 {
+		err = e.initialErr
+	}
+	return e.countWasReset || (count > 0 && count != e.initialCount), err
 }
 
 // missPhase says when a record was found to be missing.
@@ -164,6 +185,9 @@ func (e *evictionTracker) resolveMisses(final bool) (s resolvedMisses) {
 	}
 	e.lastCount = count
 	evictions := count - e.initialCount
+	if final && e.sampled != nil && e.sampled() > evictions { // a failover has removed a server from the count
+		e.countWasReset = true
+	}
 
 	// Each eviction explains one missing record. After a reset the count is too low, so it proves no loss.
 	explainable := max(0, evictions*(1+e.extraFields)-e.attributedEvictions)

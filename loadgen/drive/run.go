@@ -180,6 +180,8 @@ func (d *Driver) Run(ctx context.Context, sink Sink, progress func(Progress)) (*
 	monitor := health.Start(d.clock.Now)
 	defer monitor.Close()
 
+	defer d.witnesses.start(w)()
+
 	spinner := d.startSpinner(r.lanes)
 	r.usedSpinner = spinner != nil
 

@@ -269,7 +269,9 @@ func (v *verdictBuilder) checkSLO() {
 		}
 		v.add(result.RuleSLO, level, "%s <= %.4g ms %s: %d of %d operations were slower, %d allowed%s",
 			name, t.Limit.LatencyUS/1000, outcome, t.OverLimit, t.Samples, t.Limit.AllowedOverLimit(t.Samples), v.summary.LimitScope())
-		v.verdicts[len(v.verdicts)-1].Undecided = t.Outcome == result.Undecided
+		added := &v.verdicts[len(v.verdicts)-1]
+		added.Undecided = t.Outcome == result.Undecided
+		added.Check = fmt.Sprintf("%s <= %.4g ms", name, t.Limit.LatencyUS/1000)
 	}
 }
 
@@ -353,13 +355,16 @@ func (v *verdictBuilder) generatorLimitedLevel() result.Level {
 func (v *verdictBuilder) checkAudit() {
 	a := v.summary.Audit
 	if !a.Enabled {
+		if a.Lost > 0 {
+			v.add(result.RuleAudit, result.Fail, "INVALID: %d of %d witness keys were lost", a.Lost, a.WitnessesChecked)
+		}
 		v.add(result.RuleAudit, result.Info, "no audit: %s", a.Why)
 		return
 	}
 
 	// The audit has one main verdict. Its suffix qualifies it with the coverage and the cost.
 	suffix := ""
-	if a.ReadBack+a.ReadBackFailed == 0 {
+	if a.WritesChecked()+a.ReadBackFailed == 0 {
 		suffix = "; there was no final read-back, so lost writes were not looked for"
 	} else if a.ReadBack < a.KeysWritten {
 		suffix = fmt.Sprintf(" (%d of %d written keys were read back)", a.ReadBack, a.KeysWritten)
@@ -396,7 +401,7 @@ func (v *verdictBuilder) checkAudit() {
 
 	// A clean verdict claims only the properties that were checked.
 	if a.Anomalies() == 0 {
-		lost := ", none lost"
+		lost := fmt.Sprintf(", none lost of %d checked", a.WritesChecked())
 		if !a.LossChecked() {
 			lost = ""
 		}

@@ -86,12 +86,17 @@ func (t *Trial) startCommand(f testbed.Fault) {
 		return
 	}
 
-	go func() { c.done <- c.cmd.Wait() }()
+	took := new(time.Duration)
+	go func() {
+		err := c.cmd.Wait()
+		*took = t.Driver.Clock().Now() - at
+		c.done <- err
+	}()
 	t.runningCommands = append(t.runningCommands, c)
 	name := fmt.Sprint("command", c.number) // the text may hold a password
 	t.recorder.recordEvent(t.Driver.Clock().ToWall(at), result.EventFault, name, string(f.Action))
-	t.observer.Logf("%s %s", f.Action, name)
-	t.faults = append(t.faults, injectedFault{fault: f, nodes: []string{name}, at: at, watcherIndex: -1})
+	t.observer.Logf("started command %d", c.number)
+	t.faults = append(t.faults, injectedFault{fault: f, nodes: []string{name}, at: at, took: took, watcherIndex: -1})
 }
 
 // awaitCommands waits for the commands of the exec faults to exit, because a command may still have to undo its fault.
@@ -101,7 +106,7 @@ func (t *Trial) awaitCommands(ctx context.Context) {
 	defer cancel()
 	for _, c := range t.runningCommands {
 		if len(c.done) == 0 {
-			t.observer.Statusf("waiting for exec command%d", c.number)
+			t.observer.Statusf("waiting for command %d", c.number)
 		}
 		if err := c.wait(ctx); err != nil {
 			t.recordCommandFailure(c, strings.TrimSuffix(err.Error()+": "+t.Spec.Target.HideSecrets(c.outputTail()), ": "))

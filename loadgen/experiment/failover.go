@@ -1,12 +1,46 @@
 package experiment
 
 import (
+	"context"
 	"slices"
+	"time"
 
 	"headroom/loadgen/drive"
 	"headroom/loadgen/outage"
 	"headroom/loadgen/result"
 )
+
+// The intervals between the witness keys of a shard. Without a failover limit they are sparser, so that they do not
+// distort the measurement of the servers.
+const gateWitnessInterval, faultWitnessInterval = 10 * time.Millisecond, 100 * time.Millisecond
+
+// UseWitnesses makes Run write witness keys if the Spec has faults or a failover limit. A run on two clusters checks its
+// own writes, and gets witnesses only for a failover limit.
+func (sp *Spec) UseWitnesses() {
+	switch {
+	case sp.Limits.MaxFailover > 0:
+		sp.WitnessInterval = gateWitnessInterval
+	case len(sp.Faults) > 0 && sp.Audit && sp.Clusters < 2:
+		sp.WitnessInterval = faultWitnessInterval
+	}
+}
+
+// planWitnesses prepares the witness keys of the trial, if it has any.
+func (m *localMeasurement) planWitnesses(ctx context.Context) error {
+	t := m.trial
+	if t.Spec.WitnessInterval == 0 || t.Spec.Target.Scheme == "device" { // a device has space only for the records
+		return nil
+	}
+	t.Driver.UseSampledEvictions(func() int64 { return t.recorder.countEvictions(t.Spec.Nodes > 0) })
+
+	n, err := t.Driver.PlanWitnesses(t.Spec.WitnessInterval)
+	if err != nil || n == 0 || m.machine.dataSet == nil {
+		return err
+	}
+	t.observer.Logf("to detect lost writes, the run writes up to %d witness keys to %s and then deletes them (--audit)",
+		n, t.Spec.targetWithKeySpace().DescribeKeySpace())
+	return m.machine.dataSet.CheckWitnessSpace(ctx, n)
+}
 
 // testsFailover reports whether the target must recover from an outage. A study evaluates its own faults.
 func (t *Trial) testsFailover() bool {

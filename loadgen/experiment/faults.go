@@ -19,8 +19,9 @@ import (
 type injectedFault struct {
 	fault        testbed.Fault
 	nodes        []string
-	at           time.Duration // the time of the injection, on the driver's clock
-	watcherIndex int           // index into the watcher's faults; -1 for an exec fault
+	at           time.Duration  // the time of the injection, on the driver's clock
+	took         *time.Duration // nil for a fault that acts at once; a command sets it when it exits
+	watcherIndex int            // index into the watcher's faults; -1 for an exec fault
 }
 
 // scheduledFaults returns the FaultFunc of the Spec's fault schedule, or nil if it has none.
@@ -51,13 +52,15 @@ func (t *Trial) Inject(ctx context.Context, f testbed.Fault, r *rand.Rand) []str
 
 	// An XDR fault affects the link or the second cluster.
 	isXDRFault := t.clusterPair != nil && t.clusterPair.ClusterForFault(f) != t.Cluster
+	var took *time.Duration
 	var err error
 	switch {
 	case isXDRFault:
 		out.Nodes, err = t.injectXDRFault(ctx, f, r)
 	case f.Action == testbed.Fill || f.Action == testbed.DeleteFill: // blocks until done, which delays the next scheduled fault
 		if out.Nodes, err = t.injectFillOrEmpty(ctx, f); err == nil {
-			t.recordPhase("%s %s took %v", f.Action, f.Node, time.Since(out.At).Round(time.Millisecond))
+			took = new(time.Since(out.At))
+			t.recordPhase("%s %s took %v", f.Action, f.Node, took.Round(time.Millisecond))
 		}
 	default:
 		out, err = t.injectClusterFault(ctx, f, r)
@@ -81,6 +84,7 @@ func (t *Trial) Inject(ctx context.Context, f testbed.Fault, r *rand.Rand) []str
 		fault:        f,
 		nodes:        out.Nodes,
 		at:           t.Driver.Clock().FromWall(out.At),
+		took:         took,
 		watcherIndex: len(t.Watcher.Faults()),
 	})
 	t.Watcher.RecordFault(f.Action, out.Nodes, out.At)
@@ -158,6 +162,10 @@ func (t *Trial) faultResults(report *drive.Report) []result.Fault {
 			Node:    strings.Join(f.nodes, " "),
 			Failed:  impact.Failed,
 			InDoubt: impact.InDoubt,
+		}
+		if f.took != nil {
+			out.DurationSec = float64(f.took.Microseconds()) / 1e6
+			t.recorder.writer.WriteMeter(result.Meter{Name: result.FaultMeter(len(list)), To: f.took.Microseconds()})
 		}
 		if impact.Known {
 			out.MaxResponseMS = new(float64(impact.MaxResponseTime.Microseconds()) / 1000)

@@ -236,9 +236,13 @@ func (f *fleet) calibrate(ctx context.Context) (sum units.Rate, err error) {
 func (f *fleet) readBack(ctx context.Context) error {
 	defer f.reportBulkProgress(ctx, "read back")()
 	defer context.AfterFunc(ctx, f.stopGenerators)()
+	limit := f.Spec.ReadBack
+	if ctx.Err() != nil { // the generators only delete their witnesses
+		limit = 0
+	}
 	audits := make([]result.Audit, len(f.hosts.Generators))
 	err := host.ForEachAgent(f.hosts.Generators, func(i int, a *host.Agent) error {
-		return a.Call(context.Background(), "Generator.ReadBack", f.Spec.ReadBack, &audits[i])
+		return a.Call(context.Background(), "Generator.ReadBack", limit, &audits[i])
 	})
 	if err == nil {
 		f.audits = audits

@@ -92,13 +92,13 @@ func (l Limits) ErrorVerdicts(s *result.Summary) (list []result.Verdict) {
 		}
 		if float64(op.Count-op.OK) > allowed {
 			list = append(list, result.RuleSLO.Verdictf(result.Fail,
-				"errors <= %.4g %% missed: %d of %d operations of %s failed or are in doubt", 100*limit, op.Count-op.OK, op.Count, name))
+				"errors <= %.4g %% missed: %d of %d operations of %s failed or are in doubt", 100*limit, op.Count-op.OK, op.Count, name).Named("errors"))
 		}
 	}
 
 	if down := timedOutSeconds(s); len(list) == 0 && down > limit*s.DurationSec {
 		list = append(list, result.RuleSLO.Verdictf(result.Fail,
-			"errors <= %.4g %% missed: requests timed out for %.1f of %.1f s", 100*limit, min(down, s.DurationSec), s.DurationSec))
+			"errors <= %.4g %% missed: requests timed out for %.1f of %.1f s", 100*limit, min(down, s.DurationSec), s.DurationSec).Named("errors"))
 	}
 	return list
 }
@@ -132,7 +132,8 @@ func (l Limits) ThroughputVerdicts(opsPerSec float64, generatorLimited bool) []r
 		word = "not tested, because the generator was the limit"
 	}
 	text := fmt.Sprintf("throughput >= %v %s: %.0f operations/s", l.MinThroughput, word, opsPerSec)
-	return []result.Verdict{{Rule: result.RuleSLO, Level: level, Text: text, Undecided: generatorLimited && level == result.Fail}}
+	return []result.Verdict{{Rule: result.RuleSLO, Level: level, Text: text, Undecided: generatorLimited && level == result.Fail,
+		Check: "throughput"}}
 }
 
 // limitVerdicts evaluates the limits on errors and throughput. A study applies the limit on throughput to its result.
@@ -141,6 +142,10 @@ func (t *Trial) limitVerdicts(s *result.Summary) []result.Verdict {
 	list := limits.ErrorVerdicts(s)
 	if !t.isWholeTest {
 		return list
+	}
+	if limits.MaxErrorShare != nil && len(list) == 0 && s.All.Count > 0 {
+		list = append(list, result.RuleSLO.Verdictf(result.Info, "errors <= %.4g %% held: %d of %d operations failed or are in doubt",
+			100**limits.MaxErrorShare, s.All.Count-s.All.OK, s.All.Count).Named("errors"))
 	}
 
 	generatorLimited := t.Interference() == result.ByGenerator

@@ -188,7 +188,11 @@ func (l *localMachine) calibrate(ctx context.Context) (units.Rate, error) {
 }
 
 func (l *localMachine) readBack(ctx context.Context) error {
-	err := l.Driver.ReadBack(ctx, l.Spec.ReadBack, l.observer.BulkProgressFunc("read back"))
+	l.Driver.CheckWitnesses(ctx, l.Spec.ReadBack)
+	var err error
+	if l.Spec.ReadBack > 0 && ctx.Err() == nil {
+		err = l.Driver.ReadBack(ctx, l.Spec.ReadBack, l.observer.BulkProgressFunc("read back"))
+	}
 	l.recordFindings(l.Driver.TakeFindings())
 	if err != nil && ctx.Err() == nil { // the audit counts the remaining keys as unreadable, which fails the run
 		l.observer.Logf("final read-back: %v", err)

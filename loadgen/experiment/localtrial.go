@@ -46,6 +46,9 @@ func (m *localMeasurement) prepare(ctx context.Context) error {
 		return err
 	}
 	m.trial.Summary.Clients = describeClients(d.Config(), d.PoolUsage(), 0) // for the report of an incomplete run
+	if err := m.planWitnesses(ctx); err != nil {
+		return err
+	}
 	if err := m.machine.awaitStart(ctx); err != nil {
 		return err
 	}

@@ -219,12 +219,13 @@ func (s *Session) Audit() result.Audit { return s.machines.audit() }
 
 // ReadBack reads all written keys, to find lost writes.
 func (s *Session) ReadBack(ctx context.Context) error {
-	if s.Spec.ReadBack == 0 || !s.Audit().Enabled {
+	hasWitnesses := s.Spec.WitnessInterval > 0 // they must be deleted in any case
+	if !hasWitnesses && (s.Spec.ReadBack == 0 || !s.Audit().Enabled) {
 		return nil
 	}
 
 	defer func() { s.readBackStopped = ctx.Err() != nil }()
-	if ctx.Err() != nil {
+	if ctx.Err() != nil && !hasWitnesses {
 		return nil
 	}
 	s.recordPhase("read-back")

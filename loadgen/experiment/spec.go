@@ -107,6 +107,8 @@ type GeneratorOptions struct {
 	Duration time.Duration // length of the measured phase
 	SLO      []result.Limit
 	Audit    bool
+	// WitnessInterval is the time between the witness keys of a shard, or zero for none; see UseWitnesses.
+	WitnessInterval time.Duration
 
 	// These are passed on to drive.Config.
 	Deadline  time.Duration

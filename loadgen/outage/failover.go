@@ -1,6 +1,8 @@
 package outage
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -11,70 +13,76 @@ import (
 // settleSec is the time after an outage in which the clients reconnect and their backlog drains.
 const settleSec = 1
 
-// targetOutages returns the outages that affected operations, and that no pause of the generator explains.
-func targetOutages(s *result.Summary) []result.Outage {
-	if s.Outages == nil {
-		return nil
+// nothingLost is the Check of the proof that every failover gate has, whatever its faults are.
+const nothingLost = "nothing lost"
+
+// withDrilledFault returns s, or a copy with one fault if the run has a failover limit but injected no fault. Another
+// program has then caused the failover, which is taken to begin with the longest outage, or else with the first
+// replacement of a primary.
+func withDrilledFault(s *result.Summary) *result.Summary {
+	f := result.Fault{Action: "the failover"}
+	switch outages, replacements := s.TargetOutages(), witnessesOf(s).Replacements; {
+	case len(s.Faults) > 0 || !s.LimitsExcludeFailover || s.Outages == nil || len(outages)+len(replacements) == 0:
+		return s
+	case len(outages) > 0:
+		f.AtSec = Longest(outages).StartSec
+	default:
+		f.AtSec, f.MaxResponseMS = replacements[0].AtSec, &s.Outages.StallThresholdMS // no operation has stalled
 	}
-	return slices.DeleteFunc(slices.Clone(s.Outages.List), func(o result.Outage) bool {
-		return o.Affected() == 0 || o.IsGeneratorPause()
-	})
+
+	drilled := *s
+	drilled.Faults = []result.Fault{f}
+	return &drilled
 }
 
-// expectedOutages returns the outages that a failover test has caused on purpose. If the run injected no fault, another
-// program has caused the failover, which is taken to be the longest outage.
-func expectedOutages(s *result.Summary) []result.Outage {
-	list := targetOutages(s)
-	if len(s.Faults) == 0 && len(list) > 0 {
-		return []result.Outage{Longest(list)}
-	}
-	return slices.DeleteFunc(list, func(o result.Outage) bool { return !isCausedByFault(s, o) })
+func witnessesOf(s *result.Summary) *result.Witnesses {
+	return cmp.Or(s.Audit.Witnesses, &result.Witnesses{})
 }
 
-func isCausedByFault(s *result.Summary, o result.Outage) bool {
-	return FaultOf(o, s.Faults) != nil || slices.ContainsFunc(s.Faults, func(f result.Fault) bool {
-		return f.AtSec <= o.StartSec && o.StartSec <= s.NoticedSec(&f)
-	})
+// HasProofs reports whether the verdicts are those of a failover gate. Releases up to 0.9 gave no proofs.
+func HasProofs(list []result.Verdict) bool {
+	return slices.ContainsFunc(list, func(v result.Verdict) bool { return v.Check == nothingLost })
 }
 
 // Excused is the set of seconds of the measured phase in which a failover test expects slow or failed operations.
 type Excused map[int]bool
 
-// ExcusedSeconds returns the seconds from each fault or expected outage to the recovery. Latencies are counted in blocks of
+// ExcusedSeconds returns the seconds from each fault or its outage to the recovery. Latencies are counted in blocks of
 // blockSec seconds, so the result consists of whole blocks.
 func ExcusedSeconds(s *result.Summary, timeline []result.TimelineRow, blockSec int) Excused {
+	s = withDrilledFault(s)
 	excused := Excused{}
-	excuse := func(fromSec, toSec float64) {
-		for _, row := range timeline {
-			if block := row.TSec / blockSec; int(fromSec)/blockSec <= block && block <= int(toSec)/blockSec {
-				excused[row.TSec] = true
-			}
-		}
-	}
-
-	// A quick failover delays operations without being an outage.
 	for _, f := range s.Faults {
+		// A quick failover delays operations without being an outage.
 		if f.MaxResponseMS != nil {
-			excuse(f.AtSec, f.AtSec+*f.MaxResponseMS/1000+settleSec)
+			excused.Add(f.AtSec, f.AtSec+*f.MaxResponseMS/1000+settleSec, timeline, blockSec)
 		}
-	}
-
-	for _, o := range expectedOutages(s) {
-		// Extend the span to every second that counts operations of the outage. An operation counts in the
-		// second in which it ends, and a timeout can end after the outage. A generator that lacks CPU time
-		// closes its seconds late, so the first failures can also count in an earlier second.
-		start, end := o.StartSec, o.EndSec()+settleSec
-		for _, row := range timeline {
-			if row.Affected() > 0 && row.First.Seconds() <= o.EndSec() {
-				end = max(end, float64(row.TSec))
-			}
-			if row.Failed+row.InDoubt > 0 && row.LastFailed.Seconds() >= o.StartSec {
-				start = min(start, float64(row.TSec))
-			}
+		for _, o := range s.EffectOf(&f).Outages {
+			excused.Add(o.StartSec, LastAffectedSec(o, timeline), timeline, blockSec)
 		}
-		excuse(start, end)
 	}
 	return excused
+}
+
+// LastAffectedSec returns the time by which the clients have settled after an outage. An operation counts in the second
+// in which it ends, and a timeout can end long after the outage.
+func LastAffectedSec(o result.Outage, timeline []result.TimelineRow) float64 {
+	end := o.EndSec() + settleSec
+	for _, row := range timeline {
+		if row.Affected() > 0 && row.First.Seconds() <= o.EndSec() {
+			end = max(end, float64(row.TSec))
+		}
+	}
+	return end
+}
+
+// Add adds the seconds of the timeline whose block overlaps a period.
+func (e Excused) Add(fromSec, toSec float64, timeline []result.TimelineRow, blockSec int) {
+	for _, row := range timeline {
+		if block := row.TSec / blockSec; int(fromSec)/blockSec <= block && block <= int(toSec)/blockSec {
+			e[row.TSec] = true
+		}
+	}
 }
 
 // CountAbove returns the number of operations in the excused seconds, and how many of them exceeded the limit.
@@ -89,67 +97,66 @@ func (e Excused) CountAbove(b *runstats.Blocks, l result.Limit) (samples, beyond
 	return samples, beyond
 }
 
-// FailoverVerdicts evaluates a failover test. The target must recover, and within limit unless that is zero.
-func FailoverVerdicts(s *result.Summary, limit time.Duration) []result.Verdict {
-	for _, o := range targetOutages(s) {
-		// A few unrelated errors in the last moment are left to the limit on errors.
-		isLong, isExpected := o.DurationSec >= settleSec, isCausedByFault(s, o)
-		stillFails := o.Ongoing && (isLong || isExpected)
-		stillStalls := o.EndSec() >= s.DurationSec && isLong && isExpected
+// FailoverVerdicts evaluates a failover test. If limit is zero, the target only has to recover. Otherwise each fault needs
+// three proofs: it took effect, the service returned within the limit, and nothing was lost. A missing proof is undecided.
+func FailoverVerdicts(s *result.Summary, limit time.Duration) (list []result.Verdict) {
+	s = withDrilledFault(s)
+	if limit == 0 {
+		return findUnrecovered(s, s.TargetOutages())
+	}
 
+	// The checks are named by the position of the fault, because its node may be random.
+	var effects []result.Verdict
+	for i, f := range s.Faults {
+		prefix := ""
+		if len(s.Faults) > 1 {
+			prefix = fmt.Sprintf("fault %d: ", i+1)
+		}
+		list = append(list, proveRecovery(s, &f, limit).Named(prefix+"service returned"))
+		if !f.IsRepair() {
+			effects = append(effects, proveEffect(s, &f).Named(prefix+"took effect"))
+		}
+	}
+	if len(effects) == 0 {
+		effects = append(effects, notTested(limit, "the run had no fault and no outage").Named("took effect"))
+	}
+
+	// Outages that no fault explains have the same limit, but are reported only if they make the outcome worse.
+	own, _ := result.Conclude(list)
+	if all, v := result.Conclude(checkAllOutages(s, limit)); own.Worse(all) != own {
+		list = append(list, v.Named("other outages"))
+	}
+	return slices.Concat(effects, list, []result.Verdict{proveNoLoss(s).Named(nothingLost)})
+}
+
+// findUnrecovered returns a failure if one of the outages lasted until the end of the run.
+func findUnrecovered(s *result.Summary, outages []result.Outage) []result.Verdict {
+	for _, o := range outages {
 		// An interrupted run is undecided anyway, and gave the target no time to recover.
-		if (stillFails || stillStalls) && !s.Interrupted {
+		if s.Interrupted || (!o.Ongoing && o.EndSec() < s.DurationSec) {
+			continue
+		}
+
+		// A few unrelated errors in the last moment are left to the limit on errors.
+		isLong, isExpected := o.DurationSec >= settleSec, s.FaultOf(o) != nil
+		stillFails, stillStalls := o.Ongoing && (isLong || isExpected), isLong && isExpected
+		if stillFails || stillStalls {
 			o.Ongoing = true
 			return []result.Verdict{result.RuleSLO.Verdictf(result.Fail,
 				"the target did not recover: an outage started at %.2f s and lasted %s: %s", o.StartSec, FormatDuration(o), DescribeEffect(o))}
 		}
 	}
-	if limit == 0 {
-		return nil
-	}
-	return []result.Verdict{evaluateFailoverLimit(s, limit)}
+	return nil
 }
 
-// evaluateFailoverLimit compares the limit with the failover time of each fault, and with the length of each outage.
-func evaluateFailoverLimit(s *result.Summary, limit time.Duration) result.Verdict {
-	undecided := func(why string) result.Verdict {
-		return result.RuleSLO.Undecidedf("failover <= %v not tested: %s", limit, why)
+// checkAllOutages compares every outage with the limit. A pause of the generator may hide an outage of its own length.
+func checkAllOutages(s *result.Summary, limit time.Duration) []result.Verdict {
+	list := findUnrecovered(s, s.TargetOutages())
+	for _, o := range s.TargetOutages() {
+		list = append(list, compareWithLimit(s, o, limit))
 	}
-	if s.Outages == nil || len(s.Faults)+len(s.Outages.List) == 0 {
-		return undecided("the run had no fault and no outage")
+	for _, p := range witnessesOf(s).Pauses {
+		list = append(list, compareWithLimit(s, result.Outage{StartSec: p.FromSec}, limit))
 	}
-
-	// A command may have done nothing, or hit a replica. The effect of the generator's own faults is known.
-	hasOwnFault := slices.ContainsFunc(s.Faults, func(f result.Fault) bool { return f.Action != "exec" })
-	hasEffect := slices.ContainsFunc(s.Outages.List, func(o result.Outage) bool { return !o.IsGeneratorPause() })
-	if !hasOwnFault && !hasEffect {
-		return undecided("no outage and no change of a server was seen; check that the fault causes a failover")
-	}
-
-	var longestSec, pausedSec, lastEventSec float64
-	for _, o := range s.Outages.List {
-		if o.DurationSec > longestSec {
-			longestSec, pausedSec = o.DurationSec, o.GeneratorPauseMS/1000
-		}
-	}
-	for _, f := range s.Faults {
-		if ms := s.FailoverMS(&f); ms != nil {
-			longestSec = max(longestSec, *ms/1000)
-		}
-		lastEventSec = max(lastEventSec, f.AtSec)
-	}
-	for _, o := range expectedOutages(s) {
-		lastEventSec = max(lastEventSec, o.EndSec())
-	}
-
-	took := FormatDuration(result.Outage{DurationSec: longestSec})
-	switch {
-	case longestSec-pausedSec > limit.Seconds():
-		return result.RuleSLO.Verdictf(result.Fail, "failover <= %v missed: it took %s", limit, took)
-	case longestSec > limit.Seconds():
-		return undecided("it took " + took + ", but a pause of the generator can explain that")
-	case s.Interrupted || lastEventSec+2*settleSec > s.DurationSec:
-		return undecided("the run ended too early to confirm the recovery; give a longer --duration")
-	}
-	return result.RuleSLO.Verdictf(result.Info, "failover <= %v held: it took %s", limit, took)
+	return list
 }

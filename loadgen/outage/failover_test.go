@@ -14,7 +14,9 @@ import (
 
 // drillWith returns a run of 30 s with a kill at 5 s.
 func drillWith(list ...result.Outage) *result.Summary {
-	return &result.Summary{DurationSec: 30, Faults: []result.Fault{{AtSec: 5, Action: "kill"}}, Outages: &result.Outages{List: list}}
+	witnesses := &result.Witnesses{Shards: 1, IntervalMS: 10, ResolutionMS: 10}
+	return &result.Summary{DurationSec: 30, Faults: []result.Fault{{AtSec: 5, Action: "kill", MaxResponseMS: new(1.0)}},
+		Outages: &result.Outages{List: list}, LimitsExcludeFailover: true, Audit: result.Audit{WitnessesChecked: 3000, Witnesses: witnesses}}
 }
 
 func TestVerdictOnAFailover(t *testing.T) {
@@ -33,6 +35,46 @@ func TestVerdictOnAFailover(t *testing.T) {
 	f(result.GatePass, 0, result.Outage{StartSec: 29, DurationSec: 2, Stalled: 9})
 	f(result.GateFail, 0, result.Outage{StartSec: 28, DurationSec: 2, InDoubt: 9, Ongoing: true})
 	f(result.GatePass, 0, result.Outage{StartSec: 29.9, Failed: 1, Ongoing: true})
+}
+
+func TestWhatProvesThatAFaultTookEffect(t *testing.T) {
+	down := func(from, to float64) []result.Outage {
+		return []result.Outage{{StartSec: from, DurationSec: to - from, Failed: 9}}
+	}
+	command := func(atSec, durationSec float64) result.Fault {
+		return result.Fault{Action: "exec", AtSec: atSec, DurationSec: durationSec}
+	}
+	const never = 0
+	f := func(name, want string, outages []result.Outage, replacedAt float64, faults ...result.Fault) {
+		t.Helper()
+		s := drillWith(outages...)
+		s.Faults = faults
+		if replacedAt != never {
+			s.Audit.Witnesses.Replacements = []result.Replacement{{AtSec: replacedAt}}
+		}
+		var proven []bool
+		for i := range faults {
+			proven = append(proven, !proveEffect(s, &faults[i]).Undecided)
+		}
+		expect.Equal(t, name, fmt.Sprint(proven), want)
+	}
+
+	f("an outage at once", "[true]", down(4.9, 8), never, command(5, 0))
+	f("an outage while the command runs", "[true]", down(11, 14), never, command(5, 6))
+	f("a later outage", "[false]", down(6.1, 9), never, command(5, 0))
+	f("an earlier outage", "[false]", down(4, 8), 8, command(5, 0))
+	f("a later failover", "[true]", down(11, 14), 14, command(5, 0))
+	f("a failover without an outage", "[true]", nil, 6, command(5, 0))
+	f("a failover before the fault", "[false]", nil, 4, command(5, 0))
+	f("an idle command during a failover", "[true false]", down(5, 9), 9, command(5, 0), command(6, 0))
+	f("an idle command before a failover", "[false true]", down(5.5, 9), 9, command(5, 0), command(5.5, 0))
+	f("two faults at once", "[true true]", down(5, 9), 9, command(5, 0), command(5.01, 0))
+	f("one stray error", "[false]", []result.Outage{{StartSec: 5.2, DurationSec: 0.01, Failed: 1}}, never, command(5, 0))
+
+	lostReplica := result.Outage{StartSec: 5, DurationSec: 0.002, TopologyChanges: []string{"a replica stopped responding"}}
+	f("a killed replica", "[false]", []result.Outage{lostReplica}, never, result.Fault{Action: "kill", AtSec: 5})
+	lostReplica.DurationSec, lostReplica.GeneratorPauseMS, lostReplica.Failed = 4, 3500, 9
+	f("a killed replica and a paused generator", "[false]", []result.Outage{lostReplica}, never, command(5, 0))
 }
 
 func TestOnlyTheSecondsUntilTheRecoveryAreExcused(t *testing.T) {
@@ -59,9 +101,6 @@ func TestOnlyTheSecondsUntilTheRecoveryAreExcused(t *testing.T) {
 
 	timeline[10].Failed, timeline[10].First = 1, 7*time.Second // a late timeout
 	f("[5 6 7 8 9 10]", relapse, 1)
-
-	timeline[4].Failed, timeline[4].LastFailed = 1, 5200*time.Millisecond // a second that was closed late
-	f("[4 5 6 7 8 9 10]", relapse, 1)
 
 	blocks.Add(300, result.NewHistogram(), 1) // a run of this length has blocks of 2 s
 	f("[4 5 6 7 8 9 10 11]", relapse, 2)

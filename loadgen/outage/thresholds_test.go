@@ -191,22 +191,6 @@ func TestTheLastOf1000OutagesCoversAllLaterOnes(t *testing.T) {
 	expect.DeepEqual(t, "outages, and failures of the last", []int{len(list), int(list[len(list)-1].Failed)}, []int{1000, 4})
 }
 
-func TestAFaultExplainsOutagesThatStartWithin5s(t *testing.T) {
-	f := func(durationSec, faultSec float64, want bool) {
-		t.Helper()
-		got := FaultOf(result.Outage{StartSec: 10, DurationSec: durationSec}, []result.Fault{{AtSec: faultSec}})
-		expect.DeepEqual(t, fmt.Sprint("a fault at ", faultSec), got != nil, want)
-	}
-	f(0.5, 4.99, false)
-	f(0.5, 5, true)
-	// A fault after the start counts for 1 s, or while the outage lasts, but for at most 3 s.
-	for durationSec, last := range map[float64]float64{0.5: 11, 2: 12, 9: 13} {
-		f(durationSec, last, true)
-		f(durationSec, last+0.01, false)
-	}
-	expect.DeepEqual(t, "the last fault", FaultOf(result.Outage{StartSec: 10}, []result.Fault{{AtSec: 8}, {AtSec: 9}, {AtSec: 30}}).AtSec, 9.0)
-}
-
 func TestTheWarningDescribesTheLongestUnexplainedOutage(t *testing.T) {
 	f := func(want string, list ...result.Outage) {
 		t.Helper()

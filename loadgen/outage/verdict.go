@@ -20,30 +20,17 @@ func Longest(list []result.Outage) result.Outage {
 	return longest
 }
 
-// FaultOf returns the last injected fault that may have caused o, or nil.
-func FaultOf(o result.Outage, faults []result.Fault) *result.Fault {
-	for i, f := range slices.Backward(faults) {
-		// An outage starts when its first affected operation was sent, which can be before the fault.
-		isEarlyEnough := f.AtSec <= o.StartSec+changeWindowAfter.Seconds() && f.AtSec <= o.StartSec+max(o.DurationSec, 1)
-		isRecent := o.StartSec <= f.AtSec+faultWindowSec
-		if isEarlyEnough && isRecent {
-			return &faults[i]
-		}
-	}
-	return nil
-}
-
-// faultWindowSec is the number of seconds after a fault in which an outage is attributed to that fault. The window of
-// result.Fault.MaxResponseMS ends at the same time.
-const faultWindowSec = 5
-
 // Verdicts returns a warning if the run had outages that neither an injected fault nor a pause of the generator explains.
 func Verdicts(s *result.Summary) []result.Verdict {
 	if s.Outages == nil {
 		return nil
 	}
+	s = withDrilledFault(s)
 	list := slices.DeleteFunc(slices.Clone(s.Outages.List), func(o result.Outage) bool {
-		return isCausedByFault(s, o) || o.IsGeneratorPause()
+		// A change of topology that affected no operation is dated by the slowest operation near it.
+		mayCauseChange := func(f result.Fault) bool { return f.AtSec <= o.StartSec+changeWindowAfter.Seconds() }
+		isExpected := s.FaultOf(o) != nil || (o.Affected() == 0 && slices.ContainsFunc(s.Faults, mayCauseChange))
+		return isExpected || o.IsGeneratorPause()
 	})
 	if len(list) == 0 {
 		return nil

@@ -9,7 +9,7 @@ import (
 type Audit struct {
 	Enabled            bool  `json:"enabled"`
 	AcknowledgedWrites int64 `json:"acknowledged_writes"`
-	Lost               int64 `json:"lost"`            // keys whose last acknowledged write was gone at the final read-back
+	Lost               int64 `json:"lost"`            // keys, including witnesses, whose last acknowledged write was gone at the end
 	StaleReads         int64 `json:"stale_reads"`     // reads older than a write acknowledged before the read was submitted
 	Corrupt            int64 `json:"corrupt"`         // values whose checksum, key or length is wrong
 	FalseNotFound      int64 `json:"false_not_found"` // "not found" for a key with an acknowledged write
@@ -29,6 +29,10 @@ type Audit struct {
 	KeysWritten    int64 `json:"keys_written"`
 	ReadBack       int64 `json:"read_back"`
 	ReadBackFailed int64 `json:"read_back_failed"`
+	// WitnessesChecked counts the acknowledged witnesses that were read back, including lost ones. Witnesses is nil in
+	// a run without any. Both are independent of Enabled, which describes the audit of the workload's values.
+	WitnessesChecked int64      `json:"witnesses_checked,omitempty"`
+	Witnesses        *Witnesses `json:"-"` // stored in witnesses.json
 	// StaleAgeMaxMS is the longest time from an acknowledged write to a stale read of its key.
 	StaleAgeMaxMS float64 `json:"stale_age_max_ms"`
 	Why           string  `json:"why,omitempty"` // the reason why the audit was disabled
@@ -56,12 +60,22 @@ type LinearizabilityCheck struct {
 	First string `json:"first_violation,omitempty"`
 }
 
-// LossChecked reports whether Lost was measured. It returns false if the audit was off, if the run wrote keys but
-// read none back, or if missing records may have been evicted.
+// LooksForLoss reports whether the run looked for lost writes, among the workload's or among witnesses.
+func (a *Audit) LooksForLoss() bool {
+	return a.Enabled || (a.Witnesses != nil && a.Witnesses.Shards > 0)
+}
+
+// HasLoss reports whether an acknowledged write was found to be lost.
+func (a *Audit) HasLoss() bool { return a.LooksForLoss() && a.Lost > 0 }
+
+// WritesChecked returns the number of acknowledged writes that were looked for at the end.
+func (a *Audit) WritesChecked() int64 { return a.ReadBack + a.WitnessesChecked }
+
+// LossChecked reports whether Lost was measured. It returns false if no write was checked, or if a loss may have gone
+// unseen, for example because missing records may have been evicted.
 func (a *Audit) LossChecked() bool {
-	wroteNothing := a.AcknowledgedWrites+a.KeysWritten == 0
-	wouldShowLoss := a.EvictedWhy == "" && (a.ReadBack > 0 || wroteNothing)
-	return a.Enabled && (a.Lost > 0 || wouldShowLoss)
+	wouldShowLoss := a.EvictedWhy == "" && (a.Witnesses == nil || a.Witnesses.Unchecked == "")
+	return a.HasLoss() || (a.LooksForLoss() && wouldShowLoss && a.WritesChecked() > 0)
 }
 
 // Anomalies returns the number of lost writes, unreadable records, stale reads, corrupt values and false not-founds.
@@ -77,11 +91,11 @@ func (a *Audit) UnreadableVerdict() Verdict {
 }
 
 // counterFields returns the fields that can be added and subtracted.
-func (a *Audit) counterFields() [13]*int64 {
+func (a *Audit) counterFields() [14]*int64 {
 	return [...]*int64{
 		&a.AcknowledgedWrites, &a.InDoubtWrites, &a.Lost, &a.LostIncrements, &a.StaleReads, &a.Corrupt,
 		&a.FalseNotFound, &a.Evicted, &a.EvictedReads, &a.KeysWritten, &a.ReadBack, &a.ReadBackFailed,
-		&a.StaleReplicaReads,
+		&a.StaleReplicaReads, &a.WitnessesChecked,
 	}
 }
 
@@ -110,6 +124,9 @@ func (a *Audit) add(part *Audit) {
 	a.StaleAgeMaxMS = max(a.StaleAgeMaxMS, part.StaleAgeMaxMS)
 	if !strings.Contains(a.NotChecked, part.NotChecked) && len(a.NotChecked) < maxNotCheckedLen {
 		a.NotChecked = strings.TrimPrefix(a.NotChecked+"; "+part.NotChecked, "; ")
+	}
+	if part.Witnesses != nil {
+		a.Witnesses = sumWitnesses(a.Witnesses, part.Witnesses)
 	}
 	if part.Linear != nil {
 		a.Linear = cmp.Or(a.Linear, &LinearizabilityCheck{})

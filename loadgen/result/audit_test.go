@@ -16,6 +16,7 @@ func filledAudit(t *testing.T, scale int) Audit {
 	fill = func(v reflect.Value) {
 		for i := range v.NumField() {
 			switch field := v.Field(i); {
+			case field.Type() == reflect.TypeFor[*Witnesses](): // see TestSummedWitnessesClaimOnlyWhatEachPartShows
 			case field.CanInt():
 				field.SetInt(int64(scale * (i + 1)))
 			case field.CanFloat():
@@ -83,4 +84,14 @@ func TestSinceSubtractsEveryCounter(t *testing.T) {
 		}
 	}
 	wantAudit(t, now.Since(&earlier), want)
+}
+
+func TestSummedWitnessesClaimOnlyWhatEachPartShows(t *testing.T) {
+	a := Witnesses{Shards: 3, IntervalMS: 10, ResolutionMS: 40, FromSec: -1, Outages: []Outage{{StartSec: 1}},
+		Pauses: []Pause{{5, 6}}, Replacements: []Replacement{{2, "a"}}}
+	b := Witnesses{Shards: 2, IntervalMS: 20, ResolutionMS: 30, FromSec: 0.5, Unchecked: "why", Outages: []Outage{{StartSec: 2}},
+		Pauses: []Pause{{3, 4}}, Replacements: []Replacement{{2.1, "a"}}}
+	want := Witnesses{Shards: 2, IntervalMS: 20, ResolutionMS: 40, FromSec: 0.5, Unchecked: "why",
+		Outages: []Outage{{StartSec: 1}, {StartSec: 2}}, Pauses: []Pause{{3, 4}, {5, 6}}, Replacements: a.Replacements}
+	wantAudit(t, SumAudits([]Audit{{Witnesses: &a}, {}, {Witnesses: &b}}), Audit{Witnesses: &want})
 }

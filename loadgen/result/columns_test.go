@@ -44,10 +44,10 @@ func TestMeasurementsAreStoredInTheDocumentedColumns(t *testing.T) {
 		(*Writer).WriteSeriesRow, func(r *Run) ([]SeriesRow, error) { return r.Series, nil })
 	checkCSV(t, "events.csv", "-1.000002,fault,node1,'=kill", []Event{{-1.000002, EventFault, "node1", "=kill"}},
 		(*Writer).WriteEvent, func(r *Run) ([]Event, error) { return r.Events, nil })
-	checkCSV(t, "audit.csv", "1.125,2,3,4,5,6,7,8,9,10,11.125,12,13,14,15",
+	checkCSV(t, "audit.csv", "1.125,2,3,4,5,6,7,8,9,10,11.125,12,13,14,15,16",
 		[]AuditSample{{1.125, Audit{AcknowledgedWrites: 2, InDoubtWrites: 3, StaleReads: 4, Corrupt: 5, FalseNotFound: 6, Lost: 7,
 			KeysWritten: 8, ReadBack: 9, ReadBackFailed: 10, StaleAgeMaxMS: 11.125, Evicted: 12, EvictedReads: 13, LostIncrements: 14,
-			StaleReplicaReads: 15}}},
+			StaleReplicaReads: 15, WitnessesChecked: 16}}},
 		(*Writer).WriteAuditSample, (*Run).Audits)
 	checkCSV(t, "histories.csv", "1.500,18446744073709551615,30,violates", []HistoryWindow{{1.5, math.MaxUint64, 30, HistoryNotLinearizable}},
 		(*Writer).WriteHistoryWindow, (*Run).Histories)

@@ -3,7 +3,6 @@ package result
 import (
 	"math"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"time"
 )
@@ -141,56 +140,6 @@ func (r *Run) Timeline() (list []TimelineRow, err error) {
 		list = append(list, row)
 	})
 	return list, err
-}
-
-// FailoverMS returns the failover time of a fault: the time from the start of its first outage to the end of
-// its last outage. If the fault caused no outage, the result is Fault.MaxResponseMS. Unlike MaxResponseMS, an outage is not
-// capped by the operations' deadline. The result is nil if an outage lasted until the end of the run, or if
-// nothing is known.
-func (s *Summary) FailoverMS(f *Fault) *float64 {
-	if s.Outages == nil {
-		return f.MaxResponseMS
-	}
-
-	var caused []Outage // in order of time
-	noticed := s.NoticedSec(f)
-	for _, o := range s.Outages.List {
-		if o.Affected() == 0 || o.StartSec > noticed || o.EndSec() < f.AtSec {
-			continue
-		}
-		if o.Ongoing {
-			return nil
-		}
-		caused = append(caused, o)
-	}
-	if len(caused) == 0 {
-		return f.MaxResponseMS
-	}
-
-	// Like the window of MaxResponseMS, the failover starts at most 1 s before the fault.
-	first, last := caused[0], caused[len(caused)-1]
-	startSec := max(first.StartSec, f.AtSec-1)
-	return new(max(1e3*(last.EndSec()-startSec), last.LongestWaitMS))
-}
-
-// NoticedSec returns the time by which operations have begun to fail after a fault, or the servers have reacted.
-// s.Outages must not be nil.
-func (s *Summary) NoticedSec(f *Fault) float64 {
-	if f.ViewAgreedMS != nil {
-		return f.AtSec + max(1, *f.ViewAgreedMS/1e3)
-	}
-	if f.Action != "exec" && f.Action != "fill" {
-		return f.AtSec + 1
-	}
-
-	// These faults can take any time to act, so they cause the next outage, unless another fault precedes it.
-	for _, o := range s.Outages.List {
-		intervenes := func(g Fault) bool { return f.AtSec < g.AtSec && g.AtSec <= o.StartSec+1 }
-		if o.Affected() > 0 && o.EndSec() >= f.AtSec && !slices.ContainsFunc(s.Faults, intervenes) {
-			return max(f.AtSec+1, o.StartSec)
-		}
-	}
-	return f.AtSec + 1
 }
 
 // OutsideFailover follows the text of a limit that does not cover the failover.

@@ -32,7 +32,7 @@ var (
 	auditHeader = []string{
 		"t_s", "acknowledged_writes", "in_doubt_writes", "stale_reads", "corrupt", "false_not_found", "lost", "keys_written",
 		"read_back", "read_back_failed", "stale_age_max_ms", "evicted", "evicted_reads", "lost_increments",
-		"stale_replica_reads",
+		"stale_replica_reads", "witnesses_checked",
 	}
 	historyHeader = []string{"t_s", "key", "operations", "verdict"}
 	waitsHeader   = []string{"t_s", "worst_us", "failed", "in_doubt"}
@@ -122,7 +122,7 @@ func (w *Writer) WriteAuditSample(s AuditSample) {
 		formatIntCell(s.FalseNotFound), formatIntCell(s.Lost), formatIntCell(s.KeysWritten),
 		formatIntCell(s.ReadBack), formatIntCell(s.ReadBackFailed),
 		formatThreeDecimals(s.StaleAgeMaxMS), formatIntCell(s.Evicted), formatIntCell(s.EvictedReads), formatIntCell(s.LostIncrements),
-		formatIntCell(s.StaleReplicaReads))
+		formatIntCell(s.StaleReplicaReads), formatIntCell(s.WitnessesChecked))
 }
 
 // WriteHistoryWindow appends a line to histories.csv.
@@ -214,7 +214,7 @@ func isRawFile(name string) bool {
 	}
 	ext := filepath.Ext(name)
 	return ext == ".csv" || ext == ".hlog" ||
-		slices.Contains([]string{workloadFile, environmentFile, linksFile, sitesFile, HostsFile}, name)
+		slices.Contains([]string{workloadFile, environmentFile, linksFile, sitesFile, HostsFile, witnessesFile}, name)
 }
 
 // FileAt returns the current size and checksum of a file in the run folder dir.
@@ -231,8 +231,8 @@ func FileAt(dir, name string) (File, error) {
 
 // Audits reads audit.csv. Like the methods below, it returns os.ErrNotExist if the run folder lacks the file.
 func (r *Run) Audits() (list []AuditSample, err error) {
-	// Old folders may lack the last four columns.
-	err = readCSV(filepath.Join(r.Dir, auditFile), auditHeader[:len(auditHeader)-4], func(c *cellReader) {
+	// Old folders may lack the last five columns.
+	err = readCSV(filepath.Join(r.Dir, auditFile), auditHeader[:len(auditHeader)-5], func(c *cellReader) {
 		s := AuditSample{TSec: c.readFloat(0)}
 		for _, p := range []*int64{
 			&s.AcknowledgedWrites, &s.InDoubtWrites, &s.StaleReads, &s.Corrupt, &s.FalseNotFound, &s.Lost,
@@ -245,6 +245,7 @@ func (r *Run) Audits() (list []AuditSample, err error) {
 		s.EvictedReads = c.readInt(0)
 		s.LostIncrements = c.readInt(0)
 		s.StaleReplicaReads = c.readInt(0)
+		s.WitnessesChecked = c.readInt(0)
 		list = append(list, s)
 	})
 	return list, err

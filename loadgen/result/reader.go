@@ -134,6 +134,7 @@ func (f *folderReader) open(dir string) (*Run, error) {
 	r.Events = readSamples(f, eventsFile, eventsHeader, readEvent)
 	r.Generator = readSamples(f, generatorFile, generatorHeader[:minGeneratorColumns], readGeneratorSample)
 	r.Links = readDocument[Links](f, linksFile)
+	r.Summary.Audit.Witnesses = readDocument[Witnesses](f, witnessesFile)
 	r.Sites = readDocument[Sites](f, sitesFile)
 	r.Devices = readSamplesByNode(f, devicesDir, deviceHeader, readDeviceSample)
 	r.Nodes = readSamplesByNode(f, nodesDir, nodeHeader[:minNodeColumns], readNodeSample)

@@ -20,6 +20,7 @@
 //	stages.csv       the latency breakdown of sampled operations (StageSample)
 //	audit.csv        the audit's counts for each second (AuditSample)
 //	histories.csv    the linearizability checks of sampled keys (HistoryWindow)
+//	witnesses.json   with faults: the outages and failovers that the witness keys saw (Witnesses)
 //	waits.csv        the operations around faults, for each millisecond (WaitSample)
 //	timeline.csv     failed and stalled operations for each second (TimelineRow)
 //	meters.csv       counters that were read at the start and end of a phase (Meter)
@@ -382,6 +383,8 @@ type Fault struct {
 	// Action is kill, term, stop, cont, start, fail-device, corrupt-device, fill, empty, cut, heal or exec.
 	Action string `json:"what"`
 	Node   string `json:"node"`
+	// DurationSec is how long the fault's command ran, or how long a fill took.
+	DurationSec float64 `json:"duration_s,omitempty"`
 	// MaxResponseMS is the longest response time of the operations that were due to start between 1 s before and 5 s
 	// after the fault. A failed operation counts as taking until its deadline.
 	MaxResponseMS *float64 `json:"gap_ms"`
@@ -412,6 +415,8 @@ type Verdict struct {
 	Text  string `json:"text"`
 	// Undecided marks a verdict of level fail that does not blame the target: the test could not tell.
 	Undecided bool `json:"undecided,omitempty"`
+	// Check names the limit or proof that the verdict decides, if any. The name does not depend on the outcome.
+	Check string `json:"check,omitempty"`
 }
 
 // Environment is environment.json: the machine and the build that a run used.

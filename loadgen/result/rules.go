@@ -129,6 +129,12 @@ func (r Rule) Undecidedf(format string, args ...any) Verdict {
 	return Verdict{Rule: r, Level: Fail, Text: fmt.Sprintf(format, args...), Undecided: true}
 }
 
+// Named returns v with the given Check.
+func (v Verdict) Named(check string) Verdict {
+	v.Check = check
+	return v
+}
+
 // SortedBySeverity returns a copy of list with the failures first, then the warnings, and then the rest.
 func SortedBySeverity(list []Verdict) []Verdict {
 	severity := map[Level]int{Fail: 2, Warn: 1}

@@ -46,12 +46,14 @@ func TestOnlyAFailureOfTheRunItselfInvalidatesIt(t *testing.T) {
 func TestLossIsCheckedOnlyByReadingBack(t *testing.T) {
 	for a, want := range map[Audit]bool{
 		{ReadBack: 5}:   false,
-		{Enabled: true}: true,
-		{Enabled: true, AcknowledgedWrites: 3, KeysWritten: 3}: false,
-		{Enabled: true, AcknowledgedWrites: 1}:                 false,
-		{Enabled: true, KeysWritten: 1}:                        false,
-		{Enabled: true, KeysWritten: 3, ReadBack: 1}:           true,
-		{Enabled: true, KeysWritten: 3, Lost: 1}:               true,
+		{Enabled: true}: false,
+		{WitnessesChecked: 5, Witnesses: &Witnesses{Shards: 1}}:                                true,
+		{WitnessesChecked: 5, Witnesses: &Witnesses{Shards: 1, Unchecked: "some are missing"}}: false,
+		{Enabled: true, AcknowledgedWrites: 3, KeysWritten: 3}:                                 false,
+		{Enabled: true, AcknowledgedWrites: 1}:                                                 false,
+		{Enabled: true, KeysWritten: 1}:                                                        false,
+		{Enabled: true, KeysWritten: 3, ReadBack: 1}:                                           true,
+		{Enabled: true, KeysWritten: 3, Lost: 1}:                                               true,
 	} {
 		check(t, fmt.Sprintf("%+v", a), a.LossChecked(), want)
 	}

@@ -120,7 +120,7 @@ func removeRun(dir string) error {
 	old := []string{
 		runFile, workloadFile, environmentFile, seriesFile, eventsFile, generatorFile, stagesFile,
 		auditFile, historyFile, waitsFile, metersFile, timelineFile, reserveFile,
-		linksFile, markersFile, sitesFile, siteSecondsFile, HostsFile, hostSamplesFile,
+		linksFile, markersFile, sitesFile, siteSecondsFile, HostsFile, hostSamplesFile, witnessesFile,
 	}
 	for _, pattern := range []string{"*.hlog", nodesDir + "/*.*", devicesDir + "/*.csv", shardsDir + "/*.json"} {
 		// dir is not part of the pattern, because a wildcard in its name would match other runs.
@@ -167,6 +167,9 @@ func (w *Writer) WriteEnvironment(e *Environment) { w.writeJSONFile(environmentF
 // WriteSummary sets s.Files and writes run.json. All raw files must have been written. A later call
 // replaces the file.
 func (w *Writer) WriteSummary(s *Summary) {
+	if s.Audit.Witnesses != nil {
+		w.writeJSONFile(witnessesFile, s.Audit.Witnesses)
+	}
 	w.Flush()
 	var err error
 	s.Files, err = Files(w.dir)

@@ -29,6 +29,8 @@ const (
 	// beyond the keys of any workload.
 	ManifestKey  = 1 << 62
 	manifestName = "manifest"
+	// FirstWitnessKey is the lowest key number of a witness, which a run with faults writes to detect lost writes.
+	FirstWitnessKey = ManifestKey + 1
 	// NoExpiry is the value of Op.TTL that stores a record that never expires, whatever the server's default.
 	NoExpiry time.Duration = -1
 )
@@ -88,10 +90,13 @@ func (s *Spec) DescribeKey(key uint64, kind Kind) string {
 // AppendName appends the key that an operation addresses: "headroom:17" or "headroom:17:n".
 func (k KeySpace) AppendName(b []byte, key uint64, kind Kind) []byte {
 	b = append(append(b, k.String()...), ':')
-	if key == ManifestKey {
-		b = append(b, manifestName...)
-	} else {
+	switch {
+	case key < ManifestKey:
 		b = strconv.AppendUint(b, key, 10)
+	case key == ManifestKey:
+		b = append(b, manifestName...)
+	default:
+		b = strconv.AppendUint(append(b, "witness:"...), key-FirstWitnessKey, 10)
 	}
 	if kind.addressesCounter() {
 		b = append(b, CounterSuffix...)

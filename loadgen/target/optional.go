@@ -97,6 +97,12 @@ type RecordLocator interface {
 	Node(key uint64) int // -1 when no node masters the record now
 }
 
+// Sharded is a Target whose client knows which server is the primary of each record. Its methods do not block.
+type Sharded interface {
+	Primaries() []string
+	PrimaryOf(key uint64) string // empty if the record has no primary now
+}
+
 // CounterKeys is a Target that stores the counter of a record under a separate key. Writing or
 // deleting the record leaves the counter alone.
 // Other targets store the counter in the record and report it with every Read.

@@ -37,7 +37,8 @@ func (c *checker) checkAudit() {
 
 func (c *checker) compareAudits(want, got result.Audit, from string) {
 	c.compareFields("audit.", want, got, from, "acknowledged_writes", "in_doubt_writes", "stale_reads", "stale_replica_reads", "corrupt",
-		"false_not_found", "lost", "keys_written", "read_back", "read_back_failed", "evicted", "lost_increments", "evicted_reads")
+		"false_not_found", "lost", "keys_written", "read_back", "read_back_failed", "evicted", "lost_increments", "evicted_reads",
+		"witnesses_checked")
 
 	// The tolerance allows for rounding to three decimals.
 	c.compareWithin("audit.stale_age_max_ms", want.StaleAgeMaxMS, got.StaleAgeMaxMS, 0.00051, from)

@@ -43,6 +43,9 @@ func numbersOf(t reflect.Type, path string) (list []string) {
 		}
 		for i := range t.NumField() {
 			name, _, _ := strings.Cut(t.Field(i).Tag.Get("json"), ",")
+			if name == "-" { // the field is not in run.json
+				continue
+			}
 			list = append(list, numbersOf(t.Field(i).Type, strings.TrimPrefix(path+"."+name, "."))...)
 		}
 		return list

@@ -43,6 +43,7 @@ func (c *checker) checkFaults() {
 	for i, fault := range c.run.Summary.Faults {
 		name := fmt.Sprintf("faults[%d].", i)
 		c.checkFaultTime(name, fault)
+		c.compareFloat(name+"duration_s", fault.DurationSec, c.meters[result.FaultMeter(i)].Diff()/1e6, "meters.csv")
 		if err == nil || c.hasFileList() {
 			c.checkFaultLatencies(name, fault, waits)
 			c.checkRecoveryEvents(name, i, fault)

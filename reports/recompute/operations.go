@@ -405,7 +405,11 @@ func (c *checker) checkSLO() {
 	var excused outage.Excused
 	if s := &c.run.Summary; s.LimitsExcludeFailover {
 		timeline, _ := c.run.Timeline() // checkOutages reports the error
-		excused = outage.ExcusedSeconds(s, timeline, c.ops[allOps].bootstrapBlocks.BlockSeconds())
+		excusedSeconds := outage.ExcusedSeconds
+		if !outage.HasProofs(s.Verdicts) {
+			excusedSeconds = excusedWithoutProofs
+		}
+		excused = excusedSeconds(s, timeline, c.ops[allOps].bootstrapBlocks.BlockSeconds())
 	}
 
 	for i, l := range c.run.Summary.SLO {

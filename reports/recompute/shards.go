@@ -67,7 +67,7 @@ func (c *checker) checkShards() {
 	}
 	for i := range min(len(s.Faults), len(sum.Faults)) {
 		c.compareFields(fmt.Sprintf("faults[%d].", i), s.Faults[i], sum.Faults[i], from,
-			"at_s", "failed", "in_doubt", "gap_ms", "one_view_ms", "redundancy_restored_s")
+			"at_s", "duration_s", "failed", "in_doubt", "gap_ms", "one_view_ms", "redundancy_restored_s")
 	}
 }
 

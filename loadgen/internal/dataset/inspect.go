@@ -398,6 +398,28 @@ func (s *Set) checkGrowth(ctx context.Context, inserted float64) error {
 	return nil
 }
 
+// CheckWitnessSpace returns an error if n witness keys would exceed a limit that is shared with other data.
+func (s *Set) CheckWitnessSpace(ctx context.Context, n int) error {
+	in, err := s.inspect(ctx)
+	if err != nil || s.cfg.IgnoreCapacity {
+		return nil // as for a load, a target without statistics is not checked
+	}
+
+	// A workload that only reads has not counted the other data.
+	other := s.foreignRecords
+	if !s.keySpaceClaimed && s.storedManifest.Commands == nil {
+		other = in.Records - int64(s.storedManifest.UsedKeyEnd) - s.numManifests()
+	}
+	for _, l := range in.Limits {
+		need := l.BytesNeeded(target.DataToAdd{Records: float64(n), Sizes: []int{len(drive.WitnessValue)}, Expires: true})
+		if max(other, 0)+l.OtherNamespaceRecords > 0 && l.Used+need > l.Max {
+			return fmt.Errorf("%s holds other data, and %s of witness keys would make it %s (%s); free some space, or add --audit=false or --ignore-capacity",
+				l.Server, formatBytes(need), l.Effect, l.Name)
+		}
+	}
+	return nil
+}
+
 // CheckConnections returns an error if the buffers of the pool's connections would make a server evict other data.
 func (s *Set) CheckConnections(ctx context.Context, pool target.Pool) error {
 	if !s.protectsOtherData || pool.Connections == 0 {

@@ -34,7 +34,7 @@ var summaryRules = map[rule]string{
 		Generator.SpinCPUPct
 		Audit.AcknowledgedWrites Audit.Lost Audit.LostIncrements Audit.StaleReads Audit.Corrupt Audit.FalseNotFound
 		Audit.Evicted Audit.EvictedReads Audit.InDoubtWrites Audit.KeysWritten Audit.ReadBack Audit.ReadBackFailed
-		Audit.StaleReplicaReads All.Count All.OK All.Failed All.InDoubt All.NotFound`,
+		Audit.StaleReplicaReads Audit.WitnessesChecked All.Count All.OK All.Failed All.InDoubt All.NotFound`,
 	highest: `DurationSec Audit.StaleAgeMaxMS Generator.LoadSec Generator.StealPct Generator.GCPauseMaxUS
 		Generator.GoSchedDelayP99US Generator.WallClockJumpMS Generator.WorstLaneLagP99US Generator.LocalNodes`,
 	ofFirstShard: `Format Started IsSlice Target Workload Loop Faults Conflicts Servers DriverSettings Device
@@ -46,7 +46,7 @@ var summaryRules = map[rule]string{
 	elsewhere: `ID Command MeasuredFrom Schedule Interrupted MergedShards Files Operations Verdicts Outages Stages Clients
 		All.Response All.Service All.SchedulingLag Generator.SchedulingLag Generator.MaxSendRateRatio
 		Audit.Enabled Audit.Why Audit.NotChecked Audit.EvictedWhy Audit.Linear Generator.SharedHost Generator.CoresAwake
-		Generator.Health Periods`,
+		Generator.Health Periods Audit.Witnesses`,
 	notMerged: `Replay DeviceReadsPerGet`,
 }
 

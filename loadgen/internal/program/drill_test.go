@@ -58,15 +58,15 @@ func downBetween(from, to float64) failsAt {
 
 func TestAFailoverHasALimit(t *testing.T) {
 	const limit, missed = "--slo=failover=4s", command.ExitTargetMissed
-	failover, late, never := downBetween(3, 6), downBetween(11, 14), downBetween(0, 0)
+	failover, late, never := downBetween(2.5, 5.5), downBetween(11, 14), downBetween(0, 0)
 	relapse := func(sec float64, op *target.Op) bool { return failover(sec, op) || late(sec, op) }
 
 	wantDrill(t, "good", failover, 0, "failover <= 4s held", drillFault, limit, "--slo=p99=80ms", "--slo=errors=0%", "--slo=throughput=185/s")
 	wantDrill(t, "no limit", failover, 0, "Completed", drillFault)
-	wantDrill(t, "slow command", late, 0, "held", drillFault, limit)
 	wantDrill(t, "outside cause", failover, 0, "held", limit)
 
 	wantDrill(t, "harmless fault", never, missed, "check that the fault causes a failover", drillFault, limit)
+	wantDrill(t, "unrelated outage", late, missed, "no outage began with it", drillFault, limit)
 	wantDrill(t, "too slow", failover, missed, "failover <= 2.9s missed", drillFault, "--slo=failover=2.9s", limit)
 	wantDrill(t, "slow outside", failover, missed, "p99 <= 5 ms missed", drillFault, limit, "--slo=p99=5ms")
 	wantDrill(t, "low rate outside", failover, missed, "throughput >= 215/s missed", drillFault, limit, "--slo=throughput=215/s")
@@ -74,12 +74,14 @@ func TestAFailoverHasALimit(t *testing.T) {
 	wantDrill(t, "errors alone", failover, missed, "errors <= 5 % missed", drillFault, "--slo=errors=5%")
 	wantDrill(t, "relapse", relapse, missed, "errors <= 1 % missed", drillFault)
 	wantDrill(t, "nothing happens", never, missed, "no fault and no outage", limit)
-	wantDrill(t, "ends early", downBetween(17, 19.5), missed, "longer --duration", drillFault, limit)
+	wantDrill(t, "ends early", downBetween(17, 19.5), missed, "longer --duration", "--fault=exec true @16.5s", limit)
 }
 
 func TestAnOutageThatDoesNotEndFailsHoweverFewKeysItAffects(t *testing.T) {
 	for _, shards := range []uint64{1, 20} {
-		writesOfOneShard := func(sec float64, op *target.Op) bool { return sec > 3 && op.Kind == target.Write && op.Key%shards == 0 }
+		writesOfOneShard := func(sec float64, op *target.Op) bool {
+			return sec > 2.5 && op.Kind == target.Write && op.Key%shards == 0
+		}
 		for seed := range 3 {
 			wantDrill(t, fmt.Sprint(shards, " shards"), writesOfOneShard, command.ExitTargetMissed, "did not recover",
 				drillFault, fmt.Sprint("--seed=", seed))

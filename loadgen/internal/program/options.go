@@ -145,6 +145,7 @@ func runOnce(ctx context.Context, o *options, c *command.Invocation) error {
 	if o.isSurvey {
 		return runSurvey(ctx, o, c)
 	}
+	o.UseWitnesses()
 	out := newProgressPrinter(c.Err).startPanel()
 	r, err := experiment.Run(ctx, o.Spec, out)
 	out.stop() // remove the panel before writing to stdout, which may be the same terminal

@@ -25,6 +25,22 @@ func (t *Target) Servers() (list []string) {
 	return list
 }
 
+// Primaries implements target.Sharded. Every node is the master of some partitions.
+func (t *Target) Primaries() []string { return t.Servers() }
+
+// PrimaryOf implements target.Sharded.
+func (t *Target) PrimaryOf(number uint64) string {
+	key, err := t.newKey(number)
+	if err != nil {
+		return ""
+	}
+	node, err := as.GetNodeBatchWrite(t.client.Load().Cluster(), key, as.MASTER, nil, 0)
+	if err != nil {
+		return ""
+	}
+	return node.GetHost().String()
+}
+
 // ServerInfo sends info commands to the node at addr and returns the response to each.
 // It uses a pooled connection: the client's RequestInfo holds the connection that tends
 // the cluster, so a request to a dead node would delay the failover.

@@ -1,7 +1,6 @@
 package headroom
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -105,20 +104,43 @@ func (t *Target) Nodes() int { return len(t.client.Map().Members) }
 // Node implements target.RecordLocator.
 func (t *Target) Node(key uint64) int {
 	m := t.client.Map()
-	p := t.Partition(key)
-	if p < 0 || int(t.namespaceID) >= len(m.Namespaces) {
-		return -1
-	}
-	i := m.Namespaces[t.namespaceID].Masters[p]
-	if i == wire.NoMaster {
+	master, ok := t.masterOf(m, key)
+	if !ok {
 		return -1
 	}
 
-	ids := make([]cluster.NodeID, 0, len(m.Members))
-	for j := range m.Members {
-		ids = append(ids, m.Members[j].Node)
+	rank := 0
+	for i := range m.Members {
+		if m.Members[i].Node < master {
+			rank++
+		}
 	}
-	id := ids[i]
-	slices.Sort(ids)
-	return slices.Index(ids, id)
+	return rank
+}
+
+func (t *Target) masterOf(m *wire.Map, key uint64) (_ cluster.NodeID, ok bool) {
+	p := t.Partition(key)
+	if p < 0 || int(t.namespaceID) >= len(m.Namespaces) || m.Namespaces[t.namespaceID].Masters[p] == wire.NoMaster {
+		return 0, false
+	}
+	return m.Members[m.Namespaces[t.namespaceID].Masters[p]].Node, true
+}
+
+// Primaries implements target.Sharded.
+func (t *Target) Primaries() (names []string) {
+	_, nodes := t.NodeStates()
+	for _, n := range nodes {
+		if n.MasterPartitions > 0 {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
+// PrimaryOf implements target.Sharded.
+func (t *Target) PrimaryOf(key uint64) string {
+	if master, ok := t.masterOf(t.client.Map(), key); ok {
+		return master.String()
+	}
+	return ""
 }

@@ -77,6 +77,7 @@ func (v *verifier) newKillRun(w workloads.Workload) (*killRun, error) {
 	if set.Copies > 1 {
 		rig.AddKillFaults(spec, healthy, 1)
 		spec.Duration += v.recoveryWindow() + time.Second
+		spec.UseWitnesses()
 	}
 	return &killRun{spec: spec, nodes: set.Nodes, rate: rate, healthyTime: healthy}, nil
 }
@@ -86,7 +87,7 @@ func (r *killRun) summarize(m *rig.Run) *planfile.KillTest {
 	s := &m.Summary
 	until := r.healthyTime - time.Second/2
 	k := &planfile.KillTest{Nodes: r.nodes, OpsPerSec: r.rate, Failed: s.All.Failed + s.All.InDoubt, Run: m.Dir,
-		AcknowledgedWrites: max(s.Operations[workloads.Put.String()].OK, s.Audit.Lost), // excludes the load phase
+		AcknowledgedWrites: max(s.Operations[workloads.Put.String()].OK+s.Audit.WitnessesChecked, s.Audit.Lost), // excludes the load phase
 		ReadP99US:          p99MicrosBefore(m, workloads.Get, until), WriteP99US: p99MicrosBefore(m, workloads.Put, until)}
 	k.Disturbed = m.Disturbance(0, s.DurationSec) != ""
 	if len(s.Faults) > 0 {

@@ -163,7 +163,7 @@ func auditSentence(f *stats.RunStats) string {
 // auditFindings states whether the audit found lost writes or wrong reads, or why it cannot tell.
 func auditFindings(f *stats.RunStats) string {
 	a := f.Run.Summary.Audit
-	if !a.Enabled {
+	if !a.LooksForLoss() {
 		if a.Why != "" {
 			return "The run was not audited: " + a.Why + "."
 		}
@@ -181,11 +181,10 @@ func auditFindings(f *stats.RunStats) string {
 
 	isClean := a.Lost == 0 && otherFindings == "" && readBackComplete(a)
 	switch {
-	case isClean && a.NotChecked != "":
-		return "The audit found no lost write, and no read that was stale, corrupt or falsely not found."
+	case !a.Enabled:
+		return display.Capitalize(lostWritesClause(a)) + ". The workload's values were not audited: " + a.Why + "."
 	case isClean:
-		return fmt.Sprintf("All %s acknowledged writes were read back, and no read was stale, corrupt or falsely not found.",
-			display.Count(a.AcknowledgedWrites))
+		return display.Capitalize(lostWritesClause(a)) + ", and no read was stale, corrupt or falsely not found."
 	case a.ReadBackFailed > 0 && otherFindings == "":
 		return lostWritesClause(a) + "."
 	case a.Lost == 0 && otherFindings == "":
@@ -194,7 +193,7 @@ func auditFindings(f *stats.RunStats) string {
 	case otherFindings == "":
 		return display.Plural(a.Lost, "acknowledged write") + " lost."
 	case a.Lost == 0 && a.ReadBackFailed == 0:
-		return "No loss was found, but the run saw " + otherFindings + "."
+		return "No loss was found among the " + display.Count(a.WritesChecked()) + " writes checked, but the run saw " + otherFindings + "."
 	default:
 		return lostWritesClause(a) + ", and the run saw " + otherFindings + "."
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"headroom/loadgen/outage"
 	"headroom/reports/internal/stats"
 	"headroom/reports/page"
 	"headroom/workloads/display"
@@ -14,10 +15,13 @@ import (
 // fillDigest selects the table and the facts of a run's first screen.
 func fillDigest(g *page.Digest, f *stats.RunStats) {
 	s := &f.Run.Summary
-	g.Table = mainTable(f)
-	g.Periods = Compact(periodTable(f))
 
-	g.AddFact("Latency", describeOverallLatency(f))
+	// The proofs and limits of a failover gate replace the table, and the latencies that include the failover.
+	if !outage.HasProofs(s.Verdicts) {
+		g.Table = mainTable(f)
+		g.Periods = Compact(periodTable(f))
+		g.AddFact("Latency", describeOverallLatency(f))
+	}
 	if all := &f.Total; all.Failed+all.InDoubt > 0 {
 		g.AddFact("Errors", fmt.Sprintf("%s failed and %s in doubt, of %s",
 			display.Count(all.Failed), display.Count(all.InDoubt), display.Plural(all.Count, "operation")))
@@ -53,7 +57,7 @@ func mainTable(f *stats.RunStats) *page.Table {
 	case sites != nil && len(sites.Cuts) > 0:
 		return siteIsolationTable(sites)
 	case len(f.Run.Summary.Faults) > 0:
-		return faultTable(f)
+		return Compact(faultTable(f))
 	case sites != nil:
 		return Compact(siteLatencyTable(sites).WithoutColumns("relay added p50", "relay added p99"))
 	}

@@ -172,7 +172,7 @@ func Checks(list []result.Verdict) (out page.Verdicts) {
 		if v.Undecided {
 			v.Level = "undecided"
 		}
-		out = append(out, page.Verdict{Level: string(v.Level), Rule: result.RuleName(v.Rule), Text: v.Text})
+		out = append(out, page.Verdict{Level: string(v.Level), Rule: result.RuleName(v.Rule), Text: v.Text, Check: v.Check})
 	}
 	return out
 }

@@ -4,7 +4,6 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 
 	"headroom/loadgen/outage"
 	"headroom/loadgen/result"
@@ -26,7 +25,7 @@ func faultImpactTable(s *result.Summary) *tabular.Table {
 		if failover.Raw == "" && x.MaxResponseMS != nil {
 			failover.Text = "not recovered"
 		}
-		t.AddRow(tabular.Cell{Text: strings.TrimSpace(x.Action + " " + x.Node)}, tabular.NumberCell(x.AtSec, formatTime), failover,
+		t.AddRow(tabular.Cell{Text: x.Name()}, tabular.NumberCell(x.AtSec, formatTime), failover,
 			tabular.CountCell(x.Failed), tabular.CountCell(x.InDoubt),
 			tabular.OptionalCell(x.ViewAgreedMS, display.MeasuredMillis),
 			tabular.OptionalCell(x.RedundancyRestoredSec, display.MeasuredSeconds))

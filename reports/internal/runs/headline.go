@@ -210,7 +210,7 @@ func describeFault(x result.Fault) string {
 		"cut": "cutting off", "heal": "reconnecting"}
 	verb, ok := verbs[x.Action]
 	if !ok {
-		verb = x.Action
+		return x.Name()
 	}
 	return strings.TrimSpace(verb + " " + joinClauses(strings.Fields(x.Node)))
 }
@@ -268,7 +268,7 @@ func longestFailover(list []result.Fault) result.Fault {
 // lostWritesClause states whether acknowledged writes were lost.
 func lostWritesClause(a result.Audit) string {
 	switch {
-	case !a.Enabled:
+	case !a.LooksForLoss():
 		return "lost writes were not audited"
 	case a.Lost > 0:
 		return display.Plural(a.Lost, "acknowledged write") + " lost"
@@ -276,12 +276,11 @@ func lostWritesClause(a result.Audit) string {
 		return display.Plural(a.ReadBackFailed, "acknowledged record") + " could not be read at the end"
 	case !a.LossChecked():
 		return "lost writes could not be checked"
-	case readBackComplete(a):
-		return "no acknowledged write was lost"
-	default:
+	case !readBackComplete(a):
 		return fmt.Sprintf("no acknowledged write was lost among the %s of %s keys read back",
-			display.Count(a.ReadBack), display.Count(a.KeysWritten))
+			display.Count(a.WritesChecked()), display.Count(a.KeysWritten+a.WitnessesChecked))
 	}
+	return fmt.Sprintf("no acknowledged write was lost among the %s checked", display.Count(a.WritesChecked()))
 }
 
 // whyLossUnchecked explains why lost writes were not looked for.
@@ -289,8 +288,11 @@ func whyLossUnchecked(a result.Audit) string {
 	if a.EvictedWhy != "" {
 		return "records are missing, and the target did not report its evictions"
 	}
+	if a.Witnesses != nil && a.Witnesses.Unchecked != "" {
+		return a.Witnesses.Unchecked
+	}
 	if a.KeysWritten == 0 {
-		return "there was no final read-back"
+		return "no write was read back"
 	}
 	return fmt.Sprintf("none of the %s keys written could be read back", display.Count(a.KeysWritten))
 }
@@ -491,7 +493,7 @@ func failoverValue(f *stats.RunStats) page.KeyNumber {
 func lostWritesValue(f *stats.RunStats) page.KeyNumber {
 	a := f.Run.Summary.Audit
 	v := page.KeyNumber{Label: "Lost acknowledged writes"}
-	if !a.Enabled {
+	if !a.LooksForLoss() {
 		v.Text = "not audited"
 		v.Note = a.Why
 		return v
@@ -499,7 +501,7 @@ func lostWritesValue(f *stats.RunStats) page.KeyNumber {
 
 	v.Text = display.Count(a.Lost)
 	v.Bad = a.Lost > 0
-	v.Note = fmt.Sprintf("of %s; all %s keys were read back", display.Count(a.AcknowledgedWrites), display.Count(a.KeysWritten))
+	v.Note = fmt.Sprintf("of %s; all %s keys were read back", display.Count(a.AcknowledgedWrites), display.Count(a.WritesChecked()))
 	if !readBackComplete(a) {
 		v.Note = fmt.Sprintf("of %s acknowledged; only %s of %s keys written could be read back",
 			display.Count(a.AcknowledgedWrites), display.Count(a.ReadBack), display.Count(a.KeysWritten))
@@ -616,7 +618,7 @@ func Verdicts(f *stats.RunStats) []result.Verdict {
 		}
 	}
 
-	if s.Audit.Enabled && s.Audit.Lost > 0 {
+	if s.Audit.HasLoss() {
 		add(result.RuleAudit, result.Fail, display.Plural(s.Audit.Lost, "acknowledged write")+" lost")
 	}
 	if s.Interrupted && !s.Incomplete && !HasRule(s.Verdicts, result.RuleEndedEarly) {

@@ -32,7 +32,7 @@ func detectedOutages(f *stats.RunStats) []result.Outage {
 // of an isolated site, whose clients are expected to fail.
 func unplannedOutages(f *stats.RunStats) []result.Outage {
 	return slices.DeleteFunc(slices.Clone(detectedOutages(f)), func(o result.Outage) bool {
-		x := outage.FaultOf(o, f.Run.Summary.Faults)
+		x := f.Run.Summary.FaultOf(o)
 		isOfIsolatedSite := x != nil && affectsSite(*x)
 		return isOfIsolatedSite || o.IsGeneratorPause()
 	})

@@ -121,6 +121,7 @@ func TestEveryFigureOfARunHasLabelsApart(t *testing.T) {
 }
 
 func TestTitleIsTrueOfTheRun(t *testing.T) {
+	const noLoss = "no acknowledged write was lost among the 5,740 checked"
 	f := sampleFacts(t, nil, nil)
 	base := f.Run.Summary
 	check := func(want string, change func(s *result.Summary)) {
@@ -132,17 +133,17 @@ func TestTitleIsTrueOfTheRun(t *testing.T) {
 			t.Errorf("title\n got %s\nwant %s", got, want)
 		}
 	}
-	check("4 nodes sustained 3.00k ops/s; killing node3 had a failover time of 310 ms; no acknowledged write was lost", func(*result.Summary) {})
-	check("4 nodes sustained 3.00k ops/s; no acknowledged write was lost", func(s *result.Summary) { s.Faults = nil })
+	check("4 nodes sustained 3.00k ops/s; killing node3 had a failover time of 310 ms; "+noLoss, func(*result.Summary) {})
+	check("4 nodes sustained 3.00k ops/s; "+noLoss, func(s *result.Summary) { s.Faults = nil })
 	steady := f.Steady
 	f.Steady.Offered.Value = 4000
-	check("4 nodes completed 3.00k of 4.00k offered ops/s; no acknowledged write was lost", func(s *result.Summary) { s.Faults = nil })
+	check("4 nodes completed 3.00k of 4.00k offered ops/s; "+noLoss, func(s *result.Summary) { s.Faults = nil })
 	f.Steady = steady
-	check("4 nodes completed 3.00k ops/s (not confirmed as steady); killing node3 had a failover time of 310 ms; no acknowledged write was lost",
+	check("4 nodes completed 3.00k ops/s (not confirmed as steady); killing node3 had a failover time of 310 ms; "+noLoss,
 		func(s *result.Summary) { s.Steady.Rule = "a rule" })
-	check("4 nodes sustained 3.00k ops/s; killing node3 had a failover time of 310 ms; no acknowledged write was lost", func(s *result.Summary) { s.Steady.Rule, s.Steady.Reached = "a rule", true })
+	check("4 nodes sustained 3.00k ops/s; killing node3 had a failover time of 310 ms; "+noLoss, func(s *result.Summary) { s.Steady.Rule, s.Steady.Reached = "a rule", true })
 	f.Steady.Rate.Low, f.Steady.Rate.High = 1600, 3300
-	check("4 nodes completed 3.00k ops/s of 3.00k offered, unevenly (1.60k to 3.30k from second to second); no acknowledged write was lost", func(s *result.Summary) { s.Faults = nil })
+	check("4 nodes completed 3.00k ops/s of 3.00k offered, unevenly (1.60k to 3.30k from second to second); "+noLoss, func(s *result.Summary) { s.Faults = nil })
 	f.Steady = steady
 	check("4 nodes sustained 3.00k ops/s; lost writes were not audited", func(s *result.Summary) { s.Faults, s.Audit.Enabled = nil, false })
 	check("4 nodes sustained 3.00k ops/s; killing node3 had a failover time of 310 ms; 12 acknowledged writes lost; 3 stale reads",
@@ -151,7 +152,7 @@ func TestTitleIsTrueOfTheRun(t *testing.T) {
 		func(s *result.Summary) { s.Audit.ReadBackFailed, s.Audit.ReadBack = 10, s.Audit.ReadBack-10 })
 	check("4 nodes sustained 3.00k ops/s; killing node3 had a failover time that could not be measured; lost writes were not audited",
 		func(s *result.Summary) { s.Faults[0].MaxResponseMS, s.Audit.Enabled = nil, false })
-	check("4 nodes sustained 3.00k ops/s; killing node3, the worst of 2 faults, had a failover time of 310 ms; no acknowledged write was lost",
+	check("4 nodes sustained 3.00k ops/s; killing node3, the worst of 2 faults, had a failover time of 310 ms; "+noLoss,
 		func(s *result.Summary) { s.Faults[1].Action = "stop" })
 	check("4 nodes sustained 3.00k ops/s; killing node3 had a failover time of 310 ms; 5,740 acknowledged records could not be read at the end", func(s *result.Summary) { s.Audit.ReadBackFailed, s.Audit.ReadBack = s.Audit.ReadBack, 0 })
 	check("4 nodes sustained 3.00k ops/s; killing node3 had a failover time of 310 ms; lost writes could not be checked", func(s *result.Summary) { s.Audit.KeysWritten, s.Audit.ReadBack = 0, 0 })
@@ -160,15 +161,15 @@ func TestTitleIsTrueOfTheRun(t *testing.T) {
 	for i := range f.Seconds[11:] {
 		f.Seconds[11+i].OK, f.Seconds[11+i].Failed = 0, 100
 	}
-	check("4 nodes sustained 3.00k ops/s; killing node3 stopped all service for the rest of the run; no acknowledged write was lost", func(*result.Summary) {})
-	check("4 nodes sustained 3.00k ops/s; killing node1, node2 and node3, the last of 2 faults, stopped all service for the rest of the run; no acknowledged write was lost", func(s *result.Summary) {
+	check("4 nodes sustained 3.00k ops/s; killing node3 stopped all service for the rest of the run; "+noLoss, func(*result.Summary) {})
+	check("4 nodes sustained 3.00k ops/s; killing node1, node2 and node3, the last of 2 faults, stopped all service for the rest of the run; "+noLoss, func(s *result.Summary) {
 		s.Faults[0].AtSec, s.Faults[1].Action, s.Faults[1].Node, s.Faults[1].AtSec = 3, "kill", "node1 node2 node3", 10
 	})
 	if v := failoverValue(f); v.Text != "to the end" || !v.Bad {
 		t.Errorf("service never came back, and the headline says %+v", v)
 	}
 	f.Seconds = seconds
-	check("4 nodes completed 3.00k ops/s for 64 closed-loop clients; no acknowledged write was lost",
+	check("4 nodes completed 3.00k ops/s for 64 closed-loop clients; "+noLoss,
 		func(s *result.Summary) { s.Faults, s.Loop, s.Generator.InFlightMax = nil, "closed", 64 })
 }
 

@@ -3,6 +3,7 @@ package runs
 import (
 	"slices"
 
+	"headroom/loadgen/outage"
 	"headroom/loadgen/result"
 	"headroom/reports/internal/stats"
 	"headroom/reports/page"
@@ -38,7 +39,7 @@ func runStatus(f *stats.RunStats) Status {
 	invalidates := func(v result.Verdict) bool { return v.Level == result.Fail && !v.Undecided && !isLimit(v) }
 
 	switch {
-	case s.Audit.Enabled && s.Audit.Lost > 0:
+	case s.Audit.HasLoss():
 		return writesLost
 	case s.Audit.Enabled && s.Audit.Corrupt > 0:
 		return corruptRead
@@ -85,7 +86,8 @@ func Conclude(d *page.Document, status Status, checks []result.Verdict) {
 	d.Stamp = string(status)
 	d.Tone = statusTones[status]
 
-	var causes, limits, undecided, notes []result.Verdict
+	isFailoverGate := outage.HasProofs(checks)
+	var causes, limits, undecided, passed, notes []result.Verdict
 	for _, v := range result.SortedBySeverity(checks) {
 		switch {
 		case v.Rule == result.RuleInterrupted && status == Interrupted:
@@ -96,15 +98,16 @@ func Conclude(d *page.Document, status Status, checks []result.Verdict) {
 			limits = append(limits, v)
 		case v.Level == result.Fail:
 			causes = append(causes, v)
-		case v.Level == result.Info && isLimit(v) && status == Passed:
+		case v.Level == result.Info && isLimit(v) && (status == Passed || isFailoverGate):
 			v.Level = "pass"
-			limits = append(limits, v)
+			passed = append(passed, v)
+		case v.Rule == result.RuleGoodput && isFailoverGate: // the limit on errors covers the time outside the failover
 		case couldChangeDecision(v, status):
 			notes = append(notes, v)
 		}
 	}
 
-	d.Digest = &page.Digest{Reasons: Checks(slices.Concat(causes, limits, undecided)), Notes: Checks(notes)}
+	d.Digest = &page.Digest{Reasons: Checks(slices.Concat(causes, limits, undecided, passed)), Notes: Checks(notes)}
 	d.AddWithLayout(page.NoCard, "alerts", "Verdict", d.Digest.Reasons)
 }
 

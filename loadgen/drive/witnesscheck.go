@@ -1,0 +1,178 @@
+package drive
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"headroom/loadgen/result"
+	"headroom/loadgen/target"
+)
+
+const (
+	// witnessStallFactor times the usual latency is the shortest stall of a slow target, as for the workload's operations.
+	witnessStallFactor = 10
+	// witnessDeleteTimeout bounds the deletion of the witnesses, which also follows an interruption.
+	witnessDeleteTimeout = 5 * time.Second
+)
+
+// CheckWitnesses reads the witnesses back within budget, adds the result to the audit, and deletes them. It does nothing
+// if PlanWitnesses was not called.
+func (d *Driver) CheckWitnesses(ctx context.Context, budget time.Duration) {
+	w := d.witnesses
+	if w == nil {
+		return
+	}
+	d.witnesses = nil
+
+	acked := map[uint64]*witness{}
+	var stored []uint64
+	for i := range w.shards {
+		w.summarizeShard(&w.shards[i])
+		for j, x := range w.shards[i].witnesses {
+			if x.outcome == target.OK {
+				acked[x.key] = &w.shards[i].witnesses[j]
+			}
+			if x.outcome == target.OK || x.outcome == target.InDoubt {
+				stored = append(stored, x.key)
+			}
+		}
+	}
+	d.audit.acked.Add(int64(len(acked)))
+
+	var missing []*witness
+	unread := len(acked)
+	err := d.passOver(ctx, budget, target.Read, slices.Sorted(maps.Keys(acked)), func(key uint64, r *target.Result) {
+		unread--
+		if holdsWitness(r) {
+			d.audit.witnessesChecked.Add(1)
+		} else {
+			missing = append(missing, acked[key])
+		}
+	})
+	if unread > 0 {
+		w.report.Unchecked = fmt.Sprintf("%d of %d witness keys were not read back (--read-back): %v", unread, len(acked), err)
+	}
+	w.report.Unchecked = cmp.Or(w.report.Unchecked, d.countMissingWitnesses(w, missing))
+	d.audit.witnesses.Store(&w.report)
+
+	// Witnesses that cannot be deleted expire.
+	_ = d.passOver(context.WithoutCancel(ctx), witnessDeleteTimeout, target.Delete, stored, nil)
+}
+
+func (d *Driver) passOver(ctx context.Context, limit time.Duration, kind target.Kind, keys []uint64, visit func(uint64, *target.Result)) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return d.RunPass(ctx, Pass{Op: target.Op{Kind: kind}, Count: uint64(len(keys)), Key: func(i uint64) uint64 { return keys[i] }, Visit: visit})
+}
+
+// countMissingWitnesses counts the missing witnesses as lost, unless they may have expired or been evicted. In that
+// case it returns the reason why some of them prove nothing, if any do.
+func (d *Driver) countMissingWitnesses(w *witnessStream, missing []*witness) (unchecked string) {
+	if len(missing) == 0 {
+		return ""
+	}
+
+	hasEvicted, err := d.audit.evictions.hasEvicted()
+	now, numUnexplained := d.clock.Now(), 0
+	for _, x := range missing {
+		mayHaveExpired := w.ttl > 0 && now-x.sent.at > w.ttl-expiryMargin
+		switch {
+		case err != nil, mayHaveExpired, hasEvicted && !x.isConfirmed:
+			numUnexplained++
+			continue
+		case !hasEvicted:
+			d.audit.lost.Add(1)
+			d.audit.addFinding(now, fmt.Sprintf("lost write: the witness that was acknowledged at %.3f s is gone", w.seconds(x.ended.at)))
+		}
+		d.audit.witnessesChecked.Add(1)
+	}
+
+	switch {
+	case err != nil:
+		return fmt.Sprintf("%d witness keys are missing, and the target did not report its evictions: %v", numUnexplained, err)
+	case numUnexplained > 0:
+		return fmt.Sprintf("%d witness keys are missing, which the target may have lost, evicted or expired", numUnexplained)
+	}
+	return ""
+}
+
+// summarizeShard adds the coverage and the outages of a shard to the report. The stream must have stopped.
+func (w *witnessStream) summarizeShard(s *witnessShard) {
+	r := &w.report
+	r.IntervalMS = max(r.IntervalMS, toMillis(w.intervalOf(s)))
+	r.ResolutionMS = max(r.ResolutionMS, r.IntervalMS)
+	if r.Shards++; s.lastAcked < 0 { // a server that never accepted a witness has had no outage
+		r.Unchecked = fmt.Sprintf("a shard accepted no witness key: %v", cmp.Or(w.lastErr, errNoAnswer))
+		return
+	}
+
+	sent := slices.DeleteFunc(slices.Clone(s.witnesses), func(x witness) bool { return x.outcome == 0 })
+	sent = sent[slices.IndexFunc(sent, func(x witness) bool { return x.outcome == target.OK }):]
+	if from := w.seconds(sent[0].ended.at); r.Shards == 1 || from > r.FromSec {
+		r.FromSec = from
+	}
+	w.findOutages(sent)
+}
+
+// findOutages adds the outages among the witnesses of one shard to the report. The first witness was acknowledged.
+func (w *witnessStream) findOutages(sent []witness) {
+	r, stall := &w.report, witnessStallThreshold(sent)
+	var o *result.Outage
+	var start, end instant // of o
+	lastServed := sent[0].sent
+	for _, x := range sent {
+		isOK, isStalled := x.outcome == target.OK, x.ended.runningSince(x.sent) >= stall
+		wasPaused := x.ended.paused-x.sent.paused >= result.StallThreshold
+		isDown := o != nil && o.Ongoing
+
+		switch {
+		case isOK && !isStalled:
+			lastServed = x.sent
+			if !isDown {
+				continue
+			}
+		case wasPaused && !isStalled: // the pause may have caused the timeout
+			continue
+		case !isDown && (o == nil || x.sent.runningSince(end) > time.Second) && len(r.Outages) < maxWitnessEvents, o == nil:
+			r.Outages = append(r.Outages, result.Outage{StartSec: w.seconds(x.sent.at)})
+			o, start = &r.Outages[len(r.Outages)-1], x.sent
+			r.ResolutionMS = max(r.ResolutionMS, toMillis(x.sent.at-lastServed.at))
+		}
+
+		// A witness that failed shows only that the shard was down when it was sent.
+		last := x.sent
+		switch {
+		case x.outcome == target.InDoubt:
+			o.InDoubt++
+		case !isOK:
+			o.Failed++
+		case isStalled:
+			o.Stalled++
+			fallthrough
+		default:
+			last = x.ended
+		}
+		if last.at > end.at {
+			end = last
+		}
+		o.Ongoing = !isOK
+		o.DurationSec, o.GeneratorPauseMS = toMillis(end.at-start.at)/1000, toMillis(end.paused-start.paused)
+	}
+}
+
+// witnessStallThreshold returns the latency from which a witness has stalled. The usual latency is the lower quartile,
+// because many witnesses may have waited for a failover.
+func witnessStallThreshold(sent []witness) time.Duration {
+	var latencies []time.Duration
+	for _, x := range sent {
+		if x.outcome == target.OK {
+			latencies = append(latencies, x.ended.runningSince(x.sent))
+		}
+	}
+	slices.Sort(latencies)
+	return max(result.StallThreshold, witnessStallFactor*latencies[len(latencies)/4])
+}

@@ -1,0 +1,143 @@
+package outage
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"headroom/loadgen/result"
+	"headroom/workloads/display"
+)
+
+// minProvingFailures is the number of failures from which an outage that is shorter than a stall proves a fault. Fewer may
+// be unrelated errors.
+const minProvingFailures = 3
+
+// proveEffect shows that a fault replaced a primary, or that an outage began with it.
+func proveEffect(s *result.Summary, f *result.Fault) result.Verdict {
+	e := s.EffectOf(f)
+	began := slices.DeleteFunc(e.Began, func(o result.Outage) bool {
+		o.TopologyChanges = nil // the server that changed may be a replica
+		hasFailures := o.Failed+o.InDoubt >= minProvingFailures && o.GeneratorPauseMS == 0
+		isStall := o.DurationSec-o.GeneratorPauseMS/1000 >= result.StallThreshold.Seconds() && !o.IsGeneratorPause()
+		return !hasFailures && !isStall
+	})
+
+	name := fmt.Sprintf("%s at %.2f s", f.Name(), f.AtSec)
+	switch {
+	case len(e.Replaced) > 0:
+		r := e.Replaced[0]
+		return result.RuleSLO.Verdictf(result.Info, "%s took effect: the primary %s was replaced at %.2f s", name, r.Primary, r.AtSec)
+	case len(began) > 0:
+		return result.RuleSLO.Verdictf(result.Info, "%s took effect: an outage began at %.2f s", name, began[0].StartSec)
+	}
+	return result.RuleSLO.Undecidedf("%s replaced no primary, and no outage began with it; check that the fault causes a failover", name)
+}
+
+// proveRecovery shows that the service returned within the limit after a fault.
+func proveRecovery(s *result.Summary, f *result.Fault, limit time.Duration) result.Verdict {
+	e, failover := s.EffectOf(f), s.Failover(f)
+	if failover == nil {
+		return notTested(limit, "no operation was sent around the fault")
+	}
+	if failure := findUnrecovered(s, e.Outages); failure != nil {
+		return failure[0]
+	}
+
+	lastEventSec := f.AtSec
+	for _, r := range e.Replaced {
+		lastEventSec = max(lastEventSec, r.AtSec)
+	}
+	for _, o := range e.Outages {
+		lastEventSec = max(lastEventSec, o.EndSec())
+	}
+
+	// Without an outage, the slowest response stands for the failover, and may have included any pause.
+	if h := s.Generator.Health; len(e.Outages) == 0 && h != nil {
+		failover.GeneratorPauseMS = toMillis(h.Paused)
+	}
+	v := compareWithLimit(s, *failover, limit)
+	switch {
+	case v.Level == result.Fail:
+		return v
+	case s.Interrupted || failover.Ongoing || lastEventSec+2*settleSec > s.DurationSec:
+		return notTested(limit, "the run ended too early to confirm the recovery; give a longer --duration")
+	case !f.IsRepair() && proveEffect(s, f).Undecided:
+		return notTested(limit, "no failover was seen")
+	}
+	return v
+}
+
+// compareWithLimit compares the length of an outage with the limit. The generator sees nothing during its own pauses, so
+// the outage may have been shorter by the pauses within it, and longer by those next to it.
+func compareWithLimit(s *result.Summary, o result.Outage, limit time.Duration) result.Verdict {
+	pauses := witnessesOf(s).Pauses
+	from, to := o.StartSec, o.EndSec()
+	for i := range pauses {
+		if p := pauses[i]; touches(p, from, to) {
+			to = max(to, p.ToSec)
+		}
+		if p := pauses[len(pauses)-1-i]; touches(p, from, to) {
+			from = min(from, p.FromSec)
+		}
+	}
+
+	o.Ongoing = false
+	switch {
+	case o.DurationSec-o.GeneratorPauseMS/1000 > limit.Seconds():
+		return result.RuleSLO.Verdictf(result.Fail, "failover <= %v missed: it took %s", limit, FormatDuration(o))
+	case to-from > limit.Seconds():
+		return notTested(limit, fmt.Sprintf("a pause of the generator hides whether the target was down from %.2f s to %.2f s", from, to))
+	}
+	return result.RuleSLO.Verdictf(result.Info, "failover <= %v held: it took %s", limit, FormatDuration(o))
+}
+
+// touches reports whether a pause overlaps a period, or is so close that no stall could be seen between them.
+func touches(p result.Pause, fromSec, toSec float64) bool {
+	margin := result.StallThreshold.Seconds()
+	return p.FromSec <= toSec+margin && p.ToSec >= fromSec-margin
+}
+
+func notTested(limit time.Duration, why string) result.Verdict {
+	return result.RuleSLO.Undecidedf("failover <= %v not tested: %s", limit, why)
+}
+
+// proveNoLoss shows that the witnesses would have revealed a loss by any of the faults, and that none is missing.
+func proveNoLoss(s *result.Summary) result.Verdict {
+	a, w := &s.Audit, witnessesOf(s)
+	undecided := func(why string) result.Verdict {
+		return result.RuleSLO.Undecidedf("a loss of writes cannot be ruled out: %s", why)
+	}
+
+	switch {
+	case a.Lost > 0:
+		return result.RuleSLO.Verdictf(result.Fail, "%s lost, of %s checked",
+			display.Plural(a.Lost, "acknowledged write"), display.Count(max(a.WritesChecked(), a.Lost)))
+	case a.Witnesses == nil:
+		return undecided("the target cannot store witness keys")
+	case w.Shards == 0:
+		return result.RuleSLO.Verdictf(result.Warn, "lost writes were not looked for (--audit=false)")
+	case w.Unchecked != "":
+		return undecided(w.Unchecked)
+	case a.ReadBackFailed > 0:
+		return undecided(display.Plural(a.ReadBackFailed, "record") + " could not be read back")
+	case len(s.Faults) > 0 && s.Faults[0].AtSec < w.FromSec:
+		return undecided("the fault came before every shard had a witness key; inject it later, or give a longer --warmup")
+	case w.ResolutionMS > w.IntervalMS+toMillis(result.StallThreshold), slices.ContainsFunc(s.Faults, isHiddenByPause(s)):
+		return undecided("the generator was paused, and wrote nothing, just before the failover")
+	}
+	return result.RuleSLO.Verdictf(result.Info, "none of %s checked writes was lost; witness keys on %s detect a loss of %.0f ms or more",
+		display.Count(a.WritesChecked()), display.Plural(w.Shards, "shard"), w.ResolutionMS)
+}
+
+// isHiddenByPause returns a function that reports whether a fault may have replaced a primary while the generator was paused.
+func isHiddenByPause(s *result.Summary) func(result.Fault) bool {
+	return func(f result.Fault) bool {
+		e := s.EffectOf(&f)
+		if len(e.Began) > 0 || len(e.Replaced) == 0 {
+			return false
+		}
+		at := e.Replaced[0].AtSec
+		return slices.ContainsFunc(witnessesOf(s).Pauses, func(p result.Pause) bool { return touches(p, at, at) })
+	}
+}
