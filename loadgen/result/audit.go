@@ -29,10 +29,11 @@ type Audit struct {
 	KeysWritten    int64 `json:"keys_written"`
 	ReadBack       int64 `json:"read_back"`
 	ReadBackFailed int64 `json:"read_back_failed"`
-	// WitnessesChecked counts the acknowledged witnesses that were read back, including lost ones. Witnesses is nil in
-	// a run without any. Both are independent of Enabled, which describes the audit of the workload's values.
-	WitnessesChecked int64      `json:"witnesses_checked,omitempty"`
-	Witnesses        *Witnesses `json:"-"` // stored in witnesses.json
+	// WitnessesChecked counts the acknowledged witness keys that were read back, including lost ones. They do not
+	// depend on Enabled, which describes the audit of the workload's values.
+	WitnessesChecked int64 `json:"witnesses_checked,omitempty"`
+	// Witnesses is stored in witnesses.json, and is nil in a run without that file.
+	Witnesses *Witnesses `json:"-"`
 	// StaleAgeMaxMS is the longest time from an acknowledged write to a stale read of its key.
 	StaleAgeMaxMS float64 `json:"stale_age_max_ms"`
 	Why           string  `json:"why,omitempty"` // the reason why the audit was disabled
