@@ -364,7 +364,7 @@ func (v *verdictBuilder) checkAudit() {
 
 	// The audit has one main verdict. Its suffix qualifies it with the coverage and the cost.
 	suffix := ""
-	if a.WritesChecked()+a.ReadBackFailed == 0 {
+	if a.ReadBack+a.WitnessesChecked+a.ReadBackFailed == 0 {
 		suffix = "; there was no final read-back, so lost writes were not looked for"
 	} else if a.ReadBack < a.KeysWritten {
 		suffix = fmt.Sprintf(" (%d of %d written keys were read back)", a.ReadBack, a.KeysWritten)

@@ -82,7 +82,8 @@ const earlyReadBit = 1 << 31
 // PlanWitnesses makes the next Run write a witness to each shard at the given interval, or at a longer one if they would
 // be too many. It returns their number, which is zero if Config.NoAudit is set. CheckWitnesses must follow the Run.
 func (d *Driver) PlanWitnesses(interval time.Duration) (n int, err error) {
-	w := &witnessStream{clock: d.clock, target: d.cfg.Target, deadline: d.cfg.Deadline, length: min(d.cfg.Warmup, witnessLead) + d.cfg.Duration}
+	w := &witnessStream{clock: d.clock, target: d.cfg.Target, deadline: d.cfg.Deadline}
+	w.length = min(d.cfg.Warmup, witnessLead) + d.cfg.Duration
 	w.ttl = w.length + witnessLifetime
 	if !d.cfg.NoAudit {
 		w.chooseKeys(int(w.length / max(interval, witnessTick)))
@@ -183,7 +184,8 @@ func (w *witnessStream) recordReplacements(before, now []string) []string {
 	defer w.mu.Unlock()
 	for _, name := range before {
 		if !slices.Contains(now, name) && len(w.report.Replacements) < maxWitnessEvents {
-			w.report.Replacements = append(w.report.Replacements, result.Replacement{AtSec: w.seconds(w.nowLocked().at), Primary: name})
+			r := result.Replacement{AtSec: w.seconds(w.nowLocked().at), Primary: name}
+			w.report.Replacements = append(w.report.Replacements, r)
 		}
 	}
 	return now
@@ -208,7 +210,8 @@ func (w *witnessStream) takeDueOps(from time.Duration) (ops []target.Op) {
 			s.next = due + 1
 			x := &s.witnesses[due]
 			x.sent, x.ended, x.outcome = now, now, target.InDoubt
-			ops = append(ops, target.Op{Kind: target.Write, Key: x.key, Value: []byte(WitnessValue), TTL: w.ttl, Token: uint64(i<<32 | due)})
+			token := uint64(i)<<32 | uint64(due)
+			ops = append(ops, target.Op{Kind: target.Write, Key: x.key, Value: []byte(WitnessValue), TTL: w.ttl, Token: token})
 		}
 	}
 	w.inFlight += len(ops)

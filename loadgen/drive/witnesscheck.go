@@ -45,14 +45,15 @@ func (d *Driver) CheckWitnesses(ctx context.Context, budget time.Duration) {
 
 	var missing []*witness
 	unread := len(acked)
-	err := d.passOver(ctx, budget, target.Read, slices.Sorted(maps.Keys(acked)), func(key uint64, r *target.Result) {
+	visit := func(key uint64, r *target.Result) {
 		unread--
 		if holdsWitness(r) {
 			d.audit.witnessesChecked.Add(1)
 		} else {
 			missing = append(missing, acked[key])
 		}
-	})
+	}
+	err := d.passOver(ctx, budget, slices.Sorted(maps.Keys(acked)), Pass{Op: target.Op{Kind: target.Read}, Visit: visit})
 	if unread > 0 {
 		w.report.Unchecked = fmt.Sprintf("%d of %d witness keys were not read back (--read-back): %v", unread, len(acked), err)
 	}
@@ -60,13 +61,15 @@ func (d *Driver) CheckWitnesses(ctx context.Context, budget time.Duration) {
 	d.audit.witnesses.Store(&w.report)
 
 	// Witnesses that cannot be deleted expire.
-	_ = d.passOver(context.WithoutCancel(ctx), witnessDeleteTimeout, target.Delete, stored, nil)
+	_ = d.passOver(context.WithoutCancel(ctx), witnessDeleteTimeout, stored, Pass{Op: target.Op{Kind: target.Delete}})
 }
 
-func (d *Driver) passOver(ctx context.Context, limit time.Duration, kind target.Kind, keys []uint64, visit func(uint64, *target.Result)) error {
+// passOver runs p on the given keys, for at most limit.
+func (d *Driver) passOver(ctx context.Context, limit time.Duration, keys []uint64, p Pass) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return d.RunPass(ctx, Pass{Op: target.Op{Kind: kind}, Count: uint64(len(keys)), Key: func(i uint64) uint64 { return keys[i] }, Visit: visit})
+	p.Count, p.Key = uint64(len(keys)), func(i uint64) uint64 { return keys[i] }
+	return d.RunPass(ctx, p)
 }
 
 // countMissingWitnesses counts the missing witnesses as lost, unless they may have expired or been evicted. In that
@@ -105,7 +108,8 @@ func (w *witnessStream) summarizeShard(s *witnessShard) {
 	r := &w.report
 	r.IntervalMS = max(r.IntervalMS, toMillis(w.intervalOf(s)))
 	r.ResolutionMS = max(r.ResolutionMS, r.IntervalMS)
-	if r.Shards++; s.lastAcked < 0 { // a server that never accepted a witness has had no outage
+	r.Shards++
+	if s.lastAcked < 0 { // a server that never accepted a witness has had no outage
 		r.Unchecked = fmt.Sprintf("a shard accepted no witness key: %v", cmp.Or(w.lastErr, errNoAnswer))
 		return
 	}
@@ -115,19 +119,20 @@ func (w *witnessStream) summarizeShard(s *witnessShard) {
 	if from := w.seconds(sent[0].ended.at); r.Shards == 1 || from > r.FromSec {
 		r.FromSec = from
 	}
-	w.findOutages(sent)
+	w.findOutages(sent, w.intervalOf(s))
 }
 
 // findOutages adds the outages among the witnesses of one shard to the report. The first witness was acknowledged.
-func (w *witnessStream) findOutages(sent []witness) {
+func (w *witnessStream) findOutages(sent []witness, interval time.Duration) {
 	r, stall := &w.report, witnessStallThreshold(sent)
-	var o *result.Outage
+	var o *result.Outage   // the latest one; Ongoing means that no witness has succeeded since its last failure
 	var start, end instant // of o
 	lastServed := sent[0].sent
 	for _, x := range sent {
 		isOK, isStalled := x.outcome == target.OK, x.ended.runningSince(x.sent) >= stall
 		wasPaused := x.ended.paused-x.sent.paused >= result.StallThreshold
 		isDown := o != nil && o.Ongoing
+		continuesOutage := isDown || (o != nil && (x.sent.runningSince(end) <= time.Second || len(r.Outages) >= maxWitnessEvents))
 
 		switch {
 		case isOK && !isStalled:
@@ -137,7 +142,7 @@ func (w *witnessStream) findOutages(sent []witness) {
 			}
 		case wasPaused && !isStalled: // the pause may have caused the timeout
 			continue
-		case !isDown && (o == nil || x.sent.runningSince(end) > time.Second) && len(r.Outages) < maxWitnessEvents, o == nil:
+		case !continuesOutage:
 			r.Outages = append(r.Outages, result.Outage{StartSec: w.seconds(x.sent.at)})
 			o, start = &r.Outages[len(r.Outages)-1], x.sent
 			r.ResolutionMS = max(r.ResolutionMS, toMillis(x.sent.at-lastServed.at))
@@ -152,9 +157,9 @@ func (w *witnessStream) findOutages(sent []witness) {
 			o.Failed++
 		case isStalled:
 			o.Stalled++
-			fallthrough
-		default:
 			last = x.ended
+		default: // the shard is back, and must not be blamed for a long interval
+			last = instant{x.ended.at - (interval - witnessTick), x.ended.paused}
 		}
 		if last.at > end.at {
 			end = last

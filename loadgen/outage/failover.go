@@ -13,8 +13,14 @@ import (
 // settleSec is the time after an outage in which the clients reconnect and their backlog drains.
 const settleSec = 1
 
-// nothingLost is the Check of the proof that every failover gate has, whatever its faults are.
-const nothingLost = "nothing lost"
+// proof is the Verdict.Check of one of the three proofs of a failover gate. CI systems track their results by these names.
+type proof string
+
+const (
+	tookEffect      proof = "took effect"
+	serviceReturned proof = "service returned"
+	nothingLost     proof = "nothing lost" // it covers all faults, so every gate has it under this name
+)
 
 // withDrilledFault returns s, or a copy with one fault if the run has a failover limit but injected no fault. Another
 // program has then caused the failover, which is taken to begin with the longest outage, or else with the first
@@ -41,7 +47,7 @@ func witnessesOf(s *result.Summary) *result.Witnesses {
 
 // HasProofs reports whether the verdicts are those of a failover gate. Releases up to 0.9 gave no proofs.
 func HasProofs(list []result.Verdict) bool {
-	return slices.ContainsFunc(list, func(v result.Verdict) bool { return v.Check == nothingLost })
+	return slices.ContainsFunc(list, func(v result.Verdict) bool { return proof(v.Check) == nothingLost })
 }
 
 // Excused is the set of seconds of the measured phase in which a failover test expects slow or failed operations.
@@ -112,13 +118,13 @@ func FailoverVerdicts(s *result.Summary, limit time.Duration) (list []result.Ver
 		if len(s.Faults) > 1 {
 			prefix = fmt.Sprintf("fault %d: ", i+1)
 		}
-		list = append(list, proveRecovery(s, &f, limit).Named(prefix+"service returned"))
+		list = append(list, proveRecovery(s, &f, limit).Named(prefix+string(serviceReturned)))
 		if !f.IsRepair() {
-			effects = append(effects, proveEffect(s, &f).Named(prefix+"took effect"))
+			effects = append(effects, proveEffect(s, &f).Named(prefix+string(tookEffect)))
 		}
 	}
 	if len(effects) == 0 {
-		effects = append(effects, notTested(limit, "the run had no fault and no outage").Named("took effect"))
+		effects = append(effects, notTested(limit, "the run had no fault and no outage").Named(string(tookEffect)))
 	}
 
 	// Outages that no fault explains have the same limit, but are reported only if they make the outcome worse.
@@ -126,7 +132,7 @@ func FailoverVerdicts(s *result.Summary, limit time.Duration) (list []result.Ver
 	if all, v := result.Conclude(checkAllOutages(s, limit)); own.Worse(all) != own {
 		list = append(list, v.Named("other outages"))
 	}
-	return slices.Concat(effects, list, []result.Verdict{proveNoLoss(s).Named(nothingLost)})
+	return slices.Concat(effects, list, []result.Verdict{proveNoLoss(s).Named(string(nothingLost))})
 }
 
 // findUnrecovered returns a failure if one of the outages lasted until the end of the run.

@@ -69,14 +69,19 @@ func (a *Audit) LooksForLoss() bool {
 // HasLoss reports whether an acknowledged write was found to be lost.
 func (a *Audit) HasLoss() bool { return a.LooksForLoss() && a.Lost > 0 }
 
-// WritesChecked returns the number of acknowledged writes that were looked for at the end.
-func (a *Audit) WritesChecked() int64 { return a.ReadBack + a.WitnessesChecked }
+// WritesChecked returns the number of acknowledged writes whose loss would have been seen at the end.
+func (a *Audit) WritesChecked() int64 {
+	if a.EvictedWhy != "" { // any record that was missing may have been evicted
+		return a.WitnessesChecked
+	}
+	return a.ReadBack + a.WitnessesChecked
+}
 
-// LossChecked reports whether Lost was measured. It returns false if no write was checked, or if a loss may have gone
-// unseen, for example because missing records may have been evicted.
+// LossChecked reports whether Lost was measured. It returns false if no write was checked, or if the witnesses are
+// inconclusive.
 func (a *Audit) LossChecked() bool {
-	wouldShowLoss := a.EvictedWhy == "" && (a.Witnesses == nil || a.Witnesses.Unchecked == "")
-	return a.HasLoss() || (a.LooksForLoss() && wouldShowLoss && a.WritesChecked() > 0)
+	isConclusive := a.Witnesses == nil || a.Witnesses.Unchecked == ""
+	return a.HasLoss() || (a.LooksForLoss() && isConclusive && a.WritesChecked() > 0)
 }
 
 // Anomalies returns the number of lost writes, unreadable records, stale reads, corrupt values and false not-founds.
