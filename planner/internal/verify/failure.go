@@ -222,7 +222,8 @@ func (v *verifier) survivalFinding(m *rig.Run, f failure, c topology.TestCluster
 	problems, doubt := v.survivalProblems(m, expected.Rebuilds)
 
 	trial := planfile.FailureTest{
-		Nodes: c.Nodes, Killed: len(f.nodes), Racks: f.racks, Passed: len(problems) == 0, Run: m.Dir, OpsPerSec: v.failureTestRate,
+		Nodes: c.Nodes, Killed: len(f.nodes), Racks: f.racks, Run: m.Dir, OpsPerSec: v.failureTestRate,
+		Passed:    len(problems) == 0 && audit.LossChecked(),
 		LoadShare: numeric.FiniteOrNil(v.failureTestRate / v.failureTestCores(m.Machine().Cores) / v.plannedRatePerCore()),
 	}
 	load := fmt.Sprintf(" at %.0f operations/s", trial.OpsPerSec)
@@ -241,8 +242,11 @@ func (v *verifier) survivalFinding(m *rig.Run, f failure, c topology.TestCluster
 		out.markUndecided(doubt)
 	case len(problems) > 0:
 		out.verdict = planfile.Refuted
+	case !audit.LossChecked():
+		out.verdict = planfile.NotChecked
+		out.text += expected.Outcome + ", but lost writes could not be checked"
 	default:
-		out.text += fmt.Sprintf("%s, and %d of %d acknowledged writes were lost", expected.Outcome, audit.Lost, audit.AcknowledgedWrites)
+		out.text += fmt.Sprintf("%s, and %d of %d checked writes were lost", expected.Outcome, audit.Lost, audit.WritesChecked())
 		out.confirmedMeasurement = "recovery from the loss of " + f.description + load
 		if smaller := v.describeScaleDown(c); smaller != "" {
 			out.verdict = planfile.Consistent

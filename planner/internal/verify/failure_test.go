@@ -86,7 +86,7 @@ func survivedRun() *rig.Run {
 	m := steadyRun(0, 0, nodeUse{})
 	m.Series = []result.SeriesRow{{TSec: 3, Failed: 900}, {TSec: 4, OK: 3000}, {TSec: 9, OK: 996}}
 	m.Summary.Faults = []result.Fault{{AtSec: 2, MaxResponseMS: new(150.0), RedundancyRestoredSec: new(1.0)}}
-	m.Summary.Audit.AcknowledgedWrites = 70
+	m.Summary.Audit = result.Audit{Enabled: true, AcknowledgedWrites: 90, ReadBack: 70}
 	return m
 }
 
@@ -104,7 +104,7 @@ func TestSurvivalVerdictAtEachThreshold(t *testing.T) {
 		return got
 	}
 	commitMaster := func(v *verifier) { v.Plan.Requirements.Namespaces[0].CommitAll = false }
-	f(planfile.Confirmed, "0 of 70 acknowledged", func(_ *verifier, m *rig.Run) {
+	f(planfile.Confirmed, "0 of 70 checked", func(_ *verifier, m *rig.Run) {
 		m.Series[1].Failed,
 			m.Series[2].InDoubt = 3, 1
 	})
@@ -113,7 +113,8 @@ func TestSurvivalVerdictAtEachThreshold(t *testing.T) {
 	f(planfile.NotChecked, "other programs", func(_ *verifier, m *rig.Run) { withHostCPU(m, 50).Series = nil })
 	f(planfile.Refuted, "0 acknowledged writes were lost, 3 reads",
 		func(_ *verifier, m *rig.Run) { m.Summary.Audit.FalseNotFound = 3 })
-	f(planfile.Confirmed, "5 of 70 acknowledged writes were lost", func(v *verifier, m *rig.Run) {
+	f(planfile.NotChecked, "lost writes could not be checked", func(_ *verifier, m *rig.Run) { m.Summary.Audit.ReadBack = 0 })
+	f(planfile.Confirmed, "5 of 70 checked writes were lost", func(v *verifier, m *rig.Run) {
 		commitMaster(v)
 		m.Summary.Audit.Lost = 5
 	})

@@ -197,6 +197,7 @@ func TestAFailureTestRefutesLossAndUnavailability(t *testing.T) {
 			Nodes:  map[string][]result.NodeSample{"node2": {{Up: true}}},
 		}
 		r.Summary.Faults = []result.Fault{{RedundancyRestoredSec: new(float64)}}
+		r.Summary.Audit = result.Audit{Enabled: true, ReadBack: 70}
 		r.Summary.DurationSec, r.Generator = 6, []result.GeneratorSample{{TSec: 4, HostCPUPct: 10}}
 		change(r)
 		if got := v.survivalFinding(&rig.Run{Run: r}, failure{nodes: []int{1}},
