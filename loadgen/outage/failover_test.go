@@ -16,7 +16,8 @@ import (
 func drillWith(list ...result.Outage) *result.Summary {
 	witnesses := &result.Witnesses{Shards: 1, IntervalMS: 10, ResolutionMS: 10}
 	return &result.Summary{DurationSec: 30, Faults: []result.Fault{{AtSec: 5, Action: "kill", MaxResponseMS: new(1.0)}},
-		Outages: &result.Outages{List: list}, LimitsExcludeFailover: true, Audit: result.Audit{WitnessesChecked: 3000, Witnesses: witnesses}}
+		Outages: &result.Outages{List: list}, LimitsExcludeFailover: true,
+		Audit: result.Audit{WitnessesChecked: 3000, Witnesses: witnesses}}
 }
 
 func TestVerdictOnAFailover(t *testing.T) {

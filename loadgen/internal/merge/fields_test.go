@@ -143,6 +143,7 @@ func TestMergeHasARuleForEveryFieldOfTheSummary(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		kept.Audit.Witnesses = s.Audit.Witnesses // they are not in run.json, and the merged run stores only their sum
 		check(t, "the copy of a shard's summary", kept, &s.Summary, cmpopts.EquateEmpty())
 	}
 	checkFields(t, summaryRules, "", reflect.ValueOf(got), values)
@@ -154,6 +155,7 @@ func TestMergeHasARuleForEveryFieldOfTheSummary(t *testing.T) {
 	check(t, "Command", []string(got.Command), []string{"headroom-loadgen", "merge"})
 	check(t, "MeasuredFrom", got.MeasuredFrom, plannedStart)
 	check(t, "Schedule", got.Schedule, "3 shards of: "+shards[0].Schedule)
+	check(t, "the outages of all witnesses", len(got.Audit.Witnesses.Outages), len(shards))
 	check(t, "Interrupted", got.Interrupted, true)
 	a, b, c := shards[0].Clients, shards[1].Clients, shards[2].Clients
 	check(t, "connections", got.Clients.Connections, a.Connections+b.Connections+c.Connections)
@@ -166,7 +168,7 @@ func TestMergeHasARuleForEveryFieldOfTheSummary(t *testing.T) {
 		files = append(files, f.Name)
 	}
 	check(t, "Files", files, strings.Fields(`environment.json events.csv get-lateness.hlog get-response.hlog
-		get-service.hlog series.csv shards/0.json shards/1.json shards/2.json workload.yaml`))
+		get-service.hlog series.csv shards/0.json shards/1.json shards/2.json witnesses.json workload.yaml`))
 }
 
 func TestMergeHasARuleForEveryColumnOfTheSeries(t *testing.T) {

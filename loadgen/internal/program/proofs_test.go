@@ -182,7 +182,8 @@ func (s *drilledServer) NewLane(_ int, complete func(*target.Result)) (target.La
 func (l *drilledLane) Submit(op *target.Op) error {
 	l.server.mu.Lock()
 	defer l.server.mu.Unlock()
-	l.queue = append(l.queue, target.Op{Kind: op.Kind, Key: op.Key, Token: op.Token, Value: bytes.Clone(op.Value), Timeout: l.server.elapsed() + op.Timeout})
+	deadline := l.server.elapsed() + op.Timeout
+	l.queue = append(l.queue, target.Op{Kind: op.Kind, Key: op.Key, Token: op.Token, Value: bytes.Clone(op.Value), Timeout: deadline})
 	return nil
 }
 
@@ -198,7 +199,9 @@ func (l *drilledLane) Close() error {
 
 // drill runs a failover gate against s, and returns its exit code, its output and the path of its folder.
 func (s *drilledServer) drill(ctx context.Context, t *testing.T, flags string) (code int, output, dir string) {
-	ctx = context.WithValue(ctx, experiment.SimulationKey{}, func(o *experiment.Spec) { o.Simulation, o.Target, o.Lanes = s, target.Spec{}, 1 })
+	ctx = context.WithValue(ctx, experiment.SimulationKey{}, func(o *experiment.Spec) {
+		o.Simulation, o.Target, o.Lanes = s, target.Spec{}, 1
+	})
 	stderr := &watched{text: "started command 1", stop: sync.OnceFunc(func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -224,7 +227,8 @@ func randomDrill(r *rand.Rand) (s drillScript, flags string) {
 		s.delay, s.down = oneOf(r, 0, 0, between(0, 3*time.Second)), oneOf(r, 0, s.down, s.down, s.down)
 	}
 	if r.IntN(2) == 0 {
-		s.pauseAt, s.pause = between(ms, 12*time.Second), oneOf(r, between(30*ms, 700*ms), between(30*ms, 700*ms), between(700*ms, 4*time.Second))
+		s.pauseAt = between(ms, 12*time.Second)
+		s.pause = oneOf(r, between(30*ms, 700*ms), between(30*ms, 700*ms), between(700*ms, 4*time.Second))
 	}
 
 	switch r.IntN(12) {
