@@ -71,10 +71,10 @@ func TestTheMigrationPageMovesACache(t *testing.T) {
 	needsLong(t)
 	pauseFile := filepath.Join(t.TempDir(), "pause")
 
-	// inDatabase returns a command of the page, limited to the database $db.
-	inDatabase := func(flag string) string {
-		return pageCommands(t, "node/docs/migration.md", flag, "10.0.0.9:6379", "10.0.0.9:6380/$db")
-	}
+	// These commands of the page are limited to the database $db, and pass the proxy.
+	follow := pageCommands(t, "node/docs/migration.md", "--follow", "10.0.0.9:6379", "10.0.0.9:6380/$db")
+	check := pageCommands(t, "node/docs/migration.md", "--check", "10.0.0.9:6379", "10.0.0.9:6380/$db")
+	goBack := pageCommands(t, "node/docs/migration.md", "--overwrite", "10.0.0.9:6379", "10.0.0.9:6380/$db")
 
 	runExample(t, "valkey-server valkey-cli", shopApplication,
 		"start_valkey 10.0.0.9 6379", "today config set maxmemory 1gb maxmemory-policy allkeys-lru", "shop today 1 200",
@@ -93,7 +93,7 @@ func TestTheMigrationPageMovesACache(t *testing.T) {
 		"serve env "+delayProxy+"=10.0.0.9:6380,10.0.0.9:6379 "+quote(os.Args[0]), "await today -p 6380 ping",
 		"serve browse", "browser=$!", "enqueue 1",
 		pageCommands(t, "node/docs/migration.md", "shop/users"),
-		"for db in 0 1 2; do "+inDatabase("--follow")+" >copy$db.log 2>&1 & copies+=($!); servers+=($!); done",
+		"for db in 0 1 2; do "+follow+" >copy$db.log 2>&1 & copies+=($!); servers+=($!); done",
 		"for db in 0 1 2; do await grep 'Caught up' copy$db.log; done",
 
 		// The shop goes on, and a job holds its lock throughout the switch.
@@ -103,7 +103,7 @@ func TestTheMigrationPageMovesACache(t *testing.T) {
 		"touch stop", "wait $browser", "stopped=$(date +%s%N)", "kill -INT ${copies[@]}",
 		"for copy in ${copies[@]}; do wait $copy || { tail copy?.log; exit 1; }; done",
 		`[ "$(new -n 2 get clicks)" = "$(today -n 2 get clicks)" ]`, "echo $(($(date +%s%N) - stopped))ns >"+quote(pauseFile),
-		"for db in 0 1 2; do "+inDatabase("--check")+" | grep ' 0 left behind, 0 differing'; done", `[ "$(new -n 3 dbsize)" = 0 ]`,
+		"for db in 0 1 2; do "+check+" | grep ' 0 left behind, 0 differing'; done", `[ "$(new -n 3 dbsize)" = 0 ]`,
 
 		// Two nodes of one cluster are not two sides.
 		"headroom-loadgen copy rediss://app@10.0.0.{1,2} --{source,target}-ca=shop/ca/ca.crt --{source,target}-password-file=password"+
@@ -115,7 +115,7 @@ func TestTheMigrationPageMovesACache(t *testing.T) {
 		`[ "$(new eval "$release" 1 lock:job other)" = 0 ]`, `[ "$(new eval "$release" 1 lock:job owner)" = 1 ]`,
 
 		"enqueue 2", "today -n 3 hset job:1 state done",
-		"for db in 0 1; do "+inDatabase("--overwrite")+"; done",
+		"for db in 0 1; do "+goBack+"; done",
 		`[ "$(today -n 3 hget job:1 state) $(today -n 3 exists job:2) $(today -n 3 llen waiting)" = "done 1 2" ]`,
 		`[ "$(today get visits)" = 350 ]`, `[ "$(today exists lock:job)" = 0 ]`, `[ "$(today -n 1 dbsize)" = 100 ]`,
 		`[ "$(today -n 1 pexpiretime session:300)" = "$(new -n 1 pexpiretime session:300)" ]`)

@@ -80,7 +80,7 @@ func (c *copier) refuseLostKeys(ctx context.Context, db *database) error {
 		for _, p := range batch {
 			if p.compare(t) == extra {
 				return refuse("the source may have lost keys, such as %v, because %s. The target keeps them. "+
-					"Restore the source, or copy again with --overwrite, which deletes them", p.Key, db.suspicion)
+					"Restore the source, or accept the loss and copy again with --overwrite", p.Key, db.suspicion)
 			}
 		}
 		return nil

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"headroom/hack/virtualtime"
 	"headroom/node/timer"
 )
 
@@ -252,7 +252,7 @@ func (c *simCopy) runDisturbed(r *rand.Rand) (isComplete bool) {
 
 // simulate runs f in virtual time.
 func simulate(t *testing.T, f func(*testing.T, *simWorld)) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := &simWorld{}
 		defer w.conns.Wait()
 		f(t, w)
@@ -386,6 +386,10 @@ func TestOnlyAUnitWithANewGenerationIsComparedAgain(t *testing.T) {
 		}
 		old.shards[1].flush(1)
 	}, unit{1, 1})
+	f("the connections break", func(old, _ *simCluster) {
+		old.shards[1].disconnect()
+		old.fill(0, 200)
+	}, unit{1, 0}, unit{1, 1})
 	f("the first address fails over", func(old, _ *simCluster) {
 		old.shards[0].save()
 		old.shards[0].failOver()

@@ -118,7 +118,8 @@ func (s *simShard) put(k Key, v simValue) {
 	if exists && old.kind != v.kind {
 		s.deletedAt[k] = s.next()
 	}
-	if s.data[k] = v; v.kind == "" {
+	s.data[k] = v
+	if v.kind == "" {
 		delete(s.data, k)
 	}
 	s.offset++
