@@ -153,7 +153,27 @@ func scraped(t *testing.T) map[string]map[string]bool {
 			}
 		}
 	}
+	addRecordedMetrics(t, all)
 	return all
+}
+
+// addRecordedMetrics adds the metrics that appear only during a failure. The tests of the alerts have recorded them from nodes.
+func addRecordedMetrics(t *testing.T, all map[string]map[string]bool) {
+	t.Helper()
+	recorded, err := os.ReadFile("../deploy/testdata/failures.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	labelName := regexp.MustCompile(`(\w+)="`)
+	for _, series := range regexp.MustCompile(`series: '(\w+)\{(.*)\}'`).FindAllStringSubmatch(string(recorded), -1) {
+		if all[series[1]] == nil {
+			all[series[1]] = map[string]bool{}
+		}
+		for _, label := range labelName.FindAllStringSubmatch(series[2], -1) {
+			all[series[1]][label[1]] = true
+		}
+	}
 }
 
 // check parses a PromQL query and fails the test if it uses a metric or label that is not in known.
