@@ -20,17 +20,18 @@ func (sp *Spec) UseWitnesses() {
 	switch {
 	case sp.Limits.MaxFailover > 0:
 		sp.WitnessInterval = gateWitnessInterval
-	case len(sp.Faults) > 0 && sp.Audit && sp.Clusters < 2:
+	case len(sp.Faults) > 0 && sp.Audit && sp.ReadBack > 0 && sp.Clusters < 2:
 		sp.WitnessInterval = faultWitnessInterval
 	}
 }
 
-// planWitnesses prepares the witness keys of the trial, if it has any.
+// planWitnesses prepares the witness keys of the trial, if it has any. Only the first call has an effect.
 func (m *localMeasurement) planWitnesses(ctx context.Context) error {
 	t := m.trial
-	if t.Spec.WitnessInterval == 0 || t.Spec.Target.Scheme == "device" { // a device has space only for the records
+	if m.hasWitnessPlan || t.Spec.WitnessInterval == 0 || t.Spec.Target.Scheme == "device" { // a device has space only for the records
 		return nil
 	}
+	m.hasWitnessPlan = true
 	t.Driver.UseSampledEvictions(func() int64 { return t.recorder.countEvictions(t.Spec.Nodes > 0) })
 
 	n, err := t.Driver.PlanWitnesses(t.Spec.WitnessInterval)

@@ -192,8 +192,10 @@ func (g *generator) Prepare(p TrialPlan, _ *struct{}) (err error) {
 	if err := d.Connect(context.Background()); err != nil {
 		return err
 	}
-	g.trial, err = g.session.NewTrial(g.dir)
-	return err
+	if g.trial, err = g.session.NewTrial(g.dir); err != nil {
+		return err
+	}
+	return g.trial.measurement.(*localMeasurement).planWitnesses(context.Background()) // at the start, it would delay this shard
 }
 
 // StartRequest holds the time at which all generators begin the measured phase, on the controller's clock.

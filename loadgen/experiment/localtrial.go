@@ -21,6 +21,8 @@ type localMeasurement struct {
 	machine *localMachine
 	report  *drive.Report
 
+	hasWitnessPlan bool
+
 	startsAt                   time.Duration    // the start of the measured phase, on the driver's clock
 	cpuTicks                   testbed.CPUTicks // read before the warm-up
 	deviceAtStart, deviceAtEnd deviceReading    // read at the start and the end of the measured phase

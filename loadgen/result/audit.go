@@ -74,7 +74,7 @@ func (a *Audit) WritesChecked() int64 {
 	if a.EvictedWhy != "" { // any record that was missing may have been evicted
 		return a.WitnessesChecked
 	}
-	return a.ReadBack + a.WitnessesChecked
+	return a.ReadBack - a.Evicted + a.WitnessesChecked
 }
 
 // LossChecked reports whether Lost was measured. It returns false if no write was checked, or if the witnesses are

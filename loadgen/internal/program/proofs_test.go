@@ -248,10 +248,7 @@ func randomDrill(r *rand.Rand) (s drillScript, flags string) {
 
 func TestNoDrillPassesThatTheServerContradicts(t *testing.T) {
 	testmark.SkipUnderRace(t) // TestAFailoverHasALimit runs the same goroutines
-	seeds := uint64(60)
-	if text := os.Getenv("HEADROOM_DRILL_SEEDS"); text != "" {
-		fmt.Sscan(text, &seeds)
-	}
+	const seeds = uint64(60)
 
 	var good, goodAndPassed int
 	for seed := range seeds {
