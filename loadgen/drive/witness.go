@@ -88,12 +88,15 @@ func (d *Driver) PlanWitnesses(interval time.Duration) (n int, err error) {
 	if !d.cfg.NoAudit {
 		w.chooseKeys(int(w.length / max(interval, witnessTick)))
 	}
+
+	// A shard that hangs must not keep the others' witnesses from being sent. Its writes and reads wait for their deadline,
+	// and the limit is twice their number, because timeouts may be late.
+	inFlight := 1
 	for _, s := range w.shards {
 		n += len(s.witnesses)
+		inFlight += 4 * min(int(w.deadline/w.intervalOf(&s))+1, len(s.witnesses))
 	}
-
-	// A shard that hangs must not keep the others' witnesses from being sent, so all may be in flight with their reads.
-	if w.lane, err = w.target.NewLane(2*n+1, w.complete); err == nil {
+	if w.lane, err = w.target.NewLane(inFlight, w.complete); err == nil {
 		d.witnesses = w
 	}
 	return n, err
@@ -172,7 +175,9 @@ func (w *witnessStream) nowLocked() instant {
 }
 
 // seconds converts a time of the driver's clock to that of the run folder.
-func (w *witnessStream) seconds(at time.Duration) float64 { return toMillis(at-w.measureFrom) / 1000 }
+func (w *witnessStream) seconds(at time.Duration) float64 { return toSeconds(at - w.measureFrom) }
+
+func toSeconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1e6 }
 
 // recordReplacements records the primaries that have left the list, and returns the list for the next call.
 func (w *witnessStream) recordReplacements(before, now []string) []string {

@@ -165,7 +165,7 @@ func (w *witnessStream) findOutages(sent []witness, interval time.Duration) {
 			end = last
 		}
 		o.Ongoing = !isOK
-		o.DurationSec, o.GeneratorPauseMS = toMillis(end.at-start.at)/1000, toMillis(end.paused-start.paused)
+		o.DurationSec, o.GeneratorPauseMS = toSeconds(end.at-start.at), toMillis(end.paused-start.paused)
 	}
 }
 
