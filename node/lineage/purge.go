@@ -129,12 +129,14 @@ func (d *ConflictDetector) DeletedByUs(theirs record.Version) bool {
 
 // DeletedByThem reports whether a record of the acting master was deleted on the duplicate's side, or is doubtful (renewal.go).
 // If so, it returns the tombstone to store. theirs is zero if the duplicate has no entry.
-func (d *ConflictDetector) DeletedByThem(ours record.Meta, theirs record.Version) (tombstone record.Meta, deleted bool) {
+func (d *ConflictDetector) DeletedByThem(
+	key *record.Digest, ours record.Meta, theirs record.Version,
+) (tombstone record.Meta, deleted bool) {
 	if d == nil || ours.Tombstone || planted.Is(planted.PurgedDeleteIgnored) {
 		return tombstone, false
 	}
 	isPurged := d.isMissing(theirs) && hadWrite(d.Purges.Theirs, ours.Version)
-	return d.tombstoneFor(ours, theirs), isPurged || d.isOursDoubtful(ours.Version, theirs)
+	return d.tombstoneFor(ours, theirs), isPurged || d.isOursDoubtful(key, ours.Version, theirs)
 }
 
 // tombstoneFor returns a tombstone that replaces m and the other replica's version. It takes the higher of their regimes, so

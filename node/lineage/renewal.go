@@ -11,9 +11,10 @@ import (
 // In a cache, a miss is always legal and an old value never is. A merge therefore deletes these doubtful records:
 //
 //   - A renewal (see package txn) that would win against a replica that has served apart. The renewal's stamp does not show
-//     when its value was written, so the other side's write, delete or eviction may be later.
+//     when its value was written, so the other side's write, delete or eviction may be later. The renewal stays if that side
+//     is known to have left the record alone (access.go).
 //   - A renewal by a replica that has served after a crash, without the other. It may have lost the write that replaced the value.
-//   - A renewal that a failure has left on only some replicas, if the others have evicted the version before it.
+//   - A renewal that a failure has left on only some replicas, if the master has evicted the version before it.
 //   - A record that the other replica lacks because its partition has restarted empty. The lost replicas may have replaced it.
 
 // Restarted returns the lineage of a cache's partition that restarts empty in View k. Its entry has no members.
@@ -59,21 +60,28 @@ func (v Views) isFull() bool { return len(v.allEntries()) == MaxViews }
 
 // separation describes the part of a replica's history that another replica has missed.
 type separation struct {
-	hasServed    bool // the replica may have writes that the other has missed or lost
+	hasServed    bool // the replica may have writes that the other has missed
+	hasLost      bool // it may have lost writes that the other has
 	hasRestarted bool // its partition has restarted empty
 	hasForgotten bool // its lineage does not reach back to the other's, and so may have lost a restart
+
+	views    []viewEntry // the whole lineage
+	accesses Accesses    // the requests of the Views that the other has missed; nil if some are unknown
+}
+
+func (s *separation) hasViewOf(v record.Version) bool {
+	return slices.ContainsFunc(s.views, func(e viewEntry) bool { return e.containsWrite(v) })
 }
 
 // separationFrom compares v with another lineage. The View in which they are merged does not count.
-func (v Views) separationFrom(other Views, mergeView cluster.ViewKey) (s separation) {
+func (v Views) separationFrom(other Views, mergeView cluster.ViewKey, reported Accesses) (s separation) {
 	own, others := v.entries(), other.entries()
 	indexIn := func(list []viewEntry, e viewEntry) int {
 		return slices.IndexFunc(list, func(x viewEntry) bool { return x.key == e.key })
 	}
 	s.hasForgotten = v.isFull() && len(others) > 0 && others[0].key.Less(own[0].key) && indexIn(others, own[0]) < 0
-
-	// A crash of either replica counts, because the one that has renewed a record may have passed the renewal on.
-	s.hasServed = other.mayHaveLostWritesOf(v) || v.mayHaveLostWritesOf(other)
+	s.views = own
+	s.hasLost = v.mayHaveLostWritesOf(other)
 
 	// A full lineage may have forgotten Views. The other replica has had the Views that led to its oldest entry, so
 	// those do not count as missed.
@@ -81,11 +89,26 @@ func (v Views) separationFrom(other Views, mergeView cluster.ViewKey) (s separat
 		own = own[max(indexIn(own, others[0]), 0):]
 	}
 
+	var shared Accesses // of the last View before the separation
+	isKnown := !s.hasForgotten
 	for _, e := range own {
 		if e.key != mergeView && indexIn(others, e) < 0 {
 			s.hasServed = true
 			s.hasRestarted = s.hasRestarted || e.isRestart()
+
+			list := reported.of(e.key)
+			s.accesses = append(s.accesses, list...)
+			isKnown = isKnown && list.coverAllMembers(e, shared)
+		} else if !s.hasServed {
+			shared = reported.of(e.key)
 		}
+	}
+
+	// A hit may have returned a write of the last shared View that never reached the other replica. Its key is
+	// listed only if its master has repeated it.
+	mayHaveReadUnlisted := !shared.haveFinishedWrites() && slices.ContainsFunc(s.accesses, func(a Access) bool { return a.HasHits })
+	if !isKnown || s.hasRestarted || mayHaveReadUnlisted {
+		s.accesses = nil
 	}
 	return s
 }
@@ -97,45 +120,84 @@ type sides struct{ ours, theirs separation }
 func (d *ConflictDetector) separations() *sides {
 	if d.sides == nil {
 		k := d.mergeView.key
-		d.sides = &sides{ours: d.ourViews.separationFrom(d.theirViews, k), theirs: d.theirViews.separationFrom(d.ourViews, k)}
+		d.sides = &sides{
+			ours:   d.ourViews.separationFrom(d.theirViews, k, d.Accesses),
+			theirs: d.theirViews.separationFrom(d.ourViews, k, d.Accesses),
+		}
 	}
 	return d.sides
 }
 
 // RecordToMerge returns the duplicate's record, or a tombstone if that is doubtful. ours is zero if the master has no entry.
-func (d *ConflictDetector) RecordToMerge(ours record.Version, theirs record.Meta, body []byte) (record.Meta, []byte) {
+func (d *ConflictDetector) RecordToMerge(key *record.Digest, ours record.Version, theirs record.Meta, body []byte) (record.Meta, []byte) {
 	if d == nil || theirs.Tombstone {
 		return theirs, body
 	}
 
+	s := d.separations()
+	conflict := ours != record.Version{} && d.Conflict(key, ours, theirs.Version)
 	isEvictedByUs := isRenewal(theirs.Version) && ours.Written() < d.EvictedBefore
-	if isEvictedByUs || d.isDoubtful(theirs.Version, ours, d.separations().ours, d.Conflict(ours, theirs.Version)) {
+	isStranded := isEvictedByUs && s.ours.hasViewOf(theirs.Version)
+	if !conflict && !isStranded && isUncontested(key, theirs.Version, &s.theirs, &s.ours) {
+		return theirs, body
+	}
+
+	if isEvictedByUs || d.isDoubtful(theirs.Version, ours, &s.ours, conflict) {
 		return d.tombstoneFor(theirs, ours), nil
 	}
 	return theirs, body
 }
 
 // isOursDoubtful is the counterpart of RecordToMerge for the master's version.
-func (d *ConflictDetector) isOursDoubtful(ours, theirs record.Version) bool {
+func (d *ConflictDetector) isOursDoubtful(key *record.Digest, ours, theirs record.Version) bool {
 	if d.mergeView.containsWrite(ours) { // the master has queried the duplicate before that write
 		return false
 	}
 
-	// A replica receives the renewals of every View in which it takes part, and a fill passes them on with the lineage.
-	isEvictedByThem := isRenewal(ours) && theirs.Written() < d.EvictedBefore && tookPartInView(d.theirs, ours)
-	return isEvictedByThem || d.isDoubtful(ours, theirs, d.separations().theirs, isRenewal(ours) && d.Conflict(ours, theirs))
+	s := d.separations()
+	conflict := isRenewal(ours) && theirs != record.Version{} && d.Conflict(key, ours, theirs)
+	if !conflict && isUncontested(key, ours, &s.ours, &s.theirs) {
+		return false
+	}
+
+	return d.isDoubtful(ours, theirs, &s.theirs, conflict)
+}
+
+// isUncontested reports whether v is a renewal of a record that the other side has left alone.
+func isUncontested(key *record.Digest, v record.Version, holder, other *separation) bool {
+	if !isRenewal(v) || holder.hasLost || other.accesses.mayInclude(key) {
+		return false
+	}
+
+	// The side that has lost writes must not be the source of the renewal.
+	return !other.hasLost || (holder.hasViewOf(v) && !other.hasViewOf(v))
+}
+
+// isSupersededRenewal reports whether both versions are renewals, and the side with the older one has not changed the record.
+func (d *ConflictDetector) isSupersededRenewal(key *record.Digest, ours, theirs record.Version) bool {
+	if !isRenewal(ours) || !isRenewal(theirs) {
+		return false
+	}
+	s := d.separations()
+	if ours.Newer(theirs) {
+		return isUncontested(key, ours, &s.ours, &s.theirs)
+	}
+	return isUncontested(key, theirs, &s.theirs, &s.ours)
 }
 
 // isDoubtful reports whether v may hold an outdated value, given the version and the history of the other replica.
-func (d *ConflictDetector) isDoubtful(v, other record.Version, otherSide separation, conflict bool) bool {
+func (d *ConflictDetector) isDoubtful(v, other record.Version, otherSide *separation, conflict bool) bool {
 	// A namespace that has never been a cache has renewals only from backups, and must keep them.
 	mayHaveRenewed := d.IsCache || d.EvictedBefore != 0
 	mayOverride := mayHaveRenewed && isRenewal(v) && !planted.Is(planted.DoubtfulRenewalKept)
 
+	// A crash of either replica counts, because the one that has renewed a record may have passed the renewal on.
+	hasCrashed := d.sides.ours.hasLost || d.sides.theirs.hasLost
+
 	switch {
 	case d.isMissing(other):
 		mayPredateRestart := otherSide.hasRestarted || (otherSide.hasForgotten && d.IsCache)
-		return mayPredateRestart || (mayOverride && otherSide.hasServed)
+		return mayPredateRestart || (mayOverride && (otherSide.hasServed || hasCrashed))
 	case !mayOverride || v.SameWrite(other):
 		return false
 	case conflict:
@@ -143,7 +205,9 @@ func (d *ConflictDetector) isDoubtful(v, other record.Version, otherSide separat
 	}
 
 	// Even without a conflict, the side that has renewed may have lost the other version in a crash, or never received it.
-	return otherSide.hasServed && v.Newer(other)
+	// But the master of a View that both replicas have shared knew the other version.
+	mayHaveMissed := otherSide.hasServed && !tookPartInView(otherSide.views, v)
+	return (hasCrashed || mayHaveMissed) && v.Newer(other)
 }
 
 // isMissing reports whether v is evicted, or is the zero Version, which stands for no entry.

@@ -6,6 +6,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/record"
+	"headroom/node/wire"
 )
 
 // servedBy extends a lineage by the Views with the counters from first to last, and with the given members.
@@ -35,14 +36,14 @@ func TestAMergeDropsTheSameDoubtfulRecordsFromEitherReplica(t *testing.T) {
 	holder := servedBy(common, 41, 42, 1)
 	f := func(name string, v, other record.Version, otherSide Views, want bool) {
 		t.Helper()
-		tombstone, dropped := detector(holder, otherSide).DeletedByThem(record.Meta{Version: v}, other)
+		tombstone, dropped := detector(holder, otherSide).DeletedByThem(&record.Digest{}, record.Meta{Version: v}, other)
 		if dropped != want {
 			t.Errorf("%s: the master's record is dropped: %v", name, dropped)
 		}
 		if !tombstone.Version.Newer(v) || !tombstone.Version.Newer(other) {
 			t.Errorf("%s: the tombstone %+v does not replace both versions", name, tombstone.Version)
 		}
-		if m, _ := detector(otherSide, holder).RecordToMerge(other, record.Meta{Version: v}, nil); m.Tombstone != want {
+		if m, _ := detector(otherSide, holder).RecordToMerge(&record.Digest{}, other, record.Meta{Version: v}, nil); m.Tombstone != want {
 			t.Errorf("%s: the duplicate's record is dropped: %v", name, m.Tombstone)
 		}
 	}
@@ -108,4 +109,59 @@ func TestALineageShowsWhetherItsPartitionMayHaveRestarted(t *testing.T) {
 	f(servedBy("", 5, 9, 1), 4, false)
 	f(servedBy(restarted, 10, 50, 1), 4, true)
 	f(servedBy(restarted, 10, 50, 1), 19, false)
+}
+
+func TestARenewalStaysOnlyWithEvidenceThatTheOtherSideLeftItAlone(t *testing.T) {
+	view := func(counter uint64, nodes ...cluster.NodeID) *cluster.View {
+		v := &cluster.View{Key: cluster.ViewKey{Counter: counter, Proposer: nodes[0]}}
+		for _, n := range nodes {
+			v.Members = append(v.Members, cluster.Member{Node: n})
+		}
+		return v
+	}
+	key := record.Digest{4: 0xff}
+	renewal := record.Meta{Version: record.Version{Regime: 2, Stamp: hlc.Stamp(30 << 16).AsRenewal(), Node: 1}}
+
+	// Node 1 has renewed the record, while nodes 2 and 3 served apart. edit acts on the logs, which are by node ID.
+	f := func(name string, edit func(logs []*AccessLog), wantDropped bool) {
+		t.Helper()
+		logs := []*AccessLog{{}, {}, {}, {}}
+		for id, next := range map[cluster.NodeID]*cluster.View{1: view(2, 1), 2: view(2, 3, 2), 3: view(2, 3, 2)} {
+			logs[id].Begin(id, view(1, 3, 2, 1), 0)
+			logs[id].Begin(id, next, 2*maxAccessKeys)
+		}
+		edit(logs)
+
+		common, merge := servedBy("", 1, 1, 3, 2, 1), view(3, 3, 2, 1)
+		d := NewConflictDetector(servedBy(common, 2, 2, 1), servedBy(common, 2, 2, 3, 2), merge.Key, merge.Members)
+		d.IsCache = true
+		for _, l := range logs {
+			in := wire.NewReader(l.Report().Append(nil))
+			d.Accesses = append(d.Accesses, ReadAccesses(&in)...)
+			if err := in.Done(); err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+		}
+		if _, dropped := d.DeletedByThem(&key, renewal, record.Version{}); dropped != wantDropped {
+			t.Errorf("%s: the record is dropped: %v", name, dropped)
+		}
+	}
+	writeOthers := func(l *AccessLog, count int) {
+		for i := range count {
+			l.RecordWrite(&record.Digest{6: byte(i >> 8), 7: byte(i)})
+		}
+	}
+
+	f("no request", func([]*AccessLog) {}, false)
+	f("a hit", func(l []*AccessLog) { l[2].RecordRead(&key, true) }, false)
+	f("a miss", func(l []*AccessLog) { l[2].RecordRead(&key, false) }, true)
+	f("a write", func(l []*AccessLog) { l[3].RecordWrite(&key) }, true)
+	f("a write on the own side", func(l []*AccessLog) { l[1].RecordWrite(&key) }, false)
+	f("other keys", func(l []*AccessLog) { writeOthers(l[3], maxAccessKeys) }, false)
+	f("too many keys", func(l []*AccessLog) { writeOthers(l[3], maxAccessKeys+1) }, true)
+	f("a member without a log", func(l []*AccessLog) { l[3] = &AccessLog{} }, true)
+	f("a hit after a master may have crashed", func(l []*AccessLog) {
+		l[2].RecordRead(&key, true)
+		l[1] = &AccessLog{}
+	}, true)
 }

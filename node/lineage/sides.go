@@ -15,6 +15,7 @@ type ConflictDetector struct {
 	Purges        MissedPurges // identifies the deletes whose tombstones are gone
 	EvictedBefore hlc.Stamp    // the cutoff of the LRU eviction policy, or zero
 	IsCache       bool         // any record may be dropped; see renewal.go
+	Accesses      Accesses     // the requests that the members of a cache have reported
 
 	ours, theirs   []viewEntry
 	mergeView      viewEntry // the View in which the replicas are merged
@@ -42,9 +43,11 @@ func NewConflictDetector(ours, theirs Views, k cluster.ViewKey, members []cluste
 // If the lineages do not decide it, the versions count as conflicting. That is safe, because a version
 // that replaced another is also the later one. A nil *ConflictDetector stands for replicas that were never
 // separated.
-func (d *ConflictDetector) Conflict(ours, theirs record.Version) bool {
+func (d *ConflictDetector) Conflict(key *record.Digest, ours, theirs record.Version) bool {
 	switch {
 	case d == nil || ours.SameWrite(theirs) || planted.Is(planted.LineageIgnored) || d.mergeView.containsWrite(ours):
+		return false
+	case d.isSupersededRenewal(key, ours, theirs):
 		return false
 	case ours.Newer(theirs):
 		return !d.wasOverwritten(theirs, ours, d.theirs, d.ours)

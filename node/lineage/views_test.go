@@ -27,7 +27,7 @@ func version(regime uint32, stamp hlc.Stamp, node cluster.NodeID) record.Version
 func conflicts(t *testing.T, ours, theirs Views) func(name string, a, b record.Version, want bool) {
 	return func(name string, a, b record.Version, want bool) {
 		t.Helper()
-		if got := NewConflictDetector(ours, theirs, cluster.ViewKey{}, nil).Conflict(a, b); got != want {
+		if got := NewConflictDetector(ours, theirs, cluster.ViewKey{}, nil).Conflict(&record.Digest{}, a, b); got != want {
 			t.Errorf("%s: a conflict: %v, want %v", name, got, want)
 		}
 	}
@@ -50,7 +50,8 @@ func TestAWriteOfTheViewThatMergesKnowsWhatTheOtherCopyHolds(t *testing.T) {
 	merge := view(7, 3, 2, 1)
 	ours, theirs := through(view(3, 3, 2, 1), view(5, 3, 1), merge), through(view(3, 3, 2, 1), view(6, 2))
 	s := NewConflictDetector(ours, theirs, merge.Key, merge.Members)
-	if s.Conflict(version(7, 20, 3), version(6, 10, 2)) || !s.Conflict(version(5, 20, 3), version(6, 10, 2)) {
+	key := &record.Digest{}
+	if s.Conflict(key, version(7, 20, 3), version(6, 10, 2)) || !s.Conflict(key, version(5, 20, 3), version(6, 10, 2)) {
 		t.Error("want a conflict with what was written before the merge, and none with what was written in it")
 	}
 }

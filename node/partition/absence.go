@@ -46,12 +46,16 @@ type Separations struct {
 type Evictions struct {
 	Before  hlc.Stamp // the policy's cutoff
 	IsCache bool      // the policy is in force, and no member runs release 0.8
+	// Accesses holds the members' NamespaceReport.Accesses.
+	Accesses lineage.Accesses
 }
+
+func (e *Evictions) isZero() bool { return e.Before == 0 && !e.IsCache }
 
 // WithEvictions adds the state of the LRU policy. Each side may have evicted records that the other has renewed, which a
 // merge must find out; see lineage.ConflictDetector.RecordToMerge.
 func (sp *Separations) WithEvictions(members int, e Evictions) *Separations {
-	if e != (Evictions{}) {
+	if !e.isZero() {
 		sp = cmp.Or(sp, newSeparations(members))
 		sp.evictions = e
 	}

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"bytes"
+	"slices"
 
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/roster"
@@ -47,7 +48,13 @@ func (r *MemberReport) buildCarrierNamespace() *NamespaceReport {
 	}
 	if r.Settings != nil {
 		b = append(b, 0)
-		b = r.appendSettings(b)
+
+		// Without the accesses, a merge only drops more records of a cache.
+		if all := r.appendSettings(b); len(all) <= cluster.Partitions*viewKeyBytes {
+			b = all
+		} else {
+			b = r.withoutAccesses().appendSettings(b)
+		}
 	}
 
 	// The bytes travel as the view keys of the EstablishedViews column.
@@ -58,6 +65,14 @@ func (r *MemberReport) buildCarrierNamespace() *NamespaceReport {
 		x.EstablishedViews[i] = in.ViewKey()
 	}
 	return &NamespaceReport{Name: carrierNamespaceName, RF: 1, Report: x}
+}
+
+func (r MemberReport) withoutAccesses() *MemberReport {
+	r.Namespaces = slices.Clone(r.Namespaces)
+	for i := range r.Namespaces {
+		r.Namespaces[i].Accesses = nil
+	}
+	return &r
 }
 
 // readCarrierNamespace unpacks the carrier into r, whose real namespaces must already have been read.

@@ -456,7 +456,7 @@ func (pl *planner) selectDuplicates(pid int, row []uint16, part *PartitionPlan) 
 // needsMerge reports whether the replica c may hold records that the acting master lacks. Under the LRU policy, even
 // an empty replica needs a merge, because its side may have evicted records that the master has.
 func (pl *planner) needsMerge(part *PartitionPlan, c lineage.Replica) bool {
-	matters := !c.Empty || (pl.absence != nil && pl.absence.evictions != Evictions{})
+	matters := !c.Empty || (pl.absence != nil && !pl.absence.evictions.isZero())
 	return (c.State == lineage.Full || c.State == lineage.Subset) && matters && !part.InSync(c)
 }
 
@@ -583,6 +583,7 @@ func (p *Plan) MergeLineages(pid, duplicate int, ours lineage.Views) *lineage.Co
 	detector := lineage.NewConflictDetector(ours, part.Lineages[1+duplicate], p.Key, p.members)
 	detector.EvictedBefore = p.evictions.Before
 	detector.IsCache = p.evictions.IsCache
+	detector.Accesses = p.evictions.Accesses
 	if o := part.findOutdated(part.Duplicates[duplicate]); o != nil {
 		detector.Purges = o.Purges
 	}

@@ -64,6 +64,8 @@ type NamespaceReport struct {
 	// NeverEvicts and DefaultTTL are as in registry.Settings. They are zero if the member runs release 0.8.
 	NeverEvicts bool
 	DefaultTTL  uint32
+	// Accesses describes the requests that the member of a cache has served. Releases 0.8 and 0.9 report none.
+	Accesses lineage.Accesses
 }
 
 // Append appends the encoding of r to b and returns the extended slice. A nil Report is

@@ -3,6 +3,7 @@ package partition
 import (
 	"time"
 
+	"headroom/node/lineage"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -85,8 +86,8 @@ func (r *MemberReport) readSettings(in *wire.Reader) {
 }
 
 // appendNamespaceSettings appends MaxRecordBytes u32, ShippedByXDR u8, Cutoffs bytes, AnnouncesStored u8, Provenance bytes,
-// Origin bytes, Stalled, 1 u8, EvictsLRU u8, NeverEvicts u8 and DefaultTTL u32. The section of release 0.8 ends after
-// EvictsLRU.
+// Origin bytes, Stalled, 1 u8, EvictsLRU u8, NeverEvicts u8, DefaultTTL u32 and Accesses. The section of release 0.8 ends
+// after EvictsLRU, and that of release 0.9 after DefaultTTL.
 func appendNamespaceSettings(b []byte, n *NamespaceReport) []byte {
 	b = wire.AppendU32(b, n.MaxRecordBytes)
 	b = wire.AppendBool(b, n.ShippedByXDR)
@@ -98,7 +99,8 @@ func appendNamespaceSettings(b []byte, n *NamespaceReport) []byte {
 	b = wire.AppendBool(b, true)
 	b = wire.AppendBool(b, n.EvictsLRU)
 	b = wire.AppendBool(b, n.NeverEvicts)
-	return wire.AppendU32(b, n.DefaultTTL)
+	b = wire.AppendU32(b, n.DefaultTTL)
+	return n.Accesses.Append(b)
 }
 
 func readNamespaceSettings(in *wire.Reader, n *NamespaceReport) {
@@ -118,6 +120,9 @@ func readNamespaceSettings(in *wire.Reader, n *NamespaceReport) {
 	n.EvictsLRU = in.Bool()
 	if in.Len() > 0 {
 		n.NeverEvicts, n.DefaultTTL = in.Bool(), in.U32()
+	}
+	if in.Len() > 0 {
+		n.Accesses = lineage.ReadAccesses(in)
 	}
 }
 

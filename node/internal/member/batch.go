@@ -179,6 +179,7 @@ func (n *Node) tryFastBatchGet(c framing.Conn, s *Session, ns *Namespace, id uin
 	out := s.batchReplyBuf[:0]
 	full := false
 	ns.store.GetMany(s.digests, func(i int, m record.Meta, body []byte, ok bool) {
+		ns.Eviction.RecordRead(&s.digests[i], ok && m.Live(sec))
 		full = full || len(out) > maxBatchReplyBytes
 		if !full {
 			out = appendBatchItemReply(out, &m, body, ok && !ns.Truncation.Truncated(m.Version, body), sec)

@@ -220,6 +220,7 @@ func (ns *Namespace) applyShardEffectsOnceLocked(index int) (again bool) {
 	}
 	if len(out.MissedWrites) > 0 {
 		ns.repairs.divergence.AddMissedWrites(out.MissedWrites)
+		ns.Eviction.Accesses.Abandon()
 	}
 
 	// The lock order forbids taking the migration lock here, so TickMigration passes these partitions on.

@@ -31,6 +31,7 @@ func (ns *Namespace) beginRead(d *record.Digest) (r optimisticRead, serves bool)
 
 // isReadValid reports whether the result of a read may be returned at now.
 func (ns *Namespace) isReadValid(r *optimisticRead, d *record.Digest, now txn.ClockReading) bool {
+	ns.Eviction.RecordRead(d, r.found && r.meta.Live(now.UnixSeconds())) // before the checks, so that a freeze finds it
 	return (now.HasLease() || planted.Is(planted.LeaseBeforeRead)) && r.ticket.Valid() && ns.Routes.IsReplicated(d)
 }
 

@@ -105,6 +105,9 @@ func (s trackingStore) Put(d *record.Digest, m record.Meta, body []byte) error {
 	if c := s.namespace.plan.Load(); c != nil && c.Policy.MaxRecordBytes != 0 && len(body) > int(c.Policy.MaxRecordBytes) {
 		return record.ErrTooBig
 	}
+	if !m.Version.Stamp.IsRenewal() {
+		s.namespace.Eviction.Accesses.RecordWrite(d)
+	}
 	s.trackWrite(&m, body)
 	return s.Store.Put(d, m, body)
 }

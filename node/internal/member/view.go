@@ -59,6 +59,9 @@ func (ns *Namespace) freezeAndReport(members []cluster.Member) partition.Namespa
 		Stalled:         ns.stalledReplicas(),
 		Provenance:      ns.provenance.Current(),
 	}
+	if ns.cfg.EvictLRU {
+		report.Accesses = ns.Eviction.Accesses.Report()
+	}
 	if ns.isStrong() {
 		ns.votes.AddToReport(&report)
 	}

@@ -146,6 +146,7 @@ func TestAFullCacheWaitsBeforeItEvictsUnusedRecordsForReplicas(t *testing.T) {
 		}
 
 		c.settle()
+		c.run(time.Second, nil)
 		if evicted() == before {
 			t.Errorf("on devices: %v: the replicas fitted without eviction", onDevices)
 		}

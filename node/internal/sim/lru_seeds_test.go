@@ -25,7 +25,8 @@ type lruCache struct {
 	fresh   int                 // the last key that insert has used
 	failed  map[wire.Status]int // the rejected writes
 	// faultAt is when the current fault began. Every side of a network partition has had the writes before it.
-	faultAt cluster.Instant
+	faultAt  cluster.Instant
+	isolated *Node // the node that a single fault has paused or cut off, or nil
 }
 
 // lruWrite is a put or a delete.

@@ -75,6 +75,7 @@ var scenarios = slices.Concat([]scenario{
 	sharedFaultsScenario,
 	safeToStopScenario,
 	lruScenario,
+	lruInUseScenario,
 }, linkedScenarios, crowdedScenarios, operatorScenarios, replicaScenarios, stripedScenarios, narrowScenarios, compressedScenarios,
 	purgingScenarios, denseScenarios, redisScenarios, memberScenarios, []scenario{randomOperatorScenario}, livenessScenarios)
 
@@ -344,7 +345,7 @@ func historiesOf(seed uint64, i int) (list []history) {
 		list = append(list, history{seed, redisScenarios[i/4%len(redisScenarios)]})
 	}
 	if i%16 == 5 {
-		list = append(list, history{seed, lruScenario})
+		list = append(list, history{seed, lruScenario}, history{seed, lruInUseScenario})
 	}
 	if i%8 == 6 {
 		list = append(list, history{seed, memberScenarios[i/8%len(memberScenarios)]}, history{seed, randomOperatorScenario})

@@ -28,6 +28,8 @@ const (
 	requestTimeout = 2 * time.Second
 	// maxSpaceWait is below the default deadline, so that a client learns of a full namespace instead of timing out.
 	maxSpaceWait = time.Second
+	// expiredPerStep is about how many expired records a step removes.
+	expiredPerStep = 4096
 )
 
 // Replicas is the state of a namespace's replicas that an Evictor depends on.
@@ -47,11 +49,17 @@ type Replicas interface {
 //
 // Calls of Step must not overlap. The other methods may be called from any goroutine.
 type Evictor struct {
+	Accesses lineage.AccessLog // the requests that this node has served
+
 	cfg      *Config
 	reaper   *Reaper
 	replicas Replicas
 	core     evict.Core // belongs to the caller of Step
 	renewer  renewer
+	// nextToReap is where freeExpired continues its cycle. It has reaped the reapedCount partitions before that one in
+	// the Unix second reapedSecond.
+	nextToReap, reapedCount int
+	reapedSecond            int64
 
 	mu       sync.Mutex // guards the three fields below; a leaf lock
 	exchange evict.Exchange
@@ -61,7 +69,6 @@ type Evictor struct {
 	reclaimedBeforeWait uint64
 
 	thresholdPercent  atomic.Int32 // the usage above which this node evicts; see SetThreshold
-	isLRU             atomic.Bool  // the LRU policy is in force
 	awaitsAbsentUntil atomic.Int64 // the cluster.Instant at which awaitsAbsentNode ends
 	pausedUntil       atomic.Int64 // the cluster.Instant until which renewals are paused
 	active            atomic.Bool  // records were evicted within the minute before the last Step
@@ -108,7 +115,7 @@ func (e *Evictor) EvictsTombstones() bool {
 
 // ExpectsSpace implements txn.Evictions. Writes wait for eviction until it has freed nothing for maxSpaceWait.
 func (e *Evictor) ExpectsSpace(now cluster.Instant) bool {
-	if !e.isLRU.Load() {
+	if !e.reaper.isLRU.Load() {
 		return false
 	}
 
@@ -135,6 +142,7 @@ func (e *Evictor) Step() time.Duration {
 	}
 
 	threshold := int(e.thresholdPercent.Load())
+	hasExpired := false
 	// A node evicts nothing if any member ships the namespace over XDR, because that member would ship the
 	// evictions as deletes.
 	if threshold > 0 && !committed.Policy.ShippedByXDR {
@@ -143,7 +151,14 @@ func (e *Evictor) Step() time.Duration {
 		} else if e.replicas.HasDeclinedReplicas() || e.core.IsFreeingSpace() {
 			e.core.SetReplicaCounts(e.countReplicas(committed))
 		}
+
+		// Expired records go first, so that they never take the space of live ones.
 		load := e.measureLoad(threshold)
+		if e.core.ExceedsThreshold(load) {
+			hasExpired = e.freeExpired()
+			load = e.measureLoad(threshold)
+			load.HasExpired = hasExpired
+		}
 		sample := func() evict.Sample { return e.sampleIndex(now, committed) }
 		e.proposeCutoffs(e.core.CheckUsage(now.Mono, load, sample))
 	} else {
@@ -165,10 +180,32 @@ func (e *Evictor) Step() time.Duration {
 	e.active.Store(e.core.Active(now.Mono))
 
 	delay := e.core.NextStepDelay(waiting, threshold > 0)
-	if e.renewer.pass != nil {
+	if e.renewer.pass != nil || hasExpired {
 		return min(delay, renewalDelay)
 	}
 	return delay
+}
+
+// freeExpired removes expired records, and reports whether some may be left. Records expire at whole seconds, so it
+// visits a partition once a second at most. Reap skips the index pages in which nothing has expired.
+func (e *Evictor) freeExpired() (hasMore bool) {
+	safeMS := e.cfg.Clock.SafeMS()
+	if safeMS/1000 != e.reapedSecond {
+		e.reapedSecond = safeMS / 1000
+		e.reapedCount = 0
+	}
+
+	freed := 0
+	for ; e.reapedCount < cluster.Partitions && freed < expiredPerStep; e.reapedCount++ {
+		pid := e.nextToReap
+		e.nextToReap = (pid + 1) % cluster.Partitions
+		if !e.cfg.Store.Partition(pid).Empty() {
+			removed, tombstoned := e.reaper.Reap(pid, safeMS, e.cfg.Namespace.TombstoneRetention())
+			freed += removed + tombstoned
+		}
+	}
+	e.reaper.reclaimedEntries.Add(uint64(freed))
+	return e.reapedCount < cluster.Partitions
 }
 
 // awaitsAbsentNode reports whether this node still waits for an absent node, which may return soon. Meanwhile it
@@ -304,7 +341,8 @@ func (e *Evictor) Commit(committed *viewplan.Namespace) {
 	e.renewer.viewChangedAt.Store(int64(e.cfg.Host.Now()))
 	e.commitAbsenceWait(committed)
 	e.pauseForOlderRelease(committed)
-	e.isLRU.Store(committed.Eviction.LRU)
+	e.beginAccesses(committed)
+	e.reaper.isLRU.Store(committed.Eviction.LRU)
 	if committed.Eviction.LRU || committed.Eviction.All.CoverAllRecords() { // the Reaper has work even if no record has a TTL
 		e.reaper.RecordTTLOrTombstone()
 	}

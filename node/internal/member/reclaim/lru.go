@@ -1,6 +1,7 @@
 package reclaim
 
 import (
+	"math"
 	"time"
 
 	"headroom/node/cluster"
@@ -15,14 +16,32 @@ import (
 
 // MarkUsed implements txn.Evictions. The caller must hold no lock of the store.
 func (e *Evictor) MarkUsed(d *record.Digest) {
-	if e.isLRU.Load() {
+	if e.reaper.isLRU.Load() {
 		e.cfg.Store.MarkUsed(d)
 	}
 }
 
+// RecordRead implements txn.Evictions.
+func (e *Evictor) RecordRead(d *record.Digest, isHit bool) { e.Accesses.RecordRead(d, isHit) }
+
+// beginAccesses starts the Access of a View.
+func (e *Evictor) beginAccesses(committed *viewplan.Namespace) {
+	v := committed.View
+	truncates := committed.Truncation.Marks.MayCover(record.Version{Regime: uint32(v.Key.Counter) - 1})
+
+	maxWrites := math.MaxInt
+	switch {
+	case !committed.IsCache() || truncates: // a truncation changes records that no list could name
+		maxWrites = 0
+	case len(e.cfg.Node.AbsentNodes()) == 0: // the View matters only if some members never commit it, and then it is short
+		maxWrites = 256
+	}
+	e.Accesses.Begin(e.cfg.Self, v, maxWrites)
+}
+
 // IsRenewalDue implements txn.Evictions.
 func (e *Evictor) IsRenewalDue(now txn.ClockReading, m *record.Meta) bool {
-	isCloseToEviction := e.isLRU.Load() && m.Version.Stamp < evict.HorizonOf(e.KnownCutoffs())
+	isCloseToEviction := e.reaper.isLRU.Load() && m.Version.Stamp < evict.HorizonOf(e.KnownCutoffs())
 	return isCloseToEviction && m.Live(now.UnixSeconds()) && !e.AreRenewalsPaused(now.Mono)
 }
 
@@ -32,7 +51,7 @@ func (e *Evictor) Renewals() uint64 { return e.renewer.renewed.Load() }
 // renewBeforeEviction renews the records in use that a proposed cutoff would evict, and then accepts the cutoff.
 func (e *Evictor) renewBeforeEviction(now cluster.Instant) {
 	e.mu.Lock()
-	accepted := e.exchange.Accepted().MinUnevictedStamp(storage.AllRecords)
+	renewed := e.exchange.RenewedBefore()
 
 	// Writes starve once they have spent half of maxSpaceWait waiting, and eviction has freed nothing.
 	writesStarve := e.spaceWaitEnd != 0 && e.reclaimedBeforeWait == e.reaper.reclaimedEntries.Load() &&
@@ -41,13 +60,17 @@ func (e *Evictor) renewBeforeEviction(now cluster.Instant) {
 
 	// The horizon must be in force, so that every master regards the renewals as due and stamps them after it.
 	proposed, horizon := e.KnownCutoffs().MinUnevictedStamp(storage.AllRecords), evict.HorizonOf(e.cfg.Store.Cutoffs())
-	if min(proposed, horizon) > accepted {
+	if min(proposed, horizon) > renewed {
 		e.renewer.startPass(now, horizon)
 	}
 
 	evictableBefore := e.renewer.step(now)
-	if writesStarve { // evict without waiting for renewals: a cache miss is better than a rejected write
+	awaitsMarks := now.Sub(cluster.Instant(e.renewer.viewChangedAt.Load())) < markWait
+	switch {
+	case writesStarve && e.renewer.isPassLong(): // a cache miss is better than a rejected write
 		evictableBefore = proposed
+	case awaitsMarks && !e.core.IsNearStopWrites():
+		evictableBefore = 0
 	}
 
 	e.mu.Lock()

@@ -1,6 +1,7 @@
 package reclaim
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -12,13 +13,14 @@ import (
 	"headroom/node/storage"
 )
 
-// Reaper removes the dead entries of a namespace. Calls of Reap for one partition must not overlap.
-// The other methods may be called from any goroutine.
+// Reaper removes the dead entries of a namespace. Its methods may be called from any goroutine.
 type Reaper struct {
 	cfg                 Config
 	hasTTLsOrTombstones atomic.Bool                        // a record with a TTL or a tombstone may have been stored
+	isLRU               atomic.Bool                        // the LRU policy is in force
 	lastEstimate        atomic.Pointer[deadRecordEstimate] // the latest result of estimateDeadFraction, or nil
 	lastReapedStamps    [cluster.Partitions]atomic.Uint64  // by partition, the greatest stamp that was removed
+	reapLocks           [cluster.Partitions]sync.Mutex     // by partition, held during Reap
 	checkpoints         []versionCheckpoint                // by partition, for reapStrong; only with strong consistency
 
 	evictedRecords   atomic.Uint64 // records evicted while this node was their master
@@ -49,6 +51,9 @@ func (r *Reaper) RecordTTLOrTombstone() {
 // purged, that is, needed by no replica (see Namespace.IsTombstonePurged). It returns the number of entries that it
 // removed, and the number of records that it replaced with a tombstone. reapRules.fateOf decides for each entry.
 func (r *Reaper) Reap(pid int, wallMS int64, horizon time.Duration) (removed, tombstoned int) {
+	r.reapLocks[pid].Lock()
+	defer r.reapLocks[pid].Unlock()
+
 	if r.cfg.Strong {
 		return r.reapStrong(pid, wallMS, horizon)
 	}
@@ -92,8 +97,14 @@ func (r *Reaper) Reap(pid int, wallMS int64, horizon time.Duration) (removed, to
 		}
 
 		for i := range toRemove {
-			if r.remove(&toRemove[i]) {
+			// An entry that hides an older version on a device stays in the index. The LRU policy would evict older live
+			// records before it, so it must give up its body.
+			v := &toRemove[i]
+			if r.remove(v) {
 				removed++
+			} else if r.isLRU.Load() && r.cfg.Store.WriteTombstone(&v.Digest, v.Version) {
+				r.remove(v)
+				tombstoned++
 			}
 		}
 	}

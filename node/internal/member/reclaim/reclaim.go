@@ -64,6 +64,8 @@ type Namespace interface {
 	// IsTombstonePurged reports whether a version needs no tombstone, however young it is. If so, that also
 	// holds for lower regimes and stamps. It must not call the Store.
 	IsTombstonePurged(v record.Version) bool
+	// TombstoneRetention returns how long tombstones are kept.
+	TombstoneRetention() time.Duration
 	// ExpiryTimeMS returns the time against which a read at wallMS checks expiry.
 	ExpiryTimeMS(wallMS int64) int64
 	// Delete starts to delete a record on all replicas if it still has the given version.

@@ -30,6 +30,11 @@ const (
 	// A record's mark does not move to its next master. For relearnPeriod after a View change, the records that earlier Views
 	// have renewed therefore count as marked. By then, clients have read the active ones again.
 	relearnPeriod = 30 * time.Minute
+	// markWait is how long after a View change eviction waits, if there is space, so that new masters see some reads.
+	markWait = time.Second
+	// longPassSteps is the number of productive steps after which starving writes may cut a pass short. Elapsed time would
+	// also count pauses and View changes, after which the pass ends soon by itself.
+	longPassSteps = 256
 )
 
 // renewer is the hand of the CLOCK algorithm. A record is marked when a client uses it, and a renewal gives it a new
@@ -53,6 +58,9 @@ type renewalPass struct {
 	horizon   hlc.Stamp
 	startedAt cluster.Instant
 	isRetry   bool // the search has started over, because renewals have failed
+	// productiveSteps counts the steps that have searched for the first time, or followed a successful renewal.
+	productiveSteps int
+	renewedSoFar    uint64 // renewer.renewed at the last step
 
 	partition int // the search continues in this partition, at cursor
 	cursor    storage.Cursor
@@ -66,11 +74,24 @@ func (r *renewer) startPass(now cluster.Instant, horizon hlc.Stamp) {
 	}
 }
 
+func (r *renewer) isPassLong() bool { return r.pass != nil && r.pass.productiveSteps >= longPassSteps }
+
 // step continues the pass. It returns the write time before which records may be evicted now, which is usually zero.
 func (r *renewer) step(now cluster.Instant) (evictableBefore hlc.Stamp) {
 	p := r.pass
 	if p == nil {
 		return 0
+	}
+	if p.startedAt < cluster.Instant(r.viewChangedAt.Load()) { // the pass has missed the records of new partitions
+		r.pass = nil
+		r.lastHorizon = 0
+		return 0
+	}
+
+	canSearch := p.partition < cluster.Partitions && !p.isRetry && len(p.found) < maxRenewalsInFlight
+	if renewed := r.renewed.Load(); canSearch || renewed != p.renewedSoFar {
+		p.renewedSoFar = renewed
+		p.productiveSteps++
 	}
 	r.search(now, p)
 
@@ -93,8 +114,7 @@ func (r *renewer) step(now cluster.Instant) (evictableBefore hlc.Stamp) {
 		p.isRetry = true
 	}
 
-	isSearching := p.partition < cluster.Partitions && !p.isRetry
-	if isSearching && now.Sub(p.startedAt) > maxRepeatWait {
+	if p.partition < cluster.Partitions && !p.isRetry && now.Sub(p.startedAt) > maxRepeatWait {
 		return r.lastHorizon
 	}
 	return 0

@@ -157,6 +157,8 @@ type Load struct {
 	ReclaimedEntries uint64
 	// Records is the number of records on this node.
 	Records int64
+	// HasExpired is set while expired records are being removed. No cutoff is chosen until they are gone.
+	HasExpired bool
 	// OthersCapacity is Exchange.LargestCapacity. It may be nil if there is no other member.
 	OthersCapacity func() uint64
 }
@@ -230,12 +232,21 @@ func (c *Core) CheckUsage(now cluster.Instant, l Load, sample func() Sample) (pr
 	case len(short) == 0:
 		c.targetUnreachable = false
 		c.suspended = false
-	case now >= c.nextSampleAt:
+	case now >= c.nextSampleAt && !l.HasExpired:
 		proposal = c.chooseCutoffs(now, sample(), short, isSmall)
 	}
 
 	c.stalled = c.targetUnreachable || now.Sub(c.lastProgressAt) > stallTimeout
 	return proposal
+}
+
+// ExceedsThreshold reports whether a resource is above the threshold.
+func (c *Core) ExceedsThreshold(l Load) bool {
+	c.thresholdPct = l.ThresholdPct
+	return slices.ContainsFunc(l.Usages, func(u storage.Usage) bool {
+		threshold, _ := c.byteLimits(&u)
+		return float64(u.Used) > threshold
+	})
 }
 
 // byteLimits returns two levels of usage in bytes: the threshold at which eviction starts, and the level halfway

@@ -44,13 +44,18 @@ func MergeReports(members []*partition.MemberReport, name string) (r ReportedCut
 // Any member may propose a cutoff. It sends the cutoffs that it knows to the other members, which
 // merge them with their own and send the result to all members in turn. Reports carry the cutoffs
 // as well, so a returning node learns them before it serves or is merged.
+//
+// A new View enforces every cutoff that any member has accepted. Under the LRU policy, a member therefore accepts a
+// cutoff only after all members have announced that they have renewed the records in use before it.
 type Exchange struct {
 	// knownCutoffs holds the cutoffs that are in force in the store, and the proposed cutoffs that some member has not
 	// acknowledged yet.
 	knownCutoffs storage.Cutoffs
 	// accepted is the part of knownCutoffs that this node has acknowledged or will acknowledge; see Accept.
 	accepted storage.Cutoffs
-	peers    []peer // the other members of the View
+	// renewedBefore is this node's announcement in the current View; see Accept.
+	renewedBefore hlc.Stamp
+	peers         []peer // the other members of the View
 }
 
 // peer tracks the exchange with one other member.
@@ -60,6 +65,9 @@ type peer struct {
 	sentCutoffs  storage.Cutoffs // the contents of the last message to the member
 	sentAt       cluster.Instant // when that message was sent
 	wantsReply   bool            // the member waits for a message
+
+	renewedBefore     hlc.Stamp // the member's announcement
+	sentRenewedBefore hlc.Stamp // this node's announcement in the last message to the member
 
 	capacity        uint64          // the member's Load.Capacity
 	capacityUntil   cluster.Instant // when capacity becomes outdated
@@ -88,7 +96,8 @@ func (e *Exchange) Propose(c storage.Cutoffs) storage.Cutoffs {
 	return e.knownCutoffs
 }
 
-// Accept accepts the known cutoff of the LRU policy up to the given write time. Until then, this node neither sends nor
+// Accept announces that this node has renewed its records in use before the given write time. It accepts the known
+// cutoff of the LRU policy as far as all members have announced that. Until then, this node neither sends nor
 // acknowledges that cutoff, so no member puts it in force. All other cutoffs are accepted at once.
 func (e *Exchange) Accept(before hlc.Stamp) {
 	if e.accepted.Includes(e.knownCutoffs) {
@@ -100,9 +109,18 @@ func (e *Exchange) Accept(before hlc.Stamp) {
 	// The cutoff of the LRU policy is c[0]. Its full write time is accepted as a horizon, which evicts nothing.
 	if c.CoverAllRecords() {
 		c = append(c, storage.Cutoff{Expiry: horizonExpiry, Before: c[0].Before})
-		c[0].Before = min(c[0].Before, before)
+		e.renewedBefore = max(e.renewedBefore, min(c[0].Before, before))
+		c[0].Before = min(c[0].Before, e.renewedBefore)
+		for i := range e.peers {
+			c[0].Before = min(c[0].Before, e.peers[i].renewedBefore)
+		}
 	}
 	e.accepted = e.accepted.Union(c...)
+}
+
+// RenewedBefore returns the write time before which this node needs to renew no more records.
+func (e *Exchange) RenewedBefore() hlc.Stamp {
+	return max(e.renewedBefore, e.accepted.MinUnevictedStamp(storage.AllRecords))
 }
 
 // Accepted returns the cutoffs that this node passes on to other members.
@@ -114,6 +132,7 @@ func (e *Exchange) Accepted() storage.Cutoffs {
 // Commit continues the exchange with the members of a new View, all of which know r.All.
 func (e *Exchange) Commit(self cluster.NodeID, v *cluster.View, r ReportedCutoffs) {
 	e.accepted = e.accepted.Union(r.All...)
+	e.renewedBefore = 0 // records have new masters
 	e.peers = nil
 	for _, m := range v.Members {
 		if m.Node != self {
@@ -138,23 +157,26 @@ type Send struct {
 // Tick returns the messages to send and the cutoffs to put in force.
 func (e *Exchange) Tick(now cluster.Instant) TickResult {
 	accepted := e.Accepted()
+	renewed := e.RenewedBefore()
 	r := TickResult{AgreedCutoffs: accepted}
 	for i := range e.peers {
 		p := &e.peers[i]
 
 		// A cutoff takes effect only when every member knows it.
-		lacks := !p.knownCutoffs.Includes(accepted)
+		lacks := !p.knownCutoffs.Includes(accepted) || p.renewedBefore < e.renewedBefore
 		if lacks {
 			r.AgreedCutoffs = r.AgreedCutoffs.Intersect(p.knownCutoffs)
 			r.AwaitsAcks = true
 		}
 
 		isResendDue := lacks && now.Sub(p.sentAt) >= resendAfter
-		if p.wantsReply || p.requestCapacity || !slices.Equal(p.sentCutoffs, accepted) || isResendDue {
+		hasNews := !slices.Equal(p.sentCutoffs, accepted) || p.sentRenewedBefore != e.renewedBefore
+		if p.wantsReply || p.requestCapacity || hasNews || isResendDue {
 			p.sentCutoffs = accepted
+			p.sentRenewedBefore = e.renewedBefore
 			p.sentAt = now
 			r.Sends = append(r.Sends, Send{p.node,
-				wire.Cutoffs{WantReply: lacks || p.requestCapacity, Cutoffs: accepted.Append(nil)}})
+				wire.Cutoffs{WantReply: lacks || p.requestCapacity, Cutoffs: wire.AppendU64(accepted.Append(nil), uint64(renewed))}})
 			p.wantsReply = false
 			p.requestCapacity = false
 		}
@@ -169,6 +191,13 @@ func (e *Exchange) Receive(now cluster.Instant, from cluster.NodeID, theirs stor
 		p := &e.peers[i]
 		e.knownCutoffs = e.knownCutoffs.Union(theirs...)
 		p.knownCutoffs = theirs
+
+		// The announcement follows the cutoffs, and proposes a cutoff. Releases 0.8 and 0.9 send none, and expect the others not to wait.
+		p.renewedBefore = math.MaxUint64
+		if rest := wire.NewReader(m.Cutoffs[min(len(theirs.Append(nil)), len(m.Cutoffs)):]); rest.Len() > 0 {
+			p.renewedBefore = hlc.Stamp(rest.U64())
+			e.Propose(storage.Cutoffs{{Expiry: storage.AllRecords, Before: p.renewedBefore}})
+		}
 		p.wantsReply = p.wantsReply || m.WantReply
 		p.capacity, p.capacityUntil = m.Capacity, now.Add(capacityLifetime)
 	}

@@ -18,7 +18,7 @@ func (c *Core) queueMissingRecords(j *job, mine, theirs []wire.DigestVersion) {
 	for i := range theirs {
 		remote := &theirs[i]
 		local, exists := localVersions[remote.Digest]
-		conflict := exists && j.transfer.lineages.Conflict(local, remote.Version)
+		conflict := exists && j.transfer.lineages.Conflict(&remote.Digest, local, remote.Version)
 
 		switch {
 		case !exists && j.transfer.lineages.DeletedByUs(remote.Version): // the duplicate is dropped with the record
@@ -45,7 +45,7 @@ func (c *Core) restoreTombstones(j *job, mine, theirs []wire.DigestVersion) bool
 	for i := range mine {
 		d := &mine[i].Digest
 		local, exists := c.store.Meta(d)
-		if tombstone, deleted := lineages.DeletedByThem(local, remoteVersions[*d]); deleted && exists {
+		if tombstone, deleted := lineages.DeletedByThem(d, local, remoteVersions[*d]); deleted && exists {
 			if _, _, _, err := c.store.PutNewer(d, tombstone, nil); err != nil {
 				return false
 			}
@@ -144,8 +144,8 @@ func (c *Core) storeFetchedRecords(j *job, m *wire.Migrate) bool {
 // mergeRecord merges one record of a duplicate.
 func (c *Core) mergeRecord(j *job, r *wire.MigrateRecord) error {
 	old, existed := c.store.Meta(&r.Digest)
-	r.Meta, r.Body = j.transfer.lineages.RecordToMerge(old.Version, r.Meta, r.Body)
-	conflict := existed && j.transfer.lineages.Conflict(old.Version, r.Meta.Version)
+	r.Meta, r.Body = j.transfer.lineages.RecordToMerge(&r.Digest, old.Version, r.Meta, r.Body)
+	conflict := existed && j.transfer.lineages.Conflict(&r.Digest, old.Version, r.Meta.Version)
 	if conflict {
 		if old.Version.Beats(r.Meta.Version) { // the local record has changed since the comparison
 			c.keepLocalVersion(j, regimeRaise{digest: r.Digest, ours: old.Version, theirs: r.Meta.Version})

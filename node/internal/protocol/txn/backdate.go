@@ -41,6 +41,8 @@ type Evictions interface {
 
 	// MarkUsed reports that a client has used a record, which the LRU policy then renews instead of evicting it.
 	MarkUsed(d *record.Digest)
+	// RecordRead reports that a request has looked for a record; see lineage.AccessLog.
+	RecordRead(d *record.Digest, isHit bool)
 	// IsRenewalDue reports whether a live version is close to eviction by the LRU policy, and renewals are not paused.
 	IsRenewalDue(now ClockReading, m *record.Meta) bool
 	// ExpectsSpace is called for a write that lacks space. It reports whether the LRU policy is about to free some.

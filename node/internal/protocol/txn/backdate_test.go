@@ -15,6 +15,7 @@ type cutoff hlc.Stamp
 func (c cutoff) MinUnevictedStamp(uint32) hlc.Stamp { return hlc.Stamp(c) }
 func (cutoff) EvictsTombstones() bool               { return false }
 
+func (cutoff) RecordRead(*record.Digest, bool)              {}
 func (cutoff) MarkUsed(*record.Digest)                      {}
 func (cutoff) IsRenewalDue(ClockReading, *record.Meta) bool { return false }
 func (cutoff) ExpectsSpace(cluster.Instant) bool            { return false }

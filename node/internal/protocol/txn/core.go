@@ -375,6 +375,7 @@ func (c *Core) replyToRead(now ClockReading, q *Request, r Record) {
 	c.markExecuted(now, q)
 	m := &r.Meta
 	c.hideTruncated(m, r.Body)
+	c.recordRead(now, q, &r)
 	if r.Found && m.Unreadable {
 		c.reply(q.From, wire.StatusUnavailable)
 		return

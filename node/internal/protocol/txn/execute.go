@@ -70,6 +70,7 @@ func (c *Core) executeWrite(now ClockReading, p *partitionState, o *op) {
 	}
 	c.countWrite(&o.req)
 	c.markExecuted(now, &o.req)
+	c.recordRead(now, &o.req, &before)
 
 	// Compute the record and the reply. Each coalesced put uses up a generation, as if it had been stored.
 	m, body, bins, changed, status := c.computeWrite(now, &o.req, before)
@@ -143,6 +144,7 @@ func (c *Core) executeUnreplicated(now ClockReading, q *Request) {
 
 	var old Record
 	old.Meta, old.Found = c.cfg.Store.Meta(&q.Digest)
+	c.recordRead(now, q, &old)
 	m, body, bins, changed, status := c.computeWrite(now, q, old)
 	if changed {
 		if err := c.cfg.Store.Put(&q.Digest, m, body); err != nil {

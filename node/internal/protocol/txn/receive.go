@@ -273,7 +273,7 @@ type duplicateVersion struct {
 func (c *Core) restoreTombstone(p *partitionState, o *op) bool {
 	for _, theirs := range o.duplicateVersions {
 		local, exists := c.cfg.Store.Meta(&o.req.Digest)
-		if tombstone, deleted := p.lineagesOf(theirs.node).DeletedByThem(local, theirs.version); exists && deleted {
+		if tombstone, deleted := p.lineagesOf(theirs.node).DeletedByThem(&o.req.Digest, local, theirs.version); exists && deleted {
 			_, _, _, err := c.cfg.Store.PutNewer(&o.req.Digest, tombstone, nil)
 			return err == nil
 		}
@@ -298,15 +298,15 @@ func (c *Core) mergeVersion(now ClockReading, p *partitionState, from cluster.No
 	}
 
 	// A doubtful renewal must not win below. With a raised regime, it could pass for a write of this View.
-	if tombstone, deleted := lineages.DeletedByThem(local, m.Meta.Version); existed && deleted {
+	if tombstone, deleted := lineages.DeletedByThem(d, local, m.Meta.Version); existed && deleted {
 		if _, _, _, err := c.cfg.Store.PutNewer(d, tombstone, nil); err != nil {
 			return false
 		}
 		local = tombstone
 	}
 
-	m.Meta, m.Body = lineages.RecordToMerge(local.Version, m.Meta, m.Body)
-	if !existed || !lineages.Conflict(local.Version, m.Meta.Version) {
+	m.Meta, m.Body = lineages.RecordToMerge(d, local.Version, m.Meta, m.Body)
+	if !existed || !lineages.Conflict(d, local.Version, m.Meta.Version) {
 		_, _, _, err := c.cfg.Store.PutNewer(d, m.Meta, m.Body)
 		return err == nil
 	}

@@ -62,6 +62,13 @@ func (c *Core) markUsed(q *Request, r *Record) {
 	}
 }
 
+// recordRead reports that a client's request has found r, which may be missing.
+func (c *Core) recordRead(now ClockReading, q *Request, r *Record) {
+	if c.cfg.Evictions != nil {
+		c.cfg.Evictions.RecordRead(&q.Digest, r.Found && c.isLive(now, &r.Meta))
+	}
+}
+
 // parkForEviction parks a write that has failed with the status s for lack of space, if eviction is about to free some. A
 // burst of writes into a full cache is thus slowed down instead of rejected. It reports whether it has parked the write.
 func (c *Core) parkForEviction(now ClockReading, q *Request, s wire.Status) bool {

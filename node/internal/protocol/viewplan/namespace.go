@@ -168,6 +168,9 @@ func (ns *Namespace) planAP(cfg Config, members []*partition.MemberReport, repor
 
 	apart := partition.SeparationsInView(ns.View, members, cfg.MaxAbsence).WithAges(ages)
 	evictions := partition.Evictions{Before: ns.Eviction.All.MinUnevictedStamp(storage.AllRecords), IsCache: ns.IsCache()}
+	for _, m := range members {
+		evictions.Accesses = append(evictions.Accesses, m.Namespace(name).Accesses...)
+	}
 	apart = apart.WithEvictions(len(members), evictions)
 	apart = apart.WithPurges(name, partition.MergedUpToView(ns.View, members))
 

@@ -1,0 +1,219 @@
+package lineage
+
+import (
+	"encoding/binary"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"headroom/node/cluster"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// Eviction removes a cache's writes and tombstones, so a replica cannot show that its side of a network partition has
+// left a record alone. Each member therefore lists the keys that clients have written or missed,
+// and reports the lists of its recent Views. A merge keeps a renewal if no list of the other side has its key.
+//
+// Only positive evidence counts. The lists are not stored, so a View is unknown if one of its members is absent, has
+// restarted, has exceeded maxAccessKeys, or runs release 0.8 or 0.9.
+
+// maxAccessKeys limits the keys in a member's report to 16 KiB. A build with fewer partitions has smaller reports.
+const maxAccessKeys = min(4096, 3*cluster.Partitions)
+
+// Access describes the requests that one member has served in one View.
+type Access struct {
+	Node         cluster.NodeID
+	View         cluster.ViewKey
+	MemberCount  int
+	IsComplete   bool     // HasHits and Keys cover all requests
+	HasHits      bool     // a read has found a record
+	HasAbandoned bool     // a write may have reached only some replicas, and is not repeated
+	Keys         []uint32 // the sorted hashes of the keys that were written or missed
+	// Gone lists the other members whose processes were not in this member's next View.
+	Gone []cluster.NodeID
+}
+
+// accessKey skips the bytes of a digest that select the partition.
+func accessKey(d *record.Digest) uint32 { return binary.BigEndian.Uint32(d[4:]) }
+
+// Accesses is a list of Access values, of one member or of several.
+type Accesses []Access
+
+// of returns the entries of a View.
+func (as Accesses) of(k cluster.ViewKey) Accesses {
+	return slices.DeleteFunc(slices.Clone(as), func(a Access) bool { return a.View != k })
+}
+
+// coverAllMembers reports whether as, the entries of the View e, describe all its requests. A member needs no entry if it
+// has one for an earlier View: its process has then not committed e.
+func (as Accesses) coverAllMembers(e viewEntry, earlier Accesses) bool {
+	count := len(as)
+	for _, x := range earlier {
+		if e.memberBits&memberBit(x.Node) != 0 && !slices.ContainsFunc(as, func(a Access) bool { return a.Node == x.Node }) {
+			count++
+		}
+	}
+	return len(as) > 0 && count == as[0].MemberCount
+}
+
+// haveFinishedWrites reports whether all members of the entries' View have kept running, and so have repeated their
+// unfinished writes in a later View.
+func (as Accesses) haveFinishedWrites() bool {
+	isGoneForAll := func(id cluster.NodeID) bool {
+		return !slices.ContainsFunc(as, func(a Access) bool { return !slices.Contains(a.Gone, id) })
+	}
+	hasAbandoned := slices.ContainsFunc(as, func(a Access) bool { return a.HasAbandoned })
+	return len(as) > 0 && !hasAbandoned && !slices.ContainsFunc(as[0].Gone, isGoneForAll)
+}
+
+// mayInclude reports whether a client may have written or missed a record. That is true of an empty list.
+func (as Accesses) mayInclude(d *record.Digest) bool {
+	return len(as) == 0 || slices.ContainsFunc(as, func(a Access) bool {
+		_, found := slices.BinarySearch(a.Keys, accessKey(d))
+		return found || !a.IsComplete
+	})
+}
+
+// Append appends the encoding of as to b:
+//
+//	count uvarint | (Node uvarint, View key, MemberCount uvarint, IsComplete u8, HasHits u8, HasAbandoned u8,
+//	count uvarint, key u32..., count uvarint, Gone uvarint...)...
+func (as Accesses) Append(b []byte) []byte {
+	b = wire.AppendUvarint(b, uint64(len(as)))
+	for _, a := range as {
+		b = wire.AppendUvarint(b, uint64(a.Node))
+		b = wire.AppendViewKey(b, a.View)
+		b = wire.AppendUvarint(b, uint64(a.MemberCount))
+		b = wire.AppendBool(b, a.IsComplete)
+		b = wire.AppendBool(b, a.HasHits)
+		b = wire.AppendBool(b, a.HasAbandoned)
+		b = wire.AppendUvarint(b, uint64(len(a.Keys)))
+		for _, key := range a.Keys {
+			b = wire.AppendU32(b, key)
+		}
+		b = wire.AppendUvarint(b, uint64(len(a.Gone)))
+		for _, id := range a.Gone {
+			b = wire.AppendUvarint(b, uint64(id))
+		}
+	}
+	return b
+}
+
+// ReadAccesses decodes the output of Accesses.Append.
+func ReadAccesses(in *wire.Reader) (list Accesses) {
+	for range in.Count(MaxViews, 4) {
+		a := Access{Node: cluster.NodeID(in.Uvarint()), View: in.ViewKey(), MemberCount: int(in.Uvarint())}
+		a.IsComplete, a.HasHits, a.HasAbandoned = in.Bool(), in.Bool(), in.Bool()
+		for range in.Count(maxAccessKeys, 4) {
+			a.Keys = append(a.Keys, in.U32())
+		}
+		for range in.Count(cluster.MaxMembers, 1) {
+			a.Gone = append(a.Gone, cluster.NodeID(in.Uvarint()))
+		}
+		list = append(list, a)
+	}
+	return list
+}
+
+// AccessLog collects a member's Accesses. The zero value is ready to use. It is safe for concurrent use.
+type AccessLog struct {
+	// These flags spare most requests the lock. They are set while the current View records keys, and its first hit.
+	wantsKeys, wantsHit atomic.Bool
+
+	mu         sync.Mutex       // guards all below; a leaf lock
+	views      Accesses         // oldest first
+	members    []cluster.Member // the members of the current View
+	writesLeft int              // see Begin
+}
+
+// Begin starts the entry of a new View. It records at most maxWrites writes and misses.
+func (l *AccessLog) Begin(self cluster.NodeID, v *cluster.View, maxWrites int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	if n := len(l.views); n > 0 {
+		l.views[n-1].Gone = nil
+		for _, m := range l.members {
+			if i := v.Index(m.Node); i < 0 || v.Members[i].Inc != m.Inc {
+				l.views[n-1].Gone = append(l.views[n-1].Gone, m.Node)
+			}
+		}
+	}
+	l.members = v.Members
+	l.writesLeft = maxWrites
+
+	a := Access{Node: self, View: v.Key, MemberCount: len(v.Members), IsComplete: maxWrites > 0}
+	for _, m := range v.Members {
+		if m.Node != self {
+			a.Gone = append(a.Gone, m.Node)
+		}
+	}
+	l.views = append(l.views[max(len(l.views)+1-MaxViews, 0):], a)
+	l.wantsKeys.Store(a.IsComplete)
+	l.wantsHit.Store(a.IsComplete)
+}
+
+// Abandon records that the member has stopped replicating one of its writes.
+func (l *AccessLog) Abandon() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if n := len(l.views); n > 0 {
+		l.views[n-1].HasAbandoned = true
+	}
+}
+
+// RecordRead records a read. A miss counts as a write, because the client may rely on the record's absence.
+func (l *AccessLog) RecordRead(d *record.Digest, isHit bool) {
+	if !isHit {
+		l.RecordWrite(d)
+	} else if l.wantsHit.Load() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.views[len(l.views)-1].HasHits = true
+		l.wantsHit.Store(false)
+	}
+}
+
+// RecordWrite records a put or a delete.
+func (l *AccessLog) RecordWrite(d *record.Digest) {
+	if !l.wantsKeys.Load() {
+		return
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	current := &l.views[len(l.views)-1]
+	if i, found := slices.BinarySearch(current.Keys, accessKey(d)); !found {
+		current.Keys = slices.Insert(current.Keys, i, accessKey(d))
+	}
+
+	l.writesLeft--
+	if l.writesLeft < 0 {
+		current.Keys = nil
+		current.IsComplete = false
+	}
+
+	// The oldest Views lose their keys first.
+	room := maxAccessKeys
+	for i := len(l.views) - 1; i >= 0; i-- {
+		a := &l.views[i]
+		if len(a.Keys) > room {
+			a.Keys = nil
+			a.IsComplete = false
+		}
+		room -= len(a.Keys)
+	}
+	l.wantsKeys.Store(current.IsComplete)
+}
+
+// Report returns a copy of the log.
+func (l *AccessLog) Report() Accesses {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	list := slices.Clone(l.views)
+	for i := range list {
+		list[i].Keys = slices.Clone(list[i].Keys)
+	}
+	return list
+}
