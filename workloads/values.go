@@ -9,6 +9,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sync"
 
 	"headroom/workloads/units"
 )
@@ -28,6 +29,8 @@ const (
 type ValueFile struct {
 	Content []byte   // the whole file
 	Values  [][]byte // at least one, and none is empty
+
+	sorted func() [][]byte // returns the values in ascending order
 }
 
 // UseValues makes the workload write the values in a file with the given content. The file has one value per line, or
@@ -62,6 +65,7 @@ func (w *Workload) UseValues(content []byte) error {
 		return errors.New("no values; want one on each line")
 	}
 
+	f.sorted = sync.OnceValue(func() [][]byte { return slices.SortedFunc(slices.Values(f.Values), bytes.Compare) })
 	sum := sha256.Sum256(f.Content)
 	w.ValueFile, w.ValuesSHA256 = f, hex.EncodeToString(sum[:])
 	w.ValueSize = f.describeSizes()
@@ -155,6 +159,12 @@ func (f *ValueFile) describeSizes() Size {
 
 // At returns value number i. The values repeat after the last one.
 func (f *ValueFile) At(i uint64) []byte { return f.Values[i%uint64(len(f.Values))] }
+
+// Contains reports whether value is one of the file's values.
+func (f *ValueFile) Contains(value []byte) bool {
+	_, found := slices.BinarySearchFunc(f.sorted(), value, bytes.Compare)
+	return found
+}
 
 func parseSHA256(s string) (string, error) {
 	if sum, err := hex.DecodeString(s); err != nil || len(sum) != sha256.Size {

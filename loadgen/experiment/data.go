@@ -79,14 +79,14 @@ func (sp *Spec) cleanCommand() string {
 		words = append(words, "--shard", fmt.Sprintf("%d/%d", sp.Shard.Index, sp.Shard.NumShards))
 	}
 
-	// The command needs the run's flags for connecting and logging in.
+	// The command needs the run's flags for connecting, logging in and recognizing its values.
 	line := address.MaskArgs(sp.Command)
 	for i, word := range line {
 		name, _, hasValue := strings.Cut(word, "=")
 		isBoolean := name == "--insecure" || name == "--target-tls"
-		isForConnection := isBoolean || name == "--credentials" || name == "--namespace" || strings.HasPrefix(name, "--target-")
+		isNeeded := isBoolean || name == "--credentials" || name == "--namespace" || name == "--values" || strings.HasPrefix(name, "--target-")
 		switch {
-		case !isForConnection:
+		case !isNeeded:
 		case isBoolean || hasValue:
 			words = append(words, word)
 		case i+1 < len(line):

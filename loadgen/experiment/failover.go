@@ -14,13 +14,13 @@ import (
 // distort the measurement of the servers.
 const gateWitnessInterval, faultWitnessInterval = 10 * time.Millisecond, 100 * time.Millisecond
 
-// UseWitnesses makes Run write witness keys if the Spec has faults or a failover limit. A run on two clusters checks its
-// own writes, and gets witnesses only for a failover limit.
+// UseWitnesses makes Run write witness keys if the Spec has faults, a failover limit or values from a file. A run on two
+// clusters checks its own writes, and gets witnesses only for a failover limit.
 func (sp *Spec) UseWitnesses() {
 	switch {
 	case sp.Limits.MaxFailover > 0:
 		sp.WitnessInterval = gateWitnessInterval
-	case len(sp.Faults) > 0 && sp.Audit && sp.ReadBack > 0 && sp.Clusters < 2:
+	case (len(sp.Faults) > 0 || sp.Workload.ValueFile != nil) && sp.Audit && sp.ReadBack > 0 && sp.Clusters < 2:
 		sp.WitnessInterval = faultWitnessInterval
 	}
 }

@@ -44,12 +44,6 @@ var binarySignatures = []struct{ begin, what string }{
 // with a mark, UTF-8 and UTF-16 without, and Windows-1252. An error is an
 // *Error without File. The result may share memory with b.
 func Decode(b []byte) ([]byte, error) {
-	for _, o := range binarySignatures {
-		if bytes.HasPrefix(b, []byte(o.begin)) {
-			return nil, &Error{Text: "this is not a text file: it is " + o.what}
-		}
-	}
-
 	b, err := toUTF8(b)
 	if err != nil {
 		return nil, err
@@ -60,23 +54,38 @@ func Decode(b []byte) ([]byte, error) {
 	return stripCodeFence(normalizeWhitespace(b)), nil
 }
 
-func toUTF8(b []byte) ([]byte, error) {
+// applySignature rejects the binary files that users mistake for text, and decodes a file with a byte-order mark. It
+// returns any other file as it is.
+func applySignature(b []byte) (_ []byte, hasMark bool, err error) {
+	for _, o := range binarySignatures {
+		if bytes.HasPrefix(b, []byte(o.begin)) {
+			return nil, false, &Error{Text: "this is not a text file: it is " + o.what}
+		}
+	}
+
 	for _, m := range byteOrderMarks {
 		rest, ok := bytes.CutPrefix(b, []byte(m.mark))
 		switch {
 		case !ok:
 		case m.of != nil:
-			return decodeUTF16Or32(rest, m.of)
+			b, err = decodeUTF16Or32(rest, m.of)
+			return b, true, err
 		case !utf8.Valid(rest):
 			i := firstInvalidOffset(rest)
-			return nil, errorAt(rest, i,
+			return nil, true, errorAt(rest, i,
 				fmt.Sprintf(
 					"byte 0x%02X is not valid UTF-8, although the file has a UTF-8 byte-order mark; save it as UTF-8 again", rest[i]))
 		default:
-			return rest, nil
+			return rest, true, nil
 		}
 	}
+	return b, false, nil
+}
 
+func toUTF8(b []byte) ([]byte, error) {
+	if decoded, hasMark, err := applySignature(b); hasMark || err != nil {
+		return decoded, err
+	}
 	if e := detectUTF16(b); e != nil {
 		return decodeUTF16Or32(b, e)
 	}

@@ -56,20 +56,29 @@ func DisplayName(path string) string {
 // Read returns the decoded text of the file at path, or of standard input when path is "-". It reads at
 // most limit bytes and rejects a longer file. Errors begin with the file's name; the error for a
 // missing file wraps fs.ErrNotExist.
-func Read(path string, limit int64) ([]byte, error) {
-	b, err := ReadRaw(path, limit)
+func Read(path string, limit int64) ([]byte, error) { return readDecoded(path, limit, Decode) }
+
+// ReadVerbatim is like Read, for a file whose bytes are data. It decodes the file only if it has a byte-order mark.
+func ReadVerbatim(path string, limit int64) ([]byte, error) {
+	return readDecoded(path, limit, func(b []byte) ([]byte, error) {
+		b, _, err := applySignature(b)
+		return b, err
+	})
+}
+
+func readDecoded(path string, limit int64, decode func([]byte) ([]byte, error)) ([]byte, error) {
+	b, err := readRaw(path, limit)
 	if err != nil {
 		return nil, err
 	}
-	b, err = Decode(b)
+	b, err = decode(b)
 	if at := (*Error)(nil); errors.As(err, &at) {
 		at.File = DisplayName(path)
 	}
 	return b, err
 }
 
-// ReadRaw is like Read, but returns the bytes as they are.
-func ReadRaw(path string, limit int64) ([]byte, error) {
+func readRaw(path string, limit int64) ([]byte, error) {
 	var from io.Reader
 	if path == Stdin {
 		from = os.Stdin

@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -49,7 +50,7 @@ func (s *Set) Clean(ctx context.Context) (r Removed, err error) {
 	}
 
 	// Beyond the known keys, the search goes on while each window holds some of the generator's data.
-	counts := s.newKeyCounts()
+	var counts keyCounts
 	for foundData := true; foundData || r.KeysChecked <= knownKeys; {
 		window := uint64(cleanGapKeys)
 		if r.KeysChecked < knownKeys {
@@ -69,6 +70,9 @@ func (s *Set) Clean(ctx context.Context) (r Removed, err error) {
 	}
 
 	// The manifest goes last, so that a repeated Clean still knows the keys.
+	if r.ForeignKeysKept > 0 && s.lacksValueFile() {
+		return r, errors.New("the records were written with --values, and only that file identifies them; add it with --values")
+	}
 	if s.manifestKeyTaken {
 		r.ForeignKeysKept++
 	}
@@ -86,7 +90,7 @@ func (s *Set) cleanRange(ctx context.Context, first, n uint64, counts *keyCounts
 	var records, counters []uint64
 	classifyKeys := func(kind target.Kind) error {
 		visit := func(key uint64, res *target.Result) {
-			switch counts.add(key, kind, res) {
+			switch s.classify(counts, key, kind, res) {
 			case contentGenerated:
 				records = append(records, key)
 			case contentCounter:

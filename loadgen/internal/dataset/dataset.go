@@ -59,8 +59,7 @@ type manifest struct {
 	UsedKeyEnd   uint64 `json:"extent"`             // all lower keys may be in use
 	HasCounters  bool   `json:"counters,omitempty"` // a workload with increments has used the data set
 	Shards       int    `json:"shards,omitempty"`   // the generators that shared the load; zero if it was not sharded
-	// FileValueKeyEnd is the key below which records may hold values from a user's file. Such a value does not
-	// identify its writer, so the generator owns its key because the key was free before the load.
+	// FileValueKeyEnd is the key below which records may hold values from a user's file; see Set.isFileValue.
 	FileValueKeyEnd uint64 `json:"file_values_extent,omitempty"`
 	// LargestValueSize is the value size distribution that had the largest mean among all loads so far. It is used to limit the
 	// number of reads in flight.
@@ -424,10 +423,10 @@ func (s *Set) checkSample(ctx context.Context, end uint64) (missing, n uint64, e
 	// The size of each field is rounded, so a record may be off by one byte per field.
 	w := s.cfg.Workload
 	minSize, maxSize := int(w.ValueSize.Min)-w.Fields, int(w.ValueSize.Max)+w.Fields
-	c := s.newKeyCounts()
+	var c keyCounts
 	visit := func(key uint64, r *target.Result) {
 		bytesBefore := c.bytes
-		content := c.add(key, target.Read, r)
+		content := s.classify(&c, key, target.Read, r)
 		size := int(c.bytes - bytesBefore)
 		if content != contentGenerated || len(r.Fields) != w.Fields || size < minSize || size > maxSize {
 			missing++

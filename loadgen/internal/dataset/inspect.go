@@ -55,15 +55,10 @@ type keyCounts struct {
 	foreignKind                       target.Kind
 	recordEnd                         uint64 // one more than the highest key of a record
 	lastCounter                       uint64 // the highest key of a counter
-	fileValueKeyEnd                   uint64 // see manifest.FileValueKeyEnd
 }
 
-func (s *Set) newKeyCounts() keyCounts {
-	return keyCounts{fileValueKeyEnd: s.storedManifest.FileValueKeyEnd}
-}
-
-// add classifies and counts the result of a read.
-func (c *keyCounts) add(key uint64, kind target.Kind, r *target.Result) keyContent {
+// classify classifies the result of a read, and counts it in c.
+func (s *Set) classify(c *keyCounts, key uint64, kind target.Kind, r *target.Result) keyContent {
 	switch {
 	case !exists(r):
 		return contentNone
@@ -73,8 +68,7 @@ func (c *keyCounts) add(key uint64, kind target.Kind, r *target.Result) keyConte
 		return contentCounter
 	}
 
-	isFileValue := key < c.fileValueKeyEnd && !r.ForeignData && len(r.Fields) == 0
-	if size, isGenerated := drive.IsGeneratedRecord(key, r); isGenerated || isFileValue {
+	if size, isGenerated := drive.IsGeneratedRecord(key, r); isGenerated || s.isFileValue(key, r) {
 		c.records++
 		c.bytes += int64(size)
 		c.recordEnd = max(c.recordEnd, key+1)
@@ -86,6 +80,19 @@ func (c *keyCounts) add(key uint64, kind target.Kind, r *target.Result) keyConte
 		c.foreignKey, c.foreignKind = key, kind
 	}
 	return contentForeign
+}
+
+// isFileValue reports whether a read found a value that the generator wrote from a user's file. Such a value does not
+// identify its writer, and may be a copy of the user's own records. The manifest must therefore claim the key too.
+func (s *Set) isFileValue(key uint64, r *target.Result) bool {
+	file := s.cfg.Workload.ValueFile
+	return file != nil && key < s.storedManifest.FileValueKeyEnd && !r.ForeignData && file.Contains(r.Value)
+}
+
+// lacksValueFile reports whether the stored records came from a file of values that the workload does not have.
+func (s *Set) lacksValueFile() bool {
+	hash := s.storedManifest.ValuesSHA256
+	return hash != "" && hash != s.cfg.Workload.ValuesSHA256
 }
 
 // counterKeyLimit returns the key below which counters are assumed to belong to the generator. A counter is a plain
@@ -120,6 +127,10 @@ func (s *Set) rejectForeignData(c *keyCounts) error {
 
 	if n == 0 || s.cfg.Overwrite {
 		return nil
+	}
+	if s.lacksValueFile() {
+		return fmt.Errorf("refusing to write: %s holds %d records that may be the --values of an earlier run, or other data; "+
+			"remove those of that run with 'headroom-loadgen clean --values FILE', or use --overwrite", s.cfg.Spec.DescribeKeySpace(), n)
 	}
 	return fmt.Errorf("refusing to write: %s holds other data under %s%d of the generator's keys, such as %s; "+
 		"use --overwrite to destroy that data, or choose another --key-space", s.cfg.Spec.DescribeKeySpace(), atLeast, n, s.cfg.Spec.DescribeKey(key, kind))
@@ -160,9 +171,7 @@ func (s *Set) claimKeySpace(ctx context.Context, loaded uint64) error {
 	}
 
 	usage, inspectErr := s.inspect(ctx)
-	counts := new(s.newKeyCounts())
-	counts.records = int64(loaded)
-	counts.bytes = int64(float64(loaded) * w.ValueSize.Mean())
+	counts := &keyCounts{records: int64(loaded), bytes: int64(float64(loaded) * w.ValueSize.Mean())}
 	s.pipelineDepth = pipelineDepth(usage)
 	if inspectErr == nil && usage.Records > 0 {
 		if err := s.precheckCapacity(usage); err != nil {
@@ -238,7 +247,7 @@ func (s *Set) limitPipeline(ctx context.Context) {
 func (s *Set) countKeys(ctx context.Context, c *keyCounts, kind target.Kind, first, end uint64) error {
 	return s.runPass(ctx, drive.Pass{Op: target.Op{Kind: kind}, Count: end - min(first, end), Key: consecutiveKeysFrom(first),
 		Progress: s.cfg.Progress("check"),
-		Visit:    func(key uint64, r *target.Result) { c.add(key, kind, r) }})
+		Visit:    func(key uint64, r *target.Result) { s.classify(c, key, kind, r) }})
 }
 
 func (s *Set) inspect(ctx context.Context) (target.Inspection, error) {

@@ -15,13 +15,12 @@ import (
 )
 
 const (
-	// defaultWorkload, with defaultOverrides, is the workload of a command that names none. Its data fits any server.
-	defaultWorkload = "ycsb-b"
+	// defaultWorkload, with these overrides, is the workload of a command that names none. Its data fits any server.
+	defaultWorkload                  = "ycsb-b"
+	defaultRecords, defaultValueSize = "workload.records=10k", "workload.value-size=100B"
 	// maxRequestsRunDuration limits a run that ends after a number of requests.
 	maxRequestsRunDuration = 24 * time.Hour
 )
-
-var defaultOverrides = []string{"workload.records=10k", "workload.value-size=100B"}
 
 // parseArguments separates the arguments into at most one workload, and targets. A command line of another tool takes
 // the place of the workload, and sets those flags that the user has not given.
@@ -121,7 +120,11 @@ func withDialect(address, dialect string) string {
 
 // useDefaultWorkload selects the workload of a command that names none, with the given number of connections.
 func (r *rawFlags) useDefaultWorkload(connections int) string {
-	r.overrides = slices.Concat(defaultOverrides, []string{fmt.Sprint("workload.connections=", connections)}, r.overrides)
+	defaults := []string{defaultRecords, fmt.Sprint("workload.connections=", connections)}
+	if r.values == "" {
+		defaults = append(defaults, defaultValueSize)
+	}
+	r.overrides = append(defaults, r.overrides...)
 	r.defaultConnections = connections
 	return defaultWorkload
 }

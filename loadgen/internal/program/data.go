@@ -19,7 +19,7 @@ const (
 	loadHelp = `Loads the records that 'run --no-load' reuses. An interrupted load resumes when the command is repeated.
 The load is refused if it would overwrite or evict other data, or make the target stop writes.`
 	cleanHelp = `Reads each of the generator's keys and deletes it only if the generator wrote it.
-The keys of command templates are deleted if the manifest lists them.
+The keys of command templates are deleted if the manifest lists them. Records of a run with --values need that file.
 WORKLOAD is needed only if the data set's manifest is gone; it then gives the number of keys to check.`
 )
 

@@ -68,7 +68,7 @@ func (r *rawFlags) applyValues(w *workloads.Workload) error {
 		}
 	}
 
-	content, err := text.ReadRaw(r.values, workloads.MaxValueFileBytes)
+	content, err := text.ReadVerbatim(r.values, workloads.MaxValueFileBytes)
 	if err != nil {
 		return fmt.Errorf("--values %w", err)
 	}
