@@ -78,6 +78,7 @@ type pipe struct {
 	conn              *sender // nil while disconnected
 	lastErr           error
 	closing           bool
+	isDraining        bool // the connection takes no further request, and is replaced after its last reply
 	noReplySinceCheck bool // requests were pending at the last call of pollStalled, and no reply came since
 	isAvailable       bool // the pipe is in lane.available, or is lane.currentPipe
 	counts            pipeCounts
@@ -198,7 +199,7 @@ func (p *pipe) queueLocked(op *target.Op, now time.Duration) {
 func (p *pipe) flush() {
 	p.mu.Lock()
 	p.batchStart = 0
-	for !p.writing && p.conn != nil && (len(p.unsentBytes) > 0 || p.conn.hasBacklog) {
+	for !p.writing && !p.isDraining && p.conn != nil && (len(p.unsentBytes) > 0 || p.conn.hasBacklog) {
 		// The two buffers alternate, so that submit can append while the write runs without the lock.
 		c := p.conn
 		buf := p.unsentBytes
@@ -229,6 +230,7 @@ func (p *pipe) flush() {
 func (p *pipe) disconnect(err error) {
 	p.mu.Lock()
 	p.conn = nil
+	p.isDraining = false
 	if err != errRetired {
 		p.lastErr = err
 	}
@@ -418,8 +420,7 @@ func (p *pipe) readReplies() error {
 		}
 
 		// A demoted primary keeps its connections open, but its DNS name or load balancer now leads to the new primary.
-		// The pipe therefore reconnects, once nothing is in flight, so that no write ends in doubt. A new connection
-		// also restores lost scripts.
+		// The pipe therefore reconnects. A new connection also restores lost scripts.
 		if r.Err != nil && time.Since(began) > MaxRedialDelay {
 			p.lacksScripts = p.lacksScripts || errors.Is(r.Err, ErrNoScript) && len(p.lane.server.Spec.Scripts) > 0
 			mustReconnect = mustReconnect || p.lacksScripts || errors.Is(r.Err, ErrReadOnly)
@@ -429,8 +430,8 @@ func (p *pipe) readReplies() error {
 		expired := p.pendingRing[p.ringHead].expired
 		p.popLocked()
 		p.noReplySinceCheck = false
-		if mustReconnect && p.numPending == 0 {
-			p.conn = nil
+		if mustReconnect && p.conn != nil {
+			p.drainLocked()
 		}
 		detached := p.conn == nil
 		isDrained := p.numPending == 0 && p.closing
@@ -447,6 +448,16 @@ func (p *pipe) readReplies() error {
 		if detached {
 			return errRetired
 		}
+	}
+}
+
+// drainLocked keeps new requests for the next connection, and detaches the current one once nothing is in flight on it.
+// No write then ends in doubt. The reader calls drainLocked after each reply.
+func (p *pipe) drainLocked() {
+	isBetweenRequests := !p.writing && !p.conn.hasBacklog && len(p.unsentBytes) == 0
+	p.isDraining = p.isDraining || isBetweenRequests
+	if p.numPending == 0 || p.isDraining && p.pendingRing[p.ringHead].streamOffset >= p.bytesSent {
+		p.conn = nil
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"math/rand/v2"
 	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -105,5 +106,61 @@ func TestIdleConnectionsRunNoTimer(t *testing.T) {
 				t.Fatal("an idle connection keeps its timer running")
 			}
 		}
+	}
+}
+
+// demotedProtocol is like echoProtocol, but its first connection leads to a replica.
+type demotedProtocol struct {
+	echoProtocol
+	logins *atomic.Int64
+}
+
+func (p demotedProtocol) NewCodec() Codec                   { return p }
+func (p demotedProtocol) Handshake(*bufio.ReadWriter) error { p.logins.Add(1); return nil }
+
+func (p demotedProtocol) Decode(in *bufio.Reader, _ target.Kind, _ int, buf []byte, r *target.Result,
+	_ func(*target.Result)) ([]byte, error) {
+	r.Outcome = target.OK
+	if p.logins.Load() == 1 {
+		r.Outcome, r.Err = target.Failed, ErrReadOnly
+	}
+	_, err := in.ReadByte()
+	return buf, err
+}
+
+func TestAConnectionThatIsNeverIdleLeavesADemotedPrimary(t *testing.T) {
+	var received atomic.Int64
+	s := startEchoServer(t, func(n, _ int) { received.Add(int64(n)) })
+	s.Protocol = demotedProtocol{logins: new(atomic.Int64)}
+
+	// Each completion sends the next request, so one of the two is always in flight.
+	var l *serverLane
+	var completed atomic.Int64
+	var hasRecovered atomic.Bool
+	send := func() {
+		_ = l.Submit(&target.Op{Kind: target.Write, Timeout: time.Minute})
+		l.Flush()
+	}
+	l = s.newLane(target.Pool{Connections: 1, Pipeline: 2}, 2, func(r *target.Result) {
+		completed.Add(1)
+		if r.Outcome == target.InDoubt {
+			t.Errorf("a write is in doubt: %v", r.Err)
+		}
+		if r.Outcome == target.OK {
+			hasRecovered.Store(true)
+		} else {
+			time.Sleep(time.Millisecond) // saves CPU time
+			send()
+		}
+	})
+	send()
+	send()
+
+	for began := time.Now(); !hasRecovered.Load() && time.Since(began) < 20*time.Second; {
+		time.Sleep(10 * time.Millisecond)
+	}
+	l.Close()
+	if !hasRecovered.Load() || received.Load() != completed.Load() {
+		t.Errorf("recovered: %v; the server got %d requests for %d operations", hasRecovered.Load(), received.Load(), completed.Load())
 	}
 }
