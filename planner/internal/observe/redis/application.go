@@ -248,24 +248,24 @@ const (
 	SentinelMessagesPerSec = 0.5
 )
 
-// countSentinels returns the number of Sentinels that monitor the server.
-func (s *redisServer) countSentinels() (float64, error) {
+// countSentinels returns the number of Sentinels that monitor the server, unless it hides its subscribers.
+func (s *redisServer) countSentinels() (_ float64, isHidden bool, _ error) {
 	if s.info.Sum("pubsub_channels") == 0 {
-		return 0, nil
+		return 0, false, nil
 	}
 	r, err := s.request([]string{"PUBSUB", "NUMSUB", sentinelChannel})
 	if err != nil {
-		return 0, err
+		return 0, false, err
 	}
 	if words := r[0].Words(); len(words) == 2 {
-		return observe.ParseNumber(words[1]), nil
+		return observe.ParseNumber(words[1]), false, nil
 	}
 
 	// PUBSUB gave no count, so identify the Sentinels by the names of their connections.
 	if r, err = s.Do([]string{"CLIENT", "LIST", "TYPE", "pubsub"}); err != nil {
-		return 0, err
+		return 0, false, err
 	}
-	return float64(strings.Count(r[0].Text, " name=sentinel-")), nil
+	return float64(strings.Count(r[0].Text, " name=sentinel-")), r[0].Err != nil, nil
 }
 
 // recordSubscribers records the current subscriptions on all servers as dependencies, however long ago they began. It
@@ -273,9 +273,9 @@ func (s *redisServer) countSentinels() (float64, error) {
 func (r *redisSystem) recordSubscribers(known map[string]CommandClass) error {
 	const margin = 2.5 // a replica gets each message directly and from its primary, and may have been promoted
 	s := r.observation
-	monitored, appUsesPubSub := false, false
+	monitored, mayBeMonitored, appUsesPubSub := false, false, false
 	for _, server := range r.servers() {
-		sentinels, err := server.countSentinels()
+		sentinels, isHidden, err := server.countSentinels()
 		if err != nil {
 			return err
 		}
@@ -294,6 +294,7 @@ func (r *redisSystem) recordSubscribers(known map[string]CommandClass) error {
 		}
 
 		monitored = monitored || sentinels > 0
+		mayBeMonitored = mayBeMonitored || isHidden && len(r.replicas) > 0 && server.info.Sum("cluster_enabled") == 0
 
 		// explained is the largest number of messages that is attributed to the Sentinels since the server started.
 		explained := margin * sentinels * (SentinelMessagesPerSec*server.info.Sum("uptime_in_seconds") + 2)
@@ -303,6 +304,8 @@ func (r *redisSystem) recordSubscribers(known map[string]CommandClass) error {
 	}
 	if monitored && r.cfg.Target.Sentinel == "" {
 		markFailoverUnchecked(s, "the address is not that of a Sentinel: observe redis://SENTINEL?sentinel=NAME")
+	} else if mayBeMonitored && r.cfg.Target.Sentinel == "" {
+		markFailoverUnchecked(s, "only PUBSUB NUMSUB or CLIENT LIST would show whether the subscribers are Sentinels")
 	}
 	if monitored && !appUsesPubSub {
 		known["publish"], known["subscribe"] = CommandClass{isAdmin: true}, CommandClass{isAdmin: true}

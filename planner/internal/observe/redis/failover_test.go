@@ -57,6 +57,19 @@ func TestObstaclesToTheFailoverOfASentinel(t *testing.T) {
 		})
 		got := r.wantFaults("redis://"+addr+"?sentinel=main", want)
 		expect.Equal(t, "the failover is unchecked", got.CurrentCluster.IsUnknown(requirements.UnknownFailover), false)
+		if want != "" {
+			return
+		}
+
+		// At the primary's own address, a Sentinel shows only as a subscriber, which this user cannot identify.
+		r.awaitReply("pubsub_channels:1", "INFO")
+		for _, s := range []*realRedis{r, replica} {
+			s.do("ACL", "SETUSER", "reader", "on", ">secret", "~*", "+@all", "-pubsub", "-client")
+		}
+		for _, login := range []string{"", "reader:secret@"} {
+			got = r.wantFaults("redis://"+login+r.addr, "")
+			expect.Equal(t, login+"the failover is unchecked", got.CurrentCluster.IsUnknown(requirements.UnknownFailover), true)
+		}
 	}
 	f("", 1)
 	f("no-candidate, no-quorum, writable-replica", 2, "--replica-priority", "0", "--replica-read-only", "no")
