@@ -216,8 +216,8 @@ func sameCluster(m, other *stream.SlotMap) bool {
 // returns its address.
 func parseSlotNode(m *stream.SlotMap, node []respReply, from string) string {
 	addr := stream.FillMissingHost(net.JoinHostPort(node[0].text, node[1].text), from)
-	if len(node) > 3 && node[3].field("hostname") != "" {
-		m.Hostnames[addr] = node[3].field("hostname")
+	if len(node) > 3 && node[3].fields()["hostname"] != "" {
+		m.Hostnames[addr] = node[3].fields()["hostname"]
 	}
 	return addr
 }

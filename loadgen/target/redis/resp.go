@@ -44,8 +44,6 @@ func (r respReply) fields() map[string]string {
 	return m
 }
 
-func (r respReply) field(key string) string { return r.fields()[key] }
-
 // query sends a command and reads its reply.
 func query(rw *bufio.ReadWriter, words ...string) (r respReply, err error) {
 	if _, err := rw.Write(appendCommand(nil, words)); err != nil {

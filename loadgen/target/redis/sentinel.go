@@ -131,11 +131,23 @@ func (c *cluster) queryPrimaryAddr(rw *bufio.ReadWriter) (string, error) {
 }
 
 // queryPeerSentinels returns the addresses of a Sentinel's live peers, or none if it denies the request.
-func (c *cluster) queryPeerSentinels(rw *bufio.ReadWriter) (addrs []string) {
+func (c *cluster) queryPeerSentinels(rw *bufio.ReadWriter) []string {
 	r, _ := query(rw, "SENTINEL", "SENTINELS", c.Spec.Sentinel)
-	for _, peer := range r.elements {
-		if !strings.Contains(peer.field("flags"), "s_down") {
-			addrs = append(addrs, net.JoinHostPort(peer.field("ip"), peer.field("port")))
+	return liveAddrs(instancesOf(r))
+}
+
+// instancesOf returns the fields of each server that a Sentinel lists.
+func instancesOf(r respReply) (list []map[string]string) {
+	for _, instance := range r.elements {
+		list = append(list, instance.fields())
+	}
+	return list
+}
+
+func liveAddrs(instances []map[string]string) (addrs []string) {
+	for _, i := range instances {
+		if !strings.Contains(i["flags"], "s_down") {
+			addrs = append(addrs, net.JoinHostPort(i["ip"], i["port"]))
 		}
 	}
 	return addrs
@@ -171,10 +183,8 @@ func ReadSentinels(ctx context.Context, s *target.Spec) (views []SentinelView) {
 		for i, v := range read {
 			v.Addr, v.Err = pending[i], errs[i]
 			views = append(views, v)
-			for _, peer := range v.Peers {
-				addr := net.JoinHostPort(peer["ip"], peer["port"])
-				isDown := strings.Contains(peer["flags"], "s_down")
-				if !isDown && len(addrs) < len(s.Addrs)+maxSentinels && !slices.Contains(addrs, addr) {
+			for _, addr := range liveAddrs(v.Peers) {
+				if len(addrs) < len(s.Addrs)+maxSentinels && !slices.Contains(addrs, addr) {
 					addrs = append(addrs, addr)
 				}
 			}
@@ -198,12 +208,8 @@ func (c *cluster) querySentinelView(rw *bufio.ReadWriter) (v SentinelView, _ err
 	}
 	name := c.Spec.Sentinel
 	v.Primary = ask("SENTINEL", "MASTER", name).fields()
-	for _, replica := range ask("SENTINEL", "REPLICAS", name).elements {
-		v.Replicas = append(v.Replicas, replica.fields())
-	}
-	for _, peer := range ask("SENTINEL", "SENTINELS", name).elements {
-		v.Peers = append(v.Peers, peer.fields())
-	}
+	v.Replicas = instancesOf(ask("SENTINEL", "REPLICAS", name))
+	v.Peers = instancesOf(ask("SENTINEL", "SENTINELS", name))
 
 	// The user that Sentinel's documentation recommends for clients may not run INFO. TILT ends after 30 seconds,
 	// so it is not essential. MYID needs Redis 6.2.

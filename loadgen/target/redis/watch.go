@@ -58,7 +58,7 @@ func (w *PrimaryWatch) checkRole(c *Console) error {
 	if err != nil {
 		return err
 	}
-	role := (&respReply{elements: replies[0].elements}).field("role")
+	role := respReply{elements: replies[0].elements}.fields()["role"]
 	if role == "" {
 		if replies, err = c.Do([]string{"ROLE"}); err != nil || len(replies[0].elements) == 0 {
 			return err
