@@ -256,7 +256,10 @@ func TestAMergeDropsOnlyTheRecordsThatTheOtherSideMayHaveChanged(t *testing.T) {
 
 				if !changesKey {
 					c.wantSessions(t, sessions)
-				} else if c.wantSessions(t, sessions-1); c.has(key) {
+					return
+				}
+				c.wantSessions(t, sessions-1)
+				if c.has(key) {
 					t.Error("the changed record has survived")
 				}
 			})
