@@ -25,12 +25,16 @@ func InterruptContext() context.Context {
 	return ctx
 }
 
+// brokenPipes receives SIGPIPE until the process ends, and is never read. It is not made by signalContext, because a signal
+// for a channel that a test has made in virtual time would crash the process.
+var brokenPipes = make(chan os.Signal, 1)
+
 // signalContext catches the terminating signals, so that they cancel the returned context instead of ending the
 // process. The caller must call stop when its results are saved.
 func signalContext(ctx context.Context, errOut io.Writer) (_ context.Context, stop func()) {
 	// Catch SIGPIPE, so that a write to a closed pipe fails instead of ending the process. This stays in effect after
 	// stop, for the program's last message.
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	signal.Notify(brokenPipes, syscall.SIGPIPE)
 
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGABRT)
