@@ -66,6 +66,7 @@ type separation struct {
 	hasForgotten bool // its lineage does not reach back to the other's, and so may have lost a restart
 
 	views    []viewEntry // the whole lineage
+	shared   viewEntry   // the last View before the separation
 	accesses Accesses    // the requests of the Views that the other has missed; nil if some are unknown
 }
 
@@ -100,7 +101,7 @@ func (v Views) separationFrom(other Views, mergeView cluster.ViewKey, reported A
 			s.accesses = append(s.accesses, list...)
 			isKnown = isKnown && list.coverAllMembers(e, shared)
 		} else if !s.hasServed {
-			shared = reported.of(e.key)
+			s.shared, shared = e, reported.of(e.key)
 		}
 	}
 
@@ -137,7 +138,10 @@ func (d *ConflictDetector) RecordToMerge(key *record.Digest, ours record.Version
 	s := d.separations()
 	conflict := ours != record.Version{} && d.Conflict(key, ours, theirs.Version)
 	isEvictedByUs := isRenewal(theirs.Version) && ours.Written() < d.EvictedBefore
-	isStranded := isEvictedByUs && s.ours.hasViewOf(theirs.Version)
+
+	// The master of a View has its renewals. But a later View that both replicas have shared may have had another master,
+	// whose misses are not listed.
+	isStranded := isEvictedByUs && s.ours.hasViewOf(theirs.Version) && !s.ours.shared.containsWrite(theirs.Version)
 	if !conflict && !isStranded && isUncontested(key, theirs.Version, &s.theirs, &s.ours) {
 		return theirs, body
 	}

@@ -26,15 +26,15 @@ func runLRUInUse(seed uint64, log func(string)) (result, error) {
 	c.lateReadsDisabled = true // a late read can outlast the whole cache
 
 	next := 0
+	cutOff := map[int]bool{}
 	read := func() {
+		c.findCutOffSessions(cutOff)
 		for range 4 {
 			next++
 			c.get(nil, next%sessions)
 		}
 	}
-	cutOff := map[int]bool{}
 	load := func() {
-		c.findCutOffSessions(cutOff)
 		read()
 		c.insert(nil)
 		c.insert(nil)

@@ -25,8 +25,10 @@ const (
 	// has already covered. Searching a large index takes seconds, and would save only the records that were first
 	// read after the previous pass.
 	maxRepeatWait = 100 * time.Millisecond
-	// retryPeriod is how long a pass repeats failed renewals while none succeeds.
+	// A pass repeats failed renewals at least minRetries times, and until none has succeeded for retryPeriod. The time alone may have
+	// passed in a pause of the process.
 	retryPeriod = time.Second
+	minRetries  = 3
 	// A record's mark does not move to its next master. For relearnPeriod after a View change, the records that earlier Views
 	// have renewed therefore count as marked. By then, clients have read the active ones again.
 	relearnPeriod = 30 * time.Minute
@@ -57,7 +59,7 @@ type renewer struct {
 type renewalPass struct {
 	horizon   hlc.Stamp
 	startedAt cluster.Instant
-	isRetry   bool // the search has started over, because renewals have failed
+	retries   int // how often the search has started over, because renewals have failed
 	// productiveSteps counts the steps that have searched for the first time, or followed a successful renewal.
 	productiveSteps int
 	renewedSoFar    uint64 // renewer.renewed at the last step
@@ -88,7 +90,7 @@ func (r *renewer) step(now cluster.Instant) (evictableBefore hlc.Stamp) {
 		return 0
 	}
 
-	canSearch := p.partition < cluster.Partitions && !p.isRetry && len(p.found) < maxRenewalsInFlight
+	canSearch := p.partition < cluster.Partitions && p.retries == 0 && len(p.found) < maxRenewalsInFlight
 	if renewed := r.renewed.Load(); canSearch || renewed != p.renewedSoFar {
 		p.renewedSoFar = renewed
 		p.productiveSteps++
@@ -105,16 +107,17 @@ func (r *renewer) step(now cluster.Instant) (evictableBefore hlc.Stamp) {
 
 	if p.partition == cluster.Partitions && len(p.found) == 0 && r.inFlight.Load() == 0 {
 		lastProgress := max(p.startedAt, cluster.Instant(r.renewedAt.Load()))
-		if !r.hasFailed.Swap(false) || now.Sub(lastProgress) > retryPeriod {
+		givesUp := p.retries >= minRetries && now.Sub(lastProgress) > retryPeriod
+		if !r.hasFailed.Swap(false) || givesUp {
 			r.pass = nil
 			r.lastHorizon = p.horizon
 			return p.horizon
 		}
 		p.partition = 0 // the failed records still have their marks
-		p.isRetry = true
+		p.retries++
 	}
 
-	if p.partition < cluster.Partitions && !p.isRetry && now.Sub(p.startedAt) > maxRepeatWait {
+	if p.partition < cluster.Partitions && p.retries == 0 && now.Sub(p.startedAt) > maxRepeatWait {
 		return r.lastHorizon
 	}
 	return 0
