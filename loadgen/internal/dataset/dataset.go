@@ -59,7 +59,7 @@ type manifest struct {
 	UsedKeyEnd   uint64 `json:"extent"`             // all lower keys may be in use
 	HasCounters  bool   `json:"counters,omitempty"` // a workload with increments has used the data set
 	Shards       int    `json:"shards,omitempty"`   // the generators that shared the load; zero if it was not sharded
-	// FileValueKeyEnd is the key below which records may hold values from a user's file; see Set.isFileValue.
+	// FileValueKeyEnd is the key below which records may hold values from a user's file.
 	FileValueKeyEnd uint64 `json:"file_values_extent,omitempty"`
 	// LargestValueSize is the value size distribution that had the largest mean among all loads so far. It is used to limit the
 	// number of reads in flight.
