@@ -62,7 +62,7 @@ func (n *Node) loadRecords(last *cluster.View) {
 		// The last view may have given the node a vote that the other members have confirmed.
 		isNew := r.LastView > stored[id].LastView && (stored[id].LastView == 0 || r.Provisional)
 		if isNew && len(stored) > 1 {
-			r.Provisional, r.NewVote = false, registry.Added
+			r.Provisional, r.NewVote, r.AddedIn = false, registry.Added, r.LastView
 		}
 		records[id] = r
 	}

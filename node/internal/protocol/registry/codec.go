@@ -20,7 +20,7 @@ const maxEncodedBytes = 24 << 10
 //	record:   node u64 | Revision uvarint | LastView uvarint | Presence u8 | Addr string |
 //	          count uvarint | (name string, settings bytes)... | standing (release 0.9 has none)
 //	standing: Directory u64 | count uvarint | FormerDirectories u64... | Provisional u8 | Outvoted u8 |
-//	          Forced uvarint | Overruled uvarint | Replacing u8 | NewVote u8
+//	          Forced uvarint | Overruled uvarint | Replacing u8 | NewVote u8 | AddedIn uvarint
 //	settings: EvictsLRU u8 | AutoRevives u8 | NeverEvicts u8 | RF u32 | DefaultTTL u32
 func (rs Records) Encode() (b []byte) {
 	// A Revision above zero results from an operator's command. All such records rank equally, ahead of the others.
@@ -57,7 +57,8 @@ func (r Record) append(b []byte) []byte {
 	}
 	b = wire.AppendBool(wire.AppendBool(b, r.Provisional), r.Outvoted)
 	b = wire.AppendUvarint(wire.AppendUvarint(b, r.Forced), r.Overruled)
-	return append(wire.AppendBool(b, r.Replacing), byte(r.NewVote))
+	b = append(wire.AppendBool(b, r.Replacing), byte(r.NewVote))
+	return wire.AppendUvarint(b, r.AddedIn)
 }
 
 // Decode is the inverse of Encode. After an error, it returns the records before the error.
@@ -85,7 +86,7 @@ func Decode(b []byte) (Records, error) {
 				r.FormerDirectories = append(r.FormerDirectories, in.U64())
 			}
 			r.Provisional, r.Outvoted, r.Forced, r.Overruled = in.Bool(), in.Bool(), in.Uvarint(), in.Uvarint()
-			r.Replacing, r.NewVote = in.Bool(), NewVote(in.U8())
+			r.Replacing, r.NewVote, r.AddedIn = in.Bool(), NewVote(in.U8()), in.Uvarint()
 		}
 		if in.Err() != nil {
 			return rs, in.Err()

@@ -3,7 +3,6 @@ package registry
 import (
 	"cmp"
 	"hash/fnv"
-	"maps"
 	"slices"
 
 	"headroom/node/cluster"
@@ -67,20 +66,39 @@ type Votes struct {
 
 func (r Record) isVoter() bool { return r.IsIntended() && !r.Provisional }
 
-// CountVotes counts the votes of v with and without the new ones, and returns the worse result.
+// CountVotes counts the votes of v with and without the new ones, and returns the worst result.
 func (rs Records) CountVotes(v *cluster.View) Votes {
-	before := maps.Clone(rs)
+	// Other nodes may have confirmed the votes of some views only. At worst, those are the views whose new voters give v no lead.
+	lead := map[uint64]int{} // by Standing.AddedIn
 	for id, r := range rs {
-		r.Provisional = r.Provisional || r.NewVote == Added
-		r.Replacing = r.Replacing || r.NewVote == Inherited
-		before[id] = r
+		switch {
+		case r.NewVote != Added || !r.isVoter():
+		case v.Index(id) >= 0 && !r.Replacing:
+			lead[r.AddedIn]++
+		default:
+			lead[r.AddedIn]--
+		}
 	}
 
-	old, current := before.countVotes(v), rs.countVotes(v)
-	if current.IsMajority() && !old.IsMajority() || current.CanDecide() && !old.CanDecide() {
-		return old
+	oldest, adverse := Records{}, Records{}
+	for id, r := range rs {
+		r.Replacing = r.Replacing || r.NewVote == Inherited
+		without := r
+		without.Provisional = r.Provisional || r.NewVote == Added
+
+		oldest[id], adverse[id] = without, without
+		if lead[r.AddedIn] <= 0 {
+			adverse[id] = r
+		}
 	}
-	return current
+
+	worst := rs.countVotes(v)
+	for _, votes := range []Votes{oldest.countVotes(v), adverse.countVotes(v)} {
+		if worst.IsMajority() && !votes.IsMajority() || worst.CanDecide() && !votes.CanDecide() {
+			worst = votes
+		}
+	}
+	return worst
 }
 
 // countVotes counts a node that is Replacing as absent. The exception is a view of all members whose predecessors
@@ -114,7 +132,7 @@ func (rs Records) ConfirmVotes(v *cluster.View) Records {
 
 	next := Records{}
 	for id, r := range rs {
-		r.NewVote = Confirmed
+		r.NewVote, r.AddedIn = Confirmed, 0
 		next[id] = r
 	}
 	return next
@@ -206,7 +224,7 @@ func (rs Records) recordMajority(v *cluster.View) {
 		case v.Index(id) < 0:
 			r.Outvoted = true
 		case r.Provisional && !r.IsRemoved():
-			r.Provisional, r.NewVote = false, Added
+			r.Provisional, r.NewVote, r.AddedIn = false, Added, v.Key.Counter
 		case r.Replacing:
 			r.Replacing, r.NewVote = false, cmp.Or(r.NewVote, Inherited)
 		}
@@ -264,8 +282,11 @@ func (rs Records) markForced(v *cluster.View) {
 	for id, r := range rs {
 		if v.Index(id) < 0 && r.IsIntended() {
 			r.Forced = cmp.Or(r.Forced, decision)
-			rs[id] = r
 		}
+		if r.NewVote == Inherited { // without the absent members, no view might ever confirm the vote
+			r.NewVote = Confirmed
+		}
+		rs[id] = r
 	}
 }
 

@@ -15,6 +15,7 @@ type world struct {
 	records map[cluster.NodeID]Records
 	counter uint64
 	moved   map[cluster.NodeID]bool // the nodes that run at a second address
+	deaf    map[cluster.NodeID]bool // the nodes that get commits, but do not hear that the other members have them
 }
 
 func newWorld(nodes int) (*world, []cluster.NodeID) {
@@ -51,11 +52,15 @@ func (w *world) commit(members, learners []cluster.NodeID, list []Request) Recor
 	}
 
 	next, _ := Decide(v, reports)
+	unconfirmed := next
 	if confirmed := next.ConfirmVotes(v); confirmed != nil && len(learners) >= len(members) {
 		next = confirmed
 	}
 	for _, id := range learners {
 		w.records[id] = next
+		if w.deaf[id] {
+			w.records[id] = unconfirmed
+		}
 	}
 	return next
 }
@@ -216,7 +221,36 @@ func TestPredecessorsThatReturnKeepTheirVotes(t *testing.T) {
 	}
 }
 
-// Nodes join, any member may miss any commit, and the network splits in any way.
+func TestASuccessorHasAMajorityOnceItsOnlyPeerIsRemovedByForce(t *testing.T) {
+	w, ids := newWorld(2)
+	w.replace(2, 7)
+	w.moved[2] = true
+	w.commit(ids, ids[1:], nil)
+
+	next := w.commit(ids[1:], ids[1:], []Request{{Node: 1, To: Revision(Removed), Force: true}})
+	if votes := next.CountVotes(viewOf(0, ids[1:])); !votes.CanDecide() {
+		t.Errorf("the votes are %+v, want a majority", votes)
+	}
+}
+
+// Only node 3 hears that all members know of the votes of 2 and 3. Node 2 then misses the view that adds 4 and 5.
+func TestASecondAdditionStillNeedsAMajorityOfTheFirst(t *testing.T) {
+	w, _ := newWorld(1)
+	w.deaf = map[cluster.NodeID]bool{1: true, 2: true}
+	w.commit([]cluster.NodeID{1, 2, 3}, []cluster.NodeID{1, 2, 3}, nil)
+	w.commit([]cluster.NodeID{1, 2, 4, 5}, []cluster.NodeID{1, 4, 5}, nil)
+
+	f := func(want bool, side ...cluster.NodeID) {
+		t.Helper()
+		if votes := w.commit(side, nil, nil).CountVotes(viewOf(0, side)); votes.IsMajority() != want {
+			t.Errorf("%v has the votes %+v, want a majority: %v", side, votes, want)
+		}
+	}
+	f(true, 2, 3)
+	f(false, 1, 4, 5)
+}
+
+// Nodes join, any member may miss any commit or its confirmation, and the network splits in any way.
 func TestTwoSidesNeverBothHaveAMajority(t *testing.T) {
 	majorities := 0
 	for seed := range uint64(500) {
@@ -236,8 +270,12 @@ func TestTwoSidesNeverBothHaveAMajority(t *testing.T) {
 				ids, members = append(ids, id), append(members, id)
 			}
 			r.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
+			w.deaf = map[cluster.NodeID]bool{}
+			for _, id := range members {
+				w.deaf[id] = r.IntN(3) > 0
+			}
 			if knowsCluster(members) {
-				w.commit(members, members[:1+r.IntN(len(members))], nil)
+				w.commit(members, members[:min(1+r.IntN(2*len(members)), len(members))], nil)
 			}
 		}
 
