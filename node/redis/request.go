@@ -4,6 +4,9 @@ import (
 	"encoding/binary"
 )
 
+// CopyClientName is the name by which servers and other copies know the connections of headroom-loadgen copy.
+const CopyClientName = "headroom-copy"
+
 // Dependency is the part of the stored record on which a call depends.
 type Dependency uint8
 

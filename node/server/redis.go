@@ -97,6 +97,8 @@ func (r *redisNode) LastTruncation(set string) uint32 {
 	return r.namespace.Truncation.Marks().LastRegime(set)
 }
 
+func (r *redisNode) CountWrite(database uint8) { r.namespace.RedisWrites[database].Add(1) }
+
 func (r *redisNode) NowMS() int64 { return r.node.core.Now().WallMS }
 
 func (r *redisNode) IsStrong() bool { return r.namespace.cfg.Strong }

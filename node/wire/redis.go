@@ -13,7 +13,27 @@ const (
 type KeyQuery struct {
 	Cursor   uint32 // the Digest.Place at which to start
 	Digests  uint16 // about how many digests to return; zero means that the keys are only counted
-	Database uint8
+	Database uint8  // or CountChanges
+}
+
+// CountChanges, as the database of a KeyQuery, asks for the ChangeCounts of the partition's master instead of a KeyPage.
+// Release 0.9 rejects it.
+const CountChanges = 0xff
+
+// ChangeCounts counts the changes of Redis keys on one node since its start. Its fields are encoded in order.
+type ChangeCounts struct {
+	Evictions uint64
+	Writes    [record.RedisDatabases]uint64 // the commands that may have written, other than those of a copy
+}
+
+// Append appends the encoding to b.
+func (c *ChangeCounts) Append(b []byte) []byte { return appendStruct(b, c) }
+
+// Parse reads the encoding.
+func (c *ChangeCounts) Parse(b []byte) error {
+	r := NewReader(b)
+	r.readStruct(c)
+	return r.Done()
 }
 
 // Append appends the encoding to b.
@@ -23,7 +43,8 @@ func (q *KeyQuery) Append(b []byte) []byte { return appendStruct(b, q) }
 func (q *KeyQuery) Parse(b []byte) error {
 	r := NewReader(b)
 	r.readStruct(q)
-	if q.Database >= record.RedisDatabases || q.Digests > MaxScan {
+	isKnown := q.Database < record.RedisDatabases || q.Database == CountChanges
+	if !isKnown || q.Digests > MaxScan {
 		r.Fail("key query is out of range")
 	}
 	return r.Done()

@@ -63,10 +63,7 @@ func (w *worker) queryKeys(positions []cursor, digests int) ([]wire.KeyPage, res
 		w.wave.firstID = w.Inbox.BeginRound(len(positions))
 		for i, c := range positions {
 			timer.Yield()
-			q := wire.KeyQuery{Cursor: uint32(c), Digests: uint16(digests), Database: w.session.database}
-
-			// The digest only routes the query. Its first two bytes select the partition.
-			w.submit(i, wire.KindRedisKeys, &record.Digest{byte(c.partition()), byte(c.partition() >> 8)}, q.Append(nil))
+			w.submitKeyQuery(i, c.partition(), wire.KeyQuery{Cursor: uint32(c), Digests: uint16(digests), Database: w.session.database})
 		}
 		if w.awaitReplies(len(positions)) != nil {
 			return nil, errCannotList
@@ -84,6 +81,12 @@ func (w *worker) queryKeys(positions []cursor, digests int) ([]wire.KeyPage, res
 			return nil, errCannotList
 		}
 	}
+}
+
+// submitKeyQuery submits request i of the inbox's round to the master of a partition.
+func (w *worker) submitKeyQuery(i, partition int, q wire.KeyQuery) {
+	// The digest only routes the query. Its first two bytes select the partition.
+	w.submit(i, wire.KindRedisKeys, &record.Digest{byte(partition), byte(partition >> 8)}, q.Append(nil))
 }
 
 // countKeys counts the keys of the selected database, but stops soon after limit.

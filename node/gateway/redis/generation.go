@@ -3,10 +3,11 @@ package redis
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"headroom/node/cluster"
 	"headroom/node/record"
+	"headroom/node/redis"
+	"headroom/node/wire"
 )
 
 // intactSince returns the earliest View since which the cluster has certainly lost no keys, other than by truncation.
@@ -30,15 +31,56 @@ func (g *Gateway) generationFields() string {
 	g.Refresh()
 	t := g.topology.Load()
 
-	var members []string
-	for _, m := range t.View.Members {
-		members = append(members, fmt.Sprintf("%v/%d/%s", m.Node, m.Inc, m.Addr))
-	}
-	fields := formatFields("headroom_members", strings.Join(members, ","), "headroom_max_record_bytes", t.MaxRecordBytes)
-
+	fields := formatFields("headroom_max_record_bytes", t.MaxRecordBytes)
 	for database := range uint8(record.RedisDatabases) {
 		truncation := max(g.node.LastTruncation(record.RedisSet(database)), g.node.LastTruncation(""))
 		fields += fmt.Sprintf("headroom_generation_db%d:%d.%d.%d\r\n", database, t.intactSince.Counter, t.intactSince.Inc, truncation)
+	}
+	return fields
+}
+
+// countWrite counts a command for the selected database, unless it only reads or comes from a copy.
+func (w *worker) countWrite(c *redis.Command) {
+	if (c.Writes || c.IsScript()) && w.session.name != redis.CopyClientName {
+		w.gateway.node.CountWrite(w.session.database)
+	}
+}
+
+// changeFields returns the sums of all members' wire.ChangeCounts, from which a copy learns whether single keys have changed.
+// It returns nothing unless every member has responded.
+func (w *worker) changeFields() string {
+	t := w.gateway.topology.Load()
+	var partitions []int // one of each member, to route its query
+	for _, m := range t.View.Members {
+		partitions = append(partitions, slices.Index(t.Masters[:], m.Node))
+	}
+	if len(partitions) == 0 || slices.Contains(partitions, -1) {
+		return ""
+	}
+
+	w.wave.firstID = w.Inbox.BeginRound(len(partitions))
+	for i, p := range partitions {
+		w.submitKeyQuery(i, p, wire.KeyQuery{Database: wire.CountChanges})
+	}
+	if w.awaitReplies(len(partitions)) != nil {
+		return ""
+	}
+
+	var sum wire.ChangeCounts
+	for i := range partitions {
+		var counts wire.ChangeCounts
+		if r := w.Inbox.Reply(i); r.Status != wire.StatusOK || counts.Parse(r.Bins) != nil {
+			return ""
+		}
+		sum.Evictions += counts.Evictions
+		for database, n := range counts.Writes {
+			sum.Writes[database] += n
+		}
+	}
+
+	fields := formatFields("headroom_evictions", sum.Evictions)
+	for database, n := range sum.Writes {
+		fields += fmt.Sprintf("headroom_writes_db%d:%d\r\n", database, n)
 	}
 	return fields
 }

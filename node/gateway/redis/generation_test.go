@@ -15,9 +15,16 @@ func TestTheGenerationOfADatabaseCoversTheWholeCluster(t *testing.T) {
 	}
 
 	other := dial(t, nodes[1].RedisAddr())
-	if got, want := field(other, "headroom_members"), field(c, "headroom_members"); got != want || got == "" {
-		t.Errorf("two nodes report the members %q and %q", got, want)
-	}
+
+	// The writes of a copy do not count.
+	copier := dial(t, nodes[2].RedisAddr())
+	copier.expect("client setname headroom-copy -> +OK")
+	copier.expect("set a 1 -> +OK")
+	other.expect("del a -> :1")
+	other.expect("exists a -> :0")
+	eventually(t, "a deletion through another node is counted", func() bool {
+		return field(c, "writes_db0")+" "+field(c, "writes_db1") == "writes_db0:1 writes_db1:0"
+	})
 
 	// A View for another reason may follow the start, and changes all generations.
 	other.expect("select 1 -> +OK")

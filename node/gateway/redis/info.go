@@ -96,7 +96,7 @@ func (w *worker) info(out *resp.Writer, args [][]byte) resp.Error {
 		}
 	}
 	if all || asked("generation") {
-		texts = append(texts, "# Generation\r\n"+w.gateway.generationFields())
+		texts = append(texts, "# Generation\r\n"+w.gateway.generationFields()+w.changeFields())
 	}
 	out.Text(strings.Join(texts, "\r\n"))
 	return ""

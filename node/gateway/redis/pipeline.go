@@ -66,6 +66,7 @@ func argsPerKey(c *redis.Command, args [][]byte) int { return cmp.Or(c.KeyStep, 
 func (w *worker) addCommand(c *redis.Command, args [][]byte) {
 	first := len(w.steps)
 	for n := argsPerKey(c, args); len(args) > 0; args = args[n:] {
+		w.countWrite(c)
 		w.addStep(c, w.queueForClient(args[0]), args[1:n])
 	}
 	if c.KeyStep != 0 {

@@ -157,6 +157,7 @@ func (w *worker) addScript(c *redis.Command, args [][]byte) {
 
 	queue := w.queueForClient(key)
 	w.queues[queue].onMaster = true // only the master limits the work of a request
+	w.countWrite(c)
 	w.addStep(c, queue, args)
 }
 

@@ -51,6 +51,7 @@ func (n *scriptedNode) Lookup(*record.Digest, []byte, bool) (r wire.Reply, body 
 func (n *scriptedNode) Prefetch(wire.Kind, []record.Digest) {}
 func (n *scriptedNode) NowMS() int64                        { return 0 }
 func (n *scriptedNode) Cluster() *Cluster                   { return &n.cluster }
+func (n *scriptedNode) CountWrite(uint8)                    {}
 func (n *scriptedNode) LastTruncation(string) uint32        { return 0 }
 
 func newTestWorker(t *testing.T, n Node) *worker { return newWorkerWithBudget(t, n, nil) }

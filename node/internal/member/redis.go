@@ -49,9 +49,9 @@ func (ns *Namespace) queryKeys(q *txn.Request) {
 
 	pid := q.Digest.Partition()
 	if ticket, serves := ns.Routes.BeginMasterRead(pid); serves {
-		page := ns.readKeyPage(pid, query)
+		bins := ns.encodeKeyReply(pid, query)
 		if ticket.Valid() && !ns.leaseExpired() {
-			ns.n.reply(q.From, &wire.Reply{Bins: page.Append(nil)})
+			ns.n.reply(q.From, &wire.Reply{Bins: bins})
 			return
 		}
 	}
@@ -61,6 +61,19 @@ func (ns *Namespace) queryKeys(q *txn.Request) {
 	} else {
 		ns.n.reply(q.From, &wire.Reply{Status: wire.StatusNotMaster})
 	}
+}
+
+func (ns *Namespace) encodeKeyReply(pid int, q wire.KeyQuery) []byte {
+	if q.Database != wire.CountChanges {
+		page := ns.readKeyPage(pid, q)
+		return page.Append(nil)
+	}
+
+	counts := wire.ChangeCounts{Evictions: ns.Eviction.EvictedRecords()}
+	for database := range counts.Writes {
+		counts.Writes[database] = ns.RedisWrites[database].Load()
+	}
+	return counts.Append(nil)
 }
 
 // MasterOf returns the acting master of a partition, or zero. During a View change, it may be wrong.
