@@ -25,6 +25,10 @@ type database struct {
 	stage     stage  // the lowest stage of its slots
 	suspicion string // the last reason for which slots became suspect
 	slots     [stream.NumSlots]slot
+
+	changeCounts map[Role]string // the results of side.countChanges before the check began
+	hasReceipts  bool            // the target has the receipts for a repetition
+	isRechecked  bool            // recheckUnreported has repeated the check
 }
 
 // slot is the progress of the keys in one hash slot of a database.
@@ -33,6 +37,8 @@ type slot struct {
 	inPass bool // the current pass covers the slot, which has not been set back since the pass began
 
 	equal, expired, changed, differing int32 // the results of its last check; see Status
+
+	lastDiffering *Key // a pass and a reported change may both find this key, which counts once
 }
 
 func (c *copier) slotOf(k Key) *slot {
@@ -67,21 +73,25 @@ func (c *copier) addDatabases() error {
 		if c.databases[number] != nil {
 			continue
 		}
+
+		db := &database{number: number, stage: done, changeCounts: map[Role]string{}}
 		for _, s := range c.sides() {
 			if err := s.probeDatabase(number); err != nil {
 				return err
 			}
+			db.changeCounts[s.role] = s.countChanges(number)
 		}
 
-		db := &database{number: number, stage: done}
 		for i := range db.slots {
 			db.slots[i].stage = done
 		}
-		c.setBack(db, toWrite, func(int) bool { return true })
+		c.setBack(db, toWrite, allSlots)
 		c.databases[number] = db
 	}
 	return nil
 }
+
+func allSlots(int) bool { return true }
 
 // setBack makes the selected slots repeat the passes from a stage on.
 func (c *copier) setBack(db *database, to stage, selects func(slot int) bool) {

@@ -23,17 +23,19 @@
 //	any new generation on the target                                    write
 //	a broken stream of changes, or resharding                           write
 //	a failover to a replica that has all that was copied                write
-//	a flush or swap of a small part of a source shard, by a client      write
 //	any other new generation on the source                              suspect
 //
 // Nothing is written to a suspect slot. Its pass stops the copy if the target has a key that the source lacks, because
 // that may be the last copy. The generations are read again between each read and its write, so a loss cannot pass for
-// a deletion. The copy is complete when all slots are done, and the generations have not changed since.
+// a deletion. An eviction is no loss in this sense: like expiry, it is the source's policy, and is reported like a deletion.
 //
-// For example, a source has the shards A and B, with 1,000 keys each in database 0, and 5 in database 1:
+// The copy is complete when all slots are done, and the generations have not changed since. A node does not name the keys
+// that change, but counts them for its whole cluster. If a count has changed, copier.recheckUnreported repeats the check.
+//
+// For example, a source has the shards A and B, with 1,000 keys each in database 0, and none in database 1:
 //
 //  1. A client flushes database 1 on A. A does not say which database, but one that was emptied cannot have 1,000 keys
-//     after a few changes. Only A's slots of database 1 return to write, and their 5 keys are deleted on the target.
+//     after a few changes. Only A's slots of database 1 become suspect, and the target has no key in them.
 //  2. Two nodes of the target restart together. Its generations change, so all slots return to write, and the pass
 //     restores the missing keys.
 //  3. B fails over. The new primary took over at offset 700 of B's replication stream, and the copy last saw 650. It has
@@ -42,7 +44,8 @@
 //
 // # Going back
 //
-// The way back is a new copy with Config.Overwrite, as is the repetition of one that was interrupted. It has no record
-// of the earlier copy, so copier.protect keeps the target's keys wherever the two sides suggest that they never moved,
-// or that the source has lost them.
+// The way back is a new copy with Config.Overwrite, as is the repetition of one that was interrupted. It learns of the
+// earlier copy from the receipts that this has left on its target. They name its scope and the generations, so a loss
+// invalidates them. copier.protect then keeps the keys that only the target has. It also keeps them wherever the
+// two sides suggest that they never moved.
 package keycopy

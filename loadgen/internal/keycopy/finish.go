@@ -1,14 +1,15 @@
 package keycopy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
+	noderedis "headroom/node/redis"
 	"headroom/node/timer"
 	"headroom/workloads/display"
 )
@@ -20,9 +21,6 @@ const (
 	// connectedQuietPeriod is the least time that a client must have been idle if it is still connected. The writes of
 	// busier clients may have hidden its gaps.
 	connectedQuietPeriod = 10 * time.Second
-
-	// spotCheckPages is the number of pages that spotCheck scans on each side. The rate limit allows ten in a second.
-	spotCheckPages = 5
 )
 
 // housekeeping matches the last command of a client that monitors or replicates a server, or has not used it.
@@ -46,10 +44,6 @@ func (c *copier) finish(ctx context.Context) error {
 	}
 	c.Observer.Waiting(quiet)
 
-	if err := c.spotCheck(ctx); err != nil {
-		return err
-	}
-
 	// The last round begins after the quiet period, and is followed by no new generation.
 	for {
 		if err := c.runPasses(ctx); err != nil {
@@ -61,52 +55,56 @@ func (c *copier) finish(ctx context.Context) error {
 		}
 		if c.lastChangeAt.After(lastChangeAt) {
 			c.nameWriters(time.Since(c.lastChangeAt))
-			return nil
+			return c.leaveFinalReceipts()
 		}
 
 		if !isLast {
 			if !timer.Sleep(ctx, changeInterval) {
 				return ErrInterrupted
 			}
-		} else if err := c.checkServers(); err != nil || c.leastAdvanced() == nil {
-			c.sumChecks()
+			continue
+		}
+
+		c.sumChecks()
+		if err := c.checkServers(); err != nil {
 			return err
+		}
+		for _, db := range c.databases {
+			if err := cmp.Or(c.recheckUnreported(c.source, db), c.recheckUnreported(c.target, db)); err != nil {
+				return err
+			}
+		}
+		if c.leastAdvanced() == nil {
+			return c.leaveFinalReceipts()
 		}
 	}
 }
 
-// spotCheck compares a sample of the keys again, if the target does not report its changes and the check may be old.
-// That reveals the losses that no generation covers: deletions by other clients, and evictions on other nodes. The
-// order of a scan is unrelated to the other side's placement. A node without generations needs a sample of all keys.
-func (c *copier) spotCheck(ctx context.Context) error {
-	if len(c.target.streams) > 0 || !c.Follow {
+// recheckUnreported repeats the check of a database if its keys may have changed on a side that does not name them.
+func (c *copier) recheckUnreported(s *side, db *database) error {
+	counts := s.countChanges(db.number)
+	mayHaveChanged := counts != db.changeCounts[s.role]
+	if counts == "" { // without Follow, the check has just ended
+		mayHaveChanged = c.Follow && !db.isRechecked
+	}
+	if len(s.streams) > 0 || !mayHaveChanged || db.stage < done || c.status.Differing > 0 {
 		return nil
 	}
 
-	var used []*database
-	for _, db := range c.sortedDatabases() {
-		if c.isOnSource(db.number) {
-			used = append(used, db)
+	if db.isRechecked {
+		if c.Pattern != AllKeys { // the counts include the applications that use the other keys, and never end
+			return nil
 		}
+		return s.blame(refuse("database %d keeps changing; stop its clients, and copy again with --overwrite", s.number(db.number)))
 	}
 
-	for _, db := range used {
-		for _, s := range c.sides() {
-			for primary := range s.Consoles {
-				pages := spotCheckPages / len(used) / len(s.Consoles)
-				if c.target.isHeadroom && len(c.target.identities()) == 0 {
-					pages = math.MaxInt
-				}
-
-				err := c.scanPrimary(ctx, s, primary, db, func(keys []Key) (more bool, _ error) {
-					pages--
-					return pages > 0, c.readPairs(keys, s == c.target, c.recheckBatch)
-				})
-				if err != nil {
-					return err
-				}
-			}
-		}
+	db.isRechecked = true
+	for _, s := range c.sides() {
+		db.changeCounts[s.role] = s.countChanges(db.number)
+	}
+	c.setBack(db, toCheck, allSlots)
+	if counts != "" {
+		c.Observer.Repeating(s.blame(fmt.Errorf("database %d has had evictions, or writes by other clients", s.number(db.number))).Error())
 	}
 	return nil
 }
@@ -145,8 +143,8 @@ func (c *copier) listClients() (clients []client) {
 			}
 
 			isInScope := !c.source.spec.NamesDB || f["db"] == strconv.Itoa(c.source.spec.DB)
-			isApplication := f["name"] != clientName && !strings.ContainsAny(f["flags"], "MSP") && !housekeeping.MatchString(f["cmd"])
-			if isInScope && isApplication {
+			isApplication := f["name"] != noderedis.CopyClientName && !strings.ContainsAny(f["flags"], "MSP")
+			if isInScope && isApplication && !housekeeping.MatchString(f["cmd"]) {
 				description := fmt.Sprintf("%s (name %q, user %s, last command %s)", f["addr"], f["name"], f["user"], f["cmd"])
 				clients = append(clients, client{display.Printable(description), time.Duration(parseInt(f["idle"])) * time.Second})
 			}

@@ -1,16 +1,13 @@
 package keycopy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 )
-
-// smallShare is the share of a shard's keys below which a client's flush or swap is copied. Clearing a scratch database
-// is routine, but losing the main one is more likely an accident.
-const smallShare = 0.1
 
 var databaseLine = regexp.MustCompile(`(?m)^db(\d+):keys=(\d+)`)
 
@@ -97,8 +94,40 @@ func (g *generation) hasChanged(old *generation, database int) bool {
 	return mayComeFrom(0) || !mayComeFrom(old.keys[database])
 }
 
-// refresh reads the generations of one side, and sets back the slots of each unit that has a new one. It is the only
-// function that takes back progress.
+// history returns a text that changes whenever a database may have lost keys in bulk. Unlike hasChanged, it needs no
+// earlier state, so it covers all databases of a server other than a node.
+func (s *side) history(database int) string {
+	if generation := s.generations[0].fields[fmt.Sprint("headroom_generation_db", s.number(database))]; generation != "" {
+		return generation
+	}
+	return s.joinFields("run_id", "process_id", "master_replid2", "cmdstat_flushdb", "cmdstat_flushall", "cmdstat_swapdb")
+}
+
+// joinFields returns some fields of all primaries.
+func (s *side) joinFields(names ...string) (text string) {
+	for _, g := range s.generations {
+		for _, name := range names {
+			text += g.fields[name] + " "
+		}
+	}
+	return text
+}
+
+// evictions returns a text that changes with each eviction.
+func (s *side) evictions() string {
+	return cmp.Or(s.generations[0].fields["headroom_evictions"], s.joinFields("evicted_keys"))
+}
+
+// countChanges returns a text that changes if another client writes to a database, or if a key is evicted. Only a node
+// counts that. The result is empty if it is unknown.
+func (s *side) countChanges(database int) string {
+	if writes := s.generations[0].fields[fmt.Sprint("headroom_writes_db", s.number(database))]; writes != "" {
+		return writes + " " + s.evictions()
+	}
+	return ""
+}
+
+// refresh reads the generations of one side, and sets back the slots of each unit that has a new one.
 func (c *copier) refresh(s *side) error {
 	now, err := s.readGenerations()
 	if err != nil {
@@ -154,25 +183,8 @@ func (c *copier) checkRole(s *side, g *generation) error {
 // compareGenerations sets back the units of one shard, whose slots are those for which owns is true. now is nil if no
 // primary continues old.
 func (c *copier) compareGenerations(s *side, old, now *generation, owns func(slot int) bool) {
-	var changed []*database
-	var changedKeys, allKeys int64
-	for _, db := range c.sortedDatabases() {
-		number := s.number(db.number)
-		allKeys += old.keys[number]
-
-		switch {
-		case now == nil || now.hasChanged(old, number):
-			changed = append(changed, db)
-			changedKeys += old.keys[number]
-		case now.changes != old.changes || !now.isSameServer(old): // single changes may have been missed
-			c.setBack(db, toWrite, owns)
-		}
-	}
 	if s == c.target && now != nil && now.isSameServer(old) {
 		c.status.Evicted += max(now.number("evicted_keys")-old.number("evicted_keys"), 0)
-	}
-	if len(changed) == 0 {
-		return
 	}
 
 	cause := "a database was flushed or swapped"
@@ -180,17 +192,21 @@ func (c *copier) compareGenerations(s *side, old, now *generation, owns func(slo
 		cause = "a server has restarted or failed over, or was flushed"
 	}
 
-	// The counts include the keys that the pattern excludes, and those of a node are estimates.
-	isSmall := changedKeys == 0 || c.Pattern == AllKeys && float64(changedKeys) < smallShare*float64(allKeys)
-	isRoutine := isSmall && now != nil && now.hasSameStream(old)
-	for _, db := range changed {
-		if s == c.source && !isRoutine {
+	hasAnyChanged := false
+	for _, db := range c.databases {
+		hasChanged := now == nil || now.hasChanged(old, s.number(db.number))
+		hasAnyChanged = hasAnyChanged || hasChanged
+		if hasChanged && s == c.source {
 			db.suspicion = cause
 			c.setBack(db, suspect, owns)
-		} else {
+		} else if hasChanged || now.changes != old.changes || !now.isSameServer(old) { // single changes may have been missed
 			c.setBack(db, toWrite, owns)
+			db.hasReceipts = false // the target may have lost them, or the source has new names
 		}
 	}
-	c.setbacks++
-	c.Observer.Repeating(s.blame(errors.New(cause)).Error())
+
+	if hasAnyChanged {
+		c.setbacks++
+		c.Observer.Repeating(s.blame(errors.New(cause)).Error())
+	}
 }

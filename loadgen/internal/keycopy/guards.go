@@ -3,8 +3,8 @@ package keycopy
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -53,13 +53,22 @@ func (c *copier) checkClocks() error {
 // checkDistinct returns an error if a write to the target would change the source.
 func (c *copier) checkDistinct() error {
 	sources, targets := c.source.identities(), c.target.identities()
-	if slices.ContainsFunc(sources, func(id string) bool { return slices.Contains(targets, id) }) {
-		return refuse("the source and the target are the same server or cluster, or one replicates the other")
+	isSame := slices.ContainsFunc(sources, func(id string) bool { return slices.Contains(targets, id) })
+
+	// A node does not name its cluster, but shares its scripts with it.
+	if c.source.isHeadroom && c.target.isHeadroom {
+		probe := []string{receiptPrefix + rand.Text()}
+		err := c.target.loadReceipts(probe)
+		if err == nil {
+			isSame, err = c.source.hasReceipt(probe)
+		}
+		if err != nil {
+			return err
+		}
 	}
 
-	isUnknown := c.source.isHeadroom && c.target.isHeadroom && (len(sources) == 0 || len(targets) == 0)
-	if isUnknown && !c.CheckOnly {
-		return refuse("a node of release 0.9 or earlier does not name its cluster, so both sides may be the same one; upgrade it")
+	if isSame {
+		return refuse("the source and the target are the same server or cluster, or one replicates the other")
 	}
 	return nil
 }
@@ -68,7 +77,6 @@ func (c *copier) checkDistinct() error {
 func (s *side) identities() (ids []string) {
 	for _, g := range s.generations {
 		ids = append(ids, g.fields["run_id"], g.fields["master_replid"])
-		ids = append(ids, strings.Split(g.fields["headroom_members"], ",")...)
 	}
 	return slices.DeleteFunc(ids, func(id string) bool { return id == "" })
 }
@@ -80,7 +88,7 @@ func (c *copier) refuseLostKeys(ctx context.Context, db *database) error {
 		for _, p := range batch {
 			if p.compare(t) == extra {
 				return refuse("the source may have lost keys, such as %v, because %s. The target keeps them. "+
-					"Restore the source, or accept the loss and copy again with --overwrite", p.Key, db.suspicion)
+					"Restore the source, delete them on the target, or leave that database out of the copy", p.Key, db.suspicion)
 			}
 		}
 		return nil
@@ -125,8 +133,12 @@ func (c *copier) inspect(ctx context.Context, db *database) error {
 	return c.refuseOtherData(ctx, db, "the source is empty, so check the order of the addresses")
 }
 
-// protect adds to inDoubt the keys that only the target has, unless the source has probably deleted them.
+// protect adds to inDoubt the keys that only the target has, unless a client has probably deleted them on the source.
 func (c *copier) protect(ctx context.Context, db *database) error {
+	doubt, isIntact, err := c.readReceipts(db)
+	if err != nil {
+		return err
+	}
 	occupied, err := c.findOccupied(ctx, c.source, db)
 	if err != nil {
 		return err
@@ -141,7 +153,10 @@ func (c *copier) protect(ctx context.Context, db *database) error {
 			return nil
 		})
 	}
-	if err != nil || !isShared && !slices.Contains(occupied, false) {
+	if isShared {
+		doubt = cmp.Or(doubt, "it may belong to an application that stayed; name the database in the addresses to delete it")
+	}
+	if err != nil || doubt == "" && (isIntact || !slices.Contains(occupied, false)) {
 		return err
 	}
 
@@ -150,16 +165,17 @@ func (c *copier) protect(ctx context.Context, db *database) error {
 		for _, p := range batch {
 			switch {
 			case p.compare(t) != extra:
+			case doubt != "":
+				c.inDoubt[p.Key] = doubt
 			case !occupied[c.source.Owner(p.Name)]:
 				c.inDoubt[p.Key] = "its shard and database are empty on the source, so it never moved or was lost there"
-			case isShared:
-				c.inDoubt[p.Key] = "it may belong to an application that stayed; name the database in the addresses to delete it"
 			}
 		}
 
 		c.status.InDoubt = int64(len(c.inDoubt))
 		if len(c.inDoubt) > maxRememberedKeys {
-			return refuse("more than %d keys of the target may never have moved; limit the copy to those that did", maxRememberedKeys)
+			return refuse("more than %d keys of the target may never have moved, or were lost on the source; "+
+				"limit the copy, or delete the outdated keys first", maxRememberedKeys)
 		}
 		return nil
 	})

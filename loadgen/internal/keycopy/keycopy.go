@@ -12,12 +12,10 @@ import (
 )
 
 const (
-	// Without Config.Follow, a copy ends after maxSetbacks failures or new generations. The failures together last longer
-	// than a failover.
+	// Unless it waits for the switch, a copy ends after maxSetbacks failures or new generations. The failures together last
+	// longer than a failover.
 	maxSetbacks = 60
 	retryDelay  = time.Second
-	// finishTimeout limits the work that follows the end of the context, which includes the quiet period.
-	finishTimeout = 2 * maxQuietPeriod
 )
 
 // ErrInterrupted means that the context ended before the copy or the check was complete.
@@ -114,20 +112,21 @@ type copier struct {
 
 	accepted    bool // both sides have passed the checks that precede the first write
 	hasCaughtUp bool
+	isEnding    bool // the copy does not wait for the user, so its setbacks are limited
 	setbacks    int
 
 	maxClockLead     time.Duration // no server's clock is further ahead of the local one
 	serversCheckedAt time.Time
 	changesCopiedAt  time.Time
 	pacedUntil       time.Time     // when the rate limit allowed the current batch to start
-	lastChangeAt     time.Time     // when the last change by a client was copied; zero before the first
+	lastChangeAt     time.Time     // when the last change by a client was copied, or else when the copy caught up
 	longestGap       time.Duration // the longest time between two such changes
 }
 
 // Run copies the scope and checks the copy. With Follow, it continues until ctx ends, and then copies the last changes.
 func Run(ctx context.Context, cfg Config) (Status, error) {
 	c := &copier{Config: cfg, databases: map[int]*database{}, leftBehind: map[Key]leftKey{}, inDoubt: map[Key]string{},
-		source: newSide(Source, cfg.Source, cfg.Target), target: newSide(Target, cfg.Target, cfg.Source)}
+		isEnding: !cfg.Follow, source: newSide(Source, cfg.Source, cfg.Target), target: newSide(Target, cfg.Target, cfg.Source)}
 	defer c.source.close()
 	defer c.target.close()
 
@@ -135,7 +134,7 @@ func Run(ctx context.Context, cfg Config) (Status, error) {
 		err := c.work(ctx)
 		c.setbacks++
 
-		mayRetry := c.accepted && ctx.Err() == nil && (c.Follow || c.setbacks < maxSetbacks)
+		mayRetry := c.accepted && ctx.Err() == nil && !c.hasTooManySetbacks()
 		if err == nil || !mayRetry || !redis.MayRecover(err) {
 			return c.status, err
 		}
@@ -160,9 +159,9 @@ func (c *copier) work(ctx context.Context) error {
 
 	// After the copy has caught up, the end of the context means that the user has stopped the application.
 	if c.Follow && c.hasCaughtUp && (err == nil || errors.Is(err, ErrInterrupted)) {
-		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
-		defer cancel()
-		return c.finish(last)
+		c.isEnding = true
+		c.setbacks = 0
+		return c.finish(context.WithoutCancel(ctx))
 	}
 	if err != nil || c.CheckOnly {
 		return err
@@ -190,6 +189,8 @@ func (c *copier) connect(ctx context.Context) error {
 	}
 	return c.checkDistinct()
 }
+
+func (c *copier) hasTooManySetbacks() bool { return c.isEnding && c.setbacks >= maxSetbacks }
 
 func (c *copier) sides() []*side { return []*side{c.source, c.target} }
 

@@ -25,7 +25,7 @@ type leftKey struct {
 // runPasses runs passes until all slots are done, and then copies the changes that are due.
 func (c *copier) runPasses(ctx context.Context) error {
 	for db := c.leastAdvanced(); db != nil; db = c.leastAdvanced() {
-		if !c.Follow && c.setbacks >= maxSetbacks {
+		if c.hasTooManySetbacks() {
 			return refuse("the servers were flushed or failed %d times during the copy; limit it to the other databases", maxSetbacks)
 		}
 		c.accepted = c.accepted || db.stage > toInspect
@@ -36,6 +36,9 @@ func (c *copier) runPasses(ctx context.Context) error {
 
 	if c.status.Phase != Following {
 		c.sumChecks()
+	}
+	if c.lastChangeAt.IsZero() { // the time until the first change is a gap too
+		c.lastChangeAt = time.Now()
 	}
 	c.accepted = true
 	c.hasCaughtUp = true
@@ -70,6 +73,11 @@ func (c *copier) runPass(ctx context.Context, db *database) (err error) {
 	case toWrite:
 		c.status.Phase = Copying
 		err = c.scanBothSides(ctx, db, c.copyBatch)
+
+		// Without a stream, nothing reports a key that expired on the source between the two scans.
+		if err == nil && c.Overwrite && len(c.source.streams) == 0 {
+			err = c.scanPairs(ctx, c.target, db, true, c.copyBatch)
+		}
 	default:
 		c.status.Phase = Checking
 		err = c.scanBothSides(ctx, db, c.checkBatch)
@@ -197,6 +205,9 @@ func (c *copier) copyBatch(batch []pair) error {
 		writes = slices.DeleteFunc(writes, func(e *entry) bool { return c.slotOf(e.Key).stage < toWrite })
 	}
 	if len(writes) > 0 {
+		if err := c.leaveFirstReceipts(); err != nil {
+			return err
+		}
 		if err := c.target.write(writes); err != nil {
 			return err
 		}
@@ -264,7 +275,8 @@ func (c *copier) reportDifferences(batch []pair, visit func(pair, difference)) e
 		case s.stage != done && !s.inPass || s.stage < toCheck: // a later pass checks it
 		case differences[i] == noDifference || isPending:
 			visit(p, differences[i])
-		default:
+		case s.lastDiffering == nil || *s.lastDiffering != p.Key:
+			s.lastDiffering = new(p.Key)
 			s.differing++
 			c.status.Differing++
 			c.Observer.Found(Differs, p.Key, string(differences[i]))

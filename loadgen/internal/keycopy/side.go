@@ -65,11 +65,7 @@ type changeStream struct {
 	taken int64 // the number of names that were taken from it, in any database
 }
 
-const (
-	connectTimeout = 30 * time.Second
-	// clientName distinguishes the connections of copies from those of the application.
-	clientName = "headroom-copy"
-)
+const connectTimeout = 30 * time.Second
 
 var (
 	fieldTTLs    = regexp.MustCompile(`,(subexpiry|keys_with_volatile_items)=[1-9]`) // as Redis and Valkey count them
@@ -110,7 +106,7 @@ func (s *side) connect(ctx context.Context) (err error) {
 
 	// NO-TOUCH keeps the eviction order. A server may reject either command.
 	err = s.ForEach(func(_ int, c *redis.Console) error {
-		_, err := c.Do([]string{"CLIENT", "SETNAME", clientName}, []string{"CLIENT", "NO-TOUCH", "ON"})
+		_, err := c.Do([]string{"CLIENT", "SETNAME", noderedis.CopyClientName}, []string{"CLIENT", "NO-TOUCH", "ON"})
 		return err
 	})
 	if err != nil {

@@ -20,9 +20,10 @@ import (
 
 var seeds = flag.Int("seeds", 60, "the number of simulated migrations")
 
-// The simulated applications use two large databases with the same names, and a tiny one that they clear.
+// The simulated applications use two large databases with the same names, and a tiny one. They clear an unused one.
 const (
 	scratchDatabase = 2
+	unusedDatabase  = 3
 	keysPerPrefix   = 40
 )
 
@@ -46,7 +47,7 @@ func newSimCopy(t *testing.T, from, to *simCluster) *simCopy {
 	return c
 }
 
-func (c *simCopy) Found(f Finding, k Key, reason string) {}
+func (c *simCopy) Found(f Finding, k Key, reason string) { c.t.Log(f, k, reason) }
 func (c *simCopy) Repeating(reason string)               { c.t.Log("repeating:", reason) }
 func (c *simCopy) Waiting(time.Duration)                 {}
 
@@ -136,7 +137,7 @@ func randomKey(r *rand.Rand) Key {
 func useKey(r *rand.Rand, side *simCluster, k Key) {
 	switch r.IntN(6) {
 	case 0:
-		side.owner(k.Name).put(k, simValue{})
+		side.remove(k)
 	case 1:
 		side.write(k, hashKind, time.Hour)
 	case 2:
@@ -150,18 +151,15 @@ func useKey(r *rand.Rand, side *simCluster, k Key) {
 func (c *simCopy) injectFault(r *rand.Rand, side *simCluster) {
 	s := side.shards[r.IntN(len(side.shards))]
 	before := maps.Clone(s.data)
-	isDeliberate := false // a client has asked for the deletions
 
 	fault := []string{"clear", "clear", "flush", "swap", "disconnect", "save", "restart", "restart empty", "lagging failover", "failover",
 		"failover", "reshard"}[r.IntN(12)]
 	c.t.Logf("%v: %s on %s", time.Now().Format("04:05.000"), fault, s.addr)
 	switch {
 	case fault == "clear":
-		s.flush(scratchDatabase)
-		isDeliberate = true
+		s.flush(unusedDatabase)
 	case fault == "flush":
-		s.flush(r.IntN(2))
-		isDeliberate = 5*(len(before)-len(s.data)) < len(before) // the database had shrunk to a scratch one
+		s.flush(r.IntN(scratchDatabase + 1))
 	case fault == "disconnect":
 		s.disconnect()
 	case fault == "save":
@@ -185,11 +183,6 @@ func (c *simCopy) injectFault(r *rand.Rand, side *simCluster) {
 		return
 	}
 
-	for k := range before {
-		if _, exists := s.data[k]; !exists && isDeliberate {
-			side.deletedAt[k] = side.next()
-		}
-	}
 	for k, v := range s.data {
 		if side == c.to && before[k] != v {
 			c.mayDelete[k] = v.serial
@@ -208,7 +201,7 @@ func (c *simCopy) disturb(ctx context.Context, r *rand.Rand) {
 			c.injectFault(r, c.from)
 		case n == 1:
 			c.injectFault(r, c.to)
-		case n == 2 && r.IntN(4) == 0 && (c.follow || !c.to.isNode), n < 10 && !c.isInScope(k, c.toDB):
+		case n == 2 && r.IntN(4) == 0 && (c.follow || c.prefix == "" || !c.to.isNode), n < 10 && !c.isInScope(k, c.toDB):
 			useKey(r, c.to, k)
 			c.mayDelete[k] = c.to.owner(k.Name).data[k].serial
 		case c.follow || !c.isInScope(k, c.fromDB):
@@ -259,47 +252,100 @@ func simulate(t *testing.T, f func(*testing.T, *simWorld)) {
 	})
 }
 
+// repeat is the repetition of a copy that was not complete.
+func (c *simCopy) repeat() {
+	again := newSimCopy(c.t, c.from, c.to)
+	again.fromDB, again.toDB, again.prefix, again.mayDelete = c.fromDB, c.toDB, c.prefix, c.mayDelete
+	again.follow = false
+	_, _, _ = again.run(c.t.Context()) // run checks the invariants
+}
+
+// useNewSide runs the application on the target of a complete copy, while everything else stays on its source. It reports
+// whether the target has kept all keys that no client deleted.
+func (c *simCopy) useNewSide(r *rand.Rand) (isIntact bool) {
+	c.to.mu.Lock()
+	defer c.to.mu.Unlock()
+
+	// Of a server other than a node, a restart leaves no evidence.
+	loss := r.IntN(12)
+	switch s := c.to.shards[0]; {
+	case loss == 0:
+		s.flush(max(c.toDB, 0))
+	case loss == 1:
+		for range 20 {
+			c.to.evict(randomKey(r))
+		}
+	case loss == 2 && s.isNode:
+		s.loseThird()
+	case loss == 3 && s.isNode:
+		s.restart()
+	default:
+		isIntact = true
+	}
+
+	for range 200 {
+		if k := randomKey(r); c.isInScope(k, c.toDB) {
+			useKey(r, c.to, k)
+		} else if !c.isInScope(k, c.fromDB) {
+			useKey(r, c.from, k)
+		}
+	}
+	return isIntact
+}
+
+// migrate simulates a copy, and then its repetition or the way back. It reports which directions were complete.
+func migrate(t *testing.T, w *simWorld, r *rand.Rand) (forward, back bool) {
+	roundTrip := func() time.Duration { return time.Duration(1+r.IntN(20)) * time.Millisecond }
+	old := w.newCluster("old", 1+r.IntN(3), false, roundTrip())
+	to := w.newCluster("new", 1, true, roundTrip())
+	if r.IntN(2) == 0 {
+		to = w.newCluster("new", 1+r.IntN(3), false, roundTrip())
+	}
+	for range 300 {
+		useKey(r, old, randomKey(r))
+	}
+	old.write(Key{1, "queue"}, "list", 0)
+
+	c := newSimCopy(t, old, to)
+	c.prefix = []string{"", "", "a"}[r.IntN(3)]
+	if r.IntN(3) > 0 {
+		c.fromDB, c.toDB = 0, r.IntN(2)
+	}
+	runID := to.shards[0].runID
+	if !c.runDisturbed(r) {
+		if to.shards[0].runID == runID { // it still has the receipts
+			c.repeat()
+		}
+		return false, false
+	}
+
+	b := newSimCopy(t, to, old)
+	b.fromDB, b.toDB, b.follow = c.toDB, c.fromDB, false
+	if r.IntN(3) > 0 { // otherwise, the user forgets the pattern
+		b.prefix = c.prefix
+	}
+	isOrdinary := c.useNewSide(r) && b.prefix == c.prefix && c.fromDB >= 0
+	if r.IntN(2) == 0 {
+		return true, b.runDisturbed(r)
+	}
+
+	_, back, err := b.run(t.Context())
+	if isOrdinary && !back {
+		t.Errorf("an ordinary way back is incomplete: %v", err)
+	}
+	return true, back
+}
+
 func TestMigrationsUnderFaultsLoseNothing(t *testing.T) {
 	var forward, back int
 	for seed := range uint64(*seeds) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			simulate(t, func(t *testing.T, w *simWorld) {
-				r := rand.New(rand.NewPCG(seed, 0))
-				roundTrip := func() time.Duration { return time.Duration(1+r.IntN(20)) * time.Millisecond }
-				old := w.newCluster("old", 1+r.IntN(3), false, roundTrip())
-				to := w.newCluster("new", 1, true, roundTrip())
-				if r.IntN(2) == 0 {
-					to = w.newCluster("new", 1+r.IntN(3), false, roundTrip())
+				hasMoved, isBack := migrate(t, w, rand.New(rand.NewPCG(seed, 0)))
+				if hasMoved {
+					forward++
 				}
-				for range 300 {
-					useKey(r, old, randomKey(r))
-				}
-				old.write(Key{1, "queue"}, "list", 0)
-
-				c := newSimCopy(t, old, to)
-				c.prefix = []string{"", "", "a"}[r.IntN(3)]
-				if r.IntN(2) == 0 {
-					c.fromDB, c.toDB = 0, r.IntN(2)
-				}
-				if !c.runDisturbed(r) {
-					return
-				}
-				forward++
-
-				// The application runs on the new side, while everything else stays on the old one.
-				w.mu.Lock()
-				for range 200 {
-					if k := randomKey(r); c.isInScope(k, c.toDB) {
-						useKey(r, to, k)
-					} else if !c.isInScope(k, c.fromDB) {
-						useKey(r, old, k)
-					}
-				}
-				w.mu.Unlock()
-
-				b := newSimCopy(t, to, old)
-				b.fromDB, b.toDB, b.prefix, b.follow = c.toDB, c.fromDB, c.prefix, false
-				if b.runDisturbed(r) {
+				if isBack {
 					back++
 				}
 			})
@@ -378,14 +424,6 @@ func TestOnlyAUnitWithANewGenerationIsComparedAgain(t *testing.T) {
 	f("an unused database is flushed", func(old, to *simCluster) { old.shards[0].flush(5); to.shards[0].flush(5) })
 	f("unused databases are swapped", func(old, _ *simCluster) { old.shards[0].swap(5, 6) })
 	f("the target is flushed", func(_, to *simCluster) { to.shards[0].flush(1) }, unit{0, 1}, unit{1, 1})
-	f("a small database is flushed", func(old, _ *simCluster) {
-		for k := range old.shards[1].data {
-			if k.Database == 1 {
-				old.deletedAt[k] = old.next()
-			}
-		}
-		old.shards[1].flush(1)
-	}, unit{1, 1})
 	f("the connections break", func(old, _ *simCluster) {
 		old.shards[1].disconnect()
 		old.fill(0, 200)
@@ -401,12 +439,14 @@ func TestASourceThatLosesKeysStopsTheCopy(t *testing.T) {
 		"restart":          (*simShard).restart,
 		"lagging failover": (*simShard).failOver,
 		"flush":            func(s *simShard) { s.flush(0) },
+		"small flush":      func(s *simShard) { s.flush(1) },
 		"swap":             func(s *simShard) { s.swap(0, 1) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, w *simWorld) {
 				old, to := w.newCluster("old", 3, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
-				old.fill(0, 90)
+				old.fill(0, 300)
+				old.fill(1, 9)
 				s, _, err := newSimCopy(t, old, to).runUntil(func() {
 					w.locked(func() { event(old.shards[1]) })
 					time.Sleep(10 * time.Second)
@@ -415,13 +455,27 @@ func TestASourceThatLosesKeysStopsTheCopy(t *testing.T) {
 					t.Errorf("got %v after %d deletions, want a stop before any", err, s.Deleted)
 				}
 
-				// The repetition does not know of the loss, but finds an empty shard.
+				// The application refills the shard before the user repeats the copy.
+				old.fill(0, 9)
 				again := newSimCopy(t, old, to)
 				again.follow = false
 				if s, _, err := again.run(t.Context()); err != nil || s.InDoubt == 0 {
 					t.Errorf("the repetition has %d keys in doubt and the error %v, want only the former", s.InDoubt, err)
 				}
 			})
+		})
+	}
+}
+
+func TestOneKeyThatANodeLosesIsNoticed(t *testing.T) {
+	for name, lose := range map[string]func(*simCluster, Key){"deletion": (*simCluster).remove, "eviction": (*simCluster).evict} {
+		simulate(t, func(t *testing.T, w *simWorld) {
+			old, to := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
+			old.fill(0, 400)
+			s, _, err := newSimCopy(t, old, to).runUntil(func() { w.locked(func() { lose(to, Key{0, "a99"}) }) })
+			if err != nil || s.Differing != 1 {
+				t.Errorf("%s: got %d differing keys and the error %v, want only one key", name, s.Differing, err)
+			}
 		})
 	}
 }

@@ -1,6 +1,7 @@
 package keycopy
 
 import (
+	"crypto/sha1"
 	"errors"
 	"fmt"
 	"maps"
@@ -49,8 +50,10 @@ type simCluster struct {
 	firstSlots []int // the first slot of each shard
 
 	generations [record.RedisDatabases]int // those of a node
-	deletedAt   map[Key]int                // the serial number of each key's last deletion by a client or by expiry
-	clients     string                     // the reply to CLIENT LIST
+	writes      [record.RedisDatabases]int // a node's count of writes by clients
+	evictions   int
+	deletedAt   map[Key]int // the serial number of each key's last deletion by a client or by expiry
+	clients     string      // the reply to CLIENT LIST
 
 	// onCommand sees each command of the copy that names a key, before it runs. onScan sees each SCAN.
 	onCommand func(command string, k Key, isReplaced bool)
@@ -66,6 +69,7 @@ type simShard struct {
 	offset, parentOffset int
 	flushes, swaps       int
 	data                 simData
+	scripts              []string // their hashes
 
 	saved       simData // an earlier state, which a snapshot or a lagging replica has
 	savedOffset int
@@ -134,6 +138,21 @@ func (c *simCluster) write(k Key, kind kind, ttl time.Duration) {
 	}
 	c.owner(k.Name).put(k, v)
 	c.serial += 2
+	c.writes[k.Database]++
+}
+
+// remove is a client's deletion.
+func (c *simCluster) remove(k Key) {
+	c.owner(k.Name).put(k, simValue{})
+	c.writes[k.Database]++
+}
+
+// evict drops a key, which is no deletion by a client.
+func (c *simCluster) evict(k Key) {
+	deletedAt := c.deletedAt[k]
+	c.owner(k.Name).put(k, simValue{})
+	c.deletedAt[k] = deletedAt
+	c.evictions++
 }
 
 func (s *simShard) expire() {
@@ -197,6 +216,7 @@ func (s *simShard) restart() {
 	s.offset, s.parentOffset, s.savedOffset = 0, 0, 0
 	s.flushes, s.swaps = 0, 0
 	s.data = maps.Clone(s.saved)
+	s.scripts = nil
 	s.changeGenerations()
 }
 
@@ -340,6 +360,14 @@ func (s *simSession) execute(out *resp.Writer, words []string, isReplaced bool) 
 		out.Value(resp.List{fmt.Sprint(time.Now().Unix()), fmt.Sprint(time.Now().Nanosecond() / 1000)})
 	case command == "INFO":
 		out.Value(s.info())
+	case command == "SCRIPT LOAD":
+		s.scripts = append(s.scripts, fmt.Sprintf("%x", sha1.Sum([]byte(words[2]))))
+		out.Value(s.scripts[len(s.scripts)-1])
+	case command == "SCRIPT EXISTS":
+		out.Array(len(words) - 2)
+		for _, hash := range words[2:] {
+			out.Flag(slices.Contains(s.scripts, hash))
+		}
 	case command == "CLIENT LIST":
 		out.Value(s.clients)
 	case command == "CLIENT TRACKING" && s.isNode, words[0] == "CLUSTER" && len(s.shards) == 1:
@@ -457,15 +485,17 @@ func (s *simShard) info() string {
 	}
 
 	if s.isNode {
-		fmt.Fprintf(&b, "headroom_addr:%s\r\nheadroom_members:%[1]s\r\nprocess_id:%d\r\n", s.addr, s.runID)
+		fmt.Fprintf(&b, "headroom_addr:%s\r\nprocess_id:%d\r\nheadroom_evictions:%d\r\n", s.addr, s.runID, s.evictions)
 		for database, generation := range s.generations {
 			fmt.Fprintf(&b, "headroom_generation_db%d:%d\r\n", database, generation)
+			fmt.Fprintf(&b, "headroom_writes_db%d:%d\r\n", database, s.writes[database])
 		}
 		return b.String()
 	}
 
 	fmt.Fprintf(&b, "run_id:%d\r\nmaster_replid:%d\r\nmaster_replid2:%d\r\n", s.runID, s.replID, s.parentReplID)
 	fmt.Fprintf(&b, "master_repl_offset:%d\r\nsecond_repl_offset:%d\r\n", s.offset, s.parentOffset)
+	fmt.Fprintf(&b, "evicted_keys:%d\r\n", s.evictions)
 	fmt.Fprintf(&b, "cmdstat_flushdb:calls=%d\r\ncmdstat_swapdb:calls=%d\r\n", s.flushes, s.swaps)
 	return b.String()
 }

@@ -223,6 +223,30 @@ func TestCopyNoticesWhatTheTargetLosesBeforeTheSwitch(t *testing.T) {
 	}
 }
 
+func TestGoingBackDeletesOnlyWhatAClientDeleted(t *testing.T) {
+	t.Parallel()
+	for _, to := range []*server{startValkey(t), startRedisNode(t, false)} {
+		old := startValkey(t)
+		old.send("mset cart:1 secret cart:2 secret cart:3 secret job:1 secret")
+		startCopy(t, old.url(), to.url(), "--match", "cart:*").want(command.ExitOK)
+
+		to.send("del cart:1")
+		startCopy(t, to.url(), old.url(), "--overwrite").want(command.ExitTargetMissed, " 0 deleted", `kept on the target: "job:1"`)
+		startCopy(t, to.url(), old.url(), "--overwrite", "--match", "cart:*").want(command.ExitOK, " 1 deleted")
+
+		to.send("flushdb", "set cart:2 secret")
+		startCopy(t, to.url(), old.url(), "--overwrite", "--match", "cart:*").want(command.ExitTargetMissed, " 0 deleted", `"cart:3"`)
+	}
+}
+
+func TestCopyBetweenNodes(t *testing.T) {
+	t.Parallel()
+	from, to := startRedisNode(t, false), startRedisNode(t, false)
+	from.send("set a secret")
+	startCopy(t, from.url(), to.url()).want(command.ExitOK, "1 written")
+	startCopy(t, from.url()+"/0", from.url()+"/1").want(command.ExitFailed, "the same server")
+}
+
 func TestCopyLeavesHashesWithFieldTTLsBehind(t *testing.T) {
 	t.Parallel()
 	old, to := startValkey(t), startValkey(t)
@@ -271,16 +295,11 @@ func TestCopyFollowsAnyHistory(t *testing.T) {
 			old.send(lines...)
 		}
 
-		// The copy follows a flush or a swap only if that affects a small part of the keys.
-		ballast := "mset"
-		for i := range 1500 {
-			ballast += fmt.Sprint(" b", i, " 1")
-		}
-		old.send("set k0 1", "select 3", "set k0 1", "select 5", ballast)
+		old.send("set k0 1", "select 3", "set k0 1")
 
 		run := startCopy(t, old.url(), to.url(), "--follow")
 		run.awaitCaughtUp()
-		for _, event := range []string{"flushdb", "client kill type pubsub", "swapdb 0 3"} {
+		for _, event := range []string{"client kill type pubsub", "client kill type normal"} {
 			retries := strings.Count(run.output(), "keys again")
 			write()
 			old.send(event)
@@ -292,7 +311,7 @@ func TestCopyFollowsAnyHistory(t *testing.T) {
 
 		write()
 		run.interrupt()
-		run.want(command.ExitOK, "flushed or swapped", "broke")
+		run.want(command.ExitOK, "broke")
 		wantSameContents(t, old, to)
 	})
 }

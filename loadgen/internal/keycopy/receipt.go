@@ -1,0 +1,143 @@
+package keycopy
+
+import (
+	"crypto/sha1"
+	"fmt"
+	"slices"
+	"strings"
+
+	"headroom/loadgen/target/redis"
+)
+
+// A receipt is a claim that a copy leaves on its target, for later copies. It is loaded as a script that consists of a
+// comment: that is no key in any scope, all nodes share it, and a copy from any machine can ask whether it exists.
+const receiptPrefix = "-- headroom-loadgen copy: "
+
+// receipts returns the receipts in which holder makes a claim about a database of peer, one for each of the peer's names.
+func receipts(holder, peer *side, db *database, claim string) (list []string) {
+	for _, name := range peer.names() {
+		list = append(list, fmt.Sprintf("%sdatabase %d from %q/%d %q", receiptPrefix, holder.number(db.number), name, peer.number(db.number), claim))
+	}
+	return list
+}
+
+// names returns the names of the primaries, of which some outlast a restart, and others a failover.
+func (s *side) names() []string {
+	names := slices.Concat(s.spec.Addrs, s.Slots.Nodes, s.identities())
+	for _, g := range s.generations {
+		if id := g.fields["master_replid2"]; strings.Trim(id, "0") != "" {
+			names = append(names, id)
+		}
+	}
+	return slices.Compact(names)
+}
+
+// The claims. The last two contain a history, so a later copy finds them only while that side has lost no keys.
+const begunClaim = "has begun"
+
+func intactClaim(source *side, db *database, pattern string) string {
+	return fmt.Sprintf("has only keys %q that the source has not lost, as of %s", pattern, source.history(db.number))
+}
+
+func completeClaim(holder *side, db *database, pattern string) string {
+	return fmt.Sprintf("has all keys %q, as of %s %s", pattern, holder.history(db.number), holder.evictions())
+}
+
+// progressReceipts returns the receipts for a repetition of the copy.
+func (c *copier) progressReceipts(db *database) []string {
+	list := receipts(c.target, c.source, db, begunClaim)
+	if len(c.inDoubt) == 0 && db.stage >= toWrite {
+		list = append(list, receipts(c.target, c.source, db, intactClaim(c.source, db, c.Pattern))...)
+	}
+	return list
+}
+
+// leaveFirstReceipts must precede each write.
+func (c *copier) leaveFirstReceipts() error {
+	for _, db := range c.databases {
+		if !db.hasReceipts && c.isOnSource(db.number) {
+			if err := c.target.loadReceipts(c.progressReceipts(db)); err != nil {
+				return err
+			}
+			db.hasReceipts = true
+		}
+	}
+	return nil
+}
+
+// leaveFinalReceipts brings the receipts up to date, and adds those for the way back if the target lacks no key.
+func (c *copier) leaveFinalReceipts() error {
+	isComplete := !c.status.StillWritten && c.status.Differing == 0 && c.status.Evicted == 0
+
+	var list []string
+	for _, db := range c.databases {
+		if !c.isOnSource(db.number) {
+			continue
+		}
+		list = append(list, c.progressReceipts(db)...)
+		if isComplete {
+			list = append(list, receipts(c.target, c.source, db, completeClaim(c.target, db, c.Pattern))...)
+		}
+	}
+	return c.target.loadReceipts(list)
+}
+
+// readReceipts reports whether an earlier copy shows that the source has lost none of the target's keys, or returns why
+// that is in doubt. For a first copy between the two sides, it does neither.
+func (c *copier) readReceipts(db *database) (doubt string, isIntact bool, err error) {
+	has := func(holder, peer *side, claims ...string) (found bool) {
+		for _, claim := range claims {
+			if err == nil && !found {
+				found, err = holder.hasReceipt(receipts(holder, peer, db, claim))
+			}
+		}
+		return found
+	}
+
+	switch source := c.source; {
+	case has(source, c.target, begunClaim): // the way back
+		isIntact = has(source, c.target, completeClaim(source, db, c.Pattern), completeClaim(source, db, AllKeys))
+		doubt = "the copy to the source was incomplete or had another scope, or the source may have lost keys since"
+	case has(c.target, source, begunClaim): // a repetition
+		isIntact = has(c.target, source, intactClaim(source, db, c.Pattern), intactClaim(source, db, AllKeys))
+		doubt = "the earlier copy had another scope, or the source may have lost keys since"
+	case source.isHeadroom: // probably the way back, but a node loses its receipts with its keys
+		doubt = "the source has no record of a copy from this database, so the key never moved or was lost there"
+	}
+
+	if isIntact {
+		doubt = ""
+	}
+	return doubt, isIntact, err
+}
+
+func (s *side) loadReceipts(list []string) error {
+	var commands [][]string
+	for _, receipt := range list {
+		commands = append(commands, []string{"SCRIPT", "LOAD", receipt})
+	}
+	_, err := s.Consoles[0].DoAll(commands...)
+	return s.blameUnlessScriptless(err)
+}
+
+// hasReceipt reports whether any of the receipts exists.
+func (s *side) hasReceipt(list []string) (bool, error) {
+	command := []string{"SCRIPT", "EXISTS"}
+	for _, receipt := range list {
+		command = append(command, fmt.Sprintf("%x", sha1.Sum([]byte(receipt))))
+	}
+
+	replies, err := s.Consoles[0].DoAll(command)
+	if err != nil {
+		return false, s.blameUnlessScriptless(err)
+	}
+	return slices.Contains(replies[0].Words(), "1"), nil
+}
+
+// blameUnlessScriptless is like blame, but accepts a server that lacks or forbids scripts.
+func (s *side) blameUnlessScriptless(err error) error {
+	if redis.IsRejection(err) || !redis.MayRecover(err) {
+		return nil
+	}
+	return s.blame(err)
+}
