@@ -97,7 +97,7 @@ func (r *redisNode) LastTruncation(set string) uint32 {
 	return r.namespace.Truncation.Marks().LastRegime(set)
 }
 
-func (r *redisNode) CountWrite(database uint8) { r.namespace.RedisWrites[database].Add(1) }
+func (r *redisNode) CountWrite(database uint8) { r.namespace.RedisWrites[database].Mark() }
 
 func (r *redisNode) NowMS() int64 { return r.node.core.Now().WallMS }
 

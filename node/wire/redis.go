@@ -23,7 +23,7 @@ const CountChanges = 0xff
 // ChangeCounts counts the changes of Redis keys on one node since its start. Its fields are encoded in order.
 type ChangeCounts struct {
 	Evictions uint64
-	Writes    [record.RedisDatabases]uint64 // the commands that may have written, other than those of a copy
+	Writes    [record.RedisDatabases]uint64 // grows if a client other than a copy may have written since the last query
 }
 
 // Append appends the encoding to b.

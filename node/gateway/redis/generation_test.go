@@ -2,6 +2,7 @@ package redis_test
 
 import (
 	"regexp"
+	"strings"
 	"testing"
 
 	"headroom/node/server"
@@ -25,6 +26,13 @@ func TestTheGenerationOfADatabaseCoversTheWholeCluster(t *testing.T) {
 	eventually(t, "a deletion through another node is counted", func() bool {
 		return field(c, "writes_db0")+" "+field(c, "writes_db1") == "writes_db0:1 writes_db1:0"
 	})
+
+	other.expect("set a 2 -> +OK")
+	other.expect("set a 3 -> +OK")
+	eventually(t, "the writes between two queries count once", func() bool { return field(c, "writes_db0") == "writes_db0:2" })
+	if strings.Contains(c.do("info all"), "# Generation") {
+		t.Error("INFO ALL waits for the other members")
+	}
 
 	// A View for another reason may follow the start, and changes all generations.
 	other.expect("select 1 -> +OK")

@@ -95,7 +95,9 @@ func (w *worker) info(out *resp.Writer, args [][]byte) resp.Error {
 			texts = append(texts, "# "+s.title+"\r\n"+s.fields)
 		}
 	}
-	if all || asked("generation") {
+
+	// This section waits for the other members, so a monitor's INFO ALL must not include it, and neither may a transaction.
+	if asked("generation") && w.transactionID == 0 {
 		texts = append(texts, "# Generation\r\n"+w.gateway.generationFields()+w.changeFields())
 	}
 	out.Text(strings.Join(texts, "\r\n"))

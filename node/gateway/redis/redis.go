@@ -42,7 +42,7 @@ type Node interface {
 	Truncate(set string) error
 	// LastTruncation returns a number that changes with each truncation of a set.
 	LastTruncation(set string) uint32
-	// CountWrite adds one to this node's wire.ChangeCounts.
+	// CountWrite records a write in this node's wire.ChangeCounts.
 	CountWrite(database uint8)
 	// NowMS returns the node's time in milliseconds since the Unix epoch.
 	NowMS() int64

@@ -127,7 +127,7 @@ type Namespace struct {
 	Truncation     *truncation.State
 	Reaper         *reclaim.Reaper
 	Eviction       *reclaim.Evictor
-	RedisWrites    [record.RedisDatabases]atomic.Uint64 // see wire.ChangeCounts
+	RedisWrites    [record.RedisDatabases]WriteCounter // see wire.ChangeCounts
 
 	votes          *quorum.Votes      // nil if the namespace is not strong
 	shippers       []*xdrlink.Shipper // one per link; immutable after Join

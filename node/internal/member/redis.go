@@ -1,6 +1,8 @@
 package member
 
 import (
+	"sync/atomic"
+
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
@@ -71,9 +73,30 @@ func (ns *Namespace) encodeKeyReply(pid int, q wire.KeyQuery) []byte {
 
 	counts := wire.ChangeCounts{Evictions: ns.Eviction.EvictedRecords()}
 	for database := range counts.Writes {
-		counts.Writes[database] = ns.RedisWrites[database].Load()
+		counts.Writes[database] = ns.RedisWrites[database].read()
 	}
 	return counts.Append(nil)
+}
+
+// WriteCounter counts the intervals between two reads in which there was a write. Only the first write of an interval
+// changes it, so the workers do not contend for its cache line.
+type WriteCounter struct {
+	state atomic.Uint64 // twice the count, plus one if there was a write since the last read
+}
+
+// Mark records a write.
+func (c *WriteCounter) Mark() {
+	if c.state.Load()&1 == 0 {
+		c.state.Or(1)
+	}
+}
+
+func (c *WriteCounter) read() uint64 {
+	state := c.state.Load()
+	if state&1 == 1 {
+		c.state.CompareAndSwap(state, state+1) // it fails only if another read has done the same
+	}
+	return (state + 1) / 2
 }
 
 // MasterOf returns the acting master of a partition, or zero. During a View change, it may be wrong.
