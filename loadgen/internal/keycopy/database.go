@@ -45,11 +45,6 @@ func (c *copier) slotOf(k Key) *slot {
 	return &c.databases[k.Database].slots[record.RedisSlot([]byte(k.Name))]
 }
 
-// isOnSource reports whether the source may have had keys in a database during the copy.
-func (c *copier) isOnSource(number int) bool {
-	return c.source.isHeadroom || c.source.hasHadKeys[number]
-}
-
 func (c *copier) sortedDatabases() []*database {
 	return slices.SortedFunc(maps.Values(c.databases), func(a, b *database) int { return a.number - b.number })
 }
@@ -93,8 +88,8 @@ func (c *copier) addDatabases() error {
 
 func allSlots(int) bool { return true }
 
-// setBack makes the selected slots repeat the passes from a stage on.
-func (c *copier) setBack(db *database, to stage, selects func(slot int) bool) {
+// setBack makes the selected slots repeat the passes from a stage on. It reports whether that has undone any work.
+func (c *copier) setBack(db *database, to stage, selects func(slot int) bool) (isUndone bool) {
 	if c.CheckOnly {
 		to = toCheck
 	} else if !c.accepted {
@@ -103,10 +98,12 @@ func (c *copier) setBack(db *database, to stage, selects func(slot int) bool) {
 
 	for i := range db.slots {
 		if selects(i) {
+			isUndone = isUndone || db.slots[i].stage > to || db.slots[i].inPass
 			db.slots[i] = slot{stage: min(db.slots[i].stage, to)}
 			db.stage = min(db.stage, to)
 		}
 	}
+	return isUndone
 }
 
 // beginPass selects the slots at the lowest stage.

@@ -228,6 +228,7 @@ func (s *side) write(entries []*entry) error {
 	}
 
 	commands := func(e *entry) [][]string {
+		s.hasHadKeys[s.number(e.Database)] = true // a flush may precede the next refresh
 		list := e.writeCommands()
 		if spansDatabases {
 			list = slices.Insert(list, 0, redis.SelectCommand(s.number(e.Database)))

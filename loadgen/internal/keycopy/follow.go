@@ -38,7 +38,8 @@ func (c *copier) keepUp() error {
 // target, where another client may have written them.
 func (c *copier) copyChanges() error {
 	began := time.Now()
-	writes := c.status.Written + c.status.Deleted
+	before := c.status
+	evictions := c.source.evictions() // this round gets the last names of these keys
 
 	// A later pass covers the slots at lower stages.
 	if err := c.handleChanges(c.source, toWrite, c.copyOrRecheck); err != nil {
@@ -48,8 +49,13 @@ func (c *copier) copyChanges() error {
 		return err
 	}
 
-	// Keys expire on both sides by themselves, so a write shows that a client is running.
-	if c.status.Written+c.status.Deleted > writes {
+	// Keys expire on both sides by themselves, so a write shows that a client is running. So does a deletion, unless the
+	// source is evicting keys, which clients outside the scope and the copy's own reads also cause.
+	isEvicting := c.source.evictions() != c.handledEvictions
+	c.handledEvictions = evictions
+	hasClientDeleted := c.status.Deleted > before.Deleted && !isEvicting
+
+	if c.status.Written > before.Written || hasClientDeleted {
 		if !c.lastChangeAt.IsZero() {
 			c.longestGap = max(c.longestGap, began.Sub(c.lastChangeAt))
 		}
@@ -100,7 +106,7 @@ func (c *copier) handleChanges(s *side, from stage, handle func([]pair) error) (
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(changed)), maxBatchKeys) {
 		var keys []Key
 		for _, db := range databases {
-			if c.isOnSource(db.number) || s.hasHadKeys[s.number(db.number)] {
+			if c.source.uses(db.number) || s.uses(db.number) {
 				keys = appendKeys(keys, db, names)
 			}
 		}

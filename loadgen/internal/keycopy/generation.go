@@ -192,20 +192,23 @@ func (c *copier) compareGenerations(s *side, old, now *generation, owns func(slo
 		cause = "a server has restarted or failed over, or was flushed"
 	}
 
-	hasAnyChanged := false
+	isSetback := false
 	for _, db := range c.databases {
-		hasChanged := now == nil || now.hasChanged(old, s.number(db.number))
-		hasAnyChanged = hasAnyChanged || hasChanged
+		// A flush does not affect a database that has never had keys.
+		hasChanged := now == nil || s.uses(db.number) && now.hasChanged(old, s.number(db.number))
+
+		isUndone := false
 		if hasChanged && s == c.source {
 			db.suspicion = cause
-			c.setBack(db, suspect, owns)
+			isUndone = c.setBack(db, suspect, owns)
 		} else if hasChanged || now.changes != old.changes || !now.isSameServer(old) { // single changes may have been missed
-			c.setBack(db, toWrite, owns)
+			isUndone = c.setBack(db, toWrite, owns)
 			db.hasReceipts = false // the target may have lost them, or the source has new names
 		}
+		isSetback = isSetback || hasChanged && isUndone
 	}
 
-	if hasAnyChanged {
+	if isSetback {
 		c.setbacks++
 		c.Observer.Repeating(s.blame(errors.New(cause)).Error())
 	}

@@ -56,7 +56,7 @@ func (c *copier) checkDistinct() error {
 	isSame := slices.ContainsFunc(sources, func(id string) bool { return slices.Contains(targets, id) })
 
 	// A node does not name its cluster, but shares its scripts with it.
-	if c.source.isHeadroom && c.target.isHeadroom {
+	if !isSame && !c.CheckOnly && c.source.isHeadroom && c.target.isHeadroom {
 		probe := []string{receiptPrefix + rand.Text()}
 		err := c.target.loadReceipts(probe)
 		if err == nil {
@@ -77,6 +77,9 @@ func (c *copier) checkDistinct() error {
 func (s *side) identities() (ids []string) {
 	for _, g := range s.generations {
 		ids = append(ids, g.fields["run_id"], g.fields["master_replid"])
+		if s.isHeadroom {
+			ids = append(ids, g.fields["headroom_addr"]+"/"+g.fields["process_id"])
+		}
 	}
 	return slices.DeleteFunc(ids, func(id string) bool { return id == "" })
 }

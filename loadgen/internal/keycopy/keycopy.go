@@ -121,6 +121,7 @@ type copier struct {
 	pacedUntil       time.Time     // when the rate limit allowed the current batch to start
 	lastChangeAt     time.Time     // when the last change by a client was copied, or else when the copy caught up
 	longestGap       time.Duration // the longest time between two such changes
+	handledEvictions string        // the source's evictions before the last round of changes
 }
 
 // Run copies the scope and checks the copy. With Follow, it continues until ctx ends, and then copies the last changes.

@@ -191,7 +191,7 @@ func (c *copier) copyBatch(batch []pair) error {
 	for _, p := range batch {
 		// Another application has begun to use a database of the target if the source has nothing there.
 		d := p.compare(t)
-		isForeign := d == occupied || d == extra && !c.isOnSource(p.Database)
+		isForeign := d == occupied || d == extra && !c.source.uses(p.Database)
 		if d != noDifference && !isForeign {
 			writes = append(writes, p.source)
 		}

@@ -55,7 +55,7 @@ func (c *copier) progressReceipts(db *database) []string {
 // leaveFirstReceipts must precede each write.
 func (c *copier) leaveFirstReceipts() error {
 	for _, db := range c.databases {
-		if !db.hasReceipts && c.isOnSource(db.number) {
+		if !db.hasReceipts && c.source.uses(db.number) {
 			if err := c.target.loadReceipts(c.progressReceipts(db)); err != nil {
 				return err
 			}
@@ -71,7 +71,7 @@ func (c *copier) leaveFinalReceipts() error {
 
 	var list []string
 	for _, db := range c.databases {
-		if !c.isOnSource(db.number) {
+		if !c.source.uses(db.number) {
 			continue
 		}
 		list = append(list, c.progressReceipts(db)...)

@@ -44,7 +44,7 @@ type side struct {
 	role             Role
 	spec             target.Spec
 	hasDatabase      map[int]bool // whether the servers have each of copier.databases
-	hasHadKeys       map[int]bool // the databases in which a refresh has seen keys, by this side's numbers
+	hasHadKeys       map[int]bool // the databases in which the copy has seen or written keys, by this side's numbers
 
 	streams map[string]*changeStream // by the address of the primary; empty if the servers do not report changes
 	changed map[string]bool          // the names in the scope that have been reported, and not handled yet
@@ -88,6 +88,9 @@ func (s *side) number(database int) int {
 	}
 	return database
 }
+
+// uses reports whether this side may have had keys in a database during the copy. A node's INFO cannot rule that out.
+func (s *side) uses(database int) bool { return s.isHeadroom || s.hasHadKeys[s.number(database)] }
 
 // connect connects to the current primaries. It keeps the streams of changes that still work.
 func (s *side) connect(ctx context.Context) (err error) {

@@ -434,6 +434,80 @@ func TestOnlyAUnitWithANewGenerationIsComparedAgain(t *testing.T) {
 	}, unit{0, 0}, unit{0, 1})
 }
 
+// every runs an event periodically until the returned function is called.
+func (w *simWorld) every(interval time.Duration, event func()) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var job sync.WaitGroup
+	job.Go(func() {
+		for timer.Sleep(ctx, interval) {
+			w.locked(event)
+		}
+	})
+	return func() {
+		cancel()
+		job.Wait()
+	}
+}
+
+func TestPeriodicFlushesOfOtherKeysLetACopyFinish(t *testing.T) {
+	f := func(name string, roundTrip time.Duration, isBack bool, job func(old *simCluster)) {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, w *simWorld) {
+				old, node := w.newCluster("old", 1, false, roundTrip), w.newCluster("new", 1, true, time.Millisecond)
+				c := newSimCopy(t, old, node)
+				if isBack {
+					c = newSimCopy(t, node, old)
+				}
+				c.follow = false
+				c.prefix = "a"
+				c.from.fill(0, 3000)
+				job(old)
+
+				stop := w.every(400*time.Millisecond, func() { job(old) })
+				defer stop()
+				if _, isComplete, err := c.run(t.Context()); !isComplete {
+					t.Errorf("the copy is incomplete: %v", err)
+				}
+			})
+		})
+	}
+
+	flushUnused := func(old *simCluster) { old.shards[0].flush(unusedDatabase) }
+	f("an unused database of the source", 20*time.Millisecond, false, flushUnused)
+	f("an unused database of the target", 20*time.Millisecond, true, flushUnused)
+	f("a database without keys in the scope", time.Millisecond, false, func(old *simCluster) {
+		old.shards[0].flush(scratchDatabase)
+		old.write(Key{scratchDatabase, "b0"}, stringKind, 0)
+	})
+}
+
+func TestEvictionsAreNoClientThatStillWrites(t *testing.T) {
+	for _, isClient := range []bool{false, true} {
+		simulate(t, func(t *testing.T, w *simWorld) {
+			old, to := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
+			old.fill(0, 400)
+			old.evict(Key{0, "a0"})
+
+			stop := func() {}
+			s, _, err := newSimCopy(t, old, to).runUntil(func() {
+				next := 0
+				stop = w.every(70*time.Millisecond, func() {
+					next++
+					old.remove(Key{0, fmt.Sprint("a", next)})
+					if !isClient {
+						old.evictions++
+					}
+				})
+				time.Sleep(time.Second)
+			})
+			stop()
+			if err != nil || s.StillWritten != isClient {
+				t.Errorf("deletions by a client: %v; got StillWritten = %v and the error %v", isClient, s.StillWritten, err)
+			}
+		})
+	}
+}
+
 func TestASourceThatLosesKeysStopsTheCopy(t *testing.T) {
 	for name, event := range map[string]func(*simShard){
 		"restart":          (*simShard).restart,

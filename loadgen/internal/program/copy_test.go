@@ -245,6 +245,14 @@ func TestCopyBetweenNodes(t *testing.T) {
 	from.send("set a secret")
 	startCopy(t, from.url(), to.url()).want(command.ExitOK, "1 written")
 	startCopy(t, from.url()+"/0", from.url()+"/1").want(command.ExitFailed, "the same server")
+	startCopy(t, from.url(), from.url(), "--check").want(command.ExitFailed, "the same server")
+
+	scriptLoads := func() string { return redis.InfoField(to.cli("info", "commandstats"), "cmdstat_script") }
+	before := scriptLoads()
+	startCopy(t, from.url(), to.url(), "--check").want(command.ExitOK, "1 equal")
+	if after := scriptLoads(); before == "" || after != before {
+		t.Errorf("the check has changed the target's calls of SCRIPT from %q to %q", before, after)
+	}
 }
 
 func TestCopyLeavesHashesWithFieldTTLsBehind(t *testing.T) {
