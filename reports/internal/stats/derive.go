@@ -152,6 +152,7 @@ func (rs *RunStats) useSeriesLatencies() {
 // If at least minSteadySeconds of them have all nodes up and no migration in progress, it returns only
 // those, and healthy is true.
 func (rs *RunStats) steadySeconds() (set map[int]bool, healthy bool) {
+	faultWindows := rs.faultWindows()
 	faultFree := map[int]bool{}
 	healthySeconds := map[int]bool{}
 	for _, s := range rs.Seconds {
@@ -162,7 +163,7 @@ func (rs *RunStats) steadySeconds() (set map[int]bool, healthy bool) {
 		if x := rs.Run.Summary.Steady; x.Reached && from < x.FromSec {
 			continue // the warm-up, as the load generator detected it
 		}
-		if !rs.outsideFaultWindows(from, to) {
+		if overlapsAny(faultWindows, from, to) {
 			continue
 		}
 
@@ -178,13 +179,16 @@ func (rs *RunStats) steadySeconds() (set map[int]bool, healthy bool) {
 	return faultFree, false
 }
 
-func (rs *RunStats) outsideFaultWindows(from, to float64) bool {
-	for _, x := range rs.Run.Summary.Faults {
-		if to > x.AtSec-faultWindowBeforeSec && from < x.AtSec+faultWindowAfterSec {
-			return false
+// faultWindows returns the time around each fault, and its outages, which may last longer.
+func (rs *RunStats) faultWindows() (list []Span) {
+	s := &rs.Run.Summary
+	for _, x := range s.Faults {
+		list = append(list, Span{From: x.AtSec - faultWindowBeforeSec, To: x.AtSec + faultWindowAfterSec})
+		for _, o := range s.EffectOf(&x).Outages {
+			list = append(list, Span{From: o.StartSec, To: o.EndSec()})
 		}
 	}
-	return true
+	return list
 }
 
 func overlapsAny(spans []Span, from, to float64) bool {

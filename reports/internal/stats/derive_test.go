@@ -58,6 +58,9 @@ func TestSteadySecondsHaveExactBoundaries(t *testing.T) {
 	fault := func(at float64) result.Summary { return result.Summary{Faults: []result.Fault{{AtSec: at}}} }
 	check("fault at 3 s", fault(3), nil, nil, false, 0, 1, 8, 9)
 	check("fault at 3.5 s", fault(3.5), nil, nil, false, 0, 1, 9)
+	longOutage := fault(1)
+	longOutage.Outages = &result.Outages{List: []result.Outage{{StartSec: 1, DurationSec: 7.5, Failed: 99}}}
+	check("an outage beyond the fault's window", longOutage, nil, nil, false, 9)
 	check("cut last second", result.Summary{DurationSec: 7.99}, nil, nil, true, 0, 1, 2, 3, 4, 5, 6)
 	check("rounded duration", result.Summary{DurationSec: 7.9995}, nil, nil, true, 0, 1, 2, 3, 4, 5, 6, 7)
 	check("less than a second", result.Summary{DurationSec: 0.5}, nil, nil, false)
