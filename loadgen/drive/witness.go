@@ -32,7 +32,7 @@ const (
 )
 
 // witnessStream writes the witnesses of one Run; see result.Witnesses. It also watches the target's primaries and the
-// generator's pauses, even if it has no keys.
+// generator's pauses. Without the audit it reads the keys instead, which still shows the outages of every shard.
 //
 // A cache may evict a witness before the end of the run, which looks like a loss. Each witness is therefore read as soon
 // as the next one of its shard has been acknowledged. A failover loses the newest writes, and the next acknowledgment
@@ -44,6 +44,8 @@ type witnessStream struct {
 	length   time.Duration // the time over which the witnesses of each shard are spread
 	shards   []witnessShard
 	lane     target.Lane
+	// onlyReads is set without the audit. A witness then counts as acknowledged if its read is served.
+	onlyReads bool
 
 	mu          sync.Mutex // guards all below, and the contents of shards; not held while the lane is called
 	ttl         time.Duration
@@ -80,14 +82,12 @@ func (i instant) runningSince(from instant) time.Duration {
 const earlyReadBit = 1 << 31
 
 // PlanWitnesses makes the next Run write a witness to each shard at the given interval, or at a longer one if they would
-// be too many. It returns their number, which is zero if Config.NoAudit is set. CheckWitnesses must follow the Run.
+// be too many. It returns their number. With Config.NoAudit, they are only read. CheckWitnesses must follow the Run.
 func (d *Driver) PlanWitnesses(interval time.Duration) (n int, err error) {
-	w := &witnessStream{clock: d.clock, target: d.cfg.Target, deadline: d.cfg.Deadline}
+	w := &witnessStream{clock: d.clock, target: d.cfg.Target, deadline: d.cfg.Deadline, onlyReads: d.cfg.NoAudit}
 	w.length = min(d.cfg.Warmup, witnessLead) + d.cfg.Duration
 	w.ttl = w.length + witnessLifetime
-	if !d.cfg.NoAudit {
-		w.chooseKeys(int(w.length / max(interval, witnessTick)))
-	}
+	w.chooseKeys(int(w.length / max(interval, witnessTick)))
 
 	// A shard that hangs must not keep the others' witnesses from being sent. Its writes and reads wait for their deadline,
 	// and the limit is twice their number, because timeouts may be late.
@@ -215,8 +215,11 @@ func (w *witnessStream) takeDueOps(from time.Duration) (ops []target.Op) {
 			s.next = due + 1
 			x := &s.witnesses[due]
 			x.sent, x.ended, x.outcome = now, now, target.InDoubt
-			token := uint64(i)<<32 | uint64(due)
-			ops = append(ops, target.Op{Kind: target.Write, Key: x.key, Value: []byte(WitnessValue), TTL: w.ttl, Token: token})
+			op := target.Op{Kind: target.Read, Key: x.key, Token: uint64(i)<<32 | uint64(due)}
+			if !w.onlyReads {
+				op.Kind, op.Value, op.TTL = target.Write, []byte(WitnessValue), w.ttl
+			}
+			ops = append(ops, op)
 		}
 	}
 	w.inFlight += len(ops)
@@ -259,6 +262,8 @@ func (w *witnessStream) complete(r *target.Result) {
 	x.ended, x.outcome = w.nowLocked(), r.Outcome
 	w.lastErr = cmp.Or(r.Err, w.lastErr)
 	switch {
+	case w.onlyReads && isServed(r):
+		x.outcome, s.lastAcked = target.OK, int(r.Token%earlyReadBit)
 	case r.Outcome == target.OK:
 		if s.lastAcked >= 0 {
 			w.earlyReads = append(w.earlyReads, r.Token>>32<<32|uint64(s.lastAcked))

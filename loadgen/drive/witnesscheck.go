@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -28,10 +29,18 @@ func (d *Driver) CheckWitnesses(ctx context.Context, budget time.Duration) {
 	}
 	d.witnesses = nil
 
+	for i := range w.shards {
+		w.summarizeShard(&w.shards[i])
+	}
+	if w.onlyReads {
+		w.report.Shards, w.report.Unchecked = 0, ""
+		d.audit.witnesses.Store(&w.report)
+		return
+	}
+
 	acked := map[uint64]*witness{}
 	var stored []uint64
 	for i := range w.shards {
-		w.summarizeShard(&w.shards[i])
 		for j, x := range w.shards[i].witnesses {
 			if x.outcome == target.OK {
 				acked[x.key] = &w.shards[i].witnesses[j]
@@ -110,7 +119,7 @@ func (w *witnessStream) summarizeShard(s *witnessShard) {
 	r.ResolutionMS = max(r.ResolutionMS, r.IntervalMS)
 	r.Shards++
 	if s.lastAcked < 0 { // a server that never accepted a witness has had no outage
-		r.Unchecked = fmt.Sprintf("a shard accepted no witness key: %v", cmp.Or(w.lastErr, errNoAnswer))
+		r.Unchecked = fmt.Sprintf("a shard accepted no witness key (--audit=false writes none): %v", cmp.Or(w.lastErr, errNoAnswer))
 		return
 	}
 
@@ -120,6 +129,15 @@ func (w *witnessStream) summarizeShard(s *witnessShard) {
 		r.FromSec = from
 	}
 	w.findOutages(sent, w.intervalOf(s))
+
+	for i := range r.Replacements {
+		replaced := &r.Replacements[i]
+		for _, x := range sent {
+			if x.outcome == target.OK && math.Abs(w.seconds(x.ended.at)-replaced.AtSec) <= result.FaultReactionSec {
+				replaced.LongestWaitMS = max(replaced.LongestWaitMS, toMillis(x.ended.runningSince(x.sent)))
+			}
+		}
+	}
 }
 
 // findOutages adds the outages among the witnesses of one shard to the report. The first witness was acknowledged.

@@ -35,7 +35,7 @@ func (m *localMeasurement) planWitnesses(ctx context.Context) error {
 	t.Driver.UseSampledEvictions(func() int64 { return t.recorder.countEvictions(t.Spec.Nodes > 0) })
 
 	n, err := t.Driver.PlanWitnesses(t.Spec.WitnessInterval)
-	if err != nil || n == 0 || m.machine.dataSet == nil {
+	if err != nil || t.Driver.Config().NoAudit || m.machine.dataSet == nil {
 		return err
 	}
 	t.observer.Logf("to detect lost writes, the run writes up to %d witness keys to %s and then deletes them (--audit)",

@@ -33,8 +33,11 @@ func scheduledFaults(o *Spec) FaultFunc {
 		r := rand.New(rand.NewPCG(o.Seed, 0xfa17))
 		for i, f := range o.Faults {
 			if !timer.Sleep(ctx, start+f.At-t.Driver.Clock().Now()) {
-				t.faultVerdicts = append(t.faultVerdicts, result.RuleFault.Verdictf(result.Warn,
-					"the run ended before %d of its %d faults were injected", len(o.Faults)-i, len(o.Faults)))
+				v := result.RuleFault.Undecidedf("the run ended before %d of its %d faults were injected", len(o.Faults)-i, len(o.Faults))
+				if o.Limits.MaxFailover == 0 { // only a gate needs a proof for each fault
+					v.Level, v.Undecided = result.Warn, false
+				}
+				t.faultVerdicts = append(t.faultVerdicts, v)
 				return
 			}
 			if f.Action == testbed.Exec {

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"headroom/loadgen/outage"
 	"headroom/loadgen/result"
 	"headroom/loadgen/serverstats"
 	"headroom/loadgen/target/headroom"
@@ -144,16 +143,16 @@ func (sp *Spec) skippedFaultsMessage() string {
 	return text + "they need --local-nodes, --hosts or --kubernetes; with --target, give run --fault 'exec COMMAND @TIME'"
 }
 
-// detectOutages finds the run's outages. It needs the node samples, so it must precede the recorder's flush.
-func (t *Trial) detectOutages(zero time.Time, timeline []result.TimelineRow, series []result.SeriesRow) *result.Outages {
-	t.recorder.mu.Lock()
-	defer t.recorder.mu.Unlock()
+// samplesByNode returns the samples of each server, with their times counted from zero.
+func (r *recorder) samplesByNode(zero time.Time) map[string][]result.NodeSample {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	nodes := map[string][]result.NodeSample{}
-	for _, s := range t.recorder.samples {
+	for _, s := range r.samples {
 		s.TSec = s.At.Sub(zero).Seconds()
 		nodes[s.Node] = append(nodes[s.Node], s.NodeSample)
 	}
-	return outage.Detect(outage.Input{Summary: &t.Summary, Timeline: timeline, Series: series, Nodes: nodes})
+	return nodes
 }
 
 // evictionVerdicts warns of the evictions that the servers counted. note, if any, explains the count.

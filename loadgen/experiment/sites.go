@@ -89,8 +89,11 @@ func (t *Trial) downgradePartitionReads(list []result.Verdict) {
 	for i := range list {
 		if v := &list[i]; v.Rule == result.RuleAudit && v.Level == result.Fail {
 			v.Level = result.Warn
-			v.Text = fmt.Sprintf("%d reads returned stale or no data while a site was cut off: an AP namespace serves both sides of a network partition. Of %d checked writes none was lost",
-				t.partitionReadAnomalies, a.WritesChecked())
+			v.Text = fmt.Sprintf("%d reads returned stale or no data while a site was cut off: an AP namespace serves both sides of a network partition",
+				t.partitionReadAnomalies)
+			if a.LossChecked() {
+				v.Text += fmt.Sprintf(". Of %d checked writes none was lost", a.WritesChecked())
+			}
 		}
 	}
 }

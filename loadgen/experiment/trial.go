@@ -229,7 +229,8 @@ func (t *Trial) evaluate(report *drive.Report, extras measurementExtras) {
 	// The verdicts read the summary, so complete it first. The faults must precede the steady state, which ends at
 	// the first fault.
 	summary.Faults = t.faultResults(report)
-	summary.Outages = t.detectOutages(zero, report.Timeline, report.Series)
+	nodes := t.recorder.samplesByNode(zero)
+	summary.Outages = outage.Detect(outage.Input{Summary: summary, Timeline: report.Timeline, Series: report.Series, Nodes: nodes})
 	t.excuseLatencies(report)
 	t.withholdSLOPass()
 	for _, second := range report.Timeline {
@@ -243,7 +244,7 @@ func (t *Trial) evaluate(report *drive.Report, extras measurementExtras) {
 	t.downgradePartitionReads(loadVerdicts)
 	if t.testsFailover() {
 		// A failover that never ended explains the other failures.
-		loadVerdicts = append(outage.FailoverVerdicts(summary, t.Spec.Limits.MaxFailover), loadVerdicts...)
+		loadVerdicts = append(outage.FailoverVerdicts(summary, nodes, t.Spec.Limits.MaxFailover), loadVerdicts...)
 	}
 	var evictions []result.Verdict
 	if t.Watcher != nil {

@@ -22,6 +22,9 @@ const (
 	nothingLost     proof = "nothing lost" // it covers all faults, so every gate has it under this name
 )
 
+// repairActions are the faults that undo an earlier one, so that clients need not notice them.
+var repairActions = []string{"start", "cont", "heal", "empty"}
+
 // withDrilledFault returns s, or a copy with one fault if the run has a failover limit but injected no fault. Another
 // program has then caused the failover, which is taken to begin with the longest outage, or else with the first
 // replacement of a primary.
@@ -33,7 +36,7 @@ func withDrilledFault(s *result.Summary) *result.Summary {
 	case len(outages) > 0:
 		f.AtSec = Longest(outages).StartSec
 	default:
-		f.AtSec, f.MaxResponseMS = replacements[0].AtSec, &s.Outages.StallThresholdMS // no operation has stalled
+		f.AtSec, f.MaxResponseMS = replacements[0].AtSec, &replacements[0].LongestWaitMS
 	}
 
 	drilled := *s
@@ -48,6 +51,11 @@ func witnessesOf(s *result.Summary) *result.Witnesses {
 // HasProofs reports whether the verdicts are those of a failover gate. Releases up to 0.9 gave no proofs.
 func HasProofs(list []result.Verdict) bool {
 	return slices.ContainsFunc(list, func(v result.Verdict) bool { return proof(v.Check) == nothingLost })
+}
+
+// ProvesNoLoss reports whether the verdicts state that a failover lost no write.
+func ProvesNoLoss(list []result.Verdict) bool {
+	return slices.ContainsFunc(list, func(v result.Verdict) bool { return proof(v.Check) == nothingLost && v.Level == result.Info })
 }
 
 // Excused is the set of seconds of the measured phase in which a failover test expects slow or failed operations.
@@ -105,7 +113,8 @@ func (e Excused) CountAbove(b *runstats.Blocks, l result.Limit) (samples, beyond
 
 // FailoverVerdicts evaluates a failover test. If limit is zero, the target only has to recover. Otherwise each fault needs
 // three proofs: it took effect, the service returned within the limit, and nothing was lost. A missing proof is undecided.
-func FailoverVerdicts(s *result.Summary, limit time.Duration) (list []result.Verdict) {
+// nodes holds the samples of each server.
+func FailoverVerdicts(s *result.Summary, nodes map[string][]result.NodeSample, limit time.Duration) (list []result.Verdict) {
 	s = withDrilledFault(s)
 	if limit == 0 {
 		return findUnrecovered(s, s.TargetOutages())
@@ -118,10 +127,19 @@ func FailoverVerdicts(s *result.Summary, limit time.Duration) (list []result.Ver
 		if len(s.Faults) > 1 {
 			prefix = fmt.Sprintf("fault %d: ", i+1)
 		}
-		list = append(list, proveRecovery(s, &f, limit).Named(prefix+string(serviceReturned)))
-		if !f.IsRepair() {
-			effects = append(effects, proveEffect(s, &f).Named(prefix+string(tookEffect)))
+
+		// A command without an effect of its own may be the repair of an earlier fault.
+		effect, recovery := proveEffect(s, &f), proveRecovery(s, &f, limit)
+		if effect.Undecided && f.Action == "exec" && len(effects) > 0 {
+			effect = cmp.Or(proveRepair(s, &f, nodes), effect)
 		}
+		if !slices.Contains(repairActions, f.Action) {
+			effects = append(effects, effect.Named(prefix+string(tookEffect)))
+			if effect.Undecided && recovery.Level != result.Fail {
+				recovery = notTested(limit, "no failover was seen")
+			}
+		}
+		list = append(list, recovery.Named(prefix+string(serviceReturned)))
 	}
 	if len(effects) == 0 {
 		effects = append(effects, notTested(limit, "the run had no fault and no outage").Named(string(tookEffect)))

@@ -23,7 +23,7 @@ func drillWith(list ...result.Outage) *result.Summary {
 func TestVerdictOnAFailover(t *testing.T) {
 	f := func(want result.Decision, limit time.Duration, o result.Outage) {
 		t.Helper()
-		got, _ := result.Conclude(FailoverVerdicts(drillWith(o), limit))
+		got, _ := result.Conclude(FailoverVerdicts(drillWith(o), nil, limit))
 		expect.Equal(t, fmt.Sprintf("%+v", o), got, want)
 	}
 	const limit = 3 * time.Second
@@ -76,6 +76,52 @@ func TestWhatProvesThatAFaultTookEffect(t *testing.T) {
 	f("a killed replica", "[false]", []result.Outage{lostReplica}, never, result.Fault{Action: "kill", AtSec: 5})
 	lostReplica.DurationSec, lostReplica.GeneratorPauseMS, lostReplica.Failed = 4, 3500, 9
 	f("a killed replica and a paused generator", "[false]", []result.Outage{lostReplica}, never, command(5, 0))
+}
+
+func TestACommandThatOnlyRepairsNeedsEvidenceToo(t *testing.T) {
+	// The outage lasts from 5 s to 9 s. polls has a server's state in each second.
+	f := func(name string, want result.Decision, isReplaced bool, polls string, commandsAt ...float64) {
+		t.Helper()
+		s := drillWith(result.Outage{StartSec: 5, DurationSec: 4, Failed: 9})
+		s.Faults = nil
+		for _, at := range commandsAt {
+			s.Faults = append(s.Faults, result.Fault{Action: "exec", AtSec: at, MaxResponseMS: new(1.0)})
+		}
+		if isReplaced {
+			s.Audit.Witnesses.Replacements = []result.Replacement{{AtSec: 9}}
+		}
+
+		nodes := map[string][]result.NodeSample{}
+		for i, state := range polls {
+			nodes["a"] = append(nodes["a"], result.NodeSample{TSec: float64(i) + 0.5, Up: state == '+'})
+		}
+		got, _ := result.Conclude(FailoverVerdicts(s, nodes, 5*time.Second))
+		expect.Equal(t, name, got, want)
+	}
+
+	f("the old primary returns", result.GatePass, true, "+++++--------+", 5, 12)
+	f("it stays down", result.GateUndecided, true, "+++++-------------", 5, 12)
+	f("it had returned before", result.GateUndecided, true, "+++++-----++++", 5, 12)
+	f("it returns much later", result.GateUndecided, true, "+++++------------+", 5, 12)
+	f("a server misses one poll", result.GateUndecided, true, "+++++++++++-++", 5, 12)
+	f("a replica is restarted", result.GateUndecided, true, "++++++++++++--+", 5, 12)
+	f("the outage ends", result.GatePass, false, "", 5, 8.5)
+	f("a promotion ends it", result.GateUndecided, true, "", 5, 8.5)
+	f("no fault came before", result.GateUndecided, false, "+++++----+", 8.5)
+}
+
+func TestAGateIsUndecidedOnWhatTheRunDidNotSee(t *testing.T) {
+	f := func(name string, want result.Decision, change func(*result.Summary)) {
+		t.Helper()
+		s := drillWith(result.Outage{StartSec: 5, DurationSec: 1, Failed: 9})
+		change(s)
+		got, _ := result.Conclude(FailoverVerdicts(s, nil, 3*time.Second))
+		expect.Equal(t, name, got, want)
+	}
+
+	f("a long command", result.GatePass, func(s *result.Summary) { s.Faults[0].DurationSec = 20 })
+	f("a command that outlasts the run", result.GateUndecided, func(s *result.Summary) { s.Faults[0].DurationSec = 26 })
+	f("records that may have been lost", result.GateUndecided, func(s *result.Summary) { s.Audit.EvictedWhy = "NOPERM" })
 }
 
 func TestOnlyTheSecondsUntilTheRecoveryAreExcused(t *testing.T) {

@@ -2,6 +2,7 @@ package outage
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -34,6 +35,29 @@ func proveEffect(s *result.Summary, f *result.Fault) result.Verdict {
 	return result.RuleSLO.Undecidedf("%s replaced no primary, and no outage began with it; check that the fault causes a failover", name)
 }
 
+// proveRepair shows that a command brought back a server, or ended an outage for which no primary was replaced. It returns
+// the zero Verdict if it cannot.
+func proveRepair(s *result.Summary, f *result.Fault, nodes map[string][]result.NodeSample) result.Verdict {
+	name, untilSec := fmt.Sprintf("%s at %.2f s", f.Name(), f.AtSec), f.AtSec+f.DurationSec+changeWindowAfter.Seconds()
+	for _, node := range slices.Sorted(maps.Keys(nodes)) {
+		// A busy server may miss one poll, so it must have missed two.
+		samples := nodes[node]
+		i := slices.IndexFunc(samples, func(x result.NodeSample) bool { return x.Up && x.TSec >= f.AtSec })
+		if i >= 2 && samples[i].TSec <= untilSec && !samples[i-1].Up && !samples[i-2].Up && samples[i-2].TSec < f.AtSec {
+			return result.RuleSLO.Verdictf(result.Info, "%s took effect: %s was back at %.2f s", name, s.ServerLabel(node), samples[i].TSec)
+		}
+	}
+
+	// Behind a proxy, only the end of the outage shows the repair.
+	for _, o := range s.EffectOf(f).Outages {
+		isReplaced := slices.ContainsFunc(witnessesOf(s).Replacements, func(r result.Replacement) bool { return r.IsDuring(o) })
+		if !isReplaced && !o.Ongoing && o.StartSec < f.AtSec && o.EndSec() <= untilSec {
+			return result.RuleSLO.Verdictf(result.Info, "%s took effect: an outage ended at %.2f s", name, o.EndSec())
+		}
+	}
+	return result.Verdict{}
+}
+
 // proveRecovery shows that the service returned within the limit after a fault.
 func proveRecovery(s *result.Summary, f *result.Fault, limit time.Duration) result.Verdict {
 	e, failover := s.EffectOf(f), s.Failover(f)
@@ -44,7 +68,8 @@ func proveRecovery(s *result.Summary, f *result.Fault, limit time.Duration) resu
 		return failure[0]
 	}
 
-	lastEventSec := f.AtSec
+	// A command that outlasts the run may have caused a failover that no client saw.
+	lastEventSec := f.AtSec + f.DurationSec
 	for _, r := range e.Replaced {
 		lastEventSec = max(lastEventSec, r.AtSec)
 	}
@@ -57,13 +82,8 @@ func proveRecovery(s *result.Summary, f *result.Fault, limit time.Duration) resu
 		failover.GeneratorPauseMS = toMillis(h.Paused)
 	}
 	v := compareWithLimit(s, *failover, limit)
-	switch {
-	case v.Level == result.Fail:
-		return v
-	case s.Interrupted || failover.Ongoing || lastEventSec+2*settleSec > s.DurationSec:
-		return notTested(limit, "the run ended too early to confirm the recovery; give a longer --duration")
-	case !f.IsRepair() && proveEffect(s, f).Undecided:
-		return notTested(limit, "no failover was seen")
+	if v.Level != result.Fail && (s.Interrupted || failover.Ongoing || lastEventSec+2*settleSec > s.DurationSec) {
+		return notTested(limit, "the run ended too soon after the fault to confirm the recovery; give a longer --duration")
 	}
 	return v
 }
@@ -121,6 +141,8 @@ func proveNoLoss(s *result.Summary) result.Verdict {
 		return undecided(w.Unchecked)
 	case a.ReadBackFailed > 0:
 		return undecided(display.Plural(a.ReadBackFailed, "record") + " could not be read back")
+	case a.EvictedWhy != "":
+		return undecided("records are missing, and the target did not report its evictions")
 	case len(s.Faults) > 0 && s.Faults[0].AtSec < w.FromSec:
 		return undecided("the fault came before every shard had a witness key; inject it later, or give a longer --warmup")
 	case w.ResolutionMS > w.IntervalMS+toMillis(result.StallThreshold), slices.ContainsFunc(s.Faults, isHiddenByPause(s)):

@@ -88,9 +88,9 @@ func TestSinceSubtractsEveryCounter(t *testing.T) {
 
 func TestSummedWitnessesClaimOnlyWhatEachPartShows(t *testing.T) {
 	a := Witnesses{Shards: 3, IntervalMS: 10, ResolutionMS: 40, FromSec: -1, Outages: []Outage{{StartSec: 1}},
-		Pauses: []Pause{{5, 6}}, Replacements: []Replacement{{2, "a"}}}
+		Pauses: []Pause{{5, 6}}, Replacements: []Replacement{{AtSec: 2, Primary: "a"}}}
 	b := Witnesses{Shards: 2, IntervalMS: 20, ResolutionMS: 30, FromSec: 0.5, Unchecked: "why", Outages: []Outage{{StartSec: 2}},
-		Pauses: []Pause{{3, 4}}, Replacements: []Replacement{{2.1, "a"}}}
+		Pauses: []Pause{{3, 4}}, Replacements: []Replacement{{AtSec: 2.1, Primary: "a"}}}
 	want := Witnesses{Shards: 2, IntervalMS: 20, ResolutionMS: 40, FromSec: 0.5, Unchecked: "why",
 		Outages: []Outage{{StartSec: 1}, {StartSec: 2}}, Pauses: []Pause{{3, 4}, {5, 6}}, Replacements: a.Replacements}
 	wantAudit(t, SumAudits([]Audit{{Witnesses: &a}, {}, {Witnesses: &b}}), Audit{Witnesses: &want})

@@ -56,15 +56,14 @@ func (s *Summary) EffectOf(f *Fault) (e FaultEffect) {
 	outages := s.TargetOutages()
 	endsInReplacement := make([]bool, len(outages))
 	for _, r := range cmp.Or(s.Audit.Witnesses, &Witnesses{}).Replacements {
-		isDuring := func(o Outage) bool { return o.StartSec <= r.AtSec && r.AtSec <= o.EndSec()+FaultReactionSec }
 		causedAt := r.AtSec
-		if i := slices.IndexFunc(outages, isDuring); i >= 0 {
+		if i := slices.IndexFunc(outages, r.IsDuring); i >= 0 {
 			causedAt = outages[i].StartSec
 		}
 		if isBeforeNextFault(causedAt) {
 			e.Replaced = append(e.Replaced, r)
 			for i, o := range outages {
-				endsInReplacement[i] = endsInReplacement[i] || isDuring(o)
+				endsInReplacement[i] = endsInReplacement[i] || r.IsDuring(o)
 			}
 		}
 	}
@@ -82,6 +81,11 @@ func (s *Summary) EffectOf(f *Fault) (e FaultEffect) {
 	return e
 }
 
+// IsDuring reports whether the primary was replaced during the outage or right after it.
+func (r Replacement) IsDuring(o Outage) bool {
+	return o.StartSec <= r.AtSec && r.AtSec <= o.EndSec()+FaultReactionSec
+}
+
 // FaultOf returns the last fault whose effect includes the outage, or nil.
 func (s *Summary) FaultOf(o Outage) *Fault {
 	for i := range slices.Backward(s.Faults) {
@@ -93,10 +97,11 @@ func (s *Summary) FaultOf(o Outage) *Fault {
 }
 
 // Failover returns the longest period without service that a fault caused, as one outage. Without an outage, the period
-// is Fault.MaxResponseMS. Failover returns nil if that is unknown too.
+// is the longest wait around the fault or its replacements. Failover returns nil if that is unknown too.
 func (s *Summary) Failover(f *Fault) (longest *Outage) {
+	e := s.EffectOf(f)
 	var current *Outage
-	for _, o := range s.EffectOf(f).Outages {
+	for _, o := range e.Outages {
 		if current == nil || o.StartSec > max(current.EndSec()+FaultReactionSec, f.viewAgreedSec()) {
 			// Like the window of MaxResponseMS, the failover starts at most 1 s before the fault.
 			current = &Outage{StartSec: max(o.StartSec, f.AtSec-1)}
@@ -110,7 +115,10 @@ func (s *Summary) Failover(f *Fault) (longest *Outage) {
 	}
 
 	if longest == nil && f.MaxResponseMS != nil {
-		return &Outage{StartSec: f.AtSec, DurationSec: *f.MaxResponseMS / 1e3}
+		longest = &Outage{StartSec: f.AtSec, DurationSec: *f.MaxResponseMS / 1e3}
+		for _, r := range e.Replaced {
+			longest.DurationSec = max(longest.DurationSec, r.LongestWaitMS/1e3)
+		}
 	}
 	return longest
 }
@@ -134,9 +142,4 @@ func (f *Fault) Name() string {
 		return strings.Replace(f.Node, "command", "command ", 1)
 	}
 	return strings.TrimSpace(f.Action + " " + f.Node)
-}
-
-// IsRepair reports whether the fault undoes an earlier one, so that clients need not notice it.
-func (f *Fault) IsRepair() bool {
-	return slices.Contains([]string{"start", "cont", "heal", "empty"}, f.Action)
 }

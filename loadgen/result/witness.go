@@ -35,6 +35,9 @@ type Pause struct {
 type Replacement struct {
 	AtSec   float64 `json:"at_s"`
 	Primary string  `json:"primary"`
+	// LongestWaitMS is the highest latency of the witnesses around the replacement. It measures a failover that is too
+	// quick to be an outage.
+	LongestWaitMS float64 `json:"longest_wait_ms"`
 }
 
 // sumWitnesses combines the witnesses of two generators of one load. a may be nil.

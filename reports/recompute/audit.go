@@ -5,16 +5,21 @@ import (
 	"fmt"
 	"os"
 
+	"headroom/loadgen/outage"
 	"headroom/loadgen/result"
 )
 
 // checkAudit recomputes the audit's counts from the rows of audit.csv.
 func (c *checker) checkAudit() {
+	a := c.run.Summary.Audit
+	isProven := a.Witnesses != nil && a.Witnesses.Shards > 0 && a.LossChecked() && !a.HasLoss()
+	if outage.ProvesNoLoss(c.run.Summary.Verdicts) && !isProven {
+		c.addFinding("verdicts", "nothing lost", "not proven", "witnesses.json, audit.csv", StateDiffers)
+	}
 	if c.isMerged() {
 		return // checkShards checks the audit of a merged run
 	}
 
-	a := c.run.Summary.Audit
 	list, err := c.run.Audits()
 	c.reportReadError(err)
 

@@ -139,6 +139,23 @@ func TestCapacityProtectsOtherDataOnly(t *testing.T) {
 	f(again, nil, "") // the records replace their earlier versions
 }
 
+func TestWitnessesMustNotEvictOtherData(t *testing.T) {
+	f := func(otherRecords, limit int64, change func(*Config), want string) {
+		t.Helper()
+		to := newStore()
+		to.records, to.limit = otherRecords, limit
+		s, _ := open(t, to, 10, change)
+		wantError(t, s.CheckWitnessSpace(t.Context(), 1000), want)
+	}
+	const refusal = "fake holds other data, and 15.6 KiB of witness keys would make it evict records"
+
+	f(500, 70_000, nil, "")
+	f(500, 60_000, nil, refusal)
+	f(500, 60_000, func(c *Config) { c.Workload.Mix = [workloads.NumOps]float64{workloads.Get: 100} }, refusal)
+	f(500, 60_000, func(c *Config) { c.IgnoreCapacity = true }, "")
+	f(0, 1000, nil, "") // an empty cache may be overfilled
+}
+
 func TestCleanFindsRecordsBeyondTheManifest(t *testing.T) {
 	for _, manifest := range []bool{true, false} {
 		to := newStore()

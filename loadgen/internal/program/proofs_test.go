@@ -23,10 +23,11 @@ import (
 	"headroom/workloads/expect"
 )
 
-// drillScript describes what the first command of a drill does to the first shard of a drilledServer, and what else
+// drillScript describes what the first command of a drill does to one shard of a drilledServer, and what else
 // happens. Times count from that command.
 type drillScript struct {
 	shards      uint64
+	victim      uint64        // the index of that shard
 	isIdle      bool          // the command does nothing
 	delay, down time.Duration // the shard goes down after the delay
 	hangs       bool          // requests wait while it is down, instead of failing
@@ -84,7 +85,7 @@ func (s *drilledServer) Close() error           { return nil }
 func (s *drilledServer) PrimaryOf(key uint64) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if key%s.shards == 0 && s.promotes && !s.isIdle && s.elapsed() >= s.faultAt+s.delay+s.down {
+	if key%s.shards == s.victim && s.promotes && !s.isIdle && s.elapsed() >= s.faultAt+s.delay+s.down {
 		return "promoted"
 	}
 	return fmt.Sprint("primary", key%s.shards)
@@ -110,14 +111,14 @@ func (s *drilledServer) serveLocked(op *target.Op, r *target.Result) bool {
 	if !s.isIdle && sinceFailure >= 0 && !s.hasFailed {
 		s.hasFailed = true
 		for _, old := range slices.Backward(s.undoLog) {
-			if old.key%s.shards == 0 && old.at > s.faultAt+s.delay-s.loses {
+			if old.key%s.shards == s.victim && old.at > s.faultAt+s.delay-s.loses {
 				s.values[old.key] = old
 				s.lostWrites++
 			}
 		}
 	}
 
-	isDown := s.hasFailed && sinceFailure < s.down && op.Key%s.shards == 0 && (op.Kind != target.Read || !s.servesReads)
+	isDown := s.hasFailed && sinceFailure < s.down && op.Key%s.shards == s.victim && (op.Kind != target.Read || !s.servesReads)
 	sinceStall := now - s.faultAt - s.strayStallAt
 	if (isDown && s.hangs) || (0 <= sinceStall && sinceStall < s.strayStall) {
 		return false
@@ -320,6 +321,32 @@ func TestAPassedDrillShowsItsProofsAndLeavesNoWitness(t *testing.T) {
 	})
 }
 
+func TestAShardThatTheWorkloadOmitsMustRecoverEvenWithoutTheAudit(t *testing.T) {
+	testmark.SkipUnderRace(t)
+	for down, wantCode := range map[time.Duration]int{time.Second: command.ExitOK, 2 * drillLimit: command.ExitTargetMissed} {
+		simulate(t, down.String(), forever, func(ctx context.Context, t *testing.T) {
+			s := newDrilledServer(drillScript{shards: 2, victim: 1, down: down, promotes: true})
+			if code, output, _ := s.drill(ctx, t, "--set records=1 --rate 50/s --audit=false"); code != wantCode {
+				t.Errorf("exit code %d, want %d:\n%s", code, wantCode, output)
+			}
+			isWitness := func(v storedValue) bool { return v.key >= target.FirstWitnessKey }
+			expect.Equal(t, "a witness was written", slices.ContainsFunc(s.undoLog, isWitness), false)
+		})
+	}
+}
+
+func TestALateFailoverWithoutAnOutageIsTimed(t *testing.T) {
+	testmark.SkipUnderRace(t)
+	for limit, wantCode := range map[string]int{"100ms": command.ExitTargetMissed, "220ms": command.ExitOK} {
+		simulate(t, limit, forever, func(ctx context.Context, t *testing.T) {
+			s := newDrilledServer(drillScript{shards: 1, delay: 7 * time.Second, down: 200 * ms, hangs: true, promotes: true})
+			if code, output, _ := s.drill(ctx, t, smallDrill+"--slo failover="+limit); code != wantCode {
+				t.Errorf("exit code %d, want %d:\n%s", code, wantCode, output)
+			}
+		})
+	}
+}
+
 func TestADrillThatCannotSeeALossPassesOnlyIfTheAuditIsOff(t *testing.T) {
 	testmark.SkipUnderRace(t)
 	f := func(flags string, rejectsKeys uint64, wantCode int, wantText string) {
@@ -334,5 +361,5 @@ func TestADrillThatCannotSeeALossPassesOnlyIfTheAuditIsOff(t *testing.T) {
 	}
 	f("", target.FirstWitnessKey, command.ExitTargetMissed, "accepted no witness key")
 	f("--read-back 0s", 0, command.ExitTargetMissed, "were not read back")
-	f("--audit=false", 0, command.ExitOK, "lost writes were not looked for")
+	f("--audit=false", 0, command.ExitOK, "Passed: lost writes were not looked for")
 }

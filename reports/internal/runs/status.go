@@ -101,6 +101,8 @@ func Conclude(d *page.Document, status Status, checks []result.Verdict) {
 		case v.Level == result.Info && isLimit(v) && (status == Passed || isFailoverGate):
 			v.Level = "pass"
 			passed = append(passed, v)
+		case v.Level == result.Warn && v.Check != "" && isFailoverGate: // a waived proof qualifies the pass, so it comes first
+			passed = append(passed, v)
 		case v.Rule == result.RuleGoodput && isFailoverGate: // the limit on errors covers the time outside the failover
 		case couldChangeDecision(v, status):
 			notes = append(notes, v)
