@@ -143,7 +143,8 @@ func (c *copier) listClients() (clients []client) {
 			}
 
 			isInScope := !c.source.spec.NamesDB || f["db"] == strconv.Itoa(c.source.spec.DB)
-			isApplication := f["name"] != noderedis.CopyClientName && !strings.ContainsAny(f["flags"], "MSP")
+			isTool := f["name"] == noderedis.CopyClientName || strings.HasPrefix(f["name"], "sentinel-")
+			isApplication := !isTool && !strings.ContainsAny(f["flags"], "MSP")
 			if isInScope && isApplication && !housekeeping.MatchString(f["cmd"]) {
 				description := fmt.Sprintf("%s (name %q, user %s, last command %s)", f["addr"], f["name"], f["user"], f["cmd"])
 				clients = append(clients, client{display.Printable(description), time.Duration(parseInt(f["idle"])) * time.Second})

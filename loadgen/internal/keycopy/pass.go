@@ -205,7 +205,7 @@ func (c *copier) copyBatch(batch []pair) error {
 		writes = slices.DeleteFunc(writes, func(e *entry) bool { return c.slotOf(e.Key).stage < toWrite })
 	}
 	if len(writes) > 0 {
-		if err := c.leaveFirstReceipts(); err != nil {
+		if err := c.leaveFirstReceipts(writes); err != nil {
 			return err
 		}
 		if err := c.target.write(writes); err != nil {

@@ -52,10 +52,10 @@ func (c *copier) progressReceipts(db *database) []string {
 	return list
 }
 
-// leaveFirstReceipts must precede each write.
-func (c *copier) leaveFirstReceipts() error {
-	for _, db := range c.databases {
-		if !db.hasReceipts && c.source.uses(db.number) {
+// leaveFirstReceipts must precede the writes.
+func (c *copier) leaveFirstReceipts(writes []*entry) error {
+	for _, e := range writes {
+		if db := c.databases[e.Database]; !db.hasReceipts {
 			if err := c.target.loadReceipts(c.progressReceipts(db)); err != nil {
 				return err
 			}
@@ -71,7 +71,7 @@ func (c *copier) leaveFinalReceipts() error {
 
 	var list []string
 	for _, db := range c.databases {
-		if !c.source.uses(db.number) {
+		if !c.source.uses(db.number) || !c.target.uses(db.number) {
 			continue
 		}
 		list = append(list, c.progressReceipts(db)...)

@@ -574,7 +574,8 @@ func TestAWiderWayBackKeepsWhatStayed(t *testing.T) {
 
 func TestTheQuietPeriodOutlastsTheGapsOfAClient(t *testing.T) {
 	const connected = "addr=10.0.0.7:5000 name=worker idle=0 flags=N db=0 cmd=incr user=default\n" +
-		"addr=10.0.0.8:5000 name= idle=0 flags=N db=0 cmd=info user=default\n"
+		"addr=10.0.0.8:5000 name= idle=0 flags=N db=0 cmd=info user=default\n" +
+		"addr=10.0.0.9:5000 name=sentinel-1a2b3c4d-cmd idle=0 flags=N db=0 cmd=ping user=default\n"
 
 	for gap := 300 * time.Millisecond; gap < 30*time.Second; gap *= 3 {
 		for _, isHidden := range []bool{false, true} { // by a busier client, which stops in time
