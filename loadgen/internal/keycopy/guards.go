@@ -6,6 +6,8 @@ import (
 	"crypto/rand"
 	"slices"
 	"time"
+
+	"headroom/loadgen/target/redis"
 )
 
 // maxClockSkew limits the difference between the clocks of the two sides, by which a copied key expires early or late.
@@ -123,6 +125,9 @@ func (c *copier) inspect(ctx context.Context, db *database) error {
 	if err != nil || !slices.Contains(occupied, true) {
 		return err
 	}
+	if err := c.alertOtherCopies(db); err != nil {
+		return err
+	}
 
 	for _, other := range c.sortedDatabases() {
 		occupied, err := c.findOccupied(ctx, c.source, other)
@@ -134,6 +139,23 @@ func (c *copier) inspect(ctx context.Context, db *database) error {
 		}
 	}
 	return c.refuseOtherData(ctx, db, "the source is empty, so check the order of the addresses")
+}
+
+// alertOtherCopies makes a running copy, whose keys this one may replace, check a database again before it ends. A node
+// does not count the writes of copies, but it counts a script.
+func (c *copier) alertOtherCopies(db *database) error {
+	if c.target.countChanges(db.number) == "" {
+		return nil
+	}
+
+	script := redis.Request{Database: c.target.number(db.number), Commands: [][]string{{"EVAL", "return", "0"}}}
+	if _, err := c.target.Do([]redis.Request{script}, redis.ReplyLimits{Items: 1}); err != nil {
+		return c.target.blame(err)
+	}
+
+	err := c.refresh(c.target)
+	db.changeCounts[Target] = c.target.countChanges(db.number)
+	return err
 }
 
 // protect adds to inDoubt the keys that only the target has, unless a client has probably deleted them on the source.

@@ -368,6 +368,9 @@ func (s *simSession) execute(out *resp.Writer, words []string, isReplaced bool) 
 		for _, hash := range words[2:] {
 			out.Flag(slices.Contains(s.scripts, hash))
 		}
+	case words[0] == "EVAL":
+		s.writes[s.database]++
+		out.Null()
 	case command == "CLIENT LIST":
 		out.Value(s.clients)
 	case command == "CLIENT TRACKING" && s.isNode, words[0] == "CLUSTER" && len(s.shards) == 1:

@@ -203,6 +203,19 @@ func TestSeveralSourcesShareATarget(t *testing.T) {
 	}
 }
 
+func TestCopyNoticesAnotherCopyIntoItsScope(t *testing.T) {
+	t.Parallel()
+	shop, blog, to := startValkey(t), startValkey(t), startRedisNode(t, false)
+	shop.send("select 3", "set cart secret")
+	blog.send("select 3", "set post secret")
+
+	run := startCopy(t, shop.url(), to.url(), "--follow")
+	run.awaitCaughtUp()
+	startCopy(t, blog.url(), to.url(), "--overwrite").want(command.ExitOK, "1 written, 1 deleted")
+	run.interrupt()
+	run.want(command.ExitTargetMissed, `differs: "cart" in database 3: it is missing`)
+}
+
 func TestCopyNoticesWhatTheTargetLosesBeforeTheSwitch(t *testing.T) {
 	t.Parallel()
 	old := startValkey(t)

@@ -39,9 +39,11 @@ func (g *Gateway) generationFields() string {
 	return fields
 }
 
-// countWrite counts a command for the selected database, unless it only reads or comes from a copy.
+// countWrite counts a command for the selected database, unless it only reads or comes from a copy. A script always counts,
+// so a copy can run one to alert the others.
 func (w *worker) countWrite(c *redis.Command) {
-	if (c.Writes || c.IsScript()) && w.session.name != redis.CopyClientName {
+	isClientWrite := c.Writes && w.session.name != redis.CopyClientName
+	if isClientWrite || c.IsScript() {
 		w.gateway.node.CountWrite(w.session.database)
 	}
 }
