@@ -125,9 +125,6 @@ func (c *copier) inspect(ctx context.Context, db *database) error {
 	if err != nil || !slices.Contains(occupied, true) {
 		return err
 	}
-	if err := c.alertOtherCopies(db); err != nil {
-		return err
-	}
 
 	for _, other := range c.sortedDatabases() {
 		occupied, err := c.findOccupied(ctx, c.source, other)
@@ -135,7 +132,7 @@ func (c *copier) inspect(ctx context.Context, db *database) error {
 			return err
 		}
 		if slices.Contains(occupied, true) {
-			return c.protect(ctx, db)
+			return cmp.Or(c.protect(ctx, db), c.alertOtherCopies(db)) // in this order, because the alert counts as a write
 		}
 	}
 	return c.refuseOtherData(ctx, db, "the source is empty, so check the order of the addresses")
@@ -160,7 +157,10 @@ func (c *copier) alertOtherCopies(db *database) error {
 
 // protect adds to inDoubt the keys that only the target has, unless a client has probably deleted them on the source.
 func (c *copier) protect(ctx context.Context, db *database) error {
-	doubt, isIntact, err := c.readReceipts(db)
+	known, err := c.readReceipts(db)
+	if err == nil && known.isWayBack && known.isIntact && !c.target.isHeadroom {
+		err = c.protectLateKeys(ctx, db)
+	}
 	if err != nil {
 		return err
 	}
@@ -179,9 +179,9 @@ func (c *copier) protect(ctx context.Context, db *database) error {
 		})
 	}
 	if isShared {
-		doubt = cmp.Or(doubt, "it may belong to an application that stayed; name the database in the addresses to delete it")
+		known.doubt = cmp.Or(known.doubt, "it may belong to an application that stayed; name the database in the addresses to delete it")
 	}
-	if err != nil || doubt == "" && (isIntact || !slices.Contains(occupied, false)) {
+	if err != nil || known.doubt == "" && (known.isIntact || !slices.Contains(occupied, false)) {
 		return err
 	}
 
@@ -190,20 +190,60 @@ func (c *copier) protect(ctx context.Context, db *database) error {
 		for _, p := range batch {
 			switch {
 			case p.compare(t) != extra:
-			case doubt != "":
-				c.inDoubt[p.Key] = doubt
+			case known.doubt != "":
+				c.inDoubt[p.Key] = known.doubt
 			case !occupied[c.source.Owner(p.Name)]:
 				c.inDoubt[p.Key] = "its shard and database are empty on the source, so it never moved or was lost there"
 			}
 		}
-
-		c.status.InDoubt = int64(len(c.inDoubt))
-		if len(c.inDoubt) > maxRememberedKeys {
-			return refuse("more than %d keys of the target may never have moved, or were lost on the source; "+
-				"limit the copy, or delete the outdated keys first", maxRememberedKeys)
-		}
-		return nil
+		return c.countDoubts()
 	})
+}
+
+// protectLateKeys adds to inDoubt the keys that only the target has, unless they have been idle since the copy from it
+// ended. It must precede any read of their values, which ends the idle time on a server without CLIENT NO-TOUCH.
+func (c *copier) protectLateKeys(ctx context.Context, db *database) error {
+	endedAt, err := c.readEnd(db)
+	commands := func(e *entry) [][]string {
+		if e.kind != absent {
+			return nil
+		}
+		return [][]string{{"TYPE", e.Name}, {"OBJECT", "IDLETIME", e.Name}}
+	}
+
+	visit := func(keys []Key) (more bool, _ error) {
+		sources, err := c.source.readKinds(keys)
+		if err != nil {
+			return false, err
+		}
+
+		now := c.tolerance().nowMS / 1000
+		return true, c.target.exchange(sources, commands, func(e *entry, replies []redis.Reply) error {
+			onTarget, idle := kind(replies[0].Text), replies[1]
+			switch {
+			case onTarget != stringKind && onTarget != hashKind:
+			case idle.Err != nil: // as with an LFU policy
+				c.inDoubt[e.Key] = "its server does not report idle times, so a client may have created it since the copy"
+			case now-parseInt(idle.Text) > endedAt+1: // all three are rounded down
+				c.inDoubt[e.Key] = "a client has used it there since the copy, and may have created it"
+			}
+			return cmp.Or(replies[0].Err, c.countDoubts())
+		})
+	}
+
+	for primary := 0; err == nil && primary < len(c.target.Consoles); primary++ {
+		err = c.scanPrimary(ctx, c.target, primary, db, visit)
+	}
+	return err
+}
+
+func (c *copier) countDoubts() error {
+	c.status.InDoubt = int64(len(c.inDoubt))
+	if len(c.inDoubt) > maxRememberedKeys {
+		return refuse("more than %d keys of the target may never have moved, or were lost on the source; "+
+			"limit the copy, or delete the outdated keys first", maxRememberedKeys)
+	}
+	return nil
 }
 
 // findOccupied reports for each primary whether it has a key in the scope.

@@ -39,8 +39,36 @@ func intactClaim(source *side, db *database, pattern string) string {
 	return fmt.Sprintf("has only keys %q that the source has not lost, as of %s", pattern, source.history(db.number))
 }
 
-func completeClaim(holder *side, db *database, pattern string) string {
-	return fmt.Sprintf("has all keys %q, as of %s %s", pattern, holder.history(db.number), holder.evictions())
+// completeClaim also lapses with any write to a peer that counts them.
+func completeClaim(holder, peer *side, db *database, pattern string) string {
+	return fmt.Sprintf("has all keys %q, as of %s %s %s", pattern, holder.history(db.number), holder.evictions(), peer.countChanges(db.number))
+}
+
+// endReceipt claims that a complete copy ended at a Unix time that begins with digits. A receipt can be looked up, but
+// not read, so a copy leaves one for each prefix of the time.
+func endReceipt(holder *side, db *database, pattern, digits string) string {
+	return fmt.Sprintf("%sdatabase %d had all keys %q at %s", receiptPrefix, holder.number(db.number), pattern, digits)
+}
+
+// unixDigits is the length of a Unix time in seconds.
+const unixDigits = 10
+
+// readEnd returns the Unix time at which the latest complete copy to the source ended, or zero.
+func (c *copier) readEnd(db *database) (int64, error) {
+	known := ""
+	for digit := '9'; digit >= '0' && len(known) < unixDigits; {
+		guess := known + string(digit)
+		found, err := c.source.hasReceipt([]string{endReceipt(c.source, db, c.Pattern, guess), endReceipt(c.source, db, AllKeys, guess)})
+		switch {
+		case err != nil:
+			return 0, err
+		case found:
+			known, digit = guess, '9'
+		default:
+			digit--
+		}
+	}
+	return parseInt(known), nil
 }
 
 // progressReceipts returns the receipts for a repetition of the copy.
@@ -68,6 +96,7 @@ func (c *copier) leaveFirstReceipts(writes []*entry) error {
 // leaveFinalReceipts brings the receipts up to date, and adds those for the way back if the target lacks no key.
 func (c *copier) leaveFinalReceipts() error {
 	isComplete := !c.status.StillWritten && c.status.Differing == 0 && c.status.Evicted == 0
+	now := fmt.Sprint(c.tolerance().nowMS / 1000)
 
 	var list []string
 	for _, db := range c.databases {
@@ -75,16 +104,26 @@ func (c *copier) leaveFinalReceipts() error {
 			continue
 		}
 		list = append(list, c.progressReceipts(db)...)
-		if isComplete {
-			list = append(list, receipts(c.target, c.source, db, completeClaim(c.target, db, c.Pattern))...)
+		if !isComplete {
+			continue
+		}
+
+		list = append(list, receipts(c.target, c.source, db, completeClaim(c.target, c.source, db, c.Pattern))...)
+		for i := range now {
+			list = append(list, endReceipt(c.target, db, c.Pattern, now[:i+1]))
 		}
 	}
 	return c.target.loadReceipts(list)
 }
 
-// readReceipts reports whether an earlier copy shows that the source has lost none of the target's keys, or returns why
-// that is in doubt. For a first copy between the two sides, it does neither.
-func (c *copier) readReceipts(db *database) (doubt string, isIntact bool, err error) {
+// evidence is what the receipts say about the keys that only the target has. It is zero for a first copy between two sides.
+type evidence struct {
+	isWayBack bool
+	isIntact  bool   // the source has lost none of the keys that an earlier copy moved
+	doubt     string // why that is in doubt
+}
+
+func (c *copier) readReceipts(db *database) (e evidence, err error) {
 	has := func(holder, peer *side, claims ...string) (found bool) {
 		for _, claim := range claims {
 			if err == nil && !found {
@@ -95,20 +134,21 @@ func (c *copier) readReceipts(db *database) (doubt string, isIntact bool, err er
 	}
 
 	switch source := c.source; {
-	case has(source, c.target, begunClaim): // the way back
-		isIntact = has(source, c.target, completeClaim(source, db, c.Pattern), completeClaim(source, db, AllKeys))
-		doubt = "the copy to the source was incomplete or had another scope, or the source may have lost keys since"
+	case has(source, c.target, begunClaim):
+		e.isWayBack = true
+		e.isIntact = has(source, c.target, completeClaim(source, c.target, db, c.Pattern), completeClaim(source, c.target, db, AllKeys))
+		e.doubt = "the copy to the source was incomplete or had another scope, or the source may have lost keys since"
 	case has(c.target, source, begunClaim): // a repetition
-		isIntact = has(c.target, source, intactClaim(source, db, c.Pattern), intactClaim(source, db, AllKeys))
-		doubt = "the earlier copy had another scope, or the source may have lost keys since"
+		e.isIntact = has(c.target, source, intactClaim(source, db, c.Pattern), intactClaim(source, db, AllKeys))
+		e.doubt = "the earlier copy had another scope, or the source may have lost keys since"
 	case source.isHeadroom: // probably the way back, but a node loses its receipts with its keys
-		doubt = "the source has no record of a copy from this database, so the key never moved or was lost there"
+		e.doubt = "the source has no record of a copy from this database, so the key never moved or was lost there"
 	}
 
-	if isIntact {
-		doubt = ""
+	if e.isIntact {
+		e.doubt = ""
 	}
-	return doubt, isIntact, err
+	return e, err
 }
 
 func (s *side) loadReceipts(list []string) error {

@@ -325,6 +325,12 @@ func migrate(t *testing.T, w *simWorld, r *rand.Rand) (forward, back bool) {
 		b.prefix = c.prefix
 	}
 	isOrdinary := c.useNewSide(r) && b.prefix == c.prefix && c.fromDB >= 0
+	if r.IntN(3) == 0 { // a forgotten job creates a key that never moves
+		time.Sleep(3*time.Second + time.Duration(r.IntN(100_000))*time.Millisecond)
+		w.locked(func() { old.write(Key{0, "a late key"}, stringKind, 0) })
+		time.Sleep(time.Duration(r.IntN(100_000)) * time.Millisecond)
+		isOrdinary = false
+	}
 	if r.IntN(2) == 0 {
 		return true, b.runDisturbed(r)
 	}

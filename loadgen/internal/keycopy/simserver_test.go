@@ -53,7 +53,8 @@ type simCluster struct {
 	writes      [record.RedisDatabases]int // a node's count of writes by clients
 	evictions   int
 	deletedAt   map[Key]int // the serial number of each key's last deletion by a client or by expiry
-	clients     string      // the reply to CLIENT LIST
+	writtenAt   map[Key]time.Time
+	clients     string // the reply to CLIENT LIST
 
 	// onCommand sees each command of the copy that names a key, before it runs. onScan sees each SCAN.
 	onCommand func(command string, k Key, isReplaced bool)
@@ -77,7 +78,7 @@ type simShard struct {
 }
 
 func (w *simWorld) newCluster(name string, shards int, isNode bool, roundTrip time.Duration) *simCluster {
-	c := &simCluster{simWorld: w, name: name, isNode: isNode, roundTrip: roundTrip, deletedAt: map[Key]int{}}
+	c := &simCluster{simWorld: w, name: name, isNode: isNode, roundTrip: roundTrip, deletedAt: map[Key]int{}, writtenAt: map[Key]time.Time{}}
 	for i := range shards {
 		c.firstSlots = append(c.firstSlots, i*16384/shards)
 		c.shards = append(c.shards, &simShard{simCluster: c, addr: c.newAddr(), replicaAddr: c.newAddr(), runID: w.next(),
@@ -137,6 +138,7 @@ func (c *simCluster) write(k Key, kind kind, ttl time.Duration) {
 		v.expiresMS = time.Now().Add(ttl).UnixMilli()
 	}
 	c.owner(k.Name).put(k, v)
+	c.writtenAt[k] = time.Now()
 	c.serial += 2
 	c.writes[k.Database]++
 }
@@ -387,6 +389,8 @@ func (s *simSession) execute(out *resp.Writer, words []string, isReplaced bool) 
 		out.OK()
 	case words[0] == "SCAN":
 		out.Value(s.scan(words[1], words[3], int(parseInt(words[5]))))
+	case command == "OBJECT IDLETIME":
+		out.Int(time.Now().Unix() - s.writtenAt[Key{s.database, words[2]}].Unix())
 	case words[0] == "MEMORY":
 		out.Value(100)
 	case s.owner(words[1]) != s.simShard:

@@ -252,6 +252,19 @@ func TestGoingBackDeletesOnlyWhatAClientDeleted(t *testing.T) {
 	}
 }
 
+func TestGoingBackKeepsAKeyThatNeverMoved(t *testing.T) {
+	t.Parallel()
+	for _, old := range []*server{startValkey(t), startValkey(t, "maxmemory-policy allkeys-lfu"), startRedisNode(t, false)} {
+		to := startRedisNode(t, false)
+		old.send("set cart secret")
+		startCopy(t, old.url(), to.url()).want(command.ExitOK)
+
+		time.Sleep(3 * time.Second) // idle times have a resolution of a second
+		old.send("set late secret")
+		startCopy(t, to.url(), old.url(), "--overwrite").want(command.ExitTargetMissed, " 0 deleted", `kept on the target: "late"`)
+	}
+}
+
 func TestCopyBetweenNodes(t *testing.T) {
 	t.Parallel()
 	from, to := startRedisNode(t, false), startRedisNode(t, false)
