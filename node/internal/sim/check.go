@@ -71,6 +71,11 @@ func (w *World) checkAll() {
 // checkLease asserts that no member of m's View has committed a later View while m serves reads. If the later
 // View includes m, m must have accepted its ballot and stopped serving. Otherwise m's lease must have expired.
 func (w *World) checkLease(m *Node) {
+	// A node gives up its lease with its goodbye, of which the heartbeat core keeps no record.
+	if m.leaving && m.proc != nil && m.proc.core.Now().LeaseExpiry <= m.Now() {
+		return
+	}
+
 	v := m.View()
 	for _, q := range v.Members {
 		o := w.Node(q.Node)
