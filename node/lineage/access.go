@@ -16,7 +16,7 @@ import (
 // and reports the lists of its recent Views. A merge keeps a renewal if no list of the other side has its key.
 //
 // Only positive evidence counts. The lists are not stored, so a View is unknown if one of its members is absent, has
-// restarted, has exceeded maxAccessKeys, or runs release 0.8 or 0.9.
+// restarted, has served a scan, has exceeded maxAccessKeys, or runs release 0.8 or 0.9.
 
 // maxAccessKeys limits the keys in a member's report to 16 KiB. A build with fewer partitions has smaller reports.
 const maxAccessKeys = min(4096, 3*cluster.Partitions)
@@ -50,11 +50,37 @@ func (as Accesses) of(k cluster.ViewKey) Accesses {
 func (as Accesses) coverAllMembers(e viewEntry, earlier Accesses) bool {
 	count := len(as)
 	for _, x := range earlier {
-		if e.memberBits&memberBit(x.Node) != 0 && !slices.ContainsFunc(as, func(a Access) bool { return a.Node == x.Node }) {
+		if e.memberBits&memberBit(x.Node) != 0 && !as.hasNode(x.Node) {
 			count++
 		}
 	}
 	return len(as) > 0 && count == as[0].MemberCount
+}
+
+// isSkippedByAMember reports whether a member of View k has provably never committed it. No request was then served in k,
+// because a lease needs all members. as lists the entries of each node together, oldest first.
+func (as Accesses) isSkippedByAMember(k cluster.ViewKey) bool {
+	committed := as.of(k)
+	for i, last := range as {
+		if last.View != k {
+			continue
+		}
+
+		// A process of one of this node's earlier Views is a member of k, unless it has gone since.
+		var gone []cluster.NodeID
+		for j := i - 1; j >= 0 && as[j].Node == last.Node; j-- {
+			gone = append(gone, as[j].Gone...)
+			hasSkipped := func(a Access) bool { return !slices.Contains(gone, a.Node) && !committed.hasNode(a.Node) }
+			if slices.ContainsFunc(as.of(as[j].View), hasSkipped) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (as Accesses) hasNode(id cluster.NodeID) bool {
+	return slices.ContainsFunc(as, func(a Access) bool { return a.Node == id })
 }
 
 // haveFinishedWrites reports whether all members of the entries' View have kept running, and so have repeated their
@@ -161,6 +187,20 @@ func (l *AccessLog) Abandon() {
 	if n := len(l.views); n > 0 {
 		l.views[n-1].HasAbandoned = true
 	}
+}
+
+// RecordScan records a scan. It may have missed any evicted record, which its client would otherwise have deleted.
+func (l *AccessLog) RecordScan() {
+	if !l.wantsKeys.Load() {
+		return
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	current := &l.views[len(l.views)-1]
+	current.Keys = nil
+	current.IsComplete = false
+	l.wantsKeys.Store(false)
 }
 
 // RecordRead records a read. A miss counts as a write, because the client may rely on the record's absence.

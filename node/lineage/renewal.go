@@ -98,8 +98,14 @@ func (v Views) separationFrom(other Views, mergeView cluster.ViewKey, reported A
 			s.hasRestarted = s.hasRestarted || e.isRestart()
 
 			list := reported.of(e.key)
+			if reported.isSkippedByAMember(e.key) { // the listed requests were not served
+				for i := range list {
+					list[i].HasHits, list[i].Keys = false, nil
+				}
+			} else {
+				isKnown = isKnown && list.coverAllMembers(e, shared)
+			}
 			s.accesses = append(s.accesses, list...)
-			isKnown = isKnown && list.coverAllMembers(e, shared)
 		} else if !s.hasServed {
 			s.shared, shared = e, reported.of(e.key)
 		}

@@ -160,6 +160,14 @@ func TestARenewalStaysOnlyWithEvidenceThatTheOtherSideLeftItAlone(t *testing.T) 
 	f("other keys", func(l []*AccessLog) { writeOthers(l[3], maxAccessKeys) }, false)
 	f("too many keys", func(l []*AccessLog) { writeOthers(l[3], maxAccessKeys+1) }, true)
 	f("a member without a log", func(l []*AccessLog) { l[3] = &AccessLog{} }, true)
+	f("a member without a log, and one that has not committed the View", func(l []*AccessLog) {
+		l[1], l[2], l[3] = &AccessLog{}, &AccessLog{}, &AccessLog{}
+		l[1].Begin(1, view(1, 3, 2, 1), 0)
+		l[3].Begin(3, view(1, 3, 2, 1), 0)
+		l[3].Begin(3, view(2, 3, 2, 1), 1)
+		l[3].RecordRead(&key, true)
+	}, false)
+	f("a scan", func(l []*AccessLog) { l[3].RecordScan() }, true)
 	f("a hit after a master may have crashed", func(l []*AccessLog) {
 		l[2].RecordRead(&key, true)
 		l[1] = &AccessLog{}

@@ -51,6 +51,9 @@ func (ns *Namespace) queryKeys(q *txn.Request) {
 
 	pid := q.Digest.Partition()
 	if ticket, serves := ns.Routes.BeginMasterRead(pid); serves {
+		if query.Digests > 0 { // a mere count names no key
+			ns.Eviction.Accesses.RecordScan()
+		}
 		bins := ns.encodeKeyReply(pid, query)
 		if ticket.Valid() && !ns.leaseExpired() {
 			ns.n.reply(q.From, &wire.Reply{Bins: bins})

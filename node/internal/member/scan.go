@@ -125,6 +125,8 @@ func (s *scanner) Read() {
 		return
 	}
 
+	s.namespace.Eviction.Accesses.RecordScan()
+
 	limit := min(max(int(s.request.Max), 1), wire.MaxScan)
 	cursor := decodeScanCursor(s.request.Cursor)
 	for !s.reply.Done && !s.pageFull && len(s.items) < limit &&

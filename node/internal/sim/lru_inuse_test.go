@@ -4,10 +4,14 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/hlc"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/record"
 	"headroom/node/wire"
 )
 
@@ -65,8 +69,8 @@ func runLRUInUse(seed uint64, log func(string)) (result, error) {
 	return result{w: c.World, d: c.DataPlane, faults: faults}, c.World.Err
 }
 
-// findCutOffSessions adds the sessions that a second fault has hit: the majority has excluded a node other than the isolated one, and
-// that node has the only replica.
+// findCutOffSessions adds the sessions that a second fault has hit: half of the nodes or more have excluded a node other than the
+// isolated one, and have no replica themselves.
 func (c *lruCache) findCutOffSessions(found map[int]bool) {
 	holds := func(n *Node, key int) bool {
 		if !n.Up {
@@ -79,7 +83,7 @@ func (c *lruCache) findCutOffSessions(found map[int]bool) {
 
 	for n := range c.World.liveNodes() {
 		v := n.View()
-		if v == nil || 2*len(v.Members) <= len(c.World.Nodes) {
+		if v == nil || 2*len(v.Members) < len(c.World.Nodes) {
 			continue
 		}
 		for out := range c.World.liveNodes() {
@@ -191,6 +195,20 @@ func (c *lruCache) starve(load func()) func() {
 	}
 }
 
+// restartAllAfter crashes all nodes, which hold some records, and starts them after a pause.
+func (c *lruCache) restartAllAfter(d time.Duration) {
+	c.logIn()
+	c.idle(time.Minute)
+	for _, n := range c.World.Nodes {
+		n.Crash(false)
+	}
+	c.idle(d)
+	for _, n := range c.World.Nodes {
+		n.Start()
+	}
+	c.settle()
+}
+
 // Idle sessions are the oldest records, and so the first to be evicted.
 func TestExpiredRecordsNeverPushLiveOnesOut(t *testing.T) {
 	for seed := range uint64(12) {
@@ -198,6 +216,9 @@ func TestExpiredRecordsNeverPushLiveOnesOut(t *testing.T) {
 		c := startLRU(t, false)
 		if seed%2 == 1 {
 			c = startDurableLRU(t, 2)
+		}
+		if seed%3 == 0 && seed%2 == 1 { // the safe time then lags for ten minutes
+			c.restartAllAfter(time.Minute)
 		}
 		c.logIn()
 
@@ -220,7 +241,7 @@ func TestExpiredRecordsNeverPushLiveOnesOut(t *testing.T) {
 
 		c.wantSessions(t, sessions)
 		if t.Failed() || c.Stats.Acked < written {
-			t.Fatalf("seed %d: %d writes failed with %v", seed, written, c.failed)
+			t.Fatalf("seed %d: of %d writes, these failed: %v", seed, written, c.failed)
 		}
 	}
 }
@@ -258,7 +279,9 @@ func TestAMergeDropsOnlyTheRecordsThatTheOtherSideMayHaveChanged(t *testing.T) {
 					c.wantSessions(t, sessions)
 					return
 				}
-				c.wantSessions(t, sessions-1)
+				if !strings.Contains(strings.ToLower(name), "scan") { // a scan may have missed any record
+					c.wantSessions(t, sessions-1)
+				}
 				if c.has(key) {
 					t.Error("the changed record has survived")
 				}
@@ -281,6 +304,18 @@ func TestAMergeDropsOnlyTheRecordsThatTheOtherSideMayHaveChanged(t *testing.T) {
 		c.pad = 1000
 	}
 
+	queryKeys := func(c *lruCache, n *Node, key int, digests uint16) {
+		status := wire.StatusTimeout
+		n.proc.core.Submit(&txn.Request{
+			Request: wire.Request{Digest: c.digest(key), Body: (&wire.KeyQuery{Digests: digests}).Append(nil)},
+			Kind:    wire.KindRedisKeys,
+			From:    txn.RequestSource{Conn: &replyConn{onReply: func(r *wire.Reply) { status = r.Status }}},
+		})
+		if status != wire.StatusOK {
+			c.World.fail("the key query ends with %v", status)
+		}
+	}
+
 	f("none", false, func(*lruCache, *Node, int) {})
 	f("read", false, func(c *lruCache, n *Node, key int) { c.get(n, key) })
 	f("other keys and renewals", false, func(c *lruCache, n *Node, key int) { evictOn(c, n, key) })
@@ -290,8 +325,70 @@ func TestAMergeDropsOnlyTheRecordsThatTheOtherSideMayHaveChanged(t *testing.T) {
 		evictOn(c, n, key)
 		c.get(n, key)
 	})
+	f("scan after eviction", true, func(c *lruCache, n *Node, key int) {
+		evictOn(c, n, key)
+		d := c.digest(key)
+		c.call(n, wire.Header{Kind: wire.KindScan}, &wire.Scan{Partition: uint16(d.Partition()), Max: 1}, func(*wire.Reply) {})
+		c.idle(100 * time.Millisecond)
+	})
+	f("Redis SCAN after eviction", true, func(c *lruCache, n *Node, key int) {
+		evictOn(c, n, key)
+		queryKeys(c, n, key, 1)
+	})
+	f("Redis DBSIZE", false, func(c *lruCache, n *Node, key int) { queryKeys(c, n, key, 0) })
 	f("delete after eviction", true, func(c *lruCache, n *Node, key int) {
 		evictOn(c, n, key)
 		c.write(n, wire.KindDelete, key, 0)
 	})
+}
+
+// Node 3 has no replicas, and so cannot tell from its own usage that the others are running out of space.
+func TestWritesDoNotFailWhileEvictionWaitsForMarks(t *testing.T) {
+	c := startLRU(t, false)
+	principal := c.World.Node(3)
+	principal.Quiesce()
+	c.settle()
+	c.turnOver(func() {})
+
+	for range 4 {
+		principal.proc.namespaces[0].Truncate("other", 0, func(error) {}) // causes a View change
+		principal.runControlTurn()
+		c.run(600*time.Millisecond, func() {
+			for range 8 {
+				c.insert(nil)
+			}
+		})
+	}
+	c.settle()
+	if len(c.failed) > 0 {
+		t.Errorf("writes failed with %v", c.failed)
+	}
+}
+
+// The steps are a second apart, and each finds more expired records than it can remove.
+func TestRecordsThatKeepExpiringDoNotStopEviction(t *testing.T) {
+	c := startLRUWith(t, NamespaceConfig{RF: 3, MemoryLimit: 32 * cacheMemory})
+	ns := c.World.Node(1).proc.namespaces[0]
+	c.pad = 8000
+	for range 600 { // just above the threshold
+		c.insert(nil)
+		c.idle(time.Millisecond)
+	}
+
+	for range 40 {
+		now := ns.p.core.Now()
+		expired := record.Meta{Expiry: now.UnixSeconds() - 1, Version: record.Version{Regime: 1, Stamp: hlc.FromMillis(now.WallMS)}}
+		for range 1000 {
+			c.fresh++
+			d := c.digest(c.fresh)
+			if _, _, _, err := ns.store.PutNewer(&d, expired, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		ns.Eviction.Step()
+		_ = c.World.Run(time.Second) // an error is in World.Err
+	}
+	if len(ns.Eviction.KnownCutoffs()) == 0 {
+		t.Error("the full node has proposed no cutoff")
+	}
 }

@@ -176,6 +176,16 @@ func TestAnEvictionCountsInAMergeBeforeAndAfterItsSweep(t *testing.T) {
 				if sweeps {
 					c.settle()
 				}
+
+				// The renewal would rightly stay if no client had seen the eviction.
+				other, status := c.masterOf(strandedKey), wire.StatusTimeout
+				c.call(other, wire.Header{Kind: wire.KindGet}, &wire.Request{Digest: c.digest(strandedKey)}, func(r *wire.Reply) {
+					status = r.Status
+				})
+				c.idle(100 * time.Millisecond)
+				if status != wire.StatusNotFound {
+					t.Fatalf("a read of the evicted key returns %v", status)
+				}
 				return c, master, c.World.nodesExcept(master)[0]
 			})
 		})
@@ -288,4 +298,50 @@ func TestTheStoreRejectsTheRenewalOfAnEvictedRecord(t *testing.T) {
 		}
 		c.settle()
 	}
+}
+
+// The delete finds no record, and so leaves no tombstone. Only the View in the replica's lineage shows that it may have happened.
+func TestARenewalDoesNotUndoADurableDeleteOfACrashedNode(t *testing.T) {
+	f := func(commitToDevice, restartsApart bool) {
+		t.Run(fmt.Sprintf("commit=%v/apart=%v", commitToDevice, restartsApart), func(t *testing.T) {
+			devices := DeviceConfig{Devices: 1, Blocks: 48, WriteBlock: 16 << 10, Latency: time.Millisecond, CommitToDevice: commitToDevice}
+			c := newLRUCache(Config{Nodes: 2, Seed: 1}, NamespaceConfig{RF: 2, DeviceConfig: devices}, 1000)
+			defer c.Close()
+			c.AllowSplitBrain = true
+
+			master := c.strandRenewal(strandedKey)
+			_, renewed := c.stored(strandedKey)
+			other := c.World.nodesExcept(master)[0]
+			master.Pause()
+			_ = c.Await("a view of its own", time.Minute, func() bool { // an error is in World.Err
+				return other.Serves() && len(other.View().Members) == 1
+			})
+
+			other.proc.namespaces[0].store.Evict(storage.Cutoffs{{Expiry: storage.AllRecords, Before: renewed.Version.Stamp}})
+			c.write(other, wire.KindDelete, strandedKey, 0)
+			if !commitToDevice { // a crash may lose the last second
+				c.idle(time.Second)
+			}
+			other.Crash(true)
+
+			master.Resume()
+			c.idle(3 * time.Second)
+			if restartsApart {
+				other.Start()
+				c.idle(10 * time.Second)
+			}
+			c.World.Net.HealAll()
+			other.Start()
+			c.idle(10 * time.Second)
+
+			c.wantStrandedGone(t)
+			if c.World.Err != nil {
+				t.Error(c.World.Err)
+			}
+		})
+	}
+	f(true, false)
+	f(true, true)
+	f(false, false)
+	f(false, true)
 }

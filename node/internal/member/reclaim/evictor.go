@@ -28,8 +28,9 @@ const (
 	requestTimeout = 2 * time.Second
 	// maxSpaceWait is below the default deadline, so that a client learns of a full namespace instead of timing out.
 	maxSpaceWait = time.Second
-	// expiredPerStep is about how many expired records a step removes.
-	expiredPerStep = 4096
+	// expiredPerStep is about how many expired records a step removes. Finding one may take a whole index page, and renewals
+	// advance only between the steps.
+	expiredPerStep = 512
 )
 
 // Replicas is the state of a namespace's replicas that an Evictor depends on.
@@ -56,10 +57,11 @@ type Evictor struct {
 	replicas Replicas
 	core     evict.Core // belongs to the caller of Step
 	renewer  renewer
-	// nextToReap is where freeExpired continues its cycle. It has reaped the reapedCount partitions before that one in
-	// the Unix second reapedSecond.
+	// nextToReap is where freeExpired continues its cycle. It has reaped the reapedCount partitions before that one since
+	// the Unix second cycleSecond.
 	nextToReap, reapedCount int
-	reapedSecond            int64
+	cycleSecond             uint32
+	hasExpired              bool // the last Step has left the cycle unfinished
 
 	mu       sync.Mutex // guards the three fields below; a leaf lock
 	exchange evict.Exchange
@@ -142,7 +144,6 @@ func (e *Evictor) Step() time.Duration {
 	}
 
 	threshold := int(e.thresholdPercent.Load())
-	hasExpired := false
 	// A node evicts nothing if any member ships the namespace over XDR, because that member would ship the
 	// evictions as deletes.
 	if threshold > 0 && !committed.Policy.ShippedByXDR {
@@ -155,13 +156,15 @@ func (e *Evictor) Step() time.Duration {
 		// Expired records go first, so that they never take the space of live ones.
 		load := e.measureLoad(threshold)
 		if e.core.ExceedsThreshold(load) {
-			hasExpired = e.freeExpired()
+			hasMore := e.freeExpired(now.UnixSeconds())
 			load = e.measureLoad(threshold)
-			load.HasExpired = hasExpired
+			load.HasExpired = hasMore
 		}
+		e.hasExpired = load.HasExpired
 		sample := func() evict.Sample { return e.sampleIndex(now, committed) }
 		e.proposeCutoffs(e.core.CheckUsage(now.Mono, load, sample))
 	} else {
+		e.hasExpired = false
 		e.core.Disable(now.Mono)
 	}
 
@@ -180,7 +183,7 @@ func (e *Evictor) Step() time.Duration {
 	e.active.Store(e.core.Active(now.Mono))
 
 	delay := e.core.NextStepDelay(waiting, threshold > 0)
-	if e.renewer.pass != nil || hasExpired {
+	if e.renewer.pass != nil || e.hasExpired {
 		return min(delay, renewalDelay)
 	}
 	return delay
@@ -188,19 +191,26 @@ func (e *Evictor) Step() time.Duration {
 
 // freeExpired removes expired records, and reports whether some may be left. Records expire at whole seconds, so it
 // visits a partition once a second at most. Reap skips the index pages in which nothing has expired.
-func (e *Evictor) freeExpired() (hasMore bool) {
-	safeMS := e.cfg.Clock.SafeMS()
-	if safeMS/1000 != e.reapedSecond {
-		e.reapedSecond = safeMS / 1000
+func (e *Evictor) freeExpired(nowSec uint32) (hasMore bool) {
+	// A cycle may take longer than a second. It must end even so, because no cutoff is chosen meanwhile.
+	if nowSec != e.cycleSecond && !e.hasExpired {
+		e.cycleSecond = nowSec
 		e.reapedCount = 0
 	}
 
+	// The safe time lags after a restart of the whole cluster. The LRU policy may evict any record, and so need not wait.
+	var evictsExpiredAt uint32
+	if e.reaper.isLRU.Load() {
+		evictsExpiredAt = nowSec
+	}
+
+	safeMS := e.cfg.Clock.SafeMS()
 	freed := 0
 	for ; e.reapedCount < cluster.Partitions && freed < expiredPerStep; e.reapedCount++ {
 		pid := e.nextToReap
 		e.nextToReap = (pid + 1) % cluster.Partitions
 		if !e.cfg.Store.Partition(pid).Empty() {
-			removed, tombstoned := e.reaper.Reap(pid, safeMS, e.cfg.Namespace.TombstoneRetention())
+			removed, tombstoned := e.reaper.reap(pid, safeMS, e.cfg.Namespace.TombstoneRetention(), evictsExpiredAt)
 			freed += removed + tombstoned
 		}
 	}

@@ -31,6 +31,8 @@ type reapRules struct {
 	nowSec          uint32          // the Unix time at which records are checked for expiry
 	retainFromMS    int64           // versions written before this Unix time need no tombstone
 	keepsTombstones bool            // see Namespace.KeepsTombstones
+	// evictsExpiredAt is a Unix time that may be ahead of the true one, or zero. The records that have expired by then are evicted.
+	evictsExpiredAt uint32
 }
 
 // rulesFor returns the rules for a partition whose tombstones are retained for horizon.
@@ -46,6 +48,8 @@ func (r *Reaper) rulesFor(pid int, wallMS int64, horizon time.Duration) reapRule
 // fateOf returns the fate of an entry.
 func (r *reapRules) fateOf(m *record.Meta) fate {
 	switch {
+	case m.Live(r.nowSec) && !m.Live(r.evictsExpiredAt): // if the clock is ahead, an older version may not have expired
+		return fateReplace
 	case m.Live(r.nowSec):
 		return fateKeep
 	case r.isPastRetention(m.Version):

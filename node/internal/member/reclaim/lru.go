@@ -53,6 +53,9 @@ func (e *Evictor) renewBeforeEviction(now cluster.Instant) {
 	e.mu.Lock()
 	renewed := e.exchange.RenewedBefore()
 
+	// During markWait, only a member that is running out of space announces its renewals.
+	needsSpace := e.core.IsNearStopWrites() || e.exchange.IsAwaited()
+
 	// Writes starve once they have spent half of maxSpaceWait waiting, and eviction has freed nothing.
 	writesStarve := e.spaceWaitEnd != 0 && e.reclaimedBeforeWait == e.reaper.reclaimedEntries.Load() &&
 		now > e.spaceWaitEnd.Add(-maxSpaceWait/2)
@@ -69,7 +72,7 @@ func (e *Evictor) renewBeforeEviction(now cluster.Instant) {
 	switch {
 	case writesStarve && e.renewer.isPassLong(): // a cache miss is better than a rejected write
 		evictableBefore = proposed
-	case awaitsMarks && !e.core.IsNearStopWrites():
+	case awaitsMarks && !needsSpace:
 		evictableBefore = 0
 	}
 

@@ -51,6 +51,11 @@ func (r *Reaper) RecordTTLOrTombstone() {
 // purged, that is, needed by no replica (see Namespace.IsTombstonePurged). It returns the number of entries that it
 // removed, and the number of records that it replaced with a tombstone. reapRules.fateOf decides for each entry.
 func (r *Reaper) Reap(pid int, wallMS int64, horizon time.Duration) (removed, tombstoned int) {
+	return r.reap(pid, wallMS, horizon, 0)
+}
+
+// reap is Reap with a value for reapRules.evictsExpiredAt.
+func (r *Reaper) reap(pid int, wallMS int64, horizon time.Duration, evictsExpiredAt uint32) (removed, tombstoned int) {
 	r.reapLocks[pid].Lock()
 	defer r.reapLocks[pid].Unlock()
 
@@ -62,11 +67,12 @@ func (r *Reaper) Reap(pid int, wallMS int64, horizon time.Duration) (removed, to
 	}
 
 	rules := r.rulesFor(pid, wallMS, horizon)
+	rules.evictsExpiredAt = evictsExpiredAt
 	removed, tombstoned = r.reapEvicted(pid, rules.nowSec, rules.links)
 
 	reaped := rules.watermark()
 	cutoffs := r.cfg.Store.Cutoffs()
-	mayBeDue := duePages(rules.nowSec, cutoffs, rules.needsNoTombstone)
+	mayBeDue := duePages(max(rules.nowSec, evictsExpiredAt), cutoffs, rules.needsNoTombstone)
 
 	var toRemove, toReplace []record.DigestVersion
 	var afterPurged hlc.Stamp // just above the stamps of the purged entries

@@ -123,6 +123,12 @@ func (e *Exchange) RenewedBefore() hlc.Stamp {
 	return max(e.renewedBefore, e.accepted.MinUnevictedStamp(storage.AllRecords))
 }
 
+// IsAwaited reports whether another member has announced more renewals than this node, and so waits for it.
+func (e *Exchange) IsAwaited() bool {
+	renewed := e.RenewedBefore()
+	return slices.ContainsFunc(e.peers, func(p peer) bool { return p.renewedBefore > renewed })
+}
+
 // Accepted returns the cutoffs that this node passes on to other members.
 func (e *Exchange) Accepted() storage.Cutoffs {
 	e.Accept(0) // accepts everything but the cutoff of the LRU policy
