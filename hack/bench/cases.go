@@ -10,10 +10,11 @@ type benchCase struct {
 
 // caseGroups maps the name of a group to the names of its cases.
 var caseGroups = map[string]string{
-	"peers": "gets unpipelined small medium large distant flash lone device redis redis-cpu",
+	"peers": "gets unpipelined small medium large distant flash lone device redis redis-large",
 	"cpu":   "gets unpipelined small medium large device cluster",
 	"gate": "small large cluster flash puts-1KiB-500us puts-1KiB-2ms puts-8KiB-500us puts-8KiB-2ms hot-keys " +
 		"latency latency-single latency-500us sdk-get sdk-batch-get sdk-batch-put sdk-put",
+	"redis-cpu": "redis-one redis-forwarded redis-cluster redis-large",
 	"tail":      "tail-steady tail-scan tail-backup tail-eviction tail-rebuild",
 	"waiting":   "waiting-gets waiting-puts waiting-pair", // the loads of the comparison with Aerospike
 	"footprint": "idle memory connections links",
@@ -57,15 +58,13 @@ var allCases = []benchCase{
 		setup{workload: "ycsb-b records=10k value-size=100B", inFlight: 1}.run},
 	{"device", "uniform gets, 1 KiB, from a file, against fio with the same read sizes",
 		setup{workload: deviceGetsWorkload, inFlight: 64, onDevice: true, addSides: (*comparison).addDeviceSides}.run},
-	{"redis", "the Redis protocol against Valkey in memory and Kvrocks on a file: costs per operation", measureRedisProtocol},
-	{"redis-cpu", "CPU time of all nodes against Valkey: the next six cases in one table",
-		measureRedisCosts(setPipelined, pairSet, pairPipelined, pairLarge, getForwarded, setInLargeHash)},
-	{"set-pipelined", "SET on one node, 100 B, pipeline of 16", measureRedisCosts(setPipelined)},
-	{"pair-set", "SET on two nodes with two replicas, 100 B", measureRedisCosts(pairSet)},
-	{"pair-pipelined", "SET on two nodes with two replicas, 100 B, pipeline of 16", measureRedisCosts(pairPipelined)},
-	{"pair-1KiB", "SET on two nodes with two replicas, 1 KiB, pipeline of 16", measureRedisCosts(pairLarge)},
-	{"get-forwarded", "GET through one of three nodes, 100 B, pipeline of 16", measureRedisCosts(getForwarded)},
-	{"large-hash", "HSET of 50 B in a hash of 5,000 fields, one node", measureRedisCosts(setInLargeHash)},
+	{"redis", "CPU time and p99 of the Redis protocol against Valkey and Kvrocks: the next four cases in one table",
+		measureRedis(oneNode, throughOneNode, withClusterClients, onFile)},
+	{"redis-one", "GET and SET of 100 B on one node", measureRedis(oneNode)},
+	{"redis-forwarded", "the same through one of three nodes", measureRedis(throughOneNode)},
+	{"redis-cluster", "the same on three nodes, with cluster clients", measureRedis(withClusterClients)},
+	{"redis-file", "GET and SET of 1 KiB on a file", measureRedis(onFile)},
+	{"redis-large", "SET of 1 KiB on two nodes, and HSET of 50 B in a hash of 5,000 fields", measureRedis(largeValues, largeHash)},
 	{"cluster", "YCSB-A, 1 KiB, three nodes, 64 in flight",
 		setup{workload: ycsbA, nodes: 3, inFlight: 64}.run},
 	{"waiting-gets", "uniform gets, 100 B, 50 connections with one each",

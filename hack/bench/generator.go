@@ -24,7 +24,7 @@ const (
 
 // measureGenerator compares headroom-loadgen with two other clients, each on one core and against the same Valkey.
 func measureGenerator(b *bench) {
-	if !checkInstalled(redisClient) || !checkInstalled("valkey-server") {
+	if !checkInstalled(redisClient) || !checkInstalled(valkeyServer) {
 		failf("the generator was not checked")
 	}
 	split := testbed.SplitCPUs()

@@ -21,7 +21,7 @@ import (
 // peerServers lists the servers that Headroom is compared with. All but Kvrocks run one thread, without persistence.
 var peerServers = []string{"valkey", "valkey-tls", "redis", "redis-tls", "memcached", kvrocksName}
 
-// kvrocksName is a peer only in the cases "redis" and "tail-steady".
+// kvrocksName is a peer only for the Redis protocol on a file.
 const kvrocksName = "kvrocks"
 
 // A version is a build of Headroom.
@@ -105,32 +105,27 @@ func (c *comparison) startNodes(v version, flags map[string]string) *testbed.Clu
 // addPeer starts another product's server, if it is installed, and adds its sides.
 func (c *comparison) addPeer(name string) {
 	addr := c.freeAddr()
-	host, port, _ := net.SplitHostPort(addr)
 	product, useTLS := strings.CutSuffix(name, "-tls")
-	dir := c.tempDir()
 	program := product + "-server"
 	scheme := "redis"
-	ca := ""
-	args := []string{"--bind", host, "--save", "", "--appendonly", "no", "--maxmemory", "2gb", "--dir", dir}
-	switch {
-	case name == "memcached":
+	if name == "memcached" {
 		program, scheme = name, name
-		args = []string{"-u", must(user.Current()).Username, "-l", host, "-p", port, "-U", "0", "-t", "1", "-m", "2048"}
-	case useTLS:
-		scheme = "rediss"
-		ca = filepath.Join(dir, "crt")
-		args = append(args, "--port", "0", "--tls-port", port, "--tls-auth-clients", "no",
-			"--tls-cert-file", ca, "--tls-key-file", ca+".key")
-	default:
-		args = append(args, "--port", port)
 	}
 	if !checkInstalled(program) {
 		return
 	}
+
+	ca := ""
 	if useTLS {
-		must(commandOutput(c.ctx, "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "1",
-			"-subj", "/CN=bench", "-addext", "subjectAltName=IP:"+host, "-keyout", ca+".key", "-out", ca))
+		scheme = "rediss"
+		ca = c.createCertificate()
 	}
+	args := append(c.redisServerArgs(addr, ca), "--save", "", "--appendonly", "no", "--maxmemory", "2gb")
+	if name == "memcached" {
+		host, port, _ := net.SplitHostPort(addr)
+		args = []string{"-u", must(user.Current()).Username, "-l", host, "-p", port, "-U", "0", "-t", "1", "-m", "2048"}
+	}
+
 	s := server{name: name, cpuTime: processCPU(c.startServer(addr, program, args...)), cores: 1}
 	if c.roundTrip > 0 {
 		addr = must(c.startDelayRelay(addr))
@@ -140,6 +135,26 @@ func (c *comparison) addPeer(name string) {
 	if c.runPeerBenchmarks && name != "memcached" && checkInstalled(product+"-benchmark") {
 		c.addPeerBenchmark(s, product+"-benchmark", url, ca)
 	}
+}
+
+// createCertificate returns the path of a new self-signed certificate for 127.0.0.1. Its key has the suffix ".key".
+func (b *bench) createCertificate() string {
+	path := filepath.Join(b.tempDir(), "crt")
+	must(commandOutput(b.ctx, "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "1",
+		"-subj", "/CN=bench", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", path+".key", "-out", path))
+	return path
+}
+
+// redisServerArgs returns the arguments that give Valkey, Redis or Kvrocks an address and a new directory. With a
+// certificate, clients and replicas must use TLS.
+func (b *bench) redisServerArgs(addr, certificate string) []string {
+	host, port, _ := net.SplitHostPort(addr)
+	args := []string{"--bind", host, "--dir", b.tempDir()}
+	if certificate == "" {
+		return append(args, "--port", port)
+	}
+	return append(args, "--port", "0", "--tls-port", port, "--tls-auth-clients", "no", "--tls-replication", "yes",
+		"--tls-cert-file", certificate, "--tls-key-file", certificate+".key", "--tls-ca-cert-file", certificate)
 }
 
 // startDelayRelay starts a relay in front of the server at back, and returns its address. The relay is a separate process,

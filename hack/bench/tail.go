@@ -100,7 +100,7 @@ func measureSteadyTail(b *bench) {
 		case b.base != "":
 			base := b.startRedisNode(data, baseName, b.baseVersion())
 			sides = append(sides, base.newTailSide(storage, defragmentation(base)))
-		case !data.onFile && slices.Contains(b.peers, "valkey") && checkInstalled("valkey-server"):
+		case !data.onFile && slices.Contains(b.peers, "valkey") && checkInstalled(valkeyServer):
 			sides = append(sides, b.startValkey(data).newTailSide(storage, nil))
 		case data.onFile && slices.Contains(b.peers, kvrocksName) && checkInstalled(kvrocksName):
 			sides = append(sides, b.startKvrocks(data).newTailSide(storage, nil))
