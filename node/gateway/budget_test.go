@@ -37,7 +37,7 @@ func TestTheConnectionsThatHoldTheMostAreClosed(t *testing.T) {
 		ls := &Listener{cfg: Config{Budget: inflight.New(100 << 20)}, log: slog.New(slog.DiscardHandler), conns: map[*Conn]struct{}{}}
 		ls.cfg.Budget.Add(othersMiB << 20)
 		for _, size := range heldMiB {
-			c := &Conn{listener: ls, sock: socket{Conn: &net.TCPConn{}}}
+			c := &Conn{listener: ls, sock: socket{TCPConn: &net.TCPConn{}}}
 			ls.conns[c] = struct{}{}
 			c.Hold(max(size, -size) << 20)
 			if size > 0 {

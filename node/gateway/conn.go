@@ -98,7 +98,8 @@ func (ls *Listener) openConn(tcp *net.TCPConn) {
 	c.stream = &c.sock
 
 	if !ls.addConn(c) {
-		tcp.Close()
+		c.sock.abort()
+		c.sock.release()
 		return
 	}
 	ls.wg.Go(func() { c.close(c.serve()) })
@@ -145,8 +146,7 @@ func (c *Conn) close(err error) {
 	c.sock.readAhead = nil
 	c.workerBytes.Store(0)
 	c.Hold(-int(c.inputBytes.Load()))
-	c.sock.linger()
-	c.sock.Close()
+	c.sock.release()
 
 	c.listener.mu.Lock()
 	delete(c.listener.conns, c)

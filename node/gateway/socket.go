@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"cmp"
 	"errors"
 	"io"
 	"net"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"headroom/node/internal/inflight"
+	"headroom/node/rawtcp"
 )
 
 const (
@@ -22,37 +22,40 @@ const (
 	maxLinger = 30 * time.Second
 )
 
-// errNoInput is the result of a read that must not wait. It is a timeout, after which package tls can resume reading.
-var errNoInput = os.ErrDeadlineExceeded
-
 // socket is the TCP connection of a Conn, below TLS if that is in use. It belongs to the Conn's goroutine. Other
-// goroutines may call only drain and abort.
+// goroutines may call only drain, abort and Close.
+//
+// A request costs one read and one write. After a response, the goroutine waits for input before it reads again.
 type socket struct {
-	net.Conn
-	raw   syscall.RawConn
-	owner *Conn
+	*net.TCPConn
+	raw      syscall.RawConn
+	fd       uintptr // valid until release
+	receiver rawtcp.Receiver
+	events   rawtcp.Events
+	owner    *Conn
 
 	readAhead      []byte // input that arrived while a write was blocked
-	mustNotWait    bool   // Read returns errNoInput instead of waiting
+	mustNotWait    bool   // Read returns rawtcp.ErrNoInput instead of waiting
 	bytesSinceWait int    // the input that was read since the goroutine last let others run
+
+	wasEmptied bool // the last read has left neither data nor an EOF in the socket
+	// isQuiet means that a write has succeeded since such a read. That rules out a reset which arrived with the data, and
+	// so shared its event. Whatever the next read could return therefore has an event of its own.
+	isQuiet bool
 
 	isDraining atomic.Bool // Read returns io.EOF instead of waiting
 	isAborted  atomic.Bool
-
-	// The argument and results of the current system call. The callbacks are bound once to avoid allocations.
-	buf       []byte
-	n         int
-	err       error
-	readFunc  func(fd uintptr) bool
-	writeFunc func(fd uintptr)
 }
 
 func (s *socket) init(owner *Conn, tcp *net.TCPConn) {
-	s.Conn = tcp
-	s.raw, _ = tcp.SyscallConn() // fails only without a socket
+	s.TCPConn = tcp
 	s.owner = owner
-	s.readFunc = s.attemptRead
-	s.writeFunc = func(fd uintptr) { s.n, _ = tryWrite(fd, s.buf) } // after an error, writeBlocked retries and reports it
+
+	// These calls fail only without an open socket.
+	s.raw, _ = tcp.SyscallConn()
+	_ = s.raw.Control(func(fd uintptr) { s.fd = fd })
+	s.receiver.Init(s.fd)
+	s.events.Init(tcp, s.raw)
 }
 
 // Read implements net.Conn, but ignores deadlines.
@@ -69,52 +72,50 @@ func (s *socket) Read(b []byte) (n int, err error) {
 	return n, err
 }
 
+// receive reads from the kernel, and waits for input if it may.
 func (s *socket) receive(b []byte) (int, error) {
-	s.buf = b
-	s.n = 0
-	err := s.raw.Read(s.readFunc)
-	for errors.Is(err, os.ErrDeadlineExceeded) { // see interruptRead
-		_ = s.SetReadDeadline(time.Time{})
-		err = s.raw.Read(s.readFunc)
+	mustWait := s.isQuiet && !s.mustNotWait && !s.isDraining.Load()
+	for {
+		if mustWait {
+			s.bytesSinceWait = 0
+			if err := s.events.Wait(); err != nil {
+				return 0, err
+			}
+		}
+
+		n, err := s.receiveOnce(b)
+		switch {
+		case s.isAborted.Load():
+			return 0, net.ErrClosed
+		case err != rawtcp.ErrNoInput || s.mustNotWait:
+			return n, err
+		case s.isDraining.Load():
+			return 0, io.EOF
+		}
+		mustWait = true
 	}
-	s.buf = nil
-	return s.n, cmp.Or(err, s.err)
 }
 
-// attemptRead reads once, and reports false if the goroutine has to wait for input.
-func (s *socket) attemptRead(fd uintptr) bool {
-	s.n, s.err = tryRead(fd, s.buf)
-	switch {
-	case s.n == 0 && s.err == nil:
-		s.err = io.EOF
-	case s.err != syscall.EAGAIN: // the read has returned input or a real error
-	case s.mustNotWait:
-		s.err = errNoInput
-	case s.isDraining.Load():
-		s.err = io.EOF
-	default:
-		s.bytesSinceWait = 0
-		return false
+// receiveOnce reads from the kernel without waiting.
+func (s *socket) receiveOnce(b []byte) (n int, err error) {
+	s.isQuiet = false
+	n, s.wasEmptied, err = s.receiver.Receive(s.fd, b)
+	if n == 0 && err == nil {
+		err = io.EOF
 	}
-	return true
+	return n, err
 }
-
-// interruptRead wakes the reader with a deadline in the past. The reader must clear the deadline before it decides
-// to wait again, or it could miss a wake-up. Setting a deadline fails only on a closed socket, where reads fail too.
-func (s *socket) interruptRead() { _ = s.SetReadDeadline(time.Unix(1, 0)) }
 
 // Write implements net.Conn.
 func (s *socket) Write(b []byte) (int, error) {
-	s.buf = b
-	s.n = 0
-	err := s.raw.Control(s.writeFunc)
-	s.buf = nil
-
-	sent := s.n
+	sent, err := rawtcp.TryWrite(s.fd, b)
 	if err != nil || sent == len(b) {
+		s.isQuiet = s.wasEmptied && sent > 0
 		return sent, err
 	}
+
 	n, err := s.writeBlocked(b[sent:])
+	s.isQuiet, s.wasEmptied = false, false // writeBlocked may have consumed an event without a read
 	return sent + n, err
 }
 
@@ -124,9 +125,9 @@ func (s *socket) writeBlocked(b []byte) (n int, err error) {
 	written := make(chan struct{})
 	var writer sync.WaitGroup
 	writer.Go(func() {
-		n, err = s.Conn.Write(b)
+		n, err = s.TCPConn.Write(b)
 		close(written)
-		s.interruptRead()
+		s.events.Interrupt()
 	})
 
 	s.readAheadUntil(written)
@@ -137,7 +138,6 @@ func (s *socket) writeBlocked(b []byte) (n int, err error) {
 // readAheadUntil buffers input until done is closed or the input ends.
 func (s *socket) readAheadUntil(done <-chan struct{}) {
 	for {
-		_ = s.SetReadDeadline(time.Time{})
 		select {
 		case <-done:
 			return
@@ -153,7 +153,11 @@ func (s *socket) readAheadUntil(done <-chan struct{}) {
 			continue
 		}
 
-		if err := s.readAheadWith(s.Conn.Read); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+		err := s.readAheadWith(s.receiveOnce)
+		if err == rawtcp.ErrNoInput {
+			err = s.events.Wait()
+		}
+		if err != nil {
 			return
 		}
 	}
@@ -186,29 +190,46 @@ func (s *socket) takeReadAhead(b []byte) int {
 // input would then reset the connection.
 func (s *socket) drain() {
 	s.isDraining.Store(true)
-	s.interruptRead()
+	s.events.Interrupt()
 }
 
-// abort ends the connection at once. Buffered input stays unhandled, and responses may be lost.
+// abort ends the connection at once. Buffered input stays unhandled, and responses may be lost. The shutdown wakes the
+// Conn's goroutine, which releases the descriptor. It fails only if the connection has already ended.
 func (s *socket) abort() {
 	s.isAborted.Store(true)
-	s.Close()
+	_ = s.CloseRead()
+	_ = s.CloseWrite()
+}
+
+// Close implements net.Conn for package tls, which calls it from another goroutine when a handshake times out.
+func (s *socket) Close() error {
+	s.abort()
+	return nil
+}
+
+// release closes the descriptor, once the client has all responses.
+func (s *socket) release() {
+	s.events.Stop()
+	if !s.isAborted.Load() {
+		s.linger()
+	}
+	s.TCPConn.Close()
 }
 
 // linger ends the output, and discards input until the socket can be closed. Input that is unread at the close or arrives
 // later would reset the connection, and destroy the responses that are still on their way.
 func (s *socket) linger() {
-	if s.Conn.(*net.TCPConn).CloseWrite() != nil {
+	if s.CloseWrite() != nil {
 		return
 	}
 
 	for end := time.Now().Add(maxLinger); time.Now().Before(end); {
 		_ = s.SetReadDeadline(time.Now().Add(lingerInterval))
-		discarded, err := io.Copy(io.Discard, s.Conn)
+		discarded, err := io.Copy(io.Discard, s.TCPConn)
 
 		hasEnded := !errors.Is(err, os.ErrDeadlineExceeded)
 		isDelivered := discarded == 0 && !s.hasUnackedOutput()
-		if hasEnded || isDelivered {
+		if hasEnded || isDelivered || s.isAborted.Load() {
 			return
 		}
 	}

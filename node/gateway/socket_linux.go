@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -31,22 +30,5 @@ func (s *socket) queuedBytes(queue uint) (n int) {
 func (s *socket) withFD(f func(fd int)) {
 	if s.raw != nil {
 		_ = s.raw.Control(func(fd uintptr) { f(int(fd)) })
-	}
-}
-
-func tryRead(fd uintptr, b []byte) (int, error)  { return readOrWrite(unix.SYS_RECVFROM, fd, b) }
-func tryWrite(fd uintptr, b []byte) (int, error) { return readOrWrite(unix.SYS_SENDTO, fd, b) }
-
-// readOrWrite makes a raw system call, which is safe because the socket never blocks. An ordinary call would notify
-// Go's scheduler, which would wake its monitor thread and hand the processor to another thread.
-func readOrWrite(call, fd uintptr, b []byte) (int, error) {
-	for {
-		n, _, errno := unix.RawSyscall6(call, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), 0, 0, 0)
-		if errno == 0 {
-			return int(n), nil
-		}
-		if errno != unix.EINTR {
-			return 0, errno
-		}
 	}
 }

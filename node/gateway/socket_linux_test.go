@@ -103,7 +103,7 @@ func TestBufferedInputIsHandledInADrainButNotAfterAnAbort(t *testing.T) {
 				for !c.HasInput() {
 					runtime.Gosched()
 				}
-				c.sock.readAheadWith(c.sock.Conn.Read)
+				c.sock.readAheadWith(c.sock.receiveOnce)
 				end(&c.sock)
 			}
 			ls := startListener(t, encrypted, func(w *Worker) Handler { return interrupter{echo{w}, &seen, interrupt} })

@@ -3,14 +3,13 @@ package transport
 import (
 	"cmp"
 	"io"
-	"os"
 
 	"headroom/node/internal/tlsrecord"
+	"headroom/node/rawtcp"
 )
 
-// errNoInput is the result of reading a polled socket that has no input. It is a timeout, after which
-// package tls can resume reading.
-var errNoInput = os.ErrDeadlineExceeded
+// errNoInput is the result of reading a polled socket that has no input.
+var errNoInput = rawtcp.ErrNoInput
 
 // socketInput is the receiving side of a socket. Only the connection's reader uses it.
 type socketInput struct {
@@ -19,7 +18,7 @@ type socketInput struct {
 
 	polled   bool // reads do not wait, because poll or a loop calls them
 	drained  bool // the kernel has no further input, and has not reported any since
-	receiver receiver
+	receiver rawtcp.Receiver
 
 	records      tlsrecord.Splitter
 	hasPlaintext bool // package tls may hold data that it has decrypted and not yet returned
@@ -64,7 +63,7 @@ func (s *socket) fill() (err error) {
 	case in.drained:
 		err = errNoInput
 	default:
-		in.end, in.drained, err = in.receiver.receive(s.desc.fd, in.buf)
+		in.end, in.drained, err = in.receiver.Receive(s.desc.fd, in.buf)
 		if in.end == 0 && err == nil {
 			err = io.EOF
 		}
@@ -87,7 +86,7 @@ func (s *socket) poll(read func() error) (err error) {
 	waitErr := raw.Read(func(fd uintptr) bool {
 		if !in.polled {
 			in.polled = true
-			in.receiver.init(fd)
+			in.receiver.Init(fd)
 		}
 		in.drained = false
 		err = read()

@@ -54,7 +54,6 @@ func (c *Conn) joinLoop() (ok bool) {
 	// A connection in a loop borrows buffers only while it has input.
 	c.readBuf = readBuffer{}
 	sock.in.reset(nil)
-	sock.in.receiver = receiver{} // it refers to the buffer of the last read
 
 	loops := &c.host.loops
 	desc := &sock.desc

@@ -12,7 +12,7 @@ import (
 )
 
 // datagram holds the arguments of one sendmsg(2) call. The call never blocks, so it bypasses Go's scheduler; see
-// tryWrite.
+// package rawtcp.
 type datagram struct {
 	msghdr      unix.Msghdr
 	iov         unix.Iovec

@@ -14,6 +14,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/fdlimit"
+	"headroom/node/rawtcp"
 )
 
 // tlsCarrier is TLS 1.3 over TCP. Writes are encrypted into socket.out, which socket.sendBuffered sends. A
@@ -99,7 +100,7 @@ func (s *socket) sendBuffered(wait bool) (done bool, err error) {
 	defer s.mu.Unlock()
 	if hasNonblockingIO {
 		err = s.desc.control(func(fd uintptr) error {
-			n, err := tryWrite(fd, s.out[s.sentBytes:])
+			n, err := rawtcp.TryWrite(fd, s.out[s.sentBytes:])
 			s.sentBytes += n
 			return err
 		})
