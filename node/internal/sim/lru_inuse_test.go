@@ -154,6 +154,11 @@ func (c *lruCache) isolateFor(d time.Duration, n *Node, load func()) {
 	c.isolated = n
 	c.World.cutLinksFor(d, []*Node{n}, c.World.nodesExcept(n), true)
 	c.run(d, load)
+
+	// The node stays apart until the views have merged.
+	for deadline := c.World.now.Add(time.Minute); len(n.View().Members) < len(c.World.Nodes) && c.World.now < deadline && c.World.Err == nil; {
+		c.run(10*time.Millisecond, load)
+	}
 	if renewals() > before {
 		c.settle()
 		c.logIn()
