@@ -149,6 +149,9 @@ type NamespaceConfig struct {
 	StopWritesUsed int    // percent of a device in use above which writes stop; zero: 70
 	InMemory       bool   // also keep the records in memory; the devices are read only at startup
 	OpenDevice     Opener // nil: emulate.OpenPath
+	// ReadCacheSize is the bytes of memory for frequently read records, in addition to MemoryLimit. Zero turns the
+	// cache off. Nil means 64 MiB, or less on a small machine.
+	ReadCacheSize *int64
 	// DeviceTimeout is how long a request may take before its device is marked failed; zero: 10 s. The shortest
 	// DeviceTimeout that any namespace sets also applies to DataDir, even without devices.
 	DeviceTimeout time.Duration
@@ -389,6 +392,9 @@ func (n *NamespaceConfig) validate() error {
 		return fmt.Errorf("namespace %q: default-ttl: %w", n.Name, err)
 	}
 	if err := n.validateStrong(); err != nil {
+		return err
+	}
+	if err := n.validateReadCache(); err != nil {
 		return err
 	}
 	return n.validateEviction()

@@ -29,6 +29,8 @@ func (n *Node) openStore(ns *namespace) error {
 	if len(c.Devices) > 0 {
 		// This limit applies during the startup scan. deriveMemoryLimits sets the final one.
 		cfg.MemoryLimit = cmp.Or(c.MemoryLimit, memoryForRecords(n.usableResources.Memory))
+		cfg.ReadCacheBytes = c.readCacheBytes(n.usableResources.Memory)
+
 		logCfg := c.logConfig(n.dir.guard)
 		logCfg.Node = uint64(n.id)
 		logCfg.Now = n.monotonicNow

@@ -60,7 +60,7 @@ func (r *deviceReaders) queueGet(e *storage.Engine, g *member.DeviceGet) bool {
 // serveGet reads the record of one get and sends the response.
 func (r *deviceReaders) serveGet(e *storage.Engine, g *member.DeviceGet) {
 	if g.Begin(r.readTime.FinishesWithin) {
-		g.SetRecord(e.Get(g.Digest(), nil))
+		g.SetRecord(e.GetCached(g.Digest(), nil))
 		r.readTime.Record(g.Elapsed())
 	}
 	g.Done()

@@ -2,8 +2,10 @@ package server
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
+	"headroom/node/sizing"
 	"headroom/workloads/units"
 )
 
@@ -20,6 +22,38 @@ const (
 // memoryForRecords returns how much of the usable memory all namespaces together may take.
 func memoryForRecords(usable int64) int64 {
 	return usable - max(usable/4, min(usable/2, smallMemoryReserve))
+}
+
+// The bounds of a read-cache-size other than zero.
+const (
+	minReadCacheSize = 1 << 20
+	maxReadCacheSize = 512 << 30
+)
+
+func (c *NamespaceConfig) validateReadCache() error {
+	switch size := c.ReadCacheSize; {
+	case size == nil || *size == 0:
+		return nil
+	case !c.readsFromDevices():
+		return fmt.Errorf("namespace %q: read-cache-size has no effect on records in memory: remove it", c.Name)
+	case *size < minReadCacheSize || *size > maxReadCacheSize:
+		return fmt.Errorf("namespace %q: read-cache-size %v: must be 0, or %v to %v", c.Name, units.Bytes(*size),
+			units.Bytes(minReadCacheSize), units.Bytes(maxReadCacheSize))
+	}
+	return nil
+}
+
+func (c *NamespaceConfig) readsFromDevices() bool { return len(c.Devices) > 0 && !c.InMemory }
+
+// readCacheBytes returns the size of the namespace's read cache on a node with the given usable memory.
+func (c *NamespaceConfig) readCacheBytes(usable int64) int64 {
+	switch {
+	case !c.readsFromDevices():
+		return 0
+	case c.ReadCacheSize != nil:
+		return *c.ReadCacheSize
+	}
+	return sizing.ReadCacheBytes(usable)
 }
 
 // inFlightLimit returns the configured limit, or else the default for the given usable memory.
@@ -42,11 +76,12 @@ func (c *Config) inFlightLimit(usable int64) int64 {
 func (n *Node) deriveMemoryLimits() {
 	n.limitsMu.Lock()
 	defer n.limitsMu.Unlock()
-	if n.usableResources.Memory == 0 { // the system does not report its memory
+	usable := n.usableResources.Memory
+	if usable == 0 { // the system does not report its memory
 		return
 	}
 
-	total := memoryForRecords(n.usableResources.Memory)
+	total := memoryForRecords(usable)
 	free := total
 	held := make([]int64, len(n.namespaces)) // by namespace: its explicit limit, or else its current usage
 	for i, ns := range n.namespaces {
@@ -55,6 +90,9 @@ func (n *Node) deriveMemoryLimits() {
 			held[i] = ns.store.Stats().AllocatedBytes
 		}
 		free -= held[i]
+
+		// The memory that records may not use covers a read cache of the default size, but not a larger one.
+		free -= max(ns.cfg.readCacheBytes(usable)-sizing.ReadCacheBytes(usable), 0)
 	}
 
 	// Even if the others have taken everything, a namespace keeps an eighth of an equal share.
@@ -73,14 +111,15 @@ func (n *Node) deriveMemoryLimits() {
 func (n *Node) warnIfMemoryShort() {
 	sum := int64(0)
 	for _, ns := range n.namespaces {
-		sum += ns.cfg.MemoryLimit
+		sum += ns.cfg.MemoryLimit + ns.cfg.readCacheBytes(n.usableResources.Memory)
 		if ns.cfg.MemoryLimit == 0 {
 			n.log.Info("memory-limit is derived from the usable memory", "namespace", ns.cfg.Name,
 				"memory_limit", units.Bytes(ns.currentConfig().MemoryLimit).Human(), "usable", units.Bytes(n.usableResources.Memory).Human())
 		}
 	}
 	if has := n.usableResources.Memory; has > 0 && sum > has {
-		n.log.Warn("the namespaces' memory limits exceed the memory available to this process, so it may be killed before writes stop; lower memory-limit",
+		n.log.Warn("the namespaces' memory limits exceed the memory available to this process, so it may be killed before writes stop; "+
+			"lower memory-limit or read-cache-size",
 			"memory_limit", units.Bytes(sum).Human(), "usable", units.Bytes(has).Human())
 	}
 }

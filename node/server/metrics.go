@@ -195,9 +195,19 @@ func collectNamespace(ch chan<- prometheus.Metric, s *StatusNamespace, node stri
 	addGauge(ch, "headroom_eviction_lru", "1 if evict-policy lru is in force, so that eviction is normal.",
 		boolToInt(s.Limits.EvictPolicy == policyLRU), of...)
 	collectCapacity(ch, s, ns)
+	if s.ReadCache != nil {
+		collectReadCache(ch, s.ReadCache, of)
+	}
 	if s.Strong != nil {
 		collectStrong(ch, s.Strong, of)
 	}
+}
+
+func collectReadCache(ch chan<- prometheus.Metric, c *status.ReadCache, of []string) {
+	addGauge(ch, "headroom_read_cache_size_bytes", "The read-cache-size of a namespace on devices.", c.SizeBytes, of...)
+	addGauge(ch, "headroom_read_cache_used_bytes", "Bytes of the records in the read cache.", c.UsedBytes, of...)
+	addCounters(ch, "headroom_read_cache_reads_total", "Client reads of records on devices, by result: hit or miss.", "result",
+		map[string]uint64{"hit": c.Hits, "miss": c.Misses}, of...)
 }
 
 func collectCapacity(ch chan<- prometheus.Metric, s *StatusNamespace, ns *namespace) {

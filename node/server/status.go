@@ -285,6 +285,10 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 		DefaultTTLS:       int64(ns.cfg.DefaultTTL),
 	}
 
+	if cache := ns.store.ReadCache(); cache.SizeBytes > 0 {
+		s.ReadCache = new(status.ReadCache(cache))
+	}
+
 	ns.addCompressionStats(&s)
 	s.Eviction = ns.evictionState(s.UsedPct).String()
 	s.EvictionHeldBack = ns.Eviction.IsSuspended()

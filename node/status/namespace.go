@@ -97,6 +97,16 @@ type Namespace struct {
 	// ReadHistogram and WriteHistogram hold all read and write latencies sampled since the process started.
 	ReadHistogram  Histogram `json:"read_histogram"`
 	WriteHistogram Histogram `json:"write_histogram"`
+
+	ReadCache *ReadCache `json:"read_cache,omitempty"` // nil if the namespace has no read cache
+}
+
+// ReadCache describes the cache of frequently read records of a namespace on devices.
+type ReadCache struct {
+	SizeBytes int64  `json:"size_bytes"` // memory that the cache may take, in addition to memory-limit
+	UsedBytes int64  `json:"used_bytes"` // bytes of the cached records
+	Hits      uint64 `json:"hits"`       // client reads that the cache has served
+	Misses    uint64 `json:"misses"`     // client reads that a device has served; merged reads count once
 }
 
 // Limits holds the settings at which a namespace expires or evicts records, or stops writes.

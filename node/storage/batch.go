@@ -30,6 +30,7 @@ type Batch struct {
 
 // GetBatch reads records concurrently, with as many reads in flight as their device serves without congestion. It
 // returns the results for a prefix of b.Digests, at least one if there is a digest. The caller owns the bodies.
+// Like Get, it bypasses the read cache.
 func (e *Engine) GetBatch(b Batch) []GetResult {
 	r := batchRead{Batch: b, engine: e}
 	r.copyBuffered()
@@ -77,7 +78,7 @@ func (r *batchRead) copyBuffered() {
 	r.onDevice = make([]deviceRead, 0, len(r.Digests))
 	copiedBytes := 0
 	for i := range r.Digests {
-		meta, body, found, ready := r.engine.GetNonblocking(&r.Digests[i], nil)
+		meta, body, found, ready := r.engine.getBuffered(&r.Digests[i])
 		r.results = append(r.results, GetResult{Meta: meta, Body: body, Found: found})
 		copiedBytes += len(body)
 
@@ -89,6 +90,14 @@ func (r *batchRead) copyBuffered() {
 			return
 		}
 	}
+}
+
+// getBuffered is like GetNonblocking, but bypasses the read cache.
+func (e *Engine) getBuffered(d *record.Digest) (m record.Meta, body []byte, ok, ready bool) {
+	if !e.GetMayBlock() {
+		return e.GetNonblocking(d, nil)
+	}
+	return e.getFromLog(d, nil, readBuffered)
 }
 
 // readConcurrently reads the records within the device's budget.

@@ -147,7 +147,7 @@ func (p *readerPool) take(e *Engine, slot int) (r *Reader) {
 		return r
 	}
 	if p.numOpen < maxBatchReaders {
-		if r = e.Reader(slot); r != nil {
+		if r = e.newReader(slot, readDevice); r != nil {
 			p.numOpen++
 		}
 	}

@@ -86,7 +86,7 @@ func (v *volume) recordOffset(off, need int) int {
 // record's partition, so the block stays in use.
 func (v *volume) copyBufferedBody(l *locatedRecord, dst []byte) (body []byte, ok bool) {
 	_, n, off := splitLoc(l.loc)
-	if v.inMemoryBits[n/64].Load()&(1<<(n%64)) == 0 { // most reads of a large device end here, without the lock
+	if !v.isInMemory(n) { // most reads of a large device end here, without the lock
 		return dst, false
 	}
 	v.mu.Lock()
@@ -102,6 +102,9 @@ func (v *volume) copyBufferedBody(l *locatedRecord, dst []byte) (body []byte, ok
 	body, err := l.dictionary.appendOriginal(dst, stored)
 	return body, err == nil
 }
+
+// isInMemory reports whether block n has a buffer.
+func (v *volume) isInMemory(n uint32) bool { return v.inMemoryBits[n/64].Load()&(1<<(n%64)) != 0 }
 
 // setInMemoryLocked records b as the buffer of block n. A nil b means that the block has no buffer.
 func (v *volume) setInMemoryLocked(n uint32, b *buffer) {

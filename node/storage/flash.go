@@ -11,14 +11,45 @@ import (
 // maxReadAttempts limits how often a read restarts because defragmentation has moved the record.
 const maxReadAttempts = 8
 
-// GetNonblocking is like Get, but never waits for a device. If the record would have to be read from one, ready
+// GetCached is like Get, for a read on behalf of a client. It uses and fills the read cache, and shares one device
+// read with concurrent calls for the same record.
+func (e *Engine) GetCached(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok bool) {
+	if !e.GetMayBlock() {
+		return e.Get(d, dst)
+	}
+	m, body, ok, _ = e.getFromLog(d, dst, readDevice|readCached)
+	return m, body, ok
+}
+
+// NeedsDeviceRead reports whether GetNonblocking would not be ready. It copies no body.
+func (e *Engine) NeedsDeviceRead(d *record.Digest) bool {
+	if !e.GetMayBlock() {
+		return false
+	}
+	var en entry
+	sh, exists := e.lockAndLookup(d, &en)
+	defer sh.mu.Unlock()
+	if !exists {
+		return false
+	}
+
+	var l locatedRecord
+	v := e.describeLocked(&en, &l)
+	if v == nil {
+		return false
+	}
+	_, block, _ := splitLoc(l.loc)
+	return !v.isInMemory(block) && !(e.usesCache(v, readCached) && e.readCache.contains(d, l.logPlace))
+}
+
+// GetNonblocking is like GetCached, but never waits for a device. If the record would have to be read from one, ready
 // is false, and only m and ok are set.
 func (e *Engine) GetNonblocking(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok, ready bool) {
 	if !e.GetMayBlock() {
 		m, body, ok = e.Get(d, dst)
 		return m, body, ok, true
 	}
-	return e.getFromLog(d, dst, readBuffered)
+	return e.getFromLog(d, dst, readCached)
 }
 
 // OnDevices reports whether the engine has devices.
@@ -27,19 +58,26 @@ func (e *Engine) OnDevices() bool { return e.log != nil }
 // GetMayBlock reports whether Get may wait for a device.
 func (e *Engine) GetMayBlock() bool { return e.log != nil && !e.log.cfg.InMemory }
 
-// readMode selects how a body is read.
+// readMode is a set of flags that select how a body is read.
 type readMode uint8
 
 const (
-	readBuffered readMode = iota // only from memory
-	readDevice                   // read from the device if necessary
-	readStored                   // like readDevice, but a compressed body is not expanded
+	readDevice readMode = 1 << iota // read from the device if necessary
+	readCached                      // use the read cache, and offer it what the device returns
+	readStored                      // do not expand a compressed body; must not be combined with readCached
+
+	readBuffered readMode = 0 // only from the write buffers
 )
+
+// usesCache reports whether a read from v goes through the read cache. The cache must not hide that a device has failed.
+func (e *Engine) usesCache(v *volume, mode readMode) bool {
+	return mode&readCached != 0 && e.readCache != nil && !v.isFailed()
+}
 
 // getStored is like Get, but returns the body as it is stored.
 func (e *Engine) getStored(d *record.Digest) (m record.Meta, body []byte, ok bool) {
 	if e.GetMayBlock() {
-		m, body, ok, _ = e.getFromLog(d, nil, readStored)
+		m, body, ok, _ = e.getFromLog(d, nil, readDevice|readStored)
 		return m, body, ok
 	}
 	var en entry
@@ -61,12 +99,12 @@ func (e *Engine) getFromLog(d *record.Digest, dst []byte, mode readMode) (m reco
 		if !found || located.bodyReady {
 			return located.meta, located.body, found, true
 		}
-		if mode == readBuffered {
+		if mode&readDevice == 0 {
 			return located.meta, dst, true, false
 		}
 
 		v := e.log.volumes[located.slot()]
-		r, body, err := v.read(&located, dst)
+		body, err := e.readBody(d, &located, dst, mode)
 		var broken *DeviceError
 		if errors.As(err, &broken) {
 			// A second error at one location may be a bad sector. The probe distinguishes that from a failed device.
@@ -76,7 +114,7 @@ func (e *Engine) getFromLog(d *record.Digest, dst []byte, mode readMode) (m reco
 				return located.meta, dst, true, true
 			}
 		}
-		if err == nil && r.digest == *d && r.meta.Version == located.meta.Version {
+		if err == nil {
 			return located.meta, body, true, true
 		}
 
@@ -92,12 +130,29 @@ func (e *Engine) getFromLog(d *record.Digest, dst []byte, mode readMode) (m reco
 	return located.meta, located.body, found, true
 }
 
+// readBody appends the body of a located record from its device to dst. It fails if it finds anything but that record.
+func (e *Engine) readBody(d *record.Digest, l *locatedRecord, dst []byte, mode readMode) ([]byte, error) {
+	v := e.log.volumes[l.slot()]
+	read := func() ([]byte, error) {
+		v.reads.Add(1)
+		r, body, err := v.read(l, dst)
+		if err == nil && (r.digest != *d || r.meta.Version != l.meta.Version) {
+			err = errCorrupt
+		}
+		return body, err
+	}
+
+	if e.usesCache(v, mode) {
+		return e.readCache.load(d, l.logPlace, dst, read)
+	}
+	return read()
+}
+
 // locatedRecord is a copy of a record's index entry, with its body if that is in memory.
 type locatedRecord struct {
+	logPlace
 	meta       record.Meta
-	loc        uint64      // the location on the device; see makeLoc
 	size       uint32      // bytes of the body as it is stored
-	seq        uint64      // block.seq of the record's block, which seeds the record's checksum
 	dictionary *dictionary // expands the body; nil if the body is returned as it is stored
 	body       []byte
 	bodyReady  bool // body is set, or there is none to read
@@ -117,33 +172,42 @@ func (e *Engine) locate(d *record.Digest, dst []byte, mode readMode) (l locatedR
 		return locatedRecord{body: dst}, false
 	}
 
-	e.readMeta(&en, &l.meta)
-	l.loc = en.loc
-	l.size = en.size
-	l.body = dst
-	if en.size == 0 || l.meta.Unreadable {
-		l.bodyReady = true
+	v := e.describeLocked(&en, &l)
+	if v == nil {
+		l.body, l.bodyReady = dst, true
 		return l, true
 	}
-
-	v := e.log.volumes[l.slot()]
-	_, block, _ := splitLoc(en.loc)
-	l.seq = v.blocks[block].seq
-	if mode != readStored {
+	if mode&readStored == 0 {
 		l.dictionary = e.compressor.dictionaryAt(en.dictionary)
 	}
 
 	// A recent record may still be in a write buffer, and then needs no device read.
 	l.body, l.bodyReady = v.copyBufferedBody(&l, dst)
 	switch {
-	case l.bodyReady || mode == readBuffered:
-	case v.isFailed():
+	case l.bodyReady:
+	case e.usesCache(v, mode):
+		l.body, l.bodyReady = e.readCache.get(d, l.logPlace, dst)
+	case mode&readDevice != 0 && v.isFailed():
 		l.meta.Unreadable = true
 		l.bodyReady = true
-	default:
-		v.reads.Add(1)
 	}
 	return l, true
+}
+
+// describeLocked copies the metadata, the size and the place of an entry to l. It returns the device that has the
+// body, or nil if there is no body to read.
+func (e *Engine) describeLocked(en *entry, l *locatedRecord) *volume {
+	e.readMeta(en, &l.meta)
+	l.loc = en.loc
+	l.size = en.size
+	if en.size == 0 || l.meta.Unreadable {
+		return nil
+	}
+
+	slot, block, _ := splitLoc(en.loc)
+	v := e.log.volumes[slot]
+	l.seq = v.blocks[block].seq
+	return v
 }
 
 // markCorrupt marks a record that failed verification twice at the same location. The record stays in the index with

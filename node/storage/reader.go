@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"slices"
+
 	"headroom/node/disk"
 	"headroom/node/record"
 )
@@ -11,24 +13,28 @@ type Reader struct {
 	engine        *Engine
 	volume        *volume
 	stream        *disk.Stream
-	pending       [disk.StreamDepth]pendingRead
-	body          []byte    // reused buffer for a body that is copied from memory or expanded
-	bytesInFlight int       // total size of the records being read
-	result        GetResult // the argument of done, kept here to save an allocation
+	mode          readMode
+	pending       [disk.StreamDepth][]pendingRead // for each read of the stream, the gets that wait for it
+	locs          [disk.StreamDepth]uint64        // the location of each read that further gets may join, or zero
+	body          []byte                          // reused buffer for a body that is copied from memory or expanded
+	bytesInFlight int                             // total size of the records that gets wait for
+	result        GetResult                       // the argument of done, kept here to save an allocation
 }
 
 // maxReadBytes is the number of bytes in flight at which a Reader starts no further read.
 const maxReadBytes = 16 << 20
 
+// maxMergedGets limits the gets that share one read, and thus the gets that a hung device can accumulate.
+const maxMergedGets = 32
+
 // pendingRead is a get that waits for its device.
 type pendingRead struct {
-	tag         any
-	digest      record.Digest
-	record      locatedRecord
-	blockOffset int // offset in the block at which the read begins
+	tag    any
+	digest record.Digest
+	record locatedRecord
 }
 
-// GetResult is the result of a get; see Engine.Get. It is valid only during the callback that receives it.
+// GetResult is the result of a get; see Engine.GetCached. It is valid only during the callback that receives it.
 type GetResult struct {
 	Tag   any // as given to Get
 	Meta  record.Meta
@@ -37,8 +43,10 @@ type GetResult struct {
 }
 
 // Reader returns a reader for the device in slot. It returns nil if the device does not support streams; the caller
-// then uses Get from several goroutines.
-func (e *Engine) Reader(slot int) *Reader {
+// then uses GetCached from several goroutines.
+func (e *Engine) Reader(slot int) *Reader { return e.newReader(slot, readDevice|readCached) }
+
+func (e *Engine) newReader(slot int, mode readMode) *Reader {
 	if !e.GetMayBlock() || e.log.volumes[slot] == nil {
 		return nil
 	}
@@ -51,7 +59,7 @@ func (e *Engine) Reader(slot int) *Reader {
 	if s == nil {
 		return nil
 	}
-	return &Reader{engine: e, volume: v, stream: s}
+	return &Reader{engine: e, volume: v, stream: s, mode: mode}
 }
 
 // IsDeviceFast reports whether the device is fast enough for a stream; see disk.Stream.
@@ -74,7 +82,7 @@ func (r *Reader) HasCompletion() bool { return r.stream.HasCompletion() }
 // Get starts a get. The result is passed to done, either at once or by Wait. The caller passes the same function to
 // Wait.
 func (r *Reader) Get(d *record.Digest, tag any, done func(a *GetResult)) {
-	located, found := r.engine.locate(d, r.body[:0], readDevice)
+	located, found := r.engine.locate(d, r.body[:0], r.mode)
 	switch {
 	case !found || located.bodyReady:
 		r.body = located.body[:0]
@@ -85,64 +93,89 @@ func (r *Reader) Get(d *record.Digest, tag any, done func(a *GetResult)) {
 	}
 }
 
-// startRead starts the device read for a record, and reports whether it could.
+// startRead starts the device read for a record, or joins one that is in flight. It reports whether it could.
 func (r *Reader) startRead(d *record.Digest, located *locatedRecord, tag any) bool {
 	v := r.volume
-	_, block, off := splitLoc(located.loc)
-	from, to := v.alignedRange(off, int(located.size))
-	i, ok := r.stream.StartRead(to-from, v.blockOffset(block)+int64(from))
-	if ok {
-		r.pending[i] = pendingRead{tag: tag, digest: *d, record: *located, blockOffset: from}
-		r.bytesInFlight += int(located.size)
+	i := slices.Index(r.locs[:], located.loc)
+	if i < 0 || r.pending[i][0].record.seq != located.seq {
+		_, block, off := splitLoc(located.loc)
+		from, to := v.alignedRange(off, int(located.size))
+		var ok bool
+		if i, ok = r.stream.StartRead(to-from, v.blockOffset(block)+int64(from)); !ok {
+			return false
+		}
+		v.reads.Add(1)
 	}
-	return ok
+
+	r.pending[i] = append(r.pending[i], pendingRead{tag: tag, digest: *d, record: *located})
+	r.bytesInFlight += int(located.size)
+	r.locs[i] = 0
+	if len(r.pending[i]) < maxMergedGets && r.engine.usesCache(v, r.mode) {
+		r.locs[i] = located.loc
+	}
+	return true
 }
 
-// getBlocking serves a get with Engine.Get, for the rare cases that startRead does not handle.
+// getBlocking serves a get with a blocking read, for the rare cases that startRead does not handle.
 func (r *Reader) getBlocking(d *record.Digest, tag any, done func(a *GetResult)) {
 	a := GetResult{Tag: tag}
-	a.Meta, a.Body, a.Found = r.engine.Get(d, r.body[:0])
+	a.Meta, a.Body, a.Found, _ = r.engine.getFromLog(d, r.body[:0], r.mode)
 	r.body = a.Body[:0]
 	done(&a)
 }
 
 // Wait submits the started gets to the device, and waits until a get completes or Wake is called.
 // It does not wait if stay returns false. A call of Wake is not missed if it comes during or after the call of stay.
-// Wait calls done for at most two completed gets; the next Wait reports further ones at once.
+// Wait calls done for the gets of at most two completed reads; the next Wait reports further ones at once.
 func (r *Reader) Wait(stay func() bool, done func(a *GetResult)) {
 	r.stream.Wait(stay, func(i int, part []byte, err error) { r.finishRead(i, part, err, done) })
 }
 
-// finishRead verifies the data that the device returned. If it is not the expected record, the record has moved or is
-// corrupt, and Engine.Get finds out which.
+// finishRead ends the gets that wait for a read. If the device did not return the expected record, it has failed, or the
+// record has moved or is corrupt. A blocking read then finds out which.
 func (r *Reader) finishRead(i int, part []byte, err error, done func(a *GetResult)) {
-	read := &r.pending[i]
-	r.bytesInFlight -= int(read.record.size)
+	gets := r.pending[i]
+	r.pending[i] = gets[:0]
+	r.locs[i] = 0
+	r.bytesInFlight -= len(gets) * int(gets[0].record.size)
+
+	var body []byte
 	if err != nil {
-		_ = r.volume.readFailed(err) // getBlocking reports the failure
-		r.getBlocking(&read.digest, read.tag, done)
-		return
+		err = r.volume.readFailed(err)
+	} else {
+		r.volume.readSucceeded()
+		body, err = r.verify(&gets[0], part)
 	}
-	r.volume.readSucceeded()
-
-	_, n, off := splitLoc(read.record.loc)
-	head := blockHeader{slot: r.volume.slot, block: n, seq: read.record.seq, setID: r.volume.log.setID}
-	var s storedRecord
-	if !s.parse(part, read.blockOffset, off, head.checksumSeed()) || s.digest != read.digest || s.meta.Version != read.record.meta.Version {
-		r.getBlocking(&read.digest, read.tag, done)
-		return
+	if err == nil && r.engine.usesCache(r.volume, r.mode) {
+		r.engine.readCache.offer(&gets[0].digest, gets[0].record.logPlace, body)
 	}
 
-	if dict := read.record.dictionary; dict != nil {
-		if r.body, err = dict.Decompress(r.body[:0], s.body); err != nil {
-			r.getBlocking(&read.digest, read.tag, done)
-			return
+	for k := range gets {
+		get := &gets[k]
+		if err != nil {
+			r.getBlocking(&get.digest, get.tag, done)
+			continue
 		}
-		s.body = r.body
+		r.result = GetResult{Tag: get.tag, Meta: get.record.meta, Body: body, Found: true}
+		done(&r.result)
+	}
+}
+
+// verify returns the original body of a get's record, given the part of its block that was read.
+func (r *Reader) verify(get *pendingRead, part []byte) (body []byte, err error) {
+	v := r.volume
+	_, n, off := splitLoc(get.record.loc)
+	head := blockHeader{slot: v.slot, block: n, seq: get.record.seq, setID: v.log.setID}
+	var s storedRecord
+	if !s.parse(part, v.alignDown(off), off, head.checksumSeed()) || s.digest != get.digest || s.meta.Version != get.record.meta.Version {
+		return nil, errCorrupt
 	}
 
-	r.result = GetResult{Tag: read.tag, Meta: read.record.meta, Body: s.body, Found: true}
-	done(&r.result)
+	if dict := get.record.dictionary; dict != nil {
+		r.body, err = dict.Decompress(r.body[:0], s.body)
+		return r.body, err
+	}
+	return s.body, nil
 }
 
 // Wake wakes the owner if it is in Wait, and otherwise does nothing. Any goroutine may call it.

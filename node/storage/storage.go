@@ -33,7 +33,8 @@
 //
 // Start at Engine, then index.go, directory.go and page.go (the index), entries.go and rows.go (its entries), scan.go,
 // bounds.go, summary.go and compact.go. For devices, read format.go (the layout), volume.go (the log of one device),
-// and work.go and cleanup.go (background work). For compression, read compress.go, dictionaries.go and recompress.go.
+// flash.go and readcache.go (reads), and work.go and cleanup.go (background work).
+// For compression, read compress.go, dictionaries.go and recompress.go.
 //
 // Recovery starts at Engine.openLog in restart.go. Continue with absent.go and uptime.go (identifying the devices),
 // snapshot.go and loader.go (after a clean shutdown), and rescan.go, dead.go and torn.go (after a crash).
@@ -70,6 +71,9 @@ type Config struct {
 	Compression bool
 	// MinTrainingRecords lowers the number of records at which the first dictionary is trained, for simulations.
 	MinTrainingRecords int
+	// ReadCacheBytes is the size of the read cache, which is not part of MemoryLimit. Zero turns off the cache and the
+	// merging of concurrent reads. It is ignored if the bodies are in memory.
+	ReadCacheBytes int64
 	// Log puts the records on devices. Nil keeps them in memory only.
 	Log *LogConfig
 }
@@ -111,7 +115,8 @@ type Engine struct {
 	minLocBits        int        // the least width of colLoc
 	segments          slab.Arena // the memory of the index pages
 	slab              slab.Slab
-	log               *log // nil if the engine has no devices
+	readCache         *readCache // nil if the engine has none
+	log               *log       // nil if the engine has no devices
 }
 
 // Open returns an engine that holds the records found on the configured devices. Without devices, the engine starts
@@ -132,6 +137,14 @@ func Open(cfg Config) (*Engine, error) {
 
 	if cfg.Log != nil {
 		if err := e.openLog(*cfg.Log); err != nil {
+			e.Close()
+			return nil, err
+		}
+	}
+
+	if e.GetMayBlock() {
+		var err error
+		if e.readCache, err = newReadCache(cfg.ReadCacheBytes); err != nil {
 			e.Close()
 			return nil, err
 		}
@@ -160,7 +173,7 @@ func (e *Engine) Close() error {
 	e.awaitDrops()
 	e.indexBytes.Store(0)
 	e.dataBytes.Store(0)
-	return errors.Join(e.closeDevices(), e.segments.Close(), e.slab.Close(), e.unmapBucketHashes())
+	return errors.Join(e.closeDevices(), e.segments.Close(), e.slab.Close(), e.readCache.close(), e.unmapBucketHashes())
 }
 
 // SetMemoryLimit changes Config.MemoryLimit.
@@ -175,6 +188,7 @@ func (e *Engine) shouldStopWrites() bool {
 // is a record. It also finds tombstones, which have no body, and expired records:
 // see the Meta. If the record lies on a device, Get waits for the device; GetNonblocking
 // does not. A record that cannot be read has Meta.Unreadable. Get does not allocate if dst has enough capacity.
+// It bypasses the read cache, so that background work does not displace hot records, and sees what is on the device.
 func (e *Engine) Get(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok bool) {
 	if e.GetMayBlock() {
 		m, body, ok, _ = e.getFromLog(d, dst, readDevice)

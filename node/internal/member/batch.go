@@ -142,7 +142,7 @@ func (n *Node) receiveBatch(c framing.Conn, s *Session, h wire.Header, payload [
 				continue
 			}
 		}
-		if kind == wire.KindGet && ns.readsFromDevice && !ns.isStrong() && ns.needsDeviceRead(s, &item.Digest) {
+		if kind == wire.KindGet && ns.readsFromDevice && !ns.isStrong() && ns.store.NeedsDeviceRead(&item.Digest) {
 			ns.submitDeviceGet(&s.req) // does not wait, so that the devices read many items at once
 			continue
 		}

@@ -27,13 +27,6 @@ type DeviceGet struct {
 // deviceGetPool is the pool to which DoneBuffered returns DeviceGets.
 var deviceGetPool = sync.Pool{New: func() any { return new(DeviceGet) }}
 
-// needsDeviceRead reports whether a record has to be read from a device.
-func (ns *Namespace) needsDeviceRead(c *Session, d *record.Digest) bool {
-	_, body, _, ready := ns.store.GetNonblocking(d, c.recordBuf[:0])
-	c.recordBuf = body[:0]
-	return !ready
-}
-
 // submitDeviceGet submits a get to the device's readers, so that the connection's other requests do not
 // wait for the device. q.Deadline must be set. Writes that need the record fetch it themselves.
 func (ns *Namespace) submitDeviceGet(q *txn.Request) {
@@ -103,7 +96,7 @@ func (g *DeviceGet) SetRecord(m record.Meta, body []byte, ok bool) {
 // Read implements Fetch.
 func (g *DeviceGet) Read() {
 	if g.Begin(nil) {
-		g.SetRecord(g.namespace.store.Get(&g.request.Digest, nil))
+		g.SetRecord(g.namespace.store.GetCached(&g.request.Digest, nil))
 	}
 }
 

@@ -42,7 +42,7 @@ func (l *recordLoad) IsBulk() bool { return false }
 
 func (l *recordLoad) Read() {
 	l.isTimed = l.namespace.devices.readTimer.begin(l.namespace.n.host.Now())
-	l.result.Meta, l.result.Body, l.result.Found = l.namespace.store.Get(&l.request.Digest, nil)
+	l.result.Meta, l.result.Body, l.result.Found = l.namespace.store.GetCached(&l.request.Digest, nil)
 }
 
 func (l *recordLoad) Done() {

@@ -25,6 +25,15 @@ func (e *slowEngine) GetNonblocking(d *record.Digest, dst []byte) (record.Meta, 
 	return m, dst, ok, !ok
 }
 
+func (e *slowEngine) NeedsDeviceRead(d *record.Digest) bool {
+	_, ok := e.Meta(d)
+	return ok
+}
+
+func (e *slowEngine) GetCached(d *record.Digest, dst []byte) (record.Meta, []byte, bool) {
+	return e.Get(d, dst)
+}
+
 func (e *slowEngine) Get(d *record.Digest, dst []byte) (record.Meta, []byte, bool) {
 	e.reads++
 	if !e.ns.migration.mu.TryLock() {

@@ -51,11 +51,9 @@ func (n *Node) Submit(q *txn.Request) {
 
 	ns.reserveRecordBytes(q)
 	isGet := q.Kind == wire.KindGet || q.Kind == wire.KindGetHeader
-	if isGet && ns.readsFromDevice && !ns.isStrong() {
-		if _, _, _, ready := ns.store.GetNonblocking(&q.Digest, nil); !ready {
-			ns.submitDeviceGet(q)
-			return
-		}
+	if isGet && ns.readsFromDevice && !ns.isStrong() && ns.store.NeedsDeviceRead(&q.Digest) {
+		ns.submitDeviceGet(q)
+		return
 	}
 	ns.runRequest(q)
 }

@@ -44,7 +44,7 @@ func (n *Node) receiveRequest(c framing.Conn, s *Session, h wire.Header, payload
 			if n.tryStrongGet(c, s, ns, q, h.Flags&wire.FlagUnconfirmed != 0) {
 				return
 			}
-		case ns.readsFromDevice && ns.needsDeviceRead(s, &q.Digest):
+		case ns.readsFromDevice && ns.store.NeedsDeviceRead(&q.Digest):
 			if n.setDeadlineOrReject(s, q) {
 				ns.reserveRecordBytes(q)
 				ns.submitDeviceGet(q)

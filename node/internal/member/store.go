@@ -24,6 +24,8 @@ type Store interface {
 
 	GetMayBlock() bool
 	Get(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok bool)
+	GetCached(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok bool)
+	NeedsDeviceRead(d *record.Digest) bool
 	GetMany(digests []record.Digest, f func(i int, m record.Meta, body []byte, ok bool))
 	GetBatch(b storage.Batch) []storage.GetResult
 	PrefetchRecords(digests []record.Digest)

@@ -158,6 +158,8 @@ func namespaceSettings(n *server.NamespaceConfig) settings {
 			"evict the records closest to expiry and none without a TTL, or the least recently used of all records (default expiry)"},
 		{"data-in-memory", "true|false", valueSetter(parseBool, &n.InMemory),
 			"also keep the records in memory, so that devices are read only at startup (default false)"},
+		{"read-cache-size", "SIZE", valueSetter(parseExplicitBytes, &n.ReadCacheSize),
+			"memory for frequently read records of the devices, in addition to memory-limit; 0 for none (default 64MiB, at most 1/64 of the memory)"},
 		{"compression", "true|false", valueSetter(parseBool, &n.Compression),
 			"compress records in memory and on devices, with dictionaries that the node trains from them (default false)"},
 		{"memory-limit", "SIZE", byteSizeSetter(units.ParseBytes, &n.MemoryLimit),
@@ -194,6 +196,12 @@ func valueSetter[V any](parse func(v string) (V, error), to *V) func(string) err
 		*to, err = parse(v)
 		return err
 	}
+}
+
+// parseExplicitBytes parses a size whose zero differs from its default.
+func parseExplicitBytes(v string) (*int64, error) {
+	size, err := units.ParseBytes(v)
+	return new(int64(size)), err
 }
 
 // byteSizeSetter is like valueSetter, for an integer field that holds a size in bytes.

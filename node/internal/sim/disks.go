@@ -111,11 +111,17 @@ type volume struct {
 	failedOps     int                      // the number of errors injected because of failingOps and writeFaults
 }
 
+// readCacheBytes is so small that most reads still wait for a device, and records displace each other.
+const readCacheBytes = 4 << 10
+
 // openStore opens a namespace's engine, with its devices if it has any.
 func (ns *namespace) openStore() {
 	c := storage.Config{MemoryLimit: cmp.Or(ns.p.d.cfg.MemoryLimits[ns.p.n.ID], ns.p.d.cfg.Namespaces[ns.id].MemoryLimit)}
 	c.Compression = ns.p.d.cfg.Compression
 	c.MinTrainingRecords = minTrainingRecords
+	if ns.p.n.ID%2 == 0 { // a run covers both read paths
+		c.ReadCacheBytes = readCacheBytes
+	}
 
 	if m := ns.p.d.mediaOf(ns.p.n.ID, ns.id); m != nil {
 		v := &volume{

@@ -97,6 +97,12 @@ func (w watchedStore) Get(d *record.Digest, dst []byte) (record.Meta, []byte, bo
 	return m, body, ok
 }
 
+func (w watchedStore) GetCached(d *record.Digest, dst []byte) (record.Meta, []byte, bool) {
+	m, body, ok := w.Engine.GetCached(d, dst)
+	w.s.p.maybeInterruptRead()
+	return m, body, ok
+}
+
 func (w watchedStore) Put(d *record.Digest, m record.Meta, body []byte) error {
 	was := w.previousVersion(d)
 	err := w.Engine.Put(d, m, body)
