@@ -130,6 +130,7 @@ func (r *Rig) start(ctx context.Context) error {
 		c.Dir = r.dir
 		c.DevicesPerNode = cfg.Devices
 		c.DevicePrefixByFile = cfg.DeviceOverrides
+		c.KeepReadCache = true
 		c.GOMAXPROCS = cfg.Schedulers
 		c.CPUs = cfg.CPUs
 		c.Advertise = cfg.Advertise

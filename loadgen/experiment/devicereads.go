@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// MinDeviceReadsPerGet is the number of device reads per get below which a run measured mostly the node's write buffers,
+	// MinDeviceReadsPerGet is the number of device reads per get below which a run measured mostly the node's memory,
 	// and not its device.
 	MinDeviceReadsPerGet = 0.5
 	// drainTimeout bounds the wait for the write queues. A full queue of 64 MiB takes that long
@@ -35,7 +35,7 @@ func (t *Trial) setDeviceReads(zero time.Time) []result.Verdict {
 	if *m.DeviceReadsPerGet < MinDeviceReadsPerGet {
 		v.Level = result.Warn
 		v.Text += ": most gets were served from memory, so this run does not measure the device. " +
-			"Raise --set records= to at least 128 MiB of data per node, or use less skewed keys"
+			"Raise --set records= to at least 128 MiB of data per node, use less skewed keys, or give the nodes read-cache-size: 0"
 	}
 	return []result.Verdict{v}
 }

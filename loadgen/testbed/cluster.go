@@ -60,6 +60,9 @@ type Config struct {
 	// DevicePrefixByFile overrides the prefix DevicePathPrefix for individual files, by file name. It can place a device
 	// that fails or hangs among healthy ones.
 	DevicePrefixByFile map[string]string
+	// KeepReadCache leaves Headroom nodes their default read cache. Otherwise they have none unless Flags sets its size,
+	// because the cache would serve much of a test's small data set, and hide the device.
+	KeepReadCache bool
 	// Flags are additional flags for every node. The keys have no leading dashes: "replication-factor".
 	Flags map[string]string
 	// RedisAddrs, if not nil, holds the redis-protocol address of each local Headroom node. Target then returns these.

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path"
@@ -89,6 +90,9 @@ func (headroom) DescribeDurability(cfg *Config, device string) string {
 }
 
 func (headroom) createNodes(ctx context.Context, c *Cluster) (err error) {
+	if c.cfg.Flags, err = c.cfg.flagsWithoutReadCache(); err != nil {
+		return err
+	}
 	if c.cfg.Fleet != nil {
 		return c.createHostNodes(ctx)
 	}
@@ -140,6 +144,28 @@ func (headroom) createNodes(ctx context.Context, c *Cluster) (err error) {
 		}
 	}
 	return certs.InitDevCA(c.CredentialsDir())
+}
+
+// flagsWithoutReadCache returns Flags, with the flag that turns the read cache off where KeepReadCache calls for it.
+func (cfg *Config) flagsWithoutReadCache() (map[string]string, error) {
+	const key = "read-cache-size"
+	hasDevices := cfg.DevicePathPrefix != nil || cfg.Flags["device"] != ""
+	if !hasDevices || cfg.KeepReadCache || cfg.Flags[key] != "" {
+		return cfg.Flags, nil
+	}
+
+	// A release without a read cache rejects the flag. A fleet without a local binary runs this release.
+	if cfg.Binary != "" {
+		keys, err := headroom{}.SettingKeys(cfg.Binary)
+		if err != nil || !slices.Contains(keys, key) {
+			return cfg.Flags, err
+		}
+	}
+
+	flags := map[string]string{}
+	maps.Copy(flags, cfg.Flags)
+	flags[key] = "0"
+	return flags, nil
 }
 
 // createHostNodes implements createNodes for Config.Fleet. The certificate authority stays on this

@@ -318,7 +318,7 @@ func TestClustersShareADeviceDirectoryAndLeaveItsFiles(t *testing.T) {
 	used := map[string]bool{old: true}
 	var clusters []*Cluster
 	for range 2 {
-		c, err := prepareCluster(t.Context(), Config{Nodes: 1, Binary: os.Args[0], DevicePathPrefix: new(string), DeviceDir: dir})
+		c, err := prepareCluster(t.Context(), Config{Nodes: 1, Binary: nodeWithFlags(t, "device"), DevicePathPrefix: new(string), DeviceDir: dir})
 		if err != nil {
 			t.Fatal(err)
 		}
