@@ -43,15 +43,20 @@ type idleState struct {
 }
 
 // checkIdle interrupts the reader of a client that has sent nothing since the last check. The reader then calls
-// freeIdleMemory. The interruption is a read deadline in the past.
+// freeIdleMemory.
 func (c *Conn) checkIdle() {
 	if !c.accepted || c.peer.Class != ClassClient {
 		return
 	}
 	reads := c.progress.reads()
 	if c.idle.readsAtLastCheck.Swap(reads) == reads && !c.idle.isIdle.Swap(true) {
-		_ = c.carrier.SetReadDeadline(time.Unix(1, 0)) // fails only if c is closed
+		c.interruptReader()
 	}
+}
+
+// interruptReader makes the reader start over with a read. The interruption is a read deadline in the past.
+func (c *Conn) interruptReader() {
+	_ = c.carrier.SetReadDeadline(time.Unix(1, 0)) // fails only if c is closed
 }
 
 // freeIdleMemory frees the empty buffers of c, and lets the flusher exit. Only the reader calls it.

@@ -115,7 +115,7 @@ func (c *Conn) readLoop() {
 		err = c.readFrames(buf, false)
 	}
 
-	idle := errors.Is(err, os.ErrDeadlineExceeded) // only checkIdle sets a deadline
+	idle := errors.Is(err, os.ErrDeadlineExceeded) // only interruptReader sets a deadline
 	if (idle || err == errChangeReader) && !c.closed.Load() {
 		if idle {
 			c.freeIdleMemory(buf)

@@ -103,7 +103,12 @@ func (c *Conn) Send(frame []byte) error {
 func (c *Conn) Flush() {
 	if c.sock != nil {
 		for more := true; more; {
-			_, more, _ = c.sendPending(false) // after an error the reader closes c
+			var err error
+			if _, more, err = c.sendPending(false); err != nil {
+				// The reader closes c after the remaining input. It may be waiting, because a reset that came together
+				// with input causes no further event.
+				c.interruptReader()
+			}
 		}
 		return
 	}
