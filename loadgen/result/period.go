@@ -62,7 +62,7 @@ type PeriodResult struct {
 	Name    string `json:"name"`
 	FromSec int    `json:"from_s"` // the first second of the period
 	ToSec   int    `json:"to_s"`   // the second after its last one
-	// The rates are nil if the stage or step contains no whole second.
+	// The rates cover only whole seconds of the measured phase. They are nil if the stage or step contains none.
 	OfferedOpsPerSec  *float64    `json:"offered_ops_per_s"`
 	AchievedOpsPerSec *float64    `json:"achieved_ops_per_s"`
 	OK                int64       `json:"ok"`
@@ -84,8 +84,16 @@ func (r *Run) MeasurePeriods(periods []PeriodResult) (list []PeriodResult, _ err
 	for i := range sums {
 		sums[i], times[i] = &operationSum{}, hlog.NewCounts()
 	}
+
+	// A backlog that drains after the measured phase must not raise the last period's rate.
+	wholeSeconds := int(r.Summary.DurationSec)
+	sumsInPhase := make([]operationSum, len(sums))
 	for _, row := range r.Series {
-		sums[periodIndex(periods, row.TSec)].addRow(row)
+		i := periodIndex(periods, row.TSec)
+		sums[i].addRow(row)
+		if row.TSec < wholeSeconds {
+			sumsInPhase[i].addRow(row)
+		}
 	}
 	for op := range r.Summary.Operations {
 		err := r.eachResponseInterval(op, func(second int, bins []hlog.Bin) { times[periodIndex(periods, second)].Add(bins) })
@@ -98,9 +106,9 @@ func (r *Run) MeasurePeriods(periods []PeriodResult) (list []PeriodResult, _ err
 		sum := sums[i]
 		row := PeriodResult{Name: p.Name, FromSec: p.FromSec, ToSec: p.ToSec, OK: sum.OK, Failed: sum.Failed, InDoubt: sum.InDoubt,
 			Response: Summarize(times[i].Histogram(), max(0, sum.Count-times[i].Total))}
-		if sec := min(float64(p.ToSec), r.Summary.DurationSec) - float64(p.FromSec); sec > 0 {
-			row.OfferedOpsPerSec = new(float64(sum.offered) / sec)
-			row.AchievedOpsPerSec = new(float64(sum.OK) / sec)
+		if sec := float64(min(p.ToSec, wholeSeconds) - p.FromSec); sec > 0 {
+			row.OfferedOpsPerSec = new(float64(sumsInPhase[i].offered) / sec)
+			row.AchievedOpsPerSec = new(float64(sumsInPhase[i].OK) / sec)
 		}
 		list = append(list, row)
 	}

@@ -35,7 +35,8 @@ func TestAPeriodHasOnlyTheOperationsOfItsSeconds(t *testing.T) {
 	a, b := list[0], list[1]
 	expect.Equal(t, "rate of a", *a.AchievedOpsPerSec, (1+2)/2.0)
 	expect.Equal(t, "longest response of a in ms", math.Round(*a.Response.Max/1e3), 2)
-	expect.Equal(t, "rate of b", *b.AchievedOpsPerSec, (4+5+6)/1.5)
+	expect.Equal(t, "rate of b, whose only whole second is 3", *b.AchievedOpsPerSec, 4)
+	expect.Equal(t, "successes of b", b.OK, 4+5+6)
 	expect.Equal(t, "failures of b", b.Failed, 1)
 	expect.Equal(t, "median of b in ms", math.Round(*b.Response.P50/1e3), 5)
 	expect.Equal(t, "longest response of b", b.Response.Value("max"), math.Inf(1))
