@@ -88,6 +88,7 @@ func recordFinished(l *lane, list ...finished) {
 func twoSeconds(t *testing.T) *collector {
 	const get, put = workloads.Get, workloads.Put
 	c := newLedger(t, Config{Rate: 100, SLO: []result.Limit{{P: 0.75, LatencyUS: 35e3}, {Op: "get", P: 0.75, LatencyUS: 19e3}}})
+	c.closeSecond(-1) // ends the warm-up
 	a, b := c.report.lanes[0], c.report.lanes[1]
 	a.offeredBySecond[get], b.offeredBySecond[get], b.offeredBySecond[put] = []uint32{60}, []uint32{40}, []uint32{0, 6}
 	a.second.counters = LaneCounters{InFlightPeak: 3, Queued: 1, Shed: 10}

@@ -197,7 +197,11 @@ func (c *collector) closeSecond(k int) {
 func (c *collector) mergeLanes(k int) (sum LaneCounters) {
 	for _, l := range c.report.lanes {
 		for second, ok := l.takeSecond(k); ok; second, ok = l.takeSecond(k) {
-			sum.add(second.counters)
+			// A warm-up of less than a second is taken together with second 0, and must not count in it.
+			isWarmup := second.start < c.window.measureFrom
+			if k < 0 || !isWarmup {
+				sum.add(second.counters)
+			}
 			c.timeline.Add(&second.timeline)
 			for op, stats := range second.byOp {
 				if stats != nil {
