@@ -12,14 +12,23 @@ import (
 // complete is the target's callback: it ends an operation, or the read of a
 // read-modify-write. Any goroutine may call it.
 func (l *lane) complete(r *target.Result) {
-	now := l.driver.clock.Now() // before the lock, whose wait is not the target's
+	var now time.Duration
+	if !r.ArrivedWithPrevious {
+		now = l.driver.clock.Now() // before the lock, whose wait is not the target's
+	}
 
 	// The token holds the slot's index and generation; see prepareRequest.
 	i := uint32(r.Token)
 	generation := uint32(r.Token >> 32)
 
-	// An abandoned operation has been counted already, and its slot may hold another operation.
+	// Responses that arrive together share one reading of the clock. Another connection may have made a later one since.
 	l.mu.Lock()
+	l.lastResultAt = max(l.lastResultAt, now)
+	if r.ArrivedWithPrevious {
+		now = l.lastResultAt
+	}
+
+	// An abandoned operation has been counted already, and its slot may hold another operation.
 	s := &l.slots[i]
 	if s.generation != generation || s.state == slotIdle {
 		l.lateResults++

@@ -103,6 +103,7 @@ type lane struct {
 	resumableSlots      []uint32        // slots ready to submit: in slotReadDone, or queued and now first in line
 	thinkingClients     thinkQueue      // closed-loop clients in their think time
 	numCompleted        uint64          // the number of operations completed so far
+	lastResultAt        time.Duration   // the latest reading of the clock that complete has made
 	wakeOn              int             // wakeNever, wakeOnResumable or wakeOnCompletion
 	waitsOnTimer        bool            // the lane sleeps on its timer, so the channel cannot wake it
 	deferredCompletions int             // completions that did not wake the lane, because afterBurst refills their slots
@@ -368,66 +369,41 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 		return 0, false
 	}
 
-	i := l.freeSlots[len(l.freeSlots)-1]
-	l.freeSlots = l.freeSlots[:len(l.freeSlots)-1]
-	l.second.counters.InFlightPeak = max(l.second.counters.InFlightPeak, l.countInFlightLocked())
-	generation := l.slots[i].generation + 1
-	batch := l.slots[i].batch[:0]
-
 	if isFirstAttempt {
 		l.held.kind = int(l.drawKind(intended))
 		l.countOffered(workloads.Op(l.held.kind), intended)
 		l.held.breakdown = l.maybeNewBreakdown(workloads.Op(l.held.kind))
 	}
+	i, s := l.takeSlotLocked(intended)
 	l.mu.Unlock()
 
-	// Build the request in a local slot and without the lock, so that generating a value does not delay completions.
-	s := slot{
-		kind:          workloads.Op(l.held.kind),
-		intendedStart: intended,
-		generation:    generation,
-		state:         slotInFlight,
-		batch:         batch,
-		breakdown:     l.held.breakdown,
-		mix:           &l.remainingMixes[0],
-		ttl:           l.driver.cfg.Workload.TTL,
-	}
-	if s.kind == workloads.ReadModifyWrite {
-		s.state = slotReading
-	}
-	l.chooseKey(&s)
-	l.prepareRequest(i, &s)
+	// Build the request without the lock, so that generating a value does not delay completions. Until Submit, they
+	// use only the fields that takeSlotLocked has set.
+	l.chooseKey(s)
+	l.prepareRequest(i, s)
 
 	// Only command templates reserve memory. They are not audited, so a denial has no write to cancel.
 	s.reservedBytes = l.op.MemoryGrowth
 	if !l.driver.quota.Take(s.reservedBytes) {
 		l.held.keepKey(s.key)
 		l.held.overQuota = true
-		l.mu.Lock()
-		l.freeSlots = append(l.freeSlots, i)
-		l.mu.Unlock()
+		l.freeUnsentSlot(i)
 		return 0, false
 	}
 
-	// Store the slot and unlock before Submit, because the target may call complete from within it.
-	s.sentAt = l.driver.clock.Now()
-	s.lag = l.measureLag(intended, s.sentAt)
-	l.mu.Lock()
-	s.busyIndex = uint32(len(l.busySlots))
-	l.busySlots = append(l.busySlots, i)
-	l.slots[i] = s
-	isFirstForKey := l.acquireKeyLocked(i)
-	l.mu.Unlock()
+	sent = l.driver.clock.Now()
+	s.sentAt = sent
+	s.lag = l.measureLag(intended, sent)
 
 	// In a replay, an operation queues behind earlier ones on its key, and resumeSlots submits it later.
 	var err error
-	if isFirstForKey {
+	if l.acquireKey(i) {
 		err = l.targetLane.Submit(&l.op)
 	}
 	if err == target.ErrFull {
 		// This is back pressure, not a failure. Nothing was sent, so undo the attempt and keep the operation held.
 		l.driver.quota.Cancel(s.reservedBytes)
-		l.cancelUnsentWrites(&s)
+		l.cancelUnsentWrites(s)
 		l.freeUnsentSlot(i)
 		return 0, false
 	}
@@ -436,7 +412,34 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 	}
 
 	l.held = heldOp{kind: noHeldOp}
-	return s.sentAt, true
+	return sent, true
+}
+
+// takeSlotLocked moves a free slot to the busy ones, and resets it for the held operation.
+func (l *lane) takeSlotLocked(intended time.Duration) (i uint32, s *slot) {
+	i = l.freeSlots[len(l.freeSlots)-1]
+	l.freeSlots = l.freeSlots[:len(l.freeSlots)-1]
+	l.second.counters.InFlightPeak = max(l.second.counters.InFlightPeak, l.countInFlightLocked())
+
+	// The fields are assigned one by one, because the compiler would build a literal on the stack and then copy it.
+	s = &l.slots[i]
+	generation, batch := s.generation, s.batch
+	*s = slot{}
+	s.generation = generation + 1
+	s.batch = batch[:0]
+	s.kind = workloads.Op(l.held.kind)
+	s.intendedStart = intended
+	s.breakdown = l.held.breakdown
+	s.mix = &l.remainingMixes[0]
+	s.ttl = l.driver.cfg.Workload.TTL
+
+	s.state = slotInFlight
+	if s.kind == workloads.ReadModifyWrite {
+		s.state = slotReading
+	}
+	s.busyIndex = uint32(len(l.busySlots))
+	l.busySlots = append(l.busySlots, i)
+	return i, s
 }
 
 // countOffered counts an arrival as offered in the second of its intended start.
@@ -540,8 +543,11 @@ func (l *lane) prepareRequest(i uint32, s *slot) {
 	o := &l.op
 
 	// The result returns the token, from which complete finds the slot and checks its generation.
-	*o = target.Op{Key: s.key, Token: uint64(s.generation)<<32 | uint64(i), Timeout: l.driver.cfg.Deadline,
-		SampleStages: s.breakdown != nil}
+	*o = target.Op{}
+	o.Token = uint64(s.generation)<<32 | uint64(i)
+	o.Key = s.key
+	o.Timeout = l.driver.cfg.Deadline
+	o.SampleStages = s.breakdown != nil
 
 	switch {
 	case s.kind >= workloads.FirstCommand:

@@ -166,12 +166,15 @@ func (l *lane) prepareReplay(s *slot) {
 	o.Fields = l.batch.fields
 }
 
-// acquireKeyLocked reports whether slot i may be submitted now. If not, the slot waits for the
+// acquireKey reports whether slot i may be submitted now. If not, the slot waits for the
 // earlier operations on its key.
-func (l *lane) acquireKeyLocked(i uint32) bool {
+func (l *lane) acquireKey(i uint32) bool {
 	if l.replay == nil || l.replay.keyQueues == nil {
 		return true
 	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
 	s := &l.slots[i]
 	q := l.replay.keyQueues[s.key]
 	if q.numWaiting == 0 && q.canStart(s.kind) {

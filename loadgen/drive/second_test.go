@@ -10,6 +10,7 @@ import (
 	"headroom/hack/virtualtime"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
+	"headroom/workloads"
 	"headroom/workloads/expect"
 )
 
@@ -215,5 +216,44 @@ func TestALaneQueuesFewSecondsForABlockedCollector(t *testing.T) {
 		if lag := *r.All.SchedulingLag.Max; lag < 9e6 {
 			t.Errorf("the longest scheduling lag is %v us, want the 10 s for which the lane waited", lag)
 		}
+	})
+}
+
+func TestArrivalsThatWereHeldBackInTheWarmupDoNotCount(t *testing.T) {
+	for _, warmup := range []time.Duration{500 * msec, time.Second, 1500 * msec} {
+		virtualtime.Test(t, func(t *testing.T) {
+			server := &pausingTarget{rng: rand.New(rand.NewPCG(1, 2)), latency: msec, stall: result.Span{Length: 200 * msec}}
+			d := start(t, Config{Workload: mixOf(t, "get:100"), Target: server, Rate: 100, Arrivals: ArriveConstant, Lanes: 1,
+				MaxInFlight: 4, NoAudit: true, Warmup: warmup, Duration: 2 * time.Second})
+			server.started = time.Now()
+
+			r, err := d.Run(t.Context(), nil, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			expect.Equal(t, fmt.Sprint("times held back after a warm-up of ", warmup), r.TimesHeldBack, 0)
+			expect.Equal(t, fmt.Sprint("peak in flight after a warm-up of ", warmup), r.InFlightPeak, 1)
+		})
+	}
+}
+
+func TestResponsesThatArrivedTogetherEndTogether(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		d := start(t, Config{Workload: mixOf(t, "get:100"), Target: newVirtualFake(), Rate: 100, NoAudit: true})
+		l, err := d.newLane(0, 1, runWindow{end: time.Minute})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer (&Report{lanes: []*lane{l}}).closeLanes()
+
+		// The three operations are sent together, and their results are handled a millisecond apart.
+		sent := d.clock.Now()
+		l.held.kind = int(workloads.Get)
+		for _, withPrevious := range []bool{false, true, false} {
+			time.Sleep(msec)
+			i, s := l.takeSlotLocked(sent)
+			l.complete(&target.Result{Token: uint64(s.generation)<<32 | uint64(i), Outcome: target.OK, ArrivedWithPrevious: withPrevious})
+		}
+		expect.DeepEqual(t, "response times", l.second.byOp[workloads.Get].latencies[responseHist].list, []time.Duration{msec, msec, 3 * msec})
 	})
 }

@@ -141,6 +141,9 @@ type Result struct {
 	Count int64
 	// InBurst reports that the function given to BurstLane.AfterBurst will be called soon.
 	InBurst bool
+	// ArrivedWithPrevious reports that the whole response had been received before an earlier result of the lane was
+	// reported, a few microseconds ago. The time of that result is then the time of this one too.
+	ArrivedWithPrevious bool
 	// ForeignData reports that a read found data of a shape that the generator never writes.
 	ForeignData bool
 	// FromReplica reports that the read was sent to a replica, which may lag behind its primary.

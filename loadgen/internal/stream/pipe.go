@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"headroom/loadgen/target"
@@ -24,6 +25,9 @@ const (
 	maxOverdueTime = 2 * time.Second
 	// maxQueuedBytes limits the unsent requests of one connection.
 	maxQueuedBytes = 64 << 20
+	// maxRepliesPerTime limits the replies that share one time of arrival. They count as in flight until they are
+	// handled, so more of them would contradict Little's law.
+	maxRepliesPerTime = 16
 )
 
 // pendingRequest is a request that awaits its reply.
@@ -62,6 +66,8 @@ type pipe struct {
 	timer        *time.Timer   // wakes up run at timerAt; an idle pipe has no timer running
 	// expireMu keeps a batch from timing out while one of its records is reported. It is taken before all other locks.
 	expireMu sync.Mutex
+	// mayBeFull is false only while canAcceptLocked is true. It changes under mu.
+	mayBeFull atomic.Bool
 
 	mu                sync.Mutex // guards all below; onComplete is never called under it
 	timerAt           time.Duration
@@ -136,9 +142,14 @@ func (p *pipe) markAvailableLocked() {
 // recheckAvailable reports whether a pipe that was taken from the available pipes accepts a request. If
 // it does not, the caller must drop it, and the pipe offers itself again later.
 func (p *pipe) recheckAvailable() bool {
+	if !p.mayBeFull.Load() {
+		return true
+	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.isAvailable = p.canAcceptLocked()
+	p.mayBeFull.Store(!p.isAvailable)
 	return p.isAvailable
 }
 
@@ -187,12 +198,25 @@ func (p *pipe) queueLocked(op *target.Op, now time.Duration) {
 	if tail >= len(p.pendingRing) {
 		tail -= len(p.pendingRing)
 	}
-	p.pendingRing[tail] = pendingRequest{token: op.Token, kind: kind, asking: op.Asking, batchLen: len(op.Keys) + int(op.NumCommands),
-		deadline: now + op.Timeout, streamOffset: p.bytesQueued, size: size}
+
+	// The fields are assigned one by one, because the compiler would build a literal on the stack and then copy it.
+	e := &p.pendingRing[tail]
+	e.token = op.Token
+	e.streamOffset = p.bytesQueued
+	e.deadline = now + op.Timeout
+	e.size = size
+	e.batchLen = len(op.Keys) + int(op.NumCommands)
+	e.kind = kind
+	e.asking = op.Asking
+	e.expired = false
+
 	p.bytesQueued += uint64(size)
 	p.numPending++
 	p.counts.requests++
 	p.armTimerLocked(now + op.Timeout)
+	if p.lane.available != nil && !p.canAcceptLocked() {
+		p.mayBeFull.Store(true)
+	}
 }
 
 // flush writes as much of the buffer as the kernel accepts.
@@ -378,10 +402,11 @@ func (p *pipe) popLocked() {
 }
 
 // readReplies completes requests as their replies come, and returns the reason why the connection ended.
-func (p *pipe) readReplies() error {
-	in := p.in
+func (p *pipe) readReplies(sock *socket) error {
 	var buf []byte
 	var oldest pendingRequest
+	var after popResult
+	var arrivals arrivalGroup
 	var r target.Result // declared once, because it escapes to the heap
 	complete := p.onComplete
 	if p.lane.server.Proxy {
@@ -398,7 +423,7 @@ func (p *pipe) readReplies() error {
 	began := time.Now()
 	mustReconnect := false
 	for {
-		if in.Buffered() == 0 {
+		if p.in.Buffered() == 0 {
 			p.flush() // retry the bytes that did not fit in the socket buffer
 		}
 		if err := p.awaitReply(); err != nil {
@@ -406,13 +431,11 @@ func (p *pipe) readReplies() error {
 		}
 
 		// The request stays in the ring while its reply is decoded, so that it can still time out.
-		p.mu.Lock()
-		if p.numPending == 0 {
-			p.mu.Unlock()
+		if !after.hasNext && !p.peekOldest(&after.next) {
 			return errors.New("a reply without a request")
 		}
-		oldest = p.pendingRing[p.ringHead]
-		p.mu.Unlock()
+		oldest = after.next
+		sock.isOwedReply = true
 
 		var err error
 		if buf, err = p.decodeReply(&oldest, buf, &r, reportItem); err != nil {
@@ -426,29 +449,74 @@ func (p *pipe) readReplies() error {
 			mustReconnect = mustReconnect || p.lacksScripts || errors.Is(r.Err, ErrReadOnly)
 		}
 
-		p.mu.Lock()
-		expired := p.pendingRing[p.ringHead].expired
-		p.popLocked()
-		p.noReplySinceCheck = false
-		if mustReconnect && p.conn != nil {
-			p.drainLocked()
-		}
-		detached := p.conn == nil
-		isDrained := p.numPending == 0 && p.closing
-		p.mu.Unlock()
-
-		if !expired {
+		p.popReplied(mustReconnect, &after)
+		sock.isOwedReply = after.hasNext
+		if !after.wasExpired {
 			setCountAndForeign(&r, oldest.kind)
+			r.ArrivedWithPrevious = arrivals.add(sock.numReads)
 			r.InBurst, p.inBurst = true, true
 			complete(&r)
 		}
-		if isDrained {
+		if after.isDrained {
 			p.wakeUp()
 		}
-		if detached {
+		if after.isDetached {
 			return errRetired
 		}
 	}
+}
+
+// peekOldest copies the oldest request to e, and reports whether there is one.
+func (p *pipe) peekOldest(e *pendingRequest) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	*e = p.pendingRing[p.ringHead]
+	return p.numPending > 0
+}
+
+// popResult is the state of a pipe after popReplied.
+type popResult struct {
+	wasExpired bool // the removed request had timed out
+	isDetached bool // the connection must be closed
+	isDrained  bool // the pipe is closing, and no request is left
+	// next is the oldest request if hasNext is set. It stays the oldest, because only the reader removes the requests of
+	// a connection.
+	next    pendingRequest
+	hasNext bool
+}
+
+// popReplied removes the oldest request, whose reply has been decoded.
+func (p *pipe) popReplied(mustReconnect bool, after *popResult) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	after.wasExpired = p.pendingRing[p.ringHead].expired
+	p.popLocked()
+	p.noReplySinceCheck = false
+	if mustReconnect && p.conn != nil {
+		p.drainLocked()
+	}
+
+	after.isDetached = p.conn == nil
+	after.isDrained = p.numPending == 0 && p.closing
+	after.next = p.pendingRing[p.ringHead]
+	after.hasNext = p.numPending > 0
+}
+
+// An arrivalGroup is a series of replies that had all been received when the first of them was reported.
+type arrivalGroup struct {
+	numReads uint64 // socket.numReads at the end of the first reply
+	size     int
+}
+
+// add reports whether a reply that has ended after numReads reads joins the group. Otherwise it begins the next one.
+func (g *arrivalGroup) add(numReads uint64) (joins bool) {
+	joins = g.size > 0 && g.size < maxRepliesPerTime && numReads == g.numReads
+	if !joins {
+		*g = arrivalGroup{numReads: numReads}
+	}
+	g.size++
+	return joins
 }
 
 // drainLocked keeps new requests for the next connection, and detaches the current one once nothing is in flight on it.

@@ -92,6 +92,7 @@ func (p *pipe) connectAndRead(ctx context.Context, delay time.Duration) (loggedI
 	defer context.AfterFunc(ctx, func() { c.Close() })()
 
 	out := newSender(c, p.codec, p.endBurst)
+	defer out.sock.events.Stop()
 	p.lane.failure.Store(nil)
 	p.mu.Lock()
 	p.conn = out
@@ -102,7 +103,7 @@ func (p *pipe) connectAndRead(ctx context.Context, delay time.Duration) (loggedI
 	p.mu.Unlock()
 
 	defer p.endBurst()
-	return true, withoutAddresses(p.readReplies())
+	return true, withoutAddresses(p.readReplies(out.sock))
 }
 
 // logIn opens a connection, attaches p.in to it and prepares it for requests.

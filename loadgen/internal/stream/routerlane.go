@@ -294,6 +294,7 @@ func (l *routerLane) onResult(r *target.Result) {
 	out.Token = req.userToken
 	out.Stages = nil
 	out.InBurst = false
+	out.ArrivedWithPrevious = false // the previous reply may have been a redirect
 	out.FromReplica = req.toReplica
 	if req.mayHaveWritten && out.Outcome == target.Failed {
 		out.Outcome = target.InDoubt

@@ -52,13 +52,12 @@ func (s *Server) newLane(pool target.Pool, capacity int, complete func(*target.R
 	return l
 }
 
-// Submit implements target.Lane.
+// Submit implements target.Lane. It needs no lock, because only a routerLane makes calls that overlap, and that uses
+// hasCapacity and submitUnlimited instead.
 func (l *serverLane) Submit(op *target.Op) error {
 	if l.available == nil {
 		return l.submitUnlimited(op)
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	if !l.hasCapacityLocked() {
 		return target.ErrFull
 	}

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"syscall"
 
-	"golang.org/x/sys/unix"
+	"headroom/node/rawtcp"
 )
 
 // socket is the connection that Dial returns, either directly or wrapped in TLS. It is an ordinary
@@ -20,16 +20,26 @@ type socket struct {
 	// so it also selects the mode of Read and Write.
 	onIdle func()
 
-	// The callbacks for raw are stored in fields to avoid allocating a closure on every call.
-	tryRead, tryWrite   func(fd uintptr) bool
-	readCall, writeCall ioCall
+	// Only the reader uses these.
+	fd       uintptr // stays open from a successful events.Wait until the next call of events
+	events   rawtcp.Events
+	receiver rawtcp.Receiver
+	numReads uint64 // counts the calls of Read since newSender
+	isEmpty  bool   // the last read has left neither data nor an EOF in the socket
+	// isOwedReply makes Read check an empty socket again before it waits. A reset that came together with the last input
+	// causes no further event, and only a read or a write reveals it.
+	isOwedReply bool
+
+	// The callback for raw is stored in a field to avoid allocating a closure on every call.
+	tryWrite  func(fd uintptr)
+	writeCall writeCall
 
 	mu              sync.Mutex // guards unsentEncrypted; package tls also writes while it reads
 	unsentEncrypted []byte     // the output of package tls that the kernel has not taken
 }
 
-// ioCall is the argument and the result of tryRead or tryWrite.
-type ioCall struct {
+// writeCall is the argument and the result of tryWrite.
+type writeCall struct {
 	buf []byte
 	n   int
 	err error
@@ -38,47 +48,51 @@ type ioCall struct {
 func newSocket(c net.Conn) (*socket, error) {
 	raw, err := c.(syscall.Conn).SyscallConn()
 	s := &socket{Conn: c, raw: raw}
-
-	// If a callback returns false, raw waits until the socket is ready and calls it again. Only tryRead
-	// does that, because a write must never block.
-	s.tryRead = func(fd uintptr) bool {
-		r := &s.readCall
-		r.n, r.err = rawRead(fd, r.buf)
-		for r.err == unix.EINTR {
-			r.n, r.err = rawRead(fd, r.buf)
-		}
-		if r.err == unix.EAGAIN {
-			s.onIdle()
-		}
-		return r.err != unix.EAGAIN
-	}
-
-	s.tryWrite = func(fd uintptr) bool {
+	s.tryWrite = func(fd uintptr) {
 		w := &s.writeCall
-		for w.n < len(w.buf) && (w.err == nil || w.err == unix.EINTR) {
-			var n int
-			n, w.err = rawWrite(fd, w.buf[w.n:])
-			w.n += max(n, 0)
-		}
-		return true
+		w.n, w.err = rawtcp.TryWrite(fd, w.buf)
 	}
 	return s, err
+}
+
+// takeOver changes the mode of Read and Write. The reader must call events.Stop, because Close blocks until then.
+func (s *socket) takeOver(onIdle func()) {
+	s.onIdle = onIdle
+	s.events.Init(s.Conn, s.raw)
+	_ = s.raw.Control(func(fd uintptr) { // if the socket is closed, the first wait fails
+		s.fd = fd
+		s.receiver.Init(fd)
+	})
 }
 
 func (s *socket) Read(b []byte) (int, error) {
 	if s.onIdle == nil {
 		return s.Conn.Read(b)
 	}
-	s.readCall.buf = b
-	switch err := s.raw.Read(s.tryRead); {
-	case err != nil:
-		return 0, err
-	case s.readCall.err != nil:
-		return 0, &net.OpError{Op: "read", Err: s.readCall.err}
-	case s.readCall.n == 0:
-		return 0, io.EOF
+
+	// The first read waits too, which secures fd and returns at once.
+	mustWait := s.numReads == 0 || s.isEmpty && !s.isOwedReply
+	s.numReads++
+	for ; ; mustWait = true {
+		if mustWait {
+			s.onIdle()
+			if err := s.events.Wait(); err != nil {
+				return 0, err
+			}
+		}
+
+		n, isEmpty, err := s.receiver.Receive(s.fd, b)
+		s.isEmpty = isEmpty
+		switch {
+		case err == rawtcp.ErrNoInput:
+		case err != nil:
+			return 0, &net.OpError{Op: "read", Err: err}
+		case n == 0:
+			return 0, io.EOF
+		default:
+			return n, nil
+		}
 	}
-	return s.readCall.n, nil
 }
 
 // Write buffers the encrypted output of package tls for the sender to flush, because a TLS connection has no
@@ -95,8 +109,11 @@ func (s *socket) Write(b []byte) (int, error) {
 
 // writeNonblocking returns the number of bytes that the kernel took without blocking.
 func (s *socket) writeNonblocking(buf []byte) int {
-	s.writeCall = ioCall{buf: buf}
-	_ = s.raw.Write(s.tryWrite) // fails only on a closed connection
+	s.writeCall = writeCall{buf: buf}
+	_ = s.raw.Control(s.tryWrite) // fails only on a closed connection
+	if s.writeCall.err != nil {
+		s.events.Interrupt() // the reader may have missed the reset; see isOwedReply
+	}
 	return s.writeCall.n
 }
 
@@ -110,7 +127,7 @@ type sender struct {
 }
 
 // newSender takes over a connection from Dial. Each later read of the connection calls idle before it
-// blocks.
+// blocks; see takeOver.
 func newSender(c net.Conn, codec Codec, idle func()) *sender {
 	s := new(sender)
 	s.tls, _ = c.(*tls.Conn)
@@ -119,7 +136,7 @@ func newSender(c net.Conn, codec Codec, idle func()) *sender {
 		c = s.tls.NetConn()
 	}
 	s.sock = c.(*socket)
-	s.sock.onIdle = idle
+	s.sock.takeOver(idle)
 	return s
 }
 

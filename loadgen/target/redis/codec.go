@@ -17,8 +17,19 @@ type codec struct {
 }
 
 func (c *codec) appendKey(b []byte, key uint64, kind target.Kind) []byte {
-	var name [96]byte
-	return stream.AppendBulk(b, c.Spec.KeySpace.AppendName(name[:0], key, kind))
+	// The name is built in place. Its length nearly always has two digits.
+	const header = "$00\r\n"
+	at := len(b)
+	b = c.Spec.KeySpace.AppendName(append(b, header...), key, kind)
+	n := len(b) - at - len(header)
+	if n < 10 || n > 99 {
+		var name [96]byte
+		return stream.AppendBulk(b[:at], append(name[:0], b[len(b)-n:]...))
+	}
+
+	b[at+1] += byte(n / 10)
+	b[at+2] += byte(n % 10)
+	return append(b, '\r', '\n')
 }
 
 // Encode implements stream.Codec.

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -117,4 +118,15 @@ func TestRepliesOfRESP3(t *testing.T) {
 	f(target.ReadFields, "*2 _ _", target.NotFound)
 	f(target.Command, "*2 _ ~0", target.NotFound)
 	f(target.Command, "%2 ,1.5 #t (12 ~1 =5 txt:a", target.OK)
+}
+
+func TestAKeyOfAnyLengthIsABulkString(t *testing.T) {
+	for n := 1; n < 120; n++ {
+		prefix := strings.Repeat("k", n)
+		c := &codec{protocol: protocol{Spec: &target.Spec{KeySpace: target.KeySpace(prefix)}}}
+		got := string(c.appendKey([]byte("before"), 17, target.Read))
+		if want := fmt.Sprintf("before$%d\r\n%s:17\r\n", n+3, prefix); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
 }
