@@ -52,3 +52,26 @@ func findHungConnections(before, now *PollRound) []Finding {
 		}}
 	})
 }
+
+// findTransportFallbacks finds the nodes that replicate over QUIC, although they are configured for TCP.
+func findTransportFallbacks(before, now *PollRound) []Finding {
+	return forEachNode(before, now, func(_, resp *Response) []Finding {
+		var failures []string
+		for _, m := range resp.Status.Members {
+			if m.TCPError != "" {
+				failures = append(failures, m.Node+": "+m.TCPError)
+			}
+		}
+		if len(failures) == 0 {
+			return nil
+		}
+		return []Finding{{
+			urgencyWeight: 30,
+			Cause:         "transport-fallback",
+			Node:          resp.Node,
+			Evidence:      strings.Join(failures, "; "),
+			Text:          fmt.Sprintf("%s replicates over QUIC despite node-transport: tcp, which costs more CPU time", resp.Node),
+			Remedy:        "set node-transport: tcp on all nodes, and let them reach each other's listen port over TCP; they retry automatically",
+		}}
+	})
+}

@@ -25,3 +25,12 @@ func TestAHungConnectionIsNamed(t *testing.T) {
 		t.Errorf("findings %+v, want hung-connection with the evidence %q", list, want)
 	}
 }
+
+func TestAFallbackToQUICIsNamed(t *testing.T) {
+	before, now := rounds()
+	now.Responses[1].Status.Members[0].TCPError = "i/o timeout"
+	list := Diagnose(before, now).Findings
+	if want := "node1: i/o timeout"; len(list) != 1 || list[0].Cause != "transport-fallback" || list[0].Evidence != want {
+		t.Errorf("findings %+v, want transport-fallback with the evidence %q", list, want)
+	}
+}

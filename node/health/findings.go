@@ -37,7 +37,7 @@ var checks = []func(before, now *PollRound) []Finding{
 	findBlockedLinks, findBrokenLinks, findNetworkPartitions, findNonServingNodes,
 	findUnavailablePartitions, findLostQuorums, findUnderReplication, findDelayedReplication, findSetAsideReplicas,
 	findFullNamespaces,
-	findLossyLinks, findHungConnections, findSlowDevices, findCPUStarvation, findClockSkew, findHotKeys,
+	findLossyLinks, findHungConnections, findTransportFallbacks, findSlowDevices, findCPUStarvation, findClockSkew, findHotKeys,
 	findDifferingRevocations, findRevocationErrors, findSmallUDPBuffers, findRejectedConnections,
 	findHashTagSkews, findUnevenUsage, findMismatchedNodes, findCapacityShortfalls, findStalledXDRLinks, findUnsavedSettings,
 	findStalledMigrations, findHangingDevices, findMemberChanges, findOverruledSettings,

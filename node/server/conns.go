@@ -170,6 +170,16 @@ func (n *Node) replicationProtocol(peer cluster.NodeID) transport.Protocol {
 	return n.mesh.Protocol(peer, transport.ClassReplication)
 }
 
+// replicationTCPError returns the reason why replication to a peer has fallen back to QUIC, or "" if it has not.
+func (n *Node) replicationTCPError(peer cluster.NodeID) string {
+	err := n.endpoint.TCPError(peer)
+	isOwnConnUnused := peer < n.id && n.replicationProtocol(peer) == transport.TCP
+	if err == nil || isOwnConnUnused {
+		return ""
+	}
+	return err.Error()
+}
+
 // replicationConns returns the number of connections over which this node replicates to a peer.
 func (n *Node) replicationConns(peer cluster.NodeID) int {
 	if n.replicationProtocol(peer) == "" {

@@ -244,6 +244,7 @@ func (n *Node) statusMembers(s *Status, v *cluster.View) {
 		sm := status.MemberOf(m)
 		sm.Up = up[m.Node]
 		sm.Replication, sm.ReplicationConns = string(n.replicationProtocol(m.Node)), n.replicationConns(m.Node)
+		sm.TCPError = n.replicationTCPError(m.Node)
 		s.Members = append(s.Members, sm)
 	}
 }

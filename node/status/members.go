@@ -14,6 +14,8 @@ type Member struct {
 	// Replication is the protocol of the replication connection to the member: "quic" or "tcp".
 	// It is empty for the reporting node itself, and while there is no connection.
 	Replication string `json:"replication,omitempty"`
+	// TCPError is the reason why replication to the member uses QUIC, although node-transport is tcp.
+	TCPError string `json:"tcp_error,omitempty"`
 	// ReplicationConns is the number of connections over which the node replicates to the member.
 	ReplicationConns int `json:"replication_connections,omitempty"`
 }

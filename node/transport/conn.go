@@ -44,6 +44,7 @@ type Conn struct {
 	preview    [1][]byte     // the argument of Preview, kept here to save an allocation
 
 	lastTraffic atomic.Pointer[Traffic] // the byte counts as last read, for use after the socket is closed
+	tcpError    atomic.Pointer[error]   // why the last attempt to replace c with a TCP connection failed; see fallback.go
 
 	done   chan struct{} // closed by Close
 	closed atomic.Bool   // equivalent to done, and cheaper to check

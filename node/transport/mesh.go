@@ -310,10 +310,17 @@ func (l *link) serve(ctx context.Context, c *Conn) {
 	l.warnedWrongPeer = false
 	l.takeDropped() // forgets a DropConns from before this connection
 	l.conn.Store(c)
+	overTCP := l.endpoint.replaceWithTCP(c)
 	var stopStripes []context.CancelFunc
 	for c.Err() == nil {
 		stopStripes = l.resizeStripes(ctx, stopStripes, int(l.numStripes.Load()))
 		select {
+		case next := <-overTCP:
+			// The requests in flight in both directions get their responses on the old connection. It stays open
+			// as long as the new one, because a close would report the loss of the peer.
+			defer c.Close(nil)
+			c = next
+			l.conn.Store(c)
 		case <-l.stripesChanged:
 		case <-c.Done():
 		case <-ctx.Done():

@@ -15,7 +15,7 @@
 // listening, Mesh for connections between nodes, heartbeat.go for heartbeats, datagram.go, and Dialer
 // for clients. stripes.go and sockets.go spread the work over the cores of a large machine.
 // progress.go and watcher.go detect hung connections, and idle.go keeps idle ones small.
-// loop.go serves many clients on one goroutine.
+// loop.go serves many clients on one goroutine, and fallback.go moves connections from QUIC to TCP.
 package transport
 
 import (
@@ -150,7 +150,7 @@ type Config struct {
 	Protocol Protocol
 	// Replication is the protocol of replication connections. With TCP they use TLS over TCP
 	// if the peer has the same setting and its TCP port is reachable. Otherwise they use QUIC,
-	// as all other connections between nodes do.
+	// as all other connections between nodes do, and a Mesh keeps trying TCP.
 	Replication Protocol
 
 	// Cores is the machine's number of cores. It determines the number of UDP sockets, and of

@@ -1,0 +1,80 @@
+package transport
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"headroom/node/cluster"
+)
+
+// A connection that prefers TCP falls back to QUIC if the handshake takes longer than tcpHeadStart. One lost packet or
+// a busy machine is enough for that, so the dialing side keeps trying TCP for as long as the QUIC connection lasts.
+
+// The delay between two attempts doubles from tcpHeadStart up to maxTCPRetryDelay. A blocked port thus costs
+// a few packets a minute.
+const maxTCPRetryDelay = 16 * time.Second
+
+// awaitTCP dials the peer of c, a QUIC connection, over TCP until that succeeds. It returns nil if c closes first.
+func (h *host) awaitTCP(c *Conn) carrier {
+	at := addrPortOf(c.peer.Addr.(*net.UDPAddr))
+	purpose := connPurpose{c.peer.Class, c.peer.Stripe}
+
+	ctx, cancel := context.WithCancel(h.ctx)
+	defer cancel()
+	defer context.AfterFunc(c.carrier.(quicCarrier).conn.Context(), cancel)()
+
+	for delay := tcpHeadStart; ; delay = min(2*delay, maxTCPRetryDelay) {
+		select {
+		case <-time.After(delay):
+		case <-ctx.Done():
+			return nil
+		}
+
+		by, err := h.dialTCP(ctx, at, purpose, c.peer.Node)
+		if err == nil {
+			c.tcpError.Store(nil)
+			return by
+		}
+		c.tcpError.Store(&err)
+	}
+}
+
+// replaceWithTCP returns a channel that delivers a TCP connection to take the place of c. The channel is nil unless c is a
+// replication connection that has fallen back to QUIC.
+func (e *Endpoint) replaceWithTCP(c *Conn) <-chan *Conn {
+	if c.peer.Class != ClassReplication || c.Protocol() == e.replication {
+		return nil
+	}
+
+	replacement := make(chan *Conn)
+	e.spawn(func() {
+		by := e.awaitTCP(c)
+		if by == nil {
+			return
+		}
+		next, err := e.establish(by, connPurpose{c.peer.Class, c.peer.Stripe}, c.handler, false)
+		if err != nil { // the endpoint is closing, or the peer's credentials have just been revoked
+			closeCarrier(by)
+			return
+		}
+
+		select {
+		case replacement <- next:
+		case <-c.Done():
+			next.Close(nil)
+		}
+	})
+	return replacement
+}
+
+// TCPError returns the reason why a replication connection that this node has dialed to node is still on QUIC, although
+// Config.Replication is TCP. It returns nil if there is no such connection, or before the first retry has failed.
+func (e *Endpoint) TCPError(node cluster.NodeID) error {
+	for _, c := range e.filterConns(func(c *Conn) bool { return c.peer.Node == node }) {
+		if err := c.tcpError.Load(); err != nil {
+			return *err
+		}
+	}
+	return nil
+}
