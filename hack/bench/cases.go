@@ -18,7 +18,7 @@ var caseGroups = map[string]string{
 	"tail":      "tail-steady tail-scan tail-backup tail-eviction tail-rebuild",
 	"waiting":   "waiting-gets waiting-puts waiting-pair", // the loads of the comparison with Aerospike
 	"footprint": "idle memory connections links",
-	"scaling":   "memory-reads replicated-writes device-reads device-writes migration",
+	"scaling":   "memory-reads forwarded-reads replicated-writes device-reads device-writes migration",
 }
 
 // Workloads of the comparisons, as "NAME KEY=VALUE…".
@@ -117,6 +117,8 @@ var allCases = []benchCase{
 	// The cores that a node can use; see node/docs/internals/scaling.md.
 	{"memory-reads", "usable cores for gets of 100 B from memory",
 		scalingCase{minCores: 64, nodes: 1, defaultRecords: 100_000, valueSize: "100B", op: "get"}.run},
+	{"forwarded-reads", "usable cores for pipelined Redis GETs on three nodes, two thirds of them forwarded",
+		scalingCase{minCores: 32, nodes: 3, usesGateway: true, defaultRecords: 100_000, valueSize: "100B", op: "get"}.run},
 	{"replicated-writes", "usable cores for puts of 1 KiB on three nodes, one of them killed",
 		scalingCase{minCores: 32, nodes: 3, killLast: true, defaultRecords: 20_000, valueSize: "1KiB", op: "put"}.run},
 	{"device-reads", "usable cores for gets of 1 KiB from four files",

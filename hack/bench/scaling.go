@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"headroom/hack/rig"
@@ -24,6 +25,7 @@ type scalingCase struct {
 	minCores       float64 // the target for the number of usable cores; zero means no target
 	nodes          int
 	killLast       bool // the last node is killed before the records are loaded
+	usesGateway    bool // Redis clients send each key to any node, instead of SDK clients to its master
 	filesPerNode   int  // device files per node; zero keeps the records in memory
 	defaultRecords int
 	valueSize      string
@@ -43,6 +45,7 @@ type scalingTrial struct {
 	scalingCase
 	rig          *rig.Rig
 	runningNodes []string // names of the nodes that have not been killed
+	redisAddrs   []string // nil unless usesGateway is set
 }
 
 // scalingWindow returns the duration of a measurement. A node rejects a request to sample for more than 25 s.
@@ -103,7 +106,13 @@ func (s scalingCase) measure(b *bench, cpus []int) throughputCeiling {
 		cfg.Flags = map[string]string{"migrate-rate": "100GB"}
 	}
 
-	t := &scalingTrial{bench: b, scalingCase: s, rig: b.startCluster(cfg)}
+	if s.usesGateway {
+		for range s.nodes {
+			cfg.RedisAddrs = append(cfg.RedisAddrs, b.freeAddr())
+		}
+	}
+
+	t := &scalingTrial{bench: b, scalingCase: s, redisAddrs: cfg.RedisAddrs, rig: b.startCluster(cfg)}
 	t.runningNodes = t.rig.Cluster.Names()
 	last := t.runningNodes[s.nodes-1]
 	if s.killLast {
@@ -146,6 +155,9 @@ func (t *scalingTrial) loadgenArgs(subcommand string, flags ...string) []string 
 	const format = "version: 1\nname: scaling\nrecords: %d\nvalue-size: %s\nkeys: {distribution: uniform}\nmix: {%s: 1}\n"
 	file := filepath.Join(t.rig.Dir(), "workload.yaml")
 	check(os.WriteFile(file, fmt.Appendf(nil, format, cmp.Or(t.records, t.defaultRecords), t.valueSize, cmp.Or(t.op, "get")), 0o644))
+	if t.usesGateway {
+		return append([]string{subcommand, file, "--target", "redis://" + strings.Join(t.redisAddrs, ",")}, flags...)
+	}
 	c := t.rig.Cluster
 	args := []string{subcommand, file, "--target", "quic://" + c.Addrs()[0], "--credentials", headroom.ClientCredentials(c.CredentialsDir())}
 	return append(args, flags...)

@@ -51,6 +51,9 @@ func (c *conn) ReplyOrDrop(h wire.Header, m framing.Message) {
 
 func (c *conn) FrameAge() time.Duration { return c.SinceRead() }
 
+// Number implements member.NumberedConn.
+func (c *conn) Number() uint32 { return c.session.CounterStripe }
+
 // transportHandler implements transport.Handler for a Node.
 type transportHandler struct{ node *Node }
 
@@ -102,7 +105,7 @@ func (h transportHandler) Closed(c *transport.Conn, err error) {
 	case c.Peer().Stripe == 0 && (wasSending || !c.Accepted()):
 		n.core.PeerDisconnected(c.Peer().Node)
 	default: // an optional stripe, or a connection that the peer may have replaced first
-		n.core.StripeLost(c.Peer().Node)
+		n.core.StripeLost(c.Peer().Node, c.Peer().Stripe)
 	}
 }
 

@@ -77,6 +77,10 @@ func (h memberHost) SendStriped(to cluster.NodeID, c framing.TrafficClass, key i
 	return h.Send(to, c, head, m)
 }
 
+func (h memberHost) ForwardingStripe(to cluster.NodeID, key int) int {
+	return h.node.endpoint.ForwardingStripe(to, key)
+}
+
 func (h memberHost) CanReach(peer cluster.NodeID) bool { return h.node.mesh.CanReach(peer) }
 
 func (h memberHost) Reconnect(peer cluster.NodeID) {

@@ -331,9 +331,9 @@ func (n *Node) addOperationStats(ns *namespace, s *StatusNamespace) {
 		s.ReplicaWrites += t.ReplicaWrites
 		s.InDoubt += t.InDoubt
 		s.Parked += t.Parked
-		s.Forwarded += t.Forwarded
 	})
 	s.Reads += ns.Stats.FastReads.Load()
+	s.Forwarded = ns.Stats.Forwards.Load()
 	now := n.monotonicNow()
 	reads, writes := ns.Stats.Reads, ns.Stats.Writes
 	s.ReadLatency, s.WriteLatency = StatusLatency(reads.Recent(now)), StatusLatency(writes.Recent(now))

@@ -29,6 +29,9 @@ type Endpoint struct {
 	clientConns    atomic.Int64 // accepted connections of clients, including those that are opening
 	peerConns      atomic.Int64 // accepted connections of nodes, including those that are opening
 	heartbeats     heartbeatSockets
+
+	numPeers        atomic.Int32  // the peers of the Mesh, which determine the number of stripes
+	stripeDrainTime time.Duration // the constant of that name, except in tests
 }
 
 // Listen opens the port and starts to accept connections. The caller must close the Endpoint.
@@ -50,7 +53,7 @@ func Listen(cfg Config) (*Endpoint, error) {
 	h.loops.cores = cfg.Cores
 	h.budget = cfg.Budget
 	h.files = cfg.FDGuard
-	e := &Endpoint{host: h, cfg: cfg, tcp: tcp}
+	e := &Endpoint{host: h, cfg: cfg, tcp: tcp, stripeDrainTime: stripeDrainTime}
 	e.handshakeLimit.tokens = handshakeBurst
 	e.replication = cfg.Replication
 	e.heartbeats.endpoint = e

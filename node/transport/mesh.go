@@ -56,7 +56,7 @@ type link struct {
 	dialNow    chan struct{}        // capacity 1: ends the delay before the next dial
 
 	numStripes     atomic.Int32  // number of connections of the class that this side dials; set on stripe 0 only
-	stripesChanged chan struct{} // capacity 1: numStripes has been set
+	stripesChanged chan struct{} // capacity 1: numStripes has changed
 
 	lastDialFailed atomic.Bool // the last dial has failed
 
@@ -94,6 +94,7 @@ func (m *Mesh) SetPeers(peers map[cluster.NodeID]string) {
 	}
 
 	// The number of stripes depends on the number of peers, so it also changes for those that stay.
+	m.endpoint.numPeers.Store(int32(len(next)))
 	for _, p := range next {
 		for _, l := range p.links[ClassControl:] {
 			l.setStripes(len(next))
@@ -311,10 +312,23 @@ func (l *link) serve(ctx context.Context, c *Conn) {
 	l.takeDropped() // forgets a DropConns from before this connection
 	l.conn.Store(c)
 	overTCP := l.endpoint.replaceWithTCP(c)
+	group := stripeGroup{l.node, l.class}
 	var stopStripes []context.CancelFunc
 	for c.Err() == nil {
-		stopStripes = l.resizeStripes(ctx, stopStripes, int(l.numStripes.Load()))
+		// Missing stripes are dialed at once. Surplus stripes may have requests in flight, so they close once they are idle.
+		wanted := int(l.numStripes.Load())
+		stopStripes = l.resizeStripes(ctx, stopStripes, max(wanted, 1+len(stopStripes)))
+		surplusReads := l.endpoint.countStripeReads(group, wanted)
+		var drained <-chan time.Time
+		if len(stopStripes) >= max(wanted, 1) {
+			drained = time.After(l.endpoint.stripeDrainTime)
+		}
+
 		select {
+		case <-drained:
+			if l.endpoint.countStripeReads(group, wanted) == surplusReads {
+				stopStripes = l.resizeStripes(ctx, stopStripes, wanted)
+			}
 		case next := <-overTCP:
 			// The requests in flight in both directions get their responses on the old connection. It stays open
 			// as long as the new one, because a close would report the loss of the peer.
@@ -334,8 +348,9 @@ func (l *link) serve(ctx context.Context, c *Conn) {
 // setStripes sets the number of connections (stripes) to dial, given the number of peers. Both nodes send on a
 // replication stripe, so only the node with the lower ID dials the additional replication stripes.
 func (l *link) setStripes(peers int) {
-	if l.class != ClassReplication || l.endpoint.cfg.Node < l.node {
-		l.numStripes.Store(int32(stripesFor(l.class, l.endpoint.cfg.Cores, peers)))
+	dialsStripes := l.class != ClassReplication || l.endpoint.cfg.Node < l.node
+	wanted := int32(stripesFor(l.class, l.endpoint.cfg.Cores, peers))
+	if dialsStripes && l.numStripes.Swap(wanted) != wanted {
 		signal(l.stripesChanged)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/quic-go/quic-go"
 
@@ -65,12 +66,23 @@ const keepaliveSuffix = ";keepalive"
 
 func hasKeepalives(alpn string) bool { return strings.HasSuffix(alpn, keepaliveSuffix) }
 
+// drainOption in the protocol name of an optional stripe says that the dialing side closes a surplus stripe only when it
+// is idle. Releases before 0.10 close it at once, which would lose the responses to forwarded requests.
+const drainOption = ";drain"
+
 // protocols returns the names to offer or accept, the preferred one first.
-func (p connPurpose) protocols() []string { return []string{p.alpn() + keepaliveSuffix, p.alpn()} }
+func (p connPurpose) protocols() []string {
+	names := []string{p.alpn() + drainOption + keepaliveSuffix, p.alpn() + keepaliveSuffix, p.alpn()}
+	if p.stripe == 0 {
+		return names[1:]
+	}
+	return names
+}
 
 // purposeOf is the inverse of alpn, for the names that acceptedProtocols returns.
 func purposeOf(alpn string) (p connPurpose, ok bool) {
-	name, stripe, _ := strings.Cut(strings.TrimSuffix(alpn, keepaliveSuffix), "+")
+	withoutOptions, _, _ := strings.Cut(alpn, ";")
+	name, stripe, _ := strings.Cut(withoutOptions, "+")
 	class := slices.Index(alpns[:], name)
 	p.class = Class(class)
 	p.stripe, _ = strconv.Atoi(stripe) // zero if there is none
@@ -134,23 +146,56 @@ func (h *host) trackStripeLocked(c *Conn, open bool) {
 	h.stripes.Store(&table)
 }
 
+// stripesInUse returns the stripes of a class on which this node sends to node. More are open for a while after the
+// number of peers has grown.
+func (e *Endpoint) stripesInUse(node cluster.NodeID, class Class) []*Conn {
+	conns := (*e.stripes.Load())[stripeGroup{node, class}]
+	if len(conns) == 0 {
+		return nil
+	}
+	return conns[:min(len(conns), stripesFor(class, e.cfg.Cores, int(e.numPeers.Load())))]
+}
+
 // Stripe returns the optional connection of a class to node that carries the frames with the given
 // key, which must not be negative. It returns nil if they take stripe 0. The choice changes only
-// when a stripe opens or closes.
+// when a stripe opens or closes, or the number of peers changes.
 func (e *Endpoint) Stripe(node cluster.NodeID, class Class, key int) *Conn {
-	conns := (*e.stripes.Load())[stripeGroup{node, class}]
+	conns := e.stripesInUse(node, class)
 	if len(conns) == 0 {
 		return nil
 	}
 	return conns[key%len(conns)]
 }
 
+// ForwardingStripe returns the number of the replication stripe for requests that cannot be sent again. That is the
+// stripe of the key, or 0 if the peer might close that stripe while it is in use.
+func (e *Endpoint) ForwardingStripe(node cluster.NodeID, key int) int {
+	if c := e.Stripe(node, ClassReplication, key); c != nil && c.isDrainedBeforeClose {
+		return c.peer.Stripe
+	}
+	return 0
+}
+
 // OpenStripes returns the number of optional connections of a class on which this node sends to node.
 func (e *Endpoint) OpenStripes(node cluster.NodeID, class Class) (n int) {
-	for _, c := range (*e.stripes.Load())[stripeGroup{node, class}] {
+	for _, c := range e.stripesInUse(node, class) {
 		if c != nil {
 			n++
 		}
 	}
 	return n
+}
+
+// stripeDrainTime is how long a surplus stripe must be idle before it is closed. It exceeds the longest timeout of a
+// request, which is a minute.
+const stripeDrainTime = 70 * time.Second
+
+// countStripeReads returns the number of reads that have returned data on the open stripes from first on.
+func (h *host) countStripeReads(group stripeGroup, first int) (reads uint64) {
+	for stripe, c := range (*h.stripes.Load())[group] {
+		if c != nil && stripe >= first {
+			reads += c.progress.dataReads.Load()
+		}
+	}
+	return reads
 }

@@ -59,12 +59,13 @@ type stripedPair struct {
 	k      *caller
 }
 
-func newStripedPair(t *testing.T, p Protocol, cores [2]int) *stripedPair {
+func newStripedPair(t *testing.T, p Protocol, cores [2]int, drainTime time.Duration) *stripedPair {
 	dir, s := devDir(t, 1, 2), &stripedPair{peers: map[cluster.NodeID]string{}, k: newCaller()}
 	for i := range s.eps {
 		cfg := nodeConfig(t, dir, cluster.NodeID(i+1), s.k.echoing())
 		cfg.Cores, cfg.Replication = cores[i], p
 		s.eps[i] = listen(t, cfg)
+		s.eps[i].stripeDrainTime = drainTime
 		s.peers[cluster.NodeID(i+1)] = s.eps[i].Addr().String()
 	}
 	for i, e := range s.eps {
@@ -94,7 +95,7 @@ func (s *stripedPair) awaitStripes(t *testing.T, want int) {
 
 func TestOneLostStripeIsDialedAgainAndTheOthersStay(t *testing.T) {
 	overBoth(t, func(t *testing.T, p Protocol) {
-		s := newStripedPair(t, p, [2]int{16, 16})
+		s := newStripedPair(t, p, [2]int{16, 16}, stripeDrainTime)
 		s.awaitStripes(t, 3)
 		one := s.eps[0]
 		first := awaitConn(t, s.meshes[0], 2, ClassReplication)
@@ -111,7 +112,7 @@ func TestOneLostStripeIsDialedAgainAndTheOthersStay(t *testing.T) {
 // A node of an older release accepts the same protocol names as a small one.
 func TestTheSmallerNodeLimitsTheStripes(t *testing.T) {
 	for _, cores := range [][2]int{{16, 2}, {16, 8}, {8, 16}, {2, 16}} {
-		s, want := newStripedPair(t, QUIC, cores), stripesFor(ClassReplication, min(cores[0], cores[1]), 1)-1
+		s, want := newStripedPair(t, QUIC, cores, stripeDrainTime), stripesFor(ClassReplication, min(cores[0], cores[1]), 1)-1
 		mustEcho(t, s.k, awaitConn(t, s.meshes[0], 2, ClassReplication), "plain")
 		s.awaitStripes(t, want)
 		_, err := s.eps[0].dial(testContext(t), s.peers[2],
@@ -123,7 +124,7 @@ func TestTheSmallerNodeLimitsTheStripes(t *testing.T) {
 }
 
 func TestStripesShrinkAndGrowWithThePeers(t *testing.T) {
-	s := newStripedPair(t, QUIC, [2]int{16, 16})
+	s := newStripedPair(t, QUIC, [2]int{16, 16}, time.Millisecond)
 	s.awaitStripes(t, 3)
 	silent := listen(t, nodeConfig(t, devDir(t, 9), 9, handler{})).Addr().String() // of another cluster
 	s.meshes[0].SetPeers(map[cluster.NodeID]string{2: s.peers[2], 3: silent, 4: silent})
@@ -132,8 +133,53 @@ func TestStripesShrinkAndGrowWithThePeers(t *testing.T) {
 	s.awaitStripes(t, 3)
 }
 
+func TestASurplusStripeStaysOpenForItsRequestsInFlight(t *testing.T) {
+	s := newStripedPair(t, QUIC, [2]int{16, 16}, time.Hour)
+	s.awaitStripes(t, 3)
+	surplus := s.eps[0].Stripe(2, ClassReplication, 3)
+
+	silent := listen(t, nodeConfig(t, devDir(t, 9), 9, handler{})).Addr().String() // of another cluster
+	for _, m := range s.meshes {
+		m.SetPeers(map[cluster.NodeID]string{1: s.peers[1], 2: s.peers[2], 3: silent, 4: silent})
+	}
+	s.awaitStripes(t, 1)
+	for range 20 {
+		mustEcho(t, s.k, surplus, "late")
+	}
+}
+
+func TestRequestsAreForwardedOnlyOnStripesThatThePeerDrains(t *testing.T) {
+	s := newStripedPair(t, QUIC, [2]int{8, 8}, stripeDrainTime)
+	s.awaitStripes(t, 1)
+	if got := s.eps[1].ForwardingStripe(1, 1); got != 1 {
+		t.Errorf("key 1 is forwarded on stripe %d, want 1", got)
+	}
+
+	// Release 0.9 offers the same protocol names, except for the first.
+	one, two, ctx := s.eps[0], s.eps[1], testContext(t)
+	current := two.Stripe(1, ClassReplication, 1)
+	conf := clientTLS(&one.creds, &one.stats, connPurpose{}, 2)
+	conf.NextProtos = []string{"headroom-node-repl/1+1;keepalive", "headroom-node-repl/1+1"}
+	qc, err := one.transport.Dial(ctx, two.Addr(), conf, quicConfig(ClassReplication, true))
+	if err != nil {
+		t.Fatal(err)
+	}
+	stream, err := qc.OpenStreamSync(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := exchangeGreetings(ctx, quicCarrier{Stream: stream, conn: qc}); err != nil {
+		t.Fatal(err)
+	}
+
+	eventually(t, "the stripe of 0.9", func() bool { return two.Stripe(1, ClassReplication, 1) != current })
+	if got := two.ForwardingStripe(1, 1); got != 0 {
+		t.Errorf("key 1 is forwarded to 0.9 on stripe %d, want 0", got)
+	}
+}
+
 func TestOnlyTheDialingNodeSendsOnBulkStripes(t *testing.T) {
-	s := newStripedPair(t, QUIC, [2]int{8, 8})
+	s := newStripedPair(t, QUIC, [2]int{8, 8}, stripeDrainTime)
 	awaitConn(t, s.meshes[1], 1, ClassBulk)
 	eventually(t, "a bulk stripe", func() bool { return s.eps[1].OpenStripes(1, ClassBulk) == 1 })
 	mustEcho(t, s.k, s.eps[1].Stripe(1, ClassBulk, 1), "bulk")

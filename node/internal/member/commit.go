@@ -165,4 +165,5 @@ func (ns *Namespace) publishShardRoutesLocked(index int) {
 
 func (ns *Namespace) publishRouteLocked(core *txn.Core, pid int) {
 	ns.Routes.Publish(pid, core.Serves(pid))
+	ns.Routes.PublishForwarding(pid, core.ForwardsTo(pid))
 }

@@ -216,7 +216,7 @@ func (ns *Namespace) applyShardEffectsOnceLocked(index int) (again bool) {
 		ns.respondToPeer(&out.PeerResponses[i])
 	}
 	for i := range out.Forwards {
-		ns.forward(out.Forwards[i].To, out.Forwards[i].Req)
+		ns.forward(ns.n.host.Now(), out.Forwards[i].To, out.Forwards[i].Req)
 	}
 	if len(out.MissedWrites) > 0 {
 		ns.repairs.divergence.AddMissedWrites(out.MissedWrites)

@@ -1,22 +1,70 @@
 package member
 
 import (
-	"cmp"
-	"slices"
+	"math"
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/contention"
 	"headroom/node/internal/member/framing"
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/wire"
 )
 
+// tryForward forwards a LocalCaller's request if another node is its master. It takes no shard's lock.
+func (ns *Namespace) tryForward(q *txn.Request) (ok bool) {
+	to := ns.Routes.ForwardsTo(q.Digest.Partition())
+	if to == 0 || q.Forwarded || q.Deadline == 0 {
+		return false
+	}
+	if !isRepeatableRead(q.Kind) { // for the others, see shedRelayedReplyIfBusy
+		ns.reserveRecordBytes(q)
+	}
+
+	// The caller has just computed the deadline from the timeout, which saves reading the clock again.
+	submittedAt := q.Deadline.Add(-time.Duration(q.DeadlineMS) * time.Millisecond)
+	if q.DeadlineMS == 0 {
+		submittedAt = ns.n.host.Now()
+	}
+	ns.forward(submittedAt, to, q)
+	return true
+}
+
+// isRepeatableRead reports whether a request of this kind changes nothing, so that its client may send it again.
+func isRepeatableRead(k wire.Kind) bool {
+	if k == wire.KindRedis {
+		return planted.Is(planted.RedisForwardRepeated)
+	}
+	return k == wire.KindGet || k == wire.KindGetHeader || k == wire.KindRedisKeys
+}
+
+// NumberedConn is a framing.Conn with a number that differs from those of most other connections.
+type NumberedConn interface{ Number() uint32 }
+
+// forwardingKey returns the key that selects a request's stripe. The requests of a pipeline have the same key, so
+// they stay in order and share packets, while different clients use different cores.
+func forwardingKey(from *txn.RequestSource) int {
+	origin := from.Conn
+	if batch, ok := origin.(*batchReply); ok {
+		origin = batch.conn
+	}
+
+	var key uint32
+	switch o := origin.(type) {
+	case framing.LocalCaller:
+		key = uint32(from.ID >> 32)
+	case NumberedConn:
+		key = o.Number()
+	}
+	return int(key & math.MaxInt32)
+}
+
 // forward sends a request to another node. A request is forwarded at most once. If it cannot be
 // sent, the client gets StatusNotMaster and retries, which is safe because nothing was applied.
-func (ns *Namespace) forward(to cluster.NodeID, q *txn.Request) {
+func (ns *Namespace) forward(now cluster.Instant, to cluster.NodeID, q *txn.Request) {
 	n := ns.n
+	key := forwardingKey(&q.From)
+	ns.Stats.Forwards.Add(uint32(key), 1)
 	nsIndex, hasNamespace := ns.idOnPeer(to)
 	if !hasNamespace || n.IsRemoved() {
 		n.reply(q.From, &wire.Reply{Status: wire.StatusNotMaster})
@@ -24,13 +72,19 @@ func (ns *Namespace) forward(to cluster.NodeID, q *txn.Request) {
 	}
 
 	// The request is registered before it is sent, because another goroutine may receive the response at once.
-	id, ok := n.forwards.add(to, q)
+	stripe := n.host.ForwardingStripe(to, key)
+	id, ok := n.forwards.add(&forwardedRequest{
+		origin:   q.From,
+		node:     to,
+		stripe:   uint8(stripe),
+		isRead:   isRepeatableRead(q.Kind),
+		deadline: q.Deadline,
+	})
 	if !ok {
 		n.reply(q.From, &wire.Reply{Status: wire.StatusNotMaster})
 		return
 	}
 
-	now := n.host.Now()
 	q.SentMS = uint32(time.Duration(now).Milliseconds()) // the receiver measures queueing against this node's clock
 	q.DeadlineMS = wire.TimeoutMS(q.Deadline.Sub(now))
 	h := wire.Header{Kind: q.Kind, Flags: wire.FlagForwarded, ID: ns.nameHashTag | uint64(id)}
@@ -43,13 +97,18 @@ func (ns *Namespace) forward(to cluster.NodeID, q *txn.Request) {
 
 	// Each node numbers its own namespaces, and the message carries the receiver's number.
 	q.Namespace = nsIndex
-	sent := n.host.Send(to, framing.Replication, h, &q.Request)
+	var sent bool
+	if stripe == 0 {
+		sent = n.host.Send(to, framing.Replication, h, &q.Request)
+	} else {
+		sent = n.host.SendStriped(to, framing.Replication, key, h, &q.Request)
+	}
 	q.Namespace = ns.id
 	if sent {
 		return
 	}
 
-	// PeerDisconnected may have failed the request already. Only the caller that takes it from the table responds.
+	// A lost connection may have failed the request already. Only the caller that takes it from the table responds.
 	if _, ok := n.forwards.take(id); ok {
 		n.reply(q.From, &wire.Reply{Status: wire.StatusNotMaster})
 	}
@@ -109,23 +168,31 @@ func (n *Node) relayForwardedReply(c framing.Conn, s *Session, h wire.Header, pa
 // PeerDisconnected handles the loss of the connection to peer. It fails the requests forwarded to peer, and schedules
 // the retransmission of other unanswered messages. It also fails all overdue forwarded requests.
 func (n *Node) PeerDisconnected(peer cluster.NodeID) {
-	n.StripeLost(peer)
-	n.failForwards(peer)
-}
-
-// failForwards fails the forwarded requests that are overdue or were sent to one of the disconnected nodes.
-func (n *Node) failForwards(disconnected ...cluster.NodeID) {
-	for _, e := range n.forwards.takeFailed(n.host.Now(), disconnected) {
-		n.reply(e.origin, &wire.Reply{Status: e.statusIfLost()})
-	}
+	n.StripeLost(peer, 0)
+	n.failForwards(func(r *forwardedRequest) bool { return r.node == peer })
 }
 
 // StripeLost schedules the retransmission of the writes and queries that peer has not responded to, because a
-// replication connection has closed. That is sufficient for any stripe but the first (see Host.SendStriped), because
-// only the first carries forwarded requests.
-func (n *Node) StripeLost(peer cluster.NodeID) {
+// replication connection has closed. It fails the requests that were forwarded on an optional stripe. Stripe 0 has
+// several connections, and the Host calls PeerDisconnected if it loses one that has carried this node's requests.
+func (n *Node) StripeLost(peer cluster.NodeID, stripe int) {
 	for _, ns := range n.namespaces {
 		ns.handleConnectionLost(peer)
+	}
+	if stripe != 0 {
+		n.failForwards(func(r *forwardedRequest) bool { return r.node == peer && int(r.stripe) == stripe })
+	}
+}
+
+// failForwards fails the forwarded requests that are overdue or whose connection is lost.
+func (n *Node) failForwards(isLost func(*forwardedRequest) bool) {
+	now := n.host.Now()
+	hasFailed := func(r *forwardedRequest) bool {
+		isOverdue := r.deadline != 0 && now >= r.deadline
+		return isOverdue || isLost(r)
+	}
+	for _, r := range n.forwards.takeIf(hasFailed) {
+		n.reply(r.origin, &wire.Reply{Status: r.statusIfLost()})
 	}
 }
 
@@ -143,85 +210,6 @@ func (n *Node) SweepRequests() (busy bool) {
 		}
 	}
 	n.slowness.ackDelays.Store(delays.byNode)
-	n.failForwards()
+	n.failForwards(func(*forwardedRequest) bool { return false })
 	return busy || n.forwards.len() > 0
-}
-
-// maxForwards limits a node's forwarded requests in flight. Further requests get StatusNotMaster,
-// and the client contacts the master itself.
-const maxForwards = 16 << 10
-
-// forwardTable tracks a node's forwarded requests in flight.
-type forwardTable struct {
-	mu     contention.Mutex // guards all below
-	lastID uint32
-	byID   map[uint32]forwardedRequest
-}
-
-// forwardedRequest is a request that was sent to the master of its partition.
-type forwardedRequest struct {
-	origin   txn.RequestSource
-	id       uint32
-	node     cluster.NodeID
-	isRead   bool
-	deadline cluster.Instant
-}
-
-// statusIfLost returns the status for a forwarded request that will get no response.
-func (f *forwardedRequest) statusIfLost() wire.Status {
-	if f.isRead {
-		return wire.StatusUnavailable
-	}
-	return wire.StatusInDoubt // the master may have applied the write
-}
-
-// add registers a request and returns the ID under which to send it. It returns false if too many
-// are in flight.
-func (f *forwardTable) add(to cluster.NodeID, q *txn.Request) (id uint32, ok bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if len(f.byID) >= maxForwards {
-		return 0, false
-	}
-	if f.byID == nil {
-		f.byID = map[uint32]forwardedRequest{}
-	}
-	f.lastID++
-	read := q.Kind == wire.KindGet || q.Kind == wire.KindGetHeader || q.Kind == wire.KindRedisKeys
-	if planted.Is(planted.RedisForwardRepeated) {
-		read = read || q.Kind == wire.KindRedis
-	}
-	f.byID[f.lastID] = forwardedRequest{origin: q.From, id: f.lastID, node: to, isRead: read, deadline: q.Deadline}
-	return f.lastID, true
-}
-
-// take removes and returns a request. It returns false if the request has already completed.
-func (f *forwardTable) take(id uint32) (forwardedRequest, bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	e, ok := f.byID[id]
-	delete(f.byID, id)
-	return e, ok
-}
-
-func (f *forwardTable) len() int {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return len(f.byID)
-}
-
-// takeFailed removes and returns the requests that are overdue or were sent to a disconnected node, oldest first.
-func (f *forwardTable) takeFailed(now cluster.Instant, disconnected []cluster.NodeID) []forwardedRequest {
-	var ended []forwardedRequest
-	f.mu.Lock()
-	for id, e := range f.byID {
-		overdue := e.deadline != 0 && now >= e.deadline
-		if overdue || slices.Contains(disconnected, e.node) {
-			ended = append(ended, e)
-			delete(f.byID, id)
-		}
-	}
-	f.mu.Unlock()
-	slices.SortFunc(ended, func(a, b forwardedRequest) int { return cmp.Compare(a.id, b.id) })
-	return ended
 }

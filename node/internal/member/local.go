@@ -49,6 +49,10 @@ func (n *Node) Submit(q *txn.Request) {
 		return
 	}
 
+	if ns.tryForward(q) {
+		return
+	}
+
 	ns.reserveRecordBytes(q)
 	isGet := q.Kind == wire.KindGet || q.Kind == wire.KindGetHeader
 	if isGet && ns.readsFromDevice && !ns.isStrong() && ns.store.NeedsDeviceRead(&q.Digest) {

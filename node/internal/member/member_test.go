@@ -60,6 +60,8 @@ func (h *isolatedHost) OnCommit(*wire.Commit)             {}
 func (h *isolatedHost) Stop(string)                       {}
 func (h *isolatedHost) Leave(string)                      {}
 
+func (*isolatedHost) ForwardingStripe(cluster.NodeID, int) int { return 0 }
+
 func (*isolatedHost) SendStriped(cluster.NodeID, framing.TrafficClass, int, wire.Header, framing.Message) bool {
 	return false
 }

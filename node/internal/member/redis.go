@@ -1,6 +1,7 @@
 package member
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"headroom/node/cluster"
@@ -34,10 +35,22 @@ func (n *Node) AnnounceRedis(namespace, addr string) {
 	n.redisAddr = addr
 }
 
-// Prefetch loads the state that requests for some records will use into the processor's caches.
+// Prefetch loads the state that requests for some records will use into the processor's caches. It skips the records whose
+// requests are forwarded.
 func (ns *Namespace) Prefetch(kind wire.Kind, digests []record.Digest) {
-	if len(digests) >= minPrefetchRequests {
-		ns.prefetchAll(kind, digests)
+	if len(digests) < minPrefetchRequests {
+		return
+	}
+
+	var buf [32]record.Digest
+	for group := range slices.Chunk(digests, len(buf)) {
+		local := buf[:0]
+		for i := range group {
+			if ns.Routes.ForwardsTo(group[i].Partition()) == 0 {
+				local = append(local, group[i])
+			}
+		}
+		ns.prefetchAll(kind, local)
 	}
 }
 
@@ -62,7 +75,7 @@ func (ns *Namespace) queryKeys(q *txn.Request) {
 	}
 
 	if master := ns.MasterOf(pid); master != 0 && master != ns.n.id && !q.Forwarded {
-		ns.forward(master, q)
+		ns.forward(ns.n.host.Now(), master, q)
 	} else {
 		ns.n.reply(q.From, &wire.Reply{Status: wire.StatusNotMaster})
 	}

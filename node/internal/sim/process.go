@@ -147,6 +147,10 @@ func (p *process) SendStriped(to cluster.NodeID, c framing.TrafficClass, key int
 	return p.send(to, channel{c, p.n.w.Net.stripeFor(p.n.ID, to, key)}, h, m)
 }
 
+func (p *process) ForwardingStripe(to cluster.NodeID, key int) int {
+	return p.n.w.Net.stripeFor(p.n.ID, to, key)
+}
+
 func (p *process) send(to cluster.NodeID, ch channel, h wire.Header, m framing.Message) bool {
 	if !p.alive() {
 		return false

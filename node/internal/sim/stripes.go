@@ -65,6 +65,6 @@ func (n *Node) connectionLost(peer cluster.NodeID, stripe int) {
 	if stripe == 0 {
 		n.proc.core.PeerDisconnected(peer)
 	} else {
-		n.proc.core.StripeLost(peer)
+		n.proc.core.StripeLost(peer, stripe)
 	}
 }

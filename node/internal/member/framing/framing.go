@@ -60,7 +60,8 @@ type Conn interface {
 // LocalCaller is a client in the same process as the node, which needs no connection.
 type LocalCaller interface {
 	// Replied receives the response to the request with the given id. It is called under locks, so
-	// it must not block or call the node. r is valid only during the call.
+	// it must not block or call the node. r is valid only during the call. Requests whose IDs have the same upper
+	// half are forwarded on the same connection.
 	Replied(id uint64, r *wire.Reply)
 }
 

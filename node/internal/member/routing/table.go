@@ -30,6 +30,8 @@ type Table struct {
 	replicaRoutes [cluster.Partitions]atomic.Uint64
 	// masters holds the member index of each partition's acting master.
 	masters [cluster.Partitions]atomic.Uint32
+	// forwardTo holds the node to which each partition's requests are forwarded, or zero.
+	forwardTo [cluster.Partitions]atomic.Uint64
 	// writesInFlight counts, by counterIndex, the writes that are stored here but could still be lost. A read
 	// that finds a nonzero count after reading the record waits for the write.
 	writesInFlight [writeCounterSlots]atomic.Int32
@@ -81,6 +83,18 @@ func (t *Table) Publish(pid int, serves bool) {
 	}
 	t.routes[pid].Store(next)
 	t.routeChangeCount.Add(1)
+}
+
+// PublishForwarding sets the node to which a partition's requests are forwarded. Zero means that they are served or
+// parked here.
+func (t *Table) PublishForwarding(pid int, to cluster.NodeID) { t.forwardTo[pid].Store(uint64(to)) }
+
+// ForwardsTo returns the node that PublishForwarding has set. If that is outdated, the node rejects the request.
+func (t *Table) ForwardsTo(pid int) cluster.NodeID {
+	if t.Serves(pid) { // a master reads this entry anyway, and so saves a cache miss
+		return 0
+	}
+	return cluster.NodeID(t.forwardTo[pid].Load())
 }
 
 // RouteChanges counts the calls of Publish.

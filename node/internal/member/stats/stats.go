@@ -11,6 +11,7 @@ import (
 // Requests holds the statistics of one namespace's requests.
 type Requests struct {
 	FastReads     Counter // gets that were served without a transaction
+	Forwards      Counter // requests that were passed on to their master
 	Reads, Writes *Latency
 	HotKeys       HotKeys
 

@@ -184,6 +184,16 @@ func (c *Core) Serves(pid int) bool {
 	return !c.frozen && p != nil && p.Master == c.cfg.Self && !p.draining && !p.needsResolving()
 }
 
+// ForwardsTo returns the node to which HandleRequest forwards the requests of the partition, or zero. The result changes
+// only when that of Serves may.
+func (c *Core) ForwardsTo(pid int) cluster.NodeID {
+	p := c.stateOfPartition(pid)
+	if c.frozen || p == nil || p.draining || p.Master == c.cfg.Self {
+		return 0
+	}
+	return p.Master
+}
+
 // maxTimeoutFactor limits a request's own timeout, as a multiple of Config.DefaultTimeout.
 const maxTimeoutFactor = 30
 
@@ -215,7 +225,6 @@ func (c *Core) HandleRequest(now ClockReading, q *Request) {
 		c.reply(q.From, wire.StatusNotMaster)
 
 	case p.Master != c.cfg.Self:
-		c.stats.Forwarded++
 		c.effects.Forwards = append(c.effects.Forwards, Forward{To: p.Master, Req: q})
 
 	case !now.HasLease():

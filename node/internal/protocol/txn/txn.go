@@ -261,7 +261,7 @@ type Stats struct {
 	Reads, Writes, ReplicaWrites uint64
 	BackgroundWrites             uint64 // the Writes made by restores and by the node's own cleanup
 	Updates, Deletes             uint64 // the Writes that are partial updates, and those that are deletes
-	Parked, Forwarded            uint64
+	Parked                       uint64
 	InDoubt                      uint64
 	StopWritesRejections         uint64 // writes rejected because a replica has stopped writes
 	AbandonedWrites              uint64 // in-doubt writes abandoned before all replicas had them; see MissedWrite
