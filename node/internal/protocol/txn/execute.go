@@ -2,8 +2,6 @@ package txn
 
 import (
 	"errors"
-	"slices"
-
 	"headroom/node/internal/planted"
 	"headroom/node/record"
 	"headroom/node/redis"
@@ -79,7 +77,7 @@ func (c *Core) executeWrite(now ClockReading, p *partitionState, o *op) {
 		m.Generation = generationAfter(firstGeneration, len(c.putsToCoalesce))
 	}
 	if o.req.Kind == wire.KindRedis {
-		bins = slices.Clone(bins) // the op outlives the executor's buffer
+		bins = append(o.shortReplyBins[:0], bins...) // the op outlives the executor's buffer
 	}
 	o.reply = o.req.replyFor(status, &m, bins)
 	if !changed {

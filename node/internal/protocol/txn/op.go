@@ -104,6 +104,8 @@ type op struct {
 	body []byte
 	// reply is the response that the request gets when the op finishes.
 	reply wire.Reply
+	// shortReplyBins holds the bins of reply if they fit, as those for a Redis SET do, which saves an allocation.
+	shortReplyBins [16]byte
 	// replied is true once the response has been sent. The response is sent before the op ends if Config.CommitMaster
 	// is set, or if the write is reported as in doubt.
 	replied bool
