@@ -115,6 +115,41 @@ func TestPutFailsOverWhenItsNodeLeavesTheView(t *testing.T) {
 	})
 }
 
+func TestAReplacedConnectionFinishesItsCallsAndThenCloses(t *testing.T) {
+	inWorld(t, 1, func(t *testing.T, w *world, c *Client) {
+		k := w.keyOn(t, 1)
+		links := make(chan *fakeLink, 2)
+		w.take(1, func(l *fakeLink, h wire.Header, _ []byte) bool {
+			if h.Kind != wire.KindPut {
+				return false
+			}
+			links <- l
+			time.AfterFunc(1500*time.Millisecond, func() { l.reply(h.ID, wire.Reply{Generation: 1}) })
+			return true
+		})
+		time.AfterFunc(100*time.Millisecond, func() { w.replaceLink <- 1 })
+
+		for range 2 {
+			if err := c.Put(t.Context(), k, bins(1)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if n := w.count(1, wire.KindPut); n != 2 {
+			t.Fatalf("two puts were sent %d times", n)
+		}
+
+		old, next := <-links, <-links
+		if old == next {
+			t.Error("the second put took the old connection")
+		}
+		select {
+		case <-old.Done():
+		default:
+			t.Error("the old connection is still open")
+		}
+	})
+}
+
 func TestPutWaitsForItsNodeWhileThatIsAMember(t *testing.T) {
 	inWorld(t, 3, func(t *testing.T, w *world, c *Client) {
 		k := w.keyOn(t, 3)

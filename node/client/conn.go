@@ -284,6 +284,14 @@ func (cn *conn) takeExpiredCalls(now cluster.Instant, out []*Call) []*Call {
 	return out
 }
 
+// rejectCallsIfIdle makes cn reject further calls if it has none in flight, and reports whether it does.
+func (cn *conn) rejectCallsIfIdle() bool {
+	cn.mu.Lock()
+	defer cn.mu.Unlock()
+	cn.closed = cn.inFlight == 0
+	return cn.closed
+}
+
 // handleClosed runs when the link has closed. It rejects further calls, and resends or finishes those
 // in flight.
 func (cn *conn) handleClosed(now cluster.Instant) {

@@ -27,6 +27,8 @@ type world struct {
 	damaged map[record.Digest]bool // those of store that no scan can read
 	closed  bool
 	wg      sync.WaitGroup
+
+	replaceLink chan cluster.NodeID
 }
 
 type stored struct {
@@ -61,6 +63,7 @@ type fakeLink struct {
 
 func newWorld(n int) *world {
 	w := &world{nodes: make(map[cluster.NodeID]*fakeNode), store: make(map[record.Digest]stored)}
+	w.replaceLink = make(chan cluster.NodeID)
 	m := &wire.Map{View: cluster.ViewKey{Counter: 1, Proposer: cluster.NodeID(n), Inc: 1}, Cluster: "test"}
 	for i := n; i > 0; i-- {
 		id := cluster.NodeID(i)
@@ -91,6 +94,18 @@ func (w *world) dial(ctx context.Context, addr string, node cluster.NodeID, in r
 		return l, id, nil
 	}
 	return nil, 0, errors.New("connection refused")
+}
+
+// awaitReplacement replaces the link to a node when the test sends to w.replaceLink.
+func (w *world) awaitReplacement(ctx context.Context, l link, in receiver) link {
+	select {
+	case id := <-w.replaceLink:
+		next, _, _ := w.dial(ctx, addrOf(id), id, in)
+		return next
+	case <-l.Done():
+	case <-ctx.Done():
+	}
+	return nil
 }
 
 func (w *world) close() error {

@@ -39,6 +39,9 @@ type receiver interface {
 type dialer interface {
 	// dial connects to addr. The peer must have the ID node, unless that is zero. It returns the peer's ID.
 	dial(ctx context.Context, addr string, node cluster.NodeID, in receiver) (link, cluster.NodeID, error)
+	// awaitReplacement waits until a link over a better protocol than l's is open, and returns it. l stays open. The
+	// result is nil if l or ctx ends first.
+	awaitReplacement(ctx context.Context, l link, in receiver) link
 	// close ends all links and waits for their goroutines to exit.
 	close() error
 }

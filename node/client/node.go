@@ -85,15 +85,59 @@ func (c *Client) maintainConn(ctx context.Context, n *node) {
 		c.addConnected(+1)
 		c.routesChanged.Store(true)
 		c.wakeTimer()
-		select {
-		case <-cn.link.Done():
-		case <-ctx.Done():
-			cn.link.Close(ErrClosed)
-		}
+		cn = c.serveConn(ctx, cn)
 		n.conn.Store(nil)
 		c.addConnected(-1)
 		c.handleDisconnect(cn)
 	}
+}
+
+// serveConn waits until a member's connection or ctx ends, and returns the closed connection. That differs from cn if cn had
+// fallen back to QUIC, and TCP has worked since.
+func (c *Client) serveConn(ctx context.Context, cn *conn) *conn {
+	for {
+		next := newConn(c, cn.node)
+		l := c.dialer.awaitReplacement(ctx, cn.link, next)
+		if l == nil {
+			cn.link.Close(ErrClosed)
+			return cn
+		}
+
+		_ = next.attach(l, cn.peer) // it fails only if l has closed, which the next pass notices
+		c.retireConn(ctx, cn)
+		cn.node.conn.Store(next)
+		c.requestTimerTicks() // the timer flushes the calls that are still queued on the old connection
+		cn = next
+	}
+}
+
+// retireCheckInterval is how often a replaced connection is checked for calls in flight.
+const retireCheckInterval = time.Second
+
+// retireConn closes a replaced connection once its calls have ended. Until then, a copy of its node lets runTimer find them.
+func (c *Client) retireConn(ctx context.Context, cn *conn) {
+	ctx, stop := context.WithCancel(ctx)
+	retired := &node{id: cn.node.id, addr: cn.node.addr, stats: cn.node.stats, stop: stop}
+	retired.conn.Store(cn)
+	c.mu.Lock()
+	c.allNodes = append(c.allNodes, retired)
+	c.mu.Unlock()
+
+	c.wg.Go(func() {
+		for isOpen := true; isOpen; {
+			select {
+			case <-time.After(retireCheckInterval):
+				isOpen = !cn.rejectCallsIfIdle()
+			case <-cn.link.Done():
+				isOpen = false
+			case <-ctx.Done():
+				isOpen = false
+			}
+		}
+		cn.link.Close(ErrClosed)
+		c.handleDisconnect(cn)
+		c.dropNode(retired)
+	})
 }
 
 // connect dials addr and sends the Hello frame. n is the member at that address, or nil for a seed.

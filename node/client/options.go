@@ -57,8 +57,8 @@ type Config struct {
 	// MaxInFlight limits the requests in flight on one connection. Beyond it, Submit returns
 	// ErrBusy. Zero means DefaultMaxInFlight.
 	MaxInFlight int
-	// Transport selects the protocol. The default, transport.Auto, uses TCP if possible and QUIC
-	// otherwise. Both are encrypted.
+	// Transport selects the protocol. The default, transport.Auto, uses TCP once that works, and QUIC
+	// until then. Both are encrypted.
 	Transport transport.Protocol
 	// ReadZone is where this client runs, as in the nodes' rack and site settings. If it is set,
 	// gets and batch gets of AP namespaces prefer a complete replica in that zone and fall back

@@ -42,6 +42,16 @@ func (d transportDialer) dial(ctx context.Context, addr string, node cluster.Nod
 	return conn, peer, nil
 }
 
+func (d transportDialer) awaitReplacement(ctx context.Context, l link, in receiver) link {
+	select {
+	case overTCP := <-d.dialer.ReplaceWithTCP(l.(*transport.Conn), handler{in}):
+		return overTCP
+	case <-l.Done():
+	case <-ctx.Done():
+	}
+	return nil
+}
+
 func (d transportDialer) close() error { return d.dialer.Close() }
 
 // handler gives the frames of one connection to its receiver.

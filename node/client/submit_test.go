@@ -39,6 +39,8 @@ func (w *wireless) Done() <-chan struct{}    { return w.done }
 
 type noDialer struct{}
 
+func (noDialer) awaitReplacement(context.Context, link, receiver) link { return nil }
+
 func (noDialer) dial(ctx context.Context, _ string, _ cluster.NodeID, _ receiver) (link, cluster.NodeID, error) {
 	<-ctx.Done()
 	return nil, 0, ctx.Err()

@@ -15,6 +15,14 @@ import (
 // a few packets a minute.
 const maxTCPRetryDelay = 16 * time.Second
 
+// prefersTCP reports whether the connections of a class try TCP first, and fall back to QUIC.
+func (h *host) prefersTCP(class Class) bool {
+	if class == ClassClient {
+		return h.protocol == Auto
+	}
+	return class == ClassReplication && h.replication == TCP
+}
+
 // awaitTCP dials the peer of c, a QUIC connection, over TCP until that succeeds. It returns nil if c closes first.
 func (h *host) awaitTCP(c *Conn) carrier {
 	at := addrPortOf(c.peer.Addr.(*net.UDPAddr))
@@ -40,21 +48,22 @@ func (h *host) awaitTCP(c *Conn) carrier {
 	}
 }
 
-// replaceWithTCP returns a channel that delivers a TCP connection to take the place of c. The channel is nil unless c is a
-// replication connection that has fallen back to QUIC.
-func (e *Endpoint) replaceWithTCP(c *Conn) <-chan *Conn {
-	if c.peer.Class != ClassReplication || c.Protocol() == e.replication {
+// ReplaceWithTCP returns a channel that delivers a TCP connection to take the place of c, which this side has dialed. The
+// frames of the new connection go to hd, and c stays open. The channel is nil unless c has fallen back to QUIC. The
+// caller must either receive from the channel or close c.
+func (h *host) ReplaceWithTCP(c *Conn, hd Handler) <-chan *Conn {
+	if c.Protocol() == TCP || !h.prefersTCP(c.peer.Class) {
 		return nil
 	}
 
 	replacement := make(chan *Conn)
-	e.spawn(func() {
-		by := e.awaitTCP(c)
+	h.spawn(func() {
+		by := h.awaitTCP(c)
 		if by == nil {
 			return
 		}
-		next, err := e.establish(by, connPurpose{c.peer.Class, c.peer.Stripe}, c.handler, false)
-		if err != nil { // the endpoint is closing, or the peer's credentials have just been revoked
+		next, err := h.establish(by, connPurpose{c.peer.Class, c.peer.Stripe}, hd, false)
+		if err != nil { // the host is closing, or the peer's credentials have just been revoked
 			closeCarrier(by)
 			return
 		}

@@ -49,6 +49,25 @@ func TestReplicationMovesToTCPOnceThatWorks(t *testing.T) {
 	receive(t, old.Done(), "the end of the old connection")
 }
 
+func TestAClientGetsATCPConnectionOnceThatWorks(t *testing.T) {
+	dir, k := devDir(t, 1), newCaller()
+	e, d := listen(t, nodeConfig(t, dir, 1, echo())), newDialer(t, dir, Auto)
+	resume := pauseTCP(e)
+	old, err := d.Dial(testContext(t), e.Addr().String(), k.handler())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	replacement := d.ReplaceWithTCP(old, k.handler())
+	resume()
+	next := receive(t, replacement, "a replacement")
+	if next.Protocol() != TCP {
+		t.Errorf("the replacement uses %s, want TCP", next.Protocol())
+	}
+	mustEcho(t, k, next, "new")
+	mustEcho(t, k, old, "old")
+}
+
 func TestALastingFallbackHasAReason(t *testing.T) {
 	one, two, _ := dialingPair(t, QUIC)
 	NewMesh(one).SetPeers(map[cluster.NodeID]string{2: two.Addr().String()})

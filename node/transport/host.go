@@ -243,11 +243,10 @@ func (h *host) dialAddr(ctx context.Context, at netip.AddrPort, p connPurpose, e
 	udp := func(ctx context.Context) (carrier, error) { return h.dialQUIC(ctx, at, p, expect) }
 	tcp := func(ctx context.Context) (carrier, error) { return h.dialTCP(ctx, at, p, expect) }
 	switch {
-	case p.class == ClassReplication && h.replication == TCP: // falls back to QUIC
-	case p.class != ClassClient || h.protocol == QUIC:
-		return udp(ctx)
-	case h.protocol == TCP:
+	case p.class == ClassClient && h.protocol == TCP:
 		return tcp(ctx)
+	case !h.prefersTCP(p.class):
+		return udp(ctx)
 	}
 
 	left := []dialAttempt{tcp, udp}

@@ -311,7 +311,7 @@ func (l *link) serve(ctx context.Context, c *Conn) {
 	l.warnedWrongPeer = false
 	l.takeDropped() // forgets a DropConns from before this connection
 	l.conn.Store(c)
-	overTCP := l.endpoint.replaceWithTCP(c)
+	overTCP := l.endpoint.ReplaceWithTCP(c, l.endpoint.cfg.Handler)
 	group := stripeGroup{l.node, l.class}
 	var stopStripes []context.CancelFunc
 	for c.Err() == nil {
