@@ -129,6 +129,7 @@ var allCases = []benchCase{
 		scalingCase{nodes: 2, killLast: true, defaultRecords: 300_000, valueSize: "1KiB"}.run},
 
 	{"generator", "the latency and CPU time of the load generator, against a minimal client and valkey-benchmark", measureGenerator},
+	{"generator-cpu", "the CPU time of the load generator, against valkey-benchmark with a pipeline and against a node", measureGeneratorCPU},
 	{"planner", "the planner's predictions for configurations that its model was not fitted to", measurePredictions},
 }
 

@@ -9,7 +9,10 @@ import (
 	"strconv"
 	"time"
 
+	"headroom/hack/rig"
+	"headroom/loadgen/drive"
 	runresult "headroom/loadgen/result"
+	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/testbed"
 )
 
@@ -20,11 +23,31 @@ const (
 	// maxLatencyRatio is the ratio to the reference client beyond which the case fails. The tighter targets for p50 and
 	// p99 do not fail the case, because they are closer to the noise of a shared machine.
 	maxLatencyRatio = 2.5
+
+	// demoWorkload is that of hack/demo.sh, and sizeClients is the number of its clients for each core of a node.
+	demoWorkload = "ycsb-b keys.distribution=uniform mix.get=89 mix.update=11 records=50k value-size=1KiB"
+	sizeClients  = 64
 )
 
 // measureGenerator compares headroom-loadgen with two other clients, each on one core and against the same Valkey.
 func measureGenerator(b *bench) {
-	if !checkInstalled(redisClient) || !checkInstalled(valkeyServer) {
+	s := b.startGeneratorValkey()
+	s.compareLatencyWithReference()
+	s.compareClientCPU(1, 50_000)
+	s.compareClientCPU(16, 500_000)
+}
+
+// measureGeneratorCPU compares the generator's CPU time with that of valkey-benchmark, and with that of a node.
+func measureGeneratorCPU(b *bench) {
+	s := b.startGeneratorValkey()
+	s.compareClientCPU(16, 500_000)
+	b.compareCPUWithNode("a get of 100 B", uniformGetsWorkload, s.data.cpus)
+	b.compareCPUWithNode("the demo's load", demoWorkload, s.data.cpus)
+}
+
+// startGeneratorValkey pins this process and its children to one core, and starts Valkey on another.
+func (b *bench) startGeneratorValkey() *redisServer {
+	if !checkInstalled(redisClient) || !checkInstalled("valkey-server") {
 		failf("the generator was not checked")
 	}
 	split := testbed.SplitCPUs()
@@ -35,10 +58,26 @@ func measureGenerator(b *bench) {
 
 	s := b.startValkey(redisDataSet{records: cmp.Or(b.records, 100_000), valueBytes: 100, nodes: 1, cpus: split.Nodes[:1]})
 	s.runLoadgen("--warmup", "0s", "--duration", "1s") // loads the generator's own keys
+	return s
+}
 
-	s.compareLatencyWithReference()
-	s.compareClientCPU(1, 50_000)
-	s.compareClientCPU(16, 500_000)
+// compareCPUWithNode records the generator's CPU time relative to that of a node on the given CPUs. The clients are those
+// of headroom-planner size: they use the node's own protocol, and each waits for its response.
+func (b *bench) compareCPUWithNode(name, workload string, cpus []int) {
+	cluster := b.startCluster(rig.Config{Nodes: 1, CPUs: cpus, Schedulers: len(cpus), NodesOnly: true}).Cluster
+	t := must(headroom.Dial(b.ctx, headroom.Config{Seeds: cluster.Addrs(), Credentials: cluster.CredentialsDir(), Connections: sizeClients}))
+	b.cleanup(func() { t.Close() })
+
+	c := newComparison(b, setup{workload: workload})
+	d := must(drive.New(drive.Config{Workload: c.load, Target: t, Clients: sizeClients, ClosedLoopClients: sizeClients,
+		Warmup: c.measuredTime / 8, Duration: c.measuredTime, Seed: b.seed}))
+	check(d.Load(b.ctx, nil))
+
+	b.interleave(generatorRounds, func() {
+		s := c.runGenerator(d, clusterServer(headroomName, cluster))
+		b.record("the generator's CPU time for "+name+", µs", clientCPUPerOp(s))
+		b.record("the generator's CPU time for "+name+", relative to the node's", s.clientCores/s.serverCores).setTarget(atMost, 0.8)
+	})
 }
 
 // runLoadgen runs the whole program, with its audit, its run folder and its polls of the server. The load is uniform gets.
