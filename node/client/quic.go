@@ -15,6 +15,7 @@ type transportDialer struct{ dialer *transport.Dialer }
 
 func newTransportDialer(cfg *Config) (dialer, error) {
 	tc := transport.DialerConfig{Insecure: cfg.Insecure, Credentials: cfg.Identity, PacketConn: cfg.PacketConn, Protocol: cfg.Transport}
+	tc.Loops = cfg.Loops
 	if !cfg.Insecure && cfg.Identity.Roots == nil && cfg.Credentials != "" {
 		var err error
 		if tc.Credentials, err = certs.Load(cfg.Credentials); err != nil {

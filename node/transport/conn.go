@@ -24,7 +24,7 @@ type Conn struct {
 
 	host          *host
 	handler       Handler
-	clientHandler ClientHandler // handler, if c is an accepted client connection and handler implements that
+	clientHandler ClientHandler // nil if c never joins an event loop; for an accepted connection, it is handler
 	previewer     Previewer     // handler, if it previews the input of c
 	carrier       carrier
 	sock          *socket // the socket of a TCP connection, which any goroutine may flush; nil for QUIC
@@ -105,6 +105,7 @@ func newConn(h *host, hd Handler, by carrier, p Peer, accepted bool) *Conn {
 	if p.Class == ClassClient {
 		c.watchState.monitor.IntervalsBeforeProbe = watchdog.ClientSilentIntervals
 	}
+	c.clientHandler = h.loopHandler
 	if accepted && p.Class == ClassClient {
 		c.clientHandler, _ = hd.(ClientHandler)
 	}

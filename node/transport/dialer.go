@@ -24,6 +24,8 @@ type DialerConfig struct {
 	// MaxPending bounds the bytes waiting to be sent on one connection. Zero
 	// means DefaultMaxPending.
 	MaxPending int
+	// Loops, if not nil, may read the Dialer's connections together with those of other Dialers.
+	Loops *SharedLoops
 	// Log may be nil.
 	Log *slog.Logger
 }
@@ -58,6 +60,10 @@ func NewDialer(cfg DialerConfig) (*Dialer, error) {
 	h := newHost(cfg.Credentials, []net.PacketConn{pc}, log, cmp.Or(cfg.MaxPending, DefaultMaxPending))
 	h.protocol = effectiveProtocol(cfg.PacketConn, cfg.Protocol)
 	h.countsFrames = true
+	if cfg.Loops != nil {
+		h.loops = &cfg.Loops.loops
+		h.loopHandler = sharedLoopHandler{cfg.Loops}
+	}
 	h.watcherWake = make(chan struct{}, 1)
 	h.spawn(h.closeStalledLoop)
 	h.spawn(func() { h.runWatcher(nil) })

@@ -38,11 +38,12 @@ type host struct {
 	maxPending     int
 	budget         *inflight.Budget // nil: no limit
 	files          *fdlimit.Guard   // may be nil
-	loops          eventLoops
-	throttledConns atomic.Int32 // number of open connections that are subject to budget
-	quicClients    sync.Map     // the *quic.Conn of each throttled QUIC connection, as keys
-	protocol       Protocol     // protocol of the client connections that this side dials
-	replication    Protocol     // protocol of replication connections: QUIC or TCP
+	loops          *eventLoops
+	loopHandler    ClientHandler // the handler of dialed connections; nil without DialerConfig.Loops
+	throttledConns atomic.Int32  // number of open connections that are subject to budget
+	quicClients    sync.Map      // the *quic.Conn of each throttled QUIC connection, as keys
+	protocol       Protocol      // protocol of the client connections that this side dials
+	replication    Protocol      // protocol of replication connections: QUIC or TCP
 	stats          Stats
 	*udpSocket     // the first of sockets
 	sockets        []*udpSocket
@@ -74,6 +75,7 @@ func newHost(cr certs.Credentials, pcs []net.PacketConn, log *slog.Logger, maxPe
 		creds:      cr,
 		log:        log,
 		maxPending: maxPending,
+		loops:      new(eventLoops),
 		protocol:   QUIC,
 		sockets:    newUDPSockets(pcs),
 		startedAt:  time.Now(),

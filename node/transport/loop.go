@@ -3,6 +3,7 @@ package transport
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"headroom/node/wire"
@@ -27,13 +28,33 @@ const (
 // errChangeReader stops the reading of a connection that has to join or leave a loop. It does not end the connection.
 var errChangeReader = errors.New("transport: the connection changes its reader")
 
-// eventLoops are the loops of a host, at most one for each core. A loop exists only while it has connections.
+// eventLoops are the loops of a host or of SharedLoops, at most one for each core. A loop exists only while it has connections.
 type eventLoops struct {
 	cores int // Config.Cores; zero: GOMAXPROCS
 
 	mu   sync.Mutex // guards list, and is held to add or remove a connection; taken after socket.mu, before descriptor.mu
 	list []*eventLoop
 }
+
+// SharedLoops are event loops for the TCP connections of several Dialers. They save CPU time if many connections have
+// input at once. Otherwise they add a system call to each response. The zero value is ready to use, and is disabled.
+type SharedLoops struct {
+	loops eventLoops
+	users atomic.Int32 // the calls of Enable whose disable has not been called
+}
+
+// Enable lets connections with light input join the loops, until disable is called. Calls may overlap. A Handler that blocks
+// then delays the connections of all the Dialers.
+func (s *SharedLoops) Enable() (disable func()) {
+	s.users.Add(1)
+	return sync.OnceFunc(func() { s.users.Add(-1) })
+}
+
+// sharedLoopHandler is the ClientHandler of a dialed connection. Once the loops are disabled, any frame ends its stay.
+type sharedLoopHandler struct{ shared *SharedLoops }
+
+func (h sharedLoopHandler) IsNonblocking(wire.Header) bool { return h.shared.users.Load() > 0 }
+func (sharedLoopHandler) Preview(*Conn, [][]byte)          {}
 
 // inLoop reports whether a loop reads c. Only the reader calls it.
 func (c *Conn) inLoop() bool { return c.sock != nil && c.sock.desc.loop != nil }

@@ -23,15 +23,19 @@ const loopEvents = unix.EPOLLIN | unix.EPOLLRDHUP | unix.EPOLLOUT | unix.EPOLLET
 
 // eventLoop reads many client connections on one goroutine; see loop.go. It waits for its epoll instance in Go's poller,
 // so it blocks no thread.
+//
+// Its connections may belong to several hosts. Each connection counts in the WaitGroup of its host, as a reader goroutine
+// does. The last one counts until the loop's goroutine ends.
 type eventLoop struct {
-	host    *host
+	loops   *eventLoops
 	epoll   *os.File
 	epollFD int
 
 	// Only the loop's goroutine uses these.
-	ended  bool // the last connection has left, and no other can join
-	batch  [maxLoopBatch]*Conn
-	inputs [maxLoopBatch][]byte
+	ended    bool  // the last connection has left, and no other can join
+	lastHost *host // the host of that connection
+	batch    [maxLoopBatch]*Conn
+	inputs   [maxLoopBatch][]byte
 
 	mu    sync.Mutex // guards conns, which changes only under eventLoops.mu as well
 	conns map[int32]*Conn
@@ -55,7 +59,7 @@ func (c *Conn) joinLoop() (ok bool) {
 	c.readBuf = readBuffer{}
 	sock.in.reset(nil)
 
-	loops := &c.host.loops
+	loops := c.host.loops
 	desc := &sock.desc
 	loops.mu.Lock()
 	defer loops.mu.Unlock()
@@ -87,9 +91,10 @@ func (c *Conn) joinLoop() (ok bool) {
 		desc.loop = loop
 		c.lightReads = lightReadsToJoin
 		loop.conns[int32(fd)] = c
+		c.host.wg.Add(1)
 		if len(loop.conns) == 1 { // the loop is new
 			loops.list = append(loops.list, loop)
-			c.host.wg.Go(loop.run)
+			go loop.run()
 		}
 		return nil
 	})
@@ -106,7 +111,7 @@ func (h *host) leastLoadedLoopLocked() (*eventLoop, error) {
 		return nil, err
 	}
 	_ = unix.SetNonblock(fd, true) // makes os.NewFile add it to Go's poller; cannot fail for a new descriptor
-	return &eventLoop{host: h, epoll: os.NewFile(uintptr(fd), "epoll"), epollFD: fd, conns: map[int32]*Conn{}}, nil
+	return &eventLoop{loops: h.loops, epoll: os.NewFile(uintptr(fd), "epoll"), epollFD: fd, conns: map[int32]*Conn{}}, nil
 }
 
 func (l *eventLoop) watch(op int, fd uintptr) error {
@@ -119,6 +124,7 @@ func (l *eventLoop) wake(fd uintptr) error { return l.watch(unix.EPOLL_CTL_MOD, 
 // run serves connections until the last one has left.
 func (l *eventLoop) run() {
 	contention.Label()
+	defer func() { l.lastHost.wg.Done() }()
 	defer l.epoll.Close()
 	var events []unix.EpollEvent
 	raw, _ := l.epoll.SyscallConn() // fails only for a nil file
@@ -211,7 +217,7 @@ func (l *eventLoop) keepConnsIf(batch []*Conn, step func(i int, c *Conn) bool) [
 // remove passes c to a new reader goroutine. That goroutine handles the input that c has buffered, and meets any error
 // of the connection again.
 func (l *eventLoop) remove(c *Conn) {
-	loops, d := &l.host.loops, &c.sock.desc
+	loops, d := l.loops, &c.sock.desc
 	_ = l.watch(unix.EPOLL_CTL_DEL, d.fd) // cannot fail for a descriptor that was added
 	loops.mu.Lock()
 	l.mu.Lock()
@@ -229,7 +235,12 @@ func (l *eventLoop) remove(c *Conn) {
 	d.mu.Unlock()
 
 	c.lightReads, c.sock.in.drained = 0, false
-	l.host.wg.Go(c.readLoop)
+	c.host.wg.Go(c.readLoop)
+	if l.ended {
+		l.lastHost = c.host
+	} else {
+		c.host.wg.Done()
+	}
 }
 
 // receiveAll reads the socket of a connection in a loop, and reports whether that has drained it. Input or an EOF that

@@ -188,7 +188,8 @@ func (c *Conn) handleInput() error {
 	// handleFrames sets lightReads to -1 if the frames were too many or might block, so the increment restarts it at
 	// zero.
 	c.lightReads = min(c.lightReads+1, lightReadsToJoin)
-	if c.clientHandler == nil || max(size, buf.frameSize) >= smallBufferSize || c.host.now()-began > maxLightTime {
+	mayBeLight := c.lightReads > 0 && c.clientHandler != nil && max(size, buf.frameSize) < smallBufferSize
+	if !mayBeLight || c.host.now()-began > maxLightTime {
 		c.lightReads = 0
 	}
 

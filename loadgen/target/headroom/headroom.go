@@ -113,7 +113,8 @@ type Target struct {
 	incrementBody  []byte        // the request body that increments and reads the counter
 	statusClient   *StatusClient // opened by the first Inspect
 	digests        digestCache
-	sites          *ClientSites // client i is at site i+1
+	loops          transport.SharedLoops // see lane.AfterBurst
+	sites          *ClientSites          // client i is at site i+1
 }
 
 // Dial connects to a cluster. The context applies only to connecting.
@@ -195,6 +196,7 @@ func (t *Target) dialClient(ctx context.Context, i int) (*session, error) {
 		ReadZone:    cfg.ReadFrom.zoneOf(i),
 		AfterDone:   s.afterDone,
 		ManualFlush: true,
+		Loops:       &t.loops,
 	})
 	if err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package headroom
 
 import (
 	"errors"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -19,6 +20,8 @@ const (
 	// has completed while their callback is still running. There is at most one for each node's connection, and
 	// one for the client's timer.
 	spareCalls = 256
+	// minLoopClients is the number of a lane's clients from which a closed loop usually finds input on several at once.
+	minLoopClients = 16
 )
 
 // A session is one client with the lanes that use it.
@@ -61,13 +64,14 @@ func (t *Target) NewSharedLane(connections, inFlight int, complete func(*target.
 
 // lane submits operations to its clients and reuses their calls.
 type lane struct {
-	target      *Target
-	client      *session // the first of group; it carries all scans and batches and counts all responses
-	group       clientGroup
-	onComplete  func(*target.Result)
-	afterBurst  func()
-	maxInFlight int
-	workers     *target.Workers // executes scans and batches
+	target       *Target
+	client       *session // the first of group; it carries all scans and batches and counts all responses
+	group        clientGroup
+	onComplete   func(*target.Result)
+	afterBurst   func()
+	disableLoops func() // nil unless AfterBurst has enabled Target.loops
+	maxInFlight  int
+	workers      *target.Workers // executes scans and batches
 
 	mu          sync.Mutex // guards all below; never held while calling out
 	freeCalls   []*call
@@ -120,8 +124,13 @@ func (l *lane) freeCall(c *call) {
 	}
 }
 
-// AfterBurst implements target.BurstLane.
+// AfterBurst implements target.BurstLane. Only a closed loop calls it. On one core, an event loop then reads the connections
+// of many clients, as it does in a node. An open loop would measure the event loop's batching as latency.
 func (l *lane) AfterBurst(f func()) {
+	if len(l.group.sessions) >= minLoopClients && runtime.GOMAXPROCS(0) == 1 {
+		l.disableLoops = l.target.loops.Enable()
+	}
+
 	l.afterBurst = f
 	for _, s := range l.group.sessions {
 		s.mu.Lock()
@@ -315,6 +324,9 @@ func (l *lane) Flush() { l.group.flush() }
 // Close implements target.Lane. It returns an error if calls are still in flight after closeGracePeriod.
 func (l *lane) Close() error {
 	l.workers.Close()
+	if l.disableLoops != nil {
+		l.disableLoops()
+	}
 	for _, s := range l.group.sessions {
 		s.mu.Lock()
 		s.lanes = slices.DeleteFunc(slices.Clone(s.lanes), func(other *lane) bool { return other == l })
