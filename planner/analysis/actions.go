@@ -90,10 +90,8 @@ func (su *setup) withoutHotKey(today *todayOption) *setup {
 
 	// The measurements are those of the busiest process, which is left with an even share of the load.
 	even := 1 / float64(cmp.Or(today.Shards, today.Nodes))
-	v.HotKeyRelief = even / (even*(1-share) + share)
-	for _, measured := range []*float64{&r.CurrentCluster.CPUUsed, &r.CurrentCluster.Saturation.PeakCPU, &r.CurrentCluster.NetworkUsed} {
-		*measured *= v.HotKeyRelief
-	}
+	left := even / (even*(1-share) + share)
+	v.Relieve(plan.Relief{CPU: left, Network: left})
 
 	if !r.KnowsRates() {
 		rate = 0
@@ -170,13 +168,17 @@ func (rank *ranking) effortOfAction(o *rankedOption) int {
 	switch {
 	case o.setup.hasLargeUpgrade:
 		return effortLargeUpgrade
+	case a.NeedsClusterClients() && o.setup.base.statesProtocol():
+		return effortClients
+	case o.keepsServers && a.NeedsClusterClients():
+		return effortClientsOnly
 	case o.keepsServers && a.HotKey != nil:
 		return effortHotKeyOnly
 	case o.keepsServers && !a.HasParts():
 		return effortSettingOnly
 	case o.keepsServers:
 		return effortUpgradeOnly
-	case a.HasParts() || a.HotKey != nil:
+	case hasExtraStep(a):
 		if rank.working == nil && rank.sparesServers(o) { // resizing never precedes a cluster that can be kept
 			return effortSparingStep
 		}
@@ -188,18 +190,24 @@ func (rank *ranking) effortOfAction(o *rankedOption) int {
 	return 0
 }
 
-// sparesServers reports whether the new parts or the relieved key of o are worth their effort, although the servers
-// change too. They are if the best cluster without them changes more, or has twice the servers or the bill. SSDs cost
-// so little that one unpriced server less is enough.
+// hasExtraStep reports whether an action needs work on the hardware or on the application.
+func hasExtraStep(a *planfile.Action) bool {
+	return a.HasParts() || a.HotKey != nil || a.NeedsClusterClients()
+}
+
+// sparesServers reports whether the extra step of o is worth its effort, although the servers change too. It is if the
+// best cluster without it changes more, or has twice the servers or the bill. SSDs cost so little that one unpriced
+// server less is enough. Priced servers must be cheaper to justify other clients, because they may simply be larger.
 func (rank *ranking) sparesServers(o *rankedOption) bool {
-	plain := rank.first(func(other *rankedOption) bool {
-		return !other.RuledOut && !other.Action.HasParts() && other.Action.HotKey == nil
-	})
+	plain := rank.first(func(other *rankedOption) bool { return !other.RuledOut && !hasExtraStep(&other.Action) })
 	if plain == nil || plain.Effort > storeEffort(o.planner)+rank.effortOf(&o.PlanOption)+effortSetting {
 		return true
 	}
 
 	halvesBill := o.USDPerMonth != nil && 2**o.USDPerMonth <= planfile.OrInf(plain.USDPerMonth)
+	if o.Action.NeedsClusterClients() && o.USDPerMonth != nil {
+		return halvesBill
+	}
 	needsOnlySSDs := o.Action.Parts.NewDriveBytes > 0 && plain.USDPerMonth == nil
 	return halvesBill || 2*o.Servers <= plain.Servers || needsOnlySSDs && o.Servers < plain.Servers
 }

@@ -119,7 +119,7 @@ func splitByDrives(all DeviceSearch, types []catalog.MachineType) (list []Device
 // AddDeviceRows sets p.DeviceRows. The first of devices must be that of the recommendation. A plan gets no rows if it has
 // no recommendation, or starts from a running cluster and compares no drives with it.
 func AddDeviceRows(ctx context.Context, p *planfile.Plan, devices []DeviceSearch) error {
-	if p.Best() == nil || len(devices) == 0 || p.Options[0].Action.HasParts() {
+	if p.Best() == nil || len(devices) == 0 || p.Options[0].Action.HasParts() || p.Options[0].Action.NeedsClusterClients() {
 		return nil
 	}
 	today := &p.Requirements.CurrentCluster

@@ -17,6 +17,7 @@ import (
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
+	"headroom/planner/requirements"
 	"headroom/planner/store"
 	"headroom/planner/verdict"
 )
@@ -73,6 +74,8 @@ func (rank *ranking) makePlan(ctx context.Context, more []planfile.PlanOption) (
 
 	if !best.RuledOut {
 		searched, spare := listOptions(pl, candidates, hosting, choiceFlags(input, pl))
+		addSteps(searched, space.setup)
+		addSteps(spare, space.setup)
 		p.Options = rank.optionTable(today, slices.Concat(searched, more), spare)
 		p.CurrentComparison = compareWithCurrent(cmp.Or(space.setup.base, space.setup).planner, best, today)
 		p.Saving = largestSaving(best)
@@ -93,6 +96,14 @@ func (rank *ranking) makePlan(ctx context.Context, more []planfile.PlanOption) (
 
 	explain.Summarize(describer, p, described)
 	return p, ctx.Err()
+}
+
+// addSteps gives the clusters that were found in su the action on which they depend.
+func addSteps(options []planfile.PlanOption, su *setup) {
+	for i := range options {
+		options[i].Action = su.action
+		options[i].Flags = slices.Concat(su.flags, options[i].Flags)
+	}
 }
 
 // optionTable returns the table of options. today is the row of today's cluster, or nil. others and spare are not from the
@@ -357,6 +368,9 @@ func InputFromPlan(p *planfile.Plan, dir string) (in plan.Input, err error) {
 	in.Requirements.PrepareForReplanning(maps.Clone(p.Sources))
 	if len(p.Options) > 0 && p.Options[0].Obstacle.Outcome != "" { // the plan kept today's cluster without some margins
 		verdict.RestoreDefaultMargins(in.Requirements)
+	}
+	if len(p.Options) > 0 && p.Options[0].Action.NeedsClusterClients() { // the plan has the clients after its action
+		in.Requirements.Application.Protocol = requirements.RedisProtocol
 	}
 	for i, file := range in.Requirements.Catalogs {
 		in.Requirements.Catalogs[i] = locateCatalog(file, dir)

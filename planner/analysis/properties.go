@@ -19,17 +19,18 @@ const (
 	effortHotKeyOnly  = -7 // relieving a hot key, with today's servers
 	effortSettingOnly = -6 // a setting, with today's servers
 	effortUpgradeOnly = -4 // parts, with today's servers
-	effortSparingStep = -2 // parts or a relieved key besides resizing, if they spare much; see sparesServers
+	effortClientsOnly = -3 // cluster clients, with today's servers
+	effortSparingStep = -2 // parts, cluster clients or a relieved key besides resizing, if they spare much; see sparesServers
 
 	effortSetting      = 1                 // another version, server or compression behind the same clients
-	effortExtraStep    = 2                 // parts or a relieved key besides resizing, if they spare little
+	effortExtraStep    = 2                 // the same, if they spare little
 	effortLayout       = 16                // cluster mode, data tiering, fewer replicas, or a paid edition
 	effortStorage      = 64                // a move between memory, local flash and network disks
 	effortLargeUpgrade = 96                // parts that amount to new servers
 	effortService      = 128               // a move to, from or between managed services
 	effortRetirement   = effortService + 1 // staying on a retiring service; the 1 makes a move to another service rank first
 	effortOperator     = 512               // leaving managed services, or the user's own servers
-	effortClients      = 2048              // a store for which the application needs other clients
+	effortClients      = 2048              // other clients than today's store has, or than the user stated
 )
 
 // A property is a fact about today's cluster that takes effort to change.

@@ -42,7 +42,7 @@ type ranking struct {
 	prices []catalog.PriceType
 	// listsAlternatives reports that the caller needs the runners-up. Otherwise the search ends when the first option is known.
 	listsAlternatives bool
-	// onlyClusters leaves out the actions that change the input: settings, parts and a relieved hot key.
+	// onlyClusters leaves out the actions that change the input: settings, parts, cluster clients and a relieved hot key.
 	onlyClusters bool
 	// onlyModestUpgrades leaves out the upgrades that amount to new servers, which only the recommendation is worth.
 	onlyModestUpgrades bool
@@ -220,6 +220,9 @@ func (rank *ranking) searchActions(ctx context.Context, list []*setup) {
 		rank.searchSetups(ctx, list, rank.cloud, effortOperator)
 	}
 	rank.searchServices(ctx)
+	if !rank.onlyClusters {
+		rank.searchClusterClients(ctx, list, cloud)
+	}
 }
 
 // searchSetups searches each setup in which an option may rank first. cloud is as in searchSpace, and leaving for it

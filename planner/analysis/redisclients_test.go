@@ -2,6 +2,7 @@ package analysis
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -144,11 +145,11 @@ func TestRedisClientsAreKeptAndTheirCostsCounted(t *testing.T) {
 		k := plan.Machine{VCPU: 4}
 		k.ReadCPU = 1
 		c := d.NodeCPU(plan.Layout{Nodes: nodes, Copies: 1}, 1, 1, &k)
-		if c.Forwarding != want || (d.ForwardedBytes(nodes, &k) > 0) != (want > 0) {
+		if math.Abs(c.Forwarding-want) > 1e-6 || (d.ForwardedBytes(nodes, &k) > 0) != (want > 0) {
 			t.Errorf("%s on %d nodes: forwarding takes %v cores, want %v", protocol, nodes, c.Forwarding, want)
 		}
 	}
 	f("redis-standalone", 1, 0)
-	f("redis-standalone", 4, 750*2)
+	f("redis-standalone", 4, 750*plan.ForwardCPU.P50)
 	f("redis-cluster", 4, 0)
 }

@@ -59,6 +59,10 @@ func possibleRelaxations(r *requirements.Requirements, maxCopies int) []relaxati
 		add("store.max-shard-size", append(doublings(size/1e9, withUnit("GB")), "0B")...)
 	}
 
+	if a := &r.Application; a.Protocol == requirements.RedisProtocol && len(a.CrossSlot) == 0 {
+		add(requirements.KeyProtocol, requirements.RedisClusterProtocol)
+	}
+
 	// These changes only cost money.
 	if r.Budget.P90 > 0 {
 		add(keyBudget, "0") // zero means no budget

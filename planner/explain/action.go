@@ -13,7 +13,7 @@ import (
 )
 
 // doText says what to do, with which servers, and for how much.
-func doText(p *planfile.Plan) string {
+func doText(p *planfile.Plan, m Medium) string {
 	best, today := &p.Options[0], p.Option(planfile.OptionCurrent)
 	if v := p.Verification; v != nil && v.Result() == planfile.Refuted {
 		return "Do not deploy " + deploymentName(best) + "."
@@ -23,7 +23,7 @@ func doText(p *planfile.Plan) string {
 	if safe := p.Option(planfile.OptionWithMargin); safe != nil && best.Obstacle.Outcome == planfile.BelowMargin {
 		text += " For a safety margin, " + actionText(safe, today) + "."
 	}
-	text = joinSentences(text, fewestServersText(p))
+	text = joinSentences(text, fewestServersText(p), clusterClientsText(p, m))
 	if full := p.MonthsUntilFull; full != nil {
 		certainty := "with 90% probability"
 		if len(p.Unknowns) > 0 { // no probability covers them
@@ -43,7 +43,9 @@ func actionText(o, today *planfile.PlanOption) string {
 	if parts := partTexts(o.Action.Parts); len(parts) > 0 {
 		steps = append(steps, "give each server "+display.List(parts, "and"))
 	}
-	if len(o.Action.Settings) > 0 {
+	if o.Action.NeedsClusterClients() {
+		steps = append(steps, "switch the application to cluster clients")
+	} else if len(o.Action.Settings) > 0 {
 		steps = append(steps, "set "+display.List(o.Action.Settings, "and"))
 	}
 
@@ -145,6 +147,8 @@ func addedReplicaText(best, today *planfile.PlanOption) string {
 	return "It also has no replicas, which the plan adds."
 }
 
+const clusterClientsName = "cluster clients"
+
 // actionName names the steps of an option other than a change of its servers, for a row of a table. It may be empty.
 func actionName(o *planfile.PlanOption) string {
 	var list sentences
@@ -157,6 +161,8 @@ func actionName(o *planfile.PlanOption) string {
 	for _, setting := range o.Action.Settings {
 		if strings.HasPrefix(setting, "storage=") {
 			setting = storageName(o)
+		} else if setting == planfile.ClusterClients {
+			setting = clusterClientsName
 		}
 		list = append(list, setting)
 	}
@@ -212,6 +218,23 @@ func fewestServersText(p *planfile.Plan) string {
 		return ""
 	}
 	return offerText(fewest, &p.Options[0], " would also suffice")
+}
+
+// clusterClientsText names the first alternative that decides for or against cluster clients unlike the recommendation.
+func clusterClientsText(p *planfile.Plan, m Medium) string {
+	best := &p.Options[0]
+	i := slices.IndexFunc(p.Options, func(o planfile.PlanOption) bool {
+		isAlternative := (o.Kind == planfile.OptionPlanned || o.Kind == planfile.OptionWithMargin) && o.Store == best.Store
+		return isAlternative && o.Action.NeedsClusterClients() != best.Action.NeedsClusterClients()
+	})
+	switch {
+	case i < 0 || p.Options[i].Kind == planfile.OptionWithMargin: // doText has named that one
+		return ""
+	case best.Action.NeedsClusterClients():
+		return "To forward for today's clients, " + offerText(&p.Options[i].Recommendation, best, " are needed")
+	}
+	return "With cluster clients" + m.flagsSuffix("--set "+planfile.ClusterClients) + ", " +
+		offerText(&p.Options[i].Recommendation, best, " would suffice")
 }
 
 // frontierText names the cluster with the fewest servers on any cloud, unless it is recommended.

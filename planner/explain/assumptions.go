@@ -12,6 +12,7 @@ import (
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
+	"headroom/planner/store"
 	"headroom/workloads/display"
 )
 
@@ -243,6 +244,10 @@ func addTypeAssumptions(pl *plan.Planner, c *plan.Candidate, add addAssumption) 
 	addPriceAssumptions(pl, c, add)
 	addShardAssumptions(pl, c, add)
 	addStoreAssumptions(pl, c, add)
+	if share := pl.MedianDemand.ForwardedShare(c.Layout.Nodes); share > 0 {
+		add(estimated, "%s of the requests are forwarded to their master, which adds a round trip and %v times the CPU time of a get",
+			display.Percent(share), plan.ForwardCPU)
+	}
 	if t.Hyperthreaded() && t.MachineName() != pl.Model.Host.Type {
 		add(estimated, "%s: its %g vCPUs are hyperthreads of %g cores, and each does %s of the work of a core",
 			t.Name, t.VCPU, t.Cores, display.Percent(t.VCPUShare()))
@@ -303,6 +308,10 @@ func describeReadRouting(pl *plan.Planner, c *plan.Candidate) string {
 	k := pl.MedianMachine(c.MachineType)
 	saving := pl.MedianDemand.BilledTraffic(&pl.MedianDemand.StatedLoad, c.Layout, &k).AvoidableClientGiB * k.ZonePrice
 	switch {
+	case plan.Forwards(pl.Store, pl.Req):
+		return "connect to a server in their own zone, which forwards to the master; any other server would double their traffic"
+	case store.UsesRedisGateway(pl.Store, pl.Req):
+		return "send each operation to the partition's master, as Redis clients must"
 	case pl.MedianDemand.ZoneReads:
 		return fmt.Sprintf("read from a replica in their own zone if there is one, which saves $%s a month", display.Thousands(saving))
 	case pl.Req.Redundancy.StrongConsistency && pl.Req.Traffic.ZoneLocalReads:

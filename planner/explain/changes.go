@@ -64,6 +64,8 @@ func describeChanges(kinds []planfile.Change, from, to *planfile.PlanOption, s s
 		{planfile.OtherTopology, from.Shards == 1 && to.Shards > 1, "needs cluster clients", ""},
 		{risk, from.Shards <= 1 && to.Shards > 1, "",
 			"The application needs cluster clients, and each command or script must keep to one hash slot."},
+		{risk, to.Action.NeedsClusterClients(), "",
+			"Cluster clients have one database, keep each command to one hash slot, and split pipelines among the servers."},
 		{planfile.OtherTopology, from.Shards > 1 && to.Shards == 1 && to.Service == "", "no cluster mode",
 			"The clients must connect without cluster mode."},
 		{planfile.OtherTopology, to.Copies < from.Copies, "fewer replicas",

@@ -36,6 +36,9 @@ func OptionLabel(o, best *planfile.PlanOption) string {
 	if o.Action.Kind == planfile.ActionMove || o.Store.Name != best.Store.Name {
 		label = cmp.Or(mainDifference(o, best), label) // the move matters most, and Do lists the other steps
 	}
+	if o.Action.NeedsClusterClients() && label != clusterClientsName { // rows of one move differ in this
+		label = joinWords(label, ", ", clusterClientsName)
+	}
 	label = joinWords(label, ", ", compressionName(o, best))
 	if o.Copies != best.Copies {
 		label = joinWords(label, ", ", fmt.Sprint("RF ", o.Copies))

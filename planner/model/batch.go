@@ -46,6 +46,7 @@ type Traffic struct {
 	DeviceReads   float64 // the reads that wait for a device
 	Replicas      float64 // other processes that each write is sent to
 	Peers         float64 // processes that the replica writes are spread over
+	ForwardPeers  float64 // other masters, to which the process forwards their share of its clients' requests
 	Threads       float64 // the threads that serve requests
 }
 
@@ -53,6 +54,7 @@ type Traffic struct {
 // in them. The requests of a batch are read, decrypted and served together.
 type BatchRates struct {
 	Client, Replica float64 // batches from clients, and to replicas
+	Forward         float64 // batches of requests to other masters
 	// Wakes and ReplicaWakes count the batches that wake a thread if the process is otherwise idle.
 	Wakes, ReplicaWakes float64
 	// DeviceWakes counts the device reads that an otherwise idle process submits one at a time, each with its own
@@ -66,7 +68,7 @@ type BatchRates struct {
 // estimates; make bench-planner measures the error of the resulting predictions.
 const (
 	connectionWindow = 100e-6 // for requests on one client connection
-	peerWindow       = 200e-6 // for replica writes on the connection to one peer
+	peerWindow       = 200e-6 // for messages on the connection to one peer
 	wakeWindow       = 200e-6 // for batches that reach a thread before it goes to sleep
 )
 
@@ -91,6 +93,11 @@ func (t *Traffic) BatchRates() BatchRates {
 		shareForPeer := t.Writes / ops * min(t.Replicas/t.Peers, 1)
 		messages := client * t.Peers * probabilityOfAny(shareForPeer, opsPerBatch)
 		b.Replica = batchRate(messages, peerWindow, t.Peers)
+	}
+
+	if t.ForwardPeers > 0 { // likewise for each peer that is the master of one of its requests
+		messages := client * t.ForwardPeers * probabilityOfAny(1/(t.ForwardPeers+1), ops/client)
+		b.Forward = batchRate(messages, peerWindow, t.ForwardPeers)
 	}
 
 	if !t.KeepsThreadsBusy {

@@ -66,6 +66,9 @@ func (d *Demand) BilledTraffic(load *trafficLoad, l Layout, k *Machine) billedTr
 		// In a ring or chain, other sites forward the writes.
 		XDR: load.shippedBytes * max(d.XDRTargets, d.Sites-1) * toMonthlyGiB,
 	}
+	if d.usesGateway {
+		t.AvoidableClientGiB = 0
+	}
 	if d.ZoneReads {
 		t.Clients -= t.AvoidableClientGiB
 	}

@@ -48,12 +48,13 @@ func (c *CPUUse) Total() float64 {
 // and writeShare is the share of all writes that the node applies. Replication batches are always sized for the healthy
 // cluster, which has the most peers and therefore the smallest batches.
 func (d *Demand) NodeCPU(l Layout, opShare, writeShare float64, k *Machine) (c CPUUse) {
-	c.compute(d, &l, opShare, writeShare, k)
+	c.compute(d, &l, l.Nodes, opShare, writeShare, k)
 	return c
 }
 
-// compute implements NodeCPU without copying large structs, which would dominate the time of a Monte Carlo sample.
-func (c *CPUUse) compute(d *Demand, l *Layout, opShare, writeShare float64, k *Machine) {
+// compute implements NodeCPU for a state in which liveNodes are up. It copies no large structs, which would dominate the
+// time of a Monte Carlo sample.
+func (c *CPUUse) compute(d *Demand, l *Layout, liveNodes int, opShare, writeShare float64, k *Machine) {
 	var t model.Traffic
 	t.Clients = d.clients
 	t.Reads = opShare * d.Reads
@@ -62,6 +63,9 @@ func (c *CPUUse) compute(d *Demand, l *Layout, opShare, writeShare float64, k *M
 	t.Replicas = float64(min(l.Copies, l.Nodes) - 1)
 	t.Peers = float64(l.Nodes - 1)
 	t.Threads = k.VCPU
+	if d.forwardCPU > 0 {
+		t.ForwardPeers = float64(liveNodes - 1)
+	}
 	c.BatchRates = t.BatchRates()
 
 	// replica is the share of all writes that the node applies without being their master.
@@ -76,19 +80,11 @@ func (c *CPUUse) compute(d *Demand, l *Layout, opShare, writeShare float64, k *M
 
 	// Forwarding repeats the transport of a request, which costs about as much as a get from memory.
 	transport := (t.Reads+t.Writes)*k.ReadCPU + c.BatchRates.Client*k.Batch.Client + opShare*(d.ReadBytes+d.WriteBytes)*k.perByteCPU
-	c.Forwarding = d.forwardedShare(l.Nodes) * (store.ForwardedGetFactor - 1) * transport
+	c.Forwarding = d.ForwardedShare(liveNodes) * d.forwardCPU * transport
 
 	c.WakeAndIdle = 0 // c may be reused, and Total must not count the earlier value
 	work := c.Total()
 	c.WakeAndIdle = k.Batch.busyCores(work, k.Batch.wakeCores(&c.BatchRates), k.VCPU) - work
-}
-
-// forwardedShare returns the share of the requests that arrive at another node than their master.
-func (d *Demand) forwardedShare(nodes int) float64 {
-	if !d.forwards {
-		return 0
-	}
-	return 1 - 1/float64(max(nodes, 1))
 }
 
 // shardCPU holds the cores that the processes of one shard use.

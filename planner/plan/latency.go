@@ -37,9 +37,10 @@ type opLatency struct {
 // latencyModel holds the parts of the latency prediction that are the same for all machines and samples.
 type latencyModel struct {
 	read, write    opLatency
-	commit         float64 // the mean seconds of a write and its sync, if write.deviceTime includes a sync
-	valueBytes     float64 // the largest value in the model's runs
-	p99Error       float64 // the larger relative error of the measured p99 of reads and of writes
+	hop            opLatency // a round trip to another node, which takes as long as a read from memory
+	commit         float64   // the mean seconds of a write and its sync, if write.deviceTime includes a sync
+	valueBytes     float64   // the largest value in the model's runs
+	p99Error       float64   // the larger relative error of the measured p99 of reads and of writes
 	awaitsReplicas bool
 }
 
@@ -74,6 +75,9 @@ func newLatencyModel(r *requirements.Requirements, m *model.Model) *latencyModel
 			latency.read = opLatency{ResponseTimeCurve: model.NewResponseTimeCurve(c.Reads), source: LatencySource(source),
 				pipeline: c.PipelineDepth}
 		}
+		if latency.read.source != DeviceCurve {
+			latency.hop = latency.read
+		}
 		if len(c.Writes) > 0 {
 			latency.write = opLatency{ResponseTimeCurve: model.NewResponseTimeCurve(c.Writes),
 				source: LatencySource(source), unreplicated: c.Copies == 1, pipeline: c.PipelineDepth}
@@ -95,7 +99,7 @@ func newLatencyModel(r *requirements.Requirements, m *model.Model) *latencyModel
 	// Reads and writes share one sampled error; see opLatency.errorExponent.
 	read, write := latency.withoutDefaults(latency.read.Error(), latency.write.Error())
 	latency.p99Error = max(m.Errors.P99, read, write)
-	for _, op := range []*opLatency{&latency.read, &latency.write} {
+	for _, op := range []*opLatency{&latency.read, &latency.write, &latency.hop} {
 		if op.source > IdleLatency && latency.p99Error > 0 {
 			op.errorExponent = 1 - math.Log1p(max(m.Errors.P99, op.Error()))/math.Log1p(latency.p99Error)
 		}
@@ -156,14 +160,23 @@ func (s *latencySample) seconds(op *opLatency, percentile int, load nodeLoad) fl
 	return 1e-6 * (high + device*factor)
 }
 
-// latencyAt returns a percentile of reads and of writes in seconds, with the round trips between zones.
-func (d *Demand) latencyAt(l Layout, state planfile.State, percentile int, t *latencySample, load nodeLoad) (read, write float64) {
+// latencyAt returns a percentile of reads and of writes in seconds, with the round trips between zones and to the master.
+func (d *Demand) latencyAt(
+	l Layout, state planfile.State, liveNodes, percentile int, t *latencySample, load nodeLoad,
+) (read, write float64) {
 	replicated := l.Copies > 1 && d.traits.Replication.Sync && t.awaitsReplicas
 	read, write = d.zoneDelays(l, state, replicated)
 	if replicated && t.write.unreplicated { // the replica takes as long as the master, and both commit at the same time
 		replica := t.write
 		replica.deviceTime = model.Dist{}
 		write += t.seconds(&replica, percentile, load)
+	}
+
+	// If any requests are forwarded, at least half are. They therefore decide every percentile.
+	if d.ForwardedShare(liveNodes) > 0 {
+		hop := t.seconds(&t.hop, percentile, load)
+		read += hop
+		write += hop
 	}
 	return read + t.seconds(&t.read, percentile, load), write + t.seconds(&t.write, percentile, load)
 }
@@ -181,7 +194,7 @@ func (d *Demand) sampledLatency(
 	use := &l.Utilization[state]
 	load := nodeLoad{cpu: d.server.cpuLoad(s, state, d, k, l),
 		device: max(use[planfile.DeviceIOPS]*d.Limits.IOPS, use[planfile.DeviceBandwidth]*d.Limits.Bandwidth)}
-	read, write = d.latencyAt(s.Layout, state, percentile, t, load)
+	read, write = d.latencyAt(s.Layout, state, s.States[state].LiveNodes, percentile, t, load)
 	if d.FlashReads > 0 && t.read.source != DeviceCurve && t.read.deviceTime.IsZero() { // the model has no device
 		read += k.readSeconds[percentile] * model.Slowdown(load.device)
 	}

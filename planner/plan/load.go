@@ -41,7 +41,8 @@ type Demand struct {
 	networkFactor   float64 // see Requirements.NetworkFactor
 	trafficFactor   float64 // see the function trafficFactor
 	clients         model.Clients
-	forwards        bool // clients send requests to any node, which forwards them to the master
+	forwardCPU      float64 // a sample of ForwardCPU; zero if no request is forwarded
+	usesGateway     bool    // the clients use a gateway, which serves every request from the master
 	// commandReadCores and commandWriteCores are the cores that commands on collections need beyond GET and SET.
 	commandReadCores, commandWriteCores float64
 	// extraReads and extraWrites estimate that additional work for namespaces without an observed CPU time. The unit
@@ -205,11 +206,15 @@ func (d *Demand) resolveCluster(at valueResolver, months float64) {
 	d.Budget = at(&r.Budget)
 	d.networkFactor = r.NetworkFactor
 	d.trafficFactor = trafficFactor(r)
-	d.ZoneReads, d.zoneRoundTrip = r.Traffic.ZoneLocalReads && !r.Redundancy.StrongConsistency, at(ZoneRoundTrip(r))
+	d.usesGateway = store.UsesRedisGateway(d.Store, r)
+	d.ZoneReads = r.Traffic.ZoneLocalReads && !r.Redundancy.StrongConsistency && !d.usesGateway
+	d.zoneRoundTrip = at(ZoneRoundTrip(r))
 	d.XDRTargets, d.Sites = float64(XDRTargets(r)), float64(r.Redundancy.Sites)
 	d.clients = model.Clients{Connections: max(at(&r.Connections), 1), PipelineDepth: max(at(&r.PipelineDepth), 1),
 		ExclusiveConnections: !r.Multiplexing}
-	d.forwards = d.traits.API.RedisGateway && r.Application.Protocol == requirements.RedisProtocol
+	if Forwards(d.Store, r) {
+		d.forwardCPU = at(&ForwardCPU)
+	}
 	d.connections = d.clients.Connections
 	d.ConnectionMemory = d.clients.Connections * d.traits.Limits.ConnectionBytes
 	if d.traits.API.ExclusiveConnections {

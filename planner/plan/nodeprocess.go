@@ -77,7 +77,7 @@ func (processPerNode) cpuLoad(s *Shape, state planfile.State, d *Demand, k *Mach
 	var c CPUUse
 	migrationLoad := l.MigrationBytesPerSec[state] * CPUPerMigratedByte(d, k) / cores
 	return migrationLoad + model.ShareOfMaxThroughput(func(multiple float64) float64 {
-		c.compute(d, &s.Layout, multiple*opShare, multiple*writeShare, k)
+		c.compute(d, &s.Layout, sp.LiveNodes, multiple*opShare, multiple*writeShare, k)
 		return (c.Total() - c.WakeAndIdle) / cores
 	})
 }
@@ -153,15 +153,15 @@ func (c *clientLoad) update(s *Shape, sp *Spread, d *Demand, k *Machine, mark fl
 
 	opShare, writeShare := d.BusiestNodeShares(sp)
 	var work CPUUse
-	work.compute(d, &s.Layout, opShare, writeShare, k)
+	work.compute(d, &s.Layout, sp.LiveNodes, opShare, writeShare, k)
 	c.usedCores = work.Total()
 	c.allowedCores = d.AllowedCores(sp, k)
 
 	c.network = d.networkTraffic(s, sp, k).busier()
 
 	// A node acknowledges as many batches of replica writes as it sends. The same holds for forwarded batches.
-	clientPackets := work.BatchRates.Client * (1 + 2*d.forwardedShare(sp.LiveNodes))
-	c.packetUse = utilization(clientPackets+2*work.BatchRates.Replica, k.PacketsPerSec*d.Limits.Network)
+	batches := &work.BatchRates
+	c.packetUse = utilization(batches.Client+2*(batches.Replica+batches.Forward), k.PacketsPerSec*d.Limits.Network)
 
 	c.serialUse = d.BusiestSerialSection(s, sp, &work, k).Utilization
 	c.deviceByClients = d.ClientDeviceUse(opShare, writeShare, k, mark)

@@ -29,8 +29,7 @@ type Input struct {
 	OnlyDevice catalog.DeviceClass
 	// Extreme fixes the facts that servers lack at the ends of their ranges.
 	Extreme catalog.Extreme
-	// HotKeyRelief is the factor by which relieving a hot key has lowered the measured use of today's cluster, or zero.
-	HotKeyRelief float64
+	relief  Relief // see Relieve
 	// OmitsEvidence reports that the caller reads only the sizes and bills of clusters. Their NextSmaller then has no
 	// figures, and their probability is that of the samples which decided. Both would take all samples.
 	OmitsEvidence bool
@@ -53,7 +52,7 @@ type Planner struct {
 	Provider          string // the only provider that Types has; empty if it is not restricted
 	Now               time.Time
 	omitsEvidence     bool                          // see Input.OmitsEvidence
-	hotKeyRelief      float64                       // see Input.HotKeyRelief
+	relief            Relief                        // see Input.Relieve
 	otherHostingTypes []catalog.MachineType         // see ForOtherHosting
 	tieredTypes       []catalog.MachineType         // see ForDataTiering
 	billLimits        map[catalog.PriceType]float64 // see WithBillLimits
@@ -130,7 +129,7 @@ func New(input Input) (*Planner, error) {
 
 	input.ShareShapes()
 	pl := &Planner{Inputs: NewInputs(r, s, costModel), shapeCache: input.Shapes, CatalogTypes: offered,
-		CurrentCluster: r.CurrentCluster, Now: input.Now, omitsEvidence: input.OmitsEvidence, hotKeyRelief: input.HotKeyRelief}
+		CurrentCluster: r.CurrentCluster, Now: input.Now, omitsEvidence: input.OmitsEvidence, relief: input.relief}
 	if err := pl.resolveCurrentType(input.Extreme); err != nil {
 		return nil, err
 	}

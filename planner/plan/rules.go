@@ -135,7 +135,8 @@ func (pl *Planner) checkIdleLatency(l Layout) InfeasibleReason {
 	}
 	t := latencySample{latencyModel: pl.latency, errorFactor: pl.Errors.Latency.AtDeviate(max(normalQuantile(pl.Req.Probability), 0))}
 	t.end = lowestTarget
-	read, write := t.withoutDefaults(pl.MedianDemand.latencyAt(l, planfile.Healthy, model.P99, &t, nodeLoad{}))
+	fewestNodes := l.Copies
+	read, write := t.withoutDefaults(pl.MedianDemand.latencyAt(l, planfile.Healthy, fewestNodes, model.P99, &t, nodeLoad{}))
 	r := InfeasibleReason{Rule: planfile.RuleIdleLatency, ModelError: t.errorFactor > 1, AcrossZones: l.Racks > 1}
 	return pl.MedianDemand.checkLatency(r, read, write, 1+UtilizationEpsilon)
 }

@@ -37,7 +37,9 @@ func NewInputs(r *requirements.Requirements, s store.Store, m *model.Model) *Inp
 	in := &Inputs{Req: r, Model: m, Store: s, latency: newLatencyModel(r, m), indexOf: map[*model.Estimate]int{}}
 	in.Errors = newModelErrors(m, in.latency)
 
-	for _, v := range slices.Concat(r.UncertainInputs(), m.UncertainInputs(), in.Errors.uncertainInputs(), uncertainCommands(r, s)) {
+	all := slices.Concat(r.UncertainInputs(), m.UncertainInputs(), in.Errors.uncertainInputs(), uncertainCommands(r, s),
+		uncertainForwarding(r, s))
+	for _, v := range all {
 		if v.Value == &m.CPUScalingError {
 			continue // its range depends on the machine type, so it is listed in uncertainCatalogValues
 		}

@@ -180,11 +180,6 @@ func (d *Demand) networkTraffic(s *Shape, sp *Spread, k *Machine) networkTraffic
 	}
 }
 
-// ForwardedBytes returns the bytes per second of all requests and responses that the nodes forward to each other.
-func (d *Demand) ForwardedBytes(nodes int, k *Machine) float64 {
-	return d.forwardedShare(nodes) * (d.ReadBytes + d.WriteBytes + 2*(d.Reads+d.Writes)*k.MessageOverheadBytes)
-}
-
 // xdrCores returns the cores that all nodes together need to ship writes to other clusters.
 func (d *Demand) xdrCores(k *Machine) float64 {
 	return d.XDRTargets * d.XDRCost.SendCPU * 1e-6 * k.relativeCPUTime

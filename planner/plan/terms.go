@@ -155,7 +155,8 @@ func (t *networkTraffic) terms() []Term {
 func (processPerNode) terms(s *Shape, d *Demand, k *Machine, l *Loads, u *Usage) []Term {
 	sp, stored := &s.States[u.State], d.FullestNodeShare(s, u.State)
 	opShare, writeShare := d.BusiestNodeShares(sp)
-	cpu := d.NodeCPU(s.Layout, opShare, writeShare, k)
+	var cpu CPUUse
+	cpu.compute(d, &s.Layout, sp.LiveNodes, opShare, writeShare, k)
 	rebuildRate := l.MigrationBytesPerSec[u.State]
 
 	switch u.Resource {

@@ -173,9 +173,9 @@ func (pl *Planner) unknownUse(c *Candidate) (list []planfile.Unknown) {
 	today := pl.currentClusterWith(r, proportional(pl.currentModel()))
 	probed := today.AverageUsage(1)
 
-	add := func(input planfile.UnknownInput, resource planfile.Resource, stated, probed, capacity float64) {
+	add := func(input planfile.UnknownInput, resource planfile.Resource, stated, relief, probed, capacity float64) {
 		u := planfile.Unknown{Input: input, Flag: "--" + string(input), HoldsUpTo: probed / l.Highest(resource)}
-		u.IsLowerBound = stated/cmp.Or(pl.hotKeyRelief, 1) >= SaturatedShare*capacity && r.CurrentCluster.WatchedSeconds == 0
+		u.IsLowerBound = stated/cmp.Or(relief, 1) >= SaturatedShare*capacity && r.CurrentCluster.WatchedSeconds == 0
 		if u.IsLowerBound {
 			u.HoldsUpTo /= stated
 		}
@@ -186,8 +186,9 @@ func (pl *Planner) unknownUse(c *Candidate) (list []planfile.Unknown) {
 		}
 	}
 	cores := today.CPUCapacity()
-	add(planfile.UnknownCPU, planfile.CPU, r.CurrentCluster.CPUUsed/cores, probed.Cores/cores, 1)
-	add(planfile.UnknownNetwork, planfile.Network, r.CurrentCluster.NetworkUsed, probed.Network, today.Machine.NetworkBytesPerSec)
+	add(planfile.UnknownCPU, planfile.CPU, r.CurrentCluster.CPUUsed/cores, pl.relief.CPU, probed.Cores/cores, 1)
+	add(planfile.UnknownNetwork, planfile.Network, r.CurrentCluster.NetworkUsed, pl.relief.Network, probed.Network,
+		today.Machine.NetworkBytesPerSec)
 	return list
 }
 

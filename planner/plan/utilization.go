@@ -244,6 +244,18 @@ func deriveRates(r *requirements.Requirements) error {
 	return nil
 }
 
+// Relief holds the factors by which an action lowers the use of today's cluster.
+type Relief struct{ CPU, Network float64 }
+
+// Relieve scales the measured use of today's cluster to the one after an action. It clones the requirements.
+func (in *Input) Relieve(by Relief) {
+	today := &in.CloneRequirements().CurrentCluster
+	today.CPUUsed *= by.CPU
+	today.Saturation.PeakCPU *= by.CPU
+	today.NetworkUsed *= by.Network
+	in.relief = by
+}
+
 // applyStatedUse scales the costs so that today's cluster uses exactly the stated CPU and network. The use is taken to be
 // proportional to the load. That is cautious for growth, because operations become cheaper as the load rises.
 func (pl *Planner) applyStatedUse() {

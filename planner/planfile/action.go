@@ -1,5 +1,11 @@
 package planfile
 
+import (
+	"slices"
+
+	"headroom/planner/requirements"
+)
+
 // Action says what the user must do to get an option. An option can need several things, such as more memory and a
 // setting. Kind then names the most disruptive one, and the other fields list the rest. Older files have no actions.
 type Action struct {
@@ -15,6 +21,12 @@ type Action struct {
 
 // HasParts reports whether the action gives the servers other parts.
 func (a *Action) HasParts() bool { return a.Parts != ServerParts{} }
+
+// ClusterClients is the entry of Action.Settings for which the application must change to Redis Cluster clients.
+const ClusterClients = requirements.KeyProtocol + "=" + requirements.RedisClusterProtocol
+
+// NeedsClusterClients reports whether the action has the setting ClusterClients.
+func (a *Action) NeedsClusterClients() bool { return slices.Contains(a.Settings, ClusterClients) }
 
 // HasSteps reports whether the action needs more than a change of the servers or the shards.
 func (a *Action) HasSteps() bool { return a.HasParts() || a.HotKey != nil || len(a.Settings) > 0 }

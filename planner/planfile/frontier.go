@@ -48,7 +48,8 @@ func (p *Plan) sufficientClusters() (list []Recommendation) {
 		list = append(list, o.Recommendation)
 	}
 	for _, o := range p.Options {
-		if o.Kind == OptionPlanned && o.Obstacle.IsZero() && o.Store == p.Options[0].Store && len(p.DeviceRows) > 0 {
+		keepsClients := o.Store == p.Options[0].Store && !o.Action.NeedsClusterClients()
+		if o.Kind == OptionPlanned && o.Obstacle.IsZero() && keepsClients && len(p.DeviceRows) > 0 {
 			list = append(list, o.Recommendation)
 		}
 	}

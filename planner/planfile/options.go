@@ -159,6 +159,7 @@ func leastUsefulRow(table []PlanOption) int {
 	for i := len(table) - 1; i > 0; i-- {
 		switch o := &table[i]; {
 		case slices.Contains([]OptionKind{OptionCurrent, OptionGrowth, OptionWithMargin, OptionLikeForLike}, o.Kind):
+		case o.Action.NeedsClusterClients() && !table[0].Action.NeedsClusterClients():
 		case firstCloud > 0 && i > firstCloud && o.Provider != "":
 			return i
 		default:

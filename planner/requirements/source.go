@@ -84,7 +84,7 @@ func (r *Requirements) markObserved() {
 	for key := range r.Sources {
 		section, _, _ := strings.Cut(key, ".")
 		for i := range r.Namespaces {
-			if section == "today" || strings.HasPrefix(key, r.Namespaces[i].Name+".") {
+			if section == "today" || key == KeyProtocol || strings.HasPrefix(key, r.Namespaces[i].Name+".") {
 				r.Sources[key] = SourceObserved
 			}
 		}

@@ -10,10 +10,6 @@ import (
 	"headroom/workloads/display"
 )
 
-// ForwardedGetFactor estimates the cluster's CPU time for a forwarded get, as a multiple of a direct one. The value
-// comes from the pipelined GETs of hack/docs/benchmarks.md, because forwarding costs relatively most in a pipeline.
-const ForwardedGetFactor = 3.0
-
 // UsesRedisGateway reports whether the application's Redis clients connect to the store's gateway.
 func UsesRedisGateway(s Store, r *requirements.Requirements) bool {
 	return r.Application.Protocol != "" && s.Traits().API.RedisGateway
@@ -90,6 +86,10 @@ func GatewayCaveats(s Store, r *requirements.Requirements) (list []Caveat) {
 	}
 	if a.MaySend("msetnx") {
 		list = append(list, Caveat{"MSETNX", "MSETNX may name only one key, and the keys of the application's calls are not known; check each call"})
+	}
+	if a.Protocol == requirements.RedisClusterProtocol && len(a.CrossSlot) > 0 {
+		list = append(list, Caveat{"hash slots", "cluster clients have one database, and each command must keep to one hash slot; " +
+			"check " + requirements.JoinList(a.CrossSlot) + " (application.cross-slot)"})
 	}
 	if a.MaySend("keys") && len(rejectedCommands(r, []string{"keys"})) == 0 {
 		list = append(list, Caveat{"KEYS", "it rejects " + describeRejected("keys") + " in a database; check that none grows so large, or use SCAN"})

@@ -45,9 +45,12 @@ func addRedisNotes(d *store.Deployment, c *store.Cluster) {
 	}
 
 	if a.Protocol == requirements.RedisProtocol && c.Nodes > 1 {
-		d.Warnings = append(d.Warnings, fmt.Sprintf("forwarding is estimated at %g times a get's CPU time, "+
-			"and verify does not test it; application.protocol=redis-cluster avoids it", store.ForwardedGetFactor))
-		d.ExcludedCosts = append(d.ExcludedCosts, "a load balancer", "forwarded traffic between zones")
+		warning := "forwarding is estimated, and verify does not test it"
+		if len(a.CrossSlot) > 0 {
+			warning += "; cluster clients would avoid it, but cannot use " + requirements.JoinList(a.CrossSlot) + " (application.cross-slot)"
+		}
+		d.Warnings = append(d.Warnings, warning)
+		d.ExcludedCosts = append(d.ExcludedCosts, "a load balancer")
 	}
 }
 

@@ -1,0 +1,42 @@
+package plan
+
+import (
+	"headroom/planner/model"
+	"headroom/planner/requirements"
+	"headroom/planner/store"
+)
+
+// ForwardCPU is the CPU time that forwarding adds to a request, on both nodes together, as a multiple of the time of a
+// direct get from memory. It is a ratio, so that it scales with a measured model. No model contains it, because models
+// are fitted only to runs with a store's own clients.
+//
+// The range covers the GETs in "The Redis protocol" of hack/docs/benchmarks.md, with and without a pipeline. Two in three
+// are forwarded there, so each row gives 1.5 * (time through one node / time of a direct GET - 1).
+var ForwardCPU = model.Estimate{P10: 1.3, P50: 2.1, P90: 2.9}
+
+// Forwards reports whether the clients send requests to any node, which forwards them to the master.
+func Forwards(s store.Store, r *requirements.Requirements) bool {
+	return r.Application.Protocol == requirements.RedisProtocol && store.UsesRedisGateway(s, r)
+}
+
+// uncertainForwarding lists the cost of forwarding as an uncertain input, if it applies.
+func uncertainForwarding(r *requirements.Requirements, s store.Store) []model.UncertainInput {
+	if !Forwards(s, r) {
+		return nil
+	}
+	return []model.UncertainInput{{Name: "model.forward_cpu", Value: &ForwardCPU}}
+}
+
+// ForwardedShare returns the share of the requests that arrive at another node than their master. The clients are
+// spread evenly over the nodes that are up.
+func (d *Demand) ForwardedShare(liveNodes int) float64 {
+	if d.forwardCPU == 0 {
+		return 0
+	}
+	return 1 - 1/float64(max(liveNodes, 1))
+}
+
+// ForwardedBytes returns the bytes per second of all requests and responses that the nodes forward to each other.
+func (d *Demand) ForwardedBytes(liveNodes int, k *Machine) float64 {
+	return d.ForwardedShare(liveNodes) * (d.ReadBytes + d.WriteBytes + 2*(d.Reads+d.Writes)*k.MessageOverheadBytes)
+}
