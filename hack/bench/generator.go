@@ -65,7 +65,8 @@ func (b *bench) startGeneratorValkey() *redisServer {
 // of headroom-planner size: they use the node's own protocol, and each waits for its response.
 func (b *bench) compareCPUWithNode(name, workload string, cpus []int) {
 	cluster := b.startCluster(rig.Config{Nodes: 1, CPUs: cpus, Schedulers: len(cpus), NodesOnly: true}).Cluster
-	t := must(headroom.Dial(b.ctx, headroom.Config{Seeds: cluster.Addrs(), Credentials: cluster.CredentialsDir(), Connections: sizeClients}))
+	clients := headroom.Config{Seeds: cluster.Addrs(), Credentials: cluster.CredentialsDir(), Connections: sizeClients}
+	t := must(headroom.Dial(b.ctx, clients))
 	b.cleanup(func() { t.Close() })
 
 	c := newComparison(b, setup{workload: workload})
