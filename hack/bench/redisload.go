@@ -72,9 +72,10 @@ func (s *redisServer) fill() {
 	}
 	s.run(load)
 
-	// Freshly loaded files need neither compaction nor defragmentation. Random overwrites start both.
+	// Freshly loaded files need neither compaction nor defragmentation. Random overwrites start both, the latter
+	// only once they have used up the file.
 	if s.data.onFile {
-		load.keys = uniformKeys
+		load.keys, load.requests = uniformKeys, 3*s.data.records
 		s.run(load)
 	}
 }

@@ -36,8 +36,9 @@ func (s *redisServer) fillWithGenerator() {
 		Wait: pace.Spin, Deadline: waitTimeout, Seed: s.seed}))
 	check(s.generator.Load(s.ctx, nil))
 
-	// Freshly loaded files need neither compaction nor defragmentation. Random overwrites start both.
-	for writes := int64(0); s.data.onFile && writes < w.Records; {
+	// Freshly loaded files need neither compaction nor defragmentation. Random overwrites start both, the latter
+	// only once they have used up the file.
+	for writes := int64(0); s.data.onFile && writes < 2*w.Records; {
 		writes += s.offer(closedLoop, 0, time.Second).Achieved / 2 // half of the operations are writes
 	}
 	s.awaitIdle()

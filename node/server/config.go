@@ -145,7 +145,7 @@ type NamespaceConfig struct {
 	DeviceSize     int64  // minimum size of each file in bytes; zero: 1 GiB for a new file
 	WriteBlock     int    // size of a write block in bytes; zero: 1 MiB
 	CommitToDevice bool   // acknowledge a write only when it is durable
-	LowWater       int    // percent of live bytes below which a block is defragmented; zero: 50
+	LowWater       int    // has no effect, because blocks are defragmented on demand
 	StopWritesUsed int    // percent of a device in use above which writes stop; zero: 70
 	InMemory       bool   // also keep the records in memory; the devices are read only at startup
 	OpenDevice     Opener // nil: emulate.OpenPath

@@ -75,14 +75,13 @@ func (n *Node) openStore(ns *namespace) error {
 // logConfig returns the settings of the namespace's engine, without devices and callbacks.
 func (c *NamespaceConfig) logConfig(dir disk.Dir) *storage.LogConfig {
 	return &storage.LogConfig{
-		Name:               c.Name,
-		Dir:                dir,
-		WriteBlock:         c.WriteBlock,
-		DefragThresholdPct: c.LowWater,
-		StopWritesPct:      c.StopWritesUsed,
-		Replicated:         c.ReplicationFactor > 1,
-		InMemory:           c.InMemory,
-		NewID:              rand.Uint64,
+		Name:          c.Name,
+		Dir:           dir,
+		WriteBlock:    c.WriteBlock,
+		StopWritesPct: c.StopWritesUsed,
+		Replicated:    c.ReplicationFactor > 1,
+		InMemory:      c.InMemory,
+		NewID:         rand.Uint64,
 	}
 }
 

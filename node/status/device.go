@@ -23,7 +23,7 @@ type Device struct {
 	MovedBytes   uint64      `json:"moved_bytes"`    // bytes rewritten by defragmentation
 	Queued       int         `json:"queued_blocks"`  // write blocks that wait to be written
 	Overloads    uint64      `json:"overloads"`      // writes rejected because the write queue was full
-	FreeBlocks   int         `json:"free_blocks"`    // write blocks that are free, or will be after the next sync
+	FreeBlocks   int         `json:"free_blocks"`    // write blocks that are free, or will be after the next sync; few are normal
 	Blocks       int         `json:"blocks"`         // the device's size in write blocks
 	Load         *DeviceLoad `json:"load,omitempty"` // nil for memory, or if the device could not be opened
 	// UnflushedMS is the age of the oldest write that is not durable on the device. It is normally below 2000.

@@ -164,7 +164,7 @@ func (e *Engine) overwriteBlock(v *volume, n uint32, seq uint64) bool {
 
 	v.mu.Lock()
 	b := &v.blocks[n]
-	used := b.seq == seq && (b.state == blockUsed || b.state == blockDefragQueued || b.state == blockMoving)
+	used := b.seq == seq && (b.state == blockUsed || b.state == blockMoving)
 	if used {
 		b.state = blockMoving
 	}
@@ -172,7 +172,7 @@ func (e *Engine) overwriteBlock(v *volume, n uint32, seq uint64) bool {
 	v.mu.Unlock()
 	if used {
 		_, _ = e.evacuateBlock(v, nil, n, seq)
-		v.requeueDefragBlock(n, seq) // requeues the block if it still has live records
+		v.releaseDefragBlock(n, seq) // in case it still has live records
 	}
 	_ = v.flush(allAndSync)
 

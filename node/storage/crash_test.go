@@ -98,11 +98,12 @@ type rig struct {
 	// compresses adds the background work of compression to the script, and gives records the text of orders.
 	compresses bool
 	// erases adds RemoveDurably to the script, and index cleanups that overwrite blocks.
-	erases        bool
-	stamp         uint64
-	ops           int
-	compressedOps int // operations after which most records were compressed
-	alarms        int // crashes called damage: an old filling of which a new one overwrote a part without a header
+	erases          bool
+	hasDefragmented bool
+	stamp           uint64
+	ops             int
+	compressedOps   int // operations after which most records were compressed
+	alarms          int // crashes called damage: an old filling of which a new one overwrote a part without a header
 }
 
 func crashConfig(dev disk.Device, dir disk.Dir, inMemory bool) Config {
@@ -113,6 +114,7 @@ func crashConfig(dev disk.Device, dir disk.Dir, inMemory bool) Config {
 func (r *rig) open() error {
 	c := crashConfig(r.schedule.WrapDevice(r.mem), r.schedule.WrapDir(r.dir), r.inMemory)
 	c.Compression, c.MinTrainingRecords = r.compresses, 8
+	c.Log.EagerDefrag = true // a short script does not fill the device
 	e, err := Open(c)
 	r.e = e
 	return err
@@ -158,6 +160,7 @@ func (r *rig) step() error {
 		r.e.WriteFullBuffers()
 	case n < 96:
 		for r.e.Defragment() {
+			r.hasDefragmented = true
 			r.e.WriteFullBuffers()
 		}
 	default:
@@ -365,6 +368,9 @@ func TestCrashAtEveryOperationLosesNothingFlushed(t *testing.T) {
 		}
 		if mode.compresses && ops >= 100 && r.compressedOps < ops/3 {
 			t.Errorf("records were compressed during only %d of %d operations", r.compressedOps, ops)
+		}
+		if ops >= 100 && !failed && !r.hasDefragmented {
+			t.Errorf("%+v: no block was defragmented", mode)
 		}
 		if r.alarms*50 > points {
 			t.Errorf("%d of %d crashes are called damage", r.alarms, points)

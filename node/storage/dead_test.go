@@ -46,7 +46,7 @@ func secondStamp(sec uint32) hlc.Stamp { return hlc.Stamp(sec) * 1000 << 16 }
 func (a *aging) open() {
 	a.t.Helper()
 	c := crashConfig(a.dev, a.dir, a.inMemory)
-	c.MemoryLimit, c.Log.WriteBlock, c.Log.DefragThresholdPct, c.Log.StopWritesPct = deadLimit, 64<<10, 5, 100
+	c.MemoryLimit, c.Log.WriteBlock, c.Log.StopWritesPct = deadLimit, 64<<10, 100
 	c.Log.WatermarkAt = func(newest hlc.Stamp) ReapWatermark { return ReapWatermark{Expiry: uint32(newest.Millis() / 1000)} }
 	var err error
 	if a.e, err = Open(c); err != nil {

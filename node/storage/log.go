@@ -31,11 +31,11 @@ type LogConfig struct {
 	Devices []disk.Device // nil for a device that could not be opened, whose partitions are Absent
 	Dir     disk.Dir      // keeps NAME.volume, NAME.index, NAME.dead, NAME.uptime and the dictionaries
 
-	WriteBlock         int  // bytes; a multiple of every device's block size up to 8 MiB; zero: 1 MiB
-	DefragThresholdPct int  // percent of live bytes below which a block is defragmented; zero: 50
-	StopWritesPct      int  // percent of live bytes above which writes stop; zero: 70
-	InMemory           bool // bodies are also kept in memory, and clients' reads never use the devices
-	SerialIO           bool // device requests are issued one at a time, for simulations
+	WriteBlock    int  // bytes; a multiple of every device's block size up to 8 MiB; zero: 1 MiB
+	StopWritesPct int  // percent of live bytes above which writes stop; zero: 70
+	InMemory      bool // bodies are also kept in memory, and clients' reads never use the devices
+	SerialIO      bool // device requests are issued one at a time, for simulations
+	EagerDefrag   bool // half-empty blocks are defragmented without need, so that short simulations move records
 	// Replicated means that other nodes can repair records, so a scan may skip unreadable sectors.
 	Replicated bool
 	// WatermarkAt returns a ReapWatermark that was certainly reached when the version with the given
@@ -70,19 +70,17 @@ const DefaultStopWritesPct = sizing.DefaultStopWritesPct
 
 const (
 	// DefaultWriteBlock is the default for LogConfig.WriteBlock, in bytes.
-	DefaultWriteBlock         = sizing.DefaultWriteBlock
-	maxWriteBlock             = 8 << 20
-	defaultDefragThresholdPct = 50
-	maxDeviceSlots            = 128
-	noSlot                    = 0xff    // in log.partitionHomes: the partition has no device
-	homeDropsShift            = 8       // see log.partitionHomes
-	homeTakenShift            = 40      // see log.partitionHomes
-	homeAbsent                = 1 << 63 // marks an Absent partition in log.partitionHomes; not stored in the state file
+	DefaultWriteBlock = sizing.DefaultWriteBlock
+	maxWriteBlock     = 8 << 20
+	maxDeviceSlots    = 128
+	noSlot            = 0xff    // in log.partitionHomes: the partition has no device
+	homeDropsShift    = 8       // see log.partitionHomes
+	homeTakenShift    = 40      // see log.partitionHomes
+	homeAbsent        = 1 << 63 // marks an Absent partition in log.partitionHomes; not stored in the state file
 )
 
 func (c LogConfig) withDefaults() LogConfig {
 	c.WriteBlock = cmp.Or(c.WriteBlock, DefaultWriteBlock)
-	c.DefragThresholdPct = cmp.Or(c.DefragThresholdPct, defaultDefragThresholdPct)
 	c.StopWritesPct = cmp.Or(c.StopWritesPct, DefaultStopWritesPct)
 	if c.Now == nil {
 		c.Now = func() cluster.Instant { return 0 }

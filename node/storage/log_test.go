@@ -3,12 +3,10 @@ package storage
 import (
 	"encoding/binary"
 	"errors"
-	"math"
 	"math/rand/v2"
 	"path/filepath"
 	"testing"
 
-	"headroom/hack/testmark"
 	"headroom/node/disk"
 	"headroom/node/disk/faulty"
 	"headroom/node/hlc"
@@ -47,54 +45,6 @@ func work(tb testing.TB, e *Engine) {
 	}
 	if err := e.Flush(); err != nil {
 		tb.Fatal(err)
-	}
-}
-
-// TestWriteAmplificationFollowsTheFormula overwrites uniformly at the fill at
-// which a low-water mark m is just sustained, (1-m)/ln(1/m), where
-// defragmentation must cost 1/(1-m) bytes for each.
-func TestWriteAmplificationFollowsTheFormula(t *testing.T) {
-	testmark.SkipUnderRace(t)
-	for _, mark := range []int{20, 50} {
-		const blocks, size, body = 300, 64 << 10, 960
-		c := crashConfig(disk.NewMemory("dev", volumeHeaderSize+blocks*size, 4096), faulty.NewDir(), false)
-		c.Log.WriteBlock, c.Log.DefragThresholdPct, c.Log.StopWritesPct = size, mark, 100
-		e, err := Open(c)
-		if err != nil {
-			t.Fatal(err)
-		}
-		m := float64(mark) / 100
-		fill := (1 - m) / math.Log(1/m)
-		perBlock := (size - 2*blockHeaderSize) / storedRecordSize(body)
-		records := int(fill * 0.96 * float64(blocks-defragReserveBlocks-deleteReserveBlocks) * float64(perBlock))
-		rnd := rand.New(rand.NewPCG(1, uint64(mark)))
-		contents := make([]byte, body)
-		n := 0
-		put := func(k int) {
-			n++
-			putting(t, e, k, n, contents)
-			if n%perBlock == 0 {
-				work(t, e)
-			}
-		}
-		for k := range records {
-			put(k)
-		}
-		for range 3 * records {
-			put(rnd.IntN(records))
-		}
-		before := e.Devices()[0]
-		for range 2 * records {
-			put(rnd.IntN(records))
-		}
-		after := e.Devices()[0]
-		user, moved := float64(after.UserBytes-before.UserBytes), float64(after.MovedBytes-before.MovedBytes)
-		got, want := (user+moved)/user, 1/(1-m)
-		t.Logf("low-water mark %d %%, %.0f %% full: write amplification %.3f, formula %.3f", mark, 100*float64(after.UsedBytes)/float64(blocks*size), got, want)
-		if math.Abs(got-want) > want/10 {
-			t.Errorf("low-water mark %d: write amplification %.3f, want %.3f within 10 %%", mark, got, want)
-		}
-		e.Close()
 	}
 }
 

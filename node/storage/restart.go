@@ -195,8 +195,8 @@ func (l *log) checkConfig() error {
 		return fmt.Errorf("storage: %d devices: must be 1 to %d", len(c.Devices), maxDeviceSlots)
 	case c.Dir == nil || c.NewID == nil || c.Name == "" || len(c.Name) > record.MaxNamespace:
 		return errors.New("storage: a log needs a name, a directory and a source of ids")
-	case c.DefragThresholdPct < 0 || c.DefragThresholdPct > 90 || c.StopWritesPct < 0 || c.StopWritesPct > 100:
-		return errors.New("storage: the low-water mark must be 1 to 90 percent, and the stop-writes mark 1 to 100")
+	case c.StopWritesPct < 0 || c.StopWritesPct > 100:
+		return errors.New("storage: the stop-writes mark must be 1 to 100 percent")
 	}
 
 	present := 0
@@ -418,7 +418,7 @@ func (l *log) beginEpoch(c *deviceCensus) error {
 	return l.saveKnownDevices(c, c.absent)
 }
 
-// classifyBlocks classifies the blocks as used, to be defragmented or free, oldest first. An empty block need not wait
+// classifyBlocks classifies the blocks as used or free, oldest first. An empty block need not wait
 // in pendingFree, because beginEpoch syncs the device before any block is reused.
 func (e *Engine) classifyBlocks() {
 	l := e.log
@@ -436,7 +436,6 @@ func (e *Engine) classifyBlocks() {
 				continue
 			}
 			v.blocks[n].state = blockUsed
-			v.reclaimIfSparseLocked(n)
 		}
 	}
 }

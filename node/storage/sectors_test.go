@@ -32,7 +32,7 @@ func TestDefragmentationReadsTheSectorsThatItNeeds(t *testing.T) {
 		t.Helper()
 		dev := &countingReads{Device: disk.NewMemory("dev", volumeHeaderSize+blocks*size, 4096)}
 		c := crashConfig(dev, faulty.NewDir(), false)
-		c.Log.WriteBlock, c.Log.DefragThresholdPct, c.Log.StopWritesPct = size, 50, 100
+		c.Log.WriteBlock, c.Log.StopWritesPct, c.Log.EagerDefrag = size, 100, true
 		e, err := Open(c)
 		if err != nil {
 			t.Fatal(err)

@@ -23,6 +23,8 @@ const (
 	// A step copies about moveStepRecords records, moveReaders at a time.
 	moveStepRecords = 32
 	moveReaders     = 8
+	// maxMoveRetries limits the attempts to copy a record to a busy device. Each may free only a tenth of a block.
+	maxMoveRetries = 32
 
 	// rebalancedShare is the fraction of its fair share of partitions at which Open counts a device as balanced. Moving
 	// the last 16 of 256 partitions is not worth a slower start.
@@ -200,8 +202,11 @@ func (e *Engine) copyPartition(m *partitionMove, rest func() bool) error {
 
 		errs := m.to.runConcurrently(moveReaders, len(digests), func(i int) error {
 			err := e.copyRecord(m, &digests[i])
-			if errors.Is(err, ErrOverload) && m.to.flush(allAndSync) == nil {
-				err = e.copyRecord(m, &digests[i])
+			for try := 0; errors.Is(err, ErrOverload) && try < maxMoveRetries; try++ {
+				e.defragment(m.to, nil) // during Open, no other goroutine frees blocks
+				if err = m.to.flush(allAndSync); err == nil {
+					err = e.copyRecord(m, &digests[i])
+				}
 			}
 			return err
 		})

@@ -26,14 +26,7 @@ const (
 	// Up to poolBytes of buffers are kept for reuse, because a new buffer has to be zeroed. A flush that has fallen
 	// behind returns many at once.
 	poolBytes = 16 << 20
-	// Client writes leave deleteReserveBlocks+defragReserveBlocks blocks free, and deletes leave
-	// defragReserveBlocks. Defragmentation may use all blocks. Each reserve is enough for two buffers being
-	// filled and two being flushed.
-	defragReserveBlocks = 4
-	deleteReserveBlocks = 4
-	reservedBlocks      = defragReserveBlocks + deleteReserveBlocks
-	minBlocks           = 16 // minimum number of write blocks on a device
-	maxSlackBlocks      = 64 // limit on the extra blocks kept free for defragmentation; see slackBlocks
+	minBlocks = 16 // minimum number of write blocks on a device
 	// A device is marked failed when maxReadErrors consecutive reads have failed, and at least half of the probeReads
 	// test reads across the device fail too. A single bad sector means a corrupt record, not a dead device.
 	maxReadErrors = 3
@@ -69,12 +62,11 @@ func splitLoc(loc uint64) (slot uint16, block uint32, off int) {
 type blockState uint8
 
 const (
-	blockFree         blockState = iota // in volume.freeBlocks
-	blockOpen                           // its buffer is being filled or written
-	blockUsed                           // written; may be defragmented
-	blockDefragQueued                   // waits for defragmentation
-	blockMoving                         // its live records are being moved, or cannot be read
-	blockPendingFree                    // empty, but the newer versions of its records are not durable yet
+	blockFree        blockState = iota // in volume.freeBlocks
+	blockOpen                          // its buffer is being filled or written
+	blockUsed                          // written; may be defragmented
+	blockMoving                        // its live records are being moved, or cannot be read
+	blockPendingFree                   // empty, but the newer versions of its records are not durable yet
 )
 
 type block struct {
@@ -136,12 +128,11 @@ type volume struct {
 	mu contention.Mutex // guards all below; taken after shard.mu, never while reading or writing the device
 
 	// Allocation of blocks.
-	blocks          []block
-	freeBlocks      []uint32      // free blocks, in the order in which they were freed
-	sparseSearchPos uint32        // block at which the search for a sparse block continues
-	pendingFree     []pendingFree // empty blocks that become free with a sync
-	tailBytes       int64         // total size of the blocks' unused ends; see block.tailKiB
-	defragQueue     []uint32      // blocks queued for defragmentation
+	blocks            []block
+	freeBlocks        []uint32      // free blocks, in the order in which they were freed
+	sparseSearchStart int           // first block of the last search for a sparse block
+	pendingFree       []pendingFree // empty blocks that become free with a sync
+	tailBytes         int64         // total size of the blocks' unused ends; see block.tailKiB
 
 	// Buffers.
 	openBuffers       [numPurposes]*buffer // buffers being filled
@@ -221,12 +212,13 @@ func (v *volume) rotateBufferLocked(why appendPurpose, tombstone bool) (*buffer,
 	// Defragmentation and deletes need free blocks in order to free space, so other writes must leave them some.
 	fromClient := why == purposeClientWrite
 	addsData := fromClient && !tombstone
-	reserve := 0
+	reserve, slack := 0, 0
 	if fromClient {
 		reserve += defragReserveBlocks
 	}
 	if addsData {
 		reserve += deleteReserveBlocks
+		slack = v.slackBlocks()
 	}
 
 	free := len(v.freeBlocks)
@@ -240,8 +232,8 @@ func (v *volume) rotateBufferLocked(why appendPurpose, tombstone bool) (*buffer,
 		return nil, ErrOverload
 	case addsData && v.fileSystemFull:
 		return nil, ErrDeviceFull
-	case free <= reserve && free+len(v.pendingFree)+len(v.defragQueue) > reserve,
-		addsData && free <= reserve+v.slackBlocks() && v.canDefragLocked():
+	case free <= reserve && free+len(v.pendingFree) > reserve,
+		free <= reserve+slack && v.canDefragLocked():
 		v.stats.Overloads++ // flushing and defragmentation will free blocks
 		v.wakeWorkers()
 		return nil, ErrOverload
@@ -260,20 +252,6 @@ func (v *volume) rotateBufferLocked(why appendPurpose, tombstone bool) (*buffer,
 	}
 	return v.beginBufferLocked(why), nil
 }
-
-// When free blocks run out, blocks with up to maxSparsePct percent of live bytes are defragmented too. That writes up
-// to ten times as much as it frees.
-const maxSparsePct = 90
-
-// canDefragLocked reports whether defragmentation can free blocks.
-func (v *volume) canDefragLocked() bool {
-	used := len(v.blocks) - len(v.freeBlocks) - len(v.pendingFree)
-	return (v.liveBytes+v.tailBytes)*100 < int64(used)*int64(v.blockCapacity())*maxSparsePct
-}
-
-// slackBlocks returns the number of blocks, beyond the reserves, that client writes leave free while defragmentation can
-// free more. It lets defragmentation empty many blocks between two syncs. It is about 3% of a small device.
-func (v *volume) slackBlocks() int { return min(len(v.blocks)/32, maxSlackBlocks) }
 
 func (v *volume) beginBufferLocked(why appendPurpose) *buffer {
 	n := v.freeBlocks[0]
@@ -339,25 +317,7 @@ func (v *volume) freeRecord(loc uint64, size uint32) {
 	v.countSectors(b, off, int(span), recordFreed)
 	b.liveBytes -= span
 	v.liveBytes -= int64(span)
-	v.reclaimIfSparseLocked(n)
-}
-
-// reclaimIfSparseLocked frees a written block that is empty, and queues one that is below the low-water mark for
-// defragmentation.
-func (v *volume) reclaimIfSparseLocked(n uint32) {
-	b := &v.blocks[n]
-	switch {
-	case b.state != blockUsed && b.state != blockDefragQueued && b.state != blockMoving:
-	case b.liveBytes == 0:
-		v.stats.FreedBlocks++
-		v.tailBytes -= int64(b.tailBytes())
-		b.state = blockPendingFree // takeDefragBlock skips the block if it is in defragQueue
-		v.pendingFree = append(v.pendingFree, pendingFree{block: n, appendSeq: v.appendSeq})
-	case b.state == blockUsed && int(b.liveBytes)*100 < v.log.cfg.DefragThresholdPct*v.blockCapacity():
-		b.state = blockDefragQueued
-		v.defragQueue = append(v.defragQueue, n)
-		v.wakeWorkers()
-	}
+	v.reclaimIfEmptyLocked(n)
 }
 
 // bufferPiece is a part of a buffer that a flush writes.
@@ -528,7 +488,7 @@ func (v *volume) markWrittenLocked(pieces []bufferPiece) {
 		v.unsyncedBlockSeqs = append(v.unsyncedBlockSeqs, p.buf.head.seq)
 		v.blocks[p.buf.block].state = blockUsed
 		v.cachedBuffers = append(v.cachedBuffers, p.buf)
-		v.reclaimIfSparseLocked(p.buf.block)
+		v.reclaimIfEmptyLocked(p.buf.block)
 	}
 
 	// Trim the read cache to its limit, but let it keep at least one block.

@@ -114,20 +114,6 @@ func (v *volume) writesBacklogged() bool {
 	return len(v.writeQueue)*v.writeBlockSize >= max(maxQueuedBytes/2, 2*v.writeBlockSize)
 }
 
-// needsSync reports whether a sync is needed to free blocks: few are free, and some are waiting for a sync. While
-// more than the reserves are free, it lets half of slackBlocks accumulate, so that one sync frees many blocks.
-func (v *volume) needsSync() bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	switch {
-	case len(v.freeBlocks) <= reservedBlocks:
-		return len(v.pendingFree) > 0
-	case len(v.freeBlocks) <= reservedBlocks+2*v.slackBlocks():
-		return 2*len(v.pendingFree) >= max(v.slackBlocks(), 1)
-	}
-	return false
-}
-
 // Flush writes all buffers to their devices and syncs them. Afterwards all records
 // that were put before the call survive a crash. The error is that of the first
 // device that has failed or whose file system is full (ErrDeviceFull); the others are flushed regardless.
@@ -170,7 +156,7 @@ func (e *Engine) defragment(v *volume, s *disk.Stream) bool {
 		err = nil
 	}
 	if err != nil {
-		v.requeueDefragBlock(n, seq)
+		v.releaseDefragBlock(n, seq)
 		var broken *DeviceError
 		return !errors.As(err, &broken)
 	}
@@ -178,7 +164,7 @@ func (e *Engine) defragment(v *volume, s *disk.Stream) bool {
 	case !v.hasRecordsToMove(n, seq): // the block is empty and has been freed
 		return true
 	case stuck: // there was no space for its records: try again later
-		v.requeueDefragBlock(n, seq)
+		v.releaseDefragBlock(n, seq)
 		return false
 	}
 	e.markCorruptInBlock(v, n) // the records that are left cannot be read
@@ -266,60 +252,6 @@ func (e *Engine) forEachRecordInBlock(v *volume, n uint32, f func(x *movedRecord
 		for i := range list {
 			f(&list[i])
 		}
-	}
-}
-
-// takeDefragBlock takes the next block to defragment. The block is freed when it becomes empty.
-func (v *volume) takeDefragBlock() (n uint32, seq uint64, ok bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	for len(v.defragQueue) > 0 && v.failure == nil {
-		n, v.defragQueue = v.defragQueue[0], v.defragQueue[1:]
-		if b := &v.blocks[n]; b.state == blockDefragQueued {
-			b.state = blockMoving
-			return n, b.seq, true
-		}
-	}
-
-	// No block is below the low-water mark. If free blocks are running out, take a fuller one. The threshold is above
-	// the one at which rotateBufferLocked rejects client writes, so that defragmentation starts first.
-	isRunningOut := len(v.freeBlocks)+len(v.pendingFree) <= reservedBlocks+2+2*v.slackBlocks()
-	if v.failure == nil && isRunningOut && v.canDefragLocked() {
-		return v.takeSparsestBlockLocked()
-	}
-	return 0, 0, false
-}
-
-// maxSparseSearch limits the blocks that one search for a sparse block examines.
-const maxSparseSearch = 4096
-
-// takeSparsestBlockLocked finds the block with the fewest live bytes among the next maxSparseSearch, and marks it as being
-// defragmented. It handles blocks that were all filled at the same time, as after a bulk load. They empty at the same
-// rate, so free space runs out before any is below the low-water mark.
-func (v *volume) takeSparsestBlockLocked() (n uint32, seq uint64, ok bool) {
-	least := uint32(v.blockCapacity() * maxSparsePct / 100)
-	for range min(maxSparseSearch, len(v.blocks)) {
-		v.sparseSearchPos = (v.sparseSearchPos + 1) % uint32(len(v.blocks))
-		if b := &v.blocks[v.sparseSearchPos]; b.state == blockUsed && b.liveBytes+b.tailBytes() < least {
-			n = v.sparseSearchPos
-			seq = b.seq
-			ok = true
-			least = b.liveBytes + b.tailBytes()
-		}
-	}
-
-	if ok {
-		v.blocks[n].state = blockMoving
-	}
-	return n, seq, ok
-}
-
-func (v *volume) requeueDefragBlock(n uint32, seq uint64) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if b := &v.blocks[n]; b.seq == seq && b.state == blockMoving {
-		b.state = blockDefragQueued
-		v.defragQueue = append(v.defragQueue, n)
 	}
 }
 

@@ -37,6 +37,7 @@ func newWorn(t *testing.T, n int) (e *Engine, w *worn, c Config, lost map[int]bo
 	}
 	w = &worn{Device: mem.CloneAfterCrash(nil)}
 	c = crashConfig(w, dir.CloneAfterCrash(nil), false)
+	c.Log.EagerDefrag = true
 	e = open(t, c)
 	place := func(k int) (from, to int64) {
 		d := numbered(k)

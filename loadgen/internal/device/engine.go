@@ -76,13 +76,13 @@ func (e *engineLog) appendTo(b *openBlock) {
 	b.records++
 }
 
-// closeBlock writes the unwritten rest of b, and defragments one block. If b has so much padding that it is already
-// below the low-water mark, the engine moves its records at once, without reading the device.
+// closeBlock writes the unwritten rest of b, and defragments one block. A block with much padding may have fewer
+// records than the low-water mark allows.
 func (e *engineLog) closeBlock(b *openBlock) {
 	l := &e.cfg.Load
 	e.writes = append(e.writes, extent{b.off + int64(b.written), l.BlockBytes - b.written})
 	live := l.liveRecordsAtDefrag()
-	if b.records > live && live > 0 {
+	if live > 0 {
 		e.reads = append(e.reads, e.cfg.randomBlock(e.rng))
 	}
 	e.recordsToMove += min(b.records, live)

@@ -141,10 +141,10 @@ const testBlock = EngineBlockBytes / 2
 
 func TestTheEnginePatternMatchesTheEngine(t *testing.T) {
 	testmark.SkipUnderRace(t)
-	loop := newLoopDevice(t, 96<<20)
+	loop := newLoopDevice(t, 144<<20) // a smaller device would need extra syncs to free blocks
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // otherwise the engine's syncs race with its defragmentation
 	buffered := Load{Pattern: PatternEngine, Rate: 1200, ReadShare: 1.0 / 6, RecordBytes: ACTRecordBytes, BlockBytes: testBlock,
-		DefragLowWater: 0.5, AlignBytes: loop.BlockSize()}
+		AlignBytes: loop.BlockSize()}
 	commits := buffered
 	commits.CommitToDevice, commits.Rate, commits.ReadShare = true, ACTRate, ACTReadShare
 	configs := []Config{newConfig(loop), newConfig(loop)}
@@ -153,8 +153,13 @@ func TestTheEnginePatternMatchesTheEngine(t *testing.T) {
 	var engine []counters
 	virtualtime.Test(t, func(t *testing.T) {
 		e := openEngine(t, loop)
-		for _, cfg := range configs {
+		for i, cfg := range configs {
+			before := e.Devices()[0]
 			e.running(cfg.Load.CommitToDevice, func() { engine = append(engine, loop.count(func() { e.apply(cfg.Load, cfg.Duration) })) })
+
+			// The engine has no fixed mark, so the pattern gets the mean live share of the blocks that were freed.
+			after := e.Devices()[0]
+			configs[i].Load.DefragLowWater = float64(after.MovedBytes-before.MovedBytes) / float64((after.FreedBlocks-before.FreedBlocks)*testBlock)
 		}
 	})
 	for i, cfg := range configs {
@@ -184,7 +189,7 @@ func openEngine(t *testing.T, d disk.Device) *testEngine {
 	t.Cleanup(func() { engine.Close() })
 	e := &testEngine{Engine: engine, t: t, rng: rand.New(rand.NewPCG(1, 2)), records: int(d.Size()) / 2 / ACTRecordBytes}
 	e.running(false, func() {
-		for i := range 6 * e.records { // loads the records, and overwrites them until their ages are mixed
+		for i := range 5 * e.records { // loads the records, and overwrites them until their ages are mixed
 			key := i
 			if i >= e.records {
 				key = e.rng.IntN(e.records)

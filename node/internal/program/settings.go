@@ -149,7 +149,7 @@ func namespaceSettings(n *server.NamespaceConfig) settings {
 		{"commit-to-device", "true|false", valueSetter(parseBool, &n.CommitToDevice),
 			"acknowledge a write only when it is durable on the devices of its replicas (default false: a crash can lose two seconds of writes)"},
 		{"defrag-lwm", "PERCENT", valueSetter(parsePercentage, &n.LowWater),
-			"defragment a block when its live data falls below this percentage (default 50)"},
+			"accepted, but has no effect: blocks are defragmented when free blocks are needed"},
 		{"stop-writes-used", "PERCENT", valueSetter(parsePercentage, &n.StopWritesUsed),
 			"stop writes when live data exceeds this percentage of a device (default 70)"},
 		{"evict-used", "PERCENT", valueSetter(parsePercentage, &n.EvictUsed),

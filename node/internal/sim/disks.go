@@ -145,6 +145,8 @@ func (ns *namespace) openStore() {
 			WriteBlock: v.cfg.WriteBlock,
 			InMemory:   v.cfg.InMemory,
 			SerialIO:   true,
+			// Few runs fill a device, so every other node moves records without need.
+			EagerDefrag: ns.p.n.ID%2 == 1,
 			// Lets other replicas repair records whose dictionary is lost.
 			Replicated:      c.Compression && ns.p.d.cfg.Namespaces[ns.id].RF > 1,
 			Now:             ns.p.n.Now,
