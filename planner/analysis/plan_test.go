@@ -145,7 +145,7 @@ func TestTheRecommendationIsMinimalAndSaysWhy(t *testing.T) {
 		p.LeastRegretNodes == nil {
 		t.Errorf("the answer lacks parts: %q", p.Summary)
 	}
-	for _, want := range []string{"device: ", "defrag-lwm: ", "replication-factor: 2", "memory-limit: "} {
+	for _, want := range []string{"device: ", "replication-factor: 2", "memory-limit: "} {
 		if !strings.Contains(p.NodeConfig, want) {
 			t.Errorf("the node's configuration lacks %q:\n%s", want, p.NodeConfig)
 		}

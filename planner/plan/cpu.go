@@ -73,7 +73,7 @@ func (c *CPUUse) compute(d *Demand, l *Layout, liveNodes int, opShare, writeShar
 	c.Reads = t.Reads*k.ReadCPU + t.DeviceReads*k.DeviceCPU
 	c.Writes = t.Writes * k.WriteCPU
 	c.Replicas = replica * d.Writes * k.ReplicaCPU
-	c.Data = (d.ReadBytes*opShare+d.WriteBytes*writeShare)*k.perByteCPU + writeShare*d.flashWrites*k.deviceWriteCPU +
+	c.Data = (d.ReadBytes*opShare+d.WriteBytes*writeShare)*k.perByteCPU + writeShare*d.flashWrites*d.deviceWriteCPU(l, k) +
 		replica*d.WriteBytes*k.replicaByteCPU + d.storageOptionCores(opShare, writeShare, k)
 	c.XDR = opShare * d.xdrCores(k)
 	c.Batches = c.BatchRates.Client*k.Batch.Client + c.BatchRates.Replica*k.Batch.Replica

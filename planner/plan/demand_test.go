@@ -10,7 +10,6 @@ import (
 	"headroom/planner/requirements"
 	"headroom/planner/store"
 	"headroom/planner/store/aerospike"
-	"headroom/planner/store/headroom"
 	"headroom/planner/store/valkey"
 )
 
@@ -132,7 +131,7 @@ func TestDeadRecordsWaitForAScanOfTheDevice(t *testing.T) {
 	f := func(bytesPerSecond, horizon, tombstoneWait float64) {
 		t.Helper()
 		d := newDemand(&requirements.Requirements{HorizonMonths: horizon}, aerospike.New(""))
-		d.traits = headroom.New("").Traits()
+		d.traits = &store.Traits{} // with the lowest low-water mark
 		d.scan = store.DeviceScan{BlockBytes: 1 << 20, StepSeconds: 0.1, PauseSeconds: 3600}
 		d.Records, d.IndexBytes, d.BodyBytes, d.FlashStoredBytes, d.averageFlashWrites = 1e6, 64e6, 9e8, 1e9, bytesPerSecond
 		d.deadRecords = []deadRecords{{store.DelayedRemoval{Rate: 10, OlderVersionAge: 1e5, Tombstone: true}, 64},
@@ -163,7 +162,7 @@ func TestVolumeSizeIncludesDeadRecordsAwaitingADeviceScan(t *testing.T) {
 	// A scan takes 1 s for each MB, and a record waits for one and a half scans. Each byte of the volume
 	// therefore keeps 0.15 bytes of dead records. A node has 40% of the data, on half of its volume.
 	d := Demand{
-		Req: &requirements.Requirements{}, Limits: Limits{Device: 0.5},
+		Req: &requirements.Requirements{}, Limits: Limits{Device: 0.5}, traits: &store.Traits{},
 		flashDemand: flashDemand{FlashStoredBytes: 1e9, averageFlashWrites: 1, deadRecordScale: 1,
 			scan:        store.DeviceScan{BlockBytes: 1e6, StepSeconds: 1},
 			deadRecords: []deadRecords{{store.DelayedRemoval{Rate: 100, OlderVersionAge: math.Inf(1)}, 1000}}},

@@ -43,8 +43,8 @@ func (processPerNode) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
 	}
 	evaluateBudget(s, d, k, l)
 
-	// The low-water mark is a setting that no failure changes, so the fullest state decides it for all states.
-	l.LowWaterMark = minLowWaterMark(d, k, d.MaxFullestNodeShare(s))
+	// The fullest state decides the low-water mark for all states. If the mark is a setting, no failure changes it.
+	l.LowWaterMark = d.lowWaterMarkOn(k, d.MaxFullestNodeShare(s))
 	clients := clientLoad{devicePerMigratedByte: d.MigrationDeviceUse(k, l.LowWaterMark)}
 
 	for state := range planfile.NumStates {
@@ -60,8 +60,12 @@ func (processPerNode) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
 
 	// Wear accumulates over years, so it follows the average load of the healthy cluster, not a peak or a failure.
 	if k.DeviceBytes > 0 {
+		mark := l.LowWaterMark
+		if d.traits.Limits.DefragsOnDemand {
+			mark = d.lowWaterMarkOn(k, d.FullestNodeShare(s, planfile.Healthy))
+		}
 		bytesPerSec := healthy.WriteShare * (d.averageFlashWrites + d.averageIndexedWrites*IOUnit)
-		l.DriveWritesPerDay = bytesPerSec * model.WriteAmplification(l.LowWaterMark) * 86400 / k.DeviceBytes
+		l.DriveWritesPerDay = bytesPerSec * model.WriteAmplification(mark) * 86400 / k.DeviceBytes
 		l.Utilization[planfile.Healthy][planfile.Endurance] = shareOfTarget(l.DriveWritesPerDay, d.Limits.AllowedWear(k))
 	}
 }
@@ -117,16 +121,6 @@ func (processPerNode) testClusterCores(t TestLoad, d *Demand, k Machine) float64
 }
 
 func (processPerNode) sharding(*Shape, *Demand, *Machine) *planfile.Sharding { return nil }
-
-// minLowWaterMark returns the lowest low-water mark at which defragmentation keeps up in the fullest
-// state.
-func minLowWaterMark(d *Demand, k *Machine, stored float64) float64 {
-	if !d.usesDevices(k) {
-		return model.MinLowWaterMark
-	}
-	mark, _ := model.LowWaterMark(d.recordFill(stored, k))
-	return max(mark, d.traits.Limits.MinLowWaterMark)
-}
 
 // clientLoad is the load that client requests put on the busiest node. A rebuild does not change this load, so the
 // states before and during a rebuild share one clientLoad.

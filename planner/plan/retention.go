@@ -47,9 +47,9 @@ func (d *Demand) addDeadRecords(s *Shape, k *Machine) {
 	// Dead records fill the device and so raise the low-water mark, on which their number in turn depends. The mark
 	// is therefore estimated twice: first without the dead records, and then with them.
 	fillPerByte := d.MaxFullestNodeShare(s) / deviceBytes
-	mark, _ := model.LowWaterMark(fillPerByte * d.FlashStoredBytes)
+	mark := d.lowWaterMark(fillPerByte * d.FlashStoredBytes)
 	_, _, onDevice := d.countDeadRecords(s, deviceBytes, mark)
-	mark, _ = model.LowWaterMark(fillPerByte * (d.FlashStoredBytes + onDevice))
+	mark = d.lowWaterMark(fillPerByte * (d.FlashStoredBytes + onDevice))
 	all, expired, onDevice := d.countDeadRecords(s, deviceBytes, mark)
 
 	d.deadRecords, d.PendingDeadRecords = nil, all

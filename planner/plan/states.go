@@ -294,6 +294,9 @@ func (d *Demand) deviceUtilization(w deviceWork, k *Machine, mark float64) (use 
 
 	readBytes := w.pages*IOUnit + written
 	writeBytes := written + w.syncs*IOUnit
+	if d.traits.Limits.DefragsOnDemand { // the padding of a sync is read with its block
+		readBytes += w.syncs * IOUnit
+	}
 	bandwidth := profile.MixedIOUtilization(readBytes/k.ReadBytesPerSec, writeBytes/k.WriteBytesPerSec, k.ReadWriteContention)
 	return [2]float64{iops / d.Limits.IOPS, bandwidth / d.Limits.Bandwidth}
 }

@@ -149,10 +149,11 @@ func withVolume(machines Machines, t *catalog.MachineType) Machines {
 // larger volume keeps more dead records, so the size is found by iteration.
 func (d *Demand) volumeBytes(s *Shape, mark float64) float64 {
 	const rounds = 8
-	perByte := d.MaxFullestNodeShare(s) / volumeFill(d, mark)
+	fill := volumeFill(d, mark)
+	perByte := d.MaxFullestNodeShare(s) / fill
 	size := perByte * d.FlashStoredBytes
 	for i := 0; i < rounds && len(d.deadRecords) > 0; i++ {
-		_, _, dead := d.countDeadRecords(s, size, mark)
+		_, _, dead := d.countDeadRecords(s, size, d.lowWaterMark(fill))
 		size = perByte * (d.FlashStoredBytes + dead)
 	}
 	return size

@@ -125,6 +125,8 @@ type Limits struct {
 	DeviceFill float64
 	// MinLowWaterMark is the lowest low-water mark of defragmentation that a plan configures.
 	MinLowWaterMark float64
+	// DefragsOnDemand reports that the store has no setting for the mark, which follows from the fill of a device.
+	DefragsOnDemand bool
 	// MeasuredCores is the most cores that a node had in the benchmarks behind the default costs.
 	MeasuredCores float64
 	// SerialSections are the serial sections of a multi-threaded process.

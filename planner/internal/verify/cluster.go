@@ -118,7 +118,6 @@ func (v *verifier) deviceSettings(d dataset) map[string]string {
 		"device-size":      strconv.FormatInt(size, 10),
 		"write-block-size": strconv.FormatInt(block, 10),
 		"commit-to-device": strconv.FormatBool(v.evaluator.Demand.SyncWrites),
-		"defrag-lwm":       fmt.Sprintf("%.0f", 100*v.lowWaterMark()),
 	}
 }
 

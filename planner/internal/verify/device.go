@@ -17,6 +17,7 @@ import (
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/workloads"
+	"headroom/workloads/display"
 	"headroom/workloads/units"
 )
 
@@ -50,14 +51,6 @@ func (v *verifier) onRealDevice() bool { return v.onFlash() && strings.HasPrefix
 func (v *verifier) loadTestUsesDevice() bool {
 	d := &v.evaluator.Demand
 	return v.onRealDevice() && d.FlashReads >= d.Reads
-}
-
-// lowWaterMark returns the planned live share of a block below which the block is defragmented.
-func (v *verifier) lowWaterMark() float64 {
-	if m := v.recommended.LowWaterMark; m != nil {
-		return min(max(*m, model.MinLowWaterMark), model.MaxLowWaterMark)
-	}
-	return model.MinLowWaterMark
 }
 
 // maxDeviceDataBytes returns the most bytes of records that a test keeps on one node's device.
@@ -267,7 +260,11 @@ func (v *verifier) runDeviceWrites(ctx context.Context) ([]finding, error) {
 	costs := &v.evaluator.Costs
 	r := run.DeviceRates()
 	size := v.storedFootprint(data)
-	planned := float64(size.Device) * size.BlockFactor * model.WriteAmplification(v.lowWaterMark())
+
+	// Amplification depends on the fill, so the run is compared with the model at the fill of the test's device.
+	dataBytes := data.records * int64(size.Device)
+	fill := float64(dataBytes) / float64(deviceSize(dataBytes, v.blockBytes(data)))
+	planned := float64(size.Device) * size.BlockFactor * model.WriteAmplification(model.OnDemandMark(fill))
 	syncs := 0.0
 	if v.evaluator.Demand.SyncWrites {
 		planned += model.PageBytes
@@ -279,13 +276,14 @@ func (v *verifier) runDeviceWrites(ctx context.Context) ([]finding, error) {
 	// iopsShare is the share of the planned IOPS that the run used, at one request for each block and for each sync.
 	iopsShare := r.ReadBytes/costs.BlockBytes/costs.ReadIOPS + (r.WriteBytes/costs.BlockBytes+syncs)/costs.WriteIOPS
 	return []finding{
-		// Defragmentation may lag in a short test, so correct the plan only if the traffic is higher than planned.
+		// A short test may end before defragmentation starts, so correct the plan only if the traffic is higher than planned.
 		v.evaluateCost(measuredCost{
 			resource:      resourceDeviceIO,
 			name:          "device traffic per write",
 			unit:          "B",
 			tolerance:     deviceTolerance,
 			runDir:        run.Dir,
+			conditions:    fmt.Sprintf(" on a device that was %s full", display.Percent(fill)),
 			planned:       planned,
 			measured:      float64(size.Device) * run.WriteAmplification(v.blockBytes(data)),
 			setCorrection: func(c *plan.Correction, ratio float64) { scale(c, max(ratio, 1)) },

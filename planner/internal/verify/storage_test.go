@@ -140,7 +140,6 @@ func TestEmulatedDeviceIsOfferedThePlannedReadsOfOneDevice(t *testing.T) {
 
 func TestDeviceCostsOfAWrite(t *testing.T) {
 	v := flashVerifier(t)
-	v.recommended.LowWaterMark = new(0.5)
 	find := func(written float64, s result.DeviceSample) []finding {
 		m := withFiles(t, withDeviceUse(steadyRun(0, 1000), s), func(w *result.Writer) {
 			w.WriteNodeStatus("node1", fmt.Appendf(nil, `{"devices":[{"written_bytes":%.0f,"user_bytes":%d,"queued_blocks":4}]}`,
@@ -149,8 +148,8 @@ func TestDeviceCostsOfAWrite(t *testing.T) {
 		supplyRuns(t, v, map[string]*rig.Run{"device-writes": m})
 		return runFindings(t, v.deviceTests()[1])
 	}
-	// A block of 1 MiB holds 978 records, and a low-water mark of a half doubles the writes.
-	const planned = 2 * float64(1<<20) / 978
+	// A block of 1 MiB holds 978 records. The test's 128 MiB of them take about 21 % of a device of 607 MiB.
+	planned := float64(1<<20) / 978 / (1 - 0.55*128/607)
 	use := result.DeviceSample{ReadBPerS: 50e6, WriteBPerS: 80e6, SyncsPerS: 7100}
 	list := find(3, use)
 	wantRow(t, list[0], "B", planned, 3*1072)
@@ -162,7 +161,8 @@ func TestDeviceCostsOfAWrite(t *testing.T) {
 	// Each write adds a page. 500 block reads, 800 block writes and the syncs make the requests the limit.
 	v.evaluator.Demand.SyncWrites = true
 	list = find(3, use)
-	wantRow(t, list[0], "B", planned+4096, 3*1072)
+	const fill = 40_000 * 1072.0 / (259 << 20) // the test has fewer records then
+	wantRow(t, list[0], "B", float64(1<<20)/978/(1-0.55*fill)+4096, 3*1072)
 	wantRow(t, list[1], "MB/s", 80/(500/50e3+(800+7100)/10e3), 80)
 }
 
@@ -185,7 +185,7 @@ func TestNodesGetThePlannedSettings(t *testing.T) {
 		expect.Equal(t, "flags", fmt.Sprint(spec.NodeFlags), "map["+want+"]")
 	}
 	v := flashVerifier(t)
-	f(v, testSetup{TestCluster: topology.TestCluster{Copies: 2}, onDevice: true}, fmt.Sprint("commit-to-device:false defrag-lwm:20 device-size:", (4*32+96)<<20,
+	f(v, testSetup{TestCluster: topology.TestCluster{Copies: 2}, onDevice: true}, fmt.Sprint("commit-to-device:false device-size:", (4*32+96)<<20,
 		" replication-factor:2 write-block-size:1048576"))
 	v.Plan.Requirements.Namespaces[0].CommitAll, v.Plan.NodeConfig = false, planfile.MigrateRateKey+" 5MB\n"
 	f(v, testSetup{TestCluster: topology.TestCluster{Copies: 2}}, "commit:master migrate-rate:5000000B replication-factor:2")
@@ -193,10 +193,6 @@ func TestNodesGetThePlannedSettings(t *testing.T) {
 	f(v, testSetup{TestCluster: topology.TestCluster{Copies: 2}}, "consistency:strong replication-factor:2")
 	f(v, testSetup{TestCluster: topology.TestCluster{Copies: 1}}, "replication-factor:1")
 
-	for mark, want := range map[float64]float64{0.1: 0.2, 0.45: 0.45, 0.9: 0.7} {
-		v.recommended.LowWaterMark = &mark
-		expect.Equal(t, "low-water mark", v.lowWaterMark(), want)
-	}
 	expect.Equal(t, "block for two records of 600 kB", v.blockBytes(dataset{bodyBytes: 600e3}), 2<<20)
 	expect.Equal(t, "device in whole blocks, with 64 for the queue", deviceSize(11<<20, 8<<20), (5+64)*8<<20)
 }

@@ -125,7 +125,6 @@ func writeDevice(b *strings.Builder, c *store.Cluster, n *requirements.Namespace
 	if n.SyncWrite {
 		b.WriteString("    commit-to-device: true\n")
 	}
-	fmt.Fprintf(b, "    defrag-lwm: %.0f\n", math.Ceil(c.LowWaterMark*100))
 	if stop := math.Ceil(c.DeviceFill * 100 / maxShareOfStopWrites); stop > sizing.DefaultStopWritesPct {
 		fmt.Fprintf(b, "    stop-writes-used: %.0f\n", min(stop, 95))
 	}

@@ -20,7 +20,7 @@ func twoNamespaces() *store.Cluster {
 		Racks: 1, UsableMemory: 16<<30 + 1000,
 		Namespaces: []store.Usage{{Index: 2e9, Memory: 5e9}, {Index: 1e9, Flash: 90e9}},
 		Total:      store.Usage{Index: 3e9, Memory: 5e9, Flash: 90e9},
-		DeviceFill: 0.59, LowWaterMark: 0.412}
+		DeviceFill: 0.59}
 }
 
 var comment = regexp.MustCompile(`(?m)^#.*\n| +#.*`)
@@ -40,7 +40,6 @@ func TestConfigHasOnlyTheKeysThatThePlanNeeds(t *testing.T) {
   - name: cold
     replication-factor: 2
     device: DEVICE
-    defrag-lwm: 42
     memory-limit: 2GiB
 `)
 	r := c.Requirements
@@ -67,7 +66,6 @@ namespaces:
     device: DEVICE
     write-block-size: 8MiB
     commit-to-device: true
-    defrag-lwm: 42
     stop-writes-used: 76
     evict-used: 73
     memory-limit: 2GiB
@@ -87,11 +85,11 @@ func TestConfigAtItsLimits(t *testing.T) {
 	evicting := func(fill float64) func(*store.Cluster) {
 		return func(c *store.Cluster) { c.DeviceFill, c.Requirements.Store.EvictionPolicy = fill, "volatile-ttl" }
 	}
-	f(evicting(0.3), "defrag-lwm: 42\n    evict-used: 67\n")
+	f(evicting(0.3), "device-size\n    evict-used: 67\n")
 	f(evicting(0.6), "stop-writes-used: 71\n    evict-used: 68\n")
 	f(evicting(0.9), "stop-writes-used: 95\n    evict-used: 85\n")
 	f(func(c *store.Cluster) { c.Racks = 3 }, "1 to 3, 2 servers each")
-	f(func(c *store.Cluster) { c.UsableMemory = 4 << 20 }, "defrag-lwm: 42\n    memory-limit: 1MiB\n")
+	f(func(c *store.Cluster) { c.UsableMemory = 4 << 20 }, "device-size\n    memory-limit: 1MiB\n")
 	f(func(c *store.Cluster) { c.Type.Devices = 2 }, "the server's 2 devices")
 	f(func(c *store.Cluster) {}, "the server's device,")
 	f(func(c *store.Cluster) { c.Volume = "gp3" }, "a volume: gp3")

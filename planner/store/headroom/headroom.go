@@ -54,7 +54,7 @@ func New(string) store.Store {
 		},
 		Limits: store.Limits{
 			Nodes:           cluster.MaxMembers,
-			MinLowWaterMark: model.MinLowWaterMark,
+			DefragsOnDemand: true,
 			SerialSections:  serialSections(),
 			MeasuredCores:   2, // hack/docs/benchmarks.md
 

@@ -30,8 +30,8 @@ func TestRecordSize(t *testing.T) {
 	if got, want := New("").IndexBytes(4096*1500), 4096.0*(1024+1480*32+24); !cmp.Equal(got, want, approximately) {
 		t.Errorf("IndexBytes = %g, want %g", got, want)
 	}
-	if got := New("").Traits().Limits.MinLowWaterMark; got != 0.2 {
-		t.Errorf("MinMark = %g, want 0.2", got)
+	if !New("").Traits().Limits.DefragsOnDemand {
+		t.Error("the plan assumes a fixed low-water mark")
 	}
 }
 
