@@ -141,7 +141,7 @@ const testBlock = EngineBlockBytes / 2
 
 func TestTheEnginePatternMatchesTheEngine(t *testing.T) {
 	testmark.SkipUnderRace(t)
-	loop := newLoopDevice(t, 144<<20) // a smaller device would need extra syncs to free blocks
+	loop := newLoopDevice(t, 144<<20)               // a smaller device would need extra syncs to free blocks
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // otherwise the engine's syncs race with its defragmentation
 	buffered := Load{Pattern: PatternEngine, Rate: 1200, ReadShare: 1.0 / 6, RecordBytes: ACTRecordBytes, BlockBytes: testBlock,
 		AlignBytes: loop.BlockSize()}
