@@ -166,8 +166,12 @@ func (t *scalingTrial) loadgenArgs(subcommand string, flags ...string) []string 
 // sampleUnderLoad samples the nodes while headroom-loadgen runs a closed loop.
 func (t *scalingTrial) sampleUnderLoad() []contention.Sample {
 	args := t.loadgenArgs("run", "--no-load", "--out", filepath.Join(t.rig.Dir(), "run"),
-		"--closed", strconv.Itoa(t.clients*inFlightPerClient[t.op]), "--clients", strconv.Itoa(t.clients),
 		"--warmup", loadMargin.String(), "--duration", (t.scalingWindow() + loadMargin).String())
+	if inFlight := inFlightPerClient[t.op]; t.usesGateway {
+		args = append(args, "--connections", strconv.Itoa(max(t.clients/t.nodes, 1)), "--pipeline", strconv.Itoa(inFlight))
+	} else {
+		args = append(args, "--closed", strconv.Itoa(t.clients*inFlight), "--clients", strconv.Itoa(t.clients))
+	}
 
 	ctx, cancel := context.WithCancel(t.ctx)
 	defer cancel()
