@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"headroom/node/contention"
 	"headroom/node/gateway/logins"
 	"headroom/node/internal/inflight"
 	"headroom/node/internal/tlsrecord"
@@ -158,6 +159,7 @@ func (c *Conn) Read(b []byte) (int, error) { return c.stream.Read(b) }
 
 // serve serves requests, and returns the reason why the connection has to be closed.
 func (c *Conn) serve() (err error) {
+	contention.Label()
 	if c.listener.TLS() && c.startTLS() != nil {
 		return errHandshake
 	}
