@@ -20,7 +20,8 @@ import (
 
 // Conn is a client's connection. One goroutine serves it.
 type Conn struct {
-	Session any // the protocol's state of the connection
+	Stripe  uint32 // the key with which the connection adds to a stats.Counter
+	Session any    // the protocol's state of the connection
 	// Stale means that the client may have given up on the latest input, and repeated it on another node. The input
 	// has waited in the socket buffer, because this process was paused or overloaded. In addition, the input is
 	// older than Protocol.MaxRequestAge, or the client has hung up.
@@ -94,6 +95,7 @@ func (ls *Listener) NewConn(stream io.ReadWriter) *Conn { return &Conn{listener:
 // openConn begins to serve a connection.
 func (ls *Listener) openConn(tcp *net.TCPConn) {
 	c := ls.NewConn(nil)
+	c.Stripe = uint32(ls.stats.Accepted.Load())
 	c.lastActive.Store(ls.uptimeSeconds())
 	c.sock.init(c, tcp)
 	c.stream = &c.sock

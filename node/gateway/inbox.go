@@ -11,10 +11,11 @@ import (
 
 // Inbox collects the node's replies to a worker's requests.
 type Inbox struct {
-	mu          sync.Mutex // guards round, replies and repliesLeft
+	mu          sync.Mutex // guards round, replies, repliesLeft and bufferBytes
 	round       uint32     // the high half of the request IDs; identifies late replies to earlier rounds
 	replies     []reply
 	repliesLeft int // the number of replies that are still expected
+	bufferBytes int // the capacity of the replies' buffers
 
 	timeout *time.Timer // reused by Wait; nil before its first use
 
@@ -40,6 +41,7 @@ func (in *Inbox) BeginRound(n int) (id uint64) {
 	if charged := in.chargedBytes.Swap(0); charged > 0 {
 		in.budget.Add(-int(charged))
 		clear(in.replies)
+		in.bufferBytes = 0
 	}
 
 	for len(in.replies) < n {
@@ -75,7 +77,10 @@ func (in *Inbox) Replied(id uint64, r *wire.Reply) {
 		return
 	}
 	at := &in.replies[uint32(id)]
+	in.bufferBytes -= cap(at.bins)
 	at.bins = append(at.bins[:0], r.Bins...)
+	in.bufferBytes += cap(at.bins)
+
 	at.Reply, at.done = *r, true
 	at.Bins = at.bins
 	if len(at.bins) >= SmallReadSize {
@@ -92,13 +97,10 @@ func (in *Inbox) Reply(i int) *wire.Reply { return &in.replies[i].Reply }
 func (in *Inbox) ChargedBytes() int { return int(in.chargedBytes.Load()) }
 
 // size returns the memory that the replies hold.
-func (in *Inbox) size() (n int) {
+func (in *Inbox) size() int {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	for i := range in.replies {
-		n += cap(in.replies[i].bins)
-	}
-	return n
+	return in.bufferBytes
 }
 
 // Wait reports whether all replies have arrived. It waits for at most limit, or until done is closed.

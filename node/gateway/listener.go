@@ -19,6 +19,7 @@ import (
 	"headroom/node/gateway/logins"
 	"headroom/node/internal/fdlimit"
 	"headroom/node/internal/inflight"
+	"headroom/node/internal/member/stats"
 )
 
 // Config configures a Listener. Listen and Log are required.
@@ -63,7 +64,7 @@ const (
 // Stats holds the counters since the start.
 type Stats struct {
 	Accepted  atomic.Uint64 // connections accepted
-	Requests  atomic.Uint64
+	Requests  stats.Counter
 	Malformed atomic.Uint64 // connections closed because of a message that does not parse
 	Rejected  atomic.Uint64 // connections rejected because of the limit on connections or open files
 	TimedOut  atomic.Uint64 // connections closed because they were idle or slow, or had a stale request

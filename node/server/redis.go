@@ -7,8 +7,9 @@ import (
 	"strconv"
 	"time"
 
-	"headroom/node/gateway"
 	"headroom/node/gateway/redis"
+	"headroom/node/internal/member"
+	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/wire"
 	"headroom/workloads/version"
@@ -76,13 +77,17 @@ type redisNode struct {
 	namespace *namespace
 }
 
-func (r *redisNode) Lookup(d *record.Digest, dst []byte, isUse bool) (wire.Reply, []byte, bool) {
-	return r.node.core.Lookup(r.nsIndex, d, dst, isUse)
+func (r *redisNode) QueueLookup(l *member.Lookups, d *record.Digest, isUse bool) {
+	r.namespace.QueueLookup(l, d, isUse)
 }
 
-func (r *redisNode) Submit(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64) {
+func (r *redisNode) NextLookup(l *member.Lookups) (wire.Reply, bool) {
+	return r.namespace.NextLookup(l)
+}
+
+func (r *redisNode) Submit(q *txn.Request) {
 	q.Namespace = uint8(r.nsIndex)
-	(*gatewayNode)(r.node).Submit(kind, q, c, id)
+	r.node.core.Submit(q)
 }
 
 func (r *redisNode) Prefetch(kind wire.Kind, digests []record.Digest) {

@@ -159,7 +159,10 @@ func (s *compressedStore) check(minRatio float64) {
 		original, stored, digests = original+int64(len(want)), stored+int64(len(body)), append(digests, d)
 	}
 	if !s.GetMayBlock() {
-		s.GetMany(digests, func(i int, m record.Meta, body []byte, _ bool) { compare("GetMany", &digests[i], &m, body) })
+		s.GetMany(digests, func(i int, m record.Meta, body []byte, _ bool) bool {
+			compare("GetMany", &digests[i], &m, body)
+			return true
+		})
 	}
 	for p := range cluster.Partitions {
 		counted += s.Partition(p).Bytes

@@ -125,10 +125,11 @@ func TestPagesBehaveLikeAMapDuringConcurrentReads(t *testing.T) {
 			defer stop.Store(true)
 			reader.Go(func() {
 				for !stop.Load() && !t.Failed() {
-					e.GetMany(digests, func(i int, m record.Meta, body []byte, _ bool) {
+					e.GetMany(digests, func(i int, m record.Meta, body []byte, _ bool) bool {
 						if m != loadMeta(i) || string(body) != string(digests[i][:]) {
 							t.Errorf("record %d is read as %+v, %x", i, m, body)
 						}
+						return true
 					})
 					e.compact(1)
 				}

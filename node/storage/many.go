@@ -17,26 +17,26 @@ const (
 )
 
 // GetMany is like Get, but for many records. It must not be used if GetMayBlock is true. It calls f for each
-// record, in the order of digests. body is valid only during the call, and f must neither block nor
-// call the Engine.
+// record, in the order of digests, until f returns false. body is valid only during the call, and f must neither
+// block nor call the Engine.
 //
 // A lookup goes from the directory to a page, an entry and a body, with a cache miss at each step. GetMany takes each step
 // for several records at once, so that the misses overlap (BenchmarkGetMany).
-func (e *Engine) GetMany(digests []record.Digest, f func(i int, m record.Meta, body []byte, ok bool)) {
+func (e *Engine) GetMany(digests []record.Digest, f func(i int, m record.Meta, body []byte, ok bool) (more bool)) {
 	var found [lookupBatchSize]entry
 	var buf expansionBuffer
 	defer buf.free()
-	for done := 0; done < len(digests); {
+	for done, more := 0, true; more && done < len(digests); {
 		locked := e.lockPartitions(digests[done:])
 		exists := e.findLocked(locked, &found)
-		for i := range locked {
+		for i := 0; more && i < len(locked); i++ {
 			if en := &found[i]; !exists[i] {
-				f(done+i, record.Meta{}, nil, false)
+				more = f(done+i, record.Meta{}, nil, false)
 			} else {
 				var m record.Meta
 				e.readMeta(en, &m)
 				body := e.originalBody(&buf, en, &m)
-				f(done+i, m, body, true)
+				more = f(done+i, m, body, true)
 			}
 		}
 		e.unlockPartitions(locked)

@@ -162,11 +162,12 @@ func (m *model) checkMany() {
 	}
 	m.e.PrefetchRecords(ds)
 	next := 0
-	m.e.GetMany(ds, func(i int, meta record.Meta, body []byte, ok bool) {
+	m.e.GetMany(ds, func(i int, meta record.Meta, body []byte, ok bool) bool {
 		if was, had := m.records[ds[i]]; i != next || ok != had || meta != was.meta || !bytes.Equal(body, was.body) {
 			m.t.Errorf("GetMany, record %d, wanted %d: %+v, %d bytes, %v, want %+v, %d bytes, %v", i, next, meta, len(body), ok, was.meta, len(was.body), had)
 		}
 		next++
+		return true
 	})
 	if next != len(ds) {
 		m.t.Errorf("GetMany gave %d of %d records", next, len(ds))

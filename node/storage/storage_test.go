@@ -288,10 +288,11 @@ func TestConcurrentCallsNeverShowHalfARecord(t *testing.T) {
 					})
 				case n < 70:
 					ds := []record.Digest{d, digestIn(0, 1), digestIn(1, 1), digestIn(2, 1), d}
-					e.GetMany(ds, func(_ int, _ record.Meta, b []byte, _ bool) {
+					e.GetMany(ds, func(_ int, _ record.Meta, b []byte, _ bool) bool {
 						if !whole(b) {
 							t.Errorf("GetMany shows half a record of %d bytes", len(b))
 						}
+						return true
 					})
 				default:
 					if _, buf, _ = e.Get(&d, buf[:0]); !whole(buf) {
@@ -345,11 +346,12 @@ func BenchmarkGetMany(b *testing.B) {
 	var buf []byte
 	i := 0
 	for b.Loop() {
-		e.GetMany(ds[i:i+64], func(_ int, _ record.Meta, body []byte, ok bool) {
+		e.GetMany(ds[i:i+64], func(_ int, _ record.Meta, body []byte, ok bool) bool {
 			buf = append(buf[:0], body...)
 			if !ok {
 				b.Fatal("record is gone")
 			}
+			return true
 		})
 		if i += 64; i+64 > len(ds) {
 			i = 0

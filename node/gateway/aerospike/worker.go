@@ -86,7 +86,7 @@ func (w *worker) handleFrames(in []byte) (rest []byte, err error) {
 		if err := w.handleIfAdmitted(f.Type, in[message.FrameHeaderSize:end:end]); err != nil {
 			return in, err
 		}
-		w.gateway.Stats().Requests.Add(1)
+		w.gateway.Stats().Requests.Add(w.Conn.Stripe, 1)
 		in = in[end:]
 	}
 	return in, nil

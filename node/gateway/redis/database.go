@@ -60,7 +60,7 @@ func (s scope) cursorsFrom(c cursor, n int) (list []cursor) {
 func (w *worker) queryKeys(positions []cursor, digests int) ([]wire.KeyPage, resp.Error) {
 	pages := make([]wire.KeyPage, len(positions))
 	for retry := (retryTimer{}); ; retry.pause() {
-		w.wave.firstID = w.Inbox.BeginRound(len(positions))
+		w.beginRound(len(positions))
 		for i, c := range positions {
 			timer.Yield()
 			w.submitKeyQuery(i, c.partition(), wire.KeyQuery{Cursor: uint32(c), Digests: uint16(digests), Database: w.session.database})

@@ -60,7 +60,7 @@ func (w *worker) changeFields() string {
 		return ""
 	}
 
-	w.wave.firstID = w.Inbox.BeginRound(len(partitions))
+	w.beginRound(len(partitions))
 	for i, p := range partitions {
 		w.submitKeyQuery(i, p, wire.KeyQuery{Database: wire.CountChanges})
 	}

@@ -2,17 +2,14 @@ package redis
 
 import "headroom/node/wire"
 
-// prefetchSteps prefetches the records of a pipeline, so that their cache misses overlap.
-func (w *worker) prefetchSteps(window []step) {
+// prefetchBatches prefetches the records of a wave, so that their cache misses overlap.
+func (w *worker) prefetchBatches() {
 	kind := wire.KindGet
 	w.prefetched = w.prefetched[:0]
-	for i := range window {
-		s := &window[i]
-		if s.done {
-			continue
-		}
-		w.prefetched = append(w.prefetched, w.queues[s.queue].digest)
-		if s.command.Writes {
+	for i := range w.wave.batches {
+		b := &w.wave.batches[i]
+		w.prefetched = append(w.prefetched, b.queue.digest)
+		if b.writes {
 			kind = wire.KindRedis
 		}
 	}

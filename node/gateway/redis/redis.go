@@ -13,7 +13,9 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/gateway"
+	"headroom/node/internal/member"
 	"headroom/node/internal/member/stats"
+	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/redis"
 	"headroom/node/wire"
@@ -33,9 +35,11 @@ type Config struct {
 
 // Node is the namespace that a Gateway serves. All methods may be called from any goroutine.
 type Node interface {
-	// Lookup and Submit are like those of aerospike.Node.
-	Lookup(d *record.Digest, dst []byte, isUse bool) (r wire.Reply, body []byte, ok bool)
-	Submit(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64)
+	// QueueLookup and NextLookup serve gets from memory, like the methods of member.Namespace.
+	QueueLookup(l *member.Lookups, d *record.Digest, isUse bool)
+	NextLookup(l *member.Lookups) (r wire.Reply, ok bool)
+	// Submit executes a request at the record's master, which may be another node. It sets q.Namespace, and does not retain q.
+	Submit(q *txn.Request)
 	// Prefetch announces requests for some records. It has no visible effect.
 	Prefetch(kind wire.Kind, digests []record.Digest)
 	// Truncate deletes the records of a set on all nodes.
@@ -102,8 +106,8 @@ type Gateway struct {
 	scripts   scriptCache
 
 	lastClientID atomic.Int64
-	calls        []atomic.Uint64 // by index in redis.Commands
-	hits, misses atomic.Uint64
+	calls        []stats.Counter // by index in redis.Commands
+	hits, misses stats.Counter
 	errors       stats.Errors[uint8] // by index in errorCodes
 }
 
@@ -114,7 +118,7 @@ func Start(cfg Config) (*Gateway, error) {
 		return nil, err
 	}
 
-	g := &Gateway{Listener: l, cfg: cfg, node: cfg.Node, calls: make([]atomic.Uint64, len(redis.Commands))}
+	g := &Gateway{Listener: l, cfg: cfg, node: cfg.Node, calls: make([]stats.Counter, len(redis.Commands))}
 	g.Refresh()
 
 	l.Serve(gateway.Protocol{

@@ -9,6 +9,7 @@ import (
 	"headroom/hack/virtualtime"
 	"headroom/node/gateway"
 	"headroom/node/internal/inflight"
+	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -19,12 +20,12 @@ type halfDownNode struct {
 	backAt time.Time
 }
 
-func (n *halfDownNode) Submit(_ wire.Kind, q *wire.Request, c gateway.Caller, id uint64) {
+func (n *halfDownNode) Submit(q *txn.Request) {
 	r := wire.Reply{Status: wire.StatusNotFound}
 	if q.Digest.Partition()%2 == 1 && time.Now().Before(n.backAt) {
 		r.Status = wire.StatusUnavailable
 	}
-	c.Replied(id, &r)
+	respond(q, &r)
 }
 
 func (n *halfDownNode) Truncate(string) error {

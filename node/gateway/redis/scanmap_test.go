@@ -10,7 +10,7 @@ import (
 	"headroom/hack/testmark"
 	"headroom/hack/virtualtime"
 	"headroom/node/cluster"
-	"headroom/node/gateway"
+	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/redis"
 	"headroom/node/wire"
@@ -27,9 +27,9 @@ func (n *keyedNode) Cluster() *Cluster {
 	return &c
 }
 
-func (n *keyedNode) Submit(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64) {
+func (n *keyedNode) Submit(q *txn.Request) {
 	var r wire.Reply
-	if p := q.Digest.Partition(); kind != wire.KindRedisKeys {
+	if p := q.Digest.Partition(); q.Kind != wire.KindRedisKeys {
 		request := redis.Request{Key: []byte(strconv.Itoa(p))}
 		i, _ := redis.Find([]byte("set"))
 		result, _ := new(redis.Executor).Apply(redis.Commands[i].AppendCall(request.AppendHead(nil), [][]byte{nil}), redis.Stored{}, 0)
@@ -39,7 +39,7 @@ func (n *keyedNode) Submit(kind wire.Kind, q *wire.Request, c gateway.Caller, id
 	} else {
 		r.Bins = (&wire.KeyPage{}).Append(nil)
 	}
-	c.Replied(id, &r)
+	respond(q, &r)
 }
 
 // scanCluster has a connection to each of three nodes, of which the last comes and goes.

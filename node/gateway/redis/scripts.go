@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"headroom/node/gateway/logins"
+	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/redis"
 	"headroom/node/redis/resp"
@@ -94,7 +95,13 @@ func (g *Gateway) renewUsedScripts() {
 	for key := range g.scripts.usedKeys {
 		if g.scripts.usedKeys[key].Swap(false) {
 			d := record.RedisDigest(redis.ScriptDatabase, fmt.Appendf(nil, "%02x", key))
-			g.node.Submit(wire.KindGet, &wire.Request{Digest: d, DeadlineMS: uint32(requestTimeout.Milliseconds())}, replyDiscarder{}, 0)
+			g.node.Submit(&txn.Request{
+				Request:     wire.Request{Digest: d, DeadlineMS: uint32(requestTimeout.Milliseconds())},
+				Kind:        wire.KindGet,
+				From:        txn.RequestSource{Conn: replyDiscarder{}},
+				FromGateway: true,
+				Deadline:    g.cfg.Requests.Now().Add(requestTimeout),
+			})
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/gateway"
 	"headroom/node/internal/inflight"
+	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/redis"
 	"headroom/node/redis/resp"
@@ -49,8 +50,9 @@ type wave struct {
 	isSampled    bool
 	sampledAt    cluster.Instant // when the first attempt of a sampled wave began
 
-	request wire.Request
-	body    []byte
+	deadline cluster.Instant // of the requests in flight
+	request  txn.Request
+	body     []byte
 }
 
 // batch is a prefix of a keyQueue that runs as one request.
@@ -87,17 +89,15 @@ func (w *worker) startWave() {
 		v.sampledAt = w.gateway.cfg.Requests.Now()
 	}
 	window := w.steps[w.emitted:min(w.emitted+maxWaveSteps, len(w.steps))]
-	w.prefetchSteps(window)
 
-	var nowMS int64
 	scripts := 0
 	for i := 0; i < len(window) && scripts < maxWaveScripts; i++ {
 		// Only the first unfinished step of a key starts a batch.
 		if window[i].done || w.queues[window[i].queue].head != w.emitted+i {
 			continue
 		}
-		if i > 0 && (w.heldReplyBytes >= gateway.FlushThreshold || v.awaitedBytes > 0) {
-			break // wait until the client has read some replies, or the budget has admitted them
+		if i > 0 && w.mustEndWave() {
+			break
 		}
 
 		b := w.nextBatch(&w.queues[window[i].queue])
@@ -109,12 +109,19 @@ func (w *worker) startWave() {
 			w.fail(&b, redis.ErrLongReply)
 		case !b.isGet() && b.bytes > record.MaxSize:
 			w.fail(&b, redis.ErrTooLarge)
-		case !b.isGet() || !w.readFromMemory(&b, &nowMS):
+		default:
 			v.batches = append(v.batches, b)
 		}
 	}
 
+	w.readFromMemory()
 	w.submitBatches()
+}
+
+// mustEndWave reports whether further steps have to wait until the client has read some replies, or the budget has
+// admitted them.
+func (w *worker) mustEndWave() bool {
+	return w.heldReplyBytes >= gateway.FlushThreshold || w.wave.awaitedBytes > 0
 }
 
 // awaitTurn waits for the in-flight budget before the first wave and before large replies, and pauses before a retry.
@@ -133,7 +140,10 @@ func (w *worker) awaitTurn() {
 	w.isRunning = true
 	if v.awaitedBytes > 0 {
 		v.awaitedBytes = 0
-		w.Inbox.BeginRound(0) // frees the dropped records
+
+		// Free the dropped records.
+		w.RecordBuf = nil
+		w.Inbox.BeginRound(0)
 	}
 
 	charge := size
@@ -162,7 +172,6 @@ func (w *worker) mayReplyWith(recordBytes int) bool {
 	}
 
 	w.wave.awaitedBytes = size
-	w.RecordBuf = nil
 	return false
 }
 
@@ -192,16 +201,31 @@ func (w *worker) nextBatch(q *keyQueue) batch {
 	return b
 }
 
-// readFromMemory runs a batch of reads if this node has the record at hand.
-func (w *worker) readFromMemory(b *batch, nowMS *int64) bool {
-	r, body, ok := w.gateway.node.Lookup(&b.queue.digest, w.RecordBuf[:0], b.uses)
-	w.RecordBuf = body[:0]
-	if !ok || !isRecordOrMiss(r.Status) {
-		return false
+// readFromMemory runs the batches of reads whose records this node has at hand, and removes them from the wave.
+func (w *worker) readFromMemory() {
+	v, node := &w.wave, w.gateway.node
+	w.lookups.Reset(w.RecordBuf)
+	for i := range v.batches {
+		if b := &v.batches[i]; b.isGet() {
+			node.QueueLookup(&w.lookups, &b.queue.digest, b.uses)
+		}
 	}
 
-	w.read(b, &r, nowMS)
-	return true
+	var nowMS int64
+	remaining := v.batches[:0]
+	for i := 0; i < len(v.batches) && (i == 0 || !w.mustEndWave()); i++ {
+		b := &v.batches[i]
+		if b.isGet() {
+			if r, ok := node.NextLookup(&w.lookups); ok && isRecordOrMiss(r.Status) {
+				w.read(b, &r, &nowMS)
+				continue
+			}
+		}
+		remaining = append(remaining, *b)
+	}
+	v.batches = remaining
+
+	w.RecordBuf = w.lookups.Reset(nil)
 }
 
 func isRecordOrMiss(s wire.Status) bool { return s == wire.StatusOK || s == wire.StatusNotFound }
@@ -212,7 +236,8 @@ func (w *worker) submitBatches() {
 		return
 	}
 
-	v.firstID = w.Inbox.BeginRound(len(v.batches))
+	w.prefetchBatches()
+	w.beginRound(len(v.batches))
 	for i := range v.batches {
 		b := &v.batches[i]
 		switch {
@@ -241,14 +266,23 @@ func (w *worker) encode(b *batch) []byte {
 	return body
 }
 
+// beginRound begins a round of n requests in the inbox.
+func (w *worker) beginRound(n int) {
+	w.wave.firstID = w.Inbox.BeginRound(n)
+	w.wave.deadline = w.gateway.cfg.Requests.Now().Add(requestTimeout)
+}
+
 // submit sends request i of the inbox's round.
 func (w *worker) submit(i int, kind wire.Kind, d *record.Digest, body []byte) {
 	v := &w.wave
-	v.request = wire.Request{Digest: *d, DeadlineMS: uint32(requestTimeout.Milliseconds()), TTL: wire.TTLNever, Body: body}
+	q := &v.request
+	*q = txn.Request{Kind: kind, FromGateway: true, Deadline: v.deadline}
+	q.From = txn.RequestSource{Conn: &w.Inbox, ID: v.firstID + uint64(i)}
+	q.Request = wire.Request{Digest: *d, DeadlineMS: uint32(requestTimeout.Milliseconds()), TTL: wire.TTLNever, Body: body}
 	if kind == wire.KindGet && !v.batches[i].uses {
-		v.request.TTL = wire.TTLKeep // see wire.Request.IsUse
+		q.TTL = wire.TTLKeep // see wire.Request.IsUse
 	}
-	w.gateway.node.Submit(kind, &v.request, &w.Inbox, v.firstID+uint64(i))
+	w.gateway.node.Submit(q)
 }
 
 // awaitReplies waits for the n replies of the inbox's round. A request without a reply is in doubt.
@@ -364,7 +398,7 @@ func (w *worker) read(b *batch, r *wire.Reply, nowMS *int64) {
 		w.finishHead(q, out)
 
 		if s.command.HasKeys() {
-			lookups.Add(1)
+			lookups.Add(w.Conn.Stripe, 1)
 		}
 		if w.heldReplyBytes >= gateway.FlushThreshold && s.transactionID == 0 {
 			return

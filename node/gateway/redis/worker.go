@@ -12,6 +12,7 @@ import (
 
 	"headroom/node/gateway"
 	"headroom/node/internal/inflight"
+	"headroom/node/internal/member"
 	"headroom/node/internal/member/stats"
 	"headroom/node/record"
 	"headroom/node/redis"
@@ -27,7 +28,8 @@ type worker struct {
 
 	pipeline
 	wave       wave
-	prefetched []record.Digest // scratch space of prefetchSteps
+	lookups    member.Lookups  // scratch space of readFromMemory
+	prefetched []record.Digest // scratch space of prefetchBatches
 	executor   redis.Executor
 
 	keySampler, waveSampler stats.Sampler
@@ -76,7 +78,7 @@ func (w *worker) HandleInput(in []byte) (rest []byte, err error) {
 			if err := w.handle(in[:len(in)-len(rest)]); err != nil {
 				return in, err
 			}
-			w.gateway.Stats().Requests.Add(1)
+			w.gateway.Stats().Requests.Add(w.Conn.Stripe, 1)
 		}
 		in = rest
 	}
@@ -170,7 +172,7 @@ func (w *worker) handle(request []byte) (err error) {
 	}
 
 	if err == nil {
-		w.gateway.calls[i].Add(1)
+		w.gateway.calls[i].Add(w.Conn.Stripe, 1)
 	}
 	return err
 }

@@ -14,7 +14,9 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/gateway"
 	"headroom/node/internal/inflight"
+	"headroom/node/internal/member"
 	"headroom/node/internal/member/stats"
+	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/redis"
 	"headroom/node/redis/script"
@@ -30,29 +32,30 @@ type scriptedNode struct {
 	cluster  Cluster
 }
 
-func (n *scriptedNode) Submit(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64) {
+func (n *scriptedNode) Submit(q *txn.Request) {
 	n.requests++
 	r := wire.Reply{Bins: n.body.RawBins()}
 	switch {
 	case len(n.failures) > 0:
 		r.Status, n.failures = n.failures[0], n.failures[1:]
-	case kind == wire.KindRedis:
+	case q.Kind == wire.KindRedis:
 		result, _ := new(redis.Executor).Apply(q.Body, redis.Stored{Exists: n.body != nil, Bins: r.Bins}, 0)
 		n.body, r.Bins = result.Body, result.Response
 	case n.body == nil:
 		r.Status = wire.StatusNotFound
 	}
-	c.Replied(id, &r)
+	respond(q, &r)
 }
 
-func (n *scriptedNode) Lookup(*record.Digest, []byte, bool) (r wire.Reply, body []byte, ok bool) {
-	return
-}
-func (n *scriptedNode) Prefetch(wire.Kind, []record.Digest) {}
-func (n *scriptedNode) NowMS() int64                        { return 0 }
-func (n *scriptedNode) Cluster() *Cluster                   { return &n.cluster }
-func (n *scriptedNode) CountWrite(uint8)                    {}
-func (n *scriptedNode) LastTruncation(string) uint32        { return 0 }
+func respond(q *txn.Request, r *wire.Reply) { q.From.Conn.(gateway.Caller).Replied(q.From.ID, r) }
+
+func (n *scriptedNode) QueueLookup(*member.Lookups, *record.Digest, bool)  {}
+func (n *scriptedNode) NextLookup(*member.Lookups) (r wire.Reply, ok bool) { return }
+func (n *scriptedNode) Prefetch(wire.Kind, []record.Digest)                {}
+func (n *scriptedNode) NowMS() int64                                       { return 0 }
+func (n *scriptedNode) Cluster() *Cluster                                  { return &n.cluster }
+func (n *scriptedNode) CountWrite(uint8)                                   {}
+func (n *scriptedNode) LastTruncation(string) uint32                       { return 0 }
 
 func newTestWorker(t *testing.T, n Node) *worker { return newWorkerWithBudget(t, n, nil) }
 
@@ -136,8 +139,8 @@ type lateNode struct{ scriptedNode }
 
 func (n *lateNode) NowMS() int64 { return 1400 }
 
-func (n *lateNode) Submit(_ wire.Kind, _ *wire.Request, c gateway.Caller, id uint64) {
-	c.Replied(id, &wire.Reply{Expiry: 2, Bins: n.body.RawBins()})
+func (n *lateNode) Submit(q *txn.Request) {
+	respond(q, &wire.Reply{Expiry: 2, Bins: n.body.RawBins()})
 }
 
 func TestAForwardedReadSeesTheExactExpiry(t *testing.T) {
@@ -268,10 +271,10 @@ type usedKeysNode struct {
 	used chan record.Digest
 }
 
-func (n *usedKeysNode) Submit(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64) {
-	if kind == wire.KindRedis {
-		n.scriptedNode.Submit(kind, q, c, id)
-	} else if q.IsUse(kind) {
+func (n *usedKeysNode) Submit(q *txn.Request) {
+	if q.Kind == wire.KindRedis {
+		n.scriptedNode.Submit(q)
+	} else if q.IsUse(q.Kind) {
 		n.used <- q.Digest
 	}
 }

@@ -178,12 +178,13 @@ func (n *Node) tryFastBatchGet(c framing.Conn, s *Session, ns *Namespace, id uin
 
 	out := s.batchReplyBuf[:0]
 	full := false
-	ns.store.GetMany(s.digests, func(i int, m record.Meta, body []byte, ok bool) {
+	ns.store.GetMany(s.digests, func(i int, m record.Meta, body []byte, ok bool) bool {
 		ns.Eviction.RecordRead(&s.digests[i], ok && m.Live(sec))
 		full = full || len(out) > maxBatchReplyBytes
 		if !full {
 			out = appendBatchItemReply(out, &m, body, ok && !ns.Truncation.Truncated(m.Version, body), sec)
 		}
+		return true
 	})
 	s.batchReplyBuf = out
 	for i := range s.digests {

@@ -4,36 +4,8 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
-	"headroom/node/record"
 	"headroom/node/wire"
 )
-
-// Lookup serves a get immediately if this node is the record's master and the record is in memory.
-// Otherwise it returns false, and the caller must use Submit. It appends the record to dst, and r.Bins
-// aliases that memory. For isUse, see wire.Request.IsUse.
-//
-// A replica does not serve the get. It lacks a write that its master has abandoned (see txn.MissedWrite) but returns to
-// readers, so a client behind a load balancer could read the new value and then the old one.
-func (n *Node) Lookup(nsIndex int, d *record.Digest, dst []byte, isUse bool) (r wire.Reply, body []byte, ok bool) {
-	ns := n.namespaces[nsIndex]
-	if ns.isStrong() { // a majority has to confirm the View first
-		return r, dst, false
-	}
-	read, ok := ns.beginRead(d)
-	if !ok {
-		return r, dst, false
-	}
-	read.meta, read.body, read.found, ok = ns.store.GetNonblocking(d, dst)
-	now := n.Now()
-	if !ok || !ns.isReadValid(&read, d, now) {
-		return r, dst, false
-	}
-	ns.Stats.FastReads.Add(uint32(d.Partition()), 1)
-	if isUse {
-		read.markUsed(d)
-	}
-	return read.reply(now, true), read.body, true
-}
 
 // Submit runs a LocalCaller's single-record request, forwarding it to the record's master if necessary.
 // q.From.Conn must be the LocalCaller, which may get the response before Submit returns. q is valid only

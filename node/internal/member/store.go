@@ -26,7 +26,7 @@ type Store interface {
 	Get(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok bool)
 	GetCached(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok bool)
 	NeedsDeviceRead(d *record.Digest) bool
-	GetMany(digests []record.Digest, f func(i int, m record.Meta, body []byte, ok bool))
+	GetMany(digests []record.Digest, f func(i int, m record.Meta, body []byte, ok bool) (more bool))
 	GetBatch(b storage.Batch) []storage.GetResult
 	PrefetchRecords(digests []record.Digest)
 	PrefetchBucketHash(d *record.Digest)
