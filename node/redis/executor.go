@@ -120,7 +120,7 @@ func (e *Executor) Run(w *resp.Writer, calls []byte) (rest []byte, ok bool) {
 	return rest, true
 }
 
-// Result is the outcome of a Request. Its slices are valid until the next call of the Executor.
+// Result is the outcome of a Request. Its slices must not be modified, and are valid until the next call of the Executor.
 type Result struct {
 	Response []byte
 	Changed  bool
@@ -136,10 +136,24 @@ func (e *Executor) Apply(request []byte, s Stored, nowMS int64) (Result, error) 
 		return Result{}, record.ErrCorrupt
 	}
 
+	// The most common write needs neither the stored record nor a command's options.
+	if value, ok := cutPlainSet(calls); ok {
+		e.setText(value)
+		e.clearDeadline()
+		err := e.encode(&q)
+		return Result{Response: okResponse, Changed: true, Body: e.body}, err
+	}
+
 	e.Load(s, nowMS)
+	return e.applyCalls(&q, calls)
+}
+
+// applyCalls runs the calls of q on the current key.
+func (e *Executor) applyCalls(q *Request, calls []byte) (Result, error) {
 	e.response = e.response[:0]
 	for len(calls) > 0 {
 		w := resp.Writer{Buf: e.reply[:0], RESP3: q.RESP3}
+		var ok bool
 		if calls, ok = e.Run(&w, calls); !ok {
 			return Result{}, record.ErrCorrupt
 		}
@@ -158,7 +172,7 @@ func (e *Executor) Apply(request []byte, s Stored, nowMS int64) (Result, error) 
 		r.Expiry = uint32(min(e.deadlineMS/1000+1, record.MaxExpiry))
 	}
 
-	err := e.encode(&q)
+	err := e.encode(q)
 	r.Body = e.body
 	return r, err
 }

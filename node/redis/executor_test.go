@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -39,6 +40,34 @@ func TestTheStoredFormIsFixed(t *testing.T) {
 	} {
 		if got := apply(t, nil, 0, commands).Body; string(got) != want {
 			t.Errorf("%s stores %q, want %q", commands, got, want)
+		}
+	}
+}
+
+func TestAPlainSetHasTheResultOfTheGeneralPath(t *testing.T) {
+	earlier := []string{"get", "set old", "set old px 1", "set old ex 100", "hset f v", "hset f v;expire 100", "append x"}
+	var e Executor // keeps the state of earlier requests
+	for seed := range uint64(300) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		before, _ := e.Apply(request(earlier[r.IntN(len(earlier))]), Stored{}, 0)
+		stored := Stored{Exists: before.Body != nil, Bins: record.Body(bytes.Clone(before.Body)).RawBins()}
+
+		size := r.IntN(1 << r.IntN(12))
+		if seed%10 == 0 {
+			size = record.MaxSize - r.IntN(40) // some of these fit
+		}
+		q := Request{Database: uint8(r.IntN(record.RedisDatabases)), RESP3: r.IntN(2) == 0, Key: make([]byte, r.IntN(4))}
+		calls := Named([]byte([]string{"set", "mset"}[r.IntN(2)])).AppendCall(nil, [][]byte{bytes.Repeat([]byte{byte(seed)}, size)})
+		if _, ok := cutPlainSet(calls); !ok {
+			t.Fatalf("seed %d: the call is not a plain SET", seed)
+		}
+
+		var general Executor
+		general.Load(stored, 1000)
+		want, wantErr := general.applyCalls(&q, calls)
+		got, err := e.Apply(append(q.AppendHead(nil), calls...), stored, 1000)
+		if err != wantErr || (err == nil && !reflect.DeepEqual(got, want)) {
+			t.Fatalf("seed %d: got %.80v and %v, want %.80v and %v", seed, fmt.Sprint(got), err, fmt.Sprint(want), wantErr)
 		}
 	}
 }

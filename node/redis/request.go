@@ -112,6 +112,21 @@ func (e *Executor) cutCall(calls []byte) (rest []byte, ok bool) {
 	return rest, e.command.Accepts(2 + len(e.args)) // Arity also counts the name and the key
 }
 
+// okResponse is the response to a plain SET.
+var okResponse = appendSized(nil, "+OK\r\n")
+
+// cutPlainSet returns the value if calls is a single SET without options, or one key's part of an MSET.
+func cutPlainSet(calls []byte) (value []byte, ok bool) {
+	name, rest, _ := CutSized(calls)
+	isSet := string(name) == "set" || string(name) == "mset"
+	if !isSet || len(rest) == 0 || rest[0] != 1 { // the number of arguments
+		return nil, false
+	}
+
+	value, rest, ok = CutSized(rest[1:])
+	return value, ok && len(rest) == 0
+}
+
 func appendSized[T string | []byte](b []byte, s T) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
