@@ -29,6 +29,16 @@ const (
 	Server     Group = "server"
 )
 
+// Part is a part of a key that a command reads. Each includes the later ones.
+type Part uint8
+
+// The parts. The index has a key's expiry in whole seconds, which is often enough for the last two.
+const (
+	WholeKey Part = iota
+	Deadline
+	Existence
+)
+
 // Command describes a supported command.
 type Command struct {
 	Name   string // in lower case
@@ -37,6 +47,8 @@ type Command struct {
 	Writes bool
 	// Inspects is set if the command does not count as a use of its key, and so does not delay its eviction.
 	Inspects bool
+	// Reads is the part of the key that the command needs. Only a command that Inspects may state less than WholeKey.
+	Reads Part
 	// KeyStep is the distance between the keys of a command that takes several, and otherwise zero. Such a command runs
 	// separately for each key.
 	KeyStep int
@@ -88,13 +100,13 @@ var Commands = complete([]*Command{
 	{Name: "hincrby", Arity: 4, run: addToField},
 	{Name: "hincrbyfloat", Arity: 4, run: addFloatToField},
 
-	{Name: "exists", Arity: -2, Inspects: true, run: exists},
+	{Name: "exists", Arity: -2, Inspects: true, Reads: Existence, run: exists},
 	{Name: "touch", Arity: -2, run: exists},
 	{Name: "type", Arity: 2, Inspects: true, run: typeOf},
-	{Name: "ttl", Arity: 2, Inspects: true, run: seconds.report},
-	{Name: "pttl", Arity: 2, Inspects: true, run: milliseconds.report},
-	{Name: "expiretime", Arity: 2, Inspects: true, run: unixSeconds.report},
-	{Name: "pexpiretime", Arity: 2, Inspects: true, run: unixMilliseconds.report},
+	{Name: "ttl", Arity: 2, Inspects: true, Reads: Deadline, run: seconds.report},
+	{Name: "pttl", Arity: 2, Inspects: true, Reads: Deadline, run: milliseconds.report},
+	{Name: "expiretime", Arity: 2, Inspects: true, Reads: Deadline, run: unixSeconds.report},
+	{Name: "pexpiretime", Arity: 2, Inspects: true, Reads: Deadline, run: unixMilliseconds.report},
 	{Name: "del", Arity: -2, run: deleteKey},
 	{Name: "unlink", Arity: -2, run: deleteKey},
 	{Name: "expire", Arity: -3, run: seconds.expire},

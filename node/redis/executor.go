@@ -105,6 +105,16 @@ func (e *Executor) Load(s Stored, nowMS int64) (expired bool) {
 	return e.changed
 }
 
+// IsInHeader reports whether the header of a live record is enough for reading that part of its key at nowMS. expiry is the
+// header's, in Unix seconds. During a key's last second, only the body says whether the key still exists. A restore may
+// have moved the header's expiry by another second.
+func (p Part) IsInHeader(expiry uint32, nowMS int64) bool {
+	if expiry == 0 {
+		return p != WholeKey
+	}
+	return p == Existence && nowMS/1000+2 < int64(expiry)
+}
+
 // Run runs the first of the calls on the current key, and appends its reply to w. ok is false if the call is corrupt.
 func (e *Executor) Run(w *resp.Writer, calls []byte) (rest []byte, ok bool) {
 	if rest, ok = e.cutCall(calls); !ok {

@@ -119,6 +119,7 @@ func (r *redisNode) Cluster() *redis.Cluster {
 	c.View = *plan.View
 	c.IsSettled = !plan.Plan.Revive && !plan.Plan.Diverged && !plan.HasFills && plan.Plan.CountUnavailable() == 0
 	c.MaxRecordBytes = r.namespace.store.MaxBody()
+	c.ReadsDevices = r.namespace.store.GetMayBlock()
 	c.EvictsLRU = plan.Eviction.LRU
 	c.IsEmpty = r.namespace.store.Stats().Records == 0
 	for i, m := range plan.View.Members {

@@ -86,7 +86,7 @@ func TestKeysExpireWithMillisecondPrecision(t *testing.T) {
 		})[0].RedisAddr())
 		eventually(t, "the namespace serves", func() bool { return c.do("get a") == "$-1" })
 
-		for _, line := range []string{"get a -> $-1", "del a -> :0", "incr a -> :1", "keys * -> *0", "set a 1 nx -> +OK"} {
+		for _, line := range []string{"get a -> $-1", "exists a -> :0", "del a -> :0", "incr a -> :1", "keys * -> *0", "set a 1 nx -> +OK"} {
 			c.expect("set a 5 px 1 -> +OK")
 			time.Sleep(5 * time.Millisecond)
 			c.expect(line)

@@ -57,6 +57,8 @@ type keyQueue struct {
 	unmerged bool
 	// onMaster sends reads to the master as if they were writes.
 	onMaster bool
+	// needsBody means that the record's header was not enough for a read.
+	needsBody bool
 }
 
 // argsPerKey returns the number of arguments, starting with the key, that belong to each key of a command.

@@ -67,6 +67,7 @@ type Cluster struct {
 
 	View           cluster.View
 	IsSettled      bool // the View found every replica complete and up to date
+	ReadsDevices   bool // a get may have to wait for a device
 	MaxRecordBytes int  // the size of the largest record that this node stores
 }
 

@@ -61,10 +61,12 @@ type batch struct {
 	steps      int
 	bytes      int
 	dependency redis.Dependency
+	reads      redis.Part
 	writes     bool
 	uses       bool // some command counts as a use of the key; see redis.Command.Inspects
 	hasScript  bool
 	merged     bool // it has several commands that need not run together
+	isHeader   bool // it was submitted as a wire.KindGetHeader
 	deferred   bool // it was not submitted for lack of budget, and runs in a later wave
 }
 
@@ -177,7 +179,7 @@ func (w *worker) mayReplyWith(recordBytes int) bool {
 
 // nextBatch merges the first steps of a queue, so that the record is read and replicated only once.
 func (w *worker) nextBatch(q *keyQueue) batch {
-	b := batch{queue: q, bytes: len(q.key)}
+	b := batch{queue: q, bytes: len(q.key), reads: redis.Existence}
 	transactionID := 0
 	for i := q.head; i != noStep; i = w.steps[i].next {
 		s := &w.steps[i]
@@ -194,6 +196,7 @@ func (w *worker) nextBatch(q *keyQueue) batch {
 		b.steps++
 		b.bytes += len(s.call)
 		b.dependency = max(b.dependency, s.dependency)
+		b.reads = min(b.reads, s.command.Reads)
 		b.writes = b.writes || s.command.Writes
 		b.hasScript = b.hasScript || s.command.IsScript()
 		b.uses = b.uses || !s.command.Inspects
@@ -244,12 +247,22 @@ func (w *worker) submitBatches() {
 		case i > 0 && w.gateway.cfg.Budget.Exceeded(w.Inbox.ChargedBytes()):
 			b.deferred = true
 			w.Inbox.Replied(v.firstID+uint64(i), &wire.Reply{Status: wire.StatusBusy})
+		case b.isGet() && w.triesHeader(b):
+			b.isHeader = true
+			w.submit(i, wire.KindGetHeader, &b.queue.digest, nil)
 		case b.isGet():
 			w.submit(i, wire.KindGet, &b.queue.digest, nil)
 		default:
 			w.submit(i, wire.KindRedis, &b.queue.digest, w.encode(b))
 		}
 	}
+}
+
+// triesHeader reports whether a batch of reads first requests only the header, which the master has in its index. A key with a
+// TTL needs a second request for its deadline. That risk pays off only if success saves a device read.
+func (w *worker) triesHeader(b *batch) bool {
+	isPromising := b.reads == redis.Existence || (b.reads == redis.Deadline && w.gateway.topology.Load().ReadsDevices)
+	return isPromising && !b.queue.needsBody
 }
 
 // encode returns the redis.Request of a batch. It is valid until the next call.
@@ -376,6 +389,11 @@ func (w *worker) read(b *batch, r *wire.Reply, nowMS *int64) {
 
 	q := b.queue
 	found := r.Status == wire.StatusOK
+	if b.isHeader && found && !b.reads.IsInHeader(r.Expiry, *nowMS) {
+		q.needsBody = true
+		return
+	}
+
 	expired := w.executor.Load(redis.Stored{Exists: found, Bins: r.Bins}, *nowMS)
 	if expired && w.gateway.node.IsStrong() {
 		q.onMaster = true // the master must delete the key, or a node with a slower clock could still return it

@@ -27,7 +27,7 @@ func (n *Node) Submit(q *txn.Request) {
 
 	ns.reserveRecordBytes(q)
 	isGet := q.Kind == wire.KindGet || q.Kind == wire.KindGetHeader
-	if isGet && ns.readsFromDevice && !ns.isStrong() && ns.store.NeedsDeviceRead(&q.Digest) {
+	if isGet && ns.needsDeviceGet(q) {
 		ns.submitDeviceGet(q)
 		return
 	}

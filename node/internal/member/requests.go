@@ -44,7 +44,7 @@ func (n *Node) receiveRequest(c framing.Conn, s *Session, h wire.Header, payload
 			if n.tryStrongGet(c, s, ns, q, h.Flags&wire.FlagUnconfirmed != 0) {
 				return
 			}
-		case ns.readsFromDevice && ns.store.NeedsDeviceRead(&q.Digest):
+		case ns.needsDeviceGet(q):
 			if n.setDeadlineOrReject(s, q) {
 				ns.reserveRecordBytes(q)
 				ns.submitDeviceGet(q)
@@ -92,9 +92,13 @@ func (n *Node) tryLockFreeRead(s *Session, ns *Namespace, q *txn.Request) (r wir
 	if !ok {
 		return r, false
 	}
-	if ns.readsFromDevice {
+	switch {
+	case q.IsIndexRead(ns.Truncation):
+		read.body = s.recordBuf[:0]
+		read.meta, read.found = ns.store.Meta(&q.Digest)
+	case ns.readsFromDevice:
 		read.meta, read.body, read.found, ok = ns.store.GetNonblocking(&q.Digest, s.recordBuf[:0])
-	} else {
+	default:
 		read.meta, read.body, read.found = ns.store.Get(&q.Digest, s.recordBuf[:0])
 	}
 	s.recordBuf = read.body[:0]

@@ -370,6 +370,12 @@ func (c *Core) serveRead(now ClockReading, p *partitionState, q *Request) {
 		c.reply(q.From, wire.StatusBusy)
 		return
 	}
+	if q.IsIndexRead(c.cfg.Truncations) {
+		m, ok := c.cfg.Store.Meta(&q.Digest)
+		c.replyToRead(now, q, Record{Meta: m, Found: ok})
+		return
+	}
+
 	m, body, ok, ready := c.readStore(&q.Digest, q.From.ReservedBytes)
 	if !ready {
 		c.execute(now, p, c.newOp(q))

@@ -14,10 +14,8 @@ func (c *Core) isBlindRedisWrite(now ClockReading, q *Request) bool {
 		return dependency == redis.OnNothing
 	}
 
-	// The index has the expiry in whole seconds, and a Redis key expires to the millisecond. During the key's last
-	// second, only the body says whether the key still exists.
 	m, found := c.cfg.Store.Meta(&q.Digest)
-	return !found || !m.Expired(now.UnixSeconds()+1)
+	return !found || redis.Existence.IsInHeader(m.Expiry, now.WallMS)
 }
 
 // applyRedis runs the Redis commands of q on r, in which a truncated record is already a tombstone. The result is valid
