@@ -75,6 +75,9 @@ type flashDemand struct {
 	averageFlashWrites    float64 // FlashWriteBytesPerSec at the average rate, which determines wear
 	SyncWrites            float64 // flushes per second
 
+	readCaches       float64 // the number of namespaces with a read cache
+	cachesHottestKey bool    // the most popular record is a stated hot key, in a namespace with a read cache
+
 	// deadRecords are the dead records that stay on a device until a scan frees them. Their number depends
 	// on the machine; see Demand.WithDeadRecordsOn.
 	deadRecords        []deadRecords
@@ -187,8 +190,12 @@ func resolveNamespaces(r *requirements.Requirements, s store.Store, at valueReso
 	// hottestOps is the operations per second on the most popular record of any namespace.
 	hottestOps, totalOps := 0.0, 0.0
 	for i := range r.Namespaces {
-		ops, hottestShare := d.addNamespace(&r.Namespaces[i], at, months)
-		hottestOps = max(hottestOps, hottestShare*ops)
+		n := &r.Namespaces[i]
+		ops, hottestShare := d.addNamespace(n, at, months)
+		if hottestShare*ops > hottestOps {
+			hottestOps = hottestShare * ops
+			d.cachesHottestKey = d.hasReadCache(n) && hottestShare == n.HotKeyShare
+		}
 		totalOps += ops
 	}
 	if totalOps > 0 {
@@ -357,6 +364,9 @@ func (d *Demand) addFlashLoad(n *requirements.Namespace, size store.RecordSize, 
 		d.deadRecords = append(d.deadRecords, deadRecords{w, bytes})
 	}
 
+	if d.hasReadCache(n) {
+		d.readCaches++
+	}
 	d.FlashReads += l.reads * l.peak
 	d.flashWrites += (l.puts + l.deletes) * l.peak
 	d.FlashReadPagesPerSec += l.reads * l.peak * size.Pages

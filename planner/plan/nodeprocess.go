@@ -168,7 +168,7 @@ func evaluateState(s *Shape, state planfile.State, d *Demand, k *Machine, c *cli
 	use := &l.Utilization[state]
 
 	memory := d.UsableMemory(k) * d.Limits.Memory
-	index := stored*d.IndexBytes + k.BaseMemoryBytes
+	index := stored*d.IndexBytes + d.fixedMemory(k)
 	use[planfile.IndexMemory] = utilization(index, memory)
 	if d.MemoryBytes > 0 {
 		use[planfile.Memory] = utilization(index+stored*d.MemoryBytes+d.ConnectionMemory, memory)

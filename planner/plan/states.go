@@ -267,7 +267,8 @@ func (d *Demand) ClientDeviceUse(opShare, writeShare float64, k *Machine, mark f
 
 func (d *Demand) clientDeviceWork(opShare, writeShare, mark float64) deviceWork {
 	reads, writes := d.IndexPages(opShare, writeShare, mark)
-	return deviceWork{opShare*d.FlashReads + reads, opShare*d.FlashReadPagesPerSec + reads,
+	readShare := d.deviceReadShare(opShare)
+	return deviceWork{readShare*d.FlashReads + reads, readShare*d.FlashReadPagesPerSec + reads,
 		writeShare * d.FlashWriteBytesPerSec, writeShare*d.SyncWrites + writes}
 }
 

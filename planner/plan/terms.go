@@ -161,7 +161,7 @@ func (processPerNode) terms(s *Shape, d *Demand, k *Machine, l *Loads, u *Usage)
 
 	switch u.Resource {
 	case planfile.IndexMemory, planfile.Memory:
-		terms := []Term{{"index", stored * d.IndexBytes, stored * d.Records}, {"overhead", k.BaseMemoryBytes, 0}}
+		terms := []Term{{"index", stored * d.IndexBytes, stored * d.Records}, {"overhead", d.fixedMemory(k), 0}}
 		if u.Resource == planfile.Memory {
 			terms = append(terms, Term{"records", stored * d.MemoryBytes, 0}, Term{"connections", d.ConnectionMemory, d.connections})
 		}

@@ -55,6 +55,9 @@ type Storage struct {
 	StoredKeys bool // every record contains its key
 	// RenewalsPerRead is the number of records that a cache rewrites for each read, to evict the least recently used keys.
 	RenewalsPerRead float64
+	// ReadCacheBytes returns the size of the cache that keeps the hottest records of a namespace off its devices, on a
+	// server with the given memory. It is nil if plans count on no such cache.
+	ReadCacheBytes func(memory int64) int64
 	// Compression lists the values of the key compression that the store supports, if it is a Compressor.
 	Compression []string
 }

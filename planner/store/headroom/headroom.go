@@ -43,7 +43,12 @@ func New(string) store.Store {
 
 			DeployCommand: "headroom-node init %s --hosts hosts.yaml -o DIR",
 		},
-		Storage: store.Storage{Flash: true, Compression: []string{requirements.DictionaryCompression}, RenewalsPerRead: renewalsPerRead},
+		Storage: store.Storage{
+			Flash:           true,
+			Compression:     []string{requirements.DictionaryCompression},
+			RenewalsPerRead: renewalsPerRead,
+			ReadCacheBytes:  sizing.ReadCacheBytes,
+		},
 		Replication: store.Replication{Sync: true, Strong: true, QuorumReads: true, FillDelay: true, SilentFailureDelay: silentFailureDelay,
 			MinMigrateRate: sizing.MinMigrationRate},
 		API: store.API{
