@@ -54,6 +54,7 @@ var allCases = []benchCase{
 		setup{workload: "ycsb-b records=20k value-size=1KiB", inFlight: 256, roundTrip: farRoundTrip}.run},
 	{"flash", "uniform gets, 1 KiB, Headroom from a file and the others from memory",
 		setup{workload: deviceGetsWorkload, inFlight: 64, onDevice: true}.run},
+	{"read-cache", "YCSB-B and uniform gets, 1 KiB, from a file, with a read cache of 5 % of the data and without one", measureReadCache},
 	{"lone", "YCSB-B, 100 B, one operation at a time",
 		setup{workload: "ycsb-b records=10k value-size=100B", inFlight: 1}.run},
 	{"device", "uniform gets, 1 KiB, from a file, against fio with the same read sizes",

@@ -74,6 +74,7 @@ func (c *comparison) addGenerator(s server, url, credentials string) {
 
 // runGenerator measures one run of d. The generator's CPU time is that of this whole process.
 func (c *comparison) runGenerator(d *drive.Driver, srv server) roundSample {
+	d.SetSeed(d.Seed() + 1) // a cache would learn the keys of a round that is repeated
 	cfg := d.Config()
 
 	// The CPU meter covers only the measured phase, as the rate does.
@@ -154,7 +155,7 @@ func (c *comparison) runSDK(program, mode string, cluster *testbed.Cluster) roun
 // addDeviceSides adds two sides: a node that keeps its records in a file, and fio, which reads the same file with
 // the node's read sizes.
 func (c *comparison) addDeviceSides() {
-	cluster := c.addNodes(headroomName, c.currentVersion(), nil)
+	cluster := c.addNodes(headroomName, c.currentVersion(), map[string]string{"read-cache-size": "0"})
 	if !checkInstalled("fio") {
 		return
 	}
