@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"headroom/hack/virtualtime"
 	"headroom/node/cluster"
 	"headroom/node/disk"
 	"headroom/node/disk/faulty"
@@ -64,7 +65,8 @@ func checkCache(t *testing.T, c *readCache) {
 				}
 			}
 		}
-		if got, want := fmt.Sprint(at, records, used, handIsAtItem), fmt.Sprint(len(s.arena), s.numRecords, s.usedBytes, true); got != want {
+		got := fmt.Sprint(at, records, used, handIsAtItem)
+		if want := fmt.Sprint(len(s.arena), s.numRecords, s.usedBytes, true); got != want {
 			t.Fatalf("end, records, bytes and hand of the items: %s, want %s", got, want)
 		}
 	}
@@ -276,7 +278,7 @@ func (g *gatedDevice) ReadAt(p []byte, off int64) error {
 
 func TestConcurrentBlockingReadsShareOneDeviceRead(t *testing.T) {
 	for _, failure := range []error{nil, disk.ErrGone} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			cfg := cachedConfig(4<<20, 128<<10)
 			device := &gatedDevice{Device: cfg.Log.Devices[0]}
 			cfg.Log.Devices[0] = device
