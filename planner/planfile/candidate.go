@@ -43,7 +43,7 @@ type Candidate struct {
 	MTTDLYears         *float64 `json:"mttdl_years"`                     // the mean time until the first partition is lost
 	DowntimeSecPerYear *float64 `json:"unavailable_s_per_year"`
 	PFeasible          float64  `json:"p_feasible"`     // the probability of meeting the requirements, from 0 to 1
-	LowWaterMark       *float64 `json:"low_water_mark"` // the live share of a block when it is defragmented, in the fullest state; null without devices
+	LowWaterMark       *float64 `json:"low_water_mark"` // the live share at which a block is defragmented; null without devices
 	// DriveWritesPerDay is the number of drive writes per day on the fullest node, or 0 without devices.
 	// It is limited by the endurance resource if the user owns the devices.
 	DriveWritesPerDay float64 `json:"drive_writes_per_day,omitempty"`
