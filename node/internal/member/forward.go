@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -78,7 +79,7 @@ func (ns *Namespace) forward(now cluster.Instant, to cluster.NodeID, q *txn.Requ
 		node:     to,
 		stripe:   uint8(stripe),
 		isRead:   isRepeatableRead(q.Kind),
-		deadline: q.Deadline,
+		deadline: cmp.Or(q.Deadline, cluster.Never),
 	})
 	if !ok {
 		n.reply(q.From, &wire.Reply{Status: wire.StatusNotMaster})
@@ -184,14 +185,9 @@ func (n *Node) StripeLost(peer cluster.NodeID, stripe int) {
 	}
 }
 
-// failForwards fails the forwarded requests that are overdue or whose connection is lost.
+// failForwards fails the forwarded requests that are overdue or whose connection is lost. isLost may be nil.
 func (n *Node) failForwards(isLost func(*forwardedRequest) bool) {
-	now := n.host.Now()
-	hasFailed := func(r *forwardedRequest) bool {
-		isOverdue := r.deadline != 0 && now >= r.deadline
-		return isOverdue || isLost(r)
-	}
-	for _, r := range n.forwards.takeIf(hasFailed) {
+	for _, r := range n.forwards.takeFailed(n.host.Now(), isLost) {
 		n.reply(r.origin, &wire.Reply{Status: r.statusIfLost()})
 	}
 }
@@ -210,6 +206,6 @@ func (n *Node) SweepRequests() (busy bool) {
 		}
 	}
 	n.slowness.ackDelays.Store(delays.byNode)
-	n.failForwards(func(*forwardedRequest) bool { return false })
+	n.failForwards(nil)
 	return busy || n.forwards.len() > 0
 }

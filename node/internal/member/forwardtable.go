@@ -48,6 +48,7 @@ type forwardRing struct {
 	mu           contention.Mutex // guards all below
 	lastSequence uint32
 	count        int
+	nextDeadline cluster.Instant    // no request is overdue before this time
 	slots        []forwardedRequest // a power of two of them, at most half in use
 	_            [64]byte           // keeps the rings on different cache lines
 }
@@ -84,6 +85,7 @@ func (r *forwardRing) add(index uint32, request *forwardedRequest) (id uint32, o
 			*slot = *request
 			slot.id, slot.inFlight = id, true
 			r.count++
+			r.nextDeadline = min(r.nextDeadline, slot.deadline)
 			return id, true
 		}
 	}
@@ -123,20 +125,33 @@ func (r *forwardRing) takeLocked(slot *forwardedRequest) forwardedRequest {
 	return request
 }
 
-// takeIf removes and returns the requests that match, those of each ring oldest first.
-func (t *forwardTable) takeIf(matches func(*forwardedRequest) bool) (taken []forwardedRequest) {
+// takeFailed removes and returns the requests that are overdue or lost, those of each ring oldest first. isLost may be nil.
+func (t *forwardTable) takeFailed(now cluster.Instant, isLost func(*forwardedRequest) bool) (failed []forwardedRequest) {
 	for i := range t {
-		r := &t[i]
-		r.mu.Lock()
-		for j := 0; j < len(r.slots) && r.count > 0; j++ {
-			if slot := &r.slots[j]; slot.inFlight && matches(slot) {
-				taken = append(taken, r.takeLocked(slot))
-			}
-		}
-		r.mu.Unlock()
+		failed = t[i].appendFailed(failed, now, isLost)
 	}
-	slices.SortFunc(taken, func(a, b forwardedRequest) int { return cmp.Compare(a.id, b.id) })
-	return taken
+	slices.SortFunc(failed, func(a, b forwardedRequest) int { return cmp.Compare(a.id, b.id) })
+	return failed
+}
+
+func (r *forwardRing) appendFailed(failed []forwardedRequest, now cluster.Instant, isLost func(*forwardedRequest) bool) []forwardedRequest {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if isLost == nil && now < r.nextDeadline { // most sweeps end here, without reading the slots
+		return failed
+	}
+
+	r.nextDeadline = cluster.Never
+	for i := range r.slots {
+		switch slot := &r.slots[i]; {
+		case !slot.inFlight:
+		case now >= slot.deadline, isLost != nil && isLost(slot):
+			failed = append(failed, r.takeLocked(slot))
+		default:
+			r.nextDeadline = min(r.nextDeadline, slot.deadline)
+		}
+	}
+	return failed
 }
 
 func (t *forwardTable) len() (count int) {

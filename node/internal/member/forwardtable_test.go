@@ -39,10 +39,27 @@ func TestEachForwardedRequestIsTakenOnce(t *testing.T) {
 			delete(want, id)
 		}
 
-		if got := table.takeIf(func(*forwardedRequest) bool { return true }); len(got) != len(want) || table.len() != 0 {
+		if got := table.takeFailed(0, func(*forwardedRequest) bool { return true }); len(got) != len(want) || table.len() != 0 {
 			t.Errorf("seed %d: took %d requests and left %d, want %d and none", seed, len(got), table.len(), len(want))
 		}
 	}
+}
+
+func TestAForwardedRequestFailsAtItsDeadline(t *testing.T) {
+	var table forwardTable
+	f := func(now cluster.Instant, want int) {
+		t.Helper()
+		if got := len(table.takeFailed(now, nil)); got != want {
+			t.Errorf("%d requests fail at %d, want %d", got, now, want)
+		}
+	}
+	table.add(&forwardedRequest{deadline: 30})
+	f(5, 0)
+	table.add(&forwardedRequest{deadline: 10})
+	f(9, 0)
+	f(10, 1)
+	f(29, 0)
+	f(30, 1)
 }
 
 func TestOneClientCanFillTheForwardTable(t *testing.T) {
@@ -58,7 +75,7 @@ func TestOneClientCanFillTheForwardTable(t *testing.T) {
 func TestALostStripeFailsOnlyItsForwardedRequests(t *testing.T) {
 	n := &Node{host: &isolatedHost{}}
 	add := func(node cluster.NodeID, stripe uint8) uint32 {
-		id, _ := n.forwards.add(&forwardedRequest{node: node, stripe: stripe})
+		id, _ := n.forwards.add(&forwardedRequest{node: node, stripe: stripe, deadline: cluster.Never})
 		return id
 	}
 	lost := add(2, 1)
