@@ -132,10 +132,27 @@ func (rs Records) ConfirmVotes(v *cluster.View) Records {
 
 	next := Records{}
 	for id, r := range rs {
-		r.NewVote, r.AddedIn = Confirmed, 0
+		r.NewVote = Confirmed
 		next[id] = r
 	}
 	return next
+}
+
+// shareConfirmations confirms all votes that a view has added if one of them is confirmed. Each member reports only its own
+// record, and may not have heard all others yet. A mixture would count voters that no node has ever counted together.
+func (rs Records) shareConfirmations() {
+	isConfirmed := map[uint64]bool{} // by Standing.AddedIn
+	for _, r := range rs {
+		if r.NewVote != Added && !r.Provisional {
+			isConfirmed[r.AddedIn] = true
+		}
+	}
+	for id, r := range rs {
+		if r.NewVote == Added && isConfirmed[r.AddedIn] {
+			r.NewVote = Confirmed
+			rs[id] = r
+		}
+	}
 }
 
 // IsMajority reports whether the view has more than half of the members. A new cluster has none yet.
@@ -178,6 +195,7 @@ func Decide(v *cluster.View, reports []Report) (next Records, overruled []cluste
 		r.Replacing = !r.Provisional && isReplacing(m, reports[i].Records[m.Node], reports)
 		next[m.Node] = r
 	}
+	next.shareConfirmations()
 	next.recordMajority(v)
 	next.applyRequests(v, reports)
 	next.recordMajority(v) // a forced removal may have made v a majority

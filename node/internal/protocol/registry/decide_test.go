@@ -250,6 +250,19 @@ func TestASecondAdditionStillNeedsAMajorityOfTheFirst(t *testing.T) {
 	f(false, 1, 4, 5)
 }
 
+func TestTwoOfThreeAreAMajorityIfOnlyOneHasConfirmedTheVotes(t *testing.T) {
+	w := &world{records: map[cluster.NodeID]Records{}, deaf: map[cluster.NodeID]bool{2: true}}
+	w.commit([]cluster.NodeID{1, 2, 3}, []cluster.NodeID{1, 2, 3}, nil)
+
+	// A member leaves the records of the other members out of its report.
+	delete(w.records[1], 2)
+	delete(w.records[2], 1)
+	side := []cluster.NodeID{1, 2}
+	if votes := w.commit(side, nil, nil).CountVotes(viewOf(0, side)); !votes.CanDecide() {
+		t.Errorf("the votes are %+v, want a majority", votes)
+	}
+}
+
 // Nodes join, any member may miss any commit or its confirmation, and the network splits in any way.
 func TestTwoSidesNeverBothHaveAMajority(t *testing.T) {
 	majorities := 0

@@ -82,7 +82,7 @@ type Standing struct {
 	Provisional bool
 	// NewVote is set from the view that gives the node its vote until all members of a majority's view have committed that view.
 	NewVote NewVote
-	// AddedIn is the counter of that view while NewVote is Added.
+	// AddedIn is the counter of the view that has last added the vote.
 	AddedIn uint64
 	// Outvoted means that a majority has formed a view without the node since LastView.
 	Outvoted bool
