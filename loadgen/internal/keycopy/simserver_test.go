@@ -78,7 +78,8 @@ type simShard struct {
 }
 
 func (w *simWorld) newCluster(name string, shards int, isNode bool, roundTrip time.Duration) *simCluster {
-	c := &simCluster{simWorld: w, name: name, isNode: isNode, roundTrip: roundTrip, deletedAt: map[Key]int{}, writtenAt: map[Key]time.Time{}}
+	c := &simCluster{simWorld: w, name: name, isNode: isNode, roundTrip: roundTrip,
+		deletedAt: map[Key]int{}, writtenAt: map[Key]time.Time{}}
 	for i := range shards {
 		c.firstSlots = append(c.firstSlots, i*16384/shards)
 		c.shards = append(c.shards, &simShard{simCluster: c, addr: c.newAddr(), replicaAddr: c.newAddr(), runID: w.next(),

@@ -156,7 +156,8 @@ func (c *lruCache) isolateFor(d time.Duration, n *Node, load func()) {
 	c.run(d, load)
 
 	// The node stays apart until the views have merged.
-	for deadline := c.World.now.Add(time.Minute); len(n.View().Members) < len(c.World.Nodes) && c.World.now < deadline && c.World.Err == nil; {
+	deadline := c.World.now.Add(time.Minute)
+	for len(n.View().Members) < len(c.World.Nodes) && c.World.now < deadline && c.World.Err == nil {
 		c.run(10*time.Millisecond, load)
 	}
 	if renewals() > before {
@@ -251,6 +252,33 @@ func TestExpiredRecordsNeverPushLiveOnesOut(t *testing.T) {
 	}
 }
 
+// evictOn turns the cache over on one side, and reads the sessions there, except for one.
+func evictOn(c *lruCache, n *Node, unread int) {
+	c.pad = 3000 // a build with 128 partitions lists only some hundred keys
+	for range 300 {
+		c.insert(n)
+		for range 4 {
+			if key := c.rand.IntN(sessions); key != unread {
+				c.get(n, key)
+			}
+		}
+		c.run(20*time.Millisecond, nil)
+	}
+	c.pad = 1000
+}
+
+func queryKeys(c *lruCache, n *Node, key int, digests uint16) {
+	status := wire.StatusTimeout
+	n.proc.core.Submit(&txn.Request{
+		Request: wire.Request{Digest: c.digest(key), Body: (&wire.KeyQuery{Digests: digests}).Append(nil)},
+		Kind:    wire.KindRedisKeys,
+		From:    txn.RequestSource{Conn: &replyConn{onReply: func(r *wire.Reply) { status = r.Status }}},
+	})
+	if status != wire.StatusOK {
+		c.World.fail("the key query ends with %v", status)
+	}
+}
+
 // The larger side turns the cache over, and renews the sessions. Node 3 is cut off, and serves one kind of request.
 func TestAMergeDropsOnlyTheRecordsThatTheOtherSideMayHaveChanged(t *testing.T) {
 	f := func(name string, changesKey bool, request func(c *lruCache, n *Node, key int)) {
@@ -291,33 +319,6 @@ func TestAMergeDropsOnlyTheRecordsThatTheOtherSideMayHaveChanged(t *testing.T) {
 					t.Error("the changed record has survived")
 				}
 			})
-		}
-	}
-
-	// evictOn turns the cache over on one side, and reads the sessions there, except for one.
-	evictOn := func(c *lruCache, n *Node, unread int) {
-		c.pad = 3000 // a build with 128 partitions lists only some hundred keys
-		for range 300 {
-			c.insert(n)
-			for range 4 {
-				if key := c.rand.IntN(sessions); key != unread {
-					c.get(n, key)
-				}
-			}
-			c.run(20*time.Millisecond, nil)
-		}
-		c.pad = 1000
-	}
-
-	queryKeys := func(c *lruCache, n *Node, key int, digests uint16) {
-		status := wire.StatusTimeout
-		n.proc.core.Submit(&txn.Request{
-			Request: wire.Request{Digest: c.digest(key), Body: (&wire.KeyQuery{Digests: digests}).Append(nil)},
-			Kind:    wire.KindRedisKeys,
-			From:    txn.RequestSource{Conn: &replyConn{onReply: func(r *wire.Reply) { status = r.Status }}},
-		})
-		if status != wire.StatusOK {
-			c.World.fail("the key query ends with %v", status)
 		}
 	}
 
