@@ -366,11 +366,8 @@ func TestCrashAtEveryOperationLosesNothingFlushed(t *testing.T) {
 		if err := r.ledger.check(r.e); err != nil {
 			t.Error(err)
 		}
-		if mode.compresses && ops >= 100 && r.compressedOps < ops/3 {
-			t.Errorf("records were compressed during only %d of %d operations", r.compressedOps, ops)
-		}
-		if ops >= 100 && !failed && !r.hasDefragmented {
-			t.Errorf("%+v: no block was defragmented", mode)
+		if ops >= 100 && !failed {
+			r.checkCoverage(t)
 		}
 		if r.alarms*50 > points {
 			t.Errorf("%d of %d crashes are called damage", r.alarms, points)
@@ -380,6 +377,17 @@ func TestCrashAtEveryOperationLosesNothingFlushed(t *testing.T) {
 	}
 	if *crashOps >= 2000 && points < 10_000 && !failed {
 		t.Errorf("only %d crash points", points)
+	}
+}
+
+// checkCoverage checks that the script has exercised the background work.
+func (r *rig) checkCoverage(t *testing.T) {
+	t.Helper()
+	if r.compresses && r.compressedOps < r.ops/3 {
+		t.Errorf("records were compressed during only %d of %d operations", r.compressedOps, r.ops)
+	}
+	if !r.hasDefragmented {
+		t.Error("no block was defragmented")
 	}
 }
 

@@ -159,7 +159,8 @@ func TestTheEnginePatternMatchesTheEngine(t *testing.T) {
 
 			// The engine has no fixed mark, so the pattern gets the mean live share of the blocks that were freed.
 			after := e.Devices()[0]
-			configs[i].Load.DefragLowWater = float64(after.MovedBytes-before.MovedBytes) / float64((after.FreedBlocks-before.FreedBlocks)*testBlock)
+			moved, freed := after.MovedBytes-before.MovedBytes, (after.FreedBlocks-before.FreedBlocks)*testBlock
+			configs[i].Load.DefragLowWater = float64(moved) / float64(freed)
 		}
 	})
 	for i, cfg := range configs {
