@@ -3,8 +3,6 @@ package lineage
 import (
 	"encoding/binary"
 	"slices"
-	"sync"
-	"sync/atomic"
 
 	"headroom/node/cluster"
 	"headroom/node/record"
@@ -142,12 +140,8 @@ func ReadAccesses(in *wire.Reader) (list Accesses) {
 	return list
 }
 
-// AccessLog collects a member's Accesses. The zero value is ready to use. It is safe for concurrent use.
+// AccessLog collects a member's Accesses. The zero value is ready to use.
 type AccessLog struct {
-	// These flags spare most requests the lock. They are set while the current View records keys, and its first hit.
-	wantsKeys, wantsHit atomic.Bool
-
-	mu         sync.Mutex       // guards all below; a leaf lock
 	views      Accesses         // oldest first
 	members    []cluster.Member // the members of the current View
 	writesLeft int              // see Begin
@@ -155,9 +149,6 @@ type AccessLog struct {
 
 // Begin starts the entry of a new View. It records at most maxWrites writes and misses.
 func (l *AccessLog) Begin(self cluster.NodeID, v *cluster.View, maxWrites int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-
 	if n := len(l.views); n > 0 {
 		l.views[n-1].Gone = nil
 		for _, m := range l.members {
@@ -176,14 +167,16 @@ func (l *AccessLog) Begin(self cluster.NodeID, v *cluster.View, maxWrites int) {
 		}
 	}
 	l.views = append(l.views[max(len(l.views)+1-MaxViews, 0):], a)
-	l.wantsKeys.Store(a.IsComplete)
-	l.wantsHit.Store(a.IsComplete)
 }
+
+// WantsKeys reports whether the current View still records requests.
+func (l *AccessLog) WantsKeys() bool { return len(l.views) > 0 && l.views[len(l.views)-1].IsComplete }
+
+// WantsHit reports whether a read that finds its record would change the log.
+func (l *AccessLog) WantsHit() bool { return l.WantsKeys() && !l.views[len(l.views)-1].HasHits }
 
 // Abandon records that the member has stopped replicating one of its writes.
 func (l *AccessLog) Abandon() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	if n := len(l.views); n > 0 {
 		l.views[n-1].HasAbandoned = true
 	}
@@ -191,38 +184,30 @@ func (l *AccessLog) Abandon() {
 
 // RecordScan records a scan. It may have missed any evicted record, which its client would otherwise have deleted.
 func (l *AccessLog) RecordScan() {
-	if !l.wantsKeys.Load() {
+	if !l.WantsKeys() {
 		return
 	}
 
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	current := &l.views[len(l.views)-1]
 	current.Keys = nil
 	current.IsComplete = false
-	l.wantsKeys.Store(false)
 }
 
 // RecordRead records a read. A miss counts as a write, because the client may rely on the record's absence.
 func (l *AccessLog) RecordRead(d *record.Digest, isHit bool) {
 	if !isHit {
 		l.RecordWrite(d)
-	} else if l.wantsHit.Load() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
+	} else if l.WantsHit() {
 		l.views[len(l.views)-1].HasHits = true
-		l.wantsHit.Store(false)
 	}
 }
 
 // RecordWrite records a put or a delete.
 func (l *AccessLog) RecordWrite(d *record.Digest) {
-	if !l.wantsKeys.Load() {
+	if !l.WantsKeys() {
 		return
 	}
 
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	current := &l.views[len(l.views)-1]
 	if i, found := slices.BinarySearch(current.Keys, accessKey(d)); !found {
 		current.Keys = slices.Insert(current.Keys, i, accessKey(d))
@@ -244,13 +229,10 @@ func (l *AccessLog) RecordWrite(d *record.Digest) {
 		}
 		room -= len(a.Keys)
 	}
-	l.wantsKeys.Store(current.IsComplete)
 }
 
 // Report returns a copy of the log.
 func (l *AccessLog) Report() Accesses {
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	list := slices.Clone(l.views)
 	for i := range list {
 		list[i].Keys = slices.Clone(list[i].Keys)

@@ -50,7 +50,7 @@ type Replicas interface {
 //
 // Calls of Step must not overlap. The other methods may be called from any goroutine.
 type Evictor struct {
-	Accesses lineage.AccessLog // the requests that this node has served
+	Accesses AccessLog // the requests that this node has served
 
 	cfg      *Config
 	reaper   *Reaper

@@ -36,7 +36,7 @@ func (e *Evictor) beginAccesses(committed *viewplan.Namespace) {
 	case len(e.cfg.Node.AbsentNodes()) == 0: // the View matters only if some members never commit it, and then it is short
 		maxWrites = 256
 	}
-	e.Accesses.Begin(e.cfg.Self, v, maxWrites)
+	e.Accesses.withLock(func() { e.Accesses.log.Begin(e.cfg.Self, v, maxWrites) })
 }
 
 // IsRenewalDue implements txn.Evictions.
