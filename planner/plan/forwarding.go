@@ -10,9 +10,9 @@ import (
 // direct get from memory. It is a ratio, so that it scales with a measured model. No model contains it, because models
 // are fitted only to runs with a store's own clients.
 //
-// The range covers the GETs in "The Redis protocol" of hack/docs/benchmarks.md, with and without a pipeline. Two in three
-// are forwarded there, so each row gives 1.5 * (time through one node / time of a direct GET - 1).
-var ForwardCPU = model.Estimate{P10: 1.3, P50: 2.1, P90: 2.9}
+// The range covers the GETs in "The Redis protocol" of hack/docs/benchmarks.md, with and without a pipeline and TLS. Two
+// in three are forwarded there, so each row gives 1.5 * (time through one of three nodes / time on one node - 1).
+var ForwardCPU = model.Estimate{P10: 1.4, P50: 2.9, P90: 3.2}
 
 // Forwards reports whether the clients send requests to any node, which forwards them to the master.
 func Forwards(s store.Store, r *requirements.Requirements) bool {
