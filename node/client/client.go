@@ -72,7 +72,7 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	d, err := newTransportDialer(&cfg)
+	d, err := newTransportDialer(ctx, &cfg)
 	if err != nil {
 		return nil, err
 	}

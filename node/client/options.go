@@ -72,9 +72,6 @@ type Config struct {
 	// ManualFlush promises that Flush follows all Queued calls. The client then does not wake up every few
 	// milliseconds to send them, which matters in a process with many clients.
 	ManualFlush bool
-	// Loops, if not nil, lets the clients that have the same value share the goroutines that read their connections. It is
-	// for load generators that simulate many clients.
-	Loops *transport.SharedLoops
 	// PacketConn replaces the UDP socket, for simulated networks. The Client
 	// closes it.
 	PacketConn net.PacketConn

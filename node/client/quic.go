@@ -13,9 +13,9 @@ import (
 // transportDialer opens links over TCP or QUIC, with package transport.
 type transportDialer struct{ dialer *transport.Dialer }
 
-func newTransportDialer(cfg *Config) (dialer, error) {
+func newTransportDialer(ctx context.Context, cfg *Config) (dialer, error) {
 	tc := transport.DialerConfig{Insecure: cfg.Insecure, Credentials: cfg.Identity, PacketConn: cfg.PacketConn, Protocol: cfg.Transport}
-	tc.Loops = cfg.Loops
+	tc.Loops = transport.SharedLoopsFrom(ctx)
 	if !cfg.Insecure && cfg.Identity.Roots == nil && cfg.Credentials != "" {
 		var err error
 		if tc.Credentials, err = certs.Load(cfg.Credentials); err != nil {

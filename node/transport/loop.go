@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -48,6 +49,20 @@ type SharedLoops struct {
 func (s *SharedLoops) Enable() (disable func()) {
 	s.users.Add(1)
 	return sync.OnceFunc(func() { s.users.Add(-1) })
+}
+
+type sharedLoopsKey struct{}
+
+// WithSharedLoops returns a context with which client.Dial uses s. Only a load generator needs that, so it is not a field of
+// client.Config, which every later release has to keep.
+func WithSharedLoops(ctx context.Context, s *SharedLoops) context.Context {
+	return context.WithValue(ctx, sharedLoopsKey{}, s)
+}
+
+// SharedLoopsFrom returns the loops that WithSharedLoops has added to ctx, or nil.
+func SharedLoopsFrom(ctx context.Context) *SharedLoops {
+	s, _ := ctx.Value(sharedLoopsKey{}).(*SharedLoops)
+	return s
 }
 
 // sharedLoopHandler is the ClientHandler of a dialed connection. Once the loops are disabled, any frame ends its stay.

@@ -185,7 +185,7 @@ func (t *Target) dialClient(ctx context.Context, i int) (*session, error) {
 		return nil, err
 	}
 
-	s.Client, err = client.Dial(ctx, client.Config{
+	s.Client, err = client.Dial(transport.WithSharedLoops(ctx, &t.loops), client.Config{
 		PacketConn:  sock,
 		Seeds:       cfg.Seeds,
 		Credentials: cfg.Credentials,
@@ -196,7 +196,6 @@ func (t *Target) dialClient(ctx context.Context, i int) (*session, error) {
 		ReadZone:    cfg.ReadFrom.zoneOf(i),
 		AfterDone:   s.afterDone,
 		ManualFlush: true,
-		Loops:       &t.loops,
 	})
 	if err != nil {
 		return nil, err
