@@ -43,17 +43,25 @@ var managedFlags = []string{"node-id", "cluster-name", "listen", "seed", "http",
 
 var flagNamePattern = regexp.MustCompile(`(?m)^\s+(?:-\w, )?--([a-z0-9-]+)`)
 
+// helpArgs make a node list its flags. Earlier releases have only one form of help, and ignore the words after --help.
+var helpArgs = []string{"run", "--help", "--all"}
+
 // SettingKeys reads the flags from the binary's help, because the binary may be of another release.
-// Earlier releases have only one form of help, and ignore the words after --help.
 func (headroom) SettingKeys(binary string) (keys []string, err error) {
-	out, err := exec.Command(binary, "run", "--help", "--all").CombinedOutput() // the exit code may be 0 or 2
-	for _, m := range flagNamePattern.FindAllStringSubmatch(string(out), -1) {
+	out, err := exec.Command(binary, helpArgs...).CombinedOutput()
+	return parseSettingKeys(binary, out, err)
+}
+
+// parseSettingKeys returns the settings in a binary's help. It reports runErr only if there are none, because the exit
+// code may be 0 or 2.
+func parseSettingKeys(binary string, help []byte, runErr error) (keys []string, err error) {
+	for _, m := range flagNamePattern.FindAllStringSubmatch(string(help), -1) {
 		if !slices.Contains(managedFlags, m[1]) {
 			keys = append(keys, m[1])
 		}
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("%s run --help lists no flags: %v", binary, err)
+		return nil, fmt.Errorf("%s run --help lists no flags: %v", binary, runErr)
 	}
 	return keys, nil
 }
@@ -90,7 +98,7 @@ func (headroom) DescribeDurability(cfg *Config, device string) string {
 }
 
 func (headroom) createNodes(ctx context.Context, c *Cluster) (err error) {
-	if c.cfg.Flags, err = c.cfg.flagsWithoutReadCache(); err != nil {
+	if c.cfg.Flags, err = c.cfg.flagsWithoutReadCache(ctx); err != nil {
 		return err
 	}
 	if c.cfg.Fleet != nil {
@@ -147,25 +155,49 @@ func (headroom) createNodes(ctx context.Context, c *Cluster) (err error) {
 }
 
 // flagsWithoutReadCache returns Flags, with the flag that turns the read cache off where KeepReadCache calls for it.
-func (cfg *Config) flagsWithoutReadCache() (map[string]string, error) {
+func (cfg *Config) flagsWithoutReadCache(ctx context.Context) (map[string]string, error) {
 	const key = "read-cache-size"
 	hasDevices := cfg.DevicePathPrefix != nil || cfg.Flags["device"] != ""
 	if !hasDevices || cfg.KeepReadCache || cfg.Flags[key] != "" {
 		return cfg.Flags, nil
 	}
 
-	// A release without a read cache rejects the flag. A fleet without a local binary runs this release.
-	if cfg.Binary != "" {
-		keys, err := headroom{}.SettingKeys(cfg.Binary)
-		if err != nil || !slices.Contains(keys, key) {
-			return cfg.Flags, err
-		}
+	// A release without a read cache rejects the flag.
+	keys, err := cfg.nodeSettingKeys(ctx)
+	if err != nil || !slices.Contains(keys, key) {
+		return cfg.Flags, err
 	}
 
 	flags := map[string]string{}
 	maps.Copy(flags, cfg.Flags)
 	flags[key] = "0"
 	return flags, nil
+}
+
+// nodeSettingKeys returns the settings of the program that the nodes run. A fleet's may be of another release than Binary.
+func (cfg *Config) nodeSettingKeys(ctx context.Context) ([]string, error) {
+	if cfg.Fleet == nil {
+		return headroom{}.SettingKeys(cfg.Binary)
+	}
+
+	const maxHelpBytes = 1 << 20
+	a := cfg.Fleet.Nodes[0]
+	help, err := runNodeProgram(ctx, a, "help", helpArgs, maxHelpBytes)
+	return parseSettingKeys(a.Name+": "+host.NodeProgram, help, err)
+}
+
+// runNodeProgram runs a command of the node's program on a host, and returns up to maxBytes from the end of its output.
+func runNodeProgram(ctx context.Context, a *host.Agent, name string, args []string, maxBytes int64) ([]byte, error) {
+	if _, err := a.Start(ctx, host.Command{Name: name, Path: a.Paths[host.NodeProgram], Args: args}); err != nil {
+		return nil, err
+	}
+	code, err := a.Wait(ctx, name)
+	if err == nil && code != 0 {
+		err = fmt.Errorf("exit status %d", code)
+	}
+
+	out, logErr := a.Log(ctx, name, maxBytes)
+	return out, cmp.Or(err, logErr)
 }
 
 // createHostNodes implements createNodes for Config.Fleet. The certificate authority stays on this
@@ -313,14 +345,5 @@ func (c *Cluster) setRoster(ctx context.Context) (out []byte, err error) {
 		return exec.CommandContext(ctx, c.cfg.Binary, append(args, c.CredentialsDir())...).CombinedOutput()
 	}
 	a := c.cfg.Fleet.Generators[0]
-	cmd := host.Command{Name: "roster", Path: a.Paths[host.NodeProgram], Args: append(args, ClientCredentials(a))}
-	if _, err := a.Start(ctx, cmd); err != nil {
-		return nil, err
-	}
-	code, err := a.Wait(ctx, "roster")
-	if code != 0 {
-		out, _ = a.Log(ctx, "roster", logTailBytes) // the log is needed only to explain the failure
-		err = cmp.Or(err, fmt.Errorf("exit status %d", code))
-	}
-	return out, err
+	return runNodeProgram(ctx, a, "roster", append(args, ClientCredentials(a)), logTailBytes)
 }

@@ -14,14 +14,21 @@ import (
 	"testing"
 	"time"
 
+	"headroom/loadgen/host"
 	"headroom/loadgen/result"
 )
 
 // TestMain lets the test binary play headroom-node: a process that serves
-// /readyz and /status. Its View holds every fake node whose process lives.
+// /readyz and /status. Its View holds every fake node whose process lives. It also plays a host's agent.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == "run" {
 		fakeNode(os.Args[2:])
+		return
+	}
+	if len(os.Args) > 1 && os.Args[1] == "agent" {
+		if err := host.Serve(context.Background(), host.ServeConfig{In: os.Stdin, Out: os.Stdout}); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+		}
 		return
 	}
 	os.Exit(m.Run())

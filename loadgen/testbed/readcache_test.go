@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"headroom/loadgen/host"
 )
 
 // nodeWithFlags returns a program whose help lists the given flags.
@@ -16,6 +18,22 @@ func nodeWithFlags(t *testing.T, flags ...string) string {
 		t.Fatal(err)
 	}
 	return path
+}
+
+// fleetWith returns a fleet whose only host is this machine, and has the given node program.
+func fleetWith(t *testing.T, node string) *host.Fleet {
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	inv := &host.Inventory{Nodes: []host.Entry{{Name: host.LocalName, Address: "127.0.0.1", Dir: t.TempDir()}}}
+	fleet := host.Connect(t.Context(), inv, &host.Programs{Paths: map[string]string{host.LoadgenProgram: self, host.NodeProgram: node}})
+	t.Cleanup(func() { fleet.Close() })
+	if len(fleet.Nodes) == 0 {
+		t.Fatal(fleet.Close())
+	}
+	return fleet
 }
 
 func TestNodesOnDevicesHaveNoReadCacheUnlessAskedTo(t *testing.T) {
@@ -47,4 +65,6 @@ func TestNodesOnDevicesHaveNoReadCacheUnlessAskedTo(t *testing.T) {
 	f("KeepReadCache", Config{Binary: current, DevicePathPrefix: file, KeepReadCache: true})
 	f("memory", Config{Binary: current})
 	f("an earlier release", Config{Binary: earlier, DevicePathPrefix: file})
+	f("a host with an earlier release", Config{Binary: current, Fleet: fleetWith(t, earlier), DevicePathPrefix: file})
+	f("a host with a later release", Config{Binary: earlier, Fleet: fleetWith(t, current), DevicePathPrefix: file}, "--read-cache-size=0")
 }
