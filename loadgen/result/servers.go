@@ -15,6 +15,9 @@ const (
 	ProductAerospike = "aerospike"
 )
 
+// GatewaySetting is the key in Server.Settings for the other product's protocol through which a Headroom node was reached.
+const GatewaySetting = "gateway"
+
 // Server describes one server of the target, from the server's own statistics.
 type Server struct {
 	Name    string `json:"name"` // the server's samples are in nodes/NAME.csv
@@ -77,21 +80,18 @@ type RedisNode struct {
 	Servers []map[string]string `json:"servers"`
 }
 
-// products holds the properties that change how reports describe a product.
-var products = map[string]struct {
-	// isDefaultStore is set for Headroom, whose name reports omit.
-	isDefaultStore bool
-	// reportsReceiveBuffer is set if NodeSample.NetBusyPct covers the receive buffer as well as the link.
-	reportsReceiveBuffer bool
-}{ProductHeadroom: {isDefaultStore: true, reportsReceiveBuffer: true}, "": {isDefaultStore: true, reportsReceiveBuffer: true}}
+// isNative reports whether the server is a Headroom node that was reached through its own protocol.
+func (s *Server) isNative() bool {
+	return (s.Product == ProductHeadroom || s.Product == "") && s.Settings[GatewaySetting] == ""
+}
 
-// Title returns the capitalized name of the server's product, or "" for Headroom, whose name reports omit.
+// Title returns the capitalized name of the server's product, or "" for Headroom with its own protocol, whose name reports omit.
 func (s *Server) Title() string {
-	if products[s.Product].isDefaultStore {
+	if s.isNative() {
 		return ""
 	}
 	return display.Capitalize(s.Product)
 }
 
 // ReportsReceiveBuffer reports whether the server's network utilization covers its receive buffer.
-func (s *Server) ReportsReceiveBuffer() bool { return products[s.Product].reportsReceiveBuffer }
+func (s *Server) ReportsReceiveBuffer() bool { return s.isNative() }

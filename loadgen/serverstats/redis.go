@@ -22,7 +22,7 @@ var RedisConfigKeys = []string{
 // ParseRedisInfo reads the response to INFO.
 func ParseRedisInfo(text string) Table { return ParseTable(text, "\n", ":") }
 
-// RedisReading interprets the responses of a Redis or Valkey server to INFO, CONFIG GET and
+// RedisReading interprets the responses of a Redis, Valkey or Headroom server to INFO, CONFIG GET and
 // CLUSTER NODES. The last two may be empty.
 func RedisReading(info, config Table, clusterNodes string, limits Limits) *Reading {
 	r := newReading(result.ProductRedis, info)
@@ -36,6 +36,13 @@ func RedisReading(info, config Table, clusterNodes string, limits Limits) *Readi
 	}
 	r.Server.Settings = info.selectKeys("role", "connected_slaves", "cluster_enabled", "aof_enabled", "maxmemory", "maxmemory_policy")
 	maps.Copy(r.Server.Settings, config)
+
+	// A Headroom node states a Redis version only for its clients, and serves requests on all its cores.
+	if version := info["headroom_version"]; version != "" {
+		r.Server.Product, r.Server.Version, r.Server.Cores = result.ProductHeadroom, version, limits.Cores
+		r.Server.Settings[result.GatewaySetting] = result.ProductRedis
+		r.markNotMeasured(limits.Cores == 0, "CPU utilization: INFO does not report the node's number of cores (give --target-cores)")
+	}
 
 	r.Instance = info["run_id"]
 	r.CPUSec = info.Number("used_cpu_sys", "used_cpu_user")

@@ -63,6 +63,20 @@ func TestRedisIsLimitedByItsMainThread(t *testing.T) {
 	expect.Equal(t, "a restart changes the view", restarted.ViewKey != s.ViewKey, true)
 }
 
+func TestAHeadroomNodeIsNotTakenForRedis(t *testing.T) {
+	read := func(cpuSec int, limits Limits) *Reading {
+		info := fmt.Sprintf("redis_version:7.2.4\r\nheadroom_version:0.9.0\r\nused_cpu_sys:0\r\nused_cpu_user:%d\r\n", cpuSec)
+		return RedisReading(ParseRedisInfo(info), nil, "", limits)
+	}
+
+	limits := Limits{Cores: 8}
+	r := read(3, limits)
+	expect.Equal(t, "server", r.Server.Title()+" "+r.Server.Version, "Headroom 0.9.0")
+	expect.Equal(t, "receive buffer", r.Server.ReportsReceiveBuffer(), false)
+	expect.Equal(t, "CPUBusyPct", *r.Sample(read(1, limits), time.Second, limits).CPUBusyPct, 25)
+	expect.Equal(t, "CPUBusyPct without cores", read(3, Limits{}).Sample(read(1, Limits{}), time.Second, Limits{}).CPUBusyPct, nil)
+}
+
 func TestRedisClusterNodesGivePeersAndTopology(t *testing.T) {
 	const nodes = "a :7000@17000 myself,master - 0 0 1 connected 0-8000\nb 10.0.0.2:7000@17000,host %s - 0 0 2 connected\nc ::1:7001@17001 slave b 0 0 2 connected\n"
 	read := func(flags string) *Reading {

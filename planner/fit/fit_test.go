@@ -304,6 +304,9 @@ func TestRunsThatSayNothingAreNamed(t *testing.T) {
 	}})
 	f("merge the shards first", synthetic{id: "shard", reads: 100, change: func(s *result.Summary) { s.Shard = &result.Shard{Index: 1, NumShards: 2} }})
 	f("measure an AP namespace", synthetic{id: "strong", reads: 100, flags: map[string]string{"consistency": "strong"}})
+	f("use quic://", synthetic{id: "gateway", reads: 100, change: func(s *result.Summary) {
+		s.Servers = []result.Server{{Product: result.ProductHeadroom, Settings: map[string]string{result.GatewaySetting: "redis"}}}
+	}})
 	if _, _, err := fit.FitModel(fit.Config{Runs: []string{t.TempDir()}}); err == nil || !strings.Contains(err.Error(), "run folder") {
 		t.Errorf("an empty folder: %v", err)
 	}

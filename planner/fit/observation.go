@@ -169,6 +169,9 @@ func readObservation(dir string) (*observation, error) {
 		return nil, errors.New("it used a strongly consistent namespace; " +
 			"measure an AP namespace, because plans add the cost of strong consistency")
 	}
+	if gateway := r.NodeSetting(result.GatewaySetting); gateway != "" {
+		return nil, fmt.Errorf("it reached Headroom through %s://, which hides the other nodes and their work; use quic://", gateway)
+	}
 
 	from, to := steadyPeriod(s)
 	if s.IsSlice { // a slice is a very short run, whose node samples lie just outside its measured phase
