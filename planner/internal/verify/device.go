@@ -264,7 +264,8 @@ func (v *verifier) runDeviceWrites(ctx context.Context) ([]finding, error) {
 	// Amplification depends on the fill, so the run is compared with the model at the fill of the test's device.
 	dataBytes := data.records * int64(size.Device)
 	fill := float64(dataBytes) / float64(deviceSize(dataBytes, v.blockBytes(data)))
-	planned := float64(size.Device) * size.BlockFactor * model.WriteAmplification(model.OnDemandMark(fill))
+	amplification := model.WriteAmplification(model.OnDemandMark(fill))
+	planned := float64(size.Device) * size.BlockFactor * amplification
 	syncs := 0.0
 	if v.evaluator.Demand.SyncWrites {
 		planned += model.PageBytes
@@ -278,19 +279,28 @@ func (v *verifier) runDeviceWrites(ctx context.Context) ([]finding, error) {
 	return []finding{
 		// A short test may end before defragmentation starts, so correct the plan only if the traffic is higher than planned.
 		v.evaluateCost(measuredCost{
-			resource:      resourceDeviceIO,
-			name:          "device traffic per write",
-			unit:          "B",
-			tolerance:     deviceTolerance,
-			runDir:        run.Dir,
-			conditions:    fmt.Sprintf(" on a device that was %s full", display.Percent(fill)),
-			planned:       planned,
-			measured:      float64(size.Device) * run.WriteAmplification(v.blockBytes(data)),
-			setCorrection: func(c *plan.Correction, ratio float64) { scale(c, max(ratio, 1)) },
+			resource:       resourceDeviceIO,
+			name:           "device traffic per write",
+			unit:           "B",
+			tolerance:      deviceTolerance,
+			runDir:         run.Dir,
+			conditions:     fmt.Sprintf(" on a device that was %s full", display.Percent(fill)),
+			whyUnconfirmed: v.whyDefragUnconfirmed(amplification),
+			planned:        planned,
+			measured:       float64(size.Device) * run.WriteAmplification(v.blockBytes(data)),
+			setCorrection:  func(c *plan.Correction, ratio float64) { scale(c, max(ratio, 1)) },
 		}),
 		v.throughputFinding(run, measuredCost{name: "device write throughput", unit: "MB/s", measured: r.WriteBytes / 1e6, setCorrection: scale},
 			max(iopsShare, r.ReadBytes/costs.ReadBytesPerSec+r.WriteBytes/costs.WriteBytesPerSec)),
 	}, nil
+}
+
+// whyDefragUnconfirmed says why a test with the given write amplification cannot confirm the plan's. It returns "" if it can.
+func (v *verifier) whyDefragUnconfirmed(tested float64) string {
+	if mark := v.recommended.LowWaterMark; mark != nil && model.WriteAmplification(*mark) > bytesTolerance*tested {
+		return "the test's device was too empty for the planned defragmentation"
+	}
+	return ""
 }
 
 // whyCountUnreliable says why a count per successful operation is unreliable. It returns "" if the count is reliable.

@@ -158,6 +158,12 @@ func TestDeviceCostsOfAWrite(t *testing.T) {
 	wantCorrection(t, plan.Correction{DeviceWrite: 1}, find(1, use)[0])
 	wantTolerance(t, 1.5, func(ratio float64) finding { return find(ratio*planned/1072, use)[0] })
 
+	// A fuller device than the test's defragments more, which the test cannot confirm.
+	for mark, want := range map[float64]planfile.Verdict{0.12: planfile.Confirmed, 0.5: planfile.Consistent} {
+		v.recommended.LowWaterMark = &mark
+		expect.Equal(t, fmt.Sprint("verdict at a mark of ", mark), find(1, use)[0].verdict, want)
+	}
+
 	// Each write adds a page. 500 block reads, 800 block writes and the syncs make the requests the limit.
 	v.evaluator.Demand.SyncWrites = true
 	list = find(3, use)
