@@ -14,6 +14,7 @@ import (
 	"headroom/loadgen/login"
 	"headroom/planner/catalog"
 	"headroom/planner/internal/verify"
+	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
@@ -311,10 +312,11 @@ func (o *options) applySettings(ctx context.Context, r *requirements.Requirement
 	if err != nil {
 		return err
 	}
-	implied := o.currentClusterSettings(r, todaysType)
+	implied, before := o.currentClusterSettings(r, todaysType), r.Clone()
 	if err := o.workloadFlags.Apply(r, append(implied, o.overrides...)...); err != nil {
 		return command.Usage(err)
 	}
+	o.warnIfForwardingChanged(before, r)
 	if requirements.HasSetting(implied, requirements.KeyCurrentStore) {
 		delete(r.Sources, requirements.KeyCurrentStore) // another --store would change it, so it is not stated
 	}
@@ -323,6 +325,21 @@ func (o *options) applySettings(ctx context.Context, r *requirements.Requirement
 		return err
 	}
 	return o.completeRequirements(ctx, r)
+}
+
+// warnIfForwardingChanged warns if a flag has added or removed the forwarding of a Headroom cluster, but has kept its CPU use.
+// That use calibrates the costs, so the plan does not show the flag's effect.
+func (o *options) warnIfForwardingChanged(before, after *requirements.Requirements) {
+	measured, today := &before.CurrentCluster, &after.CurrentCluster
+	isCalibrated := today.Store.Name == model.DefaultStore && (today.CPUUsed > 0 || today.StatedCPU != "")
+	keepsCPU := today.CPUUsed == measured.CPUUsed && today.StatedCPU == measured.StatedCPU
+
+	from, to := before.Application.Protocol, after.Application.Protocol
+	changesForwarding := from != "" && from != to && (from == requirements.RedisProtocol || to == requirements.RedisProtocol)
+	if isCalibrated && keepsCPU && changesForwarding {
+		o.warn(fmt.Sprintf("today's CPU use was measured with %s clients, so the plan misjudges the CPU time of forwarding; "+
+			"set today.cpu to the use that you expect with the new %s", from, requirements.KeyProtocol))
+	}
 }
 
 // completeRequirements derives the keys that follow from today's utilization and from a trace.

@@ -25,6 +25,34 @@ func TestWhatIfShowsTheClusterEvenIfItStaysTheSame(t *testing.T) {
 	}
 }
 
+func TestChangingTheClientsOfAMeasuredClusterWarns(t *testing.T) {
+	f := func(from string, want bool, sets ...string) {
+		t.Helper()
+		r := plannedRequirements(t, "local --set catalog.types=i4i.xlarge --set draws=100")
+		if err := r.Set("today.store=headroom", "today.servers=4", "today.type=i4i.xlarge", "today.cpu=40%", from); err != nil {
+			t.Fatal(err)
+		}
+		after := r.Clone()
+		if err := after.Set(sets...); err != nil {
+			t.Fatal(err)
+		}
+
+		var text strings.Builder
+		o := options{warnings: &text, printedWarnings: map[string]bool{}}
+		o.warnIfForwardingChanged(r, after)
+		if got := strings.Contains(text.String(), "set today.cpu"); got != want {
+			t.Errorf("from %s to %v: got %q", from, sets, text.String())
+		}
+	}
+
+	const standalone, cluster = "application.protocol=redis-standalone", "application.protocol=redis-cluster"
+	f(standalone, true, cluster)
+	f(cluster, true, standalone)
+	f(cluster, false, standalone, "today.cpu=80%")
+	f(cluster, false, "application.protocol=native")
+	f(standalone, false, "reads=1k/s")
+}
+
 func TestWhatIfTakesThePlanOfAMovedFolderWithItsModel(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
