@@ -10,6 +10,24 @@
   reason: A fio result that had not saturated the drive counted as the drive's limit.
 - command: planner plan
   reason: It read 1.200 €/month as one dollar, and a U.2 drive as SATA.
+- command: loadgen run
+  reason: A failover passed without evidence of its effect, or although overwritten writes were lost. Late operations counted in a later second.
+- command: loadgen compare
+  reason: It passed a candidate with a far worse p99.9.
+- command: loadgen copy
+  reason: It exited with 0 after the target had lost keys, and deleted keys that never moved or that the source had lost.
+- command: planner observe
+  reason: It found no risk although Sentinel could not promote a replica.
+- command: node remove
+  reason: A minority could remove the majority, and a node that was never a member counted as removed.
+- reason: These results were not wrong. The release plans for its own node, which defragments earlier and has no read cache.
+  values:
+    - planner:default-flags.json/candidates/0/states/0/resources/device_bandwidth ±5%
+    - planner:default-flags.json/candidates/0/states/0/resources/device_iops ±2%
+    - planner:default-flags.json/candidates/0/states/0/resources/index_memory ±1%
+- reason: The release printed a rounding error.
+  values:
+    - reports:faults.csv/0/failover* = 674.767
 
 "0.8":
 - command: loadgen knee

@@ -2,6 +2,7 @@ package txn
 
 import (
 	"errors"
+
 	"headroom/node/internal/planted"
 	"headroom/node/record"
 	"headroom/node/redis"
