@@ -83,6 +83,7 @@ func compareCachedReads(t *testing.T, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	cfg := cachedConfig(640<<10, 16<<10<<(seed%4))
 	cfg.Compression, cfg.MinTrainingRecords = seed%2 == 0, 8
+	cfg.Log.EagerDefrag = true // the run is too short to use the device up
 	e := open(t, cfg)
 
 	// With one size, records land at the very locations that earlier uses of a block had.

@@ -19,6 +19,7 @@ type DeviceConfig struct {
 	WriteBlock     int  // bytes
 	CommitToDevice bool // acknowledge a write only when it is synced
 	InMemory       bool // bodies are kept in memory, too
+	EagerDefrag    bool // all nodes defragment half-empty blocks, as they would under a load of random overwrites
 	// Latency is the longest time that a write and its sync take. It also bounds reads, except for injected late reads.
 	Latency time.Duration
 }
@@ -145,8 +146,8 @@ func (ns *namespace) openStore() {
 			WriteBlock: v.cfg.WriteBlock,
 			InMemory:   v.cfg.InMemory,
 			SerialIO:   true,
-			// Few runs fill a device, so every other node moves records without need.
-			EagerDefrag: ns.p.n.ID%2 == 1,
+			// Few runs fill a device, so at least every other node moves records without need.
+			EagerDefrag: v.cfg.EagerDefrag || ns.p.n.ID%2 == 1,
 			// Lets other replicas repair records whose dictionary is lost.
 			Replicated:      c.Compression && ns.p.d.cfg.Namespaces[ns.id].RF > 1,
 			Now:             ns.p.n.Now,

@@ -75,7 +75,7 @@ func (e *expected) String() string {
 }
 
 var timelineDevices = DeviceConfig{Devices: 1, Blocks: timelineBlocks, WriteBlock: timelineBlock,
-	CommitToDevice: true, Latency: 200 * time.Microsecond}
+	CommitToDevice: true, Latency: 200 * time.Microsecond, EagerDefrag: true} // raid overwrites only free blocks
 
 // newTimeline starts a cluster whose namespaces are on devices and lose nothing in a crash.
 func newTimeline(nodes int, seed uint64, log func(string), cacheLimit int64) *timeline {
