@@ -457,23 +457,26 @@ func TestIntervalsAddUpToTheSummary(t *testing.T) {
 	})
 }
 
+// A lane allocates for each new second, so the time stands still.
 func TestNothingIsAllocatedPerOperation(t *testing.T) {
-	d := start(t, Config{Workload: mixOf(t, "get:50,put:50"), Target: target.Null{}, ClosedLoopClients: 16, Lanes: 1, NoAudit: true,
-		Duration: 300 * time.Millisecond})
-	l, err := d.newLane(0, 1, runWindow{end: time.Hour})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	const ops = 100_000
-	for range ops {
-		l.issue(d.clock.Now())
-	}
-	runtime.ReadMemStats(&after)
-	if n := after.Mallocs - before.Mallocs; n > ops/100 {
-		t.Errorf("%d allocations in %d operations, want none", n, ops)
-	}
+	virtualtime.Test(t, func(t *testing.T) {
+		d := start(t, Config{Workload: mixOf(t, "get:50,put:50"), Target: target.Null{}, ClosedLoopClients: 16, Lanes: 1, NoAudit: true,
+			Duration: 300 * time.Millisecond})
+		l, err := d.newLane(0, 1, runWindow{end: time.Hour})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		const ops = 100_000
+		for range ops {
+			l.issue(d.clock.Now())
+		}
+		runtime.ReadMemStats(&after)
+		if n := after.Mallocs - before.Mallocs; n > ops/100 {
+			t.Errorf("%d allocations in %d operations, want none", n, ops)
+		}
+	})
 }
 
 // BenchmarkNullTarget is the whole cost of an operation but for the target:

@@ -536,7 +536,7 @@ func TestASourceThatLosesKeysStopsTheCopy(t *testing.T) {
 				}
 
 				// The application refills the shard before the user repeats the copy.
-				old.fill(0, 9)
+				w.locked(func() { old.fill(0, 9) })
 				again := newSimCopy(t, old, to)
 				again.follow = false
 				if s, _, err := again.run(t.Context()); err != nil || s.InDoubt == 0 {
