@@ -11,6 +11,7 @@ import (
 // pauseTCP keeps e from accepting TCP connections until resume is called.
 func pauseTCP(e *Endpoint) (resume func()) {
 	e.tcp.SetDeadline(time.Unix(1, 0))
+	_, _ = e.tcp.Accept() // fails, but only after a call that began before the deadline has ended
 	return func() { e.tcp.SetDeadline(time.Time{}) }
 }
 
@@ -56,6 +57,10 @@ func TestAClientGetsATCPConnectionOnceThatWorks(t *testing.T) {
 	old, err := d.Dial(testContext(t), e.Addr().String(), k.handler())
 	if err != nil {
 		t.Fatal(err)
+	}
+
+	if old.Protocol() != QUIC {
+		t.Fatal("the connection uses TCP while the node accepts none")
 	}
 
 	replacement := d.ReplaceWithTCP(old, k.handler())

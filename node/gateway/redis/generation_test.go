@@ -5,10 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/node/server"
 )
 
 func TestTheGenerationOfADatabaseCoversTheWholeCluster(t *testing.T) {
+	testmark.SkipUnderRace(t) // it slows three nodes down until they fail over
 	nodes := startCluster(t, 3, func(*server.Config) {})
 	c := dial(t, nodes[0].RedisAddr())
 	field := func(c *conn, name string) string {

@@ -6,11 +6,13 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/server"
 )
 
 // The client's node masters about a third of the keys, and forwards the commands for the others.
 func TestTheIndexAnswersWhatItKnowsExactly(t *testing.T) {
+	testmark.SkipUnderRace(t) // it slows three nodes down until they fail over
 	for _, strong := range []bool{false, true} {
 		t.Run(fmt.Sprint("strong=", strong), func(t *testing.T) {
 			t.Parallel()
