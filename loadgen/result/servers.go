@@ -80,18 +80,34 @@ type RedisNode struct {
 	Servers []map[string]string `json:"servers"`
 }
 
-// isNative reports whether the server is a Headroom node that was reached through its own protocol.
-func (s *Server) isNative() bool {
-	return (s.Product == ProductHeadroom || s.Product == "") && s.Settings[GatewaySetting] == ""
+// productTraits are the properties that change how reports describe a product.
+type productTraits struct {
+	// isDefaultStore is set for Headroom, whose name reports omit.
+	isDefaultStore bool
+	// reportsReceiveBuffer is set if NodeSample.NetBusyPct covers the receive buffer as well as the link.
+	reportsReceiveBuffer bool
+}
+
+var products = map[string]productTraits{
+	ProductHeadroom: {isDefaultStore: true, reportsReceiveBuffer: true},
+	"":              {isDefaultStore: true, reportsReceiveBuffer: true},
+}
+
+// traits returns those of the server's product. Through a gateway, it has none.
+func (s *Server) traits() productTraits {
+	if s.Settings[GatewaySetting] != "" {
+		return productTraits{}
+	}
+	return products[s.Product]
 }
 
 // Title returns the capitalized name of the server's product, or "" for Headroom with its own protocol, whose name reports omit.
 func (s *Server) Title() string {
-	if s.isNative() {
+	if s.traits().isDefaultStore {
 		return ""
 	}
 	return display.Capitalize(s.Product)
 }
 
 // ReportsReceiveBuffer reports whether the server's network utilization covers its receive buffer.
-func (s *Server) ReportsReceiveBuffer() bool { return s.isNative() }
+func (s *Server) ReportsReceiveBuffer() bool { return s.traits().reportsReceiveBuffer }

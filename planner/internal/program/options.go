@@ -14,10 +14,10 @@ import (
 	"headroom/loadgen/login"
 	"headroom/planner/catalog"
 	"headroom/planner/internal/verify"
-	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
+	"headroom/planner/store/registry"
 	"headroom/workloads/command"
 	"headroom/workloads/units"
 )
@@ -331,7 +331,9 @@ func (o *options) applySettings(ctx context.Context, r *requirements.Requirement
 // That use calibrates the costs, so the plan does not show the flag's effect.
 func (o *options) warnIfForwardingChanged(before, after *requirements.Requirements) {
 	measured, today := &before.CurrentCluster, &after.CurrentCluster
-	isCalibrated := today.Store.Name == model.DefaultStore && (today.CPUUsed > 0 || today.StatedCPU != "")
+	s, err := registry.Open(today.Store)
+	hasGateway := today.Store.Name != "" && err == nil && s.Traits().API.RedisGateway
+	isCalibrated := hasGateway && (today.CPUUsed > 0 || today.StatedCPU != "")
 	keepsCPU := today.CPUUsed == measured.CPUUsed && today.StatedCPU == measured.StatedCPU
 
 	from, to := before.Application.Protocol, after.Application.Protocol
