@@ -457,7 +457,7 @@ func TestIntervalsAddUpToTheSummary(t *testing.T) {
 	})
 }
 
-// A lane allocates for each new second, so the time stands still.
+// A lane allocates for each new second, so the test uses a virtual clock that does not advance.
 func TestNothingIsAllocatedPerOperation(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		d := start(t, Config{Workload: mixOf(t, "get:50,put:50"), Target: target.Null{}, ClosedLoopClients: 16, Lanes: 1, NoAudit: true,
