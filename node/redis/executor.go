@@ -105,9 +105,23 @@ func (e *Executor) Load(s Stored, nowMS int64) (expired bool) {
 	return e.changed
 }
 
+// ExpiryOf returns the expiry, in Unix seconds, that the header of a key's record needs. It is zero without a TTL.
+func ExpiryOf(bins record.Bins) uint32 {
+	deadline, _ := bins.Get(deadlineBin)
+	deadlineMS, _ := deadline.Int()
+	return expiryAfter(deadlineMS)
+}
+
+func expiryAfter(deadlineMS int64) uint32 {
+	if deadlineMS <= 0 {
+		return 0
+	}
+	return uint32(min(deadlineMS/1000+1, record.MaxExpiry))
+}
+
 // IsInHeader reports whether the header of a live record is enough for reading that part of its key at nowMS. expiry is the
-// header's, in Unix seconds. During a key's last second, only the body says whether the key still exists. A restore may
-// have moved the header's expiry by another second.
+// header's, in Unix seconds. During a key's last second, only the body says whether the key still exists. A restore by
+// release 0.9 or earlier may have moved the header's expiry by another second.
 func (p Part) IsInHeader(expiry uint32, nowMS int64) bool {
 	if expiry == 0 {
 		return p != WholeKey
@@ -178,9 +192,7 @@ func (e *Executor) applyCalls(q *Request, calls []byte) (Result, error) {
 	if !e.changed || e.kind == missing {
 		return r, nil
 	}
-	if e.deadlineMS != 0 {
-		r.Expiry = uint32(min(e.deadlineMS/1000+1, record.MaxExpiry))
-	}
+	r.Expiry = expiryAfter(e.deadlineMS)
 
 	err := e.encode(q)
 	r.Body = e.body

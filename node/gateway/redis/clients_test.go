@@ -45,14 +45,52 @@ func TestOnlyAProbeForAFeatureGetsERR(t *testing.T) {
 	)
 }
 
-func TestFlushAllKeepsTheRecordsOfOtherClients(t *testing.T) {
-	t.Parallel()
-	n := startCluster(t, 1, nil)[0]
+func dialSDK(t *testing.T, n *server.Node) *client.Client {
 	sdk, err := client.Dial(t.Context(), client.Config{Seeds: []string{n.Addr()}, Insecure: true, Timeout: patience, DialTimeout: patience})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer sdk.Close()
+	t.Cleanup(func() { sdk.Close() })
+	return sdk
+}
+
+// A restore that is delayed, or whose clock is behind, writes such records.
+func TestARecordDoesNotOutliveItsKey(t *testing.T) {
+	t.Parallel()
+	n := startCluster(t, 1, nil)[0]
+	sdk, c := dialSDK(t, n), dial(t, n.RedisAddr())
+	key := client.KeyOf(record.RedisSet(0), record.RedisDigest(0, []byte("a")))
+
+	put := func(deadlineMS int64, options ...client.Option) (expiry uint32) {
+		t.Helper()
+		bins := []record.Bin{{Name: "e", Value: record.Int(deadlineMS)}, {Name: "s", Value: record.Bytes([]byte("v"))}}
+		if err := sdk.Put(t.Context(), key, bins, options...); err != nil {
+			t.Fatal(err)
+		}
+		r, _ := sdk.GetHeader(t.Context(), key) // the record may have expired
+		return r.Expiry
+	}
+
+	for _, options := range [][]client.Option{{client.WithTTL(time.Hour)}, nil} {
+		put(1000, options...)
+		for _, line := range []string{"exists a -> :0", "ttl a -> :-2", "get a -> $-1", "del a -> :0"} {
+			c.expect(line)
+		}
+	}
+
+	const distant = 4_000_000_000
+	if got := put(distant * 1000); got != distant+1 {
+		t.Errorf("without a TTL, the record expires at %d, want %d", got, distant+1)
+	}
+	if got := put(distant*1000, client.WithTTL(time.Hour)); got == 0 || got >= distant {
+		t.Errorf("with a TTL of an hour, the record expires at %d", got)
+	}
+}
+
+func TestFlushAllKeepsTheRecordsOfOtherClients(t *testing.T) {
+	t.Parallel()
+	n := startCluster(t, 1, nil)[0]
+	sdk := dialSDK(t, n)
 	own := client.Key{Value: record.Int(7)}
 	if err := sdk.Put(t.Context(), own, []record.Bin{{Name: "v", Value: record.Int(1)}}); err != nil {
 		t.Fatal(err)

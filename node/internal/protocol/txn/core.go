@@ -519,6 +519,8 @@ func (c *Core) computeWrite(now ClockReading, q *Request, r Record) (m record.Me
 		return m, nil, nil, false, wire.StatusBadRequest
 	}
 
+	m.Expiry = q.limitRedisExpiry(now, m.Expiry, body)
+
 	// The version must exceed the old one even if the record was not live, or the replicas would ignore the write.
 	m.Version = c.versionForWrite(now, q, old.Version, m.Expiry)
 	if r.Found {

@@ -41,6 +41,21 @@ func (c *Core) applyRedis(now ClockReading, q *Request, r *Record) (redis.Result
 	return result, wire.StatusOK
 }
 
+// limitRedisExpiry keeps a record from outliving the Redis key in its body, because EXISTS and DEL trust the index. A
+// restore or an SDK client gives the record a TTL of its own.
+func (req *Request) limitRedisExpiry(now ClockReading, expiry uint32, body record.Body) uint32 {
+	if _, isRedisKey := req.Digest.RedisDatabase(); !isRedisKey || req.Kind == wire.KindRedis {
+		return expiry
+	}
+
+	limit := redis.ExpiryOf(body.RawBins())
+	endsInTime := expiry != noExpiry && expiry <= limit
+	if limit == noExpiry || endsInTime {
+		return expiry
+	}
+	return max(limit, now.UnixSeconds()+1) // like any other write, it stores a live record
+}
+
 // ReplacesRecord reports whether the write req can do without the contents of the stored record.
 func (req *Request) ReplacesRecord() bool {
 	if req.Kind == wire.KindRedis {
