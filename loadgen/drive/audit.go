@@ -14,6 +14,34 @@ import (
 	"headroom/workloads"
 )
 
+// The audit finds lost writes, stale reads and corrupt values under full load. It cannot keep the history of every
+// key, and it must not serialize the operations on a key, which would change the load. It therefore keeps only a
+// range of valid values for each key (auditEntry).
+//
+// The writes of a key are numbered in the order in which they begin. Each value carries its key, that number, the run
+// that wrote it and a checksum (value.go). A read is valid if it returns a number from the ackedSeq at its start to
+// the submittedSeq at its end. A write raises submittedSeq before it is sent, and ackedSeq only after its
+// acknowledgement, so concurrency never makes the range too narrow. For example:
+//
+//	event                        valid
+//	write 1 is acknowledged      1
+//	writes 2 and 3 are sent      1 to 3
+//	both are acknowledged        2 to 3   they overlapped, so the target may have applied 2 last
+//	write 4 is acknowledged      4
+//	write 5 ends in doubt        4 to 5
+//	write 6 is acknowledged      6
+//
+// A read that now returns 4 is stale, and one that finds no record is a false not-found. A read that returns 5 counts
+// as not checked, because a request that timed out may take effect at any time (explainedByLateWrite). After the run,
+// Driver.ReadBack reads the written keys once more. An older value, or none, then means a lost write.
+//
+// A missing record is no violation if a delete may be the latest change, or if its TTL may have ended. A miss that
+// may be an eviction is decided later, from the target's count of evictions (evictions.go). Beyond MaxAuditedRecords,
+// only every n-th key has a range. The summary lists the checks that were left out (describeSkippedChecks).
+//
+// A range does not notice two reads that contradict each other, such as 3, 2 and 3 again in the example. The
+// histories of some sampled keys are therefore also checked for linearizability (history.go).
+
 // maxFindings bounds the findings that are listed in events.csv. The counters include all findings;
 // the list only gives examples.
 const maxFindings = 1000

@@ -73,10 +73,6 @@ func (w pendingWrite) isWrite() bool { return w.seq > 0 }
 
 // auditTable holds the audit state of the audited keys. It is safe for concurrent use. Writes to
 // one key may overlap; either of two overlapping writes may then be the one that remains.
-//
-// The writes of a key are numbered in the order in which they begin. A read is valid if it returns a number from the
-// ackedSeq at its start to the submittedSeq at its end. A write raises submittedSeq before it is sent, and ackedSeq only
-// after its acknowledgement. The range is therefore never too narrow, with the exception in explainedByLateWrite.
 type auditTable struct {
 	stride          uint64 // every stride-th key is audited; zero audits no key
 	fieldsPerRecord uint64 // each field is audited like a key; 1 for plain values

@@ -9,6 +9,9 @@ import (
 // A burst is a group of responses that arrive together, as in one network read. A closed loop issues its next
 // operations after the whole burst, on the goroutine that handled the responses. This avoids waking the lane's
 // goroutine, and lets the new requests be sent together.
+//
+// With Redis and memcached, up to 16 responses that one read has returned share one reading of the clock. With 16 or
+// more Headroom clients on one core, a closed loop reads all connections in one event loop.
 
 // refillBatch is the number of free slots that are worth refilling at once, even if further responses are waiting.
 const refillBatch = 16

@@ -27,6 +27,8 @@ import (
 // yields the workload's compression ratio. The repeated word is also XORed into the random bytes,
 // and differs between values, so that no value helps to compress another. A workload with a dictionary
 // ratio has the filler of phraseFiller instead.
+//
+// The workload's compression-ratio refers to zstd, which reaches it within 6 %.
 const (
 	headerSize    = 40
 	crcOffset     = 36

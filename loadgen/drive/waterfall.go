@@ -10,6 +10,12 @@ import (
 	"headroom/workloads"
 )
 
+// By default, between 1 in 10 and 1 in 1,000 operations are sampled for a latency breakdown. A Headroom node
+// timestamps the request when it is read, started, executed, stored, replicated and durable, and returns the
+// intervals. The client adds its own time before sending and after receiving. The rest is attributed to the network,
+// so the clocks of different machines are never compared. run.json has the mean of each stage for the samples near
+// the median, and for those near p99.
+
 const (
 	// NoWaterfall is the value of Config.WaterfallInterval that disables latency breakdowns.
 	NoWaterfall = -1

@@ -11,6 +11,9 @@
 // A verdict is the result of one check of a run: a note, a warning or a failure. A shard is the part of a load that one
 // generator process sends. With remote hosts, this process is the controller, and directs an agent on each host.
 //
+// On hosts, a fault is timestamped where it happens and converted to the controller's clock. The error is at most
+// half the fastest recent round trip, and the FAULT line states it.
+//
 // A run passes only if no verdict has the level fail (result.Conclude). Every trial ends in Trial.Finish, which adds
 // such a verdict, marked as undecided, if the run was interrupted or measured nothing.
 //

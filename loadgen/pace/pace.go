@@ -1,8 +1,43 @@
 // Package pace decides when operations are due. It provides rate profiles, arrival schedules
 // and precise waiting.
 //
-// A Schedule never depends on the behaviour of the target or on delays in the generator.
-// Measuring latency from the scheduled time therefore avoids coordinated omission.
+// # Intended start times
+//
+// A generator that waits for each response sends almost nothing while its target stalls, and so hardly measures the
+// stall. That error is called coordinated omission. A Schedule never depends on the target or on delays in the
+// generator, and response time is measured from the scheduled time. For example, an operation is due every 10 ms and
+// takes 1 ms. Only one may be in flight, and the target stalls from 10 to 40 ms:
+//
+//	due  sent  done  service time  response time
+//	  0     0     1             1              1
+//	 10    10    41            31             31
+//	 20    41    42             1             22
+//	 30    42    43             1             13
+//
+// # Schedules
+//
+// A rate Profile is piecewise linear, and its integral is the number of arrivals up to a time. Each worker (lane)
+// computes its own arrival times from the inverse of that integral, so no dispatcher is needed. A ramp from 0 to
+// 100/s in 10 s has 5t² arrivals by second t, so arrival 5 is due at 1 s, and arrival 20 at 2 s. With four lanes,
+// Constant gives lane 1 the arrivals 1, 5, 9 and so on. Poisson takes exponentially distributed steps with a mean of
+// four instead, so its arrivals remain a Poisson process when the rate varies.
+//
+// # Waking on time
+//
+// The generator's own delay counts as response time, so it must be small. A kernel timer is tens of microseconds
+// late. One goroutine, the Spinner, therefore watches the clock and wakes each lane. Between clock reads it passes
+// through Go's network poller, so responses are read at once, even on one core. It offers its core to other threads
+// every 50 µs. If the process gets less than 70 % of a core for 50 ms, the workers use kernel timers for 0.25 s, and
+// for up to a minute if that repeats. As root against a remote target, the generator also disables CPU idle states,
+// because a halted core of a virtual machine wakes late.
+//
+// Other work must not stall the lanes:
+//
+//   - An operation allocates nothing, unless it is a scan, a batch or a sample for the latency breakdown. Go's TLS
+//     adds one small object for each record that it reads, and the Aerospike client allocates for each request.
+//   - The work at the end of each second calls timer.Yield between short steps. Package hlog merges and encodes
+//     histograms in reused buffers.
+//   - AvoidStalls postpones garbage collection by up to 64 MiB, or until GOMEMLIMIT is reached.
 //
 // Start reading at Schedule, then Profile.
 package pace

@@ -3,6 +3,62 @@
 // of a round share the machine's speed, so rates and CPU times are given at its typical speed, and its drift separately.
 // Latencies come from the pooled response times of all slices.
 //
+// # Schedule
+//
+// Every round measures the maximum throughput of each real device type in a closed loop. If the throughput is high,
+// its slices are half as long. They understate the maximum by several percent, but give better ratios.
+//
+// The other loads run every tenth round: five open loops up to 90% of the current maximum, a server that does
+// nothing, and probes that each isolate one CPU cost. The maximum of an emulated device hardly varies, and runs every
+// fifth round.
+//
+// # Drift and intervals
+//
+// A slice's CPU time is modeled as its load's cost times its round's slowdown, which the other CPU-bound loads
+// reveal. CPU times, CPU-bound rates and the fitted costs use all slices, converted to the typical speed. The printed
+// drift spans the middle 80% of the rounds. Plans add its slow end to their CPU uncertainty. For example, with these
+// CPU times per operation:
+//
+//	round   1    2    3
+//	memory  10   15   10
+//	flash   20   30   20
+//	probe        12
+//
+// Round 2 was 1.5 times as slow as the others. The probe therefore costs 0.8 times as much as memory, although its
+// only slice lies above the mean of memory.
+//
+// A rate or CPU time is a geometric mean, winsorized by a fifth. A latency is a percentile of the pooled histograms.
+// Each has a 95% prediction interval for a second run that follows at once:
+//
+//   - Consecutive slices are correlated, so they are averaged in five periods. The interval is that of one more
+//     period.
+//   - Variance between periods that the noise of the slices does not explain is drift, and counts four more times.
+//     That covers a machine whose speed stays correlated for as long as the rounds take.
+//   - A further 10% is added in quadrature, except on emulated devices, for differences that last a whole run.
+//   - The ratio of two CPU-bound rates is taken in each round, so the drift that they share cancels.
+//   - A latency's interval is at least as wide as that of the maximum throughput. It includes the fastest slice, and
+//     extends beyond the slowest.
+//
+// No interval foresees a slower drift, or a stall that is longer than any in its own run.
+//
+// # Limits of the test rig
+//
+// A slice is limited if other processes used more than 15% of its CPUs, or the hypervisor took more than 10%. For an
+// open loop, 1% is too much, because it can decide the p99. A slice is also limited if the generator was the
+// bottleneck, or its scheduling lag more than doubled the p99. Results omit limited slices, unless these are at least
+// half of all slices and fewer than three would remain.
+//
+// A result is only a bound if it includes a limited slice, or if at least half of its slices were limited. If outside
+// work limited half of the open loops in memory, the maximum throughputs of memory and real devices are bounds too.
+// The ratio of two throughputs is "at least" or "at most" a value if one of them is a bound, and unknown if both are.
+//
+// # Emulated devices
+//
+// Timers cannot emulate a fast device in real time, so the emulation runs N times slower. Such a run shows only the
+// device's part of a result, and the rounds in memory supply the node's part. The maximum throughput is N times the
+// measured rate, or the rate that the CPU time allows, whichever is lower. The latency is that in memory plus 1/N of
+// the additional time, which usually overstates the p99 slightly.
+//
 // The package is pure: it starts no process and reads no clock. The caller supplies the function
 // that measures one slice.
 //

@@ -2,6 +2,11 @@
 // into a Spec and opens a Target, whose lanes execute operations. A lane belongs to one of the generator's workers.
 // Each protocol has its driver in a subpackage, and package drivers lists them.
 //
+// On every target, a put replaces the whole record, and the deadline includes all retries. Headroom uses node/client,
+// which resends some in-doubt writes. The other drivers never resend a write that may have been applied. Redis and
+// memcached share the pipelined client in internal/stream. Aerospike uses the official Go client;
+// loadgen/target/aerospike/policy.go gives the reason for each default that it changes.
+//
 // Every Op that Submit accepts is completed exactly once through the Lane's callback, at the
 // latest shortly after its deadline. The interface requires no allocation, goroutine or channel
 // operation per Op. Start reading at Lane; optional.go has the features that a Target may add.

@@ -18,8 +18,32 @@ import (
 	"time"
 )
 
+// A capture is a CSV file of format "headroom-capture/2". A replay does not require its last three columns.
+//
+//   - "time": seconds since the start.
+//   - "op": "get", "put", "delete", "operate" or "touch"; on a hash, "get-all", "get-fields", "put-fields",
+//     "delete-fields" or "operate-field"; "collection" on another collection; "size", "fields" or "length" for a
+//     lookup; "skip" for another command; "total" for a statistic.
+//   - "key_hash": 63 bits of an HMAC-SHA256 of the database and key; in a "skip" row, the command; in a "total" row,
+//     "hits", "misses" or "incomplete".
+//   - "key_size": the size of the key in bytes.
+//   - "size": the size of the value, the number of fields or elements, or the statistic. In a lookup, 0 means that
+//     the key is absent, and an empty cell that it has another type.
+//   - "ttl": the TTL in seconds; a "touch" without one removes the TTL.
+//   - "command": the name of the Redis command.
+//   - "options": the conditions "if-absent", "if-present", "if-no-ttl", "if-ttl", "if-longer" and "if-shorter";
+//     "keep-ttl"; "no-ttl" if a lookup found none; "partial" if not all fields are listed; "similar" if the operation
+//     only resembles the command; "continued" for a further row of one command.
+//   - "fields": 32 bits of an HMAC for each field, and for a write or lookup a colon and its size; in a "collection"
+//     row, the indexes, counts and options, "s" for a score, and "m" or "v" with the size of a member or value.
+//
+// MONITOR shows no responses, so the capture looks up a key whose first request depends on its state. If the
+// application writes the key before that lookup, the capture cannot show whether an earlier read missed. The replay
+// turns enough of these reads into misses to match the server's own count, starting with the keys whose first change
+// is a write.
+
 const (
-	// captureHeader starts a capture. loadgen/docs/internals/generator.md describes the columns.
+	// captureHeader starts a capture.
 	captureHeader = "# headroom-capture/2\ntime,op,key_hash,key_size,size,ttl,command,options,fields\n"
 	// skippedRowOp marks the row of a command that is not replayed, and statRowOp that of a statistic of the whole
 	// capture. In both, the key_hash column holds the name of the command or statistic.

@@ -2,7 +2,17 @@
 // many cores it can use. It measures only in builds with the tag "scaling". In other builds, Mutex
 // is sync.Mutex and Label does nothing.
 //
-// Start reading at on.go. node/docs/internals/scaling.md describes the method.
+// "make bench-scaling" builds a node that labels its goroutines in the CPU profile and times its locks. It starts
+// local clusters that are sized for 64 cores, and loads them over encrypted connections. Memory reads and forwarded
+// reads use records of 100 B, and the other cases 1 KiB. Forwarded reads are pipelined Redis GETs without TLS, sent
+// to any of three nodes. Replicated writes run on three nodes, of which one has been killed. The device cases use
+// four device files. With CASES=replicated-writes FLAGS='--cores 16 --profiles /tmp', it runs one case for 16 cores,
+// and keeps its profiles.
+//
+// The method understates the usable cores if the profile is short, or if the busiest section is periodic work, which
+// it counts as growing with the load.
+//
+// Start reading at on.go. node/docs/internals/scaling.md has the results.
 package contention
 
 import "time"

@@ -1,6 +1,29 @@
-// Package gateway manages the TCP connections of clients that speak another store's protocol. It accepts them, reads and
-// writes them, and enforces their logins and the limits on their number and memory. A Handler implements the protocol; the
-// packages aerospike and redis have one each. See node/docs/internals/gateways.md.
+// Package gateway manages the TCP connections of clients that speak another store's protocol. It accepts them, reads
+// and writes them, and enforces their logins and the limits on their number and memory. A Handler implements the
+// protocol; the packages aerospike and redis have one each. A gateway only translates. Routing, replication and
+// consistency are those of the node's own protocol, so a gateway holds no records.
+//
+//	client --> Listener --> goroutine ---> Handler ---- Lookup ----> this node's memory
+//	  ^        accepts      reads all      parses and     |
+//	  |                     ready input    translates     | a write, a read from a device,
+//	  |                                                   v or a record of another master
+//	  |                                                 Submit --> master --> replicas
+//	  |                                                              |
+//	  +-- one write <-- Worker.Out <-- Handler <-- Inbox <-----------+
+//	                                   encodes     wakes the goroutine
+//
+// The goroutine reads up to 64 KiB of a pipeline, waits until all replies are in the Inbox, and sends the responses
+// in one write. While that write is blocked, it buffers further input.
+//
+// A gateway repeats only a request that was certainly not applied. After any other failure, the client learns that
+// its write is in doubt. After a pause of the process, a client may have timed out and written elsewhere. Writes that
+// waited too long are therefore not applied.
+//
+// After QUIT, a protocol error or the end of the input, a connection sends all earlier responses and ends its output.
+// Unread input would make the kernel reset the connection, so the node discards input until the client closes. It
+// stops waiting once the client has acknowledged everything and has been silent for 250 ms, or after 30 s. A stopping
+// node closes its Redis connections in the same way, but waits at most 2 s. The node closes a connection at once if
+// it holds too much memory, uses a removed password, or exceeds the Aerospike idle timeout.
 //
 // Invariant: one goroutine serves a connection, with or without TLS, so its responses are in request order.
 //

@@ -25,7 +25,10 @@ const (
 // socket is the TCP connection of a Conn, below TLS if that is in use. It belongs to the Conn's goroutine. Other
 // goroutines may call only drain, abort and Close.
 //
-// A request costs one read and one write. After a response, the goroutine waits for input before it reads again.
+// A request or a pipeline costs one read and one write. Both bypass Go's scheduler, set no deadline and reuse their
+// buffers. With each read, Linux reports whether data or an EOF remains (TCP_INQ). If neither does, and the response
+// was written without an error, the goroutine waits for the poller before it reads again (rawtcp.Events). On other
+// systems, a read that finds nothing precedes each wait.
 type socket struct {
 	*net.TCPConn
 	raw      syscall.RawConn

@@ -3,9 +3,34 @@
 // could have been written with knowledge of another (Views, ConflictDetector). It also counts the discarded
 // versions (DiscardCounter).
 //
-// Replicas differ after a network partition in which both sides accepted writes. A merge keeps
-// one version of each record. If one version was written with knowledge of the other, it
-// replaces that version. Otherwise they conflict, and the later write wins.
+// # Merging
+//
+// Replicas differ after a network partition in which both sides accepted writes. A merge keeps one version of each
+// record. Replicas normally keep the version with the higher regime, which is the counter of the View in which it was
+// written. But each side counts its own Views, so that rule would favor the side with more View changes.
+//
+// Each replica therefore has a lineage: the last 32 Views in which it was complete, or whose records it has merged. A
+// version's regime and writer identify its View. If the lineages show that one version was written with knowledge of
+// the other, it replaces that version. Otherwise they conflict: the later write wins, and the other counts as
+// discarded. For example:
+//
+//	               +-- 6 {A B} -- 7 {A B} --+
+//	5 {A B C D} ---+                        +--- 8 {A B C D}
+//	               +-- 6 {C D} -------------+
+//
+//	record  on A                   on C                   result
+//	x       regime 7, by A, 10:05  regime 5, by A, 09:00  A's version; A's lineage has View 5
+//	y       regime 7, by A, 10:05  regime 6, by C, 10:07  a conflict, which C's version wins
+//
+// A's lineage has a View 6 too, but C was not a member of it, so A wrote y without knowing C's version. The merge
+// raises the winner's regime to at least the loser's. The other replicas then reach the same result by their normal
+// rule, without a lineage.
+//
+// A node that has missed more than 32 Views shares no lineage with the others. Its replicas do not serve. They are
+// compared in full, and the later write wins. A delete takes part in a merge through its tombstone; package absence
+// describes what happens once that is gone. renewal.go has the rules for caches.
+//
+// # Counting conflicts
 //
 // Invariant: the number of discarded versions, summed over all nodes, is never too low. It is
 // exact after a single network partition. If another one interrupts the merge, the next merge

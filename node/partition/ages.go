@@ -16,6 +16,10 @@ import (
 // come from a snapshot. So each member also reports until when it served in each view. A lease needs
 // the heartbeats of all members, so the members of a view stop serving in it at the same time. A
 // member that reports an earlier time than another member was rolled back.
+//
+// The replicas of such a member in that view count as Subsets, and their age counts from the member's own time. A
+// member that cannot store its time for 10 minutes ends the view, so that it is not mistaken for one that was rolled
+// back.
 
 // RollbackMargin is the tolerance of rollback detection. A member counts as rolled back if it reports that it stopped
 // serving in a view more than RollbackMargin before another member did. The margin is less than the time by which

@@ -11,6 +11,13 @@ import (
 // the only version of other records. The plan therefore places the partition as if the replica's node
 // were absent. That node then calls Plan.DecideDisposal, which needs to know the replica's records.
 //
+// The node takes the first of these actions that applies:
+//
+//  1. It drops the replica if the serving replica descends from it: the old replica has no write from a view that the
+//     serving side missed, and the partition has not been revived or started empty since they parted.
+//  2. It merges the replica if it has missed no delete.
+//  3. It sets the replica aside until an operator decides.
+//
 // Invariant: a replica with records is dropped without an operator only if the serving replica
 // descends from it.
 

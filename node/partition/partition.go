@@ -8,6 +8,18 @@
 // coordination is needed. A Plan makes a member the acting master only if its replica is
 // complete for the newest View in which the partition is known to have been served.
 //
+// Every node remembers the newest view in which each partition was served. At a view change, there are three cases:
+//
+//   - If the partition has never had records, its assigned replicas start empty and Full. Members that may be cut off
+//     from their cluster cannot know that, and wait (node/internal/member/identity/search.go).
+//   - If a member has a replica that was Full in the newest such view that any member remembers, that replica serves.
+//   - Otherwise the partition is unavailable, because an error is better than a false "not found". An operator can run
+//     revive to declare the most complete remaining replica Full.
+//
+// In a Table, the nodes' numbers of masters differ by at most one. Their numbers of replicas differ by at most one
+// too, or by two with racks of equal size. Unequal racks can force a larger difference. A member whose devices have
+// all failed is placed like a witness, which votes but holds no replicas.
+//
 // Members are identified by their index in View.Members. A member's history is the list of Views that it has
 // committed. Replicas are Full, Subset or Leftover; see [lineage.State]. To fill a replica is to copy the master's
 // records to it. A partition's row lists all members, ranked from the most to the least preferred for that partition.

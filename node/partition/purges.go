@@ -13,6 +13,9 @@ import (
 // with the help of each side's lineage.Purge. The replica receives no writes meanwhile, so an interrupted merge can be
 // repeated. It is then dropped, and the next View refills it.
 //
+// While a member runs release 0.8 or 0.9, a merge of three or more sides that have purged tombstones may set replicas
+// aside, or restore deleted records.
+//
 // Only its lineage shows whether a replica has missed a purge. The View counters of different sides are unrelated, and
 // what a node knows says little about each of its replicas:
 //

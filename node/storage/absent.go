@@ -14,10 +14,29 @@ import (
 )
 
 // An empty device in place of a known one may be its replacement, or may hide a volume that is not mounted yet. The
-// engine cannot tell, so it uses the empty device and remembers the other one in NAME.absent.
+// engine cannot tell. Refusing to start would block a replacement, and forgetting the old device could lose the last
+// copy of its records. So the engine uses the empty device, and remembers the other one in NAME.absent.
 //
-// Each epoch is written to at most one device per slot, so the epoch identifies a device. A device that has the
-// epoch of neither the last run nor an absent device is an outdated copy.
+// A device that returns must be told from an outdated copy, such as a snapshot, which lacks writes and has deleted
+// records. Every Open writes a new epoch to the superblocks. Each epoch is written to at most one device per slot, so
+// the epoch identifies a device. A device that has the epoch of neither the last run nor an absent device is an
+// outdated copy. For example:
+//
+//	epoch 7  Device A is in slot 0, and holds the partitions p and q.
+//	epoch 8  A is not mounted, and an empty B takes slot 0. NAME.absent lists A with epoch 7, p and q.
+//	         Both partitions are Absent: they read as empty, and reject writes.
+//	         Another node serves p, so the caller drops p and refills it on B. No other node has q.
+//	epoch 9  A is back in place of B. Its epoch matches the entry, so a scan recovers q.
+//	         The records of p on A are ignored. NAME.absent lists B with epoch 8 and p.
+//	         A copy of A from epoch 6 would have been rejected.
+//
+// Validity is thus decided for each partition. An entry has the values that stateFile.Homes had for the device's
+// partitions, and a drop changes that value (log.holds). The engine never decides to drop an Absent partition;
+// migrate/offline.go has the rule for that.
+//
+// A crash during Open can leave a device with either the old or the new epoch. If devices are absent or have
+// returned, log.beginEpoch therefore first lists the present ones too, with both epochs. It removes those entries
+// when all superblocks are written. uptime.go detects a copy that was made within one epoch.
 
 // knownDevice describes a device that the engine has used. NAME.absent is a sequence of them, each stored
 // little-endian, with the fields in this order.

@@ -13,6 +13,8 @@ import (
 // Compaction is a pass over the index that moves bodies and index segments out of sparse spans, so that slots of
 // other sizes can use the pages (see package slab). It runs in the background. Near the limit, writes that take new
 // pages also advance the pass, so that they cannot outrun it.
+//
+// The background pass uses at most a quarter of a core.
 
 const (
 	// A pass starts if it would free more than 1/idleWasteDivisor of the allocated memory, or 1/tightWasteDivisor

@@ -1,5 +1,9 @@
 package storage
 
+// A node counts how often it has dropped each partition, and stamps each record with that count. Recovery ignores
+// records with an older count. A new count is saved in NAME.volume before any record uses it, so dropped records do
+// not reappear after a crash.
+
 // maxPagesFreedAtOnce is the size, in index pages, up to which a dropped partition is freed before the drop returns.
 // Freeing takes about 100 ns for each record, and the commit of a view may drop all partitions.
 const maxPagesFreedAtOnce = 4

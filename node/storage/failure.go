@@ -9,6 +9,16 @@ import (
 	"headroom/node/disk"
 )
 
+// A device is marked failed when a write or sync fails, when reads fail repeatedly and at several offsets, when a
+// request exceeds device-timeout, or when its file is deleted, replaced or truncated. The node then requests a new
+// view, and reports that it holds no replica of the device's partitions.
+//
+// After a timeout, the device resumes once all overdue writes have succeeded. The wait between attempts grows to a
+// minute if it keeps stalling. Any other failure needs a restart, because the device may have lost writes. A device
+// that hangs repeatedly below the timeout is treated as stalled too. It is probed, and resumes after at least six
+// timeouts without a hang, or as soon as a partition is unavailable. A full file system does not fail the device, but
+// stops writes until a flush succeeds.
+//
 // A failure invalidates no record, because the device may hold the last copy and may work again. Its partitions only
 // become inaccessible, until the device is back or the caller drops them.
 

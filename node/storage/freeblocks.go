@@ -6,6 +6,9 @@ import "headroom/node/sizing"
 // defragmented, the fewer of its records are still live and must be written again. All space beyond the live records
 // and the target therefore holds dead records.
 //
+// The target is up to 138 blocks, plus a quarter of the space below 70 % fill. Defragmentation copies the live
+// records of a block to a write block of its own, and frees the old block once the copies are durable.
+//
 // These are the levels of free blocks on a device of 100,000 blocks that is half full:
 //
 //	5,113  freeBlockTargetLocked: defragmentation runs, unless clients keep the write queue half full

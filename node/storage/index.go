@@ -10,6 +10,20 @@ import (
 	"headroom/node/sizing"
 )
 
+// A partition's index is a sorted directory of pages, each with up to 288 entries for a range of digests. An entry
+// encodes the full digest and version, in only as many bits as the values in its page need. Fields that many records
+// share, such as the writing node, are stored once for each partition. Pages split and merge one at a time, and
+// consist of 512-byte segments. Each knows its earliest expiry and its oldest tombstone, so background passes skip
+// the pages in which nothing is due.
+//
+// The index takes these bytes per record (go test -run - -bench AgedIndex -benchtime 1x):
+//
+//	just loaded, with or without one TTL  29
+//	overwritten for six months            31
+//	the same with mixed sizes             33
+//	after deleting half                   34
+//	mixed sizes and TTLs                  35
+//
 // shard is the index of one partition. A lookup reads only the first of its two cache lines.
 type shard struct {
 	mu     contention.Mutex // guards all below, the pages and Engine.bucketHashes

@@ -7,6 +7,11 @@ import (
 	"headroom/node/record"
 )
 
+// As long as a device completes reads within 2 ms, the server serves its gets with one to eight Readers. Each is a
+// goroutine with an io_uring of its own and up to 128 reads in flight. It waits in Go's poller, like the connections,
+// so one thread can serve both. A slower device, or one without io_uring, is read by 32 goroutines, each one record
+// at a time.
+
 // Reader reads records from one device on behalf of one goroutine. It keeps many reads in flight without a goroutine
 // for each. Only the owning goroutine may call its methods, except for the wake-up method Wake.
 type Reader struct {

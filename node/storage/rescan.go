@@ -13,9 +13,40 @@ import (
 	"headroom/node/record"
 )
 
-// A scan rebuilds the index from the devices. It encounters the versions of a record in no particular order, and most
-// of them may be dead. It therefore works in passes, so that it creates an entry
-// only for a record that had one before the crash.
+// After a crash, a scan rebuilds the index from the devices. A scan is also needed whenever the index that a clean
+// shutdown has saved cannot be used (recoverIndex), for example because it has a wrong checksum or an invalid page.
+// The scan reads the blocks in no particular order, and the newest version of each digest wins.
+//
+// A device can hold far more dead records than the index has space for, so the scan should create an entry only for a
+// record that had one before the crash. NAME.dead says up to which times expired records and tombstones were removed
+// (dead.go). The scan cannot just skip those versions, because they may hide older ones. It therefore works in
+// passes. For example, NAME.dead covers both c and the tombstone of b:
+//
+//	block  record            passIndex            passRemoved
+//	1      a, version 2      indexed
+//	2      b, tombstone      skipped              replaces version 1 of b
+//	2      c, expired        skipped              hides nothing, and gets no entry
+//	3      a, version 1      loses to version 2
+//	3      b, version 1      indexed
+//
+// The second pass reads only block 2. The entries of a and b get flagHasOlderVersion, which keeps them in the index
+// while another scan could bring version 1 back (cleanup.go). If the index does not fit into memory, the scan starts
+// over and ignores the limit (scanDevices).
+//
+// A region that fails verification is either torn or corrupt (torn.go). A torn region was being written at the crash,
+// so its records were never reported as durable. A corrupt region had been synced, so durable records may be lost.
+// The bytes look alike, but each block's header says which earlier blocks of its device had been synced. If the
+// newest header has seq 43 and syncedBelowSeq 42, a gap in the block with seq 42 is torn and ignored. A gap in seq 41
+// is corrupt, and the caller compares all partitions of the device with their other replicas.
+//
+// A block that the node was reusing when it crashed can also look corrupt. If that block has no live record, the
+// device's replicas stay complete, but serve only when all members of the last view are back and the replicas have
+// been compared.
+//
+// Even without corruption, a complete replica may lack its unflushed writes. It serves as it is if no other replica
+// has continued without it, and otherwise first receives the missing changes.
+
+// scanPass is one pass of a scan over the devices.
 
 type scanPass uint8
 

@@ -13,6 +13,23 @@
 // allocation of package slab. The epoch counts how often the devices were opened. A stamp is the hybrid
 // logical clock time of a write.
 //
+// # Devices
+//
+// A namespace has up to 128 files or block devices, which it accesses with direct I/O and, if the kernel allows it,
+// io_uring. Each partition is stored on one device, so a device failure affects only that device's partitions. A new
+// device receives its share of the partitions when the node next starts, before it serves requests. A device that
+// resumes after a stall gets its share back in the background. With data-in-memory, record bodies are also kept in
+// memory, at 8 extra bytes per record, and the devices are read only at startup.
+//
+// A write reserves its place in a write block's buffer under the device's lock, and copies the record afterwards. A
+// full block is written immediately, and a partly filled block is flushed every second. With commit-to-device, a
+// write waits for a sync, which concurrent writes share.
+//
+// A read takes one I/O request, and verifies the record's checksum, digest and version. A record is corrupt if it
+// fails verification twice, or cannot be read twice while most of the device is readable. It is then reported as
+// unavailable, not as absent, until another replica repairs it. Migrations have their own read queue, so a slow
+// device delays them before it delays clients.
+//
 // # Recovery
 //
 // After a crash, Open finds every flushed record, or a newer version of it, for these reasons:

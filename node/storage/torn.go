@@ -2,10 +2,6 @@ package storage
 
 import "headroom/node/internal/planted"
 
-// A region that fails verification is either torn or corrupt. A torn region was being written at a crash, so its
-// records were never reported as durable. A corrupt region had been synced, so durable records may be lost. The bytes
-// look alike, but each block's header says which earlier blocks of its device had been synced.
-
 // classifyCorruptRegions counts the torn and corrupt regions of a device, given its scanned blocks. It counts as
 // corruption:
 //   - a gap in a block that was completely durable, according to a later header;

@@ -13,6 +13,10 @@ import (
 // A client that sends one small request at a time costs less in an event loop than on a goroutine of its own. The loop
 // handles the requests of many connections step by step, so that code, stack and buffers stay in the CPU caches.
 //
+// Loops exist on Linux, for TCP. A loop reads all its ready connections, prefetches their records, executes the
+// requests and then sends the responses. Batches, scans, admin commands and throttled connections need a goroutine.
+// Both kinds of reader call the same code to handle frames.
+//
 // Invariant: a loop never waits for a connection, and does little work for each. A connection that needs more leaves the
 // loop, before its frame is handled, and continues on a reader goroutine. It joins a loop again when it has been light
 // for a while, or is idle. Every connection starts on a goroutine.

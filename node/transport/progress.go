@@ -8,9 +8,7 @@ import (
 	"headroom/node/wire"
 )
 
-// QUIC never lowers its packet size. If the path MTU falls, small packets keep the connection alive
-// while its stream waits for a large one forever. Progress is therefore checked in the stream: an
-// end that has received data and has nothing to send sends a keepalive frame. See package watchdog.
+// An end that has received data and has nothing to send sends a keepalive frame. Package watchdog explains why.
 
 // streamProgress tracks a connection's reads relative to its writes, to detect a hang. It costs one atomic
 // addition per read.

@@ -12,6 +12,10 @@ import (
 // its one port, each with a QUIC transport of its own. All connections between two nodes have the same addresses, so
 // the kernel cannot distinguish them by address. Instead, the first byte of a connection ID selects the socket, and
 // each transport issues only its own IDs.
+//
+// A BPF program does the selection. If the kernel rejects the program, the node uses one socket. A packet on the
+// wrong socket is dropped, because QUIC would answer it with a stateless reset. A second node cannot join the port,
+// but Linux admits another program of the same user that sets SO_REUSEPORT.
 const (
 	// connIDLen is quic-go's default. A restarted node can reset old connections only if it reads
 	// their IDs with the same length, whatever its release and its number of sockets.

@@ -18,6 +18,33 @@ import (
 // four cores. Large machines therefore spread replication and migration over several connections,
 // called stripes. Stripe 0 is the connection that every pair of nodes has. The others are optional:
 // while one is missing, its frames take stripe 0.
+//
+// Each txn core and each migrating partition uses one stripe. When a stripe closes, both nodes resend their
+// unacknowledged writes. Forwarded requests use the stripe of their client's connection or pipeline, so they still
+// share packets. They are never retransmitted: if their stripe breaks, reads are retried and writes are in doubt. A
+// stripe that has become surplus is therefore closed only after 70 idle seconds.
+//
+// Package sizing gives the number of stripes, and two nodes of different sizes use the smaller number.
+//
+// Frames can overtake each other when they change stripes. For example:
+//
+//	stripe 2  version 1 of x ------------------- delayed ------------------> ignored
+//	stripe 0       version 1 again --> stored    version 2 --> stored
+//
+// No guarantee depends on the order of frames:
+//
+//  1. A record has one write in flight, so only a duplicate can arrive late. The replica ignores it, because it
+//     stores only newer versions. After a delete, the tombstone rejects it: a tombstone lasts at least 60 s, and a
+//     hung stripe closes within 25 s.
+//  2. Every frame of a txn core carries its view, and takes effect only in that view.
+//  3. A response names its operation by an ID that changes with each view and each new master. A late response
+//     matches nothing.
+//  4. Writes of different records are not ordered, even on one connection. A batch is not atomic, and strong
+//     consistency covers single records.
+//  5. Two forwarded requests for one record are concurrent, because a client that needs an order waits for the first
+//     response.
+//  6. The messages of a fill are numbered. The receiver applies them only in order, and the sender repeats them after
+//     a gap.
 
 // errNoProtocol is the QUIC error for the TLS alert no_application_protocol (RFC 9001 §8.1).
 const errNoProtocol quic.TransportErrorCode = 0x178

@@ -3,6 +3,11 @@
 // use TLS over TCP. The package authenticates peers. It closes connections that hang. It does
 // not interpret other frames than its keepalives, track membership or detect failed nodes.
 //
+// Each node dials three QUIC connections to each peer: one for membership, one for replication and, on first use, one
+// for migration. Heartbeats use the same port, but stay outside QUIC's queues and congestion control. Two nodes
+// replicate in both directions over the connection that the node with the lower ID has dialed, and keep the other as
+// a fallback. Writes and acknowledgements for one peer are sent in batches, because QUIC's cost is mostly per packet.
+//
 // Invariant: reading and writing never wait for each other. A connection has one reader,
 // a goroutine or an event loop, which calls the Handler. It has at most one flusher goroutine, the only one that
 // blocks on the peer. Other goroutines append to a bounded buffer, and may write to a TCP socket

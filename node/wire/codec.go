@@ -6,9 +6,9 @@
 // and rejects trailing bytes. A decoded message therefore encodes to the same bytes, except for
 // one unused byte in record versions.
 //
-// README.md defines the notation, and the comment of each message gives its layout.
-// Start reading at Header, then pulse.go, view.go (membership),
-// data.go (replication) and request.go (clients).
+// The comment of each message gives its layout, and protocol.go has the notation and the rules that span several
+// messages. Start reading at Header, then pulse.go, view.go (membership), data.go (replication) and request.go
+// (clients).
 package wire
 
 import (

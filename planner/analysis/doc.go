@@ -12,6 +12,20 @@
 // input, a setup: one with a setting, without a hot key, or with an upgraded server as today's type. The ranking asks package
 // verdict whether today's cluster suffices in that setup, and otherwise searches the setup like any other.
 //
+// For example, today's six servers of type T are overloaded. With invented bills, no traffic costs and no overhead,
+// the options rank as follows:
+//
+//	option                      effort  bill    ranked cost
+//	6 x T with I/O threads          -6  $1,200  $1,080       a setting makes resizing unnecessary
+//	8 x T                            0  $1,600  $1,440
+//	8 x U                            0  $1,500  $1,500       another type must save a tenth
+//	a move to a managed service    128    $900    $900       no saving makes up for a larger change
+//
+// The effort of an option is the sum for its action, its store and the properties of today's cluster that it loses
+// (properties.go). A change that the user has asked for takes no effort. An option that misses a requirement ranks
+// last. If today's cluster would rank first but lacks a margin, an option that supplies the margin at no extra cost
+// can precede it (ranking.endsRisk).
+//
 // Whenever a result loses a property of today's cluster, ranking.search repeats the search among the clusters that keep
 // that property. An option that changes less must keep one of the lost properties, so one of those searches covers it. A
 // search is skipped if an option is known that changes less than any that it could find.

@@ -28,7 +28,24 @@ type Processor struct {
 const ReferenceProcessor = "Milan"
 
 // KernelFactorSource credits the results from which Processor.KernelTimeFactor is derived.
-// planner/docs/internals/costs.md has the method.
+//
+// The costs per batch are mostly kernel time, which CoreMark does not exercise. The factors come from commit 804d3c71
+// of that source, on one 4-vCPU type of each of 72 families. That data is not shipped. A type's time per batch is
+// 16/15 of the difference between its CPU time per SET without pipelining and with a pipeline of 16. A processor's
+// factor is the median of that time multiplied by the vCPU's speed, relative to the median processor.
+//
+// For each of 2,556 pairs of families, the error is the factor between the predicted and the measured ratio of CPU
+// time.
+//
+//	load            kernel factors                                             within 1.3  80th percentile  worst
+//	no pipelining   none                                                       48%         1.64             2.75
+//	no pipelining   fitted without the two families                            92%         1.19             1.72
+//	no pipelining   fitted without any family of the same processor and cloud  70%         1.38             2.25
+//	pipeline of 16  none                                                       70%         1.39             3.12
+//	pipeline of 16  fitted without the two families                            80%         1.30             2.77
+//
+// Families of one processor and cloud are nearly alike, so the third row is the stricter test. Kernel time also
+// depends on the kernel's version and mitigations, so plans use a wider range than these errors.
 const KernelFactorSource = "the Redis benchmark of Spare Cores, github.com/SpareCores/sc-inspector-data (CC BY-SA 4.0)"
 
 // HyperthreadSpeedShare is the throughput of a hardware thread whose sibling is also busy, relative to a thread that has the core

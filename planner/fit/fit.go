@@ -2,6 +2,10 @@
 // latency of operations, the rebuild rate, and how throughput scales with the number of
 // nodes. It also reports how well the model predicts those runs. It starts no servers.
 //
+// The CPU costs come from a robust regression over all runs. It leaves out runs on emulated devices, because the
+// emulator uses CPU time too. Reads from a device are not batched with their pipeline. If the test nodes share a
+// core, their context switches get a cost of their own, which plans omit.
+//
 // A parameter that the runs do not identify keeps its default and is listed as unmeasured.
 //
 // Start reading at FitModel, then observation.go (the measurements of a run), cpu.go (the regression) and

@@ -13,6 +13,24 @@
 // perfectly balanced placement. A candidate is a machine type with a layout. "Today's cluster" is the running
 // cluster that the requirements describe.
 //
+// # Evaluating a layout
+//
+// load.go converts the requirements into the demand of one replica of the whole data set. The store's topology gives
+// the busiest node's share of the load and the data in each state; for Headroom, it computes the node's real
+// partition tables. A utilization is the demand times that share, divided by the limit. Headroom has these states:
+//
+//	state                 a node serves                                          and stores
+//	healthy               the partitions that it masters                         its replicas
+//	nodes_lost            also those of which it is the first surviving replica  its replicas
+//	nodes_lost_migrating  the same, and the rebuild that targets.rebuild needs   its old and new replicas
+//	re_replicated         its partitions in the smaller cluster                  its new replicas
+//	rack_lost             the peak during or after the rebuild of a whole zone   its old and new replicas
+//	rolling_restart       as during migration, with one node lost                its old and new replicas
+//
+// The key limits.memory also applies to the node's limits on one namespace. A plan lists them as the resource
+// namespace_size if they are tighter than the server's memory. The plan file holds the model and the machine of its
+// recommendation, so that verify can repeat this calculation with measured costs.
+//
 // # Why the search finds the cheapest cluster
 //
 // A node count passes if the real placement is feasible with every input at its median, and in the required share of
@@ -27,9 +45,27 @@
 // only if that bound exceeds the bill of a cluster that has passed the third check. All candidates and counts use the
 // same samples, so none wins by drawing luckier ones.
 //
+// For example, with three invented types, and without the overhead of servers:
+//
+//	type  price  check 1       check 2       check 3
+//	A     $1     8 nodes, $8   9 nodes, $9   11 nodes, $11
+//	B     $2     5 nodes, $10  skipped       5 nodes, $10
+//	C     $4     3 nodes, $12
+//
+// A looks cheapest, but its real placement needs 11 nodes. The bound of B is below that bill, so B is evaluated, and
+// wins. It skips check 2, which pays off only if the cluster may become large. C cannot win, and needs neither
+// samples nor a partition table. Within a check, the counts are tried upwards instead of by bisection. Each partition
+// table is skewed differently, so a count can pass although the next one fails.
+//
 // The search approximates in three ways. A real placement can be more durable than an even one, and the bound only
 // estimates by how much (initialLossFactor). The search skips counts of very large clusters (fewestPassingNodes). It stops
 // sampling when the outcome is clear (canStopSampling). The winner's probability is recomputed from all samples.
+//
+// Property tests check these rules on random requirements and models, for every store:
+//
+//   - More load, more connections, more failures, a tighter target or a slower device never lowers the server count.
+//   - A recommended cluster meets every target in every state, and no smaller cluster has the required probability.
+//   - A quantity has the same value in the terminal, the plan file and the report.
 //
 // # Reading order
 //

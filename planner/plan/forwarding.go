@@ -12,6 +12,9 @@ import (
 //
 // The range covers the GETs in "The Redis protocol" of hack/docs/benchmarks.md, with and without a pipeline and TLS. Two
 // in three are forwarded there, so each row gives 1.5 * (time through one of three nodes / time on one node - 1).
+//
+// The CPU use of today's cluster includes its forwarding, so the plan for cluster clients subtracts it. In the
+// latency, the hop counts as a second read from memory.
 var ForwardCPU = model.Estimate{P10: 1.4, P50: 2.9, P90: 3.2}
 
 // Forwards reports whether the clients send requests to any node, which forwards them to the master.

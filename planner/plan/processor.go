@@ -11,7 +11,7 @@ import (
 
 // Model.CPUScalingError is the error that remains when CPU times are scaled by the speeds of two different processors. These
 // exponents derive the errors of the other cases from Model.CPUScalingError.
-// planner/docs/internals/costs.md has the measurements.
+// The comment of catalog.KernelFactorSource has the measurements.
 const (
 	sameProcessorExponent    = 0.4
 	unknownProcessorExponent = 1.55

@@ -4,6 +4,10 @@ import (
 	"headroom/planner/planfile"
 )
 
+// A rebuild ends when the node with the most data to send has sent it, at no more than the model's rate. The planned
+// configuration sets migrate-rate to reach that time. Without that line, the adaptive throttle protects latency, but
+// can be much slower.
+//
 // A rebuild runs as fast as the spare capacity allows, so only the rate that targets.rebuild requires can make a
 // cluster infeasible. Loads.Utilization includes the load of that required rate. This file computes the additional load of a
 // rebuild at full speed, and only for the clusters that a plan reports.

@@ -8,6 +8,11 @@ import (
 	"headroom/planner/topology"
 )
 
+// The time to data loss comes from a Markov chain over the number of failed nodes, with loss probabilities from the
+// real replica sets. A seeded event simulation checks it, together with the rebuild time and the downtime:
+//
+//	go test ./planner/plan -v -run AgreesWithSimulation -simulation-effort 6
+
 // MaxVoters is the largest number of nodes that vote in a strong-consistency namespace.
 const MaxVoters = model.MaxVoters
 

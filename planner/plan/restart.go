@@ -5,6 +5,11 @@ import (
 	"headroom/workloads/numeric"
 )
 
+// Restart times scale measured CPU times to the fullest server. A clean restart writes and reads the index at the
+// rates of the devices, and a restart after a crash reads the whole devices. In a rolling upgrade, each server also
+// receives the writes that it missed and all its records in memory, at the rate of one server in a rebuild. The saved
+// index is in data-dir, whose disk is not in the cost.
+
 // Restart returns the restart times of a cluster's fullest node. It returns nil if the store's restarts are not
 // modeled, or if the rates of the devices are unknown.
 func (pl *Planner) Restart(c *Candidate) *planfile.Restart {

@@ -7,6 +7,15 @@ import (
 	"headroom/planner/store"
 )
 
+// Besides live records, a node stores tombstones and expired records, for the times that its store gives. On flash, a
+// dead record stays until its older version is overwritten, and a scan of the device has found it gone. A scan reads
+// 10 MB/s, so a large and mostly empty device can need more memory than a small one. A node frees dead records
+// earlier when space is short. The plan does not rely on that, because an absent node can delay or prevent it. The
+// plan also assumes that XDR links are healthy.
+//
+// "make plan-bytes" runs a real node with random requirements in virtual time, and requires its bytes to be within
+// 10% of the plan.
+
 // deadRecords is a stream of dead records that stay on a device, with the size of each record.
 type deadRecords struct {
 	store.DelayedRemoval

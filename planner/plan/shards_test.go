@@ -10,7 +10,7 @@ import (
 	"headroom/planner/store/valkey"
 )
 
-// The expected values follow planner/docs/internals/formulas.md. These describe one of eight shards of
+// The expected values follow the formulas of package valkey. These describe one of eight shards of
 // valkeyFixture, which has 10 million keys and serves 20,000 reads and 5,000 writes a second.
 const (
 	shardData    = 100e9 / 8

@@ -11,6 +11,13 @@ import (
 	"headroom/planner/planfile"
 )
 
+// If other processes or steal time persist, the measurement is disturbed. The job then plans a best and a worst case,
+// with each disturbed quantity at one end of its range. It raises an alarm only if the worst case needs more or other
+// servers, or if either case changes the cost by more than 5%.
+//
+// A disturbance is assumed to slow a run by a factor of at least 2, because one competing process takes half of a
+// core. If other processes caused it, the best case also has no error in the bytes per record.
+
 // timingSet is a set of the model's timings that a measurement determines. Sizes in bytes do not depend on the
 // machine's speed, and a device profile records its own disturbance in model.Device.LowerBound.
 type timingSet uint8

@@ -9,6 +9,34 @@
 // load) runs for a short "slice" in turn, so that noise on the machine affects all alike. A measurement is "disturbed"
 // if other work on the machine interfered with it.
 //
+// # Method
+//
+// The job derives its workload from the requirements, and scales the data down to at most 256 MiB per node (64 MiB
+// with --quick). A kill test on three nodes gives the failover time and the rebuild rate, and a device benchmark
+// gives the device's limits. Everything else is measured in rounds. There are 30 to 200 rounds, within two minutes
+// plus two per device type (45 s plus 15 s with --quick). On hosts, there are at least 9 rounds, and each open loop
+// or probe runs in a third of them. runs/curves/rounds.json holds every slice, and each load keeps one run folder. Package
+// rounds has the schedule and the statistics. Plans take a node's capacity from the CPU time per operation and the
+// device's limits, never from a measured rate. The range of a predicted p99 follows from the intervals of its curve,
+// and includes the failures in which the target must hold.
+//
+// The nodes are pinned to a third of the CPUs. The load generator gets the rest, because it needs about as much CPU
+// time per operation. With --hosts or --kubernetes, each node has its own server and nothing is pinned.
+//
+// Every device type gets the same client at every load, because a pipeline can halve the CPU time per operation. The
+// client has the stated pipeline, up to 64, and the stated connections, up to 64 for each core. If that leaves the
+// CPUs below 80% and the device below 95%, the connections are doubled, up to 256, while the throughput rises. All
+// device types then get the highest number that one needs. Only the probes of single costs and the kill tests have
+// clients of their own.
+//
+// Each device type is measured on one node for each replica. Nodes that share a core wait for each other, which
+// multiplies the p99. If their share of the CPUs has too few cores, the job therefore measures a single node. It then
+// also runs the planned workload with replicas, at the light load that its table of devices shows. It adds the
+// difference in median write latency to every write of the single node. That omits the replica's own tail latency.
+// Rates and CPU times remain those of one node; plans take the CPU time of replication from the probes.
+//
+// The job measures the cost of a KiB and of an idle node on four nodes, because a single node understates both.
+//
 // Start reading at Run, then listSteps in measure.go and listBenchmarkCases. Compare runs one job for each of several stores.
 package size
 

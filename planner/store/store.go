@@ -2,7 +2,8 @@
 // its own, and package registry lists them. The code that plans never branches on the name of a store: it calls a
 // method or reads the Traits.
 //
-// The formulas and their sources are documented in planner/docs/internals/formulas.md.
+// Each store's package documents its memory formulas. Tests derive their expected values from those formulas, and
+// compare them with real or recorded servers.
 //
 // Start reading at Store, then traits.go.
 package store

@@ -2,8 +2,14 @@
 // it tolerates, and the evidence for all three. It computes no plan. A sizing is a plan from `headroom-planner size`,
 // which includes measurements. Today's cluster is the one that the user already runs.
 //
-// Each section and each table is built by one function. Document selects and orders the sections of the report. The
-// functions in terminal.go and sizeoutput.go do the same for the shorter outputs that headroom-planner prints.
+// Each section and each table is built by one function. An outline is a function that selects and orders the
+// sections. Document is the outline of the report, and terminal.go and sizeoutput.go have those of the shorter
+// outputs that headroom-planner prints.
+//
+// To add a section, write a function like addHeadroom and call it from each outline that should show it. If a table
+// is too wide for one output, build it with all columns, and let the outline select some with Table.SelectColumns or
+// Table.WithoutColumns. WritePlainText omits charts, so a chart needs a table or a sentence with the same facts. The
+// sentences that are stored in the plan file come from planner/explain.
 //
 // The first part of the report, before its folds, is a summary for the person who approves the budget. Values
 // that come from default estimates, or that were not verified, are labeled as such.

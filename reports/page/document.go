@@ -2,6 +2,16 @@
 // renders it as a self-contained HTML file, Markdown, CSV or plain text. Packages runs, studies,
 // diff and capacity build the documents, and package chart draws their figures.
 //
+//	run folder -- hlog -- stats --+-- runs -----+
+//	study folder -----------------+-- studies --+
+//	several runs -------------------- diff -----+-- Document -- html, md, csv, text
+//	plan file ----------------------- capacity -+
+//	                                  chart ----+-- svg, png, pdf
+//
+// Package display formats the numbers of all reports and of the planner, so that both show the same value for each
+// quantity. Tests check the numbers in the Document, with package reporttest. The page tests in hack/e2e drive
+// Chromium through chromedp, and are skipped if no browser is on the PATH.
+//
 // Every renderer escapes all text of a document. The only trusted markup is the SVG from
 // package chart, which escapes its own text. A page loads no external resource, its content
 // security policy enforces that, and it is readable with scripts disabled.

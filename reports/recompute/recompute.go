@@ -2,6 +2,9 @@
 // recomputed, checked against a bound from the raw data, or classified as configuration. The
 // raw files are checked against their recorded checksums.
 //
+// The package does not use the statistics of package stats, so that a bug in either package shows up as a mismatch
+// between them.
+//
 // No number is skipped: listUnchecked walks the whole document and lists every value that no check
 // examined.
 package recompute

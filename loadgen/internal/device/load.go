@@ -6,6 +6,30 @@
 // The load is open loop: latency is measured from the time at which a request was due. A request
 // that fails or never completes exceeds every limit.
 //
+// # Patterns
+//
+// The act pattern reads records in the device's smallest sectors, and writes and defragments blocks of 128 KiB, one
+// at a time, with O_DSYNC. The engine pattern reads 4 KiB blocks, writes up to four blocks of 1 MiB at a time, and
+// syncs every second. Both write (record writes per second) / (records per block) / (1 - low-water mark) blocks a
+// second. A run fails if a stream falls 10 s behind, or if it ends behind by more than both 1 s and 2 % of the
+// duration.
+//
+// The table shows the kernel's counters for a loop device in memory, on Linux 7.3 with two cores. act_storage 6.6 and
+// "device --act-config FILE --filled --overwrite --fit=false --warmup 0s" ran the same file, at 1x for 20 s.
+//
+//	load              program          reads   sectors read  writes  sectors written  flushes
+//	1x                ACT              40,482  240,607       942     120,576          942
+//	                  act              40,393  240,340       942     120,576          942
+//	commit-to-device  ACT, 10 threads  40,507  240,682       40,422  120,341          26,903
+//	                  ACT, 1 thread    40,484  240,613       40,450  120,383          40,388
+//	                  act              40,393  240,340       40,186  119,987          38,927
+//
+// The kernel merges concurrent flushes, so their number depends on ACT's threads. As root, "go test -v -run
+// MatchesTheEngine" compares these counters for the storage engine and the engine pattern, which must agree within
+// 5 %. That pattern always defragments whole blocks, whereas a node reads only the live parts of a block of large
+// records. A node has no fixed mark: the default --low-water of 50 % matches a device that is about 70 % full, where
+// writes stop.
+//
 // Start reading at Load, then Run.
 package device
 

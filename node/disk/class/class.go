@@ -3,8 +3,10 @@
 // virtual machines often misreport their drives. Classify combines both. The probe creates a
 // temporary file next to the path.
 //
-// Memory, network file systems and loop devices are recognized first, and the kernel's drive
-// information is considered next. A measured latency overrides the kernel's rotational flag.
+// Memory, network storage, loop devices and known cloud drives are recognized from the kernel's information. For any
+// other device, the median latency of a two-second probe with small reads decides: nvme below 200 µs, hdd from 3 ms,
+// and network in between. The kernel's class stands if the latency is below 20 µs, which indicates a cache, or if the
+// kernel reports a solid-state drive and the latency is below 400 µs.
 //
 // Start reading at Classify.
 package class

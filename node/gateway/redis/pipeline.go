@@ -11,9 +11,6 @@ import (
 )
 
 // pipeline holds the commands that a worker has read but not replied to. It does not alias the input.
-//
-// The steps of one key form a queue, which has one request in flight at a time, because the node may reorder requests.
-// Different keys run concurrently.
 type pipeline struct {
 	steps         []step // in the order of the replies
 	emitted       int    // the number of steps whose replies are in the output

@@ -14,6 +14,43 @@ import (
 	"headroom/node/wire"
 )
 
+// A Redis client sends a pipeline of commands, and expects their effects and replies in order. Running them one at a
+// time would cost a round trip to a master or a device for each. Submitting all at once would be wrong, because the
+// node may reorder requests. The gateway therefore keeps the order for each key, and runs different keys
+// concurrently.
+//
+// Each command becomes one step for each of its keys, and the steps of one key form a queue. A batch is a prefix of a
+// queue that runs as one request, so that the record is read and replicated once. A wave has at most one batch of
+// each queue, and the next wave starts when all its replies have arrived. For example, this node has b in memory, and
+// the master of c is busy:
+//
+//	command    steps        queue  steps  wave 1                    wave 2
+//	SET a 1    0            a      0 3    one write: OK and 2
+//	MGET b c   1 2          b      1 4    one lookup, no request
+//	INCR a     3            c      2      a get, which is rejected  the get again
+//	GET b      4
+//
+// After wave 1, the steps 0 and 1 are emitted. The replies of 3 and 4 are held until wave 2 has finished step 2. INCR
+// has thus taken effect before MGET has read c: no order holds between keys.
+//
+// A batch that writes runs on its key's master, as a pure function from the stored record to the new record and the
+// replies. Replicas receive the record, never the commands. Commands, transactions and scripts are therefore atomic
+// for one key, and for no more. A batch of reads fetches the record, and runs here. The lookups in this node's memory
+// are done together, and one reading of the clock checks the lease for all of them.
+//
+// A step stays in its queue until it has a reply, so the next wave repeats it without further bookkeeping. That
+// happens in these cases:
+//
+//   - The request failed temporarily, and was certainly not applied (MayRepeat). A write that is in doubt is never
+//     repeated, and its client gets INDOUBT.
+//   - The node rejected a merged batch. Its commands then run one at a time, so that only the one at fault fails.
+//   - The batch requested only the record's header, as EXISTS does (triesHeader). The header has the expiry in whole
+//     seconds, which is not enough for an exact deadline, or for a key that is about to expire.
+//   - A read in a strong-consistency namespace found an expired key, which the master must delete.
+//   - The memory budget did not admit the request or its reply (mayReplyWith).
+//
+// worker.drainTo is the loop: it finishes a wave, emits the finished steps in order, and starts the next wave.
+
 const (
 	// maxWaveSteps limits a connection's requests in flight. It is enough to keep a device busy.
 	maxWaveSteps = 128

@@ -2,6 +2,10 @@
 // protocol rule. A build with the tag "planted" can enable them one at a time, so that a test
 // can show that the simulator detects each.
 //
+// "make sim-planted" requires that a test or seed detects each bug. It first runs the one that
+// sim/testdata/planted/found.txt lists for the bug, and searches for another if that one misses it. When you add a
+// rule, add a bug that breaks it.
+//
 // Without the tag, Is always returns false and the compiler removes the buggy branches.
 // Start reading at ViolatedRules.
 package planted

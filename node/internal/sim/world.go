@@ -6,6 +6,10 @@
 // Invariant: everything that happens is an event in one heap, and every random choice comes from
 // the World's Rand, so a run does not depend on the host machine.
 //
+// Simulated clients use the SDK's routing. Messages, timers, view changes, syncs and device reads take virtual time,
+// so a node can crash while a sync is pending. README.md has the commands, and coverage.go lists the faults and the
+// checks.
+//
 // World time is the true virtual time, from which each node's own clocks may deviate. A twin is a
 // second process with the ID of an existing node. Package member defines the other terms, such as View,
 // ballot and lease.

@@ -1,6 +1,13 @@
 // Package aerospike describes Aerospike, from version 7 on, to the planner. Its constants come from
 // Aerospike's capacity planning guide and its list of limitations.
 //
+//	index  = 64 bytes per record
+//	record = 39 + 4 with a TTL + (1 + set name) + (2 + stored key) + 1 + sum over bins of (6 + name + value),
+//	         rounded up to 16 bytes
+//
+// An index on flash follows https://aerospike.com/docs/database/manage/namespace/primary-index. Its device load is
+// estimated without a page cache.
+//
 // Start reading at New, then config.go, storage.go and edition.go.
 package aerospike
 

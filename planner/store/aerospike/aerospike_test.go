@@ -26,7 +26,7 @@ func TestRecordBytesMatchServer(t *testing.T) {
 	f(model.RecordShape{ValueBytes: 8, SetNameBytes: 8}, false, 64)
 }
 
-// Each record fills its last unit by the formula in planner/docs/internals/formulas.md, so that one more
+// Each record fills its last unit by the formula in the package comment, so that one more
 // byte needs another 16.
 func TestEveryByteOfARecordCounts(t *testing.T) {
 	f := func(r model.RecordShape, ttl bool, want int) {

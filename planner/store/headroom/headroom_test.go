@@ -57,7 +57,7 @@ func TestCheckAcceptsUpToTheLimits(t *testing.T) {
 	f(1, 1<<20-6, false)
 }
 
-// The retention times are those of planner/plan/README.md. The reaper needs 30 s on average.
+// The retention times are those of package retention. The reaper needs 30 s on average.
 func TestDeadRecords(t *testing.T) {
 	var r requirements.Requirements
 	var n requirements.Namespace
@@ -123,7 +123,7 @@ func TestCaveatsStateHowDeadRecordsAreCounted(t *testing.T) {
 	f(false, requirements.Namespace{InsertRate: p(5), Writes: p(30), Updates: p(15)}, "about 3.9 times") // 9 / ln 10
 }
 
-// The expected values are those of the table in planner/docs/internals/costs.md.
+// The expected values are those in the comment of serialSections.
 func TestSerialSections(t *testing.T) {
 	type row struct {
 		Path      store.RequestPath

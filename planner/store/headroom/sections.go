@@ -7,8 +7,16 @@ import (
 	"headroom/planner/store"
 )
 
-// serialSections returns the node's serial sections. Their costs are derived from profiles on two cores,
-// and node/docs/internals/scaling.md gives the numbers of instances.
+// serialSections returns the work of a node that cannot use all of its cores. The costs are derived from profiles on
+// two cores (node/docs/internals/scaling.md), and package sizing gives the numbers of instances.
+//
+//   - replication connections to the busiest peer: 26% of the CPU time of the writes that are replicated to that
+//     peer.
+//   - the busiest goroutine: 2% of the CPU time of replicated writes.
+//   - network flow to the busiest peer: the bytes replicated to that peer; EC2 limits a flow to 5 Gbit/s.
+//   - readers of the UDP port: 8% of the CPU time of all requests.
+//   - device readers: 92% of the CPU time that the device adds to a read.
+//   - write lock of each device: 1.45 µs per write.
 func serialSections() []store.SerialSection {
 	stripes := func(n store.Node) float64 {
 		return float64(sizing.ReplicationConnections(int(math.Ceil(n.VCPUs)), int(n.Peers)))

@@ -1,6 +1,10 @@
 // Package memcached describes memcached 1.6 with its default settings to the planner. Its tests
 // compare the memory formulas with a real server. Its CPU costs were not measured.
 //
+//	item  = 59 + key + value bytes, in the smallest chunk that holds it
+//	chunk = 96 bytes, growing by a factor of 1.25 and rounded up to 8, up to 512 KiB
+//	index = 10.7 bytes per item
+//
 // Start reading at New, then memory.go.
 package memcached
 

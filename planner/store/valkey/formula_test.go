@@ -11,7 +11,7 @@ import (
 	"headroom/planner/topology/sharded"
 )
 
-// sizeClass is A(n) of planner/docs/internals/formulas.md, for classes that are at least quantum bytes apart.
+// sizeClass is A(n) of the package comment, for classes that are at least quantum bytes apart.
 func sizeClass(n, quantum int) int {
 	if n <= 8 {
 		return 8

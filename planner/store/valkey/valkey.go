@@ -1,6 +1,27 @@
 // Package valkey describes Valkey and Redis to the planner. The two differ only in the memory
 // layouts and the directives of their versions.
 //
+// # Memory
+//
+// k and v are the lengths of the key and the value. S(n) is a string of n bytes with its header: n + 2 below 32
+// bytes, n + 4 below 256, n + 6 below 65,536, and otherwise n + 10. A(n) rounds n up to a jemalloc size class.
+// Without hash tables, a key takes:
+//
+//	Redis before 8.2, Valkey 7.2        A(24) + A(S(k)) + 16 + A(S(v))
+//	Valkey 8.0                          A(17 + S(k)) + 16 + A(S(v))
+//	Redis from 8.2, Valkey 8.1 and 9.0  A(17 + S(k)) + A(S(v)), or A(21 + S(k) + v) if that is at most 64
+//	Valkey from 9.1                     A(17 + S(k)) + A(S(v)), or A(13 + S(k) + v) if that is at most 128
+//
+// In the first two rows, A(v + 20) replaces the last two terms for a value of up to 44 bytes, and a TTL adds A(24).
+// In the others, a TTL adds 8 bytes inside the first A. Only Redis 7.0 and Valkey 9.1 were measured. See also
+// https://valkey.io/blog/valkey-memory-efficiency-8-0 and https://valkey.io/blog/valkey-8-1-0-ga.
+//
+// Let T be the time of a full synchronization. Each process also needs a backlog for its writes during
+// store.node-timeout, and a buffer for its writes during 2 T. A fork copies the share 1 - exp(-p x writes / pages) of
+// the process's 4 KiB pages. A write touches p = max(2, 1 + v / 4096) pages, and the writes are those during T, or
+// during a snapshot if that takes longer. With snapshots or an AOF, all processes of a server are assumed to fork at
+// once.
+//
 // Start reading at New, then memory.go, cpu.go and config.go.
 package valkey
 

@@ -6,6 +6,10 @@
 //
 // A chart refers to colors by name (ThemeColor), so it follows the page's light or dark scheme. The page
 // must include the style sheet that CSS returns. The code also calls such a color an ink.
+//
+// To add a chart, fill a type of this package, pass it to page.Draw, and add the figure to a section of the document,
+// as latencyChart in package capacity does. Then build the report in a test, which fails if labels overlap or leave
+// the frame.
 package chart
 
 import (

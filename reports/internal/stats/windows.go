@@ -26,6 +26,9 @@ const AllOperations = "all operations"
 // Windows holds the response histograms that a page embeds, so that a reader can select any period
 // and see its percentiles. The values keep their full precision; only the ends of the period are
 // rounded to the step.
+//
+// The buckets are those of an HdrHistogram from 128 ns to 10 minutes with three significant digits. A chart has at
+// most 400 points, each a percentile of the merged histograms of its interval.
 type Windows struct {
 	Groups []WindowGroup
 }

@@ -1,6 +1,13 @@
 // Package backup implements the backup and restore subcommands of headroom-node, and owns the
 // file format that format.go describes. It accesses the cluster as an ordinary client.
 //
+// A backup is a directory with the manifest backup.json, and the files 000.records to 255.records. File N holds the
+// partitions 16 N to 16 N + 15. During the backup, unfinished.json lists the finished files. A reader rejects a
+// manifest of an unknown version, but adding a field does not change the version.
+//
+// An incremental backup and a restore hold the versions of one partition in memory for each worker, and use fewer
+// workers if memory is short.
+//
 // Invariant: backup.json exists only when every file is complete and synced. Until then, running
 // the same command again resumes the backup.
 //

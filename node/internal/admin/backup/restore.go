@@ -16,6 +16,24 @@ import (
 	"headroom/node/wire"
 )
 
+// A restore keeps each record's set, key, bins and write time, and its expiry to within a second or two. Generations
+// start again. The later write time wins, so several backups can be restored one after another.
+//
+//	in the backup                in the cluster                       result
+//	a record                     none, older, deleted or truncated    written
+//	a record                     a newer version                      kept; --replace overwrites it
+//	a record that has expired    the same or an older version         deleted
+//	deleted between two backups  the saved or an older version        deleted
+//	deleted between two backups  a newer version                      kept; --replace deletes it
+//	nothing                      any record                           kept
+//
+// A restore detects a delete only by comparing the backups on its command line. An incremental backup lists even the
+// unchanged records, so a record that it omits has been deleted, unless it was skipped as corrupt.
+//
+// A restored record that replaces a later version or a tombstone must win on every replica, so it gets a timestamp
+// just after that version's. The new timestamp also encodes the original write time, against which later restores
+// compare (hlc.Stamp.Reissue). A write time that is more than 10 s in the future is replaced with the current time.
+
 // restoreCounts counts the records of a restore by outcome.
 type restoreCounts struct {
 	written        atomic.Int64 // the cluster had no version, or an older one

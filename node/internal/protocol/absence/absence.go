@@ -5,6 +5,13 @@
 // instead of merged. Package partition makes that decision from the members' reports. This package
 // keeps the times that go into those reports, and encodes them for the node's next process.
 //
+// To measure absences, each member reports when it left each view, and when the former members left. All members
+// adopt and store the times from the side that has served longest.
+//
+// An expired record usually leaves no tombstone. It leaves one if its TTL was shortened or set for the first time, or
+// if it won a conflict, because a returning replica could otherwise restore an older, longer-lived version. With XDR,
+// it also leaves one unless the linked clusters are known to have received it.
+//
 // Invariant: a tombstone is removed only if every replica that may have missed the delete would be reported as absent
 // for too long, or as older than the last view that allowed the early removal of tombstones (a "purge"; see
 // purge.go).

@@ -10,13 +10,34 @@ import (
 	"headroom/node/partition"
 )
 
-// A view can purge the tombstones of all earlier views, which allows their removal whatever their age. The members
-// are frozen during a view change, so their reports can show that all replicas are identical. Once every member has
-// stored the view with its records, no member lacks any of those deletes.
+// A delete leaves a tombstone on each replica, because an absent node may return with the deleted record. An AP
+// namespace keeps it for keep-deletes, plus an hour for clock skew. A purge frees that space earlier: it allows the
+// removal of the tombstones of all earlier views, whatever their age.
+//
+// A member requests a purge in its report. The members are frozen during a view change, so their reports can show
+// that every partition is available and all replicas are identical (commitTombstonePurge). Once every member has
+// stored the view with its records, no member lacks any of those deletes, and the purge takes effect
+// (Tracker.PurgeTombstones).
 //
 // An absent node does lack them, and must be refilled when it returns. So only an urgent request is granted while a
-// node is absent. The members then remember in a lineage.Purge which writes they have had, so that package partition
-// can tell a returning node's deleted records from its own writes.
+// node is absent. That node may also be serving on the other side of a network partition, and a merge must then tell
+// its deleted records from its new ones. The members therefore store a version vector, a lineage.Purge: for each
+// node, the last view from which they have all its writes. For example:
+//
+//	view 5 {A B C}  C writes x in regime 5.
+//	view 6 {A B}    A deletes x. C is cut off, and writes y in a view 6 of its own.
+//	view 7 {A B}    The purge removes the tombstone of x. The vector is A: 7, B: 7, C: 5.
+//	view 8 {A B C}  C has x and y, and the master A has an entry for neither.
+//	                The vector covers x, so A once had it: x was deleted, and is skipped.
+//	                It does not cover y, so y is new, and is merged.
+//
+// If C had been the master, it would have restored the tombstone of x by the same reasoning. The merged replica is
+// then dropped and refilled (partition/purges.go). A write that was in flight at the end of view 5 gets a new version
+// in its master's next view, so the vector does not cover it.
+//
+// The members do not purge if their vector would be wrong, as after an unfinished merge, or if they have an absent
+// node's writes through a third node (awaitsAbsentNode). A lineage keeps the view of a purge until the absent nodes
+// are back or too old. A replica that is filled from a replica of the purge, or has merged one, inherits that view.
 
 // tombstonePurgeState tracks which view last allowed the early removal of tombstones, and whether the current view will.
 type tombstonePurgeState struct {

@@ -18,6 +18,10 @@ import (
 // starts before them, no member knows of a later view, and its replicas would serve stale data. So it
 // stores the successors of each replica, and its next process reports the replica as a Subset until
 // they are back.
+//
+// A leaving node stores the members of the write set that stay. If one of them was the partition's master and was not
+// shutting down, the replica remains a Subset even when they are all back. If the file system has no space for the
+// list, the node stores a summary (EncodeSummary) in space that it has reserved.
 type Successors struct {
 	ViewCounter uint64 // the counter of the last view in which the replica received every write
 	Nodes       []cluster.NodeID

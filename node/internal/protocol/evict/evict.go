@@ -2,14 +2,47 @@
 // closest to expiry, and never one without a TTL. The LRU policy removes the records that were written first, with or without
 // a TTL, after package reclaim has renewed those that clients have read (horizon.go).
 //
-// A cutoff ([storage.Cutoff]) is a pair of an expiry and a write time that selects the records to evict. A node whose
-// usage exceeds the threshold chooses a cutoff from a sample of its index (plan.go), and spreads it to the other
-// members (exchange.go). The cutoff makes records expire early on all nodes, and each node then sweeps its own
-// replicas. An evicted record leaves a tombstone only where an expired one would. Package member supplies the store
-// and the network.
+// # Cutoffs
 //
-// Invariant: a node puts a cutoff in force only when every member of its View knows it, or will
-// learn it by committing the View. The loss of that node therefore cannot undo an eviction.
+// A node cannot simply remove records, because another replica or a scan of its device would bring them back, perhaps
+// in an older version. A tombstone for each record would keep its index entry. The members therefore agree on a
+// cutoff ([storage.Cutoff]), a pair of an expiry and a write time. Every version that it covers counts as expired,
+// wherever it turns up. For example, with the cutoff (expiry 12:00, written before 10:00):
+//
+//	written  expires
+//	09:00    11:00    evicted
+//	09:00    13:00    kept: it expires later
+//	09:00    never    kept
+//	10:05    11:00    kept: the cutoff does not apply to later writes
+//
+// A cutoff goes through these steps, for which package member supplies the store and the network:
+//
+//  1. A node whose usage exceeds the threshold samples 8,192 entries of its index. It chooses the smallest cutoff
+//     that brings the usage to 98 % of the threshold (plan.go).
+//  2. It spreads the cutoff to the other members, and puts it in force when all know it (exchange.go).
+//  3. Each node sweeps its own replicas, and stores the cutoff before it reuses a device block. An evicted record
+//     leaves a tombstone only where an expired one would.
+//
+// New writes get timestamps above all cutoffs, so an earlier cutoff never evicts a restored record or a write on a
+// node with a slow clock.
+//
+// Invariant: a node puts a cutoff in force only when every member of its View knows it, or will learn it by
+// committing the View. The loss of that node therefore cannot undo an eviction.
+//
+// # LRU
+//
+// Under the LRU policy, a cutoff covers every version that was written before it, including tombstones. A second
+// cutoff, the horizon, evicts nothing and covers the oldest 10 % of the remaining bytes. A read marks the record's
+// index entry. Before a member acknowledges a cutoff, its marked records before the horizon are renewed: their master
+// stores and replicates them under a new version. This is the CLOCK algorithm:
+//
+//	               cutoff      horizon                 now
+//	before   a  b*   |   c*  d    |   e  f*             |          * marked
+//	after            |       d    |   e  f*             |  b  c
+//
+// A member stops waiting for its renewals when writes have lacked space for half a second. Marks are neither stored
+// nor replicated. For 30 minutes after a view change, the records that earlier views have renewed count as marked. A
+// renewal must not win against a write that its master has not seen; txn/renew.go and lineage/renewal.go ensure that.
 //
 // No type is safe for concurrent use. Start reading at Core.
 package evict

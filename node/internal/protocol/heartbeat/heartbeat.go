@@ -2,24 +2,64 @@
 // and closed ports, and grants and holds read leases. Package membership uses Peers to choose the
 // members, and package liveness uses EachLink to find the slow ones. This package opens no socket.
 //
-// A peer is "heard" from its first heartbeat until it is declared lost. It is "suspected" once it
-// has been silent for a timeout or its port refuses a packet. If another peer can be consulted,
-// declaring it lost takes a second opinion, or more time.
+// # Detecting failures
 //
-// Invariant: a node's lease in a View expires before the other members can commit a View without
-// that node. This holds even if a timeout declares a live node lost:
+// Each node sends a heartbeat to every other node every 100 ms. That is the default interval, which all durations
+// below assume. A peer is "heard" from its first heartbeat until it is declared lost. It is "suspected" once it has
+// been silent for a timeout or its port refuses a packet. One node alone cannot tell a dead peer from a broken link,
+// so it needs a second opinion if another peer can be consulted.
 //
-//  1. A member grants a lease by echoing a node's heartbeat, in the same View and without being frozen.
-//     The node needs a grant from every other member (LeaseExpiry), so any one member can end the lease.
-//  2. The node counts the lease from when it sent the heartbeat (renewLease). The member counts from when
-//     the heartbeat arrived (GrantedLeaseExpiry), which is later. Each uses its own monotonic clock, so
-//     only the rates of the clocks must agree. Both add the extra time that the echo grants on a slow link.
-//  3. A member freezes when it accepts a new View. It then grants nothing more, and reports when its
-//     grants expire. The proposer waits for the lease to end before it commits.
+//   - A killed process has a closed port. It is lost after three refused packets, if a second node agrees.
+//   - A silent peer is lost after 600 ms, if a second node agrees. The timeout grows up to threefold on a lossy
+//     network, and can double again if this node is short of CPU time.
+//   - If the others still hear a silent peer, the link is broken. This node declares the peer lost after 1.5
+//     timeouts, and the largest fully connected set of nodes continues as the cluster. An excluded node that can
+//     still reach some members neither serves nor forms its own cluster.
+//   - Heartbeats may pass while connections fail, as when a firewall drops large datagrams. The caller cuts such a
+//     link after 4 s without a handshake (SetLinkCut). That time grows to at most 32 s if the link fails again or the
+//     node is short of CPU time.
+//   - A peer that restarts before it is lost has a new incarnation, which causes a View change at once.
+//   - A pause of this node does not count as silence of its peers (checkPause).
 //
-// The wait is skipped for a process that has exited. A closed port counts as proof of that, although a
-// firewall can imitate one; detectFirewall describes the defense and the gaps that remain.
-// A restarted process has forgotten its grants, so it does not count as one of the other members.
+// # Leases
+//
+// A master serves reads from its own replica, without contacting another node. But a timeout can be wrong: a master
+// that was paused or cut off does not know that the others have replaced it, and would return stale records. A node
+// therefore serves only while it holds a lease, which lasts 400 ms.
+//
+// Invariant: a node's lease in a View expires before the other members can commit a View without that node.
+//
+//  1. A member grants a lease by echoing a node's heartbeat, in the same View and without being frozen. The node
+//     needs a grant from every other member (LeaseExpiry), so any one member can end the lease.
+//  2. The node counts the lease from when it sent the heartbeat (renewLease). The member counts from when the
+//     heartbeat arrived (GrantedLeaseExpiry), which is later. Each uses its own monotonic clock, so only the rates of
+//     the clocks must agree, within 1 %. Both add the extra time that the echo grants on a slow link.
+//  3. A member freezes when it accepts a new View. It then grants nothing more, and reports when its grants expire.
+//     The proposer waits for the lease to end before it commits.
+//
+// For example, A and B are the members of a View, and A is paused in the middle of a read:
+//
+//	 ms   A                                      B
+//	  0   sends a heartbeat
+//	  5                                          receives it
+//	 60                                          echoes it: the grant lasts until 405
+//	 65   receives the echo: lease until 400
+//	 70   fetches a record, and is paused
+//	605                                          declares A lost
+//	635                                          the grant has expired: commits a View without A
+//	700                                          overwrites the record
+//	900   resumes, finds the lease expired,
+//	      and does not return the old record
+//
+// A read must thus check the lease after it has fetched the record. If the echo had arrived only at 900, it would
+// still have granted a lease until 400. The lease is shorter than the timeout, so it does not delay this failover.
+//
+// The monotonic clock stops while a machine is suspended, which would prolong a lease. Package member detects that
+// from the other clocks, and HandleResume discards the lease.
+//
+// The proposer does not wait for a process that has exited. A closed port counts as proof of that, although a
+// firewall can imitate one; detectFirewall describes the defense and the gaps that remain. A restarted process has
+// forgotten its grants, so it does not count as one of the other members.
 //
 // Start reading at Core, then Receive (receive.go), Tick and detectFailures (detect.go), and
 // buildHeartbeatFor (send.go).

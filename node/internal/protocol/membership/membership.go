@@ -6,10 +6,27 @@
 // A node's desired members are the members that it would propose: the largest set of nodes, including itself, that all
 // hear each other's heartbeats. The one with the highest ID is the principal, which proposes.
 //
-// A round has five messages. The proposer sends Prepare to every proposed member and waits for a Promise from each. It
-// then sends Accept and waits for an Accepted, with a report, from each. Finally it sends Commit with all reports. The
-// ballot becomes the View's key. Unlike in single-decree Paxos, ballots do not compete for one value, and the quorum
-// is all proposed members. node/DESIGN.md lists the differences.
+// # A round
+//
+// A round has the two phases of Paxos, and every proposed member is an acceptor. For example, nodes 1, 2 and 3 are in
+// View 7, and node 3 fails. Node 2 waits 30 ms for further failures, and proposes the ballot (counter 8, node 2, its
+// incarnation):
+//
+//	node 2                                  node 1
+//	  |-- Prepare: ballot, members 2 1 ------>|  promises to reject lower ballots
+//	  |<- Promise: rest of node 3's lease ----|
+//	  |   waits for that lease                |
+//	  |   freezes                             |
+//	  |-- Accept ---------------------------->|  freezes
+//	  |<- Accepted: report, rest of lease ----|
+//	  |   waits again, syncs the View         |
+//	  |-- Commit: View 8, both reports ------>|  syncs the View, and ends the freeze
+//
+// The ballot becomes the View's key. A frozen member serves no request and changes no replica, so its report is still
+// true when all members compute their plan from it. Safety needs only the second wait; the first keeps the freeze
+// short. If node 1 were dead too, the round would fail in the first phase, before any node had frozen.
+//
+// # Safety
 //
 // Invariant: of two Views that share a member, the older stops serving before the newer starts.
 // A member is one incarnation of a node. Each member of the older View is stopped in one of two ways:
@@ -21,11 +38,19 @@
 //     If the shared member never installed the older View, it granted no lease in it. Package heartbeat
 //     describes the exception: a firewall that imitates a closed port.
 //
-// Views that share no member are not ordered, so both sides of a network partition can serve. Package roster
-// adds the majority quorum that strong consistency needs.
+// A timeout never ends a freeze, because a member cannot distinguish an aborted round from a lost commit. Instead,
+// the principal resends the commit (resendCommit) or starts another round (hasStuckMember).
 //
-// A timeout never ends a freeze, because a member cannot distinguish an aborted round from a lost commit. Instead, the
-// principal resends the commit (resendCommit) or starts another round (hasStuckMember).
+// # Differences from Paxos
+//
+//   - The quorum is all proposed members, and quorums need not intersect. Views that share no member are not ordered,
+//     so both sides of a network partition can serve. Package roster adds the majority quorum that strong consistency
+//     needs.
+//   - A proposer never adopts an earlier value. Each ballot stands for the members that its proposer chose.
+//   - Promises are not synced to disk, but a committed View is (see State). During that sync, the node sends
+//     heartbeats and rejects ballots.
+//   - Acceptors consult the failure detector, and reject a proposer that is not among their desired members.
+//   - The wait for leases depends on the rates of the clocks. Linearizable reads do not rely on it (package barrier).
 //
 // Start reading at Core, Effects and advance. Then follow a round from propose (proposer.go) and onPrepare
 // (acceptor.go). desire.go decides when to propose, and which members.

@@ -18,6 +18,9 @@ import (
 // Both nodes read a bounded number of index entries for each message, and the member keeps no state. Records may change
 // meanwhile. A write after the master has hashed a range reaches the write set by replication, and a write in flight
 // only makes an equal range look different.
+//
+// The first ranges have 512 records. If 0.1 % of a partition's 500,000 records of 1 KiB have changed, the traffic is
+// less than twice their size (go test -run CostsAtMost -v). The migration rate does not limit the comparison.
 
 const (
 	// defaultEntriesPerComparison is the default of Config.EntriesPerComparison.

@@ -10,6 +10,15 @@ import (
 	"headroom/node/wire"
 )
 
+// Two Full replicas can differ if the master failed with a write in flight, or if a replica had no space for a write.
+// Each node lists such partitions in its report, and the next acting master compares their replicas first. Until that
+// comparison ends, a read can return a write that only some replicas have, and a second crash can roll that write
+// back.
+//
+// A corrupt record gets a version that sorts just before that of the intact record, and after all earlier versions. A
+// comparison with an intact replica therefore repairs the record, and never restores an older version. A write from
+// the other side of a network partition replaces a corrupt record, even if that write is older.
+
 // markMayDiffer marks the partitions whose replicas may differ although their states are equal.
 // That is the case if a member reports it, or if the last master is not in v: a write that it had
 // in flight may have reached only some replicas. A master that remains a member repeats its writes

@@ -17,6 +17,11 @@ import (
 //   - Until then, a Full replica that the view demotes is still stored and reported as Full.
 //   - A master stores the records that it has merged before their source may discard them.
 //
+// For example, view 6 moves a partition's only replica from A to B, and both lose power just after the commit. A
+// restarts with a replica of view 5, and B with none. If a third member already counted view 6 as the partition's
+// newest, no replica could serve, although no stored record was lost. That member therefore keeps view 5 until A, the
+// acting master, announces that it has stored view 6.
+//
 // Invariant: if any node knows that a view is established for a partition, some node's devices
 // hold a Full replica of that view or a later one. The partition is therefore available whenever
 // all nodes are members and have their devices.

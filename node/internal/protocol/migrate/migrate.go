@@ -8,6 +8,27 @@
 // they get a response. A View change cancels all migrations. The next Plan starts from the replica states, and bucket
 // hashes identify the data that still has to move.
 //
+// # Example
+//
+// A partition has its replicas on A and B. Node C joins, and the new placement is C as the master, and A:
+//
+//	stage          master  A     B     C
+//	commit         A       Full  Full  Subset  all three receive new writes
+//	merging        A       Full  Full  Subset  skipped, because no replica has diverged
+//	filling        A       Full  Full  Full    A has sent the records that C lacked
+//	draining       A       Full  Full  Full    A finishes the writes in flight, and queues new ones
+//	handing over   C       Full  Full  Full
+//	announcing     C       Full  Full  Full    C notifies all members
+//	persisting     C       Full  Full  Full    A and C store that they are Full
+//	dropping       C       Full  -     Full
+//
+// B stays in the write set because it makes up the replication factor: if A fails during the fill, B serves, and
+// sends C only the records that are still missing. An unassigned replica that is not needed for that becomes a
+// Leftover, which receives no writes and only shortens a later fill.
+//
+// If B had served on the other side of a network partition, its replica would be a duplicate. Until the merge had
+// finished, A would query B for each record that a client reads or writes.
+//
 // # Why no record is lost
 //
 //  1. The acting master starts with a Full replica, and merges all duplicates before it fills any replica. Of two

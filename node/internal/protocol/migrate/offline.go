@@ -13,6 +13,11 @@ import (
 // so that others take over. It keeps the records, because the same fault may hit the other replicas too, and declines
 // a new replica of the partition meanwhile.
 //
+// The replica is stored with the state that a crash would have left, so the invariant of durable.go also holds for a
+// fault that hits all devices at once. While a stalled replica is the newest, no older one serves. Unless the node
+// needs the partition on another device, it keeps the records for at least 10 minutes, so that a device that returns
+// receives only the changes.
+//
 // Invariant: an offline replica is dropped only if the partition is empty or revived, or if it is superseded: its master
 // has stored a complete replica in the current view.
 

@@ -5,6 +5,11 @@
 // summary of the data. Nodes that share an ID are related, and always merge. Unrelated nodes are common too: nodes
 // that start together may each found a cluster before they find each other.
 //
+// Heartbeats to nodes outside the view carry the origin, and both ends evaluate the same rule to decide whether they
+// may merge (node/internal/member/identity/foreign.go). Reports carry it too, so no member installs a view whose
+// members have come into conflict since their last heartbeats. The origin of a namespace keeps the cutoffs and
+// truncations of a removed namespace away from a new one with the same name.
+//
 // Invariant: unrelated nodes share a view only if neither side can affect the other's records with its evictions,
 // truncations or revocations, or with the data that it loaded from its devices. If both sides have records, two more
 // conditions apply. At most one side may have finished forming ([Origin.FinishedForming]). And at most one side may

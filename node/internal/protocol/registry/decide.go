@@ -10,18 +10,45 @@ import (
 	"headroom/node/wire"
 )
 
-// A removal takes two views, as in Raft's joint consensus. The first makes the node Draining. The second removes it, if
-// all its members have stored the first step. Any later majority of the old members thus includes a node that knows of the
-// drain, even if it has missed the second commit. That node requires a majority of the members that stay too
-// (Votes.CanDecide), so the old and the new members cannot decide separately.
+// A view says which nodes are present, and the records say which should be. Any group of nodes can form a view, so a
+// view alone must not change the records: each side of a network partition could remove the other, and then pass for
+// the whole cluster.
 //
-// A new vote is joint too. Nodes 4 and 5 join 1, 2 and 3, and a network partition keeps the commit from 2 and 3:
+// An operator's remove or add becomes a Request in the report of the node that took the command. Every member calls
+// Decide with the same reports when it commits the view, and so gets the same records. The view needs more than half
+// of the members, and more than half of those that are not draining (Votes.CanDecide).
 //
-//	side     voters that it knows    majority of the old    of the new
-//	2 3      1 2 3                   yes                    -
-//	1 4 5    1 2 3, and new: 4 5     no                     yes
+// A removal takes two views, as in Raft's joint consensus. For example, node 3 is removed and later added again:
 //
-// So a view needs a majority of both, until all members of a majority's view have been heard in it (Records.ConfirmVotes).
+//	view   revision of node 3
+//	  7    0, Member
+//	  8    1, Draining   the node is quiesced, and hands its replicas over
+//	  9    2, Removed    all members have stored revision 1, and the node has no replica or is absent
+//	 10    3, Member     the highest revision wins every merge, so an old record cannot undo this
+//
+// Any majority of the old members after view 9 includes a node that knows of the drain, even if it has missed that
+// commit. That node requires a majority of the members that stay too, so the old and the new members cannot decide
+// separately.
+//
+// A node that joins a minority has no vote, and a new vote is joint too. Nodes 4 and 5 join 1, 2 and 3, and a network
+// partition keeps the commit from 2 and 3:
+//
+//	side    voters that it knows   majority of the old   of the new
+//	2 3     1 2 3                  yes                   -
+//	1 4 5   1 2 3, and new: 4 5    no                    yes
+//
+// So a view needs a majority of both, until all members of a majority's view have been heard in it
+// (Records.ConfirmVotes).
+//
+// A removed node is in no view, so heartbeats carry the revisions of both ends. Members respond to its heartbeats,
+// but never admit it. Heartbeats also identify the sender's data directory, which tells a successor from the machine
+// that it has replaced. A removal that was not forced changes no rule for merging replicas, because the node may be
+// added again.
+//
+// An operator can force a minority to remove absent nodes, and may be wrong that they are dead. The decision
+// therefore marks all absent members with its ID (markForced), which heartbeats carry too. A node that has been in a
+// majority without the sender, and still is in one, declares that ID void. The first view of both sides undoes the
+// removal (undoOverruledRemovals), and treats the minority as absent for too long.
 
 // maxFormerDirectories limits Standing.FormerDirectories.
 const maxFormerDirectories = 4

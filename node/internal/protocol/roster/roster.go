@@ -8,15 +8,45 @@
 // The package has no I/O and no clock. It evaluates a View from its members' reports (Decide),
 // and updates and encodes each voter's state (VoterState).
 //
+// # From a majority to linearizability
+//
+// A strong-consistency namespace has the same Views, placement, migration and write path as an AP namespace, with
+// four more rules:
+//
+//  1. A View serves only after two rounds of disk writes (package seal). Each member persists that it has committed
+//     the View. It then seals the View: it persists that all members have committed it. When all have sealed the
+//     View, it is opened.
+//  2. A partition is served only from a complete replica, which has every acknowledged write (partition/strong.go).
+//     Other replicas are overwritten instead of merged (migrate/strong.go).
+//  3. Versions are ordered first by their regime, the counter of their View, so no clock decides between two masters.
+//     If the in-sync replicas of a record differ after a View change, the first request rewrites it on all of them
+//     (txn/strong.go). A master with writes in flight remains master until they finish.
+//  4. A read waits until a majority has confirmed the View (package barrier). A client with many reads in flight
+//     confirms the View itself, from the voters' responses to its later reads.
+//
+// Invariant: if two Views were opened in sequence, the later one has a member that has persisted the earlier one.
+//
+// For example, the voters are A, B and C, and a partition has its replicas on A and B:
+//
+//	View 5 {A B C}  A is the master, and writes x = 1 in regime 5.
+//	View 6 {B C}    A is cut off. B writes x = 2 in regime 6, and begins to fill C.
+//	                A cannot return x = 1, because no other voter confirms View 5.
+//	View 7 {A C}    B fails before C is filled, and A returns. The View has a majority, but C reports
+//	                that View 6 was sealed. A's replica is of View 5, so the partition is unavailable.
+//	View 8 {A B C}  B returns with its complete replica, and serves x = 2.
+//
+// If C had lost its data directory before View 7, neither member would know of View 6. That is why C would have no
+// vote.
+//
+// # Recovery
+//
+// Without commit-to-device, a crash leaves a replica torn: it may lack acknowledged writes, and only reduces the data
+// that a fill must send. If only torn replicas remain, an operator's revive takes the newest version of each record.
+//
 // A history is the sequence of rosters and Views since the first roster, or since an operator last forced a roster
-// without a majority. Each history has a random ID, its epoch.
-//
-// A View with a majority goes through three stages. Each member persists that it has committed the View. The View is
-// then sealed: each member persists that all members have committed it. When all members have sealed the View, it is
-// opened and serves requests.
-//
-// Invariant: if two Views were opened in sequence, the later one has a member that has persisted
-// the earlier one.
+// without a majority. Each history has a random ID, its epoch. Nodes that return from an abandoned history have no
+// vote, and their replicas count as torn. If both histories have served, the nodes of the one with fewer votes hand
+// over their AP data and exit.
 //
 // Start reading at Roster, then VoterState, then Decide, then history.go.
 package roster

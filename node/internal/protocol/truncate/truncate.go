@@ -6,6 +6,9 @@
 // time of one truncation. From then on the records that it covers count as deleted. Reports carry the marks, so a node
 // that joins or returns has them before it serves. A Sweep deletes the records themselves in the background.
 //
+// A mark's time is later than all members' clocks, and than the last known clock of a failed node, which may hold
+// unreplicated writes. Every node gets the marks, so the covered records need no tombstones.
+//
 // Invariant: a truncate command succeeds only when every member has stored the command's mark.
 //
 // Marks is immutable, and no other type is safe for concurrent use. Start reading at Mark, then

@@ -11,6 +11,9 @@ import (
 // A write is acknowledged while it is still in the write buffers of its replicas. To limit what a crash of all replicas
 // loses, a write is stored only if at least one replica flushes in time. Otherwise it is parked until one catches up,
 // so that a slow device causes a delay rather than an error.
+//
+// Replicas announce the partitions whose device has left a write unflushed for 1.5 s. The master queues new writes
+// while all replicas announce this and its own oldest unflushed write is 2 s old.
 
 // Flushes says which replicas of a partition are overdue: they have left a write unflushed for too long.
 type Flushes interface {

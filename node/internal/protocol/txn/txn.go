@@ -13,6 +13,26 @@
 // A Core serves one shard of a namespace's partitions. It is not safe for concurrent use; the
 // caller holds a lock per Core.
 //
+// # The path of a write
+//
+//	client                      master                                other replicas
+//	  | put, view tag, deadline    |                                       |
+//	  |--------------------------->| check mastership and lease            |
+//	  |                            | wait for earlier writes to the record |
+//	  |                            | assign a version, store the record    |
+//	  |                            |--------- whole record, view key ----->| same View? store it if newer
+//	  |                            |<-------- stored ----------------------|
+//	  |<------- ok ----------------| when all have replied in one View     |
+//
+// A version consists of the regime (the View's counter), a hybrid logical clock stamp and the master's ID, so
+// versions are totally ordered. A write is stamped after the version that it replaces, the versions that its
+// partition has removed, and all eviction cutoffs. A stamp from a clock that was ahead therefore blocks no later
+// write.
+//
+// A replica rejects a write of an older View, and holds one of a newer View until it has committed that View. If the
+// deadline passes after the master has stored the record, the write is in doubt. In an AP namespace, the master keeps
+// replicating it for a minute, and then marks the partition for a comparison of its replicas.
+//
 // # Why an acknowledged write survives
 //
 //  1. A partition has one acting master in a View, and that master runs one write per record at a time. Each

@@ -2,6 +2,8 @@
 // namespace, the namespace numbers that clients use, the merged cluster and namespace identities (origins), and
 // whether the members may share the View at all. Packages partition, roster and origin supply the rules.
 //
+// Placement, migration and voting for a namespace consider only the members whose reports list it.
+//
 // Invariant: the result depends only on the commit and the Config, so all members compute the same
 // one. It is immutable, and may be shared between goroutines and between the nodes of a simulation.
 //

@@ -8,6 +8,19 @@
 // monotonic clock too. After a restart or a step, it lags behind the node time until there is evidence that the node
 // time is correct. The node time is then called proven.
 //
+// The node time is proven when a peer with a proven time agrees with it, or when no clock has disputed it for
+// ProbationPeriod. A majority of the clocks decides which nodes serve, but proves nothing, because machines that boot
+// together often have the same wrong time. For example, all nodes stop at 12:00, and boot at 12:05 with clocks that
+// are a year ahead:
+//
+//	true time  node time       safe time
+//	12:05      12:05 + 1 year  12:00      the safe time starts from the time that the last process stored
+//	12:08      12:08 + 1 year  12:03      records with a TTL of a day look expired, but are not removed
+//	12:09      12:09           12:04      the clocks have been corrected, and the records are visible again
+//
+// If only one node had booted with that clock, the others would have outvoted it. It would be withdrawn: it would
+// hold no lease and join no view.
+//
 // Invariant: only the safe time decides whether a record is old enough to be removed, and a node whose node
 // time disagrees with the other nodes is withdrawn from service. So one wrong clock never removes a record,
 // and neither does any number of wrong clocks that are corrected within ProbationPeriod.

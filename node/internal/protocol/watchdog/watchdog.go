@@ -1,9 +1,27 @@
 // Package watchdog decides when a connection hangs. It is a state machine without I/O: package
 // transport runs it for each connection, and the simulator for the connections that it breaks.
 //
-// An endpoint that has received data sends something back within one TickInterval, if only a keepalive. A connection is
-// therefore stalled if an endpoint has sent data and receives nothing. That alone does not tell a broken connection
-// from a slow peer or network, so the caller then probes the peer with a handshake.
+// QUIC raises its packet size to the path MTU and never lowers it. If the MTU falls, small packets keep a connection
+// alive while its stream waits forever for a large one. Heartbeats are small too, so neither QUIC's idle timeout nor
+// the failure detector notices. Progress must be checked in the stream itself.
+//
+// An endpoint that has received data sends something back, if only a keepalive, so a slow request does not look like
+// a hang. A connection is stalled if an endpoint has sent data, or has received part of a frame, and then receives
+// nothing. That alone does not tell a broken connection from a paused peer or a congested link, where a new
+// connection would not help. The caller therefore probes the peer with a handshake, which those causes delay as well.
+// For example, between two nodes:
+//
+//	silence  probe      Tick returns
+//	0.2 s               Wait
+//	0.4 s               Wait
+//	0.6 s               Probe
+//	0.8 s    Succeeded  Wait: the peer is reachable, but its keepalive may still be on the way
+//	1.0 s               Wait
+//	1.2 s               Replace: the new connection discovers the MTU again
+//
+// A node sends its keepalive to another node within one TickInterval, and any input ends the stall.
+// If no probe succeeds, the connection is abandoned after MaxSilence. Each stall doubles
+// the silence before the next probe, up to a limit (Backoff). On a client's connection, only the client checks.
 //
 // Invariant: before MaxSilence, a connection is replaced only if a handshake has succeeded during the
 // stall, and the connection has stayed silent for longer than that handshake took.

@@ -4,9 +4,32 @@
 // comparison with the remote cluster (anti-entropy) because their changes are unknown. Package xdrlink calls NextBatch, and
 // does the reading and sending.
 //
-// Invariant: a change stays queued until the remote cluster acknowledges it, or until its
-// partition is scheduled for a comparison. A lost shipment is therefore always found again.
-// Shipping a version twice is harmless, because the receiver stores only later versions.
+// # The path of a change
+//
+// When all replicas have a write, its master queues the record's digest (HandleWrite). It later reads the record and
+// ships it to the master in the remote cluster, so several writes of one record may need only one shipment. The
+// remote master acknowledges when all its replicas have the version.
+//
+// A shipped version keeps its timestamp and writer (txn/ship.go). All clusters order versions by timestamp, then
+// cluster number, then writing node. A cluster stores and forwards a version only if it is later than the local one,
+// so duplicates are harmless and no write circulates in a ring. For example:
+//
+//	cluster 1                            cluster 2
+//	writes x = a at 10:00:05             writes x = b at 10:00:07
+//	ships a ---------------------------> keeps b, and responds StatusExists
+//	stores b, and responds StatusOK <--- ships b
+//	does not ship b back
+//
+// # Lost changes
+//
+// The queue is in the master's memory, and has a limit. If the master of x in cluster 2 had crashed before shipping
+// b, no queue would have that change. The two masters therefore also compare a partition's bucket hashes, and then
+// the versions in the buckets that differ. They do so when the partition gets a new master, when the destination's
+// view changes, when the queue overflows, and every hour. In the example, the new master finds that cluster 1 has an
+// earlier version of x, and ships b.
+//
+// Invariant: a change stays queued until the remote cluster acknowledges it, or until its partition is scheduled for
+// a comparison. A lost shipment is therefore always found again.
 //
 // A Core is not safe for concurrent use. Start reading at Core, then NextBatch (next.go) and
 // compare.go.
