@@ -74,6 +74,10 @@ const (
 
 // alpns are the protocol names of the classes (RFC 7301). An incompatible wire format gets new version numbers here,
 // and nodes with different versions reject each other.
+//
+// The last two take the suffix +N for stripe N. A peer first offers the name with the suffix ;keepalive, and keepalives
+// are sent only if that name is selected. A stripe carries forwarded requests only if its name also has ;drain before
+// that suffix.
 var alpns = [numClasses]string{"headroom-client/1", "headroom-node-ctl/1", "headroom-node-repl/1", "headroom-node-bulk/1"}
 
 // String returns "client", "control", "replication" or "bulk".

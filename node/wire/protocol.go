@@ -16,10 +16,7 @@ package wire
 // identity is the role URI in its certificate: headroom://node/ID, headroom://client/NAME or
 // headroom://limited/NAME?LIMITS. Host names are not checked.
 //
-// TLS protocol negotiation (ALPN) selects one of four connection classes: headroom-client/1, headroom-node-ctl/1,
-// headroom-node-repl/1 and headroom-node-bulk/1. The last two take the suffix +N for stripe N. A peer first offers
-// the name with the suffix ;keepalive, and keepalives are sent only if that name is selected. A stripe carries
-// forwarded requests only if its name also has ;drain before that suffix.
+// TLS protocol negotiation (ALPN) selects one of four connection classes. Package transport lists their names, in alpns.
 //
 // Each connection has one bidirectional stream. Both sides send the four bytes HDR1, followed by frames (see Header).
 // A payload has at most 1 MiB + 64 KiB. A reply has the ID of its request, and replies come in any order.
