@@ -459,11 +459,10 @@ func (c *Core) computeWrite(now ClockReading, q *Request, r Record) (m record.Me
 	}
 
 	// A record that is not live passes on neither its generation nor its bins.
-	m = record.Meta{Generation: 1, Expiry: c.computeExpiry(now, q, noExpiry)}
 	if live {
-		m.Generation = generationAfter(old.Generation, 1)
-		m.Expiry = c.computeExpiry(now, q, old.Expiry)
+		m = record.Meta{Generation: generationAfter(old.Generation, 1), Expiry: c.computeExpiry(now, q, old.Expiry)}
 	} else {
+		m = record.Meta{Generation: 1, Expiry: c.computeExpiry(now, q, noExpiry)}
 		oldBody = nil
 	}
 
