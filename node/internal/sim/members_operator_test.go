@@ -396,6 +396,33 @@ func TestNewNodesGiveAMinorityNoMajority(t *testing.T) {
 	}
 }
 
+// The two nodes have been in views of their own, which are later than the last that the cluster knows for them.
+func TestNodesThatWereRemovedWhileCutOffGiveAMinorityNoMajority(t *testing.T) {
+	x := newMemberOperator(Config{Nodes: 5, Seed: 1}, 3)
+	defer x.Close()
+	n := x.World.Nodes
+	x.run(2 * time.Second)
+	x.split(n[3:])
+	x.run(3 * time.Second)
+	x.remove(n[0], n[3:]...)
+	x.run(3 * time.Second)
+	x.add(n[0], n[3:]...)
+	x.run(2 * time.Second)
+
+	x.World.Net.HealAll()
+	x.split(n[1:3])
+	x.run(5 * time.Second)
+	if x.World.Err != nil || len(n[0].View().Members) != 3 {
+		t.Fatalf("the view is %v, want three members; error: %v", n[0].View(), x.World.Err)
+	}
+	if why := n[1].proc.core.WhyNoMajority(); why != "" {
+		t.Errorf("two of the three voters have no majority: %s", why)
+	}
+	if n[0].proc.core.WhyNoMajority() == "" {
+		t.Errorf("one of the three voters has a majority:\n%s", x.describeRecords())
+	}
+}
+
 func TestAMinorityDoesNotConfirmItsOutdatedRecords(t *testing.T) {
 	x := newMemberOperator(Config{Nodes: 4, Seed: 1}, 2)
 	defer x.Close()

@@ -311,7 +311,9 @@ func (rs Records) applyRequests(v *cluster.View, reports []Report) {
 			case r.IsDraining() && isStoredByAll && (isAbsent || sender == q.Node):
 				r.Revision = q.To
 			}
-			r.Provisional = r.Provisional || r.IsRemoved()
+
+			wasRemoved := rs[q.Node].IsRemoved() // release 0.9 removes a node without taking its vote
+			r.Provisional = r.Provisional || r.IsRemoved() || wasRemoved
 			rs[q.Node] = r
 		}
 	}

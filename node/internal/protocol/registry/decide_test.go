@@ -144,6 +144,42 @@ func TestARemovedNodeVotesOnlyOnceItHasReturned(t *testing.T) {
 	}
 }
 
+// Nodes 4 and 5 are removed and added again, and then reach only node 1.
+func TestNodesThatAreAddedAgainGiveAMinorityNoMajority(t *testing.T) {
+	f := func(name string, remove func(w *world, staying, leaving []cluster.NodeID)) {
+		t.Helper()
+		w, ids := newWorld(5)
+		staying := ids[:3]
+		remove(w, staying, ids[3:])
+		w.commit(staying, staying, []Request{{Node: 4, To: 3}, {Node: 5, To: 3}})
+
+		hasMajority := func(side ...cluster.NodeID) bool {
+			return w.commit(side, nil, nil).CountVotes(viewOf(0, side)).IsMajority()
+		}
+		if !hasMajority(2, 3) {
+			t.Errorf("%s: two of the three voters have no majority", name)
+		}
+		if hasMajority(1, 4, 5) {
+			t.Errorf("%s: one of the three voters has a majority", name)
+		}
+		if votes := w.commit(ids, ids, nil).CountVotes(viewOf(0, ids)); votes.Present != 5 {
+			t.Errorf("%s: a view of all nodes does not return the votes: %+v", name, votes)
+		}
+	}
+
+	f("removed while they were cut off", func(w *world, staying, leaving []cluster.NodeID) {
+		w.commit(leaving, leaving, nil)
+		for range 2 {
+			w.commit(staying, staying, []Request{{Node: 4, To: 2}, {Node: 5, To: 2}})
+		}
+	})
+	f("removed by release 0.9", func(w *world, staying, _ []cluster.NodeID) {
+		for _, id := range staying {
+			w.records[id] = w.records[id].WithRevision(4, "", 2).WithRevision(5, "", 2)
+		}
+	})
+}
+
 func TestOnlyAFormerDirectoryAtAnotherAddressIsReplaced(t *testing.T) {
 	w, ids := newWorld(3)
 	for _, directory := range []uint64{7, 8} {

@@ -159,11 +159,17 @@ func Merge(all ...Records) Records {
 
 			// The marks of an absence may have been added at any time during it.
 			if isKnown && r.LastView == known.LastView {
-				known.Provisional = known.Provisional || r.Provisional
 				known.NewVote = min(known.NewVote, r.NewVote)
 				known.Outvoted = known.Outvoted || r.Outvoted
 				known.Forced = max(known.Forced, r.Forced)
 			}
+
+			// A node that is removed while it is cut off forms later views, in which it still seems to have its vote.
+			// Only a vote that was added after the loss counts.
+			if r.Provisional && known.AddedIn <= r.LastView {
+				known.Provisional = true
+			}
+
 			known.Revision, known.Overruled = revision, cmp.Or(known.Overruled, r.Overruled)
 			merged[id] = known
 		}
