@@ -155,6 +155,7 @@ func (m memberChange) whyPending(round health.PollRound, nodes []string) (why st
 		stalled := slices.IndexFunc(pending, func(r server.MemberRecord) bool {
 			return m.request != server.AdminRemove || !r.Draining || r.Blocked != ""
 		})
+		isUnlisted := func(node string) bool { return s.MemberState(node) == "" }
 		switch {
 		case stalled >= 0:
 			x := pending[stalled]
@@ -164,6 +165,9 @@ func (m memberChange) whyPending(round health.PollRound, nodes []string) (why st
 			}
 		case len(pending) > 0:
 			why = describeWait(s, pending[0].Node)
+		case s.NoMajority != "" && !m.force: // the records of a minority may be outdated
+		case m.request == server.AdminRemove && slices.ContainsFunc(nodes, isUnlisted):
+			// A node whose address is reused appears in the status only once it is removed.
 		case s.MemberRecordsUnstored:
 			whyStalled = s.Node + " has not stored the change"
 		default: // a view can be smaller than half of the members after add or --force

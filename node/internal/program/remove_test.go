@@ -9,6 +9,7 @@ import (
 
 	"headroom/node/health"
 	"headroom/node/server"
+	"headroom/node/status"
 )
 
 func TestNodesAreRemovedAndAddedAgain(t *testing.T) {
@@ -104,4 +105,30 @@ func TestASurplusPodOutlastsATemporaryFault(t *testing.T) {
 			t.Errorf("in state %s, the hook waits: %v, want %v", state, got, want)
 		}
 	}
+}
+
+func TestAChangeOfTheMembersNeedsAConfirmationFromAMajority(t *testing.T) {
+	f := func(name string, change memberChange, s server.Status, wantDone bool) {
+		t.Helper()
+		s.State, s.Members = "serving", make([]status.Member, 1)
+		why, _ := change.whyPending(health.PollRound{Responses: []health.Response{{Status: &s}}}, []string{"node3"})
+		if isDone := why == ""; isDone != wantDone {
+			t.Errorf("%s: the change is done: %v, want %v (%s)", name, isDone, wantDone, why)
+		}
+	}
+	node3 := func(state string) []server.MemberRecord { return []server.MemberRecord{{Node: "node3", State: state}} }
+
+	remove := memberChange{request: server.AdminRemove, isDone: func(r server.MemberRecord) bool { return r.State == server.MemberRemoved }}
+	f("removed", remove, server.Status{MemberRecords: node3(server.MemberRemoved)}, true)
+	f("unlisted, because its address is reused", remove, server.Status{}, false)
+
+	minority := server.Status{MemberRecords: node3(server.MemberRemoved), IntendedMembers: 3, NoMajority: "too few"}
+	f("removed in a minority", remove, minority, false)
+	remove.force = true
+	f("removed in a minority by force", remove, minority, true)
+
+	add := memberChange{request: server.AdminAdd, isDone: func(r server.MemberRecord) bool { return r.State != server.MemberRemoved }}
+	f("added, and unlisted", add, server.Status{}, true)
+	minority.MemberRecords = node3(server.MemberAbsent)
+	f("a minority has missed the removal", add, minority, false)
 }
