@@ -83,27 +83,15 @@ func (c *copier) tolerance() tolerance {
 // readPairs reads keys on both sides, and passes them to handle in batches. With onlyExtra, it skips the keys that the
 // source has.
 func (c *copier) readPairs(keys []Key, onlyExtra bool, handle func([]pair) error) error {
-	sources, err := c.source.readKinds(keys)
-	if err != nil {
-		return err
-	}
-	if onlyExtra {
-		sources = slices.DeleteFunc(sources, func(e *entry) bool { return e.kind != absent })
-		keys = nil
-		for _, e := range sources {
-			keys = append(keys, e.Key)
-		}
-	}
-
-	targets, err := c.target.readKinds(keys)
+	sources, targets, err := c.readBothKinds(keys, onlyExtra)
 	if err != nil {
 		return err
 	}
 	if err := cmp.Or(c.source.readSizes(sources), c.target.readSizes(targets)); err != nil {
 		return err
 	}
-	for i, k := range keys {
-		c.addKnownObstacles(pair{k, sources[i], targets[i]})
+	for i, source := range sources {
+		c.addKnownObstacles(pair{source.Key, source, targets[i]})
 	}
 
 	for len(sources) > 0 {
@@ -127,6 +115,26 @@ func (c *copier) readPairs(keys []Key, onlyExtra bool, handle func([]pair) error
 		sources, targets = slices.Delete(sources, 0, n), slices.Delete(targets, 0, n) // frees the values
 	}
 	return nil
+}
+
+// readBothKinds is the first step of readPairs.
+func (c *copier) readBothKinds(keys []Key, onlyExtra bool) (sources, targets []*entry, err error) {
+	if sources, err = c.source.readKinds(keys); err != nil {
+		return nil, nil, err
+	}
+	if onlyExtra {
+		sources = slices.DeleteFunc(sources, func(e *entry) bool { return e.kind != absent })
+		keys = nil
+		for _, e := range sources {
+			keys = append(keys, e.Key)
+		}
+	}
+
+	targets, err = c.target.readKinds(keys)
+	if err == nil && onlyExtra {
+		err = c.readIdleTimes(targets)
+	}
+	return sources, targets, err
 }
 
 // addKnownObstacles marks the entries whose values need not be read.

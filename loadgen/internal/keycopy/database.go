@@ -25,6 +25,7 @@ type database struct {
 	stage     stage  // the lowest stage of its slots
 	suspicion string // the last reason for which slots became suspect
 	slots     [stream.NumSlots]slot
+	evidence  // the result of the inspection
 
 	changeCounts map[Role]string // the results of side.countChanges before the check began
 	hasReceipts  bool            // the target has the receipts for a repetition
@@ -138,6 +139,11 @@ func (db *database) isInPass(s *side, primary int) bool {
 		}
 	}
 	return false
+}
+
+// hasEqualKeys reports whether the check has found a key on both sides.
+func (db *database) hasEqualKeys() bool {
+	return slices.ContainsFunc(db.slots[:], func(s slot) bool { return s.equal > 0 })
 }
 
 // sumChecks updates the results of the check in the status.

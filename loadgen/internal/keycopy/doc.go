@@ -47,5 +47,6 @@
 // The way back is a new copy with Config.Overwrite, as is the repetition of one that was interrupted. It learns of the
 // earlier copy from the receipts that this has left on its target. They name its scope and the generations, so a loss
 // invalidates them. copier.protect then keeps the keys that only the target has. It also keeps them wherever the
-// two sides suggest that they never moved, and if a client has used them since the earlier copy ended.
+// two sides suggest that they never moved, and if a client has used them since the earlier copy ended. Each later scan
+// applies the same evidence, because the clients that stayed on the target keep creating keys.
 package keycopy

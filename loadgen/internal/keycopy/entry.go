@@ -22,7 +22,8 @@ const (
 	// assumedHashBytes is the size of a hash on a server without MEMORY USAGE. It keeps a batch to 128 such hashes.
 	assumedHashBytes = maxBatchBytes / 128
 
-	tooLarge = "it is larger than 1 MiB"
+	tooLarge       = "it is larger than 1 MiB"
+	expiringFields = "its fields have TTLs"
 )
 
 // kind is the type of a key, as TYPE names it.
@@ -42,6 +43,7 @@ type entry struct {
 	kind           kind
 	estimatedBytes int64
 	obstacle       string // why the key cannot be copied; empty if it can
+	doubt          string // see copier.readIdleTimes
 
 	text      string            // the value of a string
 	fields    map[string]string // the value of a hash
@@ -209,7 +211,7 @@ func (s *side) readFieldTTLs(entries []*entry) error {
 
 	return s.exchange(entries, commands, func(e *entry, replies []redis.Reply) error {
 		if slices.ContainsFunc(replies[0].Words(), func(ttl string) bool { return parseInt(ttl) >= 0 }) {
-			e.obstacle = "its fields have TTLs"
+			e.obstacle = expiringFields
 		}
 		return replies[0].Err
 	})

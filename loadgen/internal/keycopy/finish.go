@@ -92,7 +92,13 @@ func (c *copier) recheckUnreported(s *side, db *database) error {
 	}
 
 	if db.isRechecked {
-		if c.Pattern != AllKeys { // the counts include the applications that use the other keys, and never end
+		// The writes of the applications that use the other keys never end. An eviction may have removed any key.
+		hasEvicted := !strings.HasSuffix(db.changeCounts[s.role], " "+s.evictions())
+		if hasEvicted && s == c.target {
+			c.status.Evicted = max(c.status.Evicted, 1)
+			return nil
+		}
+		if !hasEvicted && c.Pattern != AllKeys {
 			return nil
 		}
 		return s.blame(refuse("database %d keeps changing; stop its clients, and copy again with --overwrite", s.number(db.number)))

@@ -116,6 +116,11 @@ func (c *copier) refuseOtherData(ctx context.Context, db *database, advice strin
 
 // inspect is the pass that precedes the first write.
 func (c *copier) inspect(ctx context.Context, db *database) error {
+	// A source without a stream must not change. So unless protect learns more, no key of the target is outdated.
+	if len(c.source.streams) == 0 {
+		db.doubt = "a client may have created it there during this copy"
+	}
+
 	if !c.Overwrite {
 		return c.refuseOtherData(ctx, db, "--overwrite replaces or deletes such keys, and resumes an earlier copy")
 	}
@@ -155,44 +160,26 @@ func (c *copier) alertOtherCopies(db *database) error {
 	return err
 }
 
-// protect adds to inDoubt the keys that only the target has, unless a client has probably deleted them on the source.
-func (c *copier) protect(ctx context.Context, db *database) error {
-	known, err := c.readReceipts(db)
-	if err == nil && known.isWayBack && known.isIntact && !c.target.isHeadroom {
-		err = c.protectLateKeys(ctx, db)
-	}
-	if err != nil {
+// protect sets the evidence of a database. It adds to inDoubt the keys that only the target has, unless a client has
+// probably deleted them on the source.
+func (c *copier) protect(ctx context.Context, db *database) (err error) {
+	if db.evidence, err = c.readReceipts(db); err != nil {
 		return err
 	}
+	if err := c.protectOtherClients(ctx, db); err != nil {
+		return err
+	}
+
 	occupied, err := c.findOccupied(ctx, c.source, db)
-	if err != nil {
+	if err != nil || db.doubt == "" && (db.isIntact || !slices.Contains(occupied, false)) {
 		return err
 	}
 
-	// Other types belong to an application that cannot have moved, such as a queue, which may have strings and hashes too.
-	// A user who limits the scope has ruled that out.
-	isShared := false
-	if !c.source.spec.NamesDB && c.Pattern == AllKeys {
-		err = c.scanPairs(ctx, c.target, db, true, func(batch []pair) error {
-			isShared = isShared || slices.ContainsFunc(batch, func(p pair) bool { return p.target.hasOtherType() })
-			return nil
-		})
-	}
-	if isShared {
-		known.doubt = cmp.Or(known.doubt, "it may belong to an application that stayed; name the database in the addresses to delete it")
-	}
-	if err != nil || known.doubt == "" && (known.isIntact || !slices.Contains(occupied, false)) {
-		return err
-	}
-
+	// The scan itself applies db.doubt.
 	return c.scanPairs(ctx, c.target, db, true, func(batch []pair) error {
 		t := c.tolerance()
 		for _, p := range batch {
-			switch {
-			case p.compare(t) != extra:
-			case known.doubt != "":
-				c.inDoubt[p.Key] = known.doubt
-			case !occupied[c.source.Owner(p.Name)]:
+			if p.compare(t) == extra && !occupied[c.source.Owner(p.Name)] {
 				c.inDoubt[p.Key] = "its shard and database are empty on the source, so it never moved or was lost there"
 			}
 		}
@@ -200,41 +187,83 @@ func (c *copier) protect(ctx context.Context, db *database) error {
 	})
 }
 
-// protectLateKeys adds to inDoubt the keys that only the target has, unless they have been idle since the copy from it
-// ended. It must precede any read of their values, which ends the idle time on a server without CLIENT NO-TOUCH.
-func (c *copier) protectLateKeys(ctx context.Context, db *database) error {
-	endedAt, err := c.readEnd(db)
-	commands := func(e *entry) [][]string {
-		if e.kind != absent {
-			return nil
-		}
-		return [][]string{{"TYPE", e.Name}, {"OBJECT", "IDLETIME", e.Name}}
+// protectOtherClients looks for signs of an application that has stayed on the target. It reads no values, because that
+// would end their idle times.
+func (c *copier) protectOtherClients(ctx context.Context, db *database) (err error) {
+	// Other types belong to an application that cannot have moved, such as a queue, which may have strings and hashes too.
+	// A user who limits the scope has ruled that out.
+	mayBeShared := !c.source.spec.NamesDB && c.Pattern == AllKeys
+	if !mayBeShared && !db.checksIdleTimes {
+		return nil
 	}
 
 	visit := func(keys []Key) (more bool, _ error) {
-		sources, err := c.source.readKinds(keys)
-		if err != nil {
-			return false, err
-		}
-
-		now := c.tolerance().nowMS / 1000
-		return true, c.target.exchange(sources, commands, func(e *entry, replies []redis.Reply) error {
-			onTarget, idle := kind(replies[0].Text), replies[1]
-			switch {
-			case onTarget != stringKind && onTarget != hashKind:
-			case idle.Err != nil: // as with an LFU policy
-				c.inDoubt[e.Key] = "its server does not report idle times, so a client may have created it since the copy"
-			case now-parseInt(idle.Text) > endedAt+1: // all three are rounded down
-				c.inDoubt[e.Key] = "a client has used it there since the copy, and may have created it"
+		_, targets, err := c.readBothKinds(keys, true)
+		for _, e := range targets {
+			if e.doubt != "" {
+				c.inDoubt[e.Key] = e.doubt
 			}
-			return cmp.Or(replies[0].Err, c.countDoubts())
-		})
+			if mayBeShared && e.hasOtherType() {
+				db.doubt = cmp.Or(db.doubt, "it may belong to an application that stayed; name the database in the addresses to delete it")
+			}
+		}
+		return true, cmp.Or(err, c.countDoubts())
 	}
 
 	for primary := 0; err == nil && primary < len(c.target.Consoles); primary++ {
 		err = c.scanPrimary(ctx, c.target, primary, db, visit)
 	}
 	return err
+}
+
+// readIdleTimes gives a doubt to each of the target's entries that has been used since the copy from the target ended. It
+// must precede any read of their values, which ends the idle time on a server without CLIENT NO-TOUCH.
+func (c *copier) readIdleTimes(targets []*entry) error {
+	commands := func(e *entry) [][]string {
+		if !e.isCopyable() || !c.databases[e.Database].checksIdleTimes {
+			return nil
+		}
+		return [][]string{{"OBJECT", "IDLETIME", e.Name}}
+	}
+
+	now := c.tolerance().nowMS / 1000
+	return c.target.exchange(targets, commands, func(e *entry, replies []redis.Reply) error {
+		switch idle := replies[0]; {
+		case idle.Err != nil: // as with an LFU policy
+			e.doubt = "its server does not report idle times, so a client may have created it since the copy"
+		case idle.Text == "": // the key has just expired, or was deleted
+			e.markAbsent()
+		case now-parseInt(idle.Text) > c.databases[e.Database].endedAt+1: // all three are rounded down
+			e.doubt = "a client has used it there since the copy, and may have created it"
+		}
+		return nil
+	})
+}
+
+// keepDoubtful adds to inDoubt the keys of a scan that only the target has, if the evidence does not allow their deletion.
+// Every scan needs that, because a client of the target may create a key at any time after the inspection.
+func (c *copier) keepDoubtful(db *database, batch []pair) error {
+	t := c.tolerance()
+	doubtful := slices.DeleteFunc(slices.Clone(batch), func(p pair) bool {
+		mustStop := c.slotOf(p.Key).stage == suspect // see refuseLostKeys
+		return mustStop || p.compare(t) != extra || cmp.Or(db.doubt, p.target.doubt) == ""
+	})
+	if len(doubtful) == 0 {
+		return nil
+	}
+
+	// This copy may have written the key, just before a client deleted it on the source.
+	if err := c.source.collectChanges(c.Pattern); err != nil {
+		return err
+	}
+	for _, p := range doubtful {
+		isPending := c.slotOf(p.Key).stage >= toWrite && c.source.changed[p.Name]
+		if !isPending {
+			p.target.obstacle = cmp.Or(db.doubt, p.target.doubt)
+			c.inDoubt[p.Key] = p.target.obstacle
+		}
+	}
+	return c.countDoubts()
 }
 
 func (c *copier) countDoubts() error {

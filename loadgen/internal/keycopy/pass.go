@@ -105,6 +105,12 @@ func (c *copier) scanBothSides(ctx context.Context, db *database, handle func([]
 // scanPairs passes to handle the keys of one side that the current pass covers. For onlyExtra, see readPairs.
 func (c *copier) scanPairs(ctx context.Context, s *side, db *database, onlyExtra bool, handle func([]pair) error) error {
 	handleAndPace := func(batch []pair) error {
+		if onlyExtra {
+			if err := c.keepDoubtful(db, batch); err != nil {
+				return err
+			}
+		}
+
 		bytes := 0
 		for _, p := range batch {
 			bytes += p.source.bytes

@@ -74,7 +74,9 @@ func (c *copier) readEnd(db *database) (int64, error) {
 // progressReceipts returns the receipts for a repetition of the copy.
 func (c *copier) progressReceipts(db *database) []string {
 	list := receipts(c.target, c.source, db, begunClaim)
-	if len(c.inDoubt) == 0 && db.stage >= toWrite {
+
+	// The idle times may still put a key in doubt. The way back is repeated with the receipts on its source.
+	if len(c.inDoubt) == 0 && db.stage >= toWrite && !db.checksIdleTimes {
 		list = append(list, receipts(c.target, c.source, db, intactClaim(c.source, db, c.Pattern))...)
 	}
 	return list
@@ -98,13 +100,21 @@ func (c *copier) leaveFinalReceipts() error {
 	isComplete := !c.status.StillWritten && c.status.Differing == 0 && c.status.Evicted == 0
 	now := fmt.Sprint(c.tolerance().nowMS / 1000)
 
+	// Once its fields with TTLs have expired, the way back cannot recognize a hash that was left behind.
+	isPartial := map[int]bool{}
+	for k, left := range c.leftBehind {
+		if left.obstacle == expiringFields {
+			isPartial[k.Database] = true
+		}
+	}
+
 	var list []string
 	for _, db := range c.databases {
-		if !c.source.uses(db.number) || !c.target.uses(db.number) {
+		if !db.hasReceipts && !db.hasEqualKeys() { // no key of this database has moved
 			continue
 		}
 		list = append(list, c.progressReceipts(db)...)
-		if !isComplete {
+		if !isComplete || isPartial[db.number] {
 			continue
 		}
 
@@ -118,9 +128,11 @@ func (c *copier) leaveFinalReceipts() error {
 
 // evidence is what the receipts say about the keys that only the target has. It is zero for a first copy between two sides.
 type evidence struct {
-	isWayBack bool
-	isIntact  bool   // the source has lost none of the keys that an earlier copy moved
-	doubt     string // why that is in doubt
+	isIntact bool   // the source has lost none of the keys that an earlier copy moved
+	doubt    string // why none of these keys may be deleted; empty if they may
+
+	checksIdleTimes bool  // a key may be deleted only if it has been idle since endedAt
+	endedAt         int64 // the Unix time at which the copy in the opposite direction ended
 }
 
 func (c *copier) readReceipts(db *database) (e evidence, err error) {
@@ -133,13 +145,18 @@ func (c *copier) readReceipts(db *database) (e evidence, err error) {
 		return found
 	}
 
-	switch source := c.source; {
+	// A node of release 0.9 reports nothing about the other nodes, which may have restarted or evicted keys.
+	source := c.source
+	reportsLosses := !source.isHeadroom || source.countChanges(db.number) != ""
+
+	switch {
 	case has(source, c.target, begunClaim):
-		e.isWayBack = true
-		e.isIntact = has(source, c.target, completeClaim(source, c.target, db, c.Pattern), completeClaim(source, c.target, db, AllKeys))
+		e.isIntact = reportsLosses &&
+			has(source, c.target, completeClaim(source, c.target, db, c.Pattern), completeClaim(source, c.target, db, AllKeys))
+		e.checksIdleTimes = e.isIntact && !c.target.isHeadroom
 		e.doubt = "the copy to the source was incomplete or had another scope, or the source may have lost keys since"
 	case has(c.target, source, begunClaim): // a repetition
-		e.isIntact = has(c.target, source, intactClaim(source, db, c.Pattern), intactClaim(source, db, AllKeys))
+		e.isIntact = reportsLosses && has(c.target, source, intactClaim(source, db, c.Pattern), intactClaim(source, db, AllKeys))
 		e.doubt = "the earlier copy had another scope, or the source may have lost keys since"
 	case source.isHeadroom: // probably the way back, but a node loses its receipts with its keys
 		e.doubt = "the source has no record of a copy from this database, so the key never moved or was lost there"
@@ -147,6 +164,9 @@ func (c *copier) readReceipts(db *database) (e evidence, err error) {
 
 	if e.isIntact {
 		e.doubt = ""
+	}
+	if err == nil && e.checksIdleTimes {
+		e.endedAt, err = c.readEnd(db)
 	}
 	return e, err
 }

@@ -104,6 +104,7 @@ func (c *simCopy) run(ctx context.Context) (_ Status, isComplete bool, _ error) 
 		for _, data := range []simData{want, got} {
 			maps.DeleteFunc(data, func(_ Key, v simValue) bool { return v.kind == "list" })
 		}
+		maps.DeleteFunc(want, func(_ Key, v simValue) bool { return v.kind == hashKind && c.from.hasFieldTTLs })
 		if diff := cmp.Diff(want, got, cmp.AllowUnexported(simValue{})); diff != "" {
 			c.t.Errorf("the copy is complete, but the sides differ (-source +target):\n%s", diff)
 		}
@@ -558,6 +559,30 @@ func TestOneKeyThatANodeLosesIsNoticed(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestEvictionsDuringTheLastCheckAreNoSuccess(t *testing.T) {
+	simulate(t, func(t *testing.T, w *simWorld) {
+		old, node := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
+		old.fill(0, 400)
+		c := newSimCopy(t, old, node)
+		c.prefix = "a"
+
+		_, isComplete, _ := c.runUntil(func() {
+			w.locked(func() {
+				node.write(Key{0, "b0"}, stringKind, 0) // another application, which causes the last check
+				pages := 0
+				old.onScan = func(*simShard, int) {
+					if pages++; pages == 10 {
+						node.evict(Key{0, "a0"})
+					}
+				}
+			})
+		})
+		if isComplete {
+			t.Error("the copy is complete")
+		}
+	})
 }
 
 func TestAWiderWayBackKeepsWhatStayed(t *testing.T) {

@@ -56,6 +56,10 @@ type simCluster struct {
 	writtenAt   map[Key]time.Time
 	clients     string // the reply to CLIENT LIST
 
+	lacksGenerations bool // as a node of release 0.9 does
+	readsTouch       bool // a read of a value ends the key's idle time
+	hasFieldTTLs     bool // the field of every hash has a TTL
+
 	// onCommand sees each command of the copy that names a key, before it runs. onScan sees each SCAN.
 	onCommand func(command string, k Key, isReplaced bool)
 	onScan    func(shard *simShard, database int)
@@ -414,6 +418,8 @@ func (s *simSession) executeOnKey(out *resp.Writer, k Key, words []string) {
 	}
 
 	switch {
+	case needs != "" && s.readsTouch:
+		s.writtenAt[k] = time.Now()
 	case words[0] == "SET":
 		s.put(k, simValue{kind: stringKind, serial: int(parseInt(words[2]))})
 	case words[0] == "HSET":
@@ -426,7 +432,7 @@ func (s *simSession) executeOnKey(out *resp.Writer, k Key, words []string) {
 	}
 
 	replies := map[string]any{"TYPE": string(v.kind), "GET": strconv.Itoa(v.serial), "HGETALL": resp.List{"f", strconv.Itoa(v.serial)},
-		"PEXPIRETIME": int(v.expiresMS)}
+		"PEXPIRETIME": int(v.expiresMS), "HPTTL": resp.List{1000}}
 	if !exists {
 		replies = map[string]any{"TYPE": "none", "GET": resp.List{}, "HGETALL": resp.List{}, "PEXPIRETIME": -2}
 	} else if v.expiresMS == 0 {
@@ -492,8 +498,17 @@ func (s *simShard) info() string {
 		fmt.Fprintf(&b, "db%d:keys=%d\r\n", database, n)
 	}
 
+	if s.hasFieldTTLs {
+		b.WriteString("db0:keys=1,subexpiry=1\r\n")
+	}
+
 	if s.isNode {
-		fmt.Fprintf(&b, "headroom_addr:%s\r\nprocess_id:%d\r\nheadroom_evictions:%d\r\n", s.addr, s.runID, s.evictions)
+		fmt.Fprintf(&b, "headroom_addr:%s\r\nprocess_id:%d\r\n", s.addr, s.runID)
+		if s.lacksGenerations {
+			return b.String()
+		}
+
+		fmt.Fprintf(&b, "headroom_evictions:%d\r\n", s.evictions)
 		for database, generation := range s.generations {
 			fmt.Fprintf(&b, "headroom_generation_db%d:%d\r\n", database, generation)
 			fmt.Fprintf(&b, "headroom_writes_db%d:%d\r\n", database, s.writes[database])

@@ -1,0 +1,144 @@
+package keycopy
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+// copyOnce copies one database, or all if it is negative, with Config.Overwrite.
+func copyOnce(t *testing.T, from, to *simCluster, database int) Status {
+	t.Helper()
+	c := newSimCopy(t, from, to)
+	c.fromDB, c.toDB = database, database
+	c.follow = false
+
+	s, _, err := c.run(t.Context()) // run fails the test if the last copy of a key is deleted
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func TestGoingBackKeepsTheKeysThatAppearMeanwhile(t *testing.T) {
+	f := func(name string, isNode bool, backDB, jobDB int) {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, w *simWorld) {
+				old, to := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, isNode, time.Millisecond)
+				old.fill(0, 200)
+				old.write(Key{1, "job"}, hashKind, 0)
+				copyOnce(t, old, to, 0)
+
+				time.Sleep(time.Minute)
+				w.locked(func() { to.remove(Key{0, "a7"}) })
+				jobs := 0
+				stop := w.every(50*time.Millisecond, func() {
+					jobs++
+					old.write(Key{jobDB, fmt.Sprint("job", jobs)}, hashKind, 0)
+				})
+				defer stop()
+
+				if s := copyOnce(t, to, old, backDB); s.Deleted != 1 {
+					t.Errorf("the way back deleted %d keys, want only the one that the application deleted", s.Deleted)
+				}
+			})
+		})
+	}
+
+	f("in the database that moved", true, 0, 0)
+	f("in the database that moved to a Valkey", false, 0, 0)
+	f("in a database that stayed", true, -1, 1)
+	f("in a database that was empty", true, -1, 5)
+}
+
+func TestGoingBackKeepsTheFirstKeyOfADatabase(t *testing.T) {
+	simulate(t, func(t *testing.T, w *simWorld) {
+		old, node := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
+		node.fill(0, 400) // takes two seconds, after the inspection of all databases
+		time.AfterFunc(time.Second, func() { w.locked(func() { old.write(Key{5, "job"}, hashKind, 0) }) })
+
+		if s := copyOnce(t, node, old, -1); s.InDoubt != 1 {
+			t.Errorf("got %d keys in doubt, want the job", s.InDoubt)
+		}
+	})
+}
+
+func TestGoingBackTwiceKeepsADatabaseThatNeverMoved(t *testing.T) {
+	simulate(t, func(t *testing.T, w *simWorld) {
+		old, node := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
+		old.fill(0, 5)
+		old.write(Key{1, "queue"}, "list", 0)
+		copyOnce(t, old, node, 0)
+		copyOnce(t, node, old, -1)
+
+		w.locked(func() {
+			old.remove(Key{1, "queue"})
+			old.write(Key{1, "result"}, hashKind, 0)
+		})
+		if s := copyOnce(t, node, old, -1); s.InDoubt != 1 {
+			t.Errorf("got %d keys in doubt, want the result", s.InDoubt)
+		}
+	})
+}
+
+// Before Redis 7.2, the copy's own reads end the idle time of a key.
+func TestGoingBackDeletesOnAServerWithoutNoTouch(t *testing.T) {
+	simulate(t, func(t *testing.T, w *simWorld) {
+		old, node := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
+		old.readsTouch = true
+		old.fill(0, 5)
+		copyOnce(t, old, node, -1)
+
+		time.Sleep(time.Minute)
+		w.locked(func() { node.remove(Key{0, "a1"}) })
+		if s := copyOnce(t, node, old, -1); s.Deleted != 1 {
+			t.Errorf("got %d deletions, want 1", s.Deleted)
+		}
+	})
+}
+
+func TestGoingBackFromNodesWithoutGenerationsDeletesNothing(t *testing.T) {
+	simulate(t, func(t *testing.T, w *simWorld) {
+		old, node := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
+		node.lacksGenerations = true
+		old.fill(0, 30)
+		copyOnce(t, old, node, 0)
+
+		w.locked(node.shards[0].loseThird)
+		if s := copyOnce(t, node, old, 0); s.InDoubt == 0 {
+			t.Error("no key is in doubt")
+		}
+	})
+}
+
+func TestGoingBackKeepsAHashWhoseFieldTTLsHaveEnded(t *testing.T) {
+	simulate(t, func(t *testing.T, w *simWorld) {
+		old, node := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
+		old.fill(0, 5)
+		old.write(Key{0, "tokens"}, hashKind, 0)
+		old.hasFieldTTLs = true
+		if s := copyOnce(t, old, node, 0); s.LeftBehind != 1 {
+			t.Fatalf("got %d keys left behind, want the hash", s.LeftBehind)
+		}
+
+		w.locked(func() { old.hasFieldTTLs = false })
+		if s := copyOnce(t, node, old, 0); s.InDoubt != 1 {
+			t.Errorf("got %d keys in doubt, want the hash", s.InDoubt)
+		}
+	})
+}
+
+func TestASourceThatLosesKeysStopsTheWayBack(t *testing.T) {
+	simulate(t, func(t *testing.T, w *simWorld) {
+		old, node := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
+		node.fill(0, 400)
+		time.AfterFunc(time.Second, func() { w.locked(node.shards[0].loseThird) })
+
+		c := newSimCopy(t, node, old)
+		c.follow = false
+		if _, _, err := c.run(t.Context()); !strings.Contains(fmt.Sprint(err), "may have lost keys") {
+			t.Errorf("got the error %v, want one about the lost keys", err)
+		}
+	})
+}
