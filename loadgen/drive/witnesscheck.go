@@ -33,7 +33,7 @@ func (d *Driver) CheckWitnesses(ctx context.Context, budget time.Duration) {
 		w.summarizeShard(&w.shards[i])
 	}
 	if w.onlyReads {
-		w.report.Shards, w.report.Unchecked = 0, ""
+		w.report.Shards = 0
 		d.audit.witnesses.Store(&w.report)
 		return
 	}
@@ -119,7 +119,12 @@ func (w *witnessStream) summarizeShard(s *witnessShard) {
 	r.ResolutionMS = max(r.ResolutionMS, r.IntervalMS)
 	r.Shards++
 	if s.lastAcked < 0 { // a server that never accepted a witness has had no outage
-		r.Unchecked = fmt.Sprintf("a shard accepted no witness key (--audit=false writes none): %v", cmp.Or(w.lastErr, errNoAnswer))
+		switch err := cmp.Or(w.lastErr, errNoAnswer); {
+		case !w.onlyReads:
+			r.Unchecked = fmt.Sprintf("a shard accepted no witness key (--audit=false writes none): %v", err)
+		case len(w.shards) > 1: // the workload shows the outages of a single shard
+			r.Unchecked = fmt.Sprintf("a shard served no read of a witness key: %v", err)
+		}
 		return
 	}
 

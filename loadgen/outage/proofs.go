@@ -68,6 +68,12 @@ func proveRecovery(s *result.Summary, f *result.Fault, limit time.Duration) resu
 		return failure[0]
 	}
 
+	// The workload may not use the replaced primary's shard. With the audit, proveNoLoss reports such missing witnesses.
+	isUnwatched := witnessesOf(s).Shards == 0 && witnessesOf(s).Unchecked != ""
+	if isUnwatched && len(e.Replaced) > 0 && len(e.Outages) == 0 {
+		return notTested(limit, "the workload saw no outage, and "+witnessesOf(s).Unchecked)
+	}
+
 	// A command that outlasts the run may have caused a failover that no client saw.
 	lastEventSec := f.AtSec + f.DurationSec
 	for _, r := range e.Replaced {

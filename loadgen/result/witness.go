@@ -17,7 +17,7 @@ type Witnesses struct {
 	// before an outage was written earlier than planned.
 	ResolutionMS float64 `json:"resolution_ms"`
 	FromSec      float64 `json:"from_s"` // the time by which every shard had acknowledged a witness
-	// Unchecked is the reason why a loss may have gone unseen, or empty.
+	// Unchecked is the reason why a loss may have gone unseen, or empty. If Shards is zero, it applies to an outage instead.
 	Unchecked string `json:"unchecked,omitempty"`
 	// Outages lists, for each shard, the periods from a witness that failed or stalled to the next acknowledgment.
 	Outages      []Outage      `json:"outages,omitempty"`

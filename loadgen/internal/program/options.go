@@ -113,7 +113,7 @@ func addCommonFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
 	f.StringVar(&r.device, "device", "dram", "`STORAGE` of local nodes: dram, file[:DIR], or emulated:PROFILE[@DILATION] (nvme, sata-ssd, hdd, cloud-network, FILE.yaml)")
 	f.StringArrayVar(&r.overrides, "set", nil, "override `KEY=VALUE` of the workload or of the nodes; repeatable\nKeys are records, value-size, mix.get, replication-factor, …; with --store, also shards and any setting of the server")
 	r.addValuesFlag(f)
-	f.BoolVar(&o.Audit, "audit", true, "count lost writes, stale reads, corrupt values and false not-founds\nWith a fault or --values, also write witness keys")
+	f.BoolVar(&o.Audit, "audit", true, "count lost writes, stale reads, corrupt values and false not-founds\nWith a fault or --values, run also writes witness keys")
 	command.Var(f, &o.ReadBack, "read-back", "30s", "time limit for reading back all written keys at the end", durationParser(0))
 	command.Var(f, &o.Waterfall, "waterfall", "auto",
 		"record the latency breakdown of one operation in `N`; off disables it; auto samples about 100 per second of each kind", parseWaterfall)

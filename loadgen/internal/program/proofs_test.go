@@ -59,7 +59,7 @@ type drilledServer struct {
 	hasFailed   bool
 	lostWrites  int
 	numEvicted  int64
-	rejectsKeys uint64 // if set, all writes from this key on fail
+	rejectsKeys uint64 // if set, all requests from this key on fail
 }
 
 type storedValue struct {
@@ -130,7 +130,7 @@ func (s *drilledServer) serveLocked(op *target.Op, r *target.Result) bool {
 		s.numEvicted++
 	}
 	switch {
-	case isDown, op.Kind == target.Write && s.rejectsKeys > 0 && op.Key >= s.rejectsKeys:
+	case isDown, s.rejectsKeys > 0 && op.Key >= s.rejectsKeys:
 		r.Outcome, r.Err = target.Failed, targettest.ErrInjected
 	case op.Kind == target.Write:
 		s.undoLog = append(s.undoLog, storedValue{op.Key, now, v.data})
@@ -333,6 +333,26 @@ func TestAShardThatTheWorkloadOmitsMustRecoverEvenWithoutTheAudit(t *testing.T) 
 			expect.Equal(t, "a witness was written", slices.ContainsFunc(s.undoLog, isWitness), false)
 		})
 	}
+}
+
+func TestAFailoverThatNoOperationCouldTimeIsUndecided(t *testing.T) {
+	testmark.SkipUnderRace(t)
+	f := func(name string, script drillScript, wantCode int, wantText string) {
+		simulate(t, name, forever, func(ctx context.Context, t *testing.T) {
+			s := newDrilledServer(script)
+			s.rejectsKeys = target.FirstWitnessKey
+			code, output, _ := s.drill(ctx, t, "--set records=1 --rate 50/s --audit=false")
+			if code != wantCode || !strings.Contains(output, wantText) {
+				t.Errorf("exit code %d, want %d and %q:\n%s", code, wantCode, wantText, output)
+			}
+		})
+	}
+
+	// The workload uses only shard 0.
+	f("another shard", drillScript{shards: 2, victim: 1, down: 2 * drillLimit, promotes: true},
+		command.ExitTargetMissed, "served no read of a witness key")
+	f("the workload's shard", goodFailover, command.ExitOK, "failover <= 3s held")
+	f("the only shard, without an outage", drillScript{shards: 1, promotes: true}, command.ExitOK, "failover <= 3s held")
 }
 
 func TestALateFailoverWithoutAnOutageIsTimed(t *testing.T) {
