@@ -31,7 +31,7 @@ func kneeDocument(dir string, k *result.Knee) *page.Document {
 	if h := k.Hysteresis; h != nil {
 		d.Add("hysteresis", "After an overload", page.Text(hysteresisText(h)))
 	}
-	d.Add("slo", "SLO and audit", page.Text("SLO: "+formatSLO(k.SLO)+". Failed operations count as infinitely slow."), auditTable(k.Audit))
+	d.Add("slo", "SLO and audit", page.Text("SLO: "+formatSLO(k.SLO)+". Failed operations count as infinitely slow."), auditBlock(k.Audit))
 	return endDocument(d, k.Study)
 }
 
@@ -444,9 +444,9 @@ func hysteresisText(h *result.Hysteresis) string {
 		formatRate(h.OverloadOpsPerSec), formatRate(h.RecoveryOpsPerSec))
 }
 
-func auditTable(a result.Audit) *page.Table {
+func auditBlock(a result.Audit) page.Block {
 	if !a.Enabled {
-		return nil
+		return page.Text("Lost writes were not looked for (no audit: " + cmp.Or(a.Why, "reason not recorded") + ").")
 	}
 
 	t := &page.Table{Name: "audit", Label: "Audit results over all probes", Head: []string{"Checked in all probes", "count"}}
@@ -465,8 +465,11 @@ func auditTable(a result.Audit) *page.Table {
 		count.Bad = x.bad && x.n > 0
 		t.Rows = append(t.Rows, []page.Cell{{Text: x.name}, count})
 	}
+
+	lost := &t.Rows[1][1]
+	lost.Note = "of " + display.Count(max(a.WritesChecked(), a.Lost)) + " checked"
 	if !a.LossChecked() {
-		t.Rows[1][1] = page.Cell{Text: "not measured", Faint: true}
+		*lost = page.Cell{Text: "not measured", Faint: true}
 	}
 	return t
 }

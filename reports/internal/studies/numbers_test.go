@@ -3,6 +3,7 @@ package studies
 import (
 	"encoding/json"
 	"math"
+	"slices"
 	"testing"
 
 	"headroom/loadgen/result"
@@ -35,7 +36,7 @@ func search() *result.Knee {
 		HighOpsPerSec: new(3000.0),
 		Confirmed:     true, ConfirmSec: 30, MaxSendRateRatio: new(1.2), Bottleneck: result.Bottleneck{Resource: "cpu", Node: "a"},
 		Probes: []result.Probe{probe(1, result.SLOMet), probe(4, result.SLOMissed), probe(3, result.SLOMissed), probe(2, result.SLOMet)},
-		Audit:  result.Audit{Enabled: true, AcknowledgedWrites: 90, Lost: 1, StaleReads: 2, Corrupt: 3, FalseNotFound: 4}}
+		Audit:  result.Audit{Enabled: true, AcknowledgedWrites: 90, ReadBack: 60, Lost: 1, StaleReads: 2, Corrupt: 3, FalseNotFound: 4}}
 	k.Probes[2].Tests = []result.LimitTest{{Limit: readLimit, OverLimit: 12, Samples: 9000},
 		{Limit: writeLimit, OverLimit: 40, Samples: 500}}
 	last := &k.Probes[3]
@@ -67,7 +68,17 @@ func TestRateSearchShowsEachProbeAndTheConfirmedResult(t *testing.T) {
 	reporttest.EqualLines(t, "utilization at the lowest failing rate", reporttest.ChartLines(reporttest.Figure(t, d, "resources")),
 		"cpu a: 37.5%, bar 0 to 0.375")
 	reporttest.EqualLines(t, "audit", reporttest.NamedTableLines(t, d, "audit")[1:],
-		"Acknowledged writes | 90", "Lost | 1 !", "Stale reads | 2 !", "Corrupt values | 3 !", "False not-found responses | 4 !")
+		"Acknowledged writes | 90", "Lost | 1 (of 60 checked) !", "Stale reads | 2 !", "Corrupt values | 3 !",
+		"False not-found responses | 4 !")
+}
+
+func TestRateSearchWithoutAnAuditSaysSo(t *testing.T) {
+	k := search()
+	k.Audit = result.Audit{Why: "switched off"}
+	texts := reporttest.Blocks[page.Text](kneeDocument("", k))
+	if want := page.Text("Lost writes were not looked for (no audit: switched off)."); !slices.Contains(texts, want) {
+		t.Errorf("the report has the texts %q, want %q among them", texts, want)
+	}
 }
 
 func TestRateSearchDrawsThePercentileOfItsTarget(t *testing.T) {
