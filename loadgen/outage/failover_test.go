@@ -38,6 +38,22 @@ func TestVerdictOnAFailover(t *testing.T) {
 	f(result.GatePass, 0, result.Outage{StartSec: 29.9, Failed: 1, Ongoing: true})
 }
 
+func TestSparseWitnessesAloneProveNoTightLimit(t *testing.T) {
+	f := func(want result.Decision, intervalMS float64, byWorkload ...result.Outage) {
+		t.Helper()
+		s := drillWith(byWorkload...)
+		s.Audit.Witnesses = &result.Witnesses{Shards: 3, IntervalMS: intervalMS, ResolutionMS: intervalMS,
+			Outages: []result.Outage{{StartSec: 5, DurationSec: 2, Failed: 9}}}
+
+		got, _ := result.Conclude(FailoverVerdicts(s, nil, 3*time.Second))
+		expect.Equal(t, fmt.Sprint("with a witness every ", intervalMS, " ms"), got, want)
+	}
+	f(result.GatePass, 490)
+	f(result.GateUndecided, 510)
+	f(result.GatePass, 510, result.Outage{StartSec: 4.9, DurationSec: 2.5, Failed: 9})
+	f(result.GateUndecided, 510, result.Outage{StartSec: 20, DurationSec: 1, Failed: 9})
+}
+
 func TestWhatProvesThatAFaultTookEffect(t *testing.T) {
 	down := func(from, to float64) []result.Outage {
 		return []result.Outage{{StartSec: from, DurationSec: to - from, Failed: 9}}

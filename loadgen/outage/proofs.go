@@ -114,8 +114,23 @@ func compareWithLimit(s *result.Summary, o result.Outage, limit time.Duration) r
 		return result.RuleSLO.Verdictf(result.Fail, "failover <= %v missed: it took %s", limit, FormatDuration(o))
 	case to-from > limit.Seconds():
 		return notTested(limit, fmt.Sprintf("a pause of the generator hides whether the target was down from %.2f s to %.2f s", from, to))
+	case to-from+witnessErrorSec(s, o) > limit.Seconds():
+		return notTested(limit, fmt.Sprintf("only witness keys timed it, one every %.0f ms; give a shorter --duration", witnessesOf(s).IntervalMS))
 	}
 	return result.RuleSLO.Verdictf(result.Info, "failover <= %v held: it took %s", limit, FormatDuration(o))
+}
+
+// witnessErrorSec returns the time by which an outage may have been longer than measured, if the workload did not see it.
+// The workload may not use the shard, and the witnesses miss up to one interval at each end.
+func witnessErrorSec(s *result.Summary, o result.Outage) float64 {
+	w := witnessesOf(s)
+	overlaps := func(seen result.Outage) bool {
+		return seen.Affected() > 0 && seen.StartSec <= o.EndSec() && o.StartSec <= seen.EndSec()
+	}
+	if w.Shards == 1 || (s.Outages != nil && slices.ContainsFunc(s.Outages.List, overlaps)) {
+		return 0
+	}
+	return 2 * w.IntervalMS / 1000
 }
 
 // touches reports whether a pause overlaps a period, or is so close that no stall could be seen between them.
