@@ -1,10 +1,14 @@
 package server
 
 import (
+	"context"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
+	"headroom/node/client"
 	"headroom/node/cluster"
 )
 
@@ -65,5 +69,30 @@ func TestTheLastNodeOfAZoneIsRemovedOnlyIfItIsDead(t *testing.T) {
 
 		b.giveUpNode3()
 		b.wantShortfall("too-few-zones", "needs 2 zones")
+	})
+}
+
+func TestARemovedNodeNamesTheMembersToAClient(t *testing.T) {
+	inBubbleWith(t, 3, withDataDirs(t), func(b *bubble) {
+		b.await("full redundancy", b.allReady("?check=redundant"))
+		b.removeNode3()
+
+		// Until it restarts, the node's last partition map leads a client to the members.
+		b.await("the stored removal", b.nodes[3].core.HasStoredRecords)
+		b.crash(3)
+		b.start(3, 23, 3)
+
+		ctx, cancel := context.WithTimeout(b.t.Context(), 5*time.Second)
+		defer cancel()
+		c, err := client.Dial(ctx, client.Config{Seeds: []string{b.nodes[3].Addr()}, Insecure: true, PacketConn: b.conns[13]})
+		if err == nil {
+			c.Close()
+		}
+
+		for _, want := range []string{"an operator has removed this node", "node1 at " + b.nodes[1].Addr()} {
+			if !strings.Contains(fmt.Sprint(err), want) {
+				b.t.Errorf("Dial returns %v, want an error with %q", err, want)
+			}
+		}
 	})
 }
