@@ -2,6 +2,7 @@ package lineage
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 
 	"headroom/node/cluster"
@@ -15,6 +16,10 @@ import (
 //
 // Only positive evidence counts. The lists are not stored, so a View is unknown if one of its members is absent, has
 // restarted, has served a scan, has exceeded maxAccessKeys, or runs release 0.8 or 0.9.
+//
+// A busy side soon exceeds that limit, but its replica can stand in for the lists. If the replica holds a renewal that is not
+// evicted, and its side has renewed none of its own writes, that renewal has the value from before the separation. No client
+// there has then written, deleted or missed the record. Access.RenewedRegime shows whether the side has renewed an own write.
 
 // maxAccessKeys limits the keys in a member's report to 16 KiB. A build with fewer partitions has smaller reports.
 const maxAccessKeys = min(4096, 3*cluster.Partitions)
@@ -28,6 +33,9 @@ type Access struct {
 	HasHits      bool     // a read has found a record
 	HasAbandoned bool     // a write may have reached only some replicas, and is not repeated
 	Keys         []uint32 // the sorted hashes of the keys that were written or missed
+	// RenewedRegime is the highest regime of a client's write that the member has renewed. It is math.MaxUint32 if the
+	// member has recorded nothing in the View.
+	RenewedRegime uint32
 	// Gone lists the other members whose processes were not in this member's next View.
 	Gone []cluster.NodeID
 }
@@ -87,8 +95,7 @@ func (as Accesses) haveFinishedWrites() bool {
 	isGoneForAll := func(id cluster.NodeID) bool {
 		return !slices.ContainsFunc(as, func(a Access) bool { return !slices.Contains(a.Gone, id) })
 	}
-	hasAbandoned := slices.ContainsFunc(as, func(a Access) bool { return a.HasAbandoned })
-	return len(as) > 0 && !hasAbandoned && !slices.ContainsFunc(as[0].Gone, isGoneForAll)
+	return len(as) > 0 && !as.haveAbandoned() && !slices.ContainsFunc(as[0].Gone, isGoneForAll)
 }
 
 // mayInclude reports whether a client may have written or missed a record. That is true of an empty list.
@@ -99,10 +106,20 @@ func (as Accesses) mayInclude(d *record.Digest) bool {
 	})
 }
 
+// mayHaveRenewedSince reports whether a member may have renewed a client's write of the View with the given counter, or of a
+// later View.
+func (as Accesses) mayHaveRenewedSince(counter uint64) bool {
+	return slices.ContainsFunc(as, func(a Access) bool { return uint64(a.RenewedRegime) >= counter })
+}
+
+func (as Accesses) haveAbandoned() bool {
+	return slices.ContainsFunc(as, func(a Access) bool { return a.HasAbandoned })
+}
+
 // Append appends the encoding of as to b:
 //
 //	count uvarint | (Node uvarint, View key, MemberCount uvarint, IsComplete u8, HasHits u8, HasAbandoned u8,
-//	count uvarint, key u32..., count uvarint, Gone uvarint...)...
+//	RenewedRegime u32, count uvarint, key u32..., count uvarint, Gone uvarint...)...
 func (as Accesses) Append(b []byte) []byte {
 	b = wire.AppendUvarint(b, uint64(len(as)))
 	for _, a := range as {
@@ -112,6 +129,7 @@ func (as Accesses) Append(b []byte) []byte {
 		b = wire.AppendBool(b, a.IsComplete)
 		b = wire.AppendBool(b, a.HasHits)
 		b = wire.AppendBool(b, a.HasAbandoned)
+		b = wire.AppendU32(b, a.RenewedRegime)
 		b = wire.AppendUvarint(b, uint64(len(a.Keys)))
 		for _, key := range a.Keys {
 			b = wire.AppendU32(b, key)
@@ -129,6 +147,7 @@ func ReadAccesses(in *wire.Reader) (list Accesses) {
 	for range in.Count(MaxViews, 4) {
 		a := Access{Node: cluster.NodeID(in.Uvarint()), View: in.ViewKey(), MemberCount: int(in.Uvarint())}
 		a.IsComplete, a.HasHits, a.HasAbandoned = in.Bool(), in.Bool(), in.Bool()
+		a.RenewedRegime = in.U32()
 		for range in.Count(maxAccessKeys, 4) {
 			a.Keys = append(a.Keys, in.U32())
 		}
@@ -161,6 +180,9 @@ func (l *AccessLog) Begin(self cluster.NodeID, v *cluster.View, maxWrites int) {
 	l.writesLeft = maxWrites
 
 	a := Access{Node: self, View: v.Key, MemberCount: len(v.Members), IsComplete: maxWrites > 0}
+	if !a.IsComplete {
+		a.RenewedRegime = math.MaxUint32
+	}
 	for _, m := range v.Members {
 		if m.Node != self {
 			a.Gone = append(a.Gone, m.Node)
@@ -179,6 +201,13 @@ func (l *AccessLog) WantsHit() bool { return l.WantsKeys() && !l.views[len(l.vie
 func (l *AccessLog) Abandon() {
 	if n := len(l.views); n > 0 {
 		l.views[n-1].HasAbandoned = true
+	}
+}
+
+// RecordRenewal records that the member renews the given version.
+func (l *AccessLog) RecordRenewal(old record.Version) {
+	if n := len(l.views); n > 0 && !isRenewal(old) {
+		l.views[n-1].RenewedRegime = max(l.views[n-1].RenewedRegime, old.Regime)
 	}
 }
 

@@ -1,6 +1,7 @@
 package lineage
 
 import (
+	"cmp"
 	"slices"
 
 	"headroom/node/cluster"
@@ -68,6 +69,8 @@ type separation struct {
 	views    []viewEntry // the whole lineage
 	shared   viewEntry   // the last View before the separation
 	accesses Accesses    // the requests of the Views that the other has missed; nil if some are unknown
+	// hasRenewedOnlyShared means that the replica's renewals all have values that the other replica has had too.
+	hasRenewedOnlyShared bool
 }
 
 func (s *separation) hasViewOf(v record.Version) bool {
@@ -91,9 +94,12 @@ func (v Views) separationFrom(other Views, mergeView cluster.ViewKey, reported A
 	}
 
 	var shared Accesses // of the last View before the separation
+	var firstMissed uint64
+	hasMetThirdSide := false
 	isKnown := !s.hasForgotten
-	for _, e := range own {
+	for at, e := range own {
 		if e.key != mergeView && indexIn(others, e) < 0 {
+			firstMissed = cmp.Or(firstMissed, e.key.Counter)
 			s.hasServed = true
 			s.hasRestarted = s.hasRestarted || e.isRestart()
 
@@ -104,6 +110,8 @@ func (v Views) separationFrom(other Views, mergeView cluster.ViewKey, reported A
 				}
 			} else {
 				isKnown = isKnown && list.coverAllMembers(e, shared)
+				joined := e.memberBits &^ own[max(at-1, 0)].memberBits
+				hasMetThirdSide = hasMetThirdSide || joined&^lastMembersBefore(others, mergeView) != 0
 			}
 			s.accesses = append(s.accesses, list...)
 		} else if !s.hasServed {
@@ -117,7 +125,23 @@ func (v Views) separationFrom(other Views, mergeView cluster.ViewKey, reported A
 	if !isKnown || s.hasRestarted || mayHaveReadUnlisted {
 		s.accesses = nil
 	}
+
+	// An unfinished write may be missing from the replica whose version is the evidence, or from the other one. And an
+	// unfinished merge with a third side may have brought values whose Views are not in the lineage.
+	areWritesFinished := shared.haveFinishedWrites() && !s.accesses.haveAbandoned()
+	areValuesKnown := len(s.accesses) > 0 && areWritesFinished && !s.hasLost && !hasMetThirdSide
+	s.hasRenewedOnlyShared = areValuesKnown && !s.accesses.mayHaveRenewedSince(firstMissed)
 	return s
+}
+
+// lastMembersBefore returns the memberBits of the last entry other than View k.
+func lastMembersBefore(views []viewEntry, k cluster.ViewKey) uint64 {
+	for _, e := range slices.Backward(views) {
+		if e.key != k {
+			return e.memberBits
+		}
+	}
+	return 0
 }
 
 // sides holds the separation of each replica of a merge from the other.
@@ -148,7 +172,7 @@ func (d *ConflictDetector) RecordToMerge(key *record.Digest, ours record.Version
 	// The master of a View has its renewals. But a later View that both replicas have shared may have had another master,
 	// whose misses are not listed.
 	isStranded := isEvictedByUs && s.ours.hasViewOf(theirs.Version) && !s.ours.shared.containsWrite(theirs.Version)
-	if !conflict && !isStranded && isUncontested(key, theirs.Version, &s.theirs, &s.ours) {
+	if !conflict && !isStranded && d.isUncontested(key, theirs.Version, ours, &s.theirs, &s.ours) {
 		return theirs, body
 	}
 
@@ -166,16 +190,25 @@ func (d *ConflictDetector) isOursDoubtful(key *record.Digest, ours, theirs recor
 
 	s := d.separations()
 	conflict := isRenewal(ours) && theirs != record.Version{} && d.Conflict(key, ours, theirs)
-	if !conflict && isUncontested(key, ours, &s.ours, &s.theirs) {
+	if !conflict && d.isUncontested(key, ours, theirs, &s.ours, &s.theirs) {
 		return false
 	}
 
 	return d.isDoubtful(ours, theirs, &s.theirs, conflict)
 }
 
-// isUncontested reports whether v is a renewal of a record that the other side has left alone.
-func isUncontested(key *record.Digest, v record.Version, holder, other *separation) bool {
-	if !isRenewal(v) || holder.hasLost || other.accesses.mayInclude(key) {
+// isUncontested reports whether v is a renewal of a record that the other side has left alone. That side has
+// otherVersion.
+func (d *ConflictDetector) isUncontested(key *record.Digest, v, otherVersion record.Version, holder, other *separation) bool {
+	if !isRenewal(v) || holder.hasLost {
+		return false
+	}
+
+	// The evidence is either the other side's version, or its lists; see access.go.
+	predatesMerge := other.hasViewOf(otherVersion) && !d.mergeView.containsWrite(otherVersion)
+	hasOwnRenewal := isRenewal(otherVersion) && !d.isMissing(otherVersion) && predatesMerge
+	hasSharedValue := hasOwnRenewal && other.hasRenewedOnlyShared
+	if !hasSharedValue && other.accesses.mayInclude(key) {
 		return false
 	}
 
@@ -190,9 +223,9 @@ func (d *ConflictDetector) isSupersededRenewal(key *record.Digest, ours, theirs 
 	}
 	s := d.separations()
 	if ours.Newer(theirs) {
-		return isUncontested(key, ours, &s.ours, &s.theirs)
+		return d.isUncontested(key, ours, theirs, &s.ours, &s.theirs)
 	}
-	return isUncontested(key, theirs, &s.theirs, &s.ours)
+	return d.isUncontested(key, theirs, ours, &s.theirs, &s.ours)
 }
 
 // isDoubtful reports whether v may hold an outdated value, given the version and the history of the other replica.

@@ -1,6 +1,7 @@
 package lineage
 
 import (
+	"fmt"
 	"testing"
 
 	"headroom/node/cluster"
@@ -111,45 +112,66 @@ func TestALineageShowsWhetherItsPartitionMayHaveRestarted(t *testing.T) {
 	f(servedBy(restarted, 10, 50, 1), 19, false)
 }
 
-func TestARenewalStaysOnlyWithEvidenceThatTheOtherSideLeftItAlone(t *testing.T) {
-	view := func(counter uint64, nodes ...cluster.NodeID) *cluster.View {
-		v := &cluster.View{Key: cluster.ViewKey{Counter: counter, Proposer: nodes[0]}}
-		for _, n := range nodes {
-			v.Members = append(v.Members, cluster.Member{Node: n})
-		}
-		return v
+func viewOf(counter uint64, nodes ...cluster.NodeID) *cluster.View {
+	v := &cluster.View{Key: cluster.ViewKey{Counter: counter, Proposer: nodes[0]}}
+	for _, n := range nodes {
+		v.Members = append(v.Members, cluster.Member{Node: n})
 	}
-	key := record.Digest{4: 0xff}
-	renewal := record.Meta{Version: record.Version{Regime: 2, Stamp: hlc.Stamp(30 << 16).AsRenewal(), Node: 1}}
+	return v
+}
 
-	// Node 1 has renewed the record, while nodes 2 and 3 served apart. edit acts on the logs, which are by node ID.
+func writeOthers(l *AccessLog, count int) {
+	for i := range count {
+		l.RecordWrite(&record.Digest{6: byte(i >> 8), 7: byte(i)})
+	}
+}
+
+// renewalMerge is the merge of a record that node 1 has renewed, while nodes 2 and 3 served apart in View 2.
+type renewalMerge struct {
+	key           record.Digest
+	other         record.Version // the version of nodes 2 and 3
+	evictedBefore hlc.Stamp
+	laterMembers  []cluster.NodeID // the members of a View 3 on their side, or nil
+}
+
+// check runs the merge. edit acts on the logs, which are by node ID.
+func (m *renewalMerge) check(t *testing.T, name string, edit func(logs []*AccessLog), wantDropped bool) {
+	t.Helper()
+	logs := []*AccessLog{{}, {}, {}, {}, {}}
+	for id, next := range map[cluster.NodeID]*cluster.View{1: viewOf(2, 1), 2: viewOf(2, 3, 2), 3: viewOf(2, 3, 2)} {
+		logs[id].Begin(id, viewOf(1, 3, 2, 1), 0)
+		logs[id].Begin(id, next, 2*maxAccessKeys)
+	}
+	edit(logs)
+
+	common, merge := servedBy("", 1, 1, 3, 2, 1), viewOf(4, 3, 2, 1)
+	otherSide := servedBy(common, 2, 2, 3, 2)
+	if m.laterMembers != nil {
+		otherSide = servedBy(otherSide, 3, 3, m.laterMembers...)
+	}
+
+	d := NewConflictDetector(servedBy(common, 2, 2, 1), otherSide, merge.Key, merge.Members)
+	d.IsCache = true
+	d.EvictedBefore = m.evictedBefore
+	for _, l := range logs {
+		in := wire.NewReader(l.Report().Append(nil))
+		d.Accesses = append(d.Accesses, ReadAccesses(&in)...)
+		if err := in.Done(); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+	}
+
+	renewal := record.Meta{Version: record.Version{Regime: 2, Stamp: hlc.Stamp(30 << 16).AsRenewal(), Node: 1}}
+	if _, dropped := d.DeletedByThem(&m.key, renewal, m.other); dropped != wantDropped {
+		t.Errorf("%s: the record is dropped: %v", name, dropped)
+	}
+}
+
+func TestARenewalStaysOnlyWithEvidenceThatTheOtherSideLeftItAlone(t *testing.T) {
+	key := record.Digest{4: 0xff}
 	f := func(name string, edit func(logs []*AccessLog), wantDropped bool) {
 		t.Helper()
-		logs := []*AccessLog{{}, {}, {}, {}}
-		for id, next := range map[cluster.NodeID]*cluster.View{1: view(2, 1), 2: view(2, 3, 2), 3: view(2, 3, 2)} {
-			logs[id].Begin(id, view(1, 3, 2, 1), 0)
-			logs[id].Begin(id, next, 2*maxAccessKeys)
-		}
-		edit(logs)
-
-		common, merge := servedBy("", 1, 1, 3, 2, 1), view(3, 3, 2, 1)
-		d := NewConflictDetector(servedBy(common, 2, 2, 1), servedBy(common, 2, 2, 3, 2), merge.Key, merge.Members)
-		d.IsCache = true
-		for _, l := range logs {
-			in := wire.NewReader(l.Report().Append(nil))
-			d.Accesses = append(d.Accesses, ReadAccesses(&in)...)
-			if err := in.Done(); err != nil {
-				t.Fatalf("%s: %v", name, err)
-			}
-		}
-		if _, dropped := d.DeletedByThem(&key, renewal, record.Version{}); dropped != wantDropped {
-			t.Errorf("%s: the record is dropped: %v", name, dropped)
-		}
-	}
-	writeOthers := func(l *AccessLog, count int) {
-		for i := range count {
-			l.RecordWrite(&record.Digest{6: byte(i >> 8), 7: byte(i)})
-		}
+		(&renewalMerge{key: key}).check(t, name, edit, wantDropped)
 	}
 
 	f("no request", func([]*AccessLog) {}, false)
@@ -162,9 +184,9 @@ func TestARenewalStaysOnlyWithEvidenceThatTheOtherSideLeftItAlone(t *testing.T) 
 	f("a member without a log", func(l []*AccessLog) { l[3] = &AccessLog{} }, true)
 	f("a member without a log, and one that has not committed the View", func(l []*AccessLog) {
 		l[1], l[2], l[3] = &AccessLog{}, &AccessLog{}, &AccessLog{}
-		l[1].Begin(1, view(1, 3, 2, 1), 0)
-		l[3].Begin(3, view(1, 3, 2, 1), 0)
-		l[3].Begin(3, view(2, 3, 2, 1), 1)
+		l[1].Begin(1, viewOf(1, 3, 2, 1), 0)
+		l[3].Begin(3, viewOf(1, 3, 2, 1), 0)
+		l[3].Begin(3, viewOf(2, 3, 2, 1), 1)
 		l[3].RecordRead(&key, true)
 	}, false)
 	f("a scan", func(l []*AccessLog) { l[3].RecordScan() }, true)
@@ -172,4 +194,49 @@ func TestARenewalStaysOnlyWithEvidenceThatTheOtherSideLeftItAlone(t *testing.T) 
 		l[2].RecordRead(&key, true)
 		l[1] = &AccessLog{}
 	}, true)
+}
+
+func TestTheOtherSidesRenewalIsEvidenceWhenItsListsOverflow(t *testing.T) {
+	var m renewalMerge
+	f := func(name string, edit func(logs []*AccessLog), wantDropped bool) {
+		t.Helper()
+		m.check(t, name, func(l []*AccessLog) {
+			writeOthers(l[3], maxAccessKeys+1)
+			edit(l)
+		}, wantDropped)
+	}
+	sharedWrite := record.Version{Regime: 1, Stamp: 10 << 16, Node: 2}
+	ownWrite := record.Version{Regime: 2, Stamp: 15 << 16, Node: 2}
+	m.other = record.Version{Regime: 2, Stamp: hlc.Stamp(20 << 16).AsRenewal(), Node: 2}
+
+	f("a shared write is renewed", func(l []*AccessLog) { l[2].RecordRenewal(sharedWrite) }, false)
+	f("a renewal is renewed", func(l []*AccessLog) { l[2].RecordRenewal(m.other) }, false)
+	f("an own write is renewed", func(l []*AccessLog) { l[2].RecordRenewal(ownWrite) }, true)
+	f("a write is abandoned", func(l []*AccessLog) { l[2].Abandon() }, true)
+	f("a member without a log", func(l []*AccessLog) { l[2] = &AccessLog{} }, true)
+	f("a master may have crashed", func(l []*AccessLog) { l[1] = &AccessLog{} }, true)
+	f("a View with a truncation", func(l []*AccessLog) {
+		l[2] = &AccessLog{}
+		l[2].Begin(2, viewOf(1, 3, 2, 1), 0)
+		l[2].Begin(2, viewOf(2, 3, 2), 0)
+	}, true)
+
+	// A node joins the other side in View 3.
+	for id, wantDropped := range map[cluster.NodeID]bool{1: false, 4: true} {
+		m.laterMembers = []cluster.NodeID{3, 2, id}
+		f(fmt.Sprintf("node %d has joined", id), func(l []*AccessLog) {
+			for _, member := range m.laterMembers {
+				l[member].Begin(member, viewOf(3, m.laterMembers...), 1)
+			}
+		}, wantDropped)
+	}
+	m.laterMembers = nil
+
+	m.evictedBefore = 25 << 16
+	f("the earlier renewal is evicted", func([]*AccessLog) {}, true)
+	m.evictedBefore = 0
+	m.other.Node = 4
+	f("the earlier renewal is from a third side", func([]*AccessLog) {}, true)
+	m.other = ownWrite
+	f("a write", func([]*AccessLog) {}, true)
 }

@@ -109,6 +109,8 @@ func (s trackingStore) Put(d *record.Digest, m record.Meta, body []byte) error {
 	}
 	if !m.Version.Stamp.IsRenewal() {
 		s.namespace.Eviction.Accesses.RecordWrite(d)
+	} else if old, exists := s.Store.Meta(d); exists {
+		s.namespace.Eviction.Accesses.RecordRenewal(old.Version)
 	}
 	s.trackWrite(&m, body)
 	return s.Store.Put(d, m, body)

@@ -12,6 +12,7 @@ import (
 	"headroom/node/hlc"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
+	"headroom/node/storage"
 	"headroom/node/wire"
 )
 
@@ -146,8 +147,7 @@ func (c *lruCache) injectSingleFault(load func()) string {
 	return "a rolling restart on a starved machine"
 }
 
-// isolateFor cuts a node off for a while. If it renews sessions meanwhile, it cannot know whether the busy majority has
-// written them. The merge may then drop them, so the clients log in again.
+// isolateFor cuts a node off for a while. The clients then log in again to the sessions that the merge may drop.
 func (c *lruCache) isolateFor(d time.Duration, n *Node, load func()) {
 	renewals := n.proc.namespaces[0].Eviction.Renewals
 	before := renewals()
@@ -156,14 +156,36 @@ func (c *lruCache) isolateFor(d time.Duration, n *Node, load func()) {
 	c.run(d, load)
 
 	// The node stays apart until the views have merged.
+	var unproven []int
 	deadline := c.World.now.Add(time.Minute)
 	for len(n.View().Members) < len(c.World.Nodes) && c.World.now < deadline && c.World.Err == nil {
+		unproven = c.sessionsWithoutRenewal(n)
 		c.run(10*time.Millisecond, load)
 	}
 	if renewals() > before {
 		c.settle()
-		c.logIn()
+		for _, key := range unproven {
+			c.write(nil, wire.KindPut, key, wire.TTLNever)
+			c.run(10*time.Millisecond, nil)
+		}
 	}
+}
+
+// sessionsWithoutRenewal returns the sessions of which the majority has no renewal that outlasts the isolated node's evictions.
+// Only a list of keys could show that the majority has left them alone, and a busy majority has none.
+func (c *lruCache) sessionsWithoutRenewal(isolated *Node) (keys []int) {
+	cutoffs := isolated.proc.namespaces[0].Eviction.KnownCutoffs()
+	for key := range sessions {
+		d := c.digest(key)
+		hasRenewal := func(n *Node) bool {
+			m, ok := n.proc.namespaces[0].store.Meta(&d)
+			return ok && m.Version.Stamp.IsRenewal() && !cutoffs.Evicts(&m)
+		}
+		if !slices.ContainsFunc(c.World.nodesExcept(isolated), hasRenewal) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }
 
 // restartInTurn shuts each node down and starts it again, and waits for redundancy in between.
@@ -346,6 +368,68 @@ func TestAMergeDropsOnlyTheRecordsThatTheOtherSideMayHaveChanged(t *testing.T) {
 		evictOn(c, n, key)
 		c.write(n, wire.KindDelete, key, 0)
 	})
+}
+
+// Both sides renew the sessions, node 3 last. The larger side writes more keys than it can list, and serves one kind of request.
+func TestAMergeKeepsTheRecordsThatABusySideHasOnlyRenewed(t *testing.T) {
+	const key = 7
+	f := func(name string, request func(c *lruCache, n *Node), check func(t *testing.T, c *lruCache)) {
+		for _, outranks := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s/outranks=%v", name, outranks), func(t *testing.T) {
+				c := startDurableLRU(t, 3)
+				c.logIn()
+				isolated, busy := c.World.Node(3), c.World.Node(1)
+				c.faultAt = c.World.now
+				c.World.cutLinksFor(time.Hour, []*Node{isolated}, c.World.nodesExcept(isolated), true)
+				c.run(3*time.Second, nil)
+
+				// Further Views on one side make its replicas the base of the merge.
+				leader := busy
+				if outranks {
+					leader = isolated
+				}
+				for _, change := range []func(){leader.Quiesce, leader.Unquiesce} {
+					change()
+					c.run(time.Second, nil)
+				}
+
+				request(c, busy)
+				c.turnOver(c.readSessions)
+				for isListComplete(busy) && c.World.Err == nil {
+					c.turnOver(c.readSessions)
+				}
+
+				// A horizon makes the renewals due, and evicts nothing.
+				horizon := storage.Cutoffs{{Expiry: 1, Before: hlc.FromMillis(isolated.proc.core.Now().WallMS)}}
+				isolated.proc.namespaces[0].store.Evict(horizon)
+				c.run(time.Second, nil)
+				for session := range sessions {
+					c.renew(isolated, session)
+					c.run(10*time.Millisecond, nil)
+				}
+
+				c.World.Net.HealAll()
+				c.settle()
+				check(t, c)
+			})
+		}
+	}
+
+	// Counting the sessions also audits them, which fails if an old value has returned.
+	f("none", func(*lruCache, *Node) {},
+		func(t *testing.T, c *lruCache) { c.wantSessions(t, sessions) })
+	f("delete", func(c *lruCache, n *Node) { c.write(n, wire.KindDelete, key, 0) },
+		func(t *testing.T, c *lruCache) { c.wantSessions(t, sessions-1) })
+
+	// Once a side has renewed one of its own writes, any record may be dropped.
+	f("put", func(c *lruCache, n *Node) { c.write(n, wire.KindPut, key, wire.TTLNever) },
+		func(_ *testing.T, c *lruCache) { c.audit(key) })
+}
+
+// isListComplete reports whether n lists all keys that clients have written in its View.
+func isListComplete(n *Node) bool {
+	list := n.proc.namespaces[0].Eviction.Accesses.Report()
+	return list[len(list)-1].IsComplete
 }
 
 // Node 3 has no replicas, and so cannot tell from its own usage that the others are running out of space.

@@ -27,6 +27,11 @@ func (l *AccessLog) withLock(f func()) {
 // Abandon records that the member has stopped replicating one of its writes.
 func (l *AccessLog) Abandon() { l.withLock(l.log.Abandon) }
 
+// RecordRenewal records that the member renews the given version.
+func (l *AccessLog) RecordRenewal(old record.Version) {
+	l.withLock(func() { l.log.RecordRenewal(old) })
+}
+
 // RecordScan records a scan.
 func (l *AccessLog) RecordScan() { l.withLock(l.log.RecordScan) }
 
