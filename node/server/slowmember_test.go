@@ -21,7 +21,7 @@ import (
 	"headroom/node/record"
 )
 
-var printSlowTable = flag.Bool("slow-table", false, "print the table of slow nodes for node/docs/failures.md")
+var printSlowTable = flag.Bool("slow-table", false, "print the results for node/internal/protocol/liveness/doc.go")
 
 const (
 	slowClusterSize = 5
@@ -35,7 +35,7 @@ const (
 
 // slowCase is one kind of slowness. It affects one node, or all.
 type slowCase struct {
-	name string // the row of the manual's table
+	name string // the row of the printed table
 	node byte   // the slow node, or zero for all nodes
 
 	delayOut, delayIn time.Duration

@@ -1,0 +1,18 @@
+package redis
+
+// # INFO generation
+//
+// This section of INFO describes the whole cluster, so that a copy can tell when it must compare a database again.
+// INFO all and transactions omit it. It has these fields:
+//
+//   - headroom_generation_dbN changes with a flush of that database through any node, and with any failure that can
+//     lose keys.
+//   - headroom_evictions counts evictions.
+//   - headroom_writes_dbN grows if a Redis client has run a script, or one other than a copy has written, since the last
+//     query.
+//
+// The last two are absent unless every member responds.
+//
+// # Device reads
+//
+// EXISTS reads no device, except in a key's last two seconds and shortly after a flush.

@@ -1,0 +1,36 @@
+package liveness
+
+// # What a slow node costs
+//
+// The table shows five nodes with default settings, from 3 to 18 s after the slowness began. Whole nodes and the SDK ran
+// in virtual time, with 1 ms of latency and 50 calls a second. The calls' timeout was 1 s, and 1.5 s in the last row. With
+// slow syncs, a quiesce forced a view change at the start. In that interval, no call failed and no view changed in any row.
+// "go test ./node/server -run ASlowNodeCosts -slow-table -v" prints the results.
+//
+//	nodes                                            p99 latency, AP / strong
+//	one is dead                                      2 ms / 2 ms
+//	one loses 30 % of its packets                    185 ms / 226 ms
+//	one sends its packets 450 ms late                2 ms / 2 ms
+//	the principal receives its packets 1.2 s late    2 ms / 2 ms
+//	one receives only 4 kB each second               2 ms / 2 ms
+//	one loses its network every other second         2 ms / 2 ms
+//	one needs 400 ms for each fsync of its data-dir  2 ms / 2 ms
+//	the principal needs 5 s for each fsync           2 ms / 2 ms
+//	one needs 1.5 s for each request to its device   2 ms / 2 ms
+//	all need 400 ms for each fsync                   2 ms / 438 ms
+//	all send their packets 250 ms late               752 ms / 1053 ms
+//
+// A node that is just fast enough can become too slow at any later time, and that costs one failover.
+//
+// # Further rules
+//
+//   - The loss of more than 55 % of a node's packets excludes it too, a little later than a delay does.
+//   - Ten minutes without a relapse reset the length of the probation.
+//   - An excluded node returns at once when the cluster needs its replica or its vote, or after 10 s if it hears no
+//     other node. A needed node that is silent for six intervals still counts as dead, so each of its outages causes
+//     two view changes.
+//   - The first link that the load saturates counts as slow, because only an exclusion shows whether the other links
+//     are faster.
+//   - A slow disk is noticed only when the node uses it.
+//   - An excluded node counts as slow in the metric headroom_members, and as absent only when it has been silent for
+//     ten seconds.
