@@ -1,12 +1,3 @@
-// Package e2e tests Headroom from outside, with real processes, audited load and faults. A plain
-// go test runs the short tests. With -e2e (make e2e) it runs all of them, several at a time, each in
-// a process and a network namespace of its own. The tests wait for conditions and must pass on a
-// slow machine. Only the tests of make accuracy assert a measured time or rate.
-//
-// Invariant: a test ends every process that it started, by its ID. The logs, data and run folder of
-// a failed test are kept and named in its output.
-//
-// Start reading at TestARunSurvivesAKill.
 package e2e
 
 import (

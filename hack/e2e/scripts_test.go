@@ -22,7 +22,7 @@ import (
 	"headroom/hack/stored"
 )
 
-// userScriptPrelude defines the functions of the scripts in testdata/scripts, which hack/docs/releasing.md
+// userScriptPrelude defines the functions of the scripts in testdata/scripts, which the package comment
 // describes. A command outside check must succeed.
 const userScriptPrelude = `set -euo pipefail
 servers=()

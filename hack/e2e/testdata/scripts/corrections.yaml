@@ -1,4 +1,4 @@
-# The wrong results of releases, under the last release that has each. See hack/docs/releasing.md.
+# The wrong results of releases, under the last release that has each. See hack/e2e/doc.go.
 # Only `values` allow a difference. An entry with a `command` records a result that no script reaches.
 
 "0.9":
