@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member"
 	"headroom/node/internal/member/quorum"
+	"headroom/node/partition"
 	"headroom/node/status"
 	"headroom/node/transport/certs"
 	"headroom/node/wire"
@@ -66,14 +68,6 @@ type SafeToStop struct {
 	AllQuiesced bool `json:"all_quiesced,omitempty"`
 }
 
-func (n *Node) newOutcome(done string, err error) Outcome {
-	o := Outcome{Node: n.id.String(), Done: done}
-	if err != nil {
-		o.Error, o.Again = err.Error(), errors.Is(err, quorum.ErrViewChanging)
-	}
-	return o
-}
-
 func (n *Node) handleAdmin(c *conn, h wire.Header, payload []byte) {
 	command, argument, _ := strings.Cut(string(payload), " ")
 	answer := n.handleAdminQuery(command, argument)
@@ -81,7 +75,7 @@ func (n *Node) handleAdmin(c *conn, h wire.Header, payload []byte) {
 	if !n.core.MayRunAdminCommand(&c.session, changes) {
 		answer = Outcome{Node: n.id.String(), Error: "these credentials are restricted, and this command requires unrestricted ones"}
 	} else if command == adminMergeRevocations && c.Peer().Role == certs.RoleNode {
-		answer = n.mergeRevocations(c.Peer().Node, argument)
+		answer = n.revocations.mergeRevocations(c.Peer().Node, argument)
 	} else if changes {
 		answer = n.handleAdminChange(command, argument)
 	}
@@ -113,7 +107,7 @@ func (n *Node) handleAdminQuery(command, argument string) any {
 	case AdminClock:
 		return Clock{n.id.String(), time.Now().UnixNano()}
 	case AdminForeground:
-		return n.foregroundStats()
+		return n.namespaces.foregroundStats(n.id)
 	case AdminVitals:
 		return n.vitals()
 	case AdminSafeToStop:
@@ -160,7 +154,7 @@ func (n *Node) handleAdminChange(command, argument string) any {
 	case AdminResolve:
 		return n.resolveSetAside(argument)
 	case AdminRevoke, AdminAllow:
-		return n.changeRevocation(command, argument)
+		return n.revocations.changeRevocation(command, argument)
 	case AdminRoster:
 		var c RosterChange
 		if err := json.Unmarshal([]byte(argument), &c); err != nil {
@@ -178,4 +172,113 @@ func (n *Node) handleAdminChange(command, argument string) any {
 		return n.cfg.Admin(n, command, argument)
 	}
 	return nil
+}
+
+// resolveSetAside handles AdminResolve.
+func (n *Node) resolveSetAside(argument string) Outcome {
+	switch action, name, _ := strings.Cut(argument, " "); action {
+	case ResolveMerge:
+		return n.newOutcome(n.core.ResolveSetAside(name, partition.Merge))
+	case ResolveDrop:
+		return n.newOutcome(n.core.ResolveSetAside(name, partition.Drop))
+	}
+	return n.newOutcome("", errors.New("resolve needs either merge or drop"))
+}
+
+// stopAnnouncementTTL is how long after AdminAnnounceStop the node counts as stopping.
+const stopAnnouncementTTL = time.Minute
+
+// changeMembers executes AdminRemove or AdminAdd for the nodes in argument.
+func (n *Node) changeMembers(change func(cluster.Instant, []cluster.NodeID) error, argument string) error {
+	var ids []cluster.NodeID
+	for name := range strings.FieldsSeq(argument) {
+		id, err := cluster.ParseNodeID(name)
+		if err != nil {
+			return err
+		}
+		ids = append(ids, id)
+	}
+
+	result := make(chan error, 1)
+	if n.dir.isBlocking() || !n.control.post(func(now cluster.Instant) { result <- change(now, ids) }) {
+		return errors.New("this node is overloaded or cannot write to its data-dir; try another member")
+	}
+	select {
+	case err := <-result:
+		return err
+	case <-time.After(controlPlaneTimeout):
+		return errors.New("this node has not executed the command in time, but may yet do so; see headroom-node status")
+	}
+}
+
+// truncateForAdmin executes AdminTruncate, and describes the result.
+func (n *Node) truncateForAdmin(t Truncation) (string, error) {
+	nsIndex := slices.IndexFunc(n.namespaces, func(ns *namespace) bool { return ns.cfg.Name == t.Namespace })
+	switch {
+	case nsIndex < 0:
+		return "", fmt.Errorf("%s has no namespace %q", n.id, t.Namespace)
+	case n.View() == nil:
+		return "", fmt.Errorf("%s has not joined a cluster yet", n.id)
+	case t.BeforeMS < 0 || t.BeforeMS > time.Now().UnixMilli():
+		return "", errors.New("--before must be a time in the past")
+	}
+
+	done := "truncated namespace " + t.Namespace
+	if t.Set != "" {
+		done = fmt.Sprintf("truncated set %q of namespace %s", t.Set, t.Namespace)
+	}
+	if t.BeforeMS != 0 {
+		done += " up to " + time.UnixMilli(t.BeforeMS).UTC().Format(time.RFC3339)
+	}
+	if err := (*gatewayNode)(&n.environment).Truncate(nsIndex, t.Set, t.BeforeMS); err != nil {
+		return "", err
+	}
+	return done + " on all members", nil
+}
+
+// RosterChange is the argument of AdminRoster. It sets the voters of a strong-consistency
+// namespace.
+type RosterChange struct {
+	Namespace string           `json:"namespace"`
+	Nodes     []cluster.NodeID `json:"nodes,omitempty"`   // empty: all members, up to nine
+	Casting   cluster.NodeID   `json:"casting,omitempty"` // the tie-breaker; zero: chosen automatically
+	MastersAt uint8            `json:"masters_at,omitempty"`
+	Force     bool             `json:"force,omitempty"`   // do not require a majority of the old roster; for disaster recovery
+	DryRun    bool             `json:"dry_run,omitempty"` // report the result without changing the roster
+}
+
+// SetRoster changes the voters of a strong-consistency namespace, with effect from the next
+// View. Only the principal can do this; other nodes return the principal's address in Outcome.Ask.
+func (n *Node) SetRoster(c RosterChange) Outcome {
+	return n.principalOutcome(n.core.SetRoster(c.Namespace, quorum.RosterChange{
+		Nodes:      c.Nodes,
+		TieBreaker: c.Casting,
+		MasterSite: cluster.SiteID(c.MastersAt),
+		Force:      c.Force,
+		DryRun:     c.DryRun,
+	}))
+}
+
+// Loss describes the data that reviving a strong-consistency
+// namespace would lose.
+type Loss struct {
+	Outcome
+	Partitions int   `json:"partitions"`    // partitions without a complete replica
+	Empty      int   `json:"empty"`         // the subset of Partitions for which no node has any record
+	SinceMS    int64 `json:"since_unix_ms"` // writes since this time may be missing; 0 if unknown
+}
+
+// ReviveLoss returns the data loss that Revive would cause in a strong-consistency namespace.
+func (n *Node) ReviveLoss(name string) Loss {
+	l, err := n.core.DataLossIfRevived(name)
+	return Loss{Outcome: n.principalOutcome("", err), Partitions: l.Partitions, Empty: l.Empty, SinceMS: l.SinceMS}
+}
+
+// principalOutcome returns the Outcome of a command that only the principal can carry out.
+func (n *Node) principalOutcome(done string, err error) Outcome {
+	o := n.newOutcome(done, err)
+	if elsewhere := (*member.NotPrincipalError)(nil); errors.As(err, &elsewhere) {
+		o.Ask = elsewhere.Addr
+	}
+	return o
 }

@@ -21,8 +21,8 @@ func TestAWriteOutlivesItsConnection(t *testing.T) {
 		}
 		time.Sleep(400 * time.Millisecond)
 		b.net.cut.Store(nil)
-		b.nodes[1].endpoint.DropPeer(2)
-		b.nodes[2].endpoint.DropPeer(1)
+		b.nodes[1].net.endpoint.DropPeer(2)
+		b.nodes[2].net.endpoint.DropPeer(1)
 		back := time.Now()
 		for range 20 {
 			if err := <-done; err != nil {

@@ -137,7 +137,7 @@ func (b *bubble) cutLink(from, to byte) {
 
 func (b *bubble) removeNode3() {
 	b.nodes[1].handleAdminChange(AdminRemove, "3")
-	b.await("the removal", func() bool { return b.nodes[3].state() == MemberRemoved })
+	b.await("the removal", func() bool { return b.nodes[3].ready.state() == MemberRemoved })
 }
 
 func (b *bubble) overfill() {

@@ -75,25 +75,25 @@ func resourceName(u storage.Usage) string {
 
 // watchCapacity logs when a namespace becomes nearly full, stops writes or resumes them. It runs
 // until ctx ends.
-func (n *Node) watchCapacity(ctx context.Context) {
+func (m *memoryLimits) watchCapacity(ctx context.Context) {
 	runEvery(ctx, capacityCheckInterval, func() {
-		n.deriveMemoryLimits()
-		for _, ns := range n.namespaces {
+		m.deriveMemoryLimits()
+		for _, ns := range m.namespaces {
 			was := fullness(ns.loggedFullness.Load())
 			is := ns.fullness()
-			cause := n.tombstoneSpaceMessage(ns, is)
+			cause := ns.tombstoneSpaceMessage(is)
 			causeIsNew := cause != "" && !ns.loggedTombstones
 			if was != is || causeIsNew {
 				ns.loggedFullness.Store(uint32(is))
 				ns.loggedTombstones = cause != ""
-				n.logFullness(ns, was, is, cause)
+				ns.logFullness(was, is, cause)
 			}
 		}
 	})
 }
 
-func (n *Node) logFullness(ns *namespace, was, is fullness, cause string) {
-	log := n.log.With("namespace", ns.cfg.Name)
+func (ns *namespace) logFullness(was, is fullness, cause string) {
+	log := ns.log.With("namespace", ns.cfg.Name)
 	advice := "delete records, raise the limit, or add nodes"
 	if cause != "" {
 		advice, log = "wait, raise the limit, or add nodes", log.With("cause", cause)

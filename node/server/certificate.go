@@ -2,14 +2,21 @@ package server
 
 import (
 	"context"
+	"crypto/sha256"
 	"crypto/x509"
+	"encoding/hex"
 	"errors"
 	"fmt"
+	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
+	"headroom/node/cluster"
 	"headroom/node/status"
 	"headroom/node/transport/certs"
+	"headroom/workloads/loopback"
 )
 
 const (
@@ -19,21 +26,31 @@ const (
 	CertificateWarning = status.CertificateWarning
 )
 
+// certStore holds a node's credentials, and renews them and those of the XDR links.
+type certStore struct {
+	*environment
+	net         *nodeNetwork
+	links       *xdrLinks
+	revocations *revocationSync
+
+	creds certs.Credentials // set by Node.listen
+}
+
 // renewCertificates loads replaced certificates and authorities for new connections, and logs expiries and peers
 // that present revoked credentials. It runs until ctx ends. Open connections are not affected by a
 // renewal. While the certificate is expired or revoked, it looks for a new one more often.
-func (n *Node) renewCertificates(ctx context.Context) {
+func (cs *certStore) renewCertificates(ctx context.Context) {
 	var loggedErr, loggedExpiry string
 	ticks := 0
 	runEvery(ctx, revocationSyncInterval, func() {
 		ticks++
 		reloadIsDue := ticks%int(certReloadInterval/revocationSyncInterval) == 0
-		if reloadIsDue || n.core.IsWithdrawn() || n.expiryProblem(time.Now()) != "" {
-			n.reloadCertificates(&loggedErr)
+		if reloadIsDue || cs.core.IsWithdrawn() || cs.expiryProblem(time.Now()) != "" {
+			cs.reloadCertificates(&loggedErr)
 		}
 
 		var s Status
-		n.statusCertificate(&s)
+		cs.addStatus(&s)
 		what, remedy := s.CertificateAdvice()
 		when, expired := s.CertificateExpiry(time.Now())
 		problem := what + " " + when
@@ -43,31 +60,31 @@ func (n *Node) renewCertificates(ctx context.Context) {
 
 		loggedExpiry = problem
 		if expired {
-			n.log.Error("certificate expired: new connections fail", "problem", problem, "next", remedy)
+			cs.log.Error("certificate expired: new connections fail", "problem", problem, "next", remedy)
 		} else {
-			n.log.Warn("certificate expires soon", "problem", problem, "next", remedy)
+			cs.log.Warn("certificate expires soon", "problem", problem, "next", remedy)
 		}
 	})
 }
 
 // reloadCertificates rereads the credentials of the node and its links. logged holds the last error that was logged, so
 // that the same error is not logged again.
-func (n *Node) reloadCertificates(logged *string) {
-	if who := n.endpoint.Stats().Revoked.Swap(nil); who != nil {
-		n.log.Warn("rejecting connections that use revoked credentials", "peer", who.String())
+func (cs *certStore) reloadCertificates(logged *string) {
+	if who := cs.net.endpoint.Stats().Revoked.Swap(nil); who != nil {
+		cs.log.Warn("rejecting connections that use revoked credentials", "peer", who.String())
 	}
-	err := n.ReloadCertificate()
+	err := cs.reloadOwn()
 	var invalid x509.CertificateInvalidError
 	switch {
-	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && n.expiryProblem(time.Now()) != "":
+	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && cs.expiryProblem(time.Now()) != "":
 		// Log nothing here, because renewCertificates logs the expiry once.
 	case err != nil && err.Error() != *logged: // files that are being copied will be complete at the next attempt
 		*logged = err.Error()
-		n.log.Warn("cannot load the new certificate from the credentials directory; keeping the old one", "err", err)
+		cs.log.Warn("cannot load the new certificate from the credentials directory; keeping the old one", "err", err)
 	case err == nil:
 		*logged = ""
 	}
-	for _, l := range n.links {
+	for _, l := range cs.links.all {
 		switch changed, err := l.creds.Renew(); {
 		case err != nil:
 			l.log.Warn("cannot load the new certificate of an XDR link; keeping the old one", "err", err)
@@ -78,24 +95,23 @@ func (n *Node) reloadCertificates(logged *string) {
 	}
 }
 
-// ReloadCertificate loads a replaced certificate or authority now, and not within a minute. After an error, the node
-// keeps those that it has.
-func (n *Node) ReloadCertificate() error {
-	changed, err := n.creds.RenewIf(n.checkHostNames)
+// reloadOwn implements Node.ReloadCertificate.
+func (cs *certStore) reloadOwn() error {
+	changed, err := cs.creds.RenewIf(cs.checkHostNames)
 	if changed {
-		n.log.Info("certificate renewed", "ends", n.creds.Expiry().At)
-		signal(n.revocations.wake)
+		cs.log.Info("certificate renewed", "ends", cs.creds.Expiry().At)
+		signal(cs.revocations.wake)
 	}
 	return err
 }
 
 // checkHostNames rejects a certificate without host names while clients may be verifying those of the present one.
 // An expired or revoked certificate is replaced in any case.
-func (n *Node) checkHostNames(next *x509.Certificate) error {
-	present := certs.HostsOf(n.creds.Present().Leaf)
+func (cs *certStore) checkHostNames(next *x509.Certificate) error {
+	present := certs.HostsOf(cs.creds.Present().Leaf)
 	dropsNames := len(present) > 0 && len(certs.HostsOf(next)) == 0
-	isUsable := !n.core.IsWithdrawn() && n.expiryProblem(time.Now()) == ""
-	if n.cfg.ClientProtocolTLS == "true" && dropsNames && isUsable {
+	isUsable := !cs.core.IsWithdrawn() && cs.expiryProblem(time.Now()) == ""
+	if cs.cfg.ClientProtocolTLS == "true" && dropsNames && isUsable {
 		return fmt.Errorf("the new certificate names no host, which would lock out clients that verify names: issue it with --hosts %s",
 			strings.Join(present, ","))
 	}
@@ -116,8 +132,8 @@ func HostNamesWarning(cfg Config) string {
 }
 
 // expiryProblem returns a message if the node's own certificate chain has expired at the time now, and otherwise "".
-func (n *Node) expiryProblem(now time.Time) string {
-	e := n.creds.Expiry()
+func (cs *certStore) expiryProblem(now time.Time) string {
+	e := cs.creds.Expiry()
 	if e.At.IsZero() || !now.After(e.At) {
 		return ""
 	}
@@ -127,10 +143,10 @@ func (n *Node) expiryProblem(now time.Time) string {
 	return fmt.Sprintf("%s %s, so new connections fail: %s", what, when, remedy)
 }
 
-// statusCertificate reports the earliest expiry in the chains of this node and of its XDR links.
-func (n *Node) statusCertificate(s *Status) {
-	first := n.creds.Expiry()
-	for _, l := range n.links {
+// addStatus reports the earliest expiry in the chains of this node and of its XDR links.
+func (cs *certStore) addStatus(s *Status) {
+	first := cs.creds.Expiry()
+	for _, l := range cs.links.all {
 		if e := l.creds.Expiry(); !e.At.IsZero() && (first.At.IsZero() || e.At.Before(first.At)) {
 			first, s.CertOfLink = e, l.cfg.Name
 		}
@@ -138,4 +154,43 @@ func (n *Node) statusCertificate(s *Status) {
 	if !first.At.IsZero() {
 		s.CertEndsS, s.CertEndsByCA = first.At.Unix(), first.ByCA
 	}
+}
+
+// loadCredentials loads the node's certificates. If they are missing, a node on loopback creates
+// development certificates, in the configured directory or else in the default one.
+func (c *Config) loadCredentials(id cluster.NodeID) (certs.Credentials, error) {
+	if c.Insecure {
+		return certs.Credentials{}, nil
+	}
+	dir := c.Credentials
+	if dir != "" && hasNodeCertificate(dir) {
+		return certs.Load(dir)
+	}
+	if host, _, _ := net.SplitHostPort(c.Listen); !loopback.Is(host) {
+		return certs.Load(dir) // the error names the missing file and how to create it
+	}
+	switch {
+	case dir == "" && c.DataDir != "":
+		dir = filepath.Join(c.DataDir, "certs")
+	case dir == "":
+		dir = filepath.Join(os.TempDir(), fmt.Sprintf("headroom-certs-%d", os.Getuid()))
+	}
+	return certs.EnsureDevCredentials(dir, id)
+}
+
+// hasNodeCertificate reports whether dir itself holds a node's certificate.
+func hasNodeCertificate(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, "node.crt"))
+	return err == nil
+}
+
+// clusterID returns a short hash that the nodes of a cluster share. It keeps alerting rules from
+// comparing the views of different clusters, even if both have the default name.
+func (cs *certStore) clusterID() string {
+	var ca []byte
+	if leaf := cs.creds.Present().Leaf; leaf != nil && !cs.cfg.Insecure {
+		ca = leaf.AuthorityKeyId
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %x", cs.cfg.ClusterName, cs.cfg.Number, ca))
+	return hex.EncodeToString(sum[:4])
 }

@@ -167,9 +167,10 @@ func (c *Config) checkStateFiles() error {
 	}
 	defer empty.Close()
 
-	n := &Node{cfg: *c, log: slog.New(slog.DiscardHandler)}
+	n := newNode(*c)
+	n.log = slog.New(slog.DiscardHandler)
 	n.cfg.wrapDir = func(d disk.Dir) disk.Dir { return readOnlyDir{d} }
-	n.guardDataDir()
+	n.dir.startGuard()
 	n.createCore()
 	for _, ns := range c.Namespaces {
 		if err := n.addNamespace(&namespace{cfg: ns, store: empty}); err != nil && !errors.Is(err, syscall.EROFS) {

@@ -21,7 +21,7 @@ const urgentCleanupPause = 2 * time.Millisecond
 const indexCleanupSuffix = ".raid"
 
 // runIndexCleanups periodically frees obsolete index entries: see storage.Engine.CleanIndex.
-func (n *Node) runIndexCleanups(ctx context.Context, ns *namespace) {
+func (ns *namespace) runIndexCleanups(ctx context.Context) {
 	isUrgent := ns.store.NeedsCleanup
 
 	// CleanIndex calls one of these between its steps, and stops if that returns false. A regular cleanup thus makes

@@ -61,15 +61,3 @@ func (e *nativeErrors) countStatus(s wire.Status) {
 		e.Add(s)
 	}
 }
-
-// clientErrors returns the error replies since the start, for each protocol that the node serves.
-func (n *Node) clientErrors() map[string]map[stats.ErrorKind]uint64 {
-	byProtocol := map[string]map[stats.ErrorKind]uint64{"headroom": n.nativeErrors.ByKind(nativeErrorKinds)}
-	if n.gateway != nil {
-		byProtocol["aerospike"] = n.gateway.Errors()
-	}
-	if n.redisGateway != nil {
-		byProtocol["redis"] = n.redisGateway.Errors()
-	}
-	return byProtocol
-}

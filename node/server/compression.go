@@ -3,21 +3,21 @@ package server
 import "context"
 
 // runCompression trains and replaces a namespace's dictionaries until ctx ends.
-func (n *Node) runCompression(ctx context.Context, ns *namespace) {
+func (ns *namespace) runCompression(ctx context.Context) {
 	ns.store.RunCompression(ctx, func(err error) {
-		n.log.Warn("cannot update the compression dictionaries; will try again", "namespace", ns.cfg.Name, "err", err)
+		ns.log.Warn("cannot update the compression dictionaries; will try again", "namespace", ns.cfg.Name, "err", err)
 	})
 }
 
 // logDictionaryRecovery reports the dictionary files that the engine could not use when it was opened.
-func (n *Node) logDictionaryRecovery(ns *namespace) {
+func (ns *namespace) logDictionaryRecovery() {
 	switch rec := ns.store.Recovery(); {
 	case rec.RecordsWithoutDictionary > 0:
-		n.log.Error("a compression dictionary is lost: its records are unavailable until replicas repair them, "+
+		ns.log.Error("a compression dictionary is lost: its records are unavailable until replicas repair them, "+
 			"or until you stop the node and restore a dictionary file as "+ns.cfg.Name+".dictionaries-copy",
 			"namespace", ns.cfg.Name, "records", rec.RecordsWithoutDictionary, "err", rec.DictionaryErr)
 	case rec.DictionaryErr != nil:
-		n.log.Warn("a compression dictionary file is unusable and will be rewritten; no record is affected",
+		ns.log.Warn("a compression dictionary file is unusable and will be rewritten; no record is affected",
 			"namespace", ns.cfg.Name, "err", rec.DictionaryErr)
 	}
 }

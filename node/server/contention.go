@@ -14,7 +14,7 @@ import (
 const maxMeasureDuration = 25 * time.Second
 
 // serveSerialSections measures the node's serial sections. Only builds with the tag "scaling" serve it.
-func (n *Node) serveSerialSections(w http.ResponseWriter, r *http.Request) {
+func (l namespaceList) serveSerialSections(w http.ResponseWriter, r *http.Request) {
 	d, err := time.ParseDuration(r.FormValue("for"))
 	if err != nil || d < 0 || d > maxMeasureDuration {
 		http.Error(w, "the parameter \"for\" must be a duration of at most "+maxMeasureDuration.String(), http.StatusBadRequest)
@@ -22,9 +22,9 @@ func (n *Node) serveSerialSections(w http.ResponseWriter, r *http.Request) {
 	}
 	var before, after contention.Work
 	s, err := contention.Measure(func() {
-		before = n.operationCount()
+		before = l.operationCount()
 		timer.Sleep(r.Context(), d)
-		after = n.operationCount()
+		after = l.operationCount()
 	})
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusConflict)
@@ -35,8 +35,8 @@ func (n *Node) serveSerialSections(w http.ResponseWriter, r *http.Request) {
 }
 
 // operationCount counts the operations since the node started.
-func (n *Node) operationCount() (w contention.Work) {
-	for _, ns := range n.namespaces {
+func (l namespaceList) operationCount() (w contention.Work) {
+	for _, ns := range l {
 		w.Requests += ns.Stats.FastReads.Load()
 		ns.EachShardStats(func(s txn.Stats) { w.Requests += s.Reads + s.Writes })
 		w.Migrated += ns.MigrationProgress().RecordsSent

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"headroom/node/cluster"
@@ -15,21 +16,29 @@ import (
 // which is safe because heartbeats and membership messages are repeated.
 const maxControlEvents = 4096
 
-// postControlEvent queues f for the control goroutine without blocking. It reports whether f was queued.
-func (n *Node) postControlEvent(f func(now cluster.Instant)) bool {
-	ok := trySend(n.events, f)
-	if !ok {
-		n.eventsDropped.Add(1)
-	}
-	return ok
-}
-
-// controlLoop is the control plane's state outside package member. The control plane works in turns: see runControlTurn.
+// controlLoop is the control plane's state outside package member. The control plane works in turns: see runTurn.
 type controlLoop struct {
+	*environment
+	dir   *dataDir
+	net   *nodeNetwork
+	tasks *periodicTasks
+
+	events        chan func(now cluster.Instant) // the queue of the control goroutine
+	eventsDropped atomic.Uint64                  // the number of events that found the queue full
+
 	mu         chanMutex       // held while the control plane works; guards all below
 	suspension suspendDetector // detects that the machine was suspended
 	nextTurnAt cluster.Instant // when the next turn is due, unless an event arrives earlier
 	alarm      *timer.Timer    // expires at nextTurnAt; created before the control plane starts
+}
+
+// post queues f for the control goroutine without blocking. It reports whether f was queued.
+func (c *controlLoop) post(f func(now cluster.Instant)) bool {
+	ok := trySend(c.events, f)
+	if !ok {
+		c.eventsDropped.Add(1)
+	}
+	return ok
 }
 
 // chanMutex is a mutex made of a channel with capacity 1. With a sync.Mutex, a goroutine that waits for a control plane that
@@ -51,93 +60,113 @@ func newControlTimer(virtual bool) *timer.Timer {
 	return timer.NewVirtual()
 }
 
-// runControlEvents runs the events that are posted to the control plane, until ctx ends.
-func (n *Node) runControlEvents(ctx context.Context) {
+// runEvents runs the events that are posted to the control plane, until ctx ends.
+func (c *controlLoop) runEvents(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case f := <-n.events:
-			n.runControlTurn(f)
+		case f := <-c.events:
+			c.runTurn(f)
 		}
 	}
 }
 
-// runControlTimer runs the control plane whenever its next turn is due, until ctx ends.
-func (n *Node) runControlTimer(ctx context.Context) {
-	context.AfterFunc(ctx, func() { n.control.alarm.Close() })
-	for n.control.alarm.Wait() == nil && ctx.Err() == nil {
-		n.runControlTurn(nil)
+// runTimer runs the control plane whenever its next turn is due, until ctx ends.
+func (c *controlLoop) runTimer(ctx context.Context) {
+	context.AfterFunc(ctx, func() { c.alarm.Close() })
+	for c.alarm.Wait() == nil && ctx.Err() == nil {
+		c.runTurn(nil)
 	}
 }
 
-// runControlTurn runs f, which may be nil, and all queued events, followed by one iteration of the control
+// runTurn runs f, which may be nil, and all queued events, followed by one iteration of the control
 // plane. It sets the alarm for the next iteration.
-func (n *Node) runControlTurn(f func(now cluster.Instant)) {
-	n.control.mu.Lock()
-	n.runControlTurnLocked(f)
-	n.control.mu.Unlock()
-	n.runTasksIfIdle()
+func (c *controlLoop) runTurn(f func(now cluster.Instant)) {
+	c.mu.Lock()
+	c.runTurnLocked(f)
+	c.mu.Unlock()
+	c.tasks.runIfIdle()
 }
 
-// runControlTurnLocked is like runControlTurn, but does not run the periodic tasks.
-func (n *Node) runControlTurnLocked(f func(now cluster.Instant)) {
-	n.core.SetDataDirBlocked(n.isDataDirBlocking())
-	n.detectPauseLocked()
+// runTurnLocked is like runTurn, but does not run the periodic tasks.
+func (c *controlLoop) runTurnLocked(f func(now cluster.Instant)) {
+	c.core.SetDataDirBlocked(c.dir.isBlocking())
+	c.detectPauseLocked()
 	if f != nil {
-		f(n.monotonicNow())
-		for range len(n.events) { // drain the queue, so that a burst of events needs only one call of RunControlPlane
-			event := <-n.events
-			event(n.monotonicNow())
+		f(c.monotonicNow())
+		for range len(c.events) { // drain the queue, so that a burst of events needs only one call of RunControlPlane
+			event := <-c.events
+			event(c.monotonicNow())
 		}
 	}
 
-	next := n.core.RunControlPlane(n.monotonicNow())
-	now := n.monotonicNow()
+	next := c.core.RunControlPlane(c.monotonicNow())
+	now := c.monotonicNow()
 	wait := min(max(next.Sub(now), 100*time.Microsecond), time.Second)
-	n.control.nextTurnAt = now.Add(wait)
-	_ = n.control.alarm.Arm(wait) // fails when the node has ended
+	c.nextTurnAt = now.Add(wait)
+	_ = c.alarm.Arm(wait) // fails when the node has ended
 }
 
 // detectPauseLocked makes the node release its lease if the machine was suspended.
-func (n *Node) detectPauseLocked() {
-	monotonic, wall := memberHost{n}.Clocks()
-	if n.control.suspension.Check() {
-		n.core.HandleResume()
-		n.log.Warn("the machine was suspended; waiting for the others to confirm this node")
+func (c *controlLoop) detectPauseLocked() {
+	monotonic, wall := c.readClocks()
+	if c.suspension.Check() {
+		c.core.HandleResume()
+		c.log.Warn("the machine was suspended; waiting for the others to confirm this node")
 	}
-	n.core.ResetSleepBaseline(monotonic, wall)
+	c.core.ResetSleepBaseline(monotonic, wall)
 }
 
 // receiveHeartbeat processes a heartbeat whose signature the endpoint has verified. Most heartbeats change
 // nothing and are handled inline, so no other goroutine wakes up. If the control plane is busy,
 // the heartbeat is queued for it.
-func (n *Node) receiveHeartbeat(payload []byte, from net.Addr) {
+func (c *controlLoop) receiveHeartbeat(payload []byte, from net.Addr) {
 	p, err := wire.ParseHeartbeat(payload)
 	if err != nil {
-		n.badHeartbeats.Add(1)
+		c.net.badHeartbeats.Add(1)
 		return
 	}
-	if !n.core.Identity.IsForeign(p) {
-		n.heartbeats.recordHeartbeat(p)
+	if !c.core.Identity.IsForeign(p) {
+		c.net.heartbeats.recordHeartbeat(p)
 	}
 
 	deliver := func(now cluster.Instant) (turnDueAt cluster.Instant) {
-		n.endpoint.RecordHeartbeatAddr(p.Addr, from)
-		return n.core.ReceiveHeartbeat(now, p, from.String())
+		c.net.endpoint.RecordHeartbeatAddr(p.Addr, from)
+		return c.core.ReceiveHeartbeat(now, p, from.String())
 	}
-	if !n.control.mu.TryLock() {
-		n.postControlEvent(func(now cluster.Instant) { deliver(now) })
+	if !c.mu.TryLock() {
+		c.post(func(now cluster.Instant) { deliver(now) })
 		return
 	}
-	defer n.control.mu.Unlock()
-	if n.control.nextTurnAt == 0 { // the node is starting
-		n.postControlEvent(func(now cluster.Instant) { deliver(now) })
+	defer c.mu.Unlock()
+	if c.nextTurnAt == 0 { // the node is starting
+		c.post(func(now cluster.Instant) { deliver(now) })
 		return
 	}
 
-	n.detectPauseLocked()
-	if deliver(n.monotonicNow()) < n.control.nextTurnAt {
-		n.postControlEvent(func(cluster.Instant) {}) // an empty event triggers an earlier turn
+	c.detectPauseLocked()
+	if deliver(c.monotonicNow()) < c.nextTurnAt {
+		c.post(func(cluster.Instant) {}) // an empty event triggers an earlier turn
 	}
+}
+
+// controlPlaneTimeout is how long the control plane may take to respond to a liveness probe.
+const controlPlaneTimeout = 4 * time.Second
+
+// whyHung returns the reason why the node needs a restart, or "". Waiting for the data-dir is no such reason: the node
+// recovers from that by itself, and a restart would lose its records in memory.
+func (c *controlLoop) whyHung() string {
+	ran := make(chan struct{})
+	c.post(func(cluster.Instant) { close(ran) })
+
+	select {
+	case <-ran:
+	case <-c.done:
+	case <-time.After(controlPlaneTimeout):
+		if !c.dir.isBlocking() {
+			return "the control plane does not respond"
+		}
+	}
+	return ""
 }

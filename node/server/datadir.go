@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,12 +19,18 @@ import (
 // a slower disk than the devices.
 const minDataDirTimeout = time.Second
 
-// dataDir watches the node's file operations in Config.DataDir. All of them must use guard.
+// dataDir holds the lock on Config.DataDir, and watches the node's file operations in it. All of them must use guard.
 //
 // While an operation is overdue, the node takes itself out of service, even if package liveness keeps it because it
 // has a last replica. The exception is an operation on a background file, for which no request waits. All nodes may share one
 // storage system, and a stall of that system must not stop a cluster that can serve without it.
 type dataDir struct {
+	*environment
+
+	lock         *os.File               // the lock on the data-dir; nil without one
+	meta         nodeMeta               // the metadata as loadIdentity left it; constant afterwards
+	storeFailure atomic.Pointer[string] // why metadata cannot be stored at the moment; nil if it can
+
 	guard *disk.DirGuard // nil without a DataDir
 	// hang describes the file operations that have exceeded the timeout, or is nil if there are none.
 	hang atomic.Pointer[dataDirHang]
@@ -53,30 +60,30 @@ func (c *Config) dataDirTimeout() time.Duration {
 	return max(cmp.Or(timeout, defaultDeviceTimeout), minDataDirTimeout)
 }
 
-// guardDataDir sets up the detection of hung operations in the data-dir. It does not access the directory.
-func (n *Node) guardDataDir() {
-	if n.cfg.DataDir == "" {
+// startGuard sets up the detection of hung operations in the data-dir. It does not access the directory.
+func (d *dataDir) startGuard() {
+	if d.cfg.DataDir == "" {
 		return
 	}
-	var dir disk.Dir = disk.OSDir(n.cfg.DataDir)
-	if n.cfg.wrapDir != nil {
-		dir = n.cfg.wrapDir(dir)
+	var dir disk.Dir = disk.OSDir(d.cfg.DataDir)
+	if d.cfg.wrapDir != nil {
+		dir = d.cfg.wrapDir(dir)
 	}
-	n.dir.guard = disk.NewDirGuard(dir, n.cfg.dataDirTimeout(), n.publishOverdueFiles)
+	d.guard = disk.NewDirGuard(dir, d.cfg.dataDirTimeout(), d.publishOverdueFiles)
 }
 
 // publishOverdueFiles publishes and logs the overdue operations.
-func (n *Node) publishOverdueFiles(names []string) {
+func (d *dataDir) publishOverdueFiles(names []string) {
 	if len(names) == 0 {
-		n.dir.hang.Store(nil)
-		n.cfg.Log.Info("data-dir responds again", "dir", n.cfg.DataDir)
+		d.hang.Store(nil)
+		d.cfg.Log.Info("data-dir responds again", "dir", d.cfg.DataDir)
 		return
 	}
 
 	// Prefer to name a file whose delay can stop the service. If there is none, name the first file.
 	firstBlocking := slices.IndexFunc(names, func(name string) bool { return !isBackgroundFile(name) })
-	path := filepath.Join(n.cfg.DataDir, names[max(firstBlocking, 0)])
-	timeout := n.cfg.dataDirTimeout()
+	path := filepath.Join(d.cfg.DataDir, names[max(firstBlocking, 0)])
+	timeout := d.cfg.dataDirTimeout()
 	h := &dataDirHang{
 		stopsService: slices.ContainsFunc(names, func(name string) bool { return !isBackgroundFile(name) && name != metaFileName }),
 		blocksViews:  slices.Contains(names, metaFileName),
@@ -84,10 +91,10 @@ func (n *Node) publishOverdueFiles(names []string) {
 			path, timeout),
 	}
 
-	was := n.dir.hang.Swap(h)
+	was := d.hang.Swap(h)
 	hasWorsened := was == nil || (h.stopsService && !was.stopsService) || (h.blocksViews && !was.blocksViews)
 	if hasWorsened {
-		n.cfg.Log.Error("data-dir does not respond; check its file system", "file", path, "timeout", timeout,
+		d.cfg.Log.Error("data-dir does not respond; check its file system", "file", path, "timeout", timeout,
 			"out_of_service", h.stopsService, "blocks_view_changes", h.blocksViews)
 	}
 }
@@ -100,26 +107,26 @@ func (d *dataDir) problem() string {
 	return ""
 }
 
-// isDataDirBlocking reports whether a full or hung data-dir keeps the node out of service.
-func (n *Node) isDataDirBlocking() bool {
-	if n.storeFailure.Load() != nil {
+// isBlocking reports whether a full or hung data-dir keeps the node out of service.
+func (d *dataDir) isBlocking() bool {
+	if d.storeFailure.Load() != nil {
 		return true
 	}
-	h := n.dir.hang.Load()
+	h := d.hang.Load()
 	if h == nil {
 		return false
 	}
 
-	awaitsView := n.View() == nil || n.core.IsFrozen()
+	awaitsView := d.core.View() == nil || d.core.IsFrozen()
 	return h.stopsService || (h.blocksViews && awaitsView)
 }
 
 // guardPath runs f, a file operation on path. If path is in the data-dir, the data-dir's guard watches f for a hang.
-func (n *Node) guardPath(path string, f func() error) error {
-	dir, _ := filepath.Abs(n.cfg.DataDir) // if Abs fails, Rel below fails too, and f runs unguarded
+func (d *dataDir) guardPath(path string, f func() error) error {
+	dir, _ := filepath.Abs(d.cfg.DataDir) // if Abs fails, Rel below fails too, and f runs unguarded
 	path, _ = filepath.Abs(path)
 	if name, err := filepath.Rel(dir, path); err == nil && filepath.IsLocal(name) {
-		return n.dir.guard.Do(name, f)
+		return d.guard.Do(name, f)
 	}
 	return f()
 }

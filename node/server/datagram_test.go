@@ -11,10 +11,11 @@ import (
 
 // A node that comes back is asked for its word before its endpoint is there.
 func TestADatagramFrameThatComesTooEarlyIsDropped(t *testing.T) {
-	n := &Node{log: slog.New(slog.DiscardHandler)}
-	n.core = member.New(member.Config{Node: 1, Inc: 1, Host: memberHost{n}, Rand: newRand, Log: n.log})
-	n.receiveDatagram(2, appendFrame(nil, wire.Header{Kind: wire.KindConfirm, ID: 1 << 8}, someView{}))
-	if bad := n.badHeartbeats.Load(); bad != 0 {
+	n := newNode(Config{})
+	n.log = slog.New(slog.DiscardHandler)
+	n.core = member.New(member.Config{Node: 1, Inc: 1, Host: &n.host, Rand: newRand, Log: n.log})
+	n.net.receiveDatagram(2, appendFrame(nil, wire.Header{Kind: wire.KindConfirm, ID: 1 << 8}, someView{}))
+	if bad := n.net.badHeartbeats.Load(); bad != 0 {
 		t.Errorf("%d frames were bad, want none", bad)
 	}
 }

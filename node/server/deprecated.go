@@ -29,7 +29,7 @@ func (n *Node) GrantedUntil(node cluster.NodeID, inc cluster.Incarnation) (until
 func (n *Node) runInControlPlane(f func(now cluster.Instant)) {
 	ran := make(chan struct{})
 	select {
-	case n.events <- func(now cluster.Instant) {
+	case n.control.events <- func(now cluster.Instant) {
 		f(now)
 		close(ran)
 	}:

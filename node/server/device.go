@@ -6,71 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/disk"
 	"headroom/node/disk/class"
 	"headroom/node/disk/emulate"
-	"headroom/node/hlc"
 	"headroom/node/record"
-	"headroom/node/sizing"
 	"headroom/node/storage"
 	"headroom/node/timer"
 )
 
 const defaultDeviceTimeout = 10 * time.Second
-
-// openStore opens a namespace's engine, with its devices if it has any.
-func (n *Node) openStore(ns *namespace) error {
-	c := &ns.cfg
-	cfg := storage.Config{MemoryLimit: c.MemoryLimit, Compression: c.Compression}
-	if len(c.Devices) > 0 {
-		// This limit applies during the startup scan. deriveMemoryLimits sets the final one.
-		cfg.MemoryLimit = cmp.Or(c.MemoryLimit, memoryForRecords(n.usableResources.Memory))
-		cfg.ReadCacheBytes = c.readCacheBytes(n.usableResources.Memory)
-
-		logCfg := c.logConfig(n.dir.guard)
-		logCfg.Node = uint64(n.id)
-		logCfg.Now = n.monotonicNow
-		logCfg.OnScanProgress = n.progress.scan.add
-		logCfg.OnIndexProgress = n.progress.index.add
-		logCfg.WatermarkAt = func(newest hlc.Stamp) storage.ReapWatermark { return n.reapableWatermark(c, newest) }
-		logCfg.OnSynced = func() { signal(ns.writesDurable) }
-		logCfg.OnDeviceFailed = func(slot int, err error) { n.onDeviceFailed(ns, slot, err) }
-		logCfg.OnRecordCorrupt = func(d record.Digest) { n.onRecordCorrupt(ns, d) }
-
-		devices, err := n.openDevices(c)
-		if err != nil {
-			return err
-		}
-		logCfg.Devices, cfg.Log = ns.guardDevices(devices), logCfg
-		for range devices {
-			ns.deviceFailed = append(ns.deviceFailed, make(chan struct{}, 1))
-		}
-		ns.devices = devices
-		ns.deviceClasses = make([]atomic.Pointer[deviceClass], len(devices))
-	}
-
-	store, err := storage.Open(cfg)
-	if err != nil {
-		return err
-	}
-	ns.store = store
-	if bad := store.Recovery().UnreadableSectors; bad > 0 {
-		n.log.Error("unreadable sectors: the device's partitions are served again after replicas have repaired them; replace the device",
-			"namespace", c.Name, "sectors", bad)
-	}
-	n.logDictionaryRecovery(ns)
-
-	if store.GetMayBlock() {
-		for range c.Devices {
-			ns.readers = append(ns.readers, newDeviceReaders(sizing.DeviceReaders(n.cfg.Cores, len(c.Devices))))
-		}
-	}
-	return nil
-}
 
 // logConfig returns the settings of the namespace's engine, without devices and callbacks.
 func (c *NamespaceConfig) logConfig(dir disk.Dir) *storage.LogConfig {
@@ -101,10 +49,11 @@ func (ns *namespace) guardDevices(devices []disk.Device) []disk.Device {
 
 // openDevices opens the devices of a namespace. A device that cannot be opened stays nil and counts as missing. The
 // failure is returned as an error only if the namespace has no other device, or another process is using the device.
-func (n *Node) openDevices(c *NamespaceConfig) ([]disk.Device, error) {
+func (ns *namespace) openDevices() ([]disk.Device, error) {
+	c := &ns.cfg
 	open := c.OpenDevice
 	if open == nil {
-		open = func(path string, _ int64) (disk.Device, error) { return n.openDevice(c, path) }
+		open = func(path string, _ int64) (disk.Device, error) { return ns.openDevice(path) }
 	}
 
 	list := make([]disk.Device, len(c.Devices))
@@ -121,7 +70,7 @@ func (n *Node) openDevices(c *NamespaceConfig) ([]disk.Device, error) {
 			}
 			return nil, err
 		default:
-			n.log.Error("device cannot be opened", "path", path, "err", err)
+			ns.log.Error("device cannot be opened", "path", path, "err", err)
 		}
 	}
 	return list, nil
@@ -129,7 +78,8 @@ func (n *Node) openDevices(c *NamespaceConfig) ([]disk.Device, error) {
 
 // openDevice opens a device, and claims it if necessary. It inspects the device again, because the scan of another
 // namespace may have taken long.
-func (n *Node) openDevice(c *NamespaceConfig, path string) (disk.Device, error) {
+func (ns *namespace) openDevice(path string) (disk.Device, error) {
+	c := &ns.cfg
 	found := c.findDevice(path)
 	if found.err != nil {
 		return nil, found.err
@@ -144,7 +94,7 @@ func (n *Node) openDevice(c *NamespaceConfig, path string) (disk.Device, error) 
 		return d, err
 	}
 
-	n.log.Warn("claiming a device with unknown contents", "namespace", c.Name, "path", path)
+	ns.log.Warn("claiming a device with unknown contents", "namespace", c.Name, "path", path)
 	if err := storage.Claim(d); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
@@ -153,7 +103,7 @@ func (n *Node) openDevice(c *NamespaceConfig, path string) (disk.Device, error) 
 
 // classifyDevices detects the class of each device for Status. It runs in the background, and takes up to
 // class.ProbeTime per device.
-func (n *Node) classifyDevices(ctx context.Context, ns *namespace) {
+func (ns *namespace) classifyDevices(ctx context.Context) {
 	for i, path := range ns.cfg.Devices {
 		if e, ok := ns.devices[i].(*emulate.Device); ok {
 			ns.deviceClasses[i].Store(&deviceClass{e.Report().Class, "emulated; class taken from its profile"})
@@ -171,32 +121,32 @@ func (n *Node) classifyDevices(ctx context.Context, ns *namespace) {
 type deviceClass struct{ class, reason string }
 
 // startDevices starts the goroutines for a namespace's devices.
-func (n *Node) startDevices(ctx context.Context, ns *namespace) {
-	n.wg.Go(func() { ns.store.Run(ctx, ns.cfg.CommitToDevice) })
-	n.wg.Go(func() { ns.forwardDeviceEvents(ctx) })
-	n.wg.Go(func() { n.runIndexCleanups(ctx, ns) })
-	n.wg.Go(func() { n.rebalanceDevices(ctx, ns) })
+func (ns *namespace) startDevices(ctx context.Context, wg *sync.WaitGroup) {
+	wg.Go(func() { ns.store.Run(ctx, ns.cfg.CommitToDevice) })
+	wg.Go(func() { ns.forwardDeviceEvents(ctx) })
+	wg.Go(func() { ns.runIndexCleanups(ctx) })
+	wg.Go(func() { ns.rebalanceDevices(ctx) })
 	if ns.cfg.OpenDevice == nil {
-		n.wg.Go(func() { n.classifyDevices(ctx, ns) })
+		wg.Go(func() { ns.classifyDevices(ctx) })
 	}
-	n.wg.Go(func() { n.storeReplicaStates(ctx, ns) })
+	wg.Go(func() { ns.storeReplicaStates(ctx) })
 	for slot, g := range ns.guards {
 		if g != nil {
-			n.wg.Go(func() { n.watchDevice(ctx, ns, slot) })
+			wg.Go(func() { ns.watchDevice(ctx, slot) })
 		}
 	}
 	for slot, r := range ns.readers {
-		r.start(ctx, &n.wg)
+		r.start(ctx, wg)
 		for _, s := range r.streams {
-			n.wg.Go(func() { s.run(ctx, ns.store, slot) })
+			wg.Go(func() { s.run(ctx, ns.store, slot) })
 		}
 	}
 }
 
-func (n *Node) onRecordCorrupt(ns *namespace, d record.Digest) {
+func (ns *namespace) onRecordCorrupt(d record.Digest, control *controlLoop) {
 	pid := d.Partition()
-	n.log.Warn("corrupt record", "namespace", ns.cfg.Name, "partition", pid, "digest", fmt.Sprintf("%x", d[:]))
-	n.postControlEvent(func(cluster.Instant) { ns.ReportCorruptRecord(pid) })
+	ns.log.Warn("corrupt record", "namespace", ns.cfg.Name, "partition", pid, "digest", fmt.Sprintf("%x", d[:]))
+	control.post(func(cluster.Instant) { ns.ReportCorruptRecord(pid) })
 }
 
 // forwardDeviceEvents notifies package member of failed and resumed devices, and of writes that have become
@@ -222,7 +172,7 @@ const stateStoreInterval = time.Second
 const minStateStoreInterval = 100 * time.Millisecond
 
 // storeReplicaStates persists the replica states as they change, until ctx ends.
-func (n *Node) storeReplicaStates(ctx context.Context, ns *namespace) {
+func (ns *namespace) storeReplicaStates(ctx context.Context) {
 	t := time.NewTicker(stateStoreInterval)
 	defer t.Stop()
 	logged := false
@@ -237,13 +187,13 @@ func (n *Node) storeReplicaStates(ctx context.Context, ns *namespace) {
 		// A series of failures is logged once.
 		err := ns.StoreReplicaStates()
 		if err != nil && !logged {
-			n.log.Error("cannot store replica states: the next restart may migrate more data than necessary",
+			ns.log.Error("cannot store replica states: the next restart may migrate more data than necessary",
 				"namespace", ns.cfg.Name, "err", err)
 		}
 		logged = err != nil
 
 		if err := ns.StoreUptime(); err != nil {
-			n.log.Warn("cannot store the uptime: the next start may not notice a device that was rolled back",
+			ns.log.Warn("cannot store the uptime: the next start may not notice a device that was rolled back",
 				"namespace", ns.cfg.Name, "err", err)
 		}
 

@@ -23,8 +23,8 @@ const (
 const maxRebalanceInterval = 10 * time.Minute
 
 // onDeviceFailed is called when the engine marks a device as failed.
-func (n *Node) onDeviceFailed(ns *namespace, slot int, err error) {
-	n.log.Error("device failed: its records are kept until other replicas have taken over",
+func (ns *namespace) onDeviceFailed(slot int, err error) {
+	ns.log.Error("device failed: its records are kept until other replicas have taken over",
 		"namespace", ns.cfg.Name, "path", ns.cfg.Devices[slot], "err", err, "next", member.DeviceAdvice)
 	signal(ns.deviceFailed[slot])
 	signal(ns.devicesChanged)
@@ -36,7 +36,7 @@ var errRepeatedHangs = fmt.Errorf("it hangs repeatedly, and resumes when that ha
 // watchDevice marks a device as failed when its guard detects a failure, even if the device receives no requests, and
 // when it hangs repeatedly.
 // It resumes the device after each stall, and returns after any other failure or when ctx ends.
-func (n *Node) watchDevice(ctx context.Context, ns *namespace, slot int) {
+func (ns *namespace) watchDevice(ctx context.Context, slot int) {
 	guard := ns.guards[slot]
 	var interval time.Duration
 
@@ -52,7 +52,7 @@ func (n *Node) watchDevice(ctx context.Context, ns *namespace, slot int) {
 				ns.store.MarkDeviceFailed(slot, err)
 			}
 		case <-guard.HangEnded():
-			if guard.Hangs().Unsteady && time.Since(neededAt) > stableAfter && n.canFailOver(ns) {
+			if guard.Hangs().Unsteady && time.Since(neededAt) > stableAfter && ns.canFailOver() {
 				ns.store.MarkDeviceFailed(slot, errRepeatedHangs)
 			}
 		case <-ns.deviceFailed[slot]:
@@ -73,19 +73,19 @@ func (n *Node) watchDevice(ctx context.Context, ns *namespace, slot int) {
 		if guard.Hangs().Unsteady { // partitions were unavailable without it, as when all nodes share the storage that hangs
 			neededAt = resumedAt
 		}
-		n.log.Info("device responds again", "namespace", ns.cfg.Name, "path", ns.cfg.Devices[slot])
+		ns.log.Info("device responds again", "namespace", ns.cfg.Name, "path", ns.cfg.Devices[slot])
 		signal(ns.devicesChanged)
 		signal(ns.deviceResumed)
 	}
 }
 
 // canFailOver reports whether other nodes have complete replicas. Otherwise a device that hangs is better than none.
-func (n *Node) canFailOver(ns *namespace) bool {
+func (ns *namespace) canFailOver() bool {
 	c := ns.CommittedPlan()
 	if c == nil || c.Table.RF() < 2 {
 		return false
 	}
-	shortfall := n.core.Copies().Shortfall
+	shortfall := ns.core.Copies().Shortfall
 	return shortfall == copies.None || shortfall == copies.Rebalancing
 }
 
@@ -121,7 +121,7 @@ func (ns *namespace) resumeGuard(slot int) bool {
 // rebalanceDevices gives devices their share of the partitions back when they resume, until ctx ends. After each
 // step, it pauses for as long as the step took, up to a second. After an error, it retries at intervals that double
 // up to maxRebalanceInterval.
-func (n *Node) rebalanceDevices(ctx context.Context, ns *namespace) {
+func (ns *namespace) rebalanceDevices(ctx context.Context) {
 	var retry <-chan time.Time
 	var interval time.Duration
 	for ctx.Err() == nil {
@@ -141,7 +141,7 @@ func (n *Node) rebalanceDevices(ctx context.Context, ns *namespace) {
 			return running && ctx.Err() == nil
 		})
 		if err != nil && ctx.Err() == nil {
-			n.log.Warn("cannot spread the partitions over the devices yet", "namespace", ns.cfg.Name, "err", err, "retry", interval)
+			ns.log.Warn("cannot spread the partitions over the devices yet", "namespace", ns.cfg.Name, "err", err, "retry", interval)
 			retry = time.After(interval)
 		}
 	}

@@ -77,7 +77,7 @@ func (ns *namespace) evictionPolicy() string {
 }
 
 // runEviction runs the namespace's eviction and logs changes of its state, until ctx ends.
-func (n *Node) runEviction(ctx context.Context, ns *namespace) {
+func (ns *namespace) runEviction(ctx context.Context) {
 	var state evictionState
 	var checkedAt time.Time
 	for timer.Sleep(ctx, ns.Eviction.Step()) {
@@ -89,14 +89,14 @@ func (n *Node) runEviction(ctx context.Context, ns *namespace) {
 		state = ns.evictionState(pct)
 		checkedAt = time.Now()
 		if state != was {
-			n.logEviction(ns, was, state, pct)
+			ns.logEviction(was, state, pct)
 		}
 	}
 }
 
 // logEviction logs a change of the eviction state.
-func (n *Node) logEviction(ns *namespace, was, is evictionState, pct float64) {
-	log := n.log.With("namespace", ns.cfg.Name, "used_pct", fmt.Sprintf("%.1f", pct), "evict_used", ns.currentConfig().EvictUsed)
+func (ns *namespace) logEviction(was, is evictionState, pct float64) {
+	log := ns.log.With("namespace", ns.cfg.Name, "used_pct", fmt.Sprintf("%.1f", pct), "evict_used", ns.currentConfig().EvictUsed)
 	switch {
 	case is == evictStalled && ns.Eviction.IsSuspended():
 		log.Error("eviction is held back, because it would remove most records from all nodes: correct this node's limits, or lower them on all nodes")

@@ -202,7 +202,7 @@ func wrongClock(size byte, s setup) func(*testing.T, Observer) {
 // changeView causes a view change, which every member stores in its data directory.
 func (b *bubble) changeView() {
 	p := b.principal()
-	p.postControlEvent(p.core.Membership().WantView)
+	p.control.post(p.core.Membership().WantView)
 }
 
 func hungDataDir(needed bool) func(*testing.T, Observer) {
@@ -314,11 +314,11 @@ func revokedNode(t *testing.T, observe Observer) {
 	n1 := securedNode(t, dir, 1)
 	n2 := securedNode(t, dir, 2, n1.Addr())
 	waitUntil(t, "one cluster", func() bool { return n1.Status().Redundant && len(n1.View().Members) == 2 })
-	if o := n1.changeRevocation(AdminRevoke, "serial "+n2.creds.Present().Leaf.SerialNumber.Text(16)); o.Error != "" {
+	if o := n1.revocations.changeRevocation(AdminRevoke, "serial "+n2.certs.creds.Present().Leaf.SerialNumber.Text(16)); o.Error != "" {
 		t.Fatal(o.Error)
 	}
 	waitUntil(t, "node2 is out of service", func() bool {
-		return n2.state() == "revoked" && slices.ContainsFunc(n1.vitals().Links, func(l VitalsLink) bool { return l.Withdrawn })
+		return n2.ready.state() == "revoked" && slices.ContainsFunc(n1.vitals().Links, func(l VitalsLink) bool { return l.Withdrawn })
 	})
 	d, err := transport.NewDialer(transport.DialerConfig{Credentials: limited(t, dir, "ada", false)})
 	if err != nil {

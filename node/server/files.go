@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"log/slog"
 	"math"
 	"sync/atomic"
 	"syscall"
@@ -47,6 +48,8 @@ const shortageReportPeriod = time.Minute
 
 // fileShortage records the connections that were rejected to keep descriptors free.
 type fileShortage struct {
+	log *slog.Logger
+
 	rejected                     atomic.Uint64
 	lastRejectedAt, lastWarnedAt atomic.Int64 // times of the last rejection and the last warning, in Unix nanoseconds
 }
@@ -57,8 +60,8 @@ func (s *fileShortage) isRecent() bool {
 }
 
 // clientFDGuard returns the guard that admits the TCP connections of clients and peers.
-func (n *Node) clientFDGuard() *fdlimit.Guard {
-	return &fdlimit.Guard{OnReject: n.recordFileShortage, Ceiling: func() uint64 {
+func (s *fileShortage) clientFDGuard() *fdlimit.Guard {
+	return &fdlimit.Guard{OnReject: s.record, Ceiling: func() uint64 {
 		limit := fileLimit()
 		return limit - fdlimit.ReservedFDs(limit)
 	}}
@@ -66,19 +69,19 @@ func (n *Node) clientFDGuard() *fdlimit.Guard {
 
 // httpFDGuard returns the guard that admits HTTP connections. They may use half of the reserved file descriptors, so
 // that probes and metrics work while clients are rejected.
-func (n *Node) httpFDGuard() *fdlimit.Guard {
-	return &fdlimit.Guard{OnReject: n.recordFileShortage, Ceiling: func() uint64 {
+func (s *fileShortage) httpFDGuard() *fdlimit.Guard {
+	return &fdlimit.Guard{OnReject: s.record, Ceiling: func() uint64 {
 		limit := fileLimit()
 		return limit - fdlimit.ReservedFDs(limit)/2
 	}}
 }
 
-func (n *Node) recordFileShortage() {
-	s, now := &n.fileShortage, time.Now().UnixNano()
+func (s *fileShortage) record() {
+	now := time.Now().UnixNano()
 	s.rejected.Add(1)
 	s.lastRejectedAt.Store(now)
 	if at := s.lastWarnedAt.Load(); now-at >= int64(shortageReportPeriod) && s.lastWarnedAt.CompareAndSwap(at, now) {
-		n.cfg.Log.Warn("rejecting TCP connections to keep file descriptors free", "limit", fileLimit(),
+		s.log.Warn("rejecting TCP connections to keep file descriptors free", "limit", fileLimit(),
 			"next", "raise the limit on open files with prlimit, and in LimitNOFILE= of the systemd unit")
 	}
 }

@@ -1,6 +1,9 @@
 package server
 
-import "headroom/node/internal/protocol/txn"
+import (
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/txn"
+)
 
 // Foreground counts application requests in all namespaces since the node started. It excludes
 // scans, restores and the node's own cleanup. Backup, restore and scan poll it to throttle
@@ -21,9 +24,9 @@ type Timed struct {
 	SumNS int64  `json:"sum_ns"`
 }
 
-func (n *Node) foregroundStats() Foreground {
-	f := Foreground{Node: n.id.String()}
-	for _, ns := range n.namespaces {
+func (l namespaceList) foregroundStats(id cluster.NodeID) Foreground {
+	f := Foreground{Node: id.String()}
+	for _, ns := range l {
 		f.Requests += ns.Stats.FastReads.Load()
 		ns.EachShardStats(func(st txn.Stats) {
 			f.Requests += st.Reads + st.Writes - st.BackgroundWrites

@@ -19,7 +19,7 @@ func (b *bubble) foundAlone(n *Node) {
 	b.t.Helper()
 	b.await("a view", func() bool { return n.View() != nil })
 	n.Revive(n.cfg.Namespaces[0].Name)
-	b.await("service alone", func() bool { return n.state() == "serving" })
+	b.await("service alone", func() bool { return n.ready.state() == "serving" })
 }
 
 func TestAForeignNodeWithTheIDOfAMemberDisturbsNothing(t *testing.T) {
@@ -42,12 +42,12 @@ func TestAForeignNodeWithTheIDOfAMemberDisturbsNothing(t *testing.T) {
 		}
 
 		b.net.cut.Store(nil)
-		b.await("reports of the foreign node", func() bool { return len(b.nodes[1].Status().Foreign) == 1 && foreign.state() == "rejected" })
+		b.await("reports of the foreign node", func() bool { return len(b.nodes[1].Status().Foreign) == 1 && foreign.ready.state() == "rejected" })
 		got := b.nodes[1].Status().Foreign[0]
 		if got.Addr != foreign.Addr() || got.Why != "a truncate on node2 would delete records of this node" || b.nodes[1].View().Key != view {
 			b.t.Errorf("node1 is in view %v and reports %+v; want view %v and the truncate", b.nodes[1].View(), got, view)
 		}
-		if why := foreign.whyNotReady(checkServing); !strings.Contains(why, "delete its data-dir and devices") {
+		if why := foreign.ready.whyNotReady(checkServing); !strings.Contains(why, "delete its data-dir and devices") {
 			b.t.Errorf("the foreign node is not ready because %q; want the remedy", why)
 		}
 
@@ -56,8 +56,8 @@ func TestAForeignNodeWithTheIDOfAMemberDisturbsNothing(t *testing.T) {
 		b.await("the member's return", func() bool { return b.agreed(2) && b.settled() })
 		time.Sleep(3 * time.Second)
 		b.check(50, same)
-		if s := b.nodes[2].Status(); s.State != "serving" || foreign.state() != "rejected" {
-			b.t.Errorf("the member is %s (%s), and the foreign node %s", s.State, s.Problem, foreign.state())
+		if s := b.nodes[2].Status(); s.State != "serving" || foreign.ready.state() != "rejected" {
+			b.t.Errorf("the member is %s (%s), and the foreign node %s", s.State, s.Problem, foreign.ready.state())
 		}
 	})
 }
@@ -72,16 +72,16 @@ func TestRevocationsStayInTheirCluster(t *testing.T) {
 	waitUntil(t, "one cluster", func() bool { return len(n1.Status().Members) == 2 && n1.Status().Redundant && n2.Status().Redundant })
 	putOne(t, dir, n1)
 	trial := securedNode(t, dir, 3, n1.Addr())
-	waitUntil(t, "node3 is rejected", func() bool { return trial.state() == "rejected" && len(n1.Status().Foreign) == 1 })
+	waitUntil(t, "node3 is rejected", func() bool { return trial.ready.state() == "rejected" && len(n1.Status().Foreign) == 1 })
 
 	// A new node may hear both clusters.
 	n4 := securedNode(t, dir, 4, n1.Addr(), trial.Addr())
-	if err := n4.mergeRevocationList(3, trial.creds.ExportRevocations()); err != nil {
+	if err := n4.revocations.mergeRevocationList(3, trial.certs.creds.ExportRevocations()); err != nil {
 		t.Fatal(err)
 	}
 	waitUntil(t, "node4 has joined", func() bool { return len(n1.View().Members) == 3 && n4.revocations.admitsClients.Load() })
 	for _, n := range []*Node{n1, n2, n4} {
-		if list := n.creds.Revocations(); len(list) > 0 {
+		if list := n.certs.creds.Revocations(); len(list) > 0 {
 			t.Errorf("%v rejects %v", n.id, list)
 		}
 	}
@@ -187,7 +187,7 @@ func TestRevocationsKeepNoEmptyClusterOut(t *testing.T) {
 	waitUntil(t, "one cluster", func() bool { return len(n1.Status().Members) == 2 && n1.Status().Redundant && n2.Status().Redundant })
 	revokeAndStop(t, dir, 3)
 	n3 := securedNode(t, dir, 3, n1.Addr())
-	waitUntil(t, "node3 joins or is rejected", func() bool { return len(n1.View().Members) == 3 || n3.state() == "rejected" })
+	waitUntil(t, "node3 joins or is rejected", func() bool { return len(n1.View().Members) == 3 || n3.ready.state() == "rejected" })
 	if why := n3.core.RejectionReason(); why != "" {
 		t.Error(why)
 	}
@@ -197,8 +197,8 @@ func TestRevocationsKeepNoEmptyClusterOut(t *testing.T) {
 func revokeAndStop(t *testing.T, dir string, id cluster.NodeID) {
 	t.Helper()
 	n := securedNode(t, dir, id)
-	waitUntil(t, "the node serves", func() bool { return n.state() == "serving" })
-	if o := n.changeRevocation(AdminRevoke, "client shop"); o.Error != "" {
+	waitUntil(t, "the node serves", func() bool { return n.ready.state() == "serving" })
+	if o := n.revocations.changeRevocation(AdminRevoke, "client shop"); o.Error != "" {
 		t.Fatal(o.Error)
 	}
 	awaitTurn(n)
@@ -208,7 +208,7 @@ func revokeAndStop(t *testing.T, dir string, id cluster.NodeID) {
 // awaitTurn returns when the control plane has run everything that was posted to it.
 func awaitTurn(n *Node) {
 	turned := make(chan struct{})
-	n.postControlEvent(func(cluster.Instant) { close(turned) })
+	n.control.post(func(cluster.Instant) { close(turned) })
 	<-turned
 }
 
@@ -237,12 +237,12 @@ func TestReceivingRevocationsKeepsNoNodeOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	signal(n2.revocations.wake)
-	waitUntil(t, "node3 has the list", func() bool { return len(n3.creds.Revocations()) == 1 })
+	waitUntil(t, "node3 has the list", func() bool { return len(n3.certs.creds.Revocations()) == 1 })
 	n2.Close()
 	awaitTurn(n3)
 	n3.Close()
 	n3 = securedNode(t, dir, 3, n1.Addr())
-	waitUntil(t, "node3 joins or is rejected", func() bool { return len(n1.View().Members) == 2 || n3.state() == "rejected" })
+	waitUntil(t, "node3 joins or is rejected", func() bool { return len(n1.View().Members) == 2 || n3.ready.state() == "rejected" })
 	if why := n3.core.RejectionReason(); why != "" {
 		t.Error(why)
 	}

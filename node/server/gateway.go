@@ -15,88 +15,96 @@ import (
 	"headroom/node/gateway"
 	"headroom/node/gateway/aerospike"
 	"headroom/node/gateway/logins"
+	"headroom/node/gateway/redis"
 	"headroom/node/internal/member/framing"
 	"headroom/node/internal/member/stats"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
+	"headroom/node/transport/certs"
 	"headroom/node/wire"
 	"headroom/workloads/loopback"
 	"headroom/workloads/version"
 )
 
-// startGateway starts the listener for Aerospike clients, if one is configured.
-func (n *Node) startGateway() error {
-	if n.cfg.ClientProtocol == "" {
+// gatewaySet holds the listeners for Aerospike and Redis clients, and the logins that they share.
+type gatewaySet struct {
+	*environment
+	creds *certs.Credentials
+	files *fileShortage
+
+	aerospike *aerospike.Gateway  // nil unless configured
+	redis     *redis.Gateway      // nil unless configured
+	listeners []*gateway.Listener // those of both gateways
+	logins    *logins.Table       // nil if the gateways require no login
+}
+
+// startAerospike starts the listener for Aerospike clients, if one is configured.
+func (gs *gatewaySet) startAerospike() error {
+	if gs.cfg.ClientProtocol == "" {
 		return nil
 	}
-	cfg := aerospike.Config{Config: n.gatewayConfig(n.cfg.ClientProtocol), Node: (*gatewayNode)(n), Version: version.String()}
-	for _, ns := range n.namespaces {
+	cfg := aerospike.Config{
+		Config: gs.sharedConfig(gs.cfg.ClientProtocol), Node: (*gatewayNode)(gs.environment), Version: version.String(),
+	}
+	for _, ns := range gs.namespaces {
 		cfg.Requests = append(cfg.Requests, ns.Stats)
 	}
 
 	var err error
-	if n.gateway, err = aerospike.Start(cfg); err != nil {
+	if gs.aerospike, err = aerospike.Start(cfg); err != nil {
 		return fmt.Errorf("client-protocol: %w", err)
 	}
-	n.gatewayListeners = append(n.gatewayListeners, n.gateway.Listener)
-	n.core.Progress.SetGateway(packGatewayAddr(n.gateway.Addr(), n.gateway.TLS()))
+	gs.listeners = append(gs.listeners, gs.aerospike.Listener)
+	gs.core.Progress.SetGateway(packGatewayAddr(gs.aerospike.Addr(), gs.aerospike.TLS()))
 	return nil
 }
 
-// gatewayConfig returns the settings that all gateways share, for one that listens on addr.
-func (n *Node) gatewayConfig(addr string) gateway.Config {
+// sharedConfig returns the settings that all gateways share, for one that listens on addr.
+func (gs *gatewaySet) sharedConfig(addr string) gateway.Config {
 	return gateway.Config{
 		Listen:  addr,
-		TLS:     n.gatewayTLS(),
-		Logins:  n.logins,
-		Log:     n.log,
-		FDGuard: n.clientFDGuard(),
-		Budget:  n.inFlightBudget,
+		TLS:     gs.tlsConfig(),
+		Logins:  gs.logins,
+		Log:     gs.log,
+		FDGuard: gs.files.clientFDGuard(),
+		Budget:  gs.inFlightBudget,
 
-		IsExcluded: n.core.IsExcludedAsSlow,
+		IsExcluded: gs.core.IsExcludedAsSlow,
 	}
 }
 
-// gatewayTLS returns the TLS configuration of the gateways, or nil.
-func (n *Node) gatewayTLS() *tls.Config {
-	if n.cfg.ClientProtocolTLS != "true" {
+// tlsConfig returns the TLS configuration of the gateways, or nil.
+func (gs *gatewaySet) tlsConfig() *tls.Config {
+	if gs.cfg.ClientProtocolTLS != "true" {
 		return nil
 	}
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-		return n.creds.Present(), nil // the certificate is renewed while the node runs
+		return gs.creds.Present(), nil // the certificate is renewed while the node runs
 	}}
 }
 
-func (n *Node) gatewayConns() (count int) {
-	for _, l := range n.gatewayListeners {
+func (gs *gatewaySet) countConns() (count int) {
+	for _, l := range gs.listeners {
 		count += l.Conns()
 	}
 	return count
 }
 
-func (n *Node) closeGateways() {
-	for _, l := range n.gatewayListeners {
+func (gs *gatewaySet) close() {
+	for _, l := range gs.listeners {
 		l.Close()
 	}
 }
 
-// GatewayAddr returns the host:port for Aerospike clients, or "" if there is none.
-func (n *Node) GatewayAddr() string {
-	if n.gateway == nil {
-		return ""
+func (gs *gatewaySet) addStatus(s *Status) {
+	if len(gs.listeners) > 0 {
+		s.LoginsID = gs.logins.Fingerprint(gs.creds.Secret) // an insecure node has no secret
 	}
-	return n.gateway.Addr().String()
-}
-
-func (n *Node) addGatewayStatus(s *Status) {
-	if len(n.gatewayListeners) > 0 {
-		s.LoginsID = n.logins.Fingerprint(n.creds.Secret) // an insecure node has no secret
+	if gs.aerospike != nil {
+		s.ClientProtocol = statusOfGateway(gs.aerospike.Listener, gs.aerospike.Errors())
 	}
-	if n.gateway != nil {
-		s.ClientProtocol = statusOfGateway(n.gateway.Listener, n.gateway.Errors())
-	}
-	if n.redisGateway != nil {
-		s.RedisProtocol = statusOfGateway(n.redisGateway.Listener, n.redisGateway.Errors())
+	if gs.redis != nil {
+		s.RedisProtocol = statusOfGateway(gs.redis.Listener, gs.redis.Errors())
 	}
 }
 
@@ -129,18 +137,17 @@ func readLogins(path string) (logins.Users, error) {
 }
 
 // loadLogins reads the logins that both gateways share.
-func (n *Node) loadLogins() error {
-	users, err := readLogins(n.cfg.ClientProtocolUsers)
+func (gs *gatewaySet) loadLogins() error {
+	users, err := readLogins(gs.cfg.ClientProtocolUsers)
 	if users != nil {
-		n.logins = logins.NewTable(users)
+		gs.logins = logins.NewTable(users)
 	}
 	return err
 }
 
-// ReloadLogins replaces the logins of Redis and Aerospike clients with those of the file at path. It closes the
-// connections whose password was removed, and returns their number. After an error, nothing has changed.
-func (n *Node) ReloadLogins(path string) (closed int, err error) {
-	if n.logins == nil || path == "" {
+// reloadLogins implements Node.ReloadLogins.
+func (gs *gatewaySet) reloadLogins(path string) (closed int, err error) {
+	if gs.logins == nil || path == "" {
 		return 0, errors.New("client-protocol-users: turning logins on or off requires a restart")
 	}
 	users, err := readLogins(path)
@@ -148,11 +155,11 @@ func (n *Node) ReloadLogins(path string) (closed int, err error) {
 		return 0, err
 	}
 
-	n.logins.Replace(users)
-	for _, l := range n.gatewayListeners {
+	gs.logins.Replace(users)
+	for _, l := range gs.listeners {
 		closed += l.CloseRemovedLogins()
 	}
-	n.log.Info("logins reloaded", "users", len(users), "closed_connections", closed)
+	gs.log.Info("logins reloaded", "users", len(users), "closed_connections", closed)
 	return closed, nil
 }
 
@@ -219,8 +226,8 @@ func unpackGatewayAddr(packed uint64, nodeAddr string) (at string, tls bool) {
 	return net.JoinHostPort(host, strconv.Itoa(int(uint16(packed)))), packed>>16&1 == 1
 }
 
-// gatewayNode adapts a Node to the interface aerospike.Node.
-type gatewayNode Node
+// gatewayNode adapts a node's core and namespaces to the interface aerospike.Node.
+type gatewayNode environment
 
 // Lookup implements aerospike.Node.
 func (g *gatewayNode) Lookup(nsIndex int, d *record.Digest, dst []byte) (wire.Reply, []byte, bool) {
@@ -235,7 +242,7 @@ var requestPool = sync.Pool{New: func() any { return new(txn.Request) }}
 func (g *gatewayNode) Submit(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64) {
 	r := requestPool.Get().(*txn.Request)
 	*r = txn.Request{Request: *q, Kind: kind, FromGateway: true, From: txn.RequestSource{Conn: c, ID: id},
-		Deadline: (*Node)(g).monotonicNow().Add(time.Duration(q.DeadlineMS) * time.Millisecond)}
+		Deadline: g.monotonicNow().Add(time.Duration(q.DeadlineMS) * time.Millisecond)}
 	g.core.Submit(r)
 	*r = txn.Request{}
 	requestPool.Put(r)
@@ -259,19 +266,18 @@ func (c scanPageConn) Reply(_ wire.Header, m framing.Message) { c.page <- m.(*wi
 
 // Cluster implements aerospike.Node.
 func (g *gatewayNode) Cluster() *aerospike.Cluster {
-	n := (*Node)(g)
-	c := &aerospike.Cluster{Name: n.cfg.ClusterName, Node: aerospikeName(n.id), Namespaces: make([]aerospike.Namespace, len(n.namespaces))}
+	c := &aerospike.Cluster{Name: g.cfg.ClusterName, Node: aerospikeName(g.id), Namespaces: make([]aerospike.Namespace, len(g.namespaces))}
 
-	v := n.core.View()
-	c.IsMember = v != nil && v.Index(n.id) >= 0 && n.core.HasPartitionMap() && !n.core.IsRemoved()
+	v := g.core.View()
+	c.IsMember = v != nil && v.Index(g.id) >= 0 && g.core.HasPartitionMap() && !g.core.IsRemoved()
 	if c.IsMember {
 		c.Size = len(v.Members)
 		c.ViewKey = fmt.Sprintf("%X", v.Key.Tag())
 		for i := range v.Members {
 			m := &v.Members[i]
-			if m.Node == n.id {
+			if m.Node == g.id {
 				c.Rack = m.Rack.Number()
-			} else if packed := n.core.Progress.GatewayOf(m.Node); packed != 0 {
+			} else if packed := g.core.Progress.GatewayOf(m.Node); packed != 0 {
 				p := aerospike.Peer{Node: aerospikeName(m.Node)}
 				p.Addr, p.TLS = unpackGatewayAddr(packed, m.Addr)
 				c.Peers = append(c.Peers, p)
@@ -279,12 +285,12 @@ func (g *gatewayNode) Cluster() *aerospike.Cluster {
 		}
 	}
 
-	for i, ns := range n.namespaces {
+	for i, ns := range g.namespaces {
 		c.Namespaces[i] = aerospike.Namespace{
 			Name:             ns.cfg.Name,
 			DefaultTTL:       ns.cfg.DefaultTTL,
 			Strong:           ns.cfg.Strong,
-			PartitionBitmaps: n.ownedPartitionBitmaps(i, ns),
+			PartitionBitmaps: g.ownedPartitionBitmaps(i, ns),
 		}
 	}
 	return c
@@ -293,8 +299,8 @@ func (g *gatewayNode) Cluster() *aerospike.Cluster {
 // ownedPartitionBitmaps returns, for each replica position, a bitmap of the partitions that this node holds in that
 // position. Position 0 is the master. A bitmap has one bit for each of the 4096 partitions, the highest bit of a byte
 // first.
-func (n *Node) ownedPartitionBitmaps(nsIndex int, ns *namespace) [][512]byte {
-	v, replicasOf := n.core.Replicas(nsIndex)
+func (g *gatewayNode) ownedPartitionBitmaps(nsIndex int, ns *namespace) [][512]byte {
+	v, replicasOf := g.core.Replicas(nsIndex)
 	if v == nil {
 		return make([][512]byte, 1)
 	}
@@ -303,7 +309,7 @@ func (n *Node) ownedPartitionBitmaps(nsIndex int, ns *namespace) [][512]byte {
 	for pid := range cluster.Partitions {
 		members = replicasOf(pid, members[:0])
 		for position, m := range members[:min(len(members), len(bitmaps))] {
-			if v.Members[m].Node == n.id {
+			if v.Members[m].Node == g.id {
 				bitmaps[position][pid/8] |= 0x80 >> (pid % 8)
 			}
 		}
@@ -316,9 +322,8 @@ func aerospikeName(id cluster.NodeID) string { return fmt.Sprintf("%015X", uint6
 
 // NamespaceStats implements aerospike.Node.
 func (g *gatewayNode) NamespaceStats(nsIndex int) gateway.NamespaceStats {
-	n := (*Node)(g)
-	ns := n.namespaces[nsIndex]
-	s, st := n.statusNamespace(ns), ns.store.Stats()
+	ns := g.namespaces[nsIndex]
+	s, st := ns.status(), ns.store.Stats()
 	result := gateway.NamespaceStats{
 		Records:               s.Records,
 		Tombstones:            s.Tombstones,

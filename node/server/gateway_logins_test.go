@@ -41,7 +41,7 @@ func logInAerospike(t *testing.T, n *Node, user, password string) *as.Client {
 	t.Helper()
 	p := as.NewClientPolicy()
 	p.User, p.Password, p.Timeout, p.LoginTimeout = user, password, patience, patience
-	c, err := as.NewClientWithPolicy(p, "127.0.0.1", n.gateway.Addr().Port)
+	c, err := as.NewClientWithPolicy(p, "127.0.0.1", n.gateways.aerospike.Addr().Port)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +99,7 @@ func TestARemovedPasswordEndsItsAerospikeSession(t *testing.T) {
 		return c, message.Result(response[message.FrameHeaderSize+1])
 	}
 
-	oldToken, newToken := n.logins.ByPassword("app", "old").Token(), n.logins.ByPassword("app", "new").Token()
+	oldToken, newToken := n.gateways.logins.ByPassword("app", "old").Token(), n.gateways.logins.ByPassword("app", "new").Token()
 	old, res := authenticate(oldToken)
 	if res != message.OK || bytes.Equal(oldToken, newToken) {
 		t.Fatalf("the token gives result %d, or both passwords share it", res)

@@ -43,7 +43,7 @@ func twoDoors(t *testing.T, change func(*Config)) (*Node, *client.Client, *as.Cl
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { own.Close() })
-	a := n.gateway.Addr()
+	a := n.gateways.aerospike.Addr()
 	other, err := as.NewClient(a.IP.String(), a.Port)
 	if err != nil {
 		t.Fatal(err)
@@ -217,7 +217,7 @@ func TestTheOtherProtocolWantsALogin(t *testing.T) {
 	login := func(user, password string) error {
 		p := as.NewClientPolicy()
 		p.User, p.Password, p.Timeout, p.LoginTimeout = user, password, time.Minute, time.Minute // both sides hash the password
-		c, err := as.NewClientWithPolicy(p, "127.0.0.1", n.gateway.Addr().Port)
+		c, err := as.NewClientWithPolicy(p, "127.0.0.1", n.gateways.aerospike.Addr().Port)
 		if err != nil {
 			return err
 		}
@@ -265,7 +265,7 @@ func TestTheOtherProtocolSpeaksTLS(t *testing.T) {
 	p := as.NewClientPolicy()
 	p.TlsConfig = &tls.Config{RootCAs: x509.NewCertPool()}
 	p.TlsConfig.RootCAs.AppendCertsFromPEM(pem)
-	host := as.NewHost("127.0.0.1", n.gateway.Addr().Port)
+	host := as.NewHost("127.0.0.1", n.gateways.aerospike.Addr().Port)
 	host.TLSName = "127.0.0.1"
 	c, aerr := as.NewClientWithPolicyAndHost(p, host)
 	if aerr != nil {
@@ -292,9 +292,9 @@ func TestAStartingNodeIsAMemberOnlyWithItsPartitions(t *testing.T) {
 	defer n.Close()
 
 	// The loop does not sleep, because the node installs a view within milliseconds.
-	c := (*gatewayNode)(n).Cluster()
+	c := (*gatewayNode)(&n.environment).Cluster()
 	for deadline := time.Now().Add(patience); !c.IsMember && time.Now().Before(deadline); runtime.Gosched() {
-		c = (*gatewayNode)(n).Cluster()
+		c = (*gatewayNode)(&n.environment).Cluster()
 	}
 
 	masters := c.Namespaces[0].PartitionBitmaps[0][:]
@@ -424,7 +424,7 @@ func TestTheOtherProtocolOnAStrongNamespace(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, ok := (*gatewayNode)(n).Lookup(0, &d, nil); ok {
+	if _, _, ok := (*gatewayNode)(&n.environment).Lookup(0, &d, nil); ok {
 		t.Error("a read was answered before a majority had confirmed the View")
 	}
 	if there, err := other.Delete(nil, key); err != nil || !there {

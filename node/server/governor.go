@@ -2,6 +2,7 @@ package server
 
 import (
 	"math"
+	"sync/atomic"
 	"time"
 
 	"headroom/node/cluster"
@@ -21,8 +22,12 @@ const (
 	stallLogInterval = time.Minute
 )
 
-// migrationGovernor holds the controller of the migration rate, and its measurements. The periodic tasks own it.
+// migrationGovernor holds the controller of the migration rate, and its measurements.
 type migrationGovernor struct {
+	*environment
+	fixedRate atomic.Int64 // bytes per second; zero means adaptive
+
+	// Only the periodic tasks use the remaining fields, under their lock.
 	controller  throttle
 	totals      loadSample // the node's counters at the last adjustment; Elapsed is its uptime
 	wakeSampler *wakeSampler
@@ -32,8 +37,8 @@ type migrationGovernor struct {
 
 // adjustMigrationRate sets this node's migration rate, which the migrating namespaces share. It uses the configured
 // rate if there is one, and otherwise the adaptive controller's rate. It reports whether any migration is running.
-func (n *Node) adjustMigrationRate(g *migrationGovernor) bool {
-	totals, numMigrating := n.loadTotals(g)
+func (g *migrationGovernor) adjustMigrationRate() bool {
+	totals, numMigrating := g.loadTotals()
 	sample := loadSample{
 		Elapsed:   totals.Elapsed - g.totals.Elapsed,
 		Migrating: numMigrating > 0,
@@ -47,10 +52,10 @@ func (n *Node) adjustMigrationRate(g *migrationGovernor) bool {
 	}
 	g.totals = totals
 	if sample.Migrating {
-		n.logStalledMigrations(g)
+		g.logStalledMigrations()
 	}
 
-	rate, fixed := g.controller.Adjust(sample), n.migrateRate.Load()
+	rate, fixed := g.controller.Adjust(sample), g.fixedRate.Load()
 	switch {
 	case fixed > 0:
 		rate = float64(fixed)
@@ -65,35 +70,35 @@ func (n *Node) adjustMigrationRate(g *migrationGovernor) bool {
 	}
 
 	rate /= float64(max(numMigrating, 1))
-	for _, ns := range n.namespaces {
+	for _, ns := range g.namespaces {
 		ns.SetMigrationPace(rate, int(math.Ceil(rate*migrationSliceDuration.Seconds())))
 	}
 	return sample.Migrating
 }
 
 // logStalledMigrations warns about each namespace with migrations that make no progress.
-func (n *Node) logStalledMigrations(g *migrationGovernor) {
-	now := n.monotonicNow()
+func (g *migrationGovernor) logStalledMigrations() {
+	now := g.monotonicNow()
 	if now < g.nextStallLogAt {
 		return
 	}
 
-	for _, ns := range n.namespaces {
+	for _, ns := range g.namespaces {
 		if stall := ns.MigrationProgress().Stall; stall.Partitions > 0 {
-			n.log.Warn("migration is making no progress", "namespace", ns.cfg.Name, "partitions", stall.Partitions, "oldest", stall.String())
+			g.log.Warn("migration is making no progress", "namespace", ns.cfg.Name, "partitions", stall.Partitions, "oldest", stall.String())
 			g.nextStallLogAt = now.Add(stallLogInterval)
 		}
 	}
 }
 
 // loadTotals returns the node's counters since its start, and the number of migrating namespaces.
-func (n *Node) loadTotals(g *migrationGovernor) (totals loadSample, migrating int) {
-	f := n.foregroundStats()
-	totals = loadSample{Elapsed: time.Duration(n.monotonicNow()), Requests: f.Requests}
+func (g *migrationGovernor) loadTotals() (totals loadSample, migrating int) {
+	f := g.namespaces.foregroundStats(g.id)
+	totals = loadSample{Elapsed: time.Duration(g.monotonicNow()), Requests: f.Requests}
 	totals.Latencies[writeLatency] = latencyTotal(f.Writes)
 	totals.Latencies[readLatency] = latencyTotal(f.Reads)
 	totals.Latencies[wakeLatency] = g.wakeSampler.Total()
-	for _, ns := range n.namespaces {
+	for _, ns := range g.namespaces {
 		p := ns.MigrationProgress()
 		totals.SentBytes += p.BytesMoved
 		totals.HeldBytes += p.HeldBytes

@@ -78,7 +78,7 @@ func TestOverloadCausesNoReconnectsAndNoViewChanges(t *testing.T) {
 		b.net.lose.Store(nil)
 		time.Sleep(5 * time.Second)
 		for _, n := range b.nodes {
-			if hung := n.endpoint.Stats().Hung.Load(); n.View().Key != view || hung > 0 {
+			if hung := n.net.endpoint.Stats().Hung.Load(); n.View().Key != view || hung > 0 {
 				t.Errorf("%v has closed %d connections and is in %v, want none and %v", n.id, hung, n.View().Key, view)
 			}
 		}

@@ -24,6 +24,10 @@ const (
 
 // joinState decides when a start is complete, so that Kubernetes or a loop of restarts may stop the next node.
 type joinState struct {
+	*environment
+	ready *readiness
+	net   *nodeNetwork
+
 	formerMembers  []cluster.Member // the last View before the start; constant afterwards
 	listeningSince cluster.Instant  // when the node began to look for peers
 	caughtUp       atomic.Bool      // the node has caught up once, so the pod's probe ignores the cluster's redundancy
@@ -32,61 +36,61 @@ type joinState struct {
 // whyPodNotReady returns the reason why the node's pod is not ready, or "". Once the node has caught up, the result
 // depends only on whether the node serves. Kubernetes 1.37 deletes all unready pods of an old revision at once, so
 // the restart of one pod must not make the others unready.
-func (n *Node) whyPodNotReady() string {
-	if n.core.AllDevicesFailed() {
+func (j *joinState) whyPodNotReady() string {
+	if j.core.AllDevicesFailed() {
 		return member.NoDeviceReason
 	}
-	if why := n.whyNotReady(checkServing); why != "" || n.join.caughtUp.Load() {
+	if why := j.ready.whyNotReady(checkServing); why != "" || j.caughtUp.Load() {
 		return why
 	}
-	if why := n.whyCatchingUp(); why != "" {
+	if why := j.whyCatchingUp(); why != "" {
 		return why
 	}
 
 	// An empty node that is alone may yet find a cluster, and must then catch up.
-	if n.core.HasMetPeers() || !n.core.IsEmpty() {
-		n.join.caughtUp.Store(true)
+	if j.core.HasMetPeers() || !j.core.IsEmpty() {
+		j.caughtUp.Store(true)
 	}
 	return ""
 }
 
 // updateCaughtUp notices that the node has caught up, even if no probe arrives before the next node stops.
-func (n *Node) updateCaughtUp() {
-	if n.core.HasMetPeers() && !n.join.caughtUp.Load() {
-		n.whyPodNotReady() // sets caughtUp
+func (j *joinState) updateCaughtUp() {
+	if j.core.HasMetPeers() && !j.caughtUp.Load() {
+		j.whyPodNotReady() // sets caughtUp
 	}
 }
 
 // whyCatchingUp returns the reason why the cluster has not recovered from this node's absence, or "".
-func (n *Node) whyCatchingUp() string {
-	if n.core.HasMetPeers() && (n.followsFullOutage() || n.awaitsOtherNodes()) {
+func (j *joinState) whyCatchingUp() string {
+	if j.core.HasMetPeers() && (j.followsFullOutage() || j.awaitsOtherNodes()) {
 		return ""
 	}
-	return n.whyNotReady(checkRedundant)
+	return j.ready.whyNotReady(checkRedundant)
 }
 
 // followsFullOutage reports whether no other node has kept running since this node stopped. The start is then no part
 // of a rolling restart, and waiting for migrations would only delay the remaining nodes and the clients.
-func (n *Node) followsFullOutage() bool {
+func (j *joinState) followsFullOutage() bool {
 	keptRunning := func(now cluster.Member) bool {
-		return slices.ContainsFunc(n.join.formerMembers, func(m cluster.Member) bool { return m.Node == now.Node && m.Inc == now.Inc })
+		return slices.ContainsFunc(j.formerMembers, func(m cluster.Member) bool { return m.Node == now.Node && m.Inc == now.Inc })
 	}
-	return len(n.join.formerMembers) > 1 && !slices.ContainsFunc(n.View().Members, keptRunning)
+	return len(j.formerMembers) > 1 && !slices.ContainsFunc(j.core.View().Members, keptRunning)
 }
 
 // awaitsOtherNodes reports whether the cluster has copied all that it can without a node that is absent or has no
 // device.
-func (n *Node) awaitsOtherNodes() bool {
-	if n.core.WhyAwaitingCluster() != "" {
+func (j *joinState) awaitsOtherNodes() bool {
+	if j.core.WhyAwaitingCluster() != "" {
 		return true
 	}
-	switch a := n.core.Copies(); a.Shortfall {
+	switch a := j.core.Copies(); a.Shortfall {
 	case copies.Unavailable, copies.FillDelay, copies.FailedDevices:
 		return a.WhyMigrating == ""
 	case copies.NoRoom:
 		// An absent node may bring the space, and a script may start it only after this one. If all nodes are present, the
 		// next one must not stop.
-		return a.WhyMigrating == "" && slices.ContainsFunc(a.Away, n.mayStartNext)
+		return a.WhyMigrating == "" && slices.ContainsFunc(a.Away, j.mayStartNext)
 	default:
 		return false
 	}
@@ -96,25 +100,23 @@ func (n *Node) awaitsOtherNodes() bool {
 // despite missing replicas. The absent node may instead have been removed, and a loop of restarts would then lose the
 // records in memory. With such records, the absent node therefore counts only if it was in this node's last View
 // before the start.
-func (n *Node) mayStartNext(absent cluster.NodeID) bool {
-	wasMember := slices.ContainsFunc(n.join.formerMembers, func(m cluster.Member) bool { return m.Node == absent })
-	hasRecordsInMemory := slices.ContainsFunc(n.namespaces, func(ns *namespace) bool { return len(ns.cfg.Devices) == 0 })
+func (j *joinState) mayStartNext(absent cluster.NodeID) bool {
+	wasMember := slices.ContainsFunc(j.formerMembers, func(m cluster.Member) bool { return m.Node == absent })
+	hasRecordsInMemory := slices.ContainsFunc(j.namespaces, func(ns *namespace) bool { return len(ns.cfg.Devices) == 0 })
 	return wasMember || !hasRecordsInMemory
 }
 
-// AwaitJoined blocks until the start is complete, so that another node may be restarted. That is when the node has
-// caught up with its cluster, or has found that none of its peers is running. It passes the reasons for waiting to
-// Config.OnProgress. It fails only if ctx ends.
-func (n *Node) AwaitJoined(ctx context.Context) error {
+// awaitJoined implements Node.AwaitJoined.
+func (j *joinState) awaitJoined(ctx context.Context) error {
 	for {
-		why := n.whyNotJoined(ctx)
+		why := j.whyNotJoined(ctx)
 		if why == "" {
 			return ctx.Err() // once ctx has ended, every dial fails and all peers seem to be down
 		}
 
 		// Migrations may pause for long, and restarting a member that serves would not help them.
-		serves := n.core.HasMetPeers() && n.whyNotReady(checkServing) == ""
-		n.reportProgress(Progress{Step: "starting: " + why, Advancing: serves})
+		serves := j.core.HasMetPeers() && j.ready.whyNotReady(checkServing) == ""
+		j.cfg.reportProgress(Progress{Step: "starting: " + why, Advancing: serves})
 
 		if !timer.Sleep(ctx, joinPollInterval) {
 			return ctx.Err()
@@ -123,22 +125,22 @@ func (n *Node) AwaitJoined(ctx context.Context) error {
 }
 
 // whyNotJoined returns the reason why AwaitJoined must wait, or "".
-func (n *Node) whyNotJoined(ctx context.Context) string {
-	if n.core.IsRemoved() { // the boot of its machine must not wait
+func (j *joinState) whyNotJoined(ctx context.Context) string {
+	if j.core.IsRemoved() { // the boot of its machine must not wait
 		return ""
 	}
-	if s := n.state(); s != "serving" && s != "joining" {
-		return cmp.Or(n.whyOutOfService(checkRedundant), s)
+	if s := j.ready.state(); s != "serving" && s != "joining" {
+		return cmp.Or(j.ready.whyOutOfService(checkRedundant), s)
 	}
-	if n.core.HasMetPeers() {
-		return n.whyCatchingUp()
+	if j.core.HasMetPeers() {
+		return j.whyCatchingUp()
 	}
 
 	// Peers that know this node's address make contact even if it has no seeds.
-	if n.monotonicNow().Sub(n.join.listeningSince) < n.failoverDuration() {
+	if j.monotonicNow().Sub(j.listeningSince) < j.cfg.failoverDuration() {
 		return "looking for other nodes"
 	}
-	if addr := n.findRunningPeer(ctx); addr != "" {
+	if addr := j.findRunningPeer(ctx); addr != "" {
 		return "cannot join the node that runs at " + addr + "; check the credentials, cluster-name, the addresses and UDP in the firewall"
 	}
 	return ""
@@ -146,12 +148,12 @@ func (n *Node) whyNotJoined(ctx context.Context) string {
 
 // findRunningPeer returns the address of a seed or former member that accepts connections, or "". It uses plain TCP,
 // which works despite the mistakes that keep a node out of its cluster.
-func (n *Node) findRunningPeer(ctx context.Context) string {
-	if n.cfg.PacketConn != nil { // a simulated network has no TCP
+func (j *joinState) findRunningPeer(ctx context.Context) string {
+	if j.cfg.PacketConn != nil { // a simulated network has no TCP
 		return ""
 	}
-	addrs := slices.Clone(n.cfg.Seeds)
-	for _, m := range n.join.formerMembers {
+	addrs := slices.Clone(j.cfg.Seeds)
+	for _, m := range j.formerMembers {
 		addrs = append(addrs, m.Addr)
 	}
 
@@ -165,22 +167,11 @@ func (n *Node) findRunningPeer(ctx context.Context) string {
 			}
 			defer conn.Close()
 
-			if addr != n.addr && !n.isOwnListener(conn) {
+			if addr != j.addr && !j.net.isOwnListener(conn) {
 				running[i] = addr
 			}
 		})
 	}
 	wg.Wait()
 	return cmp.Or(running...)
-}
-
-// isOwnListener reports whether an outgoing TCP connection leads to this node, under any of its names.
-func (n *Node) isOwnListener(conn net.Conn) bool {
-	own, _ := n.endpoint.Addr().(*net.UDPAddr)
-	local, _ := conn.LocalAddr().(*net.TCPAddr)
-	remote, _ := conn.RemoteAddr().(*net.TCPAddr)
-
-	onThisMachine := remote.IP.IsLoopback() || remote.IP.Equal(local.IP)
-	matchesWildcard := own.IP.IsUnspecified() && onThisMachine
-	return remote.Port == own.Port && (remote.IP.Equal(own.IP) || matchesWildcard)
 }

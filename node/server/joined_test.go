@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func isPodReady(n *Node) bool { return n.whyPodNotReady() == "" }
+func isPodReady(n *Node) bool { return n.join.whyPodNotReady() == "" }
 
 func (b *bubble) awaitPodsReady() {
 	b.t.Helper()
@@ -29,7 +29,7 @@ func (b *bubble) awaitJoined(id byte, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(b.t.Context(), limit)
 	defer cancel()
 	if b.nodes[id].AwaitJoined(ctx) != nil {
-		b.t.Fatalf("node%d has not joined within %v: %s", id, limit, b.nodes[id].whyNotJoined(b.t.Context()))
+		b.t.Fatalf("node%d has not joined within %v: %s", id, limit, b.nodes[id].join.whyNotJoined(b.t.Context()))
 	}
 }
 
@@ -46,7 +46,7 @@ func TestAReplacedPodLeavesTheOthersReadyAndWaitsForItsReplicas(t *testing.T) {
 			b.start(id, 10+id, 3)
 			b.await("readiness", func() bool {
 				for other, n := range b.nodes {
-					if why := n.whyPodNotReady(); other != id && why != "" {
+					if why := n.join.whyPodNotReady(); other != id && why != "" {
 						t.Fatalf("node%d is not ready while node%d is replaced: %s", other, id, why)
 					}
 				}
@@ -116,7 +116,7 @@ func TestAStartInAFullClusterWaitsForSpaceOnlyIfAllNodesArePresent(t *testing.T)
 		ns.MemoryLimit /= 2
 		b.start(3, 13, 3)
 		b.await("under-replication for lack of space", func() bool { return b.waitsFor(WaitingNoRoom) })
-		if why := b.nodes[3].whyNotJoined(b.t.Context()); !strings.Contains(why, "no space") {
+		if why := b.nodes[3].join.whyNotJoined(b.t.Context()); !strings.Contains(why, "no space") {
 			b.t.Errorf("the start waits for %q, so a loop of restarts would stop a node with the only replica", why)
 		}
 	})
@@ -180,7 +180,7 @@ func TestTheLivenessProbeFailsWhileTheControlPlaneHangs(t *testing.T) {
 		f := func(query string, want int) {
 			t.Helper()
 			w := httptest.NewRecorder()
-			withPodProbe(healthz, n.whyHung)(w, httptest.NewRequest(http.MethodGet, "/healthz"+query, nil))
+			withPodProbe(healthz, n.control.whyHung)(w, httptest.NewRequest(http.MethodGet, "/healthz"+query, nil))
 			if w.Code != want {
 				b.t.Errorf("/healthz%s: status %d and %q, want %d", query, w.Code, w.Body, want)
 			}
@@ -192,9 +192,9 @@ func TestTheLivenessProbeFailsWhileTheControlPlaneHangs(t *testing.T) {
 		f("?probe=pod", http.StatusServiceUnavailable)
 		f("", http.StatusOK)
 
-		n.storeFailure.Store(new("the disk is full"))
+		n.dir.storeFailure.Store(new("the disk is full"))
 		f("?probe=pod", http.StatusOK)
-		n.storeFailure.Store(nil)
+		n.dir.storeFailure.Store(nil)
 	})
 }
 
@@ -205,7 +205,7 @@ func TestProgressAdvancesOnlyWhileBytesAreRead(t *testing.T) {
 		reports = make(chan Progress, 1) // within the bubble, so that its time advances
 		n.progress.setNamespace(new("orders"))
 		n.progress.scan.add(5<<40, 10<<40)
-		defer n.logProgress(n.progress.describeStart)()
+		defer n.progress.logProgress(n.progress.describeStart)()
 
 		<-reports
 		for _, bytes := range []int64{1, 0, 1} { // too few to change the text

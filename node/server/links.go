@@ -50,7 +50,8 @@ const (
 
 // xdrShipper is an XDR link with its connections. It implements xdrlink.Host.
 type xdrShipper struct {
-	node        *Node
+	node        *environment
+	nodeState   func() string // returns Status.State
 	cfg         LinkConfig
 	log         *slog.Logger
 	core        *xdrlink.Link
@@ -65,36 +66,46 @@ type xdrShipper struct {
 	lastErr string                    // why the last connection failed or ended
 }
 
-// openLinks opens the links before the node joins its cluster.
-func (n *Node) openLinks() error {
-	for _, c := range n.cfg.Links {
+// xdrLinks holds the XDR links of a node.
+type xdrLinks struct {
+	*environment
+	dir       *dataDir
+	nodeState func() string // returns Status.State
+
+	all []*xdrShipper
+}
+
+// open opens the links before the node joins its cluster.
+func (ls *xdrLinks) open() error {
+	for _, c := range ls.cfg.Links {
 		l := &xdrShipper{
-			node:  n,
-			cfg:   c,
-			log:   n.log.With("link", c.Name),
-			wake:  make(chan struct{}, 1),
-			conns: map[cluster.NodeID]*transport.Conn{},
+			node:      ls.environment,
+			nodeState: ls.nodeState,
+			cfg:       c,
+			log:       ls.log.With("link", c.Name),
+			wake:      make(chan struct{}, 1),
+			conns:     map[cluster.NodeID]*transport.Conn{},
 		}
 		var err error
 		if c.Credentials != "" {
 			if l.creds, err = certs.Load(c.Credentials); err != nil {
 				return fmt.Errorf("link %s: %w", c.Name, err)
 			}
-			l.creds.GuardFiles(n.guardPath)
+			l.creds.GuardFiles(ls.dir.guardPath)
 		}
-		l.dialer, err = transport.NewDialer(transport.DialerConfig{Credentials: l.creds, Insecure: c.Credentials == "", Log: n.log})
+		l.dialer, err = transport.NewDialer(transport.DialerConfig{Credentials: l.creds, Insecure: c.Credentials == "", Log: ls.log})
 		if err != nil {
 			return fmt.Errorf("link %s: %w", c.Name, err)
 		}
-		l.core = n.core.OpenLink(xdrlink.Config{Name: c.Name, Host: l, Namespaces: c.Namespaces, Rate: c.Rate})
-		n.links = append(n.links, l)
+		l.core = ls.core.OpenLink(xdrlink.Config{Name: c.Name, Host: l, Namespaces: c.Namespaces, Rate: c.Rate})
+		ls.all = append(ls.all, l)
 	}
 	return nil
 }
 
-// closeLinks ends the connections to other clusters.
-func (n *Node) closeLinks() {
-	for _, l := range n.links {
+// close ends the connections to other clusters.
+func (ls *xdrLinks) close() {
+	for _, l := range ls.all {
 		_ = l.dialer.Close() // a later comparison with the remote cluster finds unshipped changes
 	}
 }
@@ -182,7 +193,7 @@ func (xs *xdrShipper) recordError(err error) {
 
 var errLinkSilent = fmt.Errorf("the remote cluster has not responded for %v", linkSilenceTimeout)
 
-// lastReceived returns the variable that records when c last received data, as a value of Node.monotonicNow.
+// lastReceived returns the variable that records when c last received data, as a value of monotonicNow.
 func lastReceived(c *transport.Conn) *atomic.Int64 { return c.State.(*atomic.Int64) }
 
 // closeSilentConns closes connections that have received nothing for linkSilenceTimeout.

@@ -52,7 +52,7 @@ func startAlone(t *testing.T, dir string, cfg Config) *Node {
 // own connects with all rights.
 func own(t *testing.T, n *Node) *client.Client {
 	t.Helper()
-	return connect(t, n, transport.QUIC, n.creds)
+	return connect(t, n, transport.QUIC, n.certs.creds)
 }
 
 // eventually waits until ok.
@@ -123,7 +123,7 @@ func TestALinkSaysWhyItIsRefused(t *testing.T) {
 
 func TestALinkIsCurrentWhenAllHasBeenCompared(t *testing.T) {
 	from, _, _ := linkedPair(t, AcceptConfig{Cluster: 1})
-	l := from.links[0]
+	l := from.links.all[0]
 	eventually(t, "the link is current", func() bool { return l.status().State == linkUpToDate })
 	st := l.core.State()
 	if s := l.describe(&st); s.State != linkUpToDate {
@@ -131,7 +131,8 @@ func TestALinkIsCurrentWhenAllHasBeenCompared(t *testing.T) {
 	}
 	leaf := *l.creds.Certificate.Leaf
 	leaf.NotAfter = time.Now().Add(time.Hour)
-	soon := xdrShipper{node: from, cfg: l.cfg, creds: certs.Credentials{Certificate: tls.Certificate{Leaf: &leaf}}}
+	soon := xdrShipper{node: l.node, nodeState: l.nodeState, cfg: l.cfg}
+	soon.creds.Certificate = tls.Certificate{Leaf: &leaf}
 	if s := soon.describe(&st); !strings.Contains(s.Why, "certs link") {
 		t.Errorf("credentials that end in an hour: %q", s.Why)
 	}
@@ -143,7 +144,7 @@ func TestALinkIsCurrentWhenAllHasBeenCompared(t *testing.T) {
 
 func TestALinkNamesNodesThatItDoesNotReach(t *testing.T) {
 	from, to, _ := linkedPair(t, AcceptConfig{Cluster: 1})
-	l := from.links[0]
+	l := from.links.all[0]
 	eventually(t, "the link is current", func() bool { return l.status().State == linkUpToDate })
 	silent, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
@@ -191,7 +192,7 @@ func TestALinkReadsARecordOnce(t *testing.T) {
 
 func TestALinkLeavesAConnectionThatIsSilent(t *testing.T) {
 	from, to, _ := linkedPair(t, AcceptConfig{Cluster: 1})
-	l := from.links[0]
+	l := from.links.all[0]
 	present := func() *transport.Conn {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -210,7 +211,7 @@ func TestALinkLeavesAConnectionThatIsSilent(t *testing.T) {
 // TestALinkOutlivesALateEnd tells the end of a connection after the next one has opened.
 func TestALinkOutlivesALateEnd(t *testing.T) {
 	from, to, _ := linkedPair(t, AcceptConfig{Cluster: 1})
-	l := from.links[0]
+	l := from.links.all[0]
 	eventually(t, "the link is current", func() bool { return l.status().State == linkUpToDate })
 	l.core.ConnOpened(to.id)
 	l.core.ConnClosed(to.id)

@@ -25,25 +25,9 @@ func (n *Node) Apply(cfg Config, set map[string]string) error {
 		}
 	}
 
-	n.migrateRate.Store(cfg.MigrateRate)
+	n.governor.fixedRate.Store(cfg.MigrateRate)
 	n.core.SetFillDelay(cfg.MigrateFillDelay)
-
-	n.limitsMu.Lock()
-	for _, ns := range n.namespaces {
-		c := ns.cfg
-		to := next[ns.cfg.Name]
-		c.MemoryLimit = to.MemoryLimit
-		c.EvictUsed = to.EvictUsed
-		c.Compression = to.Compression
-
-		ns.store.SetCompression(c.Compression)
-		ns.store.SetMemoryLimit(c.MemoryLimit)
-		ns.Eviction.SetThreshold(c.EvictUsed)
-		ns.memoryLimit.Store(c.MemoryLimit)
-		ns.changedCfg.Store(&c)
-	}
-	n.limitsMu.Unlock()
-	n.deriveMemoryLimits()
+	n.limits.apply(next)
 
 	set = maps.Clone(set)
 	n.overrides.Store(&set)

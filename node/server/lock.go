@@ -60,10 +60,10 @@ func runningNodeHolds(dir string, s socket) bool {
 	return mayHold && syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) != nil // fails while a node has the lock
 }
 
-// unlockDir releases the lock on the data-dir. If a write was abandoned, the lock is held until that write ends,
+// unlock releases the lock on the data-dir. If a write was abandoned, the lock is held until that write ends,
 // because the write could overwrite a file of the next process.
-func (n *Node) unlockDir() {
-	if n.dirLock != nil {
-		n.dir.guard.RunWhenIdle(func() { n.dirLock.Close() })
+func (d *dataDir) unlock() {
+	if d.lock != nil {
+		d.guard.RunWhenIdle(func() { d.lock.Close() })
 	}
 }

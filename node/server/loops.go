@@ -13,12 +13,12 @@ import (
 
 // runMigrations runs a namespace's migration core until ctx ends. Each call of TickMigration holds
 // the lock for less than 1 ms. The loop yields between calls, so that requests have priority.
-func (n *Node) runMigrations(ctx context.Context, ns *namespace) {
+func (ns *namespace) runMigrations(ctx context.Context) {
 	contention.Label()
 	idle := time.NewTimer(time.Hour)
 	defer idle.Stop()
 	for ctx.Err() == nil {
-		busy, deadline := ns.TickMigration(n.monotonicNow())
+		busy, deadline := ns.TickMigration(ns.monotonicNow())
 		if busy {
 			timer.Yield()
 			runtime.Gosched()
@@ -26,7 +26,7 @@ func (n *Node) runMigrations(ctx context.Context, ns *namespace) {
 		}
 		wait := time.Hour
 		if deadline != cluster.Never {
-			wait = max(deadline.Sub(n.monotonicNow()), time.Millisecond)
+			wait = max(deadline.Sub(ns.monotonicNow()), time.Millisecond)
 		}
 		idle.Reset(wait)
 		select {
@@ -73,23 +73,32 @@ func runEvery(ctx context.Context, period time.Duration, f func()) {
 	}
 }
 
-// pushPartitionMaps sends the partition map to every client when it changes, until ctx ends.
-func (n *Node) pushPartitionMaps(ctx context.Context) {
+// mapPusher holds the requests to send the partition map to clients.
+type mapPusher struct {
+	*environment
+	gateways *gatewaySet
+
+	soon chan struct{} // capacity 1: clients need a new partition map
+	now  chan struct{} // capacity 1: clients need a new partition map immediately
+}
+
+// run sends the partition map to every client when it changes, until ctx ends.
+func (p *mapPusher) run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-n.pushMapNow:
-		case <-n.pushMapSoon:
+		case <-p.now:
+		case <-p.soon:
 			select {
 			case <-ctx.Done():
 				return
-			case <-n.pushMapNow:
+			case <-p.now:
 			case <-time.After(member.MapPushDelay):
 			}
 		}
-		n.core.PushMap()
-		n.gateway.Refresh()
-		n.redisGateway.Refresh()
+		p.core.PushMap()
+		p.gateways.aerospike.Refresh()
+		p.gateways.redis.Refresh()
 	}
 }

@@ -1,23 +1,19 @@
 package server
 
 import (
-	"errors"
-	"strings"
-	"time"
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member"
 	"headroom/node/internal/protocol/registry"
 	"headroom/node/status"
 )
 
 // addMemberRecords fills in the fields that compare the members of v, which may be nil, with the intended ones.
-func (n *Node) addMemberRecords(s *Status, v *cluster.View) {
-	records, departures := n.core.Records(), n.core.Departures()
-	s.MemberRecordsUnstored = !n.core.HasStoredRecords()
-	s.NoMajority = n.core.WhyNoMajority()
-	s.Stopping = n.core.IsLeaving() || int64(n.monotonicNow()) < n.stopAnnouncedUntil.Load()
+func addMemberRecords(core *member.Node, s *Status, v *cluster.View) {
+	records, departures := core.Records(), core.Departures()
+	s.MemberRecordsUnstored = !core.HasStoredRecords()
+	s.NoMajority = core.WhyNoMajority()
 
 	for _, id := range records.IDs() {
 		r := records[id]
@@ -26,9 +22,9 @@ func (n *Node) addMemberRecords(s *Status, v *cluster.View) {
 		switch {
 		case r.IsRemoved():
 			m.State = MemberRemoved
-		case !r.IsIntended() || n.core.IsRemoved(): // a removed node does not know where the others are
+		case !r.IsIntended() || core.IsRemoved(): // a removed node does not know where the others are
 			continue
-		case !isInView && id != n.id:
+		case !isInView && id != core.ID():
 			m.State = MemberAbsent
 			m.Stopped = r.Presence == registry.Stopped
 		case r.IsDraining():
@@ -36,14 +32,14 @@ func (n *Node) addMemberRecords(s *Status, v *cluster.View) {
 		}
 
 		if r.IsDraining() {
-			m.Draining, m.Blocked = true, n.core.WhyDrainCannotFinish(id)
+			m.Draining, m.Blocked = true, core.WhyDrainCannotFinish(id)
 		}
 		s.MemberRecords = append(s.MemberRecords, m)
 		if !r.IsRemoved() {
 			s.IntendedMembers++
 		}
 	}
-	s.StaleSeeds = n.core.Identity.StaleSeeds()
+	s.StaleSeeds = core.Identity.StaleSeeds()
 }
 
 func collectMembers(ch chan<- prometheus.Metric, s *Status) {
@@ -58,31 +54,5 @@ func collectMembers(ch chan<- prometheus.Metric, s *Status) {
 		addGauge(ch, "headroom_members",
 			"Nodes of the cluster as this node knows them, by state: present, draining, slow (running, but excluded), absent or removed.",
 			count, "state", state)
-	}
-}
-
-// stopAnnouncementTTL is how long after AdminAnnounceStop the node counts as stopping.
-const stopAnnouncementTTL = time.Minute
-
-// changeMembers executes AdminRemove or AdminAdd for the nodes in argument.
-func (n *Node) changeMembers(change func(cluster.Instant, []cluster.NodeID) error, argument string) error {
-	var ids []cluster.NodeID
-	for name := range strings.FieldsSeq(argument) {
-		id, err := cluster.ParseNodeID(name)
-		if err != nil {
-			return err
-		}
-		ids = append(ids, id)
-	}
-
-	result := make(chan error, 1)
-	if n.isDataDirBlocking() || !n.postControlEvent(func(now cluster.Instant) { result <- change(now, ids) }) {
-		return errors.New("this node is overloaded or cannot write to its data-dir; try another member")
-	}
-	select {
-	case err := <-result:
-		return err
-	case <-time.After(controlPlaneTimeout):
-		return errors.New("this node has not executed the command in time, but may yet do so; see headroom-node status")
 	}
 }

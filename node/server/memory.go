@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sync"
 
 	"headroom/node/sizing"
 	"headroom/workloads/units"
@@ -70,21 +71,47 @@ func (c *Config) inFlightLimit(usable int64) int64 {
 	return cmp.Or(c.InFlightLimit, min(max(recordMemory/4, minInFlightBytes), defaultInFlightBytes))
 }
 
+// memoryLimits sets the memory limits of the namespaces, and logs when their usage comes close to a limit.
+type memoryLimits struct {
+	*environment
+	mu sync.Mutex // held while the limits change
+}
+
+// apply gives each namespace the memory-limit, evict-used and compression of its entry in next.
+func (m *memoryLimits) apply(next map[string]*NamespaceConfig) {
+	m.mu.Lock()
+	for _, ns := range m.namespaces {
+		c := ns.cfg
+		to := next[ns.cfg.Name]
+		c.MemoryLimit = to.MemoryLimit
+		c.EvictUsed = to.EvictUsed
+		c.Compression = to.Compression
+
+		ns.store.SetCompression(c.Compression)
+		ns.store.SetMemoryLimit(c.MemoryLimit)
+		ns.Eviction.SetThreshold(c.EvictUsed)
+		ns.memoryLimit.Store(c.MemoryLimit)
+		ns.changedCfg.Store(&c)
+	}
+	m.mu.Unlock()
+	m.deriveMemoryLimits()
+}
+
 // deriveMemoryLimits sets the limit of each namespace without a memory-limit. These namespaces share
 // the memory that remains after the explicit limits, and each may use whatever the others have
 // not used. The limits are set after the devices are read, so they never prevent stored data from being loaded.
-func (n *Node) deriveMemoryLimits() {
-	n.limitsMu.Lock()
-	defer n.limitsMu.Unlock()
-	usable := n.usableResources.Memory
+func (m *memoryLimits) deriveMemoryLimits() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	usable := m.usableResources.Memory
 	if usable == 0 { // the system does not report its memory
 		return
 	}
 
 	total := memoryForRecords(usable)
 	free := total
-	held := make([]int64, len(n.namespaces)) // by namespace: its explicit limit, or else its current usage
-	for i, ns := range n.namespaces {
+	held := make([]int64, len(m.namespaces)) // by namespace: its explicit limit, or else its current usage
+	for i, ns := range m.namespaces {
 		held[i] = ns.memoryLimit.Load()
 		if held[i] == 0 {
 			held[i] = ns.store.Stats().AllocatedBytes
@@ -96,35 +123,30 @@ func (n *Node) deriveMemoryLimits() {
 	}
 
 	// Even if the others have taken everything, a namespace keeps an eighth of an equal share.
-	for i, ns := range n.namespaces {
+	for i, ns := range m.namespaces {
 		if ns.memoryLimit.Load() != 0 {
 			continue
 		}
 		c := *ns.currentConfig()
-		c.MemoryLimit = max(held[i]+free, total/int64(8*len(n.namespaces)), minMemoryLimit)
+		c.MemoryLimit = max(held[i]+free, total/int64(8*len(m.namespaces)), minMemoryLimit)
 		ns.store.SetMemoryLimit(c.MemoryLimit)
 		ns.changedCfg.Store(&c)
 	}
 }
 
 // warnIfMemoryShort warns if the process could run out of memory before its namespaces stop writes.
-func (n *Node) warnIfMemoryShort() {
+func (m *memoryLimits) warnIfMemoryShort() {
 	sum := int64(0)
-	for _, ns := range n.namespaces {
-		sum += ns.cfg.MemoryLimit + ns.cfg.readCacheBytes(n.usableResources.Memory)
+	for _, ns := range m.namespaces {
+		sum += ns.cfg.MemoryLimit + ns.cfg.readCacheBytes(m.usableResources.Memory)
 		if ns.cfg.MemoryLimit == 0 {
-			n.log.Info("memory-limit is derived from the usable memory", "namespace", ns.cfg.Name,
-				"memory_limit", units.Bytes(ns.currentConfig().MemoryLimit).Human(), "usable", units.Bytes(n.usableResources.Memory).Human())
+			m.log.Info("memory-limit is derived from the usable memory", "namespace", ns.cfg.Name,
+				"memory_limit", units.Bytes(ns.currentConfig().MemoryLimit).Human(), "usable", units.Bytes(m.usableResources.Memory).Human())
 		}
 	}
-	if has := n.usableResources.Memory; has > 0 && sum > has {
-		n.log.Warn("the namespaces' memory limits exceed the memory available to this process, so it may be killed before writes stop; "+
+	if has := m.usableResources.Memory; has > 0 && sum > has {
+		m.log.Warn("the namespaces' memory limits exceed the memory available to this process, so it may be killed before writes stop; "+
 			"lower memory-limit or read-cache-size",
 			"memory_limit", units.Bytes(sum).Human(), "usable", units.Bytes(has).Human())
 	}
-}
-
-func (n *Node) statusInFlight() StatusInFlight {
-	s := n.inFlightBudget.Stats()
-	return StatusInFlight{LimitBytes: s.Limit, Bytes: s.Used, PeakBytes: s.Peak, Delayed: s.Delayed, Rejected: s.Rejected}
 }

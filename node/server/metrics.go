@@ -1,10 +1,6 @@
 package server
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
-	"fmt"
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"headroom/node/internal/member/stats"
@@ -27,7 +23,7 @@ func (m metricsCollector) Collect(ch chan<- prometheus.Metric) {
 	// The view of a removed or excluded node is outdated, and would look like a network partition.
 	if v := n.View(); v != nil && s.State != MemberRemoved && s.State != status.StateSlow {
 		addGauge(ch, "headroom_view_counter", "Counter of the current view; increases with each view change.",
-			v.Key.Counter, "cluster_id", n.clusterID())
+			v.Key.Counter, "cluster_id", n.certs.clusterID())
 	}
 
 	addGauge(ch, "headroom_serving", "1 if this node serves requests.", boolToInt(s.State == "serving"))
@@ -78,10 +74,10 @@ func (n *Node) collectTraffic(ch chan<- prometheus.Metric, s *Status) {
 			"kind", counts, "protocol", protocol)
 	}
 
-	t := n.endpoint.Stats()
+	t := n.net.endpoint.Stats()
 	dropped := map[string]uint64{
-		"control_queue_full": n.eventsDropped.Load(),
-		"bad_pulse":          n.badHeartbeats.Load(),
+		"control_queue_full": n.control.eventsDropped.Load(),
+		"bad_pulse":          n.net.badHeartbeats.Load(),
 		"overdue_request":    n.core.OverdueRequests(),
 		"not_allowed":        n.core.DeniedRequests(),
 		"foreign_datagram":   t.PulsesGarbage.Load(),
@@ -116,15 +112,16 @@ func (n *Node) collectTraffic(ch chan<- prometheus.Metric, s *Status) {
 		"reason", dropped)
 }
 
-// clusterID returns a short hash that the nodes of a cluster share. It keeps alerting rules from
-// comparing the views of different clusters, even if both have the default name.
-func (n *Node) clusterID() string {
-	var ca []byte
-	if leaf := n.creds.Present().Leaf; leaf != nil && !n.cfg.Insecure {
-		ca = leaf.AuthorityKeyId
+// clientErrors returns the error replies since the start, for each protocol that the node serves.
+func (n *Node) clientErrors() map[string]map[stats.ErrorKind]uint64 {
+	byProtocol := map[string]map[stats.ErrorKind]uint64{"headroom": n.handler.nativeErrors.ByKind(nativeErrorKinds)}
+	if n.gateways.aerospike != nil {
+		byProtocol["aerospike"] = n.gateways.aerospike.Errors()
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %x", n.cfg.ClusterName, n.cfg.Number, ca))
-	return hex.EncodeToString(sum[:4])
+	if n.gateways.redis != nil {
+		byProtocol["redis"] = n.gateways.redis.Errors()
+	}
+	return byProtocol
 }
 
 func collectDevice(ch chan<- prometheus.Metric, d *StatusDevice) {

@@ -1,7 +1,7 @@
 package server
 
 import (
-	"cmp"
+	"log/slog"
 	"sync/atomic"
 
 	"headroom/node/disk"
@@ -9,10 +9,14 @@ import (
 	"headroom/node/storage"
 )
 
-// namespace holds the storage engine, devices and channels of one namespace. Its protocol logic is
-// in member.Namespace.
+// namespace holds the storage engine, devices and channels of one namespace, and runs their loops. Its protocol logic
+// is in member.Namespace.
 type namespace struct {
 	*member.Namespace
+	monotonicClock
+	log  *slog.Logger
+	core *member.Node
+
 	cfg           NamespaceConfig // the configuration at startup; see currentConfig
 	store         *storage.Engine
 	wakeMigration chan struct{} // capacity 1: wakes the migration loop
@@ -36,65 +40,5 @@ type namespace struct {
 	loggedTombstones bool                            // the last fullness log named tombstones as the cause; only watchCapacity uses it
 }
 
-// openNamespace opens a namespace's engine and adds the namespace to the node.
-func (n *Node) openNamespace(c NamespaceConfig) error {
-	ns := &namespace{
-		cfg:             c,
-		wakeMigration:   make(chan struct{}, 1),
-		storeStatesSoon: make(chan struct{}, 1),
-		writesDurable:   make(chan struct{}, 1),
-		devicesChanged:  make(chan struct{}, 1),
-		deviceResumed:   make(chan struct{}, 1),
-	}
-	ns.memoryLimit.Store(c.MemoryLimit)
-	if err := n.openStore(ns); err != nil {
-		return err
-	}
-	return n.addNamespace(ns)
-}
-
-// addNamespace adds a namespace whose engine is open, and loads its state files.
-func (n *Node) addNamespace(ns *namespace) error {
-	c := &ns.cfg
-	n.namespaces = append(n.namespaces, ns)
-
-	var votes disk.Dir
-	if c.Strong {
-		votes = n.dir.guard
-	}
-	maxRecord := 0
-	if len(c.Devices) > 0 {
-		ns.dir = n.dir.guard
-		maxRecord = storage.MaxBody(cmp.Or(c.WriteBlock, storage.DefaultWriteBlock))
-	}
-
-	parallel := n.cfg.Cores >= parallelMigrationCores
-	reads := len(c.Devices) * maxMigrationReads
-	if parallel && !ns.store.GetMayBlock() {
-		ns.migrationReads = make(chan member.Fetch, readQueueLen)
-		reads = 2 * migrationCopiers
-	}
-
-	var err error
-	ns.Namespace, err = n.core.OpenNamespace(member.NamespaceConfig{
-		Shards:            member.ShardsFor(n.cfg.Cores),
-		Name:              c.Name,
-		RF:                c.ReplicationFactor,
-		CommitMaster:      c.CommitMaster,
-		DefaultTTL:        c.DefaultTTL,
-		AutoRevive:        c.MissingFresh,
-		Store:             ns.store,
-		MaxRecordBytes:    maxRecord,
-		Dir:               ns.dir,
-		VotesDir:          votes,
-		LeaseReads:        c.Leased,
-		CommitToDevice:    c.CommitToDevice,
-		MaxMigrationReads: reads,
-		ParallelMigration: parallel,
-		MigrationRate:     float64(n.cfg.MigrateRate),
-		KeepDeletes:       c.KeepDeletes,
-		EvictUsedPct:      c.EvictUsed,
-		EvictLRU:          c.EvictLRU,
-	})
-	return err
-}
+// namespaceList holds the namespaces of a node, in the order of their IDs.
+type namespaceList []*namespace

@@ -193,13 +193,13 @@ func TestNamespacesWithoutALimitShareTheUsableMemory(t *testing.T) {
 	if d := n.Status().Devices; !d[0].SizeDerived || d[2].SizeDerived {
 		t.Errorf("SizeDerived is %t without memory-limit and %t with it", d[0].SizeDerived, d[2].SizeDerived)
 	}
-	n.limitsMu.Lock()
+	n.limits.mu.Lock()
 	n.usableResources.Memory = 32 << 20 // of which records may take half
-	n.limitsMu.Unlock()
+	n.limits.mu.Unlock()
 	stored := 0
 	for _, name := range []string{"a", "b"} {
 		for k := range int64(200) {
-			n.deriveMemoryLimits()
+			n.limits.deriveMemoryLimits()
 			if own.Put(patiently(t), client.Key{Value: record.Int(k)}, padded(100_000), client.WithNamespace(name)) != nil {
 				break
 			}

@@ -23,81 +23,83 @@ const (
 // periodicTasks schedules a node's periodic tasks: resending lost messages, expiring requests, reporting
 // migration progress and setting the migration rate.
 type periodicTasks struct {
+	*environment
+	ready    *readiness
+	join     *joinState
+	governor *migrationGovernor
+
 	mu               sync.Mutex // guards all below; held during the periodic tasks
 	timer            *time.Timer
 	idle             bool            // whether the control plane runs the periodic tasks; see sweepsUntilIdle
 	emptySweeps      int             // consecutive runs that found nothing in flight
 	lastRun          cluster.Instant // when the periodic tasks last ran
 	nextRateAdjustAt cluster.Instant // when to next report progress to the peers and adjust the migration rate
-	governor         migrationGovernor
 }
 
-// runPeriodicTasks runs the periodic tasks until ctx ends, except when the control plane has just run them.
-func (n *Node) runPeriodicTasks(ctx context.Context) {
-	tasks := &n.tasks
-	defer tasks.timer.Stop()
+// run runs the periodic tasks until ctx ends, except when the control plane has just run them.
+func (t *periodicTasks) run(ctx context.Context) {
+	defer t.timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tasks.timer.C:
+		case <-t.timer.C:
 		}
-		tasks.mu.Lock()
-		n.runTasksLocked()
-		n.scheduleTasksLocked()
-		tasks.mu.Unlock()
+		t.mu.Lock()
+		t.runLocked()
+		t.scheduleLocked()
+		t.mu.Unlock()
 	}
 }
 
-// runTasksIfIdle runs the periodic tasks if the node is idle and they are due. It does not reset the timer
+// runIfIdle runs the periodic tasks if the node is idle and they are due. It does not reset the timer
 // while the node stays idle, because that would wake a thread.
-func (n *Node) runTasksIfIdle() {
-	tasks := &n.tasks
-	if !tasks.mu.TryLock() {
+func (t *periodicTasks) runIfIdle() {
+	if !t.mu.TryLock() {
 		return
 	}
-	defer tasks.mu.Unlock()
-	if !tasks.idle {
+	defer t.mu.Unlock()
+	if !t.idle {
 		return
 	}
-	n.runTasksLocked()
-	if !tasks.idle { // this run has found work
-		n.scheduleTasksLocked()
+	t.runLocked()
+	if !t.idle { // this run has found work
+		t.scheduleLocked()
 	}
 }
 
-// scheduleTasksLocked sets the timer for the next run.
-func (n *Node) scheduleTasksLocked() {
-	tasks, period := &n.tasks, member.SweepEvery
-	if tasks.idle {
+// scheduleLocked sets the timer for the next run.
+func (t *periodicTasks) scheduleLocked() {
+	period := member.SweepEvery
+	if t.idle {
 		period = maxIdleInterval
 	}
-	tasks.timer.Reset(period)
+	t.timer.Reset(period)
 }
 
-// runTasksLocked runs the periodic tasks, unless the node is idle and they have just run.
-func (n *Node) runTasksLocked() {
-	tasks, now := &n.tasks, n.monotonicNow()
-	if tasks.idle && now.Sub(tasks.lastRun) < idleInterval {
+// runLocked runs the periodic tasks, unless the node is idle and they have just run.
+func (t *periodicTasks) runLocked() {
+	now := t.monotonicNow()
+	if t.idle && now.Sub(t.lastRun) < idleInterval {
 		return
 	}
-	tasks.lastRun = now
-	tasks.emptySweeps++
-	if n.core.SweepRequests() {
-		tasks.emptySweeps = 0
+	t.lastRun = now
+	t.emptySweeps++
+	if t.core.SweepRequests() {
+		t.emptySweeps = 0
 	}
 
-	if now >= tasks.nextRateAdjustAt {
+	if now >= t.nextRateAdjustAt {
 		// Subtract half a sweep interval, so that a timer that fires slightly late does not delay the adjustment by
 		// a whole sweep.
-		tasks.nextRateAdjustAt = now.Add(throttleInterval - member.SweepEvery/2)
-		n.core.SendProgress()
-		n.updateReadiness()
-		n.updateCaughtUp()
-		if n.adjustMigrationRate(&tasks.governor) {
-			tasks.emptySweeps = 0 // do not become idle: a running migration needs regular rate adjustments
+		t.nextRateAdjustAt = now.Add(throttleInterval - member.SweepEvery/2)
+		t.core.SendProgress()
+		t.ready.update()
+		t.join.updateCaughtUp()
+		if t.governor.adjustMigrationRate() {
+			t.emptySweeps = 0 // do not become idle: a running migration needs regular rate adjustments
 		}
 	}
 
-	tasks.idle = tasks.emptySweeps > sweepsUntilIdle
+	t.idle = t.emptySweeps > sweepsUntilIdle
 }

@@ -18,10 +18,9 @@ const (
 // retryUntilStored calls store, and retries for as long as it fails for lack of space or file descriptors.
 // The function persists state that this node is about to promise to other nodes.
 //
-// The node is out of service meanwhile (isDataDirBlocking). The other nodes continue without it, and it rejoins when store succeeds.
-// retryUntilStored returns false if the node stops or fails first. The caller must then make no
-// promise.
-func (n *Node) retryUntilStored(store func() error) bool {
+// The node is out of service meanwhile (isBlocking). The other nodes continue without it, and it rejoins when store
+// succeeds. retryUntilStored returns false if the node stops or fails first. The caller must then make no promise.
+func (d *dataDir) retryUntilStored(store func() error) bool {
 	err := store()
 	if err == nil {
 		return true
@@ -36,28 +35,28 @@ func (n *Node) retryUntilStored(store func() error) bool {
 		}
 		resource, remedy := exhaustedResource(err)
 		if resource == "" {
-			n.log.Error("cannot store metadata; the node is exiting", "err", err)
-			n.fail(err.Error())
+			d.log.Error("cannot store metadata; the node is exiting", "err", err)
+			d.fail(err.Error())
 			return false
 		}
 
 		if time.Since(loggedAt) > storeFailureLogInterval {
 			loggedAt = time.Now()
-			n.log.Error("no "+resource+" for metadata: this node serves nothing meanwhile", "dir", n.cfg.DataDir, "err", err, "next", remedy)
-			text := "no " + resource + " for metadata in data-dir " + n.cfg.DataDir + ": " + remedy + " (" + err.Error() + ")"
-			n.storeFailure.Store(&text)
+			d.log.Error("no "+resource+" for metadata: this node serves nothing meanwhile", "dir", d.cfg.DataDir, "err", err, "next", remedy)
+			text := "no " + resource + " for metadata in data-dir " + d.cfg.DataDir + ": " + remedy + " (" + err.Error() + ")"
+			d.storeFailure.Store(&text)
 		}
 
 		select {
-		case <-n.done:
+		case <-d.done:
 			return false
 		case <-t.C:
 		}
 		err = store()
 	}
 
-	n.storeFailure.Store(nil)
-	n.log.Info("metadata can be stored again")
+	d.storeFailure.Store(nil)
+	d.log.Info("metadata can be stored again")
 	return true
 }
 

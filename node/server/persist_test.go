@@ -91,7 +91,7 @@ func TestOtherErrorsOfTheMetadataEndTheNode(t *testing.T) {
 func TestANodeThatHasToLeaveSaysWhyInTheEnd(t *testing.T) {
 	n := alone(t, t.TempDir())
 	n.core.BeginLeaving()
-	memberHost{n}.Leave("others go on")
+	n.host.Leave("others go on")
 	select {
 	case err := <-n.Failed():
 		if err.Error() != "others go on" {

@@ -37,7 +37,7 @@ func (b *bubble) wantShortfall(shortfall, reason string) {
 	}
 
 	// Neither clients nor a rolling restart may wait for the missing node.
-	if why := n.whyNotReady(checkRejoined) + n.whyCatchingUp(); why != "" {
+	if why := n.ready.whyNotReady(checkRejoined) + n.join.whyCatchingUp(); why != "" {
 		b.t.Errorf("the node is not ready: %s", why)
 	}
 	if safe, why := n.SafeToStop(); !safe {

@@ -2,14 +2,15 @@ package server
 
 import (
 	"cmp"
-	"fmt"
-	"net/http"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
 	"headroom/node/internal/protocol/heartbeat"
+	"headroom/node/status"
 )
 
 // These are the values of the query parameter "check" of /readyz. Each check requires that clients can
@@ -34,6 +35,11 @@ const migrationStallTimeout = time.Minute
 
 // readiness holds the state from which /readyz decides whether the node is ready.
 type readiness struct {
+	*environment
+	dir         *dataDir
+	certs       *certStore
+	revocations *revocationSync
+
 	// rejoined is set once the migrations that followed the node's joining have ended.
 	rejoined atomic.Bool
 	// lastLeaseAt is the cluster.Instant at which the node was last seen with a lease, or zero.
@@ -49,23 +55,22 @@ type migrationsLeft struct {
 	since      cluster.Instant
 }
 
-// updateReadiness updates n.ready. The periodic tasks call it too, so that the result does not depend on
-// the timing of probes.
-func (n *Node) updateReadiness() {
-	r := &n.ready
-	if now := n.core.Now(); now.HasLease() {
+// update records the lease and the end of the migrations. The periodic tasks call it too, so that the
+// result does not depend on the timing of probes.
+func (r *readiness) update() {
+	if now := r.core.Now(); now.HasLease() {
 		r.lastLeaseAt.Store(int64(now.Mono))
 	}
-	if !r.rejoined.Load() && n.core.JoinedRunningNodes() && (n.core.WhyMigrating() == "" || n.detectMigrationStall()) {
+	if !r.rejoined.Load() && r.core.JoinedRunningNodes() && (r.core.WhyMigrating() == "" || r.detectMigrationStall()) {
 		r.rejoined.Store(true)
 	}
 }
 
 // detectMigrationStall reports whether the cluster's migrations have made no progress for migrationStallTimeout. It
 // records any progress for the next call.
-func (n *Node) detectMigrationStall() bool {
-	r, now := &n.ready, n.monotonicNow()
-	sum, _ := n.core.ClusterProgress(n.View())
+func (r *readiness) detectMigrationStall() bool {
+	now := r.monotonicNow()
+	sum, _ := r.core.ClusterProgress(r.core.View())
 	if last := r.progress.Load(); last != nil && last.partitions == sum.Partitions && last.bytes == sum.Bytes {
 		return now.Sub(last.since) >= migrationStallTimeout
 	}
@@ -74,42 +79,42 @@ func (n *Node) detectMigrationStall() bool {
 }
 
 // whyNotReady returns the reason why the node fails a check, or "" if it passes.
-func (n *Node) whyNotReady(check string) string {
-	n.updateReadiness()
-	if why := cmp.Or(n.whyOutOfService(check), n.expiryProblem(time.Now())); why != "" {
+func (r *readiness) whyNotReady(check string) string {
+	r.update()
+	if why := cmp.Or(r.whyOutOfService(check), r.certs.expiryProblem(time.Now())); why != "" {
 		return why
 	}
 
 	// A missing roster fails only the default check: deployments wait for the other checks before they set the first roster.
-	if why := n.core.WhyNoRecords(); why != "" && (why != member.NoRosterReason || check == checkRejoined) {
+	if why := r.core.WhyNoRecords(); why != "" && (why != member.NoRosterReason || check == checkRejoined) {
 		return why
 	}
 
 	switch {
-	case check != checkServing && n.core.AllDevicesFailed():
+	case check != checkServing && r.core.AllDevicesFailed():
 		return member.NoDeviceReason
-	case check == checkRedundant && n.core.WhyAwaitingCluster() != "": // the other checks need only one namespace that serves
-		return n.core.WhyAwaitingCluster()
-	case check == checkRejoined && n.core.JoinedRunningNodes() && !n.ready.rejoined.Load():
-		return n.core.WhyMigrating()
-	case check == checkRedundant && n.core.IsSeparated(),
-		check == checkRejoined && n.core.IsSeparated() && n.core.IsEmpty():
+	case check == checkRedundant && r.core.WhyAwaitingCluster() != "": // the other checks need only one namespace that serves
+		return r.core.WhyAwaitingCluster()
+	case check == checkRejoined && r.core.JoinedRunningNodes() && !r.rejoined.Load():
+		return r.core.WhyMigrating()
+	case check == checkRedundant && r.core.IsSeparated(),
+		check == checkRejoined && r.core.IsSeparated() && r.core.IsEmpty():
 		return "this node has restarted and has not found its cluster; if it is meant to be the only node, restart it once more"
 	case check == checkRedundant:
-		return cmp.Or(n.dir.problem(), n.core.WhyNotRedundant())
+		return cmp.Or(r.dir.problem(), r.core.WhyNotRedundant())
 	}
 	return ""
 }
 
 // whyOutOfService returns the reason why the node counts as not serving for the given check, or "" if it serves.
-func (n *Node) whyOutOfService(check string) string {
-	if p := n.storeFailure.Load(); p != nil {
+func (r *readiness) whyOutOfService(check string) string {
+	if p := r.dir.storeFailure.Load(); p != nil {
 		return *p
 	}
 
 	// A node stays ready during a failover; see failoverHeartbeats.
-	s := n.state()
-	inFailover := (s == "waiting" || s == "frozen") && n.servedRecently()
+	s := r.state()
+	inFailover := (s == "waiting" || s == "frozen") && r.servedRecently()
 	if inFailover && check != checkRedundant {
 		return ""
 	}
@@ -120,58 +125,60 @@ func (n *Node) whyOutOfService(check string) string {
 	case "waiting":
 		return "waiting for the other members to confirm this node (no lease); see status for broken links"
 	case "unstored":
-		return s + ": " + n.dir.problem()
+		return s + ": " + r.dir.problem()
 	case "slow":
-		return s + ": " + n.slownessProblem()
+		return s + ": " + slownessProblem(r.core)
 	case "wrong-clock":
-		return s + ": " + n.clockProblem()
+		return s + ": " + clockProblem(r.core)
 	case "rejected":
-		return s + ": " + cmp.Or(n.core.FatalProblem(), n.core.RejectionReason())
+		return s + ": " + cmp.Or(r.core.FatalProblem(), r.core.RejectionReason())
 	case "joining":
-		return cmp.Or(n.core.WhyAwaitingCluster(), s)
+		return cmp.Or(r.core.WhyAwaitingCluster(), s)
 	case MemberRemoved:
-		return s + ": " + n.core.RemovedReason()
+		return s + ": " + r.core.RemovedReason()
 	case "revoked":
-		return s + ": " + n.revokedProblem()
+		return s + ": " + r.revocations.revokedProblem()
 	default:
 		return s
 	}
 }
 
 // servedRecently reports whether the node had a lease within the duration of a failover.
-func (n *Node) servedRecently() bool {
-	at := cluster.Instant(n.ready.lastLeaseAt.Load())
-	return at != 0 && n.monotonicNow().Sub(at) < n.failoverDuration()
+func (r *readiness) servedRecently() bool {
+	at := cluster.Instant(r.lastLeaseAt.Load())
+	return at != 0 && r.monotonicNow().Sub(at) < r.cfg.failoverDuration()
 }
 
-func (n *Node) failoverDuration() time.Duration {
-	return failoverHeartbeats * cmp.Or(n.cfg.HeartbeatInterval, heartbeat.DefaultInterval)
+func (c *Config) failoverDuration() time.Duration {
+	return failoverHeartbeats * cmp.Or(c.HeartbeatInterval, heartbeat.DefaultInterval)
 }
 
-// readyz responds with 200 if the node passes the requested check, and otherwise with 503 and the
-// reason. The body of a 200 response names the failed devices.
-func (n *Node) readyz(w http.ResponseWriter, r *http.Request) {
-	check := r.URL.Query().Get("check")
-	if check != checkRejoined && check != checkServing && check != checkRedundant {
-		http.Error(w, "check must be serving or redundant", http.StatusBadRequest)
-		return
+// state returns the name of the node's state, such as "serving"; see Status.State.
+func (r *readiness) state() string {
+	switch {
+	case strings.HasPrefix(r.core.FatalProblem(), member.CannotJoinPrefix), r.core.RejectionReason() != "":
+		return "rejected"
+	case r.core.FatalProblem() != "":
+		return "duplicate"
+	case r.core.IsLeaving():
+		return "leaving"
+	case r.core.IsRemoved():
+		return MemberRemoved
+	case r.core.IsWithdrawn():
+		return "revoked"
+	case clockProblem(r.core) != "":
+		return "wrong-clock"
+	case r.dir.isBlocking():
+		return "unstored"
+	case r.core.IsExcludedAsSlow():
+		return status.StateSlow
+	case r.core.View() == nil, !slices.ContainsFunc(r.namespaces, func(ns *namespace) bool { return !ns.AwaitsCluster() }):
+		return "joining"
+	case r.core.IsFrozen():
+		return "frozen"
 	}
-	if why := n.whyNotReady(check); why != "" {
-		http.Error(w, why, http.StatusServiceUnavailable)
-		return
+	if now := r.core.Now(); !now.HasLease() {
+		return "waiting" // the node has no lease: a link is broken, or the others have formed a View without it
 	}
-
-	// whyNotReady leaves this out, because a node's start must not wait for the nodes that start after it.
-	s := n.Status()
-	if v := findLackOfMembers(s); check == checkRedundant && v.LacksMembers() {
-		http.Error(w, v.Reason, http.StatusServiceUnavailable)
-		return
-	}
-
-	fmt.Fprintln(w, "ready")
-	for _, d := range s.Devices {
-		if d.Error != "" {
-			fmt.Fprintf(w, "device %s failed: %s\n", d.Path, d.Error)
-		}
-	}
+	return "serving"
 }

@@ -208,7 +208,7 @@ func (b *bubble) wantAwaitingCluster(id byte, reason string) {
 	if got := s.Namespaces[0].Unavailable; got != cluster.Partitions {
 		b.t.Errorf("%d partitions are unavailable, want all", got)
 	}
-	if err := (*gatewayNode)(n).Truncate(0, "", 0); !errors.Is(err, gateway.ErrUnavailable) {
+	if err := (*gatewayNode)(&n.environment).Truncate(0, "", 0); !errors.Is(err, gateway.ErrUnavailable) {
 		b.t.Errorf("Truncate = %v, want ErrUnavailable", err)
 	}
 }
@@ -230,7 +230,7 @@ func (b *bubble) restartAll(ids ...byte) {
 // wantNotReady checks that a node in the state serving fails all checks.
 func (b *bubble) wantNotReady(id byte, reason string) {
 	b.t.Helper()
-	b.await("the state serving", func() bool { return b.nodes[id].state() == "serving" })
+	b.await("the state serving", func() bool { return b.nodes[id].ready.state() == "serving" })
 	for _, query := range []string{"", "?check=serving", "?check=redundant"} {
 		if code, body := probe(b.nodes[id], query); code != http.StatusServiceUnavailable || !strings.Contains(body, reason) {
 			b.t.Errorf("/readyz%s: %d %q, want 503 and %q", query, code, body, reason)

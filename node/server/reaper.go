@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/disk"
 	"headroom/node/hlc"
 	"headroom/node/internal/member/nodetime"
 	"headroom/node/retention"
@@ -16,35 +17,41 @@ import (
 // reapInterval is the pause between two steps of the reaper.
 const reapInterval = time.Second
 
-// runReaper removes expired records and old tombstones, a few partitions at a time,
+// reaper removes dead records. Its loop also runs the checks of joinWarnings.
+type reaper struct {
+	*environment
+	warnings joinWarnings
+}
+
+// run removes expired records and old tombstones, a few partitions at a time,
 // until ctx ends. It requests a purge of the tombstones when they take too much space, and then visits all partitions.
 // It also visits them all if expired records fill a namespace.
-func (n *Node) runReaper(ctx context.Context) {
+func (r *reaper) run(ctx context.Context) {
 	nextPartition := 0
 	finishedPurge := uint64(1) // the view counter of the last purge that has had its full pass; 1 stands for no purge
 	runEvery(ctx, reapInterval, func() {
-		n.warnIfNoPeers()
-		n.warnAwaitedMembers()
-		n.warnIfAwaitingCluster()
+		r.warnings.warnIfNoPeers()
+		r.warnings.warnAwaitedMembers()
+		r.warnings.warnIfAwaitingCluster()
 
 		// A normal step visits enough partitions to cover all of them in about ReapPassDuration.
 		count := int(cluster.Partitions * reapInterval / retention.ReapPassDuration)
-		if latestPurge := n.core.TombstonePurgeView(); latestPurge > finishedPurge && n.core.WhyTombstonesStay() == "" {
+		if latestPurge := r.core.TombstonePurgeView(); latestPurge > finishedPurge && r.core.WhyTombstonesStay() == "" {
 			count, finishedPurge = cluster.Partitions, latestPurge
 		} else {
-			n.core.PurgeTombstones(n.tombstonePressure())
+			r.core.PurgeTombstones(r.namespaces.tombstonePressure())
 		}
 
 		// The reaper goes by the safe time, which has certainly passed. While that lags behind the clock, a full pass may be
 		// unable to remove the expired records.
-		if n.core.Clock.State().LeadOverSafeTime <= 0 && slices.ContainsFunc(n.namespaces, (*namespace).isFilledByDeadRecords) {
+		if r.core.Clock.State().LeadOverSafeTime <= 0 && slices.ContainsFunc(r.namespaces, (*namespace).isFilledByDeadRecords) {
 			count = cluster.Partitions
 		}
 
 		for range count {
-			for _, ns := range n.namespaces {
+			for _, ns := range r.namespaces {
 				if ns.Reaper.HasTTLsOrTombstones() && ctx.Err() == nil {
-					ns.Reaper.Reap(nextPartition, n.core.Clock.SafeMS(), ns.TombstoneRetention())
+					ns.Reaper.Reap(nextPartition, r.core.Clock.SafeMS(), ns.TombstoneRetention())
 				}
 			}
 			nextPartition = (nextPartition + 1) % cluster.Partitions
@@ -65,8 +72,8 @@ func (ns *namespace) isFilledByDeadRecords() bool {
 }
 
 // tombstonePressure returns the highest storage.Engine.TombstonePressure of the tombstones that a purge would free.
-func (n *Node) tombstonePressure() (highest float64) {
-	for _, ns := range n.namespaces {
+func (l namespaceList) tombstonePressure() (highest float64) {
+	for _, ns := range l {
 		if st := ns.store.Stats(); !ns.cfg.Strong {
 			highest = max(highest, ns.store.TombstonePressure(st.Tombstones-st.Obsolete))
 		}
@@ -76,13 +83,13 @@ func (n *Node) tombstonePressure() (highest float64) {
 
 // tombstoneSpaceMessage returns a message that says when the space of tombstones will be freed. It returns "" unless the
 // namespace is at least nearly full, and its tombstones take more space than is free.
-func (n *Node) tombstoneSpaceMessage(ns *namespace, level fullness) string {
+func (ns *namespace) tombstoneSpaceMessage(level fullness) string {
 	st := ns.store.Stats()
 	count := max(st.Tombstones, st.Obsolete)
 	if level == hasFreeSpace || ns.store.TombstonePressure(count) <= 1 {
 		return ""
 	}
-	why := n.core.WhyTombstonesStay()
+	why := ns.core.WhyTombstonesStay()
 	switch {
 	case 2*st.Obsolete > count:
 		why = "they are freed by a pass over the devices"
@@ -95,42 +102,20 @@ func (n *Node) tombstoneSpaceMessage(ns *namespace, level fullness) string {
 // reapableWatermark returns the times up to which a device scan may omit expired records and tombstones. It uses the
 // earliest of three times: the newest write, the machine's clock and the last stored time that had certainly passed.
 // The scan can therefore omit a live record only if all three are wrong.
-func (n *Node) reapableWatermark(c *NamespaceConfig, newest hlc.Stamp) storage.ReapWatermark {
+func (c *Config) reapableWatermark(ns *NamespaceConfig, dir *disk.DirGuard, newest hlc.Stamp) storage.ReapWatermark {
 	at := time.UnixMilli(min(newest.Millis(), time.Now().UnixMilli()))
-	if safeMS := nodetime.StoredSafeMS(n.dir.guard); safeMS != 0 && safeMS < at.UnixMilli() {
+	if safeMS := nodetime.StoredSafeMS(dir); safeMS != 0 && safeMS < at.UnixMilli() {
 		at = time.UnixMilli(safeMS)
 	}
 
 	stampAt := func(t time.Time) hlc.Stamp { return hlc.FromMillis(max(t.UnixMilli(), 0)) }
-	if c.Strong { // an expired record stays until its master deletes it
+	if ns.Strong { // an expired record stays until its master deletes it
 		return storage.ReapWatermark{Tombstones: stampAt(at.Add(-retention.MinStrongTombstoneAge))}
 	}
 
-	horizon := at.Add(-max(c.KeepDeletes, retention.DefaultKeepDeletes) - retention.ClockMargin)
-	if len(n.cfg.Links)+len(n.cfg.Accepts) > 0 { // an expired record may have to leave a tombstone
+	horizon := at.Add(-max(ns.KeepDeletes, retention.DefaultKeepDeletes) - retention.ClockMargin)
+	if len(c.Links)+len(c.Accepts) > 0 { // an expired record may have to leave a tombstone
 		at = horizon
 	}
 	return storage.ReapWatermark{Expiry: uint32(max(at.Unix(), 0)), Tombstones: stampAt(horizon)}
-}
-
-// noPeersWarningDelay is how long a node with seeds waits before it warns that no peer responds.
-const noPeersWarningDelay = 5 * time.Second
-
-// warnIfNoPeers warns once that no seed answers, and names possible reasons.
-func (n *Node) warnIfNoPeers() {
-	h := n.core.PeerSnapshot()
-	hasPeers := h != nil && len(h.Peers) > 0
-	if hasPeers || len(n.core.Identity.ForeignNodes()) > 0 {
-		n.warnedNoPeers = false
-		return
-	}
-
-	expectsPeers := slices.ContainsFunc(n.cfg.Seeds, func(seed string) bool { return seed != n.addr }) && !n.core.IsRemoved()
-	if !expectsPeers || n.warnedNoPeers || time.Since(n.startedAt) < noPeersWarningDelay {
-		return
-	}
-
-	n.warnedNoPeers = true
-	n.log.Warn("no other node responds; check the seeds, this node's advertise address, cluster-name, and that all credentials come from the same CA",
-		"seeds", n.cfg.Seeds, "advertises", n.addr, "datagrams_not_of_this_cluster", n.endpoint.Stats().PulsesGarbage.Load())
 }

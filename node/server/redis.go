@@ -18,47 +18,39 @@ import (
 // redisDrainTimeout is how long a leaving node waits for the Redis commands in flight.
 const redisDrainTimeout = 2 * time.Second
 
-// startRedisGateway starts the listener for Redis clients, if one is configured.
-func (n *Node) startRedisGateway() error {
-	if n.cfg.RedisProtocol == "" {
+// startRedis starts the listener for Redis clients, if one is configured.
+func (gs *gatewaySet) startRedis() error {
+	if gs.cfg.RedisProtocol == "" {
 		return nil
 	}
 
-	nsIndex := n.cfg.redisNamespaceIndex()
+	nsIndex := gs.cfg.redisNamespaceIndex()
 	var err error
-	n.redisGateway, err = redis.Start(redis.Config{
-		Config:      n.gatewayConfig(n.cfg.RedisProtocol),
-		Node:        &redisNode{node: n, nsIndex: nsIndex, namespace: n.namespaces[nsIndex]},
-		Requests:    n.namespaces[nsIndex].Stats,
+	gs.redis, err = redis.Start(redis.Config{
+		Config:      gs.sharedConfig(gs.cfg.RedisProtocol),
+		Node:        &redisNode{node: gs.environment, nsIndex: nsIndex, namespace: gs.namespaces[nsIndex]},
+		Requests:    gs.namespaces[nsIndex].Stats,
 		Version:     version.String(),
-		ClusterMode: n.cfg.RedisCluster,
-		MultiPerKey: n.cfg.RedisMultiPerKey,
+		ClusterMode: gs.cfg.RedisCluster,
+		MultiPerKey: gs.cfg.RedisMultiPerKey,
 	})
 	if err != nil {
 		return fmt.Errorf("redis-protocol: %w", err)
 	}
-	n.gatewayListeners = append(n.gatewayListeners, n.redisGateway.Listener)
+	gs.listeners = append(gs.listeners, gs.redis.Listener)
 
 	// Clients reach a gateway that listens on all interfaces at the node's advertised host.
-	host, _, _ := net.SplitHostPort(n.cfg.RedisProtocol)
-	if n.redisGateway.Addr().IP.IsUnspecified() {
-		host, _, _ = net.SplitHostPort(n.addr)
+	host, _, _ := net.SplitHostPort(gs.cfg.RedisProtocol)
+	if gs.redis.Addr().IP.IsUnspecified() {
+		host, _, _ = net.SplitHostPort(gs.addr)
 	}
 
 	clusterAddr := "" // outside cluster mode, SCAN covers all nodes, so cluster clients must not be sent here
-	if n.cfg.RedisCluster {
-		clusterAddr = net.JoinHostPort(host, strconv.Itoa(n.redisGateway.Addr().Port))
+	if gs.cfg.RedisCluster {
+		clusterAddr = net.JoinHostPort(host, strconv.Itoa(gs.redis.Addr().Port))
 	}
-	n.core.AnnounceRedis(n.namespaces[nsIndex].cfg.Name, clusterAddr)
+	gs.core.AnnounceRedis(gs.namespaces[nsIndex].cfg.Name, clusterAddr)
 	return nil
-}
-
-// RedisAddr returns the host:port for Redis clients, or "" if there is none.
-func (n *Node) RedisAddr() string {
-	if n.redisGateway == nil {
-		return ""
-	}
-	return n.redisGateway.Addr().String()
 }
 
 // redisNamespaceIndex returns the index of the namespace that Redis clients use, or -1. There is a default only for a
@@ -72,7 +64,7 @@ func (c *Config) redisNamespaceIndex() int {
 
 // redisNode implements redis.Node.
 type redisNode struct {
-	node      *Node
+	node      *environment
 	nsIndex   int
 	namespace *namespace
 }
@@ -124,7 +116,7 @@ func (r *redisNode) Cluster() *redis.Cluster {
 	c.IsEmpty = r.namespace.store.Stats().Records == 0
 	for i, m := range plan.View.Members {
 		if host, port, err := net.SplitHostPort(plan.Settings[i].RedisAddr); err == nil {
-			number, _ := strconv.Atoi(port) // startRedisGateway has formatted it
+			number, _ := strconv.Atoi(port) // startRedis has formatted it
 			c.Members = append(c.Members, redis.Member{ID: m.Node, Host: host, Port: number})
 		}
 	}

@@ -51,6 +51,10 @@ type mergedRevocations struct {
 // until its own list does not revoke the certificate, and every node whose heartbeats it receives has accepted it.
 // Otherwise it would form a cluster of its own.
 type revocationSync struct {
+	*environment
+	creds *certs.Credentials
+	net   *nodeNetwork
+
 	// wake has capacity 1, and requests a round of exchanges.
 	wake chan struct{}
 	// admitsClients is set, and admitted is closed, when clients no longer have to wait.
@@ -70,11 +74,14 @@ type exchangeResult struct {
 	mergedList  string              // a list that the process is known to have merged, if ok
 }
 
-func newRevocationSync() *revocationSync {
+func newRevocationSync(env *environment, creds *certs.Credentials, net *nodeNetwork) *revocationSync {
 	return &revocationSync{
-		wake:     make(chan struct{}, 1),
-		admitted: make(chan struct{}),
-		peers:    map[cluster.NodeID]exchangeResult{},
+		environment: env,
+		creds:       creds,
+		net:         net,
+		wake:        make(chan struct{}, 1),
+		admitted:    make(chan struct{}),
+		peers:       map[cluster.NodeID]exchangeResult{},
 	}
 }
 
@@ -86,25 +93,25 @@ func (s *revocationSync) admitClients() {
 
 // awaitRevocations delays a client's frame until the first exchanges have ended; see revocationSync. It
 // reports whether the connection is still open.
-func (n *Node) awaitRevocations(c *transport.Conn) bool {
-	if v := n.View(); v == nil || len(v.Members) == 1 || c.Peer().Role != certs.RoleClient {
+func (s *revocationSync) awaitRevocations(c *transport.Conn) bool {
+	if v := s.core.View(); v == nil || len(v.Members) == 1 || c.Peer().Role != certs.RoleClient {
 		return true
 	}
-	signal(n.revocations.wake)
+	signal(s.wake)
 	select {
-	case <-n.revocations.admitted:
+	case <-s.admitted:
 	case <-c.Done():
 	case <-time.After(maxAdmissionWait):
-		n.revocations.admitClients()
+		s.admitClients()
 	}
 	return c.Err() == nil
 }
 
 // syncRevocations keeps this node's revocations up to date, and enforces them, until ctx ends.
-func (n *Node) syncRevocations(ctx context.Context) {
-	skipsExchanges := n.cfg.Insecure || n.cfg.PacketConn != nil // a dialer cannot reach a simulated network
+func (s *revocationSync) syncRevocations(ctx context.Context) {
+	skipsExchanges := s.cfg.Insecure || s.cfg.PacketConn != nil // a dialer cannot reach a simulated network
 	if skipsExchanges {
-		n.revocations.admitClients()
+		s.admitClients()
 	}
 
 	tick := time.NewTicker(revocationSyncInterval)
@@ -114,51 +121,51 @@ func (n *Node) syncRevocations(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-		case <-n.revocations.wake:
+		case <-s.wake:
 		}
 
 		// An error that persists is logged only once.
-		if err := n.enforceRevocations(); err == nil {
-			n.revocations.failure.Store(nil)
-		} else if last := n.revocations.failure.Swap(new(err.Error())); last == nil || *last != err.Error() {
-			n.log.Error("cannot update the revocation list completely; the present revocations and all valid lines are in effect",
+		if err := s.enforceRevocations(); err == nil {
+			s.failure.Store(nil)
+		} else if last := s.failure.Swap(new(err.Error())); last == nil || *last != err.Error() {
+			s.log.Error("cannot update the revocation list completely; the present revocations and all valid lines are in effect",
 				"err", err)
 		}
 
-		accepted := skipsExchanges || n.exchangeRevocations(ctx)
-		if accepted && !n.creds.SelfRevoked() && n.core.SetWithdrawn(false) {
-			n.log.Info("this node's certificate is accepted again; rejoining the cluster")
+		accepted := skipsExchanges || s.exchangeRevocations(ctx)
+		if accepted && !s.creds.SelfRevoked() && s.core.SetWithdrawn(false) {
+			s.log.Info("this node's certificate is accepted again; rejoining the cluster")
 		}
 	}
 }
 
 // withdrawIfRevoked takes the node out of service if its certificate is revoked.
-func (n *Node) withdrawIfRevoked(revoked bool) {
-	if revoked && n.core.SetWithdrawn(true) {
-		n.log.Error("out of service because of a revocation", "why", n.revokedProblem())
-		signal(n.revocations.wake)
+func (s *revocationSync) withdrawIfRevoked(revoked bool) {
+	if revoked && s.core.SetWithdrawn(true) {
+		s.log.Error("out of service because of a revocation", "why", s.revokedProblem())
+		signal(s.wake)
 	}
 }
 
 // revokedProblem returns a message if a revocation keeps the node out of service, and otherwise "".
-func (n *Node) revokedProblem() string {
-	if !n.core.IsWithdrawn() {
+func (s *revocationSync) revokedProblem() string {
+	if !s.core.IsWithdrawn() {
 		return ""
 	}
-	serial := n.creds.Present().Leaf.SerialNumber.Text(16)
+	serial := s.creds.Present().Leaf.SerialNumber.Text(16)
 	undo := "run headroom-node certs revoke --undo --serial " + serial
-	if !n.creds.SelfRevoked() {
+	if !s.creds.SelfRevoked() {
 		return "this node's certificate was revoked, and not all other nodes accept it yet: if that lasts, " + undo + " on one of them"
 	}
 	return "this node's certificate is revoked: install a new one from headroom-node certs node, or " + undo
 }
 
 // enforceRevocations rereads the file of revocations, and closes the connections of revoked credentials.
-func (n *Node) enforceRevocations() error {
-	_, err := n.creds.RereadRevoked()
-	n.withdrawIfRevoked(n.creds.SelfRevoked())
-	for _, p := range n.endpoint.DropRevoked() {
-		n.log.Info("connection closed: its credentials are revoked", "peer", p.String(), "addr", p.Addr.String())
+func (s *revocationSync) enforceRevocations() error {
+	_, err := s.creds.RereadRevoked()
+	s.withdrawIfRevoked(s.creds.SelfRevoked())
+	for _, p := range s.net.endpoint.DropRevoked() {
+		s.log.Info("connection closed: its credentials are revoked", "peer", p.String(), "addr", p.Addr.String())
 	}
 	return err
 }
@@ -166,12 +173,11 @@ func (n *Node) enforceRevocations() error {
 // exchangeRevocations runs one exchange with each reachable node that may lack this node's list,
 // or with all of them while a revocation keeps this node out of service. It reports whether this node was out of service
 // before the exchanges, and all live nodes have now accepted its certificate.
-func (n *Node) exchangeRevocations(ctx context.Context) (accepted bool) {
-	s := n.revocations
-	heard := n.core.PeerSnapshot()
-	own := n.creds.ExportRevocations()
-	withdrawn := n.core.IsWithdrawn()
-	v := n.View() // read before the exchanges, because this round may miss members that join later
+func (s *revocationSync) exchangeRevocations(ctx context.Context) (accepted bool) {
+	heard := s.core.PeerSnapshot()
+	own := s.creds.ExportRevocations()
+	withdrawn := s.core.IsWithdrawn()
+	v := s.core.View() // read before the exchanges, because this round may miss members that join later
 	if heard == nil {
 		return withdrawn
 	}
@@ -188,23 +194,23 @@ func (n *Node) exchangeRevocations(ctx context.Context) (accepted bool) {
 		}
 	}
 
-	accepted = withdrawn && n.includesAllLiveNodes(heard)
-	for i, result := range n.exchangeWithAll(ctx, due, own) {
+	accepted = withdrawn && s.includesAllLiveNodes(heard)
+	for i, result := range s.exchangeWithAll(ctx, due, own) {
 		accepted = accepted && result.ok
 		known[due[i].Node] = result
 	}
 	s.peers = known
 
 	// Entries learned from one peer take effect at once, and another round passes them on to the others.
-	if n.creds.ExportRevocations() != own {
-		_ = n.enforceRevocations() // if the error persists, the next round logs it
+	if s.creds.ExportRevocations() != own {
+		_ = s.enforceRevocations() // if the error persists, the next round logs it
 		signal(s.wake)
 	}
 
 	// Clients wait until every member has been tried; see revocationSync.
 	isUntried := func(m cluster.Member) bool {
 		_, tried := known[m.Node]
-		return !tried && m.Node != n.id
+		return !tried && m.Node != s.id
 	}
 	if v != nil && len(v.Members) > 1 && !slices.ContainsFunc(v.Members, isUntried) {
 		s.admitClients()
@@ -214,23 +220,23 @@ func (n *Node) exchangeRevocations(ctx context.Context) (accepted bool) {
 
 // includesAllLiveNodes reports whether the snapshot heard includes every node that is in service and whose heartbeats arrive. The
 // snapshot omits the nodes to which no connection succeeds, such as nodes that reject this node's certificate.
-func (n *Node) includesAllLiveNodes(heard *member.PeerSnapshot) bool {
-	return !slices.ContainsFunc(n.heartbeats.list(), func(l VitalsLink) bool {
-		live := l.From != n.id.String() && !l.Left && !l.Withdrawn && l.SilentS < revocationSyncInterval.Seconds()
+func (s *revocationSync) includesAllLiveNodes(heard *member.PeerSnapshot) bool {
+	return !slices.ContainsFunc(s.net.heartbeats.list(), func(l VitalsLink) bool {
+		live := l.From != s.id.String() && !l.Left && !l.Withdrawn && l.SilentS < revocationSyncInterval.Seconds()
 		return live && !slices.ContainsFunc(heard.Peers, func(p heartbeat.Peer) bool { return p.Member.Node.String() == l.From })
 	})
 }
 
 // exchangeWithAll returns the result of an exchange with each of the peers.
-func (n *Node) exchangeWithAll(ctx context.Context, peers []cluster.Member, own string) []exchangeResult {
+func (s *revocationSync) exchangeWithAll(ctx context.Context, peers []cluster.Member, own string) []exchangeResult {
 	results := make([]exchangeResult, len(peers))
 	if len(peers) == 0 {
 		return results
 	}
 	// A revoked node gets the list too, so that it stops serving.
-	d, err := transport.NewDialer(transport.DialerConfig{Credentials: n.creds.IgnoringRevocations(), Log: n.log})
+	d, err := transport.NewDialer(transport.DialerConfig{Credentials: s.creds.IgnoringRevocations(), Log: s.log})
 	if err != nil {
-		n.log.Warn("cannot exchange revocation lists", "err", err)
+		s.log.Warn("cannot exchange revocation lists", "err", err)
 		return results
 	}
 	defer d.Close()
@@ -240,10 +246,10 @@ func (n *Node) exchangeWithAll(ctx context.Context, peers []cluster.Member, own 
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			list, err := n.exchangeWith(ctx, d, p, own)
+			list, err := s.exchangeWith(ctx, d, p, own)
 			results[i] = exchangeResult{incarnation: p.Inc, ok: err == nil, mergedList: list}
 			if err != nil {
-				n.log.Debug("exchange of revocation lists failed", "peer", p.Node.String(), "err", err)
+				s.log.Debug("exchange of revocation lists failed", "peer", p.Node.String(), "err", err)
 			}
 		})
 	}
@@ -253,7 +259,7 @@ func (n *Node) exchangeWithAll(ctx context.Context, peers []cluster.Member, own 
 
 // exchangeWith sends this node's list to a peer and merges the peer's, unless the peer is revoked.
 // It returns the list that the peer has afterwards.
-func (n *Node) exchangeWith(ctx context.Context, d *transport.Dialer, peer cluster.Member, own string) (string, error) {
+func (s *revocationSync) exchangeWith(ctx context.Context, d *transport.Dialer, peer cluster.Member, own string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	c, err := adminconn.Dial(ctx, d, peer.Addr)
@@ -268,14 +274,14 @@ func (n *Node) exchangeWith(ctx context.Context, d *transport.Dialer, peer clust
 	if err := c.Call(ctx, adminMergeRevocations+" "+own, &merged); err != nil {
 		return "", err
 	}
-	if n.endpoint.IsRevoked(c.Conn) {
+	if s.net.endpoint.IsRevoked(c.Conn) {
 		return "", errors.New("the node's certificate is revoked")
 	}
 
 	if merged.List == nil {
 		return "", errors.New(merged.Error)
 	}
-	err = n.mergeRevocationList(peer.Node, *merged.List)
+	err = s.mergeRevocationList(peer.Node, *merged.List)
 	if err == nil && merged.Error != "" { // only the peer's merge has failed
 		return "", errors.New(merged.Error)
 	}
@@ -283,57 +289,57 @@ func (n *Node) exchangeWith(ctx context.Context, d *transport.Dialer, peer clust
 }
 
 // mergeRevocations handles adminMergeRevocations.
-func (n *Node) mergeRevocations(from cluster.NodeID, list string) mergedRevocations {
-	before := n.creds.ExportRevocations()
+func (s *revocationSync) mergeRevocations(from cluster.NodeID, list string) mergedRevocations {
+	before := s.creds.ExportRevocations()
 	// If the sender's list revokes this node, the sender rejects this node whatever the result of the merge.
-	defer n.withdrawIfRevoked(n.creds.RevokedBy(list))
-	err := n.mergeRevocationList(from, list)
-	after := n.creds.ExportRevocations()
+	defer s.withdrawIfRevoked(s.creds.RevokedBy(list))
+	err := s.mergeRevocationList(from, list)
+	after := s.creds.ExportRevocations()
 	if after != before {
-		_ = n.enforceRevocations() // if the error persists, syncRevocations logs it
-		signal(n.revocations.wake)
+		_ = s.enforceRevocations() // if the error persists, syncRevocations logs it
+		signal(s.wake)
 	}
-	return mergedRevocations{n.newOutcome("", err), &after}
+	return mergedRevocations{s.newOutcome("", err), &after}
 }
 
 // mergeRevocationList merges another node's list into this node's. A node that receives heartbeats from two clusters
 // must not pass revocations from one to the other. So it merges only the list of its own cluster, or a list that
 // concerns its own certificate, because a node with a revoked certificate cannot join.
-func (n *Node) mergeRevocationList(from cluster.NodeID, list string) error {
-	if !n.core.Identity.InSameCluster(from) && !n.core.IsWithdrawn() && !n.creds.RevokedBy(list) {
+func (s *revocationSync) mergeRevocationList(from cluster.NodeID, list string) error {
+	if !s.core.Identity.InSameCluster(from) && !s.core.IsWithdrawn() && !s.creds.RevokedBy(list) {
 		return nil // the lists still differ, so the exchange is repeated
 	}
-	return n.creds.MergeRevocations(list)
+	return s.creds.MergeRevocations(list)
 }
 
 // changeRevocation handles AdminRevoke and AdminAllow.
-func (n *Node) changeRevocation(command, line string) Outcome {
+func (s *revocationSync) changeRevocation(command, line string) Outcome {
 	r, err := certs.ParseRevocation(line)
 	if err != nil {
-		return n.newOutcome("", err)
+		return s.newOutcome("", err)
 	}
-	change, done := n.creds.Revoke, fmt.Sprintf("refuses %s", r)
+	change, done := s.creds.Revoke, fmt.Sprintf("refuses %s", r)
 	if command == AdminAllow {
-		change, done = n.creds.Allow, fmt.Sprintf("no longer rejects %s%s", r, n.describeOtherRevocations(r))
-	} else if n.creds.RevokedBy(string(r)) {
+		change, done = s.creds.Allow, fmt.Sprintf("no longer rejects %s%s", r, s.describeOtherRevocations(r))
+	} else if s.creds.RevokedBy(string(r)) {
 		done += ", its own certificate, and stops serving until it has a new one or the revocation is undone"
 	}
-	if n.cfg.DataDir == "" {
+	if s.cfg.DataDir == "" {
 		done += "; it has no data-dir, so after a restart it depends on the other nodes to remember that"
 	}
 	err = change(r)
-	n.core.RecordRevocation()
-	_ = n.enforceRevocations() // if the error persists, syncRevocations logs it
-	signal(n.revocations.wake)
-	return n.newOutcome(done, err)
+	s.core.RecordRevocation()
+	_ = s.enforceRevocations() // if the error persists, syncRevocations logs it
+	signal(s.wake)
+	return s.newOutcome(done, err)
 }
 
 // describeOtherRevocations describes the revocations that may still cover a certificate after r is undone.
 // A node does not know which serial numbers belong to which name.
-func (n *Node) describeOtherRevocations(r certs.Revocation) string {
+func (s *revocationSync) describeOtherRevocations(r certs.Revocation) string {
 	const maxListed = 5
 	var others []string
-	for _, o := range n.creds.Revocations() {
+	for _, o := range s.creds.Revocations() {
 		if o.BySerial() != r.BySerial() {
 			others = append(others, string(o))
 		}

@@ -60,11 +60,11 @@ func TestRevocationsReachPresentAbsentAndFutureNodes(t *testing.T) {
 	dir := t.TempDir()
 	rejects := func(n *Node, want ...certs.Revocation) {
 		t.Helper()
-		waitUntil(t, n.id.String()+" has the list", func() bool { return slices.Equal(n.creds.Revocations(), want) })
+		waitUntil(t, n.id.String()+" has the list", func() bool { return slices.Equal(n.certs.creds.Revocations(), want) })
 	}
 	order := func(n *Node, command, line string) {
 		t.Helper()
-		if o := n.changeRevocation(command, line); o.Error != "" {
+		if o := n.revocations.changeRevocation(command, line); o.Error != "" {
 			t.Fatal(o.Error)
 		}
 	}
@@ -96,14 +96,14 @@ func TestRevocationsReachPresentAbsentAndFutureNodes(t *testing.T) {
 	n1.Close() // only node3's disk remains to tell node2
 	n3.Close()
 	n3 = securedNode(t, dir, 3)
-	if got := n3.creds.Revocations(); !slices.Equal(got, []certs.Revocation{"client ada"}) {
+	if got := n3.certs.creds.Revocations(); !slices.Equal(got, []certs.Revocation{"client ada"}) {
 		t.Errorf("after a restart alone, node3 rejects %v", got)
 	}
 	n2 = securedNode(t, dir, 2, n3.Addr())
 	rejects(n2, "client ada")
 	rejects(n3, "client ada")
 	waitUntil(t, "node2 admits clients", n2.revocations.admitsClients.Load)
-	if o, err := adminAs(t, n2, bob, adminMergeRevocations+" client eve"); err != nil || o.Error == "" || len(n2.creds.Revocations()) != 1 {
+	if o, err := adminAs(t, n2, bob, adminMergeRevocations+" client eve"); err != nil || o.Error == "" || len(n2.certs.creds.Revocations()) != 1 {
 		t.Errorf("a client sends a list: %+v, %v; want it connected, and its list rejected", o, err)
 	}
 }
@@ -128,7 +128,7 @@ func TestNewConnectionsUseTheAuthoritiesOfARotation(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := n.creds.Renew(); err != nil {
+		if _, err := n.certs.creds.Renew(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -153,7 +153,7 @@ func TestNewConnectionsUseTheAuthoritiesOfARotation(t *testing.T) {
 	install(ca, "ca.crt")
 	accepts("afterwards", fresh, true)
 	accepts("afterwards", old, false)
-	if s := n.Status(); s.CertEndsS != n.creds.Present().Leaf.NotAfter.Unix() || s.CertEndsByCA {
+	if s := n.Status(); s.CertEndsS != n.certs.creds.Present().Leaf.NotAfter.Unix() || s.CertEndsByCA {
 		t.Errorf("status reports the expiry %d, by the authority %v", s.CertEndsS, s.CertEndsByCA)
 	}
 }
@@ -165,14 +165,16 @@ func TestARevokedNodeStaysOutOfService(t *testing.T) {
 	dir := t.TempDir()
 	n1 := securedNode(t, dir, 1)
 	n2 := securedNode(t, dir, 2, n1.Addr())
-	serial := "serial " + n2.creds.Present().Leaf.SerialNumber.Text(16)
+	serial := "serial " + n2.certs.creds.Present().Leaf.SerialNumber.Text(16)
 	order := func(n *Node, command string) {
 		t.Helper()
-		if o := n.changeRevocation(command, serial); o.Error != "" {
+		if o := n.revocations.changeRevocation(command, serial); o.Error != "" {
 			t.Fatal(o.Error)
 		}
 	}
-	serves := func(n *Node, members int) bool { return n.state() == "serving" && len(n.View().Members) == members }
+	serves := func(n *Node, members int) bool {
+		return n.ready.state() == "serving" && len(n.View().Members) == members
+	}
 	together := func(when string) {
 		t.Helper()
 		waitUntil(t, when+", both nodes serve together", func() bool { return serves(n1, 2) && serves(n2, 2) })
@@ -182,7 +184,7 @@ func TestARevokedNodeStaysOutOfService(t *testing.T) {
 		waitUntil(t, when+", only node1 serves", func() bool {
 			now := n2.core.Now()
 			return serves(n1, 1) && now.LeaseExpiry <= now.Mono && n2.Status().State == "revoked" &&
-				strings.Contains(n2.whyNotReady(checkServing), serial)
+				strings.Contains(n2.ready.whyNotReady(checkServing), serial)
 		})
 	}
 	together("at first")
@@ -193,7 +195,7 @@ func TestARevokedNodeStaysOutOfService(t *testing.T) {
 	})
 	waitUntil(t, "node2 counts the link to node1 as broken, and node1 as live", func() bool {
 		heard := n2.core.PeerSnapshot()
-		return heard != nil && len(heard.Peers) == 0 && !n2.includesAllLiveNodes(heard)
+		return heard != nil && len(heard.Peers) == 0 && !n2.revocations.includesAllLiveNodes(heard)
 	})
 	order(n1, AdminAllow)
 	together("after the undoing")
@@ -204,7 +206,7 @@ func TestARevokedNodeStaysOutOfService(t *testing.T) {
 	apart("after a revocation that node2 missed")
 	order(n2, AdminAllow)
 	apart("after node2 alone has undone it")
-	if !slices.Contains(n1.creds.Revocations(), certs.Revocation(serial)) {
+	if !slices.Contains(n1.certs.creds.Revocations(), certs.Revocation(serial)) {
 		t.Error("a revoked node has undone its own revocation")
 	}
 
@@ -228,11 +230,13 @@ func TestANodeReportsAnInvalidRevocationAndItsOwnExpiry(t *testing.T) {
 	}
 	signal(n.revocations.wake)
 	waitUntil(t, "status names the line", func() bool { return strings.Contains(n.Status().RevocationError, "clinet bob") })
-	if o := n.changeRevocation(AdminRevoke, "client ada"); o.Error != "" || !slices.Equal(n.creds.Revocations(), []certs.Revocation{"client ada", "client eve"}) {
-		t.Errorf("%+v, and the revocations %v", o, n.creds.Revocations())
+	o := n.revocations.changeRevocation(AdminRevoke, "client ada")
+	if o.Error != "" || !slices.Equal(n.certs.creds.Revocations(), []certs.Revocation{"client ada", "client eve"}) {
+		t.Errorf("%+v, and the revocations %v", o, n.certs.creds.Revocations())
 	}
-	ends := n.creds.Expiry().At
-	if before, after := n.expiryProblem(ends), n.expiryProblem(ends.Add(time.Second)); before != "" || !strings.Contains(after, "expired on") {
+	ends := n.certs.creds.Expiry().At
+	before, after := n.certs.expiryProblem(ends), n.certs.expiryProblem(ends.Add(time.Second))
+	if before != "" || !strings.Contains(after, "expired on") {
 		t.Errorf("the problem is %q before the expiry, and %q after it", before, after)
 	}
 }

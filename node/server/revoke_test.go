@@ -29,7 +29,7 @@ func TestRevokedCredentialsAreShutOut(t *testing.T) {
 			if err := certs.Revoke(filepath.Join(dir, "node1"), r); err != nil {
 				t.Fatal(err)
 			}
-			if err := n.enforceRevocations(); err != nil {
+			if err := n.revocations.enforceRevocations(); err != nil {
 				t.Fatal(err)
 			}
 			select {
@@ -45,7 +45,7 @@ func TestRevokedCredentialsAreShutOut(t *testing.T) {
 			if _, err := d.Dial(t.Context(), n.Addr(), raw{}); err == nil {
 				t.Errorf("%v may connect again", cr.Identity)
 			}
-			if who := n.endpoint.Stats().Revoked.Swap(nil); who == nil || *who != cr.Identity {
+			if who := n.net.endpoint.Stats().Revoked.Swap(nil); who == nil || *who != cr.Identity {
 				t.Errorf("%v was refused, and the node tells of %v", cr.Identity, who)
 			}
 		}

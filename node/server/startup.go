@@ -18,14 +18,16 @@ type Progress struct {
 	Advancing bool   // the step has advanced since the last report, so it should be given more time
 }
 
-func (n *Node) reportProgress(p Progress) {
-	if n.cfg.OnProgress != nil {
-		n.cfg.OnProgress(p)
+func (c *Config) reportProgress(p Progress) {
+	if c.OnProgress != nil {
+		c.OnProgress(p)
 	}
 }
 
 // storeProgress is the progress of opening or closing the namespaces, for /readyz and the log.
 type storeProgress struct {
+	*environment
+
 	namespace atomic.Pointer[string] // the namespace that is being opened or closed, or nil
 	scan      byteProgress           // the scan of the namespace's devices
 	index     byteProgress           // the loading or saving of the namespace's index
@@ -94,19 +96,8 @@ func (p *byteProgress) suffix() string {
 	return fmt.Sprintf("%s: %d %% (%s of %s)", pass, 100*done/total, units.Bytes(done).Human(), units.Bytes(total).Human())
 }
 
-// describeHandover returns the progress of a leaving node's handover.
-func (n *Node) describeHandover() string {
-	const text = "stopping: handing partitions over"
-	v := n.View()
-	if v == nil {
-		return text
-	}
-	sum, _ := n.core.ClusterProgress(v)
-	return fmt.Sprintf("%s: the cluster has %s left to copy", text, units.Bytes(sum.Bytes).Human())
-}
-
 // logProgress logs and reports the result of describe every progressLogInterval, until the caller calls stop.
-func (n *Node) logProgress(describe func() string) (stop func()) {
+func (s *storeProgress) logProgress(describe func() string) (stop func()) {
 	done := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -121,9 +112,9 @@ func (n *Node) logProgress(describe func() string) (stop func()) {
 
 			// The text is rounded, so it can stay the same for minutes while a large device is read.
 			step := describe()
-			bytes := n.progress.scan.done.Load() + n.progress.index.done.Load()
-			n.log.Info("in progress", "step", step)
-			n.reportProgress(Progress{Step: step, Advancing: step != lastStep || bytes != lastBytes})
+			bytes := s.scan.done.Load() + s.index.done.Load()
+			s.log.Info("in progress", "step", step)
+			s.cfg.reportProgress(Progress{Step: step, Advancing: step != lastStep || bytes != lastBytes})
 			lastStep, lastBytes = step, bytes
 		}
 	})

@@ -2,14 +2,13 @@ package server
 
 import (
 	"cmp"
+	"os"
 	"runtime"
 	"slices"
-	"strings"
 	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/disk/emulate"
-	"headroom/node/internal/member"
 	"headroom/node/internal/member/stats"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/txn"
@@ -120,9 +119,9 @@ func (n *Node) Status() *Status {
 		Incarnation: uint64(n.incarnation),
 		Addr:        n.addr,
 		ClusterName: n.cfg.ClusterName,
-		ClusterID:   n.clusterID(),
+		ClusterID:   n.certs.clusterID(),
 		Insecure:    n.cfg.Insecure,
-		State:       n.state(),
+		State:       n.ready.state(),
 		Quiesced:    n.core.IsQuiesced(),
 		BrokenLinks: []string{},
 		LinkFaults:  []StatusLink{},
@@ -130,21 +129,13 @@ func (n *Node) Status() *Status {
 		Namespaces:  []StatusNamespace{},
 		Devices:     []StatusDevice{},
 	}
-	n.statusCertificate(s)
+	n.certs.addStatus(s)
 	if set := n.overrides.Load(); set != nil {
 		s.Set = *set
 	}
-	if p := n.storeFailure.Load(); p != nil {
-		s.Problem = *p
-	}
 
-	s.Clock = n.statusClock()
-	s.DataDirError = n.dir.problem()
-	s.Problem = cmp.Or(n.core.FatalProblem(), n.core.RejectionReason(), n.revokedProblem(), n.clockProblem(), s.DataDirError, s.Problem,
-		n.slownessProblem(), n.expiryProblem(time.Now()), n.core.WhyAwaitingCluster())
-	if n.core.IsRemoved() {
-		s.Problem = n.core.RemovedReason()
-	}
+	s.Clock = statusClock(n.core)
+	n.addProblems(s)
 	s.AwaitsSeeds = n.core.WhyAwaitingCluster() != ""
 	if n.cfg.PendingRestart != nil {
 		s.PendingRestart = n.cfg.PendingRestart()
@@ -158,12 +149,12 @@ func (n *Node) Status() *Status {
 
 	s.PlannedFailures = n.cfg.PlannedFailures
 	s.Excluded = n.core.Peers.Conflicts()
-	s.Rejected = n.rejectedNodeReasons()
-	s.Hangs = n.statusHangs()
+	s.Rejected = rejectedNodeReasons(n.core, n.monotonicNow())
+	s.Hangs = n.net.statusHangs(n.links.all)
 	s.BlockedPeers = nodeNames(n.core.Peers.BlockedPeers())
-	s.SlowMembers = n.statusSlowMembers()
-	s.Foreign = n.statusForeignNodes()
-	s.AbsentS = n.absentNodeSeconds()
+	s.SlowMembers = statusSlowMembers(n.core)
+	s.Foreign = statusForeignNodes(n.core)
+	s.AbsentS = absentNodeSeconds(n.core)
 
 	v := n.View()
 	if v != nil {
@@ -172,19 +163,34 @@ func (n *Node) Status() *Status {
 		s.Principal = v.Principal().String()
 		n.statusMembers(s, v)
 	}
-	n.addMemberRecords(s, v)
+	addMemberRecords(n.core, s, v)
+	s.Stopping = n.core.IsLeaving() || int64(n.monotonicNow()) < n.stopAnnouncedUntil.Load()
 	for _, ns := range n.namespaces {
-		s.Namespaces = append(s.Namespaces, n.statusNamespace(ns))
+		s.Namespaces = append(s.Namespaces, ns.status())
 		s.Devices = append(s.Devices, ns.statusDevices()...)
 	}
 	n.addCopies(s)
-	s.Links = n.statusLinks()
-	s.Network = n.statusNetwork()
+	s.Links = n.links.status()
+	s.Network = n.net.status()
 	s.InFlight = n.statusInFlight()
-	n.addGatewayStatus(s)
+	n.gateways.addStatus(s)
 	s.Process = n.statusProcess()
 	s.LatencyBoundsUS = slices.Clone(stats.LatencyBoundsUS[:])
 	return s
+}
+
+// addProblems fills in Problem, which names the most serious one, and DataDirError.
+func (n *Node) addProblems(s *Status) {
+	if p := n.dir.storeFailure.Load(); p != nil {
+		s.Problem = *p
+	}
+
+	s.DataDirError = n.dir.problem()
+	s.Problem = cmp.Or(n.core.FatalProblem(), n.core.RejectionReason(), n.revocations.revokedProblem(), clockProblem(n.core),
+		s.DataDirError, s.Problem, slownessProblem(n.core), n.certs.expiryProblem(time.Now()), n.core.WhyAwaitingCluster())
+	if n.core.IsRemoved() {
+		s.Problem = n.core.RemovedReason()
+	}
 }
 
 // addCopies fills in the fields that say where the copies of the records are.
@@ -212,7 +218,7 @@ func findLackOfMembers(s *Status) status.Verdict {
 
 func (n *Node) statusProcess() StatusProcess {
 	return StatusProcess{
-		PID:         n.pid,
+		PID:         os.Getpid(),
 		UptimeS:     time.Duration(n.monotonicNow()).Seconds(),
 		GOMAXPROCS:  runtime.GOMAXPROCS(0),
 		Cores:       n.usableResources.Cores,
@@ -243,13 +249,13 @@ func (n *Node) statusMembers(s *Status, v *cluster.View) {
 	for _, m := range v.Members {
 		sm := status.MemberOf(m)
 		sm.Up = up[m.Node]
-		sm.Replication, sm.ReplicationConns = string(n.replicationProtocol(m.Node)), n.replicationConns(m.Node)
-		sm.TCPError = n.replicationTCPError(m.Node)
+		sm.Replication, sm.ReplicationConns = string(n.net.replicationProtocol(m.Node)), n.net.replicationConns(m.Node)
+		sm.TCPError = n.net.replicationTCPError(m.Node)
 		s.Members = append(s.Members, sm)
 	}
 }
 
-func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
+func (ns *namespace) status() StatusNamespace {
 	st := ns.store.Stats()
 	live, dead := ns.Reaper.CountRecords()
 	s := StatusNamespace{
@@ -272,7 +278,7 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 	devices := ns.store.Devices()
 	fullest := fullestResource(st, ns.store.Usages())
 	level := ns.fullnessAt(st, fullest)
-	s.Capacity, s.TombstoneCause = level.String(), n.tombstoneSpaceMessage(ns, level)
+	s.Capacity, s.TombstoneCause = level.String(), ns.tombstoneSpaceMessage(level)
 	s.UsedPct = usedPct(ns.currentConfig(), st, devices)
 	s.RecordBytes = recordBytes(st, devices)
 	s.FilledPct = 100 * fullest.Share()
@@ -295,7 +301,7 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 	s.EvictionHeldBack = ns.Eviction.IsSuspended()
 	s.Overruled = ns.OverruledSettings()
 	s.Renewals = ns.Eviction.Renewals()
-	s.RenewalsPaused = ns.Eviction.AreRenewalsPaused(n.core.Now().Mono)
+	s.RenewalsPaused = ns.Eviction.AreRenewalsPaused(ns.core.Now().Mono)
 	if ns.cfg.CommitMaster {
 		s.Commit = "master"
 	}
@@ -313,16 +319,16 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 		s.Awaited, s.Lacking = nodeNames(ns.AwaitedNodes()), nodeNames(committed.MembersWithoutNamespace)
 		s.OfflineReplicas = ns.MigrationProgress().Offline
 		s.WithoutDevice = nodeNames(committed.MembersWithoutDevice)
-		s.SetAside, s.RolledBack = n.statusSetAside(ns, committed), nodeNames(committed.RolledBackNodes())
+		s.SetAside, s.RolledBack = ns.statusSetAside(committed), nodeNames(committed.RolledBackNodes())
 	}
 	p := ns.MigrationProgress()
-	s.Migrations, s.Unavailable = n.statusMigrations(&p), p.Unavailable
-	n.addOperationStats(ns, &s)
+	s.Migrations, s.Unavailable = ns.statusMigrations(&p), p.Unavailable
+	ns.addOperationStats(&s)
 	return s
 }
 
 // addOperationStats fills in the counts, latencies and conflicts of a namespace's operations.
-func (n *Node) addOperationStats(ns *namespace, s *StatusNamespace) {
+func (ns *namespace) addOperationStats(s *StatusNamespace) {
 	ns.EachShardStats(func(t txn.Stats) {
 		s.Reads += t.Reads
 		s.Writes += t.Writes
@@ -334,7 +340,7 @@ func (n *Node) addOperationStats(ns *namespace, s *StatusNamespace) {
 	})
 	s.Reads += ns.Stats.FastReads.Load()
 	s.Forwarded = ns.Stats.Forwards.Load()
-	now := n.monotonicNow()
+	now := ns.monotonicNow()
 	reads, writes := ns.Stats.Reads, ns.Stats.Writes
 	s.ReadLatency, s.WriteLatency = StatusLatency(reads.Recent(now)), StatusLatency(writes.Recent(now))
 	s.ReadHistogram, s.WriteHistogram = statusHistogram(reads), statusHistogram(writes)
@@ -381,32 +387,7 @@ func (ns *namespace) countOwners(committed *viewplan.Namespace, s *StatusNamespa
 	}
 }
 
-// state returns the name of the node's state, such as "serving"; see Status.State.
-func (n *Node) state() string {
-	switch {
-	case strings.HasPrefix(n.core.FatalProblem(), member.CannotJoinPrefix), n.core.RejectionReason() != "":
-		return "rejected"
-	case n.core.FatalProblem() != "":
-		return "duplicate"
-	case n.core.IsLeaving():
-		return "leaving"
-	case n.core.IsRemoved():
-		return MemberRemoved
-	case n.core.IsWithdrawn():
-		return "revoked"
-	case n.clockProblem() != "":
-		return "wrong-clock"
-	case n.isDataDirBlocking():
-		return "unstored"
-	case n.core.IsExcludedAsSlow():
-		return status.StateSlow
-	case n.View() == nil, !slices.ContainsFunc(n.namespaces, func(ns *namespace) bool { return !ns.AwaitsCluster() }):
-		return "joining"
-	case n.core.IsFrozen():
-		return "frozen"
-	}
-	if now := n.core.Now(); !now.HasLease() {
-		return "waiting" // the node has no lease: a link is broken, or the others have formed a View without it
-	}
-	return "serving"
+func (n *Node) statusInFlight() StatusInFlight {
+	s := n.inFlightBudget.Stats()
+	return StatusInFlight{LimitBytes: s.Limit, Bytes: s.Used, PeakBytes: s.Peak, Delayed: s.Delayed, Rejected: s.Rejected}
 }

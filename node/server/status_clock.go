@@ -3,18 +3,19 @@ package server
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"headroom/node/internal/member"
 	"headroom/node/internal/member/nodetime"
 )
 
-func (n *Node) statusClock() StatusClock {
-	c := n.core.Clock.State()
+func statusClock(core *member.Node) StatusClock {
+	c := core.Clock.State()
 	return StatusClock{State: c.Verdict.String(), OffsetS: c.Offset.Seconds(), Agree: c.Agree, Disagree: c.Disagree,
 		IgnoredStepS: c.IgnoredStep.Seconds(), ExpiryHeld: c.LeadOverSafeTime > 0}
 }
 
 // clockProblem returns a message if the node's clock keeps it out of service, and otherwise "".
-func (n *Node) clockProblem() string {
-	c := n.core.Clock.State()
+func clockProblem(core *member.Node) string {
+	c := core.Clock.State()
 	return nodetime.DescribeClockProblem(&c)
 }
 

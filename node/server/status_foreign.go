@@ -1,17 +1,20 @@
 package server
 
-import "headroom/node/internal/protocol/origin"
+import (
+	"headroom/node/internal/member"
+	"headroom/node/internal/protocol/origin"
+)
 
-func (n *Node) statusForeignNodes() (list []StatusForeign) {
-	for _, f := range n.core.Identity.ForeignNodes() {
+func statusForeignNodes(core *member.Node) (list []StatusForeign) {
+	for _, f := range core.Identity.ForeignNodes() {
 		list = append(list, StatusForeign{Node: f.Node.String(), Addr: f.Addr, Why: f.Why, Remedy: origin.Remedy})
 	}
 	return list
 }
 
-func (n *Node) absentNodeSeconds() map[string]float64 {
+func absentNodeSeconds(core *member.Node) map[string]float64 {
 	absent := map[string]float64{}
-	for id, age := range n.core.AbsentNodes() {
+	for id, age := range core.AbsentNodes() {
 		absent[id.String()] = age.Seconds()
 	}
 	return absent

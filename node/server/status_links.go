@@ -23,9 +23,9 @@ const (
 	clockWarningOffset = 100 * time.Millisecond
 )
 
-func (n *Node) statusLinks() []StatusShipping {
+func (ls *xdrLinks) status() []StatusShipping {
 	list := []StatusShipping{}
-	for _, l := range n.links {
+	for _, l := range ls.all {
 		list = append(list, l.status())
 	}
 	return list
@@ -86,9 +86,9 @@ func (xs *xdrShipper) describe(st *xdrlink.State) StatusShipping {
 		s.State = linkBehind
 		s.Why = fmt.Sprintf("%d nodes of the remote cluster are unreachable at their advertised addresses and receive no changes: %s",
 			missing, why)
-	case xs.node.state() != "serving":
+	case xs.nodeState() != "serving":
 		s.State = linkBehind
-		s.Why = "this node is " + xs.node.state()
+		s.Why = "this node is " + xs.nodeState()
 	case behind > 0 || s.LagMS > maxCurrentLinkLag.Milliseconds():
 		s.State = linkBehind
 	}

@@ -26,14 +26,14 @@ func waitingReason(sum *progress.Report) string {
 	return WaitingFillDelay
 }
 
-func (n *Node) statusMigrations(p *migrate.Progress) StatusMigrations {
+func (ns *namespace) statusMigrations(p *migrate.Progress) StatusMigrations {
 	s := StatusMigrations{PartitionsLeft: p.PartitionsLeft + p.UnderReplicated, BytesLeft: p.BytesLeft, BytesMoved: p.BytesMoved,
 		Delayed: p.Delayed, NoRoom: p.NoSpace, UnderReplicated: p.UnderReplicated, Declined: p.Declined}
 	if p.Stall.Partitions > 0 {
 		s.Stalled, s.StallCause = p.Stall.Partitions, p.Stall.String()
 	}
 	if p.Delayed > 0 {
-		s.DelayLeftS = n.core.FillDelayLeft().Seconds()
+		s.DelayLeftS = ns.core.FillDelayLeft().Seconds()
 	}
 	if p.ETA >= 0 && p.UnderReplicated == 0 {
 		eta := p.ETA.Seconds()

@@ -3,12 +3,13 @@ package server
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"headroom/node/internal/member"
 	"headroom/node/status"
 )
 
 // statusSlowMembers returns the value of Status.SlowMembers.
-func (n *Node) statusSlowMembers() (list []StatusSlowMember) {
-	for _, s := range n.core.SlowMembers() {
+func statusSlowMembers(core *member.Node) (list []StatusSlowMember) {
+	for _, s := range core.SlowMembers() {
 		m := StatusSlowMember{Node: s.Node.String(), Cause: s.Cause.String(), State: status.SlowKept, DelayMS: s.Delay.Milliseconds()}
 		switch {
 		case s.Excluded:
@@ -22,9 +23,9 @@ func (n *Node) statusSlowMembers() (list []StatusSlowMember) {
 }
 
 // slownessProblem returns a message if the others exclude this node as slow, and otherwise "".
-func (n *Node) slownessProblem() string {
-	for _, m := range n.statusSlowMembers() {
-		if m.Node == n.id.String() && m.State == status.SlowExcluded {
+func slownessProblem(core *member.Node) string {
+	for _, m := range statusSlowMembers(core) {
+		if m.Node == core.ID().String() && m.State == status.SlowExcluded {
 			return "the other nodes exclude this node until its " + m.Cause + " is fast again"
 		}
 	}

@@ -17,8 +17,8 @@ const maxStopWait = time.Minute
 func (ns *namespace) buffersWrites() bool { return ns.dir != nil && !ns.cfg.CommitToDevice }
 
 // stopWait returns how long Close may wait for storage that does not respond. A flush may need the data-dir too.
-func (n *Node) stopWait() time.Duration {
-	if slices.ContainsFunc(n.namespaces, (*namespace).buffersWrites) {
+func (l namespaceList) stopWait() time.Duration {
+	if slices.ContainsFunc(l, (*namespace).buffersWrites) {
 		return maxStopWait
 	}
 	return 0
@@ -46,7 +46,7 @@ func (ns *namespace) saveBufferedWrites(ctx context.Context) {
 
 // closeStore closes a namespace's engine and persists the state that a clean restart needs. It returns an error if
 // acknowledged writes or the index could not be saved.
-func (n *Node) closeStore(ns *namespace) (unsaved error) {
+func (ns *namespace) closeStore() (unsaved error) {
 	if ns.dir == nil {
 		ns.store.Close()
 		return nil
@@ -60,16 +60,16 @@ func (n *Node) closeStore(ns *namespace) (unsaved error) {
 		ns.DevicesChanged()
 	}
 	if unsaved != nil {
-		n.log.Error("stopping without all acknowledged writes: they are lost unless another replica has saved them",
+		ns.log.Error("stopping without all acknowledged writes: they are lost unless another replica has saved them",
 			"namespace", ns.cfg.Name, "err", unsaved)
 	}
 
 	switch err := ns.Shutdown(); {
 	case errors.Is(err, storage.ErrIndexNotSaved):
-		n.log.Error("cannot save the index; check the free space in data-dir", "namespace", ns.cfg.Name, "err", err)
+		ns.log.Error("cannot save the index; check the free space in data-dir", "namespace", ns.cfg.Name, "err", err)
 		return errors.Join(unsaved, err)
 	case err != nil:
-		n.log.Error("unclean shutdown: the next start will scan all devices and compare them with the other nodes",
+		ns.log.Error("unclean shutdown: the next start will scan all devices and compare them with the other nodes",
 			"namespace", ns.cfg.Name, "err", err)
 	}
 	return unsaved

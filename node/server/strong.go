@@ -1,14 +1,10 @@
 package server
 
 import (
-	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
-
-	"headroom/node/cluster"
-	"headroom/node/internal/member"
-	"headroom/node/internal/member/quorum"
 )
 
 // validateStrong rejects settings that would break the guarantees of strong consistency.
@@ -91,60 +87,13 @@ func (ns *namespace) statusStrong() *StatusStrong {
 	return s
 }
 
-// RosterChange is the argument of AdminRoster. It sets the voters of a strong-consistency
-// namespace.
-type RosterChange struct {
-	Namespace string           `json:"namespace"`
-	Nodes     []cluster.NodeID `json:"nodes,omitempty"`   // empty: all members, up to nine
-	Casting   cluster.NodeID   `json:"casting,omitempty"` // the tie-breaker; zero: chosen automatically
-	MastersAt uint8            `json:"masters_at,omitempty"`
-	Force     bool             `json:"force,omitempty"`   // do not require a majority of the old roster; for disaster recovery
-	DryRun    bool             `json:"dry_run,omitempty"` // report the result without changing the roster
-}
-
-// SetRoster changes the voters of a strong-consistency namespace, with effect from the next
-// View. Only the principal can do this; other nodes return the principal's address in Outcome.Ask.
-func (n *Node) SetRoster(c RosterChange) Outcome {
-	return n.principalOutcome(n.core.SetRoster(c.Namespace, quorum.RosterChange{
-		Nodes:      c.Nodes,
-		TieBreaker: c.Casting,
-		MasterSite: cluster.SiteID(c.MastersAt),
-		Force:      c.Force,
-		DryRun:     c.DryRun,
-	}))
-}
-
-// Loss describes the data that reviving a strong-consistency
-// namespace would lose.
-type Loss struct {
-	Outcome
-	Partitions int   `json:"partitions"`    // partitions without a complete replica
-	Empty      int   `json:"empty"`         // the subset of Partitions for which no node has any record
-	SinceMS    int64 `json:"since_unix_ms"` // writes since this time may be missing; 0 if unknown
-}
-
-// ReviveLoss returns the data loss that Revive would cause in a strong-consistency namespace.
-func (n *Node) ReviveLoss(name string) Loss {
-	l, err := n.core.DataLossIfRevived(name)
-	return Loss{Outcome: n.principalOutcome("", err), Partitions: l.Partitions, Empty: l.Empty, SinceMS: l.SinceMS}
-}
-
 // warnIfStrongNotDurable warns if a strong-consistency namespace is configured so that a crash can lose
 // writes.
-func (n *Node) warnIfStrongNotDurable() {
-	for i := range n.cfg.Namespaces {
-		if ns := &n.cfg.Namespaces[i]; ns.Strong && !ns.CommitToDevice {
-			n.log.Warn("this strong-consistency namespace loses acknowledged writes if all replicas crash at once; commit-to-device: true prevents that",
+func (c *Config) warnIfStrongNotDurable(log *slog.Logger) {
+	for i := range c.Namespaces {
+		if ns := &c.Namespaces[i]; ns.Strong && !ns.CommitToDevice {
+			log.Warn("this strong-consistency namespace loses acknowledged writes if all replicas crash at once; commit-to-device: true prevents that",
 				"namespace", ns.Name)
 		}
 	}
-}
-
-// principalOutcome returns the Outcome of a command that only the principal can carry out.
-func (n *Node) principalOutcome(done string, err error) Outcome {
-	o := n.newOutcome(done, err)
-	if elsewhere := (*member.NotPrincipalError)(nil); errors.As(err, &elsewhere) {
-		o.Ask = elsewhere.Addr
-	}
-	return o
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"headroom/node/gateway"
@@ -25,31 +24,6 @@ type Truncation struct {
 	Namespace string `json:"namespace"`
 	Set       string `json:"set"`            // empty means the whole namespace
 	BeforeMS  int64  `json:"before_unix_ms"` // only records that were last written earlier are deleted; zero means now
-}
-
-// truncateForAdmin executes AdminTruncate, and describes the result.
-func (n *Node) truncateForAdmin(t Truncation) (string, error) {
-	nsIndex := slices.IndexFunc(n.namespaces, func(ns *namespace) bool { return ns.cfg.Name == t.Namespace })
-	switch {
-	case nsIndex < 0:
-		return "", fmt.Errorf("%s has no namespace %q", n.id, t.Namespace)
-	case n.View() == nil:
-		return "", fmt.Errorf("%s has not joined a cluster yet", n.id)
-	case t.BeforeMS < 0 || t.BeforeMS > time.Now().UnixMilli():
-		return "", errors.New("--before must be a time in the past")
-	}
-
-	done := "truncated namespace " + t.Namespace
-	if t.Set != "" {
-		done = fmt.Sprintf("truncated set %q of namespace %s", t.Set, t.Namespace)
-	}
-	if t.BeforeMS != 0 {
-		done += " up to " + time.UnixMilli(t.BeforeMS).UTC().Format(time.RFC3339)
-	}
-	if err := (*gatewayNode)(n).Truncate(nsIndex, t.Set, t.BeforeMS); err != nil {
-		return "", err
-	}
-	return done + " on all members", nil
 }
 
 // Truncate implements aerospike.Node.

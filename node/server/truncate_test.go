@@ -15,7 +15,7 @@ import (
 
 func truncateSet(t *testing.T, n *Node, set string, beforeMS int64) {
 	t.Helper()
-	if err := (*gatewayNode)(n).Truncate(0, set, beforeMS); err != nil {
+	if err := (*gatewayNode)(&n.environment).Truncate(0, set, beforeMS); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -199,7 +199,7 @@ func TestTruncateGoesByWriteTimeAndSparesLaterRestores(t *testing.T) {
 		time.Sleep(5 * time.Second) // of the bubble: the sweep runs
 		wantRecords(t, b.c, "s", 2)
 		for _, n := range b.nodes {
-			if f := n.foregroundStats(); f.Requests != 0 {
+			if f := n.namespaces.foregroundStats(n.id); f.Requests != 0 {
 				t.Errorf("node %s counts %d foreground requests, want none for restores, scans and the sweep", f.Node, f.Requests)
 			}
 		}

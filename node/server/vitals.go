@@ -12,9 +12,9 @@ func (n *Node) vitals() Vitals {
 		Node:       n.id.String(),
 		Version:    version.String(),
 		CPUWaitedS: runQueueTime().Seconds(),
-		Links:      n.heartbeats.list(),
+		Links:      n.net.heartbeats.list(),
 		Hottest:    []VitalsRecord{},
-		Revoked:    n.creds.RevokedSum(),
+		Revoked:    n.certs.creds.RevokedSum(),
 	}
 	for _, ns := range n.namespaces {
 		if d, requests, samples := ns.Stats.HotKeys.Hottest(); samples > 0 {
@@ -30,6 +30,6 @@ func (n *Node) vitals() Vitals {
 		}
 	}
 	v.CPUS = linux.OwnCPUTime().Seconds()
-	_, v.UnixNS = memberHost{n}.Clocks()
+	_, v.UnixNS = n.readClocks()
 	return v
 }

@@ -38,7 +38,7 @@ func TestANodeWithAWrongClockSaysWhyAndRejoinsWhenItIsCorrected(t *testing.T) {
 		if s.State != "wrong-clock" || s.Clock.State != "outvoted" || s.Clock.Disagree != 2 || !strings.Contains(s.Problem, "48h0m0s ahead") {
 			t.Errorf("state %q, problem %q, clock %+v; want an outvoted clock that is 48 hours ahead", s.State, s.Problem, s.Clock)
 		}
-		if why := n.whyNotReady(checkServing); !strings.Contains(why, s.Problem) {
+		if why := n.ready.whyNotReady(checkServing); !strings.Contains(why, s.Problem) {
 			t.Errorf("/readyz says %q, want %q", why, s.Problem)
 		}
 		if s := b.nodes[1].Status(); len(s.Members) != 2 || s.Clock.State != "confirmed" || len(s.LinkFaults) > 0 {
