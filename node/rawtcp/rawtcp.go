@@ -3,6 +3,8 @@
 // Invariant: only Events.Wait blocks. On Linux, reads and writes therefore do not notify Go's scheduler, which would wake its
 // monitor thread and hand the processor to another thread.
 //
+// Receiver and TryWrite exist only on Unix systems.
+//
 // Start reading at Receiver.Receive, then Events.
 package rawtcp
 

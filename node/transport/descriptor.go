@@ -69,7 +69,7 @@ func (d *descriptor) close() error {
 	first, inLoop := !d.closed, d.loop != nil
 	d.closed = true
 	if first {
-		_ = syscall.Shutdown(int(d.fd), syscall.SHUT_RDWR) // fails only if the connection has ended already
+		_ = shutDownSocket(d.fd) // fails only if the connection has ended already
 	}
 	d.mu.Unlock()
 	if first && d.onClose != nil {

@@ -1,9 +1,6 @@
 package transport
 
 import (
-	"cmp"
-	"io"
-
 	"headroom/node/internal/tlsrecord"
 	"headroom/node/rawtcp"
 )
@@ -18,7 +15,7 @@ type socketInput struct {
 
 	polled   bool // reads do not wait, because poll or a loop calls them
 	drained  bool // the kernel has no further input, and has not reported any since
-	receiver rawtcp.Receiver
+	receiver socketReceiver
 
 	records      tlsrecord.Splitter
 	hasPlaintext bool // package tls may hold data that it has decrypted and not yet returned
@@ -49,7 +46,7 @@ func (s *socket) Read(b []byte) (int, error) {
 }
 
 // fill reads at least one byte. The buffer doubles if the previous read filled it.
-func (s *socket) fill() (err error) {
+func (s *socket) fill() error {
 	in := &s.in
 	if in.buf == nil {
 		in.buf = borrowBuffer()
@@ -57,43 +54,7 @@ func (s *socket) fill() (err error) {
 		in.buf = make([]byte, 2*in.end)
 	}
 	in.start, in.end = 0, 0
-	switch {
-	case !in.polled:
-		in.end, err = s.TCPConn.Read(in.buf)
-	case in.drained:
-		err = errNoInput
-	default:
-		in.end, in.drained, err = in.receiver.Receive(s.desc.fd, in.buf)
-		if in.end == 0 && err == nil {
-			err = io.EOF
-		}
-	}
-	return err
-}
-
-// poll calls read now and whenever input arrives, until read returns an error other than errNoInput.
-// While the callback runs, socket.Read returns errNoInput instead of blocking.
-//
-// Go's poller forgets earlier events at the start of each net.Conn.Read, so a plain reader must
-// fail with EAGAIN before every wait. poll stays in one call of RawConn.Read, and needs one system call per request.
-func (s *socket) poll(read func() error) (err error) {
-	raw, err := s.desc.blockingFile().SyscallConn()
-	if err != nil {
-		return err
-	}
-	in := &s.in
-	in.polled = false
-	waitErr := raw.Read(func(fd uintptr) bool {
-		if !in.polled {
-			in.polled = true
-			in.receiver.Init(fd)
-		}
-		in.drained = false
-		err = read()
-		in.returnIfEmpty()
-		return err != errNoInput
-	})
-	return cmp.Or(waitErr, err)
+	return s.receive()
 }
 
 // returnIfEmpty returns a small buffer to the pool, unless it holds input.

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"errors"
-	"io"
 	"math/rand/v2"
 	"net"
 	"runtime"
@@ -32,38 +31,6 @@ func tcpPair(t *testing.T) (near *socket, far net.Conn) {
 	}
 	t.Cleanup(func() { near.Close(); far.Close() })
 	return near, far
-}
-
-// The poller reports data and the end of the stream as one event if they arrive together.
-func TestPollSeesTheEndOfAStreamThatArrivedWithData(t *testing.T) {
-	if !hasNonblockingIO {
-		t.Skip("this system does not poll")
-	}
-	for range 200 {
-		near, far := tcpPair(t)
-		ended := make(chan error, 1)
-		var got strings.Builder
-		go func() {
-			ended <- near.poll(func() error {
-				for b := make([]byte, 64); ; {
-					n, err := near.Read(b)
-					got.Write(b[:n])
-					if err != nil {
-						return err
-					}
-				}
-			})
-		}()
-		runtime.Gosched()
-		if _, err := far.Write([]byte("last words")); err != nil {
-			t.Fatal(err)
-		}
-		far.Close()
-		if err := receive(t, ended, "end of the stream"); err != io.EOF || got.String() != "last words" {
-			t.Fatalf("read %q, %v", got.String(), err)
-		}
-		near.Close()
-	}
 }
 
 // copyInPieces copies src to dst in writes of random lengths, which end within TLS records.

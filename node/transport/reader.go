@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/quic-go/quic-go"
@@ -109,8 +108,8 @@ func (c *Conn) readLoop() {
 
 	switch {
 	case err != nil:
-	case c.sock != nil && hasNonblockingIO:
-		err = c.sock.poll(func() error { return c.readFrames(buf, true) })
+	case c.sock != nil:
+		err = c.readTCP(buf)
 	default:
 		err = c.readFrames(buf, false)
 	}
@@ -289,7 +288,7 @@ func (c *Conn) fail(err error) {
 	var app *quic.ApplicationError
 	switch {
 	// TCP has no closing message, so these errors mean that the peer has closed the connection.
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, errConnReset):
 		err = fmt.Errorf("%w by the peer", ErrClosed)
 	case errors.As(err, &app) && app.Remote && app.ErrorCode == codeHung:
 		err = fmt.Errorf("%w: the peer reports %q", ErrHung, strings.TrimPrefix(app.ErrorMessage, ErrHung.Error()+": "))

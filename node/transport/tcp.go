@@ -14,7 +14,6 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/fdlimit"
-	"headroom/node/rawtcp"
 )
 
 // tlsCarrier is TLS 1.3 over TCP. Writes are encrypted into socket.out, which socket.sendBuffered sends. A
@@ -98,15 +97,9 @@ func (s *socket) cork(conn *tls.Conn) {
 func (s *socket) sendBuffered(wait bool) (done bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if hasNonblockingIO {
-		err = s.desc.control(func(fd uintptr) error {
-			n, err := rawtcp.TryWrite(fd, s.out[s.sentBytes:])
-			s.sentBytes += n
-			return err
-		})
-	}
+	err = s.trySendLocked()
 
-	if err == nil && s.sentBytes < len(s.out) && (wait || !hasNonblockingIO) {
+	if err == nil && s.sentBytes < len(s.out) && wait {
 		rest := s.out[s.sentBytes:]
 		s.sentBytes, s.waiting = len(s.out), true
 		s.mu.Unlock() // package tls also writes while it reads: alerts and key updates

@@ -4,10 +4,18 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"headroom/node/rawtcp"
 )
 
-// hasNonblockingIO reports that connections use package rawtcp on this system.
-const hasNonblockingIO = true
+// trySendLocked sends as much of the buffered data as the kernel accepts at once.
+func (s *socket) trySendLocked() error {
+	return s.desc.control(func(fd uintptr) error {
+		n, err := rawtcp.TryWrite(fd, s.out[s.sentBytes:])
+		s.sentBytes += n
+		return err
+	})
+}
 
 // setUserTimeout sets TCP_USER_TIMEOUT (tcp(7)).
 func setUserTimeout(fd uintptr, d time.Duration) {

@@ -4,7 +4,8 @@ package transport
 
 import "time"
 
-// hasNonblockingIO is false: every read and write may wait for the peer.
-const hasNonblockingIO = false
+// trySendLocked leaves all buffered data to the flusher, because a write may wait for the peer on this system.
+// A reader that waited would stop reading, and the peer may be waiting for exactly that read.
+func (*socket) trySendLocked() error { return nil }
 
 func setUserTimeout(uintptr, time.Duration) {}
