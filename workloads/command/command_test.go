@@ -84,6 +84,10 @@ func shell(t *testing.T, script string, args ...string) string {
 	cmd := exec.Command(args[0], append(args[1:], script)...)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "BE_PROG=1", "HOME="+dir, "PATH="+dir+":"+os.Getenv("PATH"))
+
+	// An error message of the completion script must fail the test, so the output includes standard error.
+	// bash also warns there if the user's locale is not installed, whereas every system has the C locale.
+	cmd.Env = append(cmd.Env, "LC_ALL=C")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
