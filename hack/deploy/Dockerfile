@@ -1,18 +1,32 @@
 # A Headroom image with only the static programs and their licences. The programs run as an unprivileged user.
 #
-#   docker build -f hack/deploy/Dockerfile -t headroom .
+#   git archive HEAD | docker build -f hack/deploy/Dockerfile -t headroom -
 #   docker run --network host -v headroom:/data headroom      # a single-node cluster on loopback
+#
+# The archive has only committed files, and gives the programs their commit. To build the working tree instead, use
+# BuildKit, which limits the context to the sources in Dockerfile.dockerignore. Those programs report no commit:
+#
+#   docker buildx build --load -f hack/deploy/Dockerfile -t headroom .
 #
 # To join a cluster, mount the node's credentials, readable by user 65532, and pass flags to run:
 #
-#   docker run --restart unless-stopped -v node1:/data -v $PWD/node1:/data/headroom-data/certs:ro -p 4300:4300/udp headroom \
+#   docker run --restart unless-stopped -v node1:/data -v $PWD/node1:/data/headroom-data/certs:ro \
+#     -p 4300:4300/udp -p 4300:4300/tcp headroom \
 #     run --listen 0.0.0.0:4300 --advertise 10.0.0.1:4300 --seed 10.0.0.1:4300 --credentials headroom-data/certs
 FROM golang:1.26 AS build
 WORKDIR /src
-COPY . .
+COPY go.mod go.sum LICENSE ./
+COPY hack/notices.sh hack/
+COPY hack/deploy hack/deploy/
+COPY workloads workloads/
+COPY node node/
+COPY loadgen loadgen/
+COPY planner planner/
+COPY reports reports/
 RUN for p in node loadgen planner reports; do CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o /out/bin/headroom-$p ./$p || exit 1; done
 RUN install -D -m 644 LICENSE /out/licenses/copyright && hack/notices.sh >/out/licenses/THIRD-PARTY-NOTICES
-RUN install -d -m 700 -o 65532 -g 65532 /out/data
+# The data directory has to exist: as the missing parent of a mount point, it would belong to root.
+RUN install -d -m 700 -o 65532 -g 65532 /out/data /out/data/headroom-data
 
 FROM scratch
 COPY --from=build /out/bin/ /bin/

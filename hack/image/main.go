@@ -96,6 +96,7 @@ func rootFiles(dir string) ([]byte, error) {
 	for _, h := range []*tar.Header{
 		{Typeflag: tar.TypeDir, Name: "bin/", Mode: 0o755},
 		{Typeflag: tar.TypeDir, Name: "data/", Mode: 0o700, Uid: nonRootUID, Gid: nonRootUID},
+		{Typeflag: tar.TypeDir, Name: "data/headroom-data/", Mode: 0o700, Uid: nonRootUID, Gid: nonRootUID},
 		{Typeflag: tar.TypeDir, Name: "licenses/", Mode: 0o755},
 	} {
 		if err := w.WriteHeader(h); err != nil {
