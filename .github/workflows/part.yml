@@ -24,9 +24,11 @@ jobs:
           fetch-depth: 0 # the compatibility checks build earlier releases from the history
           persist-credentials: false
 
+      # Some modules in hack require a later patch release than the top go.mod, and setup-go disables toolchain downloads.
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: "1.26"
+          check-latest: true
           cache-dependency-path: "**/go.sum"
 
       # .ci/run installs the programs that apt lacks from conda-forge.
