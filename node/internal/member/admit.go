@@ -1,8 +1,6 @@
 package member
 
 import (
-	"slices"
-
 	"headroom/node/internal/member/peers"
 	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/partition"
@@ -12,26 +10,24 @@ import (
 // This file keeps members with unsupported releases or conflicting configurations out of a View: see
 // viewplan.Cluster.Unsupported and viewplan.Cluster.Conflict.
 
+// AnnounceRedis sets the Redis fields of this node's partition.Settings. Call it before the node runs.
+func (n *Node) AnnounceRedis(namespace, addr string) {
+	n.redisNamespace = namespace
+	n.redisAddr = addr
+}
+
 // settingsForReport returns this node's Settings for its report.
 func (n *Node) settingsForReport() *partition.Settings {
 	return &partition.Settings{
 		ClusterNumber:     n.cfg.ClusterNumber,
 		Lease:             n.control.heartbeat.LeaseDuration(),
 		HasCommittedView:  n.view.Load() != nil,
-		Empty:             n.holdsNoData(),
+		Empty:             n.IsEmpty(),
 		NamesByNumber:     n.control.knownNamespaces.NamesByNumber,
 		RemovedNamespaces: n.control.knownNamespaces.Removed(n.namespaceNames()),
 		RedisNamespace:    n.redisNamespace,
 		RedisAddr:         n.redisAddr,
 	}
-}
-
-// holdsNoData reports whether this node holds neither records nor tombstones.
-func (n *Node) holdsNoData() bool {
-	return !slices.ContainsFunc(n.namespaces, func(ns *Namespace) bool {
-		st := ns.store.Stats()
-		return st.Records+st.Tombstones > 0 || ns.MigrationProgress().Offline > 0
-	})
 }
 
 // admitView reports whether this node may install a View. It is membership.Config.AdmitView.
@@ -86,18 +82,4 @@ func (n *Node) rejectUnsupported(plans *viewplan.Cluster, self int) {
 		n.Peers.Exclude(n.control.heartbeat, n.host.Now(), peers.Exclusion{Member: plans.View.Members[i], Why: why, Yields: yields})
 	}
 	n.control.nextClockCheck = n.host.Now() // checkClock withdraws a node that yields
-}
-
-// CannotJoinPrefix is the prefix of Node.FatalProblem if the node's configuration conflicts with the cluster's.
-const CannotJoinPrefix = "cannot join the cluster: "
-
-// refuseToJoin records why this node cannot join the cluster, announces its departure, and stops the process.
-func (n *Node) refuseToJoin(why string) {
-	text := CannotJoinPrefix + why
-	if !n.fatalProblem.CompareAndSwap(nil, &text) {
-		return
-	}
-	n.log.Error("cannot join the cluster", "why", why)
-	n.SendGoodbye(n.host.Now())
-	n.host.Stop(text)
 }

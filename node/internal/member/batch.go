@@ -14,7 +14,7 @@ import (
 // batchReply collects the replies to the items of a batch that could not be served immediately. It sends
 // the batch reply when the last item completes.
 type batchReply struct {
-	n             *Node
+	responder     *responder
 	conn          framing.Conn
 	id            uint64
 	reservedBytes int        // bytes reserved until the reply is sent
@@ -25,9 +25,9 @@ type batchReply struct {
 	pendingItems  int    // number of items that have no reply yet
 }
 
-func newBatchReply(n *Node, c framing.Conn, id uint64, items int) *batchReply {
+func (rs *responder) newBatchReply(c framing.Conn, id uint64, items int) *batchReply {
 	return &batchReply{
-		n:            n,
+		responder:    rs,
 		conn:         c,
 		id:           id,
 		replies:      make(encodedReplies, items),
@@ -70,8 +70,8 @@ func (b *batchReply) setItemReply(item int, r *wire.Reply, stages *txn.StageTime
 	}
 	b.pendingItems--
 	if b.pendingItems == 0 {
-		b.conn.Reply(b.n.prependStages(wire.Header{Kind: wire.KindBatchReply, ID: b.id}, stages, b.replies))
-		b.n.reserveResponseBytes(b.conn, -b.reservedBytes)
+		b.conn.Reply(b.responder.prependStages(wire.Header{Kind: wire.KindBatchReply, ID: b.id}, stages, b.replies))
+		b.responder.reserveResponseBytes(b.conn, -b.reservedBytes)
 	}
 }
 
@@ -82,42 +82,42 @@ const maxBatchReplyBytes = wire.MaxPayload - wire.MaxBatch*16
 
 // receiveBatch handles a batch of gets or puts. Gets that this node serves are
 // answered in one pass without allocation.
-func (n *Node) receiveBatch(c framing.Conn, s *Session, h wire.Header, payload []byte) {
+func (rh *requestHandler) receiveBatch(c framing.Conn, s *Session, h wire.Header, payload []byte) {
 	q := &s.batch
 	if err := q.Parse(payload, h.Kind == wire.KindBatchPut); err != nil {
 		c.Close(err)
 		return
 	}
-	if int(q.Namespace) >= len(n.namespaces) || len(q.Items) == 0 {
-		n.rejectBatch(c, h.ID, len(q.Items), wire.StatusNamespace)
+	if int(q.Namespace) >= len(rh.namespaces) || len(q.Items) == 0 {
+		rh.responder.rejectBatch(c, h.ID, len(q.Items), wire.StatusNamespace)
 		return
 	}
 
-	ns := n.namespaces[q.Namespace]
-	stages := n.stageTimesIfRequested(c, h)
+	ns := rh.namespaces[q.Namespace]
+	stages := rh.responder.stageTimesIfRequested(c, h)
 	s.digests = s.digests[:0]
 	for i := range q.Items {
 		s.digests = append(s.digests, q.Items[i].Digest)
 	}
 	ns.Stats.HotKeys.AddBatch(&s.sampler, s.digests)
 
-	if h.Kind == wire.KindBatchGet && !ns.readsFromDevice && n.tryFastBatchGet(c, s, ns, h.ID, stages) {
+	if h.Kind == wire.KindBatchGet && !ns.readsFromDevice && ns.tryFastBatchGet(c, s, h.ID, stages) {
 		return
 	}
 
-	deadline, ok := n.requestDeadline(s, n.host.Now(), q.SentMS, q.DeadlineMS)
+	deadline, ok := rh.requestDeadline(s, rh.host.Now(), q.SentMS, q.DeadlineMS)
 	if !ok {
-		n.rejectBatch(c, h.ID, len(q.Items), wire.StatusTimeout)
+		rh.responder.rejectBatch(c, h.ID, len(q.Items), wire.StatusTimeout)
 		return
 	}
 
-	reply := newBatchReply(n, c, h.ID, len(q.Items))
+	reply := rh.responder.newBatchReply(c, h.ID, len(q.Items))
 	kind := wire.KindGet
 	if h.Kind == wire.KindBatchPut {
 		kind = wire.KindPut
 	} else {
 		reply.reservedBytes = ns.batchReplySize(s.digests)
-		n.reserveResponseBytes(c, reply.reservedBytes)
+		rh.responder.reserveResponseBytes(c, reply.reservedBytes)
 	}
 
 	var now txn.ClockReading
@@ -126,18 +126,18 @@ func (n *Node) receiveBatch(c framing.Conn, s *Session, h wire.Header, payload [
 	for i := range q.Items {
 		if i%recordsPerClockRead == 0 {
 			ns.prefetchAll(kind, s.digests[i:min(i+recordsPerClockRead, len(s.digests))])
-			now = n.Now()
+			now = rh.lease.Now()
 		}
 
 		item := &q.Items[i]
 		s.req = template
 		s.req.Digest, s.req.Body = item.Digest, item.Body
 		s.req.From.ID = uint64(i)
-		s.req.From.StageTimes = n.itemStageTimes(stages)
+		s.req.From.StageTimes = rh.responder.itemStageTimes(stages)
 
 		if kind == wire.KindGet && h.Flags&wire.FlagReplica != 0 && !ns.isStrong() {
 			allowReplicaRead(&s.req)
-			if r, ok := n.tryLockFreeRead(s, ns, &s.req); ok {
+			if r, ok := ns.tryLockFreeRead(s, &s.req); ok {
 				reply.setItemReply(i, &r, s.req.From.StageTimes)
 				continue
 			}
@@ -155,8 +155,8 @@ func (n *Node) receiveBatch(c framing.Conn, s *Session, h wire.Header, payload [
 const recordsPerClockRead = 16
 
 // rejectBatch responds to every item of a batch with the status st.
-func (n *Node) rejectBatch(c framing.Conn, id uint64, items int, st wire.Status) {
-	reply := newBatchReply(n, c, id, items)
+func (rs *responder) rejectBatch(c framing.Conn, id uint64, items int, st wire.Status) {
+	reply := rs.newBatchReply(c, id, items)
 	for i := range items {
 		reply.setItemReply(i, &wire.Reply{Status: st}, nil)
 	}
@@ -164,12 +164,12 @@ func (n *Node) rejectBatch(c framing.Conn, id uint64, items int, st wire.Status)
 
 // tryFastBatchGet serves a batch of gets if this node is the master of every partition in it, and reports
 // whether it did. stages is nil unless the batch is sampled.
-func (n *Node) tryFastBatchGet(c framing.Conn, s *Session, ns *Namespace, id uint64, stages *txn.StageTimes) bool {
+func (ns *Namespace) tryFastBatchGet(c framing.Conn, s *Session, id uint64, stages *txn.StageTimes) bool {
 	if !s.captureRoutes(ns) {
 		return false
 	}
 
-	began := n.Now()
+	began := ns.n.Now()
 	sec := uint32(ns.expiryTimeMS(began.WallMS) / 1000)
 	var term uint64
 	if ns.isStrong() {
@@ -192,7 +192,7 @@ func (n *Node) tryFastBatchGet(c framing.Conn, s *Session, ns *Namespace, id uin
 	}
 
 	// The lease and the routes are checked after the reads, because this node may have lost a partition meanwhile.
-	now := n.Now()
+	now := ns.n.Now()
 	tooLarge := full || len(out)+wire.StagesSize > wire.MaxPayload
 	if tooLarge || !now.HasLease() || !s.routesStillValid(ns) {
 		return false
@@ -205,19 +205,19 @@ func (n *Node) tryFastBatchGet(c framing.Conn, s *Session, ns *Namespace, id uin
 	items := len(s.digests)
 	ns.Stats.FastReads.Add(s.CounterStripe, uint64(items))
 	if !ns.isStrong() {
-		c.Reply(n.prependStages(wire.Header{Kind: wire.KindBatchReply, ID: id}, stages, (*framing.Encoded)(&s.batchReplyBuf)))
+		c.Reply(ns.n.prependStages(wire.Header{Kind: wire.KindBatchReply, ID: id}, stages, (*framing.Encoded)(&s.batchReplyBuf)))
 		return true
 	}
 
 	// With strong consistency, the reply waits for the read barrier. It needs a copy, because the session reuses its buffer.
 	kept := framing.Encoded(slices.Clone(out))
-	n.reserveResponseBytes(c, len(kept))
+	ns.n.reserveResponseBytes(c, len(kept))
 	ns.votes.Barrier.WhenConfirmed(term, items, len(kept), func(ok bool) {
-		defer n.reserveResponseBytes(c, -len(kept))
+		defer ns.n.reserveResponseBytes(c, -len(kept))
 		if ok {
-			c.Reply(n.prependStages(wire.Header{Kind: wire.KindBatchReply, ID: id}, stages, &kept))
+			c.Reply(ns.n.prependStages(wire.Header{Kind: wire.KindBatchReply, ID: id}, stages, &kept))
 		} else {
-			n.rejectBatch(c, id, items, wire.StatusUnavailable)
+			ns.n.rejectBatch(c, id, items, wire.StatusUnavailable)
 		}
 	})
 	return true

@@ -21,13 +21,13 @@ type sentVoters struct {
 
 // sendVoters sends a session's client the voters to query, unless it has them already. It returns
 // the term in which they are valid, and false if clients cannot confirm the View themselves.
-func (n *Node) sendVoters(c framing.Conn, s *Session, ns *Namespace) (term uint64, canConfirm bool) {
+func (ns *Namespace) sendVoters(c framing.Conn, s *Session) (term uint64, canConfirm bool) {
 	if s.voters == nil {
-		s.voters = make([]sentVoters, len(n.namespaces))
+		s.voters = make([]sentVoters, len(ns.n.namespaces))
 	}
 	sent := &s.voters[ns.id]
 	if current := ns.votes.Barrier.Term(); current != sent.barrierTerm {
-		m := wire.Voters{Namespace: uint8(slices.Index(n.numbering.Load().namespaces[:], ns))}
+		m := wire.Voters{Namespace: uint8(slices.Index(ns.n.numbering.Load().namespaces[:], ns))}
 		m.View, m.Nodes = ns.votes.Barrier.Voters(current)
 		*sent = sentVoters{current, len(m.Nodes) > 0}
 		if sent.clientCanConfirm {
@@ -39,14 +39,14 @@ func (n *Node) sendVoters(c framing.Conn, s *Session, ns *Namespace) (term uint6
 
 // serveUnconfirmedGet responds to a strong get immediately, and leaves the confirmation of the View to the
 // client. The client must have received the voters for the given term. It reports whether it responded.
-func (n *Node) serveUnconfirmedGet(c framing.Conn, s *Session, ns *Namespace, q *txn.Request, term uint64) bool {
+func (ns *Namespace) serveUnconfirmedGet(c framing.Conn, s *Session, q *txn.Request, term uint64) bool {
 	r := &s.reply
 	var ok bool
-	*r, ok = n.tryLockFreeRead(s, ns, q)
+	*r, ok = ns.tryLockFreeRead(s, q)
 	if !ok || term != ns.votes.Barrier.Term() || !ns.allWritesDurable() {
 		return false
 	}
-	h, m := n.replyFrame(q.From.ID, q.From.StageTimes, r.Status, r)
+	h, m := ns.n.replyFrame(q.From.ID, q.From.StageTimes, r.Status, r)
 	h.Flags |= wire.FlagUnconfirmed
 	c.ReplyBuffered(h, m)
 	return true

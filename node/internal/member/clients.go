@@ -21,6 +21,12 @@ var partitionMapHeader = wire.Header{Kind: wire.KindMap, Flags: wire.FlagUnconfi
 
 // clientRegistry holds the client connections to which the partition map is pushed.
 type clientRegistry struct {
+	*env
+	*viewState
+	*namespaceTable
+	records  *memberRecords
+	slowness *slowness
+
 	hasReplicaSubscribers atomic.Bool // some client has subscribed to wire.Replicas
 
 	mu                 sync.Mutex     // guards all below
@@ -32,41 +38,41 @@ type clientRegistry struct {
 }
 
 // receiveHello registers a client and sends it the map.
-func (n *Node) receiveHello(c framing.Conn, s *Session, flags uint8, payload []byte) {
+func (cr *clientRegistry) receiveHello(c framing.Conn, s *Session, flags uint8, payload []byte) {
 	var h wire.Hello
 	if err := h.Parse(payload); err != nil || h.Protocol != wire.ProtocolV1 {
 		c.Close(framing.BadFrameError(err))
 		return
 	}
 
-	if n.IsExcludedAsSlow() {
+	if cr.slowness.IsExcludedAsSlow() {
 		c.Close(ErrExcluded)
 		return
 	}
 
 	// The last map, if there is one, still leads the client to the members.
-	if n.IsRemoved() {
-		c.ReplyOrDrop(wire.Header{Kind: wire.KindRemoved}, new(framing.Encoded(n.RemovedReason())))
+	if cr.records.IsRemoved() {
+		c.ReplyOrDrop(wire.Header{Kind: wire.KindRemoved}, new(framing.Encoded(cr.records.RemovedReason())))
 	}
 
-	n.clients.mu.Lock()
-	if !slices.Contains(n.clients.conns, c) {
-		n.clients.conns = append(n.clients.conns, c)
-		s.numberingEpoch = n.clients.numberingEpoch
+	cr.mu.Lock()
+	if !slices.Contains(cr.conns, c) {
+		cr.conns = append(cr.conns, c)
+		s.numberingEpoch = cr.numberingEpoch
 	}
 	subscribes := flags&wire.FlagReplica != 0
-	if subscribes && !slices.Contains(n.clients.replicaSubscribers, c) {
-		n.clients.replicaSubscribers = append(n.clients.replicaSubscribers, c)
-		n.clients.hasReplicaSubscribers.Store(true)
+	if subscribes && !slices.Contains(cr.replicaSubscribers, c) {
+		cr.replicaSubscribers = append(cr.replicaSubscribers, c)
+		cr.hasReplicaSubscribers.Store(true)
 	}
-	current := n.clients.currentMap
-	n.clients.mu.Unlock()
+	current := cr.currentMap
+	cr.mu.Unlock()
 
 	if current != nil {
 		c.ReplyOrDrop(partitionMapHeader, &current)
 	}
 	if subscribes {
-		n.pushReplicaList(c)
+		cr.pushReplicaList(c)
 	}
 }
 
@@ -75,58 +81,54 @@ func (n *Node) receiveHello(c framing.Conn, s *Session, flags uint8, payload []b
 var ErrExcluded = errors.New("this node is excluded from its cluster because it is too slow")
 
 // disconnectClients closes the connections of all clients.
-func (n *Node) disconnectClients(reason error) {
-	n.clients.mu.Lock()
-	conns := slices.Clone(n.clients.conns)
-	n.clients.mu.Unlock()
+func (cr *clientRegistry) disconnectClients(reason error) {
+	cr.mu.Lock()
+	conns := slices.Clone(cr.conns)
+	cr.mu.Unlock()
 	for _, c := range conns {
 		c.Close(reason)
 	}
 }
 
 // ClientDisconnected forgets a client's connection.
-func (n *Node) ClientDisconnected(c framing.Conn) {
-	n.clients.mu.Lock()
-	if i := slices.Index(n.clients.conns, c); i >= 0 {
-		n.clients.conns = slices.Delete(n.clients.conns, i, i+1)
+func (cr *clientRegistry) ClientDisconnected(c framing.Conn) {
+	cr.mu.Lock()
+	if i := slices.Index(cr.conns, c); i >= 0 {
+		cr.conns = slices.Delete(cr.conns, i, i+1)
 	}
-	n.clients.replicaSubscribers = slices.DeleteFunc(n.clients.replicaSubscribers, func(o framing.Conn) bool { return o == c })
-	n.clients.hasReplicaSubscribers.Store(len(n.clients.replicaSubscribers) > 0)
-	n.clients.mu.Unlock()
+	cr.replicaSubscribers = slices.DeleteFunc(cr.replicaSubscribers, func(o framing.Conn) bool { return o == c })
+	cr.hasReplicaSubscribers.Store(len(cr.replicaSubscribers) > 0)
+	cr.mu.Unlock()
 }
 
 // PushMap sends the current partition map to every client. The Host calls it in response to
 // Host.PushMap: immediately if that call was urgent, otherwise after MapPushDelay.
-func (n *Node) PushMap() {
-	numbering := n.numbering.Load()
-	m := n.buildMap(numbering)
+func (cr *clientRegistry) PushMap() {
+	numbering := cr.numbering.Load()
+	m := cr.buildMap(numbering)
 	if m == nil {
 		return
 	}
-	n.clients.mu.Lock()
-	n.clients.mapGeneration++
-	m.Generation = n.clients.mapGeneration
+	cr.mu.Lock()
+	cr.mapGeneration++
+	m.Generation = cr.mapGeneration
 	current := framing.Encoded(m.Append(nil))
-	n.clients.currentMap, n.clients.numberingEpoch = current, numbering.epoch
-	conns, subscribers := slices.Clone(n.clients.conns), slices.Clone(n.clients.replicaSubscribers)
-	n.clients.mu.Unlock()
+	cr.currentMap, cr.numberingEpoch = current, numbering.epoch
+	conns, subscribers := slices.Clone(cr.conns), slices.Clone(cr.replicaSubscribers)
+	cr.mu.Unlock()
 	for _, c := range conns {
 		c.ReplyOrDrop(partitionMapHeader, &current) // a client with a full buffer misses this map and gets the next
 	}
-	n.pushReplicaList(subscribers...)
+	cr.pushReplicaList(subscribers...)
 }
-
-// HasPartitionMap reports whether the node has assigned the partitions of its first View, which happens a moment after
-// View returns that View.
-func (n *Node) HasPartitionMap() bool { return n.numbering.Load() != nil }
 
 // buildMap returns the partition map for the View of numbering. It returns nil before the first View, and while the
 // next View is being installed.
-func (n *Node) buildMap(numbering *namespaceNumbering) *wire.Map {
-	if numbering == nil || numbering.View.Key != n.view.Load().Key {
+func (cr *clientRegistry) buildMap(numbering *namespaceNumbering) *wire.Map {
+	if numbering == nil || numbering.View.Key != cr.view.Load().Key {
 		return nil
 	}
-	m := &wire.Map{View: numbering.View.Key, Cluster: n.cfg.Cluster, Members: make([]wire.MapMember, len(numbering.View.Members))}
+	m := &wire.Map{View: numbering.View.Key, Cluster: cr.cfg.Cluster, Members: make([]wire.MapMember, len(numbering.View.Members))}
 	for i, o := range numbering.View.Members {
 		m.Members[i] = wire.MapMember{Node: o.Node, Rack: o.Rack, Addr: o.Addr}
 	}

@@ -244,7 +244,7 @@ func TestBatchReplyAllocationIsBoundedByItsSize(t *testing.T) {
 	r := &wire.Reply{Bins: make([]byte, size)}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	j := newBatchReply(n, &discardingConn{}, 1, items)
+	j := n.newBatchReply(&discardingConn{}, 1, items)
 	for i := range items {
 		j.setItemReply(i, r, nil)
 	}

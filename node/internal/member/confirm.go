@@ -3,7 +3,6 @@ package member
 import (
 	"slices"
 
-	"headroom/node/cluster"
 	"headroom/node/internal/member/framing"
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/txn"
@@ -11,7 +10,7 @@ import (
 )
 
 // respondToConfirmQuery replies whether this node is still in the sender's View.
-func (n *Node) respondToConfirmQuery(c framing.Conn, h wire.Header, payload []byte) {
+func (vs *viewState) respondToConfirmQuery(c framing.Conn, h wire.Header, payload []byte) {
 	r := wire.NewReader(payload)
 	k := r.ViewKey()
 	if err := r.Done(); err != nil {
@@ -21,24 +20,11 @@ func (n *Node) respondToConfirmQuery(c framing.Conn, h wire.Header, payload []by
 
 	// A frozen node does not confirm, because the View is about to end. The two loads can race with a commit, which
 	// is harmless: the next View serves nothing until this node has sealed it, and sealing follows the update of
-	// n.view.
-	v := n.view.Load()
-	inView := v != nil && v.Key == k && !n.frozen.Load()
+	// the View.
+	v := vs.view.Load()
+	inView := v != nil && v.Key == k && !vs.frozen.Load()
 	confirmed := framing.Encoded(wire.AppendBool(nil, inView || planted.Is(planted.ConfirmsOldView)))
 	c.ReplyOrDrop(wire.Header{Kind: wire.KindConfirmed, ID: h.ID}, &confirmed)
-}
-
-// receiveConfirmVote passes a voter's response to the namespace's read barrier. The low byte of the frame ID is
-// the namespace, and the rest is the sequence number of the confirmation round.
-func (n *Node) receiveConfirmVote(c framing.Conn, from cluster.NodeID, h wire.Header, payload []byte) {
-	r := wire.NewReader(payload)
-	confirmed := r.Bool()
-	nsIndex := int(uint8(h.ID))
-	if err := r.Done(); err != nil || nsIndex >= len(n.namespaces) || !n.namespaces[nsIndex].isStrong() {
-		c.Close(framing.BadFrameError(err))
-		return
-	}
-	n.namespaces[nsIndex].votes.Barrier.Receive(from, h.ID>>8, confirmed)
 }
 
 // replyWhenViewConfirmed sends a reply once the View is confirmed. The caller holds the shard's lock.

@@ -14,12 +14,11 @@ import (
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/internal/protocol/registry"
 	"headroom/node/internal/protocol/viewplan"
-	"headroom/node/internal/protocol/wallclock"
 	"headroom/node/wire"
 )
 
 // controlPlane is the state of the control plane. Only one goroutine at a time uses it, through the
-// methods in this file and in view.go and the functions given to Host.Post.
+// methods in this file, those that they call, and the functions given to Host.Post.
 type controlPlane struct {
 	heartbeat       *heartbeat.Core
 	liveness        *liveness.Core
@@ -32,9 +31,8 @@ type controlPlane struct {
 	knownNamespaces statefile.Namespaces
 	nextLinkCheck   cluster.Instant // when publishBrokenLinks is next due
 
-	nextPurge      cluster.Instant // when PurgeTombstones may next request a view
 	nextClockCheck cluster.Instant // when the next regular check of the clock is due
-	withdrawn      bool            // the value of Node.mustWithdraw at the last clock check
+	withdrawn      bool            // the value of serviceState.mustWithdraw at the last clock check
 
 	install        *installation         // the View that is being stored, or nil
 	storedState    *membership.State     // the state that was last passed to Host.Persist
@@ -129,13 +127,6 @@ func hashName(name string) uint64 {
 	return h.Sum64()
 }
 
-// selfMember returns the Member with which this node describes itself to the other nodes.
-func (n *Node) selfMember() cluster.Member {
-	m := n.control.self
-	m.Quiesced = n.IsQuiesced() || n.leaving.Load() || n.cfg.Witness
-	return m
-}
-
 // Heartbeat is the heartbeat core. Callers only read from it.
 func (n *Node) Heartbeat() *heartbeat.Core { return n.control.heartbeat }
 
@@ -177,35 +168,9 @@ func (n *Node) HandleResume() {
 	n.control.heartbeat.HandleResume(n.host.Now())
 }
 
-// DropLease releases the lease until the control plane renews it. It may be called from any goroutine, even while the
-// control plane is stalled.
-func (n *Node) DropLease() { n.leaseExpiry.Store(0) }
-
-// SetWithdrawn(true) takes the node out of service, with the same effect as a wrong clock. The node holds no
-// lease and joins no View, and its heartbeats tell the other nodes to continue without it. SetWithdrawn(false)
-// lets the node rejoin. SetWithdrawn reports whether the setting changed, and may be called from any goroutine.
-func (n *Node) SetWithdrawn(on bool) (changed bool) {
-	changed = n.withdrawn.Swap(on) != on
-	if on {
-		n.DropLease()
-	}
-	return changed
-}
-
-// IsWithdrawn reports whether SetWithdrawn has taken the node out of service.
-func (n *Node) IsWithdrawn() bool { return n.withdrawn.Load() }
-
 // SetDataDirBlocked(true) takes the node out of service like SetWithdrawn, because its data directory is full or hangs.
 // Only the control plane may call it.
 func (n *Node) SetDataDirBlocked(blocked bool) { n.control.dataDirBlocked = blocked }
-
-// mustWithdraw reports whether the Host or the other nodes keep this node out of service.
-func (n *Node) mustWithdraw() bool {
-	return n.withdrawn.Load() || n.control.dataDirBlocked || n.control.liveness.IsExcluded()
-}
-
-// wakeControlPlane makes the Host call RunControlPlane. If the Host's queue is full, a call follows anyway.
-func (n *Node) wakeControlPlane() { n.host.Post(func(cluster.Instant) {}) }
 
 // RunControlPlane runs the control plane's due timers, applies all effects, and returns the deadline for the
 // next call.
@@ -244,26 +209,24 @@ func (n *Node) RunControlPlane(now cluster.Instant) (next cluster.Instant) {
 	return min(n.control.heartbeat.Deadline(), n.control.membership.Deadline(), n.control.sealer.Poll(now))
 }
 
-// maintainView runs the periodic tasks that depend on the current View, and requests a new View if one of them needs it.
-func (n *Node) maintainView(now cluster.Instant) {
-	if now >= n.control.nextClockCheck {
-		n.control.nextClockCheck = now.Add(wallclock.CheckEvery)
-		n.Identity.Refresh(now)
-		n.storeOrigins()
-		n.checkClock(now)
-		n.finishCompletedMerges()
-		n.storeTimesFile(now)
-		n.applyOwnIntent(now)
-		n.confirmVotes()
-		n.updateRequests(now)
-		n.storeRecords()
-		n.requestViewForRecords(now)
+// renewLease publishes the lease's expiry. If the node has just regained its lease, the parked
+// requests run immediately.
+func (n *Node) renewLease() {
+	until := n.control.heartbeat.LeaseExpiry(n.control.membership.View())
+	now := n.host.Now()
+	isOutOfService := n.withdrawn.Load() || n.Records()[n.id].IsRemoved() || !n.control.liveness.MayServe(now)
+	isOutOfService = isOutOfService || now < n.disputedUntil
+	if n.control.membership.Frozen() || n.control.saidGoodbye || n.fatalProblem.Load() != nil || isOutOfService {
+		until = 0
 	}
 
-	n.dropSupersededReplicas(now)
-	n.requestViewForRepairs(now)
-	if n.Identity.SearchNeedsView() {
-		n.control.membership.WantView(now)
+	if regained := n.setLeaseExpiry(now, until); !regained {
+		return
+	}
+
+	n.recordServingTime(now)
+	for _, ns := range n.namespaces {
+		ns.tickShards(nil)
 	}
 }
 

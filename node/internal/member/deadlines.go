@@ -83,14 +83,14 @@ const maxTimeout = time.Minute
 
 // requestDeadline returns the deadline of a request on this node's clock, and false if it has passed.
 // timeoutMS is the timeout that remained at sentMS; zero means Config.DefaultTimeout.
-func (n *Node) requestDeadline(s *Session, now cluster.Instant, sentMS, timeoutMS uint32) (cluster.Instant, bool) {
+func (rh *requestHandler) requestDeadline(s *Session, now cluster.Instant, sentMS, timeoutMS uint32) (cluster.Instant, bool) {
 	timeout := min(time.Duration(timeoutMS)*time.Millisecond, maxTimeout)
 	if timeoutMS == 0 {
-		timeout = n.cfg.DefaultTimeout
+		timeout = rh.cfg.DefaultTimeout
 	}
 	remaining := s.queueDelay.remainingTime(sentMS, time.Duration(now).Milliseconds(), timeout)
 	if remaining <= 0 {
-		n.overdueRequests.Add(1)
+		rh.overdueRequests.Add(1)
 	}
 	return now.Add(remaining), remaining > 0
 }

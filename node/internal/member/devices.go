@@ -112,36 +112,15 @@ func (ns *Namespace) stalledReplicas() (sets []partition.StalledSet) {
 }
 
 // dropSupersededReplicas drops the offline replicas that other nodes have replaced.
-func (n *Node) dropSupersededReplicas(now cluster.Instant) {
-	for _, ns := range n.namespaces {
-		committed := ns.CommittedPlan()
-		if committed == nil || !ns.devices.mayHaveOffline {
-			continue
-		}
-
-		stored := ns.membersThatStored(committed)
-		ns.withMigrationCore(func(core *migrate.Core) {
-			core.DropSuperseded(now, stored)
-			ns.devices.mayHaveOffline = core.Progress().Offline > 0
-		})
-	}
-}
-
-// quiesceForDevices keeps the node quiesced for as long as all its devices have failed.
-func (n *Node) quiesceForDevices(now cluster.Instant) {
-	switch must := n.AllDevicesFailed(); {
-	case must && !n.quiesced.Swap(true):
-		n.quiescedForDevices.Store(true)
-	case !must && n.quiescedForDevices.Swap(false):
-		n.quiesced.Store(false)
-	default:
+func (ns *Namespace) dropSupersededReplicas(now cluster.Instant) {
+	committed := ns.CommittedPlan()
+	if committed == nil || !ns.devices.mayHaveOffline {
 		return
 	}
 
-	n.announceQuiesced(now)
-}
-
-// AllDevicesFailed reports whether all devices of all namespaces have failed.
-func (n *Node) AllDevicesFailed() bool {
-	return len(n.namespaces) > 0 && !slices.ContainsFunc(n.namespaces, func(ns *Namespace) bool { return !ns.IsWithoutDevice() })
+	stored := ns.membersThatStored(committed)
+	ns.withMigrationCore(func(core *migrate.Core) {
+		core.DropSuperseded(now, stored)
+		ns.devices.mayHaveOffline = core.Progress().Offline > 0
+	})
 }

@@ -43,8 +43,8 @@ func (a flushAdapter) IsOverdueOn(n cluster.NodeID, pid int) bool {
 func (a flushAdapter) IsFull(pid int) bool { return a.store.Fullness(pid, 0) >= 1 }
 
 // overdueReplicas returns the value for progress.Report.Overdue.
-func (n *Node) overdueReplicas(now cluster.Instant) (o wire.Overdue) {
-	for _, ns := range n.namespaces {
+func (pr *progressReporter) overdueReplicas(now cluster.Instant) (o wire.Overdue) {
+	for _, ns := range pr.namespaces {
 		o = o.With(ns.id, ns.store.PartitionsUnflushedBefore(now.Add(-announceOverdueAge)))
 	}
 	return o

@@ -12,6 +12,17 @@ import (
 	"headroom/node/wire"
 )
 
+// forwarder tracks the requests that this node has forwarded, and relays their responses or fails them.
+type forwarder struct {
+	*env
+	responder *responder
+
+	forwards forwardTable
+}
+
+// ForwardsInFlight returns the number of forwarded requests in flight.
+func (f *forwarder) ForwardsInFlight() int { return f.forwards.len() }
+
 // tryForward forwards a LocalCaller's request if another node is its master. It takes no shard's lock.
 func (ns *Namespace) tryForward(q *txn.Request) (ok bool) {
 	to := ns.Routes.ForwardsTo(q.Digest.Partition())
@@ -127,13 +138,13 @@ func nameHashTag(name string) uint64 { return hashName(name)&tagMask | tagMarker
 
 // matchesLocalNamespace reports whether the namespace number in a forwarded request refers to the same
 // namespace on this node as on the sender.
-func (n *Node) matchesLocalNamespace(id uint64, number uint8) bool {
-	return int(number) < len(n.namespaces) && n.namespaces[number].nameHashTag == id&tagMask
+func (nt *namespaceTable) matchesLocalNamespace(id uint64, number uint8) bool {
+	return int(number) < len(nt.namespaces) && nt.namespaces[number].nameHashTag == id&tagMask
 }
 
 // relayForwardedReply relays the response to a forwarded request.
-func (n *Node) relayForwardedReply(c framing.Conn, s *Session, h wire.Header, payload []byte) {
-	request, ok := n.forwards.take(uint32(h.ID))
+func (f *forwarder) relayForwardedReply(c framing.Conn, s *Session, h wire.Header, payload []byte) {
+	request, ok := f.forwards.take(uint32(h.ID))
 	if !ok {
 		return // the request has already timed out
 	}
@@ -153,59 +164,22 @@ func (n *Node) relayForwardedReply(c framing.Conn, s *Session, h wire.Header, pa
 		*r = wire.Reply{Status: request.statusIfLost()}
 	}
 
-	if r.Status == wire.StatusTimeout && n.host.Now() < request.deadline {
+	if r.Status == wire.StatusTimeout && f.host.Now() < request.deadline {
 		r.Status = wire.StatusNotMaster // the master has overestimated the request's age, so the client retries
 	}
-	if n.shedRelayedReplyIfBusy(&request, r) {
+	if f.responder.shedRelayedReplyIfBusy(&request, r) {
 		*r = wire.Reply{Status: wire.StatusBusy}
 	}
 
 	if request.origin.StageTimes != nil {
 		request.origin.StageTimes.MasterStages = new(stages)
 	}
-	n.reply(request.origin, r)
-}
-
-// PeerDisconnected handles the loss of the connection to peer. It fails the requests forwarded to peer, and schedules
-// the retransmission of other unanswered messages. It also fails all overdue forwarded requests.
-func (n *Node) PeerDisconnected(peer cluster.NodeID) {
-	n.StripeLost(peer, 0)
-	n.failForwards(func(r *forwardedRequest) bool { return r.node == peer })
-}
-
-// StripeLost schedules the retransmission of the writes and queries that peer has not responded to, because a
-// replication connection has closed. It fails the requests that were forwarded on an optional stripe. Stripe 0 has
-// several connections, and the Host calls PeerDisconnected if it loses one that has carried this node's requests.
-func (n *Node) StripeLost(peer cluster.NodeID, stripe int) {
-	for _, ns := range n.namespaces {
-		ns.handleConnectionLost(peer)
-	}
-	if stripe != 0 {
-		n.failForwards(func(r *forwardedRequest) bool { return r.node == peer && int(r.stripe) == stripe })
-	}
+	f.responder.reply(request.origin, r)
 }
 
 // failForwards fails the forwarded requests that are overdue or whose connection is lost. isLost may be nil.
-func (n *Node) failForwards(isLost func(*forwardedRequest) bool) {
-	for _, r := range n.forwards.takeFailed(n.host.Now(), isLost) {
-		n.reply(r.origin, &wire.Reply{Status: r.statusIfLost()})
+func (f *forwarder) failForwards(isLost func(*forwardedRequest) bool) {
+	for _, r := range f.forwards.takeFailed(f.host.Now(), isLost) {
+		f.responder.reply(r.origin, &wire.Reply{Status: r.statusIfLost()})
 	}
-}
-
-// SweepEvery is the interval at which SweepRequests must be called while anything is in flight.
-const SweepEvery = 10 * time.Millisecond
-
-// SweepRequests retransmits unanswered messages and times out overdue requests. It reports whether anything
-// is in flight.
-func (n *Node) SweepRequests() (busy bool) {
-	var delays ackDelays
-	for _, ns := range n.namespaces {
-		busy = ns.tickShards(delays.add) || busy
-		if ns.isStrong() && ns.votes.Barrier.Tick() {
-			busy = true
-		}
-	}
-	n.slowness.ackDelays.Store(delays.byNode)
-	n.failForwards(nil)
-	return busy || n.forwards.len() > 0
 }

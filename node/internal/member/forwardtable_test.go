@@ -73,7 +73,7 @@ func TestOneClientCanFillTheForwardTable(t *testing.T) {
 }
 
 func TestALostStripeFailsOnlyItsForwardedRequests(t *testing.T) {
-	n := &Node{host: &isolatedHost{}}
+	n := New(Config{Host: &isolatedHost{}})
 	add := func(node cluster.NodeID, stripe uint8) uint32 {
 		id, _ := n.forwards.add(&forwardedRequest{node: node, stripe: stripe, deadline: cluster.Never})
 		return id

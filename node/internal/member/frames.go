@@ -1,6 +1,7 @@
 package member
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -9,6 +10,7 @@ import (
 	"headroom/node/internal/member/stats"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
+	"headroom/node/storage"
 	"headroom/node/wire"
 )
 
@@ -52,9 +54,9 @@ type Session struct {
 
 // sharedClock returns a clock reading that a few frames share, as the records of a batch do. The frames have arrived
 // together, because HandleInputDrained discards the reading.
-func (s *Session) sharedClock(n *Node) txn.ClockReading {
+func (s *Session) sharedClock(l *lease) txn.ClockReading {
 	if s.clockUsesLeft == 0 {
-		s.clock, s.clockUsesLeft = n.Now(), recordsPerClockRead
+		s.clock, s.clockUsesLeft = l.Now(), recordsPerClockRead
 	}
 	s.clockUsesLeft--
 	return s.clock
@@ -83,6 +85,14 @@ func (n *Node) Receive(c framing.Conn, s *Session, h wire.Header, payload []byte
 	}
 	if !isKnownKind {
 		c.Close(fmt.Errorf("%w: kind %d on a %v connection", wire.ErrFrame, h.Kind, s.Class))
+	}
+}
+
+// HandleInputDrained reports that Receive has been called for all frames that have arrived on a connection.
+func (n *Node) HandleInputDrained(s *Session) {
+	s.clockUsesLeft = 0
+	if s.heldBatch != nil {
+		s.flushHeldBatch()
 	}
 }
 
@@ -193,6 +203,46 @@ func (n *Node) receiveMigrate(c framing.Conn, s *Session, h wire.Header, payload
 	}
 }
 
+// receiveConfirmVote passes a voter's response to the namespace's read barrier. The low byte of the frame ID is
+// the namespace, and the rest is the sequence number of the confirmation round.
+func (n *Node) receiveConfirmVote(c framing.Conn, from cluster.NodeID, h wire.Header, payload []byte) {
+	r := wire.NewReader(payload)
+	confirmed := r.Bool()
+	nsIndex := int(uint8(h.ID))
+	if err := r.Done(); err != nil || nsIndex >= len(n.namespaces) || !n.namespaces[nsIndex].isStrong() {
+		c.Close(framing.BadFrameError(err))
+		return
+	}
+	n.namespaces[nsIndex].votes.Barrier.Receive(from, h.ID>>8, confirmed)
+}
+
+// receiveCutoffs handles a member's KindCutoffs message.
+func (n *Node) receiveCutoffs(c framing.Conn, from cluster.NodeID, h wire.Header, payload []byte) {
+	// The frame ID carries the sender's evict.Load.Capacity.
+	m := wire.Cutoffs{Capacity: h.ID}
+	err := m.Parse(payload)
+	theirs, bad := storage.ParseCutoffs(m.Cutoffs)
+	if err = errors.Join(err, bad); err != nil {
+		c.Close(err)
+		return
+	}
+	at := slices.IndexFunc(n.namespaces, func(ns *Namespace) bool { return ns.cfg.Name == m.Namespace })
+	if at < 0 {
+		return
+	}
+	n.namespaces[at].Eviction.Receive(from, theirs, &m)
+}
+
+// receiveSeal handles another member's report of its progress in sealing the View.
+func (n *Node) receiveSeal(c framing.Conn, from cluster.NodeID, payload []byte) {
+	var m wire.Seal
+	if err := m.Parse(payload); err != nil {
+		c.Close(err)
+		return
+	}
+	n.host.Post(func(cluster.Instant) { n.control.sealer.Receive(from, m) })
+}
+
 // receiveReplicaRequest handles a request from another node's transaction core: a replicated write, an
 // unacknowledged write that the previous master hands over (an adoption), or a duplicate resolution query for this
 // node's version of a record.
@@ -216,7 +266,7 @@ func (n *Node) receiveReplicaRequest(c framing.Conn, s *Session, h wire.Header, 
 	}
 
 	n.namespaces[nsIndex].withPartitionCore(pid, func(core *txn.Core) {
-		core.Receive(s.sharedClock(n), txn.RequestSource{Conn: c, ID: h.ID}, h.Kind, &s.replicateMsg, &s.resolveMsg)
+		core.Receive(s.sharedClock(&n.lease), txn.RequestSource{Conn: c, ID: h.ID}, h.Kind, &s.replicateMsg, &s.resolveMsg)
 	})
 	n.namespaces[nsIndex].checkReplicaSpace(pid)
 }
@@ -230,8 +280,9 @@ func (n *Node) receiveReplicaResponse(c framing.Conn, s *Session, h wire.Header,
 	}
 
 	if h.Kind == wire.KindReplicated {
-		n.namespaces[nsIndex].withShardCore(shard,
-			func(core *txn.Core) { core.ReceiveReplicated(s.sharedClock(n), s.Peer, id, wire.Status(payload[0])) })
+		n.namespaces[nsIndex].withShardCore(shard, func(core *txn.Core) {
+			core.ReceiveReplicated(s.sharedClock(&n.lease), s.Peer, id, wire.Status(payload[0]))
+		})
 		return
 	}
 

@@ -35,7 +35,7 @@ func (s *scanner) holdPage() {
 			Kind:      wire.KindGetHeader,
 			From:      txn.RequestSource{Conn: h},
 			Forwarded: true, // only this node's response says anything about the page
-			Deadline:  s.n.host.Now().Add(s.n.cfg.DefaultTimeout),
+			Deadline:  s.handler.host.Now().Add(s.handler.cfg.DefaultTimeout),
 		})
 	}
 

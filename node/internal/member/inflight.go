@@ -25,18 +25,18 @@ type ThrottledConn interface {
 const minReservedBytes = 512
 
 // reserveResponseBytes counts a response to conn as in flight. Negative bytes free the reservation.
-func (n *Node) reserveResponseBytes(conn any, bytes int) {
+func (rs *responder) reserveResponseBytes(conn any, bytes int) {
 	if -minReservedBytes < bytes && bytes < minReservedBytes {
 		return
 	}
 	if t, ok := conn.(ThrottledConn); ok {
 		t.Reserve(bytes)
 	} else {
-		n.cfg.InFlightBudget.Add(bytes)
+		rs.cfg.InFlightBudget.Add(bytes)
 	}
 }
 
-// reserveRecordBytes reserves the size of the stored record if a request reads it. Node.reply
+// reserveRecordBytes reserves the size of the stored record if a request reads it. responder.reply
 // frees the reservation.
 func (ns *Namespace) reserveRecordBytes(q *txn.Request) {
 	if !q.ReplacesRecord() {
@@ -55,10 +55,10 @@ func (ns *Namespace) batchReplySize(digests []record.Digest) (bytes int) {
 
 // shedRequestIfBusy reports whether work of the given size must be rejected with StatusBusy. It applies to
 // frames from other nodes, which cannot wait until the in-flight budget has space.
-func (n *Node) shedRequestIfBusy(conn any, size int) bool {
+func (rs *responder) shedRequestIfBusy(conn any, size int) bool {
 	t, ok := conn.(ThrottledConn)
-	if n.cfg.InFlightBudget.Exceeded(size) || (ok && t.Backlogged()) {
-		n.cfg.InFlightBudget.CountRejection()
+	if rs.cfg.InFlightBudget.Exceeded(size) || (ok && t.Backlogged()) {
+		rs.cfg.InFlightBudget.CountRejection()
 		return true
 	}
 	return false
@@ -67,10 +67,10 @@ func (n *Node) shedRequestIfBusy(conn any, size int) bool {
 // shedRelayedReplyIfBusy reports whether the response to a forwarded read must be replaced by StatusBusy.
 // This node did not know the record's size when it forwarded the read, so it reserved no memory for the
 // response.
-func (n *Node) shedRelayedReplyIfBusy(e *forwardedRequest, r *wire.Reply) bool {
+func (rs *responder) shedRelayedReplyIfBusy(e *forwardedRequest, r *wire.Reply) bool {
 	const minShedBytes = inflight.LargeRequestBytes / 16
 	exceedsReservation := len(r.Bins) >= minShedBytes && len(r.Bins) > e.origin.ReservedBytes
-	return e.isRead && exceedsReservation && n.shedRequestIfBusy(e.origin.Conn, 0)
+	return e.isRead && exceedsReservation && rs.shedRequestIfBusy(e.origin.Conn, 0)
 }
 
 // TrimBuffers frees the session's scratch buffers that are larger than limit bytes. Call it after HandleInputDrained.

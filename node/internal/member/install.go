@@ -86,6 +86,20 @@ func (n *Node) applyStoredView(in *installation, truncationErrs []error) {
 	n.control.dataDir.start(n.host, n.finishInstall, writes...)
 }
 
+// namespaceNumberWrites returns the write that stores the namespace numbers, unless they are up to date.
+func (n *Node) namespaceNumberWrites() []func() bool {
+	write := n.control.knownNamespaces.PendingWrite(n.cfg.Dir)
+	if write == nil {
+		return nil
+	}
+	return []func() bool{func() bool {
+		if err := write(); err != nil {
+			n.log.Warn("cannot store the namespace numbers", "err", err)
+		}
+		return true
+	}}
+}
+
 func (n *Node) finishInstall() {
 	c, v := &n.control, n.view.Load()
 	c.install = nil

@@ -1,9 +1,12 @@
 package member
 
 import (
+	"sync/atomic"
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/nodetime"
+	"headroom/node/internal/protocol/txn"
 )
 
 // MaxClockDivergence is how far the wall clock may move against the monotonic clock before the lease is
@@ -11,43 +14,51 @@ import (
 // valid.
 const MaxClockDivergence = 50 * time.Millisecond
 
-// renewLease publishes the lease's expiry. If the node has just regained its lease, the parked
-// requests run immediately.
-func (n *Node) renewLease() {
-	until := n.control.heartbeat.LeaseExpiry(n.control.membership.View())
-	now := n.host.Now()
-	isOutOfService := n.withdrawn.Load() || n.Records()[n.id].IsRemoved() || !n.control.liveness.MayServe(now)
-	isOutOfService = isOutOfService || now < n.records.disputedUntil
-	if n.control.membership.Frozen() || n.control.saidGoodbye || n.fatalProblem.Load() != nil || isOutOfService {
-		until = 0
-	}
+// lease holds the time until which this node may serve. The control plane renews it (Node.renewLease), and every request
+// reads it together with the clocks.
+type lease struct {
+	*env
+	clock *nodetime.Clock
 
-	previous := cluster.Instant(n.leaseExpiry.Swap(int64(until)))
-	regained := previous <= now && now < until
-	if !regained {
-		return
-	}
+	leaseExpiry     atomic.Int64 // the cluster.Instant until which this node may serve
+	wallClockOffset atomic.Int64 // nanoseconds by which the wall clock was ahead of the monotonic one at the last ResetSleepBaseline
+}
 
-	n.recordServingTime(now)
-	for _, ns := range n.namespaces {
-		ns.tickShards(nil)
-	}
+// setLeaseExpiry publishes the expiry, and reports whether the node has a lease at now that it lacked before.
+func (l *lease) setLeaseExpiry(now, until cluster.Instant) (regained bool) {
+	previous := cluster.Instant(l.leaseExpiry.Swap(int64(until)))
+	return previous <= now && now < until
+}
+
+// isLeasedAt reports whether the lease lasts beyond now. Unlike Now, it does not check whether the machine has slept.
+func (l *lease) isLeasedAt(now cluster.Instant) bool {
+	return cluster.Instant(l.leaseExpiry.Load()) > now
+}
+
+// DropLease releases the lease until the control plane renews it. It may be called from any goroutine, even while the
+// control plane is stalled.
+func (l *lease) DropLease() { l.leaseExpiry.Store(0) }
+
+// Now reads the node's clocks once.
+func (l *lease) Now() txn.ClockReading {
+	now, wall := l.host.Clocks()
+	return txn.ClockReading{Mono: now, WallMS: l.clock.NowMS(now), LeaseExpiry: l.leaseExpiryAt(now, wall)}
 }
 
 // leaseExpiryAt returns the lease's expiry, given a simultaneous reading of both clocks. If the clocks
 // have diverged, the machine may have slept, and leaseExpiryAt returns zero until the control plane has
 // checked. A read that was in flight during the sleep is therefore not served.
-func (n *Node) leaseExpiryAt(now cluster.Instant, wall int64) cluster.Instant {
-	divergence := time.Duration(wall - int64(now) - n.wallClockOffset.Load())
+func (l *lease) leaseExpiryAt(now cluster.Instant, wall int64) cluster.Instant {
+	divergence := time.Duration(wall - int64(now) - l.wallClockOffset.Load())
 	if divergence > MaxClockDivergence || divergence < -MaxClockDivergence {
 		return 0
 	}
-	return cluster.Instant(n.leaseExpiry.Load())
+	return cluster.Instant(l.leaseExpiry.Load())
 }
 
 // ResetSleepBaseline records the current offset between the wall clock and the monotonic clock as the baseline for
 // detecting sleep. The caller reads the clocks first, and then checks whether the machine has slept. If it
 // has, the caller must call HandleResume before ResetSleepBaseline.
-func (n *Node) ResetSleepBaseline(now cluster.Instant, wall int64) {
-	n.wallClockOffset.Store(wall - int64(now))
+func (l *lease) ResetSleepBaseline(now cluster.Instant, wall int64) {
+	l.wallClockOffset.Store(wall - int64(now))
 }

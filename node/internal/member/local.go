@@ -10,14 +10,14 @@ import (
 // Submit runs a LocalCaller's single-record request, forwarding it to the record's master if necessary.
 // q.From.Conn must be the LocalCaller, which may get the response before Submit returns. q is valid only
 // during the call.
-func (n *Node) Submit(q *txn.Request) {
-	ns := n.namespaces[q.Namespace]
-	if n.hasLeft() {
-		n.reply(q.From, &wire.Reply{Status: wire.StatusShuttingDown})
+func (rh *requestHandler) Submit(q *txn.Request) {
+	ns := rh.namespaces[q.Namespace]
+	if rh.service.hasLeft() {
+		rh.responder.reply(q.From, &wire.Reply{Status: wire.StatusShuttingDown})
 		return
 	}
 	if ns.skipsReadTouch(q) {
-		n.reply(q.From, &wire.Reply{})
+		rh.responder.reply(q.From, &wire.Reply{})
 		return
 	}
 
@@ -48,9 +48,9 @@ func (ns *Namespace) skipsReadTouch(q *txn.Request) bool {
 }
 
 // ScanPage runs q and sends the wire.ScanReply to c.
-func (n *Node) ScanPage(c framing.Conn, q wire.Scan) {
-	p := &scanner{n: n, namespace: n.namespaces[q.Namespace], conn: c, request: q}
-	if p.namespace.readsFromDevice && n.host.Fetch(p.namespace, p) {
+func (rh *requestHandler) ScanPage(c framing.Conn, q wire.Scan) {
+	p := &scanner{handler: rh, namespace: rh.namespaces[q.Namespace], conn: c, request: q}
+	if p.namespace.readsFromDevice && rh.host.Fetch(p.namespace, p) {
 		return
 	}
 	p.Read()
@@ -59,8 +59,8 @@ func (n *Node) ScanPage(c framing.Conn, q wire.Scan) {
 
 // Replicas returns a namespace's View, and a function that appends the members that hold a
 // partition, acting master first. Both are nil before the first View.
-func (n *Node) Replicas(nsIndex int) (v *cluster.View, of func(pid int, dst []uint16) []uint16) {
-	ns := n.namespaces[nsIndex]
+func (nt *namespaceTable) Replicas(nsIndex int) (v *cluster.View, of func(pid int, dst []uint16) []uint16) {
+	ns := nt.namespaces[nsIndex]
 	committed := ns.CommittedPlan()
 	if committed == nil {
 		return nil, nil

@@ -15,8 +15,8 @@ const maxLookupBytes = 16 << 10
 //
 // A replica does not serve the get. It lacks a write that its master has abandoned (see txn.MissedWrite) but returns to
 // readers, so a client behind a load balancer could read the new value and then the old one.
-func (n *Node) Lookup(nsIndex int, d *record.Digest, dst []byte, isUse bool) (r wire.Reply, body []byte, ok bool) {
-	ns := n.namespaces[nsIndex]
+func (rh *requestHandler) Lookup(nsIndex int, d *record.Digest, dst []byte, isUse bool) (r wire.Reply, body []byte, ok bool) {
+	ns := rh.namespaces[nsIndex]
 	read, ok := ns.beginLookup(d)
 	if !ok {
 		return r, dst, false
@@ -24,7 +24,7 @@ func (n *Node) Lookup(nsIndex int, d *record.Digest, dst []byte, isUse bool) (r 
 	if read.meta, read.body, read.found, ok = ns.store.GetNonblocking(d, dst); !ok {
 		return r, dst, false
 	}
-	r, ok = read.finishLookup(d, isUse, n.Now())
+	r, ok = read.finishLookup(d, isUse, rh.lease.Now())
 	return r, read.body, ok
 }
 

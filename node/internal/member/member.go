@@ -72,7 +72,6 @@ import (
 	"cmp"
 	"log/slog"
 	"math/rand/v2"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -85,10 +84,8 @@ import (
 	"headroom/node/internal/member/peers"
 	"headroom/node/internal/member/progress"
 	"headroom/node/internal/member/quorum"
-	"headroom/node/internal/member/repair"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
-	"headroom/node/internal/protocol/txn"
 	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/internal/protocol/wallclock"
 	"headroom/node/partition"
@@ -198,48 +195,75 @@ type Config struct {
 }
 
 // Node is a node of the cluster. Call OpenNamespace for each namespace, then Join.
+//
+// Node connects its parts, dispatches frames (frames.go) and ticks (sweep.go), and runs the control plane, which involves
+// all parts. A part's struct lists the other parts that it uses, and then the state that it owns. The first three parts use no
+// other, and the parts that need them embed them. A Namespace is not a part, and may use the whole Node.
+//
+//	env               member.go          the configuration, the Host and the log
+//	viewState         viewstate.go       the committed View, and whether the node is frozen
+//	namespaceTable    namespacetable.go  the namespaces, and the numbers that clients use for them
+//
+//	controlPlane      control.go         the heartbeat, liveness and membership cores, and the View that is being stored
+//	lease             lease.go           the time until which the node may serve
+//	memberRecords     records.go         the cluster's member records, and their file
+//	memberRequests    memberrequests.go  the removals and additions that wait for a View
+//	revisionExchange  revisions.go       the disputes about forced removals
+//	serviceState      service.go         whether the node is leaving, quiesced, withdrawn or permanently stopped
+//	handover          stop.go            the waits of a leaving node
+//	absenceTracker    nodetime.go        the absences of nodes, and the fill delay
+//	tombstonePurger   purge.go           the time of the next purge
+//	progressReporter  progress.go        the members' progress reports
+//	slowness          slow.go            the slow members, and the delays of their acknowledgements
+//	joinHistory       readiness.go       whether this process has met other nodes
+//
+//	clientRegistry    clients.go         the clients' connections, and their partition map
+//	accessControl     permissions.go     the count of denied requests
+//	requestHandler    requests.go        the count of overdue requests
+//	forwarder         forward.go         the forwarded requests in flight
+//	responder         replies.go         no state; it sends responses
+//	xdrReceiver       xdrreceive.go      no state; it serves the links of other clusters
 type Node struct {
-	cfg        Config
-	id         cluster.NodeID
-	host       Host
-	log        *slog.Logger
-	control    controlPlane
-	namespaces []*Namespace
+	env
+	viewState
+	namespaceTable
 
-	redisNamespace, redisAddr string // see AnnounceRedis
+	control controlPlane
+	lease
+	memberRecords
+	memberRequests
+	revisionExchange
+	serviceState
+	handover
+	absenceTracker
+	tombstonePurger
+	progressReporter
+	slowness
+	joinHistory
+
+	clientRegistry
+	accessControl
+	requestHandler
+	forwarder
+	responder
+	xdrReceiver
 
 	// The Host may use these components, but only their methods that are safe for concurrent use.
 	Clock      *nodetime.Clock
 	Identity   *identity.Tracker
-	Progress   *progress.Exchange
 	Peers      *peers.Filter
 	Rejections peers.Rejections
 
-	records     memberRecords
-	absences    *nodetime.Absences
-	forwards    forwardTable
-	clients     clientRegistry
-	absentees   repair.Absentees
-	joinHistory joinHistory
-	slowness    slowness
-	progressMu  sync.Mutex // serializes SendProgress; taken before the locks of the cores
+	livePeers                 atomic.Pointer[PeerSnapshot]
+	redisNamespace, redisAddr string // see AnnounceRedis
+}
 
-	view               atomic.Pointer[cluster.View]
-	numbering          atomic.Pointer[namespaceNumbering] // the namespace numbers that clients use; nil before the first View
-	livePeers          atomic.Pointer[PeerSnapshot]
-	leaseExpiry        atomic.Int64 // the cluster.Instant until which this node may serve
-	wallClockOffset    atomic.Int64 // nanoseconds by which the wall clock was ahead of the monotonic one at the last ResetSleepBaseline
-	viewCommittedAtMS  atomic.Int64 // when the current View took effect, in Unix milliseconds
-	frozen             atomic.Bool
-	leaving            atomic.Bool
-	quiesced           atomic.Bool            // set by an operator, or when all devices have failed; not persisted
-	quiescedForDevices atomic.Bool            // quiesced is set only because devices have failed
-	withdrawn          atomic.Bool            // the node is taken out of service; see SetWithdrawn
-	fatalProblem       atomic.Pointer[string] // why this node has permanently stopped serving, or nil
-	dispensableSince   atomic.Int64           // the cluster.Instant since which the others can serve without this leaving node, or zero
-	forwardsWaitStart  atomic.Int64           // the cluster.Instant at which a leaving node began to wait for its forwarded requests
-	overdueRequests    atomic.Uint64
-	deniedRequests     denialCounter
+// env is a node's configuration and its access to the machine. It is immutable.
+type env struct {
+	cfg  Config
+	id   cluster.NodeID
+	host Host
+	log  *slog.Logger
 }
 
 // New returns a Node without namespaces that is in no cluster.
@@ -249,63 +273,50 @@ func New(cfg Config) *Node {
 	if cfg.NewTable == nil {
 		cfg.NewTable = partition.NewTable
 	}
-	n := &Node{cfg: cfg, id: cfg.Node, host: cfg.Host, log: cfg.Log}
+	n := &Node{env: env{cfg: cfg, id: cfg.Node, host: cfg.Host, log: cfg.Log}}
 	n.Identity = identity.New(identity.Config{Node: n, ClusterKey: hashName(cfg.Cluster), Dir: cfg.Dir, Log: cfg.Log,
 		CountNodes: cfg.CountNodes})
 	n.control.sealer = quorum.NewSealer(n.id, n.host, n.IsFrozen)
-	n.Progress = progress.New(progress.Config{Self: n.id, Sender: n.host, OnStopWrites: n.applyStopWrites})
 	n.Peers = peers.NewFilter(n.host, n.log)
 	n.Clock = nodetime.NewClock(n.host, n.log, cfg.ClockTolerance)
+
+	n.connectParts()
+	n.Progress = progress.New(progress.Config{Self: n.id, Sender: n.host, OnStopWrites: n.applyStopWrites})
 	n.absences = nodetime.NewAbsences(n.Clock, cfg.Dir)
 	return n
 }
 
+// connectParts gives each part the parts that it uses. n.Clock must be set. The cores do not exist before Join, so a part
+// reaches them through the controlPlane.
+func (n *Node) connectParts() {
+	e, view, namespaces := &n.env, &n.viewState, &n.namespaceTable
+	control, records, service, absent := &n.control, &n.memberRecords, &n.serviceState, &n.absenceTracker
+
+	n.lease = lease{env: e, clock: n.Clock}
+	n.memberRecords = memberRecords{env: e, viewState: view, namespaceTable: namespaces}
+	n.memberRequests = memberRequests{env: e, viewState: view, namespaceTable: namespaces,
+		control: control, records: records, service: service, absent: absent, locateCopies: n.Copies}
+	n.revisionExchange = revisionExchange{env: e, viewState: view, records: records, lease: &n.lease, onChange: n.applyChangedRecords}
+	n.serviceState = serviceState{env: e, viewState: view, namespaceTable: namespaces,
+		control: control, records: records, lease: &n.lease}
+	n.handover = handover{env: e, viewState: view, namespaceTable: namespaces,
+		records: records, service: service, progress: &n.progressReporter, slowness: &n.slowness, forwarder: &n.forwarder}
+	n.absenceTracker = absenceTracker{env: e, viewState: view, namespaceTable: namespaces,
+		control: control, records: records, lease: &n.lease, clock: n.Clock}
+	n.tombstonePurger = tombstonePurger{env: e, namespaceTable: namespaces, control: control, records: records, absent: absent}
+	n.progressReporter = progressReporter{env: e, viewState: view, namespaceTable: namespaces, lease: &n.lease, absent: absent}
+	n.slowness = slowness{env: e}
+
+	n.clientRegistry = clientRegistry{env: e, viewState: view, namespaceTable: namespaces, records: records, slowness: &n.slowness}
+	n.accessControl = accessControl{env: e, namespaceTable: namespaces}
+	n.requestHandler = requestHandler{env: e, namespaceTable: namespaces, lease: &n.lease, service: service, responder: &n.responder}
+	n.forwarder = forwarder{env: e, responder: &n.responder}
+	n.responder = responder{env: e, namespaceTable: namespaces}
+	n.xdrReceiver = xdrReceiver{env: e, namespaceTable: namespaces, lease: &n.lease, service: service}
+}
+
 // ID returns the node's ID.
-func (n *Node) ID() cluster.NodeID { return n.id }
+func (e *env) ID() cluster.NodeID { return e.id }
 
-// Namespaces returns the namespaces in the order in which they were opened.
-func (n *Node) Namespaces() []*Namespace { return n.namespaces }
-
-// View returns the View that this node has committed, or nil before the first.
-func (n *Node) View() *cluster.View { return n.view.Load() }
-
-// ViewCommittedAtMS returns when the current View took effect on this node, in milliseconds since the Unix epoch. It returns
-// zero if no View has taken effect yet.
-func (n *Node) ViewCommittedAtMS() int64 { return n.viewCommittedAtMS.Load() }
-
-// IsFrozen reports whether this node is frozen for a View change.
-func (n *Node) IsFrozen() bool { return n.frozen.Load() }
-
-// FatalProblem returns the reason why this node has permanently stopped serving, or "".
-func (n *Node) FatalProblem() string {
-	if p := n.fatalProblem.Load(); p != nil {
-		return *p
-	}
-	return ""
-}
-
-// OverdueRequests returns the number of requests that arrived too late to be worth serving.
-func (n *Node) OverdueRequests() uint64 { return n.overdueRequests.Load() }
-
-// ForwardsInFlight returns the number of forwarded requests in flight.
-func (n *Node) ForwardsInFlight() int { return n.forwards.len() }
-
-// Now reads the node's clocks once.
-func (n *Node) Now() txn.ClockReading {
-	now, wall := n.host.Clocks()
-	return txn.ClockReading{Mono: now, WallMS: n.Clock.NowMS(now), LeaseExpiry: n.leaseExpiryAt(now, wall)}
-}
-
-// hasLeft reports whether this node rejects requests because it has left its cluster.
-func (n *Node) hasLeft() bool {
-	if n.IsRemoved() {
-		return true
-	}
-	return n.leaving.Load() && !n.isMember()
-}
-
-// isMember reports whether this node, in this incarnation, is a member of its committed View.
-func (n *Node) isMember() bool {
-	v := n.view.Load()
-	return v != nil && v.Has(n.id, n.cfg.Inc)
-}
+// wakeControlPlane makes the Host call RunControlPlane. If the Host's queue is full, a call follows anyway.
+func (e *env) wakeControlPlane() { e.host.Post(func(cluster.Instant) {}) }

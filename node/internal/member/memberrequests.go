@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/copies"
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/registry"
 )
@@ -22,8 +23,18 @@ const (
 	maxRequestBackoff = 30 * time.Second
 )
 
-// memberRequests holds the changes of the members that this node wants a view to decide. Only the control plane uses it.
+// memberRequests holds the changes of the members that this node wants a view to decide. Only the control plane uses its state.
+// remove.go has the commands and their checks.
 type memberRequests struct {
+	*env
+	*viewState
+	*namespaceTable
+	control      *controlPlane
+	records      *memberRecords
+	service      *serviceState
+	absent       *absenceTracker
+	locateCopies func() copies.Answer
+
 	commands     map[cluster.NodeID]memberCommand
 	due          []registry.Request // the requests for the next report, which were checked in the current view
 	drainedSince cluster.Instant    // since when this draining node has held nothing, or zero
@@ -39,69 +50,71 @@ type memberCommand struct {
 }
 
 // submit adds a command, which replaces any other for its node.
-func (n *Node) submit(now cluster.Instant, q registry.Request) {
-	r := &n.records.requests
-	if r.commands == nil {
-		r.commands = map[cluster.NodeID]memberCommand{}
+func (mq *memberRequests) submit(now cluster.Instant, q registry.Request) {
+	if mq.commands == nil {
+		mq.commands = map[cluster.NodeID]memberCommand{}
 	}
-	r.commands[q.Node] = memberCommand{q, now.Add(MemberCommandTTL)}
-	r.nextViewAt, r.backoff = 0, 0
-	n.control.nextClockCheck = now
+	mq.commands[q.Node] = memberCommand{q, now.Add(MemberCommandTTL)}
+	mq.nextViewAt, mq.backoff = 0, 0
+	mq.control.nextClockCheck = now
 }
 
 // admitSuccessor requests the return of a removed ID, under which a node with a new data directory has appeared.
-func (n *Node) admitSuccessor(now cluster.Instant, id cluster.NodeID) {
-	if _, isPending := n.records.requests.commands[id]; !isPending {
-		n.submit(now, registry.Request{Node: id, To: n.Records()[id].Revision.Advance(registry.Member), ForSuccessor: true})
+func (mq *memberRequests) admitSuccessor(now cluster.Instant, id cluster.NodeID) {
+	if _, isPending := mq.commands[id]; !isPending {
+		mq.submit(now, registry.Request{Node: id, To: mq.records.Records()[id].Revision.Advance(registry.Member), ForSuccessor: true})
 	}
 }
 
 // updateRequests checks which requests are due, and asks for the view that decides them.
-func (n *Node) updateRequests(now cluster.Instant) {
-	r, records := &n.records.requests, n.Records()
-	maps.DeleteFunc(r.commands, func(id cluster.NodeID, c memberCommand) bool {
+func (mq *memberRequests) updateRequests(now cluster.Instant) {
+	records := mq.records.Records()
+	maps.DeleteFunc(mq.commands, func(id cluster.NodeID, c memberCommand) bool {
 		return now >= c.expiresAt || c.IsDone(records[id])
 	})
-	if n.frozen.Load() || n.numbering.Load() == nil || n.numbering.Load().CannotChangeMembers() || n.IsRemoved() {
+	if mq.frozen.Load() || mq.numbering.Load() == nil || mq.numbering.Load().CannotChangeMembers() || mq.records.IsRemoved() {
 		return
 	}
 
-	r.due = n.dueRequests(now)
+	mq.due = mq.dueRequests(now)
 	switch {
-	case len(r.due) == 0 && len(r.commands) == 0:
-		r.backoff = 0
-	case len(r.due) > 0 && now >= r.nextViewAt:
-		r.nextViewAt = now.Add(r.backoff)
-		r.backoff = min(max(2*r.backoff, time.Second/4), maxRequestBackoff)
-		n.control.membership.WantView(now)
+	case len(mq.due) == 0 && len(mq.commands) == 0:
+		mq.backoff = 0
+	case len(mq.due) > 0 && now >= mq.nextViewAt:
+		mq.nextViewAt = now.Add(mq.backoff)
+		mq.backoff = min(max(2*mq.backoff, time.Second/4), maxRequestBackoff)
+		mq.control.membership.WantView(now)
 	}
 }
 
+// forgetCheckedRequests discards the results of the checks, which hold only for one view.
+func (mq *memberRequests) forgetCheckedRequests() { mq.due, mq.drainedSince = nil, 0 }
+
 // dueRequests returns the requests that the current members can decide.
-func (n *Node) dueRequests(now cluster.Instant) (due []registry.Request) {
-	r, records := &n.records.requests, n.Records()
+func (mq *memberRequests) dueRequests(now cluster.Instant) (due []registry.Request) {
+	records := mq.records.Records()
 
 	// Another member may have started a removal since the command was checked.
-	unforced := n.unforcedRemovals()
-	mayStart := len(unforced) == 0 || n.checkRemoval(unforced, false) == nil
+	unforced := mq.unforcedRemovals()
+	mayStart := len(unforced) == 0 || mq.checkRemoval(unforced, false) == nil
 
-	isDrained := n.hasBeenDrained(now)
+	isDrained := mq.hasBeenDrained(now)
 	for _, id := range records.IDs() {
-		c, hasCommand := r.commands[id]
+		c, hasCommand := mq.commands[id]
 		absence, isAbsenceKnown := time.Duration(0), false
 		if records[id].IsDraining() {
-			absence, isAbsenceKnown = n.Departures()[id]
+			absence, isAbsenceKnown = mq.absent.Departures()[id]
 		}
-		isGone := n.View().Index(id) < 0 && (hasCommand || !isAbsenceKnown || absence >= drainRestartPeriod)
+		isGone := mq.View().Index(id) < 0 && (hasCommand || !isAbsenceKnown || absence >= drainRestartPeriod)
 		isGone = isGone && (hasCommand || !planted.Is(planted.AbsentDrainNeverEnds))
 
-		mayForce := c.Force && (c.ForSuccessor || id != n.id || !records[id].IsDraining() || n.mayEndDrain(id))
+		mayForce := c.Force && (c.ForSuccessor || id != mq.id || !records[id].IsDraining() || mq.mayEndDrain(id))
 		switch {
-		case mayForce, hasCommand && c.To.Intent() == registry.Member && n.WhyNoMajority() == "":
+		case mayForce, hasCommand && c.To.Intent() == registry.Member && mq.records.WhyNoMajority() == "":
 			due = append(due, c.Request)
 		case slices.Contains(unforced, id) && mayStart:
 			due = append(due, c.Request)
-		case records[id].IsDraining() && (isGone || id == n.id && isDrained) && n.checkFinish(id) == nil:
+		case records[id].IsDraining() && (isGone || id == mq.id && isDrained) && mq.checkFinish(id) == nil:
 			due = append(due, registry.Request{Node: id, To: records[id].Revision.Advance(registry.Removed)})
 		}
 	}
@@ -109,9 +122,9 @@ func (n *Node) dueRequests(now cluster.Instant) (due []registry.Request) {
 }
 
 // unforcedRemovals lists the nodes whose removal this node has accepted, but no view has started.
-func (n *Node) unforcedRemovals() (ids []cluster.NodeID) {
-	for id, c := range n.records.requests.commands {
-		if !c.Force && c.To.Intent() != registry.Member && !n.isBeingRemoved(id) {
+func (mq *memberRequests) unforcedRemovals() (ids []cluster.NodeID) {
+	for id, c := range mq.commands {
+		if !c.Force && c.To.Intent() != registry.Member && !mq.records.isBeingRemoved(id) {
 			ids = append(ids, id)
 		}
 	}
@@ -121,13 +134,12 @@ func (n *Node) unforcedRemovals() (ids []cluster.NodeID) {
 
 // hasBeenDrained reports whether this draining node has held no replica for drainedGracePeriod. It counts on no other node, so
 // any number of nodes may drain at once.
-func (n *Node) hasBeenDrained(now cluster.Instant) bool {
-	r := &n.records.requests
-	isDrained := n.intent() == registry.Draining && (n.Copies().Drained || planted.Is(planted.RemovedBeforeDrained))
+func (mq *memberRequests) hasBeenDrained(now cluster.Instant) bool {
+	isDrained := mq.records.intent() == registry.Draining && (mq.locateCopies().Drained || planted.Is(planted.RemovedBeforeDrained))
 	if !isDrained {
-		r.drainedSince = 0
-	} else if r.drainedSince == 0 {
-		r.drainedSince = now
+		mq.drainedSince = 0
+	} else if mq.drainedSince == 0 {
+		mq.drainedSince = now
 	}
-	return isDrained && now.Sub(r.drainedSince) >= drainedGracePeriod
+	return isDrained && now.Sub(mq.drainedSince) >= drainedGracePeriod
 }

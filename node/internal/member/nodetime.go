@@ -6,64 +6,51 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/nodetime"
+	"headroom/node/internal/member/repair"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/lineage"
 	"headroom/node/partition"
-	"headroom/node/wire"
 )
 
+// absenceTracker tracks for how long other nodes have been absent, and for how long this node was.
+type absenceTracker struct {
+	*env
+	*viewState
+	*namespaceTable
+	control *controlPlane
+	records *memberRecords
+	lease   *lease
+	clock   *nodetime.Clock
+
+	absences  *nodetime.Absences
+	absentees repair.Absentees // the absent nodes for which fills wait; see standin.go
+}
+
 // reportAbsences adds the absence times and the age of this node's data to its report for a proposed view.
-func (n *Node) reportAbsences(r *partition.MemberReport, members []cluster.Member) {
-	n.absences.Core.AddToReport(n.absences.Time(n.host.Now()), r, n.view.Load(), members)
-	r.Settings.DataAge.HasSetAside = slices.ContainsFunc(n.namespaces, func(ns *Namespace) bool { return len(ns.setAsidePartitions()) > 0 })
+func (at *absenceTracker) reportAbsences(r *partition.MemberReport, members []cluster.Member) {
+	at.absences.Core.AddToReport(at.absences.Time(at.host.Now()), r, at.view.Load(), members)
+
+	hasSetAside := func(ns *Namespace) bool { return len(ns.setAsidePartitions()) > 0 }
+	r.Settings.DataAge.HasSetAside = slices.ContainsFunc(at.namespaces, hasSetAside)
 }
 
 // tickAbsences advances the time of the absence tracker. Call it after each check of the clock, before any
 // record is removed on the basis of the new time.
-func (n *Node) tickAbsences(now cluster.Instant) {
-	leased := cluster.Instant(n.leaseExpiry.Load()) > now
-	n.absences.Tick(now, n.view.Load(), leased)
-	n.recordServingTime(now)
+func (at *absenceTracker) tickAbsences(now cluster.Instant) {
+	leased := at.lease.isLeasedAt(now)
+	at.absences.Tick(now, at.view.Load(), leased)
+	at.recordServingTime(now)
 }
 
 // recordServingTime records that this node's replicas are current, if it holds a lease.
-func (n *Node) recordServingTime(now cluster.Instant) {
-	v := n.view.Load()
-	if v == nil || cluster.Instant(n.leaseExpiry.Load()) <= now || len(n.namespaces) == 0 {
+func (at *absenceTracker) recordServingTime(now cluster.Instant) {
+	v := at.view.Load()
+	if v == nil || !at.lease.isLeasedAt(now) || len(at.namespaces) == 0 {
 		return
 	}
-	if n.absences.Core.RecordServing(n.absences.Time(now), v.Key) {
-		n.storeTimesFileSoon(now)
-	}
-}
-
-// finishCompletedMerges notifies the absence tracker of three events: the view's migrations have finished, the last
-// local replica has been merged, and the last local replica has stopped waiting for absent nodes. It also completes
-// a pending purge of tombstones.
-func (n *Node) finishCompletedMerges() {
-	absences := n.absences
-	v := n.view.Load()
-	if v == nil || n.frozen.Load() {
-		return
-	}
-
-	if absences.Merging() {
-		if sum, allReported := n.reportedProgress(v); allReported && !sum.Migrating {
-			absences.MarkMigrated(v)
-			if slices.ContainsFunc(n.namespaces, func(ns *Namespace) bool { return ns.CommittedPlan().Plan.HasOutdated }) {
-				n.control.membership.WantView(n.host.Now()) // to refill the outdated replicas, which have been dropped
-			}
-		}
-	}
-	n.finishTombstonePurge()
-
-	if absences.Core.IsUnmerged() && !slices.ContainsFunc(n.namespaces, (*Namespace).hasUnmergedReplica) {
-		absences.Core.SetMerged()
-	}
-
-	counter, awaits := absences.Core.AwaitedView()
-	if awaits && !slices.ContainsFunc(n.namespaces, func(ns *Namespace) bool { return ns.hasFullReplicaUpToView(counter) }) {
-		absences.Core.StopWaiting() // the replicas were revived or replaced
+	if at.absences.Core.RecordServing(at.absences.Time(now), v.Key) {
+		at.storeTimesFileSoon(now)
 	}
 }
 
@@ -102,9 +89,9 @@ func (ns *Namespace) hasUnmergedReplica() (found bool) {
 }
 
 // storeTimesFileSoon makes the next RunControlPlane check the clock and write nodetime.TimesFile.
-func (n *Node) storeTimesFileSoon(now cluster.Instant) {
-	n.control.nextClockCheck = now
-	n.absences.StoreSoon(now)
+func (at *absenceTracker) storeTimesFileSoon(now cluster.Instant) {
+	at.control.nextClockCheck = now
+	at.absences.StoreSoon(now)
 }
 
 // storeTimesFile starts to write the times file if that is due.
@@ -113,68 +100,49 @@ func (n *Node) storeTimesFileSoon(now cluster.Instant) {
 // new view. Otherwise the stale time in the file would make the next process look rolled back. If this node cannot
 // store the new view, it stops serving. If it can, the file has no time for that view, and a missing time does not
 // count as evidence of a rollback.
-func (n *Node) storeTimesFile(now cluster.Instant) {
-	v := n.view.Load()
-	if n.cfg.Dir == nil || v == nil {
+func (at *absenceTracker) storeTimesFile(now cluster.Instant) {
+	v := at.view.Load()
+	if at.cfg.Dir == nil || v == nil {
 		return
 	}
 	isStoredAP := func(ns *Namespace) bool { return ns.cfg.Dir != nil && !ns.isStrong() }
-	if n.absences.IsFileStale(now, v.Key) && slices.ContainsFunc(n.namespaces, isStoredAP) {
-		n.control.membership.WantView(now)
+	if at.absences.IsFileStale(now, v.Key) && slices.ContainsFunc(at.namespaces, isStoredAP) {
+		at.control.membership.WantView(now)
 	}
-	n.absences.Store(now, v.Key)
+	at.absences.Store(now, v.Key)
 }
 
 // loadTimesFile starts the clock and the absences from the times file.
-func (n *Node) loadTimesFile(st *membership.State) {
-	storedMS, byOlderRelease := n.absences.Load(n.id, n.cfg.MaxAbsence, st)
+func (at *absenceTracker) loadTimesFile(st *membership.State) {
+	storedMS, byOlderRelease := at.absences.Load(at.id, at.cfg.MaxAbsence, st)
 	if byOlderRelease { // that release does not update the provenance files, so they may be outdated
-		for _, ns := range n.namespaces {
+		for _, ns := range at.namespaces {
 			ns.provenance.Add(partition.UnknownProvenance(st.View.Key.Counter))
 		}
 	}
 	lostWrites := func(ns *Namespace) bool {
 		return ns.files.previousProcessCrashed && !ns.isStrong() && !ns.cfg.CommitToDevice
 	}
-	if slices.ContainsFunc(n.namespaces, lostWrites) {
-		n.absences.Core.RecordLostWrites()
+	if slices.ContainsFunc(at.namespaces, lostWrites) {
+		at.absences.Core.RecordLostWrites()
 	}
-	n.Clock.Start(storedMS, n.absences.Core.ClusterSize(), n.holdsNoData())
+	at.clock.Start(storedMS, at.absences.Core.ClusterSize(), at.IsEmpty())
 }
 
 // Departures returns how long ago each former member left. It may be called from any goroutine.
-func (n *Node) Departures() map[cluster.NodeID]time.Duration {
-	return n.absences.Durations(n.Now().WallMS)
+func (at *absenceTracker) Departures() map[cluster.NodeID]time.Duration {
+	return at.absences.Durations(at.lease.Now().WallMS)
 }
 
 // AbsentNodes returns the Departures within MaxAbsence of the nodes that have not been removed.
-func (n *Node) AbsentNodes() map[cluster.NodeID]time.Duration {
-	return n.absentWithin(n.cfg.MaxAbsence)
+func (at *absenceTracker) AbsentNodes() map[cluster.NodeID]time.Duration {
+	return at.absentWithin(at.cfg.MaxAbsence)
 }
 
-func (n *Node) absentWithin(limit time.Duration) map[cluster.NodeID]time.Duration {
-	absent := n.Departures()
-	maps.DeleteFunc(absent, func(id cluster.NodeID, age time.Duration) bool { return age > limit || n.Records()[id].IsRemoved() })
+func (at *absenceTracker) absentWithin(limit time.Duration) map[cluster.NodeID]time.Duration {
+	absent := at.Departures()
+	maps.DeleteFunc(absent, func(id cluster.NodeID, age time.Duration) bool {
+		return age > limit || at.records.Records()[id].IsRemoved()
+	})
 	return absent
-}
-
-// checkClock compares the node's clock with its peers'. A node whose clock is not accepted loses
-// its lease and takes no part in view changes, so it neither serves nor holds current replicas.
-func (n *Node) checkClock(now cluster.Instant) {
-	before := n.Clock.State()
-	state := n.Clock.Check(n.control.heartbeat, n.view.Load() != nil)
-	if !state.Verdict.AllowsServing() {
-		n.DropLease()
-	}
-	n.tickAbsences(now)
-	report := n.Clock.Publish(now, &state)
-
-	n.control.withdrawn = n.mustWithdraw()
-	withdrawn := n.control.withdrawn || n.IsRemoved() || n.RejectionReason() != ""
-	if withdrawn {
-		report.Status = max(report.Status, wire.ClockWithdrawn)
-	}
-	n.control.heartbeat.SetClock(now, report)
-	n.control.membership.SetWithdrawn(now, withdrawn || !state.Verdict.AllowsServing())
-	n.Clock.LogChange(&before, &state)
 }

@@ -53,9 +53,9 @@ type namespaceNumbering struct {
 }
 
 // installNamespaceNumbers publishes the namespace numbers of a View for use by clients.
-func (n *Node) installNamespaceNumbers(plans *viewplan.Cluster) {
+func (nt *namespaceTable) installNamespaceNumbers(plans *viewplan.Cluster) {
 	next := &namespaceNumbering{Cluster: plans, epoch: 1}
-	if last := n.numbering.Load(); last != nil {
+	if last := nt.numbering.Load(); last != nil {
 		next.epoch = last.epoch + 1
 		next.lastNames = last.lastNames
 		next.reassignedEpoch = last.reassignedEpoch
@@ -69,28 +69,14 @@ func (n *Node) installNamespaceNumbers(plans *viewplan.Cluster) {
 			next.reassignedEpoch[number] = next.epoch
 		}
 		next.lastNames[number] = name
-		next.namespaces[number], _ = n.namespaceByName(name) // nil if this node does not have it
+		next.namespaces[number], _ = nt.namespaceByName(name) // nil if this node does not have it
 	}
-	n.numbering.Store(next)
-
-	n.Rejections.Forget(plans.View)
-	n.joinHistory.recordView(plans, plans.View.Index(n.id))
-	n.control.knownNamespaces.Commit(plans, n.namespaceNames())
+	nt.numbering.Store(next)
 }
 
-// namespaceNumberWrites returns the write that stores the namespace numbers, unless they are up to date.
-func (n *Node) namespaceNumberWrites() []func() bool {
-	write := n.control.knownNamespaces.PendingWrite(n.cfg.Dir)
-	if write == nil {
-		return nil
-	}
-	return []func() bool{func() bool {
-		if err := write(); err != nil {
-			n.log.Warn("cannot store the namespace numbers", "err", err)
-		}
-		return true
-	}}
-}
+// HasPartitionMap reports whether the node has assigned the partitions of its first View, which happens a moment after
+// View returns that View.
+func (nt *namespaceTable) HasPartitionMap() bool { return nt.numbering.Load() != nil }
 
 // ErrRenumbered is the reason for closing a client's connection on which a number could refer to
 // two namespaces. The client reconnects and gets the current map.
@@ -107,8 +93,8 @@ func isXDRKind(k wire.Kind) bool {
 
 // translateNamespaceNumber replaces the client's number at the start of payload by the Namespace.ID, or by
 // noNamespaceID. It returns false if it has responded to the frame or closed the connection instead.
-func (n *Node) translateNamespaceNumber(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
-	numbering, number := n.numbering.Load(), int(payload[0])
+func (nt *namespaceTable) translateNamespaceNumber(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
+	numbering, number := nt.numbering.Load(), int(payload[0])
 	var retryStatus wire.Status
 	payload[0] = noNamespaceID
 	switch {
@@ -133,12 +119,4 @@ func (n *Node) translateNamespaceNumber(c framing.Conn, s *Session, h wire.Heade
 	}
 	c.Reply(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: retryStatus})
 	return false
-}
-
-// namespaceNames returns the names of this node's namespaces, in the order of their IDs.
-func (n *Node) namespaceNames() (names []string) {
-	for _, ns := range n.namespaces {
-		names = append(names, ns.cfg.Name)
-	}
-	return names
 }

@@ -18,8 +18,17 @@ type ClientLimits struct {
 	XDRSourceCluster uint8    // if not zero, the client is a link from this cluster and may do nothing else
 }
 
+// accessControl decides which requests a client may send, and counts those that its limits forbid.
+type accessControl struct {
+	*env
+	*namespaceTable
+
+	deniedRequests atomic.Uint64
+	denialLoggedAt atomic.Int64 // Host.Now of the last log line; zero if none
+}
+
 // isRequestAllowed reports whether a client may send a frame. Unknown kinds are rejected.
-func (n *Node) isRequestAllowed(l *ClientLimits, k wire.Kind, payload []byte) bool {
+func (ac *accessControl) isRequestAllowed(l *ClientLimits, k wire.Kind, payload []byte) bool {
 	switch {
 	case k == wire.KindHello:
 		return true
@@ -30,10 +39,10 @@ func (n *Node) isRequestAllowed(l *ClientLimits, k wire.Kind, payload []byte) bo
 	}
 
 	// Every request for records begins with the index of its namespace.
-	if len(payload) == 0 || int(payload[0]) >= len(n.namespaces) {
+	if len(payload) == 0 || int(payload[0]) >= len(ac.namespaces) {
 		return false
 	}
-	if len(l.Namespaces) > 0 && !slices.Contains(l.Namespaces, n.namespaces[payload[0]].cfg.Name) {
+	if len(l.Namespaces) > 0 && !slices.Contains(l.Namespaces, ac.namespaces[payload[0]].cfg.Name) {
 		return false
 	}
 
@@ -60,8 +69,8 @@ func hasOnlyReadOps(payload []byte) bool {
 
 // isStrongWrite reports whether a frame is a write to a strong-consistency namespace. Clients may retry writes in
 // other namespaces, but here a retry could apply the write again after a later one.
-func (n *Node) isStrongWrite(k wire.Kind, payload []byte) bool {
-	if len(payload) == 0 || int(payload[0]) >= len(n.namespaces) || !n.namespaces[payload[0]].isStrong() {
+func (ac *accessControl) isStrongWrite(k wire.Kind, payload []byte) bool {
+	if len(payload) == 0 || int(payload[0]) >= len(ac.namespaces) || !ac.namespaces[payload[0]].isStrong() {
 		return false
 	}
 	switch k {
@@ -79,21 +88,21 @@ const unsafeRetryGracePeriod = 5 * time.Second
 
 // warnAboutUnsafeRetries logs, once per connection, that a client keeps sending writes without wire.FlagAtMostOnce
 // after a rejection. Only clients of an older release do that.
-func (n *Node) warnAboutUnsafeRetries(s *Session) {
-	now := n.host.Now()
+func (ac *accessControl) warnAboutUnsafeRetries(s *Session) {
+	now := ac.host.Now()
 	switch {
 	case s.firstRejectedWriteAt == 0:
 		s.firstRejectedWriteAt = now
 	case !s.loggedUnsafeRetries && now.Sub(s.firstRejectedWriteAt) > unsafeRetryGracePeriod:
 		s.loggedUnsafeRetries = true
-		n.log.Warn("rejecting a write to a strong-consistency namespace from a client of an older release: " +
+		ac.log.Warn("rejecting a write to a strong-consistency namespace from a client of an older release: " +
 			"rebuild the client with this release of node/client")
 	}
 }
 
 // MayRunAdminCommand reports whether a session's client may run an admin command. changes is set if the command modifies the
 // node. Only clients without limits may run modifying commands, because they affect all namespaces.
-func (n *Node) MayRunAdminCommand(s *Session, changes bool) bool {
+func (ac *accessControl) MayRunAdminCommand(s *Session, changes bool) bool {
 	if s.Limits == nil {
 		return true
 	}
@@ -102,33 +111,27 @@ func (n *Node) MayRunAdminCommand(s *Session, changes bool) bool {
 		return true
 	}
 
-	n.recordDeniedRequest(s.Limits)
+	ac.recordDeniedRequest(s.Limits)
 	return false
 }
 
 // denialLogInterval is the minimum interval between log lines about rejected requests.
 const denialLogInterval = time.Minute
 
-// denialCounter counts the requests that were rejected because of a client's limits.
-type denialCounter struct {
-	count        atomic.Uint64
-	lastLoggedAt atomic.Int64 // Host.Now of the last log line; zero if none
-}
-
 // DeniedRequests counts the requests that were rejected because of the client's ClientLimits.
-func (n *Node) DeniedRequests() uint64 { return n.deniedRequests.count.Load() }
+func (ac *accessControl) DeniedRequests() uint64 { return ac.deniedRequests.Load() }
 
 // recordDeniedRequest counts a request that the client's limits forbid, and logs at most one per
 // denialLogInterval.
-func (n *Node) recordDeniedRequest(l *ClientLimits) {
-	total := n.deniedRequests.count.Add(1)
+func (ac *accessControl) recordDeniedRequest(l *ClientLimits) {
+	total := ac.deniedRequests.Add(1)
 
 	// Of several concurrent callers, only the one that wins the swap logs.
-	now := int64(n.host.Now())
-	last := n.deniedRequests.lastLoggedAt.Load()
+	now := int64(ac.host.Now())
+	last := ac.denialLoggedAt.Load()
 	loggedRecently := last != 0 && now-last < int64(denialLogInterval)
-	if loggedRecently || !n.deniedRequests.lastLoggedAt.CompareAndSwap(last, now) {
+	if loggedRecently || !ac.denialLoggedAt.CompareAndSwap(last, now) {
 		return
 	}
-	n.log.Warn("rejecting a request that the client's credentials do not allow", "client", l.Client, "refused_so_far", total)
+	ac.log.Warn("rejecting a request that the client's credentials do not allow", "client", l.Client, "refused_so_far", total)
 }

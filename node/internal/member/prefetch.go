@@ -17,15 +17,15 @@ const minPrefetchRequests = 4
 // PrefetchRequests inspects the bytes that have arrived from clients or from a node, before Receive gets them frame by
 // frame. It prefetches the index entries and records of the single-record requests into the CPU caches, so that their
 // cache misses overlap. It has no other effect.
-func (n *Node) PrefetchRequests(s *Session, inputs [][]byte) {
-	numbering := n.numbering.Load()
+func (nt *namespaceTable) PrefetchRequests(s *Session, inputs [][]byte) {
+	numbering := nt.numbering.Load()
 	tooShort := len(inputs) == 1 && len(inputs[0]) < minPrefetchRequests*(wire.HeaderSize+len(record.Digest{}))
 	if numbering == nil || tooShort {
 		return
 	}
 
 	// Clients use the cluster's namespace numbers, and other nodes use those of this node.
-	namespaces := n.namespaces
+	namespaces := nt.namespaces
 	if s.Class == framing.Client {
 		namespaces = numbering.namespaces[:]
 	}

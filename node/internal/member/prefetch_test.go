@@ -46,18 +46,18 @@ func TestFramesShareAClockReadingOnlyBriefly(t *testing.T) {
 	h := startAlone(t)
 	s := &Session{Class: framing.Replication}
 
-	s.sharedClock(h.node)
+	s.sharedClock(&h.node.lease)
 	h.node.HandleInputDrained(s)
 	h.now = h.now.Add(time.Minute)
-	if got := s.sharedClock(h.node).Mono; got != h.now {
+	if got := s.sharedClock(&h.node.lease).Mono; got != h.now {
 		t.Errorf("the first frame after a wait has the time %v, want %v", got, h.now)
 	}
 
 	h.now = h.now.Add(time.Minute)
 	for range recordsPerClockRead - 1 {
-		s.sharedClock(h.node)
+		s.sharedClock(&h.node.lease)
 	}
-	if got := s.sharedClock(h.node).Mono; got != h.now {
+	if got := s.sharedClock(&h.node.lease).Mono; got != h.now {
 		t.Errorf("frame %d of a burst has the time %v, want %v", recordsPerClockRead+1, got, h.now)
 	}
 }

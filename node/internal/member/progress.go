@@ -1,17 +1,31 @@
 package member
 
 import (
+	"sync"
+
 	"headroom/node/cluster"
 	"headroom/node/internal/member/framing"
 	"headroom/node/internal/member/progress"
 	"headroom/node/wire"
 )
 
+// progressReporter reports this node's progress to the other members, and passes their reports to the namespaces.
+type progressReporter struct {
+	*env
+	*viewState
+	*namespaceTable
+	lease  *lease
+	absent *absenceTracker
+
+	Progress   *progress.Exchange // the Host may call its methods that are safe for concurrent use
+	progressMu sync.Mutex         // serializes SendProgress; taken before the locks of the cores
+}
+
 // OwnProgress returns the total migration progress of this node's namespaces. The result is zero until all
 // namespaces have committed the same View.
-func (n *Node) OwnProgress() progress.Report {
+func (pr *progressReporter) OwnProgress() progress.Report {
 	var total progress.Report
-	for i, ns := range n.namespaces {
+	for i, ns := range pr.namespaces {
 		// The View is read first, so that an older View's progress is never reported under it.
 		committed := ns.CommittedPlan()
 		migration := ns.MigrationProgress()
@@ -51,48 +65,48 @@ func (n *Node) OwnProgress() progress.Report {
 
 // SendProgress sends this node's progress to the other members if that is due. Call it every
 // progress.SendEvery.
-func (n *Node) SendProgress() {
-	n.progressMu.Lock()
-	defer n.progressMu.Unlock()
+func (pr *progressReporter) SendProgress() {
+	pr.progressMu.Lock()
+	defer pr.progressMu.Unlock()
 
-	p := n.OwnProgress()
-	v := n.view.Load()
-	now := n.host.Now()
+	p := pr.OwnProgress()
+	v := pr.view.Load()
+	now := pr.host.Now()
 	if v == nil {
 		return
 	}
 
 	// Once every partition in the cluster has all its replicas, no fill is left to delay for an absent node.
-	if p.Done() && n.absentees.DelayedUntil() != 0 {
-		if sum, allReported := n.reportedProgress(v); allReported && sum.Done() && sum.Unavailable == 0 {
-			n.absentees.Forget(v.Key)
+	if p.Done() && pr.absent.absentees.DelayedUntil() != 0 {
+		if sum, allReported := pr.reportedProgress(v); allReported && sum.Done() && sum.Unavailable == 0 {
+			pr.absent.absentees.Forget(v.Key)
 		}
 	}
 
-	p.XDRCaughtUp = !p.Migrating && p.Unavailable == 0 && n.linksCaughtUp()
+	p.XDRCaughtUp = !p.Migrating && p.Unavailable == 0 && pr.linksCaughtUp()
 	if p.XDRCaughtUp && p.View == v.Key {
-		at := n.Now()
-		n.Progress.MarkCaughtUp(at.Mono, at.WallMS, v)
+		at := pr.lease.Now()
+		pr.Progress.MarkCaughtUp(at.Mono, at.WallMS, v)
 	}
 
-	p.Overdue = n.overdueReplicas(now)
-	n.Progress.Send(now, v, &p)
+	p.Overdue = pr.overdueReplicas(now)
+	pr.Progress.Send(now, v, &p)
 }
 
 // receiveProgress handles another member's progress report.
-func (n *Node) receiveProgress(c framing.Conn, from cluster.NodeID, h wire.Header, payload []byte) {
-	p, err := n.Progress.Receive(n.host.Now(), from, h, payload)
+func (pr *progressReporter) receiveProgress(c framing.Conn, from cluster.NodeID, h wire.Header, payload []byte) {
+	p, err := pr.Progress.Receive(pr.host.Now(), from, h, payload)
 	if err != nil {
 		c.Close(err)
 		return
 	}
-	n.applyStoredViewReport(from, &p)
+	pr.applyStoredViewReport(from, &p)
 }
 
 // applyStopWrites notifies each namespace of the members that reject writes to it or cannot flush them. It implements
 // progress.Config.OnStopWrites.
-func (n *Node) applyStopWrites(reports map[cluster.NodeID]progress.Report) {
-	for _, ns := range n.namespaces {
+func (pr *progressReporter) applyStopWrites(reports map[cluster.NodeID]progress.Report) {
+	for _, ns := range pr.namespaces {
 		var list []cluster.NodeID
 		for m, p := range reports {
 			if id, ok := ns.idOnPeer(m); ok && p.Stopped>>id&1 == 1 {
@@ -105,13 +119,13 @@ func (n *Node) applyStopWrites(reports map[cluster.NodeID]progress.Report) {
 }
 
 // reportedProgress is like ClusterProgress, but only says whether all members have reported.
-func (n *Node) reportedProgress(v *cluster.View) (sum progress.Report, allReported bool) {
-	sum, silent := n.ClusterProgress(v)
+func (pr *progressReporter) reportedProgress(v *cluster.View) (sum progress.Report, allReported bool) {
+	sum, silent := pr.ClusterProgress(v)
 	return sum, silent == 0
 }
 
 // ClusterProgress sums the progress of all members of v. silent is a member that has not reported
 // under that View yet, or zero.
-func (n *Node) ClusterProgress(v *cluster.View) (sum progress.Report, silent cluster.NodeID) {
-	return n.Progress.Sum(v, n.OwnProgress())
+func (pr *progressReporter) ClusterProgress(v *cluster.View) (sum progress.Report, silent cluster.NodeID) {
+	return pr.Progress.Sum(v, pr.OwnProgress())
 }

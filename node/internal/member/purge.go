@@ -25,64 +25,75 @@ const (
 	urgentPurgePressure = 1.0 / 2
 )
 
+// tombstonePurger requests and completes the purges of a node's tombstones.
+type tombstonePurger struct {
+	*env
+	*namespaceTable
+	control *controlPlane
+	records *memberRecords
+	absent  *absenceTracker
+
+	nextPurge cluster.Instant // when PurgeTombstones may next request a view; only the control plane uses it
+}
+
 // PurgeTombstones requests a view that purges the tombstones of all AP namespaces, if their pressure justifies it
 // (see storage.Engine.TombstonePressure). It does nothing if WhyTombstonesStay has a reason, or within minPurgeInterval
 // of the last request.
-func (n *Node) PurgeTombstones(pressure float64) {
+func (tp *tombstonePurger) PurgeTombstones(pressure float64) {
 	urgent := pressure > urgentPurgePressure
-	keepsForAbsentNodes := !urgent && len(n.AbsentNodes()) > 0
+	keepsForAbsentNodes := !urgent && len(tp.absent.AbsentNodes()) > 0
 	if pressure <= purgePressure || keepsForAbsentNodes {
 		return
 	}
 
 	// A removed node may be added again, so the purge must treat it like an absent node. Only an urgent purge is
 	// granted while a node is absent.
-	for id, age := range n.Departures() {
-		if age <= n.cfg.MaxAbsence && n.Records()[id].IsRemoved() {
+	for id, age := range tp.absent.Departures() {
+		if age <= tp.cfg.MaxAbsence && tp.records.Records()[id].IsRemoved() {
 			urgent = true
 		}
 	}
 
-	n.host.Post(func(now cluster.Instant) {
-		if now >= n.control.nextPurge && n.WhyTombstonesStay() == "" {
-			n.control.nextPurge = now.Add(minPurgeInterval)
-			n.absences.Core.RequestTombstonePurge(urgent)
-			n.control.membership.WantView(now)
+	tp.host.Post(func(now cluster.Instant) {
+		if now >= tp.nextPurge && tp.WhyTombstonesStay() == "" {
+			tp.nextPurge = now.Add(minPurgeInterval)
+			tp.absent.absences.Core.RequestTombstonePurge(urgent)
+			tp.control.membership.WantView(now)
 		}
 	})
 }
 
 // WhyTombstonesStay returns the reason why AP namespaces cannot purge their tombstones however short of space they are,
 // or "".
-func (n *Node) WhyTombstonesStay() string {
-	purges := n.absences.TombstonePurges()
-	absent := slices.Sorted(maps.Keys(n.AbsentNodes()))
+func (tp *tombstonePurger) WhyTombstonesStay() string {
+	purges := tp.absent.absences.TombstonePurges()
+	absent := slices.Sorted(maps.Keys(tp.absent.AbsentNodes()))
 
 	switch {
-	case n.cfg.ClusterNumber != 0:
+	case tp.cfg.ClusterNumber != 0:
 		return "linked clusters may need them until keep-deletes ends"
-	case !purges.MergesAll || n.absences.AwaitsMerges():
+	case !purges.MergesAll || tp.absent.absences.AwaitsMerges():
 		return "replicas that are migrating, unavailable or set aside may need them"
-	case n.tombstonesAwaitAbsentNodes():
+	case tp.tombstonesAwaitAbsentNodes():
 		return fmt.Sprintf("absent nodes %v may have writes that the members have missed; start them, or run "+
-			"`headroom-node revive --namespace %s` if they are permanently lost", absent, n.namespaces[0].cfg.Name)
+			"`headroom-node revive --namespace %s` if they are permanently lost", absent, tp.namespaces[0].cfg.Name)
 	}
 	return ""
 }
 
 // tombstonesAwaitAbsentNodes reports whether a member forbids a purge until absent nodes return or are declared lost.
-func (n *Node) tombstonesAwaitAbsentNodes() bool {
-	return n.absences.TombstonePurges().AwaitsAbsent && len(n.AbsentNodes()) > 0
+func (tp *tombstonePurger) tombstonesAwaitAbsentNodes() bool {
+	return tp.absent.absences.TombstonePurges().AwaitsAbsent && len(tp.absent.AbsentNodes()) > 0
 }
 
 // TombstonePurgeView returns the counter of the view before which this node may remove all tombstones, or zero.
-func (n *Node) TombstonePurgeView() uint64 { return n.absences.RemovableBelow() }
+func (tp *tombstonePurger) TombstonePurgeView() uint64 { return tp.absent.absences.RemovableBelow() }
 
 // finishTombstonePurge purges the tombstones if the current view calls for that, and all members have stored it.
-func (n *Node) finishTombstonePurge() {
-	if n.absences.Core.IsTombstonePurgeDue() && !slices.ContainsFunc(n.namespaces, (*Namespace).awaitsStoredView) {
-		n.absences.PurgeTombstones()
-		n.log.Info("tombstones purged", "absent_nodes", len(n.AbsentNodes()))
+func (tp *tombstonePurger) finishTombstonePurge() {
+	if tp.absent.absences.Core.IsTombstonePurgeDue() && !slices.ContainsFunc(tp.namespaces, (*Namespace).awaitsStoredView) {
+		tp.absent.absences.PurgeTombstones()
+		tp.log.Info("tombstones purged", "absent_nodes", len(tp.absent.AbsentNodes()))
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 type joinHistory struct {
 	sharedViewWithPeers  atomic.Bool // a View has had other members
 	joinedRunningCluster atomic.Bool // one of those members had been in an earlier View
-	isSeparated          atomic.Bool // see Node.IsSeparated
+	isSeparated          atomic.Bool // see IsSeparated
 }
 
 // recordView updates the history for a committed View. self is this node's index in the View.
@@ -36,31 +36,24 @@ func (h *joinHistory) recordView(plans *viewplan.Cluster, self int) {
 }
 
 // HasMetPeers reports whether this process has been in a View with other members.
-func (n *Node) HasMetPeers() bool { return n.joinHistory.sharedViewWithPeers.Load() }
+func (h *joinHistory) HasMetPeers() bool { return h.sharedViewWithPeers.Load() }
 
 // IsSeparated reports whether this node has been alone since it restarted, and no operator has declared its former members
 // lost. Unless it awaits its cluster (WhyAwaitingCluster), it serves from its devices or because of missing-copies: fresh.
-func (n *Node) IsSeparated() bool { return n.joinHistory.isSeparated.Load() }
+func (h *joinHistory) IsSeparated() bool { return h.isSeparated.Load() }
 
 // JoinedRunningNodes reports whether this process joined nodes that were already serving. It is
 // false for the first node of a cluster, and for nodes that start together.
-func (n *Node) JoinedRunningNodes() bool { return n.joinHistory.joinedRunningCluster.Load() }
-
-// IsEmpty reports whether this node holds neither records nor tombstones.
-func (n *Node) IsEmpty() bool { return n.holdsNoData() }
-
-// WhyMigrating returns the reason why migrations may be running in the cluster, or "". Migrations
-// that wait for space or for the fill delay do not count.
-func (n *Node) WhyMigrating() string { return n.Copies().WhyMigrating }
+func (h *joinHistory) JoinedRunningNodes() bool { return h.joinedRunningCluster.Load() }
 
 // NoRosterReason is the result of WhyNoRecords if all namespaces wait for their first roster.
 const NoRosterReason = "no namespace has a roster yet; see headroom-node roster set"
 
 // WhyNoRecords returns the reason why no record can be read through this node, or "". No record can be read if every
 // namespace has unavailable partitions, and all available partitions are empty.
-func (n *Node) WhyNoRecords() string {
+func (nt *namespaceTable) WhyNoRecords() string {
 	why := NoRosterReason // unless some namespace has a plan, and a roster if it needs one
-	for _, ns := range n.namespaces {
+	for _, ns := range nt.namespaces {
 		committed := ns.CommittedPlan()
 		if committed == nil || ns.hasNoRoster() {
 			continue

@@ -1,7 +1,6 @@
 package member
 
 import (
-	"errors"
 	"slices"
 
 	"headroom/node/cluster"
@@ -13,7 +12,6 @@ import (
 	"headroom/node/partition"
 	"headroom/node/record"
 	"headroom/node/retention"
-	"headroom/node/storage"
 	"headroom/node/wire"
 )
 
@@ -99,21 +97,4 @@ func (r reclaimAdapter) Deliveries() *xdr.Deliveries {
 		}
 	}
 	return d
-}
-
-// receiveCutoffs handles a member's KindCutoffs message.
-func (n *Node) receiveCutoffs(c framing.Conn, from cluster.NodeID, h wire.Header, payload []byte) {
-	// The frame ID carries the sender's evict.Load.Capacity.
-	m := wire.Cutoffs{Capacity: h.ID}
-	err := m.Parse(payload)
-	theirs, bad := storage.ParseCutoffs(m.Cutoffs)
-	if err = errors.Join(err, bad); err != nil {
-		c.Close(err)
-		return
-	}
-	at := slices.IndexFunc(n.namespaces, func(ns *Namespace) bool { return ns.cfg.Name == m.Namespace })
-	if at < 0 {
-		return
-	}
-	n.namespaces[at].Eviction.Receive(from, theirs, &m)
 }

@@ -29,12 +29,6 @@ var emptyRedisRecords = func() (bodies [record.RedisDatabases][]byte) {
 	return bodies
 }()
 
-// AnnounceRedis sets the Redis fields of this node's partition.Settings. Call it before the node runs.
-func (n *Node) AnnounceRedis(namespace, addr string) {
-	n.redisNamespace = namespace
-	n.redisAddr = addr
-}
-
 // Prefetch loads the state that requests for some records will use into the processor's caches. It skips the records whose
 // requests are forwarded.
 func (ns *Namespace) Prefetch(kind wire.Kind, digests []record.Digest) {

@@ -5,12 +5,10 @@ import (
 	"math"
 	"slices"
 
-	"headroom/node/cluster"
 	"headroom/node/internal/member/copies"
 	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/lineage"
 	"headroom/node/partition"
-	"headroom/node/status"
 )
 
 // Copies returns where the copies of the records are, as far as this node knows. It may be called from any goroutine.
@@ -93,36 +91,6 @@ func (ns *Namespace) CountMovingReplicas(committed *viewplan.Namespace) (incompl
 	return incomplete, surplus
 }
 
-// checkStaying returns an error if one of ids stores the namespace, and too few nodes or zones would stay. The command also
-// checks the space, because a node knows only its own usage.
-func (n *Node) checkStaying(name string, c *viewplan.Namespace, ids []cluster.NodeID) error {
-	var members []status.Member
-	var leaving []string
-	startsDrain := false
-	for _, m := range c.View.Members {
-		if m.Rack.Witness() || slices.Contains(c.MembersWithoutDevice, m.Node) {
-			continue
-		}
-		members = append(members, status.MemberOf(m))
-		if slices.Contains(ids, m.Node) || n.isBeingRemoved(m.Node) {
-			leaving = append(leaving, m.Node.String())
-		}
-		startsDrain = startsDrain || slices.Contains(ids, m.Node) && !n.isBeingRemoved(m.Node)
-	}
-
-	plan := status.Plan{Namespace: name, RF: c.Policy.RF, Failures: n.cfg.Failures}
-	if v := plan.Check(members, leaving, nil); startsDrain && v.LacksMembers() {
-		return fmt.Errorf("%s: %s", v.Reason, status.RemovalAdvice)
-	}
-	return nil
-}
-
-// mayEndDrain reports whether a forced removal may end the drain of a node that still has replicas, as it does if too few
-// nodes stay. Only that node can tell that the others have all its records.
-func (n *Node) mayEndDrain(id cluster.NodeID) bool {
-	return id == n.id && n.isBeingRemoved(id) && n.IsQuiesced() && n.Copies().SafeToStop
-}
-
 // WhyNotRedundant returns the reason why the cluster tolerates fewer failures than its members
 // allow, or "". Every partition must have its replicas, and this node must vote in each roster that lists it.
 func (n *Node) WhyNotRedundant() string {
@@ -142,3 +110,7 @@ func (n *Node) SafeToStop() (bool, string) {
 	a := n.Copies()
 	return a.SafeToStop, a.StopReason
 }
+
+// WhyMigrating returns the reason why migrations may be running in the cluster, or "". Migrations
+// that wait for space or for the fill delay do not count.
+func (n *Node) WhyMigrating() string { return n.Copies().WhyMigrating }

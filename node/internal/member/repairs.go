@@ -38,30 +38,26 @@ func (ns *Namespace) ReportCorruptRecord(pid int) {
 
 // requestViewForRepairs requests a new View if replicas were lost since this node's last report, or if they
 // may have diverged and can be compared.
-func (n *Node) requestViewForRepairs(now cluster.Instant) {
-	n.quiesceForDevices(now)
+func (ns *Namespace) requestViewForRepairs(now cluster.Instant) {
+	r := &ns.repairs
+	// Requests for the drained partitions are waiting for a new View, so request one without delay.
+	if !ns.n.frozen.Load() && r.drainedForNextView.Swap(false) {
+		ns.n.control.membership.WantView(now)
+	}
 
-	for _, ns := range n.namespaces {
-		r := &ns.repairs
-		// Requests for the drained partitions are waiting for a new View, so request one without delay.
-		if !n.frozen.Load() && r.drainedForNextView.Swap(false) {
-			n.control.membership.WantView(now)
-		}
+	if now < r.nextViewRequestAt {
+		return
+	}
+	differ := ns.WantsComparison()
+	if differ {
+		ns.n.log.Info("comparing replicas to repair a corrupt record, or a write that was missed for lack of space",
+			"namespace", ns.cfg.Name)
+	}
 
-		if now < r.nextViewRequestAt {
-			continue
-		}
-		differ := ns.WantsComparison()
-		if differ {
-			n.log.Info("comparing replicas to repair a corrupt record, or a write that was missed for lack of space",
-				"namespace", ns.cfg.Name)
-		}
-
-		mayRestart := r.restartAt != 0 && now >= r.restartAt
-		if differ || mayRestart || ns.WantsRepair() || ns.claimRefillAttempt(now) {
-			r.nextViewRequestAt = now.Add(minRepairInterval)
-			n.control.membership.WantView(now)
-		}
+	mayRestart := r.restartAt != 0 && now >= r.restartAt
+	if differ || mayRestart || ns.WantsRepair() || ns.claimRefillAttempt(now) {
+		r.nextViewRequestAt = now.Add(minRepairInterval)
+		ns.n.control.membership.WantView(now)
 	}
 }
 

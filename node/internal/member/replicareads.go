@@ -38,16 +38,16 @@ func (ns *Namespace) publishReplicaLocked(pid int) bool {
 // announceReplicaLocked publishes a replica that has become complete during a View, and notifies the
 // subscribed clients. The caller holds the migration lock.
 func (ns *Namespace) announceReplicaLocked(pid int) {
-	if ns.publishReplicaLocked(pid) && ns.n.clients.hasReplicaSubscribers.Load() {
+	if ns.publishReplicaLocked(pid) && ns.n.hasReplicaSubscribers.Load() {
 		ns.n.host.PushMap(false)
 	}
 }
 
 // listServedReplicas returns the partitions that this node serves as a replica in a View.
-func (n *Node) listServedReplicas(view cluster.ViewKey) *wire.Replicas {
-	m := &wire.Replicas{View: view, Namespaces: make([]wire.ReplicaSet, len(n.namespaces))}
+func (cr *clientRegistry) listServedReplicas(view cluster.ViewKey) *wire.Replicas {
+	m := &wire.Replicas{View: view, Namespaces: make([]wire.ReplicaSet, len(cr.namespaces))}
 	tag := view.Tag()
-	for i, ns := range n.namespaces {
+	for i, ns := range cr.namespaces {
 		m.Namespaces[i].Name = ns.cfg.Name
 		for pid := range cluster.Partitions {
 			if ns.Routes.ServesReplica(pid, tag) {
@@ -59,12 +59,12 @@ func (n *Node) listServedReplicas(view cluster.ViewKey) *wire.Replicas {
 }
 
 // pushReplicaList sends subscribed clients the list of this node's complete replicas.
-func (n *Node) pushReplicaList(to ...framing.Conn) {
-	v := n.view.Load()
+func (cr *clientRegistry) pushReplicaList(to ...framing.Conn) {
+	v := cr.view.Load()
 	if v == nil || len(to) == 0 {
 		return
 	}
-	m := n.listServedReplicas(v.Key)
+	m := cr.listServedReplicas(v.Key)
 	for _, c := range to {
 		c.ReplyOrDrop(wire.Header{Kind: wire.KindReplicas}, m) // a client that misses it reads from masters
 	}

@@ -8,6 +8,38 @@ import (
 	"headroom/node/wire"
 )
 
+// responder sends the responses to requests. It also accounts for their memory (inflight.go) and times them (stages.go).
+type responder struct {
+	*env
+	*namespaceTable
+}
+
+// replyFrame builds the reply frame for a single-record request with status s. It records the latency
+// of a sampled request, and prepends the stages if the client wants them.
+func (rs *responder) replyFrame(id uint64, stages *txn.StageTimes, s wire.Status, r framing.Message) (wire.Header, framing.Message) {
+	if stages != nil {
+		rs.recordLatency(stages, s)
+		if stages.NodeSampledOnly {
+			stages = nil
+		}
+	}
+	return rs.prependStages(wire.Header{Kind: wire.KindReply, ID: id}, stages, r)
+}
+
+// reply sends a reply to the origin of its request: a connection, an item of a
+// batch, or a LocalCaller.
+func (rs *responder) reply(to txn.RequestSource, r *wire.Reply) {
+	switch o := to.Conn.(type) {
+	case framing.Conn:
+		o.Reply(rs.replyFrame(to.ID, to.StageTimes, r.Status, r))
+	case *batchReply:
+		o.setItemReply(int(to.ID), r, to.StageTimes)
+	case framing.LocalCaller:
+		o.Replied(to.ID, r)
+	}
+	rs.reserveResponseBytes(to.Conn, -to.ReservedBytes)
+}
+
 // reply sends the response to a request. With CommitToDevice it waits until the write is durable.
 func (ns *Namespace) reply(to txn.RequestSource, r *wire.Reply) {
 	if !ns.cfg.CommitToDevice || r.Status != wire.StatusOK {

@@ -16,10 +16,26 @@ import (
 // disputePeriod is how long a node waits for a majority with which to overrule a forced decision.
 const disputePeriod = 10 * time.Second
 
+// revisionExchange decides which revisions of a heartbeat to adopt, and tracks the disputes about forced decisions. Only the
+// control plane uses it.
+type revisionExchange struct {
+	*env
+	*viewState
+	records  *memberRecords
+	lease    *lease
+	onChange func(now cluster.Instant) // called after each change of the records
+
+	// See awaitOwnMajority.
+	disputedDecision uint64
+	disputedUntil    cluster.Instant
+
+	disputesReplacement bool // disputeReplacement has logged its error
+}
+
 // addRevisions completes an outgoing heartbeat.
-func (n *Node) addRevisions(p *wire.Heartbeat) {
-	records := n.Records()
-	own, to := records[n.id], records[p.To]
+func (re *revisionExchange) addRevisions(p *wire.Heartbeat) {
+	records := re.records.Records()
+	own, to := records[re.id], records[p.To]
 	p.Revision, p.ToRevision = uint64(own.Revision), uint64(to.Revision)
 
 	if s := &p.Standing; !p.SameView {
@@ -60,7 +76,7 @@ func (n *Node) receiveRevisions(now cluster.Instant, p *wire.Heartbeat) (rejecte
 	}
 
 	sender = n.Records()[p.Node]
-	isDisputed := s.ToForced != 0 && now < n.records.disputedUntil
+	isDisputed := s.ToForced != 0 && now < n.disputedUntil
 	if !sender.IsRemoved() && !n.IsRemoved() && !isDisputed {
 		return false
 	}
@@ -74,40 +90,46 @@ func (n *Node) receiveRevisions(now cluster.Instant, p *wire.Heartbeat) (rejecte
 	return true
 }
 
+// applyChangedRecords acts on records that a heartbeat has changed.
+func (n *Node) applyChangedRecords(now cluster.Instant) {
+	n.control.nextClockCheck = now
+	n.applyOwnIntent(now)
+}
+
 // disputeReplacement keeps a majority serving. Only a forced decision can have replaced it.
-func (n *Node) disputeReplacement(p *wire.Heartbeat) {
-	if !n.records.disputesReplacement {
-		n.records.disputesReplacement = true
-		n.log.Error("a minority has replaced this node, which keeps serving with its majority; stop the successors, and back up the minority's records",
+func (re *revisionExchange) disputeReplacement(p *wire.Heartbeat) {
+	if !re.disputesReplacement {
+		re.disputesReplacement = true
+		re.log.Error("a minority has replaced this node, which keeps serving with its majority; stop the successors, and back up the minority's records",
 			"by", p.Node.String(), "at", p.Addr)
 	}
 }
 
 // acceptsOwnRevision reports whether the sender of p may tell this node its revision. If one of the two has followed a forced
 // decision, it also settles which side prevails.
-func (n *Node) acceptsOwnRevision(now cluster.Instant, p *wire.Heartbeat) bool {
+func (re *revisionExchange) acceptsOwnRevision(now cluster.Instant, p *wire.Heartbeat) bool {
 	s := &p.Standing
-	if forced := n.Records()[p.Node].Forced; forced != 0 && (s.Overruled == forced || s.ToForced > forced) {
-		n.overrule(now, forced)
+	if forced := re.records.Records()[p.Node].Forced; forced != 0 && (s.Overruled == forced || s.ToForced > forced) {
+		re.overrule(now, forced)
 	}
 
-	records, v := n.Records(), n.View()
+	records, v := re.records.Records(), re.View()
 	sender, isKnown := records[p.Node]
 	saysRemoved := registry.Revision(p.ToRevision).Intent() == registry.Removed
-	directory := records[n.id].Directory
+	directory := records[re.id].Directory
 
 	// An unknown sender may have joined the minority later. A new node knows no sender either, but has outvoted nobody.
 	hasOutvotedSender := sender.Outvoted || !isKnown && records.HasOutvoted()
-	wentOnWithoutSender := hasOutvotedSender && sender.Forced == 0 && !n.IsRemoved()
+	wentOnWithoutSender := hasOutvotedSender && sender.Forced == 0 && !re.records.IsRemoved()
 	switch {
 	case s.ToForced == 0: // a majority has decided, which counts even if this side has removed the sender by force
 	case sender.Forced != 0 && !records.IsOverruled(sender.Forced): // both sides have forced, and the sender's will yield
 		return false
 	case records.IsOverruled(s.ToForced), wentOnWithoutSender && v != nil && records.CountVotes(v).IsMajority():
-		n.overrule(now, s.ToForced)
+		re.overrule(now, s.ToForced)
 		return false
 	case wentOnWithoutSender:
-		n.awaitOwnMajority(now, p, saysRemoved)
+		re.awaitOwnMajority(now, p, saysRemoved)
 		return false
 	}
 
@@ -119,46 +141,38 @@ func (n *Node) acceptsOwnRevision(now cluster.Instant, p *wire.Heartbeat) bool {
 // awaitOwnMajority handles a forced decision that this node cannot overrule yet, because the rest of its majority may only be
 // restarting. For disputePeriod, the node neither serves nor joins the other side. If that side has removed it, every heartbeat
 // renews the period, because the node would otherwise serve old records beside the cluster.
-func (n *Node) awaitOwnMajority(now cluster.Instant, p *wire.Heartbeat, isRemoved bool) {
-	r := &n.records
-	isNew := r.disputedDecision != p.Standing.ToForced
+func (re *revisionExchange) awaitOwnMajority(now cluster.Instant, p *wire.Heartbeat, isRemoved bool) {
+	isNew := re.disputedDecision != p.Standing.ToForced
 	if isNew {
-		n.log.Error("a minority has forced a removal while this node was with the majority; start the other members to overrule it",
+		re.log.Error("a minority has forced a removal while this node was with the majority; start the other members to overrule it",
 			"by", p.Node.String(), "removes_this_node", isRemoved)
 	}
 	if isNew || isRemoved {
-		r.disputedDecision, r.disputedUntil = p.Standing.ToForced, now.Add(disputePeriod)
-		n.DropLease()
+		re.disputedDecision, re.disputedUntil = p.Standing.ToForced, now.Add(disputePeriod)
+		re.lease.DropLease()
 	}
 }
 
 // overrule records that a forced decision is void, and undoes it if this node has followed it.
-func (n *Node) overrule(now cluster.Instant, decision uint64) {
-	n.records.disputedUntil = 0
-	own := n.Records()[n.id]
+func (re *revisionExchange) overrule(now cluster.Instant, decision uint64) {
+	re.disputedUntil = 0
+	own := re.records.Records()[re.id]
 	if own.Overruled == decision {
 		return
 	}
 
-	next := maps.Clone(n.Records())
+	next := maps.Clone(re.records.Records())
 	own.Overruled = decision
-	next[n.id] = own
-	n.log.Warn("a forced removal is void, because the removed nodes went on serving", "forced_by_this_side", next.Undo(decision))
-	n.changeRecords(now, next)
+	next[re.id] = own
+	re.log.Warn("a forced removal is void, because the removed nodes went on serving", "forced_by_this_side", next.Undo(decision))
+	re.records.changeRecords(next)
+	re.onChange(now)
 }
 
 // raiseRevision adopts a node's revision if it is new. addr is used only for an unknown node.
-func (n *Node) raiseRevision(now cluster.Instant, id cluster.NodeID, addr string, to registry.Revision) {
-	if to > n.Records()[id].Revision {
-		n.changeRecords(now, n.Records().WithRevision(id, addr, to))
+func (re *revisionExchange) raiseRevision(now cluster.Instant, id cluster.NodeID, addr string, to registry.Revision) {
+	if to > re.records.Records()[id].Revision {
+		re.records.changeRecords(re.records.Records().WithRevision(id, addr, to))
+		re.onChange(now)
 	}
-}
-
-// changeRecords adopts records that the other members of the view may lack.
-func (n *Node) changeRecords(now cluster.Instant, next registry.Records) {
-	n.records.current.Store(&next)
-	n.records.unreported = true
-	n.storeRecords()
-	n.control.nextClockCheck = now
-	n.applyOwnIntent(now)
 }

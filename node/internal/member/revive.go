@@ -3,7 +3,6 @@ package member
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"headroom/node/cluster"
@@ -27,18 +26,10 @@ func (e *NotPrincipalError) Error() string {
 	return "only the principal can do this, " + e.Principal.String() + " at " + e.Addr
 }
 
-// Revive accepts the loss of the missing data of a namespace's unavailable partitions. Each
-// restarts from the most complete remaining replica, or empty if there is none. This cannot be
-// undone, but a node that returns later still merges its records or sets them aside.
-//
-// Revive returns a description of the action for the operator. On a node that is not the principal,
-// the error is a *NotPrincipalError.
-func (n *Node) Revive(name string) (string, error) {
-	ns, err := n.namespaceByName(name)
-	v := ns.view()
+// revive implements Node.Revive.
+func (ns *Namespace) revive() (string, error) {
+	n, name, v := ns.n, ns.cfg.Name, ns.view()
 	switch {
-	case err != nil:
-		return "", err
 	case v == nil:
 		return "", errors.New("this node has not joined a cluster yet")
 	case v.Principal() != n.id:
@@ -86,10 +77,9 @@ func (ns *Namespace) checkRevivable() error {
 	}
 }
 
-// DataLossIfRevived returns the data of a strong-consistency namespace that Revive would lose. On a node that is not
-// the principal, the error is a *NotPrincipalError.
-func (n *Node) DataLossIfRevived(name string) (partition.Loss, error) {
-	ns, plan, err := n.strongNamespaceOnPrincipal(name)
+// dataLossIfRevived implements Node.DataLossIfRevived.
+func (ns *Namespace) dataLossIfRevived() (partition.Loss, error) {
+	plan, err := ns.strongPlanOnPrincipal()
 	if err != nil {
 		return partition.Loss{}, err
 	}
@@ -103,19 +93,10 @@ func (n *Node) DataLossIfRevived(name string) (partition.Loss, error) {
 	return l, nil
 }
 
-func (n *Node) namespaceByName(name string) (*Namespace, error) {
-	for _, ns := range n.namespaces {
-		if ns.cfg.Name == name {
-			return ns, nil
-		}
-	}
-	return nil, fmt.Errorf("unknown namespace %q; this node has %s", name, strings.Join(n.namespaceNames(), ", "))
-}
-
 // view returns the View of the members that have the namespace. Its principal executes the commands
-// for the namespace. The result is nil before the first View, and for a nil ns.
+// for the namespace. The result is nil before the first View.
 func (ns *Namespace) view() *cluster.View {
-	if ns == nil || ns.CommittedPlan() == nil {
+	if ns.CommittedPlan() == nil {
 		return nil
 	}
 	return ns.CommittedPlan().View

@@ -32,7 +32,7 @@ const (
 // scanner reads one page of a partition's records. It implements Fetch for records on a device. Its
 // buffers are reused for the next page.
 type scanner struct {
-	n             *Node
+	handler       *requestHandler
 	namespace     *Namespace
 	conn          framing.Conn
 	requestID     uint64
@@ -52,33 +52,33 @@ type scanner struct {
 }
 
 // receiveScan serves one page of a partition's records.
-func (n *Node) receiveScan(c framing.Conn, s *Session, h wire.Header, payload []byte) {
+func (rh *requestHandler) receiveScan(c framing.Conn, s *Session, h wire.Header, payload []byte) {
 	page := &s.scan
 	if err := page.request.Parse(payload); err != nil {
 		c.Close(err)
 		return
 	}
 
-	page.n = n
+	page.handler = rh
 	page.conn = c
 	page.requestID = h.ID
-	page.stageTimes = n.stageTimesIfRequested(c, h)
+	page.stageTimes = rh.responder.stageTimesIfRequested(c, h)
 	page.flags = h.Flags & scanFlags
-	if int(page.request.Namespace) >= len(n.namespaces) {
+	if int(page.request.Namespace) >= len(rh.namespaces) {
 		page.sendPage(wire.ScanReply{Status: wire.StatusNamespace, Next: page.request.Cursor})
 		return
 	}
-	page.namespace = n.namespaces[page.request.Namespace]
+	page.namespace = rh.namespaces[page.request.Namespace]
 
 	// A device read runs on another goroutine, so it cannot use the session's scanner.
 	if page.namespace.readsFromDevice {
-		own := &scanner{n: n, namespace: page.namespace, conn: c, requestID: h.ID, stageTimes: page.stageTimes,
+		own := &scanner{handler: rh, namespace: page.namespace, conn: c, requestID: h.ID, stageTimes: page.stageTimes,
 			flags: page.flags, request: page.request}
 		own.reservePageBytes()
-		if n.host.Fetch(page.namespace, own) {
+		if rh.host.Fetch(page.namespace, own) {
 			return
 		}
-		n.reserveResponseBytes(c, -own.reservedBytes)
+		rh.responder.reserveResponseBytes(c, -own.reservedBytes)
 		// The device's queue is full, so this goroutine reads the page itself. It takes no further
 		// frames from the connection meanwhile.
 	}
@@ -93,7 +93,7 @@ func (s *scanner) reservePageBytes() {
 	meanRecordBytes := st.Bytes / max(st.Records, 1)
 	requestedBytes := meanRecordBytes * int64(max(s.request.Max, 1))
 	s.reservedBytes = int(min(st.Bytes, requestedBytes, wire.MaxPayload))
-	s.n.reserveResponseBytes(s.conn, s.reservedBytes)
+	s.handler.responder.reserveResponseBytes(s.conn, s.reservedBytes)
 }
 
 func (s *scanner) Partition() int { return int(s.request.Partition) }
@@ -103,7 +103,7 @@ func (s *scanner) IsBulk() bool { return false }
 // Read implements Fetch. It fills s.reply, and copies the bodies because the engine's buffers are valid only under the
 // engine's lock.
 func (s *scanner) Read() {
-	began := s.n.host.Now()
+	began := s.handler.host.Now()
 	if s.stageTimes != nil {
 		s.stageTimes.Started = began
 	}
@@ -130,7 +130,7 @@ func (s *scanner) Read() {
 	limit := min(max(int(s.request.Max), 1), wire.MaxScan)
 	cursor := decodeScanCursor(s.request.Cursor)
 	for !s.reply.Done && !s.pageFull && len(s.items) < limit &&
-		len(s.bodies) < targetScanPageBytes && s.n.host.Now().Sub(began) < maxScanPageTime {
+		len(s.bodies) < targetScanPageBytes && s.handler.host.Now().Sub(began) < maxScanPageTime {
 		timer.Yield()
 		cursor, s.reply.Done = s.scanNextBatch(cursor, min(scanRecordsPerLock, limit-len(s.items)))
 	}
@@ -185,7 +185,7 @@ const endCursor = ^scanCursor(0)
 // appendRecords appends to the page the records up to s.lastCursor that fit. overflowAt is the position of the
 // first record that does not fit, or endCursor if all fit.
 func (s *scanner) appendRecords(from scanCursor, limit int) (next scanCursor, done bool, overflowAt scanCursor) {
-	sec := uint32(s.namespace.expiryTimeMS(s.n.Now().WallMS) / 1000)
+	sec := uint32(s.namespace.expiryTimeMS(s.handler.lease.Now().WallMS) / 1000)
 	overflowAt = endCursor
 	start := storage.Cursor(from >> tieBits)
 
@@ -244,7 +244,7 @@ func (s *scanner) Done() {
 
 // validReply returns the page, or StatusNotMaster unless this node has served the partition since the read began.
 func (s *scanner) validReply() wire.ScanReply {
-	if now := s.n.Now(); !now.HasLease() || s.namespace.Routes.RouteVersion(s.Partition()) != s.routeVersion {
+	if now := s.handler.lease.Now(); !now.HasLease() || s.namespace.Routes.RouteVersion(s.Partition()) != s.routeVersion {
 		return wire.ScanReply{Status: wire.StatusNotMaster, Next: s.request.Cursor}
 	}
 	if s.reply.Status != wire.StatusOK {
@@ -256,12 +256,12 @@ func (s *scanner) validReply() wire.ScanReply {
 // sendPage sends the scan reply and frees its reservation.
 func (s *scanner) sendPage(r wire.ScanReply) {
 	if s.stageTimes != nil {
-		s.stageTimes.ExecutionStarted, s.stageTimes.StorageDone = s.stageTimes.Started, s.n.host.Now()
+		s.stageTimes.ExecutionStarted, s.stageTimes.StorageDone = s.stageTimes.Started, s.handler.host.Now()
 	}
 	s.reply = r
 	s.reply.Stamped = s.flags&wire.FlagStamps != 0
 	s.reply.HasUnreadableFlags = s.flags&wire.FlagUnreadable != 0
 	answer := wire.Header{Kind: wire.KindScanReply, ID: s.requestID, Flags: s.flags}
-	s.conn.Reply(s.n.prependStages(answer, s.stageTimes, &s.reply))
-	s.n.reserveResponseBytes(s.conn, -s.reservedBytes)
+	s.conn.Reply(s.handler.responder.prependStages(answer, s.stageTimes, &s.reply))
+	s.handler.responder.reserveResponseBytes(s.conn, -s.reservedBytes)
 }

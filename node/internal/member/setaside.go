@@ -166,13 +166,9 @@ func (ns *Namespace) SetAsideRecords() (records int64) {
 	return records
 }
 
-// ResolveSetAside merges or drops the replicas of a namespace that this node has set aside. It returns a description
-// of the action for the operator.
-func (n *Node) ResolveSetAside(name string, d partition.Disposal) (string, error) {
-	ns, err := n.namespaceByName(name)
-	if err != nil {
-		return "", err
-	}
+// resolveSetAside implements Node.ResolveSetAside.
+func (ns *Namespace) resolveSetAside(d partition.Disposal) (string, error) {
+	n, name := ns.n, ns.cfg.Name
 	count := len(ns.setAsidePartitions())
 	records := ns.SetAsideRecords()
 	if count == 0 {

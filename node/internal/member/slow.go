@@ -8,7 +8,6 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/liveness"
-	"headroom/node/internal/protocol/registry"
 	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/partition"
 )
@@ -17,14 +16,16 @@ import (
 
 // slowness holds the measurements and results of package liveness that several goroutines use.
 type slowness struct {
+	*env
+
 	ackDelays atomic.Pointer[map[cluster.NodeID]time.Duration] // see liveness.Measurements.AckDelays
 	members   atomic.Pointer[[]liveness.SlowMember]
 }
 
 // SlowMembers lists the running nodes that are too slow, or have not been healthy for long enough since. The list may include
 // this node, and the caller must not modify it. It may be called from any goroutine.
-func (n *Node) SlowMembers() []liveness.SlowMember {
-	if list := n.slowness.members.Load(); list != nil {
+func (sl *slowness) SlowMembers() []liveness.SlowMember {
+	if list := sl.members.Load(); list != nil {
 		return *list
 	}
 	return nil
@@ -32,8 +33,8 @@ func (n *Node) SlowMembers() []liveness.SlowMember {
 
 // IsExcludedAsSlow reports whether the other nodes keep this node out of service because it is too slow. It may be called from
 // any goroutine.
-func (n *Node) IsExcludedAsSlow() bool {
-	return slices.ContainsFunc(n.SlowMembers(), func(s liveness.SlowMember) bool { return s.Node == n.id && s.Excluded })
+func (sl *slowness) IsExcludedAsSlow() bool {
+	return slices.ContainsFunc(sl.SlowMembers(), func(s liveness.SlowMember) bool { return s.Node == sl.id && s.Excluded })
 }
 
 // MayBeSlow implements membership.Host.
@@ -61,7 +62,7 @@ func (n *Node) checkLiveness(now cluster.Instant) (changed bool) {
 
 	changed = c.liveness.Check(now, m)
 	c.heartbeat.SetLiveness(now, c.liveness.ReportFor)
-	n.publishSlowMembers()
+	n.publishSlowMembers(c.liveness.SlowMembers(), n.disconnectClients)
 
 	if c.liveness.ShouldProbeDisks(now, c.dataDir.isRunning() || n.IsStoring()) {
 		n.probeDisks()
@@ -70,28 +71,28 @@ func (n *Node) checkLiveness(now cluster.Instant) (changed bool) {
 }
 
 // publishSlowMembers publishes the result of SlowMembers, and logs the exclusions that have begun or ended.
-func (n *Node) publishSlowMembers() {
-	before, list := n.SlowMembers(), n.control.liveness.SlowMembers()
+func (sl *slowness) publishSlowMembers(list []liveness.SlowMember, disconnectClients func(reason error)) {
+	before := sl.SlowMembers()
 	if len(before)+len(list) == 0 {
 		return
 	}
-	n.slowness.members.Store(new(list))
+	sl.members.Store(new(list))
 
 	excludes := func(in []liveness.SlowMember, id cluster.NodeID) bool {
 		return slices.ContainsFunc(in, func(s liveness.SlowMember) bool { return s.Node == id && s.Excluded })
 	}
 	for _, s := range list {
 		if s.Excluded && !excludes(before, s.Node) {
-			n.log.Warn("a node is excluded until it has been fast enough for a while",
+			sl.log.Warn("a node is excluded until it has been fast enough for a while",
 				"peer", s.Node.String(), "cause", s.Cause.String(), "delay", s.Delay.Round(time.Millisecond))
-			if s.Node == n.id {
-				n.disconnectClients(ErrExcluded)
+			if s.Node == sl.id {
+				disconnectClients(ErrExcluded)
 			}
 		}
 	}
 	for _, s := range before {
 		if s.Excluded && !excludes(list, s.Node) {
-			n.log.Info("a node is not excluded as slow any more", "peer", s.Node.String())
+			sl.log.Info("a node is not excluded as slow any more", "peer", s.Node.String())
 		}
 	}
 }
@@ -150,15 +151,9 @@ func (a *ackDelays) add(replica cluster.NodeID, waited time.Duration) {
 
 // isAloneButForSlowPeers reports whether this node is the only member, and other nodes are on probation. They rejoin if this
 // node is leaving, so that it can hand its partitions over.
-func (n *Node) isAloneButForSlowPeers(v *cluster.View) bool {
+func (sl *slowness) isAloneButForSlowPeers(v *cluster.View) bool {
 	isOnProbation := func(s liveness.SlowMember) bool { return s.ReturnsIn > 0 }
-	return len(v.Members) == 1 && slices.ContainsFunc(n.SlowMembers(), isOnProbation) && !n.IsExcludedAsSlow()
-}
-
-// isRemovedOrStopped reports whether a node is out of the View because it was removed or has shut down.
-func (n *Node) isRemovedOrStopped(id cluster.NodeID) bool {
-	r := n.Records()[id]
-	return r.IsRemoved() || r.Presence == registry.Stopped
+	return len(v.Members) == 1 && slices.ContainsFunc(sl.SlowMembers(), isOnProbation) && !sl.IsExcludedAsSlow()
 }
 
 // canSpare implements liveness.Config.CanSpare.

@@ -8,16 +8,16 @@ import (
 
 // sampleRequest attaches stage timestamps to a request if the client asked for its latency breakdown
 // (wire.FlagStages), or if the request is sampled for the node's own latency statistics.
-func (n *Node) sampleRequest(c framing.Conn, s *Session, q *txn.Request, h wire.Header) {
+func (rs *responder) sampleRequest(c framing.Conn, s *Session, q *txn.Request, h wire.Header) {
 	clientWantsStages := h.Flags&wire.FlagStages != 0
 	sampledByNode := s.sampler.Next() && !q.Forwarded
 	if !clientWantsStages && !sampledByNode {
 		return
 	}
-	if sampledByNode && int(q.Namespace) < len(n.namespaces) {
-		n.namespaces[q.Namespace].Stats.HotKeys.Add(&q.Digest)
+	if sampledByNode && int(q.Namespace) < len(rs.namespaces) {
+		rs.namespaces[q.Namespace].Stats.HotKeys.Add(&q.Digest)
 	}
-	stages := n.newStageTimes(c)
+	stages := rs.newStageTimes(c)
 	stages.NodeSampledOnly = !clientWantsStages
 	stages.CountsInStats = sampledByNode
 	stages.Namespace = q.Namespace
@@ -27,35 +27,35 @@ func (n *Node) sampleRequest(c framing.Conn, s *Session, q *txn.Request, h wire.
 
 // recordLatency records the latency of a request that is being served, if it was sampled for the node's own latency
 // statistics.
-func (n *Node) recordLatency(stages *txn.StageTimes, st wire.Status) {
+func (rs *responder) recordLatency(stages *txn.StageTimes, st wire.Status) {
 	succeeded := st == wire.StatusOK || st == wire.StatusNotFound
 	if stages.CountsInStats && succeeded {
-		n.namespaces[stages.Namespace].Stats.RecordLatency(stages.Arrived, stages.Write)
+		rs.namespaces[stages.Namespace].Stats.RecordLatency(stages.Arrived, stages.Write)
 	}
 }
 
 // newStageTimes allocates the stage timestamps of the request that is being received. Only sampled requests
 // pay for this allocation.
-func (n *Node) newStageTimes(c framing.Conn) *txn.StageTimes {
-	now := n.host.Now()
+func (rs *responder) newStageTimes(c framing.Conn) *txn.StageTimes {
+	now := rs.host.Now()
 	return &txn.StageTimes{Arrived: now.Add(-c.FrameAge()), Started: now}
 }
 
 // stageTimesIfRequested returns stage timestamps for a batch or scan whose client wants its stages, and nil
 // otherwise.
-func (n *Node) stageTimesIfRequested(c framing.Conn, h wire.Header) *txn.StageTimes {
+func (rs *responder) stageTimesIfRequested(c framing.Conn, h wire.Header) *txn.StageTimes {
 	if h.Flags&wire.FlagStages == 0 {
 		return nil
 	}
-	return n.newStageTimes(c)
+	return rs.newStageTimes(c)
 }
 
 // itemStageTimes returns stage timestamps for one item of a batch, or nil if the batch is not sampled.
-func (n *Node) itemStageTimes(batch *txn.StageTimes) *txn.StageTimes {
+func (rs *responder) itemStageTimes(batch *txn.StageTimes) *txn.StageTimes {
 	if batch == nil {
 		return nil
 	}
-	return &txn.StageTimes{Arrived: batch.Arrived, Started: n.host.Now()}
+	return &txn.StageTimes{Arrived: batch.Arrived, Started: rs.host.Now()}
 }
 
 // messageWithStageTimes is a Message with the stages of a sampled request before it.
@@ -67,10 +67,10 @@ type messageWithStageTimes struct {
 func (m *messageWithStageTimes) Append(b []byte) []byte { return m.payload.Append(m.stages.Append(b)) }
 
 // prependStages prepends a request's stages to its response. If stages is nil, the response is unchanged.
-func (n *Node) prependStages(h wire.Header, stages *txn.StageTimes, rest framing.Message) (wire.Header, framing.Message) {
+func (rs *responder) prependStages(h wire.Header, stages *txn.StageTimes, rest framing.Message) (wire.Header, framing.Message) {
 	if stages == nil {
 		return h, rest
 	}
 	h.Flags |= wire.FlagStages
-	return h, &messageWithStageTimes{stages.Stages(n.host.Now()), rest}
+	return h, &messageWithStageTimes{stages.Stages(rs.host.Now()), rest}
 }

@@ -38,26 +38,26 @@ func (ns *Namespace) standInPredicate(committed *viewplan.Namespace) migrate.Sta
 
 // SetFillDelay sets how long after a node's departure the others wait before they
 // re-replicate its partitions. A change also applies to fills that are waiting.
-func (n *Node) SetFillDelay(d time.Duration) {
-	n.absentees.SetDelay(d)
-	for _, ns := range n.namespaces {
+func (at *absenceTracker) SetFillDelay(d time.Duration) {
+	at.absentees.SetDelay(d)
+	for _, ns := range at.namespaces {
 		ns.migration.mu.Lock()
-		ns.migration.core.DelayFills(n.absentees.DelayedUntil())
+		ns.migration.core.DelayFills(at.absentees.DelayedUntil())
 		ns.migration.mu.Unlock()
-		n.host.WakeMigration(ns)
+		at.host.WakeMigration(ns)
 	}
 }
 
 // FillDelayLeft returns how much longer delayed fills wait.
-func (n *Node) FillDelayLeft() time.Duration {
-	return max(n.absentees.DelayedUntil().Sub(n.host.Now()), 0)
+func (at *absenceTracker) FillDelayLeft() time.Duration {
+	return max(at.absentees.DelayedUntil().Sub(at.host.Now()), 0)
 }
 
 // AbsentSince returns since when replicas have been missing because nodes are absent or quiesced. mayReturn is false if there is
 // no such node, or an operator has removed one.
-func (n *Node) AbsentSince() (since cluster.Instant, mayReturn bool) {
-	since, isAbsent := n.absentees.Since(n.host.Now(), n.AbsentNodes())
-	return since, isAbsent && !n.absentees.Any(n.isBeingRemoved)
+func (at *absenceTracker) AbsentSince() (since cluster.Instant, mayReturn bool) {
+	since, isAbsent := at.absentees.Since(at.host.Now(), at.AbsentNodes())
+	return since, isAbsent && !at.absentees.Any(at.records.isBeingRemoved)
 }
 
 // checkReplicaSpace is called after a replicated write. If the partition is being filled and its storage is

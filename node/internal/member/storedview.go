@@ -33,8 +33,8 @@ func (ns *Namespace) replicaStateWrites() []func() bool {
 }
 
 // applyStoredViewReport notifies the migration core of the namespaces that a member has stored in the view of its report.
-func (n *Node) applyStoredViewReport(from cluster.NodeID, p *progress.Report) {
-	for _, ns := range n.namespaces {
+func (pr *progressReporter) applyStoredViewReport(from cluster.NodeID, p *progress.Report) {
+	for _, ns := range pr.namespaces {
 		if ns.isStoredIn(from, p) {
 			ns.withMigrationCore(func(core *migrate.Core) { core.HandleViewStored(p.View, from) })
 		}
@@ -63,10 +63,10 @@ func (ns *Namespace) membersThatStored(committed *viewplan.Namespace) map[cluste
 
 // applyEarlyStoredViewReports applies the progress reports that arrived before this node committed v, in which members
 // announced that they have stored v.
-func (n *Node) applyEarlyStoredViewReports(v *cluster.View) {
+func (pr *progressReporter) applyEarlyStoredViewReports(v *cluster.View) {
 	for _, m := range v.Members {
-		if p := n.Progress.ReportOf(m.Node); p.View == v.Key {
-			n.applyStoredViewReport(m.Node, &p)
+		if p := pr.Progress.ReportOf(m.Node); p.View == v.Key {
+			pr.applyStoredViewReport(m.Node, &p)
 		}
 	}
 }

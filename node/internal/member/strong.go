@@ -4,11 +4,9 @@ import (
 	"fmt"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/member/framing"
 	"headroom/node/internal/member/quorum"
 	"headroom/node/internal/protocol/migrate"
 	"headroom/node/internal/protocol/viewplan"
-	"headroom/node/wire"
 )
 
 // isStrong reports whether the namespace has strong consistency. Only then is ns.votes set.
@@ -79,16 +77,6 @@ func (ns *Namespace) loadVotes() error {
 	return nil
 }
 
-// receiveSeal handles another member's report of its progress in sealing the View.
-func (n *Node) receiveSeal(c framing.Conn, from cluster.NodeID, payload []byte) {
-	var m wire.Seal
-	if err := m.Parse(payload); err != nil {
-		c.Close(err)
-		return
-	}
-	n.host.Post(func(cluster.Instant) { n.control.sealer.Receive(from, m) })
-}
-
 // QuorumStatus returns the status of a strong-consistency namespace, or nil for an AP namespace.
 func (ns *Namespace) QuorumStatus() *quorum.Status {
 	if !ns.isStrong() {
@@ -100,32 +88,26 @@ func (ns *Namespace) QuorumStatus() *quorum.Status {
 // hasNoRoster reports whether the namespace is strong and waits for its first roster.
 func (ns *Namespace) hasNoRoster() bool { return ns.isStrong() && ns.votes.AwaitsFirstRoster() }
 
-// SetRoster starts a roster change and returns a description of it, or rejects it. The next View
-// applies the change, with a majority of both the old and the new voters. Namespace.QuorumStatus reports the
-// outcome. On a node that is not the principal, the error is a *NotPrincipalError.
-func (n *Node) SetRoster(name string, c quorum.RosterChange) (string, error) {
-	ns, plan, err := n.strongNamespaceOnPrincipal(name)
+// setRoster implements Node.SetRoster.
+func (ns *Namespace) setRoster(c quorum.RosterChange) (string, error) {
+	plan, err := ns.strongPlanOnPrincipal()
 	if err != nil {
 		return "", err
 	}
-	return ns.votes.SetRoster(plan, c, n.isBeingRemoved)
+	return ns.votes.SetRoster(plan, c, ns.n.isBeingRemoved)
 }
 
-// strongNamespaceOnPrincipal looks up a strong-consistency namespace for a command that only the principal can execute. It also
-// returns the namespace's state in the View of which this node is the principal.
-func (n *Node) strongNamespaceOnPrincipal(name string) (*Namespace, *viewplan.Namespace, error) {
-	ns, err := n.namespaceByName(name)
-	if err != nil {
-		return nil, nil, err
-	}
+// strongPlanOnPrincipal returns the state of a strong-consistency namespace, for a command that only the principal can execute.
+// It returns an error unless this node is the principal of that state's View.
+func (ns *Namespace) strongPlanOnPrincipal() (*viewplan.Namespace, error) {
 	plan := ns.CommittedPlan()
 	switch {
 	case !ns.isStrong():
-		return nil, nil, fmt.Errorf("namespace %s has no roster, because it does not use strong consistency", name)
+		return nil, fmt.Errorf("namespace %s has no roster, because it does not use strong consistency", ns.cfg.Name)
 	case plan == nil:
-		return nil, nil, fmt.Errorf("this node has not joined a cluster yet: %w", quorum.ErrViewChanging)
-	case plan.View.Principal() != n.id:
-		return nil, nil, &NotPrincipalError{plan.View.Principal(), plan.View.Members[0].Addr}
+		return nil, fmt.Errorf("this node has not joined a cluster yet: %w", quorum.ErrViewChanging)
+	case plan.View.Principal() != ns.n.id:
+		return nil, &NotPrincipalError{plan.View.Principal(), plan.View.Members[0].Addr}
 	}
-	return ns, plan, nil
+	return plan, nil
 }

@@ -75,25 +75,17 @@ func (s *Session) flushHeldBatch() {
 	h.namespace.votes.Barrier.WhenConfirmed(h.barrierTerm, len(h.replies), len(h.replyBuf), h.send)
 }
 
-// HandleInputDrained reports that Receive has been called for all frames that have arrived on a connection.
-func (n *Node) HandleInputDrained(s *Session) {
-	s.clockUsesLeft = 0
-	if s.heldBatch != nil {
-		s.flushHeldBatch()
-	}
-}
-
 // tryStrongGet serves a get in a strong-consistency namespace if this node is the partition's master and the
 // record is in memory. It reports whether it did. unconfirmed means that the client can confirm the
 // View with the voters itself.
-func (n *Node) tryStrongGet(c framing.Conn, s *Session, ns *Namespace, q *txn.Request, unconfirmed bool) bool {
+func (ns *Namespace) tryStrongGet(c framing.Conn, s *Session, q *txn.Request, unconfirmed bool) bool {
 	if unconfirmed && ns.allWritesDurable() {
-		if term, canConfirm := n.sendVoters(c, s, ns); canConfirm {
-			return n.serveUnconfirmedGet(c, s, ns, q, term)
+		if term, canConfirm := ns.sendVoters(c, s); canConfirm {
+			return ns.serveUnconfirmedGet(c, s, q, term)
 		}
 	}
 	h := s.heldBatchFor(c, ns)
-	r, ok := n.tryLockFreeRead(s, ns, q)
+	r, ok := ns.tryLockFreeRead(s, q)
 	if !ok {
 		return false
 	}

@@ -30,7 +30,7 @@ func openBarrier() (*queryRecorder, *Namespace) {
 	h := &queryRecorder{}
 	votes := quorum.New(quorum.Config{Self: 1, Host: h, Rand: func() *rand.Rand { return rand.New(rand.NewPCG(1, 1)) }})
 	votes.Barrier.Open(cluster.ViewKey{Counter: 7, Proposer: 1}, threeVoters, []cluster.NodeID{1, 2, 3})
-	return h, &Namespace{n: &Node{id: 1, host: h}, votes: votes}
+	return h, &Namespace{n: New(Config{Node: 1, Host: h}), votes: votes}
 }
 
 // A busy client sends one frame after the other, so its input is never drained.

@@ -1,12 +1,10 @@
 package member
 
 import (
-	"slices"
 	"sync/atomic"
 
 	"headroom/node/cluster"
 	"headroom/node/hlc"
-	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/truncate"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
@@ -85,25 +83,6 @@ func (ns *Namespace) commitTruncation(o *truncate.Outcome, storeErr error) {
 	if ns.commands.truncations.WantsView() {
 		ns.n.control.membership.WantView(ns.n.host.Now())
 	}
-}
-
-// finishTruncations acknowledges the truncations that all members have stored, and fails those
-// that are overdue.
-func (n *Node) finishTruncations(now cluster.Instant) {
-	for _, ns := range n.namespaces {
-		if requests := &ns.commands.truncations; requests.Len() > 0 {
-			requests.Tick(now, n.allMembersCommitted())
-		}
-	}
-}
-
-// allMembersCommitted reports whether the heartbeats of all other members show this node's View.
-func (n *Node) allMembersCommitted() bool {
-	v, peers := n.view.Load(), n.control.heartbeat.Peers()
-	return v != nil && !slices.ContainsFunc(v.Members, func(m cluster.Member) bool {
-		committed := func(p heartbeat.Peer) bool { return p.Member.Node == m.Node && p.View == v.Key }
-		return m.Node != n.id && !slices.ContainsFunc(peers, committed)
-	})
 }
 
 // truncationAdapter adapts a Namespace to truncate.Namespace, and receives the replies to the sweep's deletes.

@@ -28,7 +28,7 @@ func (n *Node) freezeAndReport(members []cluster.Member) []byte {
 		}
 	}
 
-	n.reportRecords(report.Settings, members)
+	n.reportRecords(report.Settings, members, n.memberRequests.due)
 	n.reportAbsences(&report, members)
 	n.Identity.AddToReport(&report, members)
 	return report.Append(nil)
@@ -90,7 +90,8 @@ func (n *Node) commitView(c *wire.Commit, truncationErrs []error) {
 			n.abandonHistory()
 		}
 		n.absences.Commit(plans, n.control.membership.History(), n.id, n.namespaceNames())
-		n.commitRecords(plans, stopped)
+		n.forgetCheckedRequests()
+		n.commitRecords(plans, stopped, &n.absenceTracker)
 
 		// A purge of tombstones and a removal both need complete replicas, so the fills must not wait for absent nodes.
 		if n.absences.TombstonePurges().Urgent || n.absentees.Any(n.isBeingRemoved) {
@@ -126,6 +127,10 @@ func (n *Node) commitNamespaces(plans *viewplan.Cluster, truncationErrs []error)
 
 	n.applyEarlyStoredViewReports(plans.View)
 	n.installNamespaceNumbers(plans)
+
+	n.Rejections.Forget(plans.View)
+	n.joinHistory.recordView(plans, plans.View.Index(n.id))
+	n.control.knownNamespaces.Commit(plans, n.namespaceNames())
 	n.Progress.ViewChanged()
 }
 

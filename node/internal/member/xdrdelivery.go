@@ -21,11 +21,11 @@ func (ns *Namespace) hasXDRLinks() bool {
 
 // linksCaughtUp reports whether this node has links, and they have delivered all but the latest
 // changes of the partitions that it masters.
-func (n *Node) linksCaughtUp() bool {
-	if !slices.ContainsFunc(n.namespaces, func(ns *Namespace) bool { return len(ns.shippers) > 0 }) || n.frozen.Load() {
+func (pr *progressReporter) linksCaughtUp() bool {
+	if !slices.ContainsFunc(pr.namespaces, func(ns *Namespace) bool { return len(ns.shippers) > 0 }) || pr.frozen.Load() {
 		return false
 	}
-	for _, ns := range n.namespaces {
+	for _, ns := range pr.namespaces {
 		if len(ns.shippers) > 0 && ns.Reaper.HasTTLsOrTombstones() &&
 			(ns.countUnmergedPartitions() > 0 || slices.ContainsFunc(ns.shippers, isLinkLagging)) {
 			return false

@@ -26,18 +26,26 @@ func (a XDRAcceptRule) includesNamespace(namespace string) bool {
 // other cluster sends it again.
 const shipmentTimeout = 2 * time.Second
 
+// xdrReceiver serves the links of other clusters. A Session holds the state of each link.
+type xdrReceiver struct {
+	*env
+	*namespaceTable
+	lease   *lease
+	service *serviceState
+}
+
 // receiveXDRFrame handles a frame from another cluster's link.
-func (n *Node) receiveXDRFrame(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
+func (xr *xdrReceiver) receiveXDRFrame(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
 	var err error
 	switch h.Kind {
 	case wire.KindLinkHello:
-		err = n.receiveLinkHello(c, s, h, payload)
+		err = xr.receiveLinkHello(c, s, h, payload)
 	case wire.KindShip:
-		err = n.receiveShipment(c, s, h, payload)
+		err = xr.receiveShipment(c, s, h, payload)
 	case wire.KindSums:
-		err = n.receiveBucketHashes(c, s, h, payload)
+		err = xr.receiveBucketHashes(c, s, h, payload)
 	case wire.KindOffer:
-		err = n.receiveVersionOffer(c, s, h, payload)
+		err = xr.receiveVersionOffer(c, s, h, payload)
 	default:
 		return false
 	}
@@ -49,23 +57,23 @@ func (n *Node) receiveXDRFrame(c framing.Conn, s *Session, h wire.Header, payloa
 
 // receiveLinkHello handles the handshake of another cluster's XDR link, and responds with the namespaces that
 // the link may ship.
-func (n *Node) receiveLinkHello(c framing.Conn, s *Session, h wire.Header, payload []byte) error {
+func (xr *xdrReceiver) receiveLinkHello(c framing.Conn, s *Session, h wire.Header, payload []byte) error {
 	var hello wire.LinkHello
 	if err := hello.Parse(payload); err != nil {
 		return err
 	}
 
-	rule := slices.IndexFunc(n.cfg.XDRAcceptRules, func(a XDRAcceptRule) bool { return a.Cluster == hello.ClusterNumber })
-	isAcceptedSource := rule >= 0 && hello.ClusterNumber != n.cfg.ClusterNumber
+	rule := slices.IndexFunc(xr.cfg.XDRAcceptRules, func(a XDRAcceptRule) bool { return a.Cluster == hello.ClusterNumber })
+	isAcceptedSource := rule >= 0 && hello.ClusterNumber != xr.cfg.ClusterNumber
 	matchesCredentials := s.Limits == nil || s.Limits.XDRSourceCluster == hello.ClusterNumber
 
-	welcome := wire.LinkWelcome{Status: wire.StatusNotAllowed, ClusterNumber: n.cfg.ClusterNumber, WallMS: n.Now().WallMS}
+	welcome := wire.LinkWelcome{Status: wire.StatusNotAllowed, ClusterNumber: xr.cfg.ClusterNumber, WallMS: xr.lease.Now().WallMS}
 	s.acceptsShipments = nil
 	if isAcceptedSource && matchesCredentials && hello.Protocol == wire.ProtocolV1 {
 		welcome.Status = wire.StatusOK
-		s.acceptsShipments = make([]bool, len(n.namespaces))
-		for j, ns := range n.namespaces {
-			if !ns.isStrong() && n.cfg.XDRAcceptRules[rule].includesNamespace(ns.cfg.Name) {
+		s.acceptsShipments = make([]bool, len(xr.namespaces))
+		for j, ns := range xr.namespaces {
+			if !ns.isStrong() && xr.cfg.XDRAcceptRules[rule].includesNamespace(ns.cfg.Name) {
 				s.acceptsShipments[j] = true
 				welcome.Namespaces = append(welcome.Namespaces, ns.cfg.Name)
 			}
@@ -77,11 +85,11 @@ func (n *Node) receiveLinkHello(c framing.Conn, s *Session, h wire.Header, paylo
 }
 
 // acceptingNamespace returns the namespace with the given index, or nil if the session may not ship records to it.
-func (n *Node) acceptingNamespace(s *Session, index uint8) *Namespace {
+func (xr *xdrReceiver) acceptingNamespace(s *Session, index uint8) *Namespace {
 	if int(index) >= len(s.acceptsShipments) || !s.acceptsShipments[index] {
 		return nil
 	}
-	return n.namespaces[index]
+	return xr.namespaces[index]
 }
 
 // shipmentReply is a LocalCaller that collects the results for the records of one frame.
@@ -105,17 +113,17 @@ func (s *shipmentReply) Replied(id uint64, r *wire.Reply) {
 }
 
 // receiveShipment stores shipped records, each with a separate write.
-func (n *Node) receiveShipment(c framing.Conn, s *Session, h wire.Header, payload []byte) error {
+func (xr *xdrReceiver) receiveShipment(c framing.Conn, s *Session, h wire.Header, payload []byte) error {
 	var q wire.ShipRequest
 	if err := q.Parse(payload); err != nil || len(q.Records) == 0 {
 		return framing.BadFrameError(err)
 	}
 	x := &shipmentReply{conn: c, id: h.ID, statuses: make(framing.Encoded, len(q.Records)), pendingRecords: len(q.Records)}
-	ns := n.acceptingNamespace(s, q.Namespace)
-	deadline := n.host.Now().Add(shipmentTimeout)
+	ns := xr.acceptingNamespace(s, q.Namespace)
+	deadline := xr.host.Now().Add(shipmentTimeout)
 	for i := range q.Records {
 		r := &q.Records[i]
-		if st := n.checkShipment(ns, r); st != wire.StatusOK {
+		if st := xr.checkShipment(ns, r); st != wire.StatusOK {
 			x.Replied(uint64(i), &wire.Reply{Status: st})
 			continue
 		}
@@ -126,12 +134,12 @@ func (n *Node) receiveShipment(c framing.Conn, s *Session, h wire.Header, payloa
 }
 
 // checkShipment returns the status with which to reject a record, or StatusOK to accept it.
-func (n *Node) checkShipment(ns *Namespace, r *wire.Shipment) wire.Status {
+func (xr *xdrReceiver) checkShipment(ns *Namespace, r *wire.Shipment) wire.Status {
 	m := &r.Meta
 	switch {
 	case ns == nil:
 		return wire.StatusNotAllowed
-	case n.hasLeft():
+	case xr.service.hasLeft():
 		return wire.StatusShuttingDown
 	case m.Tombstone && (m.Expiry != 0 || len(r.Body) > 0), !m.Tombstone && record.Body(r.Body).Validate() != nil:
 		return wire.StatusBadRequest
@@ -141,9 +149,9 @@ func (n *Node) checkShipment(ns *Namespace, r *wire.Shipment) wire.Status {
 
 // servingNamespace returns the namespace if the session may ship to it and this node serves the partition.
 // Otherwise it returns nil.
-func (n *Node) servingNamespace(s *Session, index uint8, pid int) *Namespace {
-	ns := n.acceptingNamespace(s, index)
-	if now := n.Now(); ns == nil || !ns.Routes.Serves(pid) || !now.HasLease() {
+func (xr *xdrReceiver) servingNamespace(s *Session, index uint8, pid int) *Namespace {
+	ns := xr.acceptingNamespace(s, index)
+	if now := xr.lease.Now(); ns == nil || !ns.Routes.Serves(pid) || !now.HasLease() {
 		return nil
 	}
 	return ns
@@ -151,14 +159,14 @@ func (n *Node) servingNamespace(s *Session, index uint8, pid int) *Namespace {
 
 // receiveBucketHashes responds with the buckets of a partition whose hashes differ from the other cluster's. The
 // response is empty if this node does not serve the partition, or the session may not ship to the namespace.
-func (n *Node) receiveBucketHashes(c framing.Conn, s *Session, h wire.Header, payload []byte) error {
+func (xr *xdrReceiver) receiveBucketHashes(c framing.Conn, s *Session, h wire.Header, payload []byte) error {
 	var q wire.BucketHashes
 	if err := q.Parse(payload); err != nil {
 		return err
 	}
 	var answer framing.Encoded
-	if ns := n.servingNamespace(s, q.Namespace, int(q.Partition)); ns != nil {
-		answer = wire.AppendU64(nil, xdr.DifferingBuckets(ns.store, n.cfg.ClusterNumber, &q))
+	if ns := xr.servingNamespace(s, q.Namespace, int(q.Partition)); ns != nil {
+		answer = wire.AppendU64(nil, xdr.DifferingBuckets(ns.store, xr.cfg.ClusterNumber, &q))
 	}
 	c.Reply(wire.Header{Kind: wire.KindDiffer, ID: h.ID}, &answer)
 	return nil
@@ -166,7 +174,7 @@ func (n *Node) receiveBucketHashes(c framing.Conn, s *Session, h wire.Header, pa
 
 // receiveVersionOffer responds with one status per offered version: StatusOK if this cluster wants the version, and
 // StatusExists if it has the same or a later one. An empty response means that the sender should retry later.
-func (n *Node) receiveVersionOffer(c framing.Conn, s *Session, h wire.Header, payload []byte) error {
+func (xr *xdrReceiver) receiveVersionOffer(c framing.Conn, s *Session, h wire.Header, payload []byte) error {
 	var q wire.VersionOffer
 	if err := q.Parse(payload); err != nil {
 		return err
@@ -174,13 +182,13 @@ func (n *Node) receiveVersionOffer(c framing.Conn, s *Session, h wire.Header, pa
 	answers := make(framing.Encoded, 0, len(q.Versions))
 	for i := range q.Versions {
 		v := &q.Versions[i]
-		ns := n.servingNamespace(s, q.Namespace, v.Digest.Partition())
+		ns := xr.servingNamespace(s, q.Namespace, v.Digest.Partition())
 		if ns == nil {
 			answers = nil
 			break
 		}
 		m, found := ns.store.Meta(&v.Digest)
-		if !found || v.Version.Later(m.Version.Global(n.cfg.ClusterNumber)) {
+		if !found || v.Version.Later(m.Version.Global(xr.cfg.ClusterNumber)) {
 			answers = append(answers, byte(wire.StatusOK))
 		} else {
 			answers = append(answers, byte(wire.StatusExists))
