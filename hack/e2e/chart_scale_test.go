@@ -65,11 +65,11 @@ func (l *chartLab) setMigrateRate(rate string) {
 	poll(l.t, "the rate is set", func() error { return l.nodeCommand("headroom-0", "", "set", "--all", "migrate-rate="+rate) })
 }
 
-// hold keeps the next pod with a name from starting.
-func (l *chartLab) hold(name string) {
+// hold keeps the next pods with these names from starting, and lets all others start.
+func (l *chartLab) hold(names ...string) {
 	l.kubelet.mu.Lock()
 	defer l.kubelet.mu.Unlock()
-	l.kubelet.held = name
+	l.kubelet.held = names
 }
 
 // A pod that does not wait for its removal gets two seconds here, which is too short to hand anything over.
@@ -140,8 +140,15 @@ func TestAScaleDownThatCannotFinishKeepsItsPodsUntilItIsCanceled(t *testing.T) {
 // The surplus pods run no hook, and leave no majority behind.
 func TestAStoppedClusterStartsWithFewerPodsIfTheyHaveAllRecords(t *testing.T) {
 	l := startChartLab(t, chartDir, "new", false, "--set=namespaces.default.device-size=64MiB,namespaces.default.replication-factor=3")
+
+	// Kubernetes stops all pods at once. node1 must be the last, or it rightly waits for the newer records of the others.
+	l.hold("headroom-1", "headroom-2")
+	l.kubectl("", "delete", "pod", "headroom-1", "headroom-2")
+	l.await("node1 serves alone", func() bool { return len(l.firstStatus().Members) == 1 })
 	l.scale(0)
 	l.awaitNoPods()
+	l.hold()
+
 	l.scale(1)
 	l.await("node1 is the only member", func() bool { return l.firstStatus().IntendedMembers == 1 })
 	l.checkAllRecordsExist()

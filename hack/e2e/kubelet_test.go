@@ -68,7 +68,7 @@ type fakeKubelet struct {
 
 	mu       sync.Mutex          // guards all below
 	pods     map[string]*fakePod // by UID; pods stay after their deletion
-	held     string              // the name of a pod that cannot start
+	held     []string            // the names of the pods that cannot start
 	mostDown int                 // the most pods that were terminating at once
 }
 
@@ -125,7 +125,7 @@ func (k *fakeKubelet) sync() {
 	hosts, down := "", 0
 	for _, spec := range pods {
 		p := k.pods[spec.Metadata.UID]
-		if p == nil && spec.Metadata.Name == k.held {
+		if p == nil && slices.Contains(k.held, spec.Metadata.Name) {
 			continue
 		}
 		if p == nil {
