@@ -31,7 +31,7 @@ var yamlKinds = []struct {
 }{
 	{"requirements", excerptOf(smallestRequirements, parserOf(requirements.Parse))},
 	{"workload", excerptOf(smallestWorkload, parserOf(workloads.Parse))},
-	{"hosts", parserOf(host.Parse)},
+	{"hosts", checkMeasuredHosts},
 	{"device profile", parserOf(profile.Parse)},
 	{"node configuration", checkNodeConfig},
 	{"servers of a deployment", checkDeploymentHosts},
@@ -105,6 +105,15 @@ func checkNodeConfig(t *testing.T, text []byte) error {
 	return nil
 }
 
+func checkMeasuredHosts(t *testing.T, text []byte) error {
+	file := filepath.Join(t.TempDir(), "hosts.yaml")
+	if err := os.WriteFile(file, text, 0o600); err != nil {
+		return err
+	}
+	_, err := host.Load(file)
+	return err
+}
+
 // checkDeploymentHosts runs headroom-node init for a plan with one namespace on flash.
 func checkDeploymentHosts(t *testing.T, text []byte) error {
 	const plan = `{"format": "headroom-plan/1", "answer": 0, "candidates": [{}], "node_config": "namespaces: [{name: a, device: DEVICE}]"}`
@@ -149,6 +158,19 @@ func TestYAMLOfPagesParses(t *testing.T) {
 		}
 		if left > 0 {
 			t.Errorf("%s: %d YAML blocks are not checked; open each with ```yaml at the start of a line", p.Path, left)
+		}
+	}
+}
+
+func TestOneListOfServersServesMeasuringAndDeploying(t *testing.T) {
+	const rest = "\ngenerators: [load1]\ndevices: [/dev/nvme1n1]\n"
+	for _, text := range []string{
+		"nodes: [10.0.0.1, root@10.0.0.2]",
+		"nodes: [{address: 10.0.0.1, zone: a, node-id: 4}]\ncluster-name: shop",
+		"nodes: [{host: db1, address: 10.0.0.1, rack: a, dir: /srv}]\nssh-config: config",
+	} {
+		if err := errors.Join(checkMeasuredHosts(t, []byte(text+rest)), checkDeploymentHosts(t, []byte(text+rest))); err != nil {
+			t.Errorf("%s\n%v", text, err)
 		}
 	}
 }

@@ -1,31 +1,26 @@
 package host
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
 
+	"headroom/workloads/hostlist"
 	"headroom/workloads/strict"
-	"headroom/workloads/text"
 )
 
 const (
 	// LocalName in a hosts file means the controller's machine, without SSH.
-	LocalName = "local"
+	LocalName = hostlist.Local
 	// maxHosts bounds each list of a hosts file.
 	maxHosts = 64
 )
-
-var hostsFileKind = strict.FileKind{Description: "a hosts file", MaxBytes: 1 << 20}
 
 // Inventory is a hosts file, or the pods of Kubernetes.Inventory.
 type Inventory struct {
@@ -33,6 +28,8 @@ type Inventory struct {
 	Nodes, Generators []Entry
 	SSHConfig         string   // the absolute path of the ssh configuration; empty means the user's own
 	Nft               []string // the command that runs nft on a node host
+	// HasRawDevices is set if the devices are those of a deployment: block devices or files, not directories.
+	HasRawDevices bool
 	// Kubernetes, if not nil, provides a pod for each entry.
 	Kubernetes *Kubernetes
 }
@@ -50,172 +47,129 @@ type Entry struct {
 
 // Load reads a hosts file.
 func Load(path string) (*Inventory, error) {
-	b, err := text.Read(path, int64(hostsFileKind.MaxBytes))
+	f, err := hostlist.Load(path)
 	if err != nil {
 		return nil, err
 	}
-	return Parse(path, b)
+	return newInventory(f)
 }
 
-// Parse reads the content of the hosts file at path.
-func Parse(path string, b []byte) (*Inventory, error) {
-	f, err := strict.Read(path, b, hostsFileKind)
-	if err != nil {
-		return nil, err
-	}
-
-	p := inventoryParser{f}
-	inv := &Inventory{Path: path, Nft: []string{"nft"}}
+// newInventory takes from a list of servers the keys that measurements need.
+func newInventory(f *hostlist.File) (_ *Inventory, err error) {
+	inv := &Inventory{Path: f.Name, Nft: []string{"nft"}}
 	common := Entry{Port: 4300, Dir: ".headroom"}
-	if f.Body != nil {
-		err = f.ReadBlock(f.Body, strict.ErrorPrefixes{Block: "a hosts file"}, func(key *token.Token, v ast.Node) error {
-			return p.parseTopLevelKey(inv, &common, key, v)
-		})
-	}
-	if err != nil {
-		return nil, err
+	for _, s := range f.Settings {
+		switch s.Key.Value {
+		case "ssh-config":
+			inv.SSHConfig, err = hostlist.Scalar(f, s, inv.parseLocalPath)
+		case "nft":
+			var command string
+			command, err = hostlist.Scalar(f, s, hostlist.Line)
+			inv.Nft = strings.Fields(command)
+		case "device-size":
+			inv.HasRawDevices = true
+		default:
+			err = common.set(f, s)
+		}
+		if err != nil {
+			return nil, err
+		}
 	}
 
+	if inv.Nodes, err = newEntries(f, f.Nodes, common); err != nil {
+		return nil, err
+	}
+	if inv.Generators, err = newEntries(f, f.Generators, common); err != nil {
+		return nil, err
+	}
 	if len(inv.Generators) == 0 {
 		return nil, f.ErrorAt(nil, "no generators: add `generators: [HOST]`, or `generators: [local]` for this machine")
 	}
 
-	// The top-level settings may follow the lists, so they are applied only after the whole file is read.
-	for _, list := range [][]Entry{inv.Nodes, inv.Generators} {
-		for i := range list {
-			e := &list[i]
-			e.Port = cmp.Or(e.Port, common.Port)
-			e.Dir = strings.TrimPrefix(cmp.Or(e.Dir, common.Dir), "~/")
-			e.Type = cmp.Or(e.Type, common.Type)
-			if e.Devices == nil {
-				e.Devices = common.Devices
-			}
-		}
-	}
-
 	for i, e := range inv.Nodes {
-		if (e.Rack == "") != (inv.Nodes[0].Rack == "") {
-			return nil, f.ErrorAt(nil, "give a zone to all nodes or to none")
-		}
+		inv.HasRawDevices = inv.HasRawDevices || slices.ContainsFunc(e.Devices, hostlist.IsBlockDevice)
+
 		// A node uses its port and the next one.
 		sharesPort := func(o Entry) bool { return o.Name == e.Name && max(o.Port-e.Port, e.Port-o.Port) < 2 }
 		if slices.ContainsFunc(inv.Nodes[:i], sharesPort) {
-			return nil, f.ErrorAt(nil, "node host %s is listed twice: give its nodes ports that are at least 2 apart", e.Name)
+			return nil, f.ErrorAt(f.Nodes[i].At, "node host %s is listed twice: give its nodes ports that are at least 2 apart", e.Name)
 		}
 	}
 	return inv, nil
 }
 
-type inventoryParser struct{ *strict.File }
-
-func (p inventoryParser) parseTopLevelKey(inv *Inventory, common *Entry, key *token.Token, v ast.Node) (err error) {
-	var s string
-	switch key.Value {
-	case "nodes":
-		inv.Nodes, err = p.parseEntries(key, v, "host", "address", "port", "rack", "zone", "type", "dir", "devices")
-	case "generators":
-		inv.Generators, err = p.parseEntries(key, v, "host", "type", "dir")
-	case "ssh-config":
-		if s, err = p.parseScalar(key, v); err == nil {
-			inv.SSHConfig, err = p.localPath(s)
-		}
-	case "nft":
-		s, err = p.parseScalar(key, v)
-		inv.Nft = strings.Fields(s)
-	case "port", "type", "dir", "devices":
-		err = p.parseEntryField(common, key, v)
-	default:
-		err = p.unknownKeyError(key, "nodes", "generators", "ssh-config", "nft", "port", "type", "dir", "devices")
+// parseLocalPath resolves a path relative to the hosts file or, after ~/, to the home directory.
+func (inv *Inventory) parseLocalPath(path string) (string, error) {
+	if _, err := hostlist.Line(path); err != nil || filepath.IsAbs(path) {
+		return path, err
 	}
-	return err
-}
-
-// localPath resolves a path relative to the hosts file or, after ~/, to the home directory.
-func (p inventoryParser) localPath(path string) (string, error) {
 	if rest, ok := strings.CutPrefix(path, "~/"); ok {
 		home, err := os.UserHomeDir()
 		return filepath.Join(home, rest), err
 	}
-	if filepath.IsAbs(path) {
-		return path, nil
-	}
-	return filepath.Abs(filepath.Join(filepath.Dir(p.Name), path))
+	return filepath.Abs(filepath.Join(filepath.Dir(inv.Path), path))
 }
 
-func (p inventoryParser) unknownKeyError(key *token.Token, known ...string) error {
-	if near := strict.NearestName(key.Value, known); near != "" {
-		return p.ErrorAt(key, "unknown key %q: did you mean %q?", key.Value, near)
-	}
-	return p.ErrorAt(key, "unknown key %q: want one of %s", key.Value, strings.Join(known, ", "))
-}
-
-func (p inventoryParser) parseScalar(key *token.Token, v ast.Node) (string, error) {
-	s, ok := strict.Scalar(v)
-	if !ok || strings.TrimSpace(s) == "" || strings.ContainsFunc(s, unicode.IsControl) {
-		return "", p.ErrorAt(key, "%s: want one line of text", key.Value)
-	}
-	return s, nil
-}
-
-func (p inventoryParser) parseList(key *token.Token, v ast.Node) ([]ast.Node, error) {
-	seq, ok := v.(*ast.SequenceNode)
-	if !ok || len(seq.Values) > maxHosts {
-		return nil, p.ErrorAt(key, "%s: want a list of at most %d items, such as [a, b]", key.Value, maxHosts)
-	}
-	return seq.Values, nil
-}
-
-func (p inventoryParser) parseEntries(key *token.Token, v ast.Node, known ...string) (list []Entry, err error) {
-	items, err := p.parseList(key, v)
-	for _, item := range items {
-		var e Entry
-		if _, block := item.(ast.MapNode); block {
-			err = p.ReadBlock(item, strict.ErrorPrefixes{Block: "a host"}, func(key *token.Token, v ast.Node) error {
-				if !slices.Contains(known, key.Value) {
-					return p.unknownKeyError(key, known...)
-				}
-				return p.parseEntryField(&e, key, v)
-			})
-		} else {
-			e.Name, err = p.parseScalar(key, item)
+// newEntries returns an entry for each server, whose own settings replace the common ones.
+func newEntries(f *hostlist.File, servers []hostlist.Server, common Entry) (list []Entry, err error) {
+	for i, server := range servers {
+		if i == maxHosts {
+			return nil, f.ErrorAt(server.At, "a measurement takes a list of at most %d hosts", maxHosts)
 		}
-		if err != nil {
-			return nil, err
+		if server.Host[0] == '-' || strings.ContainsAny(server.Host, " '\"`$\\;&|<>(){}") {
+			return nil, f.ErrorAt(server.At, "host %q: want a destination for ssh, such as db1 or user@10.0.0.1", server.Host)
 		}
-		if e.Name == "" || e.Name[0] == '-' || strings.ContainsAny(e.Name, " '\"`$\\;&|<>(){}") {
-			return nil, p.ErrorAt(item.GetToken(), "host %q: want a destination for ssh, such as db1 or user@10.0.0.1", e.Name)
+
+		e := common
+		e.Name, e.Address, e.Rack = server.Host, server.Address, server.Zone
+		for _, s := range server.Settings {
+			if err := e.set(f, s); err != nil {
+				return nil, err
+			}
 		}
+		e.Dir = strings.TrimPrefix(e.Dir, "~/")
 		list = append(list, e)
 	}
-	return list, err
+	return list, nil
 }
 
-func (p inventoryParser) parseEntryField(e *Entry, key *token.Token, v ast.Node) error {
-	if key.Value == "devices" {
-		items, err := p.parseList(key, v)
-		for _, item := range items {
-			dir, bad := p.parseScalar(key, item)
-			e.Devices = append(e.Devices, dir)
-			err = errors.Join(err, bad)
+// set applies a setting of one host or of all. It skips the keys that only a deployment needs.
+func (e *Entry) set(f *hostlist.File, s hostlist.Setting) (err error) {
+	switch s.Key.Value {
+	case "port":
+		e.Port, err = hostlist.Scalar(f, s, parsePort)
+	case "type":
+		e.Type, err = hostlist.Scalar(f, s, hostlist.Line)
+	case "dir":
+		e.Dir, err = hostlist.Scalar(f, s, hostlist.Line)
+	case "devices":
+		var devices []string
+		if devices, err = parseDevices(f, s); len(devices) > 0 {
+			e.Devices = devices
 		}
-		return err
 	}
+	return err
+}
 
-	s, err := p.parseScalar(key, v)
-	if err != nil {
+func parsePort(s string) (int, error) {
+	port, err := strconv.Atoi(s)
+	if err != nil || port < 1 || port > 65534 {
+		return 0, fmt.Errorf("%q: want 1 to 65534", s)
+	}
+	return port, nil
+}
+
+// parseDevices returns all paths of a setting, which a deployment may group by namespace.
+func parseDevices(f *hostlist.File, s hostlist.Setting) (all []string, err error) {
+	if _, isByNamespace := s.Value.(ast.MapNode); !isByNamespace {
+		return hostlist.List(f, s, hostlist.Line)
+	}
+	err = f.ReadBlock(s.Value, strict.ErrorPrefixes{}, func(namespace *token.Token, v ast.Node) error {
+		paths, err := hostlist.List(f, hostlist.Setting{Key: namespace, Value: v}, hostlist.Line)
+		all = append(all, paths...)
 		return err
-	}
-	if key.Value == "port" {
-		if e.Port, err = strconv.Atoi(s); err != nil || e.Port < 1 || e.Port > 65534 {
-			return p.ErrorAt(key, "port %s: want 1 to 65534", s)
-		}
-		return nil
-	}
-	fields := map[string]*string{
-		"host": &e.Name, "address": &e.Address, "rack": &e.Rack, "zone": &e.Rack, "type": &e.Type, "dir": &e.Dir,
-	}
-	*fields[key.Value] = s
-	return nil
+	})
+	return all, err
 }
 
 // DescribeNodes states the number of nodes and where it is set, for an error message.

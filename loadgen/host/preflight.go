@@ -118,7 +118,7 @@ func (s *agentService) makeDeviceDirs(r *CheckRequest, out *CheckResult) error {
 		} else if errors.Is(err, os.ErrNotExist) {
 			out.addProblem("device %s does not exist; mount the device and list its mount point", parent)
 		} else if err == nil && !info.IsDir() {
-			out.addProblem("device %s is not a directory; mount the device and list its mount point", parent)
+			out.addProblem("device %s is not a directory; mount the device, and list its mount point or give --device file:DIR", parent)
 		} else if err := os.Mkdir(dir, 0o700); errors.Is(err, os.ErrExist) {
 			out.addProblem("device %s is listed twice, or is the host's dir; give each device a directory of its own", parent)
 		} else if err != nil {

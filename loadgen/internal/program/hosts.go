@@ -88,7 +88,10 @@ func withFleet(do func(context.Context, *host.Fleet, *command.Invocation) error)
 
 func hostsCheckCommand(*pflag.FlagSet) command.RunFunc {
 	return withFleet(func(ctx context.Context, f *host.Fleet, c *command.Invocation) error {
-		warnings, err := f.Preflight(ctx, host.Needs{Devices: true})
+		warnings, err := f.Preflight(ctx, host.Needs{Devices: !f.Inventory.HasRawDevices})
+		if f.Inventory.HasRawDevices {
+			warnings = append(warnings, "the devices are for a deployment, and were not checked; to measure one, mount it and give --device file:DIR")
+		}
 		for _, a := range f.AllAgents() {
 			hw, clock := &a.Info.Hardware, a.Clock()
 			fmt.Fprintf(c.Out, "%s: %s, %s, %d cores, %.1f GiB, clock offset %+.1f ms (within %.1f ms)\n",

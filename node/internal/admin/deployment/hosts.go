@@ -11,17 +11,14 @@ import (
 	"github.com/goccy/go-yaml/token"
 
 	"headroom/node/cluster"
+	"headroom/workloads/hostlist"
 	"headroom/workloads/strict"
-	"headroom/workloads/text"
 	"headroom/workloads/units"
 )
 
-// hostsFileKind limits the size of a hosts file. The largest cluster, with 24 devices on each server, takes 400 KB.
-var hostsFileKind = strict.FileKind{Description: "a list of hosts", MaxBytes: 1 << 20}
-
-// hostsFile is the user's list of servers.
+// hostsFile has the keys of the user's list of servers that a deployment needs.
 type hostsFile struct {
-	*strict.File
+	*hostlist.File
 	plan        *plan
 	checkConfig func(*strict.File, ast.Node) error
 
@@ -56,10 +53,7 @@ type hostSettings struct {
 }
 
 var (
-	sharedKeys = []string{"devices", "device-size", "listen", "names", "config"}
-	fileKeys   = append([]string{"nodes", "cluster-name", "ports", "zones", "claim-devices", "drop-namespaces"}, sharedKeys...)
-	hostKeys   = append([]string{"address", "zone", "node-id"}, sharedKeys...)
-	protocols  = []string{"node", "http", "redis", "aerospike"}
+	protocols = []string{"node", "http", "redis", "aerospike"}
 
 	// generatedKeys are the keys of a node's configuration that must agree with the other files of the deployment.
 	generatedKeys = []string{
@@ -74,144 +68,143 @@ func readHosts(path string, p *plan, checkConfig func(*strict.File, ast.Node) er
 	if path == "" {
 		return f, nil
 	}
-	b, err := text.Read(path, int64(hostsFileKind.MaxBytes))
-	if err != nil {
+	var err error
+	if f.File, err = hostlist.Load(path); err != nil {
 		return nil, err
 	}
-	if f.File, err = strict.Read(text.DisplayName(path), b, hostsFileKind); err != nil {
-		return nil, err
-	}
-	if !isBlock(f.Body) {
+	if f.Body == nil {
 		return nil, f.ErrorAt(nil, "want \"nodes:\", followed by lines such as \"- {address: 10.0.0.1, zone: a}\"")
 	}
 
-	if err := f.ReadBlock(f.Body, strict.ErrorPrefixes{}, f.setKey); err != nil {
-		return nil, err
+	for _, s := range f.Settings {
+		if err := f.set(s); err != nil {
+			return nil, err
+		}
 	}
-	for i, h := range f.hosts {
+	for _, server := range f.Nodes {
+		h, err := f.readHost(server)
+		if err != nil {
+			return nil, err
+		}
 		h.inherit(&f.shared)
-		if err := f.checkHost(h, f.hosts[:i]); err != nil {
+		if err := f.checkHost(h); err != nil {
 			return nil, f.ErrorAt(h.at, "%s %v", h.address, err)
 		}
+		f.hosts = append(f.hosts, h)
 	}
 	return f, nil
 }
 
-func (f *hostsFile) setKey(key *token.Token, v ast.Node) (err error) {
-	switch key.Value {
+// set applies a key at the top of the file.
+func (f *hostsFile) set(s hostlist.Setting) (err error) {
+	switch s.Key.Value {
 	case "nodes":
-		err = f.readNodes(key, v)
-	case "cluster-name":
-		f.clusterNameAt = key
-		f.clusterName, err = parseScalar(f, key, v, parseLabel)
-	case "zones":
-		f.zones, err = parseList(f, key, v, parseLabel)
-	case "claim-devices":
-		f.claimsDevices, err = parseScalar(f, key, v, strconv.ParseBool)
-	case "drop-namespaces":
-		f.droppedNamespaces, err = parseList(f, key, v, func(name string) (string, error) { return name, nil })
-	case "ports":
-		err = f.ReadBlock(v, strict.ErrorPrefixes{Block: "ports: "}, f.setPort)
-		for i, protocol := range protocols {
-			port := f.ports[protocol]
-			if port != "" && slices.ContainsFunc(protocols[:i], func(other string) bool { return f.ports[other] == port }) {
-				return f.ErrorAt(key, "ports: %s is used twice", port)
-			}
+		if len(f.Nodes) == 0 {
+			return f.ErrorAt(s.Key, "nodes: want a list, such as \"- {address: 10.0.0.1, zone: a}\"")
 		}
+		if len(f.Nodes) > cluster.MaxMembers {
+			return f.ErrorAt(s.Key, "nodes: %d servers exceed the limit of %d", len(f.Nodes), cluster.MaxMembers)
+		}
+	case "cluster-name":
+		f.clusterNameAt = s.Key
+		f.clusterName, err = hostlist.Scalar(f.File, s, parseLabel)
+	case "zones":
+		f.zones, err = hostlist.List(f.File, s, parseLabel)
+	case "claim-devices":
+		f.claimsDevices, err = hostlist.Scalar(f.File, s, strconv.ParseBool)
+	case "drop-namespaces":
+		f.droppedNamespaces, err = hostlist.List(f.File, s, func(name string) (string, error) { return name, nil })
+	case "ports":
+		err = f.setPorts(s)
 	default:
-		err = f.setSharedKey(&f.shared, fileKeys, key, v)
+		err = f.setShared(&f.shared, s)
 	}
 	return err
 }
 
-func (f *hostsFile) setPort(key *token.Token, v ast.Node) (err error) {
-	if !slices.Contains(protocols, key.Value) {
-		return f.unknownKeyError(key, protocols)
+func (f *hostsFile) setPorts(ports hostlist.Setting) error {
+	list, err := f.ReadSettings(ports.Value, protocols)
+	if err != nil {
+		return err
 	}
-	isOptional := key.Value == "redis" || key.Value == "aerospike"
-	if s, _ := strict.Scalar(v); s == "off" && isOptional {
-		delete(f.ports, key.Value)
-		return nil
-	}
-	f.ports[key.Value], err = parseScalar(f, key, v, parsePort)
-	return err
-}
-
-func (f *hostsFile) readNodes(key *token.Token, v ast.Node) error {
-	list, ok := v.(*ast.SequenceNode)
-	if !ok || len(list.Values) == 0 {
-		return f.ErrorAt(key, "nodes: want a list, such as \"- {address: 10.0.0.1, zone: a}\"")
-	}
-	if len(list.Values) > cluster.MaxMembers {
-		return f.ErrorAt(key, "nodes: %d servers exceed the limit of %d", len(list.Values), cluster.MaxMembers)
-	}
-
-	for _, item := range list.Values {
-		h, err := f.readHost(item)
-		if err != nil {
+	for _, s := range list {
+		protocol := s.Key.Value
+		isOptional := protocol == "redis" || protocol == "aerospike"
+		if text, _ := strict.Scalar(s.Value); text == "off" && isOptional {
+			delete(f.ports, protocol)
+		} else if f.ports[protocol], err = hostlist.Scalar(f.File, s, parsePort); err != nil {
 			return err
 		}
-		f.hosts = append(f.hosts, h)
+	}
+
+	for i, protocol := range protocols {
+		port := f.ports[protocol]
+		if port != "" && slices.ContainsFunc(protocols[:i], func(other string) bool { return f.ports[other] == port }) {
+			return f.ErrorAt(ports.Key, "ports: %s is used twice", port)
+		}
 	}
 	return nil
 }
 
-// readHost reads an item of the list, which is a block or only an address.
-func (f *hostsFile) readHost(item ast.Node) (h *host, err error) {
-	h = &host{at: item.GetToken()}
-	if !isBlock(item) {
-		h.address, err = parseScalar(f, &token.Token{Value: "nodes", Position: h.at.Position}, item, parseAddress)
-		return h, err
+func (f *hostsFile) readHost(server hostlist.Server) (h *host, err error) {
+	h = &host{at: server.At}
+
+	// Without an address, other machines reach the server under the name that ssh uses.
+	// In a list for measurements, one name stands for whichever machine reads the file.
+	if server.Address == "" && server.Host == hostlist.Local && len(f.Generators) > 0 {
+		return nil, f.ErrorAt(h.at, "the host %s needs an address", hostlist.Local)
+	}
+	hostWithoutUser := server.Host[strings.LastIndex(server.Host, "@")+1:]
+	if h.address, err = parseAddress(cmp.Or(server.Address, hostWithoutUser)); err != nil {
+		return nil, f.ErrorAt(server.ValueAt("address"), "address: %v", err)
+	}
+	if server.Zone != "" {
+		if h.zone, err = parseLabel(server.Zone); err != nil {
+			return nil, f.ErrorAt(server.ValueAt("zone"), "zone: %v", err)
+		}
 	}
 
-	err = f.ReadBlock(item, strict.ErrorPrefixes{}, func(key *token.Token, v ast.Node) (err error) {
-		switch key.Value {
-		case "address":
-			h.address, err = parseScalar(f, key, v, parseAddress)
-		case "zone":
-			h.zone, err = parseScalar(f, key, v, parseLabel)
-		case "node-id":
-			h.id, err = parseScalar(f, key, v, cluster.ParseNodeID)
-		default:
-			err = f.setSharedKey(&h.hostSettings, hostKeys, key, v)
+	for _, s := range server.Settings {
+		if s.Key.Value == "node-id" {
+			h.id, err = hostlist.Scalar(f.File, s, cluster.ParseNodeID)
+		} else {
+			err = f.setShared(&h.hostSettings, s)
 		}
-		return err
-	})
-	if err == nil && h.address == "" {
-		err = f.ErrorAt(h.at, "this server has no address")
+		if err != nil {
+			return nil, err
+		}
 	}
-	return h, err
+	return h, nil
 }
 
-func (f *hostsFile) setSharedKey(s *hostSettings, known []string, key *token.Token, v ast.Node) (err error) {
-	switch key.Value {
+// setShared applies a key of one server or of all. It skips the keys that only measurements need.
+func (f *hostsFile) setShared(h *hostSettings, s hostlist.Setting) (err error) {
+	switch s.Key.Value {
 	case "listen":
-		s.listen, err = parseScalar(f, key, v, parseListen)
+		h.listen, err = hostlist.Scalar(f.File, s, parseListen)
 	case "names":
-		s.names, err = parseList(f, key, v, parseCertificateName)
+		h.names, err = hostlist.List(f.File, s, parseCertificateName)
 	case "devices":
-		s.devices, err = parseByNamespace(f, key, v, func(key *token.Token, v ast.Node) ([]string, error) {
-			return parseList(f, key, v, parseDevice)
+		h.devices, err = parseByNamespace(f, s, func(s hostlist.Setting) ([]string, error) {
+			return hostlist.List(f.File, s, parseDevice)
 		})
 	case "device-size":
-		s.deviceSize, err = parseByNamespace(f, key, v, func(key *token.Token, v ast.Node) (units.Bytes, error) {
-			return parseScalar(f, key, v, units.ParseBytes)
+		h.deviceSize, err = parseByNamespace(f, s, func(s hostlist.Setting) (units.Bytes, error) {
+			return hostlist.Scalar(f.File, s, units.ParseBytes)
 		})
 	case "config":
-		s.configAt = key
-		s.config, err = f.readConfig(key, v)
-	default:
-		err = f.unknownKeyError(key, known)
+		h.configAt = s.Key
+		h.config, err = f.readConfig(s.Key, s.Value)
 	}
 	return err
 }
 
 // readConfig reads keys of a node's configuration that replace those of the plan.
 func (f *hostsFile) readConfig(key *token.Token, v ast.Node) (block, error) {
-	if err := f.checkConfig(f.File, v); err != nil {
+	if err := f.checkConfig(f.File.File, v); err != nil {
 		return nil, err
 	}
-	config, err := readBlock(f.File, v)
+	config, err := readBlock(f.File.File, v)
 	if err != nil {
 		return nil, err
 	}
@@ -229,13 +222,6 @@ func (f *hostsFile) readConfig(key *token.Token, v ast.Node) (block, error) {
 	return config, nil
 }
 
-func (f *hostsFile) unknownKeyError(key *token.Token, known []string) error {
-	if near := strict.NearestName(key.Value, known); near != "" {
-		return f.ErrorAt(key, "unknown key %q, did you mean %q?", key.Value, near)
-	}
-	return f.ErrorAt(key, "unknown key %q; want one of %s", key.Value, strings.Join(known, ", "))
-}
-
 // inherit adds the settings for all servers. A server's own devices and size replace them.
 func (h *host) inherit(shared *hostSettings) {
 	h.listen = cmp.Or(h.listen, shared.listen)
@@ -250,13 +236,10 @@ func (h *host) inherit(shared *hostSettings) {
 
 // checkHost compares a server with the plan and with the servers before it. The error continues a sentence that
 // starts with the address.
-func (f *hostsFile) checkHost(h *host, earlier []*host) error {
-	for _, other := range earlier {
-		switch line := other.at.Position.Line; {
-		case other.address == h.address:
-			return fmt.Errorf("is already on line %d", line)
-		case (other.zone == "") != (h.zone == ""):
-			return fmt.Errorf("and the server on line %d must both have a zone, or neither", line)
+func (f *hostsFile) checkHost(h *host) error {
+	for _, other := range f.hosts {
+		if other.address == h.address {
+			return fmt.Errorf("is already on line %d", other.at.Position.Line)
 		}
 	}
 	if len(f.zones) > 0 && !slices.Contains(f.zones, h.zone) {
@@ -272,18 +255,13 @@ func (f *hostsFile) checkHost(h *host, earlier []*host) error {
 			if slices.Contains(seen, device) {
 				return fmt.Errorf("lists the device %s twice", device)
 			}
-			if isFile(device) && h.deviceSize[ns] == 0 {
+			if !hostlist.IsBlockDevice(device) && h.deviceSize[ns] == 0 {
 				return fmt.Errorf("stores records in the file %s, which needs a device-size", device)
 			}
 			seen = append(seen, device)
 		}
 	}
 	return nil
-}
-
-// isFile reports whether a device is a file, as far as its path shows.
-func isFile(device string) bool {
-	return !strings.HasPrefix(device, "/dev/") || strings.HasPrefix(device, "/dev/shm/")
 }
 
 // zonesInUse returns the zones of the servers, or the key zones if the file lists no servers.

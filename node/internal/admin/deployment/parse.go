@@ -12,20 +12,20 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
 
+	"headroom/workloads/hostlist"
 	"headroom/workloads/strict"
 )
 
 // parseByNamespace parses a block with a value for each namespace on flash. If the plan has only one, the value may
 // stand alone. If it has none, the result has the key "".
-func parseByNamespace[V any](
-	f *hostsFile, key *token.Token, v ast.Node, parse func(*token.Token, ast.Node) (V, error),
-) (map[string]V, error) {
+func parseByNamespace[V any](f *hostsFile, s hostlist.Setting, parse func(hostlist.Setting) (V, error)) (map[string]V, error) {
+	key, v := s.Key, s.Value
 	flash := f.plan.flashNamespaces()
 	if !isBlock(v) {
 		if len(flash) > 1 {
 			return nil, f.ErrorAt(key, "%s: the plan has several namespaces on flash, so write {%s: …}", key.Value, strings.Join(flash, ": …, "))
 		}
-		value, err := parse(key, v)
+		value, err := parse(s)
 		return map[string]V{strings.Join(flash, ""): value}, err
 	}
 
@@ -34,33 +34,10 @@ func parseByNamespace[V any](
 		if !slices.Contains(flash, ns.Value) {
 			return f.ErrorAt(ns, "%s: the plan has no namespace %q on flash", key.Value, ns.Value)
 		}
-		values[ns.Value], err = parse(ns, v)
+		values[ns.Value], err = parse(hostlist.Setting{Key: ns, Value: v})
 		return err
 	})
 	return values, err
-}
-
-func parseScalar[V any](f *hostsFile, key *token.Token, v ast.Node, parse func(string) (V, error)) (value V, err error) {
-	s, ok := strict.Scalar(v)
-	if !ok {
-		return value, f.ErrorAt(key, "%s: want a single value", key.Value)
-	}
-	if value, err = parse(s); err != nil {
-		return value, f.ErrorAt(v.GetToken(), "%s: %v", key.Value, err)
-	}
-	return value, nil
-}
-
-// parseList parses a list of values, or a single one.
-func parseList(f *hostsFile, key *token.Token, v ast.Node, parse func(string) (string, error)) (values []string, err error) {
-	for _, item := range itemsOf(v) {
-		value, err := parseScalar(f, key, item, parse)
-		if err != nil {
-			return nil, err
-		}
-		values = append(values, value)
-	}
-	return values, nil
 }
 
 var (

@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"text/template"
+
+	"headroom/workloads/hostlist"
 )
 
 // maxSeeds is the number of seeds. A new node can join while two of them are down.
@@ -174,7 +176,7 @@ func (d *deployment) installScript(h *host) (string, error) {
 			if err := CheckServicePath(device); err != nil && !strings.Contains(string(earlierConfig), strconv.Quote(device)) {
 				return "", d.hosts.ErrorAt(h.at, "a device of %s: %v", h.address, err)
 			}
-			if isFile(device) {
+			if !hostlist.IsBlockDevice(device) {
 				deviceFiles = append(deviceFiles, device)
 			}
 		}
