@@ -19,6 +19,7 @@ import (
 	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/testbed"
 	"headroom/node/status"
+	"headroom/node/transport/certs"
 )
 
 // warmupPerConnection is the extra warm-up time for each connection, because workers reconnect to Redis in every round.
@@ -137,7 +138,7 @@ func (b *bench) buildSDKBench(v version) string {
 // runSDK runs sdkbench once. It reads the CPU times at each of the program's two lines of output.
 func (c *comparison) runSDK(program, mode string, cluster *testbed.Cluster) roundSample {
 	cmd := exec.CommandContext(c.ctx, program, "-mode", mode, "-duration", c.measuredTime.String(),
-		"-seed", cluster.Addrs()[0], "-credentials", headroom.ClientCredentials(cluster.CredentialsDir()),
+		"-seed", cluster.Addrs()[0], "-credentials", certs.ClientDir(cluster.CredentialsDir()),
 		"-in-flight", strconv.Itoa(c.inFlight), "-clients", strconv.Itoa(max(c.connections, 1)),
 		"-records", fmt.Sprint(c.load.Records), "-value-size", fmt.Sprint(int64(c.load.ValueSize.Max)))
 	cmd.Stderr = os.Stderr

@@ -12,11 +12,11 @@ import (
 
 	"headroom/hack/rig"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/headroom"
 	"headroom/node/client"
 	"headroom/node/gateway/aerospike/message"
 	"headroom/node/record"
 	"headroom/node/transport"
+	"headroom/node/transport/certs"
 )
 
 // settleTime is how long a node without requests takes to free its buffers and return its garbage to the system.
@@ -85,7 +85,7 @@ func (b *bench) startConnectedNode(k connectionKind, connections int) *rig.Rig {
 // dialSDK returns a client that is closed when the current scope ends.
 func (b *bench) dialSDK(r *rig.Rig, p transport.Protocol) *client.Client {
 	c := must(client.Dial(b.ctx, client.Config{Seeds: r.Cluster.Addrs(), Transport: p, Timeout: waitTimeout,
-		Credentials: headroom.ClientCredentials(r.Cluster.CredentialsDir())}))
+		Credentials: certs.ClientDir(r.Cluster.CredentialsDir())}))
 	b.cleanup(func() { c.Close() })
 	return c
 }
@@ -110,7 +110,7 @@ func (b *bench) dialGateway(r *rig.Rig, addr string, encrypted bool) net.Conn {
 	if !encrypted {
 		return c
 	}
-	ca := filepath.Join(headroom.ClientCredentials(r.Cluster.CredentialsDir()), "ca.crt")
+	ca := filepath.Join(certs.ClientDir(r.Cluster.CredentialsDir()), "ca.crt")
 	return tls.Client(c, must(target.TLSFiles{CA: ca, ServerName: "localhost"}.Load()))
 }
 

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"headroom/hack/rig"
-	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/testbed"
 	"headroom/node/client"
 	"headroom/node/linux"
 	"headroom/node/record"
+	"headroom/node/transport/certs"
 	"headroom/workloads/units"
 )
 
@@ -96,7 +96,7 @@ func (b *bench) measureShipping(size units.Bytes, records int) {
 
 func (b *bench) putRecords(c *testbed.Cluster, size units.Bytes, records int) {
 	const batchSize = 256
-	cl := must(client.Dial(b.ctx, client.Config{Seeds: c.Addrs(), Credentials: headroom.ClientCredentials(c.CredentialsDir())}))
+	cl := must(client.Dial(b.ctx, client.Config{Seeds: c.Addrs(), Credentials: certs.ClientDir(c.CredentialsDir())}))
 	defer cl.Close()
 	bins := []record.Bin{{Name: "v", Value: record.Bytes(make([]byte, size))}}
 	for first := 0; first < records; first += batchSize {

@@ -13,10 +13,10 @@ import (
 	"github.com/prometheus/procfs"
 
 	"headroom/hack/rig"
-	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/testbed"
 	"headroom/node/client"
 	"headroom/node/record"
+	"headroom/node/transport/certs"
 )
 
 // stepClients selects the clients that run during a step.
@@ -134,7 +134,7 @@ func (l *life) diskBytes() (read, written float64) {
 func (l *life) startProbe() (stop func() time.Duration) {
 	if l.probeClient == nil {
 		cluster := l.rig.Cluster
-		cfg := client.Config{Seeds: cluster.Addrs(), Credentials: headroom.ClientCredentials(cluster.CredentialsDir())}
+		cfg := client.Config{Seeds: cluster.Addrs(), Credentials: certs.ClientDir(cluster.CredentialsDir())}
 		l.probeClient = must(client.Dial(l.ctx, cfg))
 		l.cleanup(func() { l.probeClient.Close() })
 	}

@@ -17,6 +17,7 @@ import (
 	"headroom/loadgen/target"
 	"headroom/loadgen/testbed"
 	"headroom/node/timer"
+	"headroom/node/transport/certs"
 	"headroom/workloads/display"
 	"headroom/workloads/keys"
 	"headroom/workloads/units"
@@ -184,12 +185,9 @@ func ceilDiv(total, n int) int { return (total + n - 1) / n }
 // putClientCredentials uploads the CA certificate and the client's certificate and key from dir to the agent's host.
 // Other private keys in dir are never uploaded.
 func putClientCredentials(ctx context.Context, a *host.Agent, dir string) error {
-	if _, err := os.Stat(filepath.Join(dir, "client")); err == nil {
-		dir = filepath.Join(dir, "client") // the layout of a development cluster
-	}
 	files := map[string][]byte{}
 	for _, name := range []string{"ca.crt", "client.crt", "client.key"} {
-		data, err := os.ReadFile(filepath.Join(dir, name))
+		data, err := os.ReadFile(filepath.Join(certs.ClientDir(dir), name))
 		if err != nil {
 			return fmt.Errorf("--credentials: generators on other machines need those of a client: %w", err)
 		}

@@ -103,6 +103,8 @@ func (sp *Spec) CheckHosts() error {
 		return fmt.Errorf("--set device: with %s, give --device file", flag)
 	case sp.Target.TLS != nil || sp.Target.Scheme == "device":
 		return errors.New(flag + " supports neither a device target nor TLS to Redis, memcached or Aerospike")
+	case sp.Nodes == 0 && sp.Target.Scheme == "quic" && sp.Credentials == "" && !sp.Insecure:
+		return errors.New(flag + " copies a client's private key to the generators only if you name it: give --credentials DIR, or --insecure")
 	case sp.Closed > 0 && sp.Closed < generators:
 		return fmt.Errorf("--closed %d: want a client for each of the %d generators", sp.Closed, generators)
 	case sp.Trace != nil && len(sp.Trace) < generators:

@@ -11,6 +11,7 @@ import (
 
 	"headroom/loadgen/address"
 	"headroom/loadgen/experiment"
+	"headroom/node/transport/certs"
 	"headroom/reports/loadtest"
 	"headroom/workloads/command"
 )
@@ -25,7 +26,7 @@ WORKLOAD is needed only if the data set's manifest is gone; it then gives the nu
 
 // addConnectionFlags adds the flags that say how to reach a running database and which keys to use.
 func addConnectionFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
-	f.StringVar(&o.Credentials, "credentials", "", "`DIR` of the client's credentials for --target")
+	f.StringVar(&o.Credentials, "credentials", "", "`DIR` of the client's credentials for --target (default "+certs.DefaultDevDir+")")
 	f.BoolVar(&o.Insecure, "insecure", false, "do not verify the target's certificates")
 	r.login.Add(f)
 	f.StringVar(&o.Namespace, "namespace", "default", "`NAME` of the Headroom namespace")

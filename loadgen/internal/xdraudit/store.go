@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"headroom/loadgen/target/headroom"
 	"headroom/node/client"
 	"headroom/node/record"
+	"headroom/node/transport/certs"
 )
 
 // Cluster is a Store backed by a Headroom cluster.
@@ -16,7 +16,7 @@ type Cluster struct{ client *client.Client }
 func Dial(ctx context.Context, seeds []string, credentials, namespace string) (*Cluster, error) {
 	c, err := client.Dial(ctx, client.Config{
 		Seeds:       seeds,
-		Credentials: headroom.ClientCredentials(credentials),
+		Credentials: certs.ClientDir(credentials),
 		Namespace:   namespace,
 		Name:        "linked",
 	})

@@ -11,6 +11,7 @@ import (
 	"headroom/node/client"
 	"headroom/node/record"
 	"headroom/node/timer"
+	"headroom/node/transport/certs"
 )
 
 const (
@@ -40,7 +41,7 @@ type Filler struct {
 func NewFiller(ctx context.Context, seeds []string, credentials, namespace string) (*Filler, error) {
 	c, err := client.Dial(ctx, client.Config{
 		Seeds:       seeds,
-		Credentials: ClientCredentials(credentials),
+		Credentials: certs.ClientDir(credentials),
 		Namespace:   namespace,
 		Name:        "fill",
 	})

@@ -10,8 +10,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
@@ -24,6 +22,7 @@ import (
 	"headroom/node/client"
 	"headroom/node/record"
 	"headroom/node/transport"
+	"headroom/node/transport/certs"
 	"headroom/node/wire"
 )
 
@@ -68,7 +67,7 @@ func parseSpec(s *target.Spec, _, text string) error {
 // Config selects a cluster and configures its clients.
 type Config struct {
 	Seeds       []string // host:port of some members
-	Credentials string   // directory of a client's credentials, or of a development cluster
+	Credentials string   // the value of --credentials, as certs.ClientDir interprets it
 	Insecure    bool
 	Namespace   string // default client.DefaultNamespace
 	Set         string // the set of all keys; may be empty
@@ -76,6 +75,23 @@ type Config struct {
 	Connections int // the number of connections to each node, shared by the lanes; default one per core
 	ReadFrom    ReadFrom
 	Sites       *ClientSites // nil unless sites are simulated
+}
+
+// LoadCredentials returns the credentials of a client, or none if c is insecure.
+func (c *Config) LoadCredentials() (certs.Credentials, error) {
+	if c.Insecure {
+		return certs.Credentials{}, nil
+	}
+	return certs.LoadClient(c.Credentials)
+}
+
+// ExplainRejection names the credentials in the error of a failed handshake, because the user may not have chosen them.
+// It returns other errors unchanged.
+func (c *Config) ExplainRejection(err error) error {
+	if c.Insecure || !errors.Is(err, transport.ErrPeerRejected) {
+		return err
+	}
+	return fmt.Errorf("%w (with the credentials in %s; --credentials DIR selects others)", err, certs.ClientDir(c.Credentials))
 }
 
 // ClientSites distributes the lanes round-robin across simulated sites. The source address identifies
@@ -122,7 +138,6 @@ func Dial(ctx context.Context, cfg Config) (*Target, error) {
 	if cfg.Namespace == "" {
 		cfg.Namespace = client.DefaultNamespace
 	}
-	cfg.Credentials = ClientCredentials(cfg.Credentials)
 	increment, err := wire.AppendOps(nil, cfg.Set, record.Value{}, []record.Op{
 		{Kind: record.OpAdd, Bin: target.CounterBin, Value: record.Int(1)}, {Kind: record.OpRead, Bin: target.CounterBin}})
 	if err != nil {
@@ -180,6 +195,10 @@ func (t *Target) dialClient(ctx context.Context, i int) (*session, error) {
 	if t.sites != nil {
 		s.site = i + 1
 	}
+	creds, err := cfg.LoadCredentials()
+	if err != nil {
+		return nil, err
+	}
 	sock, err := t.sites.dial(i)
 	if err != nil {
 		return nil, err
@@ -188,7 +207,7 @@ func (t *Target) dialClient(ctx context.Context, i int) (*session, error) {
 	s.Client, err = client.Dial(transport.WithSharedLoops(ctx, &t.loops), client.Config{
 		PacketConn:  sock,
 		Seeds:       cfg.Seeds,
-		Credentials: cfg.Credentials,
+		Identity:    creds,
 		Insecure:    cfg.Insecure,
 		Name:        "loadgen",
 		Namespace:   cfg.Namespace,
@@ -198,7 +217,7 @@ func (t *Target) dialClient(ctx context.Context, i int) (*session, error) {
 		ManualFlush: true,
 	})
 	if err != nil {
-		return nil, err
+		return nil, cfg.ExplainRejection(err)
 	}
 	return s, nil
 }
@@ -213,15 +232,8 @@ func namespaceNames(c *client.Client) string {
 	return strings.Join(names, ", ")
 }
 
-// ClientCredentials returns the directory with a client's credentials: dir itself or, for a
-// development cluster, its subdirectory "client".
-func ClientCredentials(dir string) string {
-	dev := filepath.Join(dir, "client")
-	if _, err := os.Stat(filepath.Join(dev, "client.crt")); dir != "" && err == nil {
-		return dev
-	}
-	return dir
-}
+// ClientCredentials returns certs.ClientDir(dir).
+func ClientCredentials(dir string) string { return certs.ClientDir(dir) }
 
 // Close implements target.Target.
 func (t *Target) Close() error {

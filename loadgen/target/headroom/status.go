@@ -9,7 +9,6 @@ import (
 
 	"headroom/node/adminconn"
 	"headroom/node/transport"
-	"headroom/node/transport/certs"
 )
 
 // These admin commands return a node's status and its wall clock.
@@ -43,14 +42,11 @@ func NewStatusClient(cfg Config) (*StatusClient, error) {
 
 // NewDialer returns a dialer with the credentials of cfg. The caller must close it.
 func NewDialer(cfg Config) (*transport.Dialer, error) {
-	d := transport.DialerConfig{Insecure: cfg.Insecure}
-	if !cfg.Insecure {
-		var err error
-		if d.Credentials, err = certs.Load(ClientCredentials(cfg.Credentials)); err != nil {
-			return nil, err
-		}
+	creds, err := cfg.LoadCredentials()
+	if err != nil {
+		return nil, err
 	}
-	return transport.NewDialer(d)
+	return transport.NewDialer(transport.DialerConfig{Credentials: creds, Insecure: cfg.Insecure})
 }
 
 // FetchStatus returns the status of the node at addr as a headroom-status/1 JSON document.

@@ -19,7 +19,7 @@ import (
 )
 
 func caFlag(f *pflag.FlagSet) *string {
-	return f.String("ca", "headroom-ca", "`DIR` of the certificate authority")
+	return f.String("ca", certs.DefaultCADir, "`DIR` of the certificate authority")
 }
 
 func certsInitCommand(f *pflag.FlagSet) command.RunFunc {

@@ -602,3 +602,34 @@ func TestInitLetsServersAndPodsClaimTheirDevices(t *testing.T) {
 		}
 	}
 }
+
+func TestInitDeploysTheListOfAMeasurement(t *testing.T) {
+	w := newWorkspace(t)
+	const rest = "\ngenerators: [local]\ndevices: [/dev/a]\nport: 5000\nssh-config: config"
+	w.reject("nodes: [local]"+rest, "local needs an address")
+
+	out := w.init("nodes: [{host: root@db1, rack: a, dir: /srv}, {host: alias, address: 10.0.0.2, zone: b}]" + rest)
+	if !strings.Contains(out, "node1 in zone a") {
+		t.Errorf("the rack is not the zone: %s", out)
+	}
+	if got := w.config("db1").Seeds; !slices.Contains(got, "10.0.0.2:4300") {
+		t.Errorf("the seeds of db1 are %v, want 10.0.0.2:4300 among them", got)
+	}
+}
+
+func TestErrorsLeadToNoNewAuthorityIfThereIsOne(t *testing.T) {
+	w := newWorkspace(t)
+	f := func(line, want string) {
+		t.Helper()
+		if out, code := w.run(line); code == 0 || !strings.Contains(out, want) || strings.Contains(out, "certs init") {
+			t.Errorf("%s: exit code %d and %q, want %q and no new authority", line, code, out, want)
+		}
+	}
+	f("status --addr 127.0.0.1:1 --credentials nowhere", "headroom-data/certs") // a client never needs one
+
+	if _, err := certs.EnsureDevCredentials("headroom-data/certs", 1); err != nil {
+		t.Fatal(err)
+	}
+	f("certs client --name ada --out ada", "--ca headroom-data/certs/ca")
+	w.mustRun("certs client --name ada --out ada --ca headroom-data/certs/ca")
+}

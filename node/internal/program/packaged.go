@@ -15,9 +15,9 @@ import (
 	"github.com/goccy/go-yaml/token"
 	"github.com/spf13/pflag"
 
-	"headroom/node/internal/admin/adminclient"
 	"headroom/node/internal/admin/deployment"
 	"headroom/node/server"
+	"headroom/node/transport/certs"
 	"headroom/workloads/command"
 	"headroom/workloads/strict"
 )
@@ -60,7 +60,7 @@ func applyPackagedDefaults(path, commandName string, f *pflag.FlagSet) error {
 	if err != nil {
 		return command.Usagef("%v; correct it, or pass --addr and --credentials", err)
 	}
-	credentials := cmp.Or(cfg.Credentials, filepath.Join(cmp.Or(cfg.DataDir, adminclient.DefaultDataDir), "certs"))
+	credentials := cmp.Or(cfg.Credentials, filepath.Join(cmp.Or(cfg.DataDir, certs.DefaultDataDir), "certs"))
 	credentials = filepath.Join("/", credentials) // the service runs in the root directory
 	if _, err := os.Stat(credentials); errors.Is(err, fs.ErrNotExist) && cfg.Credentials == "" && !cfg.Insecure {
 		return fmt.Errorf("the node of %s has never run: start it with `systemctl start headroom-node`, "+

@@ -10,16 +10,16 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"headroom/node/internal/admin/adminclient"
 	"headroom/node/internal/admin/pod"
+	"headroom/node/transport/certs"
 	"headroom/workloads/command"
 )
 
 func initPodCommand(f *pflag.FlagSet) command.RunFunc {
 	// The default directory of credentials lets commands in the pod work without flags.
 	cfg := pod.Config{
-		Credentials:    filepath.Join(adminclient.DefaultDataDir, "certs"),
-		OutputPath:     filepath.Join(adminclient.DefaultDataDir, "node.yaml"),
+		Credentials:    certs.DefaultDevDir,
+		OutputPath:     filepath.Join(certs.DefaultDataDir, "node.yaml"),
 		ServiceAccount: pod.ServiceAccountDir,
 		APIServerAddr:  apiServerAddr(),
 	}

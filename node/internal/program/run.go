@@ -18,10 +18,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"headroom/node/health"
-	"headroom/node/internal/admin/adminclient"
 	"headroom/node/internal/admin/console"
 	"headroom/node/server"
 	"headroom/node/timer"
+	"headroom/node/transport/certs"
 	"headroom/workloads/command"
 )
 
@@ -221,7 +221,7 @@ func (s *configSource) buildConfig() (server.Config, slog.Level, error) {
 		return cfg, s.logLevel, err
 	}
 	if cfg.DataDir == "" {
-		cfg.DataDir = adminclient.DefaultDataDir
+		cfg.DataDir = certs.DefaultDataDir
 	}
 	return cfg, s.logLevel, nil
 }

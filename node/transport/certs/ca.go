@@ -201,7 +201,7 @@ type authority struct {
 func loadCA(dir string) (authority, error) {
 	caPEM, err := readFile(dir, fileCA)
 	if errors.Is(err, fs.ErrNotExist) {
-		return authority{}, fmt.Errorf("%w in %s: no certificate authority there, run `headroom-node certs init`", ErrNoCredentials, dir)
+		return authority{}, fmt.Errorf("%w in %s: no certificate authority there; %s", ErrNoCredentials, dir, adviseOnCA(dir))
 	}
 	if err != nil {
 		return authority{}, err

@@ -275,8 +275,8 @@ func loadKeys(dir string) (Credentials, error) {
 	}
 	crtPEM, err := readFile(dir, crt)
 	if errors.Is(err, fs.ErrNotExist) {
-		return Credentials{}, fmt.Errorf("%w in %s: run `headroom-node certs init` and `headroom-node certs node` (or `client`), or pass the right directory with --credentials",
-			ErrNoCredentials, dir)
+		return Credentials{}, fmt.Errorf("%w in %s: pass the right directory with --credentials, or run `headroom-node certs node` (or `client`); %s",
+			ErrNoCredentials, dir, adviseOnCA(dir))
 	}
 	if err != nil {
 		return Credentials{}, err

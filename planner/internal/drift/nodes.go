@@ -59,7 +59,7 @@ func readTarget(ctx context.Context, cfg *observe.Config, interval time.Duration
 	first, second, err := readTwice(ctx, func(ctx context.Context) (health.PollRound, error) {
 		round := poller.PollAll(ctx)
 		if !round.AnyResponded() {
-			return round, cmp.Or(poller.SeedError(), errors.New("no node responds"))
+			return round, cmp.Or(cfg.Headroom.ExplainRejection(poller.SeedError()), errors.New("no node responds"))
 		}
 		for _, r := range round.Responses {
 			if r.Status == nil && headroom.IsMember(&round, r.Node) {

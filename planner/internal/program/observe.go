@@ -98,9 +98,7 @@ func (o *options) observeResponding(ctx context.Context, cfg observe.Config) (*o
 func observeNode(ctx context.Context, cfg observe.Config, node *redis.NodeError) (*observe.Observation, error) {
 	cfg.Target = target.Spec{Scheme: "quic", Addrs: []string{node.Addr}}
 	seen, err := source.Run(ctx, &cfg)
-	if err != nil && cfg.Headroom.Credentials == "" && !cfg.Headroom.Insecure {
-		return nil, fmt.Errorf("%w: add --credentials DIR, or --insecure if it runs without certificates", node)
-	} else if err != nil {
+	if err != nil {
 		return nil, fmt.Errorf("%w: %w", node, err)
 	}
 	seen.Application.Protocol = node.Protocol

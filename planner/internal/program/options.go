@@ -12,6 +12,7 @@ import (
 
 	"headroom/loadgen/host"
 	"headroom/loadgen/login"
+	"headroom/node/transport/certs"
 	"headroom/planner/catalog"
 	"headroom/planner/internal/verify"
 	"headroom/planner/plan"
@@ -197,7 +198,7 @@ func addWatchFlags(o *options, f *pflag.FlagSet) {
 
 // addTargetFlags adds the flags that select an observed system and log in to it.
 func addTargetFlags(o *options, f *pflag.FlagSet) {
-	f.StringVar(&o.credentials, "credentials", "", "`DIR` with client credentials, for quic://")
+	f.StringVar(&o.credentials, "credentials", "", "`DIR` with client credentials, for quic:// (default "+certs.DefaultDevDir+")")
 	f.BoolVar(&o.insecure, "insecure", false, "do not verify the servers' certificates")
 	addPrometheusFlags(o, f)
 	o.login.Add(f)

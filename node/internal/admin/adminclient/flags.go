@@ -9,8 +9,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -25,9 +23,6 @@ import (
 	"headroom/workloads/command"
 	"headroom/workloads/units"
 )
-
-// DefaultDataDir is a node's default data-dir, relative to its working directory.
-const DefaultDataDir = "headroom-data"
 
 // ErrCredentialsRejected is wrapped by the error for a node that rejects the credentials.
 var ErrCredentialsRejected = errors.New("does not accept the certificates")
@@ -47,7 +42,7 @@ type Flags struct {
 func AddFlags(f *pflag.FlagSet) *Flags {
 	a := &Flags{}
 	f.StringVar(&a.Addr, "addr", server.DefaultListen, "`HOST:PORT` of the node")
-	f.StringVar(&a.Credentials, "credentials", filepath.Join(DefaultDataDir, "certs"), "`DIR` with a client's or a node's certificates")
+	f.StringVar(&a.Credentials, "credentials", certs.DefaultDevDir, "`DIR` with a client's or a node's certificates")
 	f.BoolVar(&a.Insecure, "insecure", false, "connect without certificates, to a node that was started with --insecure")
 	command.Var(f, &a.Timeout, "timeout", "3s", "how long to wait for each response", units.ParseDuration)
 	return a
@@ -171,25 +166,9 @@ func (f *Flags) RevokedBy(r certs.Revocation) bool {
 	return err == nil && creds.RevokedBy(string(r))
 }
 
-// loadCredentials finds a client's credentials in the directory itself or, for a
-// development cluster, in the client directory below it.
 func (f *Flags) loadCredentials() (certs.Credentials, error) {
 	if f.Insecure {
 		return certs.Credentials{}, nil
 	}
-	dir := f.Credentials
-	if dev := certs.DevClientDir(dir); pathExists(dev) {
-		dir = dev
-	}
-
-	creds, err := certs.Load(dir)
-	if errors.Is(err, os.ErrPermission) {
-		err = fmt.Errorf("this user may not read the credentials in %s: use sudo, or pass your own with --credentials and --addr", f.Credentials)
-	}
-	return creds, err
-}
-
-func pathExists(path string) bool {
-	_, err := os.Stat(path)
-	return !errors.Is(err, os.ErrNotExist)
+	return certs.LoadClient(f.Credentials)
 }

@@ -12,11 +12,11 @@ import (
 	"maps"
 	"slices"
 
-	"headroom/loadgen/target/headroom"
 	"headroom/node/client"
 	"headroom/node/health"
 	"headroom/node/record"
 	"headroom/node/status"
+	"headroom/node/transport/certs"
 	"headroom/planner/internal/observe"
 	"headroom/planner/model"
 	"headroom/planner/requirements"
@@ -31,7 +31,7 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, er
 	defer poller.Close()
 	first := poller.PollAll(ctx)
 	if !first.AnyResponded() {
-		return nil, poller.SeedError()
+		return nil, cfg.Headroom.ExplainRejection(poller.SeedError())
 	}
 
 	seen := &observe.Observation{Name: "headroom " + cfg.Target.Addrs[0]}
@@ -103,7 +103,7 @@ func sampleNamespaces(ctx context.Context, cfg *observe.Config, seen *observe.Ob
 
 	c, err := client.Dial(ctx, client.Config{
 		Seeds:       addrs,
-		Credentials: headroom.ClientCredentials(cfg.Headroom.Credentials),
+		Credentials: certs.ClientDir(cfg.Headroom.Credentials),
 		Insecure:    cfg.Headroom.Insecure,
 		Name:        "observe",
 	})

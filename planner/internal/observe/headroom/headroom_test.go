@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/loadgen/target"
 	"headroom/planner/requirements"
 	"headroom/workloads/expect"
 
@@ -241,4 +242,24 @@ func TestLRUEvictionIsRecordedOnlyIfEveryNamespaceHasIt(t *testing.T) {
 		recordNodes(s, []*status.Status{node})
 		expect.Equal(t, "policy beside a namespace with "+second, s.Settings.EvictionPolicy, want)
 	}
+}
+
+func TestTheObserverFindsTheCredentialsOfTheQuickStart(t *testing.T) {
+	t.Chdir(t.TempDir())
+	n, err := server.Start(t.Context(), server.Config{Listen: "127.0.0.1:0", HTTP: "off", DataDir: "headroom-data"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	f := func(want string) {
+		t.Helper()
+		_, err := Observe(t.Context(), &observe.Config{Target: target.Spec{Scheme: "quic", Addrs: []string{n.Addr()}}})
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+
+	f("there are no records") // both the poller and the sampling client have connected
+	t.Chdir(t.TempDir())
+	f("no credentials in headroom-data/certs")
 }

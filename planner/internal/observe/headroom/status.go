@@ -1,7 +1,6 @@
 package headroom
 
 import (
-	"errors"
 	"slices"
 	"strconv"
 
@@ -17,9 +16,6 @@ import (
 
 // NewPoller returns a poller for the cluster of cfg.Target. The caller must close it.
 func NewPoller(cfg *observe.Config) (*poll.Poller, error) {
-	if cfg.Headroom.Credentials == "" && !cfg.Headroom.Insecure {
-		return nil, errors.New("add --credentials DIR, or --insecure if the nodes run without certificates")
-	}
 	dialer, err := headroom.NewDialer(cfg.Headroom)
 	if err != nil {
 		return nil, err
