@@ -85,12 +85,8 @@ func (s Statistics) Number(names ...string) int64 {
 	return 0
 }
 
-const (
-	// IndexEntrySize is the size of a record's primary index entry in Headroom and Aerospike.
-	IndexEntrySize = 64
-	// CounterBinSize bounds the bin that the first increment adds to a record.
-	CounterBinSize = 16
-)
+// CounterBinSize bounds the bin that the first increment adds to a record.
+const CounterBinSize = 16
 
 // WithThreshold returns l with Max set to stopPct or evictPct percent of total, whichever is lower, and with Name and Effect to
 // match. An evictPct of zero means that eviction is off.

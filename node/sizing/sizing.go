@@ -1,6 +1,6 @@
 // Package sizing computes how many connections, sockets and readers a node uses for its number of
-// cores, and holds the limits of its storage. The node and the planner both use it, so that a plan
-// assumes the limits that the node has.
+// cores, and holds the limits of its storage and the size of a record. The node, the planner and the
+// load generator all use it, so that plans and capacity checks assume the limits that the node has.
 package sizing
 
 const (

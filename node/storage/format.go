@@ -8,6 +8,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/record"
+	"headroom/node/sizing"
 )
 
 // A device begins with two copies of its superblock, volumeHeaderSize/2 apart, of which odd epochs use
@@ -21,10 +22,10 @@ import (
 // is written twice. Zeros fill the rest of the flushed device block. Zeros also precede a record that
 // volume.recordOffset has aligned with a device block.
 const (
-	recordAlignment  = 16
+	recordAlignment  = sizing.DeviceAlignment
 	volumeHeaderSize = 128 << 10 // two superblocks, each in a device block of at most 64 KiB
 	blockHeaderSize  = 64        // bytes of a block's header, and of its trailer
-	recordHeaderSize = 64
+	recordHeaderSize = sizing.DeviceHeaderBytes
 
 	recordMagic  = 0x5248 // "HR"
 	blockMagic   = 0x42575248

@@ -66,6 +66,7 @@ import (
 	"headroom/node/hlc"
 	"headroom/node/internal/slab"
 	"headroom/node/record"
+	"headroom/node/sizing"
 )
 
 // Errors of Put and PutNewer, in addition to record.ErrTooBig.
@@ -77,7 +78,7 @@ var (
 
 // Writes are rejected when stopWritesPct of MemoryLimit is in use. The remainder is reserved for deletes, tombstones
 // and fragmentation.
-const stopWritesPct = 90
+const stopWritesPct = sizing.MemoryStopWritesPct
 
 // Config configures an Engine.
 type Config struct {

@@ -14,6 +14,9 @@ import (
 	"headroom/loadgen/target"
 )
 
+// indexEntryBytes is the size of a record in Aerospike's primary index.
+const indexEntryBytes = 64
+
 // recordOverheadBytes is an upper bound on the bytes of a stored record, excluding its value and set name.
 const recordOverheadBytes = 48
 
@@ -103,7 +106,7 @@ func inspect(tables []map[string]string, setLen int) (in target.Inspection) {
 
 		// Each node stores an equal share of all replicas.
 		share := min(1, float64(max(1, s.Number("effective_replication_factor")))/float64(len(tables)))
-		indexBytes := func(d target.DataToAdd) int64 { return int64(share * d.Records * target.IndexEntrySize) }
+		indexBytes := func(d target.DataToAdd) int64 { return int64(share * d.Records * indexEntryBytes) }
 		dataBytes := func(d target.DataToAdd) int64 {
 			return int64(share * (d.Counters*target.CounterBinSize + d.Bytes(func(value int) int {
 				return (recordOverheadBytes + setLen + value + 15) &^ 15 // rounded up to a multiple of 16 bytes

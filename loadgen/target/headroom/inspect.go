@@ -14,14 +14,8 @@ import (
 	"headroom/node/status"
 )
 
-// The storage layout of a Headroom node; package storage has the details.
-const (
-	bodyOverheadBytes    = 7   // a record's encoding beside its value and set name
-	deviceHeaderSize     = 64  // the header of a record on a device
-	bucketBytesPerRecord = 8   // a record's share of its partition's hash table in older releases
-	minTableSize         = 512 // the smallest index of a partition
-	memoryStopPct        = 90  // the percentage of memory-limit at which a node stops writes
-)
+// bodyOverheadBytes is the size of the encoding of the generator's records, beside their value and set name.
+const bodyOverheadBytes = 7
 
 // Inspect implements target.Inspector. It queries every member of the cluster.
 func (t *Target) Inspect(ctx context.Context) (in target.Inspection, err error) {
@@ -90,20 +84,20 @@ func addLimits(s *status.Status, ns *status.Namespace, setLen int, in *target.In
 	share := partitions / cluster.Partitions
 	inMemory := func(d target.DataToAdd) int64 {
 		have := float64(ns.Records)
-
-		// The first record of a partition allocates its index table. The estimate assumes that records go
-		// to empty partitions first.
-		newTables := min(partitions, have+share*d.Records) - min(partitions, have)
-		need := share*d.Records*(target.IndexEntrySize+bucketBytesPerRecord) + minTableSize*newTables
+		added := share * d.Records
+		need := sizing.IndexBytes(have+added, partitions) - sizing.IndexBytes(have, partitions)
+		if d.Expires {
+			need += added * sizing.IndexExpiryBytes
+		}
 		if limits.DataInMemory {
-			bodies := d.Bytes(func(value int) int { return slotSize(bodyOverheadBytes + setLen + value) })
+			bodies := d.Bytes(func(value int) int { return sizing.SlotBytes(bodyOverheadBytes + setLen + value) })
 			need += share * (d.Counters*target.CounterBinSize + bodies)
 		}
 		return int64(need)
 	}
 	if limits.MemoryLimitBytes > 0 {
 		l := target.Limit{Server: s.Node, Used: limits.MemoryUsedBytes, BytesNeeded: inMemory}
-		in.Limits = append(in.Limits, l.WithThreshold("memory-limit", limits.MemoryLimitBytes, memoryStopPct, evictPct))
+		in.Limits = append(in.Limits, l.WithThreshold("memory-limit", limits.MemoryLimitBytes, sizing.MemoryStopWritesPct, evictPct))
 	}
 
 	// All namespaces share the machine's memory.
@@ -132,19 +126,9 @@ func addLimits(s *status.Status, ns *status.Namespace, setLen int, in *target.In
 	})
 	for _, d := range devices {
 		l := target.Limit{Server: s.Node, Used: d.UsedBytes, BytesNeeded: func(toAdd target.DataToAdd) int64 {
-			// A record on a device is padded to a multiple of 16 bytes.
-			stored := toAdd.Bytes(func(value int) int { return (deviceHeaderSize + bodyOverheadBytes + setLen + value + 15) &^ 15 })
+			stored := toAdd.Bytes(func(value int) int { return sizing.DeviceBytes(bodyOverheadBytes + setLen + value) })
 			return int64(share * (stored + toAdd.Counters*target.CounterBinSize) / float64(len(devices)))
 		}}
 		in.Limits = append(in.Limits, l.WithThreshold("device "+d.Path, d.SizeBytes, float64(limits.StopWritesUsedPct), evictPct))
 	}
-}
-
-// slotSize returns the memory that a node allocates for a record body of n bytes. Sizes are multiples of
-// 16 bytes up to 1 KiB. Beyond that, there are eight size classes for each doubling.
-func slotSize(n int) int {
-	if n <= 1<<10 {
-		return (n + 15) &^ 15
-	}
-	return target.SizeClass(n, 8)
 }

@@ -11,6 +11,7 @@ import (
 	"headroom/node/disk/faulty"
 	"headroom/node/hlc"
 	"headroom/node/record"
+	"headroom/node/sizing"
 	"headroom/node/storage"
 	"headroom/planner/model"
 	"headroom/workloads/expect"
@@ -52,11 +53,11 @@ func TestMemoryIsWhatTheEngineUses(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		index := len(counts) * (indexSegmentBytes + indexRowBytes)
+		index := len(counts) * sizing.MinIndexBytes
 		size, _ := r.BodyBytes()
 		s := e.Stats()
-		if int64(index) != s.IndexBytes || int64(n*slotBytes(size)) != s.DataBytes {
-			t.Errorf("value %d: computed index %d and data %d, the engine uses %d and %d", value, index, n*slotBytes(size), s.IndexBytes, s.DataBytes)
+		if int64(index) != s.IndexBytes || int64(n*sizing.SlotBytes(size)) != s.DataBytes {
+			t.Errorf("value %d: computed index %d and data %d, the engine uses %d and %d", value, index, n*sizing.SlotBytes(size), s.IndexBytes, s.DataBytes)
 		}
 		if err := e.Close(); err != nil {
 			t.Fatal(err)
@@ -86,7 +87,7 @@ func TestDeviceBytesAreWhatTheEngineUses(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got, want := e.Devices()[0].UsedBytes, int64(n*flashBytes(len(body))); got != want {
+		if got, want := e.Devices()[0].UsedBytes, int64(n*sizing.DeviceBytes(len(body))); got != want {
 			t.Errorf("value %d: the engine uses %d bytes, computed %d", value, got, want)
 		}
 		if s := e.Stats(); s.DataBytes != 0 {
@@ -114,12 +115,13 @@ func TestIndexOfAClusterIsWhatTheEngineUsesAtEveryDensity(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		near(t, fmt.Sprint("index of ", per), float64(e.Stats().IndexBytes)/float64(partitions), clusterIndexBytes(float64(per)*4096)/4096, 0.1)
+		perPartition := sizing.IndexBytes(float64(per), 1)
+		near(t, fmt.Sprint("index of ", per), float64(e.Stats().IndexBytes)/float64(partitions), perPartition, 0.1)
 		if err := e.Close(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if v := clusterIndexBytes(0); v != 0 || math.IsNaN(v) {
+	if v := sizing.IndexBytes(0, 4096); v != 0 || math.IsNaN(v) {
 		t.Errorf("no records take %g bytes", v)
 	}
 }
@@ -128,14 +130,14 @@ func TestLargeRecordsLeaveBlocksEmpty(t *testing.T) {
 	if v := blockOverheadFactor(100); v > 1.001 || v < 1 {
 		t.Errorf("a small record takes %g of its bytes", v)
 	}
-	near(t, "two of 400 KB in a block of 1 MiB", blockOverheadFactor(400_000), 1<<20/float64(2*flashBytes(400_000)), 1e-9)
+	near(t, "two of 400 KB in a block of 1 MiB", blockOverheadFactor(400_000), 1<<20/float64(2*sizing.DeviceBytes(400_000)), 1e-9)
 }
 
 func TestReadsTouchThePagesOfTheirRecord(t *testing.T) {
 	for _, n := range []int{0, 100, 1039, 4000, 5000, 100_000} {
-		sum, offsets := 0, model.PageBytes/flashAlignment
+		sum, offsets := 0, model.PageBytes/sizing.DeviceAlignment
 		for i := range offsets {
-			sum += (i*flashAlignment + flashBytes(n) + model.PageBytes - 1) / model.PageBytes
+			sum += (i*sizing.DeviceAlignment + sizing.DeviceBytes(n) + model.PageBytes - 1) / model.PageBytes
 		}
 		near(t, "pages of a read", pagesPerRead(n), float64(sum)/float64(offsets), 1e-9)
 	}
@@ -144,12 +146,12 @@ func TestReadsTouchThePagesOfTheirRecord(t *testing.T) {
 func TestSizesInMemory(t *testing.T) {
 	for body, want := range map[int]int{1: 4, 125: 128, 128: 128, 129: 144, 1008: 1008, 1009: 1024, 1025: 1152, 2048: 2048,
 		2049: 2304} {
-		expect.Equal(t, fmt.Sprint("slot of ", body), slotBytes(body), want)
+		expect.Equal(t, fmt.Sprint("slot of ", body), sizing.SlotBytes(body), want)
 	}
 }
 
 func TestSizesOnADevice(t *testing.T) {
-	expect.Equal(t, "bytes", [3]int{flashBytes(0), flashBytes(16), flashBytes(17)}, [3]int{64, 80, 96})
+	expect.Equal(t, "bytes", [3]int{sizing.DeviceBytes(0), sizing.DeviceBytes(16), sizing.DeviceBytes(17)}, [3]int{64, 80, 96})
 	const largest = 1<<20 - 128 - 64
 	expect.Equal(t, "fits", [2]bool{fitsWriteBlock(largest), fitsWriteBlock(largest + 1)}, [2]bool{true, false})
 	expect.EqualSixDigits(t, "block share", []float64{blockOverheadFactor(400e3 - 64), blockOverheadFactor(1<<19 - 64),

@@ -131,8 +131,8 @@ func (*headroomStore) RecordSize(r model.RecordShape, _ float64) store.RecordSiz
 func storedSize(body, stored int) store.RecordSize {
 	return store.RecordSize{
 		Body:   body,
-		Memory: float64(slotBytes(stored)),
-		Flash:  float64(flashBytes(stored)) * blockOverheadFactor(stored),
+		Memory: float64(sizing.SlotBytes(stored)),
+		Flash:  float64(sizing.DeviceBytes(stored)) * blockOverheadFactor(stored),
 		Pages:  pagesPerRead(stored),
 	}
 }
@@ -155,7 +155,9 @@ func (*headroomStore) CompressionCPU(string) store.CompressionCPU {
 	return store.CompressionCPU{Write: compressTime, Read: decompressTime, Migrate: compressTime + decompressTime}
 }
 
-func (*headroomStore) IndexBytes(records float64) float64 { return clusterIndexBytes(records) }
+func (*headroomStore) IndexBytes(records float64) float64 {
+	return sizing.IndexBytes(records, cluster.Partitions)
+}
 
 func (*headroomStore) Guarantees(r *requirements.Requirements) []string {
 	return store.PartitionedGuarantees(r)

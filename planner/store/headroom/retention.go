@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"headroom/node/retention"
+	"headroom/node/sizing"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
 	"headroom/planner/store"
@@ -37,7 +38,7 @@ func (*headroomStore) DeadRecords(r *requirements.Requirements, n *requirements.
 	}
 	dead := store.DeadRecords{
 		Tombstones:     churn.Deletes * kept,
-		TombstoneBytes: float64(flashBytes(0)),
+		TombstoneBytes: float64(sizing.DeviceBytes(0)),
 		Scan: store.DeviceScan{
 			BlockBytes:   writeBlockBytes,
 			StepSeconds:  retention.IndexCleanupPause.Seconds(),
