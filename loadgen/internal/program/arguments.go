@@ -27,7 +27,7 @@ const (
 func (o *options) parseArguments(args []string, r *rawFlags) (workload string, targets []string, err error) {
 	for i, arg := range args {
 		switch {
-		case drivers.IsAddress(arg) && !isCommandLine(args[i:i+1]):
+		case drivers.IsTarget(arg) && !isCommandLine(args[i:i+1]):
 			targets = append(targets, arg)
 		case workload != "":
 			return "", nil, cmp.Or(convert.ExplainTool(args), errors.New("give one WORKLOAD; a target begins with its scheme, as in redis://HOST"))

@@ -85,7 +85,7 @@ func traceName(path string) string {
 
 // openReplay reads the trace of --replay, and derives the workload from it.
 func (o *options) openReplay(ctx context.Context, r *rawFlags, stderr io.Writer) error {
-	device := strings.HasPrefix(r.target, "device:")
+	device := drivers.Scheme(r.target) == "device"
 	opts := trace.Options{SkipHashes: device || strings.HasPrefix(strings.ToLower(r.target), "memcache")}
 	opts.ReplayCollections = o.targetHasCollections(r)
 	if device {

@@ -3,10 +3,10 @@ package program
 import (
 	"cmp"
 	"context"
-	"strings"
 
 	"headroom/loadgen/experiment"
 	"headroom/loadgen/study"
+	"headroom/loadgen/target/drivers"
 	"headroom/reports/loadtest"
 	"headroom/workloads/command"
 )
@@ -18,7 +18,7 @@ var loadFlags = []string{"rate", "closed", "think", "trace", "duration", "warmup
 // surveyConnections returns the default number of connections to a target. memtier_benchmark's default of 200 is enough
 // to hide a round trip of a millisecond. A Headroom target gets fewer, because each connection to it is a whole client.
 func surveyConnections(target string) int {
-	if strings.HasPrefix(target, "quic") || !strings.Contains(target, "://") {
+	if drivers.Scheme(target) == "quic" {
 		return experiment.DefaultConnections
 	}
 	return 200

@@ -50,10 +50,48 @@ func IsAddress(arg string) bool {
 	return strings.Contains(arg, "://") || target.CheckAddrs(strings.Split(arg, ",")) == nil
 }
 
+// IsTarget reports whether an argument is meant for Parse, even if it is malformed. Beside the addresses of servers,
+// that includes the targets without one, such as null.
+func IsTarget(arg string) bool { return IsAddress(arg) || Scheme(arg) != "" }
+
+// Scheme returns the Spec.Scheme of a target without checking the rest, or "" if no driver accepts it.
+func Scheme(text string) string {
+	if text == nullScheme || text == nullScheme+":" {
+		return nullScheme
+	}
+	if d, _, _ := splitAddress(text); d != nil {
+		return d.Schemes[0]
+	}
+	return ""
+}
+
+// splitAddress returns the driver of an address or nil, the scheme as it is spelled, and the part for the driver's parser.
+func splitAddress(text string) (_ *target.Driver, scheme, rest string) {
+	list := allDrivers(headroom.Config{})
+	scheme, rest, hasScheme := strings.Cut(text, ":")
+	scheme = strings.ToLower(scheme)
+	hosts, isURL := strings.CutPrefix(rest, "//")
+	for _, d := range list {
+		switch {
+		case !hasScheme || !slices.Contains(d.Schemes, scheme):
+		case d.OpaqueAddress:
+			return &d, scheme, rest
+		case isURL:
+			return &d, scheme, hosts
+		}
+	}
+
+	// No driver has the scheme. A plain list of HOST:PORT goes to the first driver.
+	if strings.Contains(text, "://") || strings.Contains(text, "@") || !IsAddress(text) {
+		return nil, "", ""
+	}
+	return &list[0], list[0].Schemes[0], text
+}
+
 // parseAddress implements Parse. Its errors never quote the host, port or path, because any part of a malformed address
 // may contain a password.
 func parseAddress(text string) (spec target.Spec, err error) {
-	if text == nullScheme || text == nullScheme+":" {
+	if Scheme(text) == nullScheme {
 		return target.Spec{Scheme: nullScheme}, nil
 	}
 	if address.HasSecretSetting(text) {
@@ -61,29 +99,15 @@ func parseAddress(text string) (spec target.Spec, err error) {
 			"give --target-password-file, or for a Sentinel --target-sentinel-password-file")
 	}
 
-	list := allDrivers(headroom.Config{})
-	scheme, rest, _ := strings.Cut(text, ":")
-	scheme = strings.ToLower(scheme)
-	for _, d := range list {
-		hosts, isURL := strings.CutPrefix(rest, "//")
-		if slices.Contains(d.Schemes, scheme) && (isURL || d.OpaqueAddress) {
-			spec.Scheme = d.Schemes[0]
-			if !d.OpaqueAddress {
-				rest = hosts
-			}
-			err = d.Parse(&spec, scheme, rest)
-			return spec, err
-		}
-	}
-
-	// No driver has the scheme. A plain list of HOST:PORT goes to the first driver.
-	if strings.Contains(text, "://") {
+	d, scheme, rest := splitAddress(text)
+	if d == nil && strings.Contains(text, "://") {
 		return spec, fmt.Errorf("unknown kind of target, want %s", addressSyntax())
-	}
-	if strings.Contains(text, "@") || target.CheckAddrs(strings.Split(text, ",")) != nil {
+	} else if d == nil {
 		return spec, fmt.Errorf("want %s", addressSyntax())
 	}
-	return parseAddress(list[0].Schemes[0] + "://" + text)
+	spec.Scheme = d.Schemes[0]
+	err = d.Parse(&spec, scheme, rest)
+	return spec, err
 }
 
 // Find returns the driver of a scheme, or the zero Driver if there is none. The empty scheme means Headroom.
