@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/redisinfo"
 	"headroom/loadgen/target/redis"
 	"headroom/node/record"
 	"headroom/workloads/keys"
@@ -213,7 +213,7 @@ type redisCounts struct{ calls, hits float64 }
 func (s *redisServer) counts(load redisLoad) (total redisCounts) {
 	for _, console := range s.consoles {
 		info := s.info(console)
-		total.calls += max(0, serverstats.ParseTable(info["cmdstat_"+load.command], ",", "=").Number("calls")) // absent until the first call
+		total.calls += float64(redisinfo.Subfields(info["cmdstat_"+load.command]).IntOrZero("calls")) // absent until the first call
 		total.hits += info.Number("keyspace_hits")
 	}
 	return total

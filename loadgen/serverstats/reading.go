@@ -10,11 +10,10 @@ package serverstats
 import (
 	"math"
 	"strconv"
-	"strings"
 	"time"
 
+	"headroom/loadgen/redisinfo"
 	"headroom/loadgen/result"
-	"headroom/node/timer"
 )
 
 // Table holds a server's statistics under the server's own names.
@@ -23,14 +22,7 @@ type Table map[string]string
 // ParseTable reads pairs such as "a=1;b=2", given the separators between pairs and between
 // key and value. Parts without a value are skipped.
 func ParseTable(text, between, within string) Table {
-	t := Table{}
-	for pair := range strings.SplitSeq(text, between) {
-		timer.Yield() // a load test may be running on this core
-		if key, value, ok := strings.Cut(strings.TrimSpace(pair), within); ok {
-			t[key] = value
-		}
-	}
-	return t
+	return Table(redisinfo.Split(text, between, within))
 }
 
 // Number returns the sum of the given statistics, or -1 if any is missing or not a

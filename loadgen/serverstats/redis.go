@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"headroom/loadgen/redisinfo"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target/redis"
 )
@@ -20,7 +21,7 @@ var RedisConfigKeys = []string{
 }
 
 // ParseRedisInfo reads the response to INFO.
-func ParseRedisInfo(text string) Table { return ParseTable(text, "\n", ":") }
+func ParseRedisInfo(text string) Table { return Table(redisinfo.Parse(text)) }
 
 // RedisReading interprets the responses of a Redis, Valkey or Headroom server to INFO, CONFIG GET and
 // CLUSTER NODES. The last two may be empty.

@@ -2,10 +2,9 @@ package trace
 
 import (
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
+	"headroom/loadgen/redisinfo"
 	"headroom/workloads/display"
 )
 
@@ -32,18 +31,11 @@ type serverMemory struct {
 
 // parseServerMemory reads the reply to INFO.
 func parseServerMemory(info Reply) serverMemory {
-	fields := map[string]string{}
-	for line := range strings.Lines(info.Text) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-		fields[name] = value
-	}
-	number := func(name string) int64 {
-		n, _ := strconv.ParseInt(strings.TrimPrefix(fields[name], "count="), 10, 64) // zero if the server lacks the field
-		return n
-	}
+	fields := redisinfo.Parse(info.Text)
+	number := fields.IntOrZero
 
 	m := serverMemory{limit: number("maxmemory"), clientBytes: number("mem_clients_normal"),
-		evictedKeys: number("evicted_keys"), rejectedWrites: number("errorstat_OOM")}
+		evictedKeys: number("evicted_keys"), rejectedWrites: redisinfo.Subfields(fields["errorstat_OOM"]).IntOrZero("count")}
 	used := number("used_memory") - number("mem_not_counted_for_evict")
 	m.evicts = m.limit > 0 && fields["maxmemory_policy"] != "noeviction"
 	if m.limit == 0 {

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
+	"headroom/loadgen/redisinfo"
 	"headroom/workloads"
 )
 
@@ -212,17 +212,9 @@ type readCounts struct {
 }
 
 // parseReadCounts reads the reply to INFO stats.
-func parseReadCounts(info Reply) (c readCounts) {
-	found := 0
-	for line := range strings.Lines(info.Text) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-		if to := map[string]*int64{"keyspace_hits": &c.hits, "keyspace_misses": &c.misses}[name]; to != nil {
-			if n, err := strconv.ParseInt(value, 10, 64); err == nil {
-				*to = n
-				found++
-			}
-		}
-	}
-	c.known = found == 2
-	return c
+func parseReadCounts(info Reply) readCounts {
+	fields := redisinfo.Parse(info.Text)
+	hits, hasHits := fields.Int("keyspace_hits")
+	misses, hasMisses := fields.Int("keyspace_misses")
+	return readCounts{hits: hits, misses: misses, known: hasHits && hasMisses}
 }

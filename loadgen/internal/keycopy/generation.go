@@ -4,19 +4,17 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
-)
 
-var databaseLine = regexp.MustCompile(`(?m)^db(\d+):keys=(\d+)`)
+	"headroom/loadgen/redisinfo"
+)
 
 // generation is the state of one primary at one time. Only a node reports a generation for each database. For other
 // servers, hasChanged derives it from two states.
 type generation struct {
-	info   string
-	fields map[string]string // the fields of info
-	keys   map[int]int64     // the number of keys in each database
+	fields redisinfo.Fields // the reply to INFO
+	keys   map[int]int64    // the number of keys in each database
 
 	// The stream of changes, which may be nil, and its counts before info was requested.
 	changes        *changeStream
@@ -24,7 +22,7 @@ type generation struct {
 }
 
 func newGeneration(changes *changeStream) *generation {
-	g := &generation{changes: changes, fields: map[string]string{}, keys: map[int]int64{}}
+	g := &generation{changes: changes, keys: map[int]int64{}}
 	if changes != nil {
 		g.taken = changes.taken
 		g.flushes = changes.Flushes()
@@ -33,17 +31,28 @@ func newGeneration(changes *changeStream) *generation {
 }
 
 func (g *generation) setInfo(info string) {
-	g.info = info
-	for line := range strings.Lines(info) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-		g.fields[name] = value
-	}
-	for _, match := range databaseLine.FindAllStringSubmatch(info, -1) {
-		g.keys[int(parseInt(match[1]))] = parseInt(match[2])
+	g.fields = redisinfo.Parse(info)
+	for number, db := range g.fields.Databases() {
+		g.keys[number] = db.IntOrZero("keys")
 	}
 }
 
-func (g *generation) number(field string) int64 { return parseInt(g.fields[field]) }
+func (g *generation) number(field string) int64 { return g.fields.IntOrZero(field) }
+
+// hasFieldTTLs reports whether any field of a hash expires. Redis and Valkey count them under different names.
+func (g *generation) hasFieldTTLs() bool {
+	for _, db := range g.fields.Databases() {
+		if db.IntOrZero("subexpiry")+db.IntOrZero("keys_with_volatile_items") > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+func (g *generation) isBeforeRedis7() bool {
+	major, _, _ := strings.Cut(g.fields["redis_version"], ".")
+	return parseInt(major) >= 1 && parseInt(major) < 7
+}
 
 func (g *generation) differsIn(old *generation, fields ...string) bool {
 	return slices.ContainsFunc(fields, func(f string) bool { return g.fields[f] != old.fields[f] })

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -66,11 +65,6 @@ type changeStream struct {
 }
 
 const connectTimeout = 30 * time.Second
-
-var (
-	fieldTTLs    = regexp.MustCompile(`,(subexpiry|keys_with_volatile_items)=[1-9]`) // as Redis and Valkey count them
-	beforeRedis7 = regexp.MustCompile(`(?m)^redis_version:[1-6]\.`)
-)
 
 func newSide(role Role, spec, other *target.Spec) *side {
 	s := &side{role: role, spec: *spec, hasDatabase: map[int]bool{}, hasHadKeys: map[int]bool{}, changed: map[string]bool{}}
@@ -196,11 +190,8 @@ func (s *side) readGenerations() ([]*generation, error) {
 		}
 	}
 
-	anyMatches := func(r *regexp.Regexp) bool {
-		return slices.ContainsFunc(list, func(g *generation) bool { return r.MatchString(g.info) })
-	}
-	s.hasFieldTTLs = anyMatches(fieldTTLs)
-	s.hasExpireTime = !anyMatches(beforeRedis7)
+	s.hasFieldTTLs = slices.ContainsFunc(list, (*generation).hasFieldTTLs)
+	s.hasExpireTime = !slices.ContainsFunc(list, (*generation).isBeforeRedis7)
 	s.isHeadroom = list[0].fields["headroom_addr"] != ""
 	s.maxRecordBytes = cmp.Or(int(list[0].number("headroom_max_record_bytes")), record.MaxSize)
 	return list, nil

@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"headroom/loadgen/redisinfo"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/redis"
 	node "headroom/node/server"
@@ -161,7 +162,7 @@ func TestCopyMovesWholeKeysAndNamesTheOthers(t *testing.T) {
 	old.repeat(60000, "hset wide # 1")
 	old.send("set \xff\r\n{a} \x00secret ex 9999", "set  ", "setrange fits 1000000 x", "rpush queue secret", "setrange report 20000000 x",
 		"setrange almost 1048560 x", "select 3", "hset cart a secret b ", "expire cart 9999", "select 17", "set far secret")
-	changes := func() string { return redis.InfoField(old.cli("info"), "rdb_changes_since_last_save") }
+	changes := func() string { return redisinfo.Parse(old.cli("info"))["rdb_changes_since_last_save"] }
 	before := changes()
 
 	startCopy(t, old.url(), to.url()).want(command.ExitTargetMissed, "5 equal", "5 left behind, 0 differing",
@@ -273,7 +274,7 @@ func TestCopyBetweenNodes(t *testing.T) {
 	startCopy(t, from.url()+"/0", from.url()+"/1").want(command.ExitFailed, "the same server")
 	startCopy(t, from.url(), from.url(), "--check").want(command.ExitFailed, "the same server")
 
-	scriptLoads := func() string { return redis.InfoField(to.cli("info", "commandstats"), "cmdstat_script") }
+	scriptLoads := func() string { return redisinfo.Parse(to.cli("info", "commandstats"))["cmdstat_script"] }
 	before := scriptLoads()
 	startCopy(t, from.url(), to.url(), "--check").want(command.ExitOK, "1 equal")
 	if after := scriptLoads(); before == "" || after != before {

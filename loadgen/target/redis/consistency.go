@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"headroom/loadgen/internal/stream"
+	"headroom/loadgen/redisinfo"
 )
 
 // detectConsistency records the consistency guarantee if the servers are Headroom nodes. Their guarantee
@@ -33,7 +34,7 @@ func queryConsistency(ctx context.Context, t stream.QueryableTarget, addr string
 		return stream.ConsistencyUnstated
 	}
 
-	switch InfoField(replies[0].Text, "headroom_strong_consistency") {
+	switch redisinfo.Parse(replies[0].Text)["headroom_strong_consistency"] {
 	case "0":
 		return stream.ConsistencyWeak
 	case "1":

@@ -4,10 +4,9 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 
 	"headroom/loadgen/internal/stream"
+	"headroom/loadgen/redisinfo"
 	"headroom/loadgen/target"
 )
 
@@ -30,20 +29,13 @@ func (protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in target
 	if err != nil {
 		return in, err
 	}
+	if err := FirstError(replies); err != nil {
+		return in, fmt.Errorf("INFO: %w", err)
+	}
 
-	info := target.Statistics{}
-	for _, r := range replies {
-		if r.Err != nil {
-			return in, fmt.Errorf("INFO: %w", r.Err)
-		}
-		for line := range strings.Lines(r.Text) {
-			name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-			info[name] = value
-			var db, keys int64
-			if n, _ := fmt.Sscanf(line, "db%d:keys=%d", &db, &keys); n == 2 {
-				in.Records += keys
-			}
-		}
+	info := redisinfo.Parse(replies[0].Text + "\n" + replies[1].Text)
+	for _, db := range info.Databases() {
+		in.Records += db.IntOrZero("keys")
 	}
 
 	if info["used_memory"] == "" {
@@ -55,10 +47,10 @@ func (protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in target
 	}
 
 	limit := target.Limit{Server: conn.Addr, Name: "maxmemory with policy " + info["maxmemory_policy"], Effect: target.Evicts,
-		Used: info.Number("used_memory") - info.Number("mem_not_counted_for_evict"), Max: info.Number("maxmemory")}
+		Used: info.IntOrZero("used_memory") - info.IntOrZero("mem_not_counted_for_evict"), Max: info.IntOrZero("maxmemory")}
 	if limit.Max == 0 {
 		limit.Name = "machine memory"
-		limit.Max = info.Number("total_system_memory")
+		limit.Max = info.IntOrZero("total_system_memory")
 		limit.Effect = target.ExhaustsMemory
 	} else if info["maxmemory_policy"] == "noeviction" {
 		limit.Effect = target.StopsWrites
@@ -96,18 +88,8 @@ func (protocol) EvictionCount(rw *bufio.ReadWriter) (int64, error) {
 	if err = errors.Join(err, r.err); err != nil {
 		return 0, err
 	}
-	if n := InfoField(r.text, "evicted_keys"); n != "" {
-		return strconv.ParseInt(n, 10, 64)
+	if n, ok := redisinfo.Parse(r.text).Int("evicted_keys"); ok {
+		return n, nil
 	}
 	return 0, errors.New("redis: INFO does not report evicted_keys")
-}
-
-// InfoField returns the value of a field in a reply to INFO, or "" if it is absent.
-func InfoField(info, name string) string {
-	for line := range strings.Lines(info) {
-		if value, ok := strings.CutPrefix(strings.TrimSpace(line), name+":"); ok {
-			return value
-		}
-	}
-	return ""
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"headroom/loadgen/internal/stream"
+	"headroom/loadgen/redisinfo"
 	"headroom/loadgen/target"
 	"headroom/node/timer"
 )
@@ -215,7 +216,7 @@ func (c *cluster) querySentinelView(rw *bufio.ReadWriter) (v SentinelView, _ err
 	// so it is not essential. MYID needs Redis 6.2.
 	info, _ := query(rw, "INFO", "sentinel")
 	id, _ := query(rw, "SENTINEL", "MYID")
-	v.InTilt = InfoField(info.text, "sentinel_tilt") == "1"
+	v.InTilt = redisinfo.Parse(info.text)["sentinel_tilt"] == "1"
 	v.ID = id.text
 	return v, failure
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 
+	"headroom/loadgen/redisinfo"
 	"headroom/loadgen/serverstats"
 	"headroom/planner/internal/observe"
 	"headroom/planner/requirements"
@@ -115,7 +116,7 @@ func rejectedWrites(info serverstats.Table) (total float64) {
 }
 
 // subfields parses a value of INFO that has fields of its own, such as "calls=5,usec=20".
-func subfields(value string) serverstats.Table { return serverstats.ParseTable(value, ",", "=") }
+func subfields(value string) serverstats.Table { return serverstats.Table(redisinfo.Subfields(value)) }
 
 // commandStats returns the statistics in INFO of each command that has been called, by its name in lower case.
 func commandStats(info serverstats.Table) map[string]serverstats.Table {

@@ -9,9 +9,9 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
+	"headroom/loadgen/redisinfo"
 	"headroom/loadgen/serverstats"
 	"headroom/node/timer"
 	"headroom/planner/internal/observe"
@@ -106,10 +106,8 @@ func (k *keyspace) addServer(s *redisServer) error {
 // redisDatabases returns the lines of INFO of the form db0:keys=5,expires=0, by their number.
 func redisDatabases(info serverstats.Table) map[int]serverstats.Table {
 	databases := map[int]serverstats.Table{}
-	for key, value := range info {
-		if n, err := strconv.Atoi(strings.TrimPrefix(key, "db")); err == nil {
-			databases[n] = subfields(value)
-		}
+	for number, fields := range redisinfo.Fields(info).Databases() {
+		databases[number] = serverstats.Table(fields)
 	}
 	return databases
 }
