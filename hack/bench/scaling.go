@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"headroom/hack/rig"
-	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/testbed"
 	"headroom/node/contention"
 	"headroom/node/linux"
 	"headroom/node/status"
+	"headroom/node/transport/certs"
 )
 
 // scalingCase is a case that derives how many cores a node can use, from the share of its CPU time in the
@@ -159,7 +159,7 @@ func (t *scalingTrial) loadgenArgs(subcommand string, flags ...string) []string 
 		return append([]string{subcommand, file, "--target", "redis://" + strings.Join(t.redisAddrs, ",")}, flags...)
 	}
 	c := t.rig.Cluster
-	args := []string{subcommand, file, "--target", "quic://" + c.Addrs()[0], "--credentials", headroom.ClientCredentials(c.CredentialsDir())}
+	args := []string{subcommand, file, "--target", "quic://" + c.Addrs()[0], "--credentials", certs.ClientDir(c.CredentialsDir())}
 	return append(args, flags...)
 }
 
@@ -194,7 +194,21 @@ func (t *scalingTrial) sampleUnderLoad() []contention.Sample {
 
 	samples := t.sampleNodes(t.scalingWindow())
 	check(<-exited)
+	if t.usesGateway {
+		t.checkForwarding()
+	}
 	return samples
+}
+
+// checkForwarding fails the case if a node has hardly forwarded. Of three nodes, each forwards two requests for every
+// three that it serves.
+func (t *scalingTrial) checkForwarding() {
+	for _, name := range t.runningNodes {
+		ns := must(t.rig.Cluster.Status(t.ctx, name)).Namespaces[0]
+		if served := ns.Reads + ns.Writes; 2*ns.Forwarded < served {
+			failf("%s served %d requests, but forwarded only %d", name, served, ns.Forwarded)
+		}
+	}
 }
 
 // sampleNodes measures all running nodes at the same time. They must be built with the tag scaling.

@@ -232,9 +232,6 @@ func namespaceNames(c *client.Client) string {
 	return strings.Join(names, ", ")
 }
 
-// ClientCredentials returns certs.ClientDir(dir).
-func ClientCredentials(dir string) string { return certs.ClientDir(dir) }
-
 // Close implements target.Target.
 func (t *Target) Close() error {
 	var errs []error
