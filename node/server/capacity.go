@@ -14,8 +14,6 @@ const (
 	// A namespace warns at capacityWarnShare of the stop-writes threshold, which leaves an operator a tenth
 	// of the capacity in which to act.
 	capacityWarnShare = 0.9
-	// memoryStopShare is the share of a memory limit at which package storage stops writes.
-	memoryStopShare = 0.9
 )
 
 // fullness is how close a namespace is to stopping writes.

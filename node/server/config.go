@@ -19,6 +19,7 @@ import (
 	"headroom/node/partition"
 	"headroom/node/record"
 	"headroom/node/retention"
+	"headroom/node/sizing"
 	"headroom/node/status"
 	"headroom/node/storage"
 	"headroom/node/transport"
@@ -405,7 +406,7 @@ const defaultEvictMargin = 10
 
 // stopWritesPct returns the lowest usage of a resource, in percent, at which writes stop.
 func (n *NamespaceConfig) stopWritesPct() float64 {
-	stop := 100 * memoryStopShare
+	stop := float64(sizing.MemoryStopWritesPct)
 	if len(n.Devices) > 0 {
 		stop = min(stop, float64(cmp.Or(n.StopWritesUsed, storage.DefaultStopWritesPct)))
 	}
