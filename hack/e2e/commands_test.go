@@ -99,7 +99,7 @@ func runScript(t *testing.T, dir string, p *pages.Page, script string) {
 	}
 	limit := 5 * time.Minute
 	if *longTests {
-		limit = 15 * time.Minute
+		limit = 30 * time.Minute // the tutorial measures two stores, which takes long on a busy machine
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()

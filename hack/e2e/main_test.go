@@ -33,7 +33,7 @@ var longestTests = []string{
 	"TestTheChartUpgradesFromThePreviousReleaseAndRollsBack",
 	"TestTheChartUpgradesFromRelease07OnePodAtATime",
 	"TestTheDeploymentPageLeadsToAMonitoredCluster",
-	"TestTheTutorialLeadsFromAServerToAReport",
+	"TestTheTutorialLeadsFromAServerToAFailoverDrill",
 	"TestCommandsOfPagesRun",
 	"TestRandomKillsLoseNothing",
 	"TestKilledNodesKeepWhatTheyAcknowledged",
