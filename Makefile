@@ -229,10 +229,13 @@ e2e-kubernetes: image ## the Helm chart and --kubernetes on a real kubelet in a 
 demo: build ## measure three device types, size a cluster, verify it, report in out/demo (3 minutes)
 	@hack/demo.sh
 
+SCREENSHOT = chromium --headless --hide-scrollbars --host-resolver-rules='MAP * ~NOTFOUND' $(FLAGS)
+
 .PHONY: screenshot
-screenshot: ## save the first screen of the report from "make demo" for the README (needs Chromium)
-	chromium --headless --hide-scrollbars --window-size=1280,1000 --host-resolver-rules='MAP * ~NOTFOUND' $(FLAGS) \
-		--screenshot=reports/docs/capacity.png out/demo/report.html
+screenshot: build ## save the pictures of the README's plan and of the report from "make demo" (needs Chromium)
+	mkdir -p out && $$(sed -n 's,^\(bin/headroom-planner plan .*\) -o report.html$$,\1,p' README.md) -o out/plan.html
+	$(SCREENSHOT) --window-size=1100,481 --screenshot=planner/docs/plan.png out/plan.html
+	$(SCREENSHOT) --window-size=1280,1000 --screenshot=reports/docs/capacity.png out/demo/report.html
 
 .PHONY: reference
 reference: build ## rewrite the generated reference in */docs/reference

@@ -14,7 +14,6 @@ const maxPageWords = 3000
 
 // wordBudgets has the pages with another limit.
 var wordBudgets = map[string]int{
-	"README.md":      900,  // a newcomer reads all of it
 	"node/DESIGN.md": 4800, // the protocols depend on each other, so they are explained together
 }
 
