@@ -207,6 +207,18 @@ func TestShortHelpOmitsWhatTheLongHelpHas(t *testing.T) {
 	f("list", []string{"It is replaced.", "how long"}, nil)
 }
 
+func TestHelpKeepsTheLinesOfAnIndentedExample(t *testing.T) {
+	const example = "  nodes:\n    - a\n    - b\n"
+	p := sample()
+	p.Subcommands[1].LongHelp = "A file looks\nlike this:\n\n" + example
+
+	var out bytes.Buffer
+	p.Main(t.Context(), []string{"prog", "help", "list"}, &out, &out)
+	if !strings.Contains(out.String(), "A file looks like this:\n"+example) {
+		t.Errorf("the help lacks the example as it was written:\n%s", &out)
+	}
+}
+
 func TestTextOfTheManualPageIsNoRequest(t *testing.T) {
 	var out bytes.Buffer
 	if err := sample().writeManual(&out); err != nil {

@@ -132,7 +132,10 @@ func (p *Program) writeHelp(w io.Writer, v *Subcommand, all bool) {
 	fmt.Fprintf(w, "%s\n\nusage: %s\n\n", wrapText(p.Name+" "+v.Name+": "+v.About, 0), wrapText(p.usage(v, f.HasFlags()), len("usage: ")))
 	gap := ""
 	for _, text := range append(paragraphs, p.describeArgs(v, "%s: %s")...) {
-		if text != "" {
+		switch {
+		case strings.HasPrefix(text, " "): // an indented paragraph is an example, whose lines matter
+			fmt.Fprintln(w, text)
+		case text != "":
 			fmt.Fprintln(w, wrapText(text, 0))
 			gap = "\n"
 		}
