@@ -94,5 +94,14 @@ func TestTheConsoleSaysThatANodeDied(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.await(t, "four nodes serve again", time.Minute, func(s consoleSnapshot) bool { return strings.HasPrefix(s.State, "4 of 4 nodes serving") })
+
+	// A poll that no node answers says nothing about the replicas.
+	const showEmptyPoll = `fetch("cluster").then(r => r.json()).then(c => {
+		show({...c, members: 0, nodes: [], partitions_left: 0});
+		return document.getElementById("totals").textContent;
+	})`
+	if totals := eval[string](t, b, showEmptyPoll); !strings.Contains(totals, "no node has reported") {
+		t.Errorf("without a node's status, the page shows %q", totals)
+	}
 	b.checkNoErrors(t, url)
 }
