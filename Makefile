@@ -71,13 +71,13 @@ image: ## write the container image to out/headroom-image.tar, without Docker: m
 # These tests run the programs in bin/ instead of building their own.
 test e2e accuracy lint reference: export HEADROOM_BIN = $(abspath $(BIN))
 
-test: build ## run the quick tests, a few simulated seeds and one run of real programs; FULL=1 adds the slow tests
-	@$(MAKE) --no-print-directory -k -j2 test-packages test-programs test-sim test-storage $(if $(FULL),test-4096)
+test: build ## run the quick tests, a simulated seed and each program once; FULL=1 adds the slow tests
+	@$(MAKE) --no-print-directory -k -j2 $(if $(FULL),test-packages test-programs test-sim test-storage test-4096,test-quick test-seeds)
 
 # Many tests wait for networks, files and timers. More packages than CPUs therefore run
 # at once, and the simulation uses the idle time. CPU is the bottleneck, so GOGC is as high
 # as in headroom-node.
-.PHONY: test-packages test-programs test-sim test-storage test-4096
+.PHONY: test-quick test-seeds test-packages test-programs test-sim test-storage test-4096
 test race static apidiff: export GOGC := 400
 TEST = $(GO) test -vet=off -timeout 30m $(FLAGS)
 SHORT = $(if $(FULL),,-short)
@@ -86,23 +86,34 @@ AT_ONCE = $$(($$(getconf _NPROCESSORS_ONLN) + 2))
 # No quick test uses go-redis, which takes almost as long to compile as the standard library.
 QUICK = $(if $(FULL),,-short -tags nogoredis)
 
+TESTED = $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...
+
+# The tests that only plain make test skips, as a regular expression. make race still runs them.
+COSTLY = ^($$(awk '/^\tTest/ {print $$1}' hack/testmark/costly.txt | paste -sd '|' -))$$
+
+# Plain make test reuses the packages that make build compiled, so it sets no build tag that would change them.
+test-quick:
+	$(TEST) $(QUICK) -skip "$(COSTLY)" -p $(AT_ONCE) ./hack/programs $$($(TESTED) | grep -vxE 'headroom/(node/internal/sim|hack.*)')
+
+test-seeds:
+	GODEBUG=asyncpreemptoff=1 $(TEST) $(QUICK) ./node/internal/sim -run 'Scripts|^TestSeeds$$' -seeds 1
+
+# The remaining targets belong to FULL=1. It includes the checks of the repository and the tests of the tools in hack.
+test-packages:
+	$(TEST) -p $(AT_ONCE) $$($(TESTED) | grep -vxE 'headroom/(node/internal/sim|node/storage|hack/e2e)')
+
+test-programs:
+	$(TEST) ./hack/e2e -run TestARunSurvivesAKill
+
 # The simulator and the storage engine treat all partitions alike, and their tests take half the time with 128.
 # That build also enables package invariants.
 PARTITIONS = 128
 
-# make lint runs the checks of the repository. FULL=1 adds them here, with the tests of the tools in hack.
-test-packages:
-	$(TEST) $(QUICK) -p $(AT_ONCE) $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | \
-		grep -vxE 'headroom/(node/internal/sim|node/storage|$(if $(FULL),hack/e2e,hack.*))')
-
-test-programs:
-	$(TEST) -tags nogoredis ./hack/e2e -run TestARunSurvivesAKill
-
 test-sim:
-	GODEBUG=asyncpreemptoff=1 nice $(TEST) $(SHORT) -tags partitions$(PARTITIONS),invariants ./node/internal/sim -seeds $(if $(FULL),24,2)
+	GODEBUG=asyncpreemptoff=1 nice $(TEST) -tags partitions$(PARTITIONS),invariants ./node/internal/sim -seeds 24
 
 test-storage:
-	$(TEST) $(SHORT) -tags partitions$(PARTITIONS),invariants ./node/storage
+	$(TEST) -tags partitions$(PARTITIONS),invariants ./node/storage
 
 # Stored data, the index's layout, the scripts' output and the course of a seed depend on the number of partitions.
 test-4096:
