@@ -1,6 +1,7 @@
 package drift
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -37,15 +38,21 @@ func fetchMetrics(ctx context.Context, u *url.URL) (metrics, error) {
 	if response.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("HTTP status %s", response.Status)
 	}
-	return parseMetrics(http.MaxBytesReader(nil, response.Body, maxMetricsBytes))
+
+	// Parsing waits for the whole response, so that it does not count against the timeout.
+	text, err := io.ReadAll(http.MaxBytesReader(nil, response.Body, maxMetricsBytes))
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return nil, fmt.Errorf("the response is larger than %d MiB", maxMetricsBytes>>20)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return parseMetrics(bytes.NewReader(text))
 }
 
 func parseMetrics(text io.Reader) (metrics, error) {
 	parser := expfmt.NewTextParser(model.UTF8Validation)
 	m, err := parser.TextToMetricFamilies(text)
-	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return nil, fmt.Errorf("the response is larger than %d MiB", maxMetricsBytes>>20)
-	}
 	if err != nil {
 		return nil, fmt.Errorf("not in the Prometheus text format: %w", err)
 	}
