@@ -71,7 +71,8 @@ func runLRUInUse(seed uint64, log func(string)) (result, error) {
 }
 
 // findCutOffSessions adds the sessions that a second fault has hit: half of the nodes or more have excluded a node other than the
-// isolated one, and have no replica themselves.
+// isolated one, and have no replica themselves. An outdated replica of an unavailable partition cannot be renewed, so it does
+// not count.
 func (c *lruCache) findCutOffSessions(found map[int]bool) {
 	holds := func(n *Node, key int) bool {
 		if !n.Up {
@@ -93,7 +94,9 @@ func (c *lruCache) findCutOffSessions(found map[int]bool) {
 			}
 			for key := range sessions {
 				isInView := slices.ContainsFunc(v.Members, func(m cluster.Member) bool { return holds(c.World.Node(m.Node), key) })
-				found[key] = found[key] || (holds(out, key) && !isInView)
+				d := c.digest(key)
+				isRenewable := isInView && n.proc.namespaces[0].partitionPlan(d.Partition()).Available
+				found[key] = found[key] || (holds(out, key) && !isRenewable)
 			}
 		}
 	}

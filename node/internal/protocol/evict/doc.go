@@ -25,6 +25,6 @@ package evict
 //     a third side.
 //   - Any renewed record may be dropped if a node of the other side has truncated records, has restarted, is still
 //     absent, or runs 0.9 or earlier.
-//   - The evictions of each side apply to the other side's replicas too. While the only replica of a record is absent,
-//     the others cannot renew it, so it may be evicted when it returns.
+//   - The evictions of each side apply to the other side's replicas too. While the only current replica of a record is
+//     absent, the others cannot renew it, so it may be evicted when it returns.
 //   - A renewed record is also dropped if its replicas crash together, and return at different times.
