@@ -125,6 +125,8 @@ func (d *DataPlane) expectMergeWinners(parted uint64) {
 			winner = &write{removesRecord: true, id: 1 << 60}
 			k.writes = append(k.writes, winner)
 		}
+		original := *winner
+		winner.beforeMerge = &original
 		winner.start, winner.end, winner.acked, winner.notApplied = d.World.now, d.World.now, true, false
 	}
 	_ = d.World.Run(time.Microsecond) // later reads start strictly after the winners

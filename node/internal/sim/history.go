@@ -44,6 +44,7 @@ type write struct {
 	sendCount     int             // how many times the client sent the write
 	notApplied    bool            // the reply guaranteed that the write was not applied
 	view          cluster.ViewKey // the View of the node that acknowledged the write
+	beforeMerge   *write          // the write as its client saw it, if it has won a merge and carries the merge's time
 }
 
 // precedes reports whether the write w was acknowledged before the write o began. The write with ID zero stands for

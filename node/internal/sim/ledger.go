@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -176,7 +177,10 @@ func (l *conflictLedger) checkCoalesced(k *testKey, p *writeGraph, w *write) boo
 	if p.puts[w.id] != nil {
 		return false
 	}
-	replaces := func(o *write) bool { return p.puts[o.id] != nil && o.start <= w.end && !o.precedes(w) }
+	replaces := func(o *write) bool {
+		o = cmp.Or(o.beforeMerge, o)
+		return p.puts[o.id] != nil && o.start <= w.end && !o.precedes(w)
+	}
 	if !slices.ContainsFunc(k.writes, replaces) {
 		l.d.World.fail("key %d of partition %d: %v was never stored, and no concurrent put replaced it", k.index, k.pid(), w)
 	}
