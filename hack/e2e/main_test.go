@@ -33,6 +33,7 @@ var longestTests = []string{
 	"TestTheChartUpgradesFromThePreviousReleaseAndRollsBack",
 	"TestTheChartUpgradesFromRelease07OnePodAtATime",
 	"TestTheDeploymentPageLeadsToAMonitoredCluster",
+	"TestTheTutorialRunsAsItIsWritten",
 	"TestTheTutorialLeadsFromAServerToAFailoverDrill",
 	"TestCommandsOfPagesRun",
 	"TestRandomKillsLoseNothing",

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"headroom/hack/pages"
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/planfile"
 )
@@ -17,16 +18,50 @@ const tutorialPage = "planner/docs/tutorial.md"
 // tutorialKeys is the number of keys in the tutorial's server: its records and the generator's manifest.
 const tutorialKeys = 20_001
 
-// TestTheTutorialLeadsFromAServerToAFailoverDrill runs the page as it is written, and checks the result of each step.
+func TestTheTutorialRunsAsItIsWritten(t *testing.T) {
+	testmark.Exhaustive(t)
+	needsLong(t)
+	checkTutorial(t, true)
+}
+
+// TestTheTutorialLeadsFromAServerToAFailoverDrill deploys an estimated plan. Measuring Headroom would double the test's run
+// time, and duplicate TestTheDemoSizesACluster.
 func TestTheTutorialLeadsFromAServerToAFailoverDrill(t *testing.T) {
 	needsLong(t)
+	checkTutorial(t, false)
+}
+
+// TestAccuracyOfTheTutorial also requires that the drill decides and passes all its proofs.
+func TestAccuracyOfTheTutorial(t *testing.T) {
+	needsAccuracy(t)
+	checkTutorial(t, true)
+}
+
+// checkTutorial follows the page, and checks the result of each step.
+func checkTutorial(t *testing.T, measuresHeadroom bool) {
 	store, dir := installedStores(t)[0], scratchDir(t)
-	transcript := followTutorial(t, dir, store)
+	script, page := tutorialScript(t, store)
+	stores := []string{store, "headroom", "aerospike"}
+	compared := stores
+
+	if !measuresHeadroom {
+		const estimate = `mkdir out/compare/headroom && ` +
+			`headroom-planner plan needs.yaml "${settings[@]}" --store headroom -o out/compare/headroom/plan.json`
+		script = strings.ReplaceAll(script, ",headroom,aerospike --quick -o out/compare\n", ",aerospike --quick -o out/compare && "+estimate+"\n")
+		compared = []string{store, "aerospike"}
+	}
+
+	runScript(t, dir, page, script)
+	transcript := string(readFile(t, filepath.Join(dir, "transcript")))
+	t.Log(transcript)
+	if t.Failed() {
+		t.FailNow()
+	}
 
 	wantTexts(t, string(readFile(t, filepath.Join(dir, "plan.html"))), "1 x r6g.large", "Not sufficient", "Headroom in memory")
 
-	out, stores := filepath.Join(dir, "out", "compare"), []string{store, "headroom", "aerospike"}
-	checkComparison(t, out, stores...)
+	out := filepath.Join(dir, "out", "compare")
+	checkComparison(t, out, compared...)
 	for _, name := range stores {
 		checkTutorialPlan(t, filepath.Join(out, name, planfile.PlanFile))
 	}
@@ -40,15 +75,9 @@ func TestTheTutorialLeadsFromAServerToAFailoverDrill(t *testing.T) {
 	checkTutorialDrill(t, dir)
 }
 
-// TestAccuracyOfTheTutorial also requires that the drill decides and passes all its proofs.
-func TestAccuracyOfTheTutorial(t *testing.T) {
-	needsAccuracy(t)
-	TestTheTutorialLeadsFromAServerToAFailoverDrill(t)
-}
-
-// followTutorial runs the commands of the page in one shell, with store in place of Valkey, and returns their output.
-// Every command must succeed, except the drill, whose exit code goes to the file drill.code.
-func followTutorial(t *testing.T, dir, store string) string {
+// tutorialScript returns the commands of the page as one script, with store in place of Valkey. Its output goes to the file
+// transcript. Every command must succeed, except the drill, whose exit code goes to the file drill.code.
+func tutorialScript(t *testing.T, store string) (string, *pages.Page) {
 	t.Helper()
 	text := string(readFile(t, filepath.Join(sourceRoot, tutorialPage)))
 	page := pages.Parse(tutorialPage, strings.ReplaceAll(text, "valkey", store))
@@ -74,14 +103,7 @@ func followTutorial(t *testing.T, dir, store string) string {
 			t.Fatalf("the tutorial does not run %s", command)
 		}
 	}
-
-	runScript(t, dir, &page, script)
-	transcript := string(readFile(t, filepath.Join(dir, "transcript")))
-	t.Log(transcript)
-	if t.Failed() {
-		t.FailNow()
-	}
-	return transcript
+	return script, &page
 }
 
 // checkTutorialPlan checks that a plan is for the observed server and for the settings that the page adds.
