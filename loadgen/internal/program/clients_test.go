@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -90,8 +91,8 @@ func TestClientFlagsThatCannotBeHonouredAreUsageErrors(t *testing.T) {
 
 func TestTheServerSeesTheConnectionsAndThePipeline(t *testing.T) {
 	t.Parallel()
-	// Loading, statistics, the read-back and the test's own queries use a few more connections.
-	const others = 30
+	// Loading, statistics, the read-back and the test's own queries use a few more connections, some of them for each core.
+	others := int64(22 + 4*runtime.GOMAXPROCS(0))
 	f := func(flags, printed string, check func(c *result.Clients, opened, commands, reads int64) bool) {
 		t.Helper()
 		s := startRedis(t, "valkey", localhost)

@@ -2,6 +2,7 @@ package program
 
 import (
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -79,6 +80,7 @@ func TestOnlyALoadThatDoesNotFitTheNodeIsRefused(t *testing.T) {
 }
 
 func TestEveryTargetWorksAsAnArgument(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0)) // a device target raises it for the rest of the process
 	t.Chdir(t.TempDir())
 	for _, target := range []string{"null", "device:test.dev?size=64MiB"} {
 		line := "run ycsb-c " + target + " --rate 50/s --duration 1s --warmup 0s --deadline 1m --set records=10 --replace -o out"
