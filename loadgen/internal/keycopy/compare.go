@@ -25,7 +25,7 @@ const (
 	extra        difference = "it is only on the target"
 	otherValue   difference = "the values differ"
 	otherExpiry  difference = "the expiry times differ"
-	occupied     difference = "the target has a key of this name that no copy can have written, and keeps it"
+	occupied     difference = "the target has a key of this name that this copy has not written, and keeps it"
 )
 
 // pair is one key on both sides.
@@ -40,15 +40,18 @@ type tolerance struct {
 	expiryMS int64 // the error of an expiry time
 }
 
+func (t tolerance) hasExpired(e *entry) bool {
+	return e.expiresMS != 0 && e.expiresMS <= t.nowMS+t.expiryMS
+}
+
 // compare returns how the target's key differs from the source's. It is the only definition of a correct copy.
 func (p pair) compare(t tolerance) difference {
 	source, target := p.source, p.target
-	hasExpired := func(e *entry) bool { return e.expiresMS != 0 && e.expiresMS <= t.nowMS+t.expiryMS }
 
 	if !source.isCopyable() {
 		// The target keeps a key that is not copyable, because no copy can have written it. When the data is copied
 		// back to its original server, such a key is one that the first copy left behind.
-		if !target.isCopyable() || hasExpired(target) {
+		if !target.isCopyable() || t.hasExpired(target) {
 			return noDifference
 		}
 		if source.kind == absent {
@@ -58,7 +61,7 @@ func (p pair) compare(t tolerance) difference {
 	}
 
 	switch {
-	case target.kind == absent && hasExpired(source):
+	case target.kind == absent && t.hasExpired(source):
 		return noDifference
 	case target.kind == absent:
 		return missing

@@ -27,9 +27,10 @@ type database struct {
 	slots     [stream.NumSlots]slot
 	evidence  // the result of the inspection
 
-	changeCounts map[Role]string // the results of side.countChanges before the check began
-	hasReceipts  bool            // the target has the receipts for a repetition
-	isRechecked  bool            // recheckUnreported has repeated the check
+	changeCounts map[Role]changeCounts // the results of side.countChanges before the check began
+	hasReceipts  bool                  // the target has the receipts for a repetition
+	isShared     bool                  // the target has the receipt with sharedClaim
+	isRechecked  bool                  // recheckUnreported has repeated the check
 }
 
 // slot is the progress of the keys in one hash slot of a database.
@@ -70,7 +71,7 @@ func (c *copier) addDatabases() error {
 			continue
 		}
 
-		db := &database{number: number, stage: done, changeCounts: map[Role]string{}}
+		db := &database{number: number, stage: done, changeCounts: map[Role]changeCounts{}}
 		for _, s := range c.sides() {
 			if err := s.probeDatabase(number); err != nil {
 				return err

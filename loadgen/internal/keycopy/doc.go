@@ -8,6 +8,10 @@
 //
 // The scope is one database or all of them, and a pattern. No command names a key outside it.
 //
+// Other clients may use the target, even within the scope. The copy therefore remembers the keys that it has seen on the
+// source. Without Config.Overwrite, it deletes or replaces no others. With it, the copy may also delete the keys that the
+// target had at the inspection, but none that appear later. copier.keepForeign decides that.
+//
 // # Units and generations
 //
 // A unit is one database on one shard, which is a set of hash slots. Servers report single changes by key name, but
@@ -28,6 +32,7 @@
 // Nothing is written to a suspect slot. Its pass stops the copy if the target has a key that the source lacks, because
 // that may be the last copy. The generations are read again between each read and its write, so a loss cannot pass for
 // a deletion. An eviction is no loss in this sense: like expiry, it is the source's policy, and is reported like a deletion.
+// If the source reports no deletions, an eviction puts all keys that it lacks in doubt.
 //
 // The copy is complete when all slots are done, and the generations have not changed since. A node does not name the keys
 // that change, but counts them for its whole cluster. If a count has changed, copier.recheckUnreported repeats the check.
@@ -48,5 +53,5 @@
 // earlier copy from the receipts that this has left on its target. They name its scope and the generations, so a loss
 // invalidates them. copier.protect then keeps the keys that only the target has. It also keeps them wherever the
 // two sides suggest that they never moved, and if a client has used them since the earlier copy ended. Each later scan
-// applies the same evidence, because the clients that stayed on the target keep creating keys.
+// reads the idle times again, because the clients that stayed on the target keep using keys.
 package keycopy

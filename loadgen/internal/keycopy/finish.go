@@ -84,7 +84,7 @@ func (c *copier) finish(ctx context.Context) error {
 func (c *copier) recheckUnreported(s *side, db *database) error {
 	counts := s.countChanges(db.number)
 	mayHaveChanged := counts != db.changeCounts[s.role]
-	if counts == "" { // without Follow, the check has just ended
+	if !counts.isKnown() { // without Follow, the check has just ended
 		mayHaveChanged = c.Follow && !db.isRechecked
 	}
 	if len(s.streams) > 0 || !mayHaveChanged || db.stage < done || c.status.Differing > 0 {
@@ -93,7 +93,7 @@ func (c *copier) recheckUnreported(s *side, db *database) error {
 
 	if db.isRechecked {
 		// The writes of the applications that use the other keys never end. An eviction may have removed any key.
-		hasEvicted := !strings.HasSuffix(db.changeCounts[s.role], " "+s.evictions())
+		hasEvicted := counts.evictions != db.changeCounts[s.role].evictions
 		if hasEvicted && s == c.target {
 			c.status.Evicted = max(c.status.Evicted, 1)
 			return nil
@@ -109,7 +109,7 @@ func (c *copier) recheckUnreported(s *side, db *database) error {
 		db.changeCounts[s.role] = s.countChanges(db.number)
 	}
 	c.setBack(db, toCheck, allSlots)
-	if counts != "" {
+	if counts.isKnown() {
 		c.Observer.Repeating(s.blame(fmt.Errorf("database %d has had evictions, or writes by other clients", s.number(db.number))).Error())
 	}
 	return nil

@@ -69,12 +69,11 @@ func (c *copier) copyChanges() error {
 
 // copyOrRecheck copies changed keys. A key that cannot be written must not pass for copied.
 func (c *copier) copyOrRecheck(batch []pair) error {
-	t := c.tolerance()
-	blocked := slices.DeleteFunc(slices.Clone(batch), func(p pair) bool { return p.compare(t) != occupied })
 	if err := c.copyBatch(batch); err != nil {
 		return err
 	}
-	return c.recheckBatch(blocked)
+	t := c.tolerance()
+	return c.recheckBatch(slices.DeleteFunc(batch, func(p pair) bool { return p.compare(t) != occupied }))
 }
 
 // handleChanges passes to handle the keys that have changed on one side, if their slots have reached the stage from.

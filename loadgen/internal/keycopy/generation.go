@@ -127,13 +127,20 @@ func (s *side) evictions() string {
 	return cmp.Or(s.generations[0].fields["headroom_evictions"], s.joinFields("evicted_keys"))
 }
 
-// countChanges returns a text that changes if another client writes to a database, or if a key is evicted. Only a node
-// counts that. The result is empty if it is unknown.
-func (s *side) countChanges(database int) string {
+// changeCounts is what a node counts for its whole cluster. The values are only compared.
+type changeCounts struct {
+	writes    string // the writes of other clients to one database
+	evictions string
+}
+
+func (c changeCounts) isKnown() bool { return c.writes != "" }
+
+// countChanges returns the counts of a database, or zero if the side does not report them.
+func (s *side) countChanges(database int) changeCounts {
 	if writes := s.generations[0].fields[fmt.Sprint("headroom_writes_db", s.number(database))]; writes != "" {
-		return writes + " " + s.evictions()
+		return changeCounts{writes, s.evictions()}
 	}
-	return ""
+	return changeCounts{}
 }
 
 // refresh reads the generations of one side, and sets back the slots of each unit that has a new one.
@@ -196,6 +203,9 @@ func (c *copier) compareGenerations(s *side, old, now *generation, owns func(slo
 		c.status.Evicted += max(now.number("evicted_keys")-old.number("evicted_keys"), 0)
 	}
 
+	// A source that does not report its changes must not change, so its evictions are losses.
+	hasLostKeys := s == c.source && now != nil && now.changes == nil && now.differsIn(old, "headroom_evictions", "evicted_keys")
+
 	cause := "a database was flushed or swapped"
 	if now == nil || s.isHeadroom {
 		cause = "a server has restarted or failed over, or was flushed"
@@ -203,6 +213,10 @@ func (c *copier) compareGenerations(s *side, old, now *generation, owns func(slo
 
 	isSetback := false
 	for _, db := range c.databases {
+		if hasLostKeys {
+			db.doubt = "the source has evicted keys during this copy"
+		}
+
 		// A flush does not affect a database that has never had keys.
 		hasChanged := now == nil || s.uses(db.number) && now.hasChanged(old, s.number(db.number))
 

@@ -110,6 +110,10 @@ type copier struct {
 	leftBehind     map[Key]leftKey   // the keys that have been reported as LeftBehind
 	inDoubt        map[Key]string    // the reason for each key in Status.InDoubt
 
+	// Only the keys in these two sets may be deleted. See copier.doubt.
+	moved    *keySet // the keys that this copy has seen on the source, until it has deleted them on the target
+	leftOver *keySet // with Overwrite, the keys that only the target had at the inspection
+
 	accepted    bool // both sides have passed the checks that precede the first write
 	hasCaughtUp bool
 	isEnding    bool // the copy does not wait for the user, so its setbacks are limited
@@ -127,6 +131,7 @@ type copier struct {
 // Run copies the scope and checks the copy. With Follow, it continues until ctx ends, and then copies the last changes.
 func Run(ctx context.Context, cfg Config) (Status, error) {
 	c := &copier{Config: cfg, databases: map[int]*database{}, leftBehind: map[Key]leftKey{}, inDoubt: map[Key]string{},
+		moved: newKeySet(), leftOver: newKeySet(),
 		isEnding: !cfg.Follow, source: newSide(Source, cfg.Source, cfg.Target), target: newSide(Target, cfg.Target, cfg.Source)}
 	defer c.source.close()
 	defer c.target.close()

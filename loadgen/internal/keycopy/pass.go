@@ -105,12 +105,6 @@ func (c *copier) scanBothSides(ctx context.Context, db *database, handle func([]
 // scanPairs passes to handle the keys of one side that the current pass covers. For onlyExtra, see readPairs.
 func (c *copier) scanPairs(ctx context.Context, s *side, db *database, onlyExtra bool, handle func([]pair) error) error {
 	handleAndPace := func(batch []pair) error {
-		if onlyExtra {
-			if err := c.keepDoubtful(db, batch); err != nil {
-				return err
-			}
-		}
-
 		bytes := 0
 		for _, p := range batch {
 			bytes += p.source.bytes
@@ -192,34 +186,60 @@ func (c *copier) pace(ctx context.Context, keys int) error {
 
 // copyBatch writes the keys that differ.
 func (c *copier) copyBatch(batch []pair) error {
-	var writes []*entry
 	t := c.tolerance()
-	for _, p := range batch {
-		// Another application has begun to use a database of the target if the source has nothing there.
+	needsWrite := func(p pair) bool {
 		d := p.compare(t)
-		isForeign := d == occupied || d == extra && !c.source.uses(p.Database)
-		if d != noDifference && !isForeign {
-			writes = append(writes, p.source)
-		}
+		return d != noDifference && d != occupied
 	}
 
 	// The source may have lost its keys just before they were read.
-	if len(writes) > 0 {
+	if slices.ContainsFunc(batch, needsWrite) {
 		if err := c.refresh(c.source); err != nil {
 			return err
 		}
-		writes = slices.DeleteFunc(writes, func(e *entry) bool { return c.slotOf(e.Key).stage < toWrite })
 	}
-	if len(writes) > 0 {
-		if err := c.leaveFirstReceipts(writes); err != nil {
-			return err
-		}
-		if err := c.target.write(writes); err != nil {
-			return err
-		}
+	writable := slices.DeleteFunc(slices.Clone(batch), func(p pair) bool { return c.slotOf(p.Key).stage < toWrite })
+	if err := c.keepForeign(writable); err != nil {
+		return err
 	}
 
-	for _, e := range writes {
+	// A write that fails may have taken effect, so a key counts as moved beforehand.
+	var writes []*entry
+	for _, p := range writable {
+		if p.source.isCopyable() && p.compare(t) != occupied {
+			c.moved.set(p.Key, true)
+		}
+		if needsWrite(p) {
+			writes = append(writes, p.source)
+		}
+	}
+	if err := c.write(writes); err != nil {
+		return err
+	}
+
+	// From now on, a key of such a name is another client's.
+	for _, p := range writable {
+		if p.source.kind == absent {
+			c.moved.set(p.Key, false)
+			c.leftOver.set(p.Key, false)
+		}
+	}
+	return c.recordLeftBehind(batch)
+}
+
+// write writes entries to the target, and counts them.
+func (c *copier) write(entries []*entry) error {
+	if len(entries) == 0 {
+		return nil
+	}
+	if err := c.leaveFirstReceipts(entries); err != nil {
+		return err
+	}
+	if err := c.target.write(entries); err != nil {
+		return err
+	}
+
+	for _, e := range entries {
 		delete(c.inDoubt, e.Key)
 		if e.isCopyable() {
 			c.status.Written++
@@ -228,7 +248,7 @@ func (c *copier) copyBatch(batch []pair) error {
 		}
 	}
 	c.status.InDoubt = int64(len(c.inDoubt))
-	return c.recordLeftBehind(batch)
+	return nil
 }
 
 // checkBatch counts the keys by the result of their comparison.
@@ -237,7 +257,7 @@ func (c *copier) checkBatch(batch []pair) error {
 		switch s := c.slotOf(p.Key); {
 		case d != noDifference:
 			s.changed++
-		case p.source.obstacle != "": // left behind
+		case p.source.obstacle != "" || c.inDoubt[p.Key] != "": // reported already
 		case p.target.obstacle != "":
 			c.Observer.Found(Kept, p.Key, p.target.obstacle)
 		case p.source.kind == absent || p.target.kind == absent:
@@ -255,6 +275,12 @@ func (c *copier) recheckBatch(batch []pair) error {
 
 // reportDifferences counts and reports the keys that differ and will not be copied again. It passes the others to visit.
 func (c *copier) reportDifferences(batch []pair, visit func(pair, difference)) error {
+	if !c.CheckOnly {
+		if err := c.keepForeign(batch); err != nil {
+			return err
+		}
+	}
+
 	t := c.tolerance()
 	differences := make([]difference, len(batch))
 	for i, p := range batch {

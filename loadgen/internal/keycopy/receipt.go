@@ -33,7 +33,10 @@ func (s *side) names() []string {
 }
 
 // The claims. The last two contain a history, so a later copy finds them only while that side has lost no keys.
-const begunClaim = "has begun"
+const (
+	begunClaim  = "has begun"
+	sharedClaim = "has found a key that another client created"
+)
 
 func intactClaim(source *side, db *database, pattern string) string {
 	return fmt.Sprintf("has only keys %q that the source has not lost, as of %s", pattern, source.history(db.number))
@@ -41,7 +44,7 @@ func intactClaim(source *side, db *database, pattern string) string {
 
 // completeClaim also lapses with any write to a peer that counts them.
 func completeClaim(holder, peer *side, db *database, pattern string) string {
-	return fmt.Sprintf("has all keys %q, as of %s %s %s", pattern, holder.history(db.number), holder.evictions(), peer.countChanges(db.number))
+	return fmt.Sprintf("has all keys %q, as of %s %s %v", pattern, holder.history(db.number), holder.evictions(), peer.countChanges(db.number))
 }
 
 // endReceipt claims that a complete copy ended at a Unix time that begins with digits. A receipt can be looked up, but
@@ -147,7 +150,7 @@ func (c *copier) readReceipts(db *database) (e evidence, err error) {
 
 	// A node of release 0.9 reports nothing about the other nodes, which may have restarted or evicted keys.
 	source := c.source
-	reportsLosses := !source.isHeadroom || source.countChanges(db.number) != ""
+	reportsLosses := !source.isHeadroom || source.countChanges(db.number).isKnown()
 
 	switch {
 	case has(source, c.target, begunClaim):
@@ -155,6 +158,8 @@ func (c *copier) readReceipts(db *database) (e evidence, err error) {
 			has(source, c.target, completeClaim(source, c.target, db, c.Pattern), completeClaim(source, c.target, db, AllKeys))
 		e.checksIdleTimes = e.isIntact && !c.target.isHeadroom
 		e.doubt = "the copy to the source was incomplete or had another scope, or the source may have lost keys since"
+	case has(c.target, source, sharedClaim):
+		e.doubt = "another client created keys there during the earlier copy"
 	case has(c.target, source, begunClaim): // a repetition
 		e.isIntact = reportsLosses && has(c.target, source, intactClaim(source, db, c.Pattern), intactClaim(source, db, AllKeys))
 		e.doubt = "the earlier copy had another scope, or the source may have lost keys since"

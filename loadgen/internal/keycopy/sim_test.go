@@ -35,6 +35,7 @@ type simCopy struct {
 	prefix        string
 	follow        bool
 	mayDelete     map[Key]int // the serial numbers of the target's values that came from another client, a swap or a snapshot
+	firstSerial   int         // the serial number at which the copy began
 	lastEventAt   time.Time
 	caughtUp      chan struct{}
 	closeCaughtUp func()
@@ -89,6 +90,7 @@ func (c *simCopy) run(ctx context.Context) (_ Status, isComplete bool, _ error) 
 		}
 	}
 	c.to.onCommand = c.checkTargetCommand
+	c.firstSerial = c.from.serial
 	c.from.mu.Unlock()
 
 	s, err := Run(ctx, Config{Source: c.from.spec(c.fromDB), Target: c.to.spec(c.toDB), Pattern: c.prefix + "*",
@@ -122,7 +124,11 @@ func (c *simCopy) checkTargetCommand(command string, k Key, isReplaced bool) {
 	if exists && v.kind == "list" && command != "TYPE" {
 		c.t.Errorf("the target got %s for the list %v", command, k)
 	}
-	if command == "DEL" && exists && !isReplaced && c.from.deletedAt[c.onSource(k)] < v.serial && c.mayDelete[k] != v.serial {
+
+	// A value that no copy wrote goes only with Overwrite, or if the source has had a key of its name during the copy.
+	deletedAt := c.from.deletedAt[c.onSource(k)]
+	mayDelete := deletedAt >= v.serial || c.mayDelete[k] == v.serial && (!c.follow || deletedAt > c.firstSerial)
+	if command == "DEL" && exists && !isReplaced && !mayDelete {
 		c.t.Errorf("the copy deleted the last copy of %v", k)
 	}
 }
@@ -170,6 +176,10 @@ func (c *simCopy) injectFault(r *rand.Rand, side *simCluster) {
 		s.restart()
 	case fault == "restart":
 		s.restart()
+	case side.isNode && fault == "swap":
+		for range 20 {
+			side.evict(randomKey(r))
+		}
 	case side.isNode:
 		s.loseThird()
 	case fault == "swap":

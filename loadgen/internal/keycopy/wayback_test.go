@@ -142,3 +142,23 @@ func TestASourceThatLosesKeysStopsTheWayBack(t *testing.T) {
 		}
 	})
 }
+
+func TestGoingBackKeepsAKeyThatTheNodesEvictMeanwhile(t *testing.T) {
+	for after := time.Duration(0); after < 3*time.Second; after += 110 * time.Millisecond {
+		simulate(t, func(t *testing.T, w *simWorld) {
+			old, node := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
+			old.fill(0, 100)
+			copyOnce(t, old, node, 0)
+
+			eviction := time.AfterFunc(after, func() { w.locked(func() { node.evict(Key{0, "a50"}) }) })
+			defer eviction.Stop()
+
+			c := newSimCopy(t, node, old)
+			c.fromDB, c.toDB = 0, 0
+			c.follow = false
+			if s, _, _ := c.run(t.Context()); s.Deleted > 0 {
+				t.Errorf("a key that was evicted after %v was deleted", after)
+			}
+		})
+	}
+}

@@ -109,7 +109,7 @@ func copyVerdict(s keycopy.Status) error {
 			display.Plural(s.Differing, "key"))
 	case s.InDoubt > 0:
 		return command.TargetMissedf("the target keeps %s that the source lacks; delete those that are outdated, "+
-			"or limit the copy to the database and the --match of the earlier one", display.Plural(s.InDoubt, "key"))
+			"or limit the copy to the database and the --match of the keys that move", display.Plural(s.InDoubt, "key"))
 	case s.LeftBehind > 0:
 		return command.TargetMissedf("the copy is complete except for %s left behind", display.Plural(s.LeftBehind, "key"))
 	}
