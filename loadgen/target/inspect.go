@@ -3,7 +3,6 @@ package target
 import (
 	"context"
 	"fmt"
-	"math/bits"
 	"strconv"
 )
 
@@ -18,7 +17,9 @@ type Inspection struct {
 	// Records counts the records that compete with the generator's for space, including the
 	// generator's own: those of the namespace, or all keys of a Redis or memcached server.
 	Records int64
-	Limits  []Limit
+	// CountAll is set if Records may omit the records of other nodes. It counts them too, which is too slow for polling.
+	CountAll func(ctx context.Context) (int64, error)
+	Limits   []Limit
 	// UnknownLimit names a limit that the servers do not report; empty if there is none.
 	UnknownLimit string
 }
@@ -61,15 +62,6 @@ func (d DataToAdd) Bytes(cost func(value int) int) float64 {
 		sum += float64(cost(size + d.Fields*fieldOverhead))
 	}
 	return d.Records * sum / float64(max(1, len(d.Sizes)))
-}
-
-// SizeClass rounds n up to an allocator's next size class. The allocator has perDoubling classes for each doubling of
-// the size, at least 16 bytes apart. perDoubling must be a power of two.
-func SizeClass(n, perDoubling int) int {
-	// The doubling that contains n is half as wide as the next power of two.
-	nextPowerOfTwo := 1 << bits.Len(uint(n-1))
-	step := max(16, nextPowerOfTwo/2/perDoubling)
-	return (n + step - 1) / step * step
 }
 
 // Statistics are a server's counters by name.

@@ -132,7 +132,7 @@ func (s *Set) claimCommandKeys(ctx context.Context, kept []workloads.KeyPattern)
 	}
 
 	var numOwn int64
-	if usage, inspectErr := s.inspect(ctx); inspectErr != nil || usage.Records > s.numManifests() {
+	if usage, inspectErr := s.inspectAllNodes(ctx); inspectErr != nil || usage.Records > s.numManifests() {
 		if numOwn, err = s.checkCommandKeys(ctx, patterns, kept); err != nil {
 			return err
 		}
@@ -184,7 +184,7 @@ func (s *Set) numManifests() int64 {
 // commandKeys is the number of keys of command templates on the target, and minOther is a lower bound on the number of
 // other records.
 func (s *Set) findOtherData(ctx context.Context, commandKeys, minOther int64) error {
-	usage, err := s.inspect(ctx)
+	usage, err := s.inspectAllNodes(ctx)
 	if err != nil {
 		s.capacityWarning = fmt.Sprintf("it was not checked whether the load evicts other data or stops writes: %v", err)
 		s.cfg.Logf("warning: %s", s.capacityWarning)

@@ -170,7 +170,7 @@ func (s *Set) claimKeySpace(ctx context.Context, loaded uint64) error {
 		m.FileValueKeyEnd = m.UsedKeyEnd
 	}
 
-	usage, inspectErr := s.inspect(ctx)
+	usage, inspectErr := s.inspectAllNodes(ctx)
 	counts := &keyCounts{records: int64(loaded), bytes: int64(float64(loaded) * w.ValueSize.Mean())}
 	s.pipelineDepth = pipelineDepth(usage)
 	if inspectErr == nil && usage.Records > 0 {
@@ -188,7 +188,7 @@ func (s *Set) claimKeySpace(ctx context.Context, loaded uint64) error {
 		if err != nil {
 			return fmt.Errorf("check %s for other data: %w", s.cfg.Spec.DescribeKeySpace(), err)
 		}
-		usage, inspectErr = s.inspect(ctx) // inspect again, because the reads made the target remove expired keys
+		usage, inspectErr = s.inspectAllNodes(ctx) // inspect again, because the reads made the target remove expired keys
 	}
 	if err := s.rejectForeignData(counts); err != nil {
 		return err
@@ -258,6 +258,23 @@ func (s *Set) inspect(ctx context.Context) (target.Inspection, error) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	return t.Inspect(ctx)
+}
+
+// inspectAllNodes is like inspect, but also counts the records of the nodes that the target's address does not name.
+func (s *Set) inspectAllNodes(ctx context.Context) (target.Inspection, error) {
+	in, err := s.inspect(ctx)
+	if err != nil || in.CountAll == nil {
+		return in, err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	defer cancel()
+	all, err := in.CountAll(ctx)
+	if err != nil { // the limits are still known, and can still protect the records that were counted
+		s.cfg.Logf("warning: the records on other nodes were not counted: %v", err)
+	}
+	in.Records = max(in.Records, all)
+	return in, nil
 }
 
 // spaceNeeded returns the space requirement of the given numbers of new records and counters, with a margin.

@@ -127,6 +127,7 @@ func (r *Router) Inspect(ctx context.Context) (all target.Inspection, err error)
 			return all, fmt.Errorf("%s: %w", addr, err)
 		}
 		all.Records += one.Records
+		all.CountAll = one.CountAll
 		all.Limits = append(all.Limits, one.Limits...)
 		all.UnknownLimit = cmp.Or(all.UnknownLimit, one.UnknownLimit)
 	}

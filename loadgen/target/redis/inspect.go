@@ -2,8 +2,11 @@ package redis
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
+	"math/bits"
+	"strconv"
 
 	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/redisinfo"
@@ -24,18 +27,25 @@ const (
 	bufferedValues                   = 64
 )
 
-func (protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in target.Inspection, err error) {
-	replies, err := NewConsole(conn).Do([]string{"INFO", "memory"}, []string{"INFO", "keyspace"})
+func (p protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in target.Inspection, err error) {
+	replies, err := NewConsole(conn).DoAll([]string{"INFO", "memory"}, []string{"INFO", "keyspace"})
 	if err != nil {
-		return in, err
-	}
-	if err := FirstError(replies); err != nil {
 		return in, fmt.Errorf("INFO: %w", err)
 	}
 
 	info := redisinfo.Parse(replies[0].Text + "\n" + replies[1].Text)
-	for _, db := range info.Databases() {
+	databases := info.Databases()
+	for _, db := range databases {
 		in.Records += db.IntOrZero("keys")
+	}
+
+	// Outside cluster mode, a Headroom node serves the keys of all nodes. INFO counts only its own, but DBSIZE counts all.
+	if isHeadroom := info["headroom_data_on_devices"] != ""; isHeadroom && !p.splitsBatches {
+		inOtherDatabases := in.Records - databases[p.Spec.DB].IntOrZero("keys")
+		in.CountAll = func(ctx context.Context) (int64, error) {
+			n, err := countKeys(ctx, p.Spec, conn.Addr)
+			return n + inOtherDatabases, err
+		}
 	}
 
 	if info["used_memory"] == "" {
@@ -64,7 +74,7 @@ func (protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in target
 	limit.Reserve = min(max(limit.Max/20, minReserveBytes), maxReserveBytes, limit.Max/8)
 	limit.Max -= limit.Reserve
 	limit.BytesNeeded = func(d target.DataToAdd) int64 {
-		keyBytes := entryOverheadBytes + target.SizeClass(keyLen+len(target.CounterSuffix)+2, 4)
+		keyBytes := entryOverheadBytes + sizeClass(keyLen+len(target.CounterSuffix)+2)
 		counterBytes := d.Counters * float64(keyBytes)
 		if d.Records > 0 {
 			// Each server buffers this many values. The division cancels the factor share below.
@@ -75,11 +85,34 @@ func (protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in target
 		}
 		parts := max(1, d.Fields)
 		return int64(share * (counterBytes + d.Bytes(func(value int) int {
-			return keyBytes + d.Fields*fieldOverheadBytes + parts*target.SizeClass(value/parts+stringOverheadBytes, 4)
+			return keyBytes + d.Fields*fieldOverheadBytes + parts*sizeClass(value/parts+stringOverheadBytes)
 		})))
 	}
 	in.Limits = []target.Limit{limit}
 	return in, nil
+}
+
+// sizeClass rounds n up to jemalloc's next size class. There are four for each doubling, at least 16 bytes apart.
+func sizeClass(n int) int {
+	nextPowerOfTwo := 1 << bits.Len(uint(n-1))
+	step := max(16, nextPowerOfTwo/8)
+	return (n + step - 1) / step * step
+}
+
+// countKeys returns the number of keys in the database of s.
+func countKeys(ctx context.Context, s *target.Spec, addr string) (int64, error) {
+	c, err := Connect(ctx, s, addr)
+	if err != nil {
+		return 0, err
+	}
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { c.Close() })()
+
+	replies, err := c.DoAll([]string{"DBSIZE"})
+	if err != nil {
+		return 0, fmt.Errorf("DBSIZE: %w", err)
+	}
+	return strconv.ParseInt(replies[0].Text, 10, 64)
 }
 
 // EvictionCount reads how many keys were evicted since the server's start.
