@@ -72,6 +72,11 @@ func (sp *Spec) expectedOps() float64 {
 // cleanCommand returns the command that removes the data of a run. Passwords are not part of it.
 func (sp *Spec) cleanCommand() string {
 	words := []string{"headroom-loadgen clean --target", sp.Address.String()}
+
+	// A login without a colon is masked, because it may be a password. Here the run had another password, so it is a user.
+	if scheme, rest, ok := strings.Cut(words[1], "://"+address.MaskedPlaceholder+"@"); ok && !sp.Target.Password.Empty() {
+		words = []string{words[0], scheme + "://" + rest, "--target-user", sp.Target.User}
+	}
 	if sp.Target.KeySpace != "" {
 		words = append(words, "--key-space", sp.Target.KeySpace.String())
 	}

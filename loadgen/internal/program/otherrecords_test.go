@@ -2,6 +2,8 @@ package program
 
 import (
 	"net"
+	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -49,4 +51,22 @@ func TestOtherRecordsAreCountedOnAllNodesBehindOneAddress(t *testing.T) {
 	} {
 		checkCommand(t, "load ycsb-b --deadline 1m "+args, command.ExitOK, "the target holds 100 other records")
 	}
+}
+
+func TestTheSuggestedCleanCommandLogsInAsTheUserOfTheAddress(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("password", []byte("secret"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s := startValkey(t)
+	s.send("acl setuser app on >secret ~* +@all")
+
+	_, stdout, stderr := runProgram(t.Context(), strings.Fields("run ycsb-c redis://app@"+s.addr()+
+		" --target-password-file password --rate 50/s --duration 1s --warmup 0s --deadline 1m --set records=10 -o out")...)
+	_, hint, found := strings.Cut(stdout+stderr, "remove them with: headroom-loadgen ")
+	if !found {
+		t.Fatalf("the run suggests no command:\n%s%s", stdout, stderr)
+	}
+	line, _, _ := strings.Cut(hint, "\n")
+	checkCommand(t, line, command.ExitOK, "removed 10 records")
 }
