@@ -66,8 +66,6 @@ func newInventory(f *hostlist.File) (_ *Inventory, err error) {
 			var command string
 			command, err = hostlist.Scalar(f, s, hostlist.Line)
 			inv.Nft = strings.Fields(command)
-		case "device-size":
-			inv.HasRawDevices = true
 		default:
 			err = common.set(f, s)
 		}
@@ -86,8 +84,10 @@ func newInventory(f *hostlist.File) (_ *Inventory, err error) {
 		return nil, f.ErrorAt(nil, "no generators: add `generators: [HOST]`, or `generators: [local]` for this machine")
 	}
 
+	isDeviceSize := func(s hostlist.Setting) bool { return s.Key.Value == "device-size" }
 	for i, e := range inv.Nodes {
-		inv.HasRawDevices = inv.HasRawDevices || slices.ContainsFunc(e.Devices, hostlist.IsBlockDevice)
+		hasDeviceSize := slices.ContainsFunc(slices.Concat(f.Settings, f.Nodes[i].Settings), isDeviceSize)
+		inv.HasRawDevices = inv.HasRawDevices || hasDeviceSize || slices.ContainsFunc(e.Devices, hostlist.IsBlockDevice)
 
 		// A node uses its port and the next one.
 		sharesPort := func(o Entry) bool { return o.Name == e.Name && max(o.Port-e.Port, e.Port-o.Port) < 2 }
@@ -115,9 +115,6 @@ func newEntries(f *hostlist.File, servers []hostlist.Server, common Entry) (list
 	for i, server := range servers {
 		if i == maxHosts {
 			return nil, f.ErrorAt(server.At, "a measurement takes a list of at most %d hosts", maxHosts)
-		}
-		if server.Host[0] == '-' || strings.ContainsAny(server.Host, " '\"`$\\;&|<>(){}") {
-			return nil, f.ErrorAt(server.At, "host %q: want a destination for ssh, such as db1 or user@10.0.0.1", server.Host)
 		}
 
 		e := common

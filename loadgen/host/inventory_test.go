@@ -62,11 +62,12 @@ generators: [local]
 
 func TestTheDevicesOfADeploymentAreRecognized(t *testing.T) {
 	for keys, want := range map[string]bool{
-		"devices: [/dev/nvme1n1]":                 true,
-		"devices: [/mnt/a.dev]\ndevice-size: 1GB": true,
-		"devices: [/mnt, /dev/shm]":               false,
+		"nodes: [a]\ndevices: [/dev/nvme1n1]":                         true,
+		"nodes: [a]\ndevices: [/mnt/a.dev]\ndevice-size: 1GB":         true,
+		"nodes: [{host: a, devices: [/mnt/a.dev], device-size: 1GB}]": true,
+		"nodes: [a]\ndevices: [/mnt, /dev/shm]":                       false,
 	} {
-		if inv, err := loadText(t, t.TempDir(), "nodes: [a]\ngenerators: [b]\n"+keys); err != nil || inv.HasRawDevices != want {
+		if inv, err := loadText(t, t.TempDir(), "generators: [b]\n"+keys); err != nil || inv.HasRawDevices != want {
 			t.Errorf("%q: %+v, %v; want raw devices: %t", keys, inv, err, want)
 		}
 	}

@@ -128,6 +128,11 @@ func (f *File) readServers(list Setting, keys string) (servers []Server, err err
 		if err != nil {
 			return nil, err
 		}
+
+		// ssh must not see an option or a shell's syntax. A space or a comma is also the mark of two items that YAML has joined.
+		if s.Host[0] == '-' || strings.ContainsAny(s.Host, " ,'\"`$\\;&|<>(){}") {
+			return nil, f.ErrorAt(s.At, "host %q: want a destination for ssh, such as db1 or user@10.0.0.1", s.Host)
+		}
 		servers = append(servers, s)
 	}
 	return servers, nil

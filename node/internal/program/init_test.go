@@ -617,6 +617,17 @@ func TestInitDeploysTheListOfAMeasurement(t *testing.T) {
 	}
 }
 
+func TestInitIgnoresNoMistakeThatResemblesAMeasurement(t *testing.T) {
+	w := newWorkspace(t)
+	const devices = "devices: [/dev/a]\n"
+	w.reject(devices+"nodes: [10.0.0.1]\nport: 5000", "port is only for measurements")
+	w.reject(devices+"nodes: [{address: 10.0.0.1, dir: /srv}]", "dir is only for measurements")
+
+	// YAML joins these servers into one text, which ends like a valid USER@HOST.
+	w.reject(devices+"nodes:\n- root@db1\n  root@db2", "want a destination")
+	w.reject(devices+"nodes:\n- root@db1,root@db2", "want a destination")
+}
+
 func TestErrorsLeadToNoNewAuthorityIfThereIsOne(t *testing.T) {
 	w := newWorkspace(t)
 	f := func(line, want string) {

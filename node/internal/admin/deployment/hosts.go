@@ -195,6 +195,10 @@ func (f *hostsFile) setShared(h *hostSettings, s hostlist.Setting) (err error) {
 	case "config":
 		h.configAt = s.Key
 		h.config, err = f.readConfig(s.Key, s.Value)
+	case "port", "dir":
+		if len(f.Generators) == 0 { // no measurement can use this file, so the key was meant for the deployment
+			err = f.ErrorAt(s.Key, `%s is only for measurements, which need generators; a deployment has the keys "ports" and "config"`, s.Key.Value)
+		}
 	}
 	return err
 }
