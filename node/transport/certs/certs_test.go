@@ -165,3 +165,17 @@ func TestAnInsecureCertificateCarriesItsIdentity(t *testing.T) {
 		t.Errorf("IdentityOf = %v, %v, want %v", got, err, want)
 	}
 }
+
+func TestAFileNamedClientDoesNotHideTheCredentialsBesideIt(t *testing.T) {
+	dev := t.TempDir()
+	if _, err := EnsureDevCredentials(dev, 1); err != nil {
+		t.Fatal(err)
+	}
+	dir := DevClientDir(dev)
+	if err := os.WriteFile(filepath.Join(dir, "client"), []byte("the user's program"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := LoadClient(dir); err != nil {
+		t.Error(err)
+	}
+}

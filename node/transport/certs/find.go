@@ -25,10 +25,14 @@ const (
 // The default is safe for any address, because a client presents its certificate only to a node of the same authority.
 func ClientDir(dir string) string {
 	dir = cmp.Or(dir, DefaultDevDir)
-	if _, err := os.Stat(filepath.Join(DevClientDir(dir), fileClient)); errors.Is(err, fs.ErrNotExist) {
-		return dir
+	_, devErr := os.Stat(filepath.Join(DevClientDir(dir), fileClient))
+	_, ownErr := os.Stat(filepath.Join(dir, fileCA))
+
+	// An unreadable client directory is chosen for the sake of its error, unless dir has credentials itself.
+	if devErr == nil || (errors.Is(devErr, fs.ErrPermission) && ownErr != nil) {
+		return DevClientDir(dir)
 	}
-	return DevClientDir(dir)
+	return dir
 }
 
 // LoadClient loads the credentials in ClientDir(dir) for a command. Its errors never suggest a new authority, which
@@ -42,7 +46,8 @@ func LoadClient(dir string) (Credentials, error) {
 			"below the directory where it was started), or --insecure if the nodes run without certificates",
 			ErrNoCredentials, dir, DefaultDevDir)
 	case errors.Is(err, fs.ErrPermission):
-		err = fmt.Errorf("this user may not read the credentials in %s: use sudo, or pass your own with --credentials", dir)
+		err = fmt.Errorf("this user may not read the credentials in %s: use sudo, or pass your own with --credentials "+
+			"(and --addr, for headroom-node)", dir)
 	}
 	return c, err
 }
