@@ -2,7 +2,6 @@ package valkey
 
 import (
 	"encoding/json"
-	"fmt"
 	"math"
 	"os"
 	"path/filepath"
@@ -10,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"headroom/loadgen/redisinfo"
 	"headroom/loadgen/result"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
@@ -53,8 +53,8 @@ func keyMemory(r *result.Run, s store.Sharder, key model.RecordShape) (measured,
 				v, _ := strconv.ParseFloat(info[field], 64) // zero if the server's version lacks the field
 				return v
 			}
-			var keys, expiring float64
-			_, _ = fmt.Sscanf(info["db0"], "keys=%g,expires=%g,", &keys, &expiring) // an empty server has no such line
+			db := redisinfo.Subfields(info["db0"]) // an empty server has no such line
+			keys, expiring := float64(db.IntOrZero("keys")), float64(db.IntOrZero("expires"))
 			allKeys += keys
 			predicted += store.ProcessMemory(s, key, expiring/max(keys, 1), keys, shards)
 
