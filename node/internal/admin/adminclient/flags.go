@@ -94,11 +94,7 @@ func (f *Flags) SendCommand(request string, v any) error {
 	ctx, cancel := context.WithTimeout(context.Background(), f.Timeout)
 	defer cancel()
 
-	creds, err := f.loadCredentials()
-	if err != nil {
-		return err
-	}
-	d, err := transport.NewDialer(transport.DialerConfig{Credentials: creds, Insecure: f.Insecure})
+	d, err := f.newDialer()
 	if err != nil {
 		return err
 	}
@@ -121,11 +117,7 @@ func (f *Flags) Poller() (*poll.Poller, error) {
 	if err := f.SendCommand(server.AdminClock, &clock); err != nil {
 		return nil, err
 	}
-	creds, err := f.loadCredentials()
-	if err != nil {
-		return nil, err
-	}
-	d, err := transport.NewDialer(transport.DialerConfig{Credentials: creds, Insecure: f.Insecure})
+	d, err := f.newDialer()
 	if err != nil {
 		return nil, err
 	}
@@ -164,6 +156,14 @@ func (f *Flags) explainDialError(ctx context.Context, err error) error {
 func (f *Flags) RevokedBy(r certs.Revocation) bool {
 	creds, err := f.loadCredentials()
 	return err == nil && creds.RevokedBy(string(r))
+}
+
+func (f *Flags) newDialer() (*transport.Dialer, error) {
+	creds, err := f.loadCredentials()
+	if err != nil {
+		return nil, err
+	}
+	return transport.NewDialer(transport.DialerConfig{Credentials: creds, Insecure: f.Insecure})
 }
 
 func (f *Flags) loadCredentials() (certs.Credentials, error) {

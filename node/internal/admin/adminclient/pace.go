@@ -46,11 +46,7 @@ func (f *Flags) NewThrottle(db *client.Client, bytesPerSecond int64) (*Throttle,
 	if bytesPerSecond >= 0 {
 		return p, nil
 	}
-	creds, err := f.loadCredentials()
-	if err != nil {
-		return nil, err
-	}
-	d, err := transport.NewDialer(transport.DialerConfig{Credentials: creds, Insecure: f.Insecure})
+	d, err := f.newDialer()
 	if err != nil {
 		return nil, err
 	}
