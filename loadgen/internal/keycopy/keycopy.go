@@ -110,7 +110,7 @@ type copier struct {
 	leftBehind     map[Key]leftKey   // the keys that have been reported as LeftBehind
 	inDoubt        map[Key]string    // the reason for each key in Status.InDoubt
 
-	// Only the keys in these two sets may be deleted. See copier.doubt.
+	// Only the keys in these two sets may be deleted. See copier.keepForeign.
 	moved    *keySet // the keys that this copy has seen on the source, until it has deleted them on the target
 	leftOver *keySet // with Overwrite, the keys that only the target had at the inspection
 

@@ -169,36 +169,32 @@ func (c *copier) readIdleTimes(targets []*entry) error {
 
 // keepForeign gives an obstacle to each of the target's entries that this copy must not delete or replace. Every batch needs
 // that, because another client of the target may create a key at any time.
-func (c *copier) keepForeign(batch []pair) error {
+func (c *copier) keepForeign(batch []pair) (err error) {
+	const createdMeanwhile = "another client has created it there during this copy"
+
 	t := c.tolerance()
 	for _, p := range batch {
+		db := c.databases[p.Database]
 		holdsData := p.target.isCopyable() && !t.hasExpired(p.target)
-		if !holdsData || p.compare(t) == noDifference {
-			continue
-		}
+		hasMoved := c.moved.has(p.Key)
 
-		if p.source.kind == absent {
-			if err := c.keep(p.target, c.doubt(p.target)); err != nil {
-				return err
+		switch {
+		case !holdsData || p.compare(t) == noDifference:
+		case p.source.kind != absent:
+			if !c.Overwrite && !hasMoved {
+				p.target.obstacle = createdMeanwhile
 			}
-		} else if !c.Overwrite && !c.moved.has(p.Key) {
-			p.target.obstacle = createdMeanwhile
+		case hasMoved && len(c.source.streams) > 0: // the source has deleted it during this copy
+		case hasMoved || c.leftOver.has(p.Key):
+			err = c.keep(p.target, cmp.Or(db.doubt, p.target.doubt))
+		default:
+			err = cmp.Or(c.leaveSharedReceipt(db), c.keep(p.target, createdMeanwhile))
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
-}
-
-const createdMeanwhile = "another client has created it there during this copy"
-
-// doubt returns why a key that only the target has may be the last copy. The result is empty if the key is outdated.
-func (c *copier) doubt(target *entry) string {
-	switch hasMoved := c.moved.has(target.Key); {
-	case hasMoved && len(c.source.streams) > 0: // the source has deleted it during this copy
-		return ""
-	case hasMoved || c.leftOver.has(target.Key):
-		return cmp.Or(c.databases[target.Database].doubt, target.doubt)
-	}
-	return createdMeanwhile
 }
 
 // keep adds a key of the target to inDoubt and reports it, unless reason is empty.
@@ -206,15 +202,6 @@ func (c *copier) keep(target *entry, reason string) error {
 	if reason == "" {
 		return nil
 	}
-
-	// A repetition with Overwrite would take the key for one that the source has deleted.
-	if db := c.databases[target.Database]; reason == createdMeanwhile && !db.isShared {
-		if err := c.target.loadReceipts(receipts(c.target, c.source, db, sharedClaim)); err != nil {
-			return err
-		}
-		db.isShared = true
-	}
-
 	if c.inDoubt[target.Key] == "" {
 		c.Observer.Found(Kept, target.Key, reason)
 	}

@@ -98,6 +98,16 @@ func (c *copier) leaveFirstReceipts(writes []*entry) error {
 	return nil
 }
 
+// leaveSharedReceipt keeps a repetition with Overwrite from taking another client's keys for deleted ones.
+func (c *copier) leaveSharedReceipt(db *database) error {
+	if db.isShared {
+		return nil
+	}
+	err := c.target.loadReceipts(receipts(c.target, c.source, db, sharedClaim))
+	db.isShared = err == nil
+	return err
+}
+
 // leaveFinalReceipts brings the receipts up to date, and adds those for the way back if the target lacks no key.
 func (c *copier) leaveFinalReceipts() error {
 	isComplete := !c.status.StillWritten && c.status.Differing == 0 && c.status.Evicted == 0
