@@ -76,7 +76,12 @@ func (p pair) compare(t tolerance) difference {
 }
 
 func (c *copier) tolerance() tolerance {
-	t := tolerance{nowMS: time.Now().Add(c.maxClockLead).UnixMilli()}
+	// The lead shrinks after a slow reply, but a key that counted as expired must stay so: copyBatch has forgotten it.
+	if now := time.Now().Add(c.maxClockLead); now.After(c.latestClock) {
+		c.latestClock = now
+	}
+
+	t := tolerance{nowMS: c.latestClock.UnixMilli()}
 	if !c.source.hasExpireTime || !c.target.hasExpireTime { // other clients' commands can run between PTTL and TIME
 		t.expiryMS = time.Second.Milliseconds()
 	}

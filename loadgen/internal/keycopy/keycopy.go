@@ -120,6 +120,7 @@ type copier struct {
 	setbacks    int
 
 	maxClockLead     time.Duration // no server's clock is further ahead of the local one
+	latestClock      time.Time     // the latest time that tolerance has used
 	serversCheckedAt time.Time
 	changesCopiedAt  time.Time
 	pacedUntil       time.Time     // when the rate limit allowed the current batch to start

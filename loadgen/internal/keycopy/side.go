@@ -227,16 +227,26 @@ func (s *side) scanPage(primary, database int, cursor, pattern string, count int
 // clockLead bounds how far a server's clock is ahead of the local one.
 type clockLead struct{ min, max time.Duration }
 
+// readClocks repeats a request that was delayed, because its bound would make live keys count as expired.
 func (s *side) readClocks() ([]clockLead, error) {
+	const attempts = 3
+
 	leads := make([]clockLead, len(s.Consoles))
 	return leads, s.blame(s.ForEach(func(i int, c *redis.Console) error {
-		sent := time.Now()
-		replies, err := c.DoAll([]string{"TIME"})
-		if err == nil {
+		for range attempts {
+			sent := time.Now()
+			replies, err := c.DoAll([]string{"TIME"})
+			if err != nil {
+				return err
+			}
+
 			now := parseTime(replies[0])
 			leads[i] = clockLead{min: time.Until(now), max: now.Sub(sent) + time.Millisecond} // a node rounds down
+			if time.Since(sent) <= maxClockSkew {
+				break
+			}
 		}
-		return err
+		return nil
 	}))
 }
 

@@ -63,6 +63,9 @@ type simCluster struct {
 	// onCommand sees each command of the copy that names a key, before it runs. onScan sees each SCAN.
 	onCommand func(command string, k Key, isReplaced bool)
 	onScan    func(shard *simShard, database int)
+
+	// onTime sees each TIME, and returns how long a slow command of another client delays it.
+	onTime func() time.Duration
 }
 
 // simShard is a primary, with its snapshot and its replica.
@@ -276,6 +279,7 @@ type simSession struct {
 	database     int
 	isSubscribed bool
 	queued       [][]string // the open transaction; nil outside one
+	stalledUntil time.Time
 }
 
 type simPacket struct {
@@ -283,7 +287,9 @@ type simPacket struct {
 	data []byte
 }
 
-func (s *simSession) send(data []byte) { s.outbox <- simPacket{time.Now().Add(s.roundTrip), data} }
+func (s *simSession) send(data []byte) {
+	s.outbox <- simPacket{time.Now().Add(max(s.roundTrip, time.Until(s.stalledUntil))), data}
+}
 
 func (c *simCluster) dial(addr string) (net.Conn, error) {
 	c.mu.Lock()
@@ -364,7 +370,12 @@ func (s *simSession) execute(out *resp.Writer, words []string, isReplaced bool) 
 	case command == "PING":
 		out.Status("PONG")
 	case command == "TIME":
-		out.Value(resp.List{fmt.Sprint(time.Now().Unix()), fmt.Sprint(time.Now().Nanosecond() / 1000)})
+		now := time.Now()
+		if s.onTime != nil {
+			now = now.Add(s.onTime())
+			s.stalledUntil = now
+		}
+		out.Value(resp.List{fmt.Sprint(now.Unix()), fmt.Sprint(now.Nanosecond() / 1000)})
 	case command == "INFO":
 		out.Value(s.info())
 	case command == "SCRIPT LOAD":
