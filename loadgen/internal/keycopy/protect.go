@@ -3,6 +3,7 @@ package keycopy
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 
 	"headroom/loadgen/target/redis"
@@ -94,6 +95,9 @@ func (c *copier) protect(ctx context.Context, db *database) (err error) {
 			return true, c.recordExisting(db, keys)
 		})
 	}
+	if err == nil {
+		err = c.readStringWrites(db)
+	}
 	if err != nil {
 		return err
 	}
@@ -145,12 +149,17 @@ func (c *copier) recordExisting(db *database, keys []Key) error {
 
 // readIdleTimes gives a doubt to each of the target's entries that has been used since the copy from the target ended. It
 // must precede any read of their values, which ends the idle time on a server without CLIENT NO-TOUCH.
+//
+// Older servers without an LRU policy share one object among all keys with the same small integer. Its idle time says
+// nothing: a read of any of these keys ends it, and a new key does not.
 func (c *copier) readIdleTimes(targets []*entry) error {
+	const sharedRefCount = math.MaxInt32
+
 	commands := func(e *entry) [][]string {
 		if !e.isCopyable() || !c.databases[e.Database].checksIdleTimes {
 			return nil
 		}
-		return [][]string{{"OBJECT", "IDLETIME", e.Name}}
+		return [][]string{{"OBJECT", "IDLETIME", e.Name}, {"OBJECT", "REFCOUNT", e.Name}}
 	}
 
 	now := c.tolerance().nowMS / 1000
@@ -160,6 +169,10 @@ func (c *copier) readIdleTimes(targets []*entry) error {
 			e.doubt = "its server does not report idle times, so a client may have created it since the copy"
 		case idle.Text == "": // the key has just expired, or was deleted
 			e.markAbsent()
+		case parseInt(replies[1].Text) == sharedRefCount:
+			if c.databases[e.Database].hasNewStrings {
+				e.doubt = "a client has written strings there since the copy, and a small integer has no idle time of its own"
+			}
 		case now-parseInt(idle.Text) > c.databases[e.Database].endedAt+1: // all three are rounded down
 			e.doubt = "a client has used it there since the copy, and may have created it"
 		}

@@ -32,7 +32,7 @@ func (s *side) names() []string {
 	return slices.Compact(names)
 }
 
-// The claims. The last two contain a history, so a later copy finds them only while that side has lost no keys.
+// The claims. Those that contain a history are found only while that side has lost no keys.
 const (
 	begunClaim  = "has begun"
 	sharedClaim = "has found a key that another client created"
@@ -45,6 +45,14 @@ func intactClaim(source *side, db *database, pattern string) string {
 // completeClaim also lapses with any write to a peer that counts them.
 func completeClaim(holder, peer *side, db *database, pattern string) string {
 	return fmt.Sprintf("has all keys %q, as of %s %s %v", pattern, holder.history(db.number), holder.evictions(), peer.countChanges(db.number))
+}
+
+// stringWritesClaim lapses when the peer runs a command that can give a key a shared integer. See copier.readIdleTimes.
+func stringWritesClaim(peer *side, pattern string) string {
+	counts := peer.joinFields("run_id", "cmdstat_set", "cmdstat_setex", "cmdstat_psetex", "cmdstat_setnx", "cmdstat_getset",
+		"cmdstat_mset", "cmdstat_msetnx", "cmdstat_incr", "cmdstat_incrby", "cmdstat_decr", "cmdstat_decrby",
+		"cmdstat_rename", "cmdstat_renamenx", "cmdstat_move", "cmdstat_copy", "cmdstat_restore")
+	return fmt.Sprintf("has all keys %q after the writes %s", pattern, counts)
 }
 
 // endReceipt claims that a complete copy ended at a Unix time that begins with digits. A receipt can be looked up, but
@@ -132,6 +140,7 @@ func (c *copier) leaveFinalReceipts() error {
 		}
 
 		list = append(list, receipts(c.target, c.source, db, completeClaim(c.target, c.source, db, c.Pattern))...)
+		list = append(list, receipts(c.target, c.source, db, stringWritesClaim(c.source, c.Pattern))...)
 		for i := range now {
 			list = append(list, endReceipt(c.target, db, c.Pattern, now[:i+1]))
 		}
@@ -146,6 +155,7 @@ type evidence struct {
 
 	checksIdleTimes bool  // a key may be deleted only if it has been idle since endedAt
 	endedAt         int64 // the Unix time at which the copy in the opposite direction ended
+	hasNewStrings   bool  // a client may have written a string to any database of the target since endedAt
 }
 
 func (c *copier) readReceipts(db *database) (e evidence, err error) {
@@ -184,6 +194,22 @@ func (c *copier) readReceipts(db *database) (e evidence, err error) {
 		e.endedAt, err = c.readEnd(db)
 	}
 	return e, err
+}
+
+// readStringWrites sets hasNewStrings. It must follow the scan that fills leftOver, and precede the first write.
+func (c *copier) readStringWrites(db *database) error {
+	if !db.checksIdleTimes {
+		return nil
+	}
+	if err := c.refresh(c.target); err != nil {
+		return err
+	}
+
+	isUnwritten, err := c.source.hasReceipt(slices.Concat(
+		receipts(c.source, c.target, db, stringWritesClaim(c.target, c.Pattern)),
+		receipts(c.source, c.target, db, stringWritesClaim(c.target, AllKeys))))
+	db.hasNewStrings = !isUnwritten
+	return err
 }
 
 func (s *side) loadReceipts(list []string) error {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"net"
 	"slices"
 	"strconv"
@@ -55,9 +56,11 @@ type simCluster struct {
 	deletedAt   map[Key]int // the serial number of each key's last deletion by a client or by expiry
 	writtenAt   map[Key]time.Time
 	clients     string // the reply to CLIENT LIST
+	sets        int    // the strings that clients have written
 
 	lacksGenerations bool // as a node of release 0.9 does
 	readsTouch       bool // a read of a value ends the key's idle time
+	sharesIntegers   bool // all strings are one small integer, whose idle time only reads end
 	hasFieldTTLs     bool // the field of every hash has a TTL
 
 	// onCommand sees each command of the copy that names a key, before it runs. onScan sees each SCAN.
@@ -147,6 +150,9 @@ func (c *simCluster) write(k Key, kind kind, ttl time.Duration) {
 	}
 	c.owner(k.Name).put(k, v)
 	c.writtenAt[k] = time.Now()
+	if kind == stringKind {
+		c.sets++
+	}
 	c.serial += 2
 	c.writes[k.Database]++
 }
@@ -406,7 +412,11 @@ func (s *simSession) execute(out *resp.Writer, words []string, isReplaced bool) 
 	case words[0] == "SCAN":
 		out.Value(s.scan(words[1], words[3], int(parseInt(words[5]))))
 	case command == "OBJECT IDLETIME":
-		out.Int(time.Now().Unix() - s.writtenAt[Key{s.database, words[2]}].Unix())
+		out.Int(time.Now().Unix() - s.writtenAt[s.object(Key{s.database, words[2]})].Unix())
+	case command == "OBJECT REFCOUNT" && s.object(Key{s.database, words[2]}) == sharedInteger:
+		out.Int(math.MaxInt32)
+	case command == "OBJECT REFCOUNT":
+		out.Int(1)
 	case words[0] == "MEMORY":
 		out.Value(100)
 	case s.owner(words[1]) != s.simShard:
@@ -420,6 +430,16 @@ func (s *simSession) execute(out *resp.Writer, words []string, isReplaced bool) 
 	}
 }
 
+var sharedInteger = Key{Database: -1}
+
+// object returns the key under which writtenAt has the idle time of k.
+func (s *simShard) object(k Key) Key {
+	if s.sharesIntegers && s.data[k].kind == stringKind {
+		return sharedInteger
+	}
+	return k
+}
+
 func (s *simSession) executeOnKey(out *resp.Writer, k Key, words []string) {
 	v, exists := s.data[k]
 	needs := map[string]kind{"STRLEN": stringKind, "GET": stringKind, "HLEN": hashKind, "HGETALL": hashKind}[words[0]]
@@ -430,7 +450,7 @@ func (s *simSession) executeOnKey(out *resp.Writer, k Key, words []string) {
 
 	switch {
 	case needs != "" && s.readsTouch:
-		s.writtenAt[k] = time.Now()
+		s.writtenAt[s.object(k)] = time.Now()
 	case words[0] == "SET":
 		s.put(k, simValue{kind: stringKind, serial: int(parseInt(words[2]))})
 	case words[0] == "HSET":
@@ -529,7 +549,7 @@ func (s *simShard) info() string {
 
 	fmt.Fprintf(&b, "run_id:%d\r\nmaster_replid:%d\r\nmaster_replid2:%d\r\n", s.runID, s.replID, s.parentReplID)
 	fmt.Fprintf(&b, "master_repl_offset:%d\r\nsecond_repl_offset:%d\r\n", s.offset, s.parentOffset)
-	fmt.Fprintf(&b, "evicted_keys:%d\r\n", s.evictions)
+	fmt.Fprintf(&b, "evicted_keys:%d\r\ncmdstat_set:calls=%d\r\n", s.evictions, s.sets)
 	fmt.Fprintf(&b, "cmdstat_flushdb:calls=%d\r\ncmdstat_swapdb:calls=%d\r\n", s.flushes, s.swaps)
 	return b.String()
 }

@@ -98,6 +98,33 @@ func TestGoingBackDeletesOnAServerWithoutNoTouch(t *testing.T) {
 	})
 }
 
+func TestGoingBackIgnoresTheIdleTimeOfSharedIntegers(t *testing.T) {
+	f := func(name string, meanwhile func(old *simCluster), want string) {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, w *simWorld) {
+				old, node := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
+				old.readsTouch, old.sharesIntegers = true, true
+				old.fill(0, 100)
+				copyOnce(t, old, node, 0)
+
+				time.Sleep(time.Minute)
+				w.locked(func() {
+					node.remove(Key{0, "a1"})
+					node.remove(Key{0, "a99"}) // on a later page of the scan
+					meanwhile(old)
+				})
+				s := copyOnce(t, node, old, 0)
+				if got := fmt.Sprintf("%d deleted, %d in doubt", s.Deleted, s.InDoubt); got != want {
+					t.Errorf("got %s, want %s", got, want)
+				}
+			})
+		})
+	}
+
+	f("no client has stayed", func(*simCluster) {}, "2 deleted, 0 in doubt")
+	f("a client creates a counter", func(old *simCluster) { old.write(Key{0, "a0 orders"}, stringKind, 0) }, "0 deleted, 3 in doubt")
+}
+
 func TestGoingBackFromNodesWithoutGenerationsDeletesNothing(t *testing.T) {
 	simulate(t, func(t *testing.T, w *simWorld) {
 		old, node := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
