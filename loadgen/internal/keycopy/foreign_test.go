@@ -91,6 +91,20 @@ func TestOnlyOverwriteReplacesAKeyOfAnotherClient(t *testing.T) {
 	})
 }
 
+func TestAKeyThatIsLeftBehindDeletesNoKeyOfAnotherClient(t *testing.T) {
+	bothTargets(t, func(t *testing.T, w *simWorld, old, to *simCluster) {
+		old.fill(0, 400) // takes two seconds, after the inspection
+		k := Key{0, "queue"}
+		old.write(k, "list", 0)
+		time.AfterFunc(time.Second, func() { w.locked(func() { to.write(k, stringKind, 0) }) })
+
+		copyOnce(t, old, to, 0)
+		if _, exists := to.all()[k]; !exists {
+			t.Error("the key was deleted")
+		}
+	})
+}
+
 func TestANameThatTheSourceHasDeletedIsFreeForOtherClients(t *testing.T) {
 	bothTargets(t, func(t *testing.T, w *simWorld, old, to *simCluster) {
 		old.fill(0, 5)

@@ -190,15 +190,17 @@ func (c *copier) keepForeign(batch []pair) (err error) {
 		db := c.databases[p.Database]
 		holdsData := p.target.isCopyable() && !t.hasExpired(p.target)
 		hasMoved := c.moved.has(p.Key)
+		isKnown := hasMoved || c.leftOver.has(p.Key)
 
 		switch {
 		case !holdsData || p.compare(t) == noDifference:
-		case p.source.kind != absent:
+		case p.source.isCopyable():
 			if !c.Overwrite && !hasMoved {
 				p.target.obstacle = createdMeanwhile
 			}
+		case p.source.kind != absent && isKnown: // an older version of a key that is left behind
 		case hasMoved && len(c.source.streams) > 0: // the source has deleted it during this copy
-		case hasMoved || c.leftOver.has(p.Key):
+		case isKnown:
 			err = c.keep(p.target, cmp.Or(db.doubt, p.target.doubt))
 		default:
 			err = cmp.Or(c.leaveSharedReceipt(db), c.keep(p.target, createdMeanwhile))
