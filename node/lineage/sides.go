@@ -45,7 +45,9 @@ func NewConflictDetector(ours, theirs Views, k cluster.ViewKey, members []cluste
 // separated.
 func (d *ConflictDetector) Conflict(key *record.Digest, ours, theirs record.Version) bool {
 	switch {
-	case d == nil || ours.SameWrite(theirs) || planted.Is(planted.LineageIgnored) || d.mergeView.containsWrite(ours):
+	case d == nil || ours.SameWrite(theirs) || planted.Is(planted.LineageIgnored):
+		return false
+	case d.mergeView.containsWrite(ours) && ours.Later(theirs): // see wasOverwritten for the second condition
 		return false
 	case d.isSupersededRenewal(key, ours, theirs):
 		return false
@@ -61,7 +63,9 @@ func (d *ConflictDetector) wasOverwritten(older, newer record.Version, olderSide
 	if d.hasWritesOfView(newerSide, older) {
 		return true
 	}
-	return tookPartInView(olderSide, newer) && tookPartInView(olderSide, older)
+
+	// A merge with a third replica may have raised an earlier write to the regime of a View in which it was not written.
+	return newer.Later(older) && tookPartInView(olderSide, newer) && tookPartInView(olderSide, older)
 }
 
 // hasWritesOfView reports whether a replica has received or merged every acknowledged write of the View in

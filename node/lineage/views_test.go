@@ -56,6 +56,20 @@ func TestAWriteOfTheViewThatMergesKnowsWhatTheOtherCopyHolds(t *testing.T) {
 	}
 }
 
+// Node 3 wrote in View 6, and its merge with node 1 has raised that version to View 7. Node 2 wrote later.
+func TestARaisedVersionConflictsWithALaterOne(t *testing.T) {
+	shared, merge, next := view(3, 3, 2, 1), view(7, 3, 2, 1), view(8, 3, 2, 1)
+	raised, later := version(7, 10, 3), version(5, 20, 2)
+	f := func(name string, ours, theirs Views, in *cluster.View) {
+		t.Helper()
+		if !NewConflictDetector(ours, theirs, in.Key, in.Members).Conflict(&record.Digest{}, raised, later) {
+			t.Errorf("%s: no conflict", name)
+		}
+	}
+	f("in the same View", through(shared, view(6, 3), merge), through(shared, view(5, 2)), merge)
+	f("in the next View", through(shared, view(6, 3), merge, next), through(shared, view(5, 2), merge), next)
+}
+
 // 4 and 2 parted from 3 and 1. Then 4 took in what 3 had, and now it meets 2, whose write
 // of the time before that 4 never saw.
 func TestWhatACopyHasTakenInWasNotKnownToTheWritersBefore(t *testing.T) {

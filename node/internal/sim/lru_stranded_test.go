@@ -345,3 +345,67 @@ func TestARenewalDoesNotUndoADurableDeleteOfACrashedNode(t *testing.T) {
 	f(false, false)
 	f(false, true)
 }
+
+// The merge with one side raises the regime of a winner that has a TTL. The third side may have changed the record later still.
+func TestTheLatestChangeOfThreeSidesWins(t *testing.T) {
+	f := func(seed uint64, last wire.Kind, isInterrupted bool) {
+		t.Run(fmt.Sprintf("seed=%d/delete=%v/interrupted=%v", seed, last == wire.KindDelete, isInterrupted), func(t *testing.T) {
+			c := newLRUCache(Config{Nodes: 3, Seed: seed}, NamespaceConfig{RF: 3, MemoryLimit: 3 * cacheMemory}, 10)
+			defer c.Close()
+			c.AllowSplitBrain = true
+
+			c.write(nil, wire.KindPut, 0, cacheDay)
+			c.write(nil, wire.KindPut, 1, cacheDay)
+			c.settle()
+			for _, n := range c.World.Nodes {
+				c.World.cutLinksFor(time.Hour, []*Node{n}, c.World.nodesExcept(n), true)
+			}
+			c.run(4*time.Second, nil)
+			changeViewTwice := func(n *Node) {
+				for _, change := range []func(){n.Quiesce, n.Unquiesce} {
+					change()
+					c.run(time.Second, nil)
+				}
+			}
+
+			// Further Views make node 1 the master of the merge. It writes second, and the key decides which node is last.
+			master := c.World.Node(1)
+			changeViewTwice(master)
+			others := c.World.nodesExcept(master)
+			for key := range others {
+				c.write(others[key], wire.KindPut, key, cacheDay)
+				c.run(100*time.Millisecond, nil)
+				c.write(master, wire.KindPut, key, cacheDay)
+				c.run(100*time.Millisecond, nil)
+				c.write(others[1-key], last, key, cacheDay)
+				c.run(100*time.Millisecond, nil)
+			}
+
+			c.dropAll(wire.KindMigrate)
+			c.World.Net.HealAll()
+			c.run(3*time.Second, nil)
+			if isInterrupted {
+				changeViewTwice(others[0])
+			}
+			c.World.Net.Drop = nil
+			c.settle()
+
+			for key := range others {
+				if exists := c.has(key); exists != (last == wire.KindPut) { // has fails if an earlier write has won
+					t.Errorf("key %d exists: %v", key, exists)
+				}
+			}
+			if c.World.Err != nil {
+				t.Error(c.World.Err)
+			}
+		})
+	}
+
+	// The seed decides whether all nodes meet in the same View.
+	for seed := range uint64(3) {
+		for _, last := range []wire.Kind{wire.KindPut, wire.KindDelete} {
+			f(seed, last, false)
+			f(seed, last, true)
+		}
+	}
+}
