@@ -24,7 +24,8 @@ package evict
 //     renewal of it too, has renewed none of the records that it wrote during the partition, and has not been joined by
 //     a third side.
 //   - Any renewed record may be dropped if a node of the other side has truncated records, has restarted, is still
-//     absent, or runs 0.9 or earlier.
+//     absent, or runs 0.9 or earlier. That also applies if the other side has found any record, and a node that was on
+//     neither side is still absent or has restarted. A client may then have read an unfinished write of that node.
 //   - The evictions of each side apply to the other side's replicas too. While the only current replica of a record is
 //     absent, the others cannot renew it, so it may be evicted when it returns.
 //   - A renewed record is also dropped if its replicas crash together, and return at different times.
