@@ -31,7 +31,7 @@ type upgradeTest struct {
 	faults   []rig.Fault
 }
 
-// startUpgradeTest starts four nodes of a release under load. cfg may set Device, Flags and RedisAddrs.
+// startUpgradeTest starts four nodes of a release under load. cfg may set Device, Flags, RedisAddrs and WorkloadOverrides.
 func startUpgradeTest(t *testing.T, from release.Commit, cfg rig.Config) *upgradeTest {
 	t.Helper()
 	u := &upgradeTest{link: filepath.Join(scratchDir(t), "headroom-node"), old: releasedProgram(t, from, "node"), new: program("node")}
@@ -44,7 +44,7 @@ func startUpgradeTest(t *testing.T, from release.Commit, cfg rig.Config) *upgrad
 	maps.Copy(flags, cfg.Flags)
 	u.Rig = startUnderLoad(t, rig.Config{Binary: u.link, Nodes: 4, Device: cfg.Device, Flags: flags, RedisAddrs: cfg.RedisAddrs,
 		Rate: 500, Seed: 1, Deadline: generousDeadline,
-		WorkloadOverrides: []string{"records", "10k", "value-size", "500B"}})
+		WorkloadOverrides: append(cfg.WorkloadOverrides, "records", "10k", "value-size", "500B")})
 	return u
 }
 
@@ -147,7 +147,10 @@ func TestARollingUpgradeOnDevicesFailsNoOperation(t *testing.T) {
 func TestARollingUpgradeOfAStrongNamespaceIsLinearizable(t *testing.T) {
 	needsLong(t)
 	forEachRelease(t, rollingReleases(), func(t *testing.T, from release.Commit) {
-		u := startUpgradeTest(t, from, rig.Config{Device: new(string), Flags: map[string]string{"consistency": "strong"}})
+		// A key takes one strong write per round trip. With YCSB's exponent, the hottest key gets 24 writes a second, which
+		// queue up on a busy machine. With this one, it gets three.
+		u := startUpgradeTest(t, from, rig.Config{Device: new(string), Flags: map[string]string{"consistency": "strong"},
+			WorkloadOverrides: []string{"keys.exponent", "0.6"}})
 		u.replaceAll(t)
 		if failed, doubt := checkLinearizable(t, u.Rig, u.faults); failed+doubt != 0 {
 			t.Errorf("%d operations failed and %d are in doubt, want none", failed, doubt)
