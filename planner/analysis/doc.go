@@ -30,5 +30,32 @@
 // that property. An option that changes less must keep one of the lost properties, so one of those searches covers it. A
 // search is skipped if an option is known that changes less than any that it could find.
 //
+// # A stated use of CPU or network
+//
+// A shard is hot if it has over 1.5 times the mean of the others, and 15% of its capacity more. Its excess then counts
+// as one key. If no rates are stated, the plan derives rates that explain the use, a tenth of them writes. They stay
+// low enough that no other resource is the bottleneck. Rates that whatif adds to such a plan are taken as those of the
+// stated use. The use is scaled to another processor by its speed in the catalog, with the error of that scaling.
+//
+// # Further rules of the ranking
+//
+//   - If today's cluster lacks the default redundancy, a redundant cluster of the same store and service ranks first,
+//     unless it costs more or adds a license. The same holds for another default margin, if only the servers change.
+//   - Leaving a single primary, adding data tiering, changing the number of replicas and leaving Aerospike's free
+//     edition count as equally large changes. So the bill decides between cluster mode and data tiering when one
+//     primary is too small.
+//   - A stated storage or read target keeps the data in memory, instead of a data tier.
+//   - A new cluster that needs a license of unknown price ranks after all that need none.
+//   - Parts, a relieved key or cluster clients can precede a plain resize if they save enough (sparesServers).
+//   - On the user's own servers, Aerospike's index moves to flash whenever that needs fewer servers. A latency target
+//     rules that out, because every lookup then reads a drive.
+//   - A faster link, or up to four times today's memory or drives, ranks before more servers. A larger upgrade or more
+//     vCPUs amount to new servers, and precede only a move to a cloud or a service. A described server without SSDs
+//     gets only NVMe SSDs as an upgrade.
+//   - Servers without a price are ranked by their number, and after those with one.
+//
+// The risks of today's cluster are listed first. They are followed by features that the application may lose, by the
+// changes that the action brings, and by the terms of prices, quotas and the limits of the store.
+//
 // Start reading at Recommend, then rank.go, properties.go, actions.go and upgrade.go. make.go describes the winner.
 package analysis

@@ -18,6 +18,8 @@ package catalog
 // In the planner's model of the ACT load, these ranges run from about 30x to 280x for nvme, and from 6x to 18x for
 // sata-ssd. If fio measured only the reads, the writes have a low end of 0.13 for nvme and 0.06 for sata-ssd.
 //
+// The best case has all missing facts at their high ends. A plan names each fact whose low end changes that result.
+//
 // # Bounds
 //
 // A rate that a benchmark only bounded is a missing fact too. The typical rates of a class are 2 times the reads and
@@ -36,3 +38,23 @@ package catalog
 // The measured rates limit the assumed ones. Read IOPS below the class lower all assumed rates in proportion, and a
 // bandwidth is at most 8 times that of the measured small requests. If reads take over 3 times as long as is typical,
 // a lower bound is not raised.
+//
+// # Columns of a catalog file
+//
+// A row changes the known type of its name, or adds a type. A file with all main columns replaces known types instead
+// of changing them.
+//
+//   - Required: type, ram_gib.
+//   - Main: vcpu, nvme_n, nvme_gb, read_iops, write_iops, net_base_gbps, net_burst_gbps, od_usd_h, confidence, source,
+//     date.
+//   - Other prices: ri1y_usd_h, ri3y_usd_h, spot_usd_h, region, price_date, price_origin ("derived").
+//   - Processor: cores, which are physical ones, and a model name in processor or a relative cpu_speed.
+//   - Local devices: read_mbps, write_mbps, the endurance in dwpd, and the ACT rating in act_ops.
+//   - Network disks and traffic: provider, disk_iops, disk_mbps, net_pps.
+//   - A managed service: service, reserved_memory_pct, engines, shards, max_ops.
+//   - Other: owned, if the user pays for worn devices; search ("always" or "on-request"); note.
+//
+// # The class of a measured drive
+//
+// The class is the one that the description names, as in "2x3.84TB nvme fio/mine", or else nvme if fio names such a
+// device, or else the slowest class with that read rate.

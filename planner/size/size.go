@@ -37,6 +37,10 @@
 //
 // The job measures the cost of a KiB and of an idle node on four nodes, because a single node understates both.
 //
+// If the verification finds a cost that is repeatably worse than planned and raises a utilization, the job adds it to
+// the model and plans again, at most twice. A CPU time is not added if it is within the limit, and within the error
+// that the plan already allows for. The job verifies again only if the recommended cluster changes.
+//
 // Start reading at Run, then listSteps in measure.go and listBenchmarkCases. Compare runs one job for each of several stores.
 package size
 

@@ -7,6 +7,21 @@
 //
 // A rate is confirmed only on the planned machine type at the planned load per core (scope.go).
 //
+// # Tolerances
+//
+// A tolerance is a ratio of the measured to the planned cost. A cost agrees with the plan up to the square root of that
+// ratio.
+//
+//	memory and device bytes per record                           1.05; 1.1 for Valkey and Redis
+//	network bytes per operation, and device requests per read    1.25
+//	CPU time per operation, at the planned load per core         1.4
+//	device throughput, bytes per write, and rebuild rate         1.5
+//	p99 latency                                                  1.75
+//	failover time, a rebuild's CPU time, an empty node's memory  2
+//
+// A high cost that does not repeat, or that the test machine may have caused, is discarded. The resource still passes
+// if even that cost stays within the limit.
+//
 // Start reading at Run, then verdict.go. The tests are in load.go, latency.go, memory.go,
 // device.go, rebuild.go and failure.go. Their clusters come from the store's topology, and package
 // rig runs them.

@@ -89,8 +89,8 @@ func (s *headroomStore) Traits() *store.Traits     { return &s.traits }
 func (*headroomStore) Topology() topology.Topology { return partitioned.Topology{} }
 
 // Defaults returns CPU costs in the ratio to Valkey's that was measured side by side
-// (planner/docs/internals/costs.md). A get takes 1.1 times the CPU time of Valkey's, a put 1.3 times, and a put
-// with two replicas twice as much. Each estimate lists its p10, p50 and p90, in microseconds.
+// (see package model). A get takes 1.1 times the CPU time of Valkey's, a put 1.3 times, a put with two replicas
+// twice as much, and a KiB 2.3 times. Each estimate lists its p10, p50 and p90, in microseconds.
 func (*headroomStore) Defaults() *model.Model {
 	m, estimate := model.Priors(), model.NewEstimate
 	m.ReadCPU = estimate(0.8, 1, 1.4)

@@ -6,6 +6,9 @@
 //
 // The "watch" is the period during which the cluster's rates were measured (CurrentCluster.WatchedSeconds).
 //
+// The check of stalls is listed only with "appendfsync everysec" or after a finding, and that of the failover only if
+// it does not pass.
+//
 // Start reading at Run.
 package check
 

@@ -2,6 +2,9 @@
 //
 // The invariant to know: a query that failed ends the observation, or marks its view as incomplete.
 //
+// Labels such as job, cluster and namespace identify a system, so a server keeps its history when its instance or pod
+// changes.
+//
 // Start reading at Observe, then systems.go and history.go.
 package prometheus
 

@@ -1,6 +1,10 @@
 // Package redis observes Redis and Valkey: one server, a primary under Sentinel, or a cluster. It reads their
 // statistics and a sample of their keys, within the memory that a full server has left.
 //
+// The list of commands in use omits administrative ones. On a server that was sampled before, it also omits earlier
+// calls of the sampling commands, such as HRANDFIELD. The growth of keys with a TTL is taken to end when they start to
+// expire.
+//
 // Start reading at Observe, then keys.go and info.go.
 package redis
 

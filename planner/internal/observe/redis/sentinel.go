@@ -25,6 +25,19 @@ import (
 //
 // Any Sentinel that passes the first two steps may become the leader, and a failed attempt is repeated only after twice
 // the failover-timeout. Each of them must therefore pass the other steps.
+//
+// A fault is reported unless its condition is met:
+//
+//   - no-quorum: The quorum, and a majority of all known Sentinels, reach each other and monitor this primary.
+//     Sentinels in TILT mode, which only INFO shows, do not count toward the quorum. Those at the primary's IP address
+//     do not count at all, if a replica is elsewhere.
+//   - no-candidate: Each Sentinel that could lead has a connected replica with a priority above 0, which is recent
+//     enough to be promoted.
+//   - promotion-rejected: The preferred replicas have the promotionCommands, and allow them to Sentinel's user.
+//   - writes-would-stop: The other replicas satisfy the min-replicas-to-write of a preferred replica.
+//
+// The failover is not checked if a command is denied or renamed, if a replica has "replica-announced no", or if the
+// user observes the primary's own address.
 
 // A Sentinel selects no replica whose last replies are older than these times in milliseconds, or whose link to the
 // primary has been down for more than maxLinkDownFactor times down-after-milliseconds.
