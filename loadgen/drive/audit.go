@@ -37,7 +37,8 @@ import (
 //
 // A missing record is no violation if a delete may be the latest change, or if its TTL may have ended. A miss that
 // may be an eviction is decided later, from the target's count of evictions (evictions.go). Beyond MaxAuditedRecords,
-// only every n-th key has a range. The summary lists the checks that were left out (describeSkippedChecks).
+// only every n-th key has a range. Each field of a hash is audited separately. The read-back slows down for a slow or
+// throttled target. The summary lists the checks that were left out (describeSkippedChecks).
 //
 // A range does not notice two reads that contradict each other, such as 3, 2 and 3 again in the example. The
 // histories of some sampled keys are therefore also checked for linearizability (history.go).

@@ -37,6 +37,9 @@ const (
 // A cache may evict a witness before the end of the run, which looks like a loss. Each witness is therefore read as soon
 // as the next one of its shard has been acknowledged. A failover loses the newest writes, and the next acknowledgment
 // after it comes from the new primary, so this early read finds such a loss before an eviction can hide it.
+//
+// The witnesses of a killed generator expire an hour after the run, unless the server rejects a TTL. On a shard that the
+// workload does not use, a recovery passes only if it is two intervals within the failover limit.
 type witnessStream struct {
 	clock    pace.Clock
 	target   target.Target

@@ -11,3 +11,7 @@ package fio
 //
 // Only a job that ran to its end without a limit on its time or size shows how large the drive is, and so that it was
 // preconditioned. A drive counts as a network disk if it served 1,000 to 20,000 reads a second, and none within 200 µs.
+//
+// Jobs that may have used the page cache do not count as measurements. If no job measured writes, or small random
+// reads, their rate is marked as assumed in the profile, the model and the plan. The format json+ gives exact
+// percentiles for several jobs; without it, the profile uses those of the slowest job.

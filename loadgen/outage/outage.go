@@ -4,6 +4,10 @@
 // Detect is a pure function of the files in a run folder: the generator, merge and
 // headroom-reports verify all get the same result.
 //
+// An outage starts when its first affected operation was sent. It ends when the last stalled operation completed or the
+// last failed one was sent. These times are only as precise as the interval between operations. A report's key numbers
+// show the longest failover time or unexplained outage.
+//
 // Start reading at Detect.
 package outage
 

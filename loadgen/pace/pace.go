@@ -39,6 +39,12 @@
 //     histograms in reused buffers.
 //   - AvoidStalls postpones garbage collection by up to 64 MiB, or until GOMEMLIMIT is reached.
 //
+// # When the generator busy-waits
+//
+// With --precise auto, the generator sleeps with --local-nodes or a device, while other processes need the core, and
+// under a CPU limit that busy-waiting could exhaust. Beside a target on the same machine, a busy-waiting generator uses
+// at most half of the cores. The waiting is generator.spin_cpu_pct in run.json, and does not count toward a bottleneck.
+//
 // Start reading at Schedule, then Profile.
 package pace
 

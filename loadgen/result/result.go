@@ -21,7 +21,7 @@
 //	audit.csv        the audit's counts for each second (AuditSample)
 //	histories.csv    the linearizability checks of sampled keys (HistoryWindow)
 //	witnesses.json   with faults: the outages and failovers that the witness keys saw (Witnesses)
-//	waits.csv        the operations around faults, for each millisecond (WaitSample)
+//	waits.csv        the worst wait of each millisecond, from 1 s before a fault to 5 s after it (WaitSample)
 //	timeline.csv     failed and stalled operations for each second (TimelineRow)
 //	meters.csv       counters that were read at the start and end of a phase (Meter)
 //	links.json       with two clusters: the results of comparing them (Links)
@@ -33,6 +33,9 @@
 //	hosts.json       on hosts: the hardware and role of each machine (Hosts)
 //	hosts.csv        on hosts: the usage of each machine for each second (HostSample)
 //	shards/N.json    in a merged run: the run.json of each shard
+//
+// With two clusters, all files but links.json and markers.csv describe the first one. In run.json, "slice": true marks
+// one of many short runs on the same nodes, which are sampled only at its start and end.
 //
 // Time axis: t_s = 0 is the start of the measured phase (Summary.MeasuredFrom);
 // events of the load and warm-up phases have negative t_s.
@@ -65,7 +68,8 @@
 // started), cpu_s, net_sent_bytes, net_received_bytes (totals of the process;
 // 0 is unknown), cpu_busy_pct (of the cores that a remote server can use). Old
 // folders lack columns from unavailable on. Cells are empty for a node that is
-// down, and for statistics that a server does not report.
+// down, and for statistics that a server does not report. The report draws up to 24
+// further columns as charts, and takes each unit from a suffix such as _bytes or _pct.
 //
 // generator.csv: t_s, cpu_pct (own, of one core), gc_cpu_pct (of it, for
 // collecting), gc_pause_max_us, sched_p99_us (runnable goroutines waiting for a
@@ -80,7 +84,8 @@
 // line covers the second before t_s; unknown cells are empty.
 //
 // Several runs make a study (study.go): a folder with one JSON document
-// (knee.json, matrix.json, overload.json, calibrate.json) and run folders below.
+// (knee.json, matrix.json, overload.json, calibrate.json, survey.json or comparison.json)
+// and run folders below.
 //
 // Histograms hold only finite latencies. Operations that failed or are in doubt are
 // counted separately, and enter every percentile as infinite latency (see Summarize).

@@ -8,6 +8,25 @@
 // A study has no rule of its own for passing. It declares where failure is expected, names the trials that confirm its
 // result, and takes its verdicts from experiment.Session.Verdicts. It can add findings, but cannot remove a failure.
 //
+// # Verdicts
+//
+// A study passes only if its runs would pass as single runs. Errors and latency are excused above the knee, in a
+// repeated probe, and from an overload until the p99 has recovered for three seconds. A later relapse fails the study.
+// Without an SLO, an overload test derives a threshold from the p99 before the overload, which 95 % of the later
+// operations must meet.
+//
+// A failed probe is repeated if the budget allows, and only the repetition counts. It is repeated further if pauses of
+// the generator or steal time can explain the failure.
+//
+// # Comparing two live targets
+//
+//   - Unless the user states --connections, the concurrency doubles until the throughput stops rising. If neither
+//     target comes near its limit, the throughput is undecided.
+//   - Percentiles above the p50 pool all slices, and are corrected for coordinated omission.
+//   - After one stall of the candidate, the comparison uses its whole budget to see whether the stall recurs.
+//   - If a target slows down in its final continuous run, that run is at least doubled. The gate then also evaluates
+//     the throughput of these runs, or at a fixed rate their p50.
+//
 // Start reading at FindKnee.
 package study
 

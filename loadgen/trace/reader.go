@@ -8,6 +8,20 @@
 // Invariant: requests and per-key state are kept in temporary files and are never all in memory at once, and
 // no key or value of the source is ever written anywhere.
 //
+// # What a replay sends
+//
+//   - Commands that get, set, delete, increment or expire a string are replayed on every store. A command with several
+//     keys becomes several requests.
+//   - Reads, writes and increments of hashes are replayed everywhere but on memcached, for up to 1,000 fields of a key.
+//   - Common commands on lists, sets, sorted sets and streams need Redis or Valkey. Collections of similar length are
+//     loaded with their mean length. They never expire, and DEL does not remove them.
+//   - Other commands, such as ranges by score or stream ID, are skipped. The run warns if they exceed 1 % of the data
+//     commands.
+//
+// # The backlog of a capture
+//
+// A capture limits the server's backlog to 5 s, and to half of the free memory, or on a full cache to 1 % of maxmemory.
+//
 // Start reading at Open, then Capture.
 package trace
 

@@ -22,3 +22,13 @@ package device
 //
 // If a cache served the small reads, their service times count as assumed. If the machine was busy, the profile's
 // source says that the service times are upper bounds.
+//
+// The service times are measured at queue depth 1. Without the kernel's counters, as on ZFS or an overlay, only reads
+// that are faster than any drive show that the file system served a run from memory. "make accuracy
+// RUN=OfADeviceProfile" compares the profile of one file with fio's results, in five alternating rounds.
+//
+// # Ranking
+//
+// The table of several devices, which is "ranking" in JSON, has each device's highest rate under the mixed load, and
+// the p99 of the reads at that rate. A drive whose writes were not measured is ranked after the others that meet the
+// limits.

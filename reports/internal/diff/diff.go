@@ -4,6 +4,29 @@
 //
 // A difference is reported only with a confidence interval, and an interval only with enough
 // data. An inconclusive result says how much more data is needed.
+//
+// # The gate
+//
+// Besides the throughput and the percentiles, the gate applies these rules:
+//
+//   - It fails if an operation's errors or misses rose significantly beyond the threshold. A smaller rise in errors is
+//     undecided, unless chance explains it or it is within 0.1 % of the operations. Percentiles omit such errors.
+//   - One stall of less than 2 s on each side is ignored if it is over twice as long as any other, and no fault or
+//     failover caused it.
+//   - Otherwise, longer outages or a newly missed SLO are undecided. New outages of at least 1 s, or the missed SLO,
+//     fail if every pair has them.
+//   - An invalid or incomplete run always fails, even if it is the baseline.
+//   - A run whose generator was starved or at its limit leaves the speed undecided. So do an interrupted run, and
+//     different rates or clients.
+//
+// Studies must be of one kind, and must have passed themselves. Besides their failures and misses, the gate compares
+// these results:
+//
+//   - For a rate search, the knee. A pass needs a baseline that failed at most 10 % above its knee, or a candidate that
+//     comes close to that failed rate.
+//   - For a survey (run ADDRESS), the maximum throughput, its latencies if the clients are equal, and the latencies at
+//     the light load.
+//   - For an overload test, its run. For a matrix, the run or the knee of each cell.
 package diff
 
 import (
