@@ -1,6 +1,9 @@
 // Package sizing computes how many connections, sockets and readers a node uses for its number of
 // cores, and holds the limits of its storage and the size of a record. The node, the planner and the
 // load generator all use it, so that plans and capacity checks assume the limits that the node has.
+//
+// More connections carry fewer writes and forwarded requests per packet, and several sockets cannot use UDP receive
+// offload. At the same rate, each request therefore costs more CPU time than with one connection.
 package sizing
 
 const (

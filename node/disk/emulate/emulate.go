@@ -6,5 +6,7 @@
 // the request at that time, or later if the machine is too slow. It records both times, so that
 // Report can show when the emulation was inaccurate.
 //
+// The report names a mismatch if the measured p99 differs from the scheduled one by more than 10 %.
+//
 // Start reading at Schedule.
 package emulate

@@ -7,6 +7,11 @@
 // Parse. Its values are those of the real device. Only Dilate returns slower ones, and records
 // the factor in Dilation.
 //
+// A profile is a YAML file; the folder shipped has examples. It gives the number of parallel "channels", and the
+// quantiles of the "service" time for each kind and size of request. It can limit "bandwidth" and "iops", and inject
+// faults with "stalls", "die-after" and "hang-after". The key "burst", as in {bytes: 20GB, then: 100MB/s}, lowers the
+// write bandwidth once that much has been written. The planner uses the lower bandwidth.
+//
 // Start reading at Profile.
 package profile
 

@@ -16,3 +16,7 @@ package redis
 // # Device reads
 //
 // EXISTS reads no device, except in a key's last two seconds and shortly after a flush.
+//
+// # Scans in cluster mode
+//
+// As with Redis Cluster, a client must refresh an old slot map before it scans through new connections.

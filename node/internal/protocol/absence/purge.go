@@ -20,7 +20,10 @@ import (
 // (Tracker.PurgeTombstones).
 //
 // An absent node does lack them, and must be refilled when it returns. So only an urgent request is granted while a
-// node is absent. That node may also be serving on the other side of a network partition, and a merge must then tell
+// node is absent: the tombstones must take half of the free space instead of 1/16. Such a purge also ends
+// migrate-fill-delay.
+//
+// The absent node may also be serving on the other side of a network partition, and a merge must then tell
 // its deleted records from its new ones. The members therefore store a version vector, a lineage.Purge: for each
 // node, the last view from which they have all its writes. For example:
 //

@@ -29,3 +29,13 @@ package evict
 //   - The evictions of each side apply to the other side's replicas too. While the only current replica of a record is
 //     absent, the others cannot renew it, so it may be evicted when it returns.
 //   - A renewed record is also dropped if its replicas crash together, and return at different times.
+//
+// After a failover or restart, earlier reads protect only the records that were already renewed. Renewals continue
+// while nodes are absent. After a clock was ahead, the cache may evict in the order of the writes, and ignore reads,
+// until the true time has caught up.
+//
+// # Accuracy of the LRU policy
+//
+// On the trace web12, a Zipf load and a uniform load, the hit ratio is within a percentage point of an exact LRU's.
+// They cause 0.20, 0.16 and 0.43 renewals per read. BenchmarkLRU in node/internal/sim counts these on three simulated
+// nodes, with -tags partitions128.

@@ -34,3 +34,12 @@ package liveness
 //   - A slow disk is noticed only when the node uses it.
 //   - An excluded node counts as slow in the metric headroom_members, and as absent only when it has been silent for
 //     ten seconds.
+//
+// # Slow nodes that stay
+//
+//   - The node has the last complete replica of a partition, or a strong-consistency namespace needs its vote, or a
+//     partition is already unavailable.
+//   - Half of the nodes or more are slow. At most six are excluded at a time.
+//   - The load has saturated the links of half of the nodes within two minutes.
+//   - The cluster has two nodes and their link is slow, so nothing shows which end is at fault.
+//   - Its device is overloaded, but completes each read in time. That does not count as slow.

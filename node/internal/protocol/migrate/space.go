@@ -15,7 +15,11 @@ import (
 // whose job then waits (wait.go). Pausing the fill would not be enough, because an incomplete
 // replica also grows with every replicated write.
 //
-// A node without a working device declines all replicas at the commit.
+// A node without a working device declines all replicas at the commit. Any other node may need 100 ms after a view
+// change to decline a replica. On a very small node, writes can stop for that time.
+//
+// While a cache waits for an absent node, the limit for the replicas that replace that node's is at most 95 % of
+// evict-used.
 //
 // The limits are fractions of the usage at which writes stop.
 const (

@@ -10,7 +10,8 @@ import (
 
 // If a fill is delayed, or its receiver has declined it (space.go), the job finishes its other fills and then waits.
 // The acting master keeps serving, and no member drops its replica. A delayed fill resumes in the same View, a declined
-// one in the next.
+// one in the next. A partition is copied without delay if its only complete replica is on a node that is being stopped or
+// quiesced.
 
 // StandInFunc reports whether a member is a replica of a partition only because other nodes
 // are absent.

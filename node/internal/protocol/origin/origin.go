@@ -15,6 +15,10 @@
 // conditions apply. At most one side may have finished forming ([Origin.FinishedForming]). And at most one side may
 // have had a node with a data directory after it finished forming ([Origin.HadDurableMember]).
 //
+// A node that has always been alone never finishes forming, and neither does a cluster that finds its seeds by
+// multicast or by one DNS name. Such clusters can merge as soon as a node reuses the address and ID of a former member
+// of the other.
+//
 // Start reading at Origin and Conflict, then Merge (merge.go).
 package origin
 

@@ -48,7 +48,14 @@ import (
 // An operator can force a minority to remove absent nodes, and may be wrong that they are dead. The decision
 // therefore marks all absent members with its ID (markForced), which heartbeats carry too. A node that has been in a
 // majority without the sender, and still is in one, declares that ID void. The first view of both sides undoes the
-// removal (undoOverruledRemovals), and treats the minority as absent for too long.
+// removal (undoOverruledRemovals), and treats the minority as absent for too long. The minority sets its replicas
+// aside, except where only it has the partition. Removed nodes that had stopped simply learn of their removal, and a
+// single node of a former majority serves nothing until that majority is back. If both sides have forced a removal,
+// the larger one prevails, or either of two equal ones. The other side's replicas are set aside when an operator adds
+// its nodes.
+//
+// A node with the ID of an absent member and another data directory does not count toward a majority. Nodes without a
+// data directory cannot be told apart from their successors.
 
 // maxFormerDirectories limits Standing.FormerDirectories.
 const maxFormerDirectories = 4
