@@ -8,6 +8,9 @@
 //
 // A PACKAGE is a directory relative to the repository's root, such as loadgen/internal/ratesearch. The exit code is
 // 0 whatever the score, unless the tests could not be run. See hack/docs/mutation.md.
+//
+// A mutant changes an operator or a constant, or removes a statement or a branch. The token operators follow those of
+// Gremlins (https://github.com/go-gremlins/gremlins). A crash or a timeout counts as caught.
 package main
 
 import (

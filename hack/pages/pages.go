@@ -14,6 +14,11 @@
 // A yaml or text block marked file=NAME is written to that file first. In a console block,
 // commands begin with "$ " and the other lines are output.
 //
+// Of the e2e blocks, .ci/run runs only those of the README. A Go test takes its commands with pageCommands, which can
+// replace addresses, paths, rates and durations. Mark a block as an example only if it needs something that no test
+// has: an image registry, Kubernetes servers large enough to measure, a machine on which to install the package, or a
+// third party's trace.
+//
 // Start reading at Read.
 package pages
 
