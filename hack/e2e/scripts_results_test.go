@@ -209,7 +209,7 @@ func differences(old, current results) (list []difference) {
 		is, ok := current.values[name]
 		oldParent, hasParent := old.values[path.Dir(name)]
 		switch {
-		case ok && (equalValues(was, is) || isSentence(was) && isSentence(is)):
+		case ok && (equalValues(name, was, is) || isSentence(was) && isSentence(is)):
 		case ok:
 			_, isOpaque := was.(opaque)
 			_, isFile := was.(fileState)
@@ -224,9 +224,18 @@ func differences(old, current results) (list []difference) {
 }
 
 // equalValues ignores the rounding errors that another order of operations causes.
-func equalValues(a, b any) bool {
-	x, ok := a.(float64)
-	y, ok2 := b.(float64)
+func equalValues(name string, a, b any) bool {
+	number := func(v any) (float64, bool) {
+		if cell, ok := v.(string); ok && strings.Contains(name, ".csv/") {
+			x, err := strconv.ParseFloat(cell, 64)
+			return x, err == nil
+		}
+		x, ok := v.(float64)
+		return x, ok
+	}
+
+	x, ok := number(a)
+	y, ok2 := number(b)
 	return a == b || ok && ok2 && math.Abs(x-y) <= 1e-9*math.Abs(x)
 }
 
@@ -288,4 +297,17 @@ func TestOnlyListedDifferencesFromAReleasePass(t *testing.T) {
 	f(`{"a":1,"b":2},{"a":3}`, `{"a":3},{"a":1,"b":2}`, "s:f.json/list")
 	f(`,"b":2`, "", "s:f.json/list", unused, "b is absent")
 	f("100", `"100"`, "s:f.json", unused, "n is 100")
+}
+
+func TestOnlyNumbersMayDifferByARoundingError(t *testing.T) {
+	f := func(name, old, current string, want bool) {
+		t.Helper()
+		if got := equalValues(name, old, current); got != want {
+			t.Errorf("%s: %s equals %s = %v, want %v", name, old, current, got, want)
+		}
+	}
+	f("s:f.csv/0/time", "667.297", "667.2969999999996", true)
+	f("s:f.csv/0/time", "667.297", "667.298", false)
+	f("s:f.csv/0/time", "0", "", false)
+	f("s:f.json/version", "0.1", "0.10", false)
 }
