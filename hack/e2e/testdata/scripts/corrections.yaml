@@ -25,9 +25,6 @@
     - planner:default-flags.json/candidates/0/states/0/resources/device_bandwidth ±5%
     - planner:default-flags.json/candidates/0/states/0/resources/device_iops ±2%
     - planner:default-flags.json/candidates/0/states/0/resources/index_memory ±1%
-- reason: The release printed a rounding error.
-  values:
-    - reports:faults.csv/0/failover* = 674.767
 
 "0.8":
 - command: loadgen knee
