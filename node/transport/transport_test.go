@@ -542,7 +542,9 @@ func TestCloseNotifiesBothSidesAndEndsGoroutines(t *testing.T) {
 func testCloseNotifiesBothSidesAndEndsGoroutines(t *testing.T, p Protocol) {
 	dir := devDir(t, 1)
 	closed := make(chan error, 1)
+	opened := make(chan *Conn, 1)
 	h := echo()
+	h.opened = func(c *Conn) { opened <- c }
 	h.closed = func(_ *Conn, err error) { closed <- err }
 	e := listen(t, nodeConfig(t, dir, 1, h))
 	mine := make(chan error, 1)
@@ -551,6 +553,9 @@ func testCloseNotifiesBothSidesAndEndsGoroutines(t *testing.T, p Protocol) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
+	// Dial can return before the peer has read the greeting. An earlier close would be a failed handshake there.
+	receive(t, opened, "peer's Opened")
 	c.Close(errors.New("enough"))
 	c.Close(errors.New("twice"))
 	if err := receive(t, mine, "own Closed"); err.Error() != "enough" {
