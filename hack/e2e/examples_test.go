@@ -93,9 +93,10 @@ func runCertification(t *testing.T) {
 		"ls device1.html runs/certify/device2/device.json")
 }
 
+// On a busy machine, fio 3.33 can divide by zero when it samples the steady state. These short jobs end during the ramp.
 func runImport(t *testing.T) {
 	runExample(t, "fio", "cp "+quote(filepath.Join(sourceRoot, "loadgen/internal/device/testdata/act-storage.log"))+" act.log",
-		pageCommands(t, "loadgen/docs/devices.md", "fio", "/dev/nvme1n1", "a.dev --size=16M", "--runtime=300 --time_based", "--runtime=300"),
+		pageCommands(t, "loadgen/docs/devices.md", "fio", "/dev/nvme1n1", "a.dev --size=16M", "--time_based", "--ss_ramp=300"),
 		pageCommands(t, "loadgen/docs/devices.md", "--import-act")+" --slice 4s --limit '50%>1ms'",
 		"headroom-planner fit --device mine.yaml --device act.yaml")
 }
