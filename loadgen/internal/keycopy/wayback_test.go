@@ -189,3 +189,21 @@ func TestGoingBackKeepsAKeyThatTheNodesEvictMeanwhile(t *testing.T) {
 		})
 	}
 }
+
+func TestGoingBackKeepsAKeyFromThreeSecondsAfterTheCopyOn(t *testing.T) {
+	for offset := time.Duration(0); offset < time.Second; offset += 100 * time.Millisecond {
+		simulate(t, func(t *testing.T, w *simWorld) {
+			old, node := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
+			old.fill(0, 5)
+			time.Sleep(offset)
+			copyOnce(t, old, node, 0)
+
+			time.Sleep(2 * time.Second) // the simulated idle times have no rounding error of their own, which is the third second
+			w.locked(func() { old.write(Key{0, "job"}, hashKind, 0) })
+			time.Sleep(time.Minute)
+			if s := copyOnce(t, node, old, 0); s.InDoubt != 1 {
+				t.Errorf("at an offset of %v, %d keys are in doubt, want the job", offset, s.InDoubt)
+			}
+		})
+	}
+}
