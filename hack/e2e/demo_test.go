@@ -7,23 +7,14 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"regexp"
-	"runtime"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
-	"text/tabwriter"
 	"time"
 
-	"headroom/loadgen/result"
-	"headroom/loadgen/testbed"
-	"headroom/node/linux"
 	"headroom/planner/catalog"
 	"headroom/planner/planfile"
 	"headroom/planner/size"
-	"headroom/workloads/numeric"
 )
 
 // demoRun is the outcome of one demo.
@@ -119,16 +110,12 @@ func TestTheDemoSizesACluster(t *testing.T) {
 	}
 	checkMeasurements(t, r.plan, out)
 
-	rankedCost := func(o *planfile.SizingOption) float64 {
-		const overheadPerServer = 30
-		return planfile.Cents(*o.USDPerMonth + overheadPerServer*float64(o.Nodes))
-	}
 	for _, o := range r.sizing.Options {
 		if o.Nodes == 0 || o.Type == planfile.MeasuredType {
 			continue
 		}
 		checkFeaturesCluster(t, &o, filepath.Join(out, o.Plan))
-		if rankedCost(&o) < rankedCost(&r.recommended) && !o.TooSlow() {
+		if rankedCost(o.USDPerMonth, o.Nodes) < r.cost() && !o.TooSlow() {
 			t.Errorf("%+v is cheaper than the recommended %+v", o, r.recommended)
 		}
 	}
@@ -213,202 +200,11 @@ func checkFeaturesCluster(t *testing.T, o *planfile.SizingOption, planFile strin
 	}
 }
 
-// servers returns the cells of the table of device types.
-func (r *demoRun) servers() (cells []string) {
-	for _, row := range r.plan.DeviceRows {
-		for _, c := range row.Clusters {
-			cells = append(cells, fmt.Sprintf("%s: %d x %s", row.Name, c.Servers, c.Type))
-		}
-	}
-	return cells
+// rankedCost returns the cents a month by which the planner ranks a cluster. It is infinite without a price.
+func rankedCost(usdPerMonth *float64, servers int) float64 {
+	const overheadPerServer = 30
+	return planfile.Cents(planfile.OrInf(usdPerMonth) + overheadPerServer*float64(servers))
 }
 
-// agrees reports whether two runs recommend the same cluster.
-func (r *demoRun) agrees(other *demoRun) bool {
-	a, b := &r.recommended, &other.recommended
-	return a.Nodes > 0 && a.Type == b.Type && a.Nodes == b.Nodes
-}
-
-// The results that do not depend on the machine's speed. A device limits the network disk, so its rate repeats, while its
-// ratio to memory drifts.
-const (
-	flashRatio = "file, % of dram"
-	diskRate   = "emulated:cloud-network ops/s per core"
-)
-
-// estimates returns the results whose intervals must cover other runs, by name. The name of a latency includes its load.
-func (r *demoRun) estimates() map[string]*result.Estimate {
-	all := map[string]*result.Estimate{}
-	for _, c := range r.sizing.Curves {
-		s := c.Summary
-		all[c.Name+" ops/s per core"] = &s.OpsPerSecPerCore
-		if s.Relative != nil {
-			e := s.Relative.Ratio
-			e.Value, e.Low, e.High = 100*e.Value, 100*e.Low, 100*e.High
-			all[c.Name+", % of "+s.Relative.To] = &e
-		}
-		all[fmt.Sprintf("%s p50 us at %g/s", c.Name, s.LoadPerCore)] = s.P50US
-		all[fmt.Sprintf("%s p99 us at %g/s", c.Name, s.LoadPerCore)] = s.P99US
-	}
-	return all
-}
-
-// checkOverlap checks that the intervals of a result have a value in common, apart from those of bounds.
-func checkOverlap(t *testing.T, runs []*demoRun, name string) {
-	t.Helper()
-	low, high := 0.0, math.Inf(1)
-	for _, r := range runs {
-		if e := r.estimates()[name]; e != nil && e.LimitedBy == "" {
-			low, high = max(low, e.Low), min(high, e.High)
-		}
-	}
-	if low > high {
-		t.Errorf("%s: one interval ends at %.4g, and another begins at %.4g", name, high, low)
-	}
-}
-
-// checkRepeats checks that a result is within 10 % of its median in every run, and that the median interval extends
-// by at most the factor maxSpread.
-func checkRepeats(t *testing.T, runs []*demoRun, name string, maxSpread float64) {
-	t.Helper()
-	const maxFactor = 1.1
-	var values, spreads []float64
-	for _, r := range runs {
-		e := r.estimates()[name]
-		if e == nil {
-			t.Fatalf("run %s lacks %s", r.name, name)
-		}
-		values = append(values, e.Value)
-		spreads = append(spreads, e.Spread())
-	}
-
-	if middle := numeric.Median(values); max(slices.Max(values)/middle, middle/slices.Min(values)) > maxFactor {
-		t.Errorf("%s is %.4g, want all within a factor of %g", name, values, maxFactor)
-	}
-	if numeric.Median(spreads) > maxSpread {
-		t.Errorf("%s has intervals of the factors %.3g, want a median of at most %g", name, spreads, maxSpread)
-	}
-}
-
-// intervalCoverage returns how often a result of one run lies inside the interval of another run.
-func intervalCoverage(runs []*demoRun, name string) float64 {
-	inside, pairs := 0.0, 0.0
-	for _, a := range runs {
-		for _, b := range runs {
-			if a == b {
-				continue
-			}
-			pairs++
-			if value, e := a.estimates()[name], b.estimates()[name]; value != nil && e != nil &&
-				e.Low <= value.Value && value.Value <= e.High {
-				inside++
-			}
-		}
-	}
-	return inside / pairs
-}
-
-// demoTable lists the results of all runs. The last column compares the undisturbed runs.
-func demoTable(calm []*demoRun, busy *demoRun, names []string) string {
-	var text strings.Builder
-	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	row := func(label, last string, cell func(r *demoRun) any) {
-		fmt.Fprint(w, label)
-		for _, r := range append(slices.Clone(calm), busy) {
-			fmt.Fprint(w, "\t", cell(r))
-		}
-		fmt.Fprintln(w, "\t"+last)
-	}
-	row("run", "inside", func(r *demoRun) any { return r.name })
-	row("time", "", func(r *demoRun) any { return r.took })
-	row("answer", "", func(r *demoRun) any { return fmt.Sprint(r.recommended.Nodes, " x ", r.recommended.Type) })
-	row("drift", "", func(r *demoRun) any { return fmt.Sprintf("%.2f", r.sizing.Curves[0].Summary.MachineSpeed) })
-	row("disturbed", "", func(r *demoRun) any { return r.sizing.Disturbed })
-	for _, name := range names {
-		row(name, fmt.Sprintf("%.0f %%", 100*intervalCoverage(calm, name)), func(r *demoRun) any {
-			e := r.estimates()[name]
-			if e == nil {
-				return "-"
-			}
-			return strings.TrimSpace(fmt.Sprintf("%.1f [%.1f, %.1f] %s", e.Value, e.Low, e.High, e.LimitedBy))
-		})
-	}
-	w.Flush()
-	return text.String()
-}
-
-// busyLoop keeps the first CPU of the test nodes busy until stop is called.
-func busyLoop(t *testing.T) (stop func()) {
-	var done atomic.Bool
-	var wg sync.WaitGroup
-	cpus := testbed.SplitCPUs().Nodes
-	wg.Go(func() {
-		runtime.LockOSThread() // the thread ends with the goroutine, and its affinity with it
-		if len(cpus) > 0 {
-			if err := linux.SetAffinity(0, cpus[:1]); err != nil {
-				t.Error(err)
-			}
-		}
-		for !done.Load() {
-		}
-	})
-	return func() { done.Store(true); wg.Wait() }
-}
-
-var unknownConfidence = regexp.MustCompile(`Confidence(<[^>]*>)*Unknown`)
-
-// TestAccuracyOfTheDemo checks that the demo gives the same answer five times, and that it keeps
-// the answer or says that it was disturbed when a busy loop takes one core.
-func TestAccuracyOfTheDemo(t *testing.T) {
-	needsAccuracy(t)
-	const maxTime, minInside = 4 * time.Minute, 0.9
-	dir := scratchDir(t)
-	var calm []*demoRun
-	var names []string
-	for i := range 5 {
-		calm = append(calm, runDemo(t, dir, fmt.Sprint(i+1)))
-		checkShortAnswer(t, calm[i].text)
-		for name := range calm[i].estimates() {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	names = slices.Compact(names)
-	defer busyLoop(t)()
-	busy := runDemo(t, dir, "busy")
-	t.Log("\n" + demoTable(calm, busy, names))
-
-	for _, r := range calm {
-		if slices.ContainsFunc(calm, func(other *demoRun) bool { return !r.agrees(other) }) {
-			t.Errorf("run %s recommends %d x %s, unlike another run", r.name, r.recommended.Nodes, r.recommended.Type)
-		}
-		if got, want := r.servers(), calm[0].servers(); !slices.Equal(got, want) {
-			t.Errorf("run %s has the servers %q, but the first run has %q", r.name, got, want)
-		}
-		checkFlashSaves(t, r.plan.Options)
-		r.checkKill(t)
-		if unknownConfidence.MatchString(r.report) {
-			t.Errorf("run %s: the report cannot state its confidence", r.name)
-		}
-		if r.took > maxTime {
-			t.Errorf("run %s took %v, want about three minutes", r.name, r.took)
-		}
-	}
-	checkRepeats(t, calm, flashRatio, 1.25) // the allowance for a restart alone is a factor of 1.1
-	checkRepeats(t, calm, diskRate, 1.1)
-
-	// Twenty pairs of runs are too few to test the coverage of a single result, so all results count together.
-	inside := 0.0
-	for _, name := range names {
-		inside += intervalCoverage(calm, name) / float64(len(names))
-		checkOverlap(t, append(slices.Clone(calm), busy), name)
-	}
-	if inside < minInside {
-		t.Errorf("results lie inside another run's interval in %.0f %% of the pairs, want %.0f %%", 100*inside, 100*minInside)
-	}
-
-	said := busy.sizing.Disturbed && strings.Contains(busy.text, "DISTURBED") && strings.Contains(busy.report, "Disturbed")
-	if !said && !busy.agrees(calm[0]) {
-		t.Errorf("a busy loop changed the answer to %d x %s, and the result does not say that it was disturbed", busy.recommended.Nodes, busy.recommended.Type)
-	}
-}
+// cost returns the ranked cost of the recommended cluster.
+func (r *demoRun) cost() float64 { return rankedCost(r.recommended.USDPerMonth, r.recommended.Nodes) }

@@ -1,0 +1,293 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"text/tabwriter"
+	"time"
+
+	"headroom/loadgen/result"
+	"headroom/loadgen/testbed"
+	"headroom/node/linux"
+	"headroom/planner/planfile"
+	"headroom/workloads/numeric"
+)
+
+// repeatFactor is how far a result may lie from its median over several runs.
+const repeatFactor = 1.1
+
+// TestAccuracyOfTheDemo checks that five runs of the demo give equally good answers, and that it keeps
+// such an answer or says that it was disturbed when a busy loop takes one core.
+//
+// The runs need not name the same servers. The catalog has several clusters within a few percent of the lowest cost,
+// and a slightly higher CPU cost adds a server to some of them, which changes their order.
+func TestAccuracyOfTheDemo(t *testing.T) {
+	needsAccuracy(t)
+	const maxTime, minInside = 4 * time.Minute, 0.9
+	dir := scratchDir(t)
+	var calm []*demoRun
+	var names []string
+	for i := range 5 {
+		calm = append(calm, runDemo(t, dir, fmt.Sprint(i+1)))
+		checkShortAnswer(t, calm[i].text)
+		for name := range calm[i].estimates() {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	defer busyLoop(t)()
+	busy := runDemo(t, dir, "busy")
+	t.Log("\n" + demoTable(calm, busy, names))
+
+	for _, r := range calm {
+		checkFlashSaves(t, r.plan.Options)
+		r.checkKill(t)
+		r.checkSufficesIn(t, calm)
+		if r.took > maxTime {
+			t.Errorf("run %s took %v, want about three minutes", r.name, r.took)
+		}
+	}
+	checkCostsRepeat(t, calm)
+	checkConfidence(t, calm)
+
+	// The allowance for a restart alone is a factor of 1.1, which one run in twenty exceeds. An emulated device needs none.
+	checkRepeats(t, calm, flashRatio, repeatability{maxSpread: 1.25, maxOutliers: 1})
+	checkRepeats(t, calm, diskRate, repeatability{maxSpread: 1.1})
+
+	// Twenty pairs of runs are too few to test the coverage of a single result, so all results count together.
+	inside := 0.0
+	for _, name := range names {
+		inside += intervalCoverage(calm, name) / float64(len(names))
+		checkOverlap(t, append(slices.Clone(calm), busy), name)
+	}
+	if inside < minInside {
+		t.Errorf("results lie inside another run's interval in %.0f %% of the pairs, want %.0f %%", 100*inside, 100*minInside)
+	}
+
+	said := busy.sizing.Disturbed && strings.Contains(busy.text, "DISTURBED") && strings.Contains(busy.report, "Disturbed")
+	if !said {
+		t.Log("the busy run does not say that it was disturbed, so its answer must be as good as the others")
+		busy.checkSufficesIn(t, calm)
+		checkCostsRepeat(t, append(slices.Clone(calm), busy))
+	}
+}
+
+// checkSufficesIn checks that the cluster which r recommends carries the load in every failure state, according to the
+// measurements of each run. It may use up its margins of CPU time and I/O, which exist for such differences.
+func (r *demoRun) checkSufficesIn(t *testing.T, runs []*demoRun) {
+	t.Helper()
+	for _, other := range runs {
+		args := []string{"reverse", "features", "--json", "--servers", fmt.Sprint(r.recommended.Nodes), "--type", r.recommended.Type,
+			"--model", filepath.Join(other.root, "out", "demo", "model.json")}
+		for _, resource := range []string{"cpu", "network", "device-iops", "device-bandwidth"} {
+			args = append(args, "--set", "limits."+resource+"=100%")
+		}
+		text, code := runCommand(t, time.Minute, program("planner"), args...)
+
+		var answer struct{ Capacities []planfile.Capacity }
+		if err := json.Unmarshal([]byte(text), &answer); code != 0 || err != nil || len(answer.Capacities) != 1 {
+			t.Fatalf("%v: exit code %d, %v\n%s", args, code, err, text)
+		}
+		if factor := planfile.OrInf(answer.Capacities[0].MaxRateFactor); factor < 1 {
+			t.Errorf("run %s recommends %d x %s, which carry %.0f %% of the load according to run %s",
+				r.name, r.recommended.Nodes, r.recommended.Type, 100*factor, other.name)
+		}
+	}
+}
+
+// checkCostsRepeat checks that all runs recommend the same device type and replication factor. The recommendation and
+// each cell of the table of device types must also cost about the same.
+func checkCostsRepeat(t *testing.T, runs []*demoRun) {
+	t.Helper()
+	costs := map[string][]float64{}
+	for _, r := range runs {
+		if got, want := r.recommended, runs[0].recommended; got.Device != want.Device || got.Copies != want.Copies {
+			t.Errorf("run %s recommends %+v, but run %s recommends %+v", r.name, got, runs[0].name, want)
+		}
+
+		costs["the recommendation"] = append(costs["the recommendation"], r.cost())
+		for _, row := range r.plan.DeviceRows {
+			for i, c := range row.Clusters {
+				cell := fmt.Sprintf("cluster %d on %s", i+1, row.Name)
+				costs[cell] = append(costs[cell], rankedCost(c.USDPerMonth, c.Servers))
+			}
+		}
+	}
+
+	for name, cents := range costs {
+		if len(cents) != len(runs) || countOutliers(cents) > 0 {
+			t.Errorf("%s costs %.0f cents, want %d costs within a factor of %g", name, cents, len(runs), repeatFactor)
+		}
+	}
+}
+
+// countOutliers returns the number of values that are not within repeatFactor of their median. An infinite value is one.
+func countOutliers(values []float64) (n int) {
+	middle := numeric.Median(values)
+	for _, v := range values {
+		if isNear := max(v/middle, middle/v) <= repeatFactor; !isNear {
+			n++
+		}
+	}
+	return n
+}
+
+var unknownConfidence = regexp.MustCompile(`Confidence(<[^>]*>)*Unknown`)
+
+// checkConfidence checks that a report states its confidence, unless the machine disturbed a measurement or left a test
+// undecided. At least one report must state it.
+func checkConfidence(t *testing.T, runs []*demoRun) {
+	t.Helper()
+	stated := 0
+	for _, r := range runs {
+		switch {
+		case !unknownConfidence.MatchString(r.report):
+			stated++
+		case !r.sizing.DisturbanceMatters() && r.plan.Verification.UndecidedNames() == "":
+			t.Errorf("run %s: the report cannot state its confidence", r.name)
+		}
+	}
+	if stated == 0 {
+		t.Error("no report states its confidence")
+	}
+}
+
+// The results that do not depend on the machine's speed. A device limits the network disk, so its rate repeats, while its
+// ratio to memory drifts.
+const (
+	flashRatio = "file, % of dram"
+	diskRate   = "emulated:cloud-network ops/s per core"
+)
+
+// estimates returns the results whose intervals must cover other runs, by name. The name of a latency includes its load.
+func (r *demoRun) estimates() map[string]*result.Estimate {
+	all := map[string]*result.Estimate{}
+	for _, c := range r.sizing.Curves {
+		s := c.Summary
+		all[c.Name+" ops/s per core"] = &s.OpsPerSecPerCore
+		if s.Relative != nil {
+			e := s.Relative.Ratio
+			e.Value, e.Low, e.High = 100*e.Value, 100*e.Low, 100*e.High
+			all[c.Name+", % of "+s.Relative.To] = &e
+		}
+		all[fmt.Sprintf("%s p50 us at %g/s", c.Name, s.LoadPerCore)] = s.P50US
+		all[fmt.Sprintf("%s p99 us at %g/s", c.Name, s.LoadPerCore)] = s.P99US
+	}
+	return all
+}
+
+// checkOverlap checks that the intervals of a result have a value in common, apart from those of bounds.
+func checkOverlap(t *testing.T, runs []*demoRun, name string) {
+	t.Helper()
+	low, high := 0.0, math.Inf(1)
+	for _, r := range runs {
+		if e := r.estimates()[name]; e != nil && e.LimitedBy == "" {
+			low, high = max(low, e.Low), min(high, e.High)
+		}
+	}
+	if low > high {
+		t.Errorf("%s: one interval ends at %.4g, and another begins at %.4g", name, high, low)
+	}
+}
+
+// repeatability limits how much a result differs between runs.
+type repeatability struct {
+	maxSpread   float64 // the factor by which the median interval may extend
+	maxOutliers int     // the runs in which the result may be beyond repeatFactor
+}
+
+// checkRepeats checks that a result and its intervals stay within the limits.
+func checkRepeats(t *testing.T, runs []*demoRun, name string, limits repeatability) {
+	t.Helper()
+	var values, spreads []float64
+	for _, r := range runs {
+		e := r.estimates()[name]
+		if e == nil {
+			t.Fatalf("run %s lacks %s", r.name, name)
+		}
+		values = append(values, e.Value)
+		spreads = append(spreads, e.Spread())
+	}
+
+	if countOutliers(values) > limits.maxOutliers {
+		t.Errorf("%s is %.4g, want all but %d within a factor of %g", name, values, limits.maxOutliers, repeatFactor)
+	}
+	if numeric.Median(spreads) > limits.maxSpread {
+		t.Errorf("%s has intervals of the factors %.3g, want a median of at most %g", name, spreads, limits.maxSpread)
+	}
+}
+
+// intervalCoverage returns how often a result of one run lies inside the interval of another run.
+func intervalCoverage(runs []*demoRun, name string) float64 {
+	inside, pairs := 0.0, 0.0
+	for _, a := range runs {
+		for _, b := range runs {
+			if a == b {
+				continue
+			}
+			pairs++
+			if value, e := a.estimates()[name], b.estimates()[name]; value != nil && e != nil &&
+				e.Low <= value.Value && value.Value <= e.High {
+				inside++
+			}
+		}
+	}
+	return inside / pairs
+}
+
+// demoTable lists the results of all runs. The last column compares the undisturbed runs.
+func demoTable(calm []*demoRun, busy *demoRun, names []string) string {
+	var text strings.Builder
+	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	row := func(label, last string, cell func(r *demoRun) any) {
+		fmt.Fprint(w, label)
+		for _, r := range append(slices.Clone(calm), busy) {
+			fmt.Fprint(w, "\t", cell(r))
+		}
+		fmt.Fprintln(w, "\t"+last)
+	}
+	row("run", "inside", func(r *demoRun) any { return r.name })
+	row("time", "", func(r *demoRun) any { return r.took })
+	row("answer", "", func(r *demoRun) any { return fmt.Sprint(r.recommended.Nodes, " x ", r.recommended.Type) })
+	row("drift", "", func(r *demoRun) any { return fmt.Sprintf("%.2f", r.sizing.Curves[0].Summary.MachineSpeed) })
+	row("disturbed", "", func(r *demoRun) any { return r.sizing.Disturbed })
+	for _, name := range names {
+		row(name, fmt.Sprintf("%.0f %%", 100*intervalCoverage(calm, name)), func(r *demoRun) any {
+			e := r.estimates()[name]
+			if e == nil {
+				return "-"
+			}
+			return strings.TrimSpace(fmt.Sprintf("%.1f [%.1f, %.1f] %s", e.Value, e.Low, e.High, e.LimitedBy))
+		})
+	}
+	w.Flush()
+	return text.String()
+}
+
+// busyLoop keeps the first CPU of the test nodes busy until stop is called.
+func busyLoop(t *testing.T) (stop func()) {
+	var done atomic.Bool
+	var wg sync.WaitGroup
+	cpus := testbed.SplitCPUs().Nodes
+	wg.Go(func() {
+		runtime.LockOSThread() // the thread ends with the goroutine, and its affinity with it
+		if len(cpus) > 0 {
+			if err := linux.SetAffinity(0, cpus[:1]); err != nil {
+				t.Error(err)
+			}
+		}
+		for !done.Load() {
+		}
+	})
+	return func() { done.Store(true); wg.Wait() }
+}
