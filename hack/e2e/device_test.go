@@ -21,7 +21,9 @@ func TestAccuracyOfADeviceProfile(t *testing.T) {
 		t.Skip("needs fio")
 	}
 
-	const rounds, tolerance = 5, 0.1
+	// On a virtual disk, single rounds of either program vary by 15 %. The medians of five rounds can
+	// therefore differ by more than the tolerance.
+	const rounds, tolerance = 11, 0.1
 	dir := scratchDir(t)
 	var ours, theirs []*profile.Profile
 	for range rounds {
