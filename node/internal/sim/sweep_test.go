@@ -424,6 +424,10 @@ func TestSeedsThatOnceFailed(t *testing.T) {
 	if _, _, err := oneSplit(1756, nil); err != nil {
 		t.Errorf("seed 1756 (one-split): %v", err)
 	}
+	// With 128 partitions, one vote against a slow node is about to end when a second one makes a majority.
+	if _, err := onLiveness(slowMinority, true)(41, nil); err != nil {
+		t.Errorf("seed 41 (liveness-minority-strong): %v", err)
+	}
 }
 
 func describeFired(fired map[string]int) string {

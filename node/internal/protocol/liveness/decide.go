@@ -35,7 +35,7 @@ const (
 type probation struct {
 	onProbation      bool
 	probationBeganAt cluster.Instant
-	troubleAt        cluster.Instant // when the process was last unhealthy or dropped, or its probation ended
+	troubleAt        cluster.Instant // when the process was last unhealthy, excluded or dropped, or its probation ended
 	drops            int             // the number of Views that have dropped the process; a drop for slowness is never the first
 	// droppedByHalf means that the members split into equal halves, so the drop counts only if the process admits a pause.
 	droppedByHalf  bool
@@ -225,7 +225,7 @@ func (c *Core) vote(now cluster.Instant) {
 
 // countVotes excludes the peers against which most other nodes vote. It reports whether that changes anything. The result
 // depends only on the votes, so all nodes that hear each other reach the same one.
-func (c *Core) countVotes() (changed bool) {
+func (c *Core) countVotes(now cluster.Instant) (changed bool) {
 	ballots := slices.Clone(c.votes)
 	heard := 0
 	for _, p := range c.peers {
@@ -259,6 +259,13 @@ func (c *Core) countVotes() (changed bool) {
 	isMinority := 2*outvoted <= heard+1
 	for _, p := range c.peers {
 		excluded := p.heard && isMinority && hasMajority(p.Peer)
+
+		// The exclusion of a member disconnects its clients at once, so the votes must last until a View has dropped it.
+		// Otherwise the failover would gain nothing, and would not make the next probation longer.
+		if excluded && !p.excluded && c.view != nil && c.view.Has(p.Peer.Node, p.Peer.Inc) {
+			p.troubleAt = now
+		}
+
 		changed = changed || excluded != p.excluded
 		p.excluded = excluded
 	}

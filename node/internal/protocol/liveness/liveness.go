@@ -181,7 +181,7 @@ func (c *Core) Check(now cluster.Instant, m *Measurements) (changed bool) {
 	c.watchLostMajority(now)
 	c.watchOverload(now)
 	c.vote(now)
-	changed = c.countVotes()
+	changed = c.countVotes(now)
 	for _, p := range c.peers {
 		p.extraLease = c.extraLeaseFor(now, p)
 	}

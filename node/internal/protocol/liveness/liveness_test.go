@@ -14,13 +14,14 @@ const interval = 100 * time.Millisecond
 
 // condition is the state of one node's hardware.
 type condition struct {
-	link, disk time.Duration // the delays of its link and its disk
-	acks       time.Duration // how long its own replica writes wait, while heartbeats pass
-	loss       float64       // the fraction of its heartbeats that are lost
-	lossIn     float64       // the fraction of the heartbeats to it that are lost
-	behind     bool          // its View is older than that of the others
-	silent     bool          // no heartbeat passes
-	paused     bool          // its process does not run
+	link, disk time.Duration  // the delays of its link and its disk
+	acks       time.Duration  // how long its own replica writes wait, while heartbeats pass
+	acksFrom   cluster.NodeID // the only peer for which they wait, or zero for all
+	loss       float64        // the fraction of its heartbeats that are lost
+	lossIn     float64        // the fraction of the heartbeats to it that are lost
+	behind     bool           // its View is older than that of the others
+	silent     bool           // no heartbeat passes
+	paused     bool           // its process does not run
 }
 
 // testCluster runs cores that exchange their reports once per interval. The nodes that its first node neither
@@ -32,6 +33,7 @@ type testCluster struct {
 	needed     []cluster.NodeID // the nodes that the cluster cannot spare
 	view       *cluster.View
 	changes    []cluster.Instant // the times of the View changes
+	keepsView  bool              // the next View is not committed yet
 }
 
 func newTestCluster(nodes int) *testCluster {
@@ -67,7 +69,9 @@ func (tc *testCluster) run(d time.Duration) {
 				c.Check(tc.now, tc.measure(i))
 			}
 		}
-		tc.updateView()
+		if !tc.keepsView {
+			tc.updateView()
+		}
 	}
 }
 
@@ -82,7 +86,9 @@ func (tc *testCluster) measure(i int) *Measurements {
 		m.Links = append(m.Links, Link{Peer: peer.cfg.Self, Works: true, IsAhead: own.behind,
 			EchoAge: roundTrip + interval, RoundTrip: roundTrip, Loss: max(tc.conditions[j].loss, own.lossIn),
 			Report: peer.ReportFor(tc.cores[i].cfg.Self.Node)})
-		m.AckDelays[peer.cfg.Self.Node] = own.acks
+		if id := peer.cfg.Self.Node; own.acksFrom == 0 || own.acksFrom == id {
+			m.AckDelays[id] = own.acks
+		}
 	}
 	return m
 }
@@ -175,6 +181,44 @@ func TestNoNodeIsExcludedIfAllAreSlowOrAllAreFastEnough(t *testing.T) {
 		if len(tc.changes) > 0 {
 			t.Fatalf("seed %d: %d View changes with delays between %v and %v", seed, len(tc.changes), low, high)
 		}
+	}
+}
+
+// Two nodes find a third late at different times, so the vote of the first may be about to end when the second makes a majority.
+func TestAnExclusionLeavesTimeToCommitItsView(t *testing.T) {
+	exclusions := 0
+	for gap := time.Duration(0); gap < minProbation; gap += interval {
+		tc := newTestCluster(3)
+		tc.keepsView = true
+		var excludedFor time.Duration
+		run := func(d time.Duration) {
+			for range d / interval {
+				tc.run(interval)
+				if tc.cores[2].IsExcluded() {
+					excludedFor += interval
+				}
+			}
+		}
+
+		for observer := range 2 {
+			tc.conditions[observer] = condition{acks: time.Second, acksFrom: 3}
+			run(bucketIntervals * interval)
+			tc.conditions[observer] = condition{}
+			run(gap)
+		}
+		run(3 * minProbation)
+
+		if excludedFor == 0 {
+			continue // the votes did not overlap
+		}
+		exclusions++
+		if excludedFor < minProbation-interval || excludedFor > 2*minProbation {
+			t.Errorf("with %v between the delays, the exclusion lasts %v, want about %v", gap, excludedFor, minProbation)
+		}
+	}
+
+	if exclusions < 20 {
+		t.Errorf("proves nothing: only %d exclusions", exclusions)
 	}
 }
 
