@@ -63,8 +63,9 @@ func (c *Core) EachPeerClock(now cluster.Instant, f func(m cluster.Member, clock
 }
 
 // storePeerClock stores the clock reading in the heartbeat m from p. A heartbeat that was delayed, for
-// example by a pause of this process, makes the sender's clock seem behind. A reading that is behind is
-// therefore stored only if m echoes a heartbeat that this node sent recently, which bounds the delay.
+// example by a pause of this process, makes the sender's clock seem behind. A reading that is behind this
+// node's clock, or behind the previous reading, is therefore stored only if m echoes a heartbeat that this
+// node sent recently, which bounds the delay.
 func (c *Core) storePeerClock(now cluster.Instant, p *peer, m *wire.Heartbeat) {
 	if m.Clock.Status == wire.ClockUnknown || c.clock.Status == wire.ClockUnknown {
 		return
@@ -75,10 +76,12 @@ func (c *Core) storePeerClock(now cluster.Instant, p *peer, m *wire.Heartbeat) {
 	read := clockAtZero(m.Clock, now)
 	behind := c.clock.NodeMS-read.NodeMS > (c.cfg.ClockTolerance - maxClockReadingAge).Milliseconds()
 	recent := m.EchoInc == c.self.Inc && m.EchoSentAt >= c.resumedAt && now.Sub(m.EchoSentAt) <= maxClockReadingAge
+	setsBack := p.hasClockReading && p.clock.NodeMS-read.NodeMS > maxClockReadingAge.Milliseconds()
+
 	p.clock.Status = read.Status
-	if recent || !behind {
+	if recent || (!behind && !setsBack) {
 		p.clock, p.hasClockReading = read, true
-	} else {
+	} else if behind {
 		p.wantResponse = true // the response will echo a recent heartbeat
 		p.nextSendAt = min(p.nextSendAt, max(now, p.lastSentAt.Add(c.cfg.Interval/2)))
 	}
