@@ -226,39 +226,15 @@ func (c *Core) vote(now cluster.Instant) {
 // countVotes excludes the peers against which most other nodes vote. It reports whether that changes anything. The result
 // depends only on the votes, so all nodes that hear each other reach the same one.
 func (c *Core) countVotes(now cluster.Instant) (changed bool) {
-	ballots := slices.Clone(c.votes)
-	heard := 0
-	for _, p := range c.peers {
-		if p.heard {
-			heard++
-			ballots = append(ballots, p.Report.Votes...)
-		}
+	// An excluded node gets no replica writes, so it cannot notice another narrow link. A second count therefore
+	// leaves it out, like a dead node.
+	outvoted := c.addOutvoted(nil)
+	if len(outvoted) > 0 {
+		outvoted = c.addOutvoted(outvoted)
 	}
 
-	// Each node is judged by all others, and there are as many of those as this node has peers.
-	hasMajority := func(against wire.Process) bool {
-		count := 0
-		for _, b := range ballots {
-			if b == against {
-				count++
-			}
-		}
-		return 2*count > heard
-	}
-	outvoted := 0
-	if hasMajority(c.cfg.Self) {
-		outvoted++
-	}
 	for _, p := range c.peers {
-		if p.heard && hasMajority(p.Peer) {
-			outvoted++
-		}
-	}
-
-	// If most nodes would have to go, the trouble is not theirs.
-	isMinority := 2*outvoted <= heard+1
-	for _, p := range c.peers {
-		excluded := p.heard && isMinority && hasMajority(p.Peer)
+		excluded := slices.Contains(outvoted, p.Peer)
 
 		// The exclusion of a member disconnects its clients at once, so the votes must last until a View has dropped it.
 		// Otherwise the failover would gain nothing, and would not make the next probation longer.
@@ -270,6 +246,43 @@ func (c *Core) countVotes(now cluster.Instant) (changed bool) {
 		p.excluded = excluded
 	}
 	return changed
+}
+
+// addOutvoted adds the nodes to list against which most of the other nodes vote. The nodes in list have no vote.
+func (c *Core) addOutvoted(list []wire.Process) []wire.Process {
+	var ballots []wire.Process
+	voters := make([]wire.Process, 0, len(c.peers)+1)
+	addVoter := func(p wire.Process, votes []wire.Process) {
+		if !slices.Contains(list, p) {
+			voters = append(voters, p)
+			ballots = append(ballots, votes...)
+		}
+	}
+	addVoter(c.cfg.Self, c.votes)
+	for _, p := range c.peers {
+		if p.heard {
+			addVoter(p.Peer, p.Report.Votes)
+		}
+	}
+
+	var outvoted []wire.Process
+	for _, p := range voters {
+		against := 0
+		for _, b := range ballots {
+			if b == p {
+				against++
+			}
+		}
+		if others := len(voters) - 1; 2*against > others {
+			outvoted = append(outvoted, p)
+		}
+	}
+
+	// If most nodes would have to go, the trouble is not theirs.
+	if nodes := len(list) + len(voters); 2*(len(list)+len(outvoted)) > nodes {
+		return list
+	}
+	return append(list, outvoted...)
 }
 
 // updateOwnExclusion follows the peers' decision about this node, and reports whether IsExcluded has changed.

@@ -222,6 +222,26 @@ func TestAnExclusionLeavesTimeToCommitItsView(t *testing.T) {
 	}
 }
 
+// Only the nodes that replicate to a narrow link can notice it. Neither the excluded node nor the quiesced node3 does.
+func TestAnExcludedNodeCountsLikeADeadOneInTheVoteOnAnother(t *testing.T) {
+	for _, first := range []condition{{silent: true}, {disk: time.Second}} {
+		for observers := 1; observers <= 2; observers++ {
+			tc := newTestCluster(5)
+			tc.conditions[4] = first
+			tc.run(2 * time.Second)
+
+			for i := range observers {
+				tc.conditions[i] = condition{acks: time.Second, acksFrom: 4}
+			}
+			tc.run(2 * time.Second)
+
+			if want := observers == 1; tc.isMember(3) != want || tc.isMember(4) {
+				t.Errorf("node5 has %+v, and %d nodes wait for node4: the View is %v", first, observers, tc.view)
+			}
+		}
+	}
+}
+
 // The members ignore the writes that an excluded node still has in flight.
 func TestWritesOfAnOldViewKeepNoNodeExcluded(t *testing.T) {
 	tc := newTestCluster(3)
