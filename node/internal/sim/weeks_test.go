@@ -34,8 +34,9 @@ const (
 type weeksRun struct {
 	*timeline
 	kept, cached []*expected // the records without a TTL and those of the cache, oldest first
-	// cacheFloor is how many of the cache's newest records must never be evicted. It is a third of
-	// what the full cache held at first, which allows for the eviction while a node is absent.
+	// cacheFloor is how many of the cache's newest records must never be evicted. It is half of the
+	// replicas that a node of the full cache held at first. In a cold start, one node holds all partitions
+	// alone, and their indexes leave it space for about three quarters of that number.
 	cacheFloor int
 }
 
@@ -58,7 +59,7 @@ func runWeeks(seed uint64, log func(string)) (*DataPlane, int, error) {
 	w.cached = w.insert(cacheNamespace, 600*nodes, weeksCacheTTL)
 	w.settle()
 	evicted := len(w.audit(w.cached))
-	if w.cacheFloor = (len(w.cached) - evicted) / 3; evicted == 0 || w.cacheFloor < 50*nodes {
+	if w.cacheFloor = (len(w.cached) - evicted) / nodes; evicted == 0 || w.cacheFloor < 50*nodes {
 		w.World.fail("the full cache holds %d of %d records", len(w.cached)-evicted, len(w.cached))
 	}
 	episodes := []func(){w.wrongBoot, w.clockStep, w.absence, w.absence, w.coldStart, w.quietDays}
