@@ -37,7 +37,7 @@ type staleMember struct {
 // updateDesiredMembers recomputes the members that this node would propose, and then whether a new View is needed.
 func (c *Core) updateDesiredMembers(now cluster.Instant) {
 	c.expireExclusions(now)
-	desired := c.computeDesiredMembers(now)
+	desired := c.computeDesiredMembers()
 	if !cluster.SameMembers(desired, c.desiredMembers) {
 		if now.Sub(c.change.lastChangeAt) > proposalDelayAfterJoin {
 			c.change.since = now // a new burst of changes restarts maxProposalDelay
@@ -154,14 +154,14 @@ func (c *Core) AwaitedNodes(now cluster.Instant) []cluster.NodeID {
 // Among sets of equal size, it prefers the higher IDs. Nodes that compute the same set agree on one proposer. Nodes
 // can disagree while links are broken or heartbeats are in flight; onPrepare then decides between the proposers.
 // The set may not be the largest if many links have failed; see maxExactSearchNodes.
-func (c *Core) computeDesiredMembers(now cluster.Instant) []cluster.Member {
+func (c *Core) computeDesiredMembers() []cluster.Member {
 	// Every candidate is linked to this node in both directions, so this node can join any clique of them.
 	candidates := []*Peer{}
 	for i := range c.peers {
 		p := &c.peers[i]
 		_, hearsSelf := slices.BinarySearch(p.HeardNodes, c.self.Node)
 		linked := hearsSelf || p.HeardListPartial
-		excluded := now < c.missedRoundsByNode[p.Member.Node].excludedUntil
+		excluded := c.missedRoundsByNode[p.Member.Node].excludedUntil != 0
 		if linked && !excluded {
 			candidates = append(candidates, p)
 		}

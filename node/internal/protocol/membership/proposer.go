@@ -337,12 +337,21 @@ func (c *Core) forgetMissedRounds() {
 	}
 
 	// An excluded node may need the longer timeout to return.
-	if c.exclusionDeadline() == cluster.Never {
+	if c.firstExclusionEnd() == cluster.Never {
 		c.timeoutDoublings = 0
 	}
 }
 
+// exclusionDeadline returns when expireExclusions next readmits a node. No exclusion ends during a round. The round
+// may wait for the node's lease for longer than exclusionPeriod, and each return of the node would abort it.
 func (c *Core) exclusionDeadline() cluster.Instant {
+	if c.round != nil {
+		return cluster.Never
+	}
+	return c.firstExclusionEnd()
+}
+
+func (c *Core) firstExclusionEnd() cluster.Instant {
 	d := cluster.Never
 	for _, m := range c.missedRoundsByNode {
 		if m.excludedUntil != 0 {
@@ -355,6 +364,9 @@ func (c *Core) exclusionDeadline() cluster.Instant {
 // expireExclusions readmits the nodes whose exclusion has ended. One more missed round excludes
 // such a node again.
 func (c *Core) expireExclusions(now cluster.Instant) {
+	if now < c.exclusionDeadline() {
+		return
+	}
 	for n, m := range c.missedRoundsByNode {
 		if m.excludedUntil != 0 && m.excludedUntil <= now {
 			c.missedRoundsByNode[n] = missedRounds{count: maxMissedRounds - 1}

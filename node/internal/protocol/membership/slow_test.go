@@ -175,3 +175,28 @@ func TestAVerySlowNodeDelaysAFailoverByOneRound(t *testing.T) {
 		}
 	}
 }
+
+// A slow node that the cluster needs gets long leases. The round that excludes it waits for one in each phase.
+func TestAHungNodeIsExcludedHoweverLongItsLeasesAre(t *testing.T) {
+	for lease := 400 * time.Millisecond; lease <= 10*time.Second; lease += 400 * time.Millisecond {
+		n := newSlowNetwork(t, 3, func(to cluster.NodeID) time.Duration {
+			if to == 1 {
+				return time.Hour
+			}
+			return 0
+		})
+		healthy := n.cores[1:]
+		healthy[1].Recluster(n.now)
+
+		for end := n.now.Add(3*time.Second + 2*lease); n.now < end && !agree(healthy); n.run(10 * time.Millisecond) {
+			for _, c := range healthy {
+				if !c.Frozen() {
+					c.host.(*host).grants[1] = n.now.Add(lease)
+				}
+			}
+		}
+		if !agree(healthy) {
+			t.Errorf("leases of %v: the View is %v, want one of the two healthy nodes", lease, healthy[0].View())
+		}
+	}
+}
