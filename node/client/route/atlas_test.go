@@ -3,6 +3,7 @@ package route
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/wire"
@@ -63,7 +64,8 @@ func TestTheLargerSideOfANetworkPartitionWins(t *testing.T) {
 	var mm MapMerger
 	mm.MergeMap(3, mapOf(1, 1, 0))
 	mm.MergeMap(3, alone)
-	if got := mm.Linger(); got <= DepartedNodeLinger {
+	const longestLease = 10 * time.Second // their round may wait for one in each phase
+	if got := mm.Linger(); got <= 2*longestLease {
 		t.Errorf("Linger() = %v after most members have left, which is too short for their map to arrive", got)
 	}
 

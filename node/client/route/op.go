@@ -30,8 +30,9 @@ const (
 	// such operations by at most this time.
 	DepartedNodeLinger = 500 * time.Millisecond
 	// departedMajorityLinger applies instead if most nodes have left at once. The remaining ones may be those that are cut off,
-	// and the majority needs a few seconds to push the map of its own View.
-	departedMajorityLinger = 5 * time.Second
+	// and the client would stay with them unless the majority pushes the map of its own View in time. That View may have to
+	// wait for two leases of a slow node, of up to ten seconds each.
+	departedMajorityLinger = 30 * time.Second
 	// dialFailuresToRelay is the number of consecutive failed dials after which requests for a previously connected
 	// node are sent through other members.
 	dialFailuresToRelay = 2
