@@ -184,9 +184,21 @@ func (d *DataPlane) singleFault(r *rand.Rand) {
 		_ = w.Run(last)
 	case x < 14:
 		w.jumpClock(n, r.IntN(2) == 0)
+		d.correctClocksLike(n)
 		_ = w.Run(last)
 	default:
 		d.leaveAndReturn(n, last)
+	}
+}
+
+// correctClocksLike undoes earlier jumps of other clocks that agree with the wrong clock of n. Together they could
+// outvote a correct clock, which is more than a single fault.
+func (d *DataPlane) correctClocksLike(n *Node) {
+	tolerance := d.clockTolerance()
+	for _, o := range d.World.nodesExcept(n) {
+		if n.clockJump.Abs() > tolerance && (o.clockJump-n.clockJump).Abs() <= tolerance {
+			o.clockJump = 0
+		}
 	}
 }
 

@@ -30,7 +30,7 @@ const (
 	lateCallTime    = time.Second
 	maxLateFraction = 0.01
 	targetPeriod    = 10 * time.Minute
-	maxViewChanges  = 10 // in targetPeriod
+	maxViewChanges  = 10 // for each slow node, in targetPeriod
 	// maxFailovers is the number of episodes of slowness that may cost a failover. Each takes two view changes.
 	maxFailovers = maxViewChanges / 2
 	// maxRejoinTime is the time within which a healed node must be a member again.
@@ -397,9 +397,13 @@ func (l *liveness) checkMembers(f slowFault, nodes []*Node) {
 	}
 }
 
-// checkViewCount asserts that the fault has caused at most maxViewChanges on each of the nodes.
+// checkViewCount asserts that the fault has caused few view changes on each of the nodes.
 func (l *liveness) checkViewCount(f slowFault, nodes []*Node) {
 	limit := maxViewChanges + 1 // for requestViewChange
+	if len(l.slow) < len(l.World.Nodes) {
+		limit += maxViewChanges * (len(l.slow) - 1) // each slow node has a probation of its own
+	}
+
 	for _, n := range nodes {
 		if count := len(n.Commits) - l.commits[n]; count > limit {
 			l.fail(f, "node%d has committed %d views, want at most %d", n.ID, count, limit)

@@ -428,6 +428,14 @@ func TestSeedsThatOnceFailed(t *testing.T) {
 	if _, err := onLiveness(slowMinority, true)(41, nil); err != nil {
 		t.Errorf("seed 41 (liveness-minority-strong): %v", err)
 	}
+	// With 128 partitions, only two nodes notice a narrow link, because one is excluded and one is quiesced.
+	if _, err := onLiveness(slowMinority, true)(67, nil); err != nil {
+		t.Errorf("seed 67 (liveness-minority-strong): %v", err)
+	}
+	// With 128 partitions, a node is paused for about as long as its clock has just stepped back.
+	if _, _, err := operations(106, nil); err != nil {
+		t.Errorf("seed 106 (operations): %v", err)
+	}
 }
 
 func describeFired(fired map[string]int) string {
