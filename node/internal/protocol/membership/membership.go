@@ -88,6 +88,8 @@ const (
 	roundTimeout               = 100 * time.Millisecond
 	maxTimeoutDoublings        = 3
 	maxDoublingsAfterLateReply = 5
+	// A proposer that blames no member has no other way to end a freeze, so it waits longer than the longest lease.
+	maxDoublingsOfSlowProposer = 7
 	// After a failed round, the proposer waits for a random time between backoffMin and
 	// backoffMax, so that two proposers do not preempt each other forever.
 	backoffMin = 10 * time.Millisecond

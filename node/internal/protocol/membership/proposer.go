@@ -240,14 +240,6 @@ func (c *Core) expireRound(now cluster.Instant) {
 		return
 	}
 
-	// A longer timeout helps a slow member, but only delays the exclusion of a hung one.
-	limit := maxTimeoutDoublings
-	if c.sawLateReply {
-		limit = maxDoublingsAfterLateReply
-	}
-	c.timeoutDoublings = min(c.timeoutDoublings+1, limit)
-	c.sawLateReply = false
-
 	// A round needs every reply, so a member that sends heartbeats but never replies would block all View changes.
 	var missing []cluster.NodeID
 	for i, m := range r.members {
@@ -259,11 +251,24 @@ func (c *Core) expireRound(now cluster.Instant) {
 	}
 
 	// If most members miss a round, this node is the slow one, or all are. A slow node must not exclude others.
-	if 2*len(missing) <= len(r.members) && !c.host.MayBeSlow() {
+	blamesMembers := 2*len(missing) <= len(r.members) && !c.host.MayBeSlow()
+	if blamesMembers {
 		for _, n := range missing {
 			c.countMissedRound(now, n)
 		}
 	}
+
+	// A longer timeout helps a slow member, but only delays the exclusion of a hung one.
+	limit := maxTimeoutDoublings
+	switch {
+	case c.sawLateReply && blamesMembers:
+		limit = maxDoublingsAfterLateReply
+	case c.sawLateReply:
+		limit = maxDoublingsOfSlowProposer
+	}
+	c.timeoutDoublings = min(c.timeoutDoublings+1, limit)
+	c.sawLateReply = false
+
 	c.abortRound(now, c.randomBackoff())
 }
 

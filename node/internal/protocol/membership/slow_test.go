@@ -111,6 +111,26 @@ func TestOverloadedNodesFinishAViewChange(t *testing.T) {
 	}
 }
 
+// The members freeze in a quick round, and then the replies to the principal become late.
+func TestASlowPrincipalEndsTheFreeze(t *testing.T) {
+	for delay := time.Second; delay <= 10*time.Second; delay += time.Second {
+		var n *slowNetwork
+		n = newSlowNetwork(t, 5, func(to cluster.NodeID) time.Duration {
+			if to == 5 && n.cores[4].Frozen() {
+				return delay
+			}
+			return 0
+		})
+		before := n.cores[4].View().Key
+		n.cores[4].Recluster(n.now)
+		n.run(time.Minute)
+
+		if !agree(n.cores) || n.cores[0].View().Key == before {
+			t.Errorf("replies are %v late: the nodes do not serve in a new View after a minute", delay)
+		}
+	}
+}
+
 func TestMembersThatInstallAViewSlowlyCauseNoFurtherView(t *testing.T) {
 	for seed := range uint64(50) {
 		r := rand.New(rand.NewPCG(seed, 2))
