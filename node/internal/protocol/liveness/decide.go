@@ -207,13 +207,15 @@ func (c *Core) vote(now cluster.Instant) {
 	var nodes []cluster.NodeID
 	for _, heard := range []bool{true, false} {
 		for _, p := range c.peers {
+			// If even the longest lease expires before it arrives, no node serves while p is a member.
+			blocksLeases := p.Works && p.RoundTrip > c.intervals(maxExtraLeaseIntervals)
 			isReprieved := now < p.reprievedUntil || (p.hasLateNetwork() && now < c.overloadedUntil)
-			isCandidate := p.heard == heard && p.onProbation && p.Report.Present && !isReprieved
+			isCandidate := p.heard == heard && p.onProbation && p.Report.Present && (!isReprieved || blocksLeases)
 			if !isCandidate || len(c.votes) == wire.MaxSlowVotes || planted.Is(planted.SlowMemberKept) {
 				continue
 			}
 
-			if with := append(nodes, p.Peer.Node); c.cfg.CanSpare(with) || planted.Is(planted.LastReplicaExcluded) {
+			if with := append(nodes, p.Peer.Node); blocksLeases || c.cfg.CanSpare(with) || planted.Is(planted.LastReplicaExcluded) {
 				nodes = with
 				c.votes = append(c.votes, p.Peer)
 			} else if p.excluded && c.view != nil && c.view.Index(p.Peer.Node) < 0 {

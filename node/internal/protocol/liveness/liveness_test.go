@@ -329,6 +329,26 @@ func TestANeededNodeStaysWithALongerLease(t *testing.T) {
 	}
 }
 
+// No node serves while a member's echoes arrive after the leases that they grant have expired.
+func TestANeededNodeIsExcludedOnlyWhileNoLeaseIsLongEnough(t *testing.T) {
+	const longestLease = maxExtraLeaseIntervals * interval
+	for delay := time.Second; delay <= 2*longestLease; delay += time.Second {
+		tc := newTestCluster(3)
+		tc.needed = []cluster.NodeID{2}
+		tc.conditions[1].link = delay
+		tc.run(time.Minute)
+		if got, want := tc.isMember(1), delay <= longestLease; got != want {
+			t.Errorf("with a delay of %v, the node is a member: %v, want %v", delay, got, want)
+		}
+
+		tc.conditions[1].link = time.Second
+		tc.run(time.Second)
+		if !tc.isMember(1) {
+			t.Errorf("the node stays out after its delay has fallen from %v to 1s", delay)
+		}
+	}
+}
+
 func TestAnExcludedNodeReturnsAtOnceIfItIsNeeded(t *testing.T) {
 	tc := newTestCluster(3)
 	tc.conditions[1].link = time.Second
