@@ -155,6 +155,17 @@ func (c *lruCache) isolateFor(d time.Duration, n *Node, load func()) {
 	renewals := n.proc.namespaces[0].Eviction.Renewals
 	before := renewals()
 	c.isolated = n
+
+	// The node may evict a session that only the other side has read so far. The merge must respect a later miss.
+	firstRead := map[int]wire.Status{}
+	c.onRead = func(through *Node, key int, st wire.Status) {
+		_, wasRead := firstRead[key]
+		isServed := st == wire.StatusOK || st == wire.StatusNotFound
+		if through == n && len(n.View().Members) == 1 && isServed && !wasRead {
+			firstRead[key] = st
+		}
+	}
+
 	c.World.cutLinksFor(d, []*Node{n}, c.World.nodesExcept(n), true)
 	c.run(d, load)
 
@@ -164,6 +175,13 @@ func (c *lruCache) isolateFor(d time.Duration, n *Node, load func()) {
 	for len(n.View().Members) < len(c.World.Nodes) && c.World.now < deadline && c.World.Err == nil {
 		unproven = c.sessionsWithoutRenewal(n)
 		c.run(10*time.Millisecond, load)
+	}
+	c.onRead = nil
+
+	for key := range sessions {
+		if firstRead[key] == wire.StatusNotFound && !slices.Contains(unproven, key) {
+			unproven = append(unproven, key)
+		}
 	}
 	if renewals() > before {
 		c.settle()

@@ -26,7 +26,8 @@ type lruCache struct {
 	failed  map[wire.Status]int // the rejected writes
 	// faultAt is when the current fault began. Every side of a network partition has had the writes before it.
 	faultAt  cluster.Instant
-	isolated *Node // the node that a single fault has paused or cut off, or nil
+	isolated *Node                                  // the node that a single fault has paused or cut off, or nil
+	onRead   func(n *Node, key int, st wire.Status) // called with each reply of get; may be nil
 }
 
 // lruWrite is a put or a delete.
@@ -68,13 +69,18 @@ func (c *replyConn) ReplyBuffered(h wire.Header, m framing.Message) { c.Reply(h,
 
 // call sends a request to node n, or to a random node if n is nil. A node that does not run ignores it.
 func (c *lruCache) call(n *Node, h wire.Header, m framing.Message, onReply func(r *wire.Reply)) {
-	if n == nil {
-		n = c.World.Nodes[c.rand.IntN(len(c.World.Nodes))]
-	}
+	n = c.orAnyNode(n)
 	if n.Up && !n.Paused {
 		n.proc.core.Receive(&replyConn{onReply: onReply}, &member.Session{}, h, m.Append(nil))
 		n.scheduleTick()
 	}
+}
+
+func (c *lruCache) orAnyNode(n *Node) *Node {
+	if n == nil {
+		return c.World.Nodes[c.rand.IntN(len(c.World.Nodes))]
+	}
+	return n
 }
 
 func (c *lruCache) write(n *Node, kind wire.Kind, key int, ttl uint32) *lruWrite {
@@ -99,8 +105,12 @@ func (c *lruCache) write(n *Node, kind wire.Kind, key int, ttl uint32) *lruWrite
 
 // get reads a key. After a miss, no write that the serving node has had may return.
 func (c *lruCache) get(n *Node, key int) {
+	n = c.orAnyNode(n)
 	knownBefore := min(c.World.now, c.faultAt)
 	c.call(n, wire.Header{Kind: wire.KindGet}, &wire.Request{Digest: c.digest(key)}, func(r *wire.Reply) {
+		if c.onRead != nil {
+			c.onRead(n, key, r.Status)
+		}
 		for _, w := range c.history[key] {
 			if r.Status == wire.StatusNotFound && w.acked != 0 && w.acked < knownBefore {
 				w.gone = true
