@@ -76,7 +76,10 @@ func (c *Core) storePeerClock(now cluster.Instant, p *peer, m *wire.Heartbeat) {
 	read := clockAtZero(m.Clock, now)
 	behind := c.clock.NodeMS-read.NodeMS > (c.cfg.ClockTolerance - maxClockReadingAge).Milliseconds()
 	recent := m.EchoInc == c.self.Inc && m.EchoSentAt >= c.resumedAt && now.Sub(m.EchoSentAt) <= maxClockReadingAge
-	setsBack := p.hasClockReading && p.clock.NodeMS-read.NodeMS > maxClockReadingAge.Milliseconds()
+
+	// On a slow link no heartbeat is recent, but the correction of a clock that was ahead must be seen.
+	wasAhead := p.clock.NodeMS-c.clock.NodeMS > c.cfg.ClockTolerance.Milliseconds()
+	setsBack := p.hasClockReading && !wasAhead && p.clock.NodeMS-read.NodeMS > maxClockReadingAge.Milliseconds()
 
 	p.clock.Status = read.Status
 	if recent || (!behind && !setsBack) {
