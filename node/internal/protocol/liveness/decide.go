@@ -198,24 +198,34 @@ func (c *Core) watchOverload(now cluster.Instant) {
 	}
 }
 
-// vote selects the peers on probation that the cluster can spare together. A peer of an older release gets no vote, because
-// it would not withdraw.
+// vote selects the peers on probation that block all leases, and those that the cluster can spare in addition. A peer of an
+// older release gets no vote, because it would not withdraw.
 //
 // Silent peers get votes too, so that the votes are in place when they return. They come last, because the list is limited.
 func (c *Core) vote(now cluster.Instant) {
 	c.votes = nil // heartbeats may still refer to the previous slice
+	isCandidate := func(p *peer) bool {
+		hasVote := slices.Contains(c.votes, p.Peer)
+		return p.onProbation && p.Report.Present && !hasVote && len(c.votes) < wire.MaxSlowVotes && !planted.Is(planted.SlowMemberKept)
+	}
+
+	// These go in any case, so they come first: their partitions need the other replicas.
 	var nodes []cluster.NodeID
+	for _, p := range c.peers {
+		if now < p.blocksLeasesUntil && isCandidate(p) {
+			nodes = append(nodes, p.Peer.Node)
+			c.votes = append(c.votes, p.Peer)
+		}
+	}
+
 	for _, heard := range []bool{true, false} {
 		for _, p := range c.peers {
-			// If even the longest lease expires before it arrives, no node serves while p is a member.
-			blocksLeases := p.Works && p.RoundTrip > c.intervals(maxExtraLeaseIntervals)
 			isReprieved := now < p.reprievedUntil || (p.hasLateNetwork() && now < c.overloadedUntil)
-			isCandidate := p.heard == heard && p.onProbation && p.Report.Present && (!isReprieved || blocksLeases)
-			if !isCandidate || len(c.votes) == wire.MaxSlowVotes || planted.Is(planted.SlowMemberKept) {
+			if p.heard != heard || isReprieved || !isCandidate(p) {
 				continue
 			}
 
-			if with := append(nodes, p.Peer.Node); blocksLeases || c.cfg.CanSpare(with) || planted.Is(planted.LastReplicaExcluded) {
+			if with := append(nodes, p.Peer.Node); c.cfg.CanSpare(with) || planted.Is(planted.LastReplicaExcluded) {
 				nodes = with
 				c.votes = append(c.votes, p.Peer)
 			} else if p.excluded && c.view != nil && c.view.Index(p.Peer.Node) < 0 {

@@ -25,7 +25,7 @@ package liveness
 // # Further rules
 //
 //   - The loss of more than 55 % of a node's packets excludes it too, a little later than a delay does.
-//   - An excluded node does not count in the vote on another node.
+//   - If a vote excludes a node, the votes against the remaining nodes are counted again without it.
 //   - Ten minutes without a relapse reset the length of the probation.
 //   - An excluded node returns at once when the cluster needs its replica or its vote, or after 10 s if it hears no
 //     other node. A needed node that is silent for six intervals still counts as dead, so each of its outages causes

@@ -25,7 +25,8 @@
 //
 // If the exclusions only move a load from link to link, the cluster is overloaded, and no link is blamed for ten minutes.
 //
-// A slow peer that stays gets and grants longer leases, so that the cluster serves as fast as its hardware allows.
+// A slow peer that stays gets and grants longer leases, so that the cluster serves as fast as its hardware allows. If even
+// the longest lease is too short, no node can serve with that peer, and it is excluded although it is needed.
 //
 // # Returning
 //
@@ -149,6 +150,8 @@ type peer struct {
 	symptom    symptom
 	// isLateOnlyUnderLoad means that heartbeats and disks were in time when the peer was last late.
 	isLateOnlyUnderLoad bool
+	// Until blocksLeasesUntil, the peer's round trip counts as too long for any node to serve while it is a member.
+	blocksLeasesUntil cluster.Instant
 
 	probation
 	excluded bool

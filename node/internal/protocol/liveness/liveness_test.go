@@ -329,22 +329,82 @@ func TestANeededNodeStaysWithALongerLease(t *testing.T) {
 	}
 }
 
+// longestRoundTrip is the longest round trip at which the leases of a node follow each other without a gap.
+const longestRoundTrip = 10300 * time.Millisecond
+
 // No node serves while a member's echoes arrive after the leases that they grant have expired.
 func TestANeededNodeIsExcludedOnlyWhileNoLeaseIsLongEnough(t *testing.T) {
-	const longestLease = maxExtraLeaseIntervals * interval
-	for delay := time.Second; delay <= 2*longestLease; delay += time.Second {
+	for delay := 300 * time.Millisecond; delay <= 2*longestRoundTrip; delay += time.Second {
 		tc := newTestCluster(3)
 		tc.needed = []cluster.NodeID{2}
 		tc.conditions[1].link = delay
 		tc.run(time.Minute)
-		if got, want := tc.isMember(1), delay <= longestLease; got != want {
+		if got, want := tc.isMember(1), delay <= longestRoundTrip; got != want {
 			t.Errorf("with a delay of %v, the node is a member: %v, want %v", delay, got, want)
 		}
 
 		tc.conditions[1].link = time.Second
-		tc.run(time.Second)
+		tc.run(longestRoundTrip + time.Second)
 		if !tc.isMember(1) {
 			t.Errorf("the node stays out after its delay has fallen from %v to 1s", delay)
+		}
+	}
+}
+
+func TestANeededNodeAtTheLongestRoundTripDoesNotComeAndGo(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 1))
+	for jitter := interval; jitter < longestRoundTrip; jitter *= 2 {
+		tc := newTestCluster(3)
+		tc.needed = []cluster.NodeID{2}
+		for range 600 {
+			tc.conditions[1].link = between(r, longestRoundTrip-jitter, longestRoundTrip+jitter)
+			tc.run(time.Second)
+		}
+		if len(tc.changes) > 10 {
+			t.Errorf("a jitter of %v causes %d View changes in ten minutes, want at most 10", jitter, len(tc.changes))
+		}
+	}
+}
+
+// After a pause of the observers, the echoes that have waited for them look like a long round trip.
+func TestAPauseOfTheOthersDoesNotExcludeANeededNode(t *testing.T) {
+	tc := newTestCluster(3)
+	tc.needed = []cluster.NodeID{2}
+	tc.conditions[1].disk = time.Second
+	tc.run(10 * time.Second)
+
+	const pause = 2 * longestRoundTrip
+	tc.now = tc.now.Add(pause)
+	tc.conditions[1].link = pause
+	tc.run(interval)
+	tc.conditions[1].link = 0
+	tc.run(time.Minute)
+	if len(tc.changes) > 0 {
+		t.Errorf("the View changes at %v, want no change", tc.changes)
+	}
+}
+
+func TestTheOtherReplicaOfANodeThatNoLeaseCoversStays(t *testing.T) {
+	for _, pair := range [][2]int{{1, 2}, {2, 1}} {
+		late, hopeless := pair[0], pair[1]
+		tc := newTestCluster(5)
+		for _, c := range tc.cores {
+			c.cfg.CanSpare = func(nodes []cluster.NodeID) bool {
+				remains := func(n cluster.NodeID) bool { return !slices.Contains(nodes, n) && tc.view.Index(n) >= 0 }
+				return remains(2) || remains(3)
+			}
+		}
+
+		// The votes against both nodes are cast before a View drops either.
+		tc.conditions[late].link = 500 * time.Millisecond
+		tc.conditions[hopeless].link = 2 * longestRoundTrip
+		tc.keepsView = true
+		tc.run(time.Minute)
+		tc.keepsView = false
+		tc.run(time.Minute)
+
+		if !tc.isMember(late) || tc.isMember(hopeless) || len(tc.changes) != 1 {
+			t.Errorf("the View is %v after %d changes, want one change that drops only node%d", tc.view, len(tc.changes), hopeless+1)
 		}
 	}
 }

@@ -38,6 +38,8 @@ const (
 	fastRoundTripIntervals   = 2
 	shortExtraLeaseIntervals = 4
 	maxExtraLeaseIntervals   = 100
+	// A longer round trip than maxRoundTripIntervals interrupts even the longest lease, of every node.
+	maxRoundTripIntervals = maxExtraLeaseIntervals + limitIntervals
 )
 
 func (c *Core) intervals(n time.Duration) time.Duration { return n * c.cfg.Interval }
@@ -76,6 +78,17 @@ func (c *Core) measureLink(now cluster.Instant, p *peer) {
 
 	delay := max(c.heartbeatDelay(p), p.ackDelay, p.Report.AckDelay)
 	p.linkDelay = min(delay, now.Sub(p.failedAt))
+
+	// The finding lasts for a round trip, so that a peer near the limit does not come and go.
+	if longest := c.intervals(maxRoundTripIntervals); p.roundTripAt(now) > longest && !c.isStarved() {
+		p.blocksLeasesUntil = now.Add(longest)
+	}
+}
+
+// roundTripAt returns the round trip of the link, or zero if it does not work. A peer that returns from an outage echoes a
+// heartbeat from before it, so the result is at most the time since then.
+func (p *peer) roundTripAt(now cluster.Instant) time.Duration {
+	return min(p.RoundTrip, now.Sub(p.failedAt))
 }
 
 // heartbeatDelay returns the part of a link's delay that shows without load.
@@ -180,8 +193,7 @@ func isOutlier(delay time.Duration, others []time.Duration) bool {
 // extraLeaseFor returns the time to add to the leases that this node grants to p. A lease counts from the start of the round
 // trip that obtains it, so it would otherwise expire before it arrives.
 func (c *Core) extraLeaseFor(now cluster.Instant, p *peer) time.Duration {
-	// A peer that returns from an outage echoes a heartbeat from before it.
-	roundTrip := min(p.RoundTrip, now.Sub(p.failedAt))
+	roundTrip := p.roundTripAt(now)
 	if !p.Works || !p.Report.Present || roundTrip <= c.intervals(fastRoundTripIntervals) {
 		return 0
 	}
