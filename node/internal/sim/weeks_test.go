@@ -25,6 +25,9 @@ const (
 	// keptPerNode is how many replicas of records without a TTL a node holds. They fill about two
 	// thirds of its device's limit, so the nodes lack the space for those of an absent node.
 	keptPerNode = 1250
+	// maxKeptOnOneNode limits that number on the node that has most of the used partitions. A node without space
+	// for its own share would leave a partition with one replica, although no node is absent.
+	maxKeptOnOneNode = 1700
 	// A node starts to evict at about 700 records of the cache.
 	weeksCacheLimit, weeksEvictUsed = 192 << 10, 15
 	weeksCacheTTL                   = 60 * day
@@ -55,7 +58,7 @@ func runWeeks(seed uint64, log func(string)) (*DataPlane, int, error) {
 			}
 		}
 	}
-	w.kept = w.insert(durableNamespace, keptPerNode*nodes/2, 0)
+	w.kept = w.insert(durableNamespace, min(keptPerNode*nodes/2, int(maxKeptOnOneNode/w.largestShare())), 0)
 	w.cached = w.insert(cacheNamespace, 600*nodes, weeksCacheTTL)
 	w.settle()
 	evicted := len(w.audit(w.cached))
@@ -75,6 +78,18 @@ func runWeeks(seed uint64, log func(string)) (*DataPlane, int, error) {
 		}
 	}
 	return w.DataPlane, faults, w.World.Err
+}
+
+// largestShare returns the largest fraction of the used partitions of which one node has a replica.
+func (w *weeksRun) largestShare() float64 {
+	plan := w.World.Nodes[0].proc.namespaces[durableNamespace].CommittedPlan().Plan
+	counts := make([]int, len(w.World.Nodes))
+	for _, pid := range w.usedPartitions {
+		for _, m := range plan.Partitions[pid].Replicas {
+			counts[m]++
+		}
+	}
+	return float64(slices.Max(counts)) / float64(len(w.usedPartitions))
 }
 
 // load inserts, overwrites and deletes records in all namespaces.
