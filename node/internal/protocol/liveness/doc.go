@@ -39,7 +39,7 @@ package liveness
 // # Slow nodes that stay
 //
 //   - The node has the last complete replica of a partition, or a strong-consistency namespace needs its vote, or a
-//     partition is already unavailable. It goes nevertheless while its round trip exceeds the longest lease, 10 s,
+//     partition is already unavailable. It goes nevertheless while its round trip exceeds the longest lease, about 10 s,
 //     because no node could serve.
 //   - Half of the nodes or more are slow. At most six are excluded at a time.
 //   - The load has saturated the links of half of the nodes within two minutes.
