@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"net"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -252,7 +253,14 @@ func (p *pipe) flush() {
 
 // disconnect completes the requests that were written to a lost connection.
 func (p *pipe) disconnect(err error) {
+	// A write in progress may yet find that it has sent nothing, so that its requests are not in doubt. It does not block.
 	p.mu.Lock()
+	for p.writing {
+		p.mu.Unlock()
+		runtime.Gosched()
+		p.mu.Lock()
+	}
+
 	p.conn = nil
 	p.isDraining = false
 	if err != errRetired {
