@@ -87,6 +87,10 @@ func TestAccuracyOfTheDemo(t *testing.T) {
 func (r *demoRun) checkSufficesIn(t *testing.T, runs []*demoRun) {
 	t.Helper()
 	for _, other := range runs {
+		if other.recommended.Device != r.recommended.Device {
+			continue // its model is of another device type, which checkCostsRepeat reports
+		}
+
 		args := []string{"reverse", "features", "--json", "--servers", fmt.Sprint(r.recommended.Nodes), "--type", r.recommended.Type,
 			"--model", filepath.Join(other.root, "out", "demo", "model.json")}
 		for _, resource := range []string{"cpu", "network", "device-iops", "device-bandwidth"} {
