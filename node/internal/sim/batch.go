@@ -153,6 +153,6 @@ func (b *batch) finishChunk() {
 
 func (b *batch) recordItem(i int, outcome wire.Status, r *wire.Reply) {
 	if b.c.d.recordOutcome(b.operations[i], outcome, r) {
-		b.c.Failed++
+		b.c.countFailure(b.operations[i].start, outcome)
 	}
 }

@@ -407,13 +407,13 @@ func (c *Client) finish(x *call, st wire.Status, r *wire.Reply, view cluster.Vie
 	}
 	if x.operation != nil {
 		if c.d.recordOutcome(x.operation, st, r) {
-			c.Failed++
+			c.countFailure(x.operation.start, st)
 		}
 		x.done()
 		return
 	}
 	if st != wire.StatusOK && st != wire.StatusNotFound {
-		c.Failed++
+		c.countFailure(x.start, st)
 	}
 	if c.d.onCall != nil {
 		c.d.onCall(x, st)
@@ -421,6 +421,14 @@ func (c *Client) finish(x *call, st wire.Status, r *wire.Reply, view cluster.Vie
 	c.d.finishCall(c, x, st, record.Bins(r.Bins), view)
 	if x.done != nil {
 		x.done()
+	}
+}
+
+// countFailure counts an operation that began at start, and has failed with the status st.
+func (c *Client) countFailure(start cluster.Instant, st wire.Status) {
+	c.Failed++
+	if st == wire.StatusInDoubt && start < c.d.World.Net.stripeLostAt {
+		c.d.inDoubtAfterStripeLoss++
 	}
 }
 

@@ -116,6 +116,8 @@ type DataPlane struct {
 	onPut func(k *testKey, st wire.Status)
 	// onCall, if not nil, is called with the outcome of each call of Client.Do.
 	onCall func(x *call, st wire.Status)
+	// inDoubtAfterStripeLoss counts the failed operations that are in doubt, and during which a stripe was lost.
+	inDoubtAfterStripeLoss int
 	// editReports, if not nil, may replace the reports of a commit while its plans are computed.
 	editReports func(c *wire.Commit) (undo func())
 }

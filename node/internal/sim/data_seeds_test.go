@@ -213,15 +213,18 @@ func (d *DataPlane) leaveAndReturn(n *Node, last time.Duration) {
 	if d.Clients[0].Workload.Mix != nil || d.cfg.Namespaces[0].Devices > 0 {
 		_ = d.World.Run(opTimeout) // wait out in-doubt writes and late reads from earlier faults
 	}
-	failed := d.failed()
+
+	// The loss of a stripe is a fault of its own, which leaves the writes in doubt that were relayed on it.
+	unexplained := func() int { return d.failed() - d.inDoubtAfterStripeLoss }
+	failed := unexplained()
 	d.Leave(n, 10*time.Second)
 	if d.Await("the node has left", 11*time.Second, func() bool { return !n.Up }) != nil {
 		return
 	}
 	_ = d.World.Run(last / 4)
 	n.Start()
-	if d.Await("redundancy after a node left and came back", 20*time.Second, d.IsConverged) == nil && d.failed() != failed {
-		d.World.fail("%d operations failed during the graceful restart of node%d, want none", d.failed()-failed, n.ID)
+	if d.Await("redundancy after a node left and came back", 20*time.Second, d.IsConverged) == nil && unexplained() > failed {
+		d.World.fail("%d operations failed during the graceful restart of node%d, want none", unexplained()-failed, n.ID)
 	}
 }
 

@@ -84,6 +84,8 @@ type Network struct {
 
 	lostDatagrams, duplicatedDatagrams, latePackets int // counted for World.FaultCounts
 	stripedFrames                                   int // the number of frames sent on stripes other than 0
+
+	stripeLostAt cluster.Instant // when loseStripe last closed a stripe, or zero
 }
 
 // connKey identifies one direction of a connection between two hosts.

@@ -48,6 +48,7 @@ func (n *Network) loseStripe(a, b *Node, stripe int, d time.Duration) {
 	n.w.logf("node%d and node%d lose stripe %d", a.ID, b.ID, stripe)
 	id := stripeKey{nodePair(a.ID, b.ID), stripe}
 	n.stripes[id] = stripeClosed
+	n.stripeLostAt = n.w.now
 	n.w.After(d, func() { delete(n.stripes, id) })
 	for _, x := range [][2]*Node{{a, b}, {b, a}} {
 		from, to := x[0], x[1]
