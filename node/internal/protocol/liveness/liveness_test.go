@@ -242,6 +242,36 @@ func TestAnExcludedNodeCountsLikeADeadOneInTheVoteOnAnother(t *testing.T) {
 	}
 }
 
+// The votes are set directly, because a node that finds most of its peers late blames none.
+func TestVotesNeverExcludeMostNodes(t *testing.T) {
+	for nodes := 3; nodes <= 7; nodes++ {
+		tc := newTestCluster(nodes)
+		tc.run(time.Second)
+		c := tc.cores[0]
+
+		for gone := range nodes / 2 {
+			for blamed := 1; gone+blamed < nodes-1; blamed++ {
+				var all []wire.Process
+				for _, p := range c.peers[:gone+blamed] {
+					all = append(all, p.Peer)
+				}
+				c.votes = all[gone:]
+				for _, p := range c.peers {
+					p.Report.Votes = c.votes
+				}
+
+				want := all
+				if 2*len(all) > nodes {
+					want = all[:gone]
+				}
+				if got := c.addOutvoted(slices.Clone(all[:gone])); !slices.Equal(got, want) {
+					t.Errorf("%d nodes, of which %d are excluded and %d blamed: got %v, want %v", nodes, gone, blamed, got, want)
+				}
+			}
+		}
+	}
+}
+
 // The members ignore the writes that an excluded node still has in flight.
 func TestWritesOfAnOldViewKeepNoNodeExcluded(t *testing.T) {
 	tc := newTestCluster(3)
