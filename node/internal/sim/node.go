@@ -46,6 +46,7 @@ type Node struct {
 
 	cpu                          processor
 	slowness                     Slowness
+	slownessBeganAt              cluster.Instant
 	hasSlowLink                  bool            // slowness affects the network
 	uplinkFreeAt, downlinkFreeAt cluster.Instant // when each SlowLink has sent all its packets
 

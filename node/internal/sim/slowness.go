@@ -41,7 +41,7 @@ func (n *Node) SetSlowness(s Slowness) {
 		n.w.countFault(FaultSlowMember)
 	}
 	n.w.logf("node%d has the slowness %+v", n.ID, s)
-	n.slowness = s
+	n.slowness, n.slownessBeganAt = s, n.w.now
 	n.uplinkFreeAt, n.downlinkFreeAt = 0, 0
 	n.hasSlowLink = s.In != SlowLink{} || s.Out != SlowLink{}
 }
@@ -57,21 +57,28 @@ type packet struct {
 func (n *Network) crossSlowLinks(from, to *Node, p packet) (delay time.Duration, lost bool) {
 	if from != nil && from.hasSlowLink {
 		delay, lost = n.crossLink(&from.slowness.Out, &from.uplinkFreeAt, p)
-		delay = from.limitToSlowness(delay, &from.slowness.Out)
+		delay = from.limitToSlowness(delay, &from.slowness.Out, p)
 	}
 	if to != nil && to.hasSlowLink && !lost {
 		d, lost := n.crossLink(&to.slowness.In, &to.downlinkFreeAt, p)
-		return delay + to.limitToSlowness(d, &to.slowness.In), lost
+		return delay + to.limitToSlowness(d, &to.slowness.In, p), lost
 	}
 	return delay, lost
 }
 
 // limitToSlowness shortens the delay of a packet that would wait for bandwidth or a retransmission beyond Slowness.EndsAt.
-func (n *Node) limitToSlowness(delay time.Duration, l *SlowLink) time.Duration {
+func (n *Node) limitToSlowness(delay time.Duration, l *SlowLink, p packet) time.Duration {
 	if n.slowness.EndsAt == 0 {
 		return delay
 	}
-	return min(delay, n.slowness.EndsAt.Sub(n.w.now)+l.Delay+l.Jitter+retransmitDelay)
+
+	// QUIC's timeout doubles from the round trip before the slowness (RFC 9002 §6.2). After a short slowness, the
+	// retransmission of a frame therefore overtakes the original.
+	afterEnd := l.Delay + l.Jitter
+	if p.isFrame {
+		afterEnd = min(afterEnd, n.slowness.EndsAt.Sub(n.slownessBeganAt))
+	}
+	return min(delay, n.slowness.EndsAt.Sub(n.w.now)+afterEnd+retransmitDelay)
 }
 
 // crossLink is like crossSlowLinks for one link. It advances freeAt, the time at which the link has sent all packets.
