@@ -18,6 +18,11 @@ const (
 	KindConfirm   Kind = 37
 	KindConfirmed Kind = 38
 
+	// KindLinkProbe measures a link under load. Its payload is padding, which the response, KindLinkProbed, repeats. It is
+	// sent only to nodes whose heartbeats have a Liveness.
+	KindLinkProbe  Kind = 45
+	KindLinkProbed Kind = 46
+
 	// These kinds are sent between nodes on bulk connections. Each migration message is about one partition.
 	KindMigrate Kind = 40 // Migrate, both requests and responses; see Migrate.Step
 

@@ -11,20 +11,21 @@ import (
 //
 //	livenessTag | flags u8 | disk delay | pause | ack delay | extra lease | (node u64, inc u64)...
 //
-//	flags:     1 excluded, 2 no lease, 4 the remaining fields follow, 8 and 16 the verdict
+//	flags:     1 excluded, 2 no lease, 4 the remaining fields follow, 8 and 16 the verdict, 32 needed
 //	durations: milliseconds u16
 //
 // A healthy node sends only the tag and the flags.
 type Liveness struct {
 	Present  bool // the heartbeat has this part; otherwise all fields are zero
 	Excluded bool // the sender excludes the destination as slow
+	Needed   bool // the sender finds the destination slow, but waits for it, because the cluster cannot spare it
 	NoLease  bool // the heartbeat's echo grants no lease
 	// Verdict says why the sender finds the destination slow: 1 network, 2 disk, 3 CPU. Zero means that it does not.
 	Verdict uint8
 
 	DiskDelay time.Duration // how long the sender waits for its disks
 	Pause     time.Duration // the length of the sender's last pause, if that was recent
-	AckDelay  time.Duration // the age of the oldest replica write that the destination has not acknowledged to the sender
+	AckDelay  time.Duration // the age of the sender's oldest replica write or probe that the destination has not answered
 	// ExtraLease lengthens the lease that the heartbeat's echo grants.
 	ExtraLease time.Duration
 
@@ -47,6 +48,7 @@ const (
 	livenessExcluded  = 1
 	livenessNoLease   = 2
 	livenessHasFields = 4
+	livenessNeeded    = 32
 
 	livenessVerdictShift = 3
 	livenessVerdictMask  = 3
@@ -81,6 +83,9 @@ func (l *Liveness) append(b []byte) []byte {
 	if l.NoLease {
 		flags |= livenessNoLease
 	}
+	if l.Needed {
+		flags |= livenessNeeded
+	}
 	if !l.hasFields() {
 		return append(b, livenessTag, flags)
 	}
@@ -102,6 +107,7 @@ func parseLiveness(b []byte) (l Liveness, ok bool) {
 	}
 
 	l = Liveness{Present: true, Excluded: b[1]&livenessExcluded != 0, NoLease: b[1]&livenessNoLease != 0}
+	l.Needed = b[1]&livenessNeeded != 0
 	l.Verdict = b[1] >> livenessVerdictShift & livenessVerdictMask
 	if r := NewReader(b[livenessHeaderBytes:]); r.Len() >= livenessDurationsBytes {
 		for _, d := range l.durations() {

@@ -147,6 +147,10 @@ func (n *Node) receiveReplicationFrame(c framing.Conn, s *Session, h wire.Header
 		n.respondToConfirmQuery(c, h, payload)
 	case wire.KindConfirmed:
 		n.receiveConfirmVote(c, s.Peer, h, payload)
+	case wire.KindLinkProbe:
+		c.ReplyOrDrop(wire.Header{Kind: wire.KindLinkProbed, ID: h.ID}, (*framing.Encoded)(&payload))
+	case wire.KindLinkProbed:
+		n.linkProbes.end(s.Peer, cluster.Instant(h.ID))
 	case wire.KindGet, wire.KindGetHeader, wire.KindPut, wire.KindDelete, wire.KindTouch, wire.KindOperate,
 		wire.KindRedis, wire.KindRedisKeys:
 		if len(payload) > 0 && !n.matchesLocalNamespace(h.ID, payload[0]) {

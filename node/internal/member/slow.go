@@ -18,8 +18,9 @@ import (
 type slowness struct {
 	*env
 
-	ackDelays atomic.Pointer[map[cluster.NodeID]time.Duration] // see liveness.Measurements.AckDelays
-	members   atomic.Pointer[[]liveness.SlowMember]
+	ackDelays  atomic.Pointer[map[cluster.NodeID]time.Duration] // see liveness.Measurements.AckDelays
+	members    atomic.Pointer[[]liveness.SlowMember]
+	linkProbes linkProbes
 }
 
 // SlowMembers lists the running nodes that are too slow, or have not been healthy for long enough since. The list may include
@@ -40,6 +41,11 @@ func (sl *slowness) IsExcludedAsSlow() bool {
 // MayBeSlow implements membership.Host.
 func (n *Node) MayBeSlow() bool { return n.control.liveness.MayBeSlow() }
 
+// ExtraWait implements membership.Host.
+func (n *Node) ExtraWait(peer cluster.NodeID) time.Duration {
+	return n.control.liveness.ExtraWait(peer)
+}
+
 // checkLiveness passes the current measurements to the liveness core, and applies its decisions. It reports whether the
 // excluded nodes have changed.
 func (n *Node) checkLiveness(now cluster.Instant) (changed bool) {
@@ -48,24 +54,24 @@ func (n *Node) checkLiveness(now cluster.Instant) (changed bool) {
 	m.Links = m.Links[:0]
 	c.heartbeat.EachLink(now, func(l heartbeat.Link) { m.Links = append(m.Links, liveness.Link(l)) })
 	m.DiskDelay = max(c.dataDir.timer.delay(now), c.sealer.StoringFor(now))
-	m.CommitIsLate = false
 	for _, ns := range n.namespaces {
-		m.DiskDelay = max(m.DiskDelay, ns.devices.readTimer.delay(now))
-		if ns.cfg.CommitToDevice && len(ns.store.PartitionsUnflushedBefore(now.Add(-c.liveness.Limit()))) > 0 {
-			m.CommitIsLate = true
-		}
+		m.DiskDelay = max(m.DiskDelay, ns.devices.readTimer.delay(now), ns.DurabilityGate.StalledFor(now))
 	}
 	m.AckDelays = nil
 	if delays := n.slowness.ackDelays.Load(); delays != nil {
 		m.AckDelays = *delays
 	}
+	m.ProbeDelays = n.linkProbes.delays(now)
 
 	changed = c.liveness.Check(now, m)
-	c.heartbeat.SetLiveness(now, c.liveness.ReportFor)
+	c.heartbeat.SetLiveness(now, c.liveness)
 	n.publishSlowMembers(c.liveness.SlowMembers(), n.disconnectClients)
 
 	if c.liveness.ShouldProbeDisks(now, c.dataDir.isRunning() || n.IsStoring()) {
 		n.probeDisks()
+	}
+	for _, peer := range c.liveness.LinksToProbe(now) {
+		n.linkProbes.send(n.host, now, peer)
 	}
 	return changed
 }

@@ -35,6 +35,7 @@ func (n *Node) PeerDisconnected(peer cluster.NodeID) {
 // replication connection has closed. It fails the requests that were forwarded on an optional stripe. Stripe 0 has
 // several connections, and the Host calls PeerDisconnected if it loses one that has carried this node's requests.
 func (n *Node) StripeLost(peer cluster.NodeID, stripe int) {
+	n.linkProbes.end(peer, cluster.Never)
 	for _, ns := range n.namespaces {
 		ns.handleConnectionLost(peer)
 	}

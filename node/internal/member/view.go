@@ -101,6 +101,9 @@ func (n *Node) commitView(c *wire.Commit, truncationErrs []error) {
 		n.commitNamespaces(plans, truncationErrs)
 	}
 
+	// An excluded node keeps its connections, but cannot serve the requests that have reached it.
+	n.failForwards(func(r *forwardedRequest) bool { return v.Index(r.node) < 0 && n.control.liveness.Excludes(r.node) })
+
 	n.storeTimesFileSoon(began)
 	now, wall := n.host.Clocks()
 	n.viewCommittedAtMS.Store(wall / 1e6)

@@ -325,8 +325,8 @@ func (l *liveness) checkNoCallFails(f slowFault) {
 		l.fail(f, "%d of %d calls failed after the failover, first %v, last at %v", len(failed), len(l.calls), failed[0], failed[len(failed)-1].start)
 	case float64(len(late)) > maxLateFraction*float64(len(l.calls)):
 		l.fail(f, "%d of %d calls took longer than %v after the failover, first %v", len(late), len(l.calls), lateCallTime, late[0])
-	case len(failovers) > maxFailovers:
-		l.fail(f, "calls failed in %d failovers, want at most %d", len(failovers), maxFailovers)
+	case len(failovers) > maxFailovers*len(l.slow):
+		l.fail(f, "calls failed in %d failovers, want at most %d for each slow node", len(failovers), maxFailovers)
 	}
 }
 
@@ -486,5 +486,40 @@ func TestASlowNodeStaysIfAnotherRestartsBeforeItsExclusion(t *testing.T) {
 
 	if tried < 5 {
 		t.Errorf("proves nothing: only %d restarts came before the exclusion", tried)
+	}
+}
+
+// Each of these runs needs one rule for slow nodes, which few seeds reach.
+func TestRareSlowness(t *testing.T) {
+	if cluster.Partitions != 128 {
+		t.Skip("the seeds are those of the build tag partitions128")
+	}
+
+	for _, tt := range []struct {
+		name   string
+		run    func(livenessSetup) *liveness
+		seed   uint64
+		strong bool
+	}{
+		{"a needed node pauses, and its disk is slow", slowLastCopy, 246, true},
+		{"the round trip of a needed node varies by seconds", slowLastCopy, 224, false},
+		{"a needed node's narrow link shows only when it joins", slowLastCopy, 368, true},
+		{"a link is narrow while a node is quiesced", slowMinority, 249, false},
+		{"a narrow link looks fast while its node is excluded", slowMinority, 459, true},
+		{"all links are narrow", allSlow, 417, false},
+		{"a node runs for 20 ms between its pauses", slowMinority, 440, true},
+		{"a starved node reads old heartbeats", slowMinority, 439, false},
+		{"a node splits off again and again", slowMinority, 500, false},
+		{"a slow principal never commits its return", slowMinority, 698, true},
+		{"one flush hangs", slowMinority, 283, true},
+		{"a write is forwarded to an excluded node", slowMinority, 446, true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			l := tt.run(livenessSetup{seed: tt.seed, strong: tt.strong})
+			defer l.Close()
+			if err := l.World.Err; err != nil {
+				t.Error(err)
+			}
+		})
 	}
 }

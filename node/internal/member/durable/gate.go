@@ -4,7 +4,9 @@ package durable
 
 import (
 	"slices"
+	"time"
 
+	"headroom/node/cluster"
 	"headroom/node/contention"
 )
 
@@ -24,8 +26,11 @@ type LogPositions interface {
 type Gate struct {
 	store LogPositions
 
-	mu      contention.Mutex // guards waiting
+	mu      contention.Mutex // guards the fields below
 	waiting []waitingResponse
+	// StalledFor last saw progress at progressAt, when the durable position was lastDurable.
+	progressAt  cluster.Instant
+	lastDurable uint64
 }
 
 // NewGate returns a Gate for the writes to store.
@@ -66,6 +71,19 @@ func (g *Gate) Release() {
 	for _, x := range ready {
 		x.send(true)
 	}
+}
+
+// StalledFor returns how long responses have waited without any write becoming durable. A busy device that makes progress
+// is not stalled. The result is as precise as the interval between two calls.
+func (g *Gate) StalledFor(now cluster.Instant) time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if len(g.waiting) == 0 {
+		g.progressAt = now
+	} else if durable := g.store.DurablePosition(); durable != g.lastDurable {
+		g.progressAt, g.lastDurable = now, durable
+	}
+	return now.Sub(g.progressAt)
 }
 
 // Fail releases all waiting responses as not durable, because the outcome of their writes is

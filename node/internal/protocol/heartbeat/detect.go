@@ -47,9 +47,14 @@ func (c *Core) nextCheckAt(p *peer) cluster.Instant {
 	if p.timedOut {
 		return min(graceEndsAt, p.silentSince.Add(timeout+timeout/2))
 	}
-	lateAt := p.silentSince.Add(c.cfg.Interval * probeAfterHalfIntervals / 2)
-	probeAt := max(lateAt, p.lastSentAt.Add(c.cfg.Interval/2))
-	return min(graceEndsAt, p.silentSince.Add(timeout), probeAt)
+	return min(graceEndsAt, p.silentSince.Add(timeout), c.nextProbeAt(p))
+}
+
+// nextProbeAt returns when p is next asked for a response if it stays silent. A slow node is spared that work during the
+// extra wait.
+func (c *Core) nextProbeAt(p *peer) cluster.Instant {
+	lateAt := p.silentSince.Add(c.cfg.Interval*probeAfterHalfIntervals/2 + c.extraWait(p))
+	return max(lateAt, p.lastSentAt.Add(c.cfg.Interval/2))
 }
 
 // suspicionTimeout returns the silence after which p is suspected. It adapts to p's jitter and loss, and grows when
@@ -60,7 +65,8 @@ func (c *Core) suspicionTimeout(p *peer) time.Duration {
 	if p.knowsOurDuplicate {
 		t = maxTimeoutFactor * c.cfg.Timeout
 	}
-	return t + t*time.Duration(c.healthScore)/4 // a quarter more for each point; see maxHealthScore
+	t += t * time.Duration(c.healthScore) / 4 // a quarter more for each point; see maxHealthScore
+	return t + c.extraWait(p)
 }
 
 // startRound schedules the regular heartbeats to all peers and seeds.
@@ -144,8 +150,7 @@ func (c *Core) detectFailures(now cluster.Instant) {
 
 		// A late peer is probed several times, and one response is enough. Packet loss alone
 		// therefore hardly ever causes a timeout.
-		late := silence >= c.cfg.Interval*probeAfterHalfIntervals/2
-		if late && !p.timedOut && now.Sub(p.lastSentAt) >= c.cfg.Interval/2 {
+		if !p.timedOut && now >= c.nextProbeAt(p) {
 			p.probe(now)
 		}
 
@@ -211,17 +216,15 @@ func (c *Core) inGracePeriod(p *peer) bool {
 // isSuspicionConfirmed reports whether another peer suspects p too, or does not hear p. If no peer can be
 // consulted, as in a cluster of two, this node's own opinion is enough.
 func (c *Core) isSuspicionConfirmed(p *peer) bool {
-	consulted := false
-	for _, q := range c.peers {
-		if q == p || !q.heard || q.isSuspect() {
-			continue // the last report of a lost or suspected peer may be outdated
-		}
-		if containsSorted(q.suspectedNodes, p.member.Node) || !q.mayHear(p.member.Node) {
-			return true
-		}
-		consulted = true
-	}
-	return !consulted
+	return slices.ContainsFunc(c.peers, p.isSuspectedBy) || !slices.ContainsFunc(c.peers, p.hasWitness)
+}
+
+// hasWitness reports whether q can be consulted about p. The last report of a lost or suspected peer may be outdated.
+func (p *peer) hasWitness(q *peer) bool { return q != p && q.heard && !q.isSuspect() }
+
+// isSuspectedBy reports whether q is a witness that suspects p, or does not hear it.
+func (p *peer) isSuspectedBy(q *peer) bool {
+	return p.hasWitness(q) && (containsSorted(q.suspectedNodes, p.member.Node) || !q.mayHear(p.member.Node))
 }
 
 // declareLost marks p, which was heard, as lost.

@@ -11,7 +11,8 @@
 //
 //   - A killed process has a closed port. It is lost after three refused packets, if a second node agrees.
 //   - A silent peer is lost after 600 ms, if a second node agrees. The timeout grows up to threefold on a lossy
-//     network, and can double again if this node is short of CPU time.
+//     network, and can double again if this node is short of CPU time. Package liveness adds to it for a slow node that
+//     the cluster needs.
 //   - If the others still hear a silent peer, the link is broken. This node declares the peer lost after 1.5
 //     timeouts, and the largest fully connected set of nodes continues as the cluster. An excluded node that can
 //     still reach some members neither serves nor forms its own cluster.

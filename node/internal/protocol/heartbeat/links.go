@@ -26,6 +26,7 @@ type linkState struct {
 	roundTrip    time.Duration   // see Link.RoundTrip
 	received     wire.Liveness   // the peer's last report
 	toSend       wire.Liveness   // this node's report to the peer
+	extraWait    time.Duration   // see Liveness.ExtraWait
 }
 
 // EachLink calls f for every heard peer, in ascending order of ID.
@@ -34,7 +35,7 @@ func (c *Core) EachLink(now cluster.Instant, f func(Link)) {
 		if !p.heard {
 			continue
 		}
-		isSilent := p.isSuspect() || now.Sub(p.lastHeardAt) >= c.cfg.Timeout
+		isSilent := p.isSuspect() || now.Sub(p.lastHeardAt) >= c.cfg.Timeout+c.extraWait(p)
 		f(Link{
 			Peer:      wire.Process{Node: p.member.Node, Inc: p.member.Inc},
 			Works:     !isSilent && c.peerHearsThisNode(p),
@@ -48,10 +49,17 @@ func (c *Core) EachLink(now cluster.Instant, f func(Link)) {
 	}
 }
 
-// SetLiveness sets the report in the heartbeats to each peer. A new vote or decision is sent immediately.
-func (c *Core) SetLiveness(now cluster.Instant, reportFor func(cluster.NodeID) wire.Liveness) {
+// Liveness is the part of package liveness that decides how a peer is treated.
+type Liveness interface {
+	ReportFor(n cluster.NodeID) wire.Liveness // the report in the heartbeats to n
+	ExtraWait(n cluster.NodeID) time.Duration // how much longer than its timeout n may be silent
+}
+
+// SetLiveness applies the current decisions of l. A new vote or decision is sent immediately.
+func (c *Core) SetLiveness(now cluster.Instant, l Liveness) {
 	for _, p := range c.peers {
-		r := reportFor(p.member.Node)
+		p.extraWait = l.ExtraWait(p.member.Node)
+		r := l.ReportFor(p.member.Node)
 		if p.heard && !sameDecisions(&r, &p.toSend) {
 			p.sendSoon(now)
 		}
@@ -75,7 +83,16 @@ func (c *Core) storeLinkState(now cluster.Instant, p *peer, m *wire.Heartbeat) {
 }
 
 func sameDecisions(a, b *wire.Liveness) bool {
-	return a.Excluded == b.Excluded && slices.Equal(a.Votes, b.Votes)
+	return a.Excluded == b.Excluded && a.Needed == b.Needed && slices.Equal(a.Votes, b.Votes)
+}
+
+// extraWait returns the time that is added to the timeout of p. It ends when a third node suspects p, so that a slow
+// node confirms the failure of a healthy one as soon as usual.
+func (c *Core) extraWait(p *peer) time.Duration {
+	if p.extraWait == 0 || slices.ContainsFunc(c.peers, p.isSuspectedBy) {
+		return 0
+	}
+	return p.extraWait
 }
 
 // Interval returns the time between heartbeats.

@@ -8,6 +8,45 @@ import (
 	"headroom/node/wire"
 )
 
+// fixedLiveness treats all peers alike.
+type fixedLiveness struct {
+	report    wire.Liveness
+	extraWait time.Duration
+}
+
+func (l fixedLiveness) ReportFor(cluster.NodeID) wire.Liveness { return l.report }
+func (l fixedLiveness) ExtraWait(cluster.NodeID) time.Duration { return l.extraWait }
+
+func TestTheExtraWaitLastsUntilAnotherNodeSuspectsThePeer(t *testing.T) {
+	const extraWait = 5 * time.Second
+	for _, tt := range []struct {
+		name        string
+		waiting     int // how many of the two observers wait
+		least, most time.Duration
+	}{
+		{"none waits", 0, 500 * time.Millisecond, 700 * time.Millisecond},
+		{"one waits", 1, 500 * time.Millisecond, 700 * time.Millisecond},
+		{"both wait", 2, extraWait, extraWait + 700*time.Millisecond},
+	} {
+		b := newBus(t)
+		observers := []*Core{b.add(1, 1, "a", "c"), b.add(2, 1, "b", "c")}
+		b.add(3, 1, "c")
+		b.run(time.Second)
+		for _, c := range observers[:tt.waiting] {
+			c.SetLiveness(b.now, fixedLiveness{extraWait: extraWait})
+		}
+
+		b.mute["c"] = true
+		began := b.now
+		for len(ids(observers[0]))+len(ids(observers[1])) > 2 && b.now.Sub(began) < 2*extraWait {
+			b.run(time.Millisecond)
+		}
+		if took := b.now.Sub(began); took < tt.least || took > tt.most {
+			t.Errorf("%s: the silent node is lost after %v, want %v to %v", tt.name, took, tt.least, tt.most)
+		}
+	}
+}
+
 // Whatever a grantor reports, the holder's lease must end before the time that the grantor would give the next proposer.
 func TestAHolderNeverOutlastsItsGrant(t *testing.T) {
 	b := newBus(t)
@@ -20,7 +59,7 @@ func TestAHolderNeverOutlastsItsGrant(t *testing.T) {
 	// f returns the time that is left of the lease after the grantor has sent the report for d.
 	f := func(report wire.Liveness, d time.Duration) time.Duration {
 		t.Helper()
-		grantor.SetLiveness(b.now, func(cluster.NodeID) wire.Liveness { return report })
+		grantor.SetLiveness(b.now, fixedLiveness{report: report})
 		for range d / time.Millisecond {
 			b.run(time.Millisecond)
 			if held, granted := holder.LeaseExpiry(v), grantor.GrantedLeaseExpiry(1, 1); held > granted {
@@ -41,7 +80,7 @@ func TestAHolderNeverOutlastsItsGrant(t *testing.T) {
 	}
 }
 
-// Package liveness acts on a loss rate of 55 %. Heavy loss must reach that within a failover, and one outage never.
+// Package liveness acts on an estimate of 50 %. Heavy loss must reach that within a failover, and one outage never.
 func TestRecentLossSeparatesHeavyLossFromAnOutage(t *testing.T) {
 	var outage arrivalStats
 	outage.observe(time.Second, DefaultInterval, 100)

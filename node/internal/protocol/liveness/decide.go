@@ -24,8 +24,6 @@ const (
 	// reprieve is how long a peer stays after its exclusion was ended because the cluster needed it. If Config.CanSpare should
 	// be wrong about the peer, that causes two View changes in this time, and not an endless series.
 	reprieve = 2 * time.Minute
-	// reliefIntervals is the time in which the queue of a saturated link drains after its node's exclusion.
-	reliefIntervals = 20
 	// isolatedExclusion is how long an excluded node stays out of service when it hears no peer. Otherwise a node with a
 	// flapping link would serve its outdated replicas during each outage. It also limits the effect of MayServe.
 	isolatedExclusion = 10 * time.Second
@@ -38,10 +36,13 @@ type probation struct {
 	troubleAt        cluster.Instant // when the process was last unhealthy, excluded or dropped, or its probation ended
 	drops            int             // the number of Views that have dropped the process; a drop for slowness is never the first
 	// droppedByHalf means that the members split into equal halves, so the drop counts only if the process admits a pause.
-	droppedByHalf  bool
-	reprievedUntil cluster.Instant
-	reliefDeadline cluster.Instant // until then, a link that is in time shows that the exclusion has relieved it
-	saturatedAt    cluster.Instant // when the link last seemed late because of its load, or zero
+	droppedByHalf   bool
+	admittedAt      cluster.Instant // since when the peer has been free to join the next View, or zero
+	slowToJoinUntil cluster.Instant // until then, the peer's next return is expected to be slow
+	hasSplitOff     bool            // the peer has left the last View for one of its own, which has been counted as a drop
+	isOnTrial       bool            // the peer has been probed for its return; a failure counts as a drop
+	reprievedUntil  cluster.Instant
+	saturation      saturation
 }
 
 // hasLateNetwork reports whether p was last in trouble for a delay of its link, and not for silence.
@@ -72,9 +73,20 @@ func (c *Core) SetView(now cluster.Instant, v *cluster.View, hasLeft func(cluste
 	for _, m := range previous.Members {
 		if v.Index(m.Node) >= 0 {
 			remaining++
-		} else if p := c.find(m.Node); p != nil && p.Peer.Inc == m.Inc && !hasLeft(m.Node) {
+		} else if p := c.find(m.Node); p != nil && p.Peer.Inc == m.Inc && !hasLeft(m.Node) && !p.hasSplitOff {
 			dropped = append(dropped, p)
 		}
+	}
+
+	for _, p := range c.peers {
+		wasJoining := p.admittedAt != 0 && previous.Index(p.Peer.Node) < 0
+		switch isMember := v.Index(p.Peer.Node) >= 0; {
+		case wasJoining && !isMember && p.excluded: // the members have frozen for its return, so that has cost a View too
+			dropped = append(dropped, p)
+		case wasJoining && isMember && now.Sub(p.admittedAt) > c.intervals(slowJoinIntervals):
+			p.slowToJoinUntil = now.Add(relapseMemory)
+		}
+		p.admittedAt, p.hasSplitOff = 0, false
 	}
 
 	c.lostMajority, c.majorityHeardAt = nil, 0
@@ -108,6 +120,34 @@ func (c *Core) MayServe(now cluster.Instant) bool {
 	return c.majorityHeardAt == 0 || now.Sub(c.majorityHeardAt) > isolatedExclusion
 }
 
+// watchSplits counts a drop for each member that has formed a View without this node, while most members stay. After a short
+// outage of its inbound link, such a member is back before any View drops it, but the merge costs as much.
+func (c *Core) watchSplits(now cluster.Instant) {
+	if c.view == nil || c.isStarved() {
+		return
+	}
+
+	staying := 1 // this node
+	var splitOff []*peer
+	for _, p := range c.peers {
+		switch {
+		case !p.heard || !c.view.Has(p.Peer.Node, p.Peer.Inc):
+		case p.Works && !p.IsAhead:
+			staying++
+		case !p.Works && p.IsAhead && !p.hasSplitOff:
+			splitOff = append(splitOff, p)
+		}
+	}
+
+	if 2*staying <= len(c.view.Members) {
+		return
+	}
+	for _, p := range splitOff {
+		p.cause, p.lastDelay, p.hasSplitOff = Network, 0, true
+		p.countDrop(now)
+	}
+}
+
 // watchLostMajority sets majorityHeardAt while late heartbeats arrive from the majority that the View has dropped.
 func (c *Core) watchLostMajority(now cluster.Instant) {
 	isLateFormerMember := func(p *peer) bool {
@@ -116,6 +156,16 @@ func (c *Core) watchLostMajority(now cluster.Instant) {
 	}
 	if c.lostMajority != nil && slices.ContainsFunc(c.peers, isLateFormerMember) {
 		c.majorityHeardAt = now
+	}
+}
+
+// trackAdmission maintains admittedAt, which SetView resets.
+func (p *peer) trackAdmission(now cluster.Instant) {
+	switch {
+	case !p.heard:
+		p.admittedAt = 0
+	case p.admittedAt == 0 && !p.excluded && !p.Withdrawn:
+		p.admittedAt = now
 	}
 }
 
@@ -156,7 +206,7 @@ func (c *Core) updateProbation(now cluster.Instant, p *peer) {
 	case !p.Works:
 		p.troubleAt = now
 	case now >= c.probationEnd(p):
-		p.onProbation, p.troubleAt = false, now
+		p.onProbation, p.isOnTrial, p.troubleAt = false, false, now
 		p.lateTime = min(p.lateTime, c.intervals(bucketIntervals)/2)
 	}
 }
@@ -173,40 +223,22 @@ func (c *Core) probationEnd(p *peer) cluster.Instant {
 	return p.troubleAt.Add(min(d, c.cfg.MaxProbation))
 }
 
-// watchOverload sets overloadedUntil if more links have recently been saturated than could be excluded. Equal links do not saturate
-// together, so the busiest looks like a narrow one until its exclusion moves the load to the next.
-func (c *Core) watchOverload(now cluster.Instant) {
-	saturated := 0
-	for _, p := range c.peers {
-		if !p.excluded {
-			p.reliefDeadline = now.Add(c.intervals(reliefIntervals))
-		}
-
-		// A link's own traffic was the cause if its heartbeats were in time, or if the exclusion has ended the delay.
-		isInTime := p.Works && p.linkDelay <= c.Limit()
-		isRelieved := p.excluded && p.hasLateNetwork() && isInTime && now < p.reliefDeadline
-		if isRelieved || (p.onProbation && p.isLateOnlyUnderLoad) {
-			p.saturatedAt = now
-		}
-		if p.saturatedAt != 0 && now.Sub(p.saturatedAt) < reprieve {
-			saturated++
-		}
-	}
-
-	if saturated > min(len(c.peers)/2, wire.MaxSlowVotes) && now >= c.overloadedUntil {
-		c.overloadedUntil = now.Add(relapseMemory)
-	}
-}
-
 // vote selects the peers on probation that block all leases, and those that the cluster can spare in addition. A peer of an
-// older release gets no vote, because it would not withdraw.
+// older release gets no vote, because it would not withdraw. An excluded node does not vote. The function also sets peer.isNeeded.
 //
 // Silent peers get votes too, so that the votes are in place when they return. They come last, because the list is limited.
 func (c *Core) vote(now cluster.Instant) {
 	c.votes = nil // heartbeats may still refer to the previous slice
 	isCandidate := func(p *peer) bool {
 		hasVote := slices.Contains(c.votes, p.Peer)
-		return p.onProbation && p.Report.Present && !hasVote && len(c.votes) < wire.MaxSlowVotes && !planted.Is(planted.SlowMemberKept)
+		mayVote := len(c.votes) < wire.MaxSlowVotes && !c.IsExcluded() && !planted.Is(planted.SlowMemberKept)
+		return p.onProbation && p.Report.Present && !hasVote && mayVote
+	}
+
+	// A narrow link may show only in the View change that admits its node. The peers on probation follow below.
+	for _, p := range c.peers {
+		isSlowToJoin := !p.onProbation && now < p.slowToJoinUntil
+		p.isNeeded = isSlowToJoin && !c.cfg.CanSpare([]cluster.NodeID{p.Peer.Node})
 	}
 
 	// These go in any case, so they come first: their partitions need the other replicas.
@@ -220,15 +252,19 @@ func (c *Core) vote(now cluster.Instant) {
 
 	for _, heard := range []bool{true, false} {
 		for _, p := range c.peers {
-			isReprieved := now < p.reprievedUntil || (p.hasLateNetwork() && now < c.overloadedUntil)
-			if p.heard != heard || isReprieved || !isCandidate(p) {
+			if p.heard != heard || !isCandidate(p) {
 				continue
 			}
 
-			if with := append(nodes, p.Peer.Node); c.cfg.CanSpare(with) || planted.Is(planted.LastReplicaExcluded) {
+			with := append(nodes, p.Peer.Node)
+			p.isNeeded = !c.cfg.CanSpare(with) && !planted.Is(planted.LastReplicaExcluded)
+			isReprieved := now < p.reprievedUntil || (p.hasLateNetwork() && now < c.overloadedUntil)
+			switch {
+			case isReprieved:
+			case !p.isNeeded:
 				nodes = with
 				c.votes = append(c.votes, p.Peer)
-			} else if p.excluded && c.view != nil && c.view.Index(p.Peer.Node) < 0 {
+			case p.excluded && c.view != nil && c.view.Index(p.Peer.Node) < 0:
 				p.reprievedUntil = now.Add(reprieve)
 			}
 		}

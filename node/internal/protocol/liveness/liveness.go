@@ -8,7 +8,8 @@
 //
 //   - The link's delay is the age of the newest heartbeat that the peer has echoed, or of the oldest replica write or
 //     query that either end has not answered. The second shows a narrow link, through which heartbeats still
-//     pass. Heavy packet loss counts as a delay too.
+//     pass. Heavy packet loss counts as a delay too. A node with little traffic sends a large probe when another
+//     node votes against the peer (probe.go).
 //   - The disk's delay is reported by the peer. When any disk is slow, all nodes probe theirs, so that an idle disk does
 //     not pass for a fast one.
 //
@@ -25,15 +26,20 @@
 //
 // If the exclusions only move a load from link to link, the cluster is overloaded, and no link is blamed for ten minutes.
 //
-// A slow peer that stays gets and grants longer leases, so that the cluster serves as fast as its hardware allows. If even
-// the longest lease is too short, no node can serve with that peer, and it is excluded although it is needed.
+// # Staying
+//
+// Every lease needs a grant from every member, so a slow peer that stays could stall all nodes. It therefore gets leases
+// that outlast its round trip, and a needed one grants leases of 10 s (needed.go). The others serve through its pauses, and
+// wait that much longer before they count it as dead or give up on a round. Only its own partitions are then as slow as it
+// is. If even the longest lease is too short, no node can serve with that peer, and it is excluded although it is needed.
 //
 // # Returning
 //
 // Probation ends when the peer has been healthy for long enough. That time grows each time that a View drops the same
 // process, whether for slowness or silence: 0, 3 s, 24 s, 192 s, 10 min. A process that the cluster can spare therefore
-// causes at most ten View changes in ten minutes. A narrow link cannot be seen while it is idle, so that probation begins
-// at 192 s. A restarted node is a new process, and starts without a record.
+// causes at most ten View changes in ten minutes. A View of its own counts as a drop, and so does a failed return. A narrow
+// link cannot be seen while it is idle. It is probed before the return, but a probe is less than the load, so that probation
+// begins at 192 s. A restarted node is a new process, and starts without a record.
 //
 // # Example
 //
@@ -102,11 +108,10 @@ type Link struct {
 type Measurements struct {
 	Links     []Link
 	DiskDelay time.Duration // how long this node waits for its disks
-	// CommitIsLate means that a client has waited for a device to store its write for longer than Core.Limit. That starts the
-	// probes of the disks even if the write has no replica.
-	CommitIsLate bool
 	// AckDelays has the age of the oldest replica write that each peer has not acknowledged. It may omit short delays.
 	AckDelays map[cluster.NodeID]time.Duration
+	// ProbeDelays has the age of each probe that a peer has not answered; see Core.LinksToProbe.
+	ProbeDelays map[cluster.NodeID]time.Duration
 }
 
 // Core is the liveness state machine of one node. One goroutine owns it. Call Check once per heartbeat interval and
@@ -126,12 +131,14 @@ type Core struct {
 
 	votes           []wire.Process  // the peers that this node wants to exclude
 	overloadedUntil cluster.Instant // see watchOverload
+	ownLink         saturation      // of this node's own link
 
 	lostMajority    *cluster.View   // the previous View if most of its members are not in this one, or nil
 	majorityHeardAt cluster.Instant // see watchLostMajority
 
 	// excludedAt is the last time at which most peers said that they exclude this node. It is zero once they say otherwise.
-	excludedAt cluster.Instant
+	excludedAt  cluster.Instant
+	isWaitedFor bool // this node is slow but needed, according to most peers
 }
 
 // peer is this node's record of another process.
@@ -141,7 +148,8 @@ type peer struct {
 	heardAt  cluster.Instant // the last Check that had one
 	failedAt cluster.Instant // the last Check at which the link did not work
 
-	ackDelay   time.Duration // see Measurements.AckDelays
+	ackDelay   time.Duration   // see Measurements.AckDelays
+	probedAt   cluster.Instant // when a probe of the link was last sent or unanswered
 	linkDelay  time.Duration
 	lateTime   time.Duration // the level of the leaky bucket
 	cause      Cause         // the cause when the peer was last late
@@ -152,9 +160,12 @@ type peer struct {
 	isLateOnlyUnderLoad bool
 	// Until blocksLeasesUntil, the peer's round trip counts as too long for any node to serve while it is a member.
 	blocksLeasesUntil cluster.Instant
+	// Until outlastsWaitUntil, the peer's pauses count as too long for the other nodes to wait for their end.
+	outlastsWaitUntil cluster.Instant
 
 	probation
 	excluded bool
+	isNeeded bool // the peer is on probation or slow to join, and the cluster cannot spare it
 }
 
 // New returns a Core that finds no node slow.
@@ -181,11 +192,14 @@ func (c *Core) Check(now cluster.Instant, m *Measurements) (changed bool) {
 	}
 
 	c.watchOwnLinks(now)
+	c.watchSplits(now)
 	c.watchLostMajority(now)
 	c.watchOverload(now)
 	c.vote(now)
 	changed = c.countVotes(now)
+	c.isWaitedFor = c.areMostPeersWaiting()
 	for _, p := range c.peers {
+		p.trackAdmission(now)
 		p.extraLease = c.extraLeaseFor(now, p)
 	}
 	return c.updateOwnExclusion(now) || changed
@@ -194,7 +208,6 @@ func (c *Core) Check(now cluster.Instant, m *Measurements) (changed bool) {
 // storeMeasurements updates the records of the peers. A new process gets a new record.
 func (c *Core) storeMeasurements(now cluster.Instant, m *Measurements) {
 	c.diskDelay = m.DiskDelay
-	c.probes.commitIsLate = m.CommitIsLate
 	for _, p := range c.peers {
 		p.heard, p.Works = false, false
 	}
@@ -215,6 +228,9 @@ func (c *Core) storeMeasurements(now cluster.Instant, m *Measurements) {
 		if !l.IsAhead {
 			p.ackDelay = m.AckDelays[l.Peer.Node]
 		}
+		if age, isUnanswered := m.ProbeDelays[l.Peer.Node]; isUnanswered {
+			p.ackDelay, p.probedAt = max(p.ackDelay, age), now
+		}
 	}
 
 	c.peers = slices.DeleteFunc(c.peers, func(p *peer) bool { return now.Sub(p.heardAt) > relapseMemory })
@@ -231,6 +247,7 @@ func (c *Core) ReportFor(n cluster.NodeID) wire.Liveness {
 	}
 	if p := c.find(n); p != nil {
 		r.Excluded, r.AckDelay, r.ExtraLease = p.excluded, p.ackDelay, p.extraLease
+		r.Needed = c.waitsFor(p)
 		r.Verdict = c.verdictOn(p)
 		if p.Loss > maxLoss { // only the receiver sees loss, so p could not otherwise vote against a node that hardly hears
 			r.AckDelay = max(r.AckDelay, c.lossDelay(p))

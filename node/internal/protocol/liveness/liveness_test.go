@@ -17,6 +17,7 @@ type condition struct {
 	link, disk time.Duration  // the delays of its link and its disk
 	acks       time.Duration  // how long its own replica writes wait, while heartbeats pass
 	acksFrom   cluster.NodeID // the only peer for which they wait, or zero for all
+	probes     time.Duration  // how long a probe takes to or from it
 	loss       float64        // the fraction of its heartbeats that are lost
 	lossIn     float64        // the fraction of the heartbeats to it that are lost
 	behind     bool           // its View is older than that of the others
@@ -32,12 +33,14 @@ type testCluster struct {
 	conditions []condition
 	needed     []cluster.NodeID // the nodes that the cluster cannot spare
 	view       *cluster.View
-	changes    []cluster.Instant // the times of the View changes
-	keepsView  bool              // the next View is not committed yet
+	changes    []cluster.Instant                     // the times of the View changes
+	probedAt   map[[2]cluster.NodeID]cluster.Instant // the last probe from one node to another
+	keepsView  bool                                  // the next View is not committed yet
 }
 
 func newTestCluster(nodes int) *testCluster {
 	tc := &testCluster{now: 1, cores: make([]*Core, nodes), conditions: make([]condition, nodes)}
+	tc.probedAt = map[[2]cluster.NodeID]cluster.Instant{}
 	for i := range nodes {
 		tc.start(i, 1)
 	}
@@ -65,8 +68,12 @@ func (tc *testCluster) run(d time.Duration) {
 	for end := tc.now.Add(d); tc.now < end; {
 		tc.now = tc.now.Add(interval)
 		for i, c := range tc.cores {
-			if !tc.conditions[i].paused {
-				c.Check(tc.now, tc.measure(i))
+			if tc.conditions[i].paused {
+				continue
+			}
+			c.Check(tc.now, tc.measure(i))
+			for _, to := range c.LinksToProbe(tc.now) {
+				tc.probedAt[[2]cluster.NodeID{c.cfg.Self.Node, to}] = tc.now
 			}
 		}
 		if !tc.keepsView {
@@ -78,6 +85,7 @@ func (tc *testCluster) run(d time.Duration) {
 func (tc *testCluster) measure(i int) *Measurements {
 	own := tc.conditions[i]
 	m := &Measurements{DiskDelay: own.disk, AckDelays: map[cluster.NodeID]time.Duration{}}
+	m.ProbeDelays = map[cluster.NodeID]time.Duration{}
 	for j, peer := range tc.cores {
 		if j == i || !tc.hears(i, j) {
 			continue
@@ -88,6 +96,11 @@ func (tc *testCluster) measure(i int) *Measurements {
 			Report: peer.ReportFor(tc.cores[i].cfg.Self.Node)})
 		if id := peer.cfg.Self.Node; own.acksFrom == 0 || own.acksFrom == id {
 			m.AckDelays[id] = own.acks
+		}
+
+		link := [2]cluster.NodeID{cluster.NodeID(i + 1), peer.cfg.Self.Node}
+		if at, ok := tc.probedAt[link]; ok && tc.now.Sub(at) < own.probes+tc.conditions[j].probes {
+			m.ProbeDelays[link[1]] = tc.now.Sub(at)
 		}
 	}
 	return m

@@ -12,8 +12,9 @@ const (
 	// limitIntervals is the longest delay that is in time. A lease lasts four intervals and is renewed once per interval, so
 	// a longer delay interrupts it.
 	limitIntervals = 3
-	// maxLoss is the fraction of lost packets that counts like that delay.
-	maxLoss = 0.55
+	// maxLoss is the value of Link.Loss that counts like that delay. That estimate leaves out the ends of long gaps, so it
+	// corresponds to a loss of 55 % of the packets.
+	maxLoss = 0.5
 	// outlierFactor is how many times longer than the typical delay a late one must be.
 	outlierFactor = 3
 	// bucketIntervals is the late time that begins a probation. A single silence adds at most three intervals, because
@@ -27,19 +28,6 @@ const (
 	// A gap of pauseIntervals between two checks is a pause, which is reported for pauseReportIntervals.
 	pauseIntervals       = 2
 	pauseReportIntervals = 30
-
-	// The time between two probes of the disks doubles from one interval to maxProbeGapIntervals. A single slow sync is thus
-	// soon forgotten, and a slow disk gets little extra work.
-	maxProbeGapIntervals = 20
-
-	// A round trip of more than fastRoundTripIntervals is added to the lease. That includes up to one interval for which
-	// the peer has held the echo. The addition is at most maxExtraLeaseIntervals, or shortExtraLeaseIntervals for a peer that may
-	// soon be excluded, because the next View must wait for its lease.
-	fastRoundTripIntervals   = 2
-	shortExtraLeaseIntervals = 4
-	maxExtraLeaseIntervals   = 100
-	// A longer round trip than maxRoundTripIntervals interrupts even the longest lease, of every node.
-	maxRoundTripIntervals = maxExtraLeaseIntervals + limitIntervals
 )
 
 func (c *Core) intervals(n time.Duration) time.Duration { return n * c.cfg.Interval }
@@ -80,8 +68,12 @@ func (c *Core) measureLink(now cluster.Instant, p *peer) {
 	p.linkDelay = min(delay, now.Sub(p.failedAt))
 
 	// The finding lasts for a round trip, so that a peer near the limit does not come and go.
-	if longest := c.intervals(maxRoundTripIntervals); p.roundTripAt(now) > longest && !c.isStarved() {
+	longest := c.intervals(maxRoundTripIntervals)
+	if p.roundTripAt(now) > longest && !c.isStarved() {
 		p.blocksLeasesUntil = now.Add(longest)
+	}
+	if p.heard && p.Report.Pause > longest {
+		p.outlastsWaitUntil = now.Add(relapseMemory)
 	}
 }
 
@@ -94,6 +86,11 @@ func (p *peer) roundTripAt(now cluster.Instant) time.Duration {
 // heartbeatDelay returns the part of a link's delay that shows without load.
 func (c *Core) heartbeatDelay(p *peer) time.Duration {
 	echo := p.EchoAge - c.cfg.Interval // on average, the newest echo on an instant link is one interval old
+
+	// A peer that pauses again and again serves only between its pauses, so more of each counts as late.
+	if p.Report.Pause > 0 {
+		echo = p.EchoAge
+	}
 	return max(echo, c.lossDelay(p))
 }
 
@@ -150,6 +147,10 @@ func (c *Core) updateLateTime(now cluster.Instant, p *peer, elapsed time.Duratio
 	// A single late heartbeat does not start a long probation again.
 	if p.lateTime > c.intervals(bucketIntervals)/2 && p.onProbation {
 		p.troubleAt = now
+		if p.isOnTrial {
+			p.isOnTrial = false
+			p.countDrop(now)
+		}
 	}
 }
 
@@ -188,62 +189,4 @@ func (c *Core) hasLateLink(p *peer) bool {
 func isOutlier(delay time.Duration, others []time.Duration) bool {
 	slices.Sort(others)
 	return len(others) > 0 && delay > outlierFactor*others[len(others)/2]
-}
-
-// extraLeaseFor returns the time to add to the leases that this node grants to p. A lease counts from the start of the round
-// trip that obtains it, so it would otherwise expire before it arrives.
-func (c *Core) extraLeaseFor(now cluster.Instant, p *peer) time.Duration {
-	roundTrip := p.roundTripAt(now)
-	if !p.Works || !p.Report.Present || roundTrip <= c.intervals(fastRoundTripIntervals) {
-		return 0
-	}
-
-	// If the votes have not excluded a peer soon after its probation began, it stays.
-	stays := p.onProbation && now.Sub(p.probationBeganAt) > c.intervals(bucketIntervals)
-	mayBeExcluded := p.lateTime > 0 && !stays
-	if mayBeExcluded || c.pause >= roundTrip/2 { // after a pause, old echoes only look like a long round trip
-		return min(roundTrip, c.intervals(shortExtraLeaseIntervals))
-	}
-	return min(roundTrip, c.intervals(maxExtraLeaseIntervals))
-}
-
-// probeSchedule spaces the probes of this node's disks.
-type probeSchedule struct {
-	gap       time.Duration   // the time between the last probe and the next; zero while no probes are needed
-	idleSince cluster.Instant // when the disks last had work
-
-	commitIsLate bool // see Measurements.CommitIsLate
-}
-
-// ShouldProbeDisks reports whether the caller must now begin to time a write to the data directory and a request to each
-// device. isBusy means that the last probe or a View is still being stored. Call it after Check.
-func (c *Core) ShouldProbeDisks(now cluster.Instant, isBusy bool) bool {
-	// The probes begin before a delay counts as late, so that their results arrive in time for the comparison. A slow
-	// acknowledgement may be a replica that waits for its device.
-	threshold := c.Limit() / 2
-	isSlow := func(p *peer) bool {
-		return p.Works && (p.Report.DiskDelay > threshold || max(p.ackDelay, p.Report.AckDelay) > 2*threshold)
-	}
-
-	// If shared storage stalls, the node that probes first must not be compared with the others' earlier results.
-	isPullingAhead := func(p *peer) bool {
-		return p.Works && !p.onProbation && p.Report.DiskDelay > max(c.Limit(), c.diskDelay*outlierFactor/2)
-	}
-
-	s := &c.probes
-	if slices.ContainsFunc(c.peers, isPullingAhead) {
-		s.gap = min(s.gap, c.cfg.Interval)
-	}
-
-	switch {
-	case c.diskDelay <= threshold && !s.commitIsLate && !slices.ContainsFunc(c.peers, isSlow):
-		s.gap = 0
-	case isBusy:
-		s.idleSince = now
-	case now.Sub(s.idleSince) >= s.gap:
-		s.gap = min(max(2*s.gap, c.cfg.Interval), c.intervals(maxProbeGapIntervals))
-		s.idleSince = now
-		return true
-	}
-	return false
 }

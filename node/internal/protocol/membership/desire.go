@@ -15,12 +15,16 @@ type pendingChange struct {
 	since        cluster.Instant // when the need arose, or the current burst of changes began
 	lastChangeAt cluster.Instant // when the desired members last changed
 	hasNewMember bool            // at least one desired member is not in the current View
+	dropsPeer    bool            // a member that this node hears is not desired, as after the failure of another link
 }
 
 // proposalDueAt returns the time at which the proposal stops waiting for further changes.
 func (p *pendingChange) proposalDueAt() cluster.Instant {
 	quiet := proposalDelayAfterLeave
-	if p.hasNewMember {
+	switch {
+	case p.dropsPeer:
+		quiet = proposalDelayAfterLinkFailure
+	case p.hasNewMember:
 		quiet = proposalDelayAfterJoin
 	}
 	return min(p.lastChangeAt.Add(quiet), p.since.Add(maxProposalDelay))
@@ -75,6 +79,9 @@ func (c *Core) updatePendingChange(now cluster.Instant) {
 			c.change.hasNewMember = true
 		}
 	}
+	c.change.dropsPeer = needsView && c.view != nil && slices.ContainsFunc(c.peers, func(p Peer) bool {
+		return c.view.Has(p.Member.Node, p.Member.Inc) && !c.isDesiredMember(p.Member.Node)
+	})
 }
 
 // sameConnectivity reports whether a and b are equal in all fields that computeDesiredMembers reads.

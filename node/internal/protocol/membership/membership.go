@@ -81,6 +81,9 @@ const (
 	proposalDelayAfterLeave = 30 * time.Millisecond
 	proposalDelayAfterJoin  = 50 * time.Millisecond
 	maxProposalDelay        = 200 * time.Millisecond
+	// A node that returns from an outage hears its peers one by one, within a heartbeat interval. Until then, the last of
+	// its links seems broken, and the proposal might drop the healthy end.
+	proposalDelayAfterLinkFailure = 150 * time.Millisecond
 	// roundTimeout limits each of the two phases of a round. It doubles with each consecutive
 	// timeout, at most maxTimeoutDoublings times. Overloaded machines need more than 100 ms, and
 	// rounds that always time out would exclude every node in turn. A reply that arrives after its
@@ -88,7 +91,8 @@ const (
 	roundTimeout               = 100 * time.Millisecond
 	maxTimeoutDoublings        = 3
 	maxDoublingsAfterLateReply = 5
-	// A proposer that blames no member has no other way to end a freeze, so it waits longer than the longest lease.
+	// A proposer that blames no member has no other way to end a freeze, so it waits longer than the longest lease. Its
+	// timeout doubles twice after a late reply.
 	maxDoublingsOfSlowProposer = 7
 	// After a failed round, the proposer waits for a random time between backoffMin and
 	// backoffMax, so that two proposers do not preempt each other forever.
@@ -134,6 +138,9 @@ type Host interface {
 	IsStoring() bool
 	// MayBeSlow reports whether this node's own links or CPU could be the reason for a missing reply.
 	MayBeSlow() bool
+	// ExtraWait returns how much longer than a phase's timeout the reply of n may take, because n or this node is slow
+	// but cannot be excluded.
+	ExtraWait(n cluster.NodeID) time.Duration
 }
 
 // State holds the ballots and Views that a node persists, and passes to New after a restart.
@@ -434,7 +441,7 @@ func (c *Core) nextProposalAt() cluster.Instant {
 	if c.round != nil || !c.change.active || !c.isPrincipal() || c.hasDuplicateProcess() || c.withdrawn {
 		return cluster.Never
 	}
-	if c.isInstalling() {
+	if c.isInstalling() || c.wouldSplitOffInError() {
 		return cluster.Never
 	}
 	at := max(c.change.proposalDueAt(), c.retryAt)
@@ -450,6 +457,12 @@ func (c *Core) nextProposalAt() cluster.Instant {
 		at = max(at, c.startedAt.Add(formerMembersWait))
 	}
 	return at
+}
+
+// wouldSplitOffInError reports whether the desired members are a minority of the nodes that this node hears, possibly because
+// it has not caught up with their heartbeats. Its View would serve outdated records, and the others would need it for a merge.
+func (c *Core) wouldSplitOffInError() bool {
+	return 2*len(c.desiredMembers) < 1+len(c.peers) && c.host.MayBeSlow()
 }
 
 // isInstalling reports whether the caller has yet to install the current View. The node must not freeze until then:

@@ -13,9 +13,11 @@ import (
 
 // host is a fake Host. It counts the calls of Freeze, and grants holds the end of each node's lease.
 type host struct {
-	freezes int
-	pad     int // bytes added to a report
-	grants  map[cluster.NodeID]cluster.Instant
+	freezes    int
+	pad        int // bytes added to a report
+	grants     map[cluster.NodeID]cluster.Instant
+	extraWaits map[cluster.NodeID]time.Duration
+	mayBeSlow  bool
 }
 
 func (h *host) Freeze(k cluster.ViewKey, _ []cluster.Member) []byte {
@@ -23,9 +25,10 @@ func (h *host) Freeze(k cluster.ViewKey, _ []cluster.Member) []byte {
 	return append([]byte(k.String()), make([]byte, h.pad)...)
 }
 
-func (h *host) IsStoring() bool                  { return false }
-func (h *host) MayBeSlow() bool                  { return false }
-func (h *host) IsPortClosed(cluster.NodeID) bool { return false }
+func (h *host) IsStoring() bool                          { return false }
+func (h *host) ExtraWait(n cluster.NodeID) time.Duration { return h.extraWaits[n] }
+func (h *host) MayBeSlow() bool                          { return h.mayBeSlow }
+func (h *host) IsPortClosed(cluster.NodeID) bool         { return false }
 
 func (h *host) GrantedLeaseExpiry(n cluster.NodeID, _ cluster.Incarnation) cluster.Instant {
 	return h.grants[n]

@@ -19,6 +19,7 @@ type round struct {
 	acceptSent  bool            // Accept has been sent
 	acceptances []*reply
 	deadline    cluster.Instant // when the current phase times out
+	extendedBy  time.Duration   // the part of Host.ExtraWait that the current phase has used
 	commitAt    cluster.Instant // when to commit; zero until all members have accepted
 }
 
@@ -116,6 +117,7 @@ func (c *Core) sendAccepts(now cluster.Instant) {
 	}
 
 	r.acceptSent = true
+	r.extendedBy = 0
 	r.deadline = now.Add(c.phaseTimeout())
 	for i, m := range r.members {
 		if m.Node != c.self.Node {
@@ -250,6 +252,10 @@ func (c *Core) expireRound(now cluster.Instant) {
 		}
 	}
 
+	if r.extendsDeadline(now, missing, c.host.ExtraWait) {
+		return
+	}
+
 	// If most members miss a round, this node is the slow one, or all are. A slow node must not exclude others.
 	blamesMembers := 2*len(missing) <= len(r.members) && !c.host.MayBeSlow()
 	if blamesMembers {
@@ -265,11 +271,23 @@ func (c *Core) expireRound(now cluster.Instant) {
 		limit = maxDoublingsAfterLateReply
 	case c.sawLateReply:
 		limit = maxDoublingsOfSlowProposer
+		c.timeoutDoublings++ // the members stay frozen, and each failed round adds to the backlog
 	}
 	c.timeoutDoublings = min(c.timeoutDoublings+1, limit)
 	c.sawLateReply = false
 
 	c.abortRound(now, c.randomBackoff())
+}
+
+// extendsDeadline gives the phase more time if all the missing members may still reply, and reports whether it has.
+func (r *round) extendsDeadline(now cluster.Instant, missing []cluster.NodeID, extraWait func(cluster.NodeID) time.Duration) bool {
+	isOverdue := func(n cluster.NodeID) bool { return r.extendedBy >= extraWait(n) }
+	if len(missing) == 0 || slices.ContainsFunc(missing, isOverdue) {
+		return false
+	}
+	r.extendedBy += roundTimeout
+	r.deadline = now.Add(roundTimeout)
+	return true
 }
 
 // abortOnChange aborts the round without a backoff if a proposed member has left. It also aborts if

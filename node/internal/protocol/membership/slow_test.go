@@ -220,3 +220,81 @@ func TestAHungNodeIsExcludedHoweverLongItsLeasesAre(t *testing.T) {
 		}
 	}
 }
+
+func TestOneRoundWaitsForANeededNode(t *testing.T) {
+	for delay := time.Second; delay < 10*time.Second; delay += 2 * time.Second {
+		n := newSlowNetwork(t, 3, func(to cluster.NodeID) time.Duration {
+			if to == 1 {
+				return delay
+			}
+			return 0
+		})
+		principal := n.cores[2]
+		principal.host.(*host).extraWaits = map[cluster.NodeID]time.Duration{1: 10 * time.Second}
+		want := principal.View().Key.Counter + 1
+		principal.Recluster(n.now)
+		n.run(time.Minute)
+
+		if got := principal.View(); !agree(n.cores) || got.Key.Counter != want {
+			t.Errorf("messages are %v late: the View is %v, want all nodes in View %d", delay, got, want)
+		}
+	}
+}
+
+func TestAHungNodeIsExcludedDespiteAnExtraWait(t *testing.T) {
+	f := func(needed cluster.NodeID, within time.Duration) {
+		t.Helper()
+		n := newSlowNetwork(t, 4, func(to cluster.NodeID) time.Duration {
+			if to == 1 {
+				return time.Hour
+			}
+			return 0
+		})
+		principal := n.cores[3]
+		principal.host.(*host).extraWaits = map[cluster.NodeID]time.Duration{needed: 10 * time.Second}
+		principal.Recluster(n.now)
+		n.run(within)
+
+		if v := principal.View(); v.Index(1) >= 0 {
+			t.Errorf("node%d is needed: the View is %v after %v, want one without the hung node1", needed, v, within)
+		}
+	}
+	f(2, 4*time.Second)
+	f(1, time.Minute)
+}
+
+// After a pause, a node first reads the old heartbeats in which the others said that they do not hear it.
+func TestANodeThatMayBeSlowDoesNotSplitOffFromNodesThatItHears(t *testing.T) {
+	cores, hosts, now := formCluster(t, 3)
+	c := cores[0]
+	hosts[0].mayBeSlow = true
+	c.SetPeers(now, mesh(1, 2, 3))
+	c.Tick(now + second)
+	if v := c.View(); len(v.Members) != 3 {
+		t.Errorf("the node has formed %v while it may be slow", v)
+	}
+
+	hosts[0].mayBeSlow = false
+	c.Tick(now + 2*second)
+	if v := c.View(); len(v.Members) != 1 {
+		t.Errorf("the View is %v, want one of the node alone", v)
+	}
+}
+
+func TestALinkThatRecoversWithinAHeartbeatCausesNoRound(t *testing.T) {
+	cores, _, now := formCluster(t, 3)
+	principal := cores[2]
+	before := principal.RoundsProposed()
+	broken := mesh(3, 1, 2, 3)
+	broken[1].HeardNodes = []cluster.NodeID{3}
+	principal.SetPeers(now, broken)
+
+	principal.Tick(now.Add(110 * time.Millisecond))
+	if principal.RoundsProposed() != before {
+		t.Error("a round has begun before node2 could hear the next heartbeat of node1")
+	}
+	principal.Tick(now.Add(maxProposalDelay))
+	if principal.RoundsProposed() == before {
+		t.Error("no round has begun, although the link stays broken")
+	}
+}

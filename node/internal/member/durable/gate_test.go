@@ -1,0 +1,39 @@
+package durable
+
+import (
+	"testing"
+	"time"
+
+	"headroom/node/cluster"
+)
+
+type positions struct{ log, durable uint64 }
+
+func (p *positions) LogPosition() uint64     { return p.log }
+func (p *positions) DurablePosition() uint64 { return p.durable }
+
+func TestADeviceIsStalledOnlyWhileResponsesWaitWithoutProgress(t *testing.T) {
+	store := &positions{log: 10}
+	g := NewGate(store)
+	var now cluster.Instant
+	check := func(state string, want time.Duration) {
+		t.Helper()
+		now = now.Add(time.Second)
+		if got := g.StalledFor(now); got != want {
+			t.Errorf("%s: StalledFor() = %v, want %v", state, got, want)
+		}
+	}
+	check("no response waits", 0)
+
+	g.Hold(func(bool) {})
+	check("a response waits", time.Second)
+	check("it still waits", 2*time.Second)
+
+	store.durable = 5
+	check("an earlier write is durable", 0)
+	check("the next one is not", time.Second)
+
+	store.durable = 10
+	g.Release()
+	check("the response is sent", 0)
+}
