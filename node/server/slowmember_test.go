@@ -74,10 +74,7 @@ type slowResult struct {
 
 // TestASlowNodeCostsNoMoreThanADeadOne runs whole nodes and the SDK in virtual time, with the default timeouts.
 func TestASlowNodeCostsNoMoreThanADeadOne(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
-	testmark.SkipUnderRace(t)
+	skipSlowCluster(t)
 
 	table := "| nodes | calls that fail, AP / strong | p99 latency, AP / strong | view changes, AP / strong |\n|---|--:|--:|--:|\n"
 	for _, c := range slowCases {

@@ -212,7 +212,8 @@ func (n *Node) RunControlPlane(now cluster.Instant) (next cluster.Instant) {
 // renewLease publishes the lease's expiry. If the node has just regained its lease, the parked
 // requests run immediately.
 func (n *Node) renewLease() {
-	until := n.control.heartbeat.LeaseExpiry(n.control.membership.View())
+	until, ordinaryUntil := n.control.heartbeat.LeaseExpiries(n.control.membership.View())
+	n.ordinaryExpiry.Store(int64(ordinaryUntil))
 	now := n.host.Now()
 	isOutOfService := n.withdrawn.Load() || n.Records()[n.id].IsRemoved() || !n.control.liveness.MayServe(now)
 	isOutOfService = isOutOfService || now < n.disputedUntil

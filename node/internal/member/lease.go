@@ -21,6 +21,7 @@ type lease struct {
 	clock *nodetime.Clock
 
 	leaseExpiry     atomic.Int64 // the cluster.Instant until which this node may serve
+	ordinaryExpiry  atomic.Int64 // the same without wire.Liveness.ExtraLease
 	wallClockOffset atomic.Int64 // nanoseconds by which the wall clock was ahead of the monotonic one at the last ResetSleepBaseline
 }
 
@@ -33,6 +34,12 @@ func (l *lease) setLeaseExpiry(now, until cluster.Instant) (regained bool) {
 // isLeasedAt reports whether the lease lasts beyond now. Unlike Now, it does not check whether the machine has slept.
 func (l *lease) isLeasedAt(now cluster.Instant) bool {
 	return cluster.Instant(l.leaseExpiry.Load()) > now
+}
+
+// hasOrdinaryLease reports whether the lease would be valid without the extra time that slow nodes get and grant. That time
+// can outlast a restart of its grantor, which forgets the grant and may then give another View a majority.
+func (l *lease) hasOrdinaryLease() bool {
+	return cluster.Instant(l.ordinaryExpiry.Load()) > l.host.Now()
 }
 
 // DropLease releases the lease until the control plane renews it. It may be called from any goroutine, even while the

@@ -40,16 +40,18 @@ func (s strongNamespace) Leave(why string) {
 // newVotes creates this node's voting state for a strong-consistency namespace.
 func (ns *Namespace) newVotes() *quorum.Votes {
 	c := quorum.Config{
-		Self:       ns.n.id,
-		Name:       ns.cfg.Name,
-		ID:         ns.id,
-		RF:         ns.cfg.RF,
-		LeaseReads: ns.cfg.LeaseReads,
-		Dir:        ns.cfg.VotesDir,
-		Namespace:  strongNamespace{ns},
-		Host:       ns.n.host,
-		Rand:       ns.n.cfg.Rand,
-		Log:        ns.n.log,
+		Self:      ns.n.id,
+		Name:      ns.cfg.Name,
+		ID:        ns.id,
+		RF:        ns.cfg.RF,
+		Dir:       ns.cfg.VotesDir,
+		Namespace: strongNamespace{ns},
+		Host:      ns.n.host,
+		Rand:      ns.n.cfg.Rand,
+		Log:       ns.n.log,
+	}
+	if ns.cfg.LeaseReads {
+		c.HasLease = ns.n.hasOrdinaryLease
 	}
 	if ns.cfg.CommitToDevice {
 		c.Gate = ns.DurabilityGate

@@ -50,19 +50,19 @@ type Namespace interface {
 	Leave(why string)
 }
 
-// Config configures the Votes of a namespace. Only LeaseReads and Gate are optional.
+// Config configures the Votes of a namespace. Only HasLease and Gate are optional.
 type Config struct {
-	Self       cluster.NodeID
-	Name       string        // the namespace's name
-	ID         uint8         // the namespace's position on this node
-	RF         int           // the replication factor
-	LeaseReads bool          // reads rely on the lease, and need no confirmation
-	Gate       *durable.Gate // if not nil, reads also wait until their records are durable
-	Dir        disk.Dir      // holds the votes file
-	Namespace  Namespace
-	Host       Host
-	Rand       func() *rand.Rand // returns a new source at each call
-	Log        *slog.Logger
+	Self      cluster.NodeID
+	Name      string        // the namespace's name
+	ID        uint8         // the namespace's position on this node
+	RF        int           // the replication factor
+	HasLease  func() bool   // see barrier.Config
+	Gate      *durable.Gate // if not nil, reads also wait until their records are durable
+	Dir       disk.Dir      // holds the votes file
+	Namespace Namespace
+	Host      Host
+	Rand      func() *rand.Rand // returns a new source at each call
+	Log       *slog.Logger
 }
 
 // Votes holds this node's voting state for one strong-consistency namespace. Only the control plane may call its methods,
@@ -83,7 +83,7 @@ type Votes struct {
 func New(cfg Config) *Votes {
 	// A frame ID has 56 bits for the round's number (see Barrier.sendQuery). Starting with 55 bits lets the number
 	// grow.
-	core := barrier.New(barrier.Config{Self: cfg.Self, LeaseReads: cfg.LeaseReads, Seq: cfg.Rand().Uint64() >> 9, Clock: cfg.Host})
+	core := barrier.New(barrier.Config{Self: cfg.Self, HasLease: cfg.HasLease, Seq: cfg.Rand().Uint64() >> 9, Clock: cfg.Host})
 	return &Votes{cfg: cfg, Barrier: Barrier{host: cfg.Host, gate: cfg.Gate, namespaceID: cfg.ID, core: core}}
 }
 

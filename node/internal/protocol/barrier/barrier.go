@@ -37,9 +37,9 @@ const (
 // Config configures a Core.
 type Config struct {
 	Self cluster.NodeID
-	// LeaseReads lets reads rely on the node's lease instead of a majority's confirmation, so that no
-	// response waits.
-	LeaseReads bool
+	// HasLease, if not nil, lets reads rely on the node's lease instead of a majority's confirmation. No response waits
+	// while it returns true.
+	HasLease func() bool
 	// Seq is the initial value of the round counter. It is random, so that replies to an earlier process
 	// match no round.
 	Seq uint64
@@ -125,7 +125,7 @@ func (c *Core) Hold(r RespondFunc) (HoldResult, Query) {
 	switch {
 	case c.view.IsZero() || c.waitingCount >= maxWaitingResponses:
 		return Rejected, Query{}
-	case c.cfg.LeaseReads || c.isMajority(nil):
+	case c.isMajority(nil), c.cfg.HasLease != nil && c.cfg.HasLease():
 		return Confirmed, Query{}
 	case planted.Is(planted.StaleConfirmationUsed) && len(c.rounds) == 0 && c.isMajority(c.lastVotes):
 		return Confirmed, Query{}
@@ -181,7 +181,7 @@ func (c *Core) Tick() (resend []Query, busy bool) {
 // Quorum returns the View and the fastest voters that form a majority with this node. The list is
 // empty if the Core is closed, if no confirmation is needed, or if there is no majority.
 func (c *Core) Quorum() (cluster.ViewKey, []cluster.NodeID) {
-	if c.view.IsZero() || c.cfg.LeaseReads {
+	if c.view.IsZero() || c.cfg.HasLease != nil {
 		return cluster.ViewKey{}, nil
 	}
 	for n := range len(c.otherVoters) + 1 {

@@ -60,7 +60,8 @@
 //
 // The proposer does not wait for a process that has exited. A closed port counts as proof of that, although a
 // firewall can imitate one; detectFirewall describes the defense and the gaps that remain. A restarted process has
-// forgotten its grants, so it does not count as one of the other members.
+// forgotten its grants, so it does not count as one of the other members. Extra time can outlast a restart, so strong
+// consistency never relies on it (LeaseExpiries).
 //
 // Start reading at Core, then Receive (receive.go), Tick and detectFailures (detect.go), and
 // buildHeartbeatFor (send.go).
@@ -209,8 +210,9 @@ type peer struct {
 	grantedLeaseStart cluster.Instant
 	// The peer has granted this node a lease in the View leaseView. It starts at leaseStart, the send
 	// time of the newest heartbeat that the peer echoed in that View, plus any wire.Liveness.ExtraLease.
-	leaseView  cluster.ViewKey
-	leaseStart cluster.Instant
+	leaseView          cluster.ViewKey
+	leaseStart         cluster.Instant
+	ordinaryLeaseStart cluster.Instant // leaseStart without the extra time
 
 	// clock is the peer's clock reading at the zero of this node's monotonic clock. Its Status comes
 	// from the newest heartbeat. Its times are valid only if hasClockReading is set.
@@ -506,16 +508,22 @@ func (c *Core) heardByOthers(p *peer) bool {
 // holds no lease, even as the only member. Compare the result with the clock after reading the record,
 // because the process may be paused between an earlier check and the read.
 func (c *Core) LeaseExpiry(v *cluster.View) cluster.Instant {
+	until, _ := c.LeaseExpiries(v)
+	return until
+}
+
+// LeaseExpiries is like LeaseExpiry, and also returns the expiry without any wire.Liveness.ExtraLease.
+func (c *Core) LeaseExpiries(v *cluster.View) (until, ordinaryUntil cluster.Instant) {
 	if v == nil || c.view == nil || v.Key != c.view.Key || !v.Has(c.self.Node, c.self.Inc) {
-		return 0
+		return 0, 0
 	}
 	if c.frozen || c.isDuplicate() || c.clock.Withdrawn() {
-		return 0
+		return 0, 0
 	}
 
 	// A majority of grants would not be enough: any subset of the members can form the next View, and
 	// it waits only for its own grants.
-	until := cluster.Never
+	until, ordinaryUntil = cluster.Never, cluster.Never
 	for i := range v.Members {
 		m := &v.Members[i]
 		if m.Node == c.self.Node {
@@ -523,11 +531,12 @@ func (c *Core) LeaseExpiry(v *cluster.View) cluster.Instant {
 		}
 		p := c.findPeer(m.Node)
 		if p == nil || p.member.Inc != m.Inc || p.leaseView != v.Key {
-			return 0
+			return 0, 0
 		}
 		until = min(until, p.leaseStart.Add(c.cfg.Lease))
+		ordinaryUntil = min(ordinaryUntil, p.ordinaryLeaseStart.Add(c.cfg.Lease))
 	}
-	return until
+	return until, ordinaryUntil
 }
 
 // GrantedLeaseExpiry returns when the lease that this node has granted to incarnation inc of node n

@@ -87,9 +87,11 @@ func sameDecisions(a, b *wire.Liveness) bool {
 }
 
 // extraWait returns the time that is added to the timeout of p. It ends when a third node suspects p, so that a slow
-// node confirms the failure of a healthy one as soon as usual.
+// node confirms the failure of a healthy one as soon as usual. It also ends when another member is lost, because no node serves
+// until the next View, which would wait for p.
 func (c *Core) extraWait(p *peer) time.Duration {
-	if p.extraWait == 0 || slices.ContainsFunc(c.peers, p.isSuspectedBy) {
+	isLostMember := func(q *peer) bool { return !q.heard && c.view != nil && c.view.Has(q.member.Node, q.member.Inc) }
+	if p.extraWait == 0 || slices.ContainsFunc(c.peers, p.isSuspectedBy) || slices.ContainsFunc(c.peers, isLostMember) {
 		return 0
 	}
 	return p.extraWait

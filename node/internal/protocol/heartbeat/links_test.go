@@ -47,6 +47,27 @@ func TestTheExtraWaitLastsUntilAnotherNodeSuspectsThePeer(t *testing.T) {
 	}
 }
 
+func TestTheExtraWaitEndsWhenAnotherMemberIsLost(t *testing.T) {
+	b := newBus(t)
+	observer := b.add(1, 1, "a", "c")
+	v := &cluster.View{Members: []cluster.Member{b.add(3, 1, "c").self, b.add(2, 1, "b", "c").self, observer.self}}
+	b.run(time.Second)
+	observer.SetView(b.now, v, false)
+	observer.SetLiveness(b.now, fixedLiveness{extraWait: time.Minute})
+
+	b.mute["b"], b.mute["c"] = true, true
+	b.run(2 * time.Second)
+	if got := ids(observer); len(got) != 2 {
+		t.Fatalf("the peers are %v during the wait, want both", got)
+	}
+
+	observer.Exclude(b.now, 2, 1)
+	b.run(time.Millisecond)
+	if got := ids(observer); len(got) != 0 {
+		t.Errorf("the peers are %v after the loss of node2, want none", got)
+	}
+}
+
 // Whatever a grantor reports, the holder's lease must end before the time that the grantor would give the next proposer.
 func TestAHolderNeverOutlastsItsGrant(t *testing.T) {
 	b := newBus(t)
@@ -71,6 +92,9 @@ func TestAHolderNeverOutlastsItsGrant(t *testing.T) {
 
 	if left := f(wire.Liveness{ExtraLease: 2 * time.Second}, time.Second); left < 2*time.Second {
 		t.Errorf("%v are left of a lease with two extra seconds", left)
+	}
+	if _, ordinary := holder.LeaseExpiries(v); ordinary <= b.now || ordinary.Sub(b.now) > holder.LeaseDuration() {
+		t.Errorf("%v are left of the same lease without its extra time", ordinary.Sub(b.now))
 	}
 	if left := f(wire.Liveness{}, 3*time.Second); left <= 0 || left > holder.LeaseDuration() {
 		t.Errorf("%v are left of an ordinary lease", left)

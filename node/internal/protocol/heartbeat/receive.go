@@ -257,14 +257,15 @@ func (c *Core) renewLease(now cluster.Instant, p *peer, m *wire.Heartbeat) {
 
 	if p.leaseView != c.view.Key {
 		p.leaseView = c.view.Key
-		p.leaseStart = 0
+		p.leaseStart, p.ordinaryLeaseStart = 0, 0
 	}
 
 	// The lease counts from the send time. Counted from now, a delayed echo would extend it beyond the
 	// expiry that p has recorded.
 	p.leaseStart = max(p.leaseStart, m.EchoSentAt.Add(m.Liveness.ExtraLease))
+	p.ordinaryLeaseStart = max(p.ordinaryLeaseStart, m.EchoSentAt)
 	if planted.Is(planted.LeaseCountsFromReceipt) {
-		p.leaseStart = now
+		p.leaseStart, p.ordinaryLeaseStart = now, now
 	}
 }
 

@@ -162,7 +162,7 @@ func (c *Core) watchLostMajority(now cluster.Instant) {
 // trackAdmission maintains admittedAt, which SetView resets.
 func (p *peer) trackAdmission(now cluster.Instant) {
 	switch {
-	case !p.heard:
+	case !p.Works:
 		p.admittedAt = 0
 	case p.admittedAt == 0 && !p.excluded && !p.Withdrawn:
 		p.admittedAt = now
@@ -237,7 +237,7 @@ func (c *Core) vote(now cluster.Instant) {
 
 	// A narrow link may show only in the View change that admits its node. The peers on probation follow below.
 	for _, p := range c.peers {
-		isSlowToJoin := !p.onProbation && now < p.slowToJoinUntil
+		isSlowToJoin := p.Report.Present && !p.onProbation && now < p.slowToJoinUntil
 		p.isNeeded = isSlowToJoin && !c.cfg.CanSpare([]cluster.NodeID{p.Peer.Node})
 	}
 

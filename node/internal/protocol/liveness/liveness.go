@@ -53,7 +53,7 @@
 //	 70 s  The link is congested again, and node 2 is excluded. This time it must be healthy for 24 s.
 //
 // Invariant: no decision here affects safety. An exclusion is an ordinary View change, and the grantor of a longer lease
-// reports it to the next proposer like any other.
+// reports it to the next proposer like any other. A grantor that restarts cannot, so strong consistency ignores the extra time.
 //
 // Start reading at Core.Check.
 package liveness

@@ -22,6 +22,8 @@ type condition struct {
 	lossIn     float64        // the fraction of the heartbeats to it that are lost
 	behind     bool           // its View is older than that of the others
 	silent     bool           // no heartbeat passes
+	deaf       bool           // no heartbeat reaches it
+	alone      bool           // it has committed a View of its own
 	paused     bool           // its process does not run
 }
 
@@ -61,7 +63,7 @@ func (tc *testCluster) start(i int, inc cluster.Incarnation) {
 
 func (tc *testCluster) hears(i, j int) bool {
 	a, b := tc.conditions[i], tc.conditions[j]
-	return !a.silent && !b.silent && !b.paused
+	return !a.silent && !a.deaf && !b.silent && !b.paused
 }
 
 func (tc *testCluster) run(d time.Duration) {
@@ -91,7 +93,7 @@ func (tc *testCluster) measure(i int) *Measurements {
 			continue
 		}
 		roundTrip := own.link + tc.conditions[j].link
-		m.Links = append(m.Links, Link{Peer: peer.cfg.Self, Works: true, IsAhead: own.behind,
+		m.Links = append(m.Links, Link{Peer: peer.cfg.Self, Works: !tc.conditions[j].deaf, IsAhead: own.behind || tc.conditions[j].alone,
 			EchoAge: roundTrip + interval, RoundTrip: roundTrip, Loss: max(tc.conditions[j].loss, own.lossIn),
 			Report: peer.ReportFor(tc.cores[i].cfg.Self.Node)})
 		if id := peer.cfg.Self.Node; own.acksFrom == 0 || own.acksFrom == id {
@@ -516,6 +518,41 @@ func TestTheTimeUntilAReturnGrowsWithEachRelapse(t *testing.T) {
 	f(condition{loss: 0.6}, 3*time.Second, 24*time.Second)
 	f(condition{lossIn: 0.6}, 192*time.Second)
 	f(condition{acks: time.Second}, 192*time.Second, 10*time.Minute)
+}
+
+func TestAViewOfItsOwnCountsAsOneDrop(t *testing.T) {
+	tc := newTestCluster(3)
+	for relapse, want := range []time.Duration{0, 3 * time.Second, 24 * time.Second} {
+		tc.conditions[1] = condition{deaf: true, alone: true}
+		tc.run(5 * interval)
+		if got := tc.timeUntilMember(1); got < want || got > want+4*interval {
+			t.Errorf("relapse %d: the node returns after %v, want %v", relapse, got, want)
+		}
+
+		for _, c := range tc.cores { // the View that ends the split
+			c.SetView(tc.now, tc.view, noneHasLeft)
+		}
+	}
+}
+
+func TestAReturnThatIsNeverCommittedCountsAsADrop(t *testing.T) {
+	tc := newTestCluster(3)
+	tc.conditions[1].disk = time.Second
+	tc.run(2 * time.Second)
+
+	// The probation ends, but the node is slow again before it has stored the View.
+	tc.conditions[1], tc.keepsView = condition{}, true
+	tc.run(4 * time.Second)
+	tc.conditions[1].disk = time.Second
+	tc.run(time.Second)
+	for _, i := range []int{0, 2} {
+		tc.cores[i].SetView(tc.now, tc.view, noneHasLeft)
+	}
+
+	tc.keepsView = false
+	if got, want := tc.timeUntilMember(1), 24*time.Second; got < want {
+		t.Errorf("the node returns after %v, want %v", got, want)
+	}
 }
 
 func TestARestartedNodeReturnsAtOnce(t *testing.T) {

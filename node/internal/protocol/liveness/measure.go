@@ -64,7 +64,8 @@ func (c *Core) measureLink(now cluster.Instant, p *peer) {
 		p.failedAt = now
 	}
 
-	delay := max(c.heartbeatDelay(p), p.ackDelay, p.Report.AckDelay)
+	// A replica may wait for the running flush and its own before it acknowledges. Disks are compared separately.
+	delay := max(c.heartbeatDelay(p), p.ackDelay-2*p.Report.DiskDelay, p.Report.AckDelay-2*c.diskDelay)
 	p.linkDelay = min(delay, now.Sub(p.failedAt))
 
 	// The finding lasts for a round trip, so that a peer near the limit does not come and go.

@@ -53,8 +53,8 @@ func (c *Core) areMostPeersWaiting() bool {
 // extraLeaseFor returns the time to add to the leases that this node grants to p. A lease counts from the start of the round
 // trip that obtains it, so it would otherwise expire before it arrives.
 func (c *Core) extraLeaseFor(now cluster.Instant, p *peer) time.Duration {
-	// The peers need these grants to serve through this node's stalls. That delays no failover, because a lease ends with
-	// the shortest grant.
+	// The peers need these grants to serve through this node's stalls. A lease ends with the shortest grant, so that
+	// delays the failover of a peer only if no other member remains.
 	if c.isWaitedFor {
 		return c.intervals(maxExtraLeaseIntervals)
 	}

@@ -93,3 +93,18 @@ func TestANeededNodeIsWaitedForAfterASlowJoin(t *testing.T) {
 	f(6*time.Second, []cluster.NodeID{2}, longestWait)
 	f(6*time.Second, nil, 0)
 }
+
+func TestAnOutageInOneDirectionIsNoSlowJoin(t *testing.T) {
+	tc := newTestCluster(3)
+	tc.needed = []cluster.NodeID{2}
+	tc.conditions[1].silent = true
+	tc.run(time.Second)
+
+	tc.conditions[1], tc.keepsView = condition{deaf: true}, true
+	tc.run(time.Minute)
+	tc.conditions[1], tc.keepsView = condition{}, false
+	tc.run(time.Second)
+	if got := tc.cores[0].ExtraWait(2); got != 0 {
+		t.Errorf("the extra wait is %v, want none", got)
+	}
+}

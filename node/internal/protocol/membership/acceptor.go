@@ -19,6 +19,10 @@ func (c *Core) onPrepare(now cluster.Instant, from cluster.NodeID, m *wire.Prepa
 		return
 	}
 	c.raiseBallotCounter(m.Ballot)
+	if last, ok := c.lastReply.(*wire.Promise); ok && last.Ballot == m.Ballot {
+		c.send(from, last)
+		return
+	}
 
 	// If the link between two nodes fails, both may propose. A node that hears both follows only the one
 	// that it would choose itself. Otherwise the two would keep taking members from each other.
@@ -41,7 +45,8 @@ func (c *Core) onPrepare(now cluster.Instant, from cluster.NodeID, m *wire.Prepa
 	if c.round != nil && c.round.ballot != m.Ballot {
 		c.abortRound(now, c.randomBackoff())
 	}
-	c.send(from, &wire.Promise{Ballot: m.Ballot, View: c.viewKey(), Fences: c.buildLeaseFences(now, m.Members)})
+	c.lastReply = &wire.Promise{Ballot: m.Ballot, View: c.viewKey(), Fences: c.buildLeaseFences(now, m.Members)}
+	c.send(from, c.lastReply)
 }
 
 // mayJoinView reports whether this node's own state allows it to become a member of a new View.
@@ -61,7 +66,10 @@ func (c *Core) onAccept(now cluster.Instant, from cluster.NodeID, m *wire.Accept
 		return
 	}
 	if m.Ballot == c.acceptedBallot {
-		return // a duplicate; the connection is reliable, so one reply is enough
+		if last, ok := c.lastReply.(*wire.Accepted); ok && last.Ballot == m.Ballot {
+			c.send(from, last)
+		}
+		return
 	}
 	if c.isInstalling() {
 		c.send(from, &wire.Nack{Ballot: m.Ballot, Promised: c.promisedBallot}) // the proposer starts another round
@@ -73,7 +81,8 @@ func (c *Core) onAccept(now cluster.Instant, from cluster.NodeID, m *wire.Accept
 	c.frozenAt = now
 	payload := c.host.Freeze(m.Ballot, m.Members)
 	c.requestPersist()
-	c.send(from, &wire.Accepted{Ballot: m.Ballot, View: c.viewKey(), Fences: c.buildLeaseFences(now, m.Members), Payload: payload})
+	c.lastReply = &wire.Accepted{Ballot: m.Ballot, View: c.viewKey(), Fences: c.buildLeaseFences(now, m.Members), Payload: payload}
+	c.send(from, c.lastReply)
 }
 
 // buildLeaseFences lists the members of this node's View that the proposal excludes. For each, it gives the
@@ -166,6 +175,7 @@ func (c *Core) installView(now cluster.Instant, m *wire.Commit) {
 	c.view = &m.View
 	c.commitFrames = m.Split()
 	c.incomingCommit = partialCommit{}
+	c.lastReply = nil
 	c.history = append(slices.Clone(c.history), m.View.Key)
 	if n := len(c.history) - HistoryLen; n > 0 {
 		c.history = c.history[n:]

@@ -197,6 +197,9 @@ type Core struct {
 	highestCounter       uint64             // the highest counter seen in any ballot or View
 	commitFrames         []wire.ViewMessage // the frames that committed the current View, kept for resending
 	incomingCommit       partialCommit
+	// lastReply is the last Promise or Accepted, for a proposer that repeats its request. Its fences have become longer than
+	// necessary, which is safe.
+	lastReply wire.ViewMessage
 
 	peers              []Peer           // the nodes whose heartbeats arrive, ascending by ID
 	desiredMembers     []cluster.Member // the members that this node would propose; see computeDesiredMembers

@@ -81,7 +81,7 @@ func (c *Core) onPromise(now cluster.Instant, from cluster.NodeID, m *wire.Promi
 
 	r := c.round
 	i := r.memberIndex(from)
-	if i < 0 || m.Ballot != r.ballot || r.acceptSent {
+	if i < 0 || m.Ballot != r.ballot || r.promises[i] != nil {
 		return
 	}
 	r.promises[i] = &reply{receivedAt: now, view: m.View, leaseFences: m.Fences}
@@ -252,7 +252,7 @@ func (c *Core) expireRound(now cluster.Instant) {
 		}
 	}
 
-	if r.extendsDeadline(now, missing, c.host.ExtraWait) {
+	if c.extendPhase(now, missing) {
 		return
 	}
 
@@ -279,14 +279,26 @@ func (c *Core) expireRound(now cluster.Instant) {
 	c.abortRound(now, c.randomBackoff())
 }
 
-// extendsDeadline gives the phase more time if all the missing members may still reply, and reports whether it has.
-func (r *round) extendsDeadline(now cluster.Instant, missing []cluster.NodeID, extraWait func(cluster.NodeID) time.Duration) bool {
-	isOverdue := func(n cluster.NodeID) bool { return r.extendedBy >= extraWait(n) }
+// extendPhase gives the phase more time if all the missing members may still reply, and reports whether it has. The request
+// or its reply may have been lost with a connection, so the request is repeated at doubling intervals.
+func (c *Core) extendPhase(now cluster.Instant, missing []cluster.NodeID) bool {
+	r := c.round
+	isOverdue := func(n cluster.NodeID) bool { return r.extendedBy >= c.host.ExtraWait(n) }
 	if len(missing) == 0 || slices.ContainsFunc(missing, isOverdue) {
 		return false
 	}
-	r.extendedBy += roundTimeout
-	r.deadline = now.Add(roundTimeout)
+
+	var request wire.ViewMessage = &wire.Prepare{Ballot: r.ballot, Members: r.members}
+	if r.acceptSent {
+		request = &wire.Accept{Ballot: r.ballot, Members: r.members}
+	}
+	for _, n := range missing {
+		c.send(n, request)
+	}
+
+	extension := max(r.extendedBy, roundTimeout)
+	r.extendedBy += extension
+	r.deadline = now.Add(extension)
 	return true
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/wire"
 )
 
 // slowNetwork connects cores whose heartbeats arrive promptly, but whose messages wait in a queue,
@@ -241,6 +242,25 @@ func TestOneRoundWaitsForANeededNode(t *testing.T) {
 	}
 }
 
+func TestARoundRepeatsAMessageThatANeededNodeHasLost(t *testing.T) {
+	for _, kind := range []wire.Kind{wire.KindPrepare, wire.KindPromise, wire.KindAccept, wire.KindAccepted} {
+		cores, hosts, now := formCluster(t, 2)
+		hosts[1].extraWaits = map[cluster.NodeID]time.Duration{1: 10 * time.Second}
+		want, freezes := cores[1].View().Key.Counter+1, hosts[0].freezes+1
+		cores[1].Recluster(now)
+
+		now = now.Add(maxProposalDelay)
+		exchange(now, cores, func(_ cluster.NodeID, e Envelope) bool { return e.Msg.Kind() == kind })
+		exchange(now.Add(roundTimeout), cores, nil)
+		if got := cores[0].View(); !agree(cores) || got.Key.Counter != want {
+			t.Errorf("kind %d is lost: the View is %v after one timeout, want View %d", kind, got, want)
+		}
+		if hosts[0].freezes != freezes {
+			t.Errorf("kind %d is lost: the node has frozen %d times, want %d", kind, hosts[0].freezes, freezes)
+		}
+	}
+}
+
 func TestAHungNodeIsExcludedDespiteAnExtraWait(t *testing.T) {
 	f := func(needed cluster.NodeID, within time.Duration) {
 		t.Helper()
@@ -260,7 +280,7 @@ func TestAHungNodeIsExcludedDespiteAnExtraWait(t *testing.T) {
 		}
 	}
 	f(2, 4*time.Second)
-	f(1, time.Minute)
+	f(1, 70*time.Second)
 }
 
 // After a pause, a node first reads the old heartbeats in which the others said that they do not hear it.
