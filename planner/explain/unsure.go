@@ -154,5 +154,5 @@ func undecidedTargetsText(p *planfile.Plan) string {
 	if len(targets) == 0 {
 		return ""
 	}
-	return "The measurement is too noisy to confirm " + requirements.JoinList(targets) + "; noise adds no servers."
+	return "The measurement is too noisy to confirm " + requirements.JoinList(targets) + "; this doubt adds no servers."
 }
