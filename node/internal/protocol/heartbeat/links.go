@@ -10,14 +10,15 @@ import (
 
 // Link is the state of a heard peer, from which package liveness decides whether the peer is too slow.
 type Link struct {
-	Peer      wire.Process
-	Works     bool          // heartbeats pass in both directions
-	Withdrawn bool          // the peer has taken itself out of service
-	IsAhead   bool          // the peer has committed a newer View than this node
-	EchoAge   time.Duration // the time since this node sent the newest heartbeat that the peer has echoed
-	RoundTrip time.Duration // EchoAge when that echo first arrived
-	Loss      float64       // the fraction of the peer's recent heartbeats that were lost
-	Report    wire.Liveness // the peer's last report
+	Peer        wire.Process
+	Works       bool          // heartbeats pass in both directions
+	Withdrawn   bool          // the peer has taken itself out of service
+	IsAhead     bool          // the peer has committed a newer View than this node
+	EchoAge     time.Duration // the time since this node sent the newest heartbeat that the peer has echoed
+	RoundTrip   time.Duration // EchoAge when that echo first arrived
+	Loss        float64       // the fraction of the peer's recent heartbeats that were lost
+	LastingLoss float64       // the same over a longer time, and thus more precise
+	Report      wire.Liveness // the peer's last report
 }
 
 // linkState is the part of a peer's state that is kept for package liveness.
@@ -37,14 +38,15 @@ func (c *Core) EachLink(now cluster.Instant, f func(Link)) {
 		}
 		isSilent := p.isSuspect() || now.Sub(p.lastHeardAt) >= c.cfg.Timeout+c.extraWait(p)
 		f(Link{
-			Peer:      wire.Process{Node: p.member.Node, Inc: p.member.Inc},
-			Works:     !isSilent && c.peerHearsThisNode(p),
-			Withdrawn: p.clock.Withdrawn(),
-			IsAhead:   viewKeyOf(c.view).Less(p.view),
-			EchoAge:   now.Sub(p.echoedSentAt),
-			RoundTrip: p.roundTrip,
-			Loss:      p.arrivals.recentLossRate,
-			Report:    p.received,
+			Peer:        wire.Process{Node: p.member.Node, Inc: p.member.Inc},
+			Works:       !isSilent && c.peerHearsThisNode(p),
+			Withdrawn:   p.clock.Withdrawn(),
+			IsAhead:     viewKeyOf(c.view).Less(p.view),
+			EchoAge:     now.Sub(p.echoedSentAt),
+			RoundTrip:   p.roundTrip,
+			Loss:        p.arrivals.recentLossRate,
+			LastingLoss: p.arrivals.lossRate,
+			Report:      p.received,
 		})
 	}
 }

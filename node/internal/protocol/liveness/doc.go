@@ -24,7 +24,8 @@ package liveness
 //
 // # Further rules
 //
-//   - The loss of more than 55 % of a node's packets excludes it too, a little later than a delay does.
+//   - The loss of more than 55 % of a node's packets excludes it too, a little later than a delay does. So does a
+//     loss of more than 42 % that lasts for ten seconds or more.
 //   - If a vote excludes a node, the votes against the remaining nodes are counted again without it.
 //   - Ten minutes without a relapse reset the length of the probation.
 //   - An excluded node returns at once when the cluster needs its replica or its vote, or after 10 s if it hears no

@@ -94,14 +94,15 @@ func (c Cause) String() string { return [...]string{"network", "disk", "cpu"}[c]
 // Link is the state of a peer whose heartbeats arrive. It has the same fields as heartbeat.Link, so that the two types are
 // convertible.
 type Link struct {
-	Peer      wire.Process
-	Works     bool          // heartbeats pass in both directions
-	Withdrawn bool          // the peer has taken itself out of service
-	IsAhead   bool          // the peer has committed a newer View than this node
-	EchoAge   time.Duration // the time since this node sent the newest heartbeat that the peer has echoed
-	RoundTrip time.Duration // EchoAge when that echo first arrived
-	Loss      float64       // the fraction of the peer's recent heartbeats that were lost
-	Report    wire.Liveness // the peer's last report
+	Peer        wire.Process
+	Works       bool          // heartbeats pass in both directions
+	Withdrawn   bool          // the peer has taken itself out of service
+	IsAhead     bool          // the peer has committed a newer View than this node
+	EchoAge     time.Duration // the time since this node sent the newest heartbeat that the peer has echoed
+	RoundTrip   time.Duration // EchoAge when that echo first arrived
+	Loss        float64       // the fraction of the peer's recent heartbeats that were lost
+	LastingLoss float64       // the same over a longer time, and thus more precise
+	Report      wire.Liveness // the peer's last report
 }
 
 // Measurements is the input of Core.Check.
@@ -249,8 +250,10 @@ func (c *Core) ReportFor(n cluster.NodeID) wire.Liveness {
 		r.Excluded, r.AckDelay, r.ExtraLease = p.excluded, p.ackDelay, p.extraLease
 		r.Needed = c.waitsFor(p)
 		r.Verdict = c.verdictOn(p)
-		if p.Loss > maxLoss { // only the receiver sees loss, so p could not otherwise vote against a node that hardly hears
-			r.AckDelay = max(r.AckDelay, c.lossDelay(p))
+
+		// Only the receiver sees loss, so p could not otherwise vote against a node that hardly hears.
+		if d := c.lossDelay(p); d > c.Limit() {
+			r.AckDelay = max(r.AckDelay, d)
 		}
 	}
 	return r

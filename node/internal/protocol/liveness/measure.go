@@ -15,6 +15,8 @@ const (
 	// maxLoss is the value of Link.Loss that counts like that delay. That estimate leaves out the ends of long gaps, so it
 	// corresponds to a loss of 55 % of the packets.
 	maxLoss = 0.5
+	// maxLastingLoss is the same for Link.LastingLoss. From about that loss on, a connection now and then stalls for seconds.
+	maxLastingLoss = 0.42
 	// outlierFactor is how many times longer than the typical delay a late one must be.
 	outlierFactor = 3
 	// bucketIntervals is the late time that begins a probation. A single silence adds at most three intervals, because
@@ -98,7 +100,7 @@ func (c *Core) heartbeatDelay(p *peer) time.Duration {
 // lossDelay returns the delay that the loss of p's packets counts as. Heartbeats are frequent enough to hide heavy loss, but a
 // connection's retransmissions back off.
 func (c *Core) lossDelay(p *peer) time.Duration {
-	return time.Duration(p.Loss / maxLoss * float64(c.Limit()))
+	return time.Duration(max(p.Loss/maxLoss, p.LastingLoss/maxLastingLoss) * float64(c.Limit()))
 }
 
 // watchOwnLinks records when most of this node's links are slow.
