@@ -246,10 +246,10 @@ func (l *liveness) observeCommit(f slowFault, n *Node, v *cluster.View) {
 	}
 
 	// A link can show that it is too narrow only under load, so each return is a trial. The return of one of two nodes
-	// at the threshold may cause two exclusions in a row.
+	// at the threshold may cause two exclusions in a row. The trial begins when the members freeze.
 	isReturn := l.newestView.Key.Less(v.Key) && len(v.Members) > len(l.newestView.Members)
 	if isReturn && (f.hasNarrowLink() || len(l.slow) > 1) {
-		l.episodes = append(l.episodes, l.World.now)
+		l.episodes = append(l.episodes, n.frozeAt)
 	}
 	if l.newestView.Key.Less(v.Key) && !l.isSplitOff(n, v) {
 		l.newestView = v
@@ -511,6 +511,7 @@ func TestRareSlowness(t *testing.T) {
 		{"a starved node reads old heartbeats", slowMinority, 439, false},
 		{"a node splits off again and again", slowMinority, 500, false},
 		{"a slow principal never commits its return", slowMinority, 698, true},
+		{"a node loses 45 % of its packets for minutes", slowMinority, 41, true},
 		{"one flush hangs", slowMinority, 283, true},
 		{"a write is forwarded to an excluded node", slowMinority, 446, true},
 	} {

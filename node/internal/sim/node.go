@@ -60,6 +60,7 @@ type Node struct {
 	timerFunc        func()          // the method value n.onTimer, allocated once
 	acceptedBallot   cluster.ViewKey // the newest ballot accepted in this incarnation
 	acceptedAt       cluster.Instant // when acceptedBallot was accepted, on the node's own clock
+	frozeAt          cluster.Instant // the world time at which the node first accepted a ballot after its last View
 	newestCommitted  cluster.ViewKey // the newest View committed in any incarnation
 	// DetectorEvents counts the failure detector's events by kind.
 	DetectorEvents map[heartbeat.EventKind]int
@@ -382,6 +383,9 @@ func (n *Node) send(to cluster.NodeID, ch channel, kind wire.Kind, payload []byt
 func (n *Node) recordAcceptedBallot(ballot cluster.ViewKey) {
 	if ballot.Compare(n.acceptedBallot) <= 0 {
 		n.w.fail("node%d accepted ballot %v, which is not higher than its accepted ballot %v", n.ID, ballot, n.acceptedBallot)
+	}
+	if v := n.View(); v == nil || v.Key == n.acceptedBallot {
+		n.frozeAt = n.w.now
 	}
 	n.acceptedBallot, n.acceptedAt = ballot, n.Now()
 }
