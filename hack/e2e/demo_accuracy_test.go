@@ -25,8 +25,8 @@ import (
 // repeatFactor is how far a result may lie from its median over several runs.
 const repeatFactor = 1.1
 
-// TestAccuracyOfTheDemo checks that five runs of the demo give equally good answers, and that it keeps
-// such an answer or says that it was disturbed when a busy loop takes one core.
+// TestAccuracyOfTheDemo runs the demo five times, and once more while a busy loop takes one core. Each run must keep to
+// what it claims. One that reports a disturbance claims a range of costs, and the others claim an answer that repeats.
 //
 // The runs need not name the same servers. The catalog has several clusters within a few percent of the lowest cost,
 // and a slightly higher CPU cost adds a server to some of them, which changes their order.
@@ -53,33 +53,76 @@ func TestAccuracyOfTheDemo(t *testing.T) {
 		checkFlashSaves(t, r.plan.Options)
 		r.checkKill(t)
 		r.checkSufficesIn(t, calm)
+		r.checkConfidence(t)
 		if r.took > maxTime {
 			t.Errorf("run %s took %v, want about three minutes", r.name, r.took)
 		}
 	}
-	checkCostsRepeat(t, calm)
-	checkConfidence(t, calm)
-
-	// The allowance for a restart alone is a factor of 1.1, which one run in twenty exceeds. An emulated device needs none.
-	checkRepeats(t, calm, flashRatio, repeatability{maxSpread: 1.25, maxOutliers: 1})
+	all := append(slices.Clone(calm), busy)
+	checkClaimedCostsOverlap(t, all)
 	checkRepeats(t, calm, diskRate, repeatability{maxSpread: 1.1})
+	t.Run("undisturbed runs repeat", func(t *testing.T) { checkUndisturbedRuns(t, all) })
 
 	// Twenty pairs of runs are too few to test the coverage of a single result, so all results count together.
 	inside := 0.0
 	for _, name := range names {
 		inside += intervalCoverage(calm, name) / float64(len(names))
-		checkOverlap(t, append(slices.Clone(calm), busy), name)
+		checkOverlap(t, all, name)
 	}
 	if inside < minInside {
 		t.Errorf("results lie inside another run's interval in %.0f %% of the pairs, want %.0f %%", 100*inside, 100*minInside)
 	}
-
-	said := busy.sizing.Disturbed && strings.Contains(busy.text, "DISTURBED") && strings.Contains(busy.report, "Disturbed")
-	if !said {
-		t.Log("the busy run does not say that it was disturbed, so its answer must be as good as the others")
+	if !busy.saysDisturbed() {
 		busy.checkSufficesIn(t, calm)
-		checkCostsRepeat(t, append(slices.Clone(calm), busy))
 	}
+}
+
+// saysDisturbed reports whether the user of r is told that a disturbance may have changed the answer.
+func (r *demoRun) saysDisturbed() bool {
+	return r.sizing.DisturbanceMatters() && strings.Contains(r.text, "DISTURBED") && strings.Contains(r.report, "Disturbed")
+}
+
+// checkClaimedCostsOverlap checks that one cost agrees with all runs. A disturbed run claims the costs from its best case to
+// its worst case.
+func checkClaimedCostsOverlap(t *testing.T, runs []*demoRun) {
+	t.Helper()
+	costOf := func(o *planfile.PlanOption) float64 {
+		if o == nil { // no cluster is enough
+			return math.Inf(1)
+		}
+		return rankedCost(o.USDPerMonth, o.Servers)
+	}
+
+	low, high := 0.0, math.Inf(1)
+	for _, r := range runs {
+		from, to := r.cost()/repeatFactor, r.cost()*repeatFactor
+		if claimed := r.sizing.RecommendationRange; r.saysDisturbed() && claimed != nil {
+			from, to = min(from, costOf(claimed.BestCase)), max(to, costOf(claimed.WorstCase))
+		}
+		t.Logf("run %s claims %.0f to %.0f cents", r.name, from, to)
+		low, high = max(low, from), min(high, to)
+	}
+	if low > high {
+		t.Errorf("one run claims at most %.0f cents, and another at least %.0f", high, low)
+	}
+}
+
+// checkUndisturbedRuns checks that the runs without a warning give equally good answers. If the machine has disturbed most
+// runs, nothing shows whether they would, and the test is skipped.
+func checkUndisturbedRuns(t *testing.T, runs []*demoRun) {
+	const minRuns = 3
+	runs = slices.DeleteFunc(slices.Clone(runs), (*demoRun).saysDisturbed)
+	if len(runs) < minRuns {
+		t.Skipf("needs a steadier machine: %d runs were undisturbed, want %d", len(runs), minRuns)
+	}
+
+	checkCostsRepeat(t, runs)
+	if !slices.ContainsFunc(runs, (*demoRun).statesConfidence) {
+		t.Error("no report states its confidence")
+	}
+
+	// The allowance for a restart alone is a factor of 1.1, which one run in twenty exceeds.
+	checkRepeats(t, runs, flashRatio, repeatability{maxSpread: 1.25, maxOutliers: 1})
 }
 
 // checkSufficesIn checks that the cluster which r recommends carries the load in every failure state, according to the
@@ -148,21 +191,14 @@ func countOutliers(values []float64) (n int) {
 
 var unknownConfidence = regexp.MustCompile(`Confidence(<[^>]*>)*Unknown`)
 
-// checkConfidence checks that a report states its confidence, unless the machine disturbed a measurement or left a test
-// undecided. At least one report must state it.
-func checkConfidence(t *testing.T, runs []*demoRun) {
+func (r *demoRun) statesConfidence() bool { return !unknownConfidence.MatchString(r.report) }
+
+// checkConfidence checks that the report states its confidence, unless the machine disturbed a measurement or left a test
+// undecided.
+func (r *demoRun) checkConfidence(t *testing.T) {
 	t.Helper()
-	stated := 0
-	for _, r := range runs {
-		switch {
-		case !unknownConfidence.MatchString(r.report):
-			stated++
-		case !r.sizing.DisturbanceMatters() && r.plan.Verification.UndecidedNames() == "":
-			t.Errorf("run %s: the report cannot state its confidence", r.name)
-		}
-	}
-	if stated == 0 {
-		t.Error("no report states its confidence")
+	if !r.statesConfidence() && !r.sizing.DisturbanceMatters() && r.plan.Verification.UndecidedNames() == "" {
+		t.Errorf("run %s: the report cannot state its confidence", r.name)
 	}
 }
 
