@@ -148,7 +148,7 @@ func (n *Node) receiveReplicationFrame(c framing.Conn, s *Session, h wire.Header
 	case wire.KindConfirmed:
 		n.receiveConfirmVote(c, s.Peer, h, payload)
 	case wire.KindLinkProbe:
-		c.ReplyOrDrop(wire.Header{Kind: wire.KindLinkProbed, ID: h.ID}, (*framing.Encoded)(&payload))
+		c.ReplyOrDrop(wire.Header{Kind: wire.KindLinkProbed, ID: h.ID}, new(framing.Encoded(payload)))
 	case wire.KindLinkProbed:
 		n.linkProbes.end(s.Peer, cluster.Instant(h.ID))
 	case wire.KindGet, wire.KindGetHeader, wire.KindPut, wire.KindDelete, wire.KindTouch, wire.KindOperate,
