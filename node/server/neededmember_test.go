@@ -119,7 +119,8 @@ func TestLeasedReadsAreNotStaleAfterTheRestartOfANeededNode(t *testing.T) {
 			t.Fatal("proves nothing: node2 has no lease")
 		}
 
-		c, err := client.Dial(b.t.Context(), client.Config{Seeds: []string{b.net.addr(3).String()}, Insecure: true, PacketConn: b.conns[23]})
+		seeds := []string{b.net.addr(3).String()}
+		c, err := client.Dial(b.t.Context(), client.Config{Seeds: seeds, Insecure: true, PacketConn: b.conns[23]})
 		if err != nil {
 			t.Fatal(err)
 		}

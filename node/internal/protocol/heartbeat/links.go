@@ -14,6 +14,7 @@ type Link struct {
 	Works       bool          // heartbeats pass in both directions
 	Withdrawn   bool          // the peer has taken itself out of service
 	IsAhead     bool          // the peer has committed a newer View than this node
+	IsDeaf      bool          // the peer reports that it does not hear this node
 	EchoAge     time.Duration // the time since this node sent the newest heartbeat that the peer has echoed
 	RoundTrip   time.Duration // EchoAge when that echo first arrived
 	Loss        float64       // the fraction of the peer's recent heartbeats that were lost
@@ -42,6 +43,7 @@ func (c *Core) EachLink(now cluster.Instant, f func(Link)) {
 			Works:       !isSilent && c.peerHearsThisNode(p),
 			Withdrawn:   p.clock.Withdrawn(),
 			IsAhead:     viewKeyOf(c.view).Less(p.view),
+			IsDeaf:      !p.mayHear(c.self.Node),
 			EchoAge:     now.Sub(p.echoedSentAt),
 			RoundTrip:   p.roundTrip,
 			Loss:        p.arrivals.recentLossRate,

@@ -134,7 +134,7 @@ func (c *Core) watchSplits(now cluster.Instant) {
 		case !p.heard || !c.view.Has(p.Peer.Node, p.Peer.Inc):
 		case p.Works && !p.IsAhead:
 			staying++
-		case !p.Works && p.IsAhead && !p.hasSplitOff:
+		case p.IsDeaf && p.IsAhead && !p.hasSplitOff:
 			splitOff = append(splitOff, p)
 		}
 	}

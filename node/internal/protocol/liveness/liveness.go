@@ -98,6 +98,7 @@ type Link struct {
 	Works       bool          // heartbeats pass in both directions
 	Withdrawn   bool          // the peer has taken itself out of service
 	IsAhead     bool          // the peer has committed a newer View than this node
+	IsDeaf      bool          // the peer reports that it does not hear this node
 	EchoAge     time.Duration // the time since this node sent the newest heartbeat that the peer has echoed
 	RoundTrip   time.Duration // EchoAge when that echo first arrived
 	Loss        float64       // the fraction of the peer's recent heartbeats that were lost
@@ -149,8 +150,8 @@ type peer struct {
 	heardAt  cluster.Instant // the last Check that had one
 	failedAt cluster.Instant // the last Check at which the link did not work
 
-	ackDelay   time.Duration   // see Measurements.AckDelays
-	probedAt   cluster.Instant // when a probe of the link was last sent or unanswered
+	ackDelay   time.Duration // see Measurements.AckDelays
+	probe      linkProbe
 	linkDelay  time.Duration
 	lateTime   time.Duration // the level of the leaky bucket
 	cause      Cause         // the cause when the peer was last late
@@ -229,9 +230,7 @@ func (c *Core) storeMeasurements(now cluster.Instant, m *Measurements) {
 		if !l.IsAhead {
 			p.ackDelay = m.AckDelays[l.Peer.Node]
 		}
-		if age, isUnanswered := m.ProbeDelays[l.Peer.Node]; isUnanswered {
-			p.ackDelay, p.probedAt = max(p.ackDelay, age), now
-		}
+		p.ackDelay = max(p.ackDelay, p.probe.update(now, l.Peer.Node, m.ProbeDelays))
 	}
 
 	c.peers = slices.DeleteFunc(c.peers, func(p *peer) bool { return now.Sub(p.heardAt) > relapseMemory })

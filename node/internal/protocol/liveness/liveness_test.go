@@ -93,7 +93,8 @@ func (tc *testCluster) measure(i int) *Measurements {
 			continue
 		}
 		roundTrip := own.link + tc.conditions[j].link
-		m.Links = append(m.Links, Link{Peer: peer.cfg.Self, Works: !tc.conditions[j].deaf, IsAhead: own.behind || tc.conditions[j].alone,
+		m.Links = append(m.Links, Link{Peer: peer.cfg.Self, Works: !tc.conditions[j].deaf, IsDeaf: tc.conditions[j].deaf,
+			IsAhead: own.behind || tc.conditions[j].alone,
 			EchoAge: roundTrip + interval, RoundTrip: roundTrip, Loss: max(tc.conditions[j].loss, own.lossIn),
 			Report: peer.ReportFor(tc.cores[i].cfg.Self.Node)})
 		if id := peer.cfg.Self.Node; own.acksFrom == 0 || own.acksFrom == id {

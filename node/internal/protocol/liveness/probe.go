@@ -59,16 +59,60 @@ func (c *Core) ShouldProbeDisks(now cluster.Instant, isBusy bool) bool {
 	return false
 }
 
+// linkProbe is the last probe of a link. Another link is probed with it, so that an idle link does not pass for a fast one.
+type linkProbe struct {
+	activeAt       cluster.Instant // when the probe was last sent or unanswered, or zero
+	reference      cluster.NodeID  // the other peer, or zero once the probe has been answered
+	referenceDelay time.Duration
+}
+
+// update returns the age of the probe of node n if that is late compared with its reference, and otherwise zero.
+func (lp *linkProbe) update(now cluster.Instant, n cluster.NodeID, ages map[cluster.NodeID]time.Duration) time.Duration {
+	age, isUnanswered := ages[n]
+	if !isUnanswered || lp.reference == 0 {
+		lp.reference = 0
+		return 0
+	}
+
+	lp.activeAt = now
+	lp.referenceDelay = max(lp.referenceDelay, ages[lp.reference])
+	if age <= outlierFactor*lp.referenceDelay {
+		return 0
+	}
+	return age
+}
+
 // LinksToProbe returns the peers to which the caller must now send a probe: a large frame that the peer returns. A narrow link
 // shows only under load, which a quiesced or excluded node lacks. Call it after Check.
 func (c *Core) LinksToProbe(now cluster.Instant) (peers []cluster.NodeID) {
 	for _, p := range c.peers {
-		if c.isLinkProbeDue(now, p) {
-			p.probedAt, p.isOnTrial = now, p.excluded
-			peers = append(peers, p.Peer.Node)
+		if !c.isLinkProbeDue(now, p) {
+			continue
+		}
+		reference := c.referenceFor(p)
+		if reference == 0 {
+			continue
+		}
+
+		p.probe = linkProbe{activeAt: now, reference: reference}
+		p.isOnTrial = p.excluded
+		peers = append(peers, p.Peer.Node, reference)
+	}
+	slices.Sort(peers)
+	return slices.Compact(peers)
+}
+
+// referenceFor returns a healthy peer other than p, or zero. The search begins at this node's ID, so that the nodes choose
+// different peers.
+func (c *Core) referenceFor(p *peer) cluster.NodeID {
+	first, _ := c.search(c.cfg.Self.Node)
+	for i := range c.peers {
+		q := c.peers[(first+i)%len(c.peers)]
+		if q != p && q.Works && q.Report.Present && !q.onProbation && !q.excluded {
+			return q.Peer.Node
 		}
 	}
-	return peers
+	return 0
 }
 
 func (c *Core) isLinkProbeDue(now cluster.Instant, p *peer) bool {
@@ -81,9 +125,9 @@ func (c *Core) isLinkProbeDue(now cluster.Instant, p *peer) bool {
 	// One probe near the end of an exclusion suffices: if it is late, the probation starts again.
 	if p.onProbation {
 		lastPartBeginsAt := c.probationEnd(p).Add(-c.intervals(returnProbeIntervals))
-		return p.excluded && p.probedAt < lastPartBeginsAt && lastPartBeginsAt <= now
+		return p.excluded && p.probe.activeAt < lastPartBeginsAt && lastPartBeginsAt <= now
 	}
-	if p.probedAt != 0 && now.Sub(p.probedAt) < c.intervals(linkProbeGapIntervals) {
+	if p.probe.activeAt != 0 && now.Sub(p.probe.activeAt) < c.intervals(linkProbeGapIntervals) {
 		return false
 	}
 

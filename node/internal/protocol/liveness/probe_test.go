@@ -75,3 +75,17 @@ func TestOneNodesVoteCausesFewProbes(t *testing.T) {
 		t.Errorf("%d probes and %d View changes in a minute, want 6 and none", len(probes), len(tc.changes))
 	}
 }
+
+// All connections are slow, but only one has traffic.
+func TestProbesThatAreAllSlowExcludeNoNode(t *testing.T) {
+	tc := newTestCluster(5)
+	for i := range tc.conditions {
+		tc.conditions[i].probes = time.Second
+	}
+	tc.conditions[1].acks, tc.conditions[1].acksFrom = 2*time.Second, 3
+	tc.run(time.Minute)
+
+	if len(tc.probedAt) == 0 || len(tc.changes) > 0 {
+		t.Errorf("%d links were probed, and the View changed %d times; want probes and no change", len(tc.probedAt), len(tc.changes))
+	}
+}

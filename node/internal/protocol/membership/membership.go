@@ -465,7 +465,7 @@ func (c *Core) nextProposalAt() cluster.Instant {
 // wouldSplitOffInError reports whether the desired members are a minority of the nodes that this node hears, possibly because
 // it has not caught up with their heartbeats. Its View would serve outdated records, and the others would need it for a merge.
 func (c *Core) wouldSplitOffInError() bool {
-	return 2*len(c.desiredMembers) < 1+len(c.peers) && c.host.MayBeSlow()
+	return 2*len(c.desiredMembers) < 1+len(c.peers) && c.host.MayBeSlow() && !planted.Is(planted.NoOneWayLinkGrace)
 }
 
 // isInstalling reports whether the caller has yet to install the current View. The node must not freeze until then:
