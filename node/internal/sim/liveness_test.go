@@ -26,6 +26,8 @@ var livenessScenarios = []scenario{
 // The targets for a cluster with a slow minority.
 const (
 	failoverGrace = 3 * time.Second // after this time, no more calls fail than if the slow nodes were dead
+	// Partial loss gets lossGrace instead: the heartbeats of three seconds are too few to tell a harmful rate from 30 %.
+	lossGrace, maxPartialLoss = 15 * time.Second, 2.0 / 3
 	// A call fails after opTimeout, the SDK's default. At most maxLateFraction may take longer than lateCallTime.
 	lateCallTime    = time.Second
 	maxLateFraction = 0.01
@@ -309,7 +311,7 @@ func (l *liveness) checkNoCallFails(f slowFault) {
 			continue
 		}
 
-		switch at, isExplained := l.failoverOf(c); {
+		switch at, isExplained := l.failoverOf(f, c); {
 		case isExplained && c.failed():
 			failovers[at] = true
 		case isExplained:
@@ -331,9 +333,14 @@ func (l *liveness) checkNoCallFails(f slowFault) {
 }
 
 // failoverOf returns the time of the failover that explains a failed call.
-func (l *liveness) failoverOf(c finishedCall) (at cluster.Instant, ok bool) {
+func (l *liveness) failoverOf(f slowFault, c finishedCall) (at cluster.Instant, ok bool) {
+	grace := failoverGrace
+	if loss := max(f.In.Loss, f.Out.Loss); 0.3 < loss && loss < maxPartialLoss {
+		grace = lossGrace
+	}
+
 	for _, at := range l.episodes {
-		if at <= c.end && c.start < at.Add(failoverGrace) {
+		if at <= c.end && c.start < at.Add(grace) {
 			return at, true
 		}
 	}
