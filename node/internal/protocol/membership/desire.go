@@ -22,7 +22,7 @@ type pendingChange struct {
 func (p *pendingChange) proposalDueAt() cluster.Instant {
 	quiet := proposalDelayAfterLeave
 	switch {
-	case p.dropsPeer:
+	case p.dropsPeer && !planted.Is(planted.NoOneWayLinkGrace):
 		quiet = proposalDelayAfterLinkFailure
 	case p.hasNewMember:
 		quiet = proposalDelayAfterJoin
