@@ -60,6 +60,11 @@ func TestTheExtraWaitEndsWhenAnotherMemberIsLost(t *testing.T) {
 	if got := ids(observer); len(got) != 2 {
 		t.Fatalf("the peers are %v during the wait, want both", got)
 	}
+	observer.EachLink(b.now, func(l Link) {
+		if !l.Works {
+			t.Errorf("the silence of node%d counts as an outage during the wait, and not as a delay", l.Peer.Node)
+		}
+	})
 
 	observer.Exclude(b.now, 2, 1)
 	b.run(time.Millisecond)
