@@ -260,7 +260,7 @@ func (c *Core) expireRound(now cluster.Instant) {
 	blamesMembers := 2*len(missing) <= len(r.members) && !c.host.MayBeSlow()
 	if blamesMembers {
 		for _, n := range missing {
-			c.countMissedRound(now, n)
+			c.countMissedRound(now, n, r.extendedBy)
 		}
 	}
 
@@ -354,11 +354,15 @@ func (r *round) memberIndex(n cluster.NodeID) int {
 	return slices.IndexFunc(r.members, func(m cluster.Member) bool { return m.Node == n })
 }
 
-// countMissedRound records that n has not replied in a round, and excludes n at maxMissedRounds.
-func (c *Core) countMissedRound(now cluster.Instant, n cluster.NodeID) {
+// countMissedRound records that n has not replied in a round, and excludes n at maxMissedRounds. One round is enough if its
+// phase was extended by all of n's extra wait, because extendPhase has already repeated the request.
+func (c *Core) countMissedRound(now cluster.Instant, n cluster.NodeID, extendedBy time.Duration) {
 	m := c.missedRoundsByNode[n]
 	m.count++
-	if m.count >= maxMissedRounds {
+
+	extraWait := c.host.ExtraWait(n)
+	usedExtraWait := extraWait > 0 && extendedBy >= extraWait
+	if m.count >= maxMissedRounds || usedExtraWait {
 		m.excludedUntil = now.Add(exclusionPeriod)
 	}
 	c.missedRoundsByNode[n] = m

@@ -280,7 +280,7 @@ func TestAHungNodeIsExcludedDespiteAnExtraWait(t *testing.T) {
 		}
 	}
 	f(2, 4*time.Second)
-	f(1, 70*time.Second)
+	f(1, 14*time.Second)
 }
 
 // After a pause, a node first reads the old heartbeats in which the others said that they do not hear it.
