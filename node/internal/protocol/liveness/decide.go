@@ -335,15 +335,7 @@ func (c *Core) addOutvoted(list []wire.Process) []wire.Process {
 
 // updateOwnExclusion follows the peers' decision about this node, and reports whether IsExcluded has changed.
 func (c *Core) updateOwnExclusion(now cluster.Instant) (changed bool) {
-	heard, excluding := 0, 0
-	for _, p := range c.peers {
-		if p.heard {
-			heard++
-		}
-		if p.heard && p.Report.Excluded {
-			excluding++
-		}
-	}
+	excluding, heard := c.countHeard(func(p *peer) bool { return p.Report.Excluded })
 
 	was := c.IsExcluded()
 	switch {
@@ -353,4 +345,18 @@ func (c *Core) updateOwnExclusion(now cluster.Instant) (changed bool) {
 		c.excludedAt = 0
 	}
 	return c.IsExcluded() != was
+}
+
+// countHeard returns how many of the peers that this node hears satisfy f, and how many it hears.
+func (c *Core) countHeard(f func(*peer) bool) (matching, heard int) {
+	for _, p := range c.peers {
+		if !p.heard {
+			continue
+		}
+		heard++
+		if f(p) {
+			matching++
+		}
+	}
+	return matching, heard
 }

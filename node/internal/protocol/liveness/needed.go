@@ -38,15 +38,7 @@ func (c *Core) waitsFor(p *peer) bool { return p.isNeeded && c.checkedAt >= p.ou
 // areMostPeersWaiting reports whether most peers wait for this node. One peer's opinion is not enough: if a slow node could
 // obtain the longest lease from all the others, its exclusion would have to wait for that.
 func (c *Core) areMostPeersWaiting() bool {
-	heard, waiting := 0, 0
-	for _, p := range c.peers {
-		if p.heard {
-			heard++
-		}
-		if p.heard && p.Report.Needed {
-			waiting++
-		}
-	}
+	waiting, heard := c.countHeard(func(p *peer) bool { return p.Report.Needed })
 	return 2*waiting > heard
 }
 
