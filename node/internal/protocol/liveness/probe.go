@@ -122,9 +122,11 @@ func (c *Core) isLinkProbeDue(now cluster.Instant, p *peer) bool {
 		return false
 	}
 
-	// One probe near the end of an exclusion suffices: if it is late, the probation starts again.
+	// One probe near the end of an exclusion suffices: if it is late, the probation starts again. It waits for at least half
+	// of the probation, or the original trouble would count as a failed return.
 	if p.onProbation {
-		lastPartBeginsAt := c.probationEnd(p).Add(-c.intervals(returnProbeIntervals))
+		end := c.probationEnd(p)
+		lastPartBeginsAt := end.Add(-min(c.intervals(returnProbeIntervals), end.Sub(p.troubleAt)/2))
 		return p.excluded && p.probe.activeAt < lastPartBeginsAt && lastPartBeginsAt <= now
 	}
 	if p.probe.activeAt != 0 && now.Sub(p.probe.activeAt) < c.intervals(linkProbeGapIntervals) {

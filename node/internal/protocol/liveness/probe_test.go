@@ -89,3 +89,18 @@ func TestProbesThatAreAllSlowExcludeNoNode(t *testing.T) {
 		t.Errorf("%d links were probed, and the View changed %d times; want probes and no change", len(tc.probedAt), len(tc.changes))
 	}
 }
+
+func TestAFirstExclusionIsShortWithAnyHeartbeatInterval(t *testing.T) {
+	for d := interval; d <= 3*time.Second; d += interval {
+		tc := newTestCluster(5)
+		for _, c := range tc.cores {
+			c.cfg.Interval = d
+		}
+		tc.conditions[1] = condition{disk: 10 * d}
+		tc.run(40 * d)
+
+		if got := tc.timeUntilMember(1); got < minProbation || got > minProbation+time.Second {
+			t.Errorf("interval %v: the node returns %v after the repair, want %v", d, got, minProbation)
+		}
+	}
+}
