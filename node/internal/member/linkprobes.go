@@ -10,10 +10,12 @@ import (
 )
 
 const (
-	// linkProbeBytes is the size of a probe, in each direction. It fits QUIC's initial congestion window, so a probe of a
-	// distant node takes one round trip.
-	linkProbeBytes = 16 << 10
-	// maxLinkProbeAge is the time after which a probe counts as lost.
+	// maxLinkProbeBytes limits the size of a probe, in each direction. It fits QUIC's initial congestion window, so a probe of
+	// a distant node takes one round trip.
+	maxLinkProbeBytes = 16 << 10
+	// All peers probe a node at the same time. They share linkProbeBudget, so that a larger cluster needs no wider link.
+	linkProbeBudget = 64 << 10
+	// maxLinkProbeAge is the time after which an unanswered probe is forgotten.
 	maxLinkProbeAge = 10 * time.Second
 )
 
@@ -23,8 +25,11 @@ type linkProbes struct {
 	sentAt map[cluster.NodeID]cluster.Instant // the unanswered probe of each peer
 }
 
+// linkProbeBytes returns the size of a probe from a node that hears the given number of peers.
+func linkProbeBytes(peers int) int { return min(linkProbeBudget/max(peers, 1), maxLinkProbeBytes) }
+
 // send starts a probe of peer. It waits behind the replica writes, like one of them.
-func (l *linkProbes) send(sender framing.Sender, now cluster.Instant, peer cluster.NodeID) {
+func (l *linkProbes) send(sender framing.Sender, now cluster.Instant, peer cluster.NodeID, bytes int) {
 	l.mu.Lock()
 	if l.sentAt == nil {
 		l.sentAt = map[cluster.NodeID]cluster.Instant{}
@@ -32,7 +37,7 @@ func (l *linkProbes) send(sender framing.Sender, now cluster.Instant, peer clust
 	l.sentAt[peer] = now
 	l.mu.Unlock()
 
-	padding := make(framing.Encoded, linkProbeBytes)
+	padding := make(framing.Encoded, bytes)
 	if !sender.Send(peer, framing.Replication, wire.Header{Kind: wire.KindLinkProbe, ID: uint64(now)}, &padding) {
 		l.end(peer, now)
 	}

@@ -22,7 +22,7 @@ func TestOnlyAProbeInFlightCountsAsADelay(t *testing.T) {
 	const unanswered, answered, answeredEarlierProbe, disconnected, notConnected = 1, 2, 3, 4, 5
 	var probes linkProbes
 	for peer := range cluster.NodeID(5) {
-		probes.send(senderWithout(notConnected), sentAt, peer+1)
+		probes.send(senderWithout(notConnected), sentAt, peer+1, maxLinkProbeBytes)
 	}
 	probes.end(answered, sentAt)
 	probes.end(answeredEarlierProbe, sentAt-1)
@@ -34,5 +34,13 @@ func TestOnlyAProbeInFlightCountsAsADelay(t *testing.T) {
 	}
 	if got := probes.delays(sentAt.Add(2 * maxLinkProbeAge)); len(got) > 0 {
 		t.Errorf("delays() = %v long after the probes, want none", got)
+	}
+}
+
+func TestALargerClusterNeedsNoWiderLinkForItsProbes(t *testing.T) {
+	for peers := 4; peers < cluster.MaxMembers; peers++ {
+		if total := peers * linkProbeBytes(peers); total < 63<<10 || total > 64<<10 {
+			t.Errorf("%d peers send %d bytes to one node, want about 64 KiB", peers, total)
+		}
 	}
 }

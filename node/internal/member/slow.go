@@ -76,7 +76,7 @@ func (n *Node) checkLiveness(now cluster.Instant) (changed bool) {
 		n.probeDisks()
 	}
 	for _, peer := range c.liveness.LinksToProbe(now) {
-		n.linkProbes.send(n.host, now, peer)
+		n.linkProbes.send(n.host, now, peer, linkProbeBytes(len(m.Links)))
 	}
 	return changed
 }

@@ -33,8 +33,9 @@ package liveness
 //   - A needed node is waited for if it is on probation, or took more than 5 s to join in the last ten minutes. If it
 //     then falls silent for good, its failover takes 10 s longer. So does that of the only other member. A node that
 //     has reported a longer pause is not waited for, so each of its outages causes two view changes.
-//   - A probe finds only a link that is late with 16 KiB. If one of three nodes is quiesced, a wider link that the load
-//     saturates is therefore treated like the link of a cluster of two.
+//   - The peers probe a link together, with at most 64 KiB in all. That finds a link below about 1 Mbit/s, whose node then
+//     stays out. If one of three nodes is quiesced, a wider link that the load saturates is treated like the link of a
+//     cluster of two.
 //   - The first link that the load saturates counts as slow, because only an exclusion shows whether the other links
 //     are faster.
 //   - A slow disk is noticed only when the node uses it.
