@@ -11,7 +11,7 @@ import (
 //
 //	livenessTag | flags u8 | disk delay | pause | ack delay | extra lease | (node u64, inc u64)...
 //
-//	flags:     1 excluded, 2 no lease, 4 the remaining fields follow, 8 and 16 the verdict, 32 needed
+//	flags:     1 excluded, 2 no lease, 4 the remaining fields follow, 8 and 16 the verdict, 32 needed, 64 lossy
 //	durations: milliseconds u16
 //
 // A healthy node sends only the tag and the flags.
@@ -19,6 +19,7 @@ type Liveness struct {
 	Present  bool // the heartbeat has this part; otherwise all fields are zero
 	Excluded bool // the sender excludes the destination as slow
 	Needed   bool // the sender finds the destination slow, but waits for it, because the cluster cannot spare it
+	Lossy    bool // the sender misses many of the destination's heartbeats
 	NoLease  bool // the heartbeat's echo grants no lease
 	// Verdict says why the sender finds the destination slow: 1 network, 2 disk, 3 CPU. Zero means that it does not.
 	Verdict uint8
@@ -49,6 +50,7 @@ const (
 	livenessNoLease   = 2
 	livenessHasFields = 4
 	livenessNeeded    = 32
+	livenessLossy     = 64
 
 	livenessVerdictShift = 3
 	livenessVerdictMask  = 3
@@ -86,6 +88,9 @@ func (l *Liveness) append(b []byte) []byte {
 	if l.Needed {
 		flags |= livenessNeeded
 	}
+	if l.Lossy {
+		flags |= livenessLossy
+	}
 	if !l.hasFields() {
 		return append(b, livenessTag, flags)
 	}
@@ -108,6 +113,7 @@ func parseLiveness(b []byte) (l Liveness, ok bool) {
 
 	l = Liveness{Present: true, Excluded: b[1]&livenessExcluded != 0, NoLease: b[1]&livenessNoLease != 0}
 	l.Needed = b[1]&livenessNeeded != 0
+	l.Lossy = b[1]&livenessLossy != 0
 	l.Verdict = b[1] >> livenessVerdictShift & livenessVerdictMask
 	if r := NewReader(b[livenessHeaderBytes:]); r.Len() >= livenessDurationsBytes {
 		for _, d := range l.durations() {

@@ -251,8 +251,10 @@ func (c *Core) ReportFor(n cluster.NodeID) wire.Liveness {
 		r.Verdict = c.verdictOn(p)
 
 		// Only the receiver sees loss, so p could not otherwise vote against a node that hardly hears.
-		if d := c.lossDelay(p); d > c.Limit() {
-			r.AckDelay = max(r.AckDelay, d)
+		lossDelay := c.lossDelay(p)
+		r.Lossy = lossDelay > c.intervals(visibleDelayIntervals)
+		if lossDelay > c.Limit() {
+			r.AckDelay = max(r.AckDelay, lossDelay)
 		}
 	}
 	return r

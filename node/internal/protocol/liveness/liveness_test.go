@@ -517,7 +517,7 @@ func TestTheTimeUntilAReturnGrowsWithEachRelapse(t *testing.T) {
 	f(condition{silent: true}, 0, 3*time.Second, 24*time.Second, 192*time.Second, 10*time.Minute, 10*time.Minute)
 	f(condition{disk: time.Second}, 3*time.Second, 24*time.Second, 192*time.Second, 10*time.Minute)
 	f(condition{loss: 0.6}, 3*time.Second, 24*time.Second)
-	f(condition{lossIn: 0.6}, 192*time.Second)
+	f(condition{lossIn: 0.6}, 3*time.Second, 24*time.Second)
 	f(condition{acks: time.Second}, 192*time.Second, 10*time.Minute)
 }
 
@@ -710,6 +710,19 @@ func TestStarvedNodesBlameNoDisk(t *testing.T) {
 		}
 		if tc.cores[2].Excludes(2) {
 			t.Fatalf("node 2 is excluded in turn %d", turn)
+		}
+	}
+}
+
+// A narrow link cannot be seen without load, and so gets a long probation. Loss can, in either direction.
+func TestANodeReturnsSoonAfterItsLossHasEnded(t *testing.T) {
+	for _, c := range []condition{{loss: 0.7}, {lossIn: 0.7}, {loss: 0.4, acks: time.Second}, {lossIn: 0.4, acks: time.Second}} {
+		tc := newTestCluster(5)
+		tc.conditions[1] = c
+		tc.run(10 * time.Second)
+
+		if got := tc.timeUntilMember(1); got < minProbation || got > minProbation+time.Second {
+			t.Errorf("%+v: the node returns %v after the repair, want %v", c, got, minProbation)
 		}
 	}
 }

@@ -12,6 +12,8 @@ const (
 	// limitIntervals is the longest delay that is in time. A lease lasts four intervals and is renewed once per interval, so
 	// a longer delay interrupts it.
 	limitIntervals = 3
+	// If heartbeats are later than visibleDelayIntervals, they will show the end of a link's trouble without any load.
+	visibleDelayIntervals = limitIntervals - 1
 	// maxLoss is the value of Link.Loss that counts like that delay. That estimate leaves out the ends of long gaps, so it
 	// corresponds to a loss of 55 % of the packets.
 	maxLoss = 0.5
@@ -133,7 +135,8 @@ func (c *Core) updateLateTime(now cluster.Instant, p *peer, elapsed time.Duratio
 		p.isLateOnlyUnderLoad = false
 	case c.hasLateLink(p) && !c.isStarved():
 		p.cause, p.lastDelay = Network, p.linkDelay
-		p.isLateOnlyUnderLoad = c.heartbeatDelay(p) <= c.intervals(limitIntervals-1) && p.Report.DiskDelay == 0 && p.Report.Pause == 0
+		isLateWhenIdle := c.heartbeatDelay(p) > c.intervals(visibleDelayIntervals) || p.Report.Lossy
+		p.isLateOnlyUnderLoad = !isLateWhenIdle && p.Report.DiskDelay == 0 && p.Report.Pause == 0
 		if p.Report.Pause > 0 {
 			p.cause = CPU
 		}
