@@ -143,6 +143,14 @@ func replannedText(p *planfile.Plan) string {
 	return "The plan uses the worse of two measurements: " + CostsText(p.Verification.ReplannedWith) + "."
 }
 
+// lowCPUText says what a more precise measurement of the CPU time could save, or is empty.
+func lowCPUText(p *planfile.Plan) string {
+	if p.Sizing == nil || p.Sizing.LowCPUCase == nil {
+		return ""
+	}
+	return "With the measured CPU time at the low end of its range, " + otherAnswerText(p.Sizing.LowCPUCase) + "."
+}
+
 // undecidedTargetsText names the targets that lie within the measured interval, or is empty.
 func undecidedTargetsText(p *planfile.Plan) string {
 	var targets []string

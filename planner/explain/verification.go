@@ -94,15 +94,20 @@ func recommendationRangeText(r *planfile.RecommendationRange) string {
 		case r.Planned != nil && o.SameMachines(r.Planned) && o.Servers != r.Planned.Servers:
 			counts = append(counts, fmt.Sprint(o.Servers))
 		default:
-			text := fmt.Sprintf("the answer could be %d x %s %s", o.Servers, o.Type, storageName(o))
-			if o.USDPerMonth != nil {
-				text += " for " + Price(*o.USDPerMonth, o.DerivedPrice) + " a month"
-			}
-			clauses = append(clauses, text)
+			clauses = append(clauses, otherAnswerText(o))
 		}
 	}
 	if len(counts) > 0 {
 		clauses = slices.Insert(clauses, 0, fmt.Sprintf("the count could be %s instead of %d", strings.Join(counts, " to "), r.Planned.Servers))
 	}
 	return strings.Join(clauses, ", or ")
+}
+
+// otherAnswerText names a cluster that other measurements could make the recommendation.
+func otherAnswerText(o *planfile.PlanOption) string {
+	text := fmt.Sprintf("the answer could be %d x %s %s", o.Servers, o.Type, storageName(o))
+	if o.USDPerMonth != nil {
+		text += " for " + Price(*o.USDPerMonth, o.DerivedPrice) + " a month"
+	}
+	return text
 }

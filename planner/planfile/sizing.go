@@ -34,6 +34,9 @@ type Sizing struct {
 	Disturbances []Disturbance `json:"disturbances,omitempty"`
 	// RecommendationRange is the effect of the disturbances on the recommendation. It is nil if there are none, or if it is unknown.
 	RecommendationRange *RecommendationRange `json:"answer_range,omitempty"`
+	// LowCPUCase is the recommendation with the measured CPU times at the low end of their range. It is nil unless it is clearly
+	// cheaper, and also if disturbances may have changed the recommendation.
+	LowCPUCase *PlanOption `json:"low_cpu_case,omitempty"`
 
 	Rig    *Rig           `json:"rig,omitempty"`
 	Curves []result.Curve `json:"curves"` // one for each device type
@@ -78,9 +81,7 @@ func NewRecommendationRange(planned, bestCase, worstCase *PlanOption) *Recommend
 // and WorstCase if the planned servers are not enough. An element is nil if no cluster meets the requirements.
 func (r *RecommendationRange) Changes() (list []*PlanOption) {
 	planned, best, worst := r.Planned, r.BestCase, r.WorstCase
-	switch {
-	case best == nil:
-	case planned == nil, !planned.IsCloseInCost(best), planned.USDPerMonth == nil && best.Servers < planned.Servers:
+	if best != nil && (planned == nil || best.IsClearlyCheaperThan(planned)) {
 		list = append(list, best)
 	}
 	if planned != nil && (worst == nil || !worst.SameMachines(planned) || worst.Servers > planned.Servers ||
@@ -88,6 +89,11 @@ func (r *RecommendationRange) Changes() (list []*PlanOption) {
 		list = append(list, worst)
 	}
 	return list
+}
+
+// IsClearlyCheaperThan reports whether o saves enough to change the buying decision. Without a price, one server is enough.
+func (o *PlanOption) IsClearlyCheaperThan(other *PlanOption) bool {
+	return !other.IsCloseInCost(o) || other.USDPerMonth == nil && o.Servers < other.Servers
 }
 
 // SameMachines reports whether two options use the same machines in the same way, whatever their number. A catalog

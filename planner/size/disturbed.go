@@ -17,6 +17,9 @@ import (
 //
 // A disturbance is assumed to slow a run by a factor of at least 2, because one competing process takes half of a
 // core. If other processes caused it, the best case also has no error in the bytes per record.
+//
+// CPU times also vary without a known cause. A plan has margins for their high end, so the risk is to buy too much. If
+// there is no alarm, the job therefore plans with their low end.
 
 // timingSet is a set of the model's timings that a measurement determines. Sizes in bytes do not depend on the
 // machine's speed, and a device profile records its own disturbance in model.Device.LowerBound.
@@ -58,6 +61,20 @@ func (j *job) planBestAndWorstCase(ctx context.Context) error {
 	}
 	sizing.RecommendationRange = planfile.NewRecommendationRange(planned, j.recommendWith(ctx, j.bestCase, ""),
 		j.recommendWith(ctx, j.worstCase, keptType))
+	return ctx.Err()
+}
+
+// planLowCPUCase adds the recommendation for the low end of the measured CPU times to the plan, if that is clearly cheaper.
+func (j *job) planLowCPUCase(ctx context.Context) error {
+	sizing := j.recommended.plan.Sizing
+	if sizing.DisturbanceMatters() || sizing.AllOptionsFail() || j.recommended.usesDefaultCPU() {
+		return nil
+	}
+
+	lowEnd := func(o *devicePlan) *model.Model { return o.input.Model.ScaleCPU(1 / o.cpuSpread()) }
+	if found := j.recommendWith(ctx, lowEnd, ""); found != nil && found.IsClearlyCheaperThan(new(j.recommended.tableRow())) {
+		sizing.LowCPUCase = found
+	}
 	return ctx.Err()
 }
 
@@ -157,13 +174,21 @@ func (j *job) cpuErrorFactor(o *devicePlan) float64 {
 	if j.disturbedTimings&cpuTime == 0 {
 		return 1
 	}
-	m := o.input.Model
-	spread := 1 + m.Errors.Throughput
+	if o.usesDefaultCPU() {
+		return max(o.cpuSpread(), minSlowdown)
+	}
+	return o.cpuSpread()
+}
+
+// cpuSpread returns the factor by which another measurement of the option's CPU times may differ.
+func (o *devicePlan) cpuSpread() float64 {
+	spread := 1 + o.input.Model.Errors.Throughput
 	if s := o.device.curve.Summary; s != nil {
 		spread = max(spread, s.CPUUS.Spread())
 	}
-	if m.UsesDefault("read_cpu_us", "write_cpu_us") {
-		spread = max(spread, minSlowdown)
-	}
 	return spread
+}
+
+func (o *devicePlan) usesDefaultCPU() bool {
+	return o.input.Model.UsesDefault("read_cpu_us", "write_cpu_us")
 }

@@ -1,11 +1,15 @@
 package size
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"headroom/loadgen/result"
 	"headroom/loadgen/rounds"
+	"headroom/planner/explain"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
 )
@@ -105,6 +109,42 @@ func TestADeviceIsDisturbedByItsOwnSlicesOnly(t *testing.T) {
 	f(result.ByGenerator, result.ByGenerator, 0)
 	f("", result.BySteal, idleLatency)
 	f(result.ByOtherProcess, "", cpuTime|idleLatency)
+}
+
+func TestAnImpreciseCPUTimeIsNamedOnlyIfItAddsServers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	const boundByCPU, boundByMemory = "records: 1M, reads: 300k/s", "records: 40M, value-size: 1KiB, reads: 1k/s"
+	f := func(namespace string, spread float64, disturbed timingSet, want bool) {
+		t.Helper()
+		cfg, m := config(t), fitted(t)
+		cfg.Type, cfg.Devices = "i4i.xlarge", []string{"dram"}
+		m.Errors.Throughput = 0
+		j := plannedJob(t, cfg, m, "- {name: a, "+namespace+"}\ncatalog: {types: [i4i.xlarge]}")
+		j.devices[0].curve.Summary.CPUUS = &result.Estimate{Value: 30, Low: 30 / spread, High: 30 * spread}
+		p := j.recommended.plan
+		if disturbed != 0 {
+			j.addDisturbance(planfile.Disturbance{Cause: result.BySteal}, disturbed)
+			p.Sizing.Disturbed = true
+		}
+		if err := cmp.Or(j.planBestAndWorstCase(t.Context()), j.planLowCPUCase(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+
+		low, unsure := p.Sizing.LowCPUCase, explain.NewAnswer(p, explain.Terminal).Unsure
+		if (low != nil) != want || strings.Contains(unsure, "at the low end") != want {
+			t.Fatalf("%s, spread %g: the low case is %+v, and the answer says %q; want one: %v", namespace, spread, low, unsure, want)
+		}
+		if want && (low.Servers >= p.Options[0].Servers || !strings.Contains(unsure, fmt.Sprint(low.Servers, " x i4i.xlarge"))) {
+			t.Errorf("%d servers are planned, the low case has %d, and the answer says %q", p.Options[0].Servers, low.Servers, unsure)
+		}
+	}
+	f(boundByCPU, 1.5, 0, true)
+	f(boundByCPU, 1.01, 0, false)
+	f(boundByMemory, 1.5, 0, false)
+	f(boundByCPU, 1.5, idleLatency, true)
+	f(boundByCPU, 1.5, cpuTime, false) // the warning about the disturbance has the range
 }
 
 func TestAPoorFitOfTheBytesOnABusyMachineMovesTheAnswer(t *testing.T) {

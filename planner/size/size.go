@@ -163,6 +163,9 @@ func (j *job) run(ctx context.Context) (*planfile.Plan, error) {
 		err = j.planBestAndWorstCase(ctx)
 	}
 	if err == nil {
+		err = j.planLowCPUCase(ctx)
+	}
+	if err == nil {
 		err = j.recommended.addWhatIfScenarios(ctx)
 	}
 	if err == nil {
