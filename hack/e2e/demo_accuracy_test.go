@@ -26,7 +26,8 @@ import (
 const repeatFactor = 1.1
 
 // TestAccuracyOfTheDemo runs the demo five times, and once more while a busy loop takes one core. Each run must keep to
-// what it claims. One that reports a disturbance claims a range of costs, and the others claim an answer that repeats.
+// what it claims. One that reports a disturbance or an imprecise CPU time claims a range of costs, and the others claim an
+// answer that repeats.
 //
 // The runs need not name the same servers. The catalog has several clusters within a few percent of the lowest cost,
 // and a slightly higher CPU cost adds a server to some of them, which changes their order.
@@ -82,8 +83,14 @@ func (r *demoRun) saysDisturbed() bool {
 	return r.sizing.DisturbanceMatters() && strings.Contains(r.text, "DISTURBED") && strings.Contains(r.report, "Disturbed")
 }
 
-// checkClaimedCostsOverlap checks that one cost agrees with all runs. A disturbed run claims the costs from its best case to
-// its worst case.
+// saysItMayCostLess reports whether the user of r is told of a cheaper answer within the range of the measured CPU time.
+func (r *demoRun) saysItMayCostLess() bool {
+	const words = "at the low end of its range"
+	text := strings.Join(strings.Fields(r.text), " ")
+	return r.sizing.LowCPUCase != nil && strings.Contains(text, words) && strings.Contains(r.report, words)
+}
+
+// checkClaimedCostsOverlap checks that one cost agrees with all runs. A run claims the costs of all the answers that it names.
 func checkClaimedCostsOverlap(t *testing.T, runs []*demoRun) {
 	t.Helper()
 	costOf := func(o *planfile.PlanOption) float64 {
@@ -98,6 +105,9 @@ func checkClaimedCostsOverlap(t *testing.T, runs []*demoRun) {
 		from, to := r.cost()/repeatFactor, r.cost()*repeatFactor
 		if claimed := r.sizing.RecommendationRange; r.saysDisturbed() && claimed != nil {
 			from, to = min(from, costOf(claimed.BestCase)), max(to, costOf(claimed.WorstCase))
+		}
+		if r.saysItMayCostLess() {
+			from = min(from, costOf(r.sizing.LowCPUCase))
 		}
 		t.Logf("run %s claims %.0f to %.0f cents", r.name, from, to)
 		low, high = max(low, from), min(high, to)
@@ -153,27 +163,33 @@ func (r *demoRun) checkSufficesIn(t *testing.T, runs []*demoRun) {
 }
 
 // checkCostsRepeat checks that all runs recommend the same device type and replication factor. The recommendation and
-// each cell of the table of device types must also cost about the same.
+// each cell of the table of device types must also cost about the same. A run that says it may cost less makes no such
+// claim for the recommended device type.
 func checkCostsRepeat(t *testing.T, runs []*demoRun) {
 	t.Helper()
-	costs := map[string][]float64{}
+	costs, counts := map[string][]float64{}, map[string]int{}
 	for _, r := range runs {
+		add := func(name, device string, cents float64) {
+			counts[name]++
+			if device != r.recommended.Device || !r.saysItMayCostLess() {
+				costs[name] = append(costs[name], cents)
+			}
+		}
 		if got, want := r.recommended, runs[0].recommended; got.Device != want.Device || got.Copies != want.Copies {
 			t.Errorf("run %s recommends %+v, but run %s recommends %+v", r.name, got, runs[0].name, want)
 		}
 
-		costs["the recommendation"] = append(costs["the recommendation"], r.cost())
+		add("the recommendation", r.recommended.Device, r.cost())
 		for _, row := range r.plan.DeviceRows {
 			for i, c := range row.Clusters {
-				cell := fmt.Sprintf("cluster %d on %s", i+1, row.Name)
-				costs[cell] = append(costs[cell], rankedCost(c.USDPerMonth, c.Servers))
+				add(fmt.Sprintf("cluster %d on %s", i+1, row.Name), row.Device, rankedCost(c.USDPerMonth, c.Servers))
 			}
 		}
 	}
 
-	for name, cents := range costs {
-		if len(cents) != len(runs) || countOutliers(cents) > 0 {
-			t.Errorf("%s costs %.0f cents, want %d costs within a factor of %g", name, cents, len(runs), repeatFactor)
+	for name, count := range counts {
+		if cents := costs[name]; count != len(runs) || countOutliers(cents) > 0 {
+			t.Errorf("%s is in %d of %d runs and costs %.0f cents, want costs within a factor of %g", name, count, len(runs), cents, repeatFactor)
 		}
 	}
 }
