@@ -116,6 +116,14 @@ func BestOption(ctx context.Context, input plan.Input) *planfile.PlanOption {
 	return nil
 }
 
+// BestOptionWithMargins is like BestOption, but skips today's cluster if that lacks a margin.
+func BestOptionWithMargins(ctx context.Context, input plan.Input) *planfile.PlanOption {
+	if rank := rankOptions(ctx, input); rank.err == nil && rank.bestWithMargins() != nil {
+		return &rank.bestWithMargins().PlanOption
+	}
+	return nil
+}
+
 // fill is the one search. It tries the actions on the setups, the least disruptive first, adds today's cluster, and
 // sorts the options.
 func (rank *ranking) fill(ctx context.Context, list []*setup) {

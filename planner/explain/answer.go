@@ -151,7 +151,7 @@ func unsureText(p *planfile.Plan, m Medium) string {
 		price = "The price excludes licenses."
 	}
 	return joinSentences(unknownsText(p, m), evidenceText(p), assumedInputsText(p, m), missingFactsText(p), undecidedTargetsText(p),
-		lowCPUText(p), replannedText(p), untestedSizeText(p), price)
+		LowCPUText(p), replannedText(p), untestedSizeText(p), price)
 }
 
 // detailTexts returns the remarks that explain a recommendation, or name a way to save money.

@@ -143,12 +143,14 @@ func replannedText(p *planfile.Plan) string {
 	return "The plan uses the worse of two measurements: " + CostsText(p.Verification.ReplannedWith) + "."
 }
 
-// lowCPUText says what a more precise measurement of the CPU time could save, or is empty.
-func lowCPUText(p *planfile.Plan) string {
-	if p.Sizing == nil || p.Sizing.LowCPUCase == nil {
+// LowCPUText says what a more precise measurement of the CPU time could save. It is empty if that is nothing, or if a test has
+// refuted the plan.
+func LowCPUText(p *planfile.Plan) string {
+	isRefuted := p.Verification != nil && p.Verification.Result() == planfile.Refuted
+	if p.Sizing == nil || p.Sizing.LowCPUCase == nil || len(p.Options) == 0 || isRefuted {
 		return ""
 	}
-	return "With the measured CPU time at the low end of its range, " + otherAnswerText(p.Sizing.LowCPUCase) + "."
+	return "With the measured CPU time at the low end of its range, " + otherAnswerText(p.Sizing.LowCPUCase, &p.Options[0]) + "."
 }
 
 // undecidedTargetsText names the targets that lie within the measured interval, or is empty.

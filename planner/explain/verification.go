@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"headroom/planner/catalog"
 	"headroom/planner/planfile"
 	"headroom/workloads/display"
 )
@@ -94,7 +95,7 @@ func recommendationRangeText(r *planfile.RecommendationRange) string {
 		case r.Planned != nil && o.SameMachines(r.Planned) && o.Servers != r.Planned.Servers:
 			counts = append(counts, fmt.Sprint(o.Servers))
 		default:
-			clauses = append(clauses, otherAnswerText(o))
+			clauses = append(clauses, otherAnswerText(o, r.Planned))
 		}
 	}
 	if len(counts) > 0 {
@@ -103,11 +104,15 @@ func recommendationRangeText(r *planfile.RecommendationRange) string {
 	return strings.Join(clauses, ", or ")
 }
 
-// otherAnswerText names a cluster that other measurements could make the recommendation.
-func otherAnswerText(o *planfile.PlanOption) string {
+// otherAnswerText names a cluster that other measurements could make the recommendation. It names the cloud unless that is
+// the cloud of planned, which may be nil.
+func otherAnswerText(o, planned *planfile.PlanOption) string {
 	text := fmt.Sprintf("the answer could be %d x %s %s", o.Servers, o.Type, storageName(o))
 	if o.USDPerMonth != nil {
 		text += " for " + Price(*o.USDPerMonth, o.DerivedPrice) + " a month"
+	}
+	if planned == nil || o.Provider != planned.Provider {
+		text = joinWords(text, " on ", catalog.ProviderTitle(o.Provider))
 	}
 	return text
 }

@@ -81,13 +81,19 @@ func (j *job) planLowCPUCase(ctx context.Context) error {
 // recommendWith returns the recommendation if each option has the model that modelOf returns, or nil if no cluster is
 // feasible. A nil model rules an option out. The machine type keptType, if any, stays unless another is clearly cheaper.
 func (j *job) recommendWith(ctx context.Context, modelOf func(*devicePlan) *model.Model, keptType string) *planfile.PlanOption {
+	// If today's cluster must be replaced, a case in which it just copes is no alternative to a cluster with margins.
+	bestOption := analysis.BestOptionWithMargins
+	if j.recommended.row.IsCurrentCluster {
+		bestOption = analysis.BestOption
+	}
+
 	var list []*planfile.PlanOption
 	search := func(o *devicePlan, in plan.Input) {
 		in.Model = modelOf(o)
 		if in.Model == nil || o.row.TooSlow() || j.lacksDevice(o.device) {
 			return
 		}
-		if found := analysis.BestOption(ctx, in); found != nil {
+		if found := bestOption(ctx, in); found != nil {
 			found.Device, found.DeviceName = o.device.label, o.deviceName
 			list = append(list, found)
 		}

@@ -147,6 +147,24 @@ func TestAnImpreciseCPUTimeIsNamedOnlyIfItAddsServers(t *testing.T) {
 	f(boundByCPU, 1.5, cpuTime, false) // the warning about the disturbance has the range
 }
 
+func TestAClusterThatWouldJustCopeIsNotTheCheaperAnswer(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	cfg := config(t)
+	cfg.Type, cfg.Devices = "i4i.xlarge", []string{"dram"}
+	j := plannedJob(t, cfg, fitted(t), "- {name: a, records: 1M, reads: 1000k/s, writes: 10k/s}\ncatalog: {types: [i4i.xlarge]}\n"+
+		"today: {store: headroom, type: i4i.xlarge, servers: 3}")
+	if err := j.planLowCPUCase(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+
+	p := j.recommended.plan
+	if low := p.Sizing.LowCPUCase; low == nil || low.LacksMargin || low.Servers <= 3 || low.Servers >= p.Options[0].Servers {
+		t.Errorf("the low case is %+v, want between today's 3 servers and the planned %d", low, p.Options[0].Servers)
+	}
+}
+
 func TestAPoorFitOfTheBytesOnABusyMachineMovesTheAnswer(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")

@@ -198,8 +198,13 @@ func withComparisonOptions(p *planfile.Plan, c *planfile.StoreComparison) *planf
 
 // storeCaveats lists the caveats that could change the choice of a store. The recommended store comes first.
 func storeCaveats(rows []storeRow) (list []string) {
+	winner := slices.IndexFunc(rows, func(r storeRow) bool { return r.recommended && len(r.plan.Options) > 0 })
 	for _, r := range rows {
 		own := sizingAlerts(r.plan.Sizing)
+		if text := explain.LowCPUText(r.plan); text != "" && winner >= 0 && !r.recommended &&
+			r.plan.Sizing.LowCPUCase.IsClearlyCheaperThan(&rows[winner].plan.Options[0]) {
+			own = append(own, text)
+		}
 		switch {
 		case r.Servers == 0:
 			own = append(own, r.Reason)

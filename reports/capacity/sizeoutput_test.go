@@ -57,6 +57,36 @@ func TestADisturbanceRaisesTheAlarmOnlyIfTheAnswerMoves(t *testing.T) {
 	f(seven, seven, nil, "the targets could be out of reach")
 }
 
+func TestACheaperAnswerForALowerCPUTimeIsNamedIfItIsAnAlternative(t *testing.T) {
+	sized := func(servers, atLowEnd int) *planfile.Plan {
+		p := disturbedSizing(t).Plan
+		p.Options = []planfile.PlanOption{*optionOf("big", servers)}
+		p.Sizing = &planfile.Sizing{Rig: &planfile.Rig{}, LowCPUCase: optionOf("small", atLowEnd)}
+		return p
+	}
+	f := func(name string, d *page.Document, phrase string, want bool) {
+		t.Helper()
+		if text := strings.Join(strings.Fields(plainText(t, d)), " "); strings.Contains(text, phrase) != want {
+			t.Errorf("%s: want %q in the output: %v\n%s", name, phrase, want, text)
+		}
+	}
+
+	p := sized(7, 4)
+	f("the same cloud", SizingOutput(p, OptionalSections{}), "could be 4 x small in memory for $400 a month.", true)
+	p.Sizing.LowCPUCase.Provider = "azure"
+	f("another cloud", SizingOutput(p, OptionalSections{}), "for $400 a month on Azure.", true)
+	p.Verification.Outcome = planfile.Refuted
+	f("a refuted plan", SizingOutput(p, OptionalSections{}), "4 x small", false)
+
+	c := &planfile.StoreComparison{Recommended: new(0), Options: p.Options,
+		Stores: []planfile.StoreResult{{Store: "headroom", Servers: 7}, {Store: "valkey", Servers: 12}}}
+	compared := func(atLowEnd int) *page.Document {
+		return StoreSizingOutput(c, []*planfile.Plan{sized(7, 6), sized(12, atLowEnd)}, OptionalSections{})
+	}
+	f("a store that could win", compared(4), "Valkey: With the measured CPU time", true)
+	f("a store that could not", compared(9), "Valkey: With the measured CPU time", false)
+}
+
 func TestSizeSaysBrieflyWhichCommandsItMeasured(t *testing.T) {
 	p := disturbedSizing(t)
 	p.Sizing.Notes = []planfile.Note{{Text: "A detail."}, {Code: planfile.CodeStringsOnly, Text: "Only GET."}}
