@@ -22,8 +22,13 @@ import (
 	"headroom/workloads/numeric"
 )
 
-// repeatFactor is how far a result may lie from its median over several runs.
-const repeatFactor = 1.1
+const (
+	// repeatFactor is how far a result may lie from its median over at least minRepeats runs.
+	repeatFactor = 1.1
+	minRepeats   = 3
+	// maxLowCPUFactor limits the range of costs that an undisturbed run claims. A wider one would agree with any other run.
+	maxLowCPUFactor = 2
+)
 
 // TestAccuracyOfTheDemo runs the demo five times, and once more while a busy loop takes one core. Each run must keep to
 // what it claims. One that reports a disturbance or an imprecise CPU time claims a range of costs, and the others claim an
@@ -108,6 +113,9 @@ func checkClaimedCostsOverlap(t *testing.T, runs []*demoRun) {
 		}
 		if r.saysItMayCostLess() {
 			from = min(from, costOf(r.sizing.LowCPUCase))
+			if r.cost() > maxLowCPUFactor*from {
+				t.Errorf("run %s costs %.0f cents, but may cost %.0f: want a range within a factor of %d", r.name, r.cost(), from, maxLowCPUFactor)
+			}
 		}
 		t.Logf("run %s claims %.0f to %.0f cents", r.name, from, to)
 		low, high = max(low, from), min(high, to)
@@ -120,10 +128,9 @@ func checkClaimedCostsOverlap(t *testing.T, runs []*demoRun) {
 // checkUndisturbedRuns checks that the runs without a warning give equally good answers. If the machine has disturbed most
 // runs, nothing shows whether they would, and the test is skipped.
 func checkUndisturbedRuns(t *testing.T, runs []*demoRun) {
-	const minRuns = 3
 	runs = slices.DeleteFunc(slices.Clone(runs), (*demoRun).saysDisturbed)
-	if len(runs) < minRuns {
-		t.Skipf("needs a steadier machine: %d runs were undisturbed, want %d", len(runs), minRuns)
+	if len(runs) < minRepeats {
+		t.Skipf("needs a steadier machine: %d runs were undisturbed, want %d", len(runs), minRepeats)
 	}
 
 	checkCostsRepeat(t, runs)
@@ -192,6 +199,12 @@ func checkCostsRepeat(t *testing.T, runs []*demoRun) {
 			t.Errorf("%s is in %d of %d runs and costs %.0f cents, want costs within a factor of %g", name, count, len(runs), cents, repeatFactor)
 		}
 	}
+
+	t.Run("enough runs claim one cost", func(t *testing.T) {
+		if n := len(costs["the recommendation"]); n < minRepeats {
+			t.Skipf("needs a steadier machine: %d runs named no cheaper answer, want %d", n, minRepeats)
+		}
+	})
 }
 
 // countOutliers returns the number of values that are not within repeatFactor of their median. An infinite value is one.
