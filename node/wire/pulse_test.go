@@ -26,7 +26,8 @@ func TestPulseRoundTrips(t *testing.T) {
 	voting := fullPulse()
 	voting.Origin, voting.Revision = "origin", 3
 	voting.Liveness = Liveness{Present: true, Excluded: true, Needed: true, Lossy: true, NoLease: true, DiskDelay: time.Second,
-		Pause: 2 * time.Second, AckDelay: 3 * time.Second, ExtraLease: time.Millisecond, Votes: slices.Repeat([]Process{{7, 8}}, MaxSlowVotes)}
+		Pause: 2 * time.Second, AckDelay: 3 * time.Second, ExtraLease: time.Millisecond,
+		Votes: slices.Repeat([]Process{{7, 8}}, MaxSlowVotes)}
 	for _, p := range []*Heartbeat{{Node: 1, Inc: 1}, fullPulse(), young, flagged, healthy, voting} {
 		got, err := ParseHeartbeat(p.Append(nil))
 		if err != nil {
