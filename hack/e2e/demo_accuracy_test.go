@@ -200,9 +200,14 @@ func checkCostsRepeat(t *testing.T, runs []*demoRun) {
 		}
 	}
 
-	t.Run("enough runs claim one cost", func(t *testing.T) {
-		if n := len(costs["the recommendation"]); n < minRepeats {
-			t.Skipf("needs a steadier machine: %d runs named no cheaper answer, want %d", n, minRepeats)
+	// The loop above proves little if most runs claim a range. Their recommendations may agree nevertheless.
+	t.Run("the recommended cost repeats", func(t *testing.T) {
+		var cents []float64
+		for _, r := range runs {
+			cents = append(cents, r.cost())
+		}
+		if n := len(costs["the recommendation"]); n < minRepeats && countOutliers(cents) > 0 {
+			t.Skipf("needs a steadier machine: the costs are %.0f cents, and only %d runs named no cheaper answer", cents, n)
 		}
 	})
 }
