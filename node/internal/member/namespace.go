@@ -92,7 +92,7 @@ type migrator struct {
 	writesOutsideLock sync.WaitGroup // counts the running calls of storeRecordsOutsideLock; Add and Wait need mu
 
 	// These are guarded by mu; see successors.go.
-	successors       map[int]absence.Successors // by partition; loaded at startup, kept until the partition is served
+	successors       map[int]absence.Successors // by partition; loaded at startup, kept until forgetSuccessorsLocked
 	reportedAsSubset []int                      // partitions whose Full replica the last report listed as a Subset
 	// withoutNamespace lists the processes that lacked the namespace in the last commit. reportIsInvalid means that the
 	// last report relied on one of them; see checkSuccessorsHaveNamespace.

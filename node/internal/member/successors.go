@@ -111,10 +111,22 @@ func (ns *Namespace) checkSuccessorsHaveNamespace(plans *viewplan.Cluster) bool 
 func (ns *Namespace) demoteOutdatedLocked(committed *viewplan.Namespace) {
 	for _, pid := range ns.migration.reportedAsSubset {
 		if committed.Plan.Partitions[pid].Available {
-			ns.migration.core.Demote(pid)
+			ns.migration.core.DemoteOutdated(pid)
 		}
 	}
-	maps.DeleteFunc(ns.migration.successors, func(pid int, _ absence.Successors) bool { return committed.Plan.Partitions[pid].Available })
+}
+
+// forgetSuccessorsLocked deletes the successors of the partitions that are served. A replica that a crash would bring back
+// as Full keeps them, or it could then serve stale data. The caller holds the migration lock.
+func (ns *Namespace) forgetSuccessorsLocked(committed *viewplan.Namespace) {
+	if committed == nil || len(ns.migration.successors) == 0 {
+		return
+	}
+
+	durable := ns.migration.core.DurableStates()
+	maps.DeleteFunc(ns.migration.successors, func(pid int, s absence.Successors) bool {
+		return committed.Plan.Partitions[pid].Available && !s.AppliesTo(durable.Replicas[pid])
+	})
 }
 
 // AwaitedNodes lists the absent nodes that took over partitions from this node before it restarted, or that may have
@@ -130,9 +142,10 @@ func (ns *Namespace) AwaitedNodes() (list []cluster.NodeID) {
 	if len(ns.migration.reportedAsSubset) > 0 {
 		list = slices.Clone(ns.n.absences.MissingNodes())
 	}
-	for _, x := range ns.migration.successors {
+	for pid, x := range ns.migration.successors {
 		for _, id := range x.Nodes {
-			if committed.View.Index(id) < 0 && !slices.Contains(list, id) {
+			isAwaited := !committed.Plan.Partitions[pid].Available && committed.View.Index(id) < 0
+			if isAwaited && !slices.Contains(list, id) {
 				list = append(list, id)
 			}
 		}
@@ -150,6 +163,7 @@ func (ns *Namespace) currentSuccessors(stopping bool) map[int]absence.Successors
 	defer ns.migration.mu.Unlock()
 
 	committed := ns.CommittedPlan()
+	ns.forgetSuccessorsLocked(committed)
 	all := map[int]absence.Successors{}
 	maps.Copy(all, ns.migration.successors)
 	if committed == nil || ns.isStrong() {

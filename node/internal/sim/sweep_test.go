@@ -416,6 +416,10 @@ func TestSeedsThatOnceFailed(t *testing.T) {
 	if _, err := powerCuts.run(1163, nil); err != nil {
 		t.Errorf("seed 1163 (power-cuts): %v", err)
 	}
+	// With 128 partitions, a replica that awaits a successor is demoted, and its master has not stored that it is Full.
+	if _, err := powerCuts.run(189, nil); err != nil {
+		t.Errorf("seed 189 (power-cuts): %v", err)
+	}
 	// With 128 partitions, a session's current replica is excluded while its other replica returns from a restart.
 	if _, err := runLRUInUse(1502, nil); err != nil {
 		t.Errorf("seed 1502 (lru-in-use): %v", err)

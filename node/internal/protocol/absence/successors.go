@@ -30,9 +30,14 @@ type Successors struct {
 	MasterStayed bool
 }
 
+// AppliesTo reports whether k is the Full replica that these nodes have succeeded, and not one of a later view.
+func (s *Successors) AppliesTo(k lineage.Replica) bool {
+	return k.State == lineage.Full && k.Key.Counter <= s.ViewCounter
+}
+
 // Outdates reports whether the replica k may lack writes that no node in members can supply.
 func (s *Successors) Outdates(k lineage.Replica, members []cluster.Member) bool {
-	if k.State != lineage.Full || k.Key.Counter > s.ViewCounter || planted.Is(planted.SuccessorsForgotten) {
+	if !s.AppliesTo(k) || planted.Is(planted.SuccessorsForgotten) {
 		return false
 	}
 	return s.MasterStayed || slices.ContainsFunc(s.Nodes, func(id cluster.NodeID) bool { return !hasNode(members, id) })

@@ -98,12 +98,20 @@ func (c *Core) establishView(master uint16) bool {
 	return true
 }
 
+// DemoteOutdated is like Demote, for a replica that is intact, but may lack the writes of absent nodes. The master's replica
+// may have become Full only in memory, so this one is still stored as Full until the view is established.
+func (c *Core) DemoteOutdated(pid int) {
+	c.wasFullUntilCommit[pid] = c.replicaStates.Replicas[pid].State == lineage.Full
+	c.Demote(pid)
+}
+
 // rememberDemotedReplica saves the state and lineage that a replica had until the current view demoted it from Full.
 // It saves them only if the replica may be the only Full one that survives a crash.
 func (c *Core) rememberDemotedReplica(pid int, before lineage.Replica, lineageBefore lineage.Views) {
 	part := &c.plan.Partitions[pid]
 	state := c.replicaStates.Replicas[pid].State
-	isDemoted := before.State == lineage.Full && (state == lineage.Subset || state == lineage.Leftover)
+	wasFull := before.State == lineage.Full || c.wasFullUntilCommit[pid]
+	isDemoted := wasFull && (state == lineage.Subset || state == lineage.Leftover)
 	wasOutdated := before.Key.Less(part.ReportedEstablishedView)
 	if !isDemoted || wasOutdated {
 		return

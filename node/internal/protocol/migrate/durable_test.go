@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"headroom/node/cluster"
+	"headroom/node/lineage"
 	"headroom/node/partition"
 	"headroom/node/wire"
 )
@@ -37,6 +39,32 @@ func TestRecordsMergedOnAccessAreStoredBeforeTheirSourceIsNotified(t *testing.T)
 	w.take(master)
 	w.settle(time.Second)
 	w.check(1, 2)
+}
+
+// The master may have been filled from this replica, and may lose its Full state in a crash.
+func TestAnOutdatedReplicaIsStoredAsFullUntilItsMasterHasStoredTheView(t *testing.T) {
+	const pid = 7
+	w := newWorld(t, 2, 2)
+	w.commit(1, 2)
+	w.write([]int{1, 2}, pid, 1, 10, false)
+	outdated, master := w.nodes[0].core, w.nodes[1].core
+	outdated.cfg.Persistent = true
+
+	v := &cluster.View{Key: cluster.ViewKey{Counter: 9, Proposer: 2, Inc: 1}, Members: outdated.view.Members}
+	reports := make([]*partition.Report, 2)
+	reports[v.Index(1)], reports[v.Index(2)] = outdated.Freeze(v.Members), master.Freeze(v.Members)
+	reports[v.Index(1)].Replicas[pid].State = lineage.Subset
+	outdated.SetAnnouncesStored([]bool{true, true})
+	outdated.DemoteOutdated(pid)
+	outdated.Commit(w.now, v, partition.NewPlan(nil, v, partition.NewTable(v, 2), reports))
+
+	if state := outdated.ReplicaStates().Replicas[pid].State; state != lineage.Subset || !outdated.IsDurablyFull(pid) {
+		t.Errorf("the replica is %v, and stored as Full: %v; want a Subset that is", state, outdated.IsDurablyFull(pid))
+	}
+	outdated.HandleViewStored(v.Key, 2)
+	if outdated.IsDurablyFull(pid) {
+		t.Error("the replica is stored as Full after the master has stored the view")
+	}
 }
 
 // The replica state file is encoded from the result of DurableStates, after changes and outside the migration's lock.

@@ -206,6 +206,7 @@ type Core struct {
 	memberAnnouncesStored  []bool                             // by member index: the member announces when it has stored the view
 	establishedByMaster    []bool                             // by member index: the view is established for the partitions of that master
 	demotedReplicas        [cluster.Partitions]demotedReplica // replicas that are still stored as Full
+	wasFullUntilCommit     [cluster.Partitions]bool           // set by DemoteOutdated, for the next Commit
 	changesAtLastEstablish uint64                             // changeCount when establishView last released a demoted replica
 	jobsAwaitingSync       []*job                             // jobs that wait until their merged records are stored, oldest first
 
@@ -326,6 +327,7 @@ func (c *Core) Commit(now cluster.Instant, v *cluster.View, plan *partition.Plan
 		c.markMayDifferIfMerging(pid)
 	}
 	c.queueInitialJobs(jobs)
+	clear(c.wasFullUntilCommit[:])
 
 	// A node with devices establishes the View later, in MarkPersisted; see durable.go.
 	if !c.announcesStored(c.selfIndex) {
