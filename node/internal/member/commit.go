@@ -81,7 +81,6 @@ func (ns *Namespace) commitView(now cluster.Instant, committed *viewplan.Namespa
 	ns.demoteRolledBackLocked(committed) // first, because such a replica must not be stored as Full again
 	ns.demoteOutdatedLocked(committed)
 	ns.migration.core.Commit(now, committed.View, committed.Plan)
-	ns.forgetSuccessorsLocked(committed)
 
 	if !ns.isStrong() { // a strong-consistency namespace installs the View later, in strongNamespace.Open
 		ns.installViewLocked(committed, uint16(self))

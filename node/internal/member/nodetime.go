@@ -55,10 +55,10 @@ func (at *absenceTracker) recordServingTime(now cluster.Instant) {
 }
 
 // hasFullReplicaUpToView reports whether an AP namespace has a Full replica whose view counter is at most
-// counter.
+// counter. That includes a demoted one that the next View may make Full again.
 func (ns *Namespace) hasFullReplicaUpToView(counter uint64) (found bool) {
-	ns.WithReplicaStates(func(r *partition.Report) {
-		found = slices.ContainsFunc(r.Replicas[:], func(k lineage.Replica) bool {
+	ns.WithReplicaStates(func(*partition.Report) {
+		found = slices.ContainsFunc(ns.migration.core.DurableStates().Replicas[:], func(k lineage.Replica) bool {
 			return k.State == lineage.Full && k.Key.Counter <= counter
 		})
 		for _, o := range ns.migration.core.KeptOffline {

@@ -90,7 +90,10 @@ func (ns *Namespace) StoreReplicaStates() error {
 	if !wasViewStored && !ns.n.OwnProgress().View.IsZero() {
 		ns.n.SendProgress()
 	}
-	return nil
+
+	// Successors are added before the states that they restrict, and removed after them.
+	ns.forgetSuccessorsLocked()
+	return ns.storeSuccessorsLocked(stopping)
 }
 
 // Shutdown persists the records and replica states for a clean restart, and closes the engine. The node

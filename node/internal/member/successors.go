@@ -116,16 +116,16 @@ func (ns *Namespace) demoteOutdatedLocked(committed *viewplan.Namespace) {
 	}
 }
 
-// forgetSuccessorsLocked deletes the successors of the partitions that are served. A replica that a crash would bring back
-// as Full keeps them, or it could then serve stale data. The caller holds the migration lock.
-func (ns *Namespace) forgetSuccessorsLocked(committed *viewplan.Namespace) {
-	if committed == nil || len(ns.migration.successors) == 0 {
-		return
-	}
+// forgetSuccessorsLocked deletes the successors of each served partition whose old replica is gone from the replica state
+// file. Until then, a crash brings that replica back as Full, and it must not serve without them. The caller holds files.mu.
+func (ns *Namespace) forgetSuccessorsLocked() {
+	ns.migration.mu.Lock()
+	defer ns.migration.mu.Unlock()
 
-	durable := ns.migration.core.DurableStates()
+	committed, stored := ns.CommittedPlan(), ns.files.recoverable
 	maps.DeleteFunc(ns.migration.successors, func(pid int, s absence.Successors) bool {
-		return committed.Plan.Partitions[pid].Available && !s.AppliesTo(durable.Replicas[pid])
+		mayReturn := s.AppliesTo(stored.Online.Replicas[pid]) || stored.Offline != nil && s.AppliesTo(stored.Offline.Replicas[pid])
+		return committed != nil && committed.Plan.Partitions[pid].Available && !mayReturn
 	})
 }
 
@@ -163,7 +163,6 @@ func (ns *Namespace) currentSuccessors(stopping bool) map[int]absence.Successors
 	defer ns.migration.mu.Unlock()
 
 	committed := ns.CommittedPlan()
-	ns.forgetSuccessorsLocked(committed)
 	all := map[int]absence.Successors{}
 	maps.Copy(all, ns.migration.successors)
 	if committed == nil || ns.isStrong() {
@@ -174,9 +173,10 @@ func (ns *Namespace) currentSuccessors(stopping bool) map[int]absence.Successors
 	}
 
 	self := uint16(committed.View.Index(ns.n.id))
+	durable := ns.migration.core.DurableStates()
 	for pid := range committed.Plan.Partitions {
 		part := &committed.Plan.Partitions[pid]
-		hasReplica := ns.migration.core.IsDurablyFull(pid) || slices.Contains(part.WriteSet, self)
+		hasReplica := durable.Replicas[pid].State == lineage.Full || slices.Contains(part.WriteSet, self)
 		if !part.Available || !hasReplica {
 			continue
 		}
@@ -192,6 +192,12 @@ func (ns *Namespace) currentSuccessors(stopping bool) map[int]absence.Successors
 			stored := ns.migration.core.ReplicaStates().EstablishedViews[pid] == committed.View.Key && m == part.Master
 			// A View that this node has accepted but not installed may rely on this node's replica.
 			successors.MasterStayed = stored && !master.Quiesced && slices.Contains(successors.Nodes, master.Node) && !ns.n.frozen.Load()
+		}
+
+		// A replica from before the last restart may still lack the writes of its earlier successors.
+		if earlier, ok := all[pid]; ok && earlier.AppliesTo(durable.Replicas[pid]) {
+			successors.Nodes = slices.Compact(slices.Sorted(slices.Values(slices.Concat(successors.Nodes, earlier.Nodes))))
+			successors.MasterStayed = successors.MasterStayed || earlier.MasterStayed
 		}
 		if len(successors.Nodes) > 0 {
 			all[pid] = successors

@@ -131,11 +131,6 @@ func (c *Core) DurableStates() *partition.Report {
 	return &r
 }
 
-// IsDurablyFull reports whether DurableStates has a Full replica of a partition. It copies nothing.
-func (c *Core) IsDurablyFull(pid int) bool {
-	return c.replicaStates.Replicas[pid].State == lineage.Full || !c.demotedReplicas[pid].key.IsZero()
-}
-
 // restoreDemotedReplicas makes the demoted replicas Full again in r. They may have received writes since,
 // so each gets a key that equals no other replica's.
 func (c *Core) restoreDemotedReplicas(r *partition.Report) {

@@ -58,11 +58,12 @@ func TestAnOutdatedReplicaIsStoredAsFullUntilItsMasterHasStoredTheView(t *testin
 	outdated.DemoteOutdated(pid)
 	outdated.Commit(w.now, v, partition.NewPlan(nil, v, partition.NewTable(v, 2), reports))
 
-	if state := outdated.ReplicaStates().Replicas[pid].State; state != lineage.Subset || !outdated.IsDurablyFull(pid) {
-		t.Errorf("the replica is %v, and stored as Full: %v; want a Subset that is", state, outdated.IsDurablyFull(pid))
+	storedState := func() lineage.State { return outdated.DurableStates().Replicas[pid].State }
+	if state := outdated.ReplicaStates().Replicas[pid].State; state != lineage.Subset || storedState() != lineage.Full {
+		t.Errorf("the replica is %v, and stored as %v; want a Subset that is stored as Full", state, storedState())
 	}
 	outdated.HandleViewStored(v.Key, 2)
-	if outdated.IsDurablyFull(pid) {
+	if storedState() == lineage.Full {
 		t.Error("the replica is stored as Full after the master has stored the view")
 	}
 }

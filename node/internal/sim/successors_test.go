@@ -1,0 +1,101 @@
+package sim
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// fullyReplicated returns a cluster with devices in which every node has a replica of every key.
+func fullyReplicated(t *testing.T, nodes int, commitToDevice bool) *DataPlane {
+	t.Helper()
+	devices := DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 4096, CommitToDevice: commitToDevice, Latency: time.Millisecond}
+	d := NewDataPlane(Config{Nodes: nodes, Seed: 1, Net: NetConfig{ReportClosedPorts: true}},
+		DataConfig{Namespaces: []NamespaceConfig{{RF: nodes, DeviceConfig: devices}}, Keys: 32, UsedPartitions: 8})
+	t.Cleanup(d.Close)
+	d.lateReadsDisabled = true
+
+	if err := d.startTwoClients(); err != nil {
+		t.Fatal(err)
+	}
+	writeAllAndWait(t, d)
+	return d
+}
+
+func writeAllAndWait(t *testing.T, d *DataPlane) {
+	t.Helper()
+	if err := d.WriteAllKeys(d.Clients[0]); err != nil {
+		t.Fatal(err)
+	}
+	_ = d.World.Run(3 * time.Second) // errors are in World.Err, here and below
+}
+
+func leaveAndWait(d *DataPlane, n *Node) {
+	d.Leave(n, time.Second)
+	d.World.RunUntil(d.World.now.Add(10*time.Second), func() bool { return !n.Up })
+}
+
+// A node rejoins its successor, and both crash at each step of storing the new replica states.
+func TestAStaleReplicaNeverReturnsWithoutItsSuccessors(t *testing.T) {
+	for step, isInterrupted := uint64(1), true; isInterrupted; step++ {
+		d := fullyReplicated(t, 2, true)
+		w, stale, successor := d.World, d.World.Node(1), d.World.Node(2)
+		leaveAndWait(d, stale)
+		_ = w.Run(3 * time.Second)
+		writeAllAndWait(t, d)
+
+		stale.DelaySyncs(time.Hour)
+		stale.Start()
+		w.RunUntil(w.now.Add(10*time.Second), func() bool { return stale.proc.namespaces[0].CommittedPlan() != nil })
+		ns := stale.proc.namespaces[0]
+		ns.volume.failFromOp = ns.volume.faults.OpCount() + step
+		isInterrupted = ns.StoreReplicaStates() != nil
+		if step == 1 && !isInterrupted {
+			t.Fatal("proves nothing: the states were stored without a failure")
+		}
+
+		d.crashWithoutUnsyncedData(stale)
+		successor.Crash(true)
+		stale.DelaySyncs(0)
+		stale.Start()
+		_ = w.Run(20 * time.Second)
+		if served := d.KeysServed(); served > 0 || w.Err != nil {
+			t.Errorf("step %d: the stale node serves %d keys alone, error %v", step, served, w.Err)
+		}
+	}
+}
+
+// The node joins a member that cannot store the View, so its stale replicas are still stored as Full when it stops again.
+func TestANodeThatLeavesTwiceAwaitsItsFirstSuccessors(t *testing.T) {
+	d := fullyReplicated(t, 3, false)
+	w, stale, hung, successor := d.World, d.World.Node(1), d.World.Node(2), d.World.Node(3)
+	for _, n := range w.Nodes {
+		n.DelaySyncs(time.Hour)
+	}
+	leaveAndWait(d, stale)
+	hung.Pause()
+	stale.DelaySyncs(0)
+	successor.DelaySyncs(0)
+	_ = w.Run(5 * time.Second)
+	writeAllAndWait(t, d)
+	successor.Crash(true)
+	_ = w.Run(time.Second)
+
+	stale.Start()
+	hung.Resume()
+	_ = w.Run(20 * time.Second)
+	leaveAndWait(d, stale)
+
+	// The other member's device is replaced, so only the stale replicas remain.
+	d.crashWithoutUnsyncedData(hung)
+	d.setMedia(hung.ID, 0, nil)
+	hung.DelaySyncs(0)
+	stale.Start()
+	hung.Start()
+	_ = w.Run(20 * time.Second)
+
+	served, awaited := d.KeysServed(), stale.proc.namespaces[0].AwaitedNodes()
+	if served > 0 || !slices.Contains(awaited, successor.ID) || w.Err != nil {
+		t.Errorf("%d keys are served and %v awaited, error %v; want no key until %v returns", served, awaited, w.Err, successor.ID)
+	}
+}
