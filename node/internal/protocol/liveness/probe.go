@@ -14,7 +14,7 @@ const (
 	// soon forgotten, and a slow disk gets little extra work.
 	maxProbeGapIntervals = 20
 
-	// Two probes of a link are at least linkProbeGapIntervals apart. A peer is probed returnProbeIntervals before its
+	// Two probes of a link are at least linkProbeGapIntervals apart. A peer is probed at most returnProbeIntervals before its
 	// probation ends, which leaves time to find it late.
 	linkProbeGapIntervals = 100
 	returnProbeIntervals  = 10

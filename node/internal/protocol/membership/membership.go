@@ -107,6 +107,7 @@ const (
 	// A node that sends heartbeats but misses maxMissedRounds consecutive rounds is excluded for
 	// exclusionPeriod, and until a round in progress has ended: its process hangs, or its control connection is stuck.
 	// With the doubling of roundTimeout, those rounds take 2.3 s. If it sends no Promise, no node freezes.
+	// A node that gets Host.ExtraWait is excluded after one round; see countMissedRound.
 	maxMissedRounds = 5
 	exclusionPeriod = time.Second
 	// The principal resends the commit after resendInterval to a member that reports an older

@@ -248,8 +248,8 @@ func New(cfg Config) *Core {
 // Store. Call it before the first Freeze.
 func (c *Core) LoadReplicaStates(r *partition.Report) { c.replicaStates = *r }
 
-// Demote turns a Full replica into a Subset. Call it just before Commit, for a replica that was
-// reported as a Subset.
+// Demote turns a Full replica into a Subset. Call it just before Commit, for a replica that the plan treats as a Subset.
+// The next store of the states records that at once; compare DemoteOutdated.
 func (c *Core) Demote(pid int) {
 	if replica := c.replicaStates.Replicas[pid]; replica.State == lineage.Full {
 		replica.State = lineage.Subset
