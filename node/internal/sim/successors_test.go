@@ -4,14 +4,16 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"headroom/node/partition"
 )
 
 // fullyReplicated returns a cluster with devices in which every node has a replica of every key.
-func fullyReplicated(t *testing.T, nodes int, commitToDevice bool) *DataPlane {
+func fullyReplicated(t *testing.T, nodes int, commitToDevice bool, maxAbsence time.Duration) *DataPlane {
 	t.Helper()
 	devices := DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 4096, CommitToDevice: commitToDevice, Latency: time.Millisecond}
 	d := NewDataPlane(Config{Nodes: nodes, Seed: 1, Net: NetConfig{ReportClosedPorts: true}},
-		DataConfig{Namespaces: []NamespaceConfig{{RF: nodes, DeviceConfig: devices}}, Keys: 32, UsedPartitions: 8})
+		DataConfig{Namespaces: []NamespaceConfig{{RF: nodes, DeviceConfig: devices}}, Keys: 32, UsedPartitions: 8, MaxAbsence: maxAbsence})
 	t.Cleanup(d.Close)
 	d.lateReadsDisabled = true
 
@@ -38,7 +40,7 @@ func leaveAndWait(d *DataPlane, n *Node) {
 // A node rejoins its successor, and both crash at each step of storing the new replica states.
 func TestAStaleReplicaNeverReturnsWithoutItsSuccessors(t *testing.T) {
 	for step, isInterrupted := uint64(1), true; isInterrupted; step++ {
-		d := fullyReplicated(t, 2, true)
+		d := fullyReplicated(t, 2, true, partition.MaxAbsence)
 		w, stale, successor := d.World, d.World.Node(1), d.World.Node(2)
 		leaveAndWait(d, stale)
 		_ = w.Run(3 * time.Second)
@@ -67,7 +69,7 @@ func TestAStaleReplicaNeverReturnsWithoutItsSuccessors(t *testing.T) {
 
 // The node joins a member that cannot store the View, so its stale replicas are still stored as Full when it stops again.
 func TestANodeThatLeavesTwiceAwaitsItsFirstSuccessors(t *testing.T) {
-	d := fullyReplicated(t, 3, false)
+	d := fullyReplicated(t, 3, false, partition.MaxAbsence)
 	w, stale, hung, successor := d.World, d.World.Node(1), d.World.Node(2), d.World.Node(3)
 	for _, n := range w.Nodes {
 		n.DelaySyncs(time.Hour)
@@ -97,5 +99,32 @@ func TestANodeThatLeavesTwiceAwaitsItsFirstSuccessors(t *testing.T) {
 	served, awaited := d.KeysServed(), stale.proc.namespaces[0].AwaitedNodes()
 	if served > 0 || !slices.Contains(awaited, successor.ID) || w.Err != nil {
 		t.Errorf("%d keys are served and %v awaited, error %v; want no key until %v returns", served, awaited, w.Err, successor.ID)
+	}
+}
+
+// The node joins a member that cannot store the View, so its stale replicas become Full again when that member fails.
+func TestANodeKeepsWaitingAfterALongDowntimeWhileItsReplicasAreStoredAsFull(t *testing.T) {
+	const maxAbsence = 10 * time.Second
+	d := fullyReplicated(t, 4, false, maxAbsence)
+	w, stale, hung := d.World, d.World.Node(1), d.World.Node(2)
+	hung.DelaySyncs(time.Hour)
+	stale.Crash(true)
+	hung.Pause()
+	_ = w.Run(maxAbsence + 5*time.Second)
+	writeAllAndWait(t, d)
+	w.Node(3).Crash(true)
+	w.Node(4).Crash(true)
+
+	stale.Start()
+	hung.Resume()
+	_ = w.Run(10 * time.Second)
+	if d.KeysServed() == 0 {
+		t.Fatal("proves nothing: the other member does not serve, so no replica is demoted")
+	}
+
+	hung.Crash(true)
+	_ = w.Run(10 * time.Second)
+	if served := d.KeysServed(); served > 0 || w.Err != nil {
+		t.Errorf("the stale node serves %d keys alone, error %v", served, w.Err)
 	}
 }
