@@ -128,3 +128,46 @@ func TestANodeKeepsWaitingAfterALongDowntimeWhileItsReplicasAreStoredAsFull(t *t
 		t.Errorf("the stale node serves %d keys alone, error %v", served, w.Err)
 	}
 }
+
+// The node runs once without its device, beside a member that cannot store the View. Then the device returns.
+func TestAReplicaOnAMissingDeviceKeepsItsSuccessors(t *testing.T) {
+	f := func(how string, stop func(*DataPlane, *Node)) {
+		t.Helper()
+		d := fullyReplicated(t, 3, false, partition.MaxAbsence)
+		w, stale, hung, successor := d.World, d.World.Node(1), d.World.Node(2), d.World.Node(3)
+		for _, n := range w.Nodes {
+			n.DelaySyncs(time.Hour)
+		}
+		leaveAndWait(d, stale)
+		hung.Pause()
+		stale.DelaySyncs(0)
+		successor.DelaySyncs(0)
+		_ = w.Run(5 * time.Second)
+		writeAllAndWait(t, d)
+		successor.Crash(true)
+		_ = w.Run(time.Second)
+
+		device := d.mediaOf(stale.ID, 0).devices[0]
+		d.mediaOf(stale.ID, 0).devices[0] = newDevice(&d.cfg.Namespaces[0].DeviceConfig, 0)
+		stale.Start()
+		hung.Resume()
+		_ = w.Run(20 * time.Second)
+		if stale.proc.namespaces[0].MigrationProgress().Offline == 0 {
+			t.Fatal("proves nothing: no replica is offline")
+		}
+		stop(d, stale)
+		d.mediaOf(stale.ID, 0).devices[0] = device
+
+		// The other member's device is replaced, so only the stale replicas remain.
+		d.crashWithoutUnsyncedData(hung)
+		d.setMedia(hung.ID, 0, nil)
+		hung.DelaySyncs(0)
+		stale.Start()
+		hung.Start()
+		_ = w.Run(20 * time.Second)
+		if served := d.KeysServed(); served > 0 || w.Err != nil {
+			t.Errorf("after %s, %d stale keys are served, error %v", how, served, w.Err)
+		}
+	}
+	f("a crash", (*DataPlane).crashWithoutUnsyncedData)
+}
