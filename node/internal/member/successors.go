@@ -157,7 +157,7 @@ func (ns *Namespace) AwaitedNodes() (list []cluster.NodeID) {
 }
 
 // currentSuccessors returns, for each partition, the successors that this node's replica would have if the process
-// ended now. stopping is true if the process is ending and the control plane has stopped.
+// ended now. stopping is true if the process is ending and the control plane has stopped. The caller holds files.mu.
 func (ns *Namespace) currentSuccessors(stopping bool) map[int]absence.Successors {
 	ns.migration.mu.Lock()
 	defer ns.migration.mu.Unlock()
@@ -195,7 +195,11 @@ func (ns *Namespace) currentSuccessors(stopping bool) map[int]absence.Successors
 		}
 
 		// A replica from before the last restart may still lack the writes of its earlier successors.
-		if earlier, ok := all[pid]; ok && earlier.AppliesTo(durable.Replicas[pid]) {
+		replica := durable.Replicas[pid]
+		if ns.migration.core.IsOffline(pid) { // it returns with its device, in the state that was stored
+			replica, _ = ns.recoveredReplica(ns.files.recoverable, pid, false)
+		}
+		if earlier, ok := all[pid]; ok && earlier.AppliesTo(replica) {
 			successors.Nodes = slices.Compact(slices.Sorted(slices.Values(slices.Concat(successors.Nodes, earlier.Nodes))))
 			successors.MasterStayed = successors.MasterStayed || earlier.MasterStayed
 		}

@@ -170,4 +170,5 @@ func TestAReplicaOnAMissingDeviceKeepsItsSuccessors(t *testing.T) {
 		}
 	}
 	f("a crash", (*DataPlane).crashWithoutUnsyncedData)
+	f("a graceful stop", leaveAndWait)
 }
