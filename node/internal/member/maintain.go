@@ -90,6 +90,11 @@ func (n *Node) finishCompletedMerges() {
 	if awaits && !slices.ContainsFunc(n.namespaces, func(ns *Namespace) bool { return ns.hasFullReplicaUpToView(counter) }) {
 		absences.Core.StopWaiting() // the replicas were revived or replaced
 	}
+
+	// The times file must keep the wait for as long as the replica state files have the replicas that it holds back.
+	if !slices.ContainsFunc(n.namespaces, (*Namespace).hasUnstoredDemotions) {
+		absences.Core.ForgetWait()
+	}
 }
 
 // applyOwnIntent quiesces this node, takes it out of service, or undoes that, as its record says.

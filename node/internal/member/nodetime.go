@@ -68,6 +68,12 @@ func (ns *Namespace) hasFullReplicaUpToView(counter uint64) (found bool) {
 	return found && !ns.isStrong()
 }
 
+// hasUnstoredDemotions reports whether a crash would bring back Full replicas that this node has given up.
+func (ns *Namespace) hasUnstoredDemotions() (found bool) {
+	ns.WithReplicaStates(func(*partition.Report) { found = ns.migration.core.HasUnstoredDemotions() })
+	return found
+}
+
 // hasUnmergedReplica reports whether this node has a non-empty, outdated replica of an available partition.
 func (ns *Namespace) hasUnmergedReplica() (found bool) {
 	committed := ns.CommittedPlan()

@@ -172,3 +172,40 @@ func TestAReplicaOnAMissingDeviceKeepsItsSuccessors(t *testing.T) {
 	f("a crash", (*DataPlane).crashWithoutUnsyncedData)
 	f("a graceful stop", leaveAndWait)
 }
+
+// After a long downtime, a node rejoins the other one. Both crash before it has stored its new replica states.
+func TestTheWaitAfterALongDowntimeLastsUntilTheNewStatesAreStored(t *testing.T) {
+	const maxAbsence = 10 * time.Second
+	for _, unstoredFor := range []time.Duration{0, 5 * time.Millisecond, time.Second, 3 * time.Second} {
+		d := fullyReplicated(t, 2, false, maxAbsence)
+		w, stale, other := d.World, d.World.Node(1), d.World.Node(2)
+		stale.Crash(true)
+		_ = w.Run(maxAbsence + 5*time.Second)
+		writeAllAndWait(t, d)
+
+		stale.Start()
+		ns := stale.proc.namespaces[0]
+		w.RunUntil(w.now.Add(10*time.Second), func() bool { return ns.CommittedPlan() != nil })
+		w.RunUntil(w.now.Add(unstoredFor), func() bool {
+			ns.volume.storeStatesAt = stale.Now().Add(time.Hour)
+			return false
+		})
+		if ns.CommittedPlan() == nil || ns.MigrationProgress().ViewStored {
+			t.Fatalf("proves nothing: after %v, the view is not committed, or it is stored", unstoredFor)
+		}
+		d.crashWithoutUnsyncedData(stale)
+		other.Crash(true)
+
+		stale.Start()
+		_ = w.Run(20 * time.Second)
+		if served := d.KeysServed(); served > 0 || w.Err != nil {
+			t.Errorf("after a crash at %v, the stale node serves %d keys alone, error %v", unstoredFor, served, w.Err)
+		}
+
+		other.Start()
+		_ = w.Run(20 * time.Second)
+		if served := d.KeysServed(); served != len(d.keys) || w.Err != nil {
+			t.Errorf("after a crash at %v, both nodes serve %d of %d keys, error %v", unstoredFor, served, len(d.keys), w.Err)
+		}
+	}
+}

@@ -88,6 +88,9 @@ type Tracker struct {
 	// contains most of these nodes.
 	awaitedNodes       []cluster.NodeID
 	awaitedViewCounter uint64
+	// formerlyAwaited holds awaitedNodes from the end of the wait until ForgetWait. A crash in between brings the old
+	// replicas back, so the next process must wait again.
+	formerlyAwaited []cluster.NodeID
 
 	ages  dataAges
 	purge tombstonePurgeState
@@ -146,7 +149,7 @@ func (t *Tracker) Resume(now Time, storedMS int64, last *cluster.View, history [
 
 	// The other members may have served meanwhile, and removed the tombstones of deletes that this node has missed.
 	wasDownTooLong := now.NodeMS-unstored.atMS > t.maxAbsence.Milliseconds()
-	if wasDownTooLong && len(t.lastMembers) > 1 && len(t.awaitedNodes) == 0 {
+	if wasDownTooLong && len(t.lastMembers) > 1 && !t.LacksAwaited(last.Members) {
 		t.awaitedNodes = t.lastMembers
 		t.awaitedViewCounter = last.Key.Counter
 	}
@@ -156,7 +159,7 @@ func (t *Tracker) Resume(now Time, storedMS int64, last *cluster.View, history [
 func (t *Tracker) AbandonCluster() {
 	t.clusterServiceTime = 0
 	t.rejoinViewCounter = 0
-	t.awaitedNodes = nil
+	t.awaitedNodes, t.formerlyAwaited = nil, nil
 }
 
 // AddToReport adds the absences to this node's report for a proposed view of members. r.History must be set already.
@@ -240,7 +243,7 @@ func (t *Tracker) Commit(now Time, c *Commit) {
 		}
 	}
 	if !t.LacksAwaited(c.View.Members) {
-		t.awaitedNodes = nil
+		t.StopWaiting()
 	}
 	t.commitDataAges(now, c, shared)
 	t.commitTombstonePurge(c, shared)
@@ -300,7 +303,13 @@ func (t *Tracker) AwaitedView() (counter uint64, ok bool) {
 
 // StopWaiting ends the wait that AwaitedView reports. Call it when no replica from before the downtime is
 // left.
-func (t *Tracker) StopWaiting() { t.awaitedNodes = nil }
+func (t *Tracker) StopWaiting() {
+	t.formerlyAwaited = append(t.formerlyAwaited, t.awaitedNodes...)
+	t.awaitedNodes = nil
+}
+
+// ForgetWait removes a wait that has ended from the stored state. Call it when the replica states have been stored since.
+func (t *Tracker) ForgetWait() { t.formerlyAwaited = nil }
 
 // MissingNodes returns the nodes for which this node waits (see AwaitedView) and that are not members of the last view.
 func (t *Tracker) MissingNodes() []cluster.NodeID {

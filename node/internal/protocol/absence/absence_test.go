@@ -155,6 +155,28 @@ func TestANodeThatWasDownForTooLongAwaitsAMajorityOfItsLastView(t *testing.T) {
 	f(day+time.Second, []cluster.NodeID{1, 2, 3})
 }
 
+func TestAnEndedWaitIsStoredUntilItIsForgotten(t *testing.T) {
+	f := func(isForgotten bool, down time.Duration, wantCounter uint64, wantMissing ...cluster.NodeID) {
+		t.Helper()
+		n := newNode(1, 2, 3)
+		n.restart(t, 2*day)
+		n.commit(1, 2, 4)
+		if isForgotten {
+			n.ForgetWait()
+		}
+
+		n.restart(t, down)
+		n.commit(1)
+		counter, awaits := n.AwaitedView()
+		if got := slices.Sorted(slices.Values(n.MissingNodes())); !slices.Equal(got, wantMissing) || awaits && counter != wantCounter {
+			t.Errorf("forgotten %v, after %v: misses %v of view %d, want %v of view %d", isForgotten, down, got, counter, wantMissing, wantCounter)
+		}
+	}
+	f(false, time.Second, 1, 2, 3)
+	f(true, time.Second, 0)
+	f(false, 2*day, 2, 2, 4) // the wait after a second long downtime also covers the newer replicas
+}
+
 func TestRollbackIsAgedFromTheLastLease(t *testing.T) {
 	f := func(since time.Duration, wantMerge bool) {
 		t.Helper()

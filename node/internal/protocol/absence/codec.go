@@ -31,7 +31,7 @@ func (t *Tracker) Encode(safeMS int64) []byte {
 	b = wire.AppendU64(b, t.rejoinViewCounter)
 	b = t.unmergedAbsence.append(b)
 	b = wire.AppendU64(b, t.awaitedViewCounter)
-	b = appendNodeIDs(b, t.awaitedNodes)
+	b = appendNodeIDs(b, slices.Concat(t.awaitedNodes, t.formerlyAwaited)) // at most one has elements
 	b = appendNodeIDs(b, t.lastMembers)
 	b = wire.AppendUvarint(b, uint64(len(t.leftViewAt)))
 	for _, k := range slices.SortedFunc(maps.Keys(t.leftViewAt), cluster.ViewKey.Compare) {

@@ -61,6 +61,12 @@ func (c *Core) hasStoredView() bool {
 	return c.cfg.Persistent && c.view != nil && c.persistedChanges >= c.changesAtCommit
 }
 
+// HasUnstoredDemotions reports whether the commit, or the release of a demoted replica, has yet to be persisted. The devices
+// may then have Full replicas that DurableStates lacks.
+func (c *Core) HasUnstoredDemotions() bool {
+	return c.cfg.Persistent && c.persistedChanges < max(c.changesAtCommit, c.changesAtLastEstablish)
+}
+
 // establishView marks the current view as established for the partitions of a master. It returns false if the view was
 // established already. That master may have acknowledged writes in the view, so from then on only replicas of this
 // view are complete.

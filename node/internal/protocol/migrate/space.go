@@ -159,11 +159,11 @@ func (c *Core) declineReplica(pid int) bool {
 	}
 
 	// While the devices may record the replica as Full, a crash after the drop would restore a Full replica without
-	// records. That ends when the commit and the release of any demoted replica are persisted.
+	// records.
 	if !c.demotedReplicas[pid].key.IsZero() {
 		return false
 	}
-	if c.cfg.Persistent && c.persistedChanges < max(c.changesAtCommit, c.changesAtLastEstablish) {
+	if c.HasUnstoredDemotions() {
 		c.effects.Persist = true
 		return false
 	}
