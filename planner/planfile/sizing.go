@@ -73,22 +73,38 @@ type RecommendationRange struct {
 // NewRecommendationRange returns the range of the given recommendations, each of which may be nil.
 func NewRecommendationRange(planned, bestCase, worstCase *PlanOption) *RecommendationRange {
 	r := &RecommendationRange{Planned: planned, BestCase: bestCase, WorstCase: worstCase}
-	r.ChangesDecision = len(r.Changes()) > 0
+	r.ChangesDecision = r.isBestCaseCheaper() || r.needsOtherServersInWorstCase()
 	return r
 }
 
-// Changes returns the options that would change the buying decision: BestCase if it is clearly cheaper than Planned,
-// and WorstCase if the planned servers are not enough. An element is nil if no cluster meets the requirements.
+// Changes returns the cases to show if the buying decision could change: BestCase if it is clearly cheaper or smaller
+// than Planned, and WorstCase if the planned servers are not enough. An element is nil if no cluster meets the requirements.
+//
+// A file lacks the overhead of the servers, which can make a smaller cluster the cheaper one. Only the stored
+// ChangesDecision therefore decides whether there is a change.
 func (r *RecommendationRange) Changes() (list []*PlanOption) {
-	planned, best, worst := r.Planned, r.BestCase, r.WorstCase
-	if best != nil && (planned == nil || best.IsClearlyCheaperThan(planned)) {
-		list = append(list, best)
+	if !r.ChangesDecision {
+		return nil
 	}
-	if planned != nil && (worst == nil || !worst.SameMachines(planned) || worst.Servers > planned.Servers ||
-		!worst.IsCloseInCost(planned)) {
-		list = append(list, worst)
+	if r.isBestCaseCheaper() || r.BestCase != nil && r.BestCase.Servers < r.Planned.Servers {
+		list = append(list, r.BestCase)
+	}
+	if r.needsOtherServersInWorstCase() {
+		list = append(list, r.WorstCase)
 	}
 	return list
+}
+
+func (r *RecommendationRange) isBestCaseCheaper() bool {
+	return r.BestCase != nil && (r.Planned == nil || r.BestCase.IsClearlyCheaperThan(r.Planned))
+}
+
+func (r *RecommendationRange) needsOtherServersInWorstCase() bool {
+	planned, worst := r.Planned, r.WorstCase
+	if planned == nil {
+		return false
+	}
+	return worst == nil || !worst.SameMachines(planned) || worst.Servers > planned.Servers || !worst.IsCloseInCost(planned)
 }
 
 // IsClearlyCheaperThan reports whether o saves enough to change the buying decision. Without a price, one server is enough.

@@ -1,6 +1,8 @@
 package capacity
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -40,7 +42,15 @@ func TestADisturbanceRaisesTheAlarmOnlyIfTheAnswerMoves(t *testing.T) {
 		t.Helper()
 		p.Sizing.RecommendationRange = planfile.NewRecommendationRange(planned, best, worst)
 		text := strings.Join(strings.Fields(plainText(t, SizingOutput(p.Plan, OptionalSections{}))), " ")
+
+		// The report is made from the plan's file.
+		stored, err := json.Marshal(p.Sizing.RecommendationRange)
+		p.Sizing.RecommendationRange = nil
+		if err := errors.Join(err, json.Unmarshal(stored, &p.Sizing.RecommendationRange)); err != nil {
+			t.Fatal(err)
+		}
 		html, _ := render(t, p)
+
 		if alarm := want != ""; strings.Contains(text, "DISTURBED") != alarm || strings.Contains(html, "Disturbed") != alarm {
 			t.Errorf("want an alarm in the terminal and the report: %v\n%s", alarm, text)
 		}
@@ -55,6 +65,16 @@ func TestADisturbanceRaisesTheAlarmOnlyIfTheAnswerMoves(t *testing.T) {
 	f(seven, optionOf("small", 4), seven, "the answer could be 4 x small in memory for $400 a month")
 	f(nil, seven, nil, "the answer could be 7 x big")
 	f(seven, seven, nil, "the targets could be out of reach")
+
+	// The overhead of the servers makes the smaller cluster cheaper, or cancels its saving.
+	priced := func(machine string, servers int, usd float64) *planfile.PlanOption {
+		o := optionOf(machine, servers)
+		o.USDPerMonth, o.Overhead = &usd, 30*float64(servers)
+		return o
+	}
+	many, few := priced("small", 16, 2004), priced("big", 9, 2029)
+	f(many, few, many, "the answer could be 9 x big")
+	f(few, priced("small", 16, 1800), few, "")
 }
 
 func TestACheaperAnswerForALowerCPUTimeIsNamedIfItIsAnAlternative(t *testing.T) {
