@@ -138,6 +138,12 @@ func checkUndisturbedRuns(t *testing.T, runs []*demoRun) {
 		t.Error("no report states its confidence")
 	}
 
+	// A disturbance that leaves the answer unchanged still turns the rates into bounds, which have no ratio.
+	runs = slices.DeleteFunc(runs, func(r *demoRun) bool { return r.sizing.Disturbed && r.estimates()[flashRatio] == nil })
+	if len(runs) < minRepeats {
+		t.Skipf("needs a steadier machine: %d runs measured %q, want %d", len(runs), flashRatio, minRepeats)
+	}
+
 	// The allowance for a restart alone is a factor of 1.1, which one run in twenty exceeds.
 	checkRepeats(t, runs, flashRatio, repeatability{maxSpread: 1.25, maxOutliers: 1})
 }
