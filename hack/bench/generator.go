@@ -18,8 +18,10 @@ import (
 
 const (
 	generatorRounds = 9
-	// In a quiet round, the reference client's p99 is at most maxQuietTailRatio times its p50.
+	// In a quiet round, the reference client's p99 is at most maxQuietTailRatio times its p50, or at most quietTailMS. A faster
+	// processor lowers the p50, but not the time that it takes to wake an idle core.
 	maxQuietTailRatio = 5
+	quietTailMS       = 0.25
 	// maxLatencyRatio is the ratio to the reference client beyond which the case fails. The tighter targets for p50 and
 	// p99 do not fail the case, because they are closer to the noise of a shared machine.
 	maxLatencyRatio = 2.5
@@ -113,7 +115,7 @@ func (b *bench) recordLatencyRatios(ours, theirs []tailRound) {
 	quietRounds := 0
 	for i, want := range theirs {
 		got := ours[i]
-		if want.p99 > maxQuietTailRatio*want.p50 || got.stealPct > maxTailStealPct {
+		if want.p99 > max(maxQuietTailRatio*want.p50, quietTailMS) || got.stealPct > maxTailStealPct {
 			continue
 		}
 		quietRounds++

@@ -91,6 +91,10 @@ func TestAGeneratorPassesOnlyIfItMatchesAQuietReference(t *testing.T) {
 	f(noisy, quiet, false)
 	f(tailRound{p50: 0.14, p99: 0.15}, quiet, false)
 	f(quiet, noisy, false)
+
+	fast := tailRound{p50: 0.028, p99: 0.2}
+	f(fast, fast, true)
+	f(tailRound{p50: 0.028, p99: 0.6}, fast, false)
 }
 
 func TestSpoiledRoundsAreDiscarded(t *testing.T) {
