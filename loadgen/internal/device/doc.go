@@ -25,7 +25,7 @@ package device
 //
 // The service times are measured at queue depth 1. Without the kernel's counters, as on ZFS or an overlay, only reads
 // that are faster than any drive show that the file system served a run from memory. "make accuracy
-// RUN=OfADeviceProfile" compares the profile of one file with fio's results, in five alternating rounds.
+// RUN=OfADeviceProfile" compares the profile of one file with fio's results, in alternating rounds.
 //
 // # Ranking
 //
