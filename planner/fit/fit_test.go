@@ -58,7 +58,7 @@ func (s *synthetic) cores() float64 {
 	extra, n := math.Min(1, float64(s.nodes-1)), float64(s.nodes)
 	t := model.Traffic{
 		Clients: model.Clients{Connections: lanes, PipelineDepth: 1}, Reads: s.reads / n, Writes: s.write / n,
-		Replicas: extra, Peers: n - 1, Threads: 1, DeviceReads: s.deviceReads,
+		Replicas: extra, Peers: n - 1, Threads: 1, DeviceReads: s.deviceReads, WritesWait: true,
 	}
 	if s.closed {
 		t.Clients = model.ClosedLoop(lanes, s.inFlight(), s.nodes)

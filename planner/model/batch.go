@@ -48,6 +48,7 @@ type Traffic struct {
 	Peers         float64 // processes that the replica writes are spread over
 	ForwardPeers  float64 // other masters, to which the process forwards their share of its clients' requests
 	Threads       float64 // the threads that serve requests
+	WritesWait    bool    // a write is answered only after its replicas, if any, have applied it
 }
 
 // BatchRates counts the events per second that cost CPU time regardless of the number of operations
@@ -81,7 +82,7 @@ func (t *Traffic) BatchRates() BatchRates {
 
 	// Device reads end at different times, so each leaves its pipeline and is served alone.
 	alone := min(t.DeviceReads, ops)
-	client := alone + (ops-alone)/max(t.PipelineDepth, 1)
+	client := alone + t.pipelineRate(ops-alone)
 	if !t.ExclusiveConnections {
 		client = batchRate(client, connectionWindow, t.Connections)
 	}
@@ -106,6 +107,20 @@ func (t *Traffic) BatchRates() BatchRates {
 		b.DeviceWakes = batchRate(t.DeviceReads, wakeWindow, t.Threads)
 	}
 	return b
+}
+
+// pipelineRate returns the rate of the pipelines in which ops operations a second are served. ops includes all writes.
+//
+// Writes that wait for replicas are answered after the reads of their pipeline. If the client multiplexes, a pipeline with
+// both therefore counts as two.
+func (t *Traffic) pipelineRate(ops float64) float64 {
+	depth := max(t.PipelineDepth, 1)
+	if isSplit := t.WritesWait && t.Replicas > 0 && !t.ExclusiveConnections; !isSplit || depth == 1 || ops <= t.Writes {
+		return ops / depth
+	}
+
+	writeShare := t.Writes / ops
+	return ops / depth * (probabilityOfAny(writeShare, depth) + probabilityOfAny(1-writeShare, depth))
 }
 
 // batchRate returns the rate of batches. Events arrive at random and are spread over the channels. A

@@ -45,6 +45,26 @@ func TestBatchesOfAProcess(t *testing.T) {
 	expect.EqualSixDigits(t, "no load", (&Traffic{DeviceReads: 1}).BatchRates(), BatchRates{})
 }
 
+func TestWritesThatWaitForReplicasSplitAMixedPipeline(t *testing.T) {
+	f := func(name string, change func(*Traffic), want float64) {
+		t.Helper()
+		load := Traffic{Clients: Clients{PipelineDepth: 4}, Reads: 800, Writes: 800, Replicas: 1, Peers: 2, WritesWait: true}
+		change(&load)
+		expect.EqualSixDigits(t, name, load.BatchRates().Client, want)
+	}
+	// Of 400 pipelines, one in 16 has only reads, and one in 16 only writes.
+	f("half writes", func(*Traffic) {}, 400+350)
+	f("a quarter writes", func(l *Traffic) { l.Reads, l.Writes = 1200, 400 }, 400*(2-82.0/256))
+	f("only reads", func(l *Traffic) { l.Writes = 0 }, 200)
+	f("only writes", func(l *Traffic) { l.Reads = 0 }, 200)
+	f("all reads from a device", func(l *Traffic) { l.DeviceReads = 800 }, 800+200)
+	f("only reads from a device", func(l *Traffic) { l.DeviceReads, l.Writes = 800, 0 }, 800)
+	f("no pipelining", func(l *Traffic) { l.PipelineDepth = 1 }, 1600)
+	f("no replica", func(l *Traffic) { l.Replicas = 0 }, 400)
+	f("asynchronous replication", func(l *Traffic) { l.WritesWait = false }, 400)
+	f("a client that awaits its whole pipeline", func(l *Traffic) { l.ExclusiveConnections = true }, 400)
+}
+
 func TestWakeUpsCostOnlyWhileACoreIsIdle(t *testing.T) {
 	// b = 1 + 2 (1 - b/4) gives b = 2.
 	expect.EqualSixDigits(t, "cores", []float64{BusyCores(1, 2, 4), BusyCores(1, 0, 4), BusyCores(4, 2, 4), BusyCores(5, 2, 4)},

@@ -63,6 +63,7 @@ func (c *CPUUse) compute(d *Demand, l *Layout, liveNodes int, opShare, writeShar
 	t.Replicas = float64(min(l.Copies, l.Nodes) - 1)
 	t.Peers = float64(l.Nodes - 1)
 	t.Threads = k.VCPU
+	t.WritesWait = d.writesWait
 	if d.forwardCPU > 0 {
 		t.ForwardPeers = float64(liveNodes - 1)
 	}
@@ -181,6 +182,7 @@ func (e *Evaluator) PredictedCores(t TestLoad) float64 {
 	}
 	d := Demand{
 		clients:    t.Clients,
+		writesWait: e.demand.writesWait,
 		Reads:      t.Reads,
 		Writes:     t.Writes,
 		ReadBytes:  t.Reads * t.RecordBytes,

@@ -41,6 +41,7 @@ type Demand struct {
 	networkFactor   float64 // see Requirements.NetworkFactor
 	trafficFactor   float64 // see the function trafficFactor
 	clients         model.Clients
+	writesWait      bool    // see model.Traffic.WritesWait
 	forwardCPU      float64 // a sample of ForwardCPU; zero if no request is forwarded
 	usesGateway     bool    // the clients use a gateway, which serves every request from the master
 	// commandReadCores and commandWriteCores are the cores that commands on collections need beyond GET and SET.
@@ -219,6 +220,7 @@ func (d *Demand) resolveCluster(at valueResolver, months float64) {
 	d.XDRTargets, d.Sites = float64(XDRTargets(r)), float64(r.Redundancy.Sites)
 	d.clients = model.Clients{Connections: max(at(&r.Connections), 1), PipelineDepth: max(at(&r.PipelineDepth), 1),
 		ExclusiveConnections: !r.Multiplexing}
+	d.writesWait = store.WritesWait(d.Store, r)
 	if Forwards(d.Store, r) {
 		d.forwardCPU = at(&ForwardCPU)
 	}

@@ -288,3 +288,8 @@ type ExpiryIndexer interface {
 	// ExpiryIndexBytes returns the additional bytes for each record of such a namespace, whether it has a TTL or not.
 	ExpiryIndexBytes() float64
 }
+
+// WritesWait reports whether s acknowledges the writes of any namespace only after all replicas have them.
+func WritesWait(s Store, r *requirements.Requirements) bool {
+	return s.Traits().Replication.Sync && (r.Redundancy.StrongConsistency || r.WaitsForAllReplicas())
+}

@@ -121,12 +121,6 @@ func (v *verifier) deviceSettings(d dataset) map[string]string {
 	}
 }
 
-// waitsForAllReplicas reports whether any namespace acknowledges writes only after all replicas have them.
-func (v *verifier) waitsForAllReplicas() bool {
-	r := v.Plan.Requirements
-	return v.store.Traits().Replication.Sync && (r.Redundancy.StrongConsistency || r.WaitsForAllReplicas())
-}
-
 // blockBytes returns the write block size. It is the node's default on a real device, and the smallest size on an
 // emulated device, where writing a block is slow. A block holds at least two records.
 func (v *verifier) blockBytes(d dataset) int64 {

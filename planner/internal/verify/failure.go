@@ -12,6 +12,7 @@ import (
 	"headroom/planner/explain"
 	"headroom/planner/internal/rig"
 	"headroom/planner/planfile"
+	"headroom/planner/store"
 	"headroom/planner/topology"
 	"headroom/workloads/numeric"
 )
@@ -187,7 +188,7 @@ func (v *verifier) placementFindings(f failure) []finding {
 func (v *verifier) survivalProblems(run *rig.Run, mustRebuild bool) (problems []string, doubt string) {
 	// With commit: master, the requirements accept the loss of the latest writes.
 	audit := &run.Summary.Audit
-	lostPromisedWrites := v.waitsForAllReplicas() && audit.Lost+audit.FalseNotFound > 0
+	lostPromisedWrites := store.WritesWait(v.store, v.Plan.Requirements) && audit.Lost+audit.FalseNotFound > 0
 	if lostPromisedWrites || audit.Corrupt > 0 {
 		problems = append(problems, fmt.Sprintf("%d acknowledged writes were lost, %d reads missed a record and %d values were corrupt",
 			audit.Lost, audit.FalseNotFound, audit.Corrupt))
