@@ -91,7 +91,7 @@ func (n *Node) finishCompletedMerges() {
 		absences.Core.StopWaiting() // the replicas were revived or replaced
 	}
 
-	// The times file must keep the wait for as long as the replica state files have the replicas that it holds back.
+	// The times file keeps a wait that has ended until the replica state files have caught up.
 	if !slices.ContainsFunc(n.namespaces, (*Namespace).hasUnstoredDemotions) {
 		absences.Core.ForgetWait()
 	}

@@ -136,6 +136,7 @@ func (t *Tracker) Resume(now Time, storedMS int64, last *cluster.View, history [
 		}
 	}
 
+	storedMembers := t.lastMembers
 	t.lastView = last.Key
 	t.lastMembers = nodeIDs(last.Members)
 	t.tickedAt = now.Mono
@@ -148,11 +149,24 @@ func (t *Tracker) Resume(now Time, storedMS int64, last *cluster.View, history [
 	}
 
 	// The other members may have served meanwhile, and removed the tombstones of deletes that this node has missed.
-	wasDownTooLong := now.NodeMS-unstored.atMS > t.maxAbsence.Milliseconds()
-	if wasDownTooLong && len(t.lastMembers) > 1 && !t.LacksAwaited(last.Members) {
-		t.awaitedNodes = t.lastMembers
-		t.awaitedViewCounter = last.Key.Counter
+	if now.NodeMS-unstored.atMS > t.maxAbsence.Milliseconds() {
+		t.startWaiting(last, storedMembers)
 	}
+}
+
+// startWaiting starts the wait after a long downtime. storedMembers are from the file, which may lack the view last. The
+// previous process may then have started a wait for them, and crashed before it was stored.
+func (t *Tracker) startWaiting(last *cluster.View, storedMembers []cluster.NodeID) {
+	members := slices.Compact(slices.Sorted(slices.Values(slices.Concat(nodeIDs(last.Members), storedMembers))))
+	if len(members) <= 1 {
+		return
+	}
+
+	// An earlier wait continues, and also covers the replicas that this node has received since.
+	if !t.LacksAwaited(last.Members) {
+		t.awaitedNodes = members
+	}
+	t.awaitedViewCounter = last.Key.Counter
 }
 
 // AbandonCluster resets the service time and this node's own absence, because the node leaves its cluster to join another one.

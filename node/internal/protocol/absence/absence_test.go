@@ -177,6 +177,34 @@ func TestAnEndedWaitIsStoredUntilItIsForgotten(t *testing.T) {
 	f(false, 2*day, 2, 2, 4) // the wait after a second long downtime also covers the newer replicas
 }
 
+func TestASecondLongDowntimeCoversRevivedReplicas(t *testing.T) {
+	n := newNode(1, 2, 3, 4, 5)
+	n.restart(t, 2*day)
+	n.commit(1, 2)
+	n.StopWaiting()
+
+	n.restart(t, 2*day)
+	if counter, awaits := n.AwaitedView(); !awaits || counter != 2 {
+		t.Errorf("AwaitedView() = %d, %v; want 2, true", counter, awaits)
+	}
+}
+
+func TestAWaitSurvivesACrashBeforeItIsStored(t *testing.T) {
+	for _, first := range [][]cluster.NodeID{{1}, {1, 2}} {
+		n := newNode(1, 2, 3, 4, 5)
+		stored := n.Encode(n.now.SafeMS)
+		n.restart(t, 2*day)
+		n.commit(first...)
+
+		n.Tracker = New(1, day)
+		storedMS, err := n.Decode(stored)
+		n.Resume(n.now, storedMS, n.view, n.history)
+		if err != nil || !n.LacksAwaited(n.view.Members) || n.LacksAwaited(members(1, 2, 3)) {
+			t.Errorf("after a view of %v: misses %v, error %v; want to wait for three of five nodes", first, n.MissingNodes(), err)
+		}
+	}
+}
+
 func TestRollbackIsAgedFromTheLastLease(t *testing.T) {
 	f := func(since time.Duration, wantMerge bool) {
 		t.Helper()
