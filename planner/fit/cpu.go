@@ -115,7 +115,7 @@ func (o *observation) workPerTerm() [numTerms]float64 {
 		Replicas:    float64(o.copies - 1),
 		Peers:       float64(o.replicationGroup().Nodes - 1),
 		Threads:     tester.ProcessCores(threads),
-		WritesWait:  o.store.Traits().Replication.Sync,
+		WritesWait:  o.writesWait,
 	}
 	batches := traffic.BatchRates()
 

@@ -58,7 +58,7 @@ func (s *synthetic) cores() float64 {
 	extra, n := math.Min(1, float64(s.nodes-1)), float64(s.nodes)
 	t := model.Traffic{
 		Clients: model.Clients{Connections: lanes, PipelineDepth: 1}, Reads: s.reads / n, Writes: s.write / n,
-		Replicas: extra, Peers: n - 1, Threads: 1, DeviceReads: s.deviceReads, WritesWait: true,
+		Replicas: extra, Peers: n - 1, Threads: 1, DeviceReads: s.deviceReads, WritesWait: s.flags["commit"] != "master",
 	}
 	if s.closed {
 		t.Clients = model.ClosedLoop(lanes, s.inFlight(), s.nodes)
@@ -135,7 +135,9 @@ func (s *synthetic) save(t *testing.T, root string) string {
 }
 
 // campaign is runs of several sizes, mixes, values and rates.
-func campaign(t *testing.T, noise float64) string {
+func campaign(t *testing.T, noise float64) string { return campaignWithFlags(t, noise, nil) }
+
+func campaignWithFlags(t *testing.T, noise float64, flags map[string]string) string {
 	root := t.TempDir()
 	for i, n := range []int{1, 3, 8} {
 		for j, mix := range []float64{0.05, 0.7} {
@@ -143,7 +145,7 @@ func campaign(t *testing.T, noise float64) string {
 				s := synthetic{
 					id: fmt.Sprintf("n%d-%d-%d", i, j, k), nodes: n, reads: rate * float64(n) * (1 - mix) * 0.6,
 					write: rate * float64(n) * mix * 0.6, value: []int{100, 1000, 4000}[(i+j+k)%3], noise: noise,
-					closed: k > 0, pipeline: []int{0, 1, 32}[k],
+					closed: k > 0, pipeline: []int{0, 1, 32}[k], flags: flags,
 				}
 				s.save(t, root)
 			}
@@ -217,6 +219,13 @@ func TestKnownCostsAreRecovered(t *testing.T) {
 	}
 	if m.MeasuredRange.MinNodes != 1 || m.MeasuredRange.MaxNodes != 8 || m.MeasuredRange.MaxValueBytes != 4000 {
 		t.Errorf("measured range %+v", m.MeasuredRange)
+	}
+}
+
+func TestWritesThatOnlyTheMasterCommitsSplitNoPipeline(t *testing.T) {
+	m, _ := made(t, fit.Config{Runs: []string{campaignWithFlags(t, 0, map[string]string{"commit": "master"})}})
+	if math.Abs(m.ReadCPU.P50/truth.read-1) > 0.1 || math.Abs(m.BatchCPU.P50/truth.batch-1) > 0.05 {
+		t.Errorf("a read costs %v us and a batch %v us, want %g and %g", m.ReadCPU, m.BatchCPU, truth.read, truth.batch)
 	}
 }
 

@@ -39,6 +39,7 @@ type observation struct {
 	env        *result.Environment
 	nodes      int
 	copies     int
+	writesWait bool    // see model.Traffic.WritesWait
 	valueBytes float64 // the mean size of a value in bytes
 
 	compressionUse
@@ -230,6 +231,7 @@ func (o *observation) observeCluster(r *rig.Run, from, to float64) error {
 	if o.nodes == 0 {
 		return errors.New("no samples of nodes: the target reported no statistics")
 	}
+	o.writesWait = o.store.Traits().Replication.Sync && r.NodeSetting("commit") != "master"
 	o.copies = cmp.Or(o.store.Servers(r.Run).Copies, min(2, o.nodes, o.store.Topology().MaxCopies()))
 	if text := r.NodeSetting("replication-factor"); text != "" {
 		n, err := strconv.Atoi(text)

@@ -73,7 +73,7 @@ const (
 	wakeWindow       = 200e-6 // for batches that reach a thread before it goes to sleep
 )
 
-// BatchRates returns the batches of the traffic. Every count is a non-decreasing function of the rates.
+// BatchRates returns the batches of the traffic. Every count is a non-decreasing function of Reads and Writes.
 func (t *Traffic) BatchRates() BatchRates {
 	ops := t.Reads + t.Writes
 	if ops <= 0 {
@@ -82,12 +82,15 @@ func (t *Traffic) BatchRates() BatchRates {
 
 	// Device reads end at different times, so each leaves its pipeline and is served alone.
 	alone := min(t.DeviceReads, ops)
-	client := alone + t.pipelineRate(ops-alone)
+	pipelines := (ops - alone) / max(t.PipelineDepth, 1)
+	client := alone + pipelines
+	served := client
 	if !t.ExclusiveConnections {
 		client = batchRate(client, connectionWindow, t.Connections)
+		served = batchRate(alone+pipelines*t.partsPerPipeline(ops-alone), connectionWindow, t.Connections)
 	}
 
-	b := BatchRates{Client: client, Turns: batchRate(client+t.DeviceReads, wakeWindow, t.Threads)}
+	b := BatchRates{Client: served, Turns: batchRate(served+t.DeviceReads, wakeWindow, t.Threads)}
 	if t.Writes > 0 && t.Replicas > 0 {
 		// A client's batch causes one message to each peer that has a replica of one of its writes.
 		opsPerBatch := ops / client
@@ -109,18 +112,14 @@ func (t *Traffic) BatchRates() BatchRates {
 	return b
 }
 
-// pipelineRate returns the rate of the pipelines in which ops operations a second are served. ops includes all writes.
-//
-// Writes that wait for replicas are answered after the reads of their pipeline. If the client multiplexes, a pipeline with
-// both therefore counts as two.
-func (t *Traffic) pipelineRate(ops float64) float64 {
-	depth := max(t.PipelineDepth, 1)
-	if isSplit := t.WritesWait && t.Replicas > 0 && !t.ExclusiveConnections; !isSplit || depth == 1 || ops <= t.Writes {
-		return ops / depth
+// partsPerPipeline returns the mean number of batches in which a pipeline is answered. Writes that wait for replicas are
+// answered after the reads, so a pipeline with both has two parts. ops is the rate of pipelined reads and writes.
+func (t *Traffic) partsPerPipeline(ops float64) float64 {
+	if !t.WritesWait || t.Replicas == 0 || t.PipelineDepth <= 1 || ops <= t.Writes {
+		return 1
 	}
-
 	writeShare := t.Writes / ops
-	return ops / depth * (probabilityOfAny(writeShare, depth) + probabilityOfAny(1-writeShare, depth))
+	return probabilityOfAny(writeShare, t.PipelineDepth) + probabilityOfAny(1-writeShare, t.PipelineDepth)
 }
 
 // batchRate returns the rate of batches. Events arrive at random and are spread over the channels. A

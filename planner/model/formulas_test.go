@@ -51,6 +51,11 @@ func TestWritesThatWaitForReplicasSplitAMixedPipeline(t *testing.T) {
 		load := Traffic{Clients: Clients{PipelineDepth: 4}, Reads: 800, Writes: 800, Replicas: 1, Peers: 2, WritesWait: true}
 		change(&load)
 		expect.EqualSixDigits(t, name, load.BatchRates().Client, want)
+
+		// The writes of a pipeline still leave together.
+		replica := load.BatchRates().Replica
+		load.WritesWait = false
+		expect.EqualSixDigits(t, name+", to replicas", replica, load.BatchRates().Replica)
 	}
 	// Of 400 pipelines, one in 16 has only reads, and one in 16 only writes.
 	f("half writes", func(*Traffic) {}, 400+350)

@@ -227,7 +227,7 @@ func (d *Demand) resolveCluster(at valueResolver, months float64) {
 	d.connections = d.clients.Connections
 	d.ConnectionMemory = d.clients.Connections * d.traits.Limits.ConnectionBytes
 	if d.traits.API.ExclusiveConnections {
-		d.clients.Connections = 0
+		d.clients.Connections, d.clients.ExclusiveConnections = 0, true
 	}
 
 	l := &r.Limits

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"fmt"
 	"math"
 	"testing"
 
@@ -380,4 +381,19 @@ func TestARebuildLastsUntilTheBusiestSenderIsDone(t *testing.T) {
 	f("by the network of the receiver", spareCapacity{network: 1e5, device: math.Inf(1)}, 0, fills/1e5+2, 0, 0)
 	f("within a target", plenty, 102, sends/1e6+2, sends/100/1e6, fills/100)
 	f("within too short a one", plenty, 3, sends/1e6+2, sends/1e6, fills/(sends/1e6))
+}
+
+func TestAPipelineIsSplitOnlyIfClientsMultiplexAndWritesWait(t *testing.T) {
+	f := func(name string, wantBatches float64, sets ...string) {
+		t.Helper()
+		fx := newFixture(t, name, "records=50M", "value-size=1952", "pipeline=2", "connections=1M", "multiplexing=true").set(sets...)
+		e := fx.evaluator(4)
+		use := e.demand.NodeCPU(Layout{Nodes: 4, Copies: 2}, 0.25, 0.5, &e.machine)
+		within(t, fmt.Sprint("batches of ", name, sets), use.BatchRates.Client, wantBatches, 0.001)
+	}
+	// A node serves 40,000 reads and 10,000 writes. A pipeline of two has one of each with a chance of 32 %.
+	f("headroom", 25e3*1.32)
+	f("headroom", 25e3, "multiplexing=false")
+	f("headroom", 25e3, "commit=master")
+	f("aerospike", 25e3)
 }
