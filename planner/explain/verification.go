@@ -101,7 +101,7 @@ func recommendationRangeText(r *planfile.RecommendationRange) string {
 	if len(counts) > 0 {
 		clauses = slices.Insert(clauses, 0, fmt.Sprintf("the count could be %s instead of %d", strings.Join(counts, " to "), r.Planned.Servers))
 	}
-	return strings.Join(clauses, ", or ")
+	return strings.Join(slices.Compact(clauses), ", or ")
 }
 
 // otherAnswerText names a cluster that other measurements could make the recommendation. It names the cloud unless that is

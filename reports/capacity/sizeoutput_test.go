@@ -75,6 +75,7 @@ func TestADisturbanceRaisesTheAlarmOnlyIfTheAnswerMoves(t *testing.T) {
 	many, few := priced("small", 16, 2004), priced("big", 9, 2029)
 	f(many, few, many, "the answer could be 9 x big")
 	f(few, priced("small", 16, 1800), few, "")
+	f(many, priced("big", 9, 2200), priced("big", 9, 2200), "so the answer could be 9 x big in memory for $2,200 a month. Measure")
 }
 
 func TestACheaperAnswerForALowerCPUTimeIsNamedIfItIsAnAlternative(t *testing.T) {
