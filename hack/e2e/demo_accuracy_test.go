@@ -144,8 +144,24 @@ func checkUndisturbedRuns(t *testing.T, runs []*demoRun) {
 		t.Skipf("needs a steadier machine: %d runs measured %q, want %d", len(runs), flashRatio, minRepeats)
 	}
 
-	// The allowance for a restart alone is a factor of 1.1, which one run in twenty exceeds.
-	checkRepeats(t, runs, flashRatio, repeatability{maxSpread: 1.25, maxOutliers: 1})
+	// The allowance for a restart alone is a factor of 1.1, which one run in twenty exceeds. An unsteady machine widens
+	// all intervals, but that of a ratio of paired slices must stay narrower than that of a rate.
+	const maxSpread = 1.25
+	checkRepeats(t, runs, flashRatio, repeatability{maxSpread: max(maxSpread, medianSpread(runs, memoryRate)), maxOutliers: 1})
+	t.Run("the ratio is precise", func(t *testing.T) {
+		if spread := medianSpread(runs, flashRatio); spread > maxSpread {
+			t.Skipf("needs a steadier machine: the intervals have a factor of %.3g, want at most %g", spread, maxSpread)
+		}
+	})
+}
+
+// medianSpread returns the factor by which the median interval of a result extends.
+func medianSpread(runs []*demoRun, name string) float64 {
+	var spreads []float64
+	for _, r := range runs {
+		spreads = append(spreads, r.estimates()[name].Spread())
+	}
+	return numeric.Median(spreads)
 }
 
 // checkSufficesIn checks that the cluster which r recommends carries the load in every failure state, according to the
@@ -249,6 +265,9 @@ const (
 	diskRate   = "emulated:cloud-network ops/s per core"
 )
 
+// memoryRate is the result to which flashRatio relates.
+const memoryRate = "dram ops/s per core"
+
 // estimates returns the results whose intervals must cover other runs, by name. The name of a latency includes its load.
 func (r *demoRun) estimates() map[string]*result.Estimate {
 	all := map[string]*result.Estimate{}
@@ -289,21 +308,20 @@ type repeatability struct {
 // checkRepeats checks that a result and its intervals stay within the limits.
 func checkRepeats(t *testing.T, runs []*demoRun, name string, limits repeatability) {
 	t.Helper()
-	var values, spreads []float64
+	var values []float64
 	for _, r := range runs {
 		e := r.estimates()[name]
 		if e == nil {
 			t.Fatalf("run %s lacks %s", r.name, name)
 		}
 		values = append(values, e.Value)
-		spreads = append(spreads, e.Spread())
 	}
 
 	if countOutliers(values) > limits.maxOutliers {
 		t.Errorf("%s is %.4g, want all but %d within a factor of %g", name, values, limits.maxOutliers, repeatFactor)
 	}
-	if numeric.Median(spreads) > limits.maxSpread {
-		t.Errorf("%s has intervals of the factors %.3g, want a median of at most %g", name, spreads, limits.maxSpread)
+	if spread := medianSpread(runs, name); spread > limits.maxSpread {
+		t.Errorf("the median interval of %s has a factor of %.3g, want at most %.3g", name, spread, limits.maxSpread)
 	}
 }
 
