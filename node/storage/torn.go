@@ -1,6 +1,11 @@
 package storage
 
-import "headroom/node/internal/planted"
+import (
+	"maps"
+	"slices"
+
+	"headroom/node/internal/planted"
+)
 
 // classifyCorruptRegions counts the torn and corrupt regions of a device, given its scanned blocks. It counts as
 // corruption:
@@ -9,7 +14,6 @@ import "headroom/node/internal/planted"
 func (e *Engine) classifyCorruptRegions(v *volume, blocks map[uint32]scannedBlock) {
 	recovery := &e.log.recovery
 	durableBelow, newestSeq := e.log.findDurableSeqs(blocks)
-	firstUnsyncedSeq := durableBelow[newestSeq>>epochShift]
 
 	var corrupt, torn int
 	for n, b := range blocks {
@@ -23,7 +27,7 @@ func (e *Engine) classifyCorruptRegions(v *volume, blocks map[uint32]scannedBloc
 		// An interrupted reuse leaves new data behind the old header. No record is lost, because only a block without
 		// live records is reused.
 		looksCorrupt := wasDurable && badRegions > 0
-		if looksCorrupt && (b.overwritten || v.wasBeingOverwritten(n, b.head, firstUnsyncedSeq, newestSeq)) {
+		if looksCorrupt && (b.overwritten || v.wasBeingOverwritten(n, b.head, durableBelow, newestSeq)) {
 			torn++
 			continue
 		}
@@ -55,16 +59,17 @@ func (e *Engine) classifyCorruptRegions(v *volume, blocks map[uint32]scannedBloc
 }
 
 // findDurableSeqs returns, for each epoch, the seq below which all blocks of a device were completely durable. Each
-// epoch has its own limit, because blocks torn by an earlier crash stay torn. It also returns the highest known seq.
-func (l *log) findDurableSeqs(blocks map[uint32]scannedBlock) (durableBelow map[uint64]uint64, newestSeq uint64) {
+// epoch has its own limit, because blocks torn by an earlier crash stay torn. It also returns the highest known seq
+// of each epoch.
+func (l *log) findDurableSeqs(blocks map[uint32]scannedBlock) (durableBelow, newestSeq map[uint64]uint64) {
 	// The last epoch counts even if no header names it, because it may have written other parts of blocks.
-	newestSeq = l.epoch << epochShift
-	durableBelow = map[uint64]uint64{l.epoch: newestSeq}
+	durableBelow = map[uint64]uint64{l.epoch: l.epoch << epochShift}
+	newestSeq = maps.Clone(durableBelow)
 
 	for _, b := range blocks {
 		epoch := b.head.seq >> epochShift
 		durableBelow[epoch] = max(durableBelow[epoch], b.head.syncedBelowSeq)
-		newestSeq = max(newestSeq, b.head.seq)
+		newestSeq[epoch] = max(newestSeq[epoch], b.head.seq)
 	}
 
 	if l.recovery.Clean { // the shutdown closed and synced every block
@@ -73,18 +78,26 @@ func (l *log) findDurableSeqs(blocks map[uint32]scannedBlock) (durableBelow map[
 	return durableBelow, newestSeq
 }
 
-// wasBeingOverwritten reports whether the last crash interrupted a reuse of block n before the new header reached
+// wasBeingOverwritten reports whether a crash interrupted a reuse of block n before the new header reached
 // the device. A record verifies only with the seq from that header, so each seq that the reuse could have had is tried.
 // The candidates continue past newestSeq, because the latest blocks may all lack their headers.
-func (v *volume) wasBeingOverwritten(n uint32, oldHeader blockHeader, firstUnsyncedSeq, newestSeq uint64) bool {
+func (v *volume) wasBeingOverwritten(n uint32, oldHeader blockHeader, durableBelow, newestSeq map[uint64]uint64) bool {
 	data, err := v.readBlock(n)
 	if err != nil {
 		return false
 	}
 	defer v.putBlock(data)
 
-	// A reuse beyond this limit is missed, and then counts as corruption, which is the safe mistake.
+	// A reuse beyond these limits is missed, and then counts as corruption, which is the safe mistake.
 	const maxPending = 256 // more than the blocks of the default size that fit in maxQueuedBytes
-	numCandidates := min(newestSeq-firstUnsyncedSeq, maxPending) + maxPending
-	return oldHeader.hasRecordOf(data, firstUnsyncedSeq, numCandidates)
+	const maxEpochs = 4    // the block stays torn through later restarts, until it is reused
+
+	epochs := slices.Sorted(maps.Keys(newestSeq))
+	return slices.ContainsFunc(epochs[max(len(epochs)-maxEpochs, 0):], func(epoch uint64) bool {
+		firstUnsyncedSeq := durableBelow[epoch]
+		if endedCleanly := firstUnsyncedSeq == ^uint64(0); endedCleanly || firstUnsyncedSeq <= oldHeader.seq {
+			return false
+		}
+		return oldHeader.hasRecordOf(data, firstUnsyncedSeq, min(newestSeq[epoch]-firstUnsyncedSeq, maxPending)+maxPending)
+	})
 }

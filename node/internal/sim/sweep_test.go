@@ -420,6 +420,10 @@ func TestSeedsThatOnceFailed(t *testing.T) {
 	if _, err := powerCuts.run(189, nil); err != nil {
 		t.Errorf("seed 189 (power-cuts): %v", err)
 	}
+	// With 128 partitions, a crash tears the reuse of a block, which is scanned again after a clean shutdown.
+	if _, _, err := crowdedStrong(385, nil); err != nil {
+		t.Errorf("seed 385 (crowded-strong): %v", err)
+	}
 	// With 128 partitions, a session's current replica is excluded while its other replica returns from a restart.
 	if _, err := runLRUInUse(1502, nil); err != nil {
 		t.Errorf("seed 1502 (lru-in-use): %v", err)
