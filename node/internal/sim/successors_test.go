@@ -67,10 +67,13 @@ func TestAStaleReplicaNeverReturnsWithoutItsSuccessors(t *testing.T) {
 	}
 }
 
-// The node joins a member that cannot store the View, so its stale replicas are still stored as Full when it stops again.
-func TestANodeThatLeavesTwiceAwaitsItsFirstSuccessors(t *testing.T) {
-	d := fullyReplicated(t, 3, false, partition.MaxAbsence)
-	w, stale, hung, successor := d.World, d.World.Node(1), d.World.Node(2), d.World.Node(3)
+// withStaleAndHungNodes returns a cluster in which stale has left, hung is paused and cannot store a View, and successor has
+// crashed after it took new writes.
+func withStaleAndHungNodes(t *testing.T) (d *DataPlane, stale, hung, successor *Node) {
+	t.Helper()
+	d = fullyReplicated(t, 3, false, partition.MaxAbsence)
+	w := d.World
+	stale, hung, successor = w.Node(1), w.Node(2), w.Node(3)
 	for _, n := range w.Nodes {
 		n.DelaySyncs(time.Hour)
 	}
@@ -82,19 +85,30 @@ func TestANodeThatLeavesTwiceAwaitsItsFirstSuccessors(t *testing.T) {
 	writeAllAndWait(t, d)
 	successor.Crash(true)
 	_ = w.Run(time.Second)
+	return d, stale, hung, successor
+}
+
+// restartWithOnlyStaleReplicas replaces the device of hung, and starts both nodes.
+func restartWithOnlyStaleReplicas(d *DataPlane, stale, hung *Node) {
+	d.crashWithoutUnsyncedData(hung)
+	d.setMedia(hung.ID, 0, nil)
+	hung.DelaySyncs(0)
+	stale.Start()
+	hung.Start()
+	_ = d.World.Run(20 * time.Second)
+}
+
+// The node joins a member that cannot store the View, so its stale replicas are still stored as Full when it stops again.
+func TestANodeThatLeavesTwiceAwaitsItsFirstSuccessors(t *testing.T) {
+	d, stale, hung, successor := withStaleAndHungNodes(t)
+	w := d.World
 
 	stale.Start()
 	hung.Resume()
 	_ = w.Run(20 * time.Second)
 	leaveAndWait(d, stale)
 
-	// The other member's device is replaced, so only the stale replicas remain.
-	d.crashWithoutUnsyncedData(hung)
-	d.setMedia(hung.ID, 0, nil)
-	hung.DelaySyncs(0)
-	stale.Start()
-	hung.Start()
-	_ = w.Run(20 * time.Second)
+	restartWithOnlyStaleReplicas(d, stale, hung)
 
 	served, awaited := d.KeysServed(), stale.proc.namespaces[0].AwaitedNodes()
 	if served > 0 || !slices.Contains(awaited, successor.ID) || w.Err != nil {
@@ -133,19 +147,8 @@ func TestANodeKeepsWaitingAfterALongDowntimeWhileItsReplicasAreStoredAsFull(t *t
 func TestAReplicaOnAMissingDeviceKeepsItsSuccessors(t *testing.T) {
 	f := func(how string, stop func(*DataPlane, *Node)) {
 		t.Helper()
-		d := fullyReplicated(t, 3, false, partition.MaxAbsence)
-		w, stale, hung, successor := d.World, d.World.Node(1), d.World.Node(2), d.World.Node(3)
-		for _, n := range w.Nodes {
-			n.DelaySyncs(time.Hour)
-		}
-		leaveAndWait(d, stale)
-		hung.Pause()
-		stale.DelaySyncs(0)
-		successor.DelaySyncs(0)
-		_ = w.Run(5 * time.Second)
-		writeAllAndWait(t, d)
-		successor.Crash(true)
-		_ = w.Run(time.Second)
+		d, stale, hung, _ := withStaleAndHungNodes(t)
+		w := d.World
 
 		device := d.mediaOf(stale.ID, 0).devices[0]
 		d.mediaOf(stale.ID, 0).devices[0] = newDevice(&d.cfg.Namespaces[0].DeviceConfig, 0)
@@ -158,13 +161,7 @@ func TestAReplicaOnAMissingDeviceKeepsItsSuccessors(t *testing.T) {
 		stop(d, stale)
 		d.mediaOf(stale.ID, 0).devices[0] = device
 
-		// The other member's device is replaced, so only the stale replicas remain.
-		d.crashWithoutUnsyncedData(hung)
-		d.setMedia(hung.ID, 0, nil)
-		hung.DelaySyncs(0)
-		stale.Start()
-		hung.Start()
-		_ = w.Run(20 * time.Second)
+		restartWithOnlyStaleReplicas(d, stale, hung)
 		if served := d.KeysServed(); served > 0 || w.Err != nil {
 			t.Errorf("after %s, %d stale keys are served, error %v", how, served, w.Err)
 		}
