@@ -67,15 +67,37 @@ func TestTheReasonNamesTheEvidenceThatDecided(t *testing.T) {
 }
 
 func TestAStoredPlanGivesTheReasonsOfItsRanking(t *testing.T) {
-	forRandomWorkloads(t, 18, func(t *testing.T, store string, sets []string) {
-		p, file := mustRecommend(t, marketInput(t, store, sets...)), filepath.Join(t.TempDir(), "plan.json")
-		if err := p.Write(file); err != nil {
-			t.Fatal(err)
+	forRandomWorkloads(t, 18, checkStoredReasons)
+}
+
+// A cluster with one copy may fall short for other reasons than the missing replica.
+func TestAStoredPlanBlamesAMissingReplicaOnlyIfItsRankingDid(t *testing.T) {
+	t.Parallel()
+	f := func(store string, sets ...string) {
+		checkStoredReasons(t, store, append(sets, "today.store="+store, "today.type=r6g.large", "writes=100/s"))
+	}
+	f("valkey", "today.servers=1", "records=1M", "reads=1k/s")         // lacks only the replica
+	f("valkey", "today.servers=1", "records=14M", "reads=10k/s")       // also lacks memory
+	f("memcached", "today.servers=3", "records=5.3M", "reads=44.3k/s") // needs no replica, but may be overloaded
+}
+
+// checkStoredReasons checks that a plan is explained in the same words before it is written and after it is read.
+func checkStoredReasons(t *testing.T, store string, sets []string) {
+	p, file := mustRecommend(t, marketInput(t, store, sets...)), filepath.Join(t.TempDir(), "plan.json")
+	if err := p.Write(file); err != nil {
+		t.Fatal(err)
+	}
+	stored, err := planfile.Read(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	notes := func(p *planfile.Plan) (list []string) {
+		for i := range p.Options {
+			list = append(list, explain.OptionNote(&p.Options[i], &p.Options[0], p.Option(planfile.OptionCurrent)))
 		}
-		stored, err := planfile.Read(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		wantSame(t, "remarks", explain.NewAnswer(stored, explain.Terminal), explain.NewAnswer(p, explain.Terminal))
-	})
+		return list
+	}
+	wantSame(t, "remarks", explain.NewAnswer(stored, explain.Terminal), explain.NewAnswer(p, explain.Terminal))
+	wantSame(t, "notes", notes(stored), notes(p))
 }

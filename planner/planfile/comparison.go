@@ -122,6 +122,5 @@ func ReadComparison(path string) (*StoreComparison, error) {
 	if i := c.Recommended; i != nil && (*i < 0 || *i >= len(c.Stores)) {
 		return nil, fmt.Errorf("%s: recommends store %d of %d", path, *i, len(c.Stores))
 	}
-	restoreStanding(c.Options)
 	return c, nil
 }

@@ -123,7 +123,6 @@ func ReadFile(path string) (*File, error) {
 			f.Requirements.Sources = f.Sources
 		}
 	}
-	restoreStanding(f.Options)
 	return f, nil
 }
 

@@ -34,6 +34,8 @@ type PlanOption struct {
 	Changes []Change `json:"changes,omitempty"`
 	// Obstacle is the outcome of today's cluster, or the main change that an alternative needs. Reason may give the details.
 	Obstacle Obstacle `json:"obstacle,omitzero"`
+	// LacksReplica reports that a missing replica is the reason for the option's outcome.
+	LacksReplica bool `json:"lacks_replica,omitempty"`
 	// AtRisk is the resource in which today's cluster lacks a default margin. Its utilization and its limit are shares
 	// of the capacity. The utilization is null if it is within the limit, and only PFeasible is too low.
 	AtRisk *Bottleneck `json:"at_risk,omitempty"`

@@ -24,8 +24,6 @@ type Standing struct {
 	RuledOut bool `json:"-"`
 	// IsSaferForFree reports that today's cluster would be kept without a margin that the option has at no extra cost.
 	IsSaferForFree bool `json:"-"`
-	// LacksReplica reports that a missing replica is the reason for the option's outcome.
-	LacksReplica bool `json:"-"`
 	// Effort weighs the disruption of the changes from today's cluster that the user has not asked for. It is zero for
 	// keeping or resizing the cluster, and negative for an action that makes resizing unnecessary.
 	Effort int `json:"-"`
@@ -36,15 +34,6 @@ type Standing struct {
 	SavesTooLittle bool `json:"-"`
 	// Overhead is the dollars a month that running the option's servers costs beyond their bill.
 	Overhead float64 `json:"-"`
-}
-
-// restoreStanding sets the part of the Standing that describing an option needs, for options that were read from a file.
-func restoreStanding(options []PlanOption) {
-	for i := range options {
-		o := &options[i]
-		isOverloaded := o.BusiestResource != nil && OrInf(o.BusiestResource.Utilisation) > 1
-		o.LacksReplica = o.Copies == 1 && !isOverloaded
-	}
 }
 
 // RankedCost returns the monthly cost that another option must undercut, in whole cents. It is +Inf without a price.
