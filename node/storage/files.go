@@ -4,7 +4,7 @@ package storage
 // the namespace. Unless that code says otherwise, a file is 8 bytes of magic, a CRC-32C of the rest (u32), and the
 // payload. A file in an unknown format is rejected, never converted silently.
 //
-//	a device           format.go                 two superblocks, then write blocks
+//	a device           format.go                 two superblocks, each with a crashList, then write blocks
 //	NAME.volume        log.go                    the state of the devices, and each partition's device
 //	NAME.absent        absent.go                 the devices that were missing at a start
 //	NAME.index         snapshot.go               the index at a clean shutdown

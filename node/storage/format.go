@@ -200,10 +200,10 @@ func (r *storedRecord) parse(block []byte, base, at int, seed uint32) bool {
 // walkResult describes the state in which walkBlock found a write block.
 type walkResult struct {
 	head           blockHeader
-	used           bool // the block was written by this device set
-	closed         bool // the block has its trailer
-	corruptRegions int  // the number of corrupt regions where a record was expected
-	overwritten    bool // a crash interrupted a later reuse of the block
+	used           bool   // the block was written by this device set
+	closed         bool   // the block has its trailer
+	corruptRegions int    // the number of corrupt regions where a record was expected
+	laterSeq       uint64 // the seq of a later use of the block whose trailer is present without its header, or zero
 }
 
 // walkBlock calls fn for each record of a block, in order. After a corrupt region it searches for the next record at every
@@ -222,7 +222,9 @@ func walkBlock(block []byte, set uint64, slot uint16, number uint32, deviceBlock
 		// Blocks are not erased, and sectors become durable in any order, so the trailer may be of another use.
 		result.head = header
 		result.closed = hasTrailer && trailer.seq == header.seq
-		result.overwritten = hasTrailer && trailer.seq > header.seq
+		if hasTrailer && trailer.seq > header.seq {
+			result.laterSeq = trailer.seq
+		}
 	case hasTrailer:
 		// The trailer repeats the seq, so the records can be verified without the header.
 		result.head = trailer
@@ -310,7 +312,7 @@ func isZero(b []byte) bool {
 // superblock identifies a device. It is stored little-endian, with the fields in this order.
 type superblock struct {
 	Magic       [8]byte // superblockMagic
-	Sum         uint32  // CRC-32C of the following bytes
+	Sum         uint32  // CRC-32C of the following bytes, up to Crashes
 	Format      uint32
 	Set         uint64 // random ID of the devices that belong together
 	Node        uint64
@@ -320,14 +322,15 @@ type superblock struct {
 	WriteBlock  uint64
 	Blocks      uint64
 	Name        [32]byte // name of the namespace, padded with zeros
+	Crashes     crashList
 }
 
 const (
 	superblockMagic = "HDRMDEV\x00"
-	superblockSize  = 96
+	superblockSize  = 96 // without Crashes
 )
 
-// A superblock, a stateFile, a knownDevice, an uptime and NAME.dead all begin with 8 bytes of magic and 4 bytes of
+// A superblock, a crashList, a stateFile, a knownDevice, an uptime and NAME.dead all begin with 8 bytes of magic and 4 bytes of
 // checksum. The checksum covers the rest.
 const (
 	sumOffset     = 8
@@ -352,6 +355,14 @@ func encodeWithChecksum(v any) []byte {
 	return b
 }
 
+// encode returns s with both of its checksums.
+func (s *superblock) encode() []byte {
+	b := encodeWithChecksum(s)
+	putChecksum(b[:superblockSize])
+	putChecksum(b[superblockSize:])
+	return b
+}
+
 // decode reports whether b holds an intact superblock, and returns its format version. It fills in s only if that
 // version equals formatVersion.
 func (s *superblock) decode(b []byte) (ok bool, format uint32) {
@@ -359,8 +370,13 @@ func (s *superblock) decode(b []byte) (ok bool, format uint32) {
 		return false, 0
 	}
 	format = binary.LittleEndian.Uint32(b[12:])
-	if format == formatVersion {
-		_, _ = binary.Decode(b, binary.LittleEndian, s) // b is long enough
+	if format != formatVersion {
+		return true, format
+	}
+
+	_, _ = binary.Decode(b, binary.LittleEndian, s) // b is long enough
+	if !hasValidChecksum(b[superblockSize:][:crashListSize]) || s.Crashes.Count > maxCrashes {
+		s.Crashes = newCrashList(s.Epoch)
 	}
 	return true, format
 }

@@ -145,7 +145,10 @@ func (l *log) createVolumes(supers []*superblock) {
 		}
 
 		v := newVolume(l, slot, d, l.cfg.WriteBlock)
+		v.crashes = newCrashList(l.epoch + 1)
 		if s := supers[slot]; s != nil {
+			v.previousEpoch, v.crashes = s.Epoch, s.Crashes
+
 			// The stored records are padded to the original block size. With a smaller one, that padding would look corrupt.
 			v.deviceBlockSize = max(v.deviceBlockSize, int(s.DeviceBlock))
 		}
@@ -241,7 +244,7 @@ func (l *log) loadSuperblocks(st *stateFile) ([]*superblock, error) {
 			if !l.cfg.Replicated {
 				return nil, unread
 			}
-			s.Epoch = st.Epoch
+			s.Epoch, s.Crashes = st.Epoch, newCrashList(st.Epoch) // the older list may lack a crash
 			l.badSuperblockSlots = append(l.badSuperblockSlots, i)
 		}
 		list[i] = s
@@ -395,10 +398,11 @@ func (l *log) beginEpoch(c *deviceCensus) error {
 			DeviceBlock: uint32(v.deviceBlockSize),
 			WriteBlock:  uint64(v.writeBlockSize),
 			Blocks:      uint64(len(v.blocks)),
+			Crashes:     v.crashes,
 		}
 		copy(s.Name[:], l.cfg.Name)
 		b := disk.AlignedBuffer(v.deviceBlockSize)
-		copy(b, encodeWithChecksum(&s))
+		copy(b, s.encode())
 
 		// Epochs alternate between the two superblocks, so a torn write leaves the other one intact. The sync also
 		// covers the records that a killed process wrote but never synced, and that the index now relies on.

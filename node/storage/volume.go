@@ -110,6 +110,10 @@ type volume struct {
 	writeBlockSize  int // bytes of a write block
 	deviceBlockSize int // bytes of a device block
 
+	// Only Open uses these two fields.
+	previousEpoch uint64 // the epoch in which the device was last used; zero for a new device
+	crashes       crashList
+
 	uptime time.Duration // the uptime that is durable on the device; used only by Engine.AddUptime
 
 	unflushed unflushedAge

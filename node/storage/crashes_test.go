@@ -1,0 +1,122 @@
+package storage
+
+import (
+	"bytes"
+	"math"
+	"math/rand/v2"
+	"testing"
+
+	"headroom/node/disk"
+	"headroom/node/disk/faulty"
+)
+
+// restarts runs one process after another on a device.
+type restarts struct {
+	t      *testing.T
+	mem    *disk.Memory
+	dir    *faulty.Dir
+	e      *Engine
+	writes int
+}
+
+func (r *restarts) must(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func (r *restarts) open() {
+	var err error
+	r.e, err = Open(crashConfig(r.mem, r.dir, true))
+	r.must(err)
+}
+
+func (r *restarts) end(clean bool) {
+	if clean {
+		r.must(r.e.shutdown())
+	}
+	r.mem, r.dir = r.mem.CloneAfterCrash(nil), r.dir.CloneAfterCrash(nil)
+	r.e.Close()
+}
+
+// put makes record k durable, and returns the positions of its block and of its body on the device.
+func (r *restarts) put(k int) (blockAt, bodyAt int64) {
+	r.writes++
+	putting(r.t, r.e, k, r.writes, bytes.Repeat([]byte{7}, 600))
+	r.must(r.e.Flush())
+
+	_, n, offset := splitLoc(r.e.deviceLoc(entryOf(r.e, new(numbered(k))).loc))
+	blockAt = volumeHeaderSize + int64(n)*crashBlock
+	return blockAt, blockAt + int64(offset) + recordHeaderSize
+}
+
+// No later header of its epoch vouches for the last block before a shutdown.
+func TestCorruptionOfTheLastBlockOfAnEarlierRunIsReported(t *testing.T) {
+	for seed := range uint64(16) {
+		r := &restarts{t: t, mem: disk.NewMemory("dev", crashDevice, crashAlign), dir: faulty.NewDir()}
+		r.open()
+		for range 500 { // uses every block at least once
+			r.put(0)
+		}
+
+		// Record 1 is written to a reused block, whose previous header is in before.
+		var before *disk.Memory
+		blockAt, _ := r.put(0)
+		for first := blockAt; blockAt == first; blockAt, _ = r.put(0) {
+			before = r.mem.CloneAfterCrash(nil)
+		}
+		_, bodyAt := r.put(1)
+		r.end(true)
+
+		rng := rand.New(rand.NewPCG(seed, 0))
+		for k := range int(seed / 2) {
+			r.open()
+			if n := r.e.Recovery().CorruptRegions; n != 0 {
+				t.Errorf("seed %d: %d corrupt regions on an intact device", seed, n)
+			}
+			r.put(2 + k)
+			r.end(rng.IntN(2) == 0)
+		}
+
+		if losesHeader := seed%2 == 0; losesHeader {
+			alter(t, r.mem, blockAt, crashAlign, func(b []byte) { r.must(before.ReadAt(b, blockAt)) })
+		} else {
+			alter(t, r.mem, bodyAt, 1, func(b []byte) { b[0] ^= 1 })
+		}
+		r.open()
+		if got := r.e.Recovery(); got.CorruptRegions == 0 || len(got.SuspectPartitions) == 0 {
+			t.Errorf("seed %d: %d corrupt regions and %d suspect partitions", seed, got.CorruptRegions, len(got.SuspectPartitions))
+		}
+		r.e.Close()
+	}
+}
+
+func TestACrashListNeverTakesACrashForACleanShutdown(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 0))
+	s := superblock{Magic: [8]byte([]byte(superblockMagic)), Format: formatVersion, Crashes: newCrashList(1)}
+	want := map[uint64]uint64{}
+	for s.Epoch = 1; s.Epoch < 4*maxCrashes; s.Epoch++ {
+		want[s.Epoch] = math.MaxUint64
+		if rng.IntN(2) == 0 {
+			want[s.Epoch] = s.Epoch<<epochShift + rng.Uint64N(3)
+			s.Crashes.add(want[s.Epoch])
+		}
+
+		var stored superblock
+		stored.decode(s.encode())
+		for epoch, seq := range want {
+			mayBeUnknown := epoch+maxCrashes <= s.Epoch
+			if got := stored.Crashes.durableBelow(epoch); got != seq && !(got == 0 && mayBeUnknown) {
+				t.Fatalf("in epoch %d, the blocks of epoch %d are durable below %#x, want %#x", s.Epoch, epoch, got, seq)
+			}
+		}
+	}
+
+	// An earlier release leaves zeros in place of the list.
+	b := s.encode()
+	clear(b[superblockSize:])
+	if ok, _ := s.decode(b); !ok || s.Crashes != newCrashList(s.Epoch) {
+		t.Errorf("without a list, the superblock is intact: %v, and covers the epochs from %d", ok, s.Crashes.FirstEpoch)
+	}
+}
