@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"headroom/node/internal/member/nodetime"
+	"headroom/node/internal/member/statefile"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/internal/protocol/wallclock"
 )
@@ -114,20 +116,74 @@ func TestAShortReturnDoesNotEndAnAbsence(t *testing.T) {
 func TestANodeServesNothingIfItStartsFirstAfterALongAbsence(t *testing.T) {
 	onTimeline(t, 3, func(l *timeline, n []*Node) {
 		l.deleteWhileAway(n[2])
-		l.idle(26 * time.Hour)
-		l.stop(n[0], true)
-		l.stop(n[1], true)
-		for range 3 { // each start makes a newer view
-			l.restart(0, n[2])
-			l.run(2 * time.Second)
-			s := n[2].proc.namespaces[durableNamespace]
-			if s.MigrationProgress().Unavailable == 0 || len(s.AwaitedNodes()) != 2 || masterOf(l.DataPlane, l.usedPartitions[0]) != nil {
-				l.World.fail("node3 serves outdated replicas, and awaits %v", s.AwaitedNodes())
+		l.expectWaitAfterLongAbsence(func() {
+			for range 3 { // each start makes a newer view
+				l.restart(0, n[2])
+				l.expectNode3Waits()
 			}
-		}
-		n[0].Start()
-		n[1].Start()
+		})
 	})
+}
+
+func TestANodeWaitsAfterALongAbsenceThatItCannotMeasureAtItsStart(t *testing.T) {
+	t.Run("clock behind", func(t *testing.T) {
+		onTimeline(t, 3, func(l *timeline, n []*Node) {
+			l.deleteWhileAway(n[2])
+			l.expectWaitAfterLongAbsence(func() {
+				n[2].WallOffset = -365 * day
+				n[2].Start()
+				l.run(3 * time.Second)
+				n[2].WallOffset = 0
+			})
+		})
+	})
+	t.Run("corrupt times", func(t *testing.T) {
+		onTimeline(t, 3, func(l *timeline, n []*Node) {
+			l.deleteWhileAway(n[2])
+			l.expectWaitAfterLongAbsence(func() {
+				if err := statefile.Write(l.reopenStateDir(n[2], nodeFilesNamespaceIndex), nodetime.TimesFile, "NOTMAGIC", nil); err != nil {
+					t.Fatal(err)
+				}
+				n[2].Start()
+			})
+		})
+	})
+}
+
+func TestANodeThatWasCutOffBeforeALongAbsenceWaitsForItsCluster(t *testing.T) {
+	onTimeline(t, 3, func(l *timeline, n []*Node) {
+		records := l.insert(durableNamespace, 200, 0)
+		l.settle()
+		l.isolate(n[2])
+		l.run(5 * time.Second) // its last view has no other member
+		l.stop(n[2], true)
+		l.World.Net.HealAll()
+		l.settle()
+		l.delete(records[:160])
+		l.expectWaitAfterLongAbsence(n[2].Start)
+	})
+}
+
+// expectWaitAfterLongAbsence lets nodes 1 and 2 serve for 26 hours, and stops them. start must then start node 3, which must
+// wait for them.
+func (l *timeline) expectWaitAfterLongAbsence(start func()) {
+	n := l.World.Nodes
+	l.idle(26 * time.Hour)
+	l.stop(n[0], true)
+	l.stop(n[1], true)
+
+	start()
+	l.expectNode3Waits()
+	n[0].Start()
+	n[1].Start()
+}
+
+func (l *timeline) expectNode3Waits() {
+	l.run(2 * time.Second)
+	s := l.World.Nodes[2].proc.namespaces[durableNamespace]
+	if s.MigrationProgress().Unavailable == 0 || len(s.AwaitedNodes()) != 2 || masterOf(l.DataPlane, l.usedPartitions[0]) != nil {
+		l.World.fail("node3 serves outdated replicas, and awaits %v", s.AwaitedNodes())
+	}
 }
 
 func TestTheSideThatServedLongerKeepsItsReplicas(t *testing.T) {

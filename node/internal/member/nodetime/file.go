@@ -90,17 +90,21 @@ func (a *Absences) Store(now cluster.Instant, view cluster.ViewKey) {
 // members. byOlderRelease means that release 0.4 wrote the file.
 func (a *Absences) Load(self cluster.NodeID, maxAbsence time.Duration, st *membership.State) (storedMS int64, byOlderRelease bool) {
 	a.Core = absence.New(self, maxAbsence)
+	isUnreadable := false
 	if a.dir != nil && !st.View.Key.IsZero() {
 		b, err := statefile.Read(a.dir, TimesFile, timesMagic)
 		if err == nil {
 			storedMS, err = a.Core.Decode(b)
 		}
 		byOlderRelease = err == nil && !a.Core.HasDataAges()
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if isUnreadable = err != nil && !errors.Is(err, fs.ErrNotExist); isUnreadable {
 			a.clock.log.Warn("cannot read the stored times", "err", err)
 		}
 	}
 	a.Core.Resume(a.Time(a.clock.host.Now()), storedMS, &st.View, st.History)
+	if isUnreadable {
+		a.Core.AssumeLongDowntime()
+	}
 	return storedMS, byOlderRelease
 }
 

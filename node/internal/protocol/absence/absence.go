@@ -56,6 +56,13 @@ type absenceStart struct {
 	graceLeft time.Duration
 }
 
+// downtime describes what a node needs to decide whether it was down for too long to serve alone.
+type downtime struct {
+	sinceMS int64            // the time until which the previous process ran
+	members []cluster.Member // the last view of that process
+	awaited []cluster.NodeID // the nodes that may have served since
+}
+
 // Tracker records when this node was separated from other nodes, and for how long.
 type Tracker struct {
 	self       cluster.NodeID
@@ -91,6 +98,8 @@ type Tracker struct {
 	// formerlyAwaited holds awaitedNodes from the end of the wait until ForgetWait. A crash in between brings the old
 	// replicas back, so the next process must wait again.
 	formerlyAwaited []cluster.NodeID
+	// downtime describes the time since the previous process. It is nil once this process has committed a view.
+	downtime *downtime
 
 	ages  dataAges
 	purge tombstonePurgeState
@@ -148,32 +157,54 @@ func (t *Tracker) Resume(now Time, storedMS int64, last *cluster.View, history [
 		t.purge.lastSharedViews[id] = max(t.purge.lastSharedViews[id], last.Key.Counter)
 	}
 
-	// The other members may have served meanwhile, and removed the tombstones of deletes that this node has missed.
-	if now.NodeMS-unstored.atMS > t.maxAbsence.Milliseconds() {
-		t.startWaiting(last, storedMembers)
+	t.downtime = &downtime{sinceMS: unstored.atMS, members: last.Members, awaited: t.formerCluster(storedMembers)}
+	t.checkDowntime(now)
+}
+
+// formerCluster returns the nodes that a node must await after a long downtime. storedMembers are from the file, which may
+// lack the last view. The previous process may then have started a wait for them, and crashed before it was stored.
+func (t *Tracker) formerCluster(storedMembers []cluster.NodeID) []cluster.NodeID {
+	nodes := slices.Concat(t.lastMembers, storedMembers)
+
+	// A node that was alone only briefly may have been cut off from a cluster that went on serving.
+	if len(t.lastMembers) == 1 {
+		for id, p := range t.departedNodes {
+			if p.graceLeft > 0 {
+				nodes = append(nodes, id)
+			}
+		}
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
+// checkDowntime starts the wait if the node was down for longer than maxAbsence. The other members may have served
+// meanwhile, and removed the tombstones of deletes that this node has missed.
+func (t *Tracker) checkDowntime(now Time) {
+	if d := t.downtime; d != nil && now.NodeMS-d.sinceMS > t.maxAbsence.Milliseconds() {
+		t.AssumeLongDowntime()
 	}
 }
 
-// startWaiting starts the wait after a long downtime. storedMembers are from the file, which may lack the view last. The
-// previous process may then have started a wait for them, and crashed before it was stored.
-func (t *Tracker) startWaiting(last *cluster.View, storedMembers []cluster.NodeID) {
-	members := slices.Compact(slices.Sorted(slices.Values(slices.Concat(nodeIDs(last.Members), storedMembers))))
-	if len(members) <= 1 {
+// AssumeLongDowntime starts the wait that AwaitedView reports. Call it after Resume if the stored state is corrupt.
+func (t *Tracker) AssumeLongDowntime() {
+	d := t.downtime
+	if len(d.awaited) <= 1 {
 		return
 	}
 
 	// An earlier wait continues, and also covers the replicas that this node has received since.
-	if !t.LacksAwaited(last.Members) {
-		t.awaitedNodes = members
+	if !t.LacksAwaited(d.members) {
+		t.awaitedNodes = d.awaited
 	}
-	t.awaitedViewCounter = last.Key.Counter
+	t.awaitedViewCounter = t.lastView.Counter
 }
 
 // AbandonCluster resets the service time and this node's own absence, because the node leaves its cluster to join another one.
 func (t *Tracker) AbandonCluster() {
 	t.clusterServiceTime = 0
 	t.rejoinViewCounter = 0
-	t.awaitedNodes, t.formerlyAwaited = nil, nil
+	t.awaitedNodes, t.formerlyAwaited, t.downtime = nil, nil, nil
 }
 
 // AddToReport adds the absences to this node's report for a proposed view of members. r.History must be set already.
@@ -244,6 +275,7 @@ func (t *Tracker) Commit(now Time, c *Commit) {
 	}
 	maps.DeleteFunc(t.leftViewAt, func(k cluster.ViewKey, _ absenceStart) bool { return !slices.Contains(c.History, k) })
 	t.lastView, t.lastMembers = c.View.Key, nodeIDs(c.View.Members)
+	t.downtime = nil
 
 	shared := partition.LongestServing(c.Absences)
 	t.clusterServiceTime = max(t.clusterServiceTime, time.Duration(shared.ServiceTimeMS)*time.Millisecond)
@@ -270,6 +302,8 @@ func (t *Tracker) Commit(now Time, c *Commit) {
 // Tick reports whether an absence is longer than maxAbsence but still in its grace period. All tombstones must be
 // kept while that is so.
 func (t *Tracker) Tick(now Time, v *cluster.View, leased bool) (inGrace bool) {
+	t.checkDowntime(now) // a clock that was behind at Resume may have been corrected
+
 	elapsed := max(now.Mono.Sub(t.tickedAt), 0)
 	t.tickedAt = now.Mono
 	if v == nil || len(t.awaitedNodes) > 0 {
