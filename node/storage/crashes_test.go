@@ -2,10 +2,12 @@ package storage
 
 import (
 	"bytes"
+	"errors"
 	"math"
 	"math/rand/v2"
 	"testing"
 
+	"headroom/node/cluster"
 	"headroom/node/disk"
 	"headroom/node/disk/faulty"
 )
@@ -51,36 +53,85 @@ func (r *restarts) put(k int) (blockAt, bodyAt int64) {
 	return blockAt, blockAt + int64(offset) + recordHeaderSize
 }
 
+// startInReusedBlock opens a device, and writes until it has just begun to reuse a block. revertHeader restores the previous
+// header of that block.
+func startInReusedBlock(t *testing.T) (r *restarts, revertHeader func()) {
+	r = &restarts{t: t, mem: disk.NewMemory("dev", crashDevice, crashAlign), dir: faulty.NewDir()}
+	r.open()
+	for range 500 { // uses every block at least once
+		r.put(0)
+	}
+
+	var before *disk.Memory
+	blockAt, _ := r.put(0)
+	for first := blockAt; blockAt == first; blockAt, _ = r.put(0) {
+		before = r.mem.CloneAfterCrash(nil)
+	}
+	return r, func() { alter(t, r.mem, blockAt, crashAlign, func(b []byte) { r.must(before.ReadAt(b, blockAt)) }) }
+}
+
+// openIntact opens the device, which must have no corruption.
+func (r *restarts) openIntact() {
+	r.t.Helper()
+	r.open()
+	if n := r.e.Recovery().CorruptRegions; n != 0 {
+		r.t.Errorf("%d corrupt regions after epoch %d", n, r.e.log.epoch-1)
+	}
+}
+
+func TestATornReuseIsRecognizedAfterLaterRestarts(t *testing.T) {
+	for _, erasesList := range []bool{false, true} { // as an earlier release does
+		r, revertHeader := startInReusedBlock(t)
+		r.put(0)
+		r.end(false)
+		revertHeader()
+
+		for i := range 12 {
+			r.openIntact()
+			r.end(i >= 6)
+			if erasesList {
+				alter(t, r.mem, superblockSize, crashListSize, func(b []byte) { clear(b) })
+				alter(t, r.mem, volumeHeaderSize/2+superblockSize, crashListSize, func(b []byte) { clear(b) })
+			}
+		}
+	}
+}
+
+func TestTheOpenBlockOfAFailedDeviceIsNotCorruptInLaterRuns(t *testing.T) {
+	r, _ := startInReusedBlock(t)
+	r.e.MarkDeviceFailed(0, errors.New("I/O error"))
+	r.e.DetachFailedDevices()
+	for p := range cluster.Partitions {
+		r.e.DropPartition(p)
+	}
+	r.end(true)
+
+	r.open()
+	if !r.e.Recovery().Clean {
+		t.Fatal("the shutdown was not clean")
+	}
+	r.put(1)
+	r.end(true)
+	r.openIntact()
+	r.e.Close()
+}
+
 // No later header of its epoch vouches for the last block before a shutdown.
 func TestCorruptionOfTheLastBlockOfAnEarlierRunIsReported(t *testing.T) {
 	for seed := range uint64(16) {
-		r := &restarts{t: t, mem: disk.NewMemory("dev", crashDevice, crashAlign), dir: faulty.NewDir()}
-		r.open()
-		for range 500 { // uses every block at least once
-			r.put(0)
-		}
-
-		// Record 1 is written to a reused block, whose previous header is in before.
-		var before *disk.Memory
-		blockAt, _ := r.put(0)
-		for first := blockAt; blockAt == first; blockAt, _ = r.put(0) {
-			before = r.mem.CloneAfterCrash(nil)
-		}
+		r, revertHeader := startInReusedBlock(t)
 		_, bodyAt := r.put(1)
 		r.end(true)
 
 		rng := rand.New(rand.NewPCG(seed, 0))
 		for k := range int(seed / 2) {
-			r.open()
-			if n := r.e.Recovery().CorruptRegions; n != 0 {
-				t.Errorf("seed %d: %d corrupt regions on an intact device", seed, n)
-			}
+			r.openIntact()
 			r.put(2 + k)
 			r.end(rng.IntN(2) == 0)
 		}
 
 		if losesHeader := seed%2 == 0; losesHeader {
-			alter(t, r.mem, blockAt, crashAlign, func(b []byte) { r.must(before.ReadAt(b, blockAt)) })
+			revertHeader()
 		} else {
 			alter(t, r.mem, bodyAt, 1, func(b []byte) { b[0] ^= 1 })
 		}

@@ -37,7 +37,8 @@ import (
 // so its records were never reported as durable. A corrupt region had been synced, so durable records may be lost.
 // The bytes look alike, but each block's header says which earlier blocks of its device had been synced. If the
 // newest header has seq 43 and syncedBelowSeq 42, a gap in the block with seq 42 is torn and ignored. A gap in seq 41
-// is corrupt, and the caller compares all partitions of the device with their other replicas.
+// is corrupt, and the caller compares all partitions of the device with their other replicas. The superblock
+// keeps this limit for later scans (crashes.go).
 //
 // A block that the node was reusing when it crashed can also look corrupt. If that block has no live record, the
 // device's replicas stay complete, but serve only when all members of the last view are back and the replicas have

@@ -145,7 +145,6 @@ func (l *log) createVolumes(supers []*superblock) {
 		}
 
 		v := newVolume(l, slot, d, l.cfg.WriteBlock)
-		v.crashes = newCrashList(l.epoch + 1)
 		if s := supers[slot]; s != nil {
 			v.previousEpoch, v.crashes = s.Epoch, s.Crashes
 
@@ -387,6 +386,11 @@ func (l *log) beginEpoch(c *deviceCensus) error {
 	}
 
 	for _, v := range l.presentVolumes {
+		// A device without live records is new, or may have failed and kept open blocks through a clean shutdown.
+		if v.liveBytes == 0 {
+			v.crashes = newCrashList(l.epoch)
+		}
+
 		s := superblock{
 			Magic:       [8]byte([]byte(superblockMagic)),
 			Format:      formatVersion,

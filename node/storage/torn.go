@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"maps"
+	"math"
 	"slices"
 
 	"headroom/node/internal/planted"
@@ -12,13 +14,18 @@ import (
 //   - the disappearance of such a block, which the next block's header refers to.
 func (e *Engine) classifyCorruptRegions(v *volume, blocks map[uint32]scannedBlock) {
 	recovery := &e.log.recovery
-	vouchedBelow, newestSeq := findHeaderSeqs(blocks)
+	vouchedBelow, newestSeq := findHeaderSeqs(blocks, v.previousEpoch)
 	if !recovery.Clean && v.previousEpoch > 0 {
-		v.crashes.add(max(vouchedBelow[v.previousEpoch], v.previousEpoch<<epochShift))
+		v.crashes.add(vouchedBelow[v.previousEpoch])
 	}
-	isDurable := func(seq uint64) bool {
-		epoch := seq >> epochShift
-		return seq < max(vouchedBelow[epoch], v.crashes.durableBelow(epoch))
+	durableBelow := func(epoch uint64) uint64 { return max(vouchedBelow[epoch], v.crashes.durableBelow(epoch)) }
+	isDurable := func(seq uint64) bool { return seq < durableBelow(seq>>epochShift) }
+
+	var unsynced []seqRange // the last blocks of each epoch that may have ended in a crash
+	for _, epoch := range slices.Sorted(maps.Keys(newestSeq)) {
+		if first := durableBelow(epoch); first != math.MaxUint64 {
+			unsynced = append(unsynced, seqRange{first, max(first, newestSeq[epoch])})
+		}
 	}
 
 	var corrupt, torn int
@@ -33,7 +40,7 @@ func (e *Engine) classifyCorruptRegions(v *volume, blocks map[uint32]scannedBloc
 		// live records is reused.
 		looksCorrupt := wasDurable && badRegions > 0
 		hasUnsyncedTrailer := b.laterSeq != 0 && !isDurable(b.laterSeq)
-		if looksCorrupt && (hasUnsyncedTrailer || v.wasBeingOverwritten(n, b.head, newestSeq)) {
+		if looksCorrupt && (hasUnsyncedTrailer || v.wasBeingOverwritten(n, b.head, unsynced)) {
 			torn++
 			continue
 		}
@@ -64,10 +71,16 @@ func (e *Engine) classifyCorruptRegions(v *volume, blocks map[uint32]scannedBloc
 	}
 }
 
+// seqRange is the block seqs from first to last.
+type seqRange struct{ first, last uint64 }
+
 // findHeaderSeqs returns, for each epoch, the seq below which a header says that all blocks of the device were completely
-// durable, and the highest seq of a header.
-func findHeaderSeqs(blocks map[uint32]scannedBlock) (vouchedBelow, newestSeq map[uint64]uint64) {
-	vouchedBelow, newestSeq = map[uint64]uint64{}, map[uint64]uint64{}
+// durable, and the highest known seq. lastEpoch counts even if no header names it, because it may have written other parts
+// of blocks.
+func findHeaderSeqs(blocks map[uint32]scannedBlock, lastEpoch uint64) (vouchedBelow, newestSeq map[uint64]uint64) {
+	vouchedBelow = map[uint64]uint64{lastEpoch: lastEpoch << epochShift}
+	newestSeq = maps.Clone(vouchedBelow)
+
 	for _, b := range blocks {
 		epoch := b.head.seq >> epochShift
 		vouchedBelow[epoch] = max(vouchedBelow[epoch], b.head.syncedBelowSeq)
@@ -78,8 +91,8 @@ func findHeaderSeqs(blocks map[uint32]scannedBlock) (vouchedBelow, newestSeq map
 
 // wasBeingOverwritten reports whether a crash interrupted a reuse of block n before the new header reached
 // the device. A record verifies only with the seq from that header, so each seq that the reuse could have had is tried.
-// The candidates continue past newestSeq, because the latest blocks may all lack their headers.
-func (v *volume) wasBeingOverwritten(n uint32, oldHeader blockHeader, newestSeq map[uint64]uint64) bool {
+// The candidates continue past the end of each range, because the latest blocks may all lack their headers.
+func (v *volume) wasBeingOverwritten(n uint32, oldHeader blockHeader, unsynced []seqRange) bool {
 	data, err := v.readBlock(n)
 	if err != nil {
 		return false
@@ -88,11 +101,9 @@ func (v *volume) wasBeingOverwritten(n uint32, oldHeader blockHeader, newestSeq 
 
 	// A reuse beyond these limits is missed, and then counts as corruption, which is the safe mistake.
 	const maxPending = 256 // more than the blocks of the default size that fit in maxQueuedBytes
-	const maxTried = 4     // crashes; the block stays torn through later restarts, until it is reused
+	const maxEpochs = 4    // the block stays torn through later restarts, until it is reused
 
-	crashes := v.crashes.crashes()
-	return slices.ContainsFunc(crashes[max(len(crashes)-maxTried, 0):], func(firstUnsyncedSeq uint64) bool {
-		numKnown := max(newestSeq[firstUnsyncedSeq>>epochShift], firstUnsyncedSeq) - firstUnsyncedSeq
-		return firstUnsyncedSeq > oldHeader.seq && oldHeader.hasRecordOf(data, firstUnsyncedSeq, min(numKnown, maxPending)+maxPending)
+	return slices.ContainsFunc(unsynced[max(len(unsynced)-maxEpochs, 0):], func(r seqRange) bool {
+		return r.first > oldHeader.seq && oldHeader.hasRecordOf(data, r.first, min(r.last-r.first, maxPending)+maxPending)
 	})
 }
