@@ -164,6 +164,37 @@ func TestANodeThatWasCutOffBeforeALongAbsenceWaitsForItsCluster(t *testing.T) {
 	})
 }
 
+func TestAClusterThatShrankJustBeforeALongShutdownServesAgain(t *testing.T) {
+	f := func(nodes, remaining int, removes bool) {
+		l := startTimeline(Config{Nodes: nodes, Seed: 1}, []NamespaceConfig{{RF: 2, DeviceConfig: timelineDevices}})
+		defer l.Close()
+		n := l.World.Nodes
+		l.insert(durableNamespace, 100, 0)
+		l.settle()
+
+		for i := nodes - 1; i > 0; i-- {
+			l.stop(n[i], true)
+			l.settle()
+			if removes && i >= remaining {
+				l.forceRemoval(n[0], n[i])
+				l.settle()
+			}
+		}
+		l.restart(26*time.Hour, n[0])
+		for _, other := range n[1:remaining] {
+			other.Start()
+		}
+
+		l.settleAndAudit()
+		if unavailable := n[0].proc.namespaces[durableNamespace].MigrationProgress().Unavailable; unavailable > 0 || l.World.Err != nil {
+			t.Errorf("%d of %d nodes: %d partitions are unavailable: %v", remaining, nodes, unavailable, l.World.Err)
+		}
+	}
+	f(2, 1, true)
+	f(4, 2, true)
+	f(4, 2, false)
+}
+
 // expectWaitAfterLongAbsence lets nodes 1 and 2 serve for 26 hours, and stops them. start must then start node 3, which must
 // wait for them.
 func (l *timeline) expectWaitAfterLongAbsence(start func()) {

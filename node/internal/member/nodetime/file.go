@@ -87,7 +87,7 @@ func (a *Absences) Store(now cluster.Instant, view cluster.ViewKey) {
 
 // Load initializes Core from the times file, and returns the safe time that the last process stored, or zero. st is
 // the membership state of that process. Without the file, the node learns the time and the absences from the other
-// members. byOlderRelease means that release 0.4 wrote the file.
+// members. An unreadable file counts as a long downtime. byOlderRelease means that release 0.4 wrote the file.
 func (a *Absences) Load(self cluster.NodeID, maxAbsence time.Duration, st *membership.State) (storedMS int64, byOlderRelease bool) {
 	a.Core = absence.New(self, maxAbsence)
 	isUnreadable := false
@@ -98,7 +98,7 @@ func (a *Absences) Load(self cluster.NodeID, maxAbsence time.Duration, st *membe
 		}
 		byOlderRelease = err == nil && !a.Core.HasDataAges()
 		if isUnreadable = err != nil && !errors.Is(err, fs.ErrNotExist); isUnreadable {
-			a.clock.log.Warn("cannot read the stored times", "err", err)
+			a.clock.log.Warn("cannot read the stored times; this node waits for most of its former cluster", "err", err)
 		}
 	}
 	a.Core.Resume(a.Time(a.clock.host.Now()), storedMS, &st.View, st.History)

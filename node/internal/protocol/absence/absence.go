@@ -90,15 +90,15 @@ type Tracker struct {
 	rejoinViewCounter uint64
 	unmergedAbsence   absenceStart
 
-	// awaitedNodes are the members of the last view before this node was down for longer than maxAbsence,
-	// and awaitedViewCounter is that view's counter. Replicas from that time do not serve until a view
+	// awaitedNodes are the formerCluster of this node before it was down for longer than maxAbsence,
+	// and awaitedViewCounter is its last view's counter. Replicas from that time do not serve until a view
 	// contains most of these nodes.
 	awaitedNodes       []cluster.NodeID
 	awaitedViewCounter uint64
 	// formerlyAwaited holds awaitedNodes from the end of the wait until ForgetWait. A crash in between brings the old
 	// replicas back, so the next process must wait again.
 	formerlyAwaited []cluster.NodeID
-	// downtime describes the time since the previous process. It is nil once this process has committed a view.
+	// downtime describes the time since the previous process. It is nil after Commit or AbandonCluster.
 	downtime *downtime
 
 	ages  dataAges
@@ -168,14 +168,26 @@ func (t *Tracker) formerCluster(storedMembers []cluster.NodeID) []cluster.NodeID
 
 	// A node that was alone only briefly may have been cut off from a cluster that went on serving.
 	if len(t.lastMembers) == 1 {
-		for id, p := range t.departedNodes {
-			if p.graceLeft > 0 {
-				nodes = append(nodes, id)
-			}
-		}
+		nodes = append(nodes, t.lastToDepart()...)
 	}
 	slices.Sort(nodes)
 	return slices.Compact(nodes)
+}
+
+// lastToDepart returns the former members with which this node last shared a view, if they left within the grace period.
+// It omits removed nodes, which have no shared view.
+func (t *Tracker) lastToDepart() (nodes []cluster.NodeID) {
+	newest := uint64(1)
+	for id, p := range t.departedNodes {
+		switch counter := t.purge.lastSharedViews[id]; {
+		case p.graceLeft == 0 || counter < newest:
+		case counter == newest:
+			nodes = append(nodes, id)
+		default:
+			newest, nodes = counter, []cluster.NodeID{id}
+		}
+	}
+	return nodes
 }
 
 // checkDowntime starts the wait if the node was down for longer than maxAbsence. The other members may have served
@@ -186,7 +198,7 @@ func (t *Tracker) checkDowntime(now Time) {
 	}
 }
 
-// AssumeLongDowntime starts the wait that AwaitedView reports. Call it after Resume if the stored state is corrupt.
+// AssumeLongDowntime starts the wait that AwaitedView reports. If the stored state is corrupt, call it directly after Resume.
 func (t *Tracker) AssumeLongDowntime() {
 	d := t.downtime
 	if len(d.awaited) <= 1 {
@@ -343,8 +355,8 @@ func (t *Tracker) IsUnmerged() bool { return t.rejoinViewCounter != 0 }
 // stops growing.
 func (t *Tracker) SetMerged() { t.rejoinViewCounter = 0 }
 
-// AwaitedView reports whether this node was down for longer than the maximum absence, and waits for the
-// members of its last view before the downtime. counter is that view's counter.
+// AwaitedView reports whether this node was down for longer than the maximum absence, and waits for its
+// former cluster. counter is the counter of its last view before the downtime.
 func (t *Tracker) AwaitedView() (counter uint64, ok bool) {
 	return t.awaitedViewCounter, len(t.awaitedNodes) > 0
 }
