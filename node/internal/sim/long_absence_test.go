@@ -150,20 +150,6 @@ func TestANodeWaitsAfterALongAbsenceThatItCannotMeasureAtItsStart(t *testing.T) 
 	})
 }
 
-func TestANodeThatWasCutOffBeforeALongAbsenceWaitsForItsCluster(t *testing.T) {
-	onTimeline(t, 3, func(l *timeline, n []*Node) {
-		records := l.insert(durableNamespace, 200, 0)
-		l.settle()
-		l.isolate(n[2])
-		l.run(5 * time.Second) // its last view has no other member
-		l.stop(n[2], true)
-		l.World.Net.HealAll()
-		l.settle()
-		l.delete(records[:160])
-		l.expectWaitAfterLongAbsence(n[2].Start)
-	})
-}
-
 func TestAClusterThatShrankJustBeforeALongShutdownServesAgain(t *testing.T) {
 	f := func(nodes, remaining int, removes bool) {
 		l := startTimeline(Config{Nodes: nodes, Seed: 1}, []NamespaceConfig{{RF: 2, DeviceConfig: timelineDevices}})
@@ -191,6 +177,7 @@ func TestAClusterThatShrankJustBeforeALongShutdownServesAgain(t *testing.T) {
 		}
 	}
 	f(2, 1, true)
+	f(2, 1, false)
 	f(4, 2, true)
 	f(4, 2, false)
 }

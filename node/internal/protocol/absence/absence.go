@@ -90,8 +90,8 @@ type Tracker struct {
 	rejoinViewCounter uint64
 	unmergedAbsence   absenceStart
 
-	// awaitedNodes are the formerCluster of this node before it was down for longer than maxAbsence,
-	// and awaitedViewCounter is its last view's counter. Replicas from that time do not serve until a view
+	// awaitedNodes are the members of the last view before this node was down for longer than maxAbsence,
+	// and awaitedViewCounter is that view's counter. Replicas from that time do not serve until a view
 	// contains most of these nodes.
 	awaitedNodes       []cluster.NodeID
 	awaitedViewCounter uint64
@@ -157,37 +157,10 @@ func (t *Tracker) Resume(now Time, storedMS int64, last *cluster.View, history [
 		t.purge.lastSharedViews[id] = max(t.purge.lastSharedViews[id], last.Key.Counter)
 	}
 
-	t.downtime = &downtime{sinceMS: unstored.atMS, members: last.Members, awaited: t.formerCluster(storedMembers)}
+	// If the file lacks the last view, the previous process may have started a wait for the stored members, and crashed.
+	awaited := slices.Compact(slices.Sorted(slices.Values(slices.Concat(t.lastMembers, storedMembers))))
+	t.downtime = &downtime{sinceMS: unstored.atMS, members: last.Members, awaited: awaited}
 	t.checkDowntime(now)
-}
-
-// formerCluster returns the nodes that a node must await after a long downtime. storedMembers are from the file, which may
-// lack the last view. The previous process may then have started a wait for them, and crashed before it was stored.
-func (t *Tracker) formerCluster(storedMembers []cluster.NodeID) []cluster.NodeID {
-	nodes := slices.Concat(t.lastMembers, storedMembers)
-
-	// A node that was alone only briefly may have been cut off from a cluster that went on serving.
-	if len(t.lastMembers) == 1 {
-		nodes = append(nodes, t.lastToDepart()...)
-	}
-	slices.Sort(nodes)
-	return slices.Compact(nodes)
-}
-
-// lastToDepart returns the former members with which this node last shared a view, if they left within the grace period.
-// It omits removed nodes, which have no shared view.
-func (t *Tracker) lastToDepart() (nodes []cluster.NodeID) {
-	newest := uint64(1)
-	for id, p := range t.departedNodes {
-		switch counter := t.purge.lastSharedViews[id]; {
-		case p.graceLeft == 0 || counter < newest:
-		case counter == newest:
-			nodes = append(nodes, id)
-		default:
-			newest, nodes = counter, []cluster.NodeID{id}
-		}
-	}
-	return nodes
 }
 
 // checkDowntime starts the wait if the node was down for longer than maxAbsence. The other members may have served
@@ -202,7 +175,7 @@ func (t *Tracker) checkDowntime(now Time) {
 func (t *Tracker) AssumeLongDowntime() {
 	d := t.downtime
 	if len(d.awaited) <= 1 {
-		return
+		return // the last survivor of a cluster has the newest replicas, and cannot tell that case from being cut off
 	}
 
 	// An earlier wait continues, and also covers the replicas that this node has received since.
@@ -355,8 +328,8 @@ func (t *Tracker) IsUnmerged() bool { return t.rejoinViewCounter != 0 }
 // stops growing.
 func (t *Tracker) SetMerged() { t.rejoinViewCounter = 0 }
 
-// AwaitedView reports whether this node was down for longer than the maximum absence, and waits for its
-// former cluster. counter is the counter of its last view before the downtime.
+// AwaitedView reports whether this node was down for longer than the maximum absence, and waits for the
+// members of its last view before the downtime. counter is that view's counter.
 func (t *Tracker) AwaitedView() (counter uint64, ok bool) {
 	return t.awaitedViewCounter, len(t.awaitedNodes) > 0
 }
