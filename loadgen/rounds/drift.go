@@ -131,9 +131,10 @@ func (d drift) cpuPerOp(c *Series, samples []Sample) result.Estimate {
 }
 
 // pairedRatios returns the ratio of two maximum throughputs in each round that has usable slices of both. The machine's
-// speed cancels in them. It returns nil if a device limits either rate, which then does not follow that speed.
+// speed cancels in them as far as both rates follow it, which they may do without saturating a CPU. It returns nil if
+// either device is emulated: its rate is steady, and is measured in few rounds.
 func pairedRatios(a, b *Series) []float64 {
-	if !a.isCPUBound() || !b.isCPUBound() {
+	if a.isEmulated() || b.isEmulated() {
 		return nil
 	}
 	rates := map[int]float64{}

@@ -255,6 +255,49 @@ func TestARatioCoversOtherRunsOnAMachineWithTwoSpeeds(t *testing.T) {
 	}
 }
 
+// A node that waits for its device for a part of each operation follows the machine's speed in part.
+func TestTheIntervalOfARatioOmitsOnlyTheDriftThatBothRatesShare(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	rng, logSpeed := rand.New(rand.NewPCG(1, 8)), 0.0
+	for _, cpuShare := range []float64{0, 0.25, 0.5, 0.7, 0.9} {
+		run := func() (ratio, memory result.Estimate) {
+			speeds := map[int]float64{}
+			series := runDrifting(t, rng, 0.03, func(round int) float64 {
+				if speeds[round] == 0 {
+					logSpeed = 0.9*logSpeed + 0.07*rng.NormFloat64()
+					speeds[round] = math.Exp(logSpeed)
+				}
+				return speeds[round]
+			})
+			for i, s := range series[1].Samples {
+				if s.Load == closedLoop {
+					series[1].Samples[i].OpsPerSec = 1e6 / (cpuShare*s.CPUUS + (1-cpuShare)*trueCosts[1])
+					series[1].Samples[i].NodeUtilization = cpuShare
+				}
+			}
+			curves := Summarize(series, Limits{}, 0)
+			return curves[1].Summary.Relative.Ratio, curves[0].Summary.OpsPerSecPerCore
+		}
+
+		var inside, widths []float64
+		for range 100 {
+			ratio, memory := run()
+			next, _ := run()
+			inside = append(inside, covers(ratio, next.Value))
+			widths = append(widths, math.Log(ratio.Spread())/math.Log(memory.Spread()))
+		}
+
+		// The allowance for a restart keeps the interval wider than the unshared drift alone.
+		coverage, width, maxWidth := numeric.Mean(inside), numeric.Median(widths), 1-cpuShare+0.15
+		if coverage < 0.95 || width > maxWidth {
+			t.Errorf("CPU share %v: %.2f of the intervals cover another run, want 0.95; they are %.2f as wide as that of memory, want at most %.2f",
+				cpuShare, coverage, width, maxWidth)
+		}
+	}
+}
+
 func TestAStoredHistogramKeepsItsQuantiles(t *testing.T) {
 	times := result.NewHistogram()
 	for i := range int64(9950) {
