@@ -98,7 +98,7 @@ func (a *Absences) Load(self cluster.NodeID, maxAbsence time.Duration, st *membe
 		}
 		byOlderRelease = err == nil && !a.Core.HasDataAges()
 		if isUnreadable = err != nil && !errors.Is(err, fs.ErrNotExist); isUnreadable {
-			a.clock.log.Warn("cannot read the stored times; this node waits for most of its former cluster", "err", err)
+			a.clock.log.Warn("cannot read the stored times; this node assumes that it was down for a long time", "err", err)
 		}
 	}
 	a.Core.Resume(a.Time(a.clock.host.Now()), storedMS, &st.View, st.History)
