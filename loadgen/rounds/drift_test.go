@@ -298,6 +298,31 @@ func TestTheIntervalOfARatioOmitsOnlyTheDriftThatBothRatesShare(t *testing.T) {
 	}
 }
 
+func TestARatioIsOfTheRoundsThatMeasuredBothRates(t *testing.T) {
+	for slowRounds := range 12 {
+		isSlow := func(round int) bool { return round > 2 && round <= 2+slowRounds }
+		series := runDrifting(t, rand.New(rand.NewPCG(1, 9)), 0, func(round int) float64 {
+			return map[bool]float64{false: 1, true: 0.6}[isSlow(round)]
+		})
+
+		// Only the slices of flash notice the neighbor that slows the machine. It has twice the cores.
+		flash := &series[1]
+		flash.Cores = 2
+		for i := range flash.Samples {
+			s := &flash.Samples[i]
+			s.OpsPerSec, s.NodeUtilization = 2*s.OpsPerSec, 0.7
+			if isSlow(s.Round) {
+				s.LimitedBy = result.BySteal
+			}
+		}
+
+		got, want := Summarize(series, Limits{}, 0)[1].Summary.Relative.Ratio, trueCosts[0]/trueCosts[1]
+		if math.Abs(got.Value/want-1) > 0.01 {
+			t.Errorf("with %d slow rounds, the ratio is %.3f, want %.3f", slowRounds, got.Value, want)
+		}
+	}
+}
+
 func TestAStoredHistogramKeepsItsQuantiles(t *testing.T) {
 	times := result.NewHistogram()
 	for i := range int64(9950) {

@@ -67,6 +67,8 @@ func (sr *Series) relativeThroughput(c, base *result.Curve, paired []float64) *r
 	ratio := a.Value / b.Value
 	spread := combineSpreads(a.Spread(), b.Spread())
 	if len(paired) >= minSlices {
+		// The two rates may be of different rounds, if a disturbance was noticed in the slices of only one.
+		ratio = robustMean(paired) * float64(base.Cores) / float64(c.Cores)
 		spread = new(sr.predict(ratio, paired)).Spread()
 	}
 	return &result.RelativeThroughput{To: base.Name, Ratio: result.Estimate{Value: ratio, Low: ratio / spread, High: ratio * spread,
