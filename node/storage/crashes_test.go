@@ -45,7 +45,7 @@ func (r *restarts) end(clean bool) {
 // put makes record k durable, and returns the positions of its block and of its body on the device.
 func (r *restarts) put(k int) (blockAt, bodyAt int64) {
 	r.writes++
-	putting(r.t, r.e, k, r.writes, bytes.Repeat([]byte{7}, 600))
+	putting(r.t, r.e, k, r.writes, bytes.Repeat([]byte{byte(r.writes)}, 600))
 	r.must(r.e.Flush())
 
 	_, n, offset := splitLoc(r.e.deviceLoc(entryOf(r.e, new(numbered(k))).loc))
@@ -94,6 +94,49 @@ func TestATornReuseIsRecognizedAfterLaterRestarts(t *testing.T) {
 				alter(t, r.mem, volumeHeaderSize/2+superblockSize, crashListSize, func(b []byte) { clear(b) })
 			}
 		}
+	}
+}
+
+// The run leaves no header, so only the crash list knows of its epoch.
+func TestATornFirstBlockOfARunStaysTorn(t *testing.T) {
+	r, _ := startInReusedBlock(t)
+	r.end(true)
+
+	r.open()
+	before := r.mem.CloneAfterCrash(nil)
+	blockAt, _ := r.put(0)
+	r.put(0)
+	r.put(0)
+	r.end(false)
+	alter(t, r.mem, blockAt, crashAlign, func(b []byte) { r.must(before.ReadAt(b, blockAt)) })
+
+	for i := range 4 {
+		r.openIntact()
+		r.end(i%2 == 0)
+	}
+}
+
+// The reuse leaves no whole record to prove it.
+func TestABlockThatMayBeTornStaysSoAfterCleanShutdowns(t *testing.T) {
+	r, _ := startInReusedBlock(t)
+	r.put(0)
+	blockAt, _ := r.put(0)
+	r.end(true)
+
+	r.open()
+	var before *disk.Memory
+	for at := int64(0); at != blockAt; at, _ = r.put(0) {
+		before = r.mem.CloneAfterCrash(nil)
+	}
+	r.end(false)
+	alter(t, r.mem, blockAt, crashAlign, func(b []byte) { r.must(before.ReadAt(b, blockAt)) })
+
+	for start := range 3 {
+		r.open()
+		if got := r.e.Recovery(); got.CorruptRegions != 1 || got.MaybeTornRegions != 1 {
+			t.Errorf("start %d: %d regions are corrupt and %d may be torn, want 1 and 1", start, got.CorruptRegions, got.MaybeTornRegions)
+		}
+		r.end(true)
 	}
 }
 

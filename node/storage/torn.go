@@ -21,12 +21,7 @@ func (e *Engine) classifyCorruptRegions(v *volume, blocks map[uint32]scannedBloc
 	durableBelow := func(epoch uint64) uint64 { return max(vouchedBelow[epoch], v.crashes.durableBelow(epoch)) }
 	isDurable := func(seq uint64) bool { return seq < durableBelow(seq>>epochShift) }
 
-	var unsynced []seqRange // the last blocks of each epoch that may have ended in a crash
-	for _, epoch := range slices.Sorted(maps.Keys(newestSeq)) {
-		if first := durableBelow(epoch); first != math.MaxUint64 {
-			unsynced = append(unsynced, seqRange{first, max(first, newestSeq[epoch])})
-		}
-	}
+	unsynced := v.findUnsyncedSeqs(newestSeq, durableBelow)
 
 	var corrupt, torn int
 	for n, b := range blocks {
@@ -53,7 +48,8 @@ func (e *Engine) classifyCorruptRegions(v *volume, blocks map[uint32]scannedBloc
 
 		if planted.Is(planted.TornWriteIsCorruption) || wasDurable {
 			corrupt += badRegions
-			if !recovery.Clean && v.blocks[n].liveBytes == 0 { // a reuse may have left no whole record to prove it
+			crashedLater := slices.ContainsFunc(v.crashes.crashes(), func(seq uint64) bool { return seq > b.head.seq })
+			if crashedLater && v.blocks[n].liveBytes == 0 { // a reuse may have left no whole record to prove it
 				recovery.MaybeTornRegions += badRegions
 			}
 		} else {
@@ -89,6 +85,28 @@ func findHeaderSeqs(blocks map[uint32]scannedBlock, lastEpoch uint64) (vouchedBe
 	return vouchedBelow, newestSeq
 }
 
+// findUnsyncedSeqs returns the seqs of the last blocks of the latest epochs that may have ended in a crash. A torn block
+// stays torn through later restarts, until it is reused.
+func (v *volume) findUnsyncedSeqs(newestSeq map[uint64]uint64, durableBelow func(epoch uint64) uint64) []seqRange {
+	var withHeader, withoutHeader []seqRange
+	for _, epoch := range slices.Sorted(maps.Keys(newestSeq)) {
+		if first := durableBelow(epoch); first != math.MaxUint64 {
+			withHeader = append(withHeader, seqRange{first, max(first, newestSeq[epoch])})
+		}
+	}
+	for _, first := range v.crashes.crashes() {
+		if _, ok := newestSeq[first>>epochShift]; !ok {
+			withoutHeader = append(withoutHeader, seqRange{first, first})
+		}
+	}
+
+	// Each kind has its own limit, so that a crash loop, which writes nothing, displaces no epoch with headers. An earlier
+	// reuse counts as corruption, which is the safe mistake.
+	const maxEpochs = 4
+	latest := func(list []seqRange) []seqRange { return list[max(len(list)-maxEpochs, 0):] }
+	return slices.Concat(latest(withHeader), latest(withoutHeader))
+}
+
 // wasBeingOverwritten reports whether a crash interrupted a reuse of block n before the new header reached
 // the device. A record verifies only with the seq from that header, so each seq that the reuse could have had is tried.
 // The candidates continue past the end of each range, because the latest blocks may all lack their headers.
@@ -99,11 +117,10 @@ func (v *volume) wasBeingOverwritten(n uint32, oldHeader blockHeader, unsynced [
 	}
 	defer v.putBlock(data)
 
-	// A reuse beyond these limits is missed, and then counts as corruption, which is the safe mistake.
+	// A reuse beyond this limit is missed, and then counts as corruption, which is the safe mistake.
 	const maxPending = 256 // more than the blocks of the default size that fit in maxQueuedBytes
-	const maxEpochs = 4    // the block stays torn through later restarts, until it is reused
 
-	return slices.ContainsFunc(unsynced[max(len(unsynced)-maxEpochs, 0):], func(r seqRange) bool {
+	return slices.ContainsFunc(unsynced, func(r seqRange) bool {
 		return r.first > oldHeader.seq && oldHeader.hasRecordOf(data, r.first, min(r.last-r.first, maxPending)+maxPending)
 	})
 }
