@@ -145,9 +145,11 @@ func checkUndisturbedRuns(t *testing.T, runs []*demoRun) {
 	}
 
 	// The allowance for a restart alone is a factor of 1.1, which one run in twenty exceeds. An unsteady machine widens
-	// all intervals, but that of a ratio of paired slices must stay narrower than that of a rate.
+	// all intervals. Pairing the slices cancels the changes of the CPU's speed, but not those of the disk's. The ratio
+	// must therefore be as precise as the less precise of its rates, which a ratio of unpaired slices never is.
 	const maxSpread = 1.25
-	checkRepeats(t, runs, flashRatio, repeatability{maxSpread: max(maxSpread, medianSpread(runs, memoryRate)), maxOutliers: 1})
+	ofRates := max(medianSpread(runs, memoryRate), medianSpread(runs, flashRate))
+	checkRepeats(t, runs, flashRatio, repeatability{maxSpread: max(maxSpread, ofRates), maxOutliers: 1})
 	t.Run("the ratio is precise", func(t *testing.T) {
 		if spread := medianSpread(runs, flashRatio); spread > maxSpread {
 			t.Skipf("needs a steadier machine: the intervals have a factor of %.3g, want at most %g", spread, maxSpread)
@@ -265,8 +267,11 @@ const (
 	diskRate   = "emulated:cloud-network ops/s per core"
 )
 
-// memoryRate is the result to which flashRatio relates.
-const memoryRate = "dram ops/s per core"
+// The results of which flashRatio is the quotient.
+const (
+	flashRate  = "file ops/s per core"
+	memoryRate = "dram ops/s per core"
+)
 
 // estimates returns the results whose intervals must cover other runs, by name. The name of a latency includes its load.
 func (r *demoRun) estimates() map[string]*result.Estimate {
