@@ -34,6 +34,7 @@ func TestNodesAreRemovedAndAddedAgain(t *testing.T) {
 	run(first, "status", 0, "removed: node3")
 	run(third, "safe-to-stop", 0, "has been removed")
 	run(third, "add 3", 1, "the address of a member")
+	awaitMembers(t, first, 2) // the view that decides a removal still has the node
 	if out := run(first, "diagnose --for 1s", anyVerdict, ""); strings.Contains(out, "node3") {
 		t.Errorf("diagnose names the removed node:\n%s", out)
 	}
@@ -49,6 +50,7 @@ func TestNodesAreRemovedAndAddedAgain(t *testing.T) {
 
 	run(first, "remove 2", 1, "only 1 would stay")
 	run(first, "remove 2 --force", 0, "warning: namespace default needs 2 nodes")
+	awaitMembers(t, first, 1)
 	run(first, "status", 0, "the cluster has only 1")
 }
 
