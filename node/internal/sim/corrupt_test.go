@@ -52,7 +52,8 @@ func (d *DataPlane) corruptNewestVersions(n *Node, r *rand.Rand) {
 	for _, o := range others {
 		o.Resume()
 	}
-	if d.Await("redundancy for all other records", 20*time.Second, d.repaired) != nil {
+	// The merge starts again in a new view whenever it finds corrupt records.
+	if d.Await("redundancy for all other records", 40*time.Second, d.repaired) != nil {
 		return
 	}
 	d.AllowSplitBrain = wasAllowed

@@ -444,6 +444,10 @@ func TestSeedsThatOnceFailed(t *testing.T) {
 	if _, _, err := operations(106, nil); err != nil {
 		t.Errorf("seed 106 (operations): %v", err)
 	}
+	// With 128 partitions, a repair takes 26 s, because it runs one small comparison at a time and 4 % of the sends fail.
+	if _, _, err := withDenseBuckets(brokenDisks)(1736, nil); err != nil {
+		t.Errorf("seed 1736 (dense-broken-disks): %v", err)
+	}
 }
 
 func describeFired(fired map[string]int) string {
