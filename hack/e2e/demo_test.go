@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -135,7 +136,10 @@ func TestTheDemoSizesACluster(t *testing.T) {
 	r.checkKill(t)
 
 	wantTexts(t, strings.Join(strings.Fields(r.text), " "), fmt.Sprintf("%d x %s", best.Nodes, best.Type), "Verified: ", "Not verified: ")
-	wantTexts(t, html.UnescapeString(r.report), fmt.Sprintf("Run Headroom on %d x %s", best.Nodes, best.Type), "What was measured", "What to buy")
+
+	// The page wraps a name with hyphens in an element, which keeps it on one line.
+	shown := html.UnescapeString(regexp.MustCompile(`</?span[^>]*>`).ReplaceAllString(r.report, ""))
+	wantTexts(t, shown, fmt.Sprintf("Run Headroom on %d x %s", best.Nodes, best.Type), "What was measured", "What to buy")
 	checkSelfContained(t, filepath.Join(out, size.ReportFile))
 }
 
