@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"headroom/loadgen/result"
@@ -87,6 +88,100 @@ func TestAnIntervalCoversASecondRunNineteenTimesInTwenty(t *testing.T) {
 			if share := n / pairs; share < 0.92 { // 0.95, less two standard errors of 200 trials
 				t.Errorf("correlated for %g rounds: the %s of a second run lies in %.2f of the intervals", memory, name, share)
 			}
+		}
+	}
+}
+
+// openLoads are the loads of openLoops, whose maximum throughput is 40,000 operations/s.
+var openLoads = []float64{1000, 12e3, 20e3, 28e3, 36e3}
+
+// openLoops returns the points of openLoads, each from the given number of slices.
+func openLoops(numSlices int, p99At func(load float64, slice int) float64) []result.CurvePoint {
+	series := Series{Name: "dram", InMemory: true, Cores: 1, ReferenceLoad: openLoads[0]}
+	for i := range numSlices {
+		for _, load := range append([]float64{closedLoop}, openLoads...) {
+			p99 := p99At(load, i)
+			s := sampleAt(load, 40e3, 25, [4]float64{100, p99, p99, p99})
+			s.Round, s.NodeUtilization = i+1, 1
+			series.Samples = append(series.Samples, s)
+		}
+	}
+	return slices.DeleteFunc(Summarize([]Series{series}, Limits{}, 0)[0].Points, func(p result.CurvePoint) bool { return p.ClosedLoop })
+}
+
+func TestTheIntervalOfAP99CoversASecondRunOnAMachineThatStalls(t *testing.T) {
+	const pairs = 200
+	for _, stalledShare := range []float64{0.1, 0.3, 0.5, 0.7, 0.9} {
+		rng := rand.New(rand.NewPCG(1, 12))
+		p99At := func(load float64, _ int) float64 {
+			us := (400 + load/100) * math.Exp(0.1*rng.NormFloat64())
+			if rng.Float64() < stalledShare {
+				us += 2000 * math.Exp(0.7*rng.NormFloat64())
+			}
+			return us
+		}
+
+		// If stalls are rare, most loads meet none. The interval then makes no claim about a second run that does.
+		inside := 0.0
+		for range pairs {
+			first, second := openLoops(minSlices, p99At)[0].P99, openLoops(minSlices, p99At)[0].P99
+			if stalledShare < 0.5 {
+				first.High = math.Inf(1)
+			}
+			inside += covers(*first, second.Value) / pairs
+		}
+
+		if inside < 0.92 { // 0.95, less two standard errors of 200 trials
+			t.Errorf("%g of the slices stall: the p99 of a second run lies in %.2f of the intervals", stalledShare, inside)
+		}
+	}
+}
+
+func TestErraticLoadsNearTheMaximumLeaveTheOtherIntervalsNarrow(t *testing.T) {
+	const steadyLoads = 3
+	rng := rand.New(rand.NewPCG(1, 13))
+	for range 20 {
+		points := openLoops(minSlices, func(load float64, _ int) float64 {
+			if load > openLoads[steadyLoads-1] {
+				return 2000 + 50e3*rng.Float64()
+			}
+			return (400 + load/100) * (1 + 0.02*rng.Float64())
+		})
+
+		for i, p := range points {
+			switch e := p.P99; {
+			case i < steadyLoads && e.High/e.Low > 1.5:
+				t.Errorf("the steady load %g has the p99 %+v, want a narrow interval", openLoads[i], *e)
+			case i >= steadyLoads && e.Low < 1000:
+				t.Errorf("the erratic load %g has the p99 %+v, want it clearly above that of the steady loads", openLoads[i], *e)
+			}
+		}
+	}
+}
+
+// A plan takes the intervals of reads and writes as separate evidence for each load.
+func TestOtherLoadsWidenOnlyTheIntervalOfAllOperations(t *testing.T) {
+	for numSlices := 2; numSlices <= 4; numSlices++ {
+		steady := openLoops(numSlices, func(float64, int) float64 { return 5000 })[0]
+		mixed := openLoops(numSlices, func(load float64, slice int) float64 {
+			if load > openLoads[0] && slice == 0 {
+				return 900
+			}
+			return 5000
+		})[0]
+
+		expect.DeepEqual(t, "reads and writes", []any{mixed.Reads.P99, mixed.Writes.P99}, []any{steady.Reads.P99, steady.Writes.P99})
+		if mixed.P99.Low > 900 || mixed.P99.High <= steady.P99.High {
+			t.Errorf("%d slices: the p99 is %+v, want a wider interval than %+v", numSlices, *mixed.P99, *steady.P99)
+		}
+	}
+}
+
+func TestASteadyMachineGivesAPreciseCPUTime(t *testing.T) {
+	m := driftingMachine{rng: rand.New(rand.NewPCG(1, 14)), noise: 0.03, speed: wander{memory: 1}, device: wander{memory: 1}}
+	for range 20 {
+		if spread := mainResults(m.run())["CPU"].Spread(); spread > 1.25 {
+			t.Errorf("the CPU time has a spread of %.2f, want at most 1.25", spread)
 		}
 	}
 }

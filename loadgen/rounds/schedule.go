@@ -38,8 +38,10 @@
 //   - The ratio of two CPU-bound rates is taken in each round, so the drift that they share cancels.
 //   - A latency's interval is at least as wide as that of the maximum throughput. It includes the fastest slice, and
 //     extends beyond the slowest.
+//   - The few slices of one load may all meet a stall, or all miss it. The interval of the p99 of all operations
+//     therefore reaches as low as that of any higher load, and as far above its estimate as that of the median load.
 //
-// No interval foresees a slower drift, or a stall that is longer than any in its own run.
+// No interval foresees a slower drift, or a stall that is longer than those that most loads of its own run met.
 //
 // # Limits of the test rig
 //
