@@ -46,6 +46,19 @@ func TestTheTerminalAndTheReportStartWithTheSameTable(t *testing.T) {
 	reporttest.Equal(t, "frontier", reporttest.ChartLines(reporttest.Figure(t, Document(p), "options"))[0], ": (3, 900) (7, 700)")
 }
 
+// The bills of all device types are those of the recommended cloud, although another one may be cheaper for some.
+func TestEveryTableOfDeviceTypesNamesTheTermsOfItsPrices(t *testing.T) {
+	p := sizingWithDeviceRows(t, "big")
+	p.Best().Provider, p.Best().Region = "gcp", "us-central1"
+	p.Best().Cost = &planfile.Bill{USDPerMonth: 700, LacksTraffic: true}
+
+	_, markdown := render(t, p)
+	short, verbose := SizingOutput(p.Plan, OptionalSections{}), SizingOutput(p.Plan, OptionalSections{Verbose: true})
+	for _, text := range []string{plainText(t, short), plainText(t, verbose), markdown} {
+		wantAll(t, strings.Join(strings.Fields(text), " "), "Prices: Google Cloud (us-central1)", "without traffic")
+	}
+}
+
 func TestEachCellHasTheFewestServersAndNamesItsTraffic(t *testing.T) {
 	p := sizingWithDeviceRows(t, "big").Plan
 	cells := p.DeviceRows[0].Clusters

@@ -39,7 +39,8 @@ func SizingOutput(p *planfile.Plan, detail OptionalSections) *page.Document {
 		for _, text := range answer.Risks {
 			caveats = append(caveats, "Risk: "+text)
 		}
-		notes := slices.Concat([]string{"The p99 is predicted for the planned load. " + rangesText(s)}, driveCaveats(s), p.Understood, caveats)
+		legend := joinNonEmpty(" ", explain.PriceTerms(p.Best()), "The p99 is predicted for the planned load.", rangesText(s))
+		notes := slices.Concat([]string{legend}, driveCaveats(s), p.Understood, caveats)
 		d.AddWithLayout(page.NoCard, "answer", "", append([]page.Block{shortDeviceTable(p)}, noteBlocks(notes...)...)...)
 
 	default: // the first table compares the options with today's cluster, so the measurements need a second one
