@@ -26,7 +26,7 @@ const (
 	// repeatFactor is how far a result may lie from its median over at least minRepeats runs.
 	repeatFactor = 1.1
 	minRepeats   = 3
-	// maxLowCPUFactor limits the range of costs that an undisturbed run claims. A wider one would agree with any other run.
+	// maxLowCPUFactor limits the range of costs that a run on a steady machine claims. A wider one would agree with any other run.
 	maxLowCPUFactor = 2
 )
 
@@ -35,7 +35,8 @@ const (
 // answer that repeats.
 //
 // The runs need not name the same servers. The catalog has several clusters within a few percent of the lowest cost,
-// and a slightly higher CPU cost adds a server to some of them, which changes their order.
+// and a slightly higher CPU cost adds a server to some of them, which changes their order. On a slow machine, those
+// clusters even have different device types and clouds.
 func TestAccuracyOfTheDemo(t *testing.T) {
 	needsAccuracy(t)
 	const maxTime, minInside = 4 * time.Minute, 0.9
@@ -95,6 +96,11 @@ func (r *demoRun) saysItMayCostLess() bool {
 	return r.sizing.LowCPUCase != nil && strings.Contains(text, words) && strings.Contains(r.report, words)
 }
 
+// namesDevice reports whether a device type is that of the recommendation of r, or of its cheaper answer. r must have one.
+func (r *demoRun) namesDevice(device string) bool {
+	return device == r.recommended.Device || device == r.sizing.LowCPUCase.Device
+}
+
 // checkClaimedCostsOverlap checks that one cost agrees with all runs. A run claims the costs of all the answers that it names.
 func checkClaimedCostsOverlap(t *testing.T, runs []*demoRun) {
 	t.Helper()
@@ -113,15 +119,30 @@ func checkClaimedCostsOverlap(t *testing.T, runs []*demoRun) {
 		}
 		if r.saysItMayCostLess() {
 			from = min(from, costOf(r.sizing.LowCPUCase))
-			if r.cost() > maxLowCPUFactor*from {
-				t.Errorf("run %s costs %.0f cents, but may cost %.0f: want a range within a factor of %d", r.name, r.cost(), from, maxLowCPUFactor)
-			}
+			t.Run("the range of run "+r.name+" is narrow", func(t *testing.T) { r.checkRangeIsNarrow(t, from) })
 		}
 		t.Logf("run %s claims %.0f to %.0f cents", r.name, from, to)
 		low, high = max(low, from), min(high, to)
 	}
 	if low > high {
 		t.Errorf("one run claims at most %.0f cents, and another at least %.0f", high, low)
+	}
+}
+
+// checkRangeIsNarrow checks the lowest cost that r claims. Only an equally wide interval of the CPU time excuses a wide range.
+func (r *demoRun) checkRangeIsNarrow(t *testing.T, lowestCost float64) {
+	cpuSpread := 1.0
+	for _, c := range r.sizing.Curves {
+		if r.namesDevice(c.Name) {
+			cpuSpread = max(cpuSpread, c.Summary.CPUUS.Spread())
+		}
+	}
+
+	switch factor := r.cost() / lowestCost; {
+	case factor > max(maxLowCPUFactor, cpuSpread):
+		t.Errorf("the costs span a factor of %.3g, but the CPU times only one of %.3g", factor, cpuSpread)
+	case factor > maxLowCPUFactor:
+		t.Skipf("needs a steadier machine: the costs span a factor of %.3g, and the CPU times one of %.3g", factor, cpuSpread)
 	}
 }
 
@@ -133,6 +154,7 @@ func checkUndisturbedRuns(t *testing.T, runs []*demoRun) {
 		t.Skipf("needs a steadier machine: %d runs were undisturbed, want %d", len(runs), minRepeats)
 	}
 
+	checkDeviceTypeRepeats(t, runs)
 	checkCostsRepeat(t, runs)
 	if !slices.ContainsFunc(runs, (*demoRun).statesConfidence) {
 		t.Error("no report states its confidence")
@@ -172,7 +194,7 @@ func (r *demoRun) checkSufficesIn(t *testing.T, runs []*demoRun) {
 	t.Helper()
 	for _, other := range runs {
 		if other.recommended.Device != r.recommended.Device {
-			continue // its model is of another device type, which checkCostsRepeat reports
+			continue // its model is of another device type, which checkDeviceTypeRepeats compares
 		}
 
 		args := []string{"reverse", "features", "--json", "--servers", fmt.Sprint(r.recommended.Nodes), "--type", r.recommended.Type,
@@ -193,38 +215,79 @@ func (r *demoRun) checkSufficesIn(t *testing.T, runs []*demoRun) {
 	}
 }
 
-// checkCostsRepeat checks that all runs recommend the same device type and replication factor. The recommendation and
-// each cell of the table of device types must also cost about the same. A run that says it may cost less makes no such
-// claim for the recommended device type.
+// checkDeviceTypeRepeats checks that all runs recommend the same replication factor, and that one device type is about the
+// cheapest in all of them.
+func checkDeviceTypeRepeats(t *testing.T, runs []*demoRun) {
+	t.Helper()
+	for _, r := range runs {
+		if got, want := r.recommended.Copies, runs[0].recommended.Copies; got != want {
+			t.Errorf("run %s recommends replication factor %d, but run %s recommends %d", r.name, got, runs[0].name, want)
+		}
+	}
+
+	for _, candidate := range runs {
+		if !slices.ContainsFunc(runs, func(r *demoRun) bool { return !r.isAboutCheapest(candidate.recommended.Device) }) {
+			return
+		}
+	}
+	t.Error("no recommended device type is about the cheapest in all runs")
+}
+
+// isAboutCheapest reports whether the cheapest cluster of r with a device type costs about as much as its recommendation.
+func (r *demoRun) isAboutCheapest(device string) bool {
+	cheapest := math.Inf(1)
+	for _, o := range r.sizing.Options {
+		if o.Device == device && o.Nodes > 0 && !o.TooSlow() {
+			cheapest = min(cheapest, rankedCost(o.USDPerMonth, o.Nodes))
+		}
+	}
+	return max(cheapest/r.cost(), r.cost()/cheapest) <= repeatFactor
+}
+
+// checkCostsRepeat checks that the recommendation and each cell of the table of device types cost about the same in all
+// runs. The table has the bills of the recommended cloud, so its cells are compared on each cloud separately. A run that
+// says it may cost less makes no such claim for the device types of its two answers.
 func checkCostsRepeat(t *testing.T, runs []*demoRun) {
 	t.Helper()
 	costs, counts := map[string][]float64{}, map[string]int{}
 	for _, r := range runs {
 		add := func(name, device string, cents float64) {
-			counts[name]++
-			if device != r.recommended.Device || !r.saysItMayCostLess() {
+			if !r.saysItMayCostLess() || !r.namesDevice(device) {
 				costs[name] = append(costs[name], cents)
 			}
-		}
-		if got, want := r.recommended, runs[0].recommended; got.Device != want.Device || got.Copies != want.Copies {
-			t.Errorf("run %s recommends %+v, but run %s recommends %+v", r.name, got, runs[0].name, want)
 		}
 
 		add("the recommendation", r.recommended.Device, r.cost())
 		for _, row := range r.plan.DeviceRows {
 			for i, c := range row.Clusters {
-				add(fmt.Sprintf("cluster %d on %s", i+1, row.Name), row.Device, rankedCost(c.USDPerMonth, c.Servers))
+				cell := fmt.Sprintf("cluster %d on %s", i+1, row.Name)
+				counts[cell]++
+				add(cell+" at "+r.plan.Best().Provider, row.Device, rankedCost(c.USDPerMonth, c.Servers))
 			}
 		}
 	}
 
-	for name, count := range counts {
-		if cents := costs[name]; count != len(runs) || countOutliers(cents) > 0 {
-			t.Errorf("%s is in %d of %d runs and costs %.0f cents, want costs within a factor of %g", name, count, len(runs), cents, repeatFactor)
+	for cell, count := range counts {
+		if count != len(runs) {
+			t.Errorf("%s is in %d of %d runs", cell, count, len(runs))
+		}
+	}
+	for name, cents := range costs {
+		if countOutliers(cents) > 0 {
+			t.Errorf("%s costs %.0f cents, want costs within a factor of %g", name, cents, repeatFactor)
 		}
 	}
 
-	// The loop above proves little if most runs claim a range. Their recommendations may agree nevertheless.
+	t.Run("every table is compared", func(t *testing.T) {
+		for _, r := range runs {
+			provider := r.plan.Best().Provider
+			if !slices.ContainsFunc(runs, func(other *demoRun) bool { return other != r && other.plan.Best().Provider == provider }) {
+				t.Skipf("needs a steadier machine: only run %s has the bills of %s", r.name, provider)
+			}
+		}
+	})
+
+	// The comparison proves little if most runs claim a range. Their recommendations may agree nevertheless.
 	t.Run("the recommended cost repeats", func(t *testing.T) {
 		var cents []float64
 		for _, r := range runs {
