@@ -161,7 +161,7 @@ func TestErraticLoadsNearTheMaximumLeaveTheOtherIntervalsNarrow(t *testing.T) {
 
 // A plan takes the intervals of reads and writes as separate evidence for each load.
 func TestOtherLoadsWidenOnlyTheIntervalOfAllOperations(t *testing.T) {
-	for numSlices := 2; numSlices <= 4; numSlices++ {
+	for numSlices := 1; numSlices <= 4; numSlices++ {
 		steady := openLoops(numSlices, func(float64, int) float64 { return 5000 })[0]
 		mixed := openLoops(numSlices, func(load float64, slice int) float64 {
 			if load > openLoads[0] && slice == 0 {
@@ -171,7 +171,9 @@ func TestOtherLoadsWidenOnlyTheIntervalOfAllOperations(t *testing.T) {
 		})[0]
 
 		expect.DeepEqual(t, "reads and writes", []any{mixed.Reads.P99, mixed.Writes.P99}, []any{steady.Reads.P99, steady.Writes.P99})
-		if mixed.P99.Low > 900 || mixed.P99.High <= steady.P99.High {
+		if numSlices == 1 { // a single slice has no interval
+			expect.DeepEqual(t, "all operations", mixed.P99, steady.P99)
+		} else if mixed.P99.Low > 900 || mixed.P99.High <= steady.P99.High {
 			t.Errorf("%d slices: the p99 is %+v, want a wider interval than %+v", numSlices, *mixed.P99, *steady.P99)
 		}
 	}
