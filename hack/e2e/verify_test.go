@@ -255,9 +255,18 @@ func TestAccuracyVerifyRefutesAFalseMigrationCost(t *testing.T) {
 	r.model.MigrateRecordsPerSec = model.Exact(1e7)
 	needs := []string{"a.records=1G", "targets.rebuild=30s"}
 	r.model.MigrateBytesPerSec = model.Exact(1e12)
-	// Single migrations differ by a factor of two, so a third of a high sample would not be three times too low.
 	measure := func() float64 { return r.measure(r.plan(needs...), "cpu", "CPU time per migrated record") }
-	r.model.MigrateCPU = model.Exact(min(measure(), measure()))
+	us := min(measure(), measure())
+
+	// Single migrations differ by a factor of two. A third of the samples may therefore lie within the error of a later
+	// one, which leaves the plan undecided. It must not pass.
+	r.model.MigrateCPU = model.Exact(us / 3)
+	if _, c := r.verify(r.plan(needs...), "cpu"); c.Verdict != planfile.Refuted && c.Verdict != planfile.NotChecked {
+		r.Errorf("a model that is three times too favourable is %s: %s", c.Verdict, c.Text)
+	}
+
+	// This cost is three times too low even for the fastest migration.
+	r.model.MigrateCPU = model.Exact(us / 2)
 	withInputDividedByThree(&r.model.MigrateCPU, func() { r.checkRefutes(r.plan(needs...), "cpu") })
 }
 
