@@ -42,8 +42,8 @@ var jsonDocuments = []jsonDocument{
 	{"node/backup", "backup", "node/internal/admin/backup", "manifest", "backup.json"},
 	{"node/deployment", "deployment", "node/internal/admin/deployment", "state", "deployment.json of headroom-node init"},
 	{"node/safe-to-stop", "", "node/internal/program", "safeToStopResult", "headroom-node safe-to-stop --json"},
-	{"node/outcome", "", "node/server", "Outcome", "The --json output of headroom-node commands that change a node"},
-	{"node/loss", "", "node/server", "Loss", "headroom-node revive --json, before the loss is accepted"},
+	{"node/outcome", "", "node/internal/daemon", "Outcome", "The --json output of headroom-node commands that change a node"},
+	{"node/loss", "", "node/internal/daemon", "Loss", "headroom-node revive --json, before the loss is accepted"},
 	{"node/roster", "", "node/status", "Strong", "headroom-node roster --json"},
 	{"node/links", "", "node/status", "map[string][]XDRLink", "headroom-node links --json: the XDR links of each node"},
 
@@ -281,7 +281,10 @@ func (p *sourcePackage) hasMethod(typeName, method string) bool {
 	return slices.ContainsFunc(p.files, func(f *ast.File) bool {
 		return slices.ContainsFunc(f.Decls, func(d ast.Decl) bool {
 			fn, ok := d.(*ast.FuncDecl)
-			return ok && fn.Recv != nil && fn.Name.Name == method && receiver(fn) == typeName
+			if !ok || fn.Recv == nil || fn.Name.Name != method {
+				return false
+			}
+			return strings.TrimPrefix(types.ExprString(fn.Recv.List[0].Type), "*") == typeName
 		})
 	})
 }
