@@ -4,6 +4,7 @@ BIN      := bin
 PROGRAMS := node loadgen planner reports
 SEEDS    ?= 200
 GO       ?= go
+TAGS     ?=
 PREFIX   ?= /usr/local
 
 # Every target compiles with the flags of the shipped programs, so that all targets and all
@@ -20,7 +21,7 @@ BUILD = GOGC=400 $(GO) build $(shell git status -s >/dev/null 2>&1 && echo -buil
 MAINS = $(foreach p,$(PROGRAMS),./$p/headroom-$p)
 
 .DEFAULT_GOAL := help
-.PHONY: help release-check mutate accuracy apidiff build cross install uninstall packages image test check static race sim sim-liveness sim-scenarios sim-planted sim-figures sim-verdicts soak crash bench bench-planner bench-commands bench-peers bench-cpu bench-tail bench-gate bench-scale bench-scaling compat plan-bytes manifests e2e e2e-kubernetes demo fmt lint deadcode vulncheck clean
+.PHONY: help release-check mutate accuracy build cross install uninstall packages image test check static race sim sim-liveness sim-scenarios sim-planted sim-figures sim-verdicts soak crash bench bench-planner bench-commands bench-peers bench-cpu bench-tail bench-gate bench-scale bench-scaling compat plan-bytes manifests e2e e2e-kubernetes demo fmt lint deadcode vulncheck clean
 
 # The targets that `make help` describes. It only names the others.
 COMMON := build install demo test check lint fmt e2e sim bench packages clean
@@ -78,42 +79,36 @@ test: build ## run the quick tests, a simulated seed and each program once; FULL
 # at once, and the simulation uses the idle time. CPU is the bottleneck, so GOGC is as high
 # as in headroom-node.
 .PHONY: test-quick test-seeds test-packages test-programs test-sim test-storage test-4096
-test race static apidiff: export GOGC := 400
-TEST = $(GO) test -vet=off -timeout 30m $(FLAGS)
+test race static: export GOGC := 400
+TEST = $(GO) test -vet=off -timeout 30m -tags $(TAGS), $(FLAGS)
 SHORT = $(if $(FULL),,-short)
 AT_ONCE = $$(($$(getconf _NPROCESSORS_ONLN) + 2))
 
-# No quick test uses go-redis, which takes almost as long to compile as the standard library.
-QUICK = $(if $(FULL),,-short -tags nogoredis)
-
 TESTED = $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...
-
-# The tests that only plain make test skips, as a regular expression. make race still runs them.
-COSTLY = ^($$(awk '/^\tTest/ {print $$1}' hack/testmark/costly.txt | paste -sd '|' -))$$
 
 # Plain make test reuses the packages that make build compiled, so it sets no build tag that would change them.
 test-quick:
-	$(TEST) $(QUICK) -skip "$(COSTLY)" -p $(AT_ONCE) ./hack/programs $$($(TESTED) | grep -vxE 'headroom/(node/internal/sim|hack.*)')
+	$(TEST) -short -p $(AT_ONCE) ./hack/programs $$($(TESTED) | grep -vxE 'headroom/(node/internal/sim|hack.*)')
 
 test-seeds:
-	GODEBUG=asyncpreemptoff=1 $(TEST) $(QUICK) ./node/internal/sim -run 'Scripts|^TestSeeds$$' -seeds 1
+	GODEBUG=asyncpreemptoff=1 $(TEST) -short ./node/internal/sim -run 'Scripts|^TestSeeds$$' -seeds 1
 
 # The remaining targets belong to FULL=1. It includes the checks of the repository and the tests of the tools in hack.
 test-packages:
 	$(TEST) -p $(AT_ONCE) $$($(TESTED) | grep -vxE 'headroom/(node/internal/sim|node/storage|hack/e2e)')
 
 test-programs:
-	$(TEST) ./hack/e2e -run TestARunSurvivesAKill
+	$(TEST) ./hack/e2e -short -run TestARunSurvivesAKill
 
 # The simulator and the storage engine treat all partitions alike, and their tests take half the time with 128.
 # That build also enables package invariants.
 PARTITIONS = 128
 
 test-sim:
-	GODEBUG=asyncpreemptoff=1 nice $(TEST) -tags partitions$(PARTITIONS),invariants ./node/internal/sim -seeds 24
+	GODEBUG=asyncpreemptoff=1 nice $(TEST) -tags $(TAGS),partitions$(PARTITIONS),invariants ./node/internal/sim -seeds 24
 
 test-storage:
-	$(TEST) -tags partitions$(PARTITIONS),invariants ./node/storage
+	$(TEST) -tags $(TAGS),partitions$(PARTITIONS),invariants ./node/storage
 
 # Stored data, the index's layout, the scripts' output and the course of a seed depend on the number of partitions.
 test-4096:
@@ -147,14 +142,14 @@ RACE = CGO_ENABLED=1 $(TEST) -race -gcflags=headroom/...=-dwarf=false \
 race: export GORACE := atexit_sleep_ms=0
 race: ## run the quick tests of the concurrent packages under the race detector (needs a C compiler); FULL=1 adds the slow tests
 	@code=0; set -x; \
-	$(RACE) $(QUICK) -p $(AT_ONCE) $(RACED) || code=1; \
-	$(RACE) $(SHORT) -tags partitions128 ./node/storage -crash-ops 30 || code=1; \
+	$(RACE) $(SHORT) -p $(AT_ONCE) $(RACED) || code=1; \
+	$(RACE) $(SHORT) -tags $(TAGS),partitions128 ./node/storage -crash-ops 30 || code=1; \
 	$(RACE) -run '^TestRace$$' ./planner/analysis || code=1; \
 	exit $$code
 
 # Long simulations have fewer partitions, which halves their time. A simulation runs on
 # one goroutine, so asynchronous preemption would only add signals.
-SIMULATE = GODEBUG=asyncpreemptoff=1 $(GO) test ./node/internal/sim -count 1 -timeout $(or $(LIMIT),0) -v -tags partitions128
+SIMULATE = GODEBUG=asyncpreemptoff=1 $(GO) test ./node/internal/sim -count 1 -timeout $(or $(LIMIT),0) -v -tags exhaustive,partitions128
 
 # The number of seeds that also run with strong consistency and with XDR, which take the longest.
 MODE_SEEDS = $(SEEDS)
@@ -193,12 +188,8 @@ manifests: ## validate hack/deploy with the Kubernetes and Prometheus libraries 
 compat: build ## run the official Aerospike Go client's tests against three nodes (downloads them; 4 minutes)
 	cd hack/compat && $(GO) run . --nodes "$(abspath $(BIN))/headroom-node"
 
-apidiff: ## compare node/client, node/server and node/record with the newest release; FLAGS=-all-releases adds the others
-	$(GO) -C hack/apicheck build -o "$(abspath $(BIN))/apicheck" .
-	$(BIN)/apicheck $(FLAGS)
-
 crash: ## test storage recovery from 10,000 crash points in 2,000 operations
-	$(GO) test ./node/storage -tags partitions128 -run "TestCrash|TestFault" -crash-ops 2000 -v -timeout $(or $(LIMIT),10m)
+	$(GO) test ./node/storage -tags exhaustive,partitions128 -run "TestCrash|TestFault" -crash-ops 2000 -v -timeout $(or $(LIMIT),10m)
 
 soak: ## simulate 10,000 node-hours, then random seeds until interrupted; failing seeds go to out/soak.txt
 	@mkdir -p out
@@ -227,11 +218,11 @@ bench-scaling: build ## derive how many cores a node can use, from its serial se
 	$(GO) build -tags scaling -o $(BIN)/scaling/headroom-node ./node
 	$(GO) run ./hack/bench --bin $(BIN) $(FLAGS) $(or $(CASES),scaling)
 
-e2e: build ## run the end-to-end tests: real processes under audited load and failures; RUN=REGEXP selects tests
-	cd hack/e2e && $(GO) test -vet=off -e2e -timeout 2h -run '$(RUN)' -skip '$(SKIP)' $(FLAGS)
+e2e: build ## run the end-to-end tests: real processes under audited load and failures; RUN=REGEXP selects tests, TAGS=exhaustive adds rare ones
+	cd hack/e2e && $(GO) test -vet=off -tags $(TAGS), -timeout 2h -run '$(RUN)' -skip '$(SKIP)' $(FLAGS)
 
 accuracy: build ## check measured times and rates, repeatability and the planner's predictions (an hour, needs a quiet machine)
-	@code=0; $(GO) test ./hack/e2e -count 1 -accuracy -v -timeout 3h -run '^TestAccuracy.*$(RUN)' || code=1; \
+	@code=0; $(GO) test ./hack/e2e -tags exhaustive -count 1 -at-once 0 -v -timeout 3h -run '^TestAccuracy.*$(RUN)' || code=1; \
 	test -n '$(RUN)' || $(GO) run ./hack/bench generator planner || code=1; exit $$code
 
 e2e-kubernetes: image ## the Helm chart and --kubernetes on a real kubelet in a QEMU guest (see hack/kubernetes/lab.sh)

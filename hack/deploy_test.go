@@ -40,7 +40,7 @@ func TestEveryAlertFiresInARecording(t *testing.T) {
 	recorded := readPage(t, "hack/deploy/testdata/failures.yaml") + readPage(t, "hack/deploy/testdata/days.yaml")
 	for _, m := range regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(readPage(t, "hack/deploy/alerts.yaml"), -1) {
 		if !strings.Contains(recorded, `"`+m[1]+`"`) {
-			t.Errorf("%s never fires: add its failure to node/server/alerts_test.go", m[1])
+			t.Errorf("%s never fires: add its failure to node/internal/daemon/alerts_test.go", m[1])
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"headroom/hack/pages"
+	"headroom/hack/testmark"
 )
 
 // describedCommand matches a command of one or two words in a program's help.
@@ -108,9 +109,7 @@ func TestEveryCommandWithAFormatHasOut(t *testing.T) {
 // TestEveryCommandHasAnExampleThatParses checks the examples in the help of every subcommand in the same way
 // as the commands in the documentation.
 func TestEveryCommandHasAnExampleThatParses(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for _, program := range []string{"node", "loadgen", "planner", "reports"} {
 		for _, v := range describedCommands(helpText(t, program, "help", "--all")) {
 			help := helpText(t, program, append([]string{"help", "--all"}, v...)...)

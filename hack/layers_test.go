@@ -36,7 +36,7 @@ var layers = []struct{ name, patterns string }{
 	{"a node without I/O", `node/internal/member/... node/internal/xdrlink`},
 	{"the network", `node/adminconn node/client node/gateway/... node/transport/...`},
 	{"diagnosis", `node/health/...`},
-	{"running nodes", `node/server node/internal/sim`},
+	{"running nodes", `node/server node/internal/daemon node/internal/sim`},
 	{"drivers and load", `loadgen/...`},
 	{"test beds", `loadgen/host loadgen/relay loadgen/testbed`},
 	{"experiments", `loadgen/experiment loadgen/study loadgen/internal/qualify`},

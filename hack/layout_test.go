@@ -22,7 +22,7 @@ func trackedFiles(t *testing.T, flags ...string) []string {
 }
 
 func TestTheTopLevelHasOnlyTheChosenEntries(t *testing.T) {
-	chosen := strings.Fields("node loadgen planner reports workloads hack go.mod Makefile README.md")
+	chosen := strings.Fields("node loadgen planner reports workloads hack go.mod Makefile README.md CHANGELOG.md")
 	placedByConvention := strings.Fields("go.sum LICENSE .ci .github .gitattributes .gitignore")
 
 	for _, path := range trackedFiles(t) {

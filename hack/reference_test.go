@@ -208,7 +208,7 @@ type metric struct {
 	labels     []string
 }
 
-// nodeMetrics returns the metrics that package server collects, by name. It reads the source, because no single
+// nodeMetrics returns the metrics that package daemon collects, by name. It reads the source, because no single
 // node has all of them. A test in hack/e2e/schemas_test.go compares the page with a real response.
 func nodeMetrics(t *testing.T) map[string]metric {
 	t.Helper()
@@ -224,7 +224,7 @@ func nodeMetrics(t *testing.T) map[string]metric {
 		}
 		return []ast.Expr{e}
 	}
-	parsePackage(t, "node/server").inspect(func(n ast.Node) {
+	parsePackage(t, "node/internal/daemon").inspect(func(n ast.Node) {
 		if a, ok := n.(*ast.AssignStmt); ok && a.Tok == token.DEFINE {
 			literals[a.Lhs[0].(*ast.Ident).Name], _ = a.Rhs[0].(*ast.CompositeLit)
 		}
@@ -278,7 +278,7 @@ func lastName(e ast.Expr) string {
 }
 
 func TestReferenceOfMetrics(t *testing.T) {
-	checkMetricsReference(t, "node", "node/server", nodeMetrics(t), nodeMetricAdvice)
+	checkMetricsReference(t, "node", "node/internal/daemon", nodeMetrics(t), nodeMetricAdvice)
 	checkMetricsReference(t, "loadgen", "loadgen/internal/metrics", loadgenMetrics(t), nil)
 }
 

@@ -9,14 +9,13 @@ import (
 	"testing"
 
 	"headroom/hack/pages"
+	"headroom/hack/testmark"
 )
 
 // TestSDKRecipeWorksInAnotherModule runs the program of node/docs/clients.md against this tree.
 // Dependencies come from the module cache, so it needs no network.
 func TestSDKRecipeWorksInAnotherModule(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	root, err := filepath.Abs("..")
 	if err != nil {
 		t.Fatal(err)
@@ -32,9 +31,7 @@ func TestSDKRecipeWorksInAnotherModule(t *testing.T) {
 // repository, which Git substitutes for the hosted one. To save compile time, the repository has
 // only the module files and node/record with its imports.
 func TestSDKRecipeWorksWithAHostedRepository(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	if _, err := exec.LookPath("git"); err != nil {
 		t.Skip(err)
 	}

@@ -12,7 +12,7 @@ import (
 
 	"headroom/loadgen/target"
 	"headroom/loadgen/testbed"
-	nodeserver "headroom/node/server"
+	nodestatus "headroom/node/status"
 )
 
 // A backgroundTask is work that a node does beside the measured load.
@@ -41,7 +41,7 @@ func (t *backgroundTask) startUnderLoad(s *tailSide) float64 {
 	return work
 }
 
-func (s *redisServer) status() (status nodeserver.Status) {
+func (s *redisServer) status() (status nodestatus.Status) {
 	check(s.getJSON(s.rig, firstNode, "/status", &status))
 	return status
 }

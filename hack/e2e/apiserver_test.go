@@ -16,6 +16,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"headroom/hack/testmark"
 )
 
 // apiServer is etcd and kube-apiserver on loopback, with RBAC but without a kubelet or
@@ -29,7 +31,7 @@ type apiServer struct {
 
 // startAPIServer also points KUBECONFIG at the user admin, and HOME at an empty directory.
 func startAPIServer(t *testing.T) *apiServer {
-	needsLong(t)
+	testmark.Slow(t)
 	for _, tool := range []string{"etcd", "kube-apiserver", "kubectl"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("needs %s", tool)

@@ -25,7 +25,7 @@ type cacheCluster struct {
 
 func startCache(t *testing.T, binary string, device *string) *cacheCluster {
 	t.Helper()
-	needsLong(t)
+	testmark.Slow(t)
 	flags := map[string]string{"replication-factor": "2", "memory-limit": "8MiB", "evict-used": "50"}
 	if device != nil {
 		flags["device-size"], flags["memory-limit"], flags["commit-to-device"] = "64MiB", "2560KiB", "true"
@@ -136,7 +136,6 @@ func TestACacheOnFlashKeepsItsSizeAcrossACrash(t *testing.T) {
 
 func TestAFullCacheTakesWritesDuringAnUpgrade(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	forEachRelease(t, rollingReleases(), upgradeFullCache)
 }
 

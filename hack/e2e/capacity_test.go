@@ -16,14 +16,14 @@ import (
 	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
 	"headroom/node/record"
-	"headroom/node/server"
+	"headroom/node/status"
 )
 
 // startThreeNodes starts a cluster for a long scenario. The returned function runs a subcommand of
 // headroom-node against node i.
 func startThreeNodes(t *testing.T, cfg testbed.Config) (*testbed.Cluster, func(i int, args ...string) (string, int)) {
 	t.Helper()
-	needsLong(t)
+	testmark.Slow(t)
 	cfg.Nodes, cfg.Binary, cfg.Dir = 3, program("node"), scratchDir(t)
 	c, err := testbed.Start(t.Context(), cfg)
 	if err != nil {
@@ -85,7 +85,7 @@ func TestOverloadDoesNotOutgrowTheMemory(t *testing.T) {
 	wg.Wait()
 	var writes uint64
 	for i := range 3 {
-		var s server.Status
+		var s status.Status
 		if out, _ := run(i, "status", "--json"); json.Unmarshal([]byte(out), &s) != nil {
 			t.Fatalf("status: %s", out)
 		}

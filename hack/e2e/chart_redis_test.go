@@ -1,5 +1,3 @@
-//go:build !nogoredis
-
 package e2e
 
 import (

@@ -16,7 +16,6 @@ import (
 // and later a node of the second cluster is killed.
 func TestTwoClustersEndUpEqual(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	dir := scratchDir(t)
 	run := filepath.Join(dir, "run")
 	out, code := runCommand(t, 3*time.Minute, program("loadgen"), "run", "ycsb-a", "--clusters", "2", "--local-nodes", "2", "--rate", "1k/s",

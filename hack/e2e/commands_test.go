@@ -59,7 +59,7 @@ func TestCommandsOfPagesRun(t *testing.T) {
 	ran := 0
 	for i := range list {
 		p := &list[i]
-		script := pageScript(p, *longTests && (p.Path == "README.md" || !testmark.SkipsExhaustive()))
+		script := pageScript(p, !testing.Short() && (p.Path == "README.md" || testmark.IsExhaustive))
 		if !strings.Contains(script, "\nstep ") {
 			continue
 		}
@@ -98,7 +98,7 @@ func runScript(t *testing.T, dir string, p *pages.Page, script string) {
 		t.Fatal(err)
 	}
 	limit := 5 * time.Minute
-	if *longTests {
+	if !testing.Short() {
 		limit = 30 * time.Minute // the tutorial measures two stores, which takes long on a busy machine
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), limit)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -44,7 +45,7 @@ func (n *singleNode) checkOrders(t *testing.T, end int) {
 }
 
 func TestAnOlderReleaseRejectsOnlyDevicesWithCompressedRecords(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	dir, older := scratchDir(t), releasedProgram(t, release.Fourth, "node")
 	const few, many = 100, 1100 // too few for a dictionary, and enough
 

@@ -15,6 +15,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
 	"headroom/node/linux"
@@ -38,7 +39,7 @@ const (
 // and a slightly higher CPU cost adds a server to some of them, which changes their order. On a slow machine, those
 // clusters even have different device types and clouds.
 func TestAccuracyOfTheDemo(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	const maxTime, minInside = 4 * time.Minute, 0.9
 	dir := scratchDir(t)
 	var calm []*demoRun

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/planner/planfile"
 	"headroom/planner/size"
@@ -89,7 +90,7 @@ func checkShortAnswer(t *testing.T, text string) {
 }
 
 func TestTheDemoSizesACluster(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	r := runDemo(t, scratchDir(t), "demo")
 	out, best := filepath.Join(r.root, "out", "demo"), r.plan.Best()
 	if best == nil || best.Nodes != r.recommended.Nodes || best.Type != r.recommended.Type || r.recommended.USDPerMonth == nil {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/fio"
 	"headroom/node/disk/profile"
 	"headroom/workloads/numeric"
@@ -18,7 +19,7 @@ import (
 // On a virtual disk, large requests are up to 60 % faster if their buffers are physically contiguous, which is otherwise
 // left to chance. fio therefore runs with and without huge pages, and the two results limit the range.
 func TestAccuracyOfADeviceProfile(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	if _, err := exec.LookPath("fio"); err != nil {
 		t.Skip("needs fio")
 	}

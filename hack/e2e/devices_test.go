@@ -21,7 +21,7 @@ import (
 // individual files; see testbed.Config.DevicePrefixByFile.
 func startWithDevices(t *testing.T, odd map[string]string, flags map[string]string) *rig.Rig {
 	t.Helper()
-	needsLong(t)
+	testmark.Slow(t)
 	all := map[string]string{"replication-factor": "2", "device-size": "96MiB", "heartbeat-interval": slowHeartbeats}
 	for k, v := range flags {
 		all[k] = v
@@ -216,7 +216,7 @@ func TestKilledNodesKeepWhatTheyAcknowledged(t *testing.T) {
 	r := startWithDevices(t, nil, map[string]string{"commit-to-device": "true"})
 	var faults []rig.Fault
 	rounds := 10
-	if testmark.SkipsExhaustive() {
+	if !testmark.IsExhaustive {
 		rounds = 3
 	}
 	for i := range rounds {

@@ -18,7 +18,6 @@ import (
 
 func TestARollbackOfACompleteUpgradeFailsNoOperation(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	forEachRelease(t, rollingReleases(), func(t *testing.T, to release.Commit) {
 		u := startUpgradeTest(t, to, rig.Config{Device: new(string)})
 		for _, program := range []string{u.new, u.old} {
@@ -32,7 +31,7 @@ func TestARollbackOfACompleteUpgradeFailsNoOperation(t *testing.T) {
 }
 
 func TestOldReleasesOpenSwappedDrivesInTheOrderOfStatus(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, rollingReleases(), func(t *testing.T, to release.Commit) {
 		dir := t.TempDir()
 		node := []string{"--insecure", "--addr", freeAddr(t)}
@@ -64,7 +63,7 @@ func TestOldReleasesOpenSwappedDrivesInTheOrderOfStatus(t *testing.T) {
 }
 
 func TestARollbackKeepsRemovalsAndAbsences(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, releasesSince(release.Ninth), func(t *testing.T, to release.Commit) {
 		old, dir, addr := releasedProgram(t, to, "node"), t.TempDir(), freeAddr(t)
 		writeMembers(t, program("node"), dir)

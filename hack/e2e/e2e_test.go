@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"headroom/hack/rig"
+	"headroom/hack/testmark"
 	"headroom/loadgen/drive"
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
@@ -189,7 +190,7 @@ func startScenario(t *testing.T) *rig.Rig {
 // startScenarioWithDeadline is like startScenario, but sets the deadline of each operation.
 func startScenarioWithDeadline(t *testing.T, deadline time.Duration) *rig.Rig {
 	t.Helper()
-	needsLong(t)
+	testmark.Slow(t)
 	cfg := inMemoryConfig()
 	cfg.Deadline = deadline
 	return startUnderLoad(t, cfg)

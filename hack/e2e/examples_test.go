@@ -75,7 +75,7 @@ func runExample(t *testing.T, needs string, lines ...string) {
 
 // TestExamplesOfPagesRun runs the blocks that need servers, devices or hours, with smaller ones in their place.
 func TestExamplesOfPagesRun(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	for name, run := range map[string]func(*testing.T){
 		"certification": runCertification, "import": runImport, "shards": runShards, "roster": runRoster, "drift": runDrift,
 		"valkey": runValkeyCluster, "cache": runCacheSizing, "prometheus": runPrometheus, "truncate": runTruncate,
@@ -111,7 +111,7 @@ func runShards(t *testing.T) {
 }
 
 // runRoster sets the roster as soon as the node responds, which is before its first view. No replica is set aside,
-// because that takes 24 hours; the tests of package server cover that case in virtual time.
+// because that takes 24 hours; the tests of package daemon cover that case in virtual time.
 func runRoster(t *testing.T) {
 	runExample(t, "", "echo 'namespaces: [{name: bank, consistency: strong, replication-factor: 1, device: a.dev, device-size: 64MiB}, {name: orders}]' >node.yaml",
 		"start_node 1 --config node.yaml", "await headroom-node status --addr 10.77.0.1:4300",
@@ -191,7 +191,6 @@ func runPrometheus(t *testing.T) {
 // TestSizeRunsOnAnOwnDevice takes minutes. In CI, TestTheDemoSizesACluster measures the same kinds of device.
 func TestSizeRunsOnAnOwnDevice(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	runExample(t, "", "mkdir nvme", "measures "+pageCommands(t, "planner/docs/size.md", "--data", "/mnt/nvme", "$PWD/nvme")+" --quick",
 		"grep i4i.2xlarge out/sizing/plan.json", "ls out/sizing/report.html", "rmdir nvme")
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 )
 
@@ -48,7 +49,7 @@ func startSentinel(t *testing.T) (addr string, pid int) {
 }
 
 func TestTheFailoverGateOfTheManual(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	sentinel, pid := startSentinel(t)
 	dir := filepath.Join(scratchDir(t), "failover")
 	line := pageCommands(t, "loadgen/docs/failover.md", "headroom-loadgen", "127.0.0.1:26379", sentinel,

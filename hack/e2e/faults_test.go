@@ -73,7 +73,6 @@ func TestAPausedNodeServesNothingStale(t *testing.T) {
 // The pauses end near the default failure timeout, where mistakes about a lease or a view are most likely.
 func TestShortPausesServeNothingStale(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	cfg := inMemoryConfig()
 	delete(cfg.Flags, "heartbeat-interval")
 	r := startUnderLoad(t, cfg)

@@ -21,7 +21,6 @@ import (
 // forces the others to write a new view to disk.
 func TestIdleConnectionsLeaveANodeItsFileDescriptors(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	const limit, records = 128, 200
 	dir := scratchDir(t)
 	limited := filepath.Join(dir, "limited")

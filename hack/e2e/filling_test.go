@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/redis"
 	"headroom/planner/planfile"
@@ -16,7 +17,7 @@ import (
 // TestAccuracyOfTheTimeUntilFull observes a Redis that gains 500 keys of 2 kB a second, and waits
 // until it rejects a write.
 func TestAccuracyOfTheTimeUntilFull(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	if _, err := exec.LookPath("redis-server"); err != nil {
 		t.Skip("Redis is not installed")
 	}

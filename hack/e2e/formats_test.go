@@ -10,6 +10,7 @@ import (
 
 	"headroom/hack/pages"
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 )
 
 // reportTitles holds the title of the report of each folder that everyCommand writes.
@@ -51,7 +52,7 @@ func runEveryCommand(t *testing.T, dir, setup string) {
 }
 
 func TestEveryCommandHasEveryReportFormat(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	t.Parallel()
 	dir := scratchDir(t)
 	runEveryCommand(t, dir, "")
@@ -80,7 +81,7 @@ func TestEveryCommandHasEveryReportFormat(t *testing.T) {
 }
 
 func TestStoredStudiesGetTheirReports(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, append([]release.Commit{release.Sixth}, releasesSince(release.Eighth)...), checkStoredStudies)
 }
 

@@ -19,7 +19,6 @@ import (
 
 func TestAFullFileSystemStopsWritesAndNothingElse(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	dir := mountSmallDisk(t, "72m") // space for one node and little else
 	c := startOne(t, dir)
 	defer c.Close()

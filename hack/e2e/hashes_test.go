@@ -13,7 +13,6 @@ import (
 
 func TestVerifyTestsTheHashesOfAValkeyPlan(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	r := newShardRig(t)
 	p := r.plan("a.records=5M", "a.key-bytes=24", "a.value-size=2000B", "a.bins=20", "a.updates=100/s", "store.node-timeout=2s")
 	card, check := r.verify(p, "memory", "--only", "redundancy")
@@ -39,7 +38,6 @@ func TestVerifyTestsTheHashesOfAValkeyPlan(t *testing.T) {
 
 func TestBinsSurviveTheLossOfANode(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	dir := filepath.Join(scratchDir(t), "run")
 	out, code := runCommand(t, 5*time.Minute, program("loadgen"), "run", "ycsb-a", "--local-nodes", "3", "--rate", "500/s", "--warmup", "0s", "--duration", "6s",
 		"--set", "records=500", "--set", "fields=10", "--set", "mix=get:30,get-field:20,update:30,put:10,read-modify-write:10", "--fault", "kill node2 @1s", "--out", dir)

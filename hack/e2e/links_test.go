@@ -326,7 +326,6 @@ func explainedByWrites(v string, a, b linkWrite) bool {
 
 func TestTwoClustersKeepEachOtherUpToDate(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	m, clusters := startXDRClusters(t)
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -17,8 +17,8 @@ import (
 )
 
 var (
-	longTests = flag.Bool("e2e", false, "run the long tests too")
-	parallel  = flag.Int("at-once", runtime.NumCPU()+1, "with -e2e, the number of tests that run at once")
+	parallel = flag.Int("at-once", runtime.NumCPU()+1,
+		"the number of tests that run at once, each in a network namespace; 0 runs them one at a time in this process")
 
 	// TestMain sets the directories of the repository and of the programs.
 	sourceRoot, bin string
@@ -59,7 +59,6 @@ func TestMain(m *testing.M) {
 	}
 	os.Setenv("SOURCE_DATE_EPOCH", "1798243200") // 2026-12-26: fixed, because the planner warns about old prices
 	flag.Parse()
-	*longTests = *longTests || *accuracyFlag
 	code, err := runTests(m)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "e2e:", err)
@@ -88,8 +87,8 @@ func runTests(m *testing.M) (int, error) {
 	bin = dir
 	os.Setenv(programs.BinDirEnv, bin) // for the isolated tests and the scripts of hack/netns
 
-	// Measurements need the machine to themselves, and the Kubernetes tests need its network.
-	if child || !*longTests || *accuracyFlag || *kubernetesImage != "" {
+	// The Kubernetes tests need the machine's network.
+	if child || testing.Short() || *parallel == 0 || *kubernetesImage != "" {
 		return m.Run(), nil
 	}
 	if err := downloadReleaseModules(); err != nil {
@@ -135,12 +134,4 @@ var dependOnSources = sync.OnceFunc(func() {
 func program(name string) string {
 	dependOnSources()
 	return filepath.Join(bin, "headroom-"+name)
-}
-
-// needsLong skips a long test unless -e2e is set.
-func needsLong(t *testing.T) {
-	t.Helper()
-	if !*longTests {
-		t.Skip("a long test: run make e2e, or go test ./hack/e2e -e2e")
-	}
 }

@@ -8,11 +8,12 @@ import (
 
 	"headroom/hack/release"
 	"headroom/hack/rig"
+	"headroom/hack/testmark"
 	"headroom/node/status"
 )
 
 func TestARemovalOutlastsARollingUpgrade(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, []release.Commit{release.Ninth}, func(t *testing.T, from release.Commit) {
 		u := startUpgradeTest(t, from, rig.Config{})
 		dir, addr := t.TempDir(), freeAddr(t)
@@ -46,7 +47,7 @@ func TestARemovalOutlastsARollingUpgrade(t *testing.T) {
 }
 
 func TestServersThatAreGoneAreRemovedByForceAndReplaced(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	node := program("node")
 	var addrs, dirs []string
 	for range 4 { // the last server replaces the third
@@ -89,7 +90,7 @@ func TestServersThatAreGoneAreRemovedByForceAndReplaced(t *testing.T) {
 }
 
 func TestSuccessorsOfMostServersVoteOnlyByForce(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	node, first := program("node"), freeAddr(t)
 	start := func(id int, addr string) (kill func()) {
 		return startMemoryNode(t, node, t.TempDir(), "--node-id", fmt.Sprint(id), "--listen", addr, "--seed", first,

@@ -10,7 +10,6 @@ import (
 
 func TestMachinesInNetworkNamespaces(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	for _, name := range []string{"three-machines", "multicast", "pods", "change"} {
 		t.Run(name, func(t *testing.T) { runNetnsScript(t, name) })
 	}
@@ -18,12 +17,12 @@ func TestMachinesInNetworkNamespaces(t *testing.T) {
 
 // TestTheDeploymentPageLeadsToAMonitoredCluster also does the page's routine work under load, such as replacing servers.
 func TestTheDeploymentPageLeadsToAMonitoredCluster(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	runNetnsScript(t, "deploy")
 }
 
 func TestAccuracyOfAKneeOnASlowLink(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	runNetnsScript(t, "slow-link")
 }
 

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/redis"
@@ -172,7 +173,7 @@ func occupiedNode(t *testing.T, aerospike bool) occupiedServer {
 
 // onOccupiedServers runs test against each kind of server.
 func onOccupiedServers(t *testing.T, test func(*testing.T, occupiedServer)) {
-	needsLong(t)
+	testmark.Slow(t)
 	for name, start := range map[string]func(*testing.T) occupiedServer{"redis": occupiedRedis, "memcached": occupiedMemcached,
 		"headroom":  func(t *testing.T) occupiedServer { return occupiedNode(t, false) },
 		"aerospike": func(t *testing.T) occupiedServer { return occupiedNode(t, true) }} {

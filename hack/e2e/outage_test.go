@@ -119,7 +119,6 @@ func (c cpuCheck) check(t *testing.T, samples []result.NodeSample) {
 
 func TestAPausedServerIsAnOutage(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	for _, scheme := range []string{"redis", "memcached"} {
 		t.Run(scheme, func(t *testing.T) {
 			addr, metrics, scraped := freeAddr(t), freeAddr(t), make(chan string, 1)
@@ -167,7 +166,6 @@ func scrapeUntil(t *testing.T, addr, want string) (text string) {
 
 func TestAKilledRedisClusterMasterIsAnOutage(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	var addrs []string
 	pid := 0
 	for range 3 {
@@ -197,7 +195,6 @@ func TestAKilledRedisClusterMasterIsAnOutage(t *testing.T) {
 
 func TestAKilledNodeOfARemoteClusterIsAnOutage(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	c, err := testbed.Start(t.Context(), testbed.Config{Nodes: 3, Binary: program("node"), Dir: scratchDir(t)})
 	if err != nil {
 		t.Fatal(err)

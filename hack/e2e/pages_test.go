@@ -13,6 +13,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"headroom/hack/stored"
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/planfile"
 	"headroom/reports/sample"
@@ -83,7 +84,7 @@ const readSelectionScript = `(async () => { const c = document.querySelector(".c
   await new Promise(r => setTimeout(r, 25)); } return {Choice: "never", P99: ""}; })()`
 
 func TestAStretchOfTimeShowsTheRawPercentile(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	dir := sampleRun(t)
 	page := renderReport(t, "html", dir)
 	b := openTab(t, 1200)
@@ -124,7 +125,7 @@ func TestAStretchOfTimeShowsTheRawPercentile(t *testing.T) {
 }
 
 func TestArrowKeysMoveTheSelectionWithinTheRun(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	dir := sampleRun(t)
 	run, err := result.Open(dir)
 	if err != nil {
@@ -164,7 +165,7 @@ func TestArrowKeysMoveTheSelectionWithinTheRun(t *testing.T) {
 }
 
 func TestSeriesAreSwitchedOffAndValuesShown(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	page := renderReport(t, "html", sampleRun(t))
 	b := openTab(t, 1200)
 	b.navigate(t, page)
@@ -215,7 +216,7 @@ func kneeFolder(t *testing.T) string {
 }
 
 func TestPagesAreWholeWithoutScriptsAndWiderThanNoScreen(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	dir := sampleRun(t)
 	pages := map[string]string{"run": renderReport(t, "html", dir), "compare": renderReport(t, "compare", dir, dir), "trend": renderReport(t, "trend", dir, dir, dir),
 		"knee": renderReport(t, "html", kneeFolder(t)), "plan": renderReport(t, "html", filepath.Join("..", "..", "reports", "capacity", "testdata", "plan.json"))}
@@ -241,7 +242,7 @@ func TestPagesAreWholeWithoutScriptsAndWiderThanNoScreen(t *testing.T) {
 }
 
 func TestTheCapacitySummaryFitsOneScreenAndOnePrintedPage(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	page := renderReport(t, "html", filepath.Join("..", "..", "reports", "capacity", "testdata", "plan.json"))
 	b := openTab(t, 1280)
 	b.navigate(t, page)
@@ -254,7 +255,7 @@ func TestTheCapacitySummaryFitsOneScreenAndOnePrintedPage(t *testing.T) {
 }
 
 func TestAMeasuredPlanShowsItsCurvesOnTheFirstScreenAndPrintsOnTwoPages(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	dir := scratchDir(t)
 	if err := stored.Unpack(filepath.Join("testdata", "0.3-sizing.tar.zst"), dir); err != nil {
 		t.Fatal(err)

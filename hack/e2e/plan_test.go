@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 )
 
 // TestInitDeploysWhatThePlannerWrites passes the plan of each example to init, and its output to the programs that read it.
@@ -29,7 +30,7 @@ func TestInitDeploysWhatThePlannerWrites(t *testing.T) {
 }
 
 func TestInitDeploysThePlansOfReleases(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	for _, c := range release.All() {
 		t.Run(c.Number(), func(t *testing.T) {
 			example := filepath.Join(t.TempDir(), "needs.yaml")

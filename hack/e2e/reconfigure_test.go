@@ -48,7 +48,6 @@ const (
 // Aerospike stay connected.
 func TestNamespacesChangeByRollingRestart(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	forEachRelease(t, releasesSince(release.Second), changeNamespaces)
 }
 

@@ -46,7 +46,6 @@ func roundOf(ctx context.Context, t *testing.T, cl *client.Client, i int) int64 
 // cluster.
 func TestABackupUnderWritesAndKillsIsRestored(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	c, cl := nodesInMemory(ctx, t, 3)
@@ -116,7 +115,7 @@ func TestABackupUnderWritesAndKillsIsRestored(t *testing.T) {
 }
 
 func TestABackupWithoutRoomIsNoBackup(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	dir := mountSmallDisk(t, "2m")
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

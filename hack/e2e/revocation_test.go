@@ -14,7 +14,6 @@ import (
 
 func TestRevocationsCrossAnUpgrade(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	forEachRelease(t, rollingReleases(), revokeAcrossUpgrade)
 }
 

@@ -20,6 +20,7 @@ import (
 	"headroom/hack/isolate"
 	"headroom/hack/release"
 	"headroom/hack/stored"
+	"headroom/hack/testmark"
 )
 
 // userScriptPrelude defines the functions of the scripts in testdata/scripts, which the package comment
@@ -42,7 +43,7 @@ const exitSkipped = 77
 // TestScriptsBehaveAsWithEachRelease runs each script with the programs of a release and with those of this tree. Their
 // results must differ exactly as correctionsFile says. The scripts use commands that releases before 0.5 lack.
 func TestScriptsBehaveAsWithEachRelease(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, releasesSince(release.Fifth), compareUserScripts)
 }
 

@@ -17,7 +17,6 @@ import (
 // namespace only the other two keep serving; with an AP namespace all three do.
 func TestASiteIsCutOff(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	for _, consistency := range []string{"strong", "available"} {
 		t.Run(consistency, func(t *testing.T) { isolateSite(t, consistency) })
 	}
@@ -107,7 +106,7 @@ func checkServiceDuringCut(t *testing.T, r *result.Run, strong bool) {
 }
 
 func TestZoneReadsOfAStrongNamespaceAreRejected(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	c, _ := startThreeNodes(t, testbed.Config{Flags: map[string]string{"consistency": "strong", "rack": "1"}})
 	dir := t.TempDir() // with an ssh that always fails: the flag must be rejected before any login
 	hosts := filepath.Join(dir, "hosts.yaml")
@@ -132,7 +131,6 @@ func TestZoneReadsOfAStrongNamespaceAreRejected(t *testing.T) {
 // Two sites have a replica of every record each, so no read has to reach the other site.
 func TestClientsReadAtTheirOwnSite(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	run := filepath.Join(scratchDir(t), "run")
 	out, code := runCommand(t, 2*time.Minute, program("loadgen"), "run", "ycsb-a", "--local-nodes", "2", "--sites", "2", "--site-latency", "5ms",
 		"--read-from", "local", "--rate", "400/s", "--warmup", "1s", "--duration", "12s", "--set", "records=4k",

@@ -25,7 +25,6 @@ import (
 // comparison of stores for that workload, interrupts the comparison, and resumes it.
 func TestSizeTakesAnObservedRedisAndResumes(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	dir := scratchDir(t)
 	needs, out := filepath.Join(dir, "needs.yaml"), filepath.Join(dir, "sizing")
 	observeLoadedRedis(t, dir, needs)

@@ -313,7 +313,7 @@ func (m *machines) mergedInTwoViews() bool {
 
 func runSplitTest(t *testing.T, a *splitTest) {
 	t.Helper()
-	needsLong(t)
+	testmark.Slow(t)
 	m := newMachines(t, splitTestNodes)
 	m.startNodes(t)
 	m.await(t, time.Minute)

@@ -31,7 +31,7 @@ generators: [load1, load2]
 `
 
 func TestHostsOverSSH(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	l := newSSHLab(t)
 	l.write(t, "my hosts.yaml", labInventory)
 	const numBasic = 3 // the cases of the first line; the others are exhaustive
@@ -301,7 +301,6 @@ func (l *sshLab) testLostConnection(t *testing.T) {
 
 func TestVerifyOverSSH(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	l := newSSHLab(t)
 	needs := l.write(t, "needs.yaml", strings.NewReplacer("dram", "flash", "600/s", "300k/s").Replace(labRequirements))
 	if out, code := runCommand(t, time.Minute, program("planner"), "plan", needs, "--set", "catalog.types=i4i.large", "--out", l.path("plan.json")); code != 0 {
@@ -323,7 +322,6 @@ func TestVerifyOverSSH(t *testing.T) {
 
 func TestSizeOverSSH(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	l := newSSHLab(t)
 	needs, device := l.write(t, "needs.yaml", labRequirements), l.path("db1/my device") // all hosts share the file system
 	if err := errors.Join(os.Mkdir(device, 0o700), os.Chmod(device, 0o777)); err != nil {

@@ -11,7 +11,6 @@ import (
 
 // A low migrate-rate stands in for a large node: copying its data would take an hour.
 func TestANodeOnDevicesRestartsWithoutCopyingItsData(t *testing.T) {
-	needsLong(t)
 	testmark.Exhaustive(t)
 	r := startUnderLoad(t, rig.Config{
 		Binary: program("node"), Nodes: 3, Device: new(string), Rate: 500, Seed: 1, Deadline: generousDeadline,

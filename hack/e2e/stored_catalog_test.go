@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 )
 
 // azurePrices is a price list with one machine type. Its hourly prices are $0.30 on demand and $0.05
@@ -22,7 +23,7 @@ var azurePrices = fmt.Sprintf(`{"Items": [
 // TestStoredCatalogsPriceAPlan reads the archives of kind "catalog", which hold the result of
 // catalog import for azurePrices.
 func TestStoredCatalogsPriceAPlan(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, archivedReleases(), func(t *testing.T, c release.Commit) {
 		dir := unpackArchive(t, archiveOf(c, "catalog"), func(dir string) { writeCatalog(t, releasedProgram(t, c, "planner"), dir) })
 		for price, usdPerHour := range map[string]float64{"on-demand": 0.3, "spot": 0.05, "reserved-1y": 0.2, "reserved-3y": 0.1} {

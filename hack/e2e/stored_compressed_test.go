@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -52,7 +53,7 @@ func visitRecord(i int) storedRecord {
 }
 
 func TestStoredCompressedRecordsOpen(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, releasesSince(release.Fifth), func(t *testing.T, c release.Commit) {
 		dir := unpackArchive(t, archiveOf(c, "compressed"), func(dir string) { writeCompressed(t, releasedProgram(t, c, "node"), dir) })
 		var want compressionStatus

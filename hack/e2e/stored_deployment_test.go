@@ -1,5 +1,3 @@
-//go:build !nogoredis
-
 package e2e
 
 import (
@@ -22,6 +20,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 )
 
 // The archives of kind "deployment" hold plan.json and the directory "shop", which init wrote for firstHosts and then
@@ -39,7 +38,7 @@ const (
 )
 
 func TestStoredDeploymentsKeepTheirIdentitiesAndGrow(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, releasesSince(release.Eighth), checkStoredDeployment)
 }
 

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
@@ -25,7 +26,7 @@ import (
 // TestStoredRunsModelsAndPlansAreRead reads the archives of kind "files". They hold the folders of
 // a run and of a device qualification, a device profile, a model, a plan and a node's metrics.
 func TestStoredRunsModelsAndPlansAreRead(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, archivedReleases(release.First), checkStoredFiles)
 }
 
@@ -67,7 +68,7 @@ func checkStoredFiles(t *testing.T, c release.Commit) {
 
 // TestDriftReadsTheNodesOfReleases checks that one planner can watch clusters that have not been upgraded.
 func TestDriftReadsTheNodesOfReleases(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	plan := filepath.Join(t.TempDir(), "plan.json")
 	wantSuccessWith(t, "", program("planner"), "plan", "local", "--set", "draws=100", "--set", "catalog.types=i4i.xlarge", "-o", plan)
 	forEachRelease(t, release.All(), func(t *testing.T, c release.Commit) {

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/hlc"
 	"headroom/node/record"
@@ -46,7 +47,7 @@ func lruRecord(i int64) storedRecord {
 }
 
 func TestStoredLRUCachesKeepTheirRenewalsAndEvictions(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, releasesSince(release.Eighth), func(t *testing.T, c release.Commit) {
 		dir := unpackArchive(t, archiveOf(c, "lru"), func(dir string) { writeLRU(t, releasedProgram(t, c, "node"), dir) })
 

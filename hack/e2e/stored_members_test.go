@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 	"headroom/node/status"
 )
 
 // The archives of kind "members" hold the data directories of two of three nodes with records in memory. node3 was
 // removed, and then node2 crashed. The last view has only node1, so only node.members tells the other two apart.
 func TestStoredMemberRecordsKeepRemovalsAndAbsences(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, releasesSince(release.Ninth), func(t *testing.T, c release.Commit) {
 		dir := unpackArchive(t, archiveOf(c, "members"), func(dir string) { writeMembers(t, releasedProgram(t, c, "node"), dir) })
 

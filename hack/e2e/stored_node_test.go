@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/node/client"
 	"headroom/node/record"
@@ -110,7 +111,7 @@ func wantSuccessWith(t *testing.T, says, path string, args ...string) {
 // directory and the device of a node with storedRecords and a data set of the load generator. The
 // node was killed right after a truncate.
 func TestStoredTruncationsAndDataSetsOpen(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, archivedReleases(release.Third), checkStoredNode)
 }
 
@@ -150,7 +151,7 @@ func writeNode(t *testing.T, c release.Commit, dir string) {
 // capture and a sizing folder. Each takes nearly a megabyte, so only a release that changes their
 // formats adds another.
 func TestStoredCapturesAndSizingFoldersAreRead(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, []release.Commit{release.Third, release.Fifth}, checkStoredSizing)
 }
 
@@ -215,7 +216,7 @@ func writeSizing(t *testing.T, c release.Commit, dir string) {
 
 // The manifest of command templates is stored in the target, so a release writes it in each run of the test.
 func TestStoredKeysOfTemplatesAreReusedAndRemoved(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, releasesSince(release.Fifth), func(t *testing.T, c release.Commit) {
 		old, redis := releasedProgram(t, c, "loadgen"), startRedisConsole(t)
 		redis.do("SET", "other", "data")

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 )
 
 // The archives of kind "offline" hold a node with storedRecords on two devices. During its last run, the second device
@@ -14,7 +15,7 @@ import (
 const unmountedDevice = "device2.unmounted"
 
 func TestStoredOfflineReplicasReturnWithTheirDevice(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, releasesSince(release.Seventh), func(t *testing.T, c release.Commit) {
 		dir := unpackArchive(t, archiveOf(c, "offline"), func(dir string) { writeOffline(t, releasedProgram(t, c, "node"), dir) })
 		if _, err := os.Stat(filepath.Join(dir, "data", "default.absent")); err != nil {

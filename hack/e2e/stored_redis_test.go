@@ -1,5 +1,3 @@
-//go:build !nogoredis
-
 package e2e
 
 import (
@@ -16,6 +14,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -80,7 +79,7 @@ func crowdedRecord(i int) storedRecord {
 }
 
 func TestStoredRedisKeysAndPagedIndexesOpen(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, releasesSince(release.Seventh), func(t *testing.T, c release.Commit) {
 		dir := unpackArchive(t, archiveOf(c, "redis"), func(dir string) { writeRedis(t, releasedProgram(t, c, "node"), dir) })
 		for name, wantWarm := range map[string]bool{"killed": false, "ended": true} {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 )
 
 // The archives of kind "search" hold the data directory of one of two nodes with records in memory. Both crashed, and
@@ -15,7 +16,7 @@ import (
 const formerMemberFile = "former-member.txt"
 
 func TestStoredSearchesGoOnWaitingForFormerMembers(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, releasesSince(release.Eighth), func(t *testing.T, c release.Commit) {
 		dir := unpackArchive(t, archiveOf(c, "search"), func(dir string) { writeSearch(t, releasedProgram(t, c, "node"), dir) })
 		runWithoutFormerMember(t, program("node"), dir)

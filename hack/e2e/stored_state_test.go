@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -43,7 +44,7 @@ func stateRegion(t *testing.T, tool, dir string) *region {
 }
 
 func TestStoredCutoffsAbsencesAndRevocationsAreKept(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, archivedReleases(), func(t *testing.T, c release.Commit) {
 		dir := unpackArchive(t, archiveOf(c, "state"), func(dir string) { writeState(t, releasedProgram(t, c, "node"), dir) })
 		r := stateRegion(t, program("node"), dir)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -174,7 +175,7 @@ func checkStored(t *testing.T, c *client.Client) {
 }
 
 func TestStoredDevicesOfTheFirstReleaseOpen(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	for kind := range storedNodes {
 		t.Run(kind, func(t *testing.T) {
 			archive := filepath.Join(storedDir, "node-"+kind+".tar.zst")

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -16,7 +17,7 @@ import (
 // storedRecords that has purged the tombstones of many other records: in "killed" after a crash, and in "ended"
 // with the index file of a clean shutdown.
 func TestStoredTombstonePurgesAndIndexesOpen(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, releasesSince(release.Sixth), func(t *testing.T, c release.Commit) {
 		dir := unpackArchive(t, archiveOf(c, "tombstones"), func(dir string) { writeTombstones(t, releasedProgram(t, c, "node"), dir) })
 		if _, err := os.Stat(filepath.Join(dir, "ended", "data", "default.index")); err != nil {

@@ -70,7 +70,6 @@ var quickFailover = []string{"--set", "cluster-node-timeout=2000", "--set", "dow
 
 func TestStoresFailOver(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	stores := installedStores(t)
 	for name, c := range map[string]struct {
 		store string
@@ -89,7 +88,7 @@ func TestStoresFailOver(t *testing.T) {
 }
 
 func TestStoreServersNeedAPasswordAndEndWithTheTestbed(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	c, err := testbed.Start(t.Context(), testbed.Config{Store: installedStores(t)[0], Nodes: 2})
 	if err != nil {
 		t.Fatal(err)
@@ -121,7 +120,7 @@ func TestStoreServersNeedAPasswordAndEndWithTheTestbed(t *testing.T) {
 }
 
 func TestStoreErrorsSayWhatToDo(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	name := installedStores(t)[0]
 	fails := func(want string, args ...string) {
 		t.Helper()
@@ -180,7 +179,6 @@ func newShardRig(t *testing.T) *verifyRig {
 
 func TestVerifyConfirmsTheMemoryOfAValkeyPlan(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	r := newShardRig(t)
 	p := r.plan("a.records=40M", "a.key-bytes=24", "a.value-size=300B", "a.ttl=1d", "store.node-timeout=2s")
 	if best := p.Best(); best.WhyNotFewer.Resource != "memory" || best.Sharding.Shards < 3 {
@@ -203,7 +201,7 @@ func TestVerifyConfirmsTheMemoryOfAValkeyPlan(t *testing.T) {
 }
 
 func TestAccuracyVerifyRefutesAValkeyPlanWithTooFewShards(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	r := newShardRig(t)
 	r.machineType.BaselineBandwidth, r.machineType.PacketsPerSec = 1e12, 1e12
 	r.model.ReadCPU = r.model.ReadCPU.Times(100) // 10 ns, so that one shard seems to suffice

@@ -15,7 +15,7 @@ import (
 	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
-	"headroom/node/server"
+	"headroom/node/status"
 )
 
 // asLargeMachines makes the nodes that the test starts use four sockets, and up to four replication
@@ -109,7 +109,7 @@ func awaitReplicationConns(t *testing.T, addrs []string, want int) {
 	for i, addr := range addrs {
 		poll(t, fmt.Sprintf("%d replication connections", want), func() error {
 			out, _ := runCommand(t, time.Minute, program("node"), "status", "--addr", addr, "--insecure", "--json")
-			var s server.Status
+			var s status.Status
 			if json.Unmarshal([]byte(out), &s) != nil || len(s.Members) != 2 ||
 				s.Members[0].ReplicationConns+s.Members[1].ReplicationConns != want || s.Namespaces[0].Migrations.PartitionsLeft > 0 {
 				return fmt.Errorf("node%d has the members %+v", i+1, s.Members)
@@ -121,7 +121,6 @@ func awaitReplicationConns(t *testing.T, addrs []string, want int) {
 
 func TestLargeNodesSurviveTheLossOfOneConnection(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	asLargeMachines(t)
 	addrs := []string{freeAddr(t), freeAddr(t)}
 	filter := newConnectionFilter(t, addrs[0], addrs[1])

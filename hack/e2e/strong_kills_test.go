@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"headroom/hack/rig"
+	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
 	"headroom/node/client"
 )
@@ -19,7 +20,7 @@ const killsSlack = 250 * time.Millisecond
 // After a node is killed, a strong-consistency namespace resumes serving reads nearly as fast as an AP
 // namespace.
 func TestAccuracyOfStrongFailoverTime(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	longest := map[string]time.Duration{} // by consistency: the median over the kills of the longest read
 	for _, consistency := range []string{"available", "strong"} {
 		t.Run(consistency, func(t *testing.T) {

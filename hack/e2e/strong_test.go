@@ -22,7 +22,7 @@ import (
 // factor 2.
 func strongRig(t *testing.T, cfg rig.Config) *rig.Rig {
 	t.Helper()
-	needsLong(t)
+	testmark.Slow(t)
 	flags := map[string]string{"replication-factor": "2", "consistency": "strong"}
 	maps.Copy(flags, cfg.Flags)
 	cfg.Binary, cfg.Flags, cfg.Seed = program("node"), flags, 1
@@ -151,7 +151,6 @@ func (s *strongSide) checkRead(ctx context.Context, key client.Key, k *register,
 // same records.
 func TestOneSideOfASplitAnswersForAStrongNamespace(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	m := newMachines(t, 5, "--consistency", "strong")
 	m.startNodes(t)
 	m.await(t, time.Minute)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"headroom/hack/rig"
+	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
 )
 
@@ -56,7 +57,7 @@ func medianOfTrials(t *testing.T, name string, trial func(t *testing.T) float64)
 }
 
 func TestAccuracyOfTheThrottleOnAnIdleCluster(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	seconds := func(migrateRate string) func(t *testing.T) float64 {
 		return func(t *testing.T) float64 {
 			r := loadedNodes(t, migrateRate)
@@ -74,7 +75,7 @@ func TestAccuracyOfTheThrottleOnAnIdleCluster(t *testing.T) {
 }
 
 func TestAccuracyOfTheThrottleUnderLoad(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	ratio := medianOfTrials(t, "default", func(t *testing.T) float64 {
 		r := loadedNodes(t, "")
 		p, err := r.StartProbe(t.Context(), 2000, 1000)

@@ -12,14 +12,15 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/relay"
-	"headroom/node/server"
+	"headroom/node/status"
 )
 
 // All nodes ask for TCP, but node 2 advertises a relay that passes only UDP. Node 1 dials it and
 // falls back to QUIC, whereas node 2 dials node 3 over TCP.
 func TestStatusShowsTheReplicationProtocol(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	addrs := []string{freeAddr(t), freeAddr(t), freeAddr(t)}
 	advertised, dir := []string{addrs[0], udpRelay(t, addrs[1]), addrs[2]}, t.TempDir()
 	start := func(i int) (stop func()) {
@@ -36,15 +37,15 @@ func TestStatusShowsTheReplicationProtocol(t *testing.T) {
 	start(0)
 	start(1)
 	stopNode3 := start(2)
-	status := func(i int, more ...string) string {
+	printStatus := func(i int, more ...string) string {
 		out, _ := runCommand(t, time.Minute, program("node"), append([]string{"status", "--addr", addrs[i], "--insecure"}, more...)...)
 		return out
 	}
 	want := []string{"map[node1: node2:quic node3:tcp]", "map[node1:quic node2: node3:tcp]", "map[node1:tcp node2:tcp node3:]"}
 	poll(t, "the nodes report the protocols in use", func() error {
 		for _, i := range []int{2, 0, 1} {
-			var s server.Status
-			if out := status(i, "--json"); json.Unmarshal([]byte(out), &s) != nil {
+			var s status.Status
+			if out := printStatus(i, "--json"); json.Unmarshal([]byte(out), &s) != nil {
 				return fmt.Errorf("status: %s", out)
 			}
 			protocols := map[string]string{}
@@ -60,7 +61,7 @@ func TestStatusShowsTheReplicationProtocol(t *testing.T) {
 			if got != want[i] {
 				return fmt.Errorf("node%d has %v, want %s", i+1, got, want[i])
 			}
-			if out := status(i); strings.Count(out, "replication over TCP") != strings.Count(got, "tcp") {
+			if out := printStatus(i); strings.Count(out, "replication over TCP") != strings.Count(got, "tcp") {
 				return fmt.Errorf("the text does not match %s:\n%s", got, out)
 			}
 		}

@@ -23,7 +23,6 @@ import (
 // client. It then kills the node that acknowledged the truncate, and immediately increments 200 counters.
 func TestATruncateIsAPointInTimeAndOutlivesItsNode(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	nodes, addrs, gateway := threeNodesOneGateway(t)

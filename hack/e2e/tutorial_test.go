@@ -20,20 +20,19 @@ const tutorialKeys = 20_001
 
 func TestTheTutorialRunsAsItIsWritten(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	checkTutorial(t, true)
 }
 
 // TestTheTutorialLeadsFromAServerToAFailoverDrill deploys an estimated plan. Measuring Headroom would double the test's run
 // time, and duplicate TestTheDemoSizesACluster.
 func TestTheTutorialLeadsFromAServerToAFailoverDrill(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	checkTutorial(t, false)
 }
 
 // TestAccuracyOfTheTutorial also requires that the drill decides and passes all its proofs.
 func TestAccuracyOfTheTutorial(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	checkTutorial(t, true)
 }
 

@@ -91,7 +91,7 @@ func (u *cacheUser) turnOver(t *testing.T) {
 }
 
 func TestARollingUpgradeOfAFullLRUCacheReturnsNoOldValue(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, rollingReleases(), func(t *testing.T, from release.Commit) {
 		if from != release.Newest() {
 			testmark.Exhaustive(t)

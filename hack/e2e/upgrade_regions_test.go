@@ -20,14 +20,12 @@ import (
 
 func TestARollingUpgradeOfTwoRegionsLosesNoWrite(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	forEachRelease(t, rollingReleases(), upgradeRegions)
 }
 
 // Linked clusters are upgraded independently, so XDR and the commands must work across any two releases.
 func TestXDRAndCommandsWorkAcrossReleases(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	forEachRelease(t, releasesSince(release.Second), func(t *testing.T, c release.Commit) {
 		programs := [2]string{program("node"), releasedProgram(t, c, "node")}
 		regions := newRegions(t, programs[1], scratchDir(t), [2]int{2, 2})

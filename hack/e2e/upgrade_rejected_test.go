@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 )
 
 // bothWaysOn is the part of a rejection that tells the operator how to upgrade.
@@ -20,7 +21,7 @@ const bothWaysOn = "do a rolling upgrade to 0.9 first, or stop the whole cluster
 // TestOlderReleasesAreRejectedAndUpgradeBothWays begins a rolling upgrade from a release that is too old for one,
 // and then follows each advice of the rejection.
 func TestOlderReleasesAreRejectedAndUpgradeBothWays(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	tooOld := release.All()[:slices.Index(release.All(), release.OldestRolling)]
 	forEachRelease(t, tooOld, func(t *testing.T, c release.Commit) {
 		old, current := releasedProgram(t, c, "node"), program("node")
@@ -63,7 +64,7 @@ func TestOlderReleasesAreRejectedAndUpgradeBothWays(t *testing.T) {
 
 // A new node that cannot reach the old ones at its start serves alone, like one side of a network partition.
 func TestOlderReleasesTakeANewNodeOutOfService(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	r, current := startOldCluster(t, releasedProgram(t, release.Seventh, "node")), program("node")
 	signalOldNodes := func(s syscall.Signal) {
 		if err := errors.Join(r.procs[1].Process.Signal(s), r.procs[2].Process.Signal(s)); err != nil {

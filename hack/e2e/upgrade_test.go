@@ -132,20 +132,19 @@ func (u *upgradeTest) checkNothingFailed(t *testing.T) {
 
 func TestARollingUpgradeInMemoryFailsNoOperation(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	asLargeMachines(t)
 	forEachRelease(t, rollingReleases(), func(t *testing.T, from release.Commit) { startUpgradeTest(t, from, rig.Config{}).upgradeAll(t) })
 }
 
 func TestARollingUpgradeOnDevicesFailsNoOperation(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, rollingReleases(), func(t *testing.T, from release.Commit) {
 		startUpgradeTest(t, from, rig.Config{Device: new(string)}).upgradeAll(t)
 	})
 }
 
 func TestARollingUpgradeOfAStrongNamespaceIsLinearizable(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	forEachRelease(t, rollingReleases(), func(t *testing.T, from release.Commit) {
 		// A key takes one strong write per round trip. With YCSB's exponent, the hottest key gets 24 writes a second, which
 		// queue up on a busy machine. With this one, it gets three.
@@ -161,7 +160,6 @@ func TestARollingUpgradeOfAStrongNamespaceIsLinearizable(t *testing.T) {
 // A Redis client loses its connection to each node that stops, and with it the commands in flight.
 func TestARollingUpgradeLosesNoRedisWrite(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	forEachRelease(t, rollingReleases(), func(t *testing.T, from release.Commit) {
 		addrs := []string{freeAddr(t), freeAddr(t), freeAddr(t), freeAddr(t)}
 		u := startUpgradeTest(t, from, rig.Config{Device: new(string), RedisAddrs: addrs})
@@ -189,7 +187,6 @@ func (u *upgradeTest) replaceAll(t *testing.T) {
 
 func TestANewNodeJoinsAnOldClusterAndLeavesAgain(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	forEachRelease(t, rollingReleases(), joinAndLeave)
 }
 

@@ -178,7 +178,7 @@ func cpuLoad(key string, us float64) string { return fmt.Sprintf("a.%s=%.0f/s", 
 var singleReplica = []string{"redundancy.replication-factor=1", "redundancy.fail-nodes=0"}
 
 func TestAccuracyVerifyRefutesAFalseReadCost(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	r := newVerifyRig(t)
 	us := r.measure(r.plan(append(singleReplica, "a.reads=50M/s")...), "cpu", cpuPerOperation)
 	r.model.ReadCPU = model.Exact(us)
@@ -190,7 +190,7 @@ func TestAccuracyVerifyRefutesAFalseReadCost(t *testing.T) {
 }
 
 func TestAccuracyVerifyRefutesFalseWriteAndReplicaCosts(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	r := newVerifyRig(t)
 	const flood, threeCopies = "a.writes=50M/s", "redundancy.replication-factor=3"
 	alone := r.measure(r.plan(append(singleReplica, flood)...), "cpu", cpuPerOperation)
@@ -204,7 +204,7 @@ func TestAccuracyVerifyRefutesFalseWriteAndReplicaCosts(t *testing.T) {
 }
 
 func TestAccuracyVerifyRefutesAFalseCostPerKiB(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	r := newVerifyRig(t)
 	large := append(singleReplica, "a.value-size=64KiB", "a.records=100k")
 	us := r.measure(r.plan(append(large, "a.reads=500k/s")...), "cpu", cpuPerOperation)
@@ -213,7 +213,7 @@ func TestAccuracyVerifyRefutesAFalseCostPerKiB(t *testing.T) {
 }
 
 func TestAccuracyVerifyRefutesFalseRequestBytes(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	r := newVerifyRig(t)
 	needs := append(singleReplica, "a.value-size=40B", "a.reads=20k/s")
 	r.machineType.BaselineBandwidth = 300e3
@@ -223,7 +223,7 @@ func TestAccuracyVerifyRefutesFalseRequestBytes(t *testing.T) {
 }
 
 func TestAccuracyVerifyRefutesAFalseEmptyNodeSize(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	r := newVerifyRig(t)
 	needs := []string{"limits.memory-reserve=0"}
 	r.model.BaseMemoryBytes = 1e6 * r.measure(r.plan(), "memory", "the resident size of an empty node")
@@ -234,7 +234,7 @@ func TestAccuracyVerifyRefutesAFalseEmptyNodeSize(t *testing.T) {
 }
 
 func TestAccuracyVerifyRefutesAFalseRebuildRate(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	r := newVerifyRig(t)
 	// With these costs the plan's migrate-rate is out of reach, so the test measures the capacity.
 	r.model.MigrateRecordsPerSec, r.model.MigrateBytesPerSec, r.model.MigrateCPU = model.Exact(1e12), model.Exact(1e12), model.Exact(0.01)
@@ -250,7 +250,7 @@ func TestAccuracyVerifyRefutesAFalseRebuildRate(t *testing.T) {
 }
 
 func TestAccuracyVerifyRefutesAFalseMigrationCost(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	r := newVerifyRig(t)
 	r.model.MigrateRecordsPerSec = model.Exact(1e7)
 	needs := []string{"a.records=1G", "targets.rebuild=30s"}
@@ -271,7 +271,7 @@ func TestAccuracyVerifyRefutesAFalseMigrationCost(t *testing.T) {
 }
 
 func TestAccuracyVerifyRefutesAFalseFailoverTime(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	r := newVerifyRig(t)
 	// Failovers take 100 to 200 ms. A third of a slow one could be within the tolerance of a fast one.
 	r.model.Failover = model.Exact(min(r.measure(r.plan(), "failover", "failover time"), 100) / 1e3)
@@ -283,7 +283,7 @@ func TestAccuracyVerifyRefutesAFalseFailoverTime(t *testing.T) {
 }
 
 func TestAccuracyVerifyRefutesAFalseLatency(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	r := newVerifyRig(t)
 	for op, load := range map[string]string{"read": "a.reads=3k/s", "write": "a.writes=3k/s"} {
 		r.model.IdleReadLatency, r.model.IdleWriteLatency = model.Dist{}, model.Dist{}
@@ -314,7 +314,7 @@ func (r *verifyRig) withDevice(name string, change func(*model.Device)) {
 }
 
 func TestAccuracyVerifyRefutesFalseDeviceReadLimits(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	r := newVerifyRig(t)
 	small, large := []string{"a.storage=flash", "a.reads=500k/s"}, []string{"a.storage=flash", "a.value-size=64KiB", "a.reads=60k/s"}
 	r.withDevice("sata-ssd", func(*model.Device) {})
@@ -326,7 +326,7 @@ func TestAccuracyVerifyRefutesFalseDeviceReadLimits(t *testing.T) {
 }
 
 func TestAccuracyVerifyRefutesFalseDeviceWriteLimits(t *testing.T) {
-	needsAccuracy(t)
+	testmark.Exhaustive(t)
 	r := newVerifyRig(t)
 	needs := []string{"a.storage=flash", "a.value-size=16KiB", "a.reads=0/s", "a.writes=60k/s"}
 	r.withDevice("sata-ssd", func(d *model.Device) { d.WriteBytesPerSec *= 3 })
@@ -335,7 +335,6 @@ func TestAccuracyVerifyRefutesFalseDeviceWriteLimits(t *testing.T) {
 
 func TestVerifyKillsAWholeRack(t *testing.T) {
 	testmark.Exhaustive(t)
-	needsLong(t)
 	r := newVerifyRig(t)
 	r.model.ReadCPU = model.Exact(10)
 	needs := []string{"a.reads=200k/s", "redundancy.racks=3", "redundancy.fail-racks=1"}

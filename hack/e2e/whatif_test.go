@@ -13,6 +13,8 @@ import (
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
+
+	"headroom/hack/testmark"
 )
 
 // plannedJSON runs plan for a small catalog and returns the parts of its recommendation that the
@@ -39,7 +41,7 @@ func plannedJSON(t *testing.T, args ...string) (want []string) {
 }
 
 func TestTheSelectorsOfTheCapacityReportShowWhatPlanComputes(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	file := filepath.Join(t.TempDir(), "plan.json")
 	planned := plannedJSON(t, "--set", "reads=100k/s", "--set", "writes=20k/s", "-o", file)
 	page := renderReport(t, "html", file)
@@ -129,7 +131,7 @@ func wantWholeWords(t *testing.T, b *tab) {
 }
 
 func TestAVerifiedPlanPrintsWithWholeWords(t *testing.T) {
-	needsLong(t)
+	testmark.Slow(t)
 	stored, err := os.ReadFile(filepath.Join("..", "..", "reports", "capacity", "testdata", "plan.json"))
 	var plan map[string]any
 	if err != nil || json.Unmarshal(stored, &plan) != nil {

@@ -12,8 +12,6 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
-
-	"headroom/hack/testmark"
 )
 
 // oneThread is held while a bubble has lowered GOMAXPROCS, so that parallel tests do not restore it too early.
@@ -29,7 +27,7 @@ func Test(t *testing.T, test func(*testing.T)) {
 	// The timers of a bubble share one context of the race detector. Two threads that fire timers at once corrupt it,
 	// and the process crashes (https://go.dev/issue/78156). The detector looks for missing synchronization, so it
 	// also finds races between goroutines that take turns on one thread.
-	if testmark.RaceDetector {
+	if underRaceDetector {
 		oneThread.Lock()
 		defer oneThread.Unlock()
 

@@ -20,7 +20,6 @@ import (
 // TestOverlappingWritesGiveNoFalseFinding plays random histories of one key against a register
 // that applies each write at a random moment between its start and its end.
 func TestOverlappingWritesGiveNoFalseFinding(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	type flight struct {
 		pendingWrite
 		applied bool
@@ -140,6 +139,7 @@ func verdictText(s *result.Summary, rule string) (text string) {
 }
 
 func TestAHotKeyReceivesItsShare(t *testing.T) {
+	testmark.Slow(t)
 	for _, mix := range []string{"update:100", "read-modify-write:100", "batch-put:100", "get:40,put:40,delete:10,operate:10"} {
 		for _, noAudit := range []bool{false, true} {
 			w, f := mixOf(t, mix), targettest.NewFake()
@@ -261,7 +261,6 @@ func TestDifferencesFromTheWorkloadAreReported(t *testing.T) {
 // TestAuditTableMemoryIsBoundedForTheLargestDataSet touches every chunk that the keys and inserts of the
 // largest workload can reach.
 func TestAuditTableMemoryIsBoundedForTheLargestDataSet(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	tab := newAuditTable(workloads.MaxRecords)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/hack/virtualtime"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
@@ -87,6 +88,7 @@ func (l *pausingLane) Submit(op *target.Op) error {
 }
 
 func TestEachOperationCountsInTheSecondInWhichItEnded(t *testing.T) {
+	testmark.Slow(t)
 	for seed := range uint64(40) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			virtualtime.Test(t, func(t *testing.T) { checkSecondsWithPauses(t, seed) })

@@ -39,10 +39,7 @@ func dictionaryWorkload(t testing.TB, size string, ratio float64) *workloads.Wor
 }
 
 func TestGeneratedValuesReachTheRequestedDictionaryCompressionRatio(t *testing.T) {
-	testmark.SkipUnderRace(t)
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for size, ratios := range map[string][]float64{"100B": {2.5}, "850B": {1.2, 2}, "uniform(200B..4KiB)": {8}, "100KiB": {2}} {
 		for _, ratio := range ratios {
 			w := dictionaryWorkload(t, size, ratio)
@@ -57,7 +54,7 @@ func TestGeneratedValuesReachTheRequestedDictionaryCompressionRatio(t *testing.T
 }
 
 func TestDictionaryWorkloadValuesBarelyCompressWithoutADictionary(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	bodies := loadedBodies(t, dictionaryWorkload(t, "850B", 2), 1, 100)
 	if got := compression.Train(nil).Ratio(bodies); got > 1.2 {
 		t.Errorf("values compress %.2f times on their own, want about 1", got)
@@ -65,7 +62,6 @@ func TestDictionaryWorkloadValuesBarelyCompressWithoutADictionary(t *testing.T) 
 }
 
 func TestARatioThatSmallValuesCannotReachIsReported(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	w := dictionaryWorkload(t, "60B", 10)
 	want, _ := compression.Ratio(loadedBodies(t, w, 1, 1500))
 	if got := DictionaryRatio(w); math.Abs(got/want-1) > 0.1 {

@@ -25,7 +25,7 @@ func values(f *valueGenerator, n int) (all []byte) {
 }
 
 func TestValuesCompressToTheRequestedRatio(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	enc, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedDefault), zstd.WithEncoderConcurrency(1))
 	if err != nil {
 		t.Fatal(err)

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"headroom/hack/testmark"
 )
 
 func podInventory(t *testing.T, settings ...string) *Inventory {
@@ -100,6 +102,7 @@ func TestPodsAreCreatedReplacedAndRemoved(t *testing.T) {
 const unschedulable = `{"phase":"Pending","conditions":[{"type":"PodScheduled","status":"False","message":"0/3 nodes are available: 3 Insufficient cpu."}]}`
 
 func TestPodsThatCannotStartEndTheRunWithTheCause(t *testing.T) {
+	testmark.Slow(t)
 	for want, files := range map[string]map[string]string{
 		"is Pending after 1ms: 0/3 nodes are available: 3 Insufficient cpu": {"status": unschedulable},
 		"ImagePullBackOff: not found; push the image":                       {"status": `{"containerStatuses":[{"name":"agent","state":{"waiting":{"reason":"ImagePullBackOff","message":"not found"}}}]}`},

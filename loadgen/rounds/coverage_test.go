@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/workloads/expect"
 )
@@ -65,9 +66,7 @@ func mainResults(series []Series) map[string]*result.Estimate {
 }
 
 func TestAnIntervalCoversASecondRunNineteenTimesInTwenty(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	const pairs = 200
 	for _, memory := range []float64{0.1, 4, roundsPerRun / 4, roundsPerRun} {
 		inside := map[string]float64{}
@@ -199,6 +198,7 @@ func TestTheMachinesDriftDoesNotWidenARatio(t *testing.T) {
 }
 
 func TestADisturbedSliceLeavesAResultUnchangedOrMakesItABound(t *testing.T) {
+	testmark.Slow(t)
 	for seed := range uint64(100) {
 		rng := rand.New(rand.NewPCG(seed, 10))
 		m := driftingMachine{rng: rng, speed: wander{memory: 1}, device: wander{memory: 1}}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/hlog"
 	"headroom/loadgen/result"
 	"headroom/workloads/expect"
@@ -192,6 +193,7 @@ func TestATailStaysNearTheTimesThatTheServerTook(t *testing.T) {
 
 // No interval can foresee a stall that is longer than all of its own run, so the output excludes those from its claim.
 func TestTheIntervalOfATailCoversOtherRunsWithoutALongerStall(t *testing.T) {
+	testmark.Slow(t)
 	for _, stallShare := range []float64{0, 0.05, 0.3} {
 		rng := rand.New(rand.NewPCG(1, 6))
 		run := func() (p99 *result.Estimate, longestStallUS float64) {
@@ -228,9 +230,7 @@ func TestTheIntervalOfATailCoversOtherRunsWithoutALongerStall(t *testing.T) {
 
 // The speed also jumps, as when a neighbor on the same host starts or stops.
 func TestARatioCoversOtherRunsOnAMachineWithTwoSpeeds(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	rng, speed := rand.New(rand.NewPCG(1, 3)), 1.0
 	ratio := func() result.Estimate {
 		return Summarize(runDrifting(t, rng, 0.1, func(int) float64 {
@@ -257,9 +257,7 @@ func TestARatioCoversOtherRunsOnAMachineWithTwoSpeeds(t *testing.T) {
 
 // A node that waits for its device for a part of each operation follows the machine's speed in part.
 func TestTheIntervalOfARatioOmitsOnlyTheDriftThatBothRatesShare(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	rng, logSpeed := rand.New(rand.NewPCG(1, 8)), 0.0
 	for _, cpuShare := range []float64{0, 0.25, 0.5, 0.7, 0.9} {
 		run := func() (ratio, memory result.Estimate) {

@@ -41,11 +41,9 @@ func comparePairs(t *testing.T, seed uint64, cfg PairConfig, change func(*Sample
 }
 
 func TestTheGateDecidesNineTimesInTenDespiteDrift(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	runs := 100
-	if testmark.SkipsExhaustive() {
+	if !testmark.IsExhaustive {
 		runs = 20
 	}
 	f := func(name string, metrics []string, want result.Decision, change func(*Sample)) {
@@ -175,6 +173,7 @@ func slicesWithSlowOps(rng *rand.Rand, n int, share, slowUS float64) (s Series) 
 }
 
 func TestAMuchHigherP999NeverPasses(t *testing.T) {
+	testmark.Slow(t)
 	cfg := PairConfig{Gate: result.Gate{Threshold: 0.25}}
 	decide := func(seed uint64, n int, share, baselineUS float64) result.Decision {
 		rng := rand.New(rand.NewPCG(seed, uint64(n)))

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 )
 
@@ -76,9 +77,7 @@ func (m *machine) run(t *testing.T, budget time.Duration, limits Limits, seed ui
 }
 
 func TestARepetitionFallsInsideTheIntervalDespiteDriftAndStalls(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	f := func(m machine, minInside, maxSpread float64) {
 		t.Helper()
 		const pairs = 300
@@ -144,6 +143,7 @@ func TestADilatedDeviceIncludesTheNodesOwnWork(t *testing.T) {
 }
 
 func TestEveryResultIsANumberWithAnInterval(t *testing.T) {
+	testmark.Slow(t)
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		random := func(dilation float64) device {

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/hlog"
 	"headroom/loadgen/result"
 )
@@ -45,9 +46,7 @@ func TestBlocksMatchTheirHistogramsExactly(t *testing.T) {
 // have the true median in their interval; where the seconds differ from each
 // other the interval must be wider than that of independent samples.
 func TestBootstrapIntervalsCoverTheTruth(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	truth := 1000 * math.Ln2
 	hit := 0
 	const runs = 60

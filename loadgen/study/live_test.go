@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/drive"
 	"headroom/loadgen/experiment"
 	"headroom/loadgen/result"
@@ -26,9 +27,7 @@ func (s eachSecond) OnSecond(p drive.Progress) {
 }
 
 func TestARunFolderCanBeReadWhileTheRunLasts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("generates load for seconds")
-	}
+	testmark.Slow(t)
 	o := nullSpec(t)
 	o.Think, o.Warmup, o.Duration = time.Millisecond, 0, time.Hour
 	ctx, stop := context.WithCancel(t.Context())
@@ -64,9 +63,7 @@ func TestARunFolderCanBeReadWhileTheRunLasts(t *testing.T) {
 }
 
 func TestAnInterruptedStudyReturnsWriteErrors(t *testing.T) {
-	if testing.Short() {
-		t.Skip("generates load for seconds")
-	}
+	testmark.Slow(t)
 	o := nullSpec(t)
 	o.SLO = []result.Limit{{Percentile: "p50", P: 0.5, LatencyUS: 1e7}}
 	ctx, stop := context.WithCancel(t.Context())

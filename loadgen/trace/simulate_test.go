@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/workloads"
 	"headroom/workloads/expect"
@@ -102,7 +101,6 @@ func TestLookupsGiveTheStateAtTheStart(t *testing.T) {
 // The lookups come after the writes, so only the server's count tells a cache miss from the read
 // of a read-modify-write.
 func TestGuessesMatchTheMissesThatTheServerCounted(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	var b strings.Builder
 	for i := range 1000 {
 		fmt.Fprintf(&b, "1.5,get,k%d,3,,,GET,,\n1.5,put,k%[1]d,3,9,,SET,,\n1.5,size,k%[1]d,3,9,,,no-ttl,\n1.5,get,k%[1]d,3,,,GET,,\n", i)
@@ -152,7 +150,6 @@ func TestDeviationsAreCounted(t *testing.T) {
 
 // The model server never expires a key, and each run stops at a random request, as a probe does.
 func TestNoRequestFindsAKeyOfTheOtherType(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	commands := []string{"hset k f v", "hget k f", "hgetall k", "hdel k f", "hincrby k n 1", "set k v", "set k v nx", "set k v ex 1", "get k", "del k", "expire k 1"}
 	for seed := range uint64(150) {
 		random := rand.New(rand.NewPCG(seed, 0))

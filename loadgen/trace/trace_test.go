@@ -144,7 +144,7 @@ func TestEncodingsGiveTheSameRequests(t *testing.T) {
 }
 
 func TestAMalformedLineIsReportedWithItsNumber(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	f := func(content string, line int, want string) {
 		t.Helper()
 		_, err := Read(t.Context(), "t", strings.NewReader(content), Options{})
@@ -198,7 +198,6 @@ func TestCursorsShareTheKeysAndLoop(t *testing.T) {
 }
 
 func TestTheSummaryRecoversAWorkload(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	for _, exponent := range []float64{0, 0.8, 1.3} {
 		w, _ := workloads.Load("ycsb-b")
 		w.Records, w.Keys.Distribution, w.Keys.Exponent = 2000, "zipfian", exponent
@@ -228,9 +227,7 @@ func TestTheSummaryRecoversAWorkload(t *testing.T) {
 
 // Every request has a key of its own, which is the worst case for memory.
 func TestMemoryDoesNotGrowWithTheTrace(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	const rows = 400_000
 	live := func() int64 {
 		var m runtime.MemStats

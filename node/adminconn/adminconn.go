@@ -1,5 +1,5 @@
 // Package adminconn sends admin commands to a node and matches the responses to them. It does not know the
-// commands or the formats of their responses; package server defines those.
+// commands or the formats of their responses; package daemon defines those.
 package adminconn
 
 import (

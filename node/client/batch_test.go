@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -93,6 +94,7 @@ func TestBatchOutcomesAtTheDeadline(t *testing.T) {
 }
 
 func TestScanVisitsEveryRecordAcrossAMapChange(t *testing.T) {
+	testmark.Slow(t)
 	inWorld(t, 3, func(t *testing.T, w *world, c *Client) {
 		const n = 5000
 		for i := range int64(n) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -36,9 +37,7 @@ func (w *world) repair(d record.Digest) {
 }
 
 func TestAScanGoesOnPastUnreadableRecords(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	inWorld(t, 3, func(t *testing.T, w *world, c *Client) {
 		const n = 3000
 		d := w.harm(t, c, n, 7, 1234, 2999)

@@ -66,6 +66,7 @@ func TestTheConnectionsThatHoldTheMostAreClosed(t *testing.T) {
 }
 
 func TestASlowClientIsClosedOnlyUnderPressure(t *testing.T) {
+	testmark.Slow(t)
 	for _, encrypted := range []bool{false, true} {
 		ls, c := connect(t, encrypted)
 		budget := ls.cfg.Budget
@@ -84,7 +85,7 @@ func TestASlowClientIsClosedOnlyUnderPressure(t *testing.T) {
 }
 
 func TestAClientThatNeverReadsStaysWithinTheBudget(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	for _, encrypted := range []bool{false, true} {
 		ls, c := connect(t, encrypted)
 		_, err := c.Write(make([]byte, 2*testBudget))
@@ -96,7 +97,7 @@ func TestAClientThatNeverReadsStaysWithinTheBudget(t *testing.T) {
 }
 
 func TestReadingAheadResumesWhenThePressureEnds(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	for _, encrypted := range []bool{false, true} {
 		ls, c := connect(t, encrypted)
 		roundTrip(t, c, 1)

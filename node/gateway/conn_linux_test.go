@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/wire"
 )
 
@@ -51,6 +52,7 @@ func randomPipeline(r *rand.Rand) (requests, responses []byte) {
 }
 
 func TestClosingDeliversTheEarlierResponses(t *testing.T) {
+	testmark.Slow(t)
 	unread := strings.Repeat("1 unread\n", 30_000)
 	endings := []string{"quit\n", "quit\n" + unread, "bad\n", "bad\n" + unread, "drain\n", "", "1 incomplete"}
 

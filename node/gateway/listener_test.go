@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/internal/inflight"
 )
 
@@ -95,6 +96,7 @@ func roundTrip(t *testing.T, c net.Conn, size int) {
 }
 
 func TestAClientMaySendEverythingBeforeItReads(t *testing.T) {
+	testmark.Slow(t)
 	for _, encrypted := range []bool{false, true} {
 		ls, c := connect(t, encrypted)
 		for _, size := range []int{1, largeReadSize, largeReadSize + SmallReadSize + 1, 32 << 20, 1} {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 )
 
@@ -48,6 +49,7 @@ func hashRows(n int, next func() (v *cluster.View, rf int)) uint64 {
 
 // Stored data and rolling upgrades depend on every release computing the same tables.
 func TestTablesAreThoseOfEarlierReleases(t *testing.T) {
+	testmark.Slow(t)
 	rng := rand.New(rand.NewPCG(5, 6))
 	got := hashRows(80, func() (*cluster.View, int) { return randomView(rng) })
 	if want := uint64(0xe85aba0589fbd12f); got != want {
@@ -56,6 +58,7 @@ func TestTablesAreThoseOfEarlierReleases(t *testing.T) {
 }
 
 func TestAssignmentAgreesWithTheTable(t *testing.T) {
+	testmark.Slow(t)
 	rng := rand.New(rand.NewPCG(7, 8))
 	for range 15 {
 		all, rf := randomView(rng)

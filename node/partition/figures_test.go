@@ -5,12 +5,14 @@ import (
 	"slices"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 )
 
 var figuresFlag = flag.Bool("figures", false, "measure tables of up to 64 nodes")
 
 func TestPlacementIsLevelAndMovesLittle(t *testing.T) {
+	testmark.Slow(t)
 	sizes := []int{2, 3, 5, 8, 13}
 	if *figuresFlag {
 		sizes = nil

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/lineage"
 )
@@ -208,6 +209,7 @@ func (m *model) split() (sides [2][]int) {
 }
 
 func TestNoAcknowledgedRecordIsLostWhileNodesComeAndGo(t *testing.T) {
+	testmark.Slow(t)
 	for seed := range uint64(4) {
 		m := newModel(t, seed, 5, 1+int(seed)%3)
 		members := m.everyone()
@@ -224,6 +226,7 @@ func TestNoAcknowledgedRecordIsLostWhileNodesComeAndGo(t *testing.T) {
 }
 
 func TestBothSidesOfEverySplitMergeWhole(t *testing.T) {
+	testmark.Slow(t)
 	for seed := range uint64(4) {
 		m := newModel(t, 100+seed, 6, 2+int(seed)%2)
 		m.commit(m.everyone()).write()

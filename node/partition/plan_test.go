@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/lineage"
 )
@@ -272,6 +273,7 @@ func randomReports(rng *rand.Rand, n int) []*Report {
 }
 
 func TestPlansOfRandomReportsKeepTheRules(t *testing.T) {
+	testmark.Slow(t)
 	rng := rand.New(rand.NewPCG(5, 6))
 	for round := range 24 {
 		n := 1 + rng.IntN(6)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/roster"
 	"headroom/node/lineage"
@@ -61,6 +62,7 @@ func randomReport(rng *rand.Rand) *MemberReport {
 }
 
 func TestMemberReportRoundTrips(t *testing.T) {
+	testmark.Slow(t)
 	rng := rand.New(rand.NewPCG(7, 8))
 	for i := range 30 {
 		want := randomReport(rng)

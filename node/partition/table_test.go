@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 )
 
@@ -273,6 +274,7 @@ func less2(m uint16) uint16 {
 }
 
 func TestRandomViewsKeepEveryRule(t *testing.T) {
+	testmark.Slow(t)
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 60 {
 		n, racks := 1+rng.IntN(20), 1+rng.IntN(6)

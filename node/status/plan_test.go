@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/partition"
 )
@@ -122,6 +123,7 @@ func (c *removalCase) realLack() (lack Lack, isClose bool) {
 }
 
 func TestVerdictsMatchTheRealPlacement(t *testing.T) {
+	testmark.Slow(t)
 	seen := map[Lack]int{}
 	for seed := range uint64(100) {
 		c := randomRemoval(rand.New(rand.NewPCG(seed, 1)))

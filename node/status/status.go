@@ -1,8 +1,7 @@
-// Package status defines the documents in which a node describes itself and its cluster. Package server fills them in.
+// Package status defines the documents in which a node describes itself and its cluster. Package daemon fills them in.
 // Programs that only read them import this package, and do not link the node.
 //
-// The types also decode the documents of older releases, whose missing fields stay zero. Package server exports them
-// under aliases, so their fields and methods are stable. Start reading at Status.
+// Start reading at Status.
 package status
 
 // The admin commands that return the documents.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/partition"
 )
@@ -25,6 +26,7 @@ func replicaCounts(members []cluster.Member, rf int) map[string]int {
 
 // The estimate must match the worst of all failures of the planned size, as the real placement would handle them.
 func TestPlannedTakeoversMatchTheRealPlacement(t *testing.T) {
+	testmark.Slow(t)
 	r := rand.New(rand.NewPCG(3, 4))
 	for range 15 {
 		rf, racks, planned := 1+r.IntN(3), 2+r.IntN(3), &PlannedFailures{Servers: 1 + r.IntN(2), Zones: 1}

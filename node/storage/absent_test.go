@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/disk"
 	"headroom/node/disk/faulty"
@@ -53,6 +54,7 @@ func (r *swapRig) config(device int, faults func(faulty.Op) faulty.Fault) Config
 // Whichever devices are present at each start, and wherever a start is interrupted, a partition is Online with its
 // record if its device is present, and Absent otherwise.
 func TestAPartitionIsOnlineExactlyWhenItsDeviceIsPresent(t *testing.T) {
+	testmark.Slow(t)
 	const partitions = 6
 	seeds := uint64(100)
 	if testing.Short() {

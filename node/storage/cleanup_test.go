@@ -34,7 +34,7 @@ func (a *aging) free(key int, erase bool) {
 }
 
 func TestAnyShareOfAFullIndexCanBeFreedPermanently(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	for seed, pct := range []int{2, 50, 97} {
 		t.Run(fmt.Sprint(pct), func(t *testing.T) {
 			a, rnd := newAging(t, seed == 1), rand.New(rand.NewPCG(uint64(seed), 1))

@@ -199,7 +199,7 @@ func (s *driftingStore) drift(least, most int) {
 
 // Whatever the history of sizes, a write fails exactly if the statistics say that writes are stopped.
 func TestWritesSucceedWhileLiveDataIsBelowTheLimit(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	const partlyFilledSpans = 14 << 20 // see node/docs/memory.md
 	for _, storage := range []string{"memory", "file", "data-in-memory"} {
 		for seed := range uint64(*driftSeeds) {
@@ -270,7 +270,7 @@ func TestADeviceThatRunsOutOfBlocksReportsThatWritesAreStopped(t *testing.T) {
 
 // No background work runs here, so the writes themselves must keep memory within the limit.
 func TestMemoryStaysWithinTheLimitWhenSizesChange(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	const limit = 32 << 20
 	fixed := func(size int) func() int { return func() int { return size } }
 	overwrite := func(share float64, from, to int) func(*driftingStore) {
@@ -315,6 +315,7 @@ func TestMemoryStaysWithinTheLimitWhenSizesChange(t *testing.T) {
 }
 
 func TestAWriteDoesABoundedAmountOfCompaction(t *testing.T) {
+	testmark.Slow(t)
 	const limit = 32 << 20
 	s := newDriftingStore(t, 1, Config{MemoryLimit: limit})
 	s.insert(1, func() int { return 1000 })
@@ -354,6 +355,7 @@ func TestReplicasStopAtTheLimitButAcceptSmallerVersions(t *testing.T) {
 }
 
 func TestBackgroundCompactionFreesSparseMemoryAndThenRests(t *testing.T) {
+	testmark.Slow(t)
 	for _, limit := range []int64{0, 64 << 20} {
 		virtualtime.Test(t, func(t *testing.T) {
 			s := newDriftingStore(t, 1, Config{MemoryLimit: limit})
@@ -378,6 +380,7 @@ func TestBackgroundCompactionFreesSparseMemoryAndThenRests(t *testing.T) {
 }
 
 func TestCompactionMovesEntriesOfManyWriters(t *testing.T) {
+	testmark.Slow(t)
 	e := open(t, Config{})
 	const n = 3 << 12
 	meta := func(k uint64) record.Meta {
@@ -409,6 +412,7 @@ func TestCompactionMovesEntriesOfManyWriters(t *testing.T) {
 }
 
 func TestCompactionRunsBesideReadsWritesDropsAndClose(t *testing.T) {
+	testmark.Slow(t)
 	const workers, keys = 3, 1500
 	e := open(t, Config{MemoryLimit: 4 << 20})
 	var compactor, writers sync.WaitGroup

@@ -200,7 +200,6 @@ func (s *compressedStore) readFile(name string) []byte {
 var dictionaryFiles = []string{"test.dictionaries", "test.dictionaries-copy"}
 
 func TestLongRecordsWithARandomStartAreCompressed(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	s, noise := newCompressedStore(t, nil, false), rand.NewChaCha8([32]byte{})
 	for k := range 100 {
 		body := make([]byte, 4*maxSampleSize)
@@ -212,7 +211,7 @@ func TestLongRecordsWithARandomStartAreCompressed(t *testing.T) {
 }
 
 func TestCompressionIsSwitchedWithDataInPlace(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	onEachStorage(t, func(t *testing.T, s *compressedStore) {
 		s.SetCompression(false)
 		s.fill(0, 1)
@@ -254,10 +253,7 @@ func TestCompressionIsSwitchedWithDataInPlace(t *testing.T) {
 }
 
 func TestDictionariesAreRetrainedAndLimitedInNumber(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	s := newCompressedStore(t, nil, false)
 	most := 0
 	for schema := range compression.MaxDictionaries + 2 {
@@ -275,7 +271,7 @@ func TestDictionariesAreRetrainedAndLimitedInNumber(t *testing.T) {
 }
 
 func TestRandomRecordsGetNoDictionary(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		r := rand.NewChaCha8([32]byte{})
 		for k := range compressedRecords {
@@ -298,10 +294,7 @@ func TestRandomRecordsGetNoDictionary(t *testing.T) {
 }
 
 func TestRetiredDictionariesLeaveNoTraceOfDeletedRecords(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		for _, on := range []bool{true, false} {
 			s.SetCompression(true)
@@ -333,7 +326,7 @@ func TestRetiredDictionariesLeaveNoTraceOfDeletedRecords(t *testing.T) {
 }
 
 func TestACorruptDictionaryFileIsRepairedFromItsCopy(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		s.fill(0, 1)
 		s.settle(time.Second)
@@ -353,7 +346,7 @@ func TestACorruptDictionaryFileIsRepairedFromItsCopy(t *testing.T) {
 }
 
 func TestRecordsWithoutTheirDictionaryAreUnavailableAndRepairable(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	for _, replicated := range []bool{false, true} {
 		onDevices(t, func(t *testing.T, s *compressedStore) {
 			s.replicated = replicated
@@ -410,7 +403,7 @@ func (d unreadableDictionaries) Open(name string) (disk.File, error) {
 }
 
 func TestUnreadableDictionaryFilesAreNotOverwritten(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		s.fill(0, 1)
 		s.settle(time.Second)
@@ -428,7 +421,7 @@ func TestUnreadableDictionaryFilesAreNotOverwritten(t *testing.T) {
 
 // An expired record leaves the index without a tombstone, and stays on the device after its dictionary is deleted.
 func TestExpiredRecordsThatOutlastTheirDictionaryStayGone(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		s.fill(0, 1)
 		s.settle(time.Second)
@@ -455,7 +448,7 @@ func TestExpiredRecordsThatOutlastTheirDictionaryStayGone(t *testing.T) {
 }
 
 func TestCompressedRecordsMoveToANewDevice(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		s.fill(0, 1)
 		s.settle(time.Second)
@@ -469,7 +462,7 @@ func TestCompressedRecordsMoveToANewDevice(t *testing.T) {
 }
 
 func TestABodyThatFitsOnlyCompressedIsRejected(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		s.fill(0, 1)
 		s.settle(time.Second)
@@ -481,7 +474,6 @@ func TestABodyThatFitsOnlyCompressedIsRejected(t *testing.T) {
 }
 
 func TestEveryCompressedSizeSurvivesPacking(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	s := newCompressedStore(t, nil, false)
 	s.fill(0, 1)
 	s.settle(time.Second)
@@ -494,6 +486,7 @@ func TestEveryCompressedSizeSurvivesPacking(t *testing.T) {
 }
 
 func TestAReaderDecompressesRecords(t *testing.T) {
+	testmark.Slow(t)
 	e, r, _ := readerEngine(t)
 	defer e.Close()
 	defer r.Close()
@@ -518,7 +511,6 @@ func TestAReaderDecompressesRecords(t *testing.T) {
 }
 
 func TestCompressedReadsAndWritesDoNotAllocate(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	s := newCompressedStore(t, nil, false)
 	s.fill(0, 1)
 	s.settle(time.Second)
@@ -646,6 +638,7 @@ func (d *hookedDevice) ReadAt(p []byte, off int64) error {
 
 // Recompression reads a record from its device without a lock. Here a client changes the record meanwhile.
 func TestRecompressionKeepsAConcurrentWrite(t *testing.T) {
+	testmark.Slow(t)
 	for name, change := range map[string]func(s *compressedStore, d *record.Digest, old record.Version){
 		"put": func(s *compressedStore, d *record.Digest, _ record.Version) {
 			s.put(0, orderText(1, 99, 300), nil)
@@ -689,7 +682,7 @@ func TestRecompressionKeepsAConcurrentWrite(t *testing.T) {
 
 // A record must survive the loss of either dictionary file, so no write may use a dictionary that only one file has.
 func TestWritesUseOnlyDictionariesThatBothFilesHave(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		failing, duringSave := false, func() {}
 		dir := faulty.New(func(op faulty.Op) faulty.Fault {
@@ -754,6 +747,7 @@ func TestWritesUseOnlyDictionariesThatBothFilesHave(t *testing.T) {
 
 // The newest dictionary is deleted from the first file only, and so must not be used again.
 func TestWritesDoNotUseAHalfDeletedDictionary(t *testing.T) {
+	testmark.Slow(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		s.fill(0, 1)
 		s.settle(time.Second)
@@ -778,7 +772,6 @@ func TestWritesDoNotUseAHalfDeletedDictionary(t *testing.T) {
 }
 
 func TestTheEngineIsBusyUntilTheRecordsAreCompressed(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	s := newCompressedStore(t, nil, false)
 	s.fill(0, 1)
 	for more := true; more; {

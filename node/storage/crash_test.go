@@ -310,6 +310,7 @@ func (r *rig) crash(keep func() bool) error {
 // on device and directory of a script of operations, each time with
 // nothing, everything and random parts of what was not synced kept.
 func TestCrashAtEveryOperationLosesNothingFlushed(t *testing.T) {
+	testmark.Slow(t)
 	_ = unix.Prctl(unix.PR_SET_THP_DISABLE, 1, 0, 0, 0) // else 2 MiB are cleared for each of thousands of engines
 	defer unix.Prctl(unix.PR_SET_THP_DISABLE, 0, 0, 0, 0)
 	points, failed := 0, false
@@ -396,14 +397,11 @@ func (r *rig) checkCoverage(t *testing.T) {
 func TestFaultAtAnyOperationIsNeverAcknowledged(t *testing.T) { sweepFaults(t, 7, false) }
 
 func TestFaultAtAnyOperationOfCompressionLosesNothing(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	sweepFaults(t, 23, true)
 }
 
 func sweepFaults(t *testing.T, stride uint64, compresses bool) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for n := uint64(20); n < 600; n += stride {
 		for _, fault := range []faulty.Fault{faulty.Error, faulty.Torn} {
 			r, err := newRig(n, false, func(op faulty.Op) faulty.Fault {

@@ -123,9 +123,7 @@ func (a *aging) check(evicted Cutoffs) {
 func (a *aging) memory() int64 { st := a.e.Stats(); return st.IndexBytes + st.DataBytes }
 
 func TestACrashRevivesNothingAndNeedsNoMoreMemory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			a, rnd := newAging(t, seed%2 == 1), rand.New(rand.NewPCG(seed, 1))
@@ -166,7 +164,7 @@ func TestACrashRevivesNothingAndNeedsNoMoreMemory(t *testing.T) {
 }
 
 func TestDevicesWithMoreDeadRecordsThanMemoryOpen(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	f := func(name string, inMemory bool, round func(a *aging, key int), beforeCrash func(a *aging)) {
 		t.Run(name, func(t *testing.T) {
 			a := newAging(t, inMemory)
@@ -219,6 +217,7 @@ func TestDevicesWithMoreDeadRecordsThanMemoryOpen(t *testing.T) {
 
 // The records that were removed since NAME.dead was written must not push the node into stop-writes.
 func TestANearlyFullEngineTakesWritesAfterACrash(t *testing.T) {
+	testmark.Slow(t)
 	a := newAging(t, false)
 	for key := range 300 {
 		a.write(key, record.Meta{Expiry: a.sec + 10}, 8)

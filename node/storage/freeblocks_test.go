@@ -91,7 +91,7 @@ func greedyAmplification(fill float64) float64 {
 }
 
 func TestWriteAmplificationFollowsTheModel(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	for _, fill := range []float64{0.1, 0.25, 0.4, 0.5, 0.65, 0.8} {
 		t.Run(fmt.Sprint(fill), func(t *testing.T) {
 			liveBlocks := fill * churnUsable / 0.98 // the model is for large devices, which reserve 2 %
@@ -114,7 +114,7 @@ func TestWriteAmplificationFollowsTheModel(t *testing.T) {
 }
 
 func TestAHalfFullDeviceTakesABurstWithoutDefragmentation(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	c := newChurn(t, churnUsable/2, 0)
 	c.overwrite(2)
 	work(t, c.e)

@@ -261,6 +261,7 @@ func TestANodeAtItsRecordLimitRejectsOnlyNewRecords(t *testing.T) {
 }
 
 func TestAnIndexFileIsLoadedWholeOrNotAtAllAndThenDeleted(t *testing.T) {
+	testmark.Slow(t)
 	dir, rng := t.TempDir(), rand.New(rand.NewPCG(3, 4))
 	files := faulty.NewDir()
 	var progress atomic.Int64
@@ -386,7 +387,6 @@ var indexHistories = []struct {
 }
 
 func TestTheIndexStaysSmallAsItAges(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	for _, h := range indexHistories {
 		h.records, h.deviceBytes = 10_000, 8e9
 		if got := h.bytesPerRecord(t); got > h.maxBytes {

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"testing"
 
-	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/internal/slab"
@@ -247,7 +246,6 @@ func (m *model) checkScan(p int, want int64) {
 }
 
 func TestEngineBehavesLikeAMap(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	f := func(seed, keys uint64, steps int, parts ...int) {
 		t.Helper()
 		m := &model{

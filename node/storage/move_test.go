@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/disk"
 	"headroom/node/disk/faulty"
@@ -48,9 +49,7 @@ func checkLiveBytes(t *testing.T, e *Engine) {
 // TestCrashWhilePartitionsMoveLosesNothingFlushed runs the script of the crash sweep between the steps of the moves, and
 // crashes before the operations on the devices and the directory.
 func TestCrashWhilePartitionsMoveLosesNothingFlushed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for seed := range uint64(*crashOps / 125) {
 		devices := &rack{dir: faulty.NewDir()}
 		for range 2 + seed%2 {

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/hack/virtualtime"
 	"headroom/node/cluster"
 	"headroom/node/disk"
@@ -73,6 +74,7 @@ func checkCache(t *testing.T, c *readCache) {
 }
 
 func TestAReadThroughTheCacheEqualsAReadWithoutIt(t *testing.T) {
+	testmark.Slow(t)
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { compareCachedReads(t, seed) })
 	}
@@ -184,6 +186,7 @@ func TestACachedBodyIsNotServedForALaterUseOfItsBlock(t *testing.T) {
 }
 
 func TestOnlyRepeatedClientReadsFillTheCache(t *testing.T) {
+	testmark.Slow(t)
 	const hot, records = 100, 2000
 	e := open(t, cachedConfig(4<<20, 128<<10))
 	loadRecords(t, e, records)
@@ -227,6 +230,7 @@ func TestNewHotKeysReplaceOldOnes(t *testing.T) {
 
 // The load is YCSB-B. An ideal cache would know the hottest records in advance, and have no overhead and no writes.
 func TestACacheOfFivePercentIsCloseToAnIdealOne(t *testing.T) {
+	testmark.Slow(t)
 	const records, operations, exponent = 20_000, 100_000, 0.99
 	e := open(t, cachedConfig(2*records*1100, records*1000/20))
 	loadRecords(t, e, records)

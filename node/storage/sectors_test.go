@@ -26,7 +26,7 @@ func (c *countingReads) ReadAt(p []byte, off int64) error {
 // TestDefragmentationReadsTheSectorsThatItNeeds overwrites four fifths of the
 // records of a device in place of which others come, and lets it defragment.
 func TestDefragmentationReadsTheSectorsThatItNeeds(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	const blocks, size, keep = 64, 1 << 20, 5
 	f := func(length int, durableBelow bool) {
 		t.Helper()

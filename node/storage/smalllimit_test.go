@@ -4,11 +4,13 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/record"
 )
 
 func TestASmallNamespaceHoldsAsManyRecordsAsInRelease06(t *testing.T) {
+	testmark.Slow(t)
 	for _, perPartition := range []int64{512, 768, 1024, 2048} {
 		limit := perPartition * cluster.Partitions
 		e := open(t, Config{MemoryLimit: limit})

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/disk"
 	"headroom/node/disk/faulty"
@@ -160,9 +161,7 @@ func TestAnAddedDeviceGetsItsShareOfPartitions(t *testing.T) {
 // The opening that adds a device may end at any of its operations, and again
 // while it is repeated: nothing is lost, and nothing comes back.
 func TestCrashesWhileADeviceIsAddedLoseNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	whole := faulty.New(nil)
 	first := loaded(t, 2, false)
 	first.add()

@@ -59,7 +59,6 @@ func digestOf(t testing.TB, n int64) record.Digest {
 }
 
 func TestRecordOf100BytesTakesAtMost165(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	const n = 120_000
 	e := open(t, Config{})
 	body := body100(t)
@@ -94,7 +93,7 @@ func TestEmptyEngineMapsNothing(t *testing.T) {
 }
 
 func TestFreedSpaceIsUsedForOtherSizes(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	e := open(t, Config{})
 	body := make([]byte, record.MaxSize)
 	for round, size := range []int{500, 5000, 70_000, 900, record.MaxSize} {

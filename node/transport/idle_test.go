@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"headroom/hack/testmark"
 )
 
 // dialEcho returns both ends of a client connection to a node that echoes. drained runs in the node's Handler.
@@ -72,6 +74,7 @@ func TestAnIdleClientReceivesALateResponse(t *testing.T) {
 }
 
 func TestFramesSurviveIdleChecksAtAnyMoment(t *testing.T) {
+	testmark.Slow(t)
 	overBoth(t, func(t *testing.T, p Protocol) {
 		k := newCaller()
 		client, node := dialEcho(t, p, k, nil)

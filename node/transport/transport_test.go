@@ -14,6 +14,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/transport/certs"
 	"headroom/node/wire"
@@ -409,6 +410,7 @@ func sendWait(ctx context.Context, c *Conn, frame []byte) error {
 }
 
 func TestASlowReaderCausesBackpressureWithBoundedMemory(t *testing.T) {
+	testmark.Slow(t)
 	overBoth(t, testASlowReaderCausesBackpressureWithBoundedMemory)
 }
 
@@ -455,6 +457,7 @@ func testASlowReaderCausesBackpressureWithBoundedMemory(t *testing.T, p Protocol
 }
 
 func TestAReplyIsQueuedOrTheConnectionCloses(t *testing.T) {
+	testmark.Slow(t)
 	overBoth(t, testAReplyIsQueuedOrTheConnectionCloses)
 }
 
@@ -496,6 +499,7 @@ func testAReplyIsQueuedOrTheConnectionCloses(t *testing.T, p Protocol) {
 }
 
 func TestReadingPausesWhileAPeerReadsNoReplies(t *testing.T) {
+	testmark.Slow(t)
 	overBoth(t, testReadingPausesWhileAPeerReadsNoReplies)
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/quic-go/quic-go/testutils/simnet"
 
+	"headroom/hack/testmark"
 	"headroom/hack/virtualtime"
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/watchdog"
@@ -78,6 +79,7 @@ func (p *pair) lose(to *Endpoint, size int) {
 var threePackets = strings.Repeat("x", 4000)
 
 func TestAConnectionIsReplacedWhenThePathMTUFalls(t *testing.T) {
+	testmark.Slow(t)
 	limits := map[connPurpose]time.Duration{{ClassClient, 0}: 2500 * time.Millisecond, {ClassBulk, 0}: 1500 * time.Millisecond,
 		{ClassReplication, 0}: 1500 * time.Millisecond, {ClassReplication, 1}: 1500 * time.Millisecond}
 	for why, limit := range limits {
@@ -322,9 +324,7 @@ func TestAnOlderPeerIsNeitherSentKeepalivesNorMonitored(t *testing.T) {
 
 // A proxy that stops forwarding still acknowledges TCP segments, so the kernel notices nothing.
 func TestATCPConnectionThatHangsIsClosed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	dir := devDir(t, 1)
 	e, k := listen(t, nodeConfig(t, dir, 1, echo())), newCaller()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

@@ -48,7 +48,7 @@ const (
 	KindBatchReply Kind = 76
 	KindScan       Kind = 77 // Scan -> KindScanReply
 	KindScanReply  Kind = 78
-	KindAdmin      Kind = 79 // a text command, see node/server/admin.go -> KindAdminReply, JSON
+	KindAdmin      Kind = 79 // a text command, see node/internal/daemon/admin.go -> KindAdminReply, JSON
 	KindAdminReply Kind = 80
 	KindRemoved    Kind = 95 // a text that names the members; a removed node responds to a Hello with it
 )

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/explain"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
@@ -22,9 +23,7 @@ func hasWarning(p *planfile.Plan, text string) bool {
 }
 
 func TestLargerShardsRemedyTheProcessLimit(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	sets := []string{"catalog.types=r7g.16xlarge", "store.max-shard-size=150MB", "max-nodes=20"}
 	p, err := MakePlan(t.Context(), shippedInput(t, typicalRequirements, "valkey", sets...))
@@ -102,6 +101,7 @@ func TestLimitsOfManagedNodesAreReported(t *testing.T) {
 }
 
 func TestACountOfOneHasASingularNoun(t *testing.T) {
+	testmark.Slow(t)
 	p := mustMake(t, shippedInput(t, typicalRequirements, "valkey", "catalog.types=r7g.4xlarge", "connections=1"))
 	got := p.ProbabilityConditions + describeShare(1, 2, "keys") + describeShare(1, 0, "reads a second") + describeShare(2, 0, "keys")
 	for _, want := range []string{" 1 connection per server", "1 key,", "1 read a second", "2 keys"} {

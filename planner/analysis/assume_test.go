@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
@@ -40,9 +41,7 @@ func planWithCatalogs(t *testing.T, text string, sets ...string) *planfile.Plan 
 }
 
 func TestWearOfRentedDevicesIsReportedButNotLimited(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	const twoTypes = "catalog.types=i4i.2xlarge,i3en.2xlarge" // with 1,875 and 5,000 GB of flash
 	unlimited := planWithCatalogs(t, twoBillionRecords, twoTypes).Best()
@@ -75,9 +74,7 @@ func TestWearOfRentedDevicesIsReportedButNotLimited(t *testing.T) {
 }
 
 func TestTooExpensiveCandidatesAreSkipped(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	p := planWithCatalogs(t, twoBillionRecords, "redundancy.replication-factor=2,3")
 	dear := 0
 	for i := range p.Candidates {
@@ -94,9 +91,7 @@ func TestTooExpensiveCandidatesAreSkipped(t *testing.T) {
 }
 
 func TestWearOfOwnDevicesCanBeTheBottleneck(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	nodes := func(change func(*catalog.MachineType), sets ...string) int {
 		t.Helper()
 		machines := testCatalog(t)[:1]
@@ -116,6 +111,7 @@ func TestWearOfOwnDevicesCanBeTheBottleneck(t *testing.T) {
 // TestLiftingAnAssumptionSavesTheReportedNodes lifts each limit that is said to cost nodes,
 // and plans again.
 func TestLiftingAnAssumptionSavesTheReportedNodes(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	lift := map[string]string{"limits.memory": "100%", "limits.memory-reserve": "0B", "limits.device-iops": "100%", "limits.device-bandwidth": "100%",
 		"limits.cpu": "100%", "limits.network": "100%", "probability": "50%"}
@@ -149,9 +145,7 @@ func TestLiftingAnAssumptionSavesTheReportedNodes(t *testing.T) {
 }
 
 func TestThePlanReportsTheNodesAddedByUncertainCPUCosts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	q := randomCase{text: twoBillionRecords, typeNames: testCatalog(t)[:1], sets: []string{"storage=dram", "records=1M", "value-size=100B", "reads=12M/s", "writes=0/s"}}
 	a := q.plan(t).Assumptions
 	i := slices.IndexFunc(a, func(a planfile.Assumption) bool { return a.Input == "model.cpu" })
@@ -161,9 +155,7 @@ func TestThePlanReportsTheNodesAddedByUncertainCPUCosts(t *testing.T) {
 }
 
 func TestRecommendingAnUncheckedTypeAddsAWarning(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	machines := testCatalog(t)[:2]
 	machines[0].Confidence = catalog.Uncertain
 	p := randomCase{text: twoBillionRecords, typeNames: machines, sets: []string{"records=100M"}}.plan(t)
@@ -177,9 +169,7 @@ func TestRecommendingAnUncheckedTypeAddsAWarning(t *testing.T) {
 }
 
 func TestNodePriceFollowsOnDemandReservedOrSpotPricing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for price, want := range map[string]float64{"on-demand": 0.686, "reserved-1y": 0.4158, "reserved-3y": 0.2764, "spot": 0.2966} {
 		p := planWithCatalogs(t, twoBillionRecords, "catalog.types=i4i.2xlarge", "catalog.price="+price)
 		if got := *p.Best().USDPerHour / float64(p.Best().Nodes); math.Abs(got-want) > 1e-4 ||

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/planner/model"
 	"headroom/planner/plan"
@@ -37,6 +38,7 @@ func wantDollars(t *testing.T, what string, got, want float64) {
 //	clients      300,000/s x 2,267 B x 2/3 remote = 453.4 MB/s = 1,109,703 GiB x $0.02 = $22,194
 //	machines     12 x $0.686 x 730 h = $6,009
 func TestTheBillOfThreeZonesMatchesTheHandCalculation(t *testing.T) {
+	testmark.Slow(t)
 	p := planWithCatalogs(t, threeZones, "catalog.types=i4i.2xlarge", "records=1.8G")
 	best := p.Best()
 	if best.Nodes != 12 {
@@ -61,9 +63,7 @@ func TestTheBillOfThreeZonesMatchesTheHandCalculation(t *testing.T) {
 }
 
 func TestTrafficCostDependsOnTheProviderAndClusterLayout(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	f := func(replication, clients, xdr float64, sets ...string) *planfile.Plan {
 		t.Helper()
 		p := planWithCatalogs(t, threeZones, append([]string{"catalog.types=i4i.4xlarge"}, sets...)...)
@@ -103,6 +103,7 @@ func TestTrafficCostDependsOnTheProviderAndClusterLayout(t *testing.T) {
 }
 
 func TestCandidatesRankByTheirTotal(t *testing.T) {
+	testmark.Slow(t)
 	p := planWithCatalogs(t, threeZones, "catalog.types=i4g.2xlarge,L64s_v4")
 	a, b := &p.Candidates[0], &p.Candidates[1]
 	if a.Type != "L64s_v4" || a.Cost.Machines <= b.Cost.Machines || a.Cost.USDPerMonth >= b.Cost.USDPerMonth {
@@ -111,6 +112,7 @@ func TestCandidatesRankByTheirTotal(t *testing.T) {
 }
 
 func TestTheBudgetCoversTheWholeBill(t *testing.T) {
+	testmark.Slow(t)
 	r := parse(t, threeZones+"catalog: {types: [i4i.2xlarge]}\nbudget-usd-per-hour: 20\n") // the machines cost $8.23
 	p, err := MakePlan(t.Context(), plan.Input{Requirements: r, Shapes: sharedShapes})
 	if err != nil {
@@ -128,6 +130,7 @@ func TestTheBudgetCoversTheWholeBill(t *testing.T) {
 }
 
 func TestASmallCacheGetsSmallMachines(t *testing.T) {
+	testmark.Slow(t)
 	p := planWithCatalogs(t, "version: 1\nnamespaces: [{name: r, records: 2M, value-size: 1kB, reads: 5k/s, writes: 1k/s}]\n",
 		"catalog.files=aws", "today.servers=2", "today.type=r6g.large")
 	if best := p.Best(); best.Nodes != 3 || best.Cost.USDPerMonth > 221 {
@@ -136,9 +139,7 @@ func TestASmallCacheGetsSmallMachines(t *testing.T) {
 }
 
 func TestNetworkDisksAreProvisionedForTheLoad(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	const archive = "version: 1\nnamespaces: [{name: a, storage: flash, records: 20M, value-size: 10kB, reads: 500/s, writes: 100/s}]\n"
 	quiet := planWithCatalogs(t, archive, "catalog.types=r7g.large").Best()
 	// Of three nodes, two hold a whole replica of 202 GB after a failure. That is 65 % of 290 GiB.
@@ -183,9 +184,7 @@ func TestAHyperthreadDoesLessThanACore(t *testing.T) {
 
 // Each row of the trade-off table is what a plan for that redundancy recommends.
 func TestTradeOffsAgreeWithSeparatePlans(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for _, kind := range []string{"i4i.4xlarge", "r7g.16xlarge+gp3"} {
 		p := planWithCatalogs(t, threeZones, "catalog.types="+kind)
 		if len(p.TradeOffs) != 5 || !p.TradeOffs[3].Chosen || !slices.Equal(p.TradeOffs[0].MissedRequirements, []string{"fail-zones"}) {
@@ -203,9 +202,7 @@ func TestTradeOffsAgreeWithSeparatePlans(t *testing.T) {
 
 // Skipping expensive candidates loses neither the cheapest cluster nor the smallest.
 func TestSearchingTheWholeCatalogMatchesSearchingItsParts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	const load = "version: 1\nnamespaces: [{name: a, storage: flash, records: 300M, value-size: 1kB, reads: 30k/s, writes: 10k/s}]\ndraws: 200\nmax-nodes: 24\n"
 	best := func(p *planfile.Plan) (usd float64, nodes int) {

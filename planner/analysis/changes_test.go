@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/planner/explain"
 	"headroom/planner/model"
@@ -69,6 +70,7 @@ func TestChangesNamesEachDifference(t *testing.T) {
 // A cluster that is sufficient is itself an option without changes, so the recommendation never needs one, and never
 // costs more. Only a cluster that fails without margins is insufficient.
 func TestASufficientClusterIsNeverChanged(t *testing.T) {
+	testmark.Slow(t)
 	forRandomWorkloads(t, 45, func(t *testing.T, store string, sets []string) {
 		p := mustRecommend(t, marketInput(t, store, sets...))
 		best, today := &p.Options[0], p.Option(planfile.OptionCurrent)
@@ -89,6 +91,7 @@ func TestASufficientClusterIsNeverChanged(t *testing.T) {
 }
 
 func TestACheaperOptionThatNeedsAChangeIsListed(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	f := func(change planfile.Change, note, store, cluster string, sets ...string) *planfile.Plan {
 		t.Helper()
@@ -133,6 +136,7 @@ func TestALatencyTargetRulesOutSlowDevicesWithoutMeasurements(t *testing.T) {
 }
 
 func TestAFullCacheMeetsTheRequirements(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	f := func(want planfile.Outcome, store, cluster string, sets ...string) {
 		t.Helper()
@@ -159,6 +163,7 @@ func TestAFullCacheMeetsTheRequirements(t *testing.T) {
 }
 
 func TestDefaultRequirementsNeverMarkTheCurrentClusterInsufficient(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	f := func(want planfile.Outcome, cluster string, sets ...string) {
 		t.Helper()
@@ -177,6 +182,7 @@ func TestDefaultRequirementsNeverMarkTheCurrentClusterInsufficient(t *testing.T)
 }
 
 func TestAManagedClusterGetsAManagedRecommendationOnItsOwnCloud(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	f := func(store, cluster, service, remark string, sets ...string) *planfile.Plan {
 		t.Helper()
@@ -254,6 +260,7 @@ func TestEachRowNamesItsChangesFromToday(t *testing.T) {
 }
 
 func TestTheBillDecidesBetweenClusterModeAndDataTiering(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	f := func(cluster string, wantTiering bool, sets ...string) *planfile.Plan {
 		t.Helper()

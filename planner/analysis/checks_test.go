@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/explain"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
@@ -102,6 +103,7 @@ func todaySettings(settings string) (list []string) {
 }
 
 func TestEachCheckAtItsThresholds(t *testing.T) {
+	testmark.Slow(t)
 	for _, c := range checkChanges {
 		x := checkedRedis(t, todaySettings(c.settings)...)
 		var got []string
@@ -133,6 +135,7 @@ func TestTheReportedLimitIsTheSoonestReachedOrTheMostUtilized(t *testing.T) {
 }
 
 func TestTheVerdictFollowsFromTheChecks(t *testing.T) {
+	testmark.Slow(t)
 	for seed := range uint64(60) {
 		rng := rand.New(rand.NewPCG(seed, 60))
 		var settings []string

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
@@ -109,6 +110,7 @@ func TestTodaysCPUUseCountsForwardingOnce(t *testing.T) {
 }
 
 func TestTheFlagsOfClusterClientsGiveTheirRow(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	rng, rows := rand.New(rand.NewPCG(1, 127)), 0
 	for range 6 {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/explain"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
@@ -41,6 +42,7 @@ func otherCompression(p *planfile.Plan) *planfile.PlanOption {
 func isCompressed(p *planfile.Plan) bool { return strings.Contains(p.NodeConfig, "compression: true") }
 
 func TestCompressionIsChosenIfItLowersTheBill(t *testing.T) {
+	testmark.Slow(t)
 	plain, p := recommendWith(t), recommendWith(t, "dictionary-ratio=2")
 	if isCompressed(plain) || otherCompression(plain) != nil {
 		t.Errorf("a plan without a ratio has compression: %+v", plain.Options)
@@ -59,9 +61,7 @@ func TestCompressionIsChosenIfItLowersTheBill(t *testing.T) {
 }
 
 func TestCompressionIsNotChosenIfCPUIsTheBottleneck(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	busy := []string{"records=1M", "value-size=4kB", "reads=500k/s", "writes=500k/s", "catalog.types=m7g.large", "dictionary-ratio=2"}
 	p, forced := recommendWith(t, busy...), recommendWith(t, append(busy, "compression=dictionary")...)
 	if isCompressed(p) || otherCompression(p) != nil || forced.Best().Nodes <= p.Best().Nodes {
@@ -70,6 +70,7 @@ func TestCompressionIsNotChosenIfCPUIsTheBottleneck(t *testing.T) {
 }
 
 func TestTheCurrentClusterIsAssumedCompressedOnlyIfItWasNotObserved(t *testing.T) {
+	testmark.Slow(t)
 	today := []string{"today.servers=8", "today.type=r7g.4xlarge", "dictionary-ratio=2"}
 	p := recommendWith(t, append(today, "today.store=headroom", "today.watched=30s")...)
 	if p.Option(planfile.OptionCurrent).Obstacle.Outcome != planfile.BelowMargin || !isCompressed(p) ||

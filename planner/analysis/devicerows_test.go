@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
@@ -35,6 +36,7 @@ func planWithDeviceRows(t *testing.T, sets ...string) *planfile.Plan {
 }
 
 func TestEachCellIsThePlanForItsDeviceTypeAndRedundancy(t *testing.T) {
+	testmark.Slow(t)
 	levels := [][]string{{"redundancy.replication-factor=2"}, {"redundancy.replication-factor=3", "redundancy.fail-servers=2"},
 		{"redundancy.replication-factor=2", "redundancy.zones=3", "redundancy.fail-zones=1"}}
 	storage := map[string]string{"memory": "storage=dram", "local flash": "storage=flash", "network disk": "storage=flash"}
@@ -96,6 +98,7 @@ func checkFewestServers(t *testing.T, in plan.Input, got *planfile.PricedCluster
 }
 
 func TestTheFrontierKeepsTheStatedStorage(t *testing.T) {
+	testmark.Slow(t)
 	p := planWithDeviceRows(t, "storage=dram")
 	frontier, onFlash := p.Frontier(), p.DeviceRows[1].Clusters[0]
 	if cheapest := frontier[len(frontier)-1]; *cheapest.USDPerMonth <= *onFlash.USDPerMonth {
@@ -114,6 +117,7 @@ func TestACellAboveTheBudgetIsMarked(t *testing.T) {
 }
 
 func TestAnUnusualRedundancyHasItsOwnColumn(t *testing.T) {
+	testmark.Slow(t)
 	cells := planWithDeviceRows(t, "redundancy.fail-servers=0").DeviceRows[0].Clusters
 	if len(cells) != 4 || !cells[0].IsRequiredLevel {
 		t.Errorf("cells %+v, want the required level before the three usual ones", cells)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/explain"
 	"headroom/planner/model"
 	"headroom/planner/plan"
@@ -16,6 +17,7 @@ import (
 
 // In random plans, the terms of every utilization must add up to the value that the search used.
 func TestThePrintedCalculationMatchesEachUtilization(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	seen := map[string]bool{}
 	for seed := range uint64(2 * numRandomCases) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/planner/explain"
 	"headroom/planner/plan"
@@ -15,9 +16,7 @@ import (
 
 // A plan of hundreds of nodes reports the candidates that it skipped.
 func TestLargeExpensiveClustersGetOnlyALowerBound(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	p := randomCase{text: flashRequirements, sets: []string{"a.records=30G", "max-nodes=900", "draws=100"}, typeNames: withExpensiveTwin(testCatalog(t)[:1])}.plan(t)
 	if p.Best() == nil || p.Best().Nodes <= plan.MaxExactSearchNodes {
 		t.Fatalf("answer of %d nodes at most", plan.MaxExactSearchNodes)
@@ -57,9 +56,7 @@ func TestUnpricedTypesDoNotHidePricedOnes(t *testing.T) {
 
 // A budget that covers the recommended cluster does not change the recommendation.
 func TestABudgetThatIsEnoughChangesNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	q := randomCase{text: flashRequirements, sets: []string{"a.records=30G", "max-nodes=256"}, typeNames: testCatalog(t)[:1]}
 	free := q.plan(t).Best()
 	if free == nil || free.Nodes <= plan.MaxExactSearchNodes {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/workloads/display"
 )
@@ -22,9 +23,7 @@ redundancy: {replication-factor: 2, fail-nodes: 1}
 
 // TestEachQuarterOfGrowthMatchesASeparatePlan plans for every quarter anew.
 func TestEachQuarterOfGrowthMatchesASeparatePlan(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	machines := testCatalog(t)[:1]
 	p := randomCase{text: growingRequirements, typeNames: machines}.plan(t)
 	if len(p.Growth) != numQuarters {
@@ -52,6 +51,7 @@ func TestEachQuarterOfGrowthMatchesASeparatePlan(t *testing.T) {
 }
 
 func TestAGrowthStepMayChangeTheTypeOrBeInfeasible(t *testing.T) {
+	testmark.Slow(t)
 	small, large := testCatalog(t)[0], testCatalog(t)[0]
 	small.Name, large.Name = "small", "large"
 	large.RAMBytes, large.USDPerHour = 16*small.RAMBytes, 4 // four times the price for more than 16 times the capacity

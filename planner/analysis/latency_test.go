@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/explain"
 	"headroom/planner/model"
 	"headroom/planner/plan"
@@ -83,6 +84,7 @@ func TestStatedRoundTripsRuleOutATargetWithoutAModel(t *testing.T) {
 }
 
 func TestTheProbabilityIncludesTheModelsError(t *testing.T) {
+	testmark.Slow(t)
 	f := func(e model.RelativeErrors, says string, sets ...string) int {
 		t.Helper()
 		m := measuredModel()
@@ -125,6 +127,7 @@ func nodesForTarget(t *testing.T, m *model.Model, us float64) (nodes int, isUnde
 }
 
 func TestMovingATargetWithinTheMeasuredIntervalKeepsTheCount(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	for seed := range uint64(10) {
 		// The curve is flat but for its noise. With an odd seed, it then rises clearly.
@@ -160,6 +163,7 @@ func TestMovingATargetWithinTheMeasuredIntervalKeepsTheCount(t *testing.T) {
 }
 
 func TestATargetIsUndecidedExactlyIfTheRangeInTheTableExceedsIt(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	seen := map[bool]bool{}
 	for seed := range uint64(8) {
@@ -188,9 +192,7 @@ func TestATargetIsUndecidedExactlyIfTheRangeInTheTableExceedsIt(t *testing.T) {
 }
 
 func TestCPUDependsOnClientsAndLoad(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for _, name := range registry.Names() {
 		m := openStore(t, name).Defaults()
 		planWith := func(sets ...string) *planfile.Plan {

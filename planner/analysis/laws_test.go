@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
@@ -147,9 +148,7 @@ func percentilesOf(pl *plan.Planner, c *plan.Candidate, nodes int) (list [2][mod
 }
 
 func TestDemandingMoreNeverSavesNodesOrLatency(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	forEveryStore(t, 1, func(t *testing.T, rng *rand.Rand, q trial) bool {
 		pl, candidates := q.search(t)
@@ -174,9 +173,7 @@ func TestDemandingMoreNeverSavesNodesOrLatency(t *testing.T) {
 }
 
 func TestTheSeedDoesNotChangeTheRecommendation(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	forEveryStore(t, 2, func(t *testing.T, rng *rand.Rand, q trial) bool {
 		_, a := q.search(t)
@@ -189,9 +186,7 @@ func TestTheSeedDoesNotChangeTheRecommendation(t *testing.T) {
 }
 
 func TestARecommendationMeetsEveryTargetInEveryState(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	forEveryStore(t, 3, func(t *testing.T, _ *rand.Rand, q trial) bool {
 		pl, candidates := q.search(t)

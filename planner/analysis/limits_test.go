@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
@@ -99,6 +100,7 @@ func TestIOThreadsRaiseTheRateUntilTheMainThreadIsBusy(t *testing.T) {
 }
 
 func TestAHotKeyNeedsThreadsRatherThanShards(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	hot := []string{"reads=300k/s", "hot-key-share=50%"}
 	if p := planOn(t, "valkey", "c7g.4xlarge", hot...); p.Best() != nil || !strings.Contains(fmt.Sprint(p.Remedies), "store.io-threads") {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/planner/model"
 	"headroom/planner/plan"
@@ -239,9 +240,7 @@ func TestOnlyEqualCostsPreferNewerProcessors(t *testing.T) {
 
 // The search skips most types. It must still find what evaluating every type on its own finds.
 func TestTheSearchSkipsNoCheaperCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	for seed := range uint64(3) {
 		rng := rand.New(rand.NewPCG(seed, 22))

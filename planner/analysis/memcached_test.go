@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/analysis"
 	"headroom/planner/model"
 	"headroom/planner/plan"
@@ -69,6 +70,7 @@ func TestMemcachedsConfigurationIsACommandLine(t *testing.T) {
 }
 
 func TestRequirementsThatMemcachedCannotMeetAreNamed(t *testing.T) {
+	testmark.Slow(t)
 	for set, want := range map[string]string{
 		"redundancy.replication-factor=2": "set redundancy.replication-factor=1",
 		"storage=flash":                   "cannot use devices",

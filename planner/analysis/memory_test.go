@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
@@ -61,6 +62,7 @@ func TestMemoryBudgetIsSizedForThePeak(t *testing.T) {
 }
 
 func TestMemoryBudgetAddsUpAndCoversEveryMeasurement(t *testing.T) {
+	testmark.Slow(t)
 	for seed := range uint64(100) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		size := func() float64 { return float64(rng.Int64N(1 << (20 + rng.IntN(15)))) }

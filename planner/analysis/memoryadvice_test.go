@@ -6,10 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/plan"
 )
 
 func TestNoLimitIsAdvisedBelowTheUnevictablePartOrAboveTheMachine(t *testing.T) {
+	testmark.Slow(t)
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 3))
 		size := func() float64 { return float64(rng.Int64N(1 << (24 + rng.IntN(10)))) }

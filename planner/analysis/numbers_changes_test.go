@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/analysis"
 	"headroom/planner/catalog"
 	"headroom/planner/plan"
@@ -69,6 +70,7 @@ func TestARemedyComparesRealPlacementsNotLowerBounds(t *testing.T) {
 }
 
 func TestEachStepOfAReplacementHasItsCapacityAndPrice(t *testing.T) {
+	testmark.Slow(t)
 	in := memoryBound(t, 60e6, "redundancy.replication-factor=[3, 2, 4]")
 	in.Types = append(in.Types, holding("large", 80e6, 2))
 	replace := func(from int, to string) (*planfile.Replacement, error) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/planfile"
 )
 
@@ -28,6 +29,7 @@ func resourceOf(t *testing.T, p *planfile.Plan, key string) planfile.ResourceHea
 }
 
 func TestAStoreThatCannotServeTheApplicationIsNotRecommended(t *testing.T) {
+	testmark.Slow(t)
 	for features, serving := range map[string]string{"hashes": "headroom valkey redis aerospike", "scripts,sorted-sets": "valkey redis",
 		"eviction": "headroom valkey redis", "modules": "redis", "field-ttls": "valkey", "udfs": "aerospike"} {
 		for _, name := range []string{"headroom", "valkey", "redis", "aerospike"} {
@@ -41,6 +43,7 @@ func TestAStoreThatCannotServeTheApplicationIsNotRecommended(t *testing.T) {
 }
 
 func TestShardingRestrictionsLimitTheLayout(t *testing.T) {
+	testmark.Slow(t)
 	large := []string{"records=100M", "store.max-shard-size=5GB"}
 	if p := observedPlan(t, "redis", large...); p.Best().Sharding.Shards < 3 {
 		t.Errorf("want a cluster: %s", p.Summary)

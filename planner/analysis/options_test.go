@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/planner/explain"
 	"headroom/planner/model"
@@ -83,6 +84,7 @@ func forRandomWorkloads(t *testing.T, count uint64, check func(t *testing.T, sto
 func overhead(o *planfile.PlanOption) float64 { return 30 * float64(o.Servers) }
 
 func TestTheOrderOfOptionsAgreesWithTheRecommendation(t *testing.T) {
+	testmark.Slow(t)
 	forRandomWorkloads(t, 60, func(t *testing.T, store string, sets []string) {
 		p := mustRecommend(t, marketInput(t, store, sets...))
 		best, because := &p.Options[0], explain.NewAnswer(p, explain.Terminal).Because
@@ -138,6 +140,7 @@ func checkOrderRemark(t *testing.T, p *planfile.Plan) {
 }
 
 func TestARecommendedClusterIsKeptOnceItRuns(t *testing.T) {
+	testmark.Slow(t)
 	forRandomWorkloads(t, 24, func(t *testing.T, store string, sets []string) {
 		sets = append(sets, "today.usd-per-hour=0", "storage=dram")
 		first := mustMake(t, marketInput(t, store, sets...)).Options[0]
@@ -150,9 +153,7 @@ func TestARecommendedClusterIsKeptOnceItRuns(t *testing.T) {
 }
 
 func TestReplanningWithAnOptionsFlagsReproducesItsCost(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	forRandomWorkloads(t, 12, func(t *testing.T, store string, sets []string) {
 		sets = append(sets, "today.usd-per-hour=0")
 		for _, o := range mustRecommend(t, marketInput(t, store, sets...)).Options {
@@ -173,9 +174,7 @@ func TestReplanningWithAnOptionsFlagsReproducesItsCost(t *testing.T) {
 }
 
 func TestADiscountNeitherRaisesTheBillNorChangesTheCloud(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	forRandomWorkloads(t, 18, func(t *testing.T, store string, sets []string) {
 		onDemand := mustRecommend(t, marketInput(t, store, sets...)).Best()
 		for _, price := range []string{"reserved-1y", "reserved-3y"} {
@@ -194,6 +193,7 @@ func TestADiscountNeitherRaisesTheBillNorChangesTheCloud(t *testing.T) {
 }
 
 func TestTheCrossZoneTrafficPriceDoesNotChangeTheRecommendedMachines(t *testing.T) {
+	testmark.Slow(t)
 	forRandomWorkloads(t, 12, func(t *testing.T, store string, sets []string) {
 		at := func(price string) *planfile.Candidate {
 			traffic := []string{"catalog.provider=aws", "traffic.cross-zone-usd-per-gb=" + price}
@@ -206,6 +206,7 @@ func TestTheCrossZoneTrafficPriceDoesNotChangeTheRecommendedMachines(t *testing.
 }
 
 func TestTheCurrentClusterIsKeptOrRejectedWithAReason(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	f := func(keep bool, want planfile.Outcome, sets ...string) *planfile.Plan {
 		t.Helper()
@@ -247,6 +248,7 @@ func TestTheCurrentClusterIsKeptOrRejectedWithAReason(t *testing.T) {
 }
 
 func TestFlashIsRecommendedOnlyIfThePlannerMayChooseTheStorage(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	f := func(store string, want planfile.Change, sets ...string) {
 		t.Helper()

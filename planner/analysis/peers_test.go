@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/planner/plan"
 )
@@ -77,9 +78,7 @@ func documentedPeerAnswers(t *testing.T) (answers []string) {
 // The published answers bound the planner's. On the same machines, Headroom needs at least as many nodes, because it
 // keeps spare capacity for a rebuild, but at most twice as many. With a free choice of machines, it costs no more.
 func TestPlansAreCloseToThoseOfOtherPlanners(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	documented := documentedPeerAnswers(t)
 	for i, p := range peerCases {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/planner/model"
 	"headroom/planner/plan"
@@ -239,9 +240,7 @@ func TestAnInfeasiblePlanIsNotAnError(t *testing.T) {
 
 // Whatever the answer is, a harder question never has a smaller one.
 func TestHarderRequirementsNeverNeedFewerNodes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	f := func(base []string, harder ...string) {
 		t.Helper()
@@ -301,9 +300,7 @@ func TestBiggerMachinesNeverNeedMoreNodes(t *testing.T) {
 }
 
 func TestScalingEverythingScalesTheNodes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	const noRebuildTarget = "targets.rebuild=0s" // the load of a rebuild does not grow with the cluster
 	a := cachedPlan(t, flashRequirements, noRebuildTarget)
 	for _, k := range []int{2, 4} {
@@ -349,9 +346,7 @@ func TestUncertaintyNeverSavesNodesAndShowsInTheSensitivities(t *testing.T) {
 }
 
 func TestEdgeCasesGetARecommendationOrAReason(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	f := func(feasible bool, reason string, sets ...string) {
 		t.Helper()
 		p := cachedPlan(t, flashRequirements, sets...)
@@ -506,9 +501,7 @@ func TestThePlanFixesTheMigrationRateWhateverItsTargets(t *testing.T) {
 }
 
 func TestXDRNeedsNodeAndLinkBandwidth(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	busy := []string{"writes=500k/s", "value-size=2KiB"}
 	a, b := cachedPlan(t, smallRequirements, busy...), cachedPlan(t, smallRequirements, append(busy, "xdr.targets=3")...)
 	if x, y := fewestNodesOf(a, "cores"), fewestNodesOf(b, "cores"); y <= x || y == math.MaxInt {

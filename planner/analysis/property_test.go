@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/planner/model"
 	"headroom/planner/plan"
@@ -127,9 +128,7 @@ const numRandomCases = 15 // with a dozen harder ones each; 5 s on one core
 // is, more data, more load, more failures, less time or less of a resource
 // never need fewer nodes of any type, and nothing is NaN.
 func TestTighteningRandomRequirementsNeverSavesNodes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	answered := 0
 	for seed := range uint64(numRandomCases) {
@@ -160,9 +159,7 @@ func TestTighteningRandomRequirementsNeverSavesNodes(t *testing.T) {
 
 // TestMoreResourcesPerMachineNeverNeedMoreNodes asks the same of machines at random.
 func TestMoreResourcesPerMachineNeverNeedMoreNodes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	for seed := range uint64(numRandomCases) {
 		rng := rand.New(rand.NewPCG(seed, 7))
@@ -192,9 +189,7 @@ func TestMoreResourcesPerMachineNeverNeedMoreNodes(t *testing.T) {
 // TestTheSuggestedUpgradeSavesTheReportedNodes gives each machine, or the requirements, what
 // the plan says would save nodes, and plans again.
 func TestTheSuggestedUpgradeSavesTheReportedNodes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	tried := map[string]int{}
 	for seed := range uint64(3 * numRandomCases) {
@@ -248,9 +243,7 @@ func TestTheSuggestedUpgradeSavesTheReportedNodes(t *testing.T) {
 // Doubling the records and rates may need fewer than twice the nodes, because the spares for failures do not double.
 // Rounding and uneven placement move the count by a few percent.
 func TestTwiceTheDataAndLoadNeedTwiceTheNodes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	compared := 0
 	for seed := range uint64(numRandomCases) {

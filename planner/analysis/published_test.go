@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/planner/plan"
 	"headroom/planner/store/registry"
@@ -169,9 +170,7 @@ func writeSources(w *strings.Builder, list []replayed) {
 // The test bounds only the errors of fitted results, because costs that are tuned until a result passes are fitted to it.
 // The comparison with the page makes any change to the other errors visible.
 func TestPublishedBenchmarks(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	var page strings.Builder
 	page.WriteString("| results | cases | predicted maximum | within 1.5 times | beyond 2 times | default limits, highest | above 0.8 |\n")

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/planner/explain"
 	"headroom/planner/plan"
@@ -21,6 +22,7 @@ func describePurchase(a planfile.Recommendation) string {
 
 // Each restriction leaves a part of the options, so it cannot reveal a better one.
 func TestNarrowingTheSearchNeverFindsACheaperComparableOption(t *testing.T) {
+	testmark.Slow(t)
 	forRandomWorkloads(t, 18, func(t *testing.T, store string, sets []string) {
 		in := marketInput(t, store, sets...)
 		k := rankOptions(t.Context(), in)
@@ -76,6 +78,7 @@ func TestNarrowingTheSearchNeverFindsACheaperComparableOption(t *testing.T) {
 }
 
 func TestAHigherOverheadNeverRaisesTheServerCount(t *testing.T) {
+	testmark.Slow(t)
 	reductions := 0
 	forRandomWorkloads(t, 36, func(t *testing.T, store string, sets []string) {
 		var previous *planfile.PlanOption
@@ -167,6 +170,7 @@ func TestAnUnknownLicenseFeeIsNotZero(t *testing.T) {
 }
 
 func TestACheaperClusterIsPreferredToOneWithFewerServers(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	sets := []string{"records=500M", "value-size=1kB", "reads=100k/s", "writes=20k/s"}
 	got := planRunning(t, "redis@7.1", "2xcache.r6g.4xlarge", sets...).Options[0]
@@ -177,6 +181,7 @@ func TestACheaperClusterIsPreferredToOneWithFewerServers(t *testing.T) {
 }
 
 func TestOnlyAStatedMarginRaisesTheBill(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	f := func(key, store, cluster string, sets ...string) {
 		t.Helper()
@@ -211,6 +216,7 @@ func TestOnlyAStatedMarginRaisesTheBill(t *testing.T) {
 }
 
 func TestTheRecommendationKeepsAManagedClusterManaged(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	managed := func(store, cluster string, sets ...string) {
 		t.Helper()
@@ -265,6 +271,7 @@ func TestANoteSaysWhenTrafficIsMostOfAPrice(t *testing.T) {
 }
 
 func TestTheSafeChoicePrecedesAMoreExpensiveRow(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	p := planRunning(t, "valkey", "2xcache.r6g.large", "value-size=1000B", "reads=5k/s", "writes=500/s", "records=8M", "growth-per-month=10%")
 	var kinds []planfile.OptionKind
@@ -277,6 +284,7 @@ func TestTheSafeChoicePrecedesAMoreExpensiveRow(t *testing.T) {
 }
 
 func TestAKeptClusterShowsEachRisk(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	for cluster, isSingle := range map[string]bool{"2xcache.r6g.large": false, "1xcache.r6g.large": true} {
 		p := planRunning(t, "redis@7.1", cluster, "value-size=1000B", "reads=5k/s", "writes=500/s", "records=8400k")
@@ -301,6 +309,7 @@ func TestAKeptClusterShowsEachRisk(t *testing.T) {
 }
 
 func TestWaivingAMarginNeverRaisesTheBill(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	for _, cluster := range []string{"1xr6g.large", "1xcache.r6g.large", "2xr6g.large"} {
 		p := planRunning(t, "redis@7.1", cluster, "value-size=1000B", "reads=5k/s", "writes=500/s", "records=9M")

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/explain"
 	"headroom/planner/planfile"
 )
@@ -80,6 +81,7 @@ func randomRunningCluster(rng *rand.Rand) (store string, sets []string) {
 }
 
 func TestEveryReasonQuotesAFigureBeyondItsLimit(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	seen := map[string]bool{}
 	for seed := range uint64(40) {

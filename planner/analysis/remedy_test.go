@@ -7,12 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/planner/plan"
 	"headroom/planner/requirements"
 )
 
 func TestInfeasibleRequirementsGetTheCheapestRemedy(t *testing.T) {
+	testmark.Slow(t)
 	f := func(want string, sets ...string) {
 		t.Helper()
 		p := cachedPlan(t, flashRequirements, sets...)
@@ -42,9 +44,7 @@ func TestInfeasibleRequirementsGetTheCheapestRemedy(t *testing.T) {
 
 // TestApplyingASuggestedRemedyMakesThePlanFeasible makes the changes that plans name, and plans again.
 func TestApplyingASuggestedRemedyMakesThePlanFeasible(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	tried := 0
 	for seed := range uint64(3 * numRandomCases) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/explain"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
@@ -14,6 +15,7 @@ import (
 // TestAMixedClusterHasTheCapacityOfItsWeakerType compares each step with clusters of one
 // type that have as many nodes.
 func TestAMixedClusterHasTheCapacityOfItsWeakerType(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	r := parse(t, flashRequirements)
 	in := plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes}

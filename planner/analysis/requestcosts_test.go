@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/explain"
 	"headroom/planner/model"
 	"headroom/planner/plan"
@@ -81,6 +82,7 @@ func TestServiceThreadsGiveThePublishedGains(t *testing.T) {
 }
 
 func TestSurvivingReplicasShareTheReads(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	f := func(store string, copies int, readFrom, failures string, want float64) {
 		t.Helper()

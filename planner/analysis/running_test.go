@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/explain"
 	"headroom/planner/model"
 	"headroom/planner/plan"
@@ -39,6 +40,7 @@ func wantOnScreen(t *testing.T, p *planfile.Plan, text string, want bool) {
 }
 
 func TestAStatedUseAboveThePlannedDataIsReported(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	f := func(want bool, sets ...string) {
 		t.Helper()
@@ -51,6 +53,7 @@ func TestAStatedUseAboveThePlannedDataIsReported(t *testing.T) {
 }
 
 func TestShardsAndReplicasAreInferredFromTheCurrentServerCount(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	f := func(cluster string, shards, copies int) {
 		t.Helper()
@@ -74,6 +77,7 @@ func TestShardsAndReplicasAreInferredFromTheCurrentServerCount(t *testing.T) {
 }
 
 func TestASettingIsCreditedOnlyWithItsOwnSaving(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	sets := append([]string{"reads=20k/s", "catalog.types=cache.r6g.large"}, inThreeZones...)
 	p := planOutline(t, "valkey", "2xcache.r7g.2xlarge", 2e9, sets...)
@@ -84,6 +88,7 @@ func TestASettingIsCreditedOnlyWithItsOwnSaving(t *testing.T) {
 }
 
 func TestACacheThatCannotHoldItsDataIsExplained(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	sets := append([]string{"today.shards=1", "store.maxmemory-policy=allkeys-lru"}, inThreeZones...)
 	wantOnScreen(t, planOutline(t, "redis", "3xcache.r5.xlarge", 21e9, sets...), "set today.evicting=true", true)
@@ -96,6 +101,7 @@ func TestACacheThatCannotHoldItsDataIsExplained(t *testing.T) {
 }
 
 func TestASmallSavingDoesNotReplaceTodaysServers(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	f := func(want, cluster string, data float64, sets ...string) {
 		t.Helper()
@@ -110,6 +116,7 @@ func TestASmallSavingDoesNotReplaceTodaysServers(t *testing.T) {
 }
 
 func TestValkeyIsListedAsAnAlternativeToARedisCluster(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	p := planOutline(t, "redis", "12xcache.m5.2xlarge", 100e9, "today.shards=6")
 	isValkey := func(o planfile.PlanOption) bool { return o.Obstacle.Change == planfile.OtherServer }
@@ -119,11 +126,13 @@ func TestValkeyIsListedAsAnAlternativeToARedisCluster(t *testing.T) {
 }
 
 func TestLongerKeysAreNotOfferedAsASaving(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	wantOnScreen(t, planOutline(t, "redis", "2xcache.m5.large", 3e9), "key-bytes=100", false)
 }
 
 func TestAnUnpricedCurrentClusterPromptsForItsPriceNotItsType(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	p := planOutline(t, "redis", "2xStandard_C6", 3e9)
 	wantOnScreen(t, p, "today.type", false)
@@ -131,6 +140,7 @@ func TestAnUnpricedCurrentClusterPromptsForItsPriceNotItsType(t *testing.T) {
 }
 
 func TestTheClusterLastsForTheReportedMonths(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	sets := []string{"growth-per-month=2%,5%,12%", "catalog.types=cache.r7g.large"}
 	p := planOutline(t, "valkey", "2xcache.r7g.large", 4e9, sets...)
@@ -148,6 +158,7 @@ func TestTheClusterLastsForTheReportedMonths(t *testing.T) {
 }
 
 func TestAPlanThatReliesOnEvictionConfiguresIt(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	f := func(policy string, isFull bool, sets ...string) {
 		t.Helper()

@@ -6,11 +6,13 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/explain"
 	"headroom/planner/planfile"
 )
 
 func TestASingleServerIsNotKeptIfRedundancyCostsLess(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	for seed := range uint64(16) {
 		rng := rand.New(rand.NewPCG(seed, 110))

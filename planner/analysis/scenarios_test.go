@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/planner/model"
 	"headroom/planner/plan"
@@ -23,9 +24,7 @@ catalog: {types: [r6g.large, r6g.xlarge, r7g.xlarge, m7g.2xlarge, r6gd.2xlarge]}
 `
 
 func TestEveryScenarioMatchesASeparatePlan(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	answerTo := func(sets ...string) (plan.Input, *planfile.Plan) {
 		t.Helper()
@@ -66,9 +65,7 @@ func TestEveryScenarioMatchesASeparatePlan(t *testing.T) {
 }
 
 func TestScenariosStayOnTheCloudOfThePlan(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	answerTo := func(sets ...string) (plan.Input, *planfile.Plan) {
 		t.Helper()
@@ -108,9 +105,7 @@ func TestScenariosStayOnTheCloudOfThePlan(t *testing.T) {
 
 // BestByPrice abandons candidates that Search evaluates.
 func TestBestByPriceIsTheRecommendationOfSearch(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	for _, name := range []string{"fraud", "sessions", "carts"} {
 		planner := func(price catalog.PriceType) *plan.Planner {

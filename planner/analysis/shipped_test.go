@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/planner/plan"
 )
@@ -26,9 +27,7 @@ func atLeastOrUnknown(a, b float64) bool { return a >= b || math.IsNaN(a) && mat
 // a bigger machine never needs more servers than a smaller one, and twice the
 // data never needs fewer of any.
 func TestBiggerCatalogMachinesOrLessDataNeverNeedMoreServers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	machines, err := catalog.Load(catalog.DefaultNames())
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/model"
 	"headroom/planner/plan"
@@ -12,9 +13,7 @@ import (
 )
 
 func TestCapacityAfterFailureIsTheHighestFeasibleLoad(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	planFor := func(reads float64) (plan.Input, *planfile.Plan) {
 		t.Helper()
 		r, err := requirements.Parse("needs.yaml", fmt.Appendf(nil, `version: 1

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
@@ -209,9 +210,7 @@ func TestTheCurrentClusterReportsSpareCapacityAndMonthsUntilFull(t *testing.T) {
 // TestRandomPlansForOtherStoresSerializeAndSurviveTheirFailures checks that every plan can be written, and that every
 // recommended placement survives its failures.
 func TestRandomPlansForOtherStoresSerializeAndSurviveTheirFailures(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	rng, feasible := rand.New(rand.NewPCG(38, 1)), 0
 	oneOf := func(list ...string) string { return list[rng.IntN(len(list))] }
 	for range *storeCases {

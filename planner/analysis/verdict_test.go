@@ -7,12 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/explain"
 	"headroom/planner/planfile"
 )
 
 // Today's servers are nearly free, so only the verdict can keep them from ranking first.
 func TestAClusterThatWasNotCheckedIsNeverRecommended(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	seen := map[string]bool{}
 	for seed := range uint64(120) {
@@ -67,6 +69,7 @@ func TestTheReasonNamesTheEvidenceThatDecided(t *testing.T) {
 }
 
 func TestAStoredPlanGivesTheReasonsOfItsRanking(t *testing.T) {
+	testmark.Slow(t)
 	forRandomWorkloads(t, 18, checkStoredReasons)
 }
 

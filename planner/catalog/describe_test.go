@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"headroom/hack/testmark"
 	"headroom/node/disk/profile"
 	"headroom/workloads/expect"
 )
@@ -80,6 +81,7 @@ func TestSpellingsOfAServer(t *testing.T) {
 }
 
 func TestTheOrderAndTheSeparatorsOfFactsDoNotMatter(t *testing.T) {
+	testmark.Slow(t)
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		facts := strings.Split(ServerExample, ", ")

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/fit"
 	"headroom/planner/model"
@@ -165,9 +166,7 @@ func made(t *testing.T, cfg fit.Config) (*model.Model, *fit.Report) {
 }
 
 func TestADeviceReadCostsMoreAtLightLoad(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	root := campaign(t, 0)
 	for i, rate := range []float64{1000, 3000, 15_000} {
 		s := synthetic{
@@ -230,9 +229,7 @@ func TestWritesThatOnlyTheMasterCommitsSplitNoPipeline(t *testing.T) {
 }
 
 func TestRunsThatContradictOneAnotherAreRefused(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	root := campaign(t, 0.02)
 	odd := synthetic{id: "odd", nodes: 3, reads: 2000, write: 100, value: 100, dear: 20, closed: true}
 	odd.save(t, root)
@@ -373,9 +370,7 @@ func TestOnlyARebuildThatNothingLimitedIsAMeasurement(t *testing.T) {
 }
 
 func TestFitNamesTheRunsThatIdentifyEveryCPUCost(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	root := t.TempDir()
 	idle := synthetic{id: "idle", nodes: 3, reads: 100, write: 10, value: 100}
 	idle.save(t, root)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/analysis"
 	"headroom/planner/catalog"
@@ -66,6 +67,7 @@ func cpuError(t *testing.T, e *plan.Evaluator, dir string) float64 {
 }
 
 func TestRecordedProbesPredictOtherClientsAndLoads(t *testing.T) {
+	testmark.Slow(t)
 	for _, store := range []string{"headroom", "valkey"} {
 		m, _ := made(t, fit.Config{Runs: []string{filepath.Join("testdata", store, "probes")}, Type: "recorded"})
 		if m.UsesDefault("read_cpu_us", "write_cpu_us", "batch_cpu_us") || m.BatchCPU.P50 < 4*m.ReadCPU.P50 {

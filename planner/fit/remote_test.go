@@ -5,12 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/fit"
 	"headroom/planner/model"
 )
 
 func TestATargetGivesTheSameCPUCostsAsLocalNodes(t *testing.T) {
+	testmark.Slow(t)
 	costs := func(flags map[string]string, change func(*result.Summary)) string {
 		t.Helper()
 		root := t.TempDir()
@@ -51,9 +53,7 @@ func TestRunsAgainstAnUnknownStoreAreNotFitted(t *testing.T) {
 func pipelinedRead(m *model.Model) float64 { return m.ReadCPU.P50 + m.BatchCPU.P50/32 }
 
 func TestEachStoreGetsAModelOfItsOwn(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	root := t.TempDir()
 	servers := map[string]result.Server{
 		"valkey":    {Product: "valkey", Version: "9.1.0", Cores: 1, Settings: map[string]string{"replication-factor": "3"}},

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
 )
@@ -180,6 +181,7 @@ func randomTestCluster(t *testing.T, r *rand.Rand) (f *fixture, nodes int, setRa
 }
 
 func TestAPlanOfTheTestClusterContainsEveryMeasuredPoint(t *testing.T) {
+	testmark.Slow(t)
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 72))
 		f, nodes, setRate := randomTestCluster(t, r)
@@ -208,6 +210,7 @@ func TestAPlanOfTheTestClusterContainsEveryMeasuredPoint(t *testing.T) {
 }
 
 func TestANoisyCurveDoesNotMisleadTheSearch(t *testing.T) {
+	testmark.Slow(t)
 	limited := 0
 	for seed := range uint64(20) {
 		r := rand.New(rand.NewPCG(seed, 73))

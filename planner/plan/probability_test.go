@@ -3,6 +3,7 @@ package plan
 import (
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/requirements"
 )
 
@@ -24,6 +25,7 @@ func examplePlanner(t *testing.T, name string, sets ...string) *Planner {
 }
 
 func TestRejectingCandidatesEarlyDoesNotChangeWhichAreFeasible(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	pl := examplePlanner(t, "fraud", "draws=400", "catalog.types=r6gd.2xlarge")
 	c := pl.Candidates()[0]
@@ -46,6 +48,7 @@ func TestRejectingCandidatesEarlyDoesNotChangeWhichAreFeasible(t *testing.T) {
 }
 
 func TestAFailedSearchReportsAnExactProbability(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	pl := examplePlanner(t, "fraud", "draws=150", "catalog.types=r6gd.large", "max-nodes=44")
 	c := pl.Candidates()[0]

@@ -39,10 +39,7 @@ type simScenario struct {
 }
 
 func TestReliabilityAgreesWithSimulation(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	common := []simScenario{
 		{name: "quick replacement", downtime: 600},
 		{name: "slow replacement", downtime: 20_000},

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/loadgen/rounds"
 	"headroom/planner/explain"
@@ -15,9 +16,7 @@ import (
 )
 
 func TestADisturbedLatencyDoesNotRuleOutEveryCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	const by = result.ByOtherProcess
 	for _, c := range []struct {
 		name            string
@@ -65,9 +64,7 @@ func TestADisturbedLatencyDoesNotRuleOutEveryCluster(t *testing.T) {
 }
 
 func TestOnlyADisturbanceOfTheBottleneckMovesTheAnswer(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	f := func(namespace string, disturbed timingSet, moves bool) {
 		t.Helper()
 		cfg := config(t)
@@ -112,9 +109,7 @@ func TestADeviceIsDisturbedByItsOwnSlicesOnly(t *testing.T) {
 }
 
 func TestAnImpreciseCPUTimeIsNamedOnlyIfItAddsServers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	const boundByCPU, boundByMemory = "records: 1M, reads: 300k/s", "records: 40M, value-size: 1KiB, reads: 1k/s"
 	f := func(namespace string, spread float64, disturbed timingSet, want bool) {
 		t.Helper()
@@ -148,9 +143,7 @@ func TestAnImpreciseCPUTimeIsNamedOnlyIfItAddsServers(t *testing.T) {
 }
 
 func TestAClusterThatWouldJustCopeIsNotTheCheaperAnswer(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	cfg := config(t)
 	cfg.Type, cfg.Devices = "i4i.xlarge", []string{"dram"}
 	j := plannedJob(t, cfg, fitted(t), "- {name: a, records: 1M, reads: 1000k/s, writes: 10k/s}\ncatalog: {types: [i4i.xlarge]}\n"+
@@ -166,9 +159,7 @@ func TestAClusterThatWouldJustCopeIsNotTheCheaperAnswer(t *testing.T) {
 }
 
 func TestAPoorFitOfTheBytesOnABusyMachineMovesTheAnswer(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	cfg, m := config(t), fitted(t)
 	cfg.Type, cfg.Devices = "i4i.xlarge", []string{"dram"}
 	m.Errors.Bytes = 0.3

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/hack/virtualtime"
 	"headroom/loadgen/experiment"
 	"headroom/loadgen/host"
@@ -251,6 +252,7 @@ func TestTheModelGetsTheMeasuredLatencies(t *testing.T) {
 
 // Each load has three slices, as in a quick job. Their tails share the level of the run, and scatter around it.
 func TestTheRangeOfAPredictedP99CoversASecondRun(t *testing.T) {
+	testmark.Slow(t)
 	const pairs = 400
 	rng, inside := rand.New(rand.NewPCG(1, 123)), 0
 	for range pairs {
@@ -420,6 +422,7 @@ func TestCommandsThatAreNotMeasuredAreNoted(t *testing.T) {
 }
 
 func TestOnlyThePlannedWorkloadIsMeasuredWithCompression(t *testing.T) {
+	testmark.Slow(t)
 	f := func(name, keys, want string) {
 		t.Helper()
 		j := roundJob(t, name, 4)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/analysis"
 	"headroom/planner/fit"
@@ -47,6 +48,7 @@ func purchases(p *planfile.Plan) (list []string) {
 }
 
 func TestARowIsADistinctPurchaseOfItsDeviceType(t *testing.T) {
+	testmark.Slow(t)
 	m, _, err := fit.FitModel(fit.Config{Devices: []string{"nvme", "sata-ssd", "hdd", "cloud-network"}, Type: defaultTypeName})
 	if err != nil {
 		t.Fatal(err)
@@ -79,6 +81,7 @@ func TestAMeasuredDiskCannotRefuteTheRatesOfAProvisionedOne(t *testing.T) {
 }
 
 func TestEveryDeviceTypeIsARowOfTheOptions(t *testing.T) {
+	testmark.Slow(t)
 	j := plannedJob(t, config(t, "dram", "emulated:cloud-network@1", "emulated:nvme@1"), fitted(t),
 		"- {name: a, records: 100M, value-size: 1KiB, reads: 5k/s}\ncatalog: {types: [i4i.xlarge, r7g.xlarge]}")
 	p := j.recommended.plan
@@ -108,6 +111,7 @@ func TestEveryDeviceTypeIsARowOfTheOptions(t *testing.T) {
 }
 
 func TestTodaysClusterIsOneRowAndIsKeptIfNothingBeatsIt(t *testing.T) {
+	testmark.Slow(t)
 	f := func(store, types, today string, keep bool) {
 		t.Helper()
 		cfg := config(t)
@@ -171,6 +175,7 @@ func TestSizeRecommendsWhatPlanDoesWithTheSameCosts(t *testing.T) {
 
 // The measured machine is then the only server of the user's own that can be checked.
 func TestSizeDoesNotKeepOwnServersOfUnknownSize(t *testing.T) {
+	testmark.Slow(t)
 	cfg := config(t)
 	cfg.Store = "redis"
 	needs := "- {name: a, records: 6M, value-size: 1kB, reads: 1k/s}\ntoday: {store: redis, type: ours, usd-per-hour: 1, servers: 2}"

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/plan"
 	"headroom/workloads/exit"
 )
@@ -29,6 +30,7 @@ func TestPlanningProblemsAreFoundBeforeAnyMeasurement(t *testing.T) {
 }
 
 func TestALoadIsNotRejectedBeforeItsCostIsMeasured(t *testing.T) {
+	testmark.Slow(t)
 	for _, device := range []string{"dram", "file"} {
 		cfg := config(t, device)
 		cfg.Requirements = parse(t, "- {name: a, insert-rate: 1M/s, ttl: 1s, reads: 900M/s}\ntargets: {rebuild: 1s}\nmax-nodes: 4")

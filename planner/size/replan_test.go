@@ -38,10 +38,7 @@ func (v *fakeVerifier) RaiseCosts(m *model.Model) (*model.Model, []planfile.Cost
 }
 
 func TestAHigherCostIsPlannedWith(t *testing.T) {
-	testmark.SkipUnderRace(t)
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	f := func(v *fakeVerifier, plans int, note string) {
 		t.Helper()
 		cfg := config(t)

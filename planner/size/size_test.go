@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/analysis"
 	"headroom/planner/fit"
@@ -64,6 +65,7 @@ func config(t *testing.T, devices ...string) Config {
 }
 
 func TestBadInputIsRejectedBeforeAnyMeasurement(t *testing.T) {
+	testmark.Slow(t)
 	dir := t.TempDir()
 	data := filepath.Join(dir, "node1.device")
 	for _, file := range []string{data, filepath.Join(dir, planfile.PlanFile)} {
@@ -103,6 +105,7 @@ func TestBadInputIsRejectedBeforeAnyMeasurement(t *testing.T) {
 }
 
 func TestOnlyCompletedStepsWithTheSameInputsAreReused(t *testing.T) {
+	testmark.Slow(t)
 	cfg := config(t, "dram")
 	run := func(inputOfB, interruptAt string) (ran string) {
 		t.Helper()
@@ -198,9 +201,7 @@ func fitted(t *testing.T) *model.Model {
 }
 
 func TestMeasurementsDecideTheComparison(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	cfg := config(t, "dram", "emulated:nvme@1", "emulated:cloud-network@1")
 	cfg.Requirements, cfg.USDPerHour, cfg.LinkSpeed = parse(t, "- {name: a, records: 100M, value-size: 1KiB, reads: 20k/s, writes: 1k/s}"), 0.01, 10e9
 	if err := cfg.Requirements.Set("catalog.types=i4i.*", "redundancy.replication-factor=2,3", "draws=200"); err != nil {

@@ -7,12 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
 )
 
 func TestADisturbedDeviceBenchmarkDoesNotLimitCatalogTypes(t *testing.T) {
+	testmark.Slow(t)
 	cfg := config(t, "file")
 	cfg.Requirements = parse(t, "- {name: a, storage: flash, records: 10M, reads: 20k/s}\ncatalog: {types: [i4i.xlarge]}\ndraws: 100")
 	j, err := prepareJob(t.Context(), cfg)

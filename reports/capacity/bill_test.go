@@ -5,12 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/analysis"
 	"headroom/planner/plan"
 	"headroom/planner/requirements"
 )
 
 func TestTheReportShowsTheWholeBill(t *testing.T) {
+	testmark.Slow(t)
 	r, err := requirements.Parse("zones.yaml", []byte(`version: 1
 namespaces: [{name: a, storage: flash, records: 1.8G, value-size: 2kB, reads: 200k/s, writes: 100k/s, growth-per-month: 2}]
 redundancy: {zones: 3, fail-zones: 1}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/planfile"
 	"headroom/reports/page"
 	"headroom/workloads/display"
@@ -178,6 +179,7 @@ func TestOtherFilesAreRefused(t *testing.T) {
 // TestEveryFigureOfAPlanHasLabelsApart: those of the example, and of a plan with
 // many states, types and inputs of long names; render looks at the labels.
 func TestEveryFigureOfAPlanHasLabelsApart(t *testing.T) {
+	testmark.Slow(t)
 	p := load(t)
 	var names []string
 	for _, f := range Document(p).Figures() {

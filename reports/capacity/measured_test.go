@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/planfile"
 	"headroom/reports/internal/reporttest"
@@ -139,6 +140,7 @@ func TestAPredictedLatencyIsABoundIfALoadUpToThePlannedOneIs(t *testing.T) {
 }
 
 func TestTheMeasuredDriveIsNamedWithTheLimitsOfItsLatency(t *testing.T) {
+	testmark.Slow(t)
 	f := func(d result.Device, name, caveat string) {
 		t.Helper()
 		p := sizingWithDeviceRows(t, "big")

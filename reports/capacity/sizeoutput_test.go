@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/planfile"
 	"headroom/reports/page"
@@ -37,6 +38,7 @@ func disturbedSizing(t *testing.T) *ReportInput {
 }
 
 func TestADisturbanceRaisesTheAlarmOnlyIfTheAnswerMoves(t *testing.T) {
+	testmark.Slow(t)
 	p, seven := disturbedSizing(t), optionOf("big", 7)
 	f := func(planned, best, worst *planfile.PlanOption, want string) {
 		t.Helper()

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/reports/sample"
 )
@@ -57,6 +58,7 @@ func numbersOf(t reflect.Type, path string) (list []string) {
 
 // Every number of run.json must be listed in configFieldPatterns, or be recomputed in one of the sample runs.
 func TestNoNumberOfRunJSONIsForgotten(t *testing.T) {
+	testmark.Slow(t)
 	seen := map[string]bool{}
 	for _, dir := range []string{writeCompleteRun(t), writeMergedRun(t)} {
 		r, err := Check(dir)
@@ -114,6 +116,7 @@ var inputFields = regexp.MustCompile(`^(duration_s|offered_ops_per_s|faults\[0\]
 // The test changes each number of run.json by 0.3 %, or by 1 if it is an integer. Check must report
 // each change under the name of that field.
 func TestEveryNumberTamperedWithIsFound(t *testing.T) {
+	testmark.Slow(t)
 	for _, dir := range []string{writeCompleteRun(t), writeMergedRun(t)} {
 		path := filepath.Join(dir, "run.json")
 		original, err := os.ReadFile(path)
@@ -192,6 +195,7 @@ func visitNumbers(v any, path string, f func(string, json.Number, func(any))) {
 // TestEveryRawFileTamperedWithIsFound changes the last byte of each raw file,
 // removes it, and adds one.
 func TestEveryRawFileTamperedWithIsFound(t *testing.T) {
+	testmark.Slow(t)
 	for _, dir := range []string{writeCompleteRun(t), writeMergedRun(t)} {
 		run, err := result.Open(dir)
 		if err != nil {
@@ -243,9 +247,7 @@ func writeFile(t *testing.T, path string, text []byte) {
 
 // If a raw file is changed together with its checksum in run.json, the recomputed numbers must differ.
 func TestARawFileChangedWithItsChecksumIsFound(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for file, change := range map[string][2]string{
 		"audit.csv":     {"24.000,200,", "24.000,201,"},
 		"histories.csv": {",103,undecided", ",103,fits"},

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/hlog"
 	"headroom/loadgen/result"
 	"headroom/reports/sample"
@@ -60,9 +61,7 @@ func changeOp(name string, change func(*result.Operation)) func(*result.Summary)
 }
 
 func TestEveryChangedNumberIsFound(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	up := func(v *float64) *float64 {
 		x := *v + 0.01
 		return &x

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/reports/sample"
 )
@@ -29,9 +30,7 @@ func stageFindings(t *testing.T, dir string) (differ string, checked int) {
 }
 
 func TestStagesAreRecomputedFromTheirSamples(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	dir := filepath.Join(t.TempDir(), "run")
 	if err := sample.Write(dir); err != nil {
 		t.Fatal(err)

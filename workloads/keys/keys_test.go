@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+
+	"headroom/hack/testmark"
 )
 
 // fits draws and compares with the exact probabilities by chi-squared; the
@@ -226,6 +228,7 @@ func TestYCSBVectors(t *testing.T) {
 // The shares are measured on YCSB's own generator (loadgen reference): its
 // hottest of 1000 keys gets 3.89 %, the top 1 % 13.1 %, the top 20 % 39.1 %.
 func TestYCSBZipfianIsAsMildAsYCSB(t *testing.T) {
+	testmark.Slow(t)
 	const n, draws = 1000, 2_000_000
 	c, err := New(Spec{Distribution: YCSBZipfian, Records: n})
 	if err != nil {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"headroom/hack/testmark"
 )
 
 // hostile are texts whose cost grows with the square of their length, or worse,
@@ -50,6 +52,7 @@ func TestShapesThatParsersChokeOnAreRefused(t *testing.T) {
 }
 
 func TestWhatPeopleBringIsBelowTheLimits(t *testing.T) {
+	testmark.Slow(t)
 	quantiles := "  - op: read\n    size: 4KiB\n" + lines(1024, "    p%d: 100us\n")
 	text := "version: 1\nservice:\n" + strings.Repeat(quantiles, 64)
 	if _, err := Read("f.yaml", []byte(text), FileKind{"a device profile", 2 << 20}); err != nil {

@@ -1,4 +1,4 @@
-# Written by: go test ./node/server -run RecordAlerts -record-alerts
+# Written by: go test ./node/internal/daemon -run RecordAlerts -record-alerts
 # Nodes were scraped twice. Gauges keep their second value, and counters continue at the measured rate.
 rule_files: [../alerts.yaml]
 evaluation_interval: 2h

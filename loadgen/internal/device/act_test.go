@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/testmark"
 	"headroom/workloads/expect"
 )
 
@@ -149,7 +148,6 @@ func TestWhatACTDoesNotTellIsNoFigure(t *testing.T) {
 // A log of any interval gives the counts between the reports that bound a
 // slice, wherever the log begins.
 func TestSlicesOfAnyLog(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		interval, reports := 1+rng.Int64N(20), 30+rng.IntN(50)

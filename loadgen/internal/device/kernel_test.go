@@ -37,9 +37,7 @@ type loopDevice struct {
 
 func newLoopDevice(t *testing.T, size int64) loopDevice {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	testmark.Slow(t)
 	f, err := os.CreateTemp("/dev/shm", "headroom-test-")
 	if err != nil {
 		t.Skipf("no file for a loop device: %v", err)
@@ -140,7 +138,6 @@ func TestTheACTPatternSyncsEachBlockAndReadsSectors(t *testing.T) {
 const testBlock = EngineBlockBytes / 2
 
 func TestTheEnginePatternMatchesTheEngine(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	loop := newLoopDevice(t, 144<<20)               // a smaller device would need extra syncs to free blocks
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // otherwise the engine's syncs race with its defragmentation
 	buffered := Load{Pattern: PatternEngine, Rate: 1200, ReadShare: 1.0 / 6, RecordBytes: ACTRecordBytes, BlockBytes: testBlock,

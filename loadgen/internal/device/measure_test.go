@@ -102,7 +102,7 @@ var seedsFlag = flag.Int("drives", 12, "the number of random drives to measure")
 
 // The drives are slow, so that few requests fill the time. Each serves at most 500 a second.
 func TestEachRateIsNearTheTruthOrABoundOnItsSide(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	var measured, lower, upper int
 	for seed := range uint64(*seedsFlag) {
 		rng := rand.New(rand.NewPCG(seed, 123))
@@ -178,6 +178,7 @@ func TestAFreshDriveIsMeasuredAfterItSlowsDown(t *testing.T) {
 }
 
 func TestAnUnmetConditionMakesBounds(t *testing.T) {
+	testmark.Slow(t)
 	// f compares the bounds of the reads and writes of small requests. < marks an upper bound, and > a lower bound.
 	f := func(want, reason string, change func(*ProfileConfig, *blankDevice)) *profile.Profile {
 		t.Helper()

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/hack/virtualtime"
 	"headroom/loadgen/devicefile"
 	"headroom/node/disk"
@@ -77,9 +78,7 @@ func wantFailure(t *testing.T, r *Report, cause devicefile.Cause, text string) {
 }
 
 func TestEachDriveFailsForItsOwnReason(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	headroom := func(c *Config) { c.Load.Pattern = PatternEngine }
 	commit := func(c *Config) { c.Load.CommitToDevice = true }
 	type changes []func(*Config)
@@ -210,6 +209,7 @@ func TestAnInterruptedTestDoesNotPass(t *testing.T) {
 
 // No request makes progress while the machine is paused. Only the machine's own measure tells that from a stalled device.
 func TestAPauseOfTheMachineIsNotBlamedOnTheDevice(t *testing.T) {
+	testmark.Slow(t)
 	f := func(pause time.Duration, measured bool, readTime time.Duration, want devicefile.Cause) {
 		virtualtime.Test(t, func(t *testing.T) {
 			from, reported := time.Now().Add(5*time.Second), false
@@ -240,6 +240,7 @@ func TestAPauseOfTheMachineIsNotBlamedOnTheDevice(t *testing.T) {
 }
 
 func TestWritesAreSyncedAndNeverRepeat(t *testing.T) {
+	testmark.Slow(t)
 	f := func(pattern Pattern, syncedWrites bool, wantSyncs int) {
 		virtualtime.Test(t, func(t *testing.T) {
 			var mu sync.Mutex
@@ -273,6 +274,7 @@ func TestWritesAreSyncedAndNeverRepeat(t *testing.T) {
 }
 
 func TestPreparingAHungDeviceEnds(t *testing.T) {
+	testmark.Slow(t)
 	virtualtime.Test(t, func(t *testing.T) {
 		d := emulated(t, "100us", "hang-after: 10ms")
 		errFill := Fill(t.Context(), d, 1, func(string) {})

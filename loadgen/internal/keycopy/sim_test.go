@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"headroom/hack/testmark"
 	"headroom/hack/virtualtime"
 	"headroom/node/timer"
 )
@@ -354,6 +355,7 @@ func migrate(t *testing.T, w *simWorld, r *rand.Rand) (forward, back bool) {
 }
 
 func TestMigrationsUnderFaultsLoseNothing(t *testing.T) {
+	testmark.Slow(t)
 	var forward, back int
 	for seed := range uint64(*seeds) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
@@ -407,6 +409,7 @@ func (c *simCopy) runUntil(during func()) (_ Status, isComplete bool, _ error) {
 }
 
 func TestOnlyAUnitWithANewGenerationIsComparedAgain(t *testing.T) {
+	testmark.Slow(t)
 	type unit struct{ Shard, Database int }
 	f := func(name string, event func(old, to *simCluster), want ...unit) {
 		t.Run(name, func(t *testing.T) {
@@ -467,6 +470,7 @@ func (w *simWorld) every(interval time.Duration, event func()) (stop func()) {
 }
 
 func TestPeriodicFlushesOfOtherKeysLetACopyFinish(t *testing.T) {
+	testmark.Slow(t)
 	f := func(name string, roundTrip time.Duration, isBack bool, job func(old *simCluster)) {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, w *simWorld) {
@@ -526,6 +530,7 @@ func TestEvictionsAreNoClientThatStillWrites(t *testing.T) {
 }
 
 func TestASourceThatLosesKeysStopsTheCopy(t *testing.T) {
+	testmark.Slow(t)
 	for name, event := range map[string]func(*simShard){
 		"restart":          (*simShard).restart,
 		"lagging failover": (*simShard).failOver,
@@ -559,6 +564,7 @@ func TestASourceThatLosesKeysStopsTheCopy(t *testing.T) {
 }
 
 func TestOneKeyThatANodeLosesIsNoticed(t *testing.T) {
+	testmark.Slow(t)
 	for name, lose := range map[string]func(*simCluster, Key){"deletion": (*simCluster).remove, "eviction": (*simCluster).evict} {
 		simulate(t, func(t *testing.T, w *simWorld) {
 			old, to := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
@@ -614,6 +620,7 @@ func TestAWiderWayBackKeepsWhatStayed(t *testing.T) {
 }
 
 func TestTheQuietPeriodOutlastsTheGapsOfAClient(t *testing.T) {
+	testmark.Slow(t)
 	const connected = "addr=10.0.0.7:5000 name=worker idle=0 flags=N db=0 cmd=incr user=default\n" +
 		"addr=10.0.0.8:5000 name= idle=0 flags=N db=0 cmd=info user=default\n" +
 		"addr=10.0.0.9:5000 name=sentinel-1a2b3c4d-cmd idle=0 flags=N db=0 cmd=ping user=default\n"

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"headroom/hack/testmark"
 )
 
 // copyOnce copies one database, or all if it is negative, with Config.Overwrite.
@@ -22,6 +24,7 @@ func copyOnce(t *testing.T, from, to *simCluster, database int) Status {
 }
 
 func TestGoingBackKeepsTheKeysThatAppearMeanwhile(t *testing.T) {
+	testmark.Slow(t)
 	f := func(name string, isNode bool, backDB, jobDB int) {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, w *simWorld) {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/redis"
@@ -26,9 +27,7 @@ type dataServer struct {
 
 // onEachServer runs a test with Redis and with Valkey, as far as they are installed.
 func onEachServer(t *testing.T, test func(t *testing.T, start func() dataServer)) {
-	if testing.Short() {
-		t.Skip("starts a real server: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for _, name := range []string{"redis-server", "valkey-server"} {
 		t.Run(name, func(t *testing.T) {
 			if _, err := exec.LookPath(name); err != nil {

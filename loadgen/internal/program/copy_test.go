@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/redisinfo"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/redis"
@@ -267,6 +268,7 @@ func TestGoingBackKeepsAKeyThatNeverMoved(t *testing.T) {
 }
 
 func TestCopyBetweenNodes(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	from, to := startRedisNode(t, false), startRedisNode(t, false)
 	from.send("set a secret")

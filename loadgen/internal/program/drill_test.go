@@ -24,7 +24,6 @@ type failsAt func(sec float64, op *target.Op) bool
 func wantDrill(t *testing.T, name string, fails failsAt, wantCode int, wantText string, flags ...string) {
 	simulate(t, name, time.Hour, func(ctx context.Context, t *testing.T) {
 		if name != "good" { // the other drills run the same goroutines
-			testmark.SkipUnderRace(t)
 		}
 
 		server := newSimulatedServer(behavior{cost: ms, roundTrip: 9 * ms})
@@ -57,6 +56,7 @@ func downBetween(from, to float64) failsAt {
 }
 
 func TestAFailoverHasALimit(t *testing.T) {
+	testmark.Slow(t)
 	const limit, missed = "--slo=failover=4s", command.ExitTargetMissed
 	failover, late, never := downBetween(2.5, 5.5), downBetween(11, 14), downBetween(0, 0)
 	relapse := func(sec float64, op *target.Op) bool { return failover(sec, op) || late(sec, op) }
@@ -78,6 +78,7 @@ func TestAFailoverHasALimit(t *testing.T) {
 }
 
 func TestAnOutageThatDoesNotEndFailsHoweverFewKeysItAffects(t *testing.T) {
+	testmark.Slow(t)
 	for _, shards := range []uint64{1, 20} {
 		writesOfOneShard := func(sec float64, op *target.Op) bool {
 			return sec > 2.5 && op.Kind == target.Write && op.Key%shards == 0

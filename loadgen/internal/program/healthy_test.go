@@ -26,12 +26,9 @@ var healthyServers = map[string]behavior{
 const healthyKnee = 470
 
 func TestEveryCommandPassesAHealthyServerNineTimesInTen(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	runs := 10
-	if testmark.SkipsExhaustive() {
+	if !testmark.IsExhaustive {
 		runs = 1
 	}
 

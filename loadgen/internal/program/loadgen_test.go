@@ -187,10 +187,7 @@ func TestUsageErrorsExplainTheCorrectUsage(t *testing.T) {
 }
 
 func TestWorkloadsAreListedAndDescribed(t *testing.T) {
-	testmark.SkipUnderRace(t)
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	code, list, _ := runProgram(t.Context(), "workloads")
 	if code != command.ExitOK || !strings.Contains(list, "pull-a-plug") || !strings.Contains(list, "get:95,update:5") {
 		t.Errorf("exit %d:\n%s", code, list)

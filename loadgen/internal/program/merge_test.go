@@ -101,6 +101,7 @@ func shardStages(i int) ([]result.StageSample, *result.Stages) {
 
 // The rows are recomputed from the samples, not averaged.
 func TestAMergedBreakdownUsesTheSamplesOfAllShards(t *testing.T) {
+	testmark.Slow(t)
 	root := t.TempDir()
 	dirs, _, _ := shards(t, root)
 	out := filepath.Join(root, "all")
@@ -227,9 +228,7 @@ func TestOnlyShardsOfOneLoadMerge(t *testing.T) {
 }
 
 func TestShardsRunAndMerge(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel() // it mostly waits for its start, by which even a slow machine must have prepared both shards
 	root := t.TempDir()
 	at := time.Now().Add(20 * time.Second).UTC().Format(time.RFC3339Nano)
@@ -288,10 +287,7 @@ func TestInvalidShardFlagsAreUsageErrors(t *testing.T) {
 
 // A shard's true start is the start on its own clock minus that clock's offset.
 func TestShardsWithMisalignedStartsAreRejected(t *testing.T) {
-	testmark.SkipUnderRace(t)
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	f := func(name string, wantCode int, says string, clock func(i int, s *result.Shard), flags ...string) {
 		t.Helper()
 		root := t.TempDir()

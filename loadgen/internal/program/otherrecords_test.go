@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	nodeserver "headroom/node/server"
 	"headroom/workloads/command"
@@ -40,6 +41,7 @@ func startRedisNodes(t *testing.T, count int) (servers []*server) {
 }
 
 func TestOtherRecordsAreCountedOnAllNodesBehindOneAddress(t *testing.T) {
+	testmark.Slow(t)
 	nodes := startRedisNodes(t, 2)
 	nodes[0].repeat(100, "set other# 1")
 

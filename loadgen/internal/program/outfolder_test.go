@@ -9,12 +9,14 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/workloads/command"
 )
 
 // A script may run twice with the same --out.
 func TestReusingAnOutputFolderKeepsTheEarlierResult(t *testing.T) {
+	testmark.Slow(t)
 	dir := filepath.Join(t.TempDir(), "run")
 	id := func(dir string) string {
 		r, err := result.Open(dir)

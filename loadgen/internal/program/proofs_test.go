@@ -248,7 +248,7 @@ func randomDrill(r *rand.Rand) (s drillScript, flags string) {
 }
 
 func TestNoDrillPassesThatTheServerContradicts(t *testing.T) {
-	testmark.SkipUnderRace(t) // TestAFailoverHasALimit runs the same goroutines
+	testmark.Slow(t)
 	const seeds = uint64(60)
 
 	var good, goodAndPassed int
@@ -322,7 +322,6 @@ func TestAPassedDrillShowsItsProofsAndLeavesNoWitness(t *testing.T) {
 }
 
 func TestAShardThatTheWorkloadOmitsMustRecoverEvenWithoutTheAudit(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	for down, wantCode := range map[time.Duration]int{time.Second: command.ExitOK, 2 * drillLimit: command.ExitTargetMissed} {
 		simulate(t, down.String(), forever, func(ctx context.Context, t *testing.T) {
 			s := newDrilledServer(drillScript{shards: 2, victim: 1, down: down, promotes: true})
@@ -336,7 +335,6 @@ func TestAShardThatTheWorkloadOmitsMustRecoverEvenWithoutTheAudit(t *testing.T) 
 }
 
 func TestAFailoverThatNoOperationCouldTimeIsUndecided(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	f := func(name string, script drillScript, wantCode int, wantText string) {
 		simulate(t, name, forever, func(ctx context.Context, t *testing.T) {
 			s := newDrilledServer(script)
@@ -356,7 +354,6 @@ func TestAFailoverThatNoOperationCouldTimeIsUndecided(t *testing.T) {
 }
 
 func TestALateFailoverWithoutAnOutageIsTimed(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	for limit, wantCode := range map[string]int{"100ms": command.ExitTargetMissed, "220ms": command.ExitOK} {
 		simulate(t, limit, forever, func(ctx context.Context, t *testing.T) {
 			s := newDrilledServer(drillScript{shards: 1, delay: 7 * time.Second, down: 200 * ms, hangs: true, promotes: true})
@@ -368,7 +365,6 @@ func TestALateFailoverWithoutAnOutageIsTimed(t *testing.T) {
 }
 
 func TestADrillThatCannotSeeALossPassesOnlyIfTheAuditIsOff(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	f := func(flags string, rejectsKeys uint64, wantCode int, wantText string) {
 		simulate(t, wantText, forever, func(ctx context.Context, t *testing.T) {
 			s := newDrilledServer(goodFailover)

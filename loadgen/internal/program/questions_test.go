@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/workloads/command"
 	"headroom/workloads/expect"
@@ -223,9 +224,7 @@ func TestCompareFailsACandidateWithErrors(t *testing.T) {
 }
 
 func TestATargetAloneGivesTheMaximumAndTwoLoads(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	s, dir := startRedis(t, "redis", localhost), filepath.Join(t.TempDir(), "survey")
 	code, stdout, stderr := runProgram(t.Context(), "run", "redis://"+s.addr(), "--deadline", "1m", "--out", dir)
 	var doc result.Survey

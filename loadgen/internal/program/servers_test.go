@@ -21,6 +21,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
 	"headroom/node/linux"
@@ -85,9 +86,7 @@ func tempFile(t *testing.T, text string) string {
 // program or the loopback address is missing.
 func (s *server) start(name string, args ...string) *server {
 	s.t.Helper()
-	if testing.Short() {
-		s.t.Skip("starts a real server: run make test FULL=1")
-	}
+	testmark.Slow(s.t)
 	path, err := exec.LookPath(name)
 	if err != nil {
 		if path, err = exec.LookPath("/usr/sbin/" + name); err != nil {

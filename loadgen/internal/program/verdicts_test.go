@@ -69,6 +69,7 @@ func TestEveryCommandIsInTheTableOfServersOrTestsNoServer(t *testing.T) {
 }
 
 func TestEveryCommandGivesTheTrueVerdictOnServersOfKnownBehavior(t *testing.T) {
+	testmark.Slow(t)
 	// These cells cover every server, command and decision.
 	shortCells := []string{
 		"equal/run", "slower/knee", "stalling/merge", "distant and slower/run", "failing/survey", "record destroyed/matrix",
@@ -88,7 +89,6 @@ func TestEveryCommandGivesTheTrueVerdictOnServersOfKnownBehavior(t *testing.T) {
 			}
 			simulate(t, cell, time.Hour, func(ctx context.Context, t *testing.T) {
 				if isExtra {
-					testmark.SkipUnderRace(t)
 				}
 
 				line := c.line
@@ -195,6 +195,7 @@ func executeMatrix(ctx context.Context, t *testing.T, args []string) verdictDocu
 }
 
 func TestAnInterruptedCommandKeepsItsMeasurementsAndDoesNotPass(t *testing.T) {
+	testmark.Slow(t)
 	stopAfter := map[string]time.Duration{"run": 4 * time.Second, "run-connections": 6200 * ms, // in the read-back
 		"knee": 9 * time.Second, "overload": 12 * time.Second, "survey": 20 * time.Second, "compare": 23 * time.Second,
 		"compare-rate": 19500 * ms} // in a continuous run
@@ -218,7 +219,7 @@ func TestAnInterruptedCommandKeepsItsMeasurementsAndDoesNotPass(t *testing.T) {
 }
 
 func TestASurveyFindsTheCapacity(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	simulate(t, "distant", time.Hour, func(ctx context.Context, t *testing.T) {
 		line := "run " + serverURL + smallWorkload
 		doc := decode[result.Survey](t, testServer(ctx, t, line, behavior{cost: 4 * ms, roundTrip: 150 * ms}))
@@ -229,10 +230,7 @@ func TestASurveyFindsTheCapacity(t *testing.T) {
 }
 
 func TestAComparisonThatCouldNotFailDoesNotPass(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	distant, failing := behavior{cost: ms, roundTrip: 150 * ms}, behavior{cost: 2 * ms, rejectsEvery: 1}
 	f := func(name string, b behavior, flags string, want result.Decision, by result.Interference) {
 		simulate(t, name, time.Hour, func(ctx context.Context, t *testing.T) {
@@ -247,10 +245,7 @@ func TestAComparisonThatCouldNotFailDoesNotPass(t *testing.T) {
 }
 
 func TestAComparisonNamesTheMetricThatFails(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	f := func(name string, b behavior, flags, metric string, wantValue float64) {
 		simulate(t, name, time.Hour, func(ctx context.Context, t *testing.T) {
 			doc := decode[result.Comparison](t, testServer(ctx, t, compareLine+" "+flags, b))
@@ -268,7 +263,7 @@ func TestAComparisonNamesTheMetricThatFails(t *testing.T) {
 }
 
 func TestAShortComparisonCannotSetAStallAside(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	simulate(t, "compare", time.Hour, func(ctx context.Context, t *testing.T) {
 		got := testServer(ctx, t, compareLine+" --budget 20s --connections 32", behavior{cost: 2 * ms, stall: 200 * ms})
 		if got.decision == pass {
@@ -278,7 +273,7 @@ func TestAShortComparisonCannotSetAStallAside(t *testing.T) {
 }
 
 func TestALowRateKeepsTheBudget(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	simulate(t, "compare", time.Hour, func(ctx context.Context, t *testing.T) {
 		got := testServer(ctx, t, compareLine+" --set mix=get:50,update:50 --threshold 50% --gate-on p50 --rate 20/s --budget 15s", behavior{cost: 2 * ms})
 		if got.decision != pass || got.SpentSec > 20 {
@@ -288,6 +283,7 @@ func TestALowRateKeepsTheBudget(t *testing.T) {
 }
 
 func TestAServerPassesAComparisonWithItself(t *testing.T) {
+	testmark.Slow(t)
 	simulate(t, "compare", time.Hour, func(ctx context.Context, t *testing.T) {
 		s := newSimulatedServer(behavior{cost: 2 * ms})
 		if got := execute(withServers(ctx, s, s), t, compareLine+" --budget 10s"); got.decision != pass {
@@ -298,7 +294,6 @@ func TestAServerPassesAComparisonWithItself(t *testing.T) {
 
 func TestAnUnchangedServerOnANoisyMachinePassesNineTimesInTen(t *testing.T) {
 	testmark.Exhaustive(t)
-	testmark.SkipUnderRace(t)
 	const runs = 20
 	passed := 0
 	for seed := range uint64(runs) {
@@ -319,7 +314,6 @@ func TestAnUnchangedServerOnANoisyMachinePassesNineTimesInTen(t *testing.T) {
 }
 
 func TestAKneeThatWasNotConfirmedIsUndecided(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	// The burst credit lasts for a probe, but not for a confirmation, and the budget allows no second one.
 	simulate(t, "knee", time.Hour, func(ctx context.Context, t *testing.T) {
 		line := "knee" + serverFlags + " --slo p99=80ms --start 150/s --max 300/s --probe 8s --confirm 30s --budget 66s"
@@ -340,10 +334,7 @@ func TestNoLoadExcusesAnOperationThatNeverSucceeds(t *testing.T) {
 }
 
 func TestAnOverloadWithoutAnSLOSeesARelapse(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	const line = "overload" + serverFlags + " --rate 300/s --under 100% --over 180% --before 5s --over-for 5s --after 15s"
 	for b, want := range map[behavior]result.Decision{
 		{cost: 2 * ms}: pass, {cost: 2 * ms, relapses: true}: fail, {cost: 2 * ms, relapses: true, relapseLatency: 100 * ms}: fail,
@@ -358,7 +349,6 @@ func TestAnOverloadWithoutAnSLOSeesARelapse(t *testing.T) {
 }
 
 func TestAClosedLoopDoesNotPassALatencyLimitThroughStalls(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	f := func(name string, b behavior, want result.Decision) {
 		simulate(t, name, time.Hour, func(ctx context.Context, t *testing.T) {
 			got := testServer(ctx, t, "run"+serverFlags+" --closed 4 --warmup 0s --duration 5s --slo p99=80ms", b)
@@ -373,7 +363,6 @@ func TestAClosedLoopDoesNotPassALatencyLimitThroughStalls(t *testing.T) {
 }
 
 func TestOnlyTheGeneratorsOwnPausesCountAsLag(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	for _, b := range []behavior{{cost: 4 * ms}, {cost: 2 * ms, stall: 200 * ms}, {cost: 2 * ms, pause: 200 * ms}} {
 		for _, c := range verdictColumns[:2] {
 			simulate(t, c.name, time.Hour, func(ctx context.Context, t *testing.T) {
@@ -430,7 +419,7 @@ func TestOneErrorOfARareOperationFailsOnlyAStatedLimit(t *testing.T) {
 }
 
 func TestTheReadBackIsPacedAndCountsOnlyRecordsThatStayUnreadable(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	f := func(name string, b behavior, flags string, unreadable, minRead int64) {
 		simulate(t, name, time.Hour, func(ctx context.Context, t *testing.T) {
 			s := newSimulatedServer(b)
@@ -472,7 +461,7 @@ func TestATargetThatStopsDuringTheReadBackFails(t *testing.T) {
 }
 
 func TestCurvesShowTheKnownBehaviorOfAServer(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	f := func(name string, b behavior, wantErr error, minP99, maxP99 time.Duration) {
 		simulate(t, name, time.Hour, func(ctx context.Context, t *testing.T) {
 			w, err := workloads.Load("ycsb-b")

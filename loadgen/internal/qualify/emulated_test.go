@@ -92,10 +92,7 @@ var typicalDrive = drive{readMS: 6, writeMS: 30, syncMS: 40, msPerMBRead: 70, ms
 	inverseChannels: 1.0 / 16, inverseBurstMB: 1.0 / 12}
 
 func TestASlowerDeviceNeverGetsAHigherRating(t *testing.T) {
-	testmark.SkipUnderRace(t)
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	testmark.Slow(t)
 	lower := 0
 	for seed := range uint64(2) {
 		rng, spec := rand.New(rand.NewPCG(seed, 62)), newSpec(t)

@@ -44,7 +44,6 @@ var aeroCredentials = map[string]string{
 // The credentials are proven with another implementation of bcrypt than the client's,
 // once: the race detector makes a second of each hash, which the client waits for.
 func TestAerospikeCredentialsAreHashes(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	for password, credential := range aeroCredentials {
 		if err := bcrypt.CompareHashAndPassword([]byte(credential), []byte(password)); err != nil {
 			t.Errorf("%q: %v", password, err)
@@ -145,7 +144,7 @@ func toldSoon(t *testing.T, began time.Time, err error, want string) {
 }
 
 func TestAerospikeTakesALogin(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	sec := &aeroSecurity{user: "ada", password: "päss word", ttl: 3600}
 	s := startAeroServer(t, listen(t), sec)
 	dial := func(login string) (target.Target, error) {
@@ -205,7 +204,6 @@ func TestAerospikeTakesALogin(t *testing.T) {
 }
 
 func TestAerospikeLogsInWithARenewedPassword(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	sec := &aeroSecurity{user: "ada", password: "secret", ttl: 3600}
 	s := startAeroServer(t, listen(t), sec)
 	password := address.NewRenewableSecret("secret", func() string {
@@ -249,6 +247,7 @@ func TestAnAerospikeWithoutSecurityLetsALoginIn(t *testing.T) {
 }
 
 func TestAerospikeSpeaksTLS(t *testing.T) {
+	testmark.Slow(t)
 	pair, crt, _ := targettest.SelfSignedCert(t)
 	_, other, _ := targettest.SelfSignedCert(t)
 	secure := startAeroServer(t, listen(t, pair), &aeroSecurity{user: "ada", password: "secret", ttl: 3600})

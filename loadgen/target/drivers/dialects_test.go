@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/address"
 	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/target"
@@ -149,6 +150,7 @@ func TestEveryKindWorksOverTLS(t *testing.T) {
 // While the server reads nothing, the writes exceed the kernel's buffers. The rest must be sent
 // later, although no further operation is submitted.
 func TestWritesBeyondTheSocketBufferArriveOverTLS(t *testing.T) {
+	testmark.Slow(t)
 	pair, crt, _ := targettest.SelfSignedCert(t)
 	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{pair}})
 	if err != nil {

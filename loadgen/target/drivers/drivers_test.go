@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/target"
@@ -61,9 +62,7 @@ func TestEveryKindWorksOnRealServers(t *testing.T) {
 // realServer starts a server of Debian's package on a free port.
 func realServer(t *testing.T, proto string) string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts a real server: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	program := map[string]string{"redis": "redis-server", "memcached": "memcached"}[proto]
 	if _, err := exec.LookPath(program); err != nil {
 		t.Skipf("%s is not installed: apt-get install %s", program, program)

@@ -11,7 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"headroom/node/server"
+	"headroom/hack/testmark"
+	"headroom/node/internal/daemon"
 )
 
 var aofDatabases = []string{"0", "3", "15"}
@@ -50,9 +51,10 @@ func contents(c *conn) (lines []string) {
 }
 
 func TestAnAppendOnlyFileCopiesSeveralDatabases(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	valkey := startValkey(t)
-	n := startCluster(t, 1, func(c *server.Config) { c.RedisMultiPerKey = true })[0]
+	n := startCluster(t, 1, func(c *daemon.Config) { c.RedisMultiPerKey = true })[0]
 	node := dial(t, n.RedisAddr())
 
 	writeHistory(valkey, 1)

@@ -7,16 +7,18 @@ import (
 	"sync"
 	"testing"
 
-	"headroom/node/server"
+	"headroom/hack/testmark"
+	"headroom/node/internal/daemon"
 )
 
 const smallestInFlightLimit = 32 << 20
 
-func smallNode(t *testing.T) *server.Node {
-	return startCluster(t, 1, func(c *server.Config) { c.InFlightLimit = smallestInFlightLimit })[0]
+func smallNode(t *testing.T) *daemon.Node {
+	return startCluster(t, 1, func(c *daemon.Config) { c.InFlightLimit = smallestInFlightLimit })[0]
 }
 
 func TestStalledClientsDoNotFailTheOthers(t *testing.T) {
+	testmark.Slow(t)
 	value := strings.Repeat("x", 500_000)
 	set := fmt.Sprintf("*3\r\n$3\r\nset\r\n$1\r\nk\r\n$%d\r\n%s\r\n", len(value), value)
 	for name, input := range map[string]string{

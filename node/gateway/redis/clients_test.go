@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"headroom/node/client"
+	"headroom/node/internal/daemon"
 	"headroom/node/record"
-	"headroom/node/server"
 )
 
 func TestACommandBeyondALimitHasNoEffect(t *testing.T) {
@@ -45,7 +45,7 @@ func TestOnlyAProbeForAFeatureGetsERR(t *testing.T) {
 	)
 }
 
-func dialSDK(t *testing.T, n *server.Node) *client.Client {
+func dialSDK(t *testing.T, n *daemon.Node) *client.Client {
 	sdk, err := client.Dial(t.Context(), client.Config{Seeds: []string{n.Addr()}, Insecure: true, Timeout: patience, DialTimeout: patience})
 	if err != nil {
 		t.Fatal(err)
@@ -118,7 +118,7 @@ func TestFlushAllKeepsTheRecordsOfOtherClients(t *testing.T) {
 func TestKeysExpireWithMillisecondPrecision(t *testing.T) {
 	t.Parallel()
 	for _, strong := range []bool{false, true} {
-		c := dial(t, startCluster(t, 1, func(c *server.Config) {
+		c := dial(t, startCluster(t, 1, func(c *daemon.Config) {
 			c.Namespaces[0].Strong = strong
 			c.Namespaces[0].ReplicationFactor = 1
 		})[0].RedisAddr())
@@ -138,7 +138,7 @@ func TestOnlyAUserWhoHasLoggedInIsServed(t *testing.T) {
 	if err := os.WriteFile(users, []byte("default:one\napp:two\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	addr := startCluster(t, 1, func(c *server.Config) { c.ClientProtocolUsers = users })[0].RedisAddr()
+	addr := startCluster(t, 1, func(c *daemon.Config) { c.ClientProtocolUsers = users })[0].RedisAddr()
 
 	dial(t, addr).expect(
 		"get a -> -NOAUTH…", "info -> -NOAUTH…", "multi -> -NOAUTH…", "hello 3 -> -NOAUTH…",
@@ -158,13 +158,13 @@ func TestOnlyAUserWhoHasLoggedInIsServed(t *testing.T) {
 }
 
 func TestUnsafeSettingsAreRejected(t *testing.T) {
-	for want, cfg := range map[string]server.Config{
+	for want, cfg := range map[string]daemon.Config{
 		"set client-protocol-tls": {RedisProtocol: "0.0.0.0:0"},
 		"require logins":          {RedisProtocol: "0.0.0.0:0", ClientProtocolTLS: "true"},
 		"require redis-protocol":  {RedisCluster: true},
-		"redis-namespace must":    {RedisProtocol: "127.0.0.1:0", Namespaces: []server.NamespaceConfig{{Name: "a"}, {Name: "b"}}},
+		"redis-namespace must":    {RedisProtocol: "127.0.0.1:0", Namespaces: []daemon.NamespaceConfig{{Name: "a"}, {Name: "b"}}},
 	} {
-		if err := server.Check(cfg); err == nil || !strings.Contains(err.Error(), want) {
+		if err := daemon.Check(cfg); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)
 		}
 	}

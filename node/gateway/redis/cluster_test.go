@@ -12,7 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"headroom/node/server"
+	"headroom/hack/testmark"
+	"headroom/node/internal/daemon"
 )
 
 // patience is the time after which a test counts as hung.
@@ -42,14 +43,14 @@ func flushCluster(t *testing.T, flush func() string, want string) {
 }
 
 // startCluster starts real nodes, and waits until their partitions have moved. change may be nil.
-func startCluster(t *testing.T, size int, change func(*server.Config)) (nodes []*server.Node) {
+func startCluster(t *testing.T, size int, change func(*daemon.Config)) (nodes []*daemon.Node) {
 	t.Helper()
 	strong := false
 	for range size {
-		cfg := server.Config{
+		cfg := daemon.Config{
 			Listen: "127.0.0.1:0", HTTP: "off", Insecure: true, DataDir: t.TempDir(), RedisProtocol: "127.0.0.1:0",
 			HeartbeatInterval: 300 * time.Millisecond, // a busy machine must not cause a failover
-			Namespaces:        []server.NamespaceConfig{{Name: "default"}},
+			Namespaces:        []daemon.NamespaceConfig{{Name: "default"}},
 		}
 		if nodes != nil {
 			cfg.Seeds = []string{nodes[0].Addr()}
@@ -59,7 +60,7 @@ func startCluster(t *testing.T, size int, change func(*server.Config)) (nodes []
 		}
 		strong = cfg.Namespaces[0].Strong
 
-		n, err := server.Start(t.Context(), cfg)
+		n, err := daemon.Start(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -67,14 +68,14 @@ func startCluster(t *testing.T, size int, change func(*server.Config)) (nodes []
 		nodes = append(nodes, n)
 	}
 
-	roster := server.RosterChange{Namespace: "default"}
+	roster := daemon.RosterChange{Namespace: "default"}
 	for _, n := range nodes {
 		roster.Nodes = append(roster.Nodes, n.ID())
 		eventually(t, "all nodes have joined", func() bool { return len(n.Status().Members) == size })
 	}
 	if strong {
 		eventually(t, "the roster is set", func() bool {
-			return slices.ContainsFunc(nodes, func(n *server.Node) bool { return n.SetRoster(roster).Done != "" })
+			return slices.ContainsFunc(nodes, func(n *daemon.Node) bool { return n.SetRoster(roster).Done != "" })
 		})
 	}
 	for _, n := range nodes {
@@ -87,7 +88,7 @@ func startCluster(t *testing.T, size int, change func(*server.Config)) (nodes []
 	return nodes
 }
 
-func onDevice(c *server.Config) {
+func onDevice(c *daemon.Config) {
 	c.Namespaces[0].Devices = []string{filepath.Join(c.DataDir, "device")}
 	c.Namespaces[0].DeviceSize = 256 << 20
 }
@@ -181,9 +182,7 @@ func (c *conn) expect(lines ...string) {
 }
 
 func TestANewNodeDeclinesCommandsUntilItHasFoundItsCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	late, err := net.ListenPacket("udp", "127.0.0.1:0") // the address of a node that is not running yet
 	if err != nil {
 		t.Fatal(err)
@@ -192,16 +191,16 @@ func TestANewNodeDeclinesCommandsUntilItHasFoundItsCluster(t *testing.T) {
 	first := startCluster(t, 1, nil)[0]
 	eventually(t, "the stock is written", func() bool { return strings.Contains(dial(t, first.RedisAddr()).do("set stock 500"), "OK") })
 
-	start := func(cfg server.Config) *server.Node {
+	start := func(cfg daemon.Config) *daemon.Node {
 		cfg.HTTP, cfg.Insecure, cfg.HeartbeatInterval = "off", true, 300*time.Millisecond
-		n, err := server.Start(t.Context(), cfg)
+		n, err := daemon.Start(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { n.Close() })
 		return n
 	}
-	fresh := start(server.Config{Listen: "127.0.0.1:0", RedisProtocol: "127.0.0.1:0", Seeds: []string{late.LocalAddr().String()}})
+	fresh := start(daemon.Config{Listen: "127.0.0.1:0", RedisProtocol: "127.0.0.1:0", Seeds: []string{late.LocalAddr().String()}})
 	eventually(t, "the new node has a view", func() bool { return fresh.Status().AwaitsSeeds })
 	c := dial(t, fresh.RedisAddr())
 	eventually(t, "its gateway knows the view", func() bool { return !strings.Contains(c.do("get stock"), "LOADING") })
@@ -212,6 +211,6 @@ func TestANewNodeDeclinesCommandsUntilItHasFoundItsCluster(t *testing.T) {
 	}
 
 	late.Close()
-	start(server.Config{Listen: late.LocalAddr().String(), RedisProtocol: "127.0.0.1:0", Seeds: []string{first.Addr()}})
+	start(daemon.Config{Listen: late.LocalAddr().String(), RedisProtocol: "127.0.0.1:0", Seeds: []string{first.Addr()}})
 	eventually(t, "the new node reads the stock", func() bool { return strings.Contains(c.do("get stock"), "500") })
 }

@@ -11,13 +11,14 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/internal/admin/backup"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/workloads/command"
 )
 
 // writeSamples writes keys of each type to two databases. It returns a function that checks them on a node.
-func writeSamples(t *testing.T, n *server.Node) (check func(*server.Node)) {
+func writeSamples(t *testing.T, n *daemon.Node) (check func(*daemon.Node)) {
 	expiryMS := fmt.Sprint(time.Now().Add(time.Hour).Unix()*1000 + 123)
 	dial(t, n.RedisAddr()).expect(
 		"set {tag}text hello pxat "+expiryMS+" -> +OK", "incrby count 7 -> :7", "set expired x px 1 -> +OK",
@@ -25,7 +26,7 @@ func writeSamples(t *testing.T, n *server.Node) (check func(*server.Node)) {
 	)
 	time.Sleep(5 * time.Millisecond)
 
-	return func(n *server.Node) {
+	return func(n *daemon.Node) {
 		t.Helper()
 		c := dial(t, n.RedisAddr())
 		eventually(t, "the keys have arrived", func() bool {
@@ -41,8 +42,9 @@ func writeSamples(t *testing.T, n *server.Node) (check func(*server.Node)) {
 }
 
 func TestABackupRestoresKeysWithTheirExactExpiry(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
-	run := func(n *server.Node, args ...string) {
+	run := func(n *daemon.Node, args ...string) {
 		var out strings.Builder
 		p := command.Program{Name: "headroom-node", Subcommands: backup.Commands()}
 		args = append(args, "--addr", n.Addr(), "--insecure", "--timeout", "3m", "--rate", "0")
@@ -62,13 +64,13 @@ func TestABackupRestoresKeysWithTheirExactExpiry(t *testing.T) {
 
 func TestXDRShipsKeysAndDeletes(t *testing.T) {
 	t.Parallel()
-	destination := startCluster(t, 1, func(c *server.Config) {
+	destination := startCluster(t, 1, func(c *daemon.Config) {
 		c.Number = 2
-		c.Accepts = []server.AcceptConfig{{Cluster: 1}}
+		c.Accepts = []daemon.AcceptConfig{{Cluster: 1}}
 	})[0]
-	source := startCluster(t, 1, func(c *server.Config) {
+	source := startCluster(t, 1, func(c *daemon.Config) {
 		c.Number = 1
-		c.Links = []server.LinkConfig{{Name: "two", Seeds: []string{destination.Addr()}}}
+		c.Links = []daemon.LinkConfig{{Name: "two", Seeds: []string{destination.Addr()}}}
 	})[0]
 	check := writeSamples(t, source)
 	check(destination)
@@ -79,11 +81,12 @@ func TestXDRShipsKeysAndDeletes(t *testing.T) {
 }
 
 func TestCommandsWorkOnCompressedKeys(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	const value = `{"payment_status":"authorized","shipping_method":"standard-ground","currency":"EUR"}`
 	expiryMS := fmt.Sprint(time.Now().Add(time.Hour).Unix()*1000 + 123)
 	for _, device := range []bool{false, true} {
-		n := startCluster(t, 1, func(c *server.Config) {
+		n := startCluster(t, 1, func(c *daemon.Config) {
 			c.Namespaces[0].Compression = true
 			if device {
 				onDevice(c)
@@ -109,7 +112,7 @@ func TestCommandsWorkOnCompressedKeys(t *testing.T) {
 func TestClientsConnectOverTLS(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	n, err := server.Start(t.Context(), server.Config{
+	n, err := daemon.Start(t.Context(), daemon.Config{
 		Listen: "127.0.0.1:0", HTTP: "off", DataDir: dir, RedisProtocol: "127.0.0.1:0", ClientProtocolTLS: "true",
 	})
 	if err != nil {
@@ -143,9 +146,10 @@ func TestClientsConnectOverTLS(t *testing.T) {
 }
 
 func TestAFullNamespaceStillServesReadsAndDeletes(t *testing.T) {
-	for name, limit := range map[string]func(*server.Config){
-		"memory": func(c *server.Config) { c.Namespaces[0].MemoryLimit = 16 << 20 },
-		"device": func(c *server.Config) {
+	testmark.Slow(t)
+	for name, limit := range map[string]func(*daemon.Config){
+		"memory": func(c *daemon.Config) { c.Namespaces[0].MemoryLimit = 16 << 20 },
+		"device": func(c *daemon.Config) {
 			onDevice(c)
 			c.Namespaces[0].DeviceSize = 16 << 20
 			c.Namespaces[0].WriteBlock = 128 << 10

@@ -6,12 +6,12 @@ import (
 	"testing"
 
 	"headroom/hack/testmark"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 )
 
 func TestTheGenerationOfADatabaseCoversTheWholeCluster(t *testing.T) {
-	testmark.SkipUnderRace(t) // it slows three nodes down until they fail over
-	nodes := startCluster(t, 3, func(*server.Config) {})
+	testmark.Slow(t)
+	nodes := startCluster(t, 3, func(*daemon.Config) {})
 	c := dial(t, nodes[0].RedisAddr())
 	field := func(c *conn, name string) string {
 		return regexp.MustCompile(name + `:\S+`).FindString(c.do("info generation"))

@@ -13,17 +13,16 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"headroom/node/server"
+	"headroom/hack/testmark"
+	"headroom/node/internal/daemon"
 )
 
 func TestARealClientLibraryWorksInBothModes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts six nodes")
-	}
+	testmark.Slow(t)
 	for _, clusterMode := range []bool{false, true} {
 		t.Run(fmt.Sprint("cluster mode ", clusterMode), func(t *testing.T) {
 			t.Parallel()
-			nodes := startCluster(t, 3, func(c *server.Config) {
+			nodes := startCluster(t, 3, func(c *daemon.Config) {
 				onDevice(c)
 				c.RedisCluster = clusterMode
 			})
@@ -43,7 +42,7 @@ func TestARealClientLibraryWorksInBothModes(t *testing.T) {
 }
 
 // awaitSlotMap waits until all nodes have the same slot map, with slots for each. A later move could make SCAN repeat keys.
-func awaitSlotMap(t *testing.T, nodes []*server.Node) {
+func awaitSlotMap(t *testing.T, nodes []*daemon.Node) {
 	var conns []*conn
 	for _, n := range nodes {
 		conns = append(conns, dial(t, n.RedisAddr()))
@@ -122,11 +121,9 @@ func checkHotCounter(t *testing.T, c goredis.UniversalClient) {
 }
 
 func TestScriptsAreAtomicInClusterMode(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts three nodes")
-	}
+	testmark.Slow(t)
 	t.Parallel()
-	nodes := startCluster(t, 3, func(c *server.Config) { c.RedisCluster = true })
+	nodes := startCluster(t, 3, func(c *daemon.Config) { c.RedisCluster = true })
 	c := goredis.NewClusterClient(&goredis.ClusterOptions{
 		Addrs: []string{nodes[0].RedisAddr()}, ReadTimeout: patience, DialTimeout: patience, MaxRedirects: 100,
 	})

@@ -7,16 +7,16 @@ import (
 	"time"
 
 	"headroom/hack/testmark"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 )
 
 // The client's node masters about a third of the keys, and forwards the commands for the others.
 func TestTheIndexAnswersWhatItKnowsExactly(t *testing.T) {
-	testmark.SkipUnderRace(t) // it slows three nodes down until they fail over
+	testmark.Slow(t)
 	for _, strong := range []bool{false, true} {
 		t.Run(fmt.Sprint("strong=", strong), func(t *testing.T) {
 			t.Parallel()
-			nodes := startCluster(t, 3, func(c *server.Config) {
+			nodes := startCluster(t, 3, func(c *daemon.Config) {
 				onDevice(c)
 				c.Namespaces[0].DeviceSize, c.Namespaces[0].WriteBlock = 64<<20, 128<<10
 				c.Namespaces[0].ReadCacheSize = new(int64)

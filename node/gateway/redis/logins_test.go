@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 )
 
 // startWithLogins starts a node, and returns its address and a function that changes its logins.
@@ -21,7 +21,7 @@ func startWithLogins(t *testing.T, text string) (addr string, change func(text s
 	}
 
 	write(text)
-	n := startCluster(t, 1, func(c *server.Config) { c.ClientProtocolUsers = path })[0]
+	n := startCluster(t, 1, func(c *daemon.Config) { c.ClientProtocolUsers = path })[0]
 	return n.RedisAddr(), func(text string) (int, error) {
 		write(text)
 		return n.ReloadLogins(path)

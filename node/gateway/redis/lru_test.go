@@ -5,24 +5,23 @@ import (
 	"strings"
 	"testing"
 
-	"headroom/node/server"
+	"headroom/hack/testmark"
+	"headroom/node/internal/daemon"
 )
 
 func TestAFullLRUCacheKeepsTheKeysInUseAndTakesEveryWrite(t *testing.T) {
-	if testing.Short() {
-		t.Skip("fills two caches")
-	}
+	testmark.Slow(t)
 	page := strings.Repeat("x", 8000)
-	for name, limit := range map[string]func(*server.Config){
-		"memory": func(c *server.Config) { c.Namespaces[0].MemoryLimit, c.Namespaces[0].EvictUsed = 8<<20, 85 },
-		"device": func(c *server.Config) {
+	for name, limit := range map[string]func(*daemon.Config){
+		"memory": func(c *daemon.Config) { c.Namespaces[0].MemoryLimit, c.Namespaces[0].EvictUsed = 8<<20, 85 },
+		"device": func(c *daemon.Config) {
 			onDevice(c)
 			c.Namespaces[0].DeviceSize, c.Namespaces[0].WriteBlock = 16<<20, 128<<10
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := startCluster(t, 1, func(c *server.Config) {
+			n := startCluster(t, 1, func(c *daemon.Config) {
 				limit(c)
 				c.Namespaces[0].EvictLRU = true
 			})[0]

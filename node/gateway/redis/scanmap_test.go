@@ -101,7 +101,7 @@ func (c *scanCluster) scan(t *testing.T, masters int, beforePage func()) map[str
 }
 
 func TestAClusterScanReturnsAllKeysOrAnError(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	c := newScanCluster(t)
 	virtualtime.Test(t, func(t *testing.T) {
 		// settle lets the clients learn the slot map.
@@ -145,7 +145,6 @@ func TestAClusterScanReturnsAllKeysOrAnError(t *testing.T) {
 }
 
 func TestAScanCoversOldSlotsUntilItsClientKnowsTheMove(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	c := newScanCluster(t)
 	send := func(commands int, command func(i int) string) {
 		for _, w := range c.workers {

@@ -71,7 +71,7 @@ var luaMessage = regexp.MustCompile(`-ERR user_script:1: .*? script: on`)
 func withoutLuaMessages(reply string) string { return luaMessage.ReplaceAllString(reply, "-ERR") }
 
 func TestRandomScriptsGetValkeysReplies(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	t.Parallel()
 	valkey, node := startValkey(t), dial(t, startCluster(t, 1, nil)[0].RedisAddr())
 
@@ -99,9 +99,7 @@ func TestRandomScriptsGetValkeysReplies(t *testing.T) {
 func nameOf(source string) string { return fmt.Sprintf("%x", sha1.Sum([]byte(source))) }
 
 func TestAScriptThatIsLoadedOnOneNodeRunsOnAll(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts three nodes")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	nodes := startCluster(t, 3, onDevice)
 	a, b, c := dial(t, nodes[0].RedisAddr()), dial(t, nodes[1].RedisAddr()), dial(t, nodes[2].RedisAddr())

@@ -10,9 +10,10 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
+	"headroom/node/internal/daemon"
 	"headroom/node/redis"
-	"headroom/node/server"
 )
 
 var pipelines = flag.Int("pipelines", 200, "the number of seeded pipelines that are compared with Valkey")
@@ -119,11 +120,12 @@ func TestTheGrammarHasEveryCommandWithAKey(t *testing.T) {
 }
 
 func TestRandomPipelinesGetValkeysReplies(t *testing.T) {
-	f := func(name string, size int, change func(*server.Config)) {
+	testmark.Slow(t)
+	f := func(name string, size int, change func(*daemon.Config)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			valkey := startValkey(t)
-			nodes := startCluster(t, size, func(c *server.Config) {
+			nodes := startCluster(t, size, func(c *daemon.Config) {
 				c.RedisMultiPerKey = true
 				change(c)
 			})
@@ -134,10 +136,10 @@ func TestRandomPipelinesGetValkeysReplies(t *testing.T) {
 			}
 		})
 	}
-	f("one node", 1, func(*server.Config) {})
+	f("one node", 1, func(*daemon.Config) {})
 	if !testing.Short() {
 		f("devices", 3, onDevice)
-		f("strong", 3, func(c *server.Config) { c.Namespaces[0].Strong = true })
+		f("strong", 3, func(c *daemon.Config) { c.Namespaces[0].Strong = true })
 	}
 }
 

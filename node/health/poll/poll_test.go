@@ -2,15 +2,16 @@ package poll
 
 import (
 	"context"
+	"headroom/node/status"
 	"testing"
 	"time"
 
 	"headroom/node/health"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 )
 
 func TestANodeThatIsGoneForLongIsForgotten(t *testing.T) {
-	n, err := server.Start(t.Context(), server.Config{Node: 3, Listen: "127.0.0.1:0", HTTP: "off", DataDir: t.TempDir()})
+	n, err := daemon.Start(t.Context(), daemon.Config{Node: 3, Listen: "127.0.0.1:0", HTTP: "off", DataDir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,16 +46,16 @@ func TestANodeThatIsGoneForLongIsForgotten(t *testing.T) {
 func TestANodeThatHasJustDiedDoesNotCostTheWholeTimeout(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	start := func(cfg server.Config) *server.Node {
+	start := func(cfg daemon.Config) *daemon.Node {
 		cfg.Listen, cfg.HTTP = "127.0.0.1:0", "off"
-		n, err := server.Start(ctx, cfg)
+		n, err := daemon.Start(ctx, cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { n.Close() })
 		return n
 	}
-	first := start(server.Config{Node: 1, Insecure: true})
+	first := start(daemon.Config{Node: 1, Insecure: true})
 	awaitSecond := func(state string) {
 		for s := first.Status(); s.MemberState("node2") != state; s = first.Status() {
 			if ctx.Err() != nil {
@@ -70,10 +71,10 @@ func TestANodeThatHasJustDiedDoesNotCostTheWholeTimeout(t *testing.T) {
 	p := New(d, first.Addr(), time.Hour)
 	defer p.Close()
 
-	second := start(server.Config{Node: 2, Insecure: true, Seeds: []string{first.Addr()}})
-	awaitSecond(server.MemberPresent)
+	second := start(daemon.Config{Node: 2, Insecure: true, Seeds: []string{first.Addr()}})
+	awaitSecond(status.MemberPresent)
 	second.Close()
-	awaitSecond(server.MemberAbsent)
+	awaitSecond(status.MemberAbsent)
 
 	for round := range 2 {
 		r := p.PollAll(ctx)

@@ -3,7 +3,7 @@
 // and truncation. It holds their locks, handles incoming frames and View changes, and decides when
 // the node may serve.
 //
-// It has no goroutines, sockets, files or clocks. Package server supplies real ones and package
+// It has no goroutines, sockets, files or clocks. Package daemon supplies real ones and package
 // sim virtual ones, so the simulator tests the production code.
 //
 // Invariant: between Freeze and the next commit, the node completes no write and serves no

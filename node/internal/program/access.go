@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"headroom/node/internal/admin/deployment"
+	"headroom/node/internal/daemon"
 	"headroom/node/linux"
-	"headroom/node/server"
 )
 
 // The packaged unit runs the node as serviceUser, with the further group deviceGroup.
@@ -34,7 +34,7 @@ type account struct {
 
 // checkServiceAccess checks that the packaged service could open its files, if the configuration belongs to that
 // service. Root can open every file, so a check by root is repeated as the service's user.
-func checkServiceAccess(configPath string, cfg server.Config) error {
+func checkServiceAccess(configPath string, cfg daemon.Config) error {
 	configPath, _ = filepath.Abs(configPath)
 	isPackaged := strings.HasPrefix(configPath, deployment.PackagedDir+"/")
 	a, ok := lookUpServiceAccount()
@@ -83,7 +83,7 @@ func (a account) owns(path string) bool {
 }
 
 // checkAccess checks that a node of this user could open its files. The caller must be root. configPath may be empty.
-func (a account) checkAccess(configPath string, cfg server.Config) error {
+func (a account) checkAccess(configPath string, cfg daemon.Config) error {
 	result := make(chan error)
 	go func() {
 		runtime.LockOSThread() // and never unlocked, so that the thread and its identity end with the goroutine
@@ -102,8 +102,8 @@ func (a account) checkAccess(configPath string, cfg server.Config) error {
 	return nil
 }
 
-// checkFiles is like server.Check, but also reads the configuration, and requires access to every device that exists.
-func checkFiles(configPath string, cfg server.Config) error {
+// checkFiles is like daemon.Check, but also reads the configuration, and requires access to every device that exists.
+func checkFiles(configPath string, cfg daemon.Config) error {
 	if configPath != "" {
 		if _, err := parseConfigFile(configPath); err != nil {
 			return err
@@ -117,7 +117,7 @@ func checkFiles(configPath string, cfg server.Config) error {
 		}
 	}
 
-	err := server.Check(cfg)
+	err := daemon.Check(cfg)
 	if denied := new(fs.PathError); errors.As(err, &denied) && denied.Path == deployment.PackagedDataDir {
 		return nil // systemd creates that directory
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"headroom/node/status"
 	"io"
 	"slices"
 	"time"
@@ -12,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"headroom/node/internal/admin/adminclient"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/workloads/command"
 	"headroom/workloads/units"
 )
@@ -31,13 +32,13 @@ const viewChangeWait = 10 * time.Second
 
 // send sends an admin command. It follows a redirect to the principal, and retries during a view change. For all
 // commands except AdminLoss, only the Outcome of the result is set.
-func (a *adminFlags) send(request string) (server.Loss, error) {
+func (a *adminFlags) send(request string) (daemon.Loss, error) {
 	var end time.Time
 	for attempt := 0; ; attempt++ {
 		if attempt > 1 { // the second attempt usually follows a redirect, and needs no pause
 			time.Sleep(waitPollInterval)
 		}
-		var o server.Loss
+		var o daemon.Loss
 		if err := a.SendCommand(request, &o); err != nil {
 			return o, err
 		}
@@ -56,7 +57,7 @@ func (a *adminFlags) send(request string) (server.Loss, error) {
 	}
 }
 
-func (a *adminFlags) printOutcome(o *server.Outcome, stdout io.Writer) error {
+func (a *adminFlags) printOutcome(o *daemon.Outcome, stdout io.Writer) error {
 	if a.json {
 		return json.NewEncoder(stdout).Encode(o)
 	}
@@ -90,7 +91,7 @@ func quiesceCommand(f *pflag.FlagSet) command.RunFunc {
 
 		if *unlessAlone {
 			var s safeToStopResult
-			if err := a.SendCommand(server.AdminSafeToStop, &s); err != nil {
+			if err := a.SendCommand(daemon.AdminSafeToStop, &s); err != nil {
 				return err
 			}
 			if s.Members <= 1 {
@@ -110,7 +111,7 @@ func quiesceCommand(f *pflag.FlagSet) command.RunFunc {
 			}
 		}
 
-		if err := a.execute(server.AdminQuiesce, c.Out); err != nil {
+		if err := a.execute(daemon.AdminQuiesce, c.Out); err != nil {
 			return err
 		}
 		return a.awaitSafeToStop(wait, c.Out)
@@ -125,7 +126,7 @@ const unsafeGrace = 5 * time.Second
 func (a *adminFlags) whyQuiesceIsNeedless() (string, error) {
 	// The announcement precedes the check, so of two nodes that stop at once, at least one sees the other. An older
 	// release does not know the command. It reports that in the Outcome, which is ignored.
-	if err := a.SendCommand(server.AdminAnnounceStop, &server.Outcome{}); err != nil {
+	if err := a.SendCommand(daemon.AdminAnnounceStop, &daemon.Outcome{}); err != nil {
 		return "", err
 	}
 
@@ -135,8 +136,8 @@ func (a *adminFlags) whyQuiesceIsNeedless() (string, error) {
 		}
 	}
 
-	var s server.Status
-	if err := a.SendCommand(server.AdminStatus, &s); err != nil {
+	var s status.Status
+	if err := a.SendCommand(daemon.AdminStatus, &s); err != nil {
 		return "", err
 	}
 	if slices.Contains([]string{"serving", "frozen", "waiting"}, s.State) { // the last two are part of a failover
@@ -188,18 +189,18 @@ func reviveCommand(f *pflag.FlagSet) command.RunFunc {
 		case errors.Is(err, adminclient.ErrNoResponse):
 			return err
 		case err != nil: // the namespace is AP, or there is an error that the revive command reports too
-			return a.revive(server.AdminRevive, *name, c.Out)
+			return a.revive(daemon.AdminRevive, *name, c.Out)
 		case *accept:
-			return a.revive(server.AdminAcceptLoss, *name, c.Out)
+			return a.revive(daemon.AdminAcceptLoss, *name, c.Out)
 		}
 		return a.showDataLoss(*name, c.Out)
 	}
 }
 
 // fetchNamespace returns the node's status of a namespace.
-func (a *adminFlags) fetchNamespace(name string) (*server.StatusNamespace, error) {
-	var s server.Status
-	if err := a.SendCommand(server.AdminStatus, &s); err != nil {
+func (a *adminFlags) fetchNamespace(name string) (*status.Namespace, error) {
+	var s status.Status
+	if err := a.SendCommand(daemon.AdminStatus, &s); err != nil {
 		return nil, err
 	}
 	for _, ns := range s.Namespaces {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"headroom/node/status"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,7 +12,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"headroom/node/server"
+	"headroom/hack/testmark"
+	"headroom/node/internal/daemon"
 )
 
 // running starts a node in this process and returns its address and the
@@ -23,7 +25,7 @@ func running(t *testing.T) (addr, credentials string) {
 }
 
 // startNode starts a node from a configuration file.
-func startNode(t *testing.T, path string) *server.Node {
+func startNode(t *testing.T, path string) *daemon.Node {
 	t.Helper()
 	f := pflag.NewFlagSet("run", pflag.ContinueOnError)
 	g := addConfigFlags(f)
@@ -37,7 +39,7 @@ func startNode(t *testing.T, path string) *server.Node {
 	l := newLiveConfig(g, cfg, level)
 	cfg.Admin = l.handleAdmin
 	cfg.PendingRestart = l.pendingRestart
-	n, err := server.Start(context.Background(), cfg)
+	n, err := daemon.Start(context.Background(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +64,7 @@ func TestCommandsAgainstARunningNode(t *testing.T) {
 	f(0, "node3 quiesced", "quiesce")
 	f(0, "already", "quiesce")
 	f(0, "node3 in cluster", "status")
-	var s server.Status
+	var s status.Status
 	if err := json.Unmarshal([]byte(f(0, `"quiesced": true`, "status", "--json")), &s); err != nil || !s.Quiesced {
 		t.Errorf("status --json: %v, quiesced %v", err, s.Quiesced)
 	}
@@ -98,6 +100,7 @@ func TestCommandsAgainstARunningNode(t *testing.T) {
 }
 
 func TestLimitedAndRevokedCredentials(t *testing.T) {
+	testmark.Slow(t)
 	addr, credentials := running(t)
 	dir := t.TempDir()
 	f := func(code int, want string, args ...string) {
@@ -147,14 +150,14 @@ func TestLimitedAndRevokedCredentials(t *testing.T) {
 // A command that comes while the cluster changes its View is given again.
 func TestACommandOutlastsAChangeOfTheView(t *testing.T) {
 	dir, requests := t.TempDir(), new(atomic.Int32)
-	n, err := server.Start(context.Background(), server.Config{Node: 3, Listen: "127.0.0.1:0", HTTP: "off", DataDir: dir,
-		Admin: func(_ *server.Node, verb, _ string) any {
+	n, err := daemon.Start(context.Background(), daemon.Config{Node: 3, Listen: "127.0.0.1:0", HTTP: "off", DataDir: dir,
+		Admin: func(_ *daemon.Node, verb, _ string) any {
 			if n := requests.Add(1); verb == "later" && n < 3 {
-				return server.Outcome{Error: "changing", Again: true}
+				return daemon.Outcome{Error: "changing", Again: true}
 			} else if verb == "never" {
-				return server.Outcome{Error: "refused"}
+				return daemon.Outcome{Error: "refused"}
 			}
-			return server.Outcome{Done: "is done"}
+			return daemon.Outcome{Done: "is done"}
 		}})
 	if err != nil {
 		t.Fatal(err)

@@ -13,7 +13,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/admin/adminclient"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/node/transport/certs"
 	"headroom/workloads/command"
 )
@@ -130,11 +130,11 @@ func certsRevokeCommand(f *pflag.FlagSet) command.RunFunc {
 		case *undo && len(c.Args) > 0:
 			return command.Usagef("to undo, delete the line %q from the file \"revoked\" in %s", r, c.Args[0])
 		case *undo:
-			return a.changeRevocations(server.AdminAllow+" "+string(r), c)
+			return a.changeRevocations(daemon.AdminAllow+" "+string(r), c)
 		case len(c.Args) == 0 && a.RevokedBy(r):
 			return a.revokeOwnCredentials(r, c)
 		case len(c.Args) == 0:
-			return a.changeRevocations(server.AdminRevoke+" "+string(r), c)
+			return a.changeRevocations(daemon.AdminRevoke+" "+string(r), c)
 		}
 
 		for _, dir := range c.Args {
@@ -168,11 +168,11 @@ func (a *adminFlags) revokeOnMembers(c *command.Invocation, f nodeFunc) error {
 // instead of responding, so success means that the node rejects a new connection.
 func (a *adminFlags) revokeOwnCredentials(r certs.Revocation, c *command.Invocation) error {
 	err := a.revokeOnMembers(c, func(a *adminFlags, node string, out io.Writer) error {
-		err := a.execute(server.AdminRevoke+" "+string(r), out)
-		if err == nil || !errors.Is(a.SendCommand(server.AdminClock, new(server.Clock)), adminclient.ErrCredentialsRejected) {
+		err := a.execute(daemon.AdminRevoke+" "+string(r), out)
+		if err == nil || !errors.Is(a.SendCommand(daemon.AdminClock, new(daemon.Clock)), adminclient.ErrCredentialsRejected) {
 			return err
 		}
-		return a.printOutcome(&server.Outcome{Node: node, Done: "refuses " + string(r)}, out)
+		return a.printOutcome(&daemon.Outcome{Node: node, Done: "refuses " + string(r)}, out)
 	})
 	if err == nil {
 		fmt.Fprintf(c.Err, "warning: the credentials in %s are now revoked; --undo needs other unrestricted credentials\n", a.Credentials)

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"headroom/hack/testmark"
 )
 
 // envCrash selects the crash that the test binary performs as a child process.
@@ -42,6 +44,7 @@ func (w crashingWriter) Write([]byte) (int, error) {
 }
 
 func TestACrashIsNotTakenForWrongUsage(t *testing.T) {
+	testmark.Slow(t)
 	if crash := crashes[os.Getenv(envCrash)]; crash != nil {
 		args := []string{"headroom-node", "run", "--listen", "127.0.0.1:0", "--http", "off", "--insecure"}
 		os.Exit(program().Main(context.Background(), args, crashingWriter(crash), os.Stderr))

@@ -11,7 +11,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
 
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/workloads/strict"
 	"headroom/workloads/text"
 )
@@ -21,7 +21,7 @@ var configFileKind = strict.FileKind{Description: "a configuration", MaxBytes: 1
 
 // readConfigFile applies a configuration file to c. An unknown or repeated key is an error that gives the
 // file, line and column, and suggests the most similar key.
-func readConfigFile(path string, c *server.Config) error {
+func readConfigFile(path string, c *daemon.Config) error {
 	file, err := parseConfigFile(path)
 	if err != nil || file.Body == nil {
 		return err // an empty file: all defaults
@@ -46,20 +46,20 @@ func parseConfigFile(path string) (*strict.File, error) {
 }
 
 // applyConfigBlock applies a block of a file, which has the keys of a configuration file, to c.
-func applyConfigBlock(file *strict.File, block ast.Node, c *server.Config) error {
+func applyConfigBlock(file *strict.File, block ast.Node, c *daemon.Config) error {
 	f := &configFile{File: file, c: c}
 	return f.ReadBlock(block, strict.ErrorPrefixes{}, f.setTopLevelKey)
 }
 
 type configFile struct {
 	*strict.File
-	c *server.Config
+	c *daemon.Config
 }
 
 func (f *configFile) setTopLevelKey(key *token.Token, v ast.Node) (err error) {
 	switch {
 	case key.Value == "namespaces":
-		f.c.Namespaces, err = readConfigBlocks(f, key, v, namespaceSettings, func(n *server.NamespaceConfig) bool { return n.Name != "" })
+		f.c.Namespaces, err = readConfigBlocks(f, key, v, namespaceSettings, func(n *daemon.NamespaceConfig) bool { return n.Name != "" })
 	case key.Value == "xdr":
 		f.c.Links, err = readConfigBlocks(f, key, v, linkSettings, nil)
 	case key.Value == "xdr-accept":

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"headroom/node/status"
 	"io"
 	"log/slog"
 	"os"
@@ -14,7 +15,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/internal/admin/adminclient"
 	"headroom/node/internal/admin/pod"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/node/timer"
 	"headroom/workloads/command"
 )
@@ -49,7 +50,7 @@ func readOwnSize(ctx context.Context) (pod.Size, error) {
 
 // followStatefulSet adds and removes members until ctx ends. Only the node with the lowest ID in the view acts, so the
 // load on the API server does not grow with the cluster.
-func followStatefulSet(ctx context.Context, n *server.Node, cfg server.Config) {
+func followStatefulSet(ctx context.Context, n *daemon.Node, cfg daemon.Config) {
 	logged := ""
 	for timer.Sleep(ctx, sizePollInterval) {
 		if v := n.View(); v == nil || slices.ContainsFunc(v.Members, func(m cluster.Member) bool { return m.Node < n.ID() }) {
@@ -89,8 +90,8 @@ func (a *adminFlags) awaitRemoval(ctx context.Context) (wantedAgain cluster.Node
 	wasSurplus := false
 	start := time.Now()
 	for responded := start; ; time.Sleep(sizePollInterval) {
-		var s server.Status
-		if err := a.SendCommand(server.AdminStatus, &s); err != nil {
+		var s status.Status
+		if err := a.SendCommand(daemon.AdminStatus, &s); err != nil {
 			if !wasSurplus || time.Since(responded) > hookPatience {
 				return 0, err
 			}
@@ -123,8 +124,8 @@ func (a *adminFlags) awaitRemoval(ctx context.Context) (wantedAgain cluster.Node
 
 // mayDrain reports whether a node may still hand its replicas over. One that is slow, or has a wrong clock or a stalled
 // data-dir, may recover and have the last replica of a partition. If it has not, the others remove it in its absence.
-func mayDrain(s *server.Status) bool {
-	isOutForGood := slices.Contains([]string{server.MemberRemoved, "rejected", "duplicate", "leaving", "revoked"}, s.State)
+func mayDrain(s *status.Status) bool {
+	isOutForGood := slices.Contains([]string{status.MemberRemoved, "rejected", "duplicate", "leaving", "revoked"}, s.State)
 	return s.IntendedMembers > 1 && !isOutForGood
 }
 
@@ -132,11 +133,11 @@ func mayDrain(s *server.Status) bool {
 // so all pods of a canceled scale-down restart. They do so one at a time, because the others may lack the space for their data.
 func (a *adminFlags) awaitNextNode(id cluster.NodeID, wait time.Duration) {
 	for end := time.Now().Add(wait); time.Now().Before(end); time.Sleep(waitPollInterval) {
-		var s server.Status
-		if a.SendCommand(server.AdminStatus, &s) != nil {
+		var s status.Status
+		if a.SendCommand(daemon.AdminStatus, &s) != nil {
 			return
 		}
-		if state := s.MemberState((id + 1).String()); state != server.MemberPresent && state != server.MemberDraining {
+		if state := s.MemberState((id + 1).String()); state != status.MemberPresent && state != status.MemberDraining {
 			return
 		}
 	}

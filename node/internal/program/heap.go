@@ -2,13 +2,12 @@ package program
 
 import (
 	"context"
+	"headroom/node/status"
 	"os"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
-
-	"headroom/node/server"
 )
 
 // baseHeapBytes is the Go memory that a node may use beyond its in-flight bytes before the garbage
@@ -37,7 +36,7 @@ func gcPercent(live, scanned int64) int {
 // limitHeap tunes the garbage collector until ctx ends, so that garbage does not grow the heap to a multiple of the
 // in-flight limit. It sets a soft memory limit, and raises the limit with the live heap so that the collector never
 // runs constantly. Unless GOGC is set, it also applies gcPercent. If GOMEMLIMIT is set, it does nothing.
-func limitHeap(ctx context.Context, s *server.Status) {
+func limitHeap(ctx context.Context, s *status.Status) {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"headroom/node/internal/admin/deployment"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/workloads/command"
 	"headroom/workloads/strict"
 )
@@ -50,7 +50,7 @@ func initCommand(f *pflag.FlagSet) command.RunFunc {
 }
 
 func checkConfigKeys(f *strict.File, block ast.Node) error {
-	return applyConfigBlock(f, block, new(server.Config))
+	return applyConfigBlock(f, block, new(daemon.Config))
 }
 
 func validateConfigText(text string) error {
@@ -58,11 +58,11 @@ func validateConfigText(text string) error {
 	if err != nil {
 		return err
 	}
-	var cfg server.Config
+	var cfg daemon.Config
 	if err := applyConfigBlock(f, f.Body, &cfg); err != nil {
 		return err
 	}
-	return usageIfConfigError(server.CheckSettings(cfg))
+	return usageIfConfigError(daemon.CheckSettings(cfg))
 }
 
 // printDeployment prints the files of a deployment, and the next steps.

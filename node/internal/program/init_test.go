@@ -3,6 +3,7 @@ package program
 import (
 	"encoding/json"
 	"fmt"
+	"headroom/node/status"
 	"io/fs"
 	"maps"
 	"math/rand/v2"
@@ -16,8 +17,9 @@ import (
 
 	"github.com/goccy/go-yaml"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/node/transport/certs"
 )
 
@@ -133,7 +135,7 @@ func (w workspace) changedSince(before map[string]string) (paths []string) {
 	return paths
 }
 
-func (w workspace) config(address string) (cfg server.Config) {
+func (w workspace) config(address string) (cfg daemon.Config) {
 	w.Helper()
 	if err := readConfigFile("shop/"+address+"/node.yaml", &cfg); err != nil {
 		w.Fatal(err)
@@ -165,13 +167,13 @@ nodes:
 		t.Errorf("a list that matches the plan causes a warning:\n%s", out)
 	}
 
-	want := server.Config{
+	want := daemon.Config{
 		Node: 2, ClusterName: "shop", Listen: "0.0.0.0:4300", Advertise: "db2.example:4300", HTTP: "0.0.0.0:9400", Rack: 2,
 		Seeds:   []string{"10.0.0.1:4300", "db2.example:4300", "10.0.0.3:4300"},
 		DataDir: "/var/lib/headroom", Credentials: "/etc/headroom/credentials", DrainTimeout: 40e9, MigrateRate: 1102 << 10,
 		RedisProtocol: "0.0.0.0:6379", RedisNamespace: "orders", ClientProtocol: "0.0.0.0:3000",
-		ClientProtocolTLS: "true", ClientProtocolUsers: "/etc/headroom/users", PlannedFailures: &server.PlannedFailures{Servers: 2, Zones: 1},
-		Namespaces: []server.NamespaceConfig{
+		ClientProtocolTLS: "true", ClientProtocolUsers: "/etc/headroom/users", PlannedFailures: &status.PlannedFailures{Servers: 2, Zones: 1},
+		Namespaces: []daemon.NamespaceConfig{
 			{Name: "orders", ReplicationFactor: 3, Devices: []string{"/mnt/a", "/mnt/b"}, DeviceSize: 100 << 30, LowWater: 42, MemoryLimit: 2 << 30},
 			{Name: "no", ReplicationFactor: 3, MemoryLimit: 1 << 30, DefaultTTL: 3600},
 		},
@@ -300,6 +302,7 @@ func TestInstallReloadsAStartingNodeBeforeItWaits(t *testing.T) {
 
 // TestInitKeepsIdentitiesWhateverHappensToTheList adds, removes and reorders servers at random.
 func TestInitKeepsIdentitiesWhateverHappensToTheList(t *testing.T) {
+	testmark.Slow(t)
 	w := newWorkspace(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	ids, racks := map[string]cluster.NodeID{}, map[string]cluster.RackID{}
@@ -355,6 +358,7 @@ func TestInitKeepsIdentitiesWhateverHappensToTheList(t *testing.T) {
 }
 
 func TestALaterInitChangesOnlyWhatItMust(t *testing.T) {
+	testmark.Slow(t)
 	w := newWorkspace(t)
 	w.init(threeHosts)
 	f := func(hosts, flags, wantOut string, wantChanged ...string) {
@@ -410,6 +414,7 @@ func TestOnlyListedServersHaveAScript(t *testing.T) {
 }
 
 func TestInitOverwritesNothingThatItCannotCreateAgain(t *testing.T) {
+	testmark.Slow(t)
 	for want, harm := range map[string]func(w workspace){
 		"shop/ca is missing":              func(w workspace) { os.RemoveAll("shop/ca") },
 		"ca.key":                          func(w workspace) { os.Remove("shop/ca/ca.key") },
@@ -508,6 +513,7 @@ func TestInitRejectsPlansThatItCannotDeploy(t *testing.T) {
 }
 
 func TestInitWarnsIfTheListFallsShortOfThePlan(t *testing.T) {
+	testmark.Slow(t)
 	for hosts, want := range map[string]string{
 		strings.TrimSuffix(threeHosts, "  - {address: 10.0.0.3, zone: c}\n"): "the plan needs 3 servers, but the list has 2",
 		strings.Replace(threeHosts, "zone: c", "zone: b", 1):                 "the plan needs 3 zones, but the list has 2",

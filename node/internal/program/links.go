@@ -5,23 +5,24 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"headroom/node/status"
 	"io"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/workloads/command"
 )
 
 // showLinks prints the XDR links of every member, because each member ships only the partitions that it masters.
 func showLinks(a *adminFlags, stdout io.Writer) error {
 	var mu sync.Mutex // guards all
-	all := map[string][]server.StatusShipping{}
+	all := map[string][]status.XDRLink{}
 	err := a.forEachNode(stdout, func(a *adminFlags, _ string, _ io.Writer) error {
-		var s server.Status
-		if err := a.SendCommand(server.AdminStatus, &s); err != nil {
+		var s status.Status
+		if err := a.SendCommand(daemon.AdminStatus, &s); err != nil {
 			return err
 		}
 		mu.Lock()

@@ -16,14 +16,14 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/workloads/command"
 )
 
 // reloadableKeys are the settings that can change while a node runs.
 var reloadableKeys = []string{"log-level", "migrate-rate", "migrate-fill-delay", "memory-limit", "evict-used", "compression"}
 
-// The admin commands that the program adds to those of package server. adminSet takes a settingChange as JSON.
+// The admin commands that the program adds to those of package daemon. adminSet takes a settingChange as JSON.
 const (
 	adminSet    = "set"
 	adminReload = "reload"
@@ -43,23 +43,23 @@ type liveConfig struct {
 	restart  restartWatch
 
 	mu        sync.Mutex        // guards all below
-	initial   server.Config     // the configuration from the file and the flags at startup
-	current   server.Config     // the current configuration, including runtime overrides
+	initial   daemon.Config     // the configuration from the file and the flags at startup
+	current   daemon.Config     // the current configuration, including runtime overrides
 	overrides []settingChange   // the runtime overrides
 	unsaved   map[string]string // the overrides that a restart would lose, as the node reports them
 }
 
-func newLiveConfig(g *configSource, cfg server.Config, level slog.Level) *liveConfig {
+func newLiveConfig(g *configSource, cfg daemon.Config, level slog.Level) *liveConfig {
 	l := &liveConfig{source: g, logLevel: new(slog.LevelVar), initial: cfg, current: cfg}
 	l.logLevel.Set(level)
 	return l
 }
 
-// handleAdmin handles set and reload. It has the signature of server.Config.Admin.
-func (l *liveConfig) handleAdmin(n *server.Node, name, argument string) any {
+// handleAdmin handles set and reload. It has the signature of daemon.Config.Admin.
+func (l *liveConfig) handleAdmin(n *daemon.Node, name, argument string) any {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	o := server.Outcome{Node: n.ID().String()}
+	o := daemon.Outcome{Node: n.ID().String()}
 	var err error
 	switch name {
 	case adminSet:
@@ -79,7 +79,7 @@ func (l *liveConfig) handleAdmin(n *server.Node, name, argument string) any {
 }
 
 // applyChange applies one setting.
-func (l *liveConfig) applyChange(n *server.Node, c *settingChange) (string, error) {
+func (l *liveConfig) applyChange(n *daemon.Node, c *settingChange) (string, error) {
 	if !slices.Contains(reloadableKeys, c.Key) {
 		return "", fmt.Errorf("%s cannot be changed at runtime (only %s can): change it in the configuration file and restart",
 			c.Key, strings.Join(reloadableKeys, ", "))
@@ -102,7 +102,7 @@ func (l *liveConfig) applyChange(n *server.Node, c *settingChange) (string, erro
 }
 
 // apply passes cfg to the node, together with the subset of the overrides that a restart would lose.
-func (l *liveConfig) apply(n *server.Node, cfg server.Config, overrides []settingChange) error {
+func (l *liveConfig) apply(n *daemon.Node, cfg daemon.Config, overrides []settingChange) error {
 	unsaved := l.findUnsaved(overrides)
 	if err := n.Apply(cfg, unsaved); err != nil {
 		return err
@@ -134,7 +134,7 @@ func (l *liveConfig) findUnsaved(overrides []settingChange) map[string]string {
 }
 
 // watchConfigFile keeps the node's unsaved overrides and its pending restart current, until ctx ends.
-func (l *liveConfig) watchConfigFile(ctx context.Context, n *server.Node) {
+func (l *liveConfig) watchConfigFile(ctx context.Context, n *daemon.Node) {
 	for tick := time.Tick(time.Second); ; {
 		select {
 		case <-ctx.Done():
@@ -153,7 +153,7 @@ func (l *liveConfig) watchConfigFile(ctx context.Context, n *server.Node) {
 func (c *settingChange) name() string { return strings.TrimPrefix(c.Namespace+"."+c.Key, ".") }
 
 // applyTo returns cfg and level with the change.
-func (c *settingChange) applyTo(cfg server.Config, level slog.Level) (_ server.Config, _ slog.Level, err error) {
+func (c *settingChange) applyTo(cfg daemon.Config, level slog.Level) (_ daemon.Config, _ slog.Level, err error) {
 	cfg = withClonedNamespaces(cfg)
 	switch {
 	case c.Key == "log-level":
@@ -172,16 +172,16 @@ func (c *settingChange) applyTo(cfg server.Config, level slog.Level) (_ server.C
 }
 
 // withClonedNamespaces returns cfg with a copy of its namespaces, or with the default one.
-func withClonedNamespaces(cfg server.Config) server.Config {
+func withClonedNamespaces(cfg daemon.Config) daemon.Config {
 	cfg.Namespaces = slices.Clone(cfg.Namespaces)
 	if len(cfg.Namespaces) == 0 {
-		cfg.Namespaces = []server.NamespaceConfig{{Name: "default"}}
+		cfg.Namespaces = []daemon.NamespaceConfig{{Name: "default"}}
 	}
 	return cfg
 }
 
 // reload rereads the configuration file and the logins, and discards the runtime overrides.
-func (l *liveConfig) reload(n *server.Node) (string, error) {
+func (l *liveConfig) reload(n *daemon.Node) (string, error) {
 	l.updatePendingRestart()
 	cfg, level, err := l.source.buildConfig()
 	if err != nil {

@@ -3,12 +3,13 @@ package program
 import (
 	"errors"
 	"fmt"
+	"headroom/node/status"
 	"io"
 	"strings"
 	"sync"
 
 	"headroom/node/health/poll"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 )
 
 // nodeFunc runs a command's requests against one node, to which a points.
@@ -23,18 +24,18 @@ func (a *adminFlags) forEachNode(out io.Writer, f nodeFunc) error {
 // forEachMember calls f for all members concurrently, so that the silent ones take one timeout together. It writes
 // their output in order. err names the members for which f failed, and missed the other nodes that may be running.
 func (a *adminFlags) forEachMember(out io.Writer, f nodeFunc) (missed, err error) {
-	var s server.Status
-	if err := a.SendCommand(server.AdminStatus, &s); err != nil {
+	var s status.Status
+	if err := a.SendCommand(daemon.AdminStatus, &s); err != nil {
 		return nil, err
 	}
-	var vitals server.Vitals
-	if err := a.SendCommand(server.AdminVitals, &vitals); err != nil {
+	var vitals status.Vitals
+	if err := a.SendCommand(daemon.AdminVitals, &vitals); err != nil {
 		return nil, err
 	}
 
 	members := s.Members
 	if len(members) == 0 { // the node has no View yet
-		members = []server.StatusMember{{Node: s.Node}}
+		members = []status.Member{{Node: s.Node}}
 	}
 	outputs := make([]strings.Builder, len(members))
 	errs := make([]error, len(members))
@@ -59,7 +60,7 @@ func (a *adminFlags) forEachMember(out io.Writer, f nodeFunc) (missed, err error
 }
 
 // missedNodesError names the nodes outside the view of s that have not shut down cleanly. It is nil if there are none.
-func missedNodesError(s *server.Status, vitals *server.Vitals) error {
+func missedNodesError(s *status.Status, vitals *status.Vitals) error {
 	var errs []error
 	if s.AwaitsSeeds {
 		errs = append(errs, fmt.Errorf("%s has not found its cluster, so the other nodes were not reached", s.Node))

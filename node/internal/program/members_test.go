@@ -15,8 +15,9 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"headroom/hack/testmark"
 	"headroom/node/internal/admin/adminclient"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 )
 
 // nodeCommandLines has a command line for each subcommand with --timeout, and its exit code and a part of its output
@@ -131,14 +132,14 @@ func (l *slowLink) forward(client net.Conn, to string) {
 }
 
 // startMember starts a node with further configuration, and waits until it serves in a view of id members.
-func startMember(t *testing.T, id int, dir, config string) *server.Node {
+func startMember(t *testing.T, id int, dir, config string) *daemon.Node {
 	t.Helper()
 	n := startNode(t, write(t, fmt.Sprintf("node-id: %d\nlisten: 127.0.0.1:0\nhttp: off\ndata-dir: %s\n%s", id, dir, config)))
 	awaitMembers(t, n, id)
 	return n
 }
 
-func awaitMembers(t *testing.T, n *server.Node, want int) {
+func awaitMembers(t *testing.T, n *daemon.Node, want int) {
 	t.Helper()
 	for end := time.Now().Add(hangLimit); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if s := n.Status(); s.State == "serving" && len(s.Members) == want {
@@ -160,9 +161,7 @@ func TestEveryCommandWithATimeoutIsListed(t *testing.T) {
 }
 
 func TestCommandsHonourTheirTimeout(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for slow links")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	dir, backup := t.TempDir(), t.TempDir()
 	n := startMember(t, 1, dir, "")
@@ -217,9 +216,7 @@ func TestCommandsHonourTheirTimeout(t *testing.T) {
 }
 
 func TestCommandsNameTheNodesThatTheyMissed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for timeouts and view changes")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	first := startMember(t, 1, dir, "")
@@ -264,9 +261,7 @@ func TestCommandsNameTheNodesThatTheyMissed(t *testing.T) {
 }
 
 func TestCommandsNameAMemberThatDoesNotRespond(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a view change")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 
 	// The nodes trust each other, but only node1 trusts the new authority that has signed the client's certificate.

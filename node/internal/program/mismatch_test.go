@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 )
 
 // A new key needs a decision about what happens when nodes differ in it.
@@ -27,8 +27,8 @@ func TestEveryKeyHasARuleForMismatches(t *testing.T) {
 		}
 	}
 	for prefix, keys := range map[string][]string{
-		"": nodeKeys.keysInFile(), "namespaces.": namespaceKeys.keysInFile(), "xdr.": linkSettings(new(server.LinkConfig)).keysInFile(),
-		"xdr-accept.": acceptSettings(new(server.AcceptConfig)).keysInFile(),
+		"": nodeKeys.keysInFile(), "namespaces.": namespaceKeys.keysInFile(), "xdr.": linkSettings(new(daemon.LinkConfig)).keysInFile(),
+		"xdr-accept.": acceptSettings(new(daemon.AcceptConfig)).keysInFile(),
 	} {
 		for _, key := range keys {
 			if !rows[prefix+key] {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"headroom/node/status"
 	"io"
 	"os"
 	"os/exec"
@@ -17,7 +18,7 @@ import (
 	"headroom/hack/virtualtime"
 	"headroom/loadgen/testbed"
 	"headroom/node/internal/admin/adminclient"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 )
 
 func TestLinesBeyondTheQueueAreDroppedAndReported(t *testing.T) {
@@ -100,7 +101,7 @@ func TestTheNodeSurvivesItsSurroundings(t *testing.T) {
 	t.Parallel()
 
 	// survive checks that a node serves after each signal, and then stops cleanly. It returns the last status.
-	survive := func(t *testing.T, out io.Writer, signals ...os.Signal) (s server.Status) {
+	survive := func(t *testing.T, out io.Writer, signals ...os.Signal) (s status.Status) {
 		addrs, free, err := testbed.FreeAddrs(1)
 		if err != nil {
 			t.Fatal(err)
@@ -111,7 +112,7 @@ func TestTheNodeSurvivesItsSurroundings(t *testing.T) {
 		cmd := startProcess(t, out, "run --insecure --http off --listen "+a.Addr)
 		for _, signal := range append(signals, syscall.SIGTERM) {
 			for s.State = ""; s.State != "serving"; {
-				if err := a.SendCommand(server.AdminStatus, &s); err != nil {
+				if err := a.SendCommand(daemon.AdminStatus, &s); err != nil {
 					t.Fatalf("before %v: %v", signal, err)
 				}
 			}

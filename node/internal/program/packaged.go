@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"headroom/node/internal/admin/deployment"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/node/transport/certs"
 	"headroom/workloads/command"
 	"headroom/workloads/strict"
@@ -71,14 +71,14 @@ func applyPackagedDefaults(path, commandName string, f *pflag.FlagSet) error {
 	if err != nil || f.Changed("addr") {
 		return err
 	}
-	return f.Set("addr", localAddr(cmp.Or(cfg.Listen, server.DefaultListen)))
+	return f.Set("addr", localAddr(cmp.Or(cfg.Listen, daemon.DefaultListen)))
 }
 
 // readPackagedConfig skips invalid keys, so that a mistake in the file does not cut the operator off from the running node.
-func readPackagedConfig(path string) (cfg server.Config, err error) {
+func readPackagedConfig(path string) (cfg daemon.Config, err error) {
 	file, err := parseConfigFile(path)
 	if errors.Is(err, fs.ErrPermission) {
-		return server.Config{Credentials: deployment.PackagedCredentials}, nil // loading them fails with the remedy
+		return daemon.Config{Credentials: deployment.PackagedCredentials}, nil // loading them fails with the remedy
 	}
 	if err != nil || file.Body == nil {
 		return cfg, err

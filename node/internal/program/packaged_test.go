@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/node/transport/certs"
 )
 
@@ -75,12 +75,12 @@ func TestCheckByRootTriesTheFilesAsTheServiceUser(t *testing.T) {
 	os.Mkdir("flash", 0o755)
 
 	service := account{name: "service", uid: 65534, gid: 65534}
-	cfg := server.Config{
+	cfg := daemon.Config{
 		Credentials: "node1", DataDir: dir + "/data", RedisProtocol: "127.0.0.1:0", ClientProtocolUsers: "users",
-		Namespaces: []server.NamespaceConfig{{Name: "a", Devices: []string{dir + "/flash/a.dev"}}},
+		Namespaces: []daemon.NamespaceConfig{{Name: "a", Devices: []string{dir + "/flash/a.dev"}}},
 	}
 	for _, path := range strings.Fields("node.yaml users node1 node1/node.key node1/secret flash data") {
-		if err := server.Check(cfg); err != nil {
+		if err := daemon.Check(cfg); err != nil {
 			t.Fatalf("as root: %v", err)
 		}
 		if err := service.checkAccess("node.yaml", cfg); err == nil || !strings.Contains(err.Error(), path) {
@@ -187,18 +187,18 @@ func TestRenewalKeepsTheNamesThatClientsVerify(t *testing.T) {
 func TestCheckRejectsPathsThatTheUnitHides(t *testing.T) {
 	unit := filepath.Join(t.TempDir(), "unit")
 	os.WriteFile(unit, []byte(deployed(t, "headroom-node.service")), 0o600)
-	f := func(cfg server.Config, wantValid bool) {
+	f := func(cfg daemon.Config, wantValid bool) {
 		t.Helper()
 		if err := checkSandbox(cfg, unit); (err == nil) != wantValid {
 			t.Errorf("%+v: %v, want valid: %v", cfg, err, wantValid)
 		}
 	}
 
-	atHome := server.Config{Namespaces: []server.NamespaceConfig{{Devices: []string{"/home/a.dev"}}}}
+	atHome := daemon.Config{Namespaces: []daemon.NamespaceConfig{{Devices: []string{"/home/a.dev"}}}}
 	f(atHome, false)
-	f(server.Config{DataDir: "/etc/data"}, false)
-	f(server.Config{Credentials: "/run/user/node1"}, false)
-	f(server.Config{Credentials: "/etc/headroom/credentials", DataDir: "/var/lib/headroom"}, true)
+	f(daemon.Config{DataDir: "/etc/data"}, false)
+	f(daemon.Config{Credentials: "/run/user/node1"}, false)
+	f(daemon.Config{Credentials: "/etc/headroom/credentials", DataDir: "/var/lib/headroom"}, true)
 
 	os.Mkdir(unit+".d", 0o700)
 	os.WriteFile(unit+".d/override.conf", []byte("[Service]\nProtectHome=no\n"), 0o600)

@@ -20,8 +20,8 @@ import (
 	"headroom/node/client"
 	"headroom/node/compression"
 	"headroom/node/disk"
+	"headroom/node/internal/daemon"
 	"headroom/node/record"
-	"headroom/node/server"
 	"headroom/planner/analysis"
 	"headroom/planner/catalog"
 	"headroom/planner/plan"
@@ -160,7 +160,7 @@ func (l *plannedLoad) plan(t *testing.T) *planfile.Plan {
 }
 
 // start runs a node with the plan's configuration on a simulated network and device.
-func (l *plannedLoad) start(t *testing.T, config string) (*server.Node, *client.Client) {
+func (l *plannedLoad) start(t *testing.T, config string) (*daemon.Node, *client.Client) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "node.yaml")
 	config = strings.ReplaceAll(config, "device: DEVICE", "device: "+filepath.Join(dir, "device"))
@@ -172,7 +172,7 @@ func (l *plannedLoad) start(t *testing.T, config string) (*server.Node, *client.
 		return network.NewEndpoint(&net.UDPAddr{IP: net.IPv4(10, 0, 0, host), Port: 4300},
 			simnet.NodeBiDiLinkSettings{Latency: 50 * time.Microsecond})
 	}
-	cfg := server.Config{Node: 1, Listen: "10.0.0.1:4300",
+	cfg := daemon.Config{Node: 1, Listen: "10.0.0.1:4300",
 		HTTP: "off", Insecure: true, DataDir: dir, PacketConn: endpoint(1), HeartbeatInterval: time.Second}
 	clientConn := endpoint(2)
 	if err := readConfigFile(file, &cfg); err != nil {
@@ -182,14 +182,14 @@ func (l *plannedLoad) start(t *testing.T, config string) (*server.Node, *client.
 		cfg.Namespaces[0].OpenDevice = func(path string, _ int64) (disk.Device, error) { return disk.NewMemory(path, l.device, 4096), nil }
 	}
 	t.Cleanup(func() { network.Close() })
-	node, err := server.Start(t.Context(), cfg)
+	node, err := daemon.Start(t.Context(), cfg)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, config)
 	}
 	t.Cleanup(func() { node.Close() })
 	time.Sleep(30 * time.Second) // for the first view
 	if l.strong {
-		if o := node.SetRoster(server.RosterChange{Namespace: "default"}); o.Error != "" {
+		if o := node.SetRoster(daemon.RosterChange{Namespace: "default"}); o.Error != "" {
 			t.Fatal(o.Error)
 		}
 		time.Sleep(30 * time.Second)
@@ -244,7 +244,7 @@ func (l *plannedLoad) put(t *testing.T, c *client.Client, i int, opts ...client.
 
 // run applies the load and returns the mean bytes in memory and on the device while it watched.
 // Keys are numbered in the order of their insertion, and deletes take the oldest.
-func (l *plannedLoad) run(t *testing.T, node *server.Node, c *client.Client) (memory, device float64) {
+func (l *plannedLoad) run(t *testing.T, node *daemon.Node, c *client.Client) (memory, device float64) {
 	next, oldest := 0, 0
 	for ; l.ttl == 0 && next < l.records; next++ {
 		l.put(t, c, next)
@@ -282,10 +282,7 @@ func (l *plannedLoad) run(t *testing.T, node *server.Node, c *client.Client) (me
 }
 
 func TestANodeStoresWhatItsPlanSays(t *testing.T) {
-	testmark.SkipUnderRace(t)
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for _, s := range scenarios {
 		if s.long && *plannedSeeds == 0 {
 			continue

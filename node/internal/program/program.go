@@ -1,4 +1,4 @@
-// Package program implements the command line of headroom-node. It builds a server.Config from
+// Package program implements the command line of headroom-node. It builds a daemon.Config from
 // flags and a configuration file, and provides the subcommands that administer running nodes.
 // Start reading at program.
 package program
@@ -16,7 +16,7 @@ import (
 	"headroom/node/internal/admin/console"
 	"headroom/node/internal/admin/deployment"
 	"headroom/node/internal/admin/recordcmd"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/workloads/command"
 )
 
@@ -97,7 +97,7 @@ func nodeCommands() []command.Subcommand {
 			Name:    "unquiesce",
 			About:   "let a quiesced node take partitions again",
 			Example: "headroom-node unquiesce",
-			Setup:   newAdminCommand(func(a *adminFlags, out io.Writer) error { return a.execute(server.AdminUnquiesce, out) }),
+			Setup:   newAdminCommand(func(a *adminFlags, out io.Writer) error { return a.execute(daemon.AdminUnquiesce, out) }),
 		},
 		{
 			Name:     "set",
@@ -282,10 +282,10 @@ headroom-node certs revoke --name ada --undo --addr 10.0.0.2:4300 --credentials 
 	}
 }
 
-// usageIfConfigError turns an error that wraps server.ErrConfig into a usage error (exit code 2).
+// usageIfConfigError turns an error that wraps daemon.ErrConfig into a usage error (exit code 2).
 func usageIfConfigError(err error) error {
-	if !errors.Is(err, server.ErrConfig) {
+	if !errors.Is(err, daemon.ErrConfig) {
 		return err
 	}
-	return command.Usage(errors.New(strings.TrimPrefix(err.Error(), server.ErrConfig.Error()+": ")))
+	return command.Usage(errors.New(strings.TrimPrefix(err.Error(), daemon.ErrConfig.Error()+": ")))
 }

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 )
 
 // dispatch carries out a command line and returns its exit code.
@@ -23,11 +23,11 @@ func dispatch(args []string, out, errs io.Writer) int {
 }
 
 // configure reads the command line of run.
-func configure(name string, args []string) (server.Config, slog.Level, error) {
+func configure(name string, args []string) (daemon.Config, slog.Level, error) {
 	f := pflag.NewFlagSet(name, pflag.ContinueOnError)
 	g := addConfigFlags(f)
 	if err := f.Parse(args); err != nil {
-		return server.Config{}, 0, err
+		return daemon.Config{}, 0, err
 	}
 	return g.buildConfig()
 }
@@ -57,7 +57,7 @@ namespaces:
 	if cfg.Node != 3 || cfg.ClusterName != "prod" || len(cfg.Seeds) != 2 || cfg.Rack != 8 || !cfg.Insecure || len(cfg.Namespaces) != 2 {
 		t.Errorf("configured %+v", cfg)
 	}
-	want := server.NamespaceConfig{Name: "users",
+	want := daemon.NamespaceConfig{Name: "users",
 		ReplicationFactor: 3, CommitMaster: true, DefaultTTL: 3600, MemoryLimit: 2 << 30, MissingFresh: true}
 	if !reflect.DeepEqual(cfg.Namespaces[0], want) {
 		t.Errorf("namespace %+v, want %+v", cfg.Namespaces[0], want)
@@ -109,12 +109,12 @@ func TestConfigFaultsHaveTheirPlaceAndTheNearestKey(t *testing.T) {
 }
 
 func TestImpossibleConfigurationsSayWhatToDo(t *testing.T) {
-	for want, cfg := range map[string]server.Config{
+	for want, cfg := range map[string]daemon.Config{
 		"headroom-node certs init": {Listen: "10.1.2.3:4300"},
 		"set advertise":            {Listen: "0.0.0.0:4300", Insecure: true},
 		"is not HOST:PORT":         {Listen: "4300"},
-		"longer than 31 bytes":     {Listen: "127.0.0.1:1", ClusterName: "x", Namespaces: []server.NamespaceConfig{{Name: strings.Repeat("n", 32), ReplicationFactor: 1}}},
-		"must be 1 to 16":          {Listen: "127.0.0.1:1", Namespaces: []server.NamespaceConfig{{Name: "a", ReplicationFactor: 17}}},
+		"longer than 31 bytes":     {Listen: "127.0.0.1:1", ClusterName: "x", Namespaces: []daemon.NamespaceConfig{{Name: strings.Repeat("n", 32), ReplicationFactor: 1}}},
+		"must be 1 to 16":          {Listen: "127.0.0.1:1", Namespaces: []daemon.NamespaceConfig{{Name: "a", ReplicationFactor: 17}}},
 	} {
 		if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q in it", err, want)
@@ -164,7 +164,7 @@ func FuzzConfigFile(f *testing.F) {
 	f.Add("node-id: 3\n")
 	f.Add("namespaces:\n  - name: a\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		var c server.Config
+		var c daemon.Config
 		path := filepath.Join(t.TempDir(), "f.yaml")
 		if os.WriteFile(path, []byte(text), 0o600) == nil {
 			_ = readConfigFile(path, &c) // must not panic

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"headroom/node/status"
 	"io"
 	"math"
 	"slices"
@@ -15,8 +16,8 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/health"
+	"headroom/node/internal/daemon"
 	"headroom/node/internal/member"
-	"headroom/node/server"
 	"headroom/workloads/command"
 	"headroom/workloads/units"
 )
@@ -40,10 +41,10 @@ func removeCommand(f *pflag.FlagSet) command.RunFunc {
 
 func (a *adminFlags) removeNodes(ctx context.Context, c *command.Invocation, wait time.Duration, force bool) error {
 	return a.changeMembers(ctx, c, memberChange{
-		request: server.AdminRemove,
+		request: daemon.AdminRemove,
 		force:   force,
 		wait:    wait,
-		isDone:  func(r server.MemberRecord) bool { return r.State == server.MemberRemoved },
+		isDone:  func(r status.MemberRecord) bool { return r.State == status.MemberRemoved },
 		done:    "is removed, and its data-dir serves nothing until you run `headroom-node add`",
 	})
 }
@@ -57,11 +58,11 @@ func addCommand(f *pflag.FlagSet) command.RunFunc {
 
 func (a *adminFlags) addNodes(ctx context.Context, c *command.Invocation, force bool) error {
 	return a.changeMembers(ctx, c, memberChange{
-		request: server.AdminAdd,
+		request: daemon.AdminAdd,
 		force:   force,
 		wait:    time.Minute,
-		isDone: func(r server.MemberRecord) bool {
-			return r.State != server.MemberRemoved && !r.Draining && !r.Replacing
+		isDone: func(r status.MemberRecord) bool {
+			return r.State != status.MemberRemoved && !r.Draining && !r.Replacing
 		},
 		done: "is a member whenever it runs",
 	})
@@ -72,7 +73,7 @@ type memberChange struct {
 	request string
 	force   bool
 	wait    time.Duration
-	isDone  func(server.MemberRecord) bool // reports whether a node needs no more waiting
+	isDone  func(status.MemberRecord) bool // reports whether a node needs no more waiting
 	done    string                         // the outcome for each node
 }
 
@@ -95,7 +96,7 @@ func (a *adminFlags) changeMembers(ctx context.Context, c *command.Invocation, c
 
 	request := []string{change.request}
 	if change.force {
-		request = append(request, server.AdminForce)
+		request = append(request, daemon.AdminForce)
 	}
 	if _, err := a.send(strings.Join(append(request, nodes...), " ")); err != nil {
 		return err
@@ -108,7 +109,7 @@ func (a *adminFlags) changeMembers(ctx context.Context, c *command.Invocation, c
 	start := time.Now()
 	for printed, advanced := start, start; ; time.Sleep(waitPollInterval) {
 		round := p.PollAll(ctx)
-		if change.force && change.request == server.AdminRemove {
+		if change.force && change.request == daemon.AdminRemove {
 			a.finishForcedDrains(round, nodes)
 		} else if err := a.recheckRemoval(round, check); err != nil {
 			return err
@@ -133,7 +134,7 @@ func (a *adminFlags) changeMembers(ctx context.Context, c *command.Invocation, c
 	}
 
 	for _, node := range nodes {
-		err = cmp.Or(err, a.printOutcome(&server.Outcome{Node: node, Done: change.done}, c.Out))
+		err = cmp.Or(err, a.printOutcome(&daemon.Outcome{Node: node, Done: change.done}, c.Out))
 	}
 	return err
 }
@@ -149,11 +150,11 @@ func (m memberChange) whyPending(round health.PollRound, nodes []string) (why st
 			continue // a node that is out of service learns of the change when it returns
 		}
 
-		pending := slices.DeleteFunc(slices.Clone(s.MemberRecords), func(r server.MemberRecord) bool {
+		pending := slices.DeleteFunc(slices.Clone(s.MemberRecords), func(r status.MemberRecord) bool {
 			return !slices.Contains(nodes, r.Node) || m.isDone(r)
 		})
-		stalled := slices.IndexFunc(pending, func(r server.MemberRecord) bool {
-			return m.request != server.AdminRemove || !r.Draining || r.Blocked != ""
+		stalled := slices.IndexFunc(pending, func(r status.MemberRecord) bool {
+			return m.request != daemon.AdminRemove || !r.Draining || r.Blocked != ""
 		})
 		isUnlisted := func(node string) bool { return s.MemberState(node) == "" }
 		switch {
@@ -166,7 +167,7 @@ func (m memberChange) whyPending(round health.PollRound, nodes []string) (why st
 		case len(pending) > 0:
 			why = describeWait(s, pending[0].Node)
 		case s.NoMajority != "" && !m.force: // the records of a minority may be outdated
-		case m.request == server.AdminRemove && slices.ContainsFunc(nodes, isUnlisted):
+		case m.request == daemon.AdminRemove && slices.ContainsFunc(nodes, isUnlisted):
 			// A node whose address is reused appears in the status only once it is removed.
 		case s.MemberRecordsUnstored:
 			whyStalled = s.Node + " has not stored the change"
@@ -182,7 +183,7 @@ func (m memberChange) whyPending(round health.PollRound, nodes []string) (why st
 }
 
 // describeWait says how far the change of a node is, according to the member with the status s.
-func describeWait(s *server.Status, node string) string {
+func describeWait(s *status.Status, node string) string {
 	text := node + " is " + cmp.Or(s.MemberState(node), "unknown")
 	if why := health.WhyDrainIsBlocked(s); why != "" {
 		return text + "; " + why
@@ -198,13 +199,13 @@ func (a *adminFlags) resolveNodes(c *command.Invocation, request string) (nodes 
 	if len(c.Args) == 0 {
 		return nil, command.Usagef("%s needs a node, such as node3", request)
 	}
-	var s server.Status
-	if err := a.SendCommand(server.AdminStatus, &s); err != nil {
+	var s status.Status
+	if err := a.SendCommand(daemon.AdminStatus, &s); err != nil {
 		return nil, err
 	}
 
 	for _, arg := range c.Args {
-		if i := slices.IndexFunc(s.MemberRecords, func(r server.MemberRecord) bool { return arg != "" && r.Addr == arg }); i >= 0 {
+		if i := slices.IndexFunc(s.MemberRecords, func(r status.MemberRecord) bool { return arg != "" && r.Addr == arg }); i >= 0 {
 			arg = s.MemberRecords[i].Node
 		}
 		id, err := cluster.ParseNodeID(arg)
@@ -217,24 +218,24 @@ func (a *adminFlags) resolveNodes(c *command.Invocation, request string) (nodes 
 }
 
 // printMemberRecords writes how the members differ from the intended ones.
-func printMemberRecords(w io.Writer, s *server.Status) {
+func printMemberRecords(w io.Writer, s *status.Status) {
 	if len(s.Members) < s.IntendedMembers {
 		fmt.Fprintf(w, "%d of %d members are present\n", len(s.Members), s.IntendedMembers)
 	}
 	for _, r := range s.MemberRecords {
 		switch r.State {
-		case server.MemberAbsent:
+		case status.MemberAbsent:
 			if s.SlowMember(r.Node) != nil { // it is running, and printStatus names it
 				continue
 			}
 			fmt.Fprintf(w, "ABSENT: %s at %s, for %v; %s\n", r.Node, r.Addr, time.Duration(r.AbsentS)*time.Second, absenceAdvice(s, r.Node))
-		case server.MemberDraining, server.MemberRemoved:
+		case status.MemberDraining, status.MemberRemoved:
 			fmt.Fprintf(w, "%s: %s\n", r.State, r.Node)
 		}
 	}
 }
 
-func absenceAdvice(s *server.Status, node string) string {
+func absenceAdvice(s *status.Status, node string) string {
 	if health.LacksMajority(s) {
 		return "start it, or check the network: this node has no majority, so the others may be serving without it"
 	}

@@ -7,15 +7,14 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"headroom/hack/testmark"
 	"headroom/node/health"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/node/status"
 )
 
 func TestNodesAreRemovedAndAddedAgain(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a drain")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	first := startMember(t, 1, dir, "heartbeat-interval: 500ms\n")
@@ -23,7 +22,7 @@ func TestNodesAreRemovedAndAddedAgain(t *testing.T) {
 	startMember(t, 2, t.TempDir(), joining)
 	third := startMember(t, 3, t.TempDir(), joining)
 	awaitMembers(t, first, 3)
-	run := func(n *server.Node, line string, code int, says string) string {
+	run := func(n *daemon.Node, line string, code int, says string) string {
 		t.Helper()
 		return commandCase{line, code, says}.check(t, fmt.Sprintf("--addr %s --credentials %s/certs --timeout 2m", n.Addr(), dir))
 	}
@@ -67,15 +66,15 @@ func TestADrainIsCancelledIfAnotherHasTakenItsSpace(t *testing.T) {
 	// Four nodes are half full, which leaves space for one drain. The running node only receives the cancellation.
 	recheck := func(draining ...string) error {
 		copies := map[string]int{"node1": 2048, "node2": 2048, "node3": 2048, "node4": 2048}
-		s := &server.Status{Namespaces: []server.StatusNamespace{{RF: 2, FilledPct: 50, Copies: copies}}}
+		s := &status.Status{Namespaces: []status.Namespace{{RF: 2, FilledPct: 50, Copies: copies}}}
 		var round health.PollRound
 		for node := range copies {
-			s.Members = append(s.Members, server.StatusMember{Node: node})
+			s.Members = append(s.Members, status.Member{Node: node})
 			round.Responses = append(round.Responses, health.Response{Node: node, Status: s})
 		}
 		later := *s
 		for _, node := range draining {
-			later.MemberRecords = append(later.MemberRecords, server.MemberRecord{Node: node, State: server.MemberDraining})
+			later.MemberRecords = append(later.MemberRecords, status.MemberRecord{Node: node, State: status.MemberDraining})
 		}
 		check := &removalCheck{starting: []string{"node1"}, round: round, status: s}
 		return a.recheckRemoval(health.PollRound{Responses: []health.Response{{Status: &later}}}, check)
@@ -89,10 +88,10 @@ func TestADrainIsCancelledIfAnotherHasTakenItsSpace(t *testing.T) {
 }
 
 func TestAForcedRemovalWarnsOfNodesThatStillServe(t *testing.T) {
-	s := &server.Status{Node: "node1", State: "serving"}
+	s := &status.Status{Node: "node1", State: "serving"}
 	round := health.PollRound{Responses: []health.Response{{Node: "node2", Status: s}, {Node: "node3"}, {Node: "node4", Status: s}}}
-	for node, state := range map[string]string{"node2": server.MemberAbsent, "node3": server.MemberAbsent, "node4": server.MemberPresent} {
-		s.MemberRecords = append(s.MemberRecords, server.MemberRecord{Node: node, State: state})
+	for node, state := range map[string]string{"node2": status.MemberAbsent, "node3": status.MemberAbsent, "node4": status.MemberPresent} {
+		s.MemberRecords = append(s.MemberRecords, status.MemberRecord{Node: node, State: state})
 	}
 
 	got := findServingElsewhere(round, s, []string{"node2", "node3", "node4"})
@@ -103,14 +102,14 @@ func TestAForcedRemovalWarnsOfNodesThatStillServe(t *testing.T) {
 
 func TestASurplusPodOutlastsATemporaryFault(t *testing.T) {
 	for state, want := range map[string]bool{"serving": true, "slow": true, "wrong-clock": true, "unstored": true, "removed": false} {
-		if got := mayDrain(&server.Status{State: state, IntendedMembers: 5}); got != want {
+		if got := mayDrain(&status.Status{State: state, IntendedMembers: 5}); got != want {
 			t.Errorf("in state %s, the hook waits: %v, want %v", state, got, want)
 		}
 	}
 }
 
 func TestAChangeOfTheMembersNeedsAConfirmationFromAMajority(t *testing.T) {
-	f := func(name string, change memberChange, s server.Status, wantDone bool) {
+	f := func(name string, change memberChange, s status.Status, wantDone bool) {
 		t.Helper()
 		s.State, s.Members = "serving", make([]status.Member, 1)
 		why, _ := change.whyPending(health.PollRound{Responses: []health.Response{{Status: &s}}}, []string{"node3"})
@@ -118,19 +117,19 @@ func TestAChangeOfTheMembersNeedsAConfirmationFromAMajority(t *testing.T) {
 			t.Errorf("%s: the change is done: %v, want %v (%s)", name, isDone, wantDone, why)
 		}
 	}
-	node3 := func(state string) []server.MemberRecord { return []server.MemberRecord{{Node: "node3", State: state}} }
+	node3 := func(state string) []status.MemberRecord { return []status.MemberRecord{{Node: "node3", State: state}} }
 
-	remove := memberChange{request: server.AdminRemove, isDone: func(r server.MemberRecord) bool { return r.State == server.MemberRemoved }}
-	f("removed", remove, server.Status{MemberRecords: node3(server.MemberRemoved)}, true)
-	f("unlisted, because its address is reused", remove, server.Status{}, false)
+	remove := memberChange{request: daemon.AdminRemove, isDone: func(r status.MemberRecord) bool { return r.State == status.MemberRemoved }}
+	f("removed", remove, status.Status{MemberRecords: node3(status.MemberRemoved)}, true)
+	f("unlisted, because its address is reused", remove, status.Status{}, false)
 
-	minority := server.Status{MemberRecords: node3(server.MemberRemoved), IntendedMembers: 3, NoMajority: "too few"}
+	minority := status.Status{MemberRecords: node3(status.MemberRemoved), IntendedMembers: 3, NoMajority: "too few"}
 	f("removed in a minority", remove, minority, false)
 	remove.force = true
 	f("removed in a minority by force", remove, minority, true)
 
-	add := memberChange{request: server.AdminAdd, isDone: func(r server.MemberRecord) bool { return r.State != server.MemberRemoved }}
-	f("added, and unlisted", add, server.Status{}, true)
-	minority.MemberRecords = node3(server.MemberAbsent)
+	add := memberChange{request: daemon.AdminAdd, isDone: func(r status.MemberRecord) bool { return r.State != status.MemberRemoved }}
+	f("added, and unlisted", add, status.Status{}, true)
+	minority.MemberRecords = node3(status.MemberAbsent)
 	f("a minority has missed the removal", add, minority, false)
 }

@@ -10,7 +10,7 @@ import (
 
 	"headroom/node/health"
 	"headroom/node/health/poll"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/node/status"
 )
 
@@ -24,19 +24,19 @@ type removalCheck struct {
 	starting []string
 	// round and status are the input of the check. The usage is clearer in them than during the drain.
 	round  health.PollRound
-	status *server.Status
+	status *status.Status
 }
 
 // checkRemoval returns an error if the members that would stay do not meet the plan, unless the removal is forced or concerns
 // no running node. It then returns warnings instead. It waits for running migrations if the verdict depends on their end.
 func (a *adminFlags) checkRemoval(ctx context.Context, p *poll.Poller, nodes []string, change memberChange) (*removalCheck, error) {
-	if change.request != server.AdminRemove {
+	if change.request != daemon.AdminRemove {
 		return &removalCheck{}, nil
 	}
 
 	for start := time.Now(); ; time.Sleep(waitPollInterval) {
-		var s server.Status
-		if err := a.SendCommand(server.AdminStatus, &s); err != nil || s.State == server.MemberRemoved {
+		var s status.Status
+		if err := a.SendCommand(daemon.AdminStatus, &s); err != nil || s.State == status.MemberRemoved {
 			return &removalCheck{}, err // a removed node explains that in its response to the command
 		}
 
@@ -46,13 +46,13 @@ func (a *adminFlags) checkRemoval(ctx context.Context, p *poll.Poller, nodes []s
 			return &removalCheck{warnings: slices.Concat(objections, warnings, findServingElsewhere(round, &s, nodes))}, nil
 		}
 		if len(objections) == 0 {
-			isNotPresent := func(node string) bool { return s.MemberState(node) != server.MemberPresent }
+			isNotPresent := func(node string) bool { return s.MemberState(node) != status.MemberPresent }
 			return &removalCheck{warnings, slices.DeleteFunc(slices.Clone(nodes), isNotPresent), round, &s}, nil
 		}
 
 		// A silent node may be dead, and about to leave the view.
 		mayBeDead := slices.ContainsFunc(round.Responses, func(r health.Response) bool {
-			return r.Status == nil && slices.Contains(nodes, r.Node) && s.MemberState(r.Node) == server.MemberPresent
+			return r.Status == nil && slices.Contains(nodes, r.Node) && s.MemberState(r.Node) == status.MemberPresent
 		})
 		known := slices.IndexFunc(objections, isKnown)
 		if known >= 0 && (!mayBeDead || time.Since(start) >= removalCheckTimeout) {
@@ -67,10 +67,10 @@ func (a *adminFlags) checkRemoval(ctx context.Context, p *poll.Poller, nodes []s
 }
 
 // findServingElsewhere returns a warning for each of nodes that is absent according to s, but responds that it is serving.
-func findServingElsewhere(round health.PollRound, s *server.Status, nodes []string) (warnings []status.Verdict) {
+func findServingElsewhere(round health.PollRound, s *status.Status, nodes []string) (warnings []status.Verdict) {
 	for _, r := range round.Responses {
 		isServing := r.Status != nil && r.Status.State == "serving"
-		if isServing && slices.Contains(nodes, r.Node) && s.MemberState(r.Node) == server.MemberAbsent {
+		if isServing && slices.Contains(nodes, r.Node) && s.MemberState(r.Node) == status.MemberAbsent {
 			warnings = append(warnings, status.Verdict{Reason: r.Node + " is not gone, but serves apart from " + s.Node +
 				"; stop one side now, because the writes of only one will stay readable"})
 		}
@@ -84,7 +84,7 @@ func isKnown(v status.Verdict) bool { return v.Lack != status.LacksEvidence }
 // pass the first check, but drains begin in order, so the later command sees the earlier one here.
 func (a *adminFlags) recheckRemoval(round health.PollRound, check *removalCheck) error {
 	i := slices.IndexFunc(round.Responses, func(r health.Response) bool {
-		return len(check.starting) > 0 && r.Status != nil && r.Status.MemberState(check.starting[0]) == server.MemberDraining
+		return len(check.starting) > 0 && r.Status != nil && r.Status.MemberState(check.starting[0]) == status.MemberDraining
 	})
 	if i < 0 {
 		return nil
@@ -100,7 +100,7 @@ func (a *adminFlags) recheckRemoval(round health.PollRound, check *removalCheck)
 	}
 
 	why := "another removal has begun at the same time, and " + objections[known].Reason
-	if _, err := a.send(server.AdminAdd + " " + strings.Join(nodes, " ")); err != nil {
+	if _, err := a.send(daemon.AdminAdd + " " + strings.Join(nodes, " ")); err != nil {
 		return fmt.Errorf("%s; cancel the drain with `headroom-node add`, which failed here: %w", why, err)
 	}
 	return errors.New(why + "; the drain is cancelled")
@@ -113,7 +113,7 @@ func (a *adminFlags) finishForcedDrains(round health.PollRound, nodes []string) 
 		if r.Status != nil && slices.Contains(nodes, r.Node) && health.WhyDrainIsBlocked(r.Status) != "" {
 			node := &adminFlags{Flags: new(*a.Flags)}
 			node.Addr = r.Addr
-			_, _ = node.send(server.AdminRemove + " " + server.AdminForce + " " + r.Node) // the next round tries again
+			_, _ = node.send(daemon.AdminRemove + " " + daemon.AdminForce + " " + r.Node) // the next round tries again
 		}
 	}
 }

@@ -3,6 +3,7 @@ package program
 import (
 	"context"
 	"fmt"
+	"headroom/node/status"
 	"io"
 	"slices"
 	"strings"
@@ -10,7 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/workloads/command"
 )
 
@@ -24,11 +25,11 @@ func resolveCommand(f *pflag.FlagSet) command.RunFunc {
 		if *name == "" || *merge == *drop {
 			return command.Usagef("resolve needs --namespace, and either --merge or --drop")
 		}
-		action := server.ResolveMerge
+		action := daemon.ResolveMerge
 		if *drop {
-			action = server.ResolveDrop
+			action = daemon.ResolveDrop
 		}
-		o, err := a.send(server.AdminResolve + " " + action + " " + *name)
+		o, err := a.send(daemon.AdminResolve + " " + action + " " + *name)
 		if err != nil {
 			return err
 		}
@@ -38,13 +39,13 @@ func resolveCommand(f *pflag.FlagSet) command.RunFunc {
 
 // awaitResolved waits until the node has no replica of the namespace set aside. It prints the outcome, and the other
 // members that still have replicas set aside.
-func (a *adminFlags) awaitResolved(o *server.Outcome, name string, out io.Writer) error {
+func (a *adminFlags) awaitResolved(o *daemon.Outcome, name string, out io.Writer) error {
 	for end := time.Now().Add(viewChangeWait); time.Now().Before(end); time.Sleep(waitPollInterval) {
 		ns, err := a.fetchNamespace(name)
 		if err != nil {
 			return err
 		}
-		if slices.ContainsFunc(ns.SetAside, func(x server.StatusSetAside) bool { return x.Node == o.Node }) {
+		if slices.ContainsFunc(ns.SetAside, func(x status.SetAside) bool { return x.Node == o.Node }) {
 			continue
 		}
 		err = a.printOutcome(o, out)
@@ -57,7 +58,7 @@ func (a *adminFlags) awaitResolved(o *server.Outcome, name string, out io.Writer
 }
 
 // printSetAside writes the replicas of a namespace that are out of service because of their age.
-func printSetAside(w io.Writer, ns *server.StatusNamespace) {
+func printSetAside(w io.Writer, ns *status.Namespace) {
 	if len(ns.RolledBack) > 0 {
 		fmt.Fprintf(w, "  the files of %s were rolled back, so their replicas are incomplete\n", strings.Join(ns.RolledBack, ", "))
 	}

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 )
 
 // restartWatch tracks whether a restart would change the node.
 type restartWatch struct {
-	reason atomic.Value // a string; see server.Status.PendingRestart
+	reason atomic.Value // a string; see status.Status.PendingRestart
 
 	// liveConfig.mu guards the remaining fields.
 	fileText   []byte // the configuration file when it was last parsed
@@ -58,12 +58,12 @@ func describeProgramChange() string {
 	return "the program was replaced after the start"
 }
 
-func (l *liveConfig) needsRestart(cfg server.Config) bool {
+func (l *liveConfig) needsRestart(cfg daemon.Config) bool {
 	return !reflect.DeepEqual(restartSettings(cfg), restartSettings(l.initial))
 }
 
 // restartSettings returns cfg without the settings that can be reloaded, and those that matter only during a start.
-func restartSettings(cfg server.Config) server.Config {
+func restartSettings(cfg daemon.Config) daemon.Config {
 	cfg.MigrateRate, cfg.MigrateFillDelay = 0, 0
 	cfg.Seeds = nil
 	if cfg.ClientProtocolUsers != "" {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"headroom/node/status"
 	"io"
 	"slices"
 	"strings"
@@ -13,7 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"headroom/node/cluster"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/workloads/command"
 	"headroom/workloads/units"
 )
@@ -42,9 +43,9 @@ func rosterCommand(f *pflag.FlagSet) command.RunFunc {
 
 // findStrongNamespace fetches the node's status and finds a strong-consistency namespace in it. An empty name selects
 // the node's only strong-consistency namespace.
-func (a *adminFlags) findStrongNamespace(name string) (*server.Status, *server.StatusNamespace, error) {
-	var s server.Status
-	if err := a.SendCommand(server.AdminStatus, &s); err != nil {
+func (a *adminFlags) findStrongNamespace(name string) (*status.Status, *status.Namespace, error) {
+	var s status.Status
+	if err := a.SendCommand(daemon.AdminStatus, &s); err != nil {
 		return nil, nil, err
 	}
 
@@ -77,7 +78,7 @@ func (a *adminFlags) findStrongNamespace(name string) (*server.Status, *server.S
 }
 
 // printRoster writes the voters, their states, and how many of them may fail.
-func printRoster(w io.Writer, s *server.Status, ns *server.StatusNamespace) {
+func printRoster(w io.Writer, s *status.Status, ns *status.Namespace) {
 	strong := ns.Strong
 	fmt.Fprintf(w, "namespace %s: %s\n", ns.Name, availabilityText(strong))
 	if strong.Roster == nil {
@@ -91,7 +92,7 @@ func printRoster(w io.Writer, s *server.Status, ns *server.StatusNamespace) {
 		strong.Roster.Number, strong.Votes, len(strong.Roster.Nodes), strong.Needed)
 	if site := strong.Roster.MastersAt; site != 0 {
 		warning := ""
-		if !slices.ContainsFunc(s.Members, func(m server.StatusMember) bool { return m.Site == site && !m.Witness }) {
+		if !slices.ContainsFunc(s.Members, func(m status.Member) bool { return m.Site == site && !m.Witness }) {
 			warning = "; NO NODE of that site is up"
 		}
 		fmt.Fprintf(w, "masters are placed at site %d if possible%s\n", site, warning)
@@ -111,14 +112,14 @@ func printRoster(w io.Writer, s *server.Status, ns *server.StatusNamespace) {
 }
 
 // printVoters writes a line for each node of the roster, and then for each other member.
-func printVoters(w io.Writer, members []server.StatusMember, t *server.StatusStrong) {
+func printVoters(w io.Writer, members []status.Member, t *status.Strong) {
 	width := addressWidth(members)
 	for _, n := range t.Roster.Nodes {
 		addr, state := "", "absent"
-		if i := slices.IndexFunc(members, func(m server.StatusMember) bool { return m.Node == n }); i >= 0 {
+		if i := slices.IndexFunc(members, func(m status.Member) bool { return m.Node == n }); i >= 0 {
 			addr, state = members[i].Addr, "votes"
 		}
-		if i := slices.IndexFunc(t.Strangers, func(x server.StatusStranger) bool { return x.Node == n }); i >= 0 {
+		if i := slices.IndexFunc(t.Strangers, func(x status.Stranger) bool { return x.Node == n }); i >= 0 {
 			state = "cannot vote: " + t.Strangers[i].Why
 		}
 		if n == t.Roster.Casting && len(t.Roster.Nodes)%2 == 0 { // an odd number of voters cannot tie
@@ -135,7 +136,7 @@ func printVoters(w io.Writer, members []server.StatusMember, t *server.StatusStr
 }
 
 // availabilityText says whether a strong-consistency namespace is available, and since when.
-func availabilityText(t *server.StatusStrong) string {
+func availabilityText(t *status.Strong) string {
 	since := ""
 	if t.ChangedMS != 0 {
 		since = " since " + time.UnixMilli(t.ChangedMS).Format("15:04:05")
@@ -150,7 +151,7 @@ func availabilityText(t *server.StatusStrong) string {
 }
 
 // faultToleranceText says how many voters may fail without the loss of the quorum.
-func faultToleranceText(t *server.StatusStrong) string {
+func faultToleranceText(t *status.Strong) string {
 	spare, tieBreakerClause := t.Votes-t.Needed, ""
 	if len(t.Roster.Nodes)%2 == 0 {
 		tieBreakerClause = fmt.Sprintf(", or %d if %s remains", spare+1, t.Roster.Casting)
@@ -179,7 +180,7 @@ func rosterSetCommand(f *pflag.FlagSet) command.RunFunc {
 	var wait time.Duration
 	command.Var(f, &wait, "wait", "10s", "how long to wait for the roster to take effect", units.ParseDuration)
 	return func(_ context.Context, c *command.Invocation) error {
-		change := server.RosterChange{MastersAt: *mastersAt, Force: *force, DryRun: *dry}
+		change := daemon.RosterChange{MastersAt: *mastersAt, Force: *force, DryRun: *dry}
 		var err error
 		if change.Nodes, err = parseNodeIDs(*nodes); err != nil {
 			return command.Usage(err)
@@ -217,12 +218,12 @@ func parseNodeIDs(text string) (list []cluster.NodeID, err error) {
 }
 
 // setRoster sends the change, and waits until it has taken effect or is rejected.
-func (a *adminFlags) setRoster(change server.RosterChange, old *server.StatusRoster, wait time.Duration, out io.Writer) error {
+func (a *adminFlags) setRoster(change daemon.RosterChange, old *status.Roster, wait time.Duration, out io.Writer) error {
 	b, err := json.Marshal(change)
 	if err != nil {
 		return err
 	}
-	o, err := a.send(server.AdminRoster + " " + string(b))
+	o, err := a.send(daemon.AdminRoster + " " + string(b))
 	if err != nil {
 		return err
 	}
@@ -256,7 +257,7 @@ func (a *adminFlags) setRoster(change server.RosterChange, old *server.StatusRos
 
 // showDataLoss prints the data that a revive would lose.
 func (a *adminFlags) showDataLoss(name string, out io.Writer) error {
-	l, err := a.send(server.AdminLoss + " " + name)
+	l, err := a.send(daemon.AdminLoss + " " + name)
 	if err != nil {
 		return err
 	}
@@ -265,7 +266,7 @@ func (a *adminFlags) showDataLoss(name string, out io.Writer) error {
 
 // printDataLoss prints the data loss that a revive would cause. If any partition is affected, it returns
 // errTargetNotMet, because those partitions have not been revived.
-func (a *adminFlags) printDataLoss(l *server.Loss, name string, out io.Writer) error {
+func (a *adminFlags) printDataLoss(l *daemon.Loss, name string, out io.Writer) error {
 	switch {
 	case a.json:
 		if err := json.NewEncoder(out).Encode(l); err != nil || l.Partitions == 0 {
@@ -284,7 +285,7 @@ func (a *adminFlags) printDataLoss(l *server.Loss, name string, out io.Writer) e
 }
 
 // describeDataLoss says how many partitions have no complete replica, and which of their data is lost.
-func describeDataLoss(name string, l *server.Loss) string {
+func describeDataLoss(name string, l *daemon.Loss) string {
 	text := fmt.Sprintf("%d partitions of %s have no complete replica.", l.Partitions, name)
 	if l.Empty > 0 {
 		text += fmt.Sprintf(" For %d of them, no node has any record: they were empty, or all their data is lost.", l.Empty)
@@ -299,7 +300,7 @@ func describeDataLoss(name string, l *server.Loss) string {
 }
 
 // strongStatusText returns the status line of a strong-consistency namespace.
-func strongStatusText(n *server.StatusNamespace) string {
+func strongStatusText(n *status.Namespace) string {
 	t := n.Strong
 	text := availabilityText(t)
 	if t.Roster == nil {

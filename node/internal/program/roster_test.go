@@ -5,17 +5,20 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"headroom/node/status"
 	"io"
 	"strings"
 	"testing"
 
-	"headroom/node/server"
+	"headroom/hack/testmark"
+	"headroom/node/internal/daemon"
 )
 
 func TestARosterIsShownAndChanged(t *testing.T) {
+	testmark.Slow(t)
 	dir := t.TempDir()
-	n, err := server.Start(context.Background(), server.Config{Node: 3, Listen: "127.0.0.1:0", HTTP: "off", DataDir: dir,
-		Namespaces: []server.NamespaceConfig{{Name: "bank", Strong: true}, {Name: "other"}}})
+	n, err := daemon.Start(context.Background(), daemon.Config{Node: 3, Listen: "127.0.0.1:0", HTTP: "off", DataDir: dir,
+		Namespaces: []daemon.NamespaceConfig{{Name: "bank", Strong: true}, {Name: "other"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,24 +59,24 @@ func TestARosterIsShownAndChanged(t *testing.T) {
 	f(0, "has nothing to revive", "revive", "--namespace", "other")
 	for _, json := range []bool{false, true} {
 		a := adminFlags{json: json}
-		if err := a.printDataLoss(&server.Loss{Partitions: 1}, "bank", io.Discard); !errors.Is(err, errTargetNotMet) {
+		if err := a.printDataLoss(&daemon.Loss{Partitions: 1}, "bank", io.Discard); !errors.Is(err, errTargetNotMet) {
 			t.Errorf("a loss that was not accepted ends with %v, json %v", err, json)
 		}
 	}
-	var s server.StatusStrong
+	var s status.Strong
 	if err := json.Unmarshal([]byte(f(0, `"open":true`, "roster", "--json")), &s); err != nil || s.Roster == nil || s.Roster.Casting != "node3" {
 		t.Errorf("roster --json: %+v, %v", s, err)
 	}
 }
 
 func TestALossIsToldBeforeItIsAccepted(t *testing.T) {
-	f := func(l server.Loss, want, not string) {
+	f := func(l daemon.Loss, want, not string) {
 		t.Helper()
 		if got := describeDataLoss("bank", &l); !strings.Contains(got, want) || strings.Contains(got, not) {
 			t.Errorf("%+v: %q, want %q and not %q", l, got, want, not)
 		}
 	}
-	f(server.Loss{Partitions: 7, Empty: 7}, "For 7 of them, no node has any record", "others")
-	f(server.Loss{Partitions: 7, Empty: 3}, "it is not known since when", "1970")
-	f(server.Loss{Partitions: 7, SinceMS: 1_700_000_000_000}, "writes acknowledged since 2023-11-1", "no node")
+	f(daemon.Loss{Partitions: 7, Empty: 7}, "For 7 of them, no node has any record", "others")
+	f(daemon.Loss{Partitions: 7, Empty: 3}, "it is not known since when", "1970")
+	f(daemon.Loss{Partitions: 7, SinceMS: 1_700_000_000_000}, "writes acknowledged since 2023-11-1", "no node")
 }

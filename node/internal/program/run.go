@@ -19,7 +19,7 @@ import (
 
 	"headroom/node/health"
 	"headroom/node/internal/admin/console"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/node/timer"
 	"headroom/node/transport/certs"
 	"headroom/workloads/command"
@@ -52,7 +52,7 @@ func (s *configSource) runNode(stdout, stderr *lineQueue) error {
 	return l.run(command.InterruptContext(), cfg, stdout, showHints)
 }
 
-// envCores is the environment variable that sets the node's number of CPU cores (server.Config.Cores).
+// envCores is the environment variable that sets the node's number of CPU cores (daemon.Config.Cores).
 const envCores = "HEADROOM_CORES"
 
 // coresFromEnv returns the number of cores in HEADROOM_CORES, or zero if it is not set.
@@ -66,7 +66,7 @@ func coresFromEnv() (int, error) {
 }
 
 // run runs a node until ctx ends or the node fails. If showHints is set, it prints firstRunHints.
-func (l *liveConfig) run(ctx context.Context, cfg server.Config, stdout io.Writer, showHints bool) error {
+func (l *liveConfig) run(ctx context.Context, cfg daemon.Config, stdout io.Writer, showHints bool) error {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(maxGCPercent)
 	}
@@ -82,7 +82,7 @@ func (l *liveConfig) run(ctx context.Context, cfg server.Config, stdout io.Write
 	cfg.Pages = console.New
 	manager := systemd{cfg.Log}
 	cfg.OnProgress = manager.progress
-	n, err := server.Start(ctx, cfg)
+	n, err := daemon.Start(ctx, cfg)
 	if err != nil {
 		return manager.startFailed(err)
 	}
@@ -160,19 +160,19 @@ func checkConfigCommand(f *pflag.FlagSet) command.RunFunc {
 		// Without any of these flags, the settings describe no particular node, so a problem of this machine is only
 		// a warning. The load generator checks the settings of remote nodes in that way.
 		isForThisMachine := !*otherMachine && slices.ContainsFunc([]string{"config", "listen", "http", "data-dir"}, f.Changed)
-		if err = server.Check(cfg); err == nil && !*otherMachine {
+		if err = daemon.Check(cfg); err == nil && !*otherMachine {
 			err = checkServiceAccess(expandHome(source.configPath), cfg)
 		}
-		if errors.Is(err, server.ErrMachine) && !isForThisMachine {
+		if errors.Is(err, daemon.ErrMachine) && !isForThisMachine {
 			fmt.Fprintln(c.Err, "warning:", usageIfConfigError(err))
 		} else if err != nil {
 			return command.Usage(usageIfConfigError(err))
 		}
 
-		if warning := server.HostNamesWarning(cfg); warning != "" {
+		if warning := daemon.HostNamesWarning(cfg); warning != "" {
 			fmt.Fprintln(c.Err, "warning:", warning)
 		}
-		if warning := server.IndexSpaceWarning(cfg); warning != "" {
+		if warning := daemon.IndexSpaceWarning(cfg); warning != "" {
 			fmt.Fprintln(c.Err, "warning:", warning)
 		}
 		_, err = fmt.Fprintln(c.Out, "the configuration is valid")
@@ -210,8 +210,8 @@ func parseLogLevel(s string) (l slog.Level, err error) {
 }
 
 // buildConfig reads the configuration file, if any, and then applies the flags, which take precedence.
-func (s *configSource) buildConfig() (server.Config, slog.Level, error) {
-	var cfg server.Config
+func (s *configSource) buildConfig() (daemon.Config, slog.Level, error) {
+	var cfg daemon.Config
 	if s.configPath != "" {
 		if err := readConfigFile(expandHome(s.configPath), &cfg); err != nil {
 			return cfg, s.logLevel, command.Usage(err)
@@ -242,7 +242,7 @@ func (f *unparsedFlag) Set(s string) error {
 // Type implements pflag.Value. It returns the placeholder that --help shows.
 func (f *unparsedFlag) Type() string { return f.placeholder }
 
-func applyFlags(flags *pflag.FlagSet, cfg *server.Config) error {
+func applyFlags(flags *pflag.FlagSet, cfg *daemon.Config) error {
 	if flags.Changed("seed") {
 		cfg.Seeds = nil // the flag replaces the seeds of the file
 	}
@@ -260,13 +260,13 @@ func applyFlags(flags *pflag.FlagSet, cfg *server.Config) error {
 }
 
 // applyFlag sets the key of one flag. A key of namespaces is set in all of them.
-func applyFlag(f *pflag.Flag, cfg *server.Config) (err error) {
+func applyFlag(f *pflag.Flag, cfg *daemon.Config) (err error) {
 	if namespaceKeys.find(f.Name) == nil {
 		return nodeSettings(cfg).set(f.Name, f.Value.String())
 	}
 
 	if len(cfg.Namespaces) == 0 {
-		cfg.Namespaces = []server.NamespaceConfig{{Name: "default"}}
+		cfg.Namespaces = []daemon.NamespaceConfig{{Name: "default"}}
 	}
 	for i := range cfg.Namespaces {
 		err = namespaceSettings(&cfg.Namespaces[i]).set(f.Name, f.Value.String())

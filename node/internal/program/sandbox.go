@@ -7,7 +7,7 @@ import (
 	"regexp"
 
 	"headroom/node/internal/admin/deployment"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 )
 
 // localUnit is where an operator replaces the packaged unit, or adds drop-ins to it.
@@ -21,7 +21,7 @@ var (
 )
 
 // checkSandbox rejects paths that the packaged unit protects, unless the local unit relaxes that.
-func checkSandbox(cfg server.Config, unit string) (err error) {
+func checkSandbox(cfg daemon.Config, unit string) (err error) {
 	dropIns, _ := filepath.Glob(unit + ".d/*.conf")
 	for _, file := range append(dropIns, unit) {
 		if text, _ := os.ReadFile(file); relaxingPattern.Match(text) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"headroom/node/status"
 	"math"
 	"strings"
 	"time"
@@ -12,7 +13,7 @@ import (
 
 	"headroom/node/internal/admin/adminclient"
 	"headroom/node/internal/admin/pod"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/node/transport/certs"
 	"headroom/workloads/command"
 )
@@ -56,7 +57,7 @@ func scalePodsCommand(f *pflag.FlagSet) command.RunFunc {
 }
 
 // findMemberPod issues a client certificate, and returns the flags and the status of the first node that is a member.
-func findMemberPod(caDir string, addrs []string) (*adminFlags, *server.Status, error) {
+func findMemberPod(caDir string, addrs []string) (*adminFlags, *status.Status, error) {
 	credentials := certs.Request{CADir: caDir, Dir: "scale-pods", Identity: certs.Identity{Role: certs.RoleClient, Name: "scale-pods"}}
 	if _, err := credentials.Apply(); err != nil {
 		return nil, nil, err
@@ -65,9 +66,9 @@ func findMemberPod(caDir string, addrs []string) (*adminFlags, *server.Status, e
 	failures := errors.New("found no member among the pods that stay")
 	for _, addr := range addrs {
 		a := &adminFlags{Flags: &adminclient.Flags{Addr: addr, Credentials: credentials.Dir, Timeout: podTimeout}}
-		var s server.Status
-		err := a.SendCommand(server.AdminStatus, &s)
-		if s.ClusterKey != "" && s.State != server.MemberRemoved {
+		var s status.Status
+		err := a.SendCommand(daemon.AdminStatus, &s)
+		if s.ClusterKey != "" && s.State != status.MemberRemoved {
 			return a, &s, nil
 		}
 		failures = errors.Join(failures, err)

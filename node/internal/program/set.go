@@ -6,13 +6,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"headroom/node/status"
 	"io"
 	"os"
 	"strings"
 
 	"github.com/spf13/pflag"
 
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/workloads/command"
 )
 
@@ -32,7 +33,7 @@ func setConfigCommand(f *pflag.FlagSet) command.RunFunc {
 				return command.Usagef("%q: expected KEY=VALUE", arg)
 			}
 			trial := settingChange{Key: key, Value: value}
-			if _, _, err := trial.applyTo(server.Config{}, 0); err != nil && len(c.Args) > 1 {
+			if _, _, err := trial.applyTo(daemon.Config{}, 0); err != nil && len(c.Args) > 1 {
 				// Reject the arguments here, because the node would apply the earlier settings before it rejected
 				// this one.
 				return fmt.Errorf("%s: %w; nothing was changed", key, err)
@@ -61,8 +62,8 @@ func setConfigCommand(f *pflag.FlagSet) command.RunFunc {
 func (a *adminFlags) confirmLimits(changes []settingChange, all bool, c *command.Invocation) bool {
 	var warnings strings.Builder
 	check := func(a *adminFlags, _ string, out io.Writer) error {
-		var s server.Status
-		err := a.SendCommand(server.AdminStatus, &s)
+		var s status.Status
+		err := a.SendCommand(daemon.AdminStatus, &s)
 		for i := range s.Namespaces {
 			ns := &s.Namespaces[i]
 			before, after := usageAfterChanges(ns, nil), usageAfterChanges(ns, changes)
@@ -89,8 +90,8 @@ func (a *adminFlags) confirmLimits(changes []settingChange, all bool, c *command
 }
 
 // usageAfterChanges returns a namespace's usage after the changes, as a multiple of the usage at which it evicts or stops writes.
-func usageAfterChanges(ns *server.StatusNamespace, changes []settingChange) (load float64) {
-	cfg := server.NamespaceConfig{MemoryLimit: ns.Limits.MemoryLimitBytes, EvictUsed: ns.Limits.EvictUsedPct}
+func usageAfterChanges(ns *status.Namespace, changes []settingChange) (load float64) {
+	cfg := daemon.NamespaceConfig{MemoryLimit: ns.Limits.MemoryLimitBytes, EvictUsed: ns.Limits.EvictUsedPct}
 	for _, c := range changes {
 		if c.Namespace == "" || c.Namespace == ns.Name {
 			_ = namespaceSettings(&cfg).set(c.Key, c.Value) // the node reports an invalid change

@@ -3,6 +3,7 @@ package program
 import (
 	"cmp"
 	"fmt"
+	"headroom/node/status"
 	"math"
 	"os"
 	"path/filepath"
@@ -12,7 +13,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/disk/emulate"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/workloads/units"
 )
 
@@ -53,7 +54,7 @@ func (st settings) keysInFile() (keys []string) {
 	return keys
 }
 
-func nodeSettings(c *server.Config) settings {
+func nodeSettings(c *daemon.Config) settings {
 	return settings{
 		{"node-id", "ID", valueSetter(cluster.ParseNodeID, &c.Node),
 			"unique ID of this node: a small number, or 16 hex digits (default: random, stored in data-dir)"},
@@ -118,7 +119,7 @@ func nodeSettings(c *server.Config) settings {
 	}
 }
 
-func namespaceSettings(n *server.NamespaceConfig) settings {
+func namespaceSettings(n *daemon.NamespaceConfig) settings {
 	return settings{
 		{"namespace", "NAME", valueSetter(parseString, &n.Name),
 			"name of the namespace; in a file, the key is name (default \"default\")"},
@@ -168,7 +169,7 @@ func namespaceSettings(n *server.NamespaceConfig) settings {
 }
 
 // linkSettings returns the keys of an item of xdr.
-func linkSettings(l *server.LinkConfig) settings {
+func linkSettings(l *daemon.LinkConfig) settings {
 	return settings{
 		{key: "name", set: valueSetter(parseString, &l.Name)},
 		{key: "seeds", placeholder: "HOST:PORT,…", set: listSetter(&l.Seeds)},
@@ -180,7 +181,7 @@ func linkSettings(l *server.LinkConfig) settings {
 }
 
 // acceptSettings returns the keys of an item of xdr-accept.
-func acceptSettings(a *server.AcceptConfig) settings {
+func acceptSettings(a *daemon.AcceptConfig) settings {
 	return settings{
 		{key: "cluster-number", set: valueSetter(parseByteID[uint8], &a.Cluster)},
 		{key: "namespaces", placeholder: "NAME,…", set: listSetter(&a.Namespaces)},
@@ -188,7 +189,7 @@ func acceptSettings(a *server.AcceptConfig) settings {
 }
 
 // nodeKeys and namespaceKeys describe the keys that are also flags. They are for looking keys up, not for setting them.
-var nodeKeys, namespaceKeys = nodeSettings(new(server.Config)), namespaceSettings(new(server.NamespaceConfig))
+var nodeKeys, namespaceKeys = nodeSettings(new(daemon.Config)), namespaceSettings(new(daemon.NamespaceConfig))
 
 // valueSetter returns a setter that parses its text and stores the result in *to.
 func valueSetter[V any](parse func(v string) (V, error), to *V) func(string) error {
@@ -237,7 +238,7 @@ func splitList(v string) []string {
 	return strings.FieldsFunc(v, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
-func addDevices(n *server.NamespaceConfig, v string) error {
+func addDevices(n *daemon.NamespaceConfig, v string) error {
 	for _, d := range splitList(v) {
 		if s, err := emulate.ParseSpec(d); err == nil {
 			s.Profile, s.Backing = expandHome(s.Profile), expandHome(s.Backing)
@@ -248,7 +249,7 @@ func addDevices(n *server.NamespaceConfig, v string) error {
 	return nil
 }
 
-func addAddress(l *server.LinkConfig, v string) error {
+func addAddress(l *daemon.LinkConfig, v string) error {
 	advertised, reachable, ok := strings.Cut(v, "=")
 	if !ok {
 		return fmt.Errorf("%q: expected ADVERTISED=REACHABLE, such as 10.88.0.1:4300=203.0.113.7:4300", v)
@@ -289,9 +290,9 @@ func parseReplicationFactor(v string) (int, error) {
 }
 
 // plannedFailures returns the planned failures of c, which start with their defaults.
-func plannedFailures(c *server.Config) *server.PlannedFailures {
+func plannedFailures(c *daemon.Config) *status.PlannedFailures {
 	if c.PlannedFailures == nil {
-		c.PlannedFailures = &server.PlannedFailures{Servers: 1}
+		c.PlannedFailures = &status.PlannedFailures{Servers: 1}
 	}
 	return c.PlannedFailures
 }

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 )
 
 func TestATildeIsTheHomeDirectory(t *testing.T) {
@@ -34,7 +34,7 @@ func TestATildeIsTheHomeDirectory(t *testing.T) {
 	if err := os.Mkdir("~", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	var kept server.Config
+	var kept daemon.Config
 	if err := nodeSettings(&kept).set("data-dir", "~/data"); err != nil || kept.DataDir != "~/data" {
 		t.Errorf("data-dir %q beside a directory called ~, %v", kept.DataDir, err)
 	}

@@ -14,8 +14,8 @@ import (
 
 	"headroom/node/health"
 	"headroom/node/internal/admin/adminclient"
+	"headroom/node/internal/daemon"
 	"headroom/node/internal/member/copies"
-	"headroom/node/server"
 	"headroom/node/status"
 	"headroom/workloads/command"
 )
@@ -42,8 +42,8 @@ func newAdminCommand(run func(*adminFlags, io.Writer) error) func(*pflag.FlagSet
 
 // showStatus prints the cluster as one node sees it.
 func showStatus(a *adminFlags, stdout io.Writer) error {
-	var s server.Status
-	if err := a.SendCommand(server.AdminStatus, &s); err != nil {
+	var s status.Status
+	if err := a.SendCommand(daemon.AdminStatus, &s); err != nil {
 		return err
 	}
 	if a.json {
@@ -61,8 +61,8 @@ func (a *adminFlags) printOtherLogins(w io.Writer, loginsID string) {
 	_, _ = a.forEachMember(w, func(member *adminFlags, node string, out io.Writer) error {
 		// Keep the wait short, because an operator who connects through a tunnel cannot reach the other members.
 		member.Timeout /= 3
-		var s server.Status
-		if err := member.SendCommand(server.AdminStatus, &s); err != nil {
+		var s status.Status
+		if err := member.SendCommand(daemon.AdminStatus, &s); err != nil {
 			fmt.Fprintf(out, "logins of %s: not compared, because it does not respond\n", node)
 		} else if s.LoginsID != "" && s.LoginsID != loginsID {
 			fmt.Fprintf(out, "LOGINS DIFFER between this node and %s: %s\n", node, health.LoginsAdvice)
@@ -94,7 +94,7 @@ func showSafeToStop(a *adminFlags, stdout io.Writer) error {
 }
 
 // printStatus writes the status in human-readable form.
-func printStatus(w io.Writer, s *server.Status) {
+func printStatus(w io.Writer, s *status.Status) {
 	fmt.Fprintf(w, "%s in cluster %s at %s: %s", s.Node, s.ClusterName, s.Addr, s.State)
 	if s.Insecure {
 		fmt.Fprint(w, "  (INSECURE: no certificates)")
@@ -130,7 +130,7 @@ func printStatus(w io.Writer, s *server.Status) {
 	}
 
 	switch {
-	case s.State == server.MemberRemoved: // its last view is outdated
+	case s.State == status.MemberRemoved: // its last view is outdated
 		return
 	case s.State == status.StateSlow: // so is this one's, but a device may be the cause
 	case s.ClusterKey == "":
@@ -149,7 +149,7 @@ func printStatus(w io.Writer, s *server.Status) {
 }
 
 // printView writes the members and the namespaces.
-func printView(w io.Writer, s *server.Status) {
+func printView(w io.Writer, s *status.Status) {
 	fmt.Fprintf(w, "view %s, principal %s, %s\n\n", s.ClusterKey, s.Principal, describeRedundancy(s))
 	printMembers(w, s.Members)
 	printMemberRecords(w, s)
@@ -170,7 +170,7 @@ func printView(w io.Writer, s *server.Status) {
 
 // describeRedundancy puts Status.Shortfall into words. A node of an older release leaves that field empty even if
 // the cluster is not redundant.
-func describeRedundancy(s *server.Status) string {
+func describeRedundancy(s *status.Status) string {
 	switch shortfall := copies.Shortfall(s.Shortfall); {
 	case s.Redundant, s.Shortfall == string(status.LacksNodes), s.Shortfall == string(status.LacksZones):
 		return describeMissingReplicas(s)
@@ -182,15 +182,15 @@ func describeRedundancy(s *server.Status) string {
 		return "UNDER-REPLICATED until the failed devices work again or are replaced"
 	case s.PartsLeft == 0:
 		return "redundancy not confirmed by all members yet"
-	case s.Waiting == server.WaitingNoRoom:
+	case s.Waiting == daemon.WaitingNoRoom:
 		return fmt.Sprintf("%d partitions UNDER-REPLICATED: the nodes have no space for more replicas", s.PartsLeft)
-	case s.Waiting == server.WaitingFillDelay:
+	case s.Waiting == daemon.WaitingFillDelay:
 		return fmt.Sprintf("%d partitions under-replicated until migrate-fill-delay ends", s.PartsLeft)
 	}
 	return fmt.Sprintf("%d partitions, %.1f MB left to copy", s.PartsLeft, float64(s.BytesLeft)/1e6)
 }
 
-func printMembers(w io.Writer, members []server.StatusMember) {
+func printMembers(w io.Writer, members []status.Member) {
 	width := addressWidth(members)
 	fmt.Fprintf(w, "%-20s %-*s %5s  %s\n", "node", width, "address", "rack", "")
 	for _, m := range members {
@@ -215,7 +215,7 @@ func printMembers(w io.Writer, members []server.StatusMember) {
 }
 
 // addressWidth returns the width of a column of the members' addresses, which may be long DNS names.
-func addressWidth(members []server.StatusMember) int {
+func addressWidth(members []status.Member) int {
 	width := 24
 	for _, m := range members {
 		width = max(width, len(m.Addr))
@@ -225,7 +225,7 @@ func addressWidth(members []server.StatusMember) int {
 
 // describeMissingReplicas describes a cluster in which no migrations remain. A namespace may yet lack nodes or zones, or be
 // unavailable because members lack it.
-func describeMissingReplicas(s *server.Status) string {
+func describeMissingReplicas(s *status.Status) string {
 	for _, ns := range s.Namespaces {
 		if len(ns.Lacking) > 0 && ns.Unavailable > 0 && (ns.Strong == nil || ns.Strong.Roster != nil) {
 			return fmt.Sprintf("%d partitions of namespace %s are unavailable", ns.Unavailable, ns.Name)
@@ -242,7 +242,7 @@ func describeMissingReplicas(s *server.Status) string {
 
 // printDevice writes a device's class with the evidence for it, its state and its usage. For an
 // emulated device it adds the time dilation.
-func printDevice(w io.Writer, d *server.StatusDevice) {
+func printDevice(w io.Writer, d *status.Device) {
 	fmt.Fprintf(w, "device %s: class %s", d.Path, d.Class)
 	if d.ClassWhy != "" {
 		fmt.Fprintf(w, " (%s)", d.ClassWhy)
@@ -276,7 +276,7 @@ func printDevice(w io.Writer, d *server.StatusDevice) {
 }
 
 // latencyText formats the percentiles of l. It returns "" if there are too few samples.
-func latencyText(what string, l *server.StatusLatency) string {
+func latencyText(what string, l *status.Latency) string {
 	if l.P50US == nil {
 		return ""
 	}
@@ -287,7 +287,7 @@ func latencyText(what string, l *server.StatusLatency) string {
 	return text
 }
 
-func compressionText(n *server.StatusNamespace) string {
+func compressionText(n *status.Namespace) string {
 	if n.Dictionaries == 0 {
 		return "on, but there are too few records, or they do not shrink"
 	}
@@ -301,7 +301,7 @@ func compressionText(n *server.StatusNamespace) string {
 	return text
 }
 
-func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
+func printNamespace(w io.Writer, s *status.Status, n *status.Namespace) {
 	fmt.Fprintf(w, "\nnamespace %s: replication factor %d, commit %s, %d records and %d tombstones on this node\n",
 		n.Name, n.RF, n.Commit, n.Records-n.DeadRecords, n.Tombstones)
 	if n.DeadRecords > 0 {
@@ -369,7 +369,7 @@ func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
 }
 
 // migrationProgressText describes how much is left to migrate.
-func migrationProgressText(m *server.StatusMigrations) string {
+func migrationProgressText(m *status.Migrations) string {
 	if m.PartitionsLeft == 0 {
 		return "none"
 	}
@@ -382,7 +382,7 @@ func migrationProgressText(m *server.StatusMigrations) string {
 }
 
 // printFullness prints whether a namespace rejects writes, and whether tombstones fill it.
-func printFullness(w io.Writer, n *server.StatusNamespace) {
+func printFullness(w io.Writer, n *status.Namespace) {
 	if n.StopWrites {
 		fmt.Fprintln(w, "  STOP WRITES: out of space; reads and deletes continue")
 	}

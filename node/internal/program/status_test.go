@@ -2,22 +2,23 @@ package program
 
 import (
 	"bytes"
+	"headroom/node/status"
 	"strings"
 	"testing"
 
 	"headroom/node/disk/emulate"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 )
 
 func TestStatusSaysWhatIsWrong(t *testing.T) {
-	s := &server.Status{Node: "node1", State: "waiting", ClusterKey: "3.node4.1",
-		Members: []server.StatusMember{{Node: "node4", Up: false}, {Node: "node1", Up: true, Quiesced: true}},
-		Devices: []server.StatusDevice{{Path: "orders.dev", Class: "nvme", ClassWhy: "reads take 52µs", State: "stop-writes", UsedBytes: 3e6, SizeBytes: 4e6, Corrupt: 2},
+	s := &status.Status{Node: "node1", State: "waiting", ClusterKey: "3.node4.1",
+		Members: []status.Member{{Node: "node4", Up: false}, {Node: "node1", Up: true, Quiesced: true}},
+		Devices: []status.Device{{Path: "orders.dev", Class: "nvme", ClassWhy: "reads take 52µs", State: "stop-writes", UsedBytes: 3e6, SizeBytes: 4e6, Corrupt: 2},
 			{Path: "emulated:hdd:x", Class: "hdd", State: "failed", Error: "input/output error", Emulation: &emulate.Report{Dilation: 20}}},
 		BrokenLinks: []string{"node1 does not hear node4"},
-		Namespaces: []server.StatusNamespace{{Name: "orders",
-			Unavailable: 7, ConflictsDiscarded: 5, Conflicts: server.StatusConflicts{Merge: 3, Access: 2},
-			Balance: server.StatusBalance{Note: "2 racks for 3 copies: copies share a rack"}}}}
+		Namespaces: []status.Namespace{{Name: "orders",
+			Unavailable: 7, ConflictsDiscarded: 5, Conflicts: status.Conflicts{Merge: 3, Access: 2},
+			Balance: status.Balance{Note: "2 racks for 3 copies: copies share a rack"}}}}
 	s.Process.Version = "0.4.0+g1a2b3c4"
 	var out bytes.Buffer
 	printStatus(&out, s)
@@ -32,9 +33,9 @@ func TestStatusSaysWhatIsWrong(t *testing.T) {
 }
 
 func TestStatusDoesNotTakeASlowMemberForADeadOne(t *testing.T) {
-	s := &server.Status{Node: "node1", State: "serving", ClusterKey: "3.node1.1",
-		MemberRecords: []server.MemberRecord{{Node: "node2", State: server.MemberAbsent}},
-		SlowMembers:   []server.StatusSlowMember{{Node: "node2", Cause: "cpu", State: "excluded", DelayMS: 1500, ReturnsInS: 23.2}}}
+	s := &status.Status{Node: "node1", State: "serving", ClusterKey: "3.node1.1",
+		MemberRecords: []status.MemberRecord{{Node: "node2", State: status.MemberAbsent}},
+		SlowMembers:   []status.SlowMember{{Node: "node2", Cause: "cpu", State: "excluded", DelayMS: 1500, ReturnsInS: 23.2}}}
 	var out strings.Builder
 	printStatus(&out, s)
 	for _, want := range []string{"node2 is running, but is excluded because its CPU is slow", "pauses for 1.5s", "fast for 24s"} {
@@ -50,8 +51,8 @@ func TestStatusDoesNotTakeASlowMemberForADeadOne(t *testing.T) {
 func TestStatusAdvisesARemovalOnlyInAMajority(t *testing.T) {
 	for present := 1; present < 5; present++ {
 		var out strings.Builder
-		printMemberRecords(&out, &server.Status{Members: make([]server.StatusMember, present), IntendedMembers: present + 2,
-			MemberRecords: []server.MemberRecord{{Node: "node9", State: server.MemberAbsent}}})
+		printMemberRecords(&out, &status.Status{Members: make([]status.Member, present), IntendedMembers: present + 2,
+			MemberRecords: []status.MemberRecord{{Node: "node9", State: status.MemberAbsent}}})
 		if got := strings.Contains(out.String(), "remove"); got != (present > 2) {
 			t.Errorf("%d members are present and 2 absent:\n%s", present, &out)
 		}
@@ -60,7 +61,7 @@ func TestStatusAdvisesARemovalOnlyInAMajority(t *testing.T) {
 
 func TestStatusColumnsFitLongAddresses(t *testing.T) {
 	var out strings.Builder
-	printStatus(&out, &server.Status{ClusterKey: "1", Members: []server.StatusMember{
+	printStatus(&out, &status.Status{ClusterKey: "1", Members: []status.Member{
 		{Node: "node1", Addr: "db-0.db.storage.svc.cluster.local:4300", Up: true}, {Node: "node2", Addr: "10.0.0.2:4300", Up: true}}})
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
 	if rows := lines[len(lines)-2:]; len(rows[0]) != len(rows[1]) {
@@ -70,24 +71,24 @@ func TestStatusColumnsFitLongAddresses(t *testing.T) {
 
 func TestADerivedLimitDoesNotEndTheDeviceLine(t *testing.T) {
 	var out strings.Builder
-	printDevice(&out, &server.StatusDevice{Path: "memory:default", Class: "dram", State: "ok", UsedBytes: 9e6, SizeBytes: 2e9, SizeDerived: true})
+	printDevice(&out, &status.Device{Path: "memory:default", Class: "dram", State: "ok", UsedBytes: 9e6, SizeBytes: 2e9, SizeDerived: true})
 	if want := "device memory:default: class dram, ok, derived limit 2000.0 MB, 9.0 MB used\n"; out.String() != want {
 		t.Errorf("got %q, want %q", out.String(), want)
 	}
 }
 
 func TestStatusNamesTheNodesWithoutAWorkingDevice(t *testing.T) {
-	f := func(s server.Status, want string) {
+	f := func(s status.Status, want string) {
 		t.Helper()
-		s.ClusterKey, s.Members = "1", []server.StatusMember{{Node: "node1"}, {Node: "node2"}}
-		s.Namespaces = []server.StatusNamespace{{Name: "orders", RF: 2, WithoutDevice: []string{"node2"}}}
+		s.ClusterKey, s.Members = "1", []status.Member{{Node: "node1"}, {Node: "node2"}}
+		s.Namespaces = []status.Namespace{{Name: "orders", RF: 2, WithoutDevice: []string{"node2"}}}
 		var out strings.Builder
 		printStatus(&out, &s)
 		if !strings.Contains(out.String(), want) || !strings.Contains(out.String(), "NO WORKING DEVICE on node2") {
 			t.Errorf("the status lacks %q or the node without a device:\n%s", want, &out)
 		}
 	}
-	f(server.Status{Shortfall: "failed-devices"}, "UNDER-REPLICATED until the failed devices work again or are replaced")
-	f(server.Status{PartsLeft: 9, Waiting: server.WaitingNoRoom, Shortfall: "failed-devices"}, "UNDER-REPLICATED until the failed devices work again or are replaced")
-	f(server.Status{PartsLeft: 9}, "left to copy")
+	f(status.Status{Shortfall: "failed-devices"}, "UNDER-REPLICATED until the failed devices work again or are replaced")
+	f(status.Status{PartsLeft: 9, Waiting: daemon.WaitingNoRoom, Shortfall: "failed-devices"}, "UNDER-REPLICATED until the failed devices work again or are replaced")
+	f(status.Status{PartsLeft: 9}, "left to copy")
 }

@@ -3,15 +3,16 @@ package program
 import (
 	"context"
 	"fmt"
+	"headroom/node/status"
 	"io"
 
 	"headroom/node/health"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 )
 
 // safeToStopResult is the output of safe-to-stop: the node's response, and the command's own warnings.
 type safeToStopResult struct {
-	server.SafeToStop
+	daemon.SafeToStop
 	// Warnings name the settings that a restart would lose, and the namespaces that do not fit on the other nodes.
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -19,12 +20,12 @@ type safeToStopResult struct {
 // checkSafeToStop asks the node at a.Addr whether it may stop. The node may not have noticed a recent failure, so it is
 // safe to stop only if all members respond too, and are in its view.
 func (a *adminFlags) checkSafeToStop() (s safeToStopResult, err error) {
-	if err := a.SendCommand(server.AdminSafeToStop, &s); err != nil || !s.Safe {
+	if err := a.SendCommand(daemon.AdminSafeToStop, &s); err != nil || !s.Safe {
 		return s, err
 	}
 
-	var self server.Clock
-	if err := a.SendCommand(server.AdminClock, &self); err != nil {
+	var self daemon.Clock
+	if err := a.SendCommand(daemon.AdminClock, &self); err != nil {
 		return s, err
 	}
 	p, err := a.Poller()
@@ -53,7 +54,7 @@ func printSafeToStop(w io.Writer, s *safeToStopResult) {
 }
 
 // printWaitingMigrations writes why the migrations of a namespace are postponed.
-func printWaitingMigrations(w io.Writer, m *server.StatusMigrations) {
+func printWaitingMigrations(w io.Writer, m *status.Migrations) {
 	if m.Delayed > 0 {
 		fmt.Fprintf(w, "  migrate-fill-delay: %d partitions mastered by this node wait another %.0f s\n", m.Delayed, m.DelayLeftS)
 	}

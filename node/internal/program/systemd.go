@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/coreos/go-systemd/v22/daemon"
+	sddaemon "github.com/coreos/go-systemd/v22/daemon"
 
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/node/transport/certs"
 )
 
@@ -25,7 +25,7 @@ type systemd struct{ log *slog.Logger }
 func (systemd) isPresent() bool { return os.Getenv("NOTIFY_SOCKET") != "" }
 
 // progress shows a step in `systemctl status`, and extends the timeout of the start or stop if it is advancing.
-func (s systemd) progress(p server.Progress) {
+func (s systemd) progress(p daemon.Progress) {
 	if p.Advancing {
 		s.notify(extendTimeout(progressTimeout), p.Step)
 	} else {
@@ -34,23 +34,23 @@ func (s systemd) progress(p server.Progress) {
 }
 
 // reportReady ends `systemctl start` once the node has joined its cluster, unless ctx ends first.
-func (s systemd) reportReady(ctx context.Context, n *server.Node) {
+func (s systemd) reportReady(ctx context.Context, n *daemon.Node) {
 	if n.AwaitJoined(ctx) == nil {
-		s.notify(daemon.SdNotifyReady, "running")
+		s.notify(sddaemon.SdNotifyReady, "running")
 	}
 }
 
 // stopping announces a stop whose handover may take drainTimeout.
 func (s systemd) stopping(drainTimeout time.Duration) {
-	s.notify(daemon.SdNotifyStopping+"\n"+extendTimeout(drainTimeout+progressTimeout), "stopping")
+	s.notify(sddaemon.SdNotifyStopping+"\n"+extendTimeout(drainTimeout+progressTimeout), "stopping")
 }
 
-// startFailed reports an error of server.Start, and returns the error with which the node exits. systemd does not
+// startFailed reports an error of daemon.Start, and returns the error with which the node exits. systemd does not
 // retry after a usage error, so a device or credentials that may yet arrive count as an ordinary failure.
 func (s systemd) startFailed(err error) error {
 	s.notify("", err.Error())
 
-	mayArrive := errors.Is(err, server.ErrDeviceMissing) || errors.Is(err, certs.ErrNoCredentials)
+	mayArrive := errors.Is(err, daemon.ErrDeviceMissing) || errors.Is(err, certs.ErrNoCredentials)
 	if s.isPresent() && mayArrive {
 		return err
 	}
@@ -60,7 +60,7 @@ func (s systemd) startFailed(err error) error {
 // notify sends a status, and assignments of the protocol of sd_notify(3).
 func (s systemd) notify(assignments, status string) {
 	status = strings.ReplaceAll(status, "\n", " ") // a line break would begin another assignment
-	if _, err := daemon.SdNotify(false, "STATUS="+status+"\n"+assignments); err != nil {
+	if _, err := sddaemon.SdNotify(false, "STATUS="+status+"\n"+assignments); err != nil {
 		s.log.Warn("cannot notify systemd", "err", err)
 	}
 }

@@ -13,8 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 )
 
 // notifySocket plays systemd for the processes that the test starts.
@@ -60,9 +61,7 @@ func freeAddrs(t *testing.T, count int) []string {
 }
 
 func TestTheFirstServerOfAClusterIsReadyWithoutItsPeers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	s := newNotifySocket(t)
 	addrs := freeAddrs(t, 2)
 	_, port, _ := net.SplitHostPort(addrs[1])
@@ -81,9 +80,7 @@ func TestTheFirstServerOfAClusterIsReadyWithoutItsPeers(t *testing.T) {
 }
 
 func TestANodeThatCannotJoinItsRunningPeerIsNotReady(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	s := newNotifySocket(t)
 	peer, _ := running(t) // it requires certificates
 	startProcess(t, t.Output(), "run --insecure --listen 127.0.0.1:0 --seed "+peer)
@@ -113,7 +110,7 @@ func TestSystemdRetriesAStartOnlyIfTheCauseMayPass(t *testing.T) {
 func TestOnlyProgressExtendsTheTimeout(t *testing.T) {
 	s := newNotifySocket(t)
 	for _, advancing := range []bool{true, false} {
-		systemd{}.progress(server.Progress{Step: "scanning\nSTOPPING=1", Advancing: advancing})
+		systemd{}.progress(daemon.Progress{Step: "scanning\nSTOPPING=1", Advancing: advancing})
 		if got := s.await("STATUS=scanning STOPPING=1\n"); strings.Contains(got, "EXTEND_TIMEOUT_USEC=600000000") != advancing {
 			t.Errorf("advancing %v: %q", advancing, got)
 		}
@@ -130,12 +127,10 @@ func TestTheUnitWaitsForTheNodeAndNeverGivesUp(t *testing.T) {
 }
 
 func TestUnlessSafeQuiescesOnlyANodeThatIsNeeded(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for replicas, want := range map[int]string{1: "safe to stop: ", 2: "not quiesced: every partition has"} {
 		addrs := freeAddrs(t, 2)
-		var nodes []*server.Node
+		var nodes []*daemon.Node
 		for _, addr := range addrs {
 			nodes = append(nodes, startNode(t, write(t, fmt.Sprintf(
 				"{insecure: true, listen: '%s', seeds: ['%s'], data-dir: %s, heartbeat-interval: 1s, namespaces: [{name: default, replication-factor: %d}]}",

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"headroom/node/internal/admin/adminclient"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/workloads/command"
 )
 
@@ -24,7 +24,7 @@ func truncateCommand(f *pflag.FlagSet) command.RunFunc {
 	timeout.DefValue = truncateTimeout
 	_ = timeout.Value.Set(truncateTimeout) // a valid duration
 
-	var t server.Truncation
+	var t daemon.Truncation
 	f.StringVar(&t.Namespace, "namespace", "", "`NAME` of the namespace (required)")
 	f.StringVar(&t.Set, "set", "", "`NAME` of the set to delete")
 	allSets := f.Bool("all-sets", false, "delete the whole namespace")
@@ -49,7 +49,7 @@ func truncateCommand(f *pflag.FlagSet) command.RunFunc {
 			return err
 		}
 
-		err = a.execute(server.AdminTruncate+" "+string(request), c.Out)
+		err = a.execute(daemon.AdminTruncate+" "+string(request), c.Out)
 		if errors.Is(err, adminclient.ErrNoResponse) {
 			return fmt.Errorf("%w; the truncate may or may not take effect, so repeat it", err)
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/membership"
 )
@@ -117,9 +118,7 @@ func absences(seed uint64, log func(string)) (*DataPlane, int, error) {
 }
 
 func TestDeletedRecordsStayDeletedAcrossPauses(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	reaped, forgotten := 0, uint64(0)
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/partition"
 	"headroom/node/wire"
@@ -93,9 +94,7 @@ func (t *timeline) expectSetAside(records []*expected) {
 }
 
 func TestTheOnlyCopyIsSetAsideAfterARevive(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for name, c := range map[string]struct {
 		fresh    bool
 		views    int
@@ -303,9 +302,7 @@ func TestACrashAtTheEndOfALongPartitionRestoresNoDeletedRecord(t *testing.T) {
 }
 
 func TestReplicasThatTheClusterContainsAreRefilledWithoutAnOperator(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for name, leave := range map[string]func(l *timeline, n *Node){
 		"after a crash":         func(l *timeline, n *Node) { l.stop(n, true) },
 		"after a graceful stop": func(l *timeline, n *Node) { l.stop(n, false) },

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/internal/protocol/wallclock"
 )
 
@@ -46,9 +47,7 @@ func (t *timeline) bootWith(off time.Duration, nodes ...*Node) {
 var clockErrors = []time.Duration{2 * day, -2 * day, 15 * time.Second, -15 * time.Second, -55 * 365 * day}
 
 func TestANodeThatBootsWithAWrongClockStaysOutUntilItIsCorrected(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for _, off := range clockErrors {
 		for _, nodes := range []int{2, 3} {
 			t.Run(fmt.Sprint(off, " of ", nodes), func(t *testing.T) {
@@ -87,9 +86,7 @@ func TestAnOutvotedNodeStaysOutWhenItLosesItsPeers(t *testing.T) {
 }
 
 func TestAStepOfOneClockIsNeverFollowed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for _, off := range clockErrors {
 		for _, nodes := range []int{2, 3} {
 			t.Run(fmt.Sprint(off, " of ", nodes), func(t *testing.T) {
@@ -159,9 +156,7 @@ func TestASuspendedNodeCatchesUpOrStaysOut(t *testing.T) {
 }
 
 func TestAColdStartOutvotesAWrongClock(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for _, off := range clockErrors {
 		for _, headStart := range []time.Duration{0, 5 * time.Minute} {
 			t.Run(fmt.Sprint(off, " first by ", headStart), func(t *testing.T) {
@@ -301,9 +296,7 @@ func wrongClocks(seed uint64, strong bool) (d *DataPlane, withdrawn int, err err
 }
 
 func TestOperationsStayLinearizableWhileNodesAreWithdrawn(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for seed := range uint64(4) {
 		d, withdrawn, err := wrongClocks(seed, seed%2 == 0)
 		d.Close()

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/disk"
 	"headroom/node/internal/protocol/wallclock"
 	"headroom/node/retention"
@@ -74,9 +75,7 @@ func (t *timeline) truncateAll(nsIndex int) {
 }
 
 func TestAColdStartWithWrongClocksRemovesNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for _, c := range []struct {
 		nodes, wrong int
 		lasting      time.Duration
@@ -194,9 +193,7 @@ func TestAClusterThatWasFoundedWithWrongClocksFollowsTheCorrection(t *testing.T)
 }
 
 func TestNodesFollowTheirClocksAfterASuspension(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	const asleep = 3 * time.Hour
 	for _, c := range [][2]int{{1, 1}, {1, 2}, {2, 2}, {1, 3}, {2, 3}, {3, 3}} {
 		for _, late := range []time.Duration{0, 5 * time.Second} { // how long NTP takes to step the clocks
@@ -323,9 +320,7 @@ func (r *cacheRun) latestCutoff() time.Duration {
 }
 
 func TestACacheKeepsItsNewestRecordsAfterAClockCorrection(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for _, c := range []struct {
 		nodes, writes int // writes are those while the clocks are wrong
 		off           time.Duration

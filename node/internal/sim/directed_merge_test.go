@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/lineage"
@@ -285,9 +286,7 @@ func awayForManyViews(seed uint64) error {
 }
 
 func TestANodeThatMissedMoreViewsThanAreRememberedIsFullyCompared(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for seed := range uint64(3) { // the node is isolated with seed 0, and paused with the others
 		if err := awayForManyViews(seed); err != nil {
 			t.Errorf("seed %d: %v", seed, err)
@@ -296,9 +295,7 @@ func TestANodeThatMissedMoreViewsThanAreRememberedIsFullyCompared(t *testing.T) 
 }
 
 func TestTwoCrashesDuringAComparisonLeaveIdenticalReplicas(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	taken := 0
 	for seed := range uint64(8) {
 		back, err := lostWhileComparing(seed)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/wire"
@@ -69,9 +70,7 @@ var directed = []struct {
 const directedSeeds = 3
 
 func TestDirectedFaultsBreakNoRule(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for _, s := range directed {
 		t.Run(s.name, func(t *testing.T) {
 			for seed := uint64(1); seed <= uint64(max(directedSeeds, *seedCount/8)); seed++ {

@@ -94,7 +94,7 @@ func (d *DataPlane) setMedia(n cluster.NodeID, nsIndex int, m *storageMedia) {
 }
 
 // volume holds a namespace's devices during one incarnation of its node. It performs the work that
-// package server and storage.Engine.Run do in background goroutines.
+// package daemon and storage.Engine.Run do in background goroutines.
 type volume struct {
 	*storageMedia
 	cfg           *DeviceConfig

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/disk"
 	"headroom/node/disk/faulty"
@@ -184,9 +185,7 @@ func (d *DataPlane) powerCut(r *rand.Rand) {
 }
 
 func TestDiskSeedsThatFoundBugsStillPass(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for seed, bug := range map[uint64]string{
 		5: "a replica recovered from a crash was preferred to an intact one of the same view",
 		1: "no node served after all had crashed, because a node without a replica knew of an established view",

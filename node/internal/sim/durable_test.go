@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/disk"
 )
@@ -100,9 +101,7 @@ func TestMergedRecordsOutlastACrashOfAllTheirNewReplicas(t *testing.T) {
 // The third node crashes, and syncs are slow. For each step of the failover, the node that takes
 // the step crashes too, at once or 50 ms later. The last node keeps running, or crashes with it.
 func TestTheClusterRecoversFromACrashAtEveryStepOfAFailover(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for i := range 8 {
 		c := failoverCrash{commitToDevice: i&1 != 0, all: i&2 != 0, gap: time.Duration(i>>2) * 50 * time.Millisecond}
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {

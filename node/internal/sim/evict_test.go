@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
 	"headroom/node/internal/member/framing"
@@ -176,9 +177,7 @@ var cacheMedia = []struct {
 }
 
 func TestAFullCacheKeepsItsSize(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	loads := map[string]func(r *cacheRun, rnd *rand.Rand, key int){
 		"inserts": func(r *cacheRun, _ *rand.Rand, key int) { r.put(key, cacheDay) },
 		// Half of the overwrites shorten the TTL, so they leave tombstones, as the deletes do.
@@ -260,9 +259,7 @@ func TestEvictionRemovesTheRecordsClosestToExpiry(t *testing.T) {
 
 // The absent node holds older versions, with and without a TTL, and records that are then deleted.
 func TestEvictedRecordsDoNotReturnWithAnAbsentNode(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for _, restartAll := range []bool{false, true} {
 		t.Run(fmt.Sprint("restart-all=", restartAll), func(t *testing.T) {
 			r := newCacheRun(t, 3, cacheMedia[1].NamespaceConfig, 50, 8)
@@ -322,9 +319,7 @@ func TestAFullCacheFreesSpaceForReReplication(t *testing.T) {
 }
 
 func TestEvictionThatCannotHelpStops(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for name, fill := range map[string]func(r *cacheRun, key int){
 		"no-ttl": func(r *cacheRun, key int) { r.put(key, wire.TTLNever) },
 		// The TTL replaces a version without one, so evicting leaves a tombstone in the index.

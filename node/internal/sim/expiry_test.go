@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/record"
 	"headroom/node/wire"
@@ -144,9 +145,7 @@ func missExpiry(seed uint64, how string, first uint32, writes []ttlWrite) error 
 }
 
 func TestExpiredRecordsDoNotReturn(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for _, how := range []string{"paused", "cut off", "crashed", "stopped"} {
 		for i, c := range expiryCases {
 			t.Run(how+"/"+c.name, func(t *testing.T) {
@@ -245,9 +244,7 @@ func expireConflictWinner(seed uint64, taken, read bool) error {
 }
 
 func TestTheLoserOfAConflictDoesNotReturnAfterTheWinnerExpires(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for _, taken := range []bool{false, true} {
 		for _, read := range []bool{false, true} {
 			for seed := range uint64(4) {

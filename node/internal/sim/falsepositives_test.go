@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/internal/protocol/heartbeat"
 )
 
@@ -92,9 +93,7 @@ func TestNoHealthyNodeIsDeclaredDeadOnABadNetwork(t *testing.T) {
 // Under each of these conditions, a timeout that does not adapt to a peer's heartbeat intervals declares
 // a healthy node dead within hours.
 func TestTimeoutsAdaptToNetworkConditions(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for _, w := range []conditions{
 		{Loss: 0.1, Jitter: 150 * time.Millisecond, Pause: 450 * time.Millisecond, PauseInterval: time.Minute},
 		{Loss: 0.05, Jitter: 20 * time.Millisecond, Pause: 450 * time.Millisecond, PauseInterval: 10 * time.Second},

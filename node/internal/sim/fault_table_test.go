@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/heartbeat"
 )
@@ -207,8 +208,6 @@ func upTo10ms(d time.Duration) string {
 // TestFaultTable runs every fault with 20 seeds and compares the results with the table in README.md.
 // With -rewrite, it updates the table.
 func TestFaultTable(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	checkReadmeTable(t, "faults", faultTable(t))
 }

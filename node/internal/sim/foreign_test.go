@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/internal/member/quorum"
@@ -395,9 +396,7 @@ func (tc *twoClusters) finish(t *testing.T) {
 }
 
 func TestSeparateClustersJoinOnlyIfNoRecordIsAtRisk(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for i, e := range encounters {
 		t.Run(e.name, func(t *testing.T) {
 			d, _, err := runEncounter(e, uint64(i+1), nil)

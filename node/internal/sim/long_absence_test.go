@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/internal/member/nodetime"
 	"headroom/node/internal/member/statefile"
 	"headroom/node/internal/protocol/membership"
@@ -34,9 +35,7 @@ func (t *timeline) expectTombstonesGone() {
 }
 
 func TestDeletedRecordsStayDeletedAfterALongAbsence(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for name, meanwhile := range map[string]func(l *timeline, others []*Node){
 		"the others restart together": func(l *timeline, others []*Node) {
 			l.idle(13 * time.Hour)

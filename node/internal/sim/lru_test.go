@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/internal/member/framing"
 	"headroom/node/partition"
 	"headroom/node/record"
@@ -450,9 +451,7 @@ func zipfTrace(exponent float64, keys, reads int) []uint32 {
 }
 
 func TestLRUIsCloseToExactOnAZipfLoad(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	r := replayLRU(t, zipfTrace(0.9, 10_000, 20_000), 3*cacheMemory)
 	if r.hitPct < r.exactHitPct || r.renewalsPerRead > 0.2 {
 		t.Errorf("%+v, want at least the hit ratio of an exact LRU, and at most 0.2 renewals per read", r)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/disk/faulty"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/storage"
@@ -133,9 +134,7 @@ func runRollbacks(seed uint64, log func(string)) (*DataPlane, int, error) {
 }
 
 func TestDeletedRecordsStayDeletedAfterARollback(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for name, c := range map[string]struct {
 		node, views int
 		stopped     bool          // the snapshot is taken while the node is stopped

@@ -58,7 +58,7 @@ type degree struct {
 }
 
 var (
-	// anyDegree reaches beyond every timeout, except device-timeout, which package server implements.
+	// anyDegree reaches beyond every timeout, except device-timeout, which package daemon implements.
 	anyDegree = degree{
 		maxDelay: 5 * time.Second, maxSyncTime: 20 * time.Second, maxDeviceLatency: 8 * time.Second, maxPause: 5 * time.Second,
 		maxLoss: 0.95, minBytesPerSecond: 2e3, maxCPUFactor: 10_000,

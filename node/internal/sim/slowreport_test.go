@@ -8,7 +8,7 @@ import (
 	livenesscore "headroom/node/internal/protocol/liveness"
 )
 
-// Package server tests the other causes with whole nodes.
+// Package daemon tests the other causes with whole nodes.
 func TestAllNodesBlameTheCPUForPauses(t *testing.T) {
 	for _, c := range []struct {
 		rf    int

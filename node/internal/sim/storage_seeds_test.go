@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/disk/faulty"
 	"headroom/node/internal/protocol/membership"
@@ -247,9 +248,7 @@ func (d *DataPlane) staysFull(r *rand.Rand, pad int, least time.Duration) {
 
 // The scenario full rarely keeps a node full for long enough that a master abandons a write.
 func TestAWriteThatAReplicaHadNoSpaceForIsComparedLater(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for seed := range uint64(3) {
 		d, r, pad := fullWorld(seed+1, nil)
 		if beginMixedLoad(d, r) == nil {

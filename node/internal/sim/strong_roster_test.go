@@ -5,15 +5,14 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/internal/member/quorum"
 )
 
 // A roster change at any moment of a view change must be either rejected or carried out.
 func TestAnAcceptedRosterChangeIsNeverLost(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	accepted, refused := 0, 0
 	for seed := range uint64(24) {
 		d, err := strongWorld(seed+1, 2, 8)

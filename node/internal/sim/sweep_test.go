@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 )
 
@@ -384,9 +385,7 @@ func replay(t *testing.T, seed uint64) {
 
 // These seeds have found bugs, and are outside the default range of TestSeeds.
 func TestSeedsThatOnceFailed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for _, seed := range []uint64{
 		1419, // splits: the definition of a side of a network partition
 		1778, // pauses: a read of a write that was then lost
@@ -460,9 +459,7 @@ func describeFired(fired map[string]int) string {
 }
 
 func TestSameSeedGivesSameTrace(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for seed := uint64(1); seed <= uint64(*twiceFlag); seed++ {
 		for _, h := range historiesOf(seed, 0) {
 			a, _ := h.run(seed, nil)

@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"headroom/hack/testmark"
 )
 
 const twinSeeds = 300
@@ -61,9 +63,7 @@ func twinRun(seed uint64) (served bool, err error) {
 }
 
 func TestADuplicateProcessDoesNotServeIfAMemberCanNotifyIt(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	alone := 0
 	for seed := range uint64(twinSeeds) {
 		served, err := twinRun(seed)
@@ -116,9 +116,7 @@ func twinStorm(seed uint64) error {
 }
 
 func TestOneOfTwoDuplicateProcessesRemainsAfterRandomFaults(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for seed := range uint64(twinSeeds) {
 		if err := twinStorm(seed); err != nil {
 			t.Errorf("seed %d: %v", seed, err)

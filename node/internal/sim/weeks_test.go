@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/wallclock"
 	"headroom/node/wire"
@@ -223,9 +224,7 @@ func (w *weeksRun) quietDays() {
 }
 
 func TestInvariantsHoldThroughWeeksOfFaults(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint("seed=", seed+1), func(t *testing.T) {
 			d, _, err := runWeeks(seed+1, nil)

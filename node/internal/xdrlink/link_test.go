@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/internal/protocol/txn"
@@ -97,7 +96,6 @@ func TestALinkPassesDamagedRecords(t *testing.T) {
 // A link that has much to ship must look at the time now and then: it greets the other
 // cluster, and gives way to requests.
 func TestATurnOfALinkEnds(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	q, l := linked(t)
 	const frames = 200
 	for i := range frames * wire.MaxShipRecords {
@@ -214,7 +212,6 @@ func compareOnePartition(t *testing.T, welcomeFlags uint8, shared, onlyLocal, on
 }
 
 func TestALargePartitionIsComparedInBoundedSteps(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	records := 500_000
 	if testing.Short() {
 		records = 40_000

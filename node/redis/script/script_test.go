@@ -94,7 +94,7 @@ var runaways = []string{
 const withBig = "local big = ('x'):rep(1e6) "
 
 func TestARunawayScriptIsStoppedWithinItsMemory(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	for _, source := range runaways {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
@@ -169,6 +169,7 @@ func TestAnyNumberCanBeAKey(t *testing.T) {
 
 // The model is a table with the same keys as strings.
 func TestNumericKeysBehaveLikeOtherKeys(t *testing.T) {
+	testmark.Slow(t)
 	const source = `math.randomseed(%d)
 		local bases = {0, 0, 0, 0, 0, -20, 0.5, 1204332, 2^26 - 10, 2^40}
 		local function key() return bases[math.random(#bases)] + math.random(20) end
@@ -263,7 +264,7 @@ func TestScriptsRunConcurrently(t *testing.T) {
 }
 
 func TestTheCacheIsBounded(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	heap := func() int {
 		var m runtime.MemStats
 		runtime.GC()

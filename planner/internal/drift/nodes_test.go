@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/cluster"
 	"headroom/node/record"
@@ -106,6 +107,7 @@ func TestMetricsSufficeForTheTotals(t *testing.T) {
 }
 
 func TestOnlyACompleteClusterIsAddedUp(t *testing.T) {
+	testmark.Slow(t)
 	f := func(wantCode int, says string, handlers ...http.Handler) {
 		t.Helper()
 		seen, err := readHandlers(t, handlers...)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/trace"
 	"headroom/planner/model"
 )
@@ -203,6 +204,7 @@ func zipfKeys(seed uint64, keys, n int) []int {
 // A trace that starts in the middle of the traffic cannot decide all reads. The hit ratio of a cache
 // that has seen the earlier traffic must lie within the curve's range.
 func TestRangeHoldsTheHitRatioOfAWarmCache(t *testing.T) {
+	testmark.Slow(t)
 	const source, skipped = 2 << 20, 60_000
 	for seed := range uint64(3) {
 		all := cacheAside(zipfKeys(seed, 30_000, skipped), source)
@@ -236,9 +238,7 @@ func TestRangeHoldsTheHitRatioOfAWarmCache(t *testing.T) {
 }
 
 func TestSampleIsCloseToTheExactCurve(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	tr := index(t, cacheAside(zipfKeys(1, 100_000, 200_000), math.MaxInt32))
 	exact, sampled := compute(t, tr, Options{}), compute(t, tr, Options{MaxKeys: int(tr.Info.Keys / 5)})
 	if exact.SampledShare != 1 || math.Abs(sampled.SampledShare-0.2) > 0.001 {

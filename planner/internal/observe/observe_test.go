@@ -94,7 +94,7 @@ func TestAWatchWithoutAnyIntervalFails(t *testing.T) {
 
 // Whatever the sample misses, the file is valid and holds the bytes of an exact total.
 func TestRequirementsKeepTheTotalOfAnySample(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 300 {
 		var s Sample

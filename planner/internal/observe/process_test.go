@@ -36,7 +36,7 @@ func watchProcesses(t *testing.T, ns Namespace,
 // The server gains keys at a steady rate, in batches, with noise in its memory and a hash table
 // that doubles.
 func TestTheTimeUntilFullLiesInTheStatedRange(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	random := rand.New(rand.NewPCG(4, 7))
 	for range 200 {
 		start, rate := math.Pow(10, 4+3*random.Float64()), math.Pow(10, 1+3*random.Float64())
@@ -137,7 +137,6 @@ func TestLoadingAfterARestartIsNotGrowth(t *testing.T) {
 
 // Keys arrive at random and expire after five minutes, so their number wanders.
 func TestRandomTurnoverIsNotPlannedAsGrowth(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	alarms := 0
 	for seed := range uint64(100) {
 		random, keys := rand.New(rand.NewPCG(seed, 3)), 6000.0

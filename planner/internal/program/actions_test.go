@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/planfile"
 	"headroom/workloads/command"
 	"headroom/workloads/expect"
@@ -39,6 +40,7 @@ func describeAction(o *planfile.PlanOption) string {
 }
 
 func TestThePlanRecommendsTheLeastDisruptiveAction(t *testing.T) {
+	testmark.Slow(t)
 	f := func(want, today, flags string) *planfile.Plan {
 		t.Helper()
 		p := planFor(t, actionArgs(today, flags)...)
@@ -84,6 +86,7 @@ func TestThePlanRecommendsTheLeastDisruptiveAction(t *testing.T) {
 }
 
 func TestTheIndexMovesToFlashUnlessTheRequirementsRuleThatOut(t *testing.T) {
+	testmark.Slow(t)
 	// Two replicas of the index take 30 billion x 64 bytes x 2, which is the usable memory of more than 80 servers.
 	const today, workload = "3 x 32 cores, 64GB, 4x3.84TB nvme, 10Gb/s",
 		"--store aerospike --keys 30G --value-size 100B --reads 20k/s --writes 10k/s --set license.usd-per-node-month=1 "
@@ -101,6 +104,7 @@ func TestTheIndexMovesToFlashUnlessTheRequirementsRuleThatOut(t *testing.T) {
 }
 
 func TestAHotKeyIsRelievedOnlyIfItIsTheCause(t *testing.T) {
+	testmark.Slow(t)
 	f := func(want planfile.ActionKind, today, flags string) *planfile.PlanOption {
 		t.Helper()
 		o := &planFor(t, actionArgs(today, flags)...).Options[0]
@@ -131,6 +135,7 @@ func TestAHotKeyIsRelievedOnlyIfItIsTheCause(t *testing.T) {
 }
 
 func TestTheRecommendedClusterIsSufficientAsToday(t *testing.T) {
+	testmark.Slow(t)
 	count := uint64(24)
 	if testing.Short() {
 		count = 8
@@ -175,6 +180,7 @@ func TestTheRecommendedClusterIsSufficientAsToday(t *testing.T) {
 }
 
 func TestAnUpgradeSufficesAndNeedsEachOfItsParts(t *testing.T) {
+	testmark.Slow(t)
 	today := planfile.ServerParts{RAMBytes: 64 << 30, LinkBytesPerSec: 1e9 / 8, Drives: 1}
 	for seed := range uint64(6) {
 		rng := rand.New(rand.NewPCG(seed, 111))
@@ -206,6 +212,7 @@ func TestAnUpgradeSufficesAndNeedsEachOfItsParts(t *testing.T) {
 }
 
 func TestMoreCoresAreTheFewestThatSuffice(t *testing.T) {
+	testmark.Slow(t)
 	const workload = "--store headroom --data 20GB --value-size 100B --reads 600k/s --writes 0 --set max-servers=3 --set limits.cpu=60%"
 	planWith := func(vcpus float64) *planfile.Plan {
 		return planFor(t, actionArgs(fmt.Sprintf("3 x %g vCPUs, 64GB, 25Gb/s", vcpus), workload)...)
@@ -221,6 +228,7 @@ func TestMoreCoresAreTheFewestThatSuffice(t *testing.T) {
 }
 
 func TestASavedActionIsPlannedAgainFromTheClusterBeforeIt(t *testing.T) {
+	testmark.Slow(t)
 	f := func(today, flags, relief string) {
 		t.Helper()
 		path := filepath.Join(t.TempDir(), "plan.json")
@@ -242,6 +250,7 @@ func TestASavedActionIsPlannedAgainFromTheClusterBeforeIt(t *testing.T) {
 }
 
 func TestACacheThatCannotHoldTheStatedDataIsInsufficient(t *testing.T) {
+	testmark.Slow(t)
 	for _, servers := range []string{"1", "2", "3"} {
 		p := planFor(t, actionArgs(servers+" x 2 cores, 4GB", "--store memcached --data 30GB")...)
 		expect.Equal(t, servers+" servers", p.Option(planfile.OptionCurrent).Obstacle.Outcome, planfile.Insufficient)
@@ -249,6 +258,7 @@ func TestACacheThatCannotHoldTheStatedDataIsInsufficient(t *testing.T) {
 }
 
 func TestDerivedRatesDoNotSetThePriceOfTraffic(t *testing.T) {
+	testmark.Slow(t)
 	bill := func(flags string) *planfile.Bill {
 		t.Helper()
 		const cluster = "--store valkey --shards 3 --used-memory 10GB --zones 3 --set catalog.files=aws --type r6g.* "

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/explain"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
@@ -40,6 +41,7 @@ func randomPlanArguments(rng *rand.Rand) (args []string, store string) {
 const oneScreen = 20
 
 func TestTheShortAnswerAgreesWithThePlanFileAndTheReport(t *testing.T) {
+	testmark.Slow(t)
 	seeds := uint64(16)
 	if testing.Short() {
 		seeds = 4

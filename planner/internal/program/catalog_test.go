@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/workloads/command"
 )
 
@@ -43,6 +44,7 @@ func TestImportedPricesReachThePlan(t *testing.T) {
 }
 
 func TestOldPricesCauseAWarning(t *testing.T) {
+	testmark.Slow(t)
 	args := []string{"plan", "local", "--set", "catalog.types=r7g.large", "--set", "draws=100"}
 	if _, _, errOut := run(t, args...); errOut != "" {
 		t.Errorf("warning about current prices: %s", errOut)
@@ -54,6 +56,7 @@ func TestOldPricesCauseAWarning(t *testing.T) {
 }
 
 func TestEveryCommandWarnsOfARegionWithoutPrices(t *testing.T) {
+	testmark.Slow(t)
 	for _, line := range []string{"plan local", "whatif local --set reads=1k/s", "reverse local --servers 3 --type i4i.2xlarge",
 		"replace local --from 3xi4i.2xlarge --to 4xi4i.2xlarge", "sites local --rtt a-b=1ms,a-c=1ms,b-c=1ms"} {
 		code, _, errOut := run(t, strings.Fields(line+" --region eu-west-1"+smallSearch)...)
@@ -64,6 +67,7 @@ func TestEveryCommandWarnsOfARegionWithoutPrices(t *testing.T) {
 }
 
 func TestADerivedPriceIsMarkedWhereverItAppears(t *testing.T) {
+	testmark.Slow(t)
 	report := filepath.Join(t.TempDir(), "report.html")
 	args := strings.Fields("plan --keys 2M --reads 1k/s --store redis@7.4 --today 2xB5 --set catalog.types=B5 --set draws=100")
 	_, short, _ := run(t, args...)

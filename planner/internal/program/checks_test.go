@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/requirements"
 	"headroom/workloads/command"
 )
@@ -44,6 +45,7 @@ func TestObservePlanAndDriftReportTheSameRisk(t *testing.T) {
 }
 
 func TestTheAlertOfAPlanStaysShort(t *testing.T) {
+	testmark.Slow(t)
 	f := func(want, settings string) {
 		t.Helper()
 		args := strings.Fields("plan --data 1GB --reads 5k/s --writes 1k/s --set draws=100 --set growth-per-month=3%")
@@ -65,6 +67,7 @@ func TestTheAlertOfAPlanStaysShort(t *testing.T) {
 }
 
 func TestAReplicaOnItsPrimarysServerIsToBeMoved(t *testing.T) {
+	testmark.Slow(t)
 	for _, today := range []string{"1xr7g.large", "2xr7g.large"} {
 		exits(t)(command.ExitOK, "on separate servers", strings.Fields(`plan --data 1GB --reads 1k/s --store valkey --json --set draws=100
 			--set catalog.types=r7g.large --set today.store=valkey --set today.shards=1 --set today.replication-factor=2

@@ -7,15 +7,14 @@ import (
 	"path/filepath"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/planfile"
 	"headroom/workloads/command"
 	"headroom/workloads/expect"
 )
 
 func TestCommandsAgreeWithThePlanOnCompression(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for _, mode := range []string{"auto", "none"} {
 		input := " local --set records=200M --set value-size=840B --set targets.rebuild=1h --set dictionary-ratio=2.3" +
 			" --set compression=" + mode
@@ -37,9 +36,7 @@ func TestCommandsAgreeWithThePlanOnCompression(t *testing.T) {
 }
 
 func TestSitesChoosesStorageAndCompressionAsPlanDoes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	path := filepath.Join(t.TempDir(), "open.yaml")
 	const text = "version: 1\nnamespaces: [{name: a, records: 1G, value-size: 840B, reads: 6k/s, dictionary-ratio: 2.3}]\n"
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"headroom/hack/testmark"
 	"headroom/planner/analysis"
 	"headroom/planner/explain"
 	"headroom/planner/plan"
@@ -63,6 +64,7 @@ const (
 )
 
 func TestStatedCPUIsProportionalToTheLoad(t *testing.T) {
+	testmark.Slow(t)
 	f := func(wantShards int, flags string) {
 		t.Helper()
 		if o := quickBest(t, threeShards+flags+sameType); o.Shards != wantShards {
@@ -93,6 +95,7 @@ func TestDerivedRatesDoNotMakeTheCPUTheBottleneck(t *testing.T) {
 }
 
 func TestUtilizationSizesEveryStore(t *testing.T) {
+	testmark.Slow(t)
 	for _, store := range []string{"headroom", "aerospike", "memcached", "valkey"} {
 		today := "--today 12xm6g.xlarge --type m6g.xlarge --used-memory 2GB --store " + store
 		if o := quickBest(t, today+" --cpu 40%host --peak 3"); o.Servers <= 12 {
@@ -105,6 +108,7 @@ func TestUtilizationSizesEveryStore(t *testing.T) {
 }
 
 func TestPipeliningNeverRaisesTheBillOfAStatedCPU(t *testing.T) {
+	testmark.Slow(t)
 	for _, today := range []string{
 		threeShards + "--type cache.r6g.large,cache.m7g.large,cache.m7g.xlarge --set today.cores-used=0.4",
 		"--today 6xcache.r7g.2xlarge --shards 3 --type cache.r7g.* --cpu 40%",
@@ -118,6 +122,7 @@ func TestPipeliningNeverRaisesTheBillOfAStatedCPU(t *testing.T) {
 }
 
 func TestAnUnknownLoadNeverShrinksACluster(t *testing.T) {
+	testmark.Slow(t)
 	const caches = "--today 6xcache.r6g.xlarge --shards 3 --type cache.r6g.*,cache.t4g.* "
 	for _, flags := range []string{
 		caches + "--used-memory 1GB",
@@ -151,6 +156,7 @@ func TestAnUnknownLoadNeverShrinksACluster(t *testing.T) {
 
 // The value up to which a plan holds is tested by stating slightly less and slightly more.
 func TestAPlanHoldsUpToTheValueThatItNames(t *testing.T) {
+	testmark.Slow(t)
 	formats := map[planfile.UnknownInput]string{
 		planfile.UnknownCPU: "%.4fcores", planfile.UnknownNetwork: "%.0fB/s", planfile.UnknownData: "%.0fB", planfile.UnknownWrites: "%.0f/s",
 	}
@@ -205,6 +211,7 @@ func TestASaturatedCPUIsALowerBound(t *testing.T) {
 }
 
 func TestDashboardFiguresAreReadAsTheyAreShown(t *testing.T) {
+	testmark.Slow(t)
 	f := func(flags string, got func(*requirements.Requirements) float64, want float64, understood string) {
 		t.Helper()
 		in := quickInput(t, flags)
@@ -292,6 +299,7 @@ func TestBadDashboardFiguresAreRejected(t *testing.T) {
 }
 
 func TestDerivedRatesAreNeverPrinted(t *testing.T) {
+	testmark.Slow(t)
 	line := threeShards + "--cpu 90%,20%,20%" + sameType
 	reads := quickInput(t, line).Requirements.Namespaces[0].Reads.P50
 	report := filepath.Join(t.TempDir(), "report.md")
@@ -310,6 +318,7 @@ func TestDerivedRatesAreNeverPrinted(t *testing.T) {
 }
 
 func TestASavedPlanKeepsItsRatesUnknown(t *testing.T) {
+	testmark.Slow(t)
 	file := filepath.Join(t.TempDir(), "plan.json")
 	run(t, strings.Fields("plan --set draws=100 "+threeShards+"--cpu 40% --peak 3 -o "+file+sameType)...)
 	p, err := planfile.Read(file)
@@ -368,6 +377,7 @@ func randomLoad(rng *rand.Rand) (flags string, loads []load) {
 // So a smaller load never needs more effort, and never costs more for the same effort. It can cost more only if it allows a
 // smaller change, or allows keeping today's cluster. The cheaper cluster must then be an alternative.
 func TestASmallerLoadNeverCostsMore(t *testing.T) {
+	testmark.Slow(t)
 	compared := 0
 	for seed := range uint64(*loadSeeds) {
 		rng := rand.New(rand.NewPCG(seed, 121))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"headroom/hack/testmark"
 	"headroom/planner/analysis"
 	"headroom/planner/catalog"
 	"headroom/planner/model"
@@ -107,9 +108,7 @@ func TestEveryKeyHasATestedChange(t *testing.T) {
 
 // TestEveryKeyHasAnEffect checks that no store ignores a key silently.
 func TestEveryKeyHasAnEffect(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	types, err := catalog.Load(catalog.DefaultNames())
 	if err != nil {
 		t.Fatal(err)

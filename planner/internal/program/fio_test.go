@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/node/disk/profile"
 	"headroom/planner/explain"
 	"headroom/planner/model"
@@ -41,6 +42,7 @@ func writeFioResults(t *testing.T, jobs ...fioJob) string {
 }
 
 func TestUnsaturatedFioResultsBuyNoMoreServers(t *testing.T) {
+	testmark.Slow(t)
 	plan := func(flags ...string) *planfile.Plan {
 		t.Helper()
 		args := strings.Fields("plan --store aerospike --data 1TB --value-size 4kB --reads 80k/s --writes 60k/s --peak 1 " +
@@ -105,6 +107,7 @@ func TestUnsaturatedFioResultsBuyNoMoreServers(t *testing.T) {
 }
 
 func TestTheAnswerShowsHowAServerWasRead(t *testing.T) {
+	testmark.Slow(t)
 	f := func(want string, args ...string) {
 		t.Helper()
 		_, out, errOut := run(t, append(args, "--set", "draws=100")...)

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/planfile"
 	"headroom/planner/store/registry"
 	"headroom/workloads/command"
@@ -105,9 +106,7 @@ func (q question) wantAnswer(what, want string, flags ...string) *planfile.PlanO
 }
 
 func TestEveryRouteGivesTheSameAnswer(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for i, store := range append(registry.Names(), "") {
 		t.Run(store, func(t *testing.T) {
 			t.Parallel()
@@ -192,6 +191,7 @@ func checkRecommendedCluster(q question, best *planfile.PlanOption) {
 }
 
 func TestCommandsAdviseOnlyTheirOwnFlags(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	for i, today := range []string{"redis, type: cache.r6g.2xlarge", "memcached, type: r6g.large", "aerospike, type: i3.xlarge", "headroom, type: odd"} {
@@ -214,6 +214,7 @@ func TestCommandsAdviseOnlyTheirOwnFlags(t *testing.T) {
 }
 
 func TestFlagsStateWhatWouldBeAssumed(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	plan := func(line string) *planfile.Plan {
 		t.Helper()

@@ -5,14 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/planfile"
 	"headroom/workloads/command"
 )
 
 func TestHitRatioTargetSizesTheCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	trace := "cache.trace=" + writeTrace(t, skewedKeys(3000, 40_000))
 	today := []string{trace, "today.store=redis", "today.servers=2", "today.data-limit=2MiB", "today.data-used=2MiB",
 		"store.maxmemory-policy=allkeys-lru"}
@@ -39,6 +38,7 @@ func TestHitRatioTargetSizesTheCluster(t *testing.T) {
 }
 
 func TestHitRatioTargetsThatCannotBePlanned(t *testing.T) {
+	testmark.Slow(t)
 	f := func(code int, says, store string, settings ...string) {
 		t.Helper()
 		args := []string{"plan", "carts", "--store", store, "--set", "catalog.types=r6g.xlarge", "--set", "draws=100",

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/redis"
 	node "headroom/node/server"
@@ -71,6 +72,7 @@ func TestAnObservationStartsWithItsVerdictAndFitsAScreen(t *testing.T) {
 }
 
 func TestANodeIsObservedThroughItsRedisAddress(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	n, err := node.Start(t.Context(), node.Config{Listen: "127.0.0.1:0", HTTP: "off", Insecure: true, RedisProtocol: "127.0.0.1:0",
 		DataDir: t.TempDir(), Namespaces: []node.NamespaceConfig{{Name: "default"}}})

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/redis"
 	"headroom/loadgen/testbed"
@@ -28,9 +29,7 @@ type redisProcess struct {
 // startRedis runs a server with the given configuration in dir, and waits until it has loaded its data.
 func startRedis(t *testing.T, name, dir, config string) *redisProcess {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts a real server: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	path, err := exec.LookPath(name + "-server")
 	if err != nil {
 		t.Skip(name + "-server is not installed")

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/explain"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
@@ -76,9 +77,7 @@ draws: 200
 }
 
 func TestAQuantityHasOneValueInTerminalJSONAndHTML(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for i, name := range registry.Names() {
 		for seed := range uint64(3) {
 			p, terminal, report := planOutputs(t, rand.New(rand.NewPCG(seed, uint64(i))), name)

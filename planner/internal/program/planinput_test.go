@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
 	"headroom/workloads/command"
@@ -33,6 +34,7 @@ func plannedRequirements(t *testing.T, args string) *requirements.Requirements {
 }
 
 func TestFlagsDescribeTheWorkload(t *testing.T) {
+	testmark.Slow(t)
 	f := func(args string, records, size, reads, writes float64) {
 		t.Helper()
 		n := plannedRequirements(t, args).Namespaces[0]
@@ -64,6 +66,7 @@ func TestFlagsDescribeTheWorkload(t *testing.T) {
 }
 
 func TestZonesImplyAZoneFailureWherePossible(t *testing.T) {
+	testmark.Slow(t)
 	for args, want := range map[string]int{
 		"1": 0, "2": 1, "3 --store valkey": 1, "2 --store valkey": 0, "2 --store valkey,headroom": 1,
 		"3 --set redundancy.fail-zones=0": 0, "2 --set redundancy.mode=sc": 0,
@@ -79,6 +82,7 @@ func TestZonesImplyAZoneFailureWherePossible(t *testing.T) {
 }
 
 func TestTheExtensionSelectsTheOutput(t *testing.T) {
+	testmark.Slow(t)
 	f := func(name, stores, start string) {
 		t.Helper()
 		dir := t.TempDir()
@@ -117,6 +121,7 @@ func TestPlanObservesATargetAndKeepsItsPasswordOutOfFiles(t *testing.T) {
 
 // Large records take about the same space in both stores, so only the fill could separate them.
 func TestStoresAreComparedAtTheSameFill(t *testing.T) {
+	testmark.Slow(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	for i := range 4 {
 		args := fmt.Sprintf("plan --data %dGB --value-size %dKiB --set storage=flash", (2500+random.IntN(1500))*9/10, 16+random.IntN(48))
@@ -146,6 +151,7 @@ func TestStoresAreComparedAtTheSameFill(t *testing.T) {
 }
 
 func TestEveryCommandWithATargetAcceptsHostAndPort(t *testing.T) {
+	testmark.Slow(t)
 	plan := filepath.Join(t.TempDir(), "plan.json")
 	run(t, "plan", "--data", "1GB", "--reads", "1k/s", "--set", "draws=100", "--set", "catalog.types=r6g.large", "-o", plan)
 	for _, sub := range newProgram().Subcommands {

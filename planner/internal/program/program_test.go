@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/planfile"
 	"headroom/planner/store/valkey"
 	"headroom/workloads/command"
@@ -49,6 +50,7 @@ func TestPlanPrintsTheResultOnOneScreen(t *testing.T) {
 }
 
 func TestPlanSaysServerAndZone(t *testing.T) {
+	testmark.Slow(t)
 	// The configuration has the store's own keys, and sources are addresses.
 	allowed := regexp.MustCompile(`rack: 1|Node configuration|real nodes|client machines|\S*(node-|-node|instance-)\S*`)
 	other := regexp.MustCompile(`(?i).*\b(rack|node|machine|instance)s?\b.*`)
@@ -91,6 +93,7 @@ func exits(t *testing.T) func(code int, says string, args ...string) {
 }
 
 func TestPlanComparesStores(t *testing.T) {
+	testmark.Slow(t)
 	dir, f := t.TempDir(), exits(t)
 	args := []string{"plan", "local", "--set", "catalog.types=i8g.xlarge", "--set", "draws=100"}
 	file, valkeyModel := filepath.Join(dir, "stores.json"), filepath.Join(dir, "model.json")
@@ -127,6 +130,7 @@ func TestPlanComparesStores(t *testing.T) {
 }
 
 func TestReplace(t *testing.T) {
+	testmark.Slow(t)
 	f := exits(t)
 	f(command.ExitOK, "one at a time", "replace", "local", "--from", "12xi4i.xlarge", "--to", "8 x i4i.2xlarge", "--set", "draws=100")
 	f(command.ExitTargetMissed, "too few", "replace", "sessions", "--from", "12xi4i.xlarge", "--to", "3xr6gd.2xlarge", "--set", "draws=100")
@@ -135,6 +139,7 @@ func TestReplace(t *testing.T) {
 }
 
 func TestSites(t *testing.T) {
+	testmark.Slow(t)
 	f := exits(t)
 	f(command.ExitOK, "a single replica", "sites", "local", "--rtt", "a-b=12ms,a-c=70ms", "--rtt", "b-c=65ms")
 	f(command.ExitTargetMissed, "not feasible", "sites", "local", "--rtt", "a-b=12ms", "--set", "budget-usd-per-hour=0.01")
@@ -221,6 +226,7 @@ func TestReverseLetsTheRacksOfItsFlagFail(t *testing.T) {
 }
 
 func TestOutSavesWhatACommandPrints(t *testing.T) {
+	testmark.Slow(t)
 	t.Chdir(t.TempDir())
 	const small = " local --set draws=100 --set catalog.types=i4i.*"
 	if code, _, errOut := run(t, strings.Fields("plan -o plan.json"+small)...); code != command.ExitOK {

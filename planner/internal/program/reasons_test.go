@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"headroom/hack/testmark"
 )
 
 // outputOf runs a command that must succeed, and returns its output on one line. more holds the arguments that contain spaces.
@@ -17,6 +19,7 @@ func outputOf(t *testing.T, line string, more ...string) string {
 }
 
 func TestFewerServersAreRuledOutOnlyForAReasonThatHolds(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	const line = "plan --store redis --used-memory 100GB --reads 80k/s --writes 20k/s --peak 1 --set pipeline=1 --set draws=400 --verbose " +
 		"--set today.shards=20 --set today.independent-shards=true"
@@ -32,6 +35,7 @@ func TestFewerServersAreRuledOutOnlyForAReasonThatHolds(t *testing.T) {
 }
 
 func TestARiskIsExplainedByTheFigureThatDecided(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	f := func(usedMemory, want string) {
 		t.Helper()

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/planfile"
 	"headroom/reports/capacity"
 	"headroom/reports/page"
@@ -26,9 +27,7 @@ var runningClusters = []string{
 }
 
 func TestAllOutputsNameTheSameRecommendation(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	outcomes := map[string]bool{}
 	for seed := range max(*lawSeeds, len(runningClusters)) {
@@ -102,6 +101,7 @@ func checkOutputs(q question) *planfile.PlanOption {
 var clusterPattern = regexp.MustCompile(`\d+ x \S+`)
 
 func TestSitesUsesTheFirstOption(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	for seed, machine := range []string{"ours, usd-per-hour: 1", "r6g.large", "r6g.2xlarge"} {
 		rng := rand.New(rand.NewPCG(uint64(seed), 90))
@@ -127,9 +127,7 @@ func TestSitesUsesTheFirstOption(t *testing.T) {
 }
 
 func TestTheFlagsOfARowKeepTodaysCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	q := question{T: t, file: "--today=1xr5.4xlarge", flags: []string{"--store", "redis"}}
 	workload := []string{"--used-memory=53.44GiB", "--reads=2k/s", "--writes=1k/s", "--set=draws=100"}
@@ -147,6 +145,7 @@ func TestTheFlagsOfARowKeepTodaysCluster(t *testing.T) {
 
 // The nodes have 13.07 GiB, of which ElastiCache reserves a quarter by default.
 func TestAServicesDefaultReserveNeitherRefutesNorKeepsARunningCluster(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	f := func(want planfile.Outcome, flags ...string) {
 		t.Helper()
@@ -166,6 +165,7 @@ func TestAServicesDefaultReserveNeitherRefutesNorKeepsARunningCluster(t *testing
 }
 
 func TestOwnServersNeedNoPrice(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	f := func(servers int, flags ...string) planfile.PlanOption {
 		t.Helper()
@@ -188,6 +188,7 @@ func TestOwnServersNeedNoPrice(t *testing.T) {
 }
 
 func TestStatedMeasurementsDescribeTheUsedMemory(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	f := func(cluster string, want planfile.Outcome, wantReason string, flags ...string) {
 		t.Helper()
@@ -208,6 +209,7 @@ func TestStatedMeasurementsDescribeTheUsedMemory(t *testing.T) {
 }
 
 func TestMemcachedIsNotToldToAddAReplica(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	var p planfile.Plan
 	q := question{T: t, file: "--today=1xr6g.large", flags: []string{"--store", "memcached"}}

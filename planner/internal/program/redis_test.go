@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/serverstats"
 	"headroom/loadgen/target/drivers"
 	"headroom/loadgen/target/redis"
@@ -42,9 +43,7 @@ type server struct {
 
 func startServer(t *testing.T, program string, args ...string) *server {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts a real server: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	path, err := exec.LookPath(program)
 	if err != nil {
 		t.Skip(program + " is not installed")
@@ -210,9 +209,7 @@ func checkHitRatios(t *testing.T, program string, keys []uint32, sizes ...int) {
 }
 
 func TestHitRatioOfARealServer(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	checkHitRatios(t, "redis-server", skewedKeys(100_000, 50_000), 6, 10, 16)
 }

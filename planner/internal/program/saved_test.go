@@ -8,15 +8,14 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/explain"
 	"headroom/planner/planfile"
 	"headroom/reports/capacity"
 )
 
 func TestASavedPlanHasTheRemarksOfANewOne(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	for _, flags := range []string{"--store headroom", "--store valkey", "--set catalog.price=spot"} {
 		file := filepath.Join(t.TempDir(), "plan.json")

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/planner/planfile"
 	"headroom/workloads/expect"
@@ -21,6 +22,7 @@ func planOnOwnServers(t *testing.T, args ...string) *planfile.Plan {
 }
 
 func TestEveryWayToDescribeAServerGivesTheSamePlan(t *testing.T) {
+	testmark.Slow(t)
 	t.Chdir(t.TempDir())
 	if err := os.WriteFile("own.csv", []byte("type,vcpu,ram_gib,od_usd_h\nrack,8,256,0.1\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -43,6 +45,7 @@ func TestEveryWayToDescribeAServerGivesTheSamePlan(t *testing.T) {
 }
 
 func TestAMissingFactIsNamedOnlyIfItCouldChangeTheResult(t *testing.T) {
+	testmark.Slow(t)
 	f := func(server, reads string, want ...catalog.Fact) {
 		t.Helper()
 		var got []catalog.Fact
@@ -59,6 +62,7 @@ func TestAMissingFactIsNamedOnlyIfItCouldChangeTheResult(t *testing.T) {
 }
 
 func TestAMissingFactDoesNotMakeTodaysClusterInsufficient(t *testing.T) {
+	testmark.Slow(t)
 	f := func(today string, want planfile.Outcome) {
 		t.Helper()
 		p := planOnOwnServers(t, "--today", today, "--reads", "800k/s", "--set", "storage=flash")
@@ -71,6 +75,7 @@ func TestAMissingFactDoesNotMakeTodaysClusterInsufficient(t *testing.T) {
 }
 
 func TestAnswersForOwnServers(t *testing.T) {
+	testmark.Slow(t)
 	f := func(today, flags string, want ...string) {
 		t.Helper()
 		args := strings.Fields("plan --value-size 1kB --peak 1 --set pipeline=1 --set draws=100 --set catalog.files=azure " + flags)

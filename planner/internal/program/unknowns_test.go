@@ -5,11 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/analysis"
 	"headroom/planner/explain"
 )
 
 func TestAnAnswerSaysWhatItRestsOn(t *testing.T) {
+	testmark.Slow(t)
 	f := func(flags, want string) {
 		t.Helper()
 		in := quickInput(t, flags)
@@ -41,6 +43,7 @@ func TestAnAnswerSaysWhatItRestsOn(t *testing.T) {
 }
 
 func TestWhatIfNeitherShowsNorScalesDerivedRates(t *testing.T) {
+	testmark.Slow(t)
 	file := filepath.Join(t.TempDir(), "plan.json")
 	outputOf(t, "plan --set draws=100 "+threeShards+"--cpu 30%"+sameType, "-o", file)
 

@@ -6,13 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/workloads/command"
 )
 
 func TestAFlagWithoutEffectIsReported(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	dir := t.TempDir()
 	modelFile, needs := filepath.Join(dir, "model.json"), filepath.Join(dir, "needs.yaml")
 	if err := os.WriteFile(needs,
@@ -56,6 +55,7 @@ func TestObserveWarnsOfFlagsThatOnlyANodeNeeds(t *testing.T) {
 }
 
 func TestASettingWithoutEffectIsReported(t *testing.T) {
+	testmark.Slow(t)
 	needs := filepath.Join(t.TempDir(), "needs.yaml")
 	if err := os.WriteFile(needs,
 		[]byte("version: 1\nnamespaces: [{name: store, records: 1M, reads: 1k/s}]\ncatalog: {types: [i4i.xlarge]}\ndraws: 100\n"),

@@ -7,11 +7,13 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/planfile"
 	"headroom/workloads/command"
 )
 
 func TestAPlanHoldsTheUsedMemory(t *testing.T) {
+	testmark.Slow(t)
 	rng := rand.New(rand.NewPCG(90, 0))
 	for _, store := range []string{"redis@6.2", "valkey", "memcached", "aerospike"} {
 		used := 1e9 + rng.IntN(10e9)

@@ -11,12 +11,14 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/workloads/command"
 )
 
 func TestWhatIfShowsTheClusterEvenIfItStaysTheSame(t *testing.T) {
+	testmark.Slow(t)
 	code, out, errOut := run(t, "whatif", "local", "--set", "reads=8001/s", "--set", "catalog.types=i4i.xlarge", "--catalog", "aws")
 	for _, want := range []string{"3 × i4i.xlarge", "Cost per month", "Bottleneck", "8001/s"} {
 		if code != command.ExitOK || !strings.Contains(out, want) {
@@ -26,6 +28,7 @@ func TestWhatIfShowsTheClusterEvenIfItStaysTheSame(t *testing.T) {
 }
 
 func TestChangingTheClientsOfAMeasuredClusterWarns(t *testing.T) {
+	testmark.Slow(t)
 	f := func(from string, want bool, sets ...string) {
 		t.Helper()
 		r := plannedRequirements(t, "local --set catalog.types=i4i.xlarge --set draws=100")
@@ -54,9 +57,7 @@ func TestChangingTheClientsOfAMeasuredClusterWarns(t *testing.T) {
 }
 
 func TestWhatIfTakesThePlanOfAMovedFolderWithItsModel(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	dir := filepath.Join(t.TempDir(), "job")
 	catalog, modelFile := filepath.Join(dir, "ours.csv"), filepath.Join(t.TempDir(), "slow.json")
 	const row = "type,vcpu,ram_gib,nvme_n,nvme_gb,read_iops,write_iops,net_base_gbps,net_burst_gbps,od_usd_h,confidence,source,date\nours,4,32,0,,,,10,10,1,measured,test,undated\n"
@@ -105,9 +106,7 @@ func TestWhatIfTakesThePlanOfAMovedFolderWithItsModel(t *testing.T) {
 }
 
 func TestWhatIfNamesTheStoresAndThePartsOfTheBillThatChange(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	file := filepath.Join(t.TempDir(), "plan.json")
 	_, out, errOut := run(t, "plan", "local", "-o", file, "--set", "catalog.types=r6g.xlarge", "--set", "draws=100", "--set",
 		"max-nodes=12")
@@ -129,6 +128,7 @@ func TestWhatIfNamesTheStoresAndThePartsOfTheBillThatChange(t *testing.T) {
 }
 
 func TestWhatIfReportsResharding(t *testing.T) {
+	testmark.Slow(t)
 	file := filepath.Join(t.TempDir(), "plan.json")
 	run(t, "plan", "local", "--store", "valkey", "-o", file, "--set", "catalog.types=r6g.4xlarge", "--set", "draws=100",
 		"--set", "max-nodes=6", "--set", "store.shards=3")

@@ -46,10 +46,7 @@ func TestTestClustersCompressAsPlanned(t *testing.T) {
 }
 
 func TestALowerRatioThanPlannedRaisesTheMemory(t *testing.T) {
-	testmark.SkipUnderRace(t)
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	const records = 31300
 	index := 44 + 4096*(1-math.Exp(-records/4096.0))*(256+24)/records
 	v := compressingVerifier(t, 2)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/fit"
 	"headroom/planner/internal/rig"
@@ -71,6 +72,7 @@ func TestAFalseReadCostIsRefuted(t *testing.T) {
 }
 
 func TestFalseWriteAndReplicaCostsAreRefuted(t *testing.T) {
+	testmark.Slow(t)
 	r := newReplay(t, "writes")
 	const flood, threeCopies, noReads = "a.writes=50M/s", "redundancy.replication-factor=3", "a.reads=0/s"
 	alone := r.measure(r.plan(singleReplicaSettings(flood, noReads)...), resourceCPU, cpuFindingName)
@@ -143,6 +145,7 @@ func TestAHigherCostWithinTheLimitIsReportedAndRaised(t *testing.T) {
 }
 
 func TestFalseRequestBytesAreRefutedAndLoopbackConfirmsNoLink(t *testing.T) {
+	testmark.Slow(t)
 	r := newReplay(t, "small")
 	needs := singleReplicaSettings("a.value-size=40B", "a.reads=20k/s")
 	r.machineType.BaselineBandwidth = 300e3
@@ -156,6 +159,7 @@ func TestFalseRequestBytesAreRefutedAndLoopbackConfirmsNoLink(t *testing.T) {
 }
 
 func TestFalseMemorySizesAreRefuted(t *testing.T) {
+	testmark.Slow(t)
 	r := newReplay(t, "memory")
 	const noReserve = "limits.memory-reserve=0"
 	empty := 1e6 * r.measure(r.plan(), resourceMemory, "the resident size of an empty node")
@@ -263,6 +267,7 @@ func (r *replay) withDevice(change func(*model.Device)) {
 }
 
 func TestFalseDeviceReadLimitsAreRefuted(t *testing.T) {
+	testmark.Slow(t)
 	r := newReplay(t, "device")
 	r.machineType.VCPU, r.machineType.Cores = 16, 16 // with fewer, the single reader of a device is the bottleneck
 	small := []string{"a.storage=flash", "a.reads=500k/s"}
@@ -318,6 +323,7 @@ func TestAValkeyPlanWithTooFewShardsIsRefuted(t *testing.T) {
 }
 
 func TestSettingsWithoutEffectAreFound(t *testing.T) {
+	testmark.Slow(t)
 	inMemory, onFlash := makePlan(t), makePlan(t, "a.storage=flash")
 	f := func(cfg Config, want string) {
 		t.Helper()

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
 	"headroom/planner/analysis"
@@ -69,6 +70,7 @@ func cpuTimes(ratio float64) measuredCost {
 }
 
 func TestACostRefutesOnlyBeyondItsToleranceAndItsLimit(t *testing.T) {
+	testmark.Slow(t)
 	tight, roomy := newTestVerifier(t, Config{Plan: makePlan(t)}), newTestVerifier(t, Config{Plan: makePlan(t, "a.reads=1k/s", "a.writes=100/s")})
 	f := func(v *verifier, c measuredCost, want planfile.Verdict) {
 		t.Helper()
@@ -142,6 +144,7 @@ func TestTheOutcomeTellsTheBusiestResourceFromTheBottleneck(t *testing.T) {
 }
 
 func TestARefutationByTimingMustRepeat(t *testing.T) {
+	testmark.Slow(t)
 	v := newTestVerifier(t, Config{Plan: makePlan(t)})
 	f := func(exact bool, verdicts []planfile.Verdict, want planfile.Verdict) {
 		t.Helper()
@@ -161,9 +164,7 @@ func TestARefutationByTimingMustRepeat(t *testing.T) {
 }
 
 func TestTheInjectedFailuresAreThePromisedOnes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	f := func(want string, sets ...string) {
 		t.Helper()
 		v := newTestVerifier(t, Config{Plan: makePlan(t, sets...), Quick: true})
@@ -189,6 +190,7 @@ func TestTheInjectedFailuresAreThePromisedOnes(t *testing.T) {
 }
 
 func TestAFailureTestRefutesLossAndUnavailability(t *testing.T) {
+	testmark.Slow(t)
 	v := newTestVerifier(t, Config{Plan: makePlan(t)})
 	f := func(want planfile.Verdict, change func(*result.Run)) {
 		t.Helper()

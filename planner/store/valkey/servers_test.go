@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
 	"headroom/planner/store"
 )
@@ -32,9 +33,7 @@ type process struct {
 
 func startProcess(t *testing.T, program string, args ...string) *process {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts a real server: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	path, err := exec.LookPath(program)
 	if err != nil {
 		t.Skip(program + " is not installed")

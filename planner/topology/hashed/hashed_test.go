@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/planfile"
 	"headroom/planner/topology"
 )
@@ -52,9 +53,7 @@ func worstShare(ring []point, nodes int, losses []uint) (worst float64) {
 }
 
 func TestTheFullestNodesShareHoldsForNearlyAllRings(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	const rings = 1000
 	rng := rand.New(rand.NewPCG(1, 2))
 	f := func(l topology.Layout, state planfile.State, losses ...uint) {

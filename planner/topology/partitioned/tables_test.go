@@ -3,12 +3,14 @@ package partitioned
 import (
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/planner/planfile"
 	"headroom/planner/topology"
 )
 
 // TestNoFailureIsMuchWorseThanTheOnesEvaluated loses each node, and each rack, in turn.
 func TestNoFailureIsMuchWorseThanTheOnesEvaluated(t *testing.T) {
+	testmark.Slow(t)
 	t.Parallel()
 	shapes := Topology{}.NewShapes()
 	f := func(what string, l topology.Layout, evaluated topology.Spread, all int, lose func(first int) failure) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/reports/page"
 	"headroom/reports/sample"
@@ -59,6 +60,7 @@ func differenceAt(s Comparison, p float64) Difference {
 }
 
 func TestAShiftIsFoundWithItsSize(t *testing.T) {
+	testmark.Slow(t)
 	a, b := newScaledRun(t, "a", 1, 1), newScaledRun(t, "b", 1.2, 2)
 	r, err := Compare([]*Run{a, b}, Options{Threshold: 0.05})
 	if err != nil {
@@ -168,9 +170,7 @@ func TestOtherWorkloadsAreRefusedUnlessForced(t *testing.T) {
 }
 
 func TestFewPairsAreUndecidedAndSayHowManyMore(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	var runs []*Run
 	for i := range 6 {
 		runs = append(runs, newScaledRun(t, fmt.Sprintf("a%d", i), 1, uint64(10+i)), newScaledRun(t, fmt.Sprintf("b%d", i), 1.2, uint64(20+i)))
@@ -273,6 +273,7 @@ func TestChangePointsAreWhereTheStepIs(t *testing.T) {
 }
 
 func TestTrendFollowsRunsAndLeavesOthersOut(t *testing.T) {
+	testmark.Slow(t)
 	root := t.TempDir()
 	var dirs []string
 	for i := range 16 {

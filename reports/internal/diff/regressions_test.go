@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/hlog"
 	"headroom/loadgen/result"
 	"headroom/reports/internal/reporttest"
@@ -44,6 +45,7 @@ func TestAnOperationThatTheCandidateLacksDoesNotPass(t *testing.T) {
 }
 
 func TestGateJudgesEachOperation(t *testing.T) {
+	testmark.Slow(t)
 	a, b := mixedRun(t, "a", 300), mixedRun(t, "b", 2000)
 	whole, metrics := objections(t, Options{Threshold: 0.5}, a, b)
 	reporttest.Equal(t, "slower updates", append(metrics, string(whole)), []string{"update.p50", "update.p90", "update.p99", "fail"})
@@ -71,9 +73,7 @@ func TestGateSaysOnceThatTheRunsAreTooShort(t *testing.T) {
 }
 
 func TestGateSeesRegressionsThatPercentilesHide(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	a, b := mixedRun(t, "a", 300), mixedRun(t, "b", 300)
 	limit := result.Limit{P: 0.99, LatencyUS: 3000}
 	a.Folder.Summary.SLO = []result.LimitTest{{Limit: limit, Outcome: result.SLOMet}}

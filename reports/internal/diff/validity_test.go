@@ -5,13 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 )
 
 func TestOnlyValidAndComparableRunsPassAGate(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	a, b := newScaledRun(t, "a", 1, 1), newScaledRun(t, "b", 1, 9)
 	f := func(want Decision, says string, change func(baseline, candidate *result.Summary)) {
 		t.Helper()
@@ -73,9 +72,7 @@ func TestALowerOfferedRateIsNoRegression(t *testing.T) {
 }
 
 func TestRepeatedRunsCountAsOnePair(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	var runs []*Run
 	for range minPairs { // copies in folders of their own
 		runs = append(runs, newScaledRun(t, "a", 1, 1), newScaledRun(t, "b", 1, 9))

@@ -73,7 +73,7 @@ func pages(t *testing.T) map[string]string {
 }
 
 func TestEveryPageIsAccessible(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	for name, text := range pages(t) {
 		level := 0
 		for _, m := range regexp.MustCompile(`<h([1-6])`).FindAllStringSubmatch(text, -1) {
@@ -111,10 +111,7 @@ func TestEveryPageIsAccessible(t *testing.T) {
 }
 
 func TestPlotsAndTablesComeByName(t *testing.T) {
-	testmark.SkipUnderRace(t)
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	root := t.TempDir()
 	dir := filepath.Join(root, "run")
 	if err := copySample(dir); err != nil {

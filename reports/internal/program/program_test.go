@@ -38,7 +38,6 @@ func call(args []string, out, errOut io.Writer) int {
 }
 
 func TestExitCodes(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	dir := filepath.Join(t.TempDir(), "run")
 	if err := copySample(dir); err != nil {
 		t.Fatal(err)
@@ -82,7 +81,7 @@ func TestExitCodes(t *testing.T) {
 }
 
 func TestPlotsGoToTheFileOrDirectoryThatOutNames(t *testing.T) {
-	testmark.SkipUnderRace(t)
+	testmark.Slow(t)
 	t.Chdir(t.TempDir())
 	if err := errors.Join(copySample("run"), os.Mkdir("old.svg", 0o700)); err != nil {
 		t.Fatal(err)
@@ -116,7 +115,6 @@ func TestPlotsGoToTheFileOrDirectoryThatOutNames(t *testing.T) {
 }
 
 func TestTheExtensionSelectsTheFormat(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	dir := t.TempDir()
 	run, plan := filepath.Join(dir, "run"), filepath.Join("..", "..", "capacity", "testdata")
 	if err := errors.Join(copySample(run), os.Symlink("target", filepath.Join(dir, "link"))); err != nil {
@@ -186,7 +184,6 @@ func TestShowTakesItsFormatFromTheExtension(t *testing.T) {
 }
 
 func TestTheJUnitFileOfAGateAgreesWithItsExitCode(t *testing.T) {
-	testmark.SkipUnderRace(t)
 	a, b := writeSmallRun(t), writeSmallRun(t)
 	file := filepath.Join(t.TempDir(), "gate.xml")
 	for undecided, want := range map[string]int{"pass": 0, "fail": 3} {

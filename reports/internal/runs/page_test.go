@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/address"
 	"headroom/loadgen/result"
 	"headroom/reports/internal/stats"
@@ -72,6 +73,7 @@ func checkLabelsApart(t *testing.T, d *page.Document) {
 // TestEveryFigureOfARunHasLabelsApart: every kind of figure that a run can
 // have, with few nodes and with many, short names and long ones.
 func TestEveryFigureOfARunHasLabelsApart(t *testing.T) {
+	testmark.Slow(t)
 	slo := []result.LimitTest{{Limit: result.Limit{P: 0.99, LatencyUS: 1000}},
 		{Limit: result.Limit{P: 0.999, LatencyUS: 1010}}} // labels that want one place
 	f := sampleFacts(t, func(s *result.Summary) { s.SLO = slo }, func(dir string) {
@@ -293,9 +295,7 @@ func TestNamesOfARunAreEscaped(t *testing.T) {
 }
 
 func TestDamagedRunsSayWhatIsMissing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	write := func(name, text string) func(string) {
 		return func(dir string) {
 			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {

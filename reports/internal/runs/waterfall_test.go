@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/reports/page"
 )
@@ -38,6 +39,7 @@ func TestThePageTellsWhereTheTimeGoes(t *testing.T) {
 }
 
 func TestAWaterfallThatCannotBeDrawnSaysWhy(t *testing.T) {
+	testmark.Slow(t)
 	says := func(want string, change func(*result.Summary)) {
 		t.Helper()
 		var b bytes.Buffer

@@ -133,7 +133,7 @@ func TestTooFewSteadySecondsGiveNoHeadline(t *testing.T) {
 }
 
 func TestDamagedFilesAreNamedAndTheRestIsUsed(t *testing.T) {
-	testmark.SkipUnderRace(t) // TestLatenciesEndBeforeTheFirstCorruptInterval also stops the readers early
+	testmark.Slow(t)
 	cut := func(name string) func(string) {
 		return func(dir string) {
 			path := filepath.Join(dir, name)

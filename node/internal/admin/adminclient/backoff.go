@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 )
 
 // Bulk work, such as a backup, runs for a fraction of the time: its duty cycle. Like the migration rate of
@@ -33,7 +33,7 @@ const (
 
 // probeReading is a node's response to one probe.
 type probeReading struct {
-	server.Foreground
+	daemon.Foreground
 	hasCounts bool // false if the node's release does not count foreground requests
 	roundTrip time.Duration
 }
@@ -57,14 +57,14 @@ func newDutyCycleController(before []probeReading) *dutyCycleController {
 	slices.SortFunc(before, func(x, y probeReading) int { return int(x.roundTrip - y.roundTrip) })
 	c.baselineLatencies = [...]time.Duration{
 		before[len(before)/2].roundTrip,
-		meanLatency(server.Timed{}, c.lastReading.Reads),
-		meanLatency(server.Timed{}, c.lastReading.Writes),
+		meanLatency(daemon.Timed{}, c.lastReading.Reads),
+		meanLatency(daemon.Timed{}, c.lastReading.Writes),
 	}
 	return c
 }
 
 // meanLatency returns the mean latency of the requests between two readings, zero if there were none.
-func meanLatency(from, to server.Timed) time.Duration {
+func meanLatency(from, to daemon.Timed) time.Duration {
 	if to.Count <= from.Count {
 		return 0
 	}

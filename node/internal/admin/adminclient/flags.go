@@ -17,7 +17,7 @@ import (
 	"headroom/node/adminconn"
 	"headroom/node/client"
 	"headroom/node/health/poll"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/node/transport"
 	"headroom/node/transport/certs"
 	"headroom/workloads/command"
@@ -41,7 +41,7 @@ type Flags struct {
 // AddFlags adds the flags to f.
 func AddFlags(f *pflag.FlagSet) *Flags {
 	a := &Flags{}
-	f.StringVar(&a.Addr, "addr", server.DefaultListen, "`HOST:PORT` of the node")
+	f.StringVar(&a.Addr, "addr", daemon.DefaultListen, "`HOST:PORT` of the node")
 	f.StringVar(&a.Credentials, "credentials", certs.DefaultDevDir, "`DIR` with a client's or a node's certificates")
 	f.BoolVar(&a.Insecure, "insecure", false, "connect without certificates, to a node that was started with --insecure")
 	command.Var(f, &a.Timeout, "timeout", "3s", "how long to wait for each response", units.ParseDuration)
@@ -50,9 +50,9 @@ func AddFlags(f *pflag.FlagSet) *Flags {
 
 // Client returns an SDK client for a namespace of the node's cluster.
 func (f *Flags) Client(ctx context.Context, namespace string) (*client.Client, error) {
-	var clock server.Clock
+	var clock daemon.Clock
 	// Send an admin command first. It reports why a node is unreachable, whereas an SDK client would keep retrying.
-	if err := f.SendCommand(server.AdminClock, &clock); err != nil {
+	if err := f.SendCommand(daemon.AdminClock, &clock); err != nil {
 		return nil, err
 	}
 
@@ -88,7 +88,7 @@ func (f *Flags) Client(ctx context.Context, namespace string) (*client.Client, e
 
 // SendCommand sends one admin command and decodes the response into v.
 func (f *Flags) SendCommand(request string, v any) error {
-	if err := server.CheckAddr("--addr", f.Addr); err != nil {
+	if err := daemon.CheckAddr("--addr", f.Addr); err != nil {
 		return command.Usage(err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), f.Timeout)
@@ -113,8 +113,8 @@ func (f *Flags) SendCommand(request string, v any) error {
 
 // Poller returns a Poller for the node's cluster.
 func (f *Flags) Poller() (*poll.Poller, error) {
-	var clock server.Clock
-	if err := f.SendCommand(server.AdminClock, &clock); err != nil {
+	var clock daemon.Clock
+	if err := f.SendCommand(daemon.AdminClock, &clock); err != nil {
 		return nil, err
 	}
 	d, err := f.newDialer()

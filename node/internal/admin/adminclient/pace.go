@@ -9,7 +9,7 @@ import (
 
 	"headroom/node/adminconn"
 	"headroom/node/client"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/node/transport"
 	"headroom/workloads/command"
 	"headroom/workloads/units"
@@ -93,10 +93,10 @@ func newNodeProbe(d *transport.Dialer, addr string, timeout time.Duration) probe
 		}
 		sentAt := time.Now()
 		var response struct {
-			server.Foreground
+			daemon.Foreground
 			Error string `json:"error"`
 		}
-		if err = conn.Call(ctx, server.AdminForeground, &response); err != nil {
+		if err = conn.Call(ctx, daemon.AdminForeground, &response); err != nil {
 			conn.Close(err)
 			conn = nil
 		}

@@ -13,15 +13,15 @@ import (
 
 	"headroom/hack/testmark"
 	"headroom/node/client"
+	"headroom/node/internal/daemon"
 	"headroom/node/record"
-	"headroom/node/server"
 	"headroom/workloads/command"
 )
 
 // site is a node with a client, and the commands against it.
 type site struct {
 	*testing.T
-	node *server.Node
+	node *daemon.Node
 	db   *client.Client
 	tail []string
 }
@@ -33,9 +33,9 @@ func open1(t *testing.T) *site {
 }
 
 // openOn starts a node on a data directory. stop may be called twice.
-func openOn(t *testing.T, dir string, namespaces ...server.NamespaceConfig) (s *site, stop func()) {
+func openOn(t *testing.T, dir string, namespaces ...daemon.NamespaceConfig) (s *site, stop func()) {
 	t.Helper()
-	n, err := server.Start(t.Context(), server.Config{Node: 3, Listen: "127.0.0.1:0", HTTP: "off", DataDir: dir, Namespaces: namespaces})
+	n, err := daemon.Start(t.Context(), daemon.Config{Node: 3, Listen: "127.0.0.1:0", HTTP: "off", DataDir: dir, Namespaces: namespaces})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,10 +128,7 @@ func TestRestoredIsWhatWasBackedUp(t *testing.T) {
 }
 
 func TestABackupOfChangesNeedsTheOneBefore(t *testing.T) {
-	testmark.SkipUnderRace(t)
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	s, dir := open1(t), t.TempDir()
 	full, mon, tue := filepath.Join(dir, "full"), filepath.Join(dir, "mon"), filepath.Join(dir, "tue")
 	for i := range int64(100) {
@@ -162,9 +159,7 @@ func TestABackupOfChangesNeedsTheOneBefore(t *testing.T) {
 
 // Several large records of one partition fit no frame together.
 func TestLargeRecordsOfOnePartitionAreBackedUp(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	s, dir := open1(t), filepath.Join(t.TempDir(), "big")
 	for i, put := int64(0), 0; put < 7; i++ {
 		if d, _ := (client.Key{Set: "s", Value: record.Int(i)}).Digest(); d.Partition() == 7 {
@@ -183,9 +178,7 @@ func TestLargeRecordsOfOnePartitionAreBackedUp(t *testing.T) {
 }
 
 func TestAnUnfinishedBackupGoesOn(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	s, dir := open1(t), filepath.Join(t.TempDir(), "b")
 	for i := range int64(100) {
 		s.put(i, record.Int(i))
@@ -242,9 +235,7 @@ func emptyBackup(s *site) string {
 }
 
 func TestDamageIsNamed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	s, dir := open1(t), filepath.Join(t.TempDir(), "b")
 	for i := range int64(100) {
 		s.put(i, record.Int(i))

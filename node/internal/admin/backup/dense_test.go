@@ -39,6 +39,7 @@ func (s *site) putDigests(digests []record.Digest, v record.Value) {
 }
 
 func TestLargeRecordsWithTheSamePlaceAreAllScanned(t *testing.T) {
+	testmark.Slow(t)
 	digests := []record.Digest{digestAt(7, 2), digestAt(7, 1), digestAt(7, 3), digestAt(1<<32-1, 1), digestAt(1<<32-1, 2)}
 	for _, s := range []*site{open1(t), newWorn(t).site} {
 		s.putDigests(digests, record.Bytes(make([]byte, 600<<10)))
@@ -57,10 +58,7 @@ func TestLargeRecordsWithTheSamePlaceAreAllScanned(t *testing.T) {
 }
 
 func TestAPartitionOfThePlannedSizeIsBackedUpAndRestored(t *testing.T) {
-	testmark.SkipUnderRace(t)
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	digests := make([]record.Digest, 500_000)
 	for i := range digests {
 		digests[i] = digestAt(uint32(i/2)*2654435761, byte(i%2))

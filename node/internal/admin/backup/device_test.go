@@ -5,19 +5,18 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/client"
+	"headroom/node/internal/daemon"
 	"headroom/node/record"
-	"headroom/node/server"
 )
 
 // The emulated device takes 25 ms for a read, so that the machine's speed hardly matters.
 func TestABackupKeepsManyDeviceReadsInFlight(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	dir := t.TempDir()
 	device := filepath.Join(dir, "a.dev")
-	namespace := server.NamespaceConfig{Name: client.DefaultNamespace, Devices: []string{device}, DeviceSize: 64 << 20}
+	namespace := daemon.NamespaceConfig{Name: client.DefaultNamespace, Devices: []string{device}, DeviceSize: 64 << 20}
 
 	// All records are in one partition, so only one worker of the backup reads them.
 	digests := make([]record.Digest, 3000)

@@ -41,10 +41,7 @@ func twoBackups(s *site) (one, two string) {
 }
 
 func TestALaterBackupAppliesOnTopOfAnEarlierRestore(t *testing.T) {
-	testmark.SkipUnderRace(t)
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	source, target := open1(t), open1(t)
 	one, two := twoBackups(source)
@@ -58,9 +55,7 @@ func TestALaterBackupAppliesOnTopOfAnEarlierRestore(t *testing.T) {
 }
 
 func TestALaterBackupKeepsWhatApplicationsWroteSince(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	source, target := open1(t), open1(t)
 	one, two := twoBackups(source)
@@ -84,10 +79,7 @@ func TestALaterBackupKeepsWhatApplicationsWroteSince(t *testing.T) {
 
 // Tombstones are newer than both backups, so the restored records cannot have their own stamps.
 func TestBackupsApplyInOrderAfterAllRecordsWereDeleted(t *testing.T) {
-	testmark.SkipUnderRace(t)
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	s := open1(t)
 	one, two := twoBackups(s)
@@ -103,10 +95,7 @@ func TestBackupsApplyInOrderAfterAllRecordsWereDeleted(t *testing.T) {
 }
 
 func TestARecordThatExpiredInALaterBackupRemovesItsOlderVersion(t *testing.T) {
-	testmark.SkipUnderRace(t)
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	source, target, dir := open1(t), open1(t), t.TempDir()
 	one, two := filepath.Join(dir, "one"), filepath.Join(dir, "two")
@@ -124,10 +113,7 @@ func TestARecordThatExpiredInALaterBackupRemovesItsOlderVersion(t *testing.T) {
 }
 
 func TestARecordThatWasCorruptInALaterBackupIsNotDeleted(t *testing.T) {
-	testmark.SkipUnderRace(t)
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	w, target, dir := newWorn(t), open1(t), t.TempDir()
 	one, two := filepath.Join(dir, "one"), filepath.Join(dir, "two")
@@ -143,9 +129,7 @@ func TestARecordThatWasCorruptInALaterBackupIsNotDeleted(t *testing.T) {
 }
 
 func TestBackupAndRestoreWorkAtTheDefaultRate(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	source, target, dir := open1(t), open1(t), filepath.Join(t.TempDir(), "b")
 	source.tail, target.tail = source.tail[:6], target.tail[:6] // without --rate

@@ -5,10 +5,11 @@ import (
 	"path/filepath"
 	"testing"
 
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/disk/faulty"
+	"headroom/node/internal/daemon"
 	"headroom/node/record"
-	"headroom/node/server"
 )
 
 // worn is a node whose records are on a device, which loses some.
@@ -29,7 +30,7 @@ func newWorn(t *testing.T) *worn {
 func (w *worn) start(t *testing.T) {
 	t.Helper()
 	w.site, w.stop = openOn(t, w.dir,
-		server.NamespaceConfig{Name: client.DefaultNamespace, Devices: []string{w.device}, DeviceSize: 64 << 20})
+		daemon.NamespaceConfig{Name: client.DefaultNamespace, Devices: []string{w.device}, DeviceSize: 64 << 20})
 }
 
 func text(key int64, round string) string { return fmt.Sprintf("record %04d, %s", key, round) }
@@ -54,9 +55,7 @@ func digestOf(t *testing.T, key int64) record.Digest {
 }
 
 func TestDamagedRecordsAreNamedAndAllOthersBackedUp(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	w, dir := newWorn(t), filepath.Join(t.TempDir(), "b")
 	for i := range int64(500) {
@@ -85,9 +84,7 @@ func TestDamagedRecordsAreNamedAndAllOthersBackedUp(t *testing.T) {
 }
 
 func TestAnEarlierBackupHasWhatIsDamagedSince(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	t.Parallel()
 	w, dir := newWorn(t), t.TempDir()
 	full, mon, tue := filepath.Join(dir, "full"), filepath.Join(dir, "mon"), filepath.Join(dir, "tue")

@@ -17,7 +17,7 @@ import (
 
 	"headroom/node/health"
 	"headroom/node/health/poll"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 )
 
 const (
@@ -34,7 +34,7 @@ var pageHTML []byte
 
 // Handler serves a node's web console: the page at /, and the JSON document at /cluster that it shows.
 type Handler struct {
-	node *server.Node
+	node *daemon.Node
 	mux  *http.ServeMux
 
 	mu           sync.Mutex // guards all below; held while the nodes are polled
@@ -45,8 +45,8 @@ type Handler struct {
 	closed       bool
 }
 
-// New returns the console of a node. It has the signature of server.Config.Pages.
-func New(n *server.Node) http.Handler {
+// New returns the console of a node. It has the signature of daemon.Config.Pages.
+func New(n *daemon.Node) http.Handler {
 	p := &Handler{node: n, mux: http.NewServeMux()}
 	p.mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")

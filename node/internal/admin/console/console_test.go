@@ -10,13 +10,13 @@ import (
 	"testing"
 
 	"headroom/node/health"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/workloads/command"
 )
 
 func TestEveryNodeShowsItsCluster(t *testing.T) {
 	dir := t.TempDir()
-	n, err := server.Start(t.Context(), server.Config{Node: 3, Listen: "127.0.0.1:0", DataDir: dir, Pages: New})
+	n, err := daemon.Start(t.Context(), daemon.Config{Node: 3, Listen: "127.0.0.1:0", DataDir: dir, Pages: New})
 	if err != nil {
 		t.Fatal(err)
 	}

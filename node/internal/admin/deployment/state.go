@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"headroom/node/cluster"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
 	"headroom/node/transport/certs"
 	"headroom/workloads/text"
 )
@@ -88,7 +88,7 @@ func (s *state) assignName(f *hostsFile, dir string) error {
 
 	abs, _ := filepath.Abs(dir)
 	dirName, _ := parseLabel(filepath.Base(abs)) // empty if it is not a valid name
-	s.ClusterName = cmp.Or(s.ClusterName, f.clusterName, dirName, server.DefaultCluster)
+	s.ClusterName = cmp.Or(s.ClusterName, f.clusterName, dirName, daemon.DefaultCluster)
 	return nil
 }
 

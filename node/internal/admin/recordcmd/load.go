@@ -11,7 +11,8 @@ import (
 	"time"
 
 	"headroom/node/client"
-	"headroom/node/server"
+	"headroom/node/internal/daemon"
+	"headroom/node/status"
 	"headroom/workloads/command"
 	"headroom/workloads/text"
 )
@@ -74,11 +75,11 @@ func (p *putFlags) putFromFile(ctx context.Context, c *command.Invocation, opts 
 // warnOfUnusedDefaultTTL warns if records never expire although their namespace has a default TTL. It is
 // silent if the node does not report that setting.
 func (p *putFlags) warnOfUnusedDefaultTTL(w io.Writer) {
-	var status server.Status
-	if p.withoutExpiry == 0 || p.ttl != "" || p.SendCommand(server.AdminStatus, &status) != nil {
+	var s status.Status
+	if p.withoutExpiry == 0 || p.ttl != "" || p.SendCommand(daemon.AdminStatus, &s) != nil {
 		return
 	}
-	for _, ns := range status.Namespaces {
+	for _, ns := range s.Namespaces {
 		if ns.Name == p.namespace && ns.Limits.DefaultTTLS > 0 {
 			fmt.Fprintf(w, "warning: %d records have no \"expires\" and never expire; --ttl default applies the namespace's default-ttl of %v\n",
 				p.withoutExpiry, time.Duration(ns.Limits.DefaultTTLS)*time.Second)

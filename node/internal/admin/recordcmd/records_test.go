@@ -11,9 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/disk/faulty"
+	"headroom/node/internal/daemon"
 	"headroom/node/record"
-	"headroom/node/server"
 	"headroom/workloads/command"
 )
 
@@ -27,10 +28,10 @@ func caller(t *testing.T) func(code int, want, line string, args ...string) stri
 // endOfOutput follows standard output and standard error in the text that a caller searches.
 const endOfOutput = "<end>"
 
-func callerOn(t *testing.T, dir string, namespaces ...server.NamespaceConfig) (f func(code int, want, line string, args ...string) string,
+func callerOn(t *testing.T, dir string, namespaces ...daemon.NamespaceConfig) (f func(code int, want, line string, args ...string) string,
 	stop func()) {
 	t.Helper()
-	n, err := server.Start(t.Context(), server.Config{Node: 3, Listen: "127.0.0.1:0", HTTP: "off", DataDir: dir, Namespaces: namespaces})
+	n, err := daemon.Start(t.Context(), daemon.Config{Node: 3, Listen: "127.0.0.1:0", HTTP: "off", DataDir: dir, Namespaces: namespaces})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,9 +51,10 @@ func callerOn(t *testing.T, dir string, namespaces ...server.NamespaceConfig) (f
 }
 
 func TestAScanNamesWhatIsDamaged(t *testing.T) {
+	testmark.Slow(t)
 	dir := t.TempDir()
 	device := filepath.Join(dir, "a.dev")
-	namespace := server.NamespaceConfig{Name: "default", Devices: []string{device}, DeviceSize: 64 << 20}
+	namespace := daemon.NamespaceConfig{Name: "default", Devices: []string{device}, DeviceSize: 64 << 20}
 	f, stop := callerOn(t, dir, namespace)
 	for _, key := range []string{"1", "2", "3"} {
 		f(0, "written", "put "+key+" text=this-is-record-"+key)
@@ -100,6 +102,7 @@ func TestRecordsAreHandledByHand(t *testing.T) {
 
 // What scan prints, put writes again as it was.
 func TestScannedRecordsAreWrittenAgain(t *testing.T) {
+	testmark.Slow(t)
 	f := caller(t)
 	f(0, "written", "put ada a=1 b=1.5 --set people --ttl 1h")
 	f(0, "written", "put 0x00 a=x")
@@ -140,7 +143,8 @@ func TestATTLOfACenturyIsRejectedAndKeepsTheRecord(t *testing.T) {
 }
 
 func TestImportedRecordsExpireOnlyOnRequest(t *testing.T) {
-	f, _ := callerOn(t, t.TempDir(), server.NamespaceConfig{Name: "default", DefaultTTL: 7200}, server.NamespaceConfig{Name: "other"})
+	testmark.Slow(t)
+	f, _ := callerOn(t, t.TempDir(), daemon.NamespaceConfig{Name: "default", DefaultTTL: 7200}, daemon.NamespaceConfig{Name: "other"})
 	const stated = `{"key":2,"expires":null,"bins":{"v":1}} {"key":3,"expires":"2100-01-01T00:00:00Z","bins":{"v":1}}`
 	path := file(t, `{"key":1,"bins":{"v":1}}`+stated)
 	const warning = `warning: 1 records have no "expires" and never expire; --ttl default applies the namespace's default-ttl of 2h0m0s` + "\n"

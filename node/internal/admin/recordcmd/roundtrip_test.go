@@ -16,24 +16,25 @@ import (
 
 	as "github.com/aerospike/aerospike-client-go/v8"
 
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/internal/admin/backup"
+	"headroom/node/internal/daemon"
 	"headroom/node/record"
-	"headroom/node/server"
 	"headroom/workloads/command"
 )
 
 // tools is a node with a client of each protocol.
 type tools struct {
 	*testing.T
-	node  *server.Node
+	node  *daemon.Node
 	own   *client.Client
 	other *as.Client
 }
 
 func startTools(t *testing.T) *tools {
 	t.Helper()
-	n, err := server.Start(t.Context(), server.Config{Listen: "127.0.0.1:0", HTTP: "off", Insecure: true, ClientProtocol: "127.0.0.1:0"})
+	n, err := daemon.Start(t.Context(), daemon.Config{Listen: "127.0.0.1:0", HTTP: "off", Insecure: true, ClientProtocol: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,6 +102,7 @@ func clientBins() as.BinMap {
 }
 
 func TestEveryValueSurvivesEveryTool(t *testing.T) {
+	testmark.Slow(t)
 	x := startTools(t)
 	key, _ := as.NewKey("default", "app", 1)
 	if err := x.other.Put(nil, key, clientBins()); err != nil {
@@ -159,6 +161,7 @@ func TestApplicationsReadTheListsAndMapsOfPut(t *testing.T) {
 }
 
 func TestPutFromTakesAnyLayoutAndTheSet(t *testing.T) {
+	testmark.Slow(t)
 	f := caller(t)
 	text := `{"key":1,"bins":{"a":1}} {"key":2,"set":"old","bins":{"a":"}"}}` + "\n \t\n[\n{\"key\":3,\n\"bins\":{\"a\":3}}, {\"key\":4,\"bins\":{\"a\":4}}]\n"
 	f(0, "4 records written", "put --set users --from "+file(t, text))

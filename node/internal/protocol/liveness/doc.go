@@ -5,7 +5,7 @@ package liveness
 // The table shows five nodes with default settings, from 3 to 18 s after the slowness began. Whole nodes and the SDK ran
 // in virtual time, with 1 ms of latency and 50 calls a second. The calls' timeout was 1 s, and 1.5 s in the last row. With
 // slow syncs, a quiesce forced a view change at the start. In that interval, no call failed and no view changed in any row.
-// "go test ./node/server -run ASlowNodeCosts -slow-table -v" prints the results.
+// "go test ./node/internal/daemon -run ASlowNodeCosts -slow-table -v" prints the results.
 //
 //	nodes                                            p99 latency, AP / strong
 //	one is dead                                      2 ms / 2 ms

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/wire"
 )
@@ -179,6 +180,7 @@ func TestOneSlowNodeIsExcludedWithinASecondAndNamed(t *testing.T) {
 }
 
 func TestNoNodeIsExcludedIfAllAreSlowOrAllAreFastEnough(t *testing.T) {
+	testmark.Slow(t)
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 2))
 		tc := newTestCluster(2 + r.IntN(6))
@@ -304,6 +306,7 @@ func TestWritesOfAnOldViewKeepNoNodeExcluded(t *testing.T) {
 
 // The load may delay only the replica writes, or fill a buffer and delay the heartbeats too.
 func TestALoadThatSaturatesEachLinkInTurnEndsTheExclusions(t *testing.T) {
+	testmark.Slow(t)
 	for _, saturated := range []condition{{acks: time.Second}, {link: time.Second}} {
 		for nodes := 3; nodes <= 7; nodes++ {
 			tc := newTestCluster(nodes)
@@ -496,6 +499,7 @@ func TestALongPauseEarnsNoLongLease(t *testing.T) {
 }
 
 func TestTheTimeUntilAReturnGrowsWithEachRelapse(t *testing.T) {
+	testmark.Slow(t)
 	f := func(fault condition, waits ...time.Duration) {
 		t.Helper()
 		tc := newTestCluster(5)
@@ -569,6 +573,7 @@ func TestARestartedNodeReturnsAtOnce(t *testing.T) {
 }
 
 func TestAnyPatternCausesAtMostTenViewChangesInTenMinutes(t *testing.T) {
+	testmark.Slow(t)
 	for seed := range uint64(8) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		tc := newTestCluster(3 + r.IntN(3))

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/wire"
 )
@@ -96,6 +97,7 @@ func agree(cores []*Core) bool {
 }
 
 func TestOverloadedNodesFinishAViewChange(t *testing.T) {
+	testmark.Slow(t)
 	for seed := range uint64(30) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		longest := time.Duration(1+r.IntN(1500)) * time.Millisecond
@@ -133,6 +135,7 @@ func TestASlowPrincipalEndsTheFreeze(t *testing.T) {
 }
 
 func TestMembersThatInstallAViewSlowlyCauseNoFurtherView(t *testing.T) {
+	testmark.Slow(t)
 	for seed := range uint64(50) {
 		r := rand.New(rand.NewPCG(seed, 2))
 		n := newSlowNetwork(t, 3+r.IntN(3), func(cluster.NodeID) time.Duration { return time.Duration(r.IntN(20)) * time.Millisecond })
@@ -180,6 +183,7 @@ func TestAHungNodeDoesNotExtendTheTimeout(t *testing.T) {
 
 // A node that is too slow even for the longest timeout delays a failover by one round of 3.2 s.
 func TestAVerySlowNodeDelaysAFailoverByOneRound(t *testing.T) {
+	testmark.Slow(t)
 	for wait := 25 * time.Second; wait < 45*time.Second; wait += time.Second {
 		n := newSlowNetwork(t, 5, func(to cluster.NodeID) time.Duration {
 			if to == 2 {

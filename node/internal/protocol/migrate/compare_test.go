@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/record"
 	"headroom/node/wire"
@@ -34,9 +35,7 @@ func (w *world) leaveAndReturn(change func()) int {
 }
 
 func TestResynchronizationCostsAtMostTwiceWhatWasMissed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	// At the second size, a bucket has more versions than fit into a message.
 	for _, records := range []int{500_000, 1_200_000} {
 		t.Run(fmt.Sprint(records), func(t *testing.T) {
@@ -68,6 +67,7 @@ func TestResynchronizationCostsAtMostTwiceWhatWasMissed(t *testing.T) {
 
 // The replicas overlap in any way, including that one has a thousand times the records of the other.
 func TestComparisonsFindEveryDifferenceInBoundedSteps(t *testing.T) {
+	testmark.Slow(t)
 	seeds := uint64(60)
 	if testing.Short() {
 		seeds = 8
@@ -117,6 +117,7 @@ func TestRecordsThatAreLostBetweenComparisonsAreResent(t *testing.T) {
 }
 
 func TestOnlyAMigrationWithoutProgressIsReportedAsStalled(t *testing.T) {
+	testmark.Slow(t)
 	f := func(wantCause string, hinder func(w *world)) {
 		t.Helper()
 		w := newWorld(t, 1, 2)
@@ -152,9 +153,7 @@ func TestOnlyAMigrationWithoutProgressIsReportedAsStalled(t *testing.T) {
 }
 
 func TestAFillComparesEverythingIfTheMergeFoundTooManyDifferences(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	w := newWorld(t, 1, 2)
 	w.commit(1, 2)
 	w.load(bothNodes, cluster.Partitions, 4*maxMergedRanges, 0)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/lineage"
 	"headroom/node/record"
@@ -75,9 +76,7 @@ func (w *world) conflicts() (n uint64) {
 }
 
 func TestAHealedNetworkPartitionKeepsTheLastWritesAndCountsConflictsExactly(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for seed := range uint64(8) {
 		w := newWorld(t, 10+seed, 4)
 		w.onDevices(seed)
@@ -150,9 +149,7 @@ func (w *world) split() (both uint64) {
 // TestInterruptedMergeLosesNothing changes the View while two sides merge, so
 // that members with equal replica states have merged different records.
 func TestInterruptedMergeLosesNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			w := newWorld(t, 700+seed, 4)
@@ -189,6 +186,7 @@ func TestInterruptedMergeLosesNothing(t *testing.T) {
 // writes all the time and connections that break, and checks that the newest
 // version of every record survives on exactly the replicas.
 func TestReplicasConvergeAfterRandomFaults(t *testing.T) {
+	testmark.Slow(t)
 	seeds := uint64(100)
 	if testing.Short() {
 		seeds = 10
@@ -224,9 +222,7 @@ func converge(t *testing.T, seed uint64) (loads int) {
 // TestCrashAtFullRedundancyLosesNothing lets a node come back empty, at once
 // or after the others have begun to replace it, and interrupts the repair.
 func TestCrashAtFullRedundancyLosesNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			w := newWorld(t, 500+seed, 4)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/wire"
 )
@@ -142,9 +143,7 @@ func (w *world) randomRequest() *ChangeRequest {
 }
 
 func TestALaterViewKnowsOfEveryEarlierOpenView(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	changes, opens := 0, 0
 	for seed := range uint64(3000) {
 		w := &world{

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/lineage"
@@ -415,9 +416,7 @@ func TestWritesFollowGenerationAndTTLRules(t *testing.T) {
 // The test drops, duplicates and reorders messages, and changes Views at random. At the end, every
 // acknowledged write must be on every member, unless a later write has replaced it.
 func TestRandomHistoriesKeepAcknowledgedWrites(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) { randomHistory(t, seed) })
 	}

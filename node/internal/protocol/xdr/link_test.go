@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/record"
 	"headroom/node/wire"
@@ -255,6 +256,7 @@ func TestAHotRecordIsShippedFromASnapshot(t *testing.T) {
 }
 
 func TestEveryLapComparesAllPartitions(t *testing.T) {
+	testmark.Slow(t)
 	const lookEvery = 100 * time.Millisecond
 	c := newSyncedCore(t, 0)
 	n := 0

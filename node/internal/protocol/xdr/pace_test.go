@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/wire"
 )
@@ -92,6 +93,7 @@ func TestALinkFillsItsFramesUnderCongestion(t *testing.T) {
 
 // The load writes each of 20,000 records five times per second.
 func TestALinkShipsHotRecordsRarelyUnderCongestion(t *testing.T) {
+	testmark.Slow(t)
 	c := newLoadedLink(t, 0, 100, 20_000)
 	quiet := c.run(5*time.Second, false, quick)
 	c.run(10*time.Second, true, quick)
@@ -108,9 +110,7 @@ func TestALinkShipsHotRecordsRarelyUnderCongestion(t *testing.T) {
 
 // For half a minute, the load writes more records than the queue can hold.
 func TestThrottlingIsBounded(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for _, room := range []int{20_000, DefaultMaxChanges} {
 		c := newLoadedLink(t, room, 50, noRepeats)
 		r, s := c.run(30*time.Second, true, quick), c.State(c.now)

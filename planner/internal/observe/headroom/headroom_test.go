@@ -67,10 +67,7 @@ func startNode(t *testing.T, ns server.NamespaceConfig) (n *server.Node, c *clie
 }
 
 func TestHeadroomWithSkewedContents(t *testing.T) {
-	testmark.SkipUnderRace(t)
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	for name, ns := range map[string]server.NamespaceConfig{
 		"memory": {Name: "default"},
 		"device": {Name: "default", Devices: []string{filepath.Join(t.TempDir(), "a.dev")}, DeviceSize: 128 << 20},
@@ -133,9 +130,7 @@ func startNodeWithOrders(t *testing.T, ns server.NamespaceConfig) *server.Node {
 }
 
 func TestTheRatioOfScannedRecordsIsMeasured(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	node := startNodeWithOrders(t, server.NamespaceConfig{Name: "default"})
 	for _, url := range []string{"quic://" + node.Addr(), "aerospike://" + node.GatewayAddr() + "/default"} {
 		n, _ := observeServer(t, url)
@@ -147,10 +142,7 @@ func TestTheRatioOfScannedRecordsIsMeasured(t *testing.T) {
 }
 
 func TestACompressedNamespaceKeepsItsOriginalSizes(t *testing.T) {
-	testmark.SkipUnderRace(t)
-	if testing.Short() {
-		t.Skip("slow: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	node, want := startNodeWithOrders(t, server.NamespaceConfig{Name: "default", Compression: true}), observetest.OrderCompressionRatio()
 	observetest.Await(t, "the records are compressed", func() bool { return node.Status().Namespaces[0].CompressionRatio > 0.96*want })
 	n, _ := observeServer(t, "quic://"+node.Addr())

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/serverstats"
 	"headroom/workloads/expect"
 
@@ -31,9 +32,7 @@ type observation interface {
 // the program is missing.
 func StartServer(t *testing.T, program string, args ...string) (addr string) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts a real server: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	path, err := exec.LookPath(program)
 	if err != nil {
 		t.Skip(program + " is not installed")

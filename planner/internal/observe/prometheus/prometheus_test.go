@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/testmark"
 	"headroom/loadgen/address"
 	"headroom/planner/internal/observe"
 	"headroom/planner/internal/observe/observetest"
@@ -72,9 +73,7 @@ func linearSeries(start, rise float64) func(float64) float64 {
 // series is a function of the seconds since its start, which returns NaN while the series is not scraped.
 func startPrometheus(t *testing.T, long, every time.Duration, series map[string]func(float64) float64) string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts a real server: run make test FULL=1")
-	}
+	testmark.Slow(t)
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
 		t.Skip("promtool is not installed")
