@@ -1,10 +1,11 @@
-//go:build !nogoredis
-
-package redis_test
+// Package clients tests embedded nodes with a real client library. It is apart from the tests of the Redis gateway, because
+// go-redis takes almost as long to compile as the standard library, and make test should not wait for that.
+package clients
 
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -14,7 +15,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"headroom/hack/testmark"
-	"headroom/node/internal/daemon"
+	"headroom/node/server"
 )
 
 func TestARealClientLibraryWorksInBothModes(t *testing.T) {
@@ -22,8 +23,10 @@ func TestARealClientLibraryWorksInBothModes(t *testing.T) {
 	for _, clusterMode := range []bool{false, true} {
 		t.Run(fmt.Sprint("cluster mode ", clusterMode), func(t *testing.T) {
 			t.Parallel()
-			nodes := startCluster(t, 3, func(c *daemon.Config) {
-				onDevice(c)
+			nodes := startCluster(t, func(c *server.Config) {
+				c.Namespaces = []server.NamespaceConfig{
+					{Name: "default", Devices: []string{filepath.Join(c.DataDir, "device")}, DeviceSize: 256 << 20},
+				}
 				c.RedisCluster = clusterMode
 			})
 			if clusterMode {
@@ -42,15 +45,11 @@ func TestARealClientLibraryWorksInBothModes(t *testing.T) {
 }
 
 // awaitSlotMap waits until all nodes have the same slot map, with slots for each. A later move could make SCAN repeat keys.
-func awaitSlotMap(t *testing.T, nodes []*daemon.Node) {
-	var conns []*conn
-	for _, n := range nodes {
-		conns = append(conns, dial(t, n.RedisAddr()))
-	}
+func awaitSlotMap(t *testing.T, nodes []*server.Node) {
 	eventually(t, "one slot map", func() bool {
-		want := conns[0].do("cluster slots")
-		for i, n := range nodes {
-			if conns[i].do("cluster slots") != want || !strings.Contains(want, fmt.Sprintf("%040x", uint64(n.ID()))) {
+		want := ask(t, nodes[0], "cluster", "slots")
+		for _, n := range nodes {
+			if ask(t, n, "cluster", "slots") != want || !strings.Contains(want, fmt.Sprintf("%040x", uint64(n.ID()))) {
 				return false
 			}
 		}
@@ -94,7 +93,14 @@ func checkKeyspace(t *testing.T, c goredis.UniversalClient) {
 		t.Errorf("SCAN returns %d keys and %v, want each of %d once", len(got), err, len(want))
 	}
 
-	flushCluster(t, func() string { return c.FlushDB(ctx).String() }, "flushdb: OK")
+	// A flush needs a view change, and is in doubt if that takes more than five seconds. Its error advises to repeat it.
+	eventually(t, "the cluster confirms the flush", func() bool {
+		err = c.FlushDB(ctx).Err()
+		return err == nil || !strings.Contains(err.Error(), "did not confirm the truncation in time")
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 	if n, err := c.DBSize(ctx).Result(); n != 0 || err != nil || c.HGet(ctx, want[0], "f").Err() != goredis.Nil {
 		t.Errorf("after FLUSHDB: %d keys, %v", n, err)
 	}
@@ -123,7 +129,7 @@ func checkHotCounter(t *testing.T, c goredis.UniversalClient) {
 func TestScriptsAreAtomicInClusterMode(t *testing.T) {
 	testmark.Slow(t)
 	t.Parallel()
-	nodes := startCluster(t, 3, func(c *daemon.Config) { c.RedisCluster = true })
+	nodes := startCluster(t, func(c *server.Config) { c.RedisCluster = true })
 	c := goredis.NewClusterClient(&goredis.ClusterOptions{
 		Addrs: []string{nodes[0].RedisAddr()}, ReadTimeout: patience, DialTimeout: patience, MaxRedirects: 100,
 	})
@@ -146,6 +152,65 @@ func TestScriptsAreAtomicInClusterMode(t *testing.T) {
 		}
 	}
 	for _, n := range nodes {
-		dial(t, n.RedisAddr()).expect(eval("return ARGV", "0 x") + " -> *1 $1 x")
+		if got := ask(t, n, "eval", "return ARGV", 0, "x"); got != "[x]" {
+			t.Errorf("a script without keys returns %s, want [x]", got)
+		}
+	}
+}
+
+const patience = 3 * time.Minute
+
+// startCluster starts three nodes, and waits until their partitions have moved.
+func startCluster(t *testing.T, change func(*server.Config)) (nodes []*server.Node) {
+	t.Helper()
+	const size = 3
+	for range size {
+		cfg := server.Config{
+			Listen: "127.0.0.1:0", HTTP: "off", Insecure: true, DataDir: t.TempDir(), RedisProtocol: "127.0.0.1:0",
+			HeartbeatInterval: 300 * time.Millisecond, // a busy machine must not cause a failover
+		}
+		if nodes != nil {
+			cfg.Seeds = []string{nodes[0].Addr()}
+		}
+		change(&cfg)
+
+		n, err := server.Start(t.Context(), cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { n.Close() })
+		nodes = append(nodes, n)
+	}
+
+	for _, n := range nodes {
+		eventually(t, "all nodes have joined", func() bool { return len(n.Status().Members) == size })
+	}
+	for _, n := range nodes {
+		eventually(t, "the node serves", func() bool {
+			safe, _ := n.SafeToStop()
+			return safe && n.Status().State == "serving" && strings.Contains(ask(t, n, "info"), "loading:0")
+		})
+	}
+	return nodes
+}
+
+// ask sends a command to one node, and returns its reply or error as text.
+func ask(t *testing.T, n *server.Node, command ...any) string {
+	c := goredis.NewClient(&goredis.Options{Addr: n.RedisAddr(), ReadTimeout: patience, DialTimeout: patience})
+	defer c.Close()
+
+	reply, err := c.Do(t.Context(), command...).Result()
+	if err != nil {
+		return err.Error()
+	}
+	return fmt.Sprint(reply)
+}
+
+func eventually(t *testing.T, what string, ok func() bool) {
+	t.Helper()
+	for end := time.Now().Add(patience); !ok(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("gave up waiting until %s", what)
+		}
 	}
 }
