@@ -70,7 +70,7 @@ image: ## write the container image to out/headroom-image.tar, without Docker: m
 	@IMAGE='$(IMAGE)' ARCH='$(ARCH)' hack/image/build.sh
 
 # These tests run the programs in bin/ instead of building their own.
-test e2e accuracy lint reference: export HEADROOM_BIN = $(abspath $(BIN))
+test e2e lint reference: export HEADROOM_BIN = $(abspath $(BIN))
 
 test: build ## run the quick tests, a simulated seed and each program once; FULL=1 adds the slow tests
 	@$(MAKE) --no-print-directory -k -j2 $(if $(FULL),test-packages test-programs test-sim test-storage test-4096,test-quick test-seeds)
@@ -95,7 +95,7 @@ test-seeds:
 
 # The remaining targets belong to FULL=1. It includes the checks of the repository and the tests of the tools in hack.
 test-packages:
-	$(TEST) -p $(AT_ONCE) $$($(TESTED) | grep -vxE 'headroom/(node/internal/sim|node/storage|hack/e2e)')
+	$(TEST) -p $(AT_ONCE) $$($(TESTED) | grep -vxE 'headroom/(node/internal/sim|node/storage|node/internal/slab|hack/e2e)')
 
 test-programs:
 	$(TEST) ./hack/e2e -short -run TestARunSurvivesAKill
@@ -108,7 +108,7 @@ test-sim:
 	GODEBUG=asyncpreemptoff=1 nice $(TEST) -tags $(TAGS),partitions$(PARTITIONS),invariants ./node/internal/sim -seeds 24
 
 test-storage:
-	$(TEST) -tags $(TAGS),partitions$(PARTITIONS),invariants ./node/storage
+	$(TEST) -tags $(TAGS),partitions$(PARTITIONS),invariants ./node/storage ./node/internal/slab
 
 # Stored data, the index's layout, the scripts' output and the course of a seed depend on the number of partitions.
 test-4096:
@@ -161,7 +161,7 @@ sim-liveness: ## check that a cluster serves while nodes stay slow, with AP and 
 	$(SIMULATE) -run 'TestSeeds$$' -scenario liveness -first $(or $(FIRST),1) -seeds $(SEEDS)
 
 sim-scenarios: ## simulate each seed in every scenario, also in the rare ones (hours): make sim-scenarios SEEDS=500
-	$(SIMULATE) -run 'TestSeeds$$' -scenario all -first $(or $(FIRST),1) -seeds $(SEEDS)
+	$(SIMULATE) -run 'TestSeeds$$|RareSlowness' -scenario all -first $(or $(FIRST),1) -seeds $(SEEDS)
 
 sim-planted: ## check that the simulator detects each injected protocol bug (a minute)
 	$(SIMULATE),planted -run TestPlantedBugsAreFound -bug-limit $(or $(BUG_LIMIT),2m)
@@ -180,10 +180,10 @@ bench-commands: ## measure the planner's default costs of commands on the instal
 	$(GO) test -count 1 -v -run MeasureCosts ./planner/store/valkey -args -cost-rounds $(or $(COUNT),7)
 
 plan-bytes: ## compare planned storage sizes with real nodes, over up to a week of virtual time (10 minutes)
-	$(GO) test ./node/internal/program -run TestANodeStoresWhatItsPlanSays -v -timeout 1h -planned-seeds $(or $(SEEDS),3)
+	$(GO) test -tags exhaustive ./node/internal/program -run TestANodeStoresWhatItsPlanSays -v -timeout 1h -planned-seeds $(or $(SEEDS),3)
 
 manifests: ## validate hack/deploy with the Kubernetes and Prometheus libraries (downloads them)
-	cd hack/manifests && $(GO) test -count 1 .
+	cd hack/manifests && $(GO) test -count 1 -v .
 
 compat: build ## run the official Aerospike Go client's tests against three nodes (downloads them; 4 minutes)
 	cd hack/compat && $(GO) run . --nodes "$(abspath $(BIN))/headroom-node"
@@ -221,12 +221,11 @@ bench-scaling: build ## derive how many cores a node can use, from its serial se
 e2e: build ## run the end-to-end tests: real processes under audited load and failures; RUN=REGEXP selects tests, TAGS=exhaustive adds rare ones
 	cd hack/e2e && $(GO) test -vet=off -tags $(TAGS), -timeout 2h -run '$(RUN)' -skip '$(SKIP)' $(FLAGS)
 
-accuracy: build ## check measured times and rates, repeatability and the planner's predictions (an hour, needs a quiet machine)
-	@code=0; $(GO) test ./hack/e2e -tags exhaustive -count 1 -at-once 0 -v -timeout 3h -run '^TestAccuracy.*$(RUN)' || code=1; \
-	test -n '$(RUN)' || $(GO) run ./hack/bench generator planner || code=1; exit $$code
+accuracy: ## check measured times and rates, repeatability and the planner's predictions (an hour, needs a quiet machine)
+	RELEASE=1 RUN='$(RUN)' .ci/run accuracy
 
 e2e-kubernetes: image ## the Helm chart and --kubernetes on a real kubelet in a QEMU guest (see hack/kubernetes/lab.sh)
-	hack/kubernetes/lab.sh out/headroom-image.tar $(GO) test ./hack/e2e -v -count 1 -timeout 120m -run 'TestKubernetes' -kubernetes-image '$(or $(IMAGE),default)'
+	hack/kubernetes/lab.sh out/headroom-image.tar $(GO) test ./hack/e2e -tags exhaustive -v -count 1 -timeout 120m -run 'TestKubernetes' -kubernetes-image '$(or $(IMAGE),default)'
 
 demo: build ## measure three device types, size a cluster, verify it, report in out/demo (3 minutes)
 	@hack/demo.sh
@@ -258,7 +257,7 @@ lint: build static ## run vet, staticcheck, the repository checks in hack, and c
 static:
 	$(GO) mod tidy -diff
 	$(GO) -C hack/lint build -o "$(abspath $(BIN))/lint" .
-	$(BIN)/lint ./...
+	$(BIN)/lint -checks inherit,ST1000 -tags exhaustive ./...
 
 deadcode: ## list the functions that no program or test can reach; the public API of node/client, node/server and node/record stays
 	$(GO) tool -modfile hack/lint/go.mod deadcode -test ./...

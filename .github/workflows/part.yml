@@ -21,7 +21,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the compatibility checks build earlier releases from the history
+          fetch-depth: 0 # the upgrade tests build the previous release from the history
           persist-credentials: false
 
       # Some modules in hack require a later patch release than the top go.mod, and setup-go disables toolchain downloads.

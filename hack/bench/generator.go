@@ -50,11 +50,11 @@ func measureGeneratorCPU(b *bench) {
 // startGeneratorValkey pins this process and its children to one core, and starts Valkey on another.
 func (b *bench) startGeneratorValkey() *redisServer {
 	if !checkInstalled(redisClient) || !checkInstalled("valkey-server") {
-		failf("the generator was not checked")
+		failf("%w: it needs %s and valkey-server", errNotChecked, redisClient)
 	}
 	split := testbed.SplitCPUs()
 	if !split.Disjoint() {
-		failf("the server and the client need a core each")
+		failf("%w: the server and the client need a core each", errNotChecked)
 	}
 	b.cleanup(must(testbed.PinProcess(split.Generator[:1])))
 
@@ -129,7 +129,7 @@ func (b *bench) recordLatencyRatios(ours, theirs []tailRound) {
 	}
 
 	if 3*quietRounds < len(theirs) {
-		failf("the generator was not checked: the machine was quiet in only %d of %d rounds", quietRounds, len(theirs))
+		failf("%w: the machine was quiet in only %d of %d rounds", errNotChecked, quietRounds, len(theirs))
 	}
 }
 

@@ -61,6 +61,12 @@ type options struct {
 	out     string
 }
 
+// errNotChecked ends a case that can give no verdict on this machine.
+var errNotChecked = errors.New("not checked")
+
+// exitNotChecked is the exit code for errNotChecked, which .ci/run tells from a failure.
+const exitNotChecked = 77
+
 func main() {
 	var err error
 	if args := os.Args[1:]; len(args) > 0 && args[0] == delayCommand {
@@ -70,6 +76,9 @@ func main() {
 	}
 	if err != nil && !errors.Is(err, pflag.ErrHelp) {
 		fmt.Fprintln(os.Stderr, "bench:", err)
+		if errors.Is(err, errNotChecked) {
+			os.Exit(exitNotChecked)
+		}
 		os.Exit(exit.Code(err))
 	}
 }

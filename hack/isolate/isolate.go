@@ -161,12 +161,26 @@ func runTest(mode, name, subtests string) result {
 	return r
 }
 
-// logLinePattern matches a message of testing.T.Log.
-var logLinePattern = regexp.MustCompile(`(?m)^\s+\S+\.go:\d+: (.*)$`)
+// verboseLine matches a line of go test -v that switches to a test, holds a message of it, or reports its skip.
+var verboseLine = regexp.MustCompile(`(?m)^(?:=== \w+ +(\S+)| +\S+\.go:\d+: (.*)| *--- SKIP: (\S+) .*)$`)
+
+// printSkips prints a line for the test and for each subtest that was skipped, with its last message.
+func (r result) printSkips(out io.Writer) {
+	current, lastMessage := r.name, map[string]string{}
+	for _, line := range verboseLine.FindAllStringSubmatch(r.output, -1) {
+		switch started, message, skipped := line[1], line[2], line[3]; {
+		case started != "":
+			current = started
+		case skipped != "":
+			fmt.Fprintf(out, "SKIP %s (%s)\n", skipped, lastMessage[skipped])
+		default:
+			lastMessage[current] = message
+		}
+	}
+}
 
 // report prints the result and adds it to the totals.
 func (r result) report(out io.Writer, totals *Totals, verbose bool) {
-	detail := fmt.Sprintf("%.0f s, %.0f s of CPU time", r.wallTime.Seconds(), r.cpuTime.Seconds())
 	switch r.status {
 	case "":
 		return
@@ -176,12 +190,12 @@ func (r result) report(out io.Writer, totals *Totals, verbose bool) {
 		totals.Failed++
 	case "SKIP":
 		totals.Skipped++
-		if messages := logLinePattern.FindAllStringSubmatch(r.output, -1); len(messages) > 0 {
-			detail = messages[len(messages)-1][1]
-		}
 	}
 	if verbose || r.status == "FAIL" {
 		fmt.Fprint(out, r.output)
 	}
-	fmt.Fprintf(out, "%s %s (%s)\n", r.status, r.name, detail)
+	r.printSkips(out)
+	if r.status != "SKIP" {
+		fmt.Fprintf(out, "%s %s (%.0f s, %.0f s of CPU time)\n", r.status, r.name, r.wallTime.Seconds(), r.cpuTime.Seconds())
+	}
 }

@@ -51,8 +51,9 @@ func wantLines(t *testing.T, out string, patterns ...string) {
 func TestEveryOutcomeIsReported(t *testing.T) {
 	out := runSamples(t, t.TempDir(), "-test.run=^TestSample", "-test.skip=Listens")
 	wantLines(t, out, `^PASS TestSamplePasses `, `^FAIL TestSampleFails `, `the reason for the failure`, `^FAIL TestSampleExitsEarly `,
-		`^SKIP TestSampleSkips \(needs a server\)$`, `^SKIP TestSampleSkipsItsSubtests \(needs root\)$`,
-		`^1 passed, 2 failed, 2 skipped$`)
+		`^SKIP TestSampleSkips \(needs a server\)$`, `^SKIP TestSampleSkipsItsSubtests/only \(needs root\)$`,
+		`^PASS TestSampleSkipsOneSubtest `, `^SKIP TestSampleSkipsOneSubtest/undecided \(too noisy\)$`,
+		`^2 passed, 2 failed, 2 skipped$`)
 	if strings.Contains(out, "a detail") {
 		t.Errorf("the output of a passed test was printed:\n%s", out)
 	}
@@ -76,7 +77,7 @@ func TestTwoTestsListenOnOnePortAtOnce(t *testing.T) {
 
 func sample(t *testing.T) {
 	if *sampleDir == "" {
-		t.Skip("an input of the other tests")
+		t.Skip("does not apply: an input of the other tests")
 	}
 }
 
@@ -104,6 +105,12 @@ func TestSampleSkips(t *testing.T) {
 func TestSampleSkipsItsSubtests(t *testing.T) {
 	sample(t)
 	t.Run("only", func(t *testing.T) { t.Skip("needs root") })
+}
+
+func TestSampleSkipsOneSubtest(t *testing.T) {
+	sample(t)
+	t.Run("undecided", func(t *testing.T) { t.Skip("too noisy") })
+	t.Run("good", func(t *testing.T) { t.Log("a detail") })
 }
 
 func TestSampleListensFirst(t *testing.T)  { listenAndMeet(t, os.O_RDONLY) }

@@ -1,5 +1,6 @@
 // Command testlog reads the output of go test -json. It prints what a plain go test would: a line for each
-// package, and the output of the failed tests. It then lists why tests were skipped, and the slowest tests.
+// package, and the output of the failed tests. It also prints a SKIP line for each skipped test, and
+// lists the slowest tests.
 // Other lines pass through. It does not report a failure by its exit code, so run it with the shell option pipefail.
 package main
 
@@ -9,7 +10,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -27,7 +27,6 @@ func main() { summarize(os.Stdout, os.Stdin) }
 
 func summarize(w io.Writer, r io.Reader) {
 	var finished []event
-	skips := map[string]int{}       // the number of skipped tests, by reason
 	pending := map[string][]event{} // the output of each package, without that of its passed tests
 	for in := bufio.NewReader(r); ; {
 		line, _ := in.ReadBytes('\n')
@@ -40,7 +39,7 @@ func summarize(w io.Writer, r io.Reader) {
 		}
 
 		if e.Action == "skip" && e.Test != "" {
-			skips[skipReason(e.Test, pending[e.Package])]++
+			fmt.Fprintf(w, "SKIP %s (%s)\n", e.Test, skipReason(e.Test, pending[e.Package]))
 		}
 
 		isResult := e.Action == "pass" || e.Action == "fail" || e.Action == "skip"
@@ -65,9 +64,6 @@ func summarize(w io.Writer, r io.Reader) {
 		}
 	}
 
-	for _, reason := range slices.Sorted(maps.Keys(skips)) {
-		fmt.Fprintf(w, "%d skipped: %s\n", skips[reason], reason)
-	}
 	printSlowest(w, finished)
 }
 

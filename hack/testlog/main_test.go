@@ -26,8 +26,8 @@ func TestFailuresSkipsAndTheSlowestTestsArePrinted(t *testing.T) {
 {"Action":"fail","Package":"b","Elapsed":9}
 {"Action":"output","Package":"c","Test":"TestHangs","Output":"panic: test timed out\n"}
 {"Action":"fail","Package":"c","Elapsed":9}`
-	const want = "go test ./a ./b ./c ./d\nd.go:1: syntax error\nok  \ta\t1s\ngot 1, want 2\nFAIL\tb\t5s\npanic: test timed out\n" +
-		"1 skipped: helm: not installed\n" +
+	const want = "go test ./a ./b ./c ./d\nd.go:1: syntax error\nSKIP TestHelm (helm: not installed)\n" +
+		"ok  \ta\t1s\ngot 1, want 2\nFAIL\tb\t5s\npanic: test timed out\n" +
 		"The slowest tests:\n   3.0 s  b TestGood\n   2.0 s  b TestBad\n   1.0 s  a TestGood\n   0.0 s  a TestHelm\n"
 	var got strings.Builder
 	summarize(&got, strings.NewReader(input))

@@ -7,6 +7,9 @@
 //
 // Only make accuracy, which needs a quiet machine, may depend on the machine's speed. It selects the exhaustive tests
 // whose names begin with TestAccuracy. Other tests count events, wait for conditions or use virtualtime.Test.
+//
+// Any other skip means that a check could not decide, and ends make release-check as "not checked". The exception is a
+// reason that begins with "does not apply", for a test that another build runs or that only serves as a tool.
 package testmark
 
 import "testing"

@@ -204,8 +204,8 @@ func TestWritesSucceedWhileLiveDataIsBelowTheLimit(t *testing.T) {
 	for _, storage := range []string{"memory", "file", "data-in-memory"} {
 		for seed := range uint64(*driftSeeds) {
 			t.Run(fmt.Sprintf("%s/seed=%d", storage, seed), func(t *testing.T) {
-				if testing.Short() && storage != "memory" && seed > 0 {
-					t.Skip("slow")
+				if storage != "memory" && seed > 0 {
+					testmark.Slow(t)
 				}
 				limit, most := int64(2<<20)<<(seed%4), record.MaxSize
 				var cfg Config
@@ -300,8 +300,8 @@ func TestMemoryStaysWithinTheLimitWhenSizesChange(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if testing.Short() && strings.Contains(name, "follow") {
-				t.Skip("slow")
+			if strings.Contains(name, "follow") {
+				testmark.Slow(t)
 			}
 			s := newDriftingStore(t, 1, Config{MemoryLimit: limit})
 			change(s)

@@ -579,7 +579,7 @@ func FuzzCompressedRecord(f *testing.F) {
 		d, m := numbered(1), versioned(1)
 		body := append(binary.LittleEndian.AppendUint32(nil, r.e.compressor.forWrites.Load().ID()), block...)
 		if _, err := r.e.log.append(&d, &m, storedBody{body, encoding{dictionary: 1}}); err != nil || r.flush() != nil {
-			t.Skip("larger than a write block")
+			t.Skip("does not apply: larger than a write block")
 		}
 		e := open(t, crashConfig(r.mem.CloneAfterCrash(nil), r.dir.CloneAfterCrash(nil), inMemory))
 		if m, got, ok := e.Get(&d, nil); !ok || m.Unreadable != (len(got) == 0) || len(got) > compression.MaxRatio*len(body) {

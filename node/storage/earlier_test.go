@@ -28,7 +28,7 @@ var remake = flag.Bool("remake", false, "write down what the archives in testdat
 // are compared for as long as the data lives.
 func TestRecordsOfAnEarlierReleaseKeepTheirVersions(t *testing.T) {
 	if cluster.Partitions != 4096 {
-		t.Skip("the archives are of nodes with 4096 partitions")
+		t.Skip("does not apply: the archives are of nodes with 4096 partitions")
 	}
 	for name, devices := range map[string]int{"node-ended": 1, "node-killed": 2} {
 		dir := t.TempDir()

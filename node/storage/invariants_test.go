@@ -226,7 +226,7 @@ func panicOf(f func()) (text string) {
 
 func TestChangesRevealABrokenInvariant(t *testing.T) {
 	if !invariants.Enabled {
-		t.Skip("needs the build tag invariants")
+		t.Skip("does not apply: needs the build tag invariants")
 	}
 
 	for name, bug := range indexBugs {
@@ -247,7 +247,7 @@ func TestChangesRevealABrokenInvariant(t *testing.T) {
 
 func TestTheFirstChangeOfASmallPartitionRevealsABrokenInvariant(t *testing.T) {
 	if !invariants.Enabled {
-		t.Skip("needs the build tag invariants")
+		t.Skip("does not apply: needs the build tag invariants")
 	}
 
 	first, second := randomDigest(1, 1), randomDigest(2, 1)

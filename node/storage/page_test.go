@@ -9,7 +9,7 @@ import (
 
 func TestTheExampleInTheCommentOfPage(t *testing.T) {
 	if cluster.Partitions != 4096 {
-		t.Skip("the width of colDigestHead depends on the number of partitions")
+		t.Skip("does not apply: the width of colDigestHead depends on the number of partitions")
 	}
 	entries := make([]packedEntry, 200)
 	for i := range entries {

@@ -24,7 +24,7 @@ const asProgramVariable = "HEADROOM_TEST_AS_PROGRAM"
 // TestAsProgram is not a test: startProcess runs it to get the program in a process of its own.
 func TestAsProgram(t *testing.T) {
 	if os.Getenv(asProgramVariable) == "" {
-		t.Skip("only for startProcess")
+		t.Skip("does not apply: only for startProcess")
 	}
 	os.Args = os.Args[slices.Index(os.Args, "--"):]
 	os.Exit(Main())

@@ -33,7 +33,7 @@ tests:
 // TestRecordAlerts turns the metrics of running nodes into tests of the alert rules, which package hack runs.
 func TestRecordAlerts(t *testing.T) {
 	if !*recordAlerts {
-		t.Skip("needs -record-alerts")
+		t.Skip("does not apply: needs -record-alerts")
 	}
 
 	failures := fmt.Sprintf(recordedHeader, "5m")

@@ -11,6 +11,7 @@ import (
 	as "github.com/aerospike/aerospike-client-go/v8"
 	"github.com/aerospike/aerospike-client-go/v8/types"
 
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/gateway/aerospike/message"
 	"headroom/node/record"
@@ -30,8 +31,8 @@ const engineBlock = 128 << 10
 func onEachEngine(t *testing.T, test func(*testing.T, *engine)) {
 	for name, ns := range map[string]NamespaceConfig{"memory": {}, "device": {DeviceSize: 64 << 20}, "strong": {DeviceSize: 64 << 20, Strong: true}} {
 		t.Run(name, func(t *testing.T) {
-			if testing.Short() && name != "device" {
-				t.Skip("slow: run make test FULL=1")
+			if name != "device" {
+				testmark.Slow(t)
 			}
 			t.Parallel()
 			e := &engine{device: ns.DeviceSize > 0}

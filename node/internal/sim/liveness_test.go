@@ -499,7 +499,7 @@ func TestASlowNodeStaysIfAnotherRestartsBeforeItsExclusion(t *testing.T) {
 // Each of these runs needs one rule for slow nodes, which few seeds reach.
 func TestRareSlowness(t *testing.T) {
 	if cluster.Partitions != 128 {
-		t.Skip("the seeds are those of the build tag partitions128")
+		t.Skip("does not apply: the seeds are those of the build tag partitions128")
 	}
 
 	for _, tt := range []struct {

@@ -36,7 +36,7 @@ func plant() {
 // The search continues if a change in timing makes that test pass.
 func TestPlantedBugsAreFound(t *testing.T) {
 	if *plantFlag != 0 {
-		t.Skip("a bug is injected")
+		t.Skip("does not apply: a bug is injected")
 	}
 	last := readFinds(t)
 	var mu sync.Mutex

@@ -217,7 +217,7 @@ func TestHitRatioOfARealServer(t *testing.T) {
 // TestAccuracyOfHitRatios prints the errors that planner/docs/accuracy.md publishes.
 func TestAccuracyOfHitRatios(t *testing.T) {
 	if *keyFile == "" {
-		t.Skip("needs -keys")
+		t.Skip("does not apply: needs -keys")
 	}
 	f, err := os.Open(*keyFile)
 	if err != nil {

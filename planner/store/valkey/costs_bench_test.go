@@ -180,7 +180,7 @@ func (b *costBench) compare(kind requirements.Feature, commands [3]string, base 
 // TestMeasureCosts prints the measurements behind commands.go. Run it with make bench-commands.
 func TestMeasureCosts(t *testing.T) {
 	if *costRounds == 0 {
-		t.Skip("a benchmark: run make bench-commands")
+		t.Skip("does not apply: a benchmark: run make bench-commands")
 	}
 	for _, program := range []string{"valkey-server", "redis-server"} {
 		t.Run(program, func(t *testing.T) {
