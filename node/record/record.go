@@ -65,11 +65,6 @@ func (d *Digest) Place() uint32 { return binary.BigEndian.Uint32(d[4:8]) }
 // it. The zero Version is older than all others.
 type Version struct {
 	Regime uint32
-	// Lifted is the amount by which Meta.Lift raised Regime, capped at LiftedFar. Compare
-	// ignores it.
-	//
-	// Deprecated: Nodes neither store nor send it, so it is zero in every version they return.
-	Lifted uint8
 	Stamp  hlc.Stamp
 	Node   cluster.NodeID
 }
@@ -211,9 +206,6 @@ func (m *Meta) Raise(regime uint32) {
 // LiftFor returns the regime to pass to Raise when the version wins a conflict against loser, in the View whose counter
 // is view. This is normally the higher of the two regimes. It is one higher if loser is later but corrupt, or if the
 // winner can expire and is not yet marked as Shortens. It is never incremented beyond view.
-//
-// In release 0.1 the signature was LiftFor(loser, conflict, view). Where conflict was true,
-// drop the argument. Where it was false, the result was max(m.Version.Regime, loser.Regime).
 func (m *Meta) LiftFor(loser Version, view uint64) uint32 {
 	regime := max(m.Version.Regime, loser.Regime)
 	needsMark := regime == m.Version.Regime && m.mayExpire() && !m.Shortens

@@ -68,7 +68,7 @@ func TestTheWinnerOfAConflictIsLiftedToWinAndToBeMarked(t *testing.T) {
 		later.Damaged().Beats(good.Version) {
 		t.Error("the later version must win, unless it is damaged")
 	}
-	good.Lift(good.LiftFor(later.Damaged(), 9))
+	good.Raise(good.LiftFor(later.Damaged(), 9))
 	if !good.Version.Newer(later.Damaged()) {
 		t.Errorf("%+v does not replace what is damaged", good)
 	}
@@ -76,13 +76,13 @@ func TestTheWinnerOfAConflictIsLiftedToWinAndToBeMarked(t *testing.T) {
 
 func TestALiftedVersionIsMarkedWhateverItWasBefore(t *testing.T) {
 	for _, m := range []Meta{{Expiry: 100}, {Expiry: 100, Shortens: true}} {
-		m.Lift(7)
+		m.Raise(7)
 		if !m.Shortens || m.Version.Regime != 7 {
 			t.Errorf("lifted: %+v", m)
 		}
 	}
 	for _, m := range []Meta{{}, {Tombstone: true}, {Expiry: 100, Version: Version{Regime: 8}}} {
-		m.Lift(7)
+		m.Raise(7)
 		if m.Shortens {
 			t.Errorf("%+v is marked", m)
 		}
