@@ -20,7 +20,6 @@ type conn struct {
 	peer   cluster.NodeID // set once the dial is done
 	node   *node          // nil for a seed, which carries no calls
 
-	supportsConfirm atomic.Bool                      // the node accepts wire.KindConfirm requests
 	newestReadSeq   atomic.Uint64                    // number of the latest read in flight whose reply confirms a View, or 0
 	voters          []*wire.Voters                   // the nodes that must confirm replies, by namespace index; nil until received
 	heldReplies     []route.HeldResponse[*heldReply] // unconfirmed replies since the input was last drained
@@ -75,7 +74,7 @@ const mapRequestInterval = 100 * time.Millisecond
 // requestMap requests the node's map.
 func (cn *conn) requestMap(l link) error {
 	hello := wire.Hello{Protocol: wire.ProtocolV1, Name: cn.client.cfg.Name}
-	h := wire.Header{Kind: wire.KindHello}
+	h := wire.HelloHeader()
 	if !cn.client.cfg.ReadZone.IsZero() {
 		h.Flags = wire.FlagReplica
 	}
@@ -319,7 +318,6 @@ func (cn *conn) handleFrame(h wire.Header, payload []byte) {
 			cn.closeMalformed(err)
 			return
 		}
-		cn.supportsConfirm.Store(h.Flags&wire.FlagUnconfirmed != 0)
 		cn.setNamespaceNumbers(m)
 		cn.client.receiveMap(cn.peerID(), m)
 	case wire.KindRemoved:

@@ -25,7 +25,6 @@ var (
 		"`headroom-node status` shows whether records or tombstones fill it")
 	ErrNoNamespace = errors.New("client: the cluster has no such namespace")
 	ErrBadRequest  = errors.New("client: the node rejected the request as malformed")
-	ErrStamps      = errors.New("client: a node of an older release does not return write timestamps, upgrade it first")
 	ErrNotAllowed  = errors.New("client: not allowed, the credentials are read-only or restricted to other namespaces")
 	ErrClosed      = errors.New("client: closed")
 )

@@ -160,8 +160,7 @@ func WithPartitions(first, n int) Option {
 // because the partitions are then read sequentially.
 func WithLimit(n int) Option { return func(o *callOptions) { o.limit = n } }
 
-// WithStamps makes a scan set Record.Stamp. The scan fails with ErrStamps if a node is too old
-// to return timestamps.
+// WithStamps makes a scan set Record.Stamp.
 func WithStamps() Option { return func(o *callOptions) { o.withStamps = true } }
 
 // WithUnreadable lets a scan continue past records that are corrupt on all available replicas.
@@ -170,8 +169,7 @@ func WithStamps() Option { return func(o *callOptions) { o.withStamps = true } }
 // one that remains, with a Record that has no set, key or bins. A scan of one set reports the
 // corrupt records of all sets, because their sets are unknown.
 //
-// Overwriting or deleting such a record repairs it. A node of an older release fails the scan
-// even with this option.
+// Overwriting or deleting such a record repairs it.
 func WithUnreadable(wait time.Duration, f func(Record) error) Option {
 	return func(o *callOptions) { o.unreadableWait, o.onUnreadable = wait, f }
 }
@@ -199,8 +197,7 @@ func ttlSeconds(d time.Duration) uint32 {
 // the validation of such TTLs to the node. The value is 17 years.
 const maxUncheckedTTL = 1 << 29
 
-// checkTTL returns ErrTTL if a request would set an expiry that a record cannot hold. A node of
-// an older release would accept such a write and lose the record.
+// checkTTL returns ErrTTL if a request would set an expiry that a record cannot hold.
 func checkTTL(kind wire.Kind, ttl uint32) error {
 	// The values from wire.TTLKeep up are special, and are not durations. A TTL counts from the next whole
 	// second, hence the +1.

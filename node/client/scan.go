@@ -273,9 +273,6 @@ func (s *scan) requestPage(ctx context.Context, n *node, pages *route.PartitionS
 	if call.Err == nil {
 		reply.Stamped = call.flags&wire.FlagStamps != 0
 		reply.HasUnreadableFlags = call.flags&wire.FlagUnreadable != 0
-		if s.flags&wire.FlagStamps != 0 && !reply.Stamped {
-			return nil, ErrStamps
-		}
 		if err := reply.Parse(payload); err != nil {
 			return nil, err
 		}

@@ -82,12 +82,6 @@ func TestAScanFailsForAnUnreadableRecordUnlessToldOtherwise(t *testing.T) {
 		f(ErrUnavailable)
 		f(enough, WithUnreadable(0, func(Record) error { return enough }))
 		f(enough, WithUnreadable(time.Second, func(Record) error { return enough }))
-		w.take(1, func(l *fakeLink, h wire.Header, p []byte) bool { // an older node does not know the flag
-			h.Flags &^= wire.FlagUnreadable
-			w.answer(l, h, p)
-			return true
-		})
-		f(ErrUnavailable, WithUnreadable(time.Second, func(Record) error { return nil }))
 	})
 }
 

@@ -131,7 +131,7 @@ func completeConfirmed(list []route.HeldResponse[*heldReply]) {
 // requestVotes sends confirmation requests to voters. A request that cannot be sent counts as unanswered.
 func (c *Client) requestVotes(list []route.VoteRequest) {
 	for _, q := range list {
-		if cn := c.connTo(q.To); cn != nil && cn.supportsConfirm.Load() {
+		if cn := c.connTo(q.To); cn != nil {
 			_ = cn.link.Append(func(b []byte) []byte {
 				at := len(b)
 				b = wire.AppendViewKey(wire.AppendHeader(b, wire.Header{Kind: wire.KindConfirm, ID: q.Seq}), q.View)

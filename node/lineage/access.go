@@ -15,7 +15,7 @@ import (
 // and reports the lists of its recent Views. A merge keeps a renewal if no list of the other side has its key.
 //
 // Only positive evidence counts. The lists are not stored, so a View is unknown if one of its members is absent, has
-// restarted, has served a scan, has exceeded maxAccessKeys, or runs release 0.8 or 0.9.
+// restarted, has served a scan, or has exceeded maxAccessKeys.
 //
 // A busy side soon exceeds that limit, but its replica can stand in for the lists. If the replica holds a renewal that is not
 // evicted, and its side has renewed none of its own writes, that renewal has the value from before the separation. No client

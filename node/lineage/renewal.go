@@ -24,7 +24,7 @@ func Restarted(k cluster.ViewKey) Views { return Views("").WithView(k, nil) }
 func (e viewEntry) isRestart() bool { return e.memberBits == 0 }
 
 // WithCrash returns the lineage of a cache's replica that serves although a crash may have cost it writes. k is its
-// RecoveredKey. The entry is pinned, so that it does not count as a View, and older releases drop it.
+// RecoveredKey. The entry is pinned, so that it does not count as a View.
 func (v Views) WithCrash(k cluster.ViewKey, keep ...cluster.ViewKey) Views {
 	return encodeViews(append(v.allEntries(), viewEntry{key: k, pinned: true}), keep)
 }

@@ -45,7 +45,7 @@ type Separations struct {
 // Evictions describes the LRU policy of a namespace. It is zero if the namespace has never had that policy.
 type Evictions struct {
 	Before  hlc.Stamp // the policy's cutoff
-	IsCache bool      // the policy is in force, and no member runs release 0.8
+	IsCache bool      // the policy is in force
 	// Accesses holds the members' NamespaceReport.Accesses.
 	Accesses lineage.Accesses
 }

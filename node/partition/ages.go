@@ -56,8 +56,6 @@ type DataAge struct {
 	// LastSharedViews has, for each absent node, the counter of the last view from which the member may have some of that
 	// node's writes.
 	LastSharedViews map[cluster.NodeID]uint64
-	// PlanRevision is the newest revision of the planning rules that the member's release knows.
-	PlanRevision uint8
 }
 
 // LastUnlistedPurge returns the counter of the last purge that d.Purges does not describe, as when no node was absent.
@@ -72,17 +70,8 @@ func (d *DataAge) LastUnlistedPurge() uint64 {
 // NeverPurged is the DataAge.TombstonePurgeView of a member that knows of no purge.
 const NeverPurged = 1
 
-// The revisions of the planning rules.
-const (
-	PlanRevision2 = 2 // releases 0.8 and 0.9
-	PlanRevision3 = 3 // decides by lineages, not by view counters, which replicas have missed a lineage.Purge
-)
-
-// AllPlanWith reports whether all members know a revision of the planning rules. Only then may it be applied, because
-// all members must compute the same plan.
-func AllPlanWith(members []*MemberReport, revision uint8) bool {
-	return !slices.ContainsFunc(members, func(m *MemberReport) bool { return m.dataAge().PlanRevision < revision })
-}
+// planRevision is a constant in the encoding of a DataAge. With a lower value, release 0.10 would compute other plans.
+const planRevision = 3
 
 // ServedTime records until when a member served requests in a view. Zero means unknown.
 type ServedTime struct {
@@ -109,7 +98,7 @@ type LastView struct {
 //	Now u32 | RolledBackView uvarint | HasSetAside u8 | MergedUpToView uvarint |
 //	count uvarint | (Until u32, DelayedUntil u32)... |
 //	count uvarint | (Node uvarint, MergedUpToView uvarint, ReturnedInView uvarint)... |
-//	TombstonePurgeView uvarint | WantsTombstonePurge u8 | PlanRevision u8 | 0 u8 |
+//	TombstonePurgeView uvarint | WantsTombstonePurge u8 | planRevision u8 | 0 u8 |
 //	PurgeIsUrgent u8 | AwaitsAbsentNode u8 | Purges | UnlistedPurgeView uvarint | LastSharedViews
 func appendDataAge(outer []byte, d *DataAge) []byte {
 	b := wire.AppendU32(nil, d.Now)
@@ -136,7 +125,7 @@ func appendDataAge(outer []byte, d *DataAge) []byte {
 
 	b = wire.AppendUvarint(b, d.TombstonePurgeView)
 	b = wire.AppendBool(b, d.WantsTombstonePurge)
-	b = append(b, d.PlanRevision, 0)
+	b = append(b, planRevision, 0)
 	b = wire.AppendBool(b, d.PurgeIsUrgent)
 	b = wire.AppendBool(b, d.AwaitsAbsentNode)
 	b = d.Purges.Append(b)
@@ -157,15 +146,12 @@ func readDataAge(outer *wire.Reader) *DataAge {
 
 	d.TombstonePurgeView = in.Uvarint()
 	d.WantsTombstonePurge = in.Bool()
-	d.PlanRevision = in.U8()
-	in.U8()
+	in.U16() // planRevision and the zero
 	d.PurgeIsUrgent = in.Bool()
 	d.AwaitsAbsentNode = in.Bool()
 	d.Purges = lineage.ReadPurges(&in)
-	if in.Len() > 0 { // the reports of releases 0.8 and 0.9 end here
-		d.UnlistedPurgeView = in.Uvarint()
-		d.LastSharedViews = lineage.ReadCounters(&in)
-	}
+	d.UnlistedPurgeView = in.Uvarint()
+	d.LastSharedViews = lineage.ReadCounters(&in)
 
 	if in.Err() != nil {
 		outer.Fail("corrupt data age")
@@ -206,7 +192,6 @@ type Ages struct {
 	// later view, it has that view instead, unless the member is new.
 	returnCounters     []uint64
 	tombstonePurgeView uint64 // the highest result of lastPurge
-	comparesLineages   bool   // all members know PlanRevision3
 	tooOldCache        map[mergeCandidate]bool
 }
 
@@ -241,14 +226,13 @@ func AgesOf(v *cluster.View, members []*MemberReport, limits AgeLimits) *Ages {
 		members:               members,
 		maxAbsenceSeconds:     int64(limits.MaxAbsence.Seconds()),
 		rollbackMarginSeconds: int64(limits.RollbackMargin.Seconds()),
-		comparesLineages:      AllPlanWith(members, PlanRevision3),
 		tooOldCache:           map[mergeCandidate]bool{},
 	}
 
-	byPurgeView := func(x, y *MemberReport) int { return cmp.Compare(a.lastPurge(x), a.lastPurge(y)) }
+	byPurgeView := func(x, y *MemberReport) int { return cmp.Compare(x.lastPurge(), y.lastPurge()) }
 	purger := slices.MaxFunc(members, byPurgeView)
 	if !planted.Is(planted.PurgeForgotten) {
-		a.tombstonePurgeView = a.lastPurge(purger)
+		a.tombstonePurgeView = purger.lastPurge()
 	}
 
 	longest := longestServingMember(members)
@@ -276,14 +260,9 @@ func AgesOf(v *cluster.View, members []*MemberReport, limits AgeLimits) *Ages {
 	return a
 }
 
-// lastPurge returns the counter of the last purge that a member knows of, and that makes all replicas of earlier views
+// lastPurge returns the counter of the last purge that the member knows of, and that makes all replicas of earlier views
 // too old to merge.
-func (a *Ages) lastPurge(m *MemberReport) uint64 {
-	if a.comparesLineages {
-		return m.dataAge().LastUnlistedPurge()
-	}
-	return m.dataAge().TombstonePurgeView
-}
+func (r *MemberReport) lastPurge() uint64 { return r.dataAge().LastUnlistedPurge() }
 
 // RolledBackView returns the counter of the newest view in which a member was rolled back, or zero. The
 // member's replicas of that view and of earlier ones may lack any write.
@@ -370,8 +349,8 @@ func (a *Ages) separatedByRollback(i, j int) bool {
 // Member i may have served its old replicas in later views.
 func (a *Ages) separatedByPurge(i, j int) bool {
 	m, o := a.members[i], a.members[j]
-	purged := min(a.tombstonePurgeView, a.lastPurge(o))
-	if a.lastPurge(m) >= purged {
+	purged := min(a.tombstonePurgeView, o.lastPurge())
+	if m.lastPurge() >= purged {
 		return false
 	}
 	k := CommonAncestor(m.History, o.History)

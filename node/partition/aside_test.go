@@ -31,23 +31,6 @@ func TestDataAgeAndProvenanceSurviveTheWire(t *testing.T) {
 	}
 }
 
-// Each release up to 0.7 ends its settings earlier than 0.8, which has no Records and no MemberRequests.
-func TestOnlyTheSettingsOfRelease08AndLaterAreComplete(t *testing.T) {
-	s := &Settings{HasCommittedView: true, Absences: &Absences{}, DataAge: &DataAge{}, Origin: []byte{1}, RedisAddr: "host:1"}
-	first, current := len((&Settings{}).Append(nil)), s.Append(nil)
-	release08 := len(current) - 2
-
-	for end := first; end <= len(current); end++ {
-		got, err := ParseSettings(current[:end])
-		if err != nil || !got.HasCommittedView {
-			t.Fatalf("the first %d bytes give %+v, %v", end, got, err)
-		}
-		if is := (&MemberReport{Settings: got}).IsSupported(); is != (end >= release08) {
-			t.Errorf("the first %d of %d bytes are supported: %v", end, len(current), is)
-		}
-	}
-}
-
 func TestAReplicaThatIsTooOldIsSetAside(t *testing.T) {
 	const pid = 11
 	v := newView(3, nil)

@@ -9,8 +9,8 @@ import (
 	"headroom/node/wire"
 )
 
-// Rosters, truncations and settings are packed into the EstablishedViews keys of a pseudo-namespace, the carrier, because
-// the parser of every release rejects a report with unknown flags or bytes.
+// Rosters, truncations and settings are packed into the EstablishedViews keys of a pseudo-namespace, the carrier. That is
+// the wire format of release 0.10. Add nothing to it: new fields go at the end of the settings (settings.go).
 
 // carrierNamespaceName is the carrier's name, which is longer than that of any real namespace.
 const carrierNamespaceName = "votes of the strong namespaces here"

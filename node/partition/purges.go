@@ -13,9 +13,6 @@ import (
 // with the help of each side's lineage.Purge. The replica receives no writes meanwhile, so an interrupted merge can be
 // repeated. It is then dropped, and the next View refills it.
 //
-// While a member runs release 0.8 or 0.9, a merge of three or more sides that have purged tombstones may set replicas
-// aside, or restore deleted records.
-//
 // Only its lineage shows whether a replica has missed a purge. The View counters of different sides are unrelated, and
 // what a node knows says little about each of its replicas:
 //
@@ -35,7 +32,7 @@ func (sp *Separations) WithPurges(name string, mergedUpTo uint64) *Separations {
 	for _, m := range sp.ages.members {
 		for _, purge := range m.dataAge().Purges {
 			listed := slices.ContainsFunc(sp.purges, func(o *lineage.Purge) bool { return o.View == purge.View })
-			if !listed && (sp.ages.comparesLineages || sp.followsSplit(&purge)) {
+			if !listed {
 				sp.purges = append(sp.purges, &purge)
 			}
 		}
@@ -141,8 +138,7 @@ func (pl *planner) comparePurges(pid int, part *PartitionPlan, member uint16) (m
 // isWiped reports whether a member's node has been wiped since it left the side of a purge, so that its replica has only
 // records of its own. That ends when the replica is refilled, and knowsPurge shows it.
 func (pl *planner) isWiped(purge *lineage.Purge, member uint16, knowsPurge bool) bool {
-	isRefilled := knowsPurge && pl.absence.ages.comparesLineages
-	return purge.LastSharedView(pl.table.members[member].Node) == 0 && !isRefilled
+	return purge.LastSharedView(pl.table.members[member].Node) == 0 && !knowsPurge
 }
 
 // wasOnlyAbsent reports whether a member's replica has served in no View since it left the side of a purge. Such a
@@ -164,7 +160,7 @@ func (pl *planner) provesDeletes(pid int, purge *lineage.Purge, holder, other ui
 		report := ages.members[other]
 		withHolder := report.lastSharedCounter(pl.table.members[holder].Node, ages.members[holder])
 		remembers := slices.Contains(report.History, purge.View) || withHolder >= purge.View.Counter
-		if !ages.comparesLineages || !remembers || pl.replicas[other].Key.Counter <= purge.View.Counter {
+		if !remembers || pl.replicas[other].Key.Counter <= purge.View.Counter {
 			return false
 		}
 		shared = purge.OldestSharedView()
@@ -224,6 +220,6 @@ func (pl *planner) mergeOutdatedReplicas(pid int, part *PartitionPlan) {
 // against it, while the master would keep that write.
 func (pl *planner) mayDifferInTombstones(part *PartitionPlan, s *replicaSummary) bool {
 	sp := pl.absence
-	hasPurged := sp != nil && len(sp.purges) > 0 && sp.ages.comparesLineages
+	hasPurged := sp != nil && len(sp.purges) > 0
 	return hasPurged && len(part.Duplicates) > 0 && s.inSyncCount > 1
 }

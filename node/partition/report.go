@@ -28,7 +28,7 @@ type MemberReport struct {
 	History        []cluster.ViewKey // the Views that the member committed, oldest first; only MaxHistory are sent
 	HistoryAgesSec []uint32          // the seconds since the member left each View; zero or missing if it has not
 	Namespaces     []NamespaceReport // at most MaxNamespaces
-	Settings       *Settings         // nil in a stored report; see also IsSupported
+	Settings       *Settings         // nil in a stored report
 }
 
 // NamespaceReport is the part of a MemberReport about one namespace.
@@ -45,7 +45,7 @@ type NamespaceReport struct {
 	Truncation []byte
 	Report     *Report
 
-	// The fields below are sent only if MemberReport.IsSupported.
+	// The fields below are sent only with complete Settings.
 	MaxRecordBytes uint32 // the size in bytes of the largest record that the member can store; zero if unknown
 	ShippedByXDR   bool   // the member replicates the namespace to another cluster (XDR)
 	// Cutoffs is the member's eviction cutoffs, encoded by package storage.
@@ -61,10 +61,10 @@ type NamespaceReport struct {
 	Stalled []StalledSet
 	// EvictsLRU is set if the member is configured with the LRU eviction policy.
 	EvictsLRU bool
-	// NeverEvicts and DefaultTTL are as in registry.Settings. They are zero if the member runs release 0.8.
+	// NeverEvicts and DefaultTTL are as in registry.Settings.
 	NeverEvicts bool
 	DefaultTTL  uint32
-	// Accesses describes the requests that the member of a cache has served. Releases 0.8 and 0.9 report none.
+	// Accesses describes the requests that the member of a cache has served.
 	Accesses lineage.Accesses
 }
 
@@ -122,7 +122,8 @@ func (r *MemberReport) Append(b []byte) []byte {
 	return b
 }
 
-// ParseMemberReport decodes the output of Append. Errors wrap wire.ErrFrame.
+// ParseMemberReport decodes the output of Append. Errors wrap wire.ErrFrame. It also reads the files NAME.copies of every
+// release, which hold a report without settings.
 func ParseMemberReport(b []byte) (*MemberReport, error) {
 	in := wire.NewReader(b)
 	r := &MemberReport{}

@@ -142,7 +142,7 @@ func TestVotesFollowAsANamespaceOfTheirOwn(t *testing.T) {
 			t.Fatalf("%d voters: the votes do not come back: %v", voters, err)
 		}
 		if b[1] != 3 || !bytes.Equal(b[2:len(plain)], plain[2:]) {
-			t.Fatalf("%d voters: the votes change what older releases read", voters)
+			t.Fatalf("%d voters: the votes change the real namespaces", voters)
 		}
 	}
 }

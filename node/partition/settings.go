@@ -21,8 +21,10 @@ type Settings struct {
 	// that other members may still have.
 	RemovedNamespaces []string
 
-	// The remaining fields are sent only if Absences is set. See MemberReport.IsSupported.
+	// The remaining fields are sent only if Absences is set. The file node.namespaces has none of them.
 
+	// Release is the member's release. ParseSettings leaves it and the fields below zero unless all of them are present.
+	Release  wire.Release
 	Absences *Absences // the member's separations from other nodes
 	DataAge  *DataAge  // the age of the member's replicas
 	// Origin is the encoded origin.Origin, which tells separately created clusters apart.
@@ -33,14 +35,11 @@ type Settings struct {
 	// clients. Both may be empty.
 	RedisNamespace string
 	RedisAddr      string
-	// Records holds the encoded registry.Records. It is empty if the member runs release 0.8.
+	// Records holds the encoded registry.Records.
 	Records []byte
-	// MemberRequests holds the encoded registry.Requests. It is empty if the member runs release 0.8 or 0.9.
+	// MemberRequests holds the encoded registry.Requests.
 	MemberRequests []byte
 }
-
-// IsSupported reports whether r comes from release 0.8 or a later one. Only then are its Settings complete.
-func (r *MemberReport) IsSupported() bool { return r.Settings != nil && r.Settings.Absences != nil }
 
 // maxLease bounds Settings.Lease, and so the time for which a view change waits for a lease to expire.
 const maxLease = time.Hour
@@ -49,7 +48,7 @@ const maxLease = time.Hour
 // has a length, so a later release can add fields at its end.
 func (r *MemberReport) appendSettings(b []byte) []byte {
 	b = wire.AppendBytes(b, r.Settings.Append(nil))
-	if !r.IsSupported() {
+	if r.Settings.Absences == nil {
 		return b
 	}
 	for i := range r.Namespaces {
@@ -71,8 +70,9 @@ func (r *MemberReport) readSettings(in *wire.Reader) {
 	var err error
 	if r.Settings, err = ParseSettings(b); err != nil {
 		in.Fail("settings are corrupt")
+		return
 	}
-	if !r.IsSupported() {
+	if r.Settings.Absences == nil {
 		return
 	}
 
@@ -86,8 +86,7 @@ func (r *MemberReport) readSettings(in *wire.Reader) {
 }
 
 // appendNamespaceSettings appends MaxRecordBytes u32, ShippedByXDR u8, Cutoffs bytes, AnnouncesStored u8, Provenance bytes,
-// Origin bytes, Stalled, 1 u8, EvictsLRU u8, NeverEvicts u8, DefaultTTL u32 and Accesses. The section of release 0.8 ends
-// after EvictsLRU, and that of release 0.9 after DefaultTTL.
+// Origin bytes, Stalled, 1 u8, EvictsLRU u8, NeverEvicts u8, DefaultTTL u32 and Accesses. New fields go at the end.
 func appendNamespaceSettings(b []byte, n *NamespaceReport) []byte {
 	b = wire.AppendU32(b, n.MaxRecordBytes)
 	b = wire.AppendBool(b, n.ShippedByXDR)
@@ -118,21 +117,18 @@ func readNamespaceSettings(in *wire.Reader, n *NamespaceReport) {
 	n.Stalled = readStalled(in)
 	in.Bool()
 	n.EvictsLRU = in.Bool()
-	if in.Len() > 0 {
-		n.NeverEvicts, n.DefaultTTL = in.Bool(), in.U32()
-	}
-	if in.Len() > 0 {
-		n.Accesses = lineage.ReadAccesses(in)
-	}
+	n.NeverEvicts = in.Bool()
+	n.DefaultTTL = in.U32()
+	n.Accesses = lineage.ReadAccesses(in)
 }
 
 // Append appends the encoding of s to b.
 //
 //	ClusterNumber u8 | Lease in ms uvarint | HasCommittedView u8 | Empty u8 | NamesByNumber | RemovedNamespaces |
 //	Absences | DataAge bytes | Origin bytes | 1 u8 | WithoutDevice | 1 u8 | RedisNamespace string | RedisAddr string |
-//	1 u8 | Records bytes (since 0.9) | MemberRequests bytes (after 0.9)
+//	1 u8 | Records bytes | MemberRequests bytes | Release uvarint
 //
-// A list of names is a count uvarint followed by strings. Releases 0.8 and 0.9 read each 1 as the support for a feature.
+// A list of names is a count uvarint followed by strings. New fields go at the end, where release 0.10 ignores them.
 func (s *Settings) Append(b []byte) []byte {
 	b = append(b, s.ClusterNumber)
 	b = wire.AppendUvarint(b, uint64(min(s.Lease, maxLease).Milliseconds()))
@@ -152,6 +148,7 @@ func (s *Settings) Append(b []byte) []byte {
 		b = wire.AppendBool(b, true)
 		b = wire.AppendBytes(b, s.Records)
 		b = wire.AppendBytes(b, s.MemberRequests)
+		b = wire.AppendUvarint(b, uint64(s.Release))
 	}
 	return b
 }
@@ -170,7 +167,7 @@ func ParseSettings(b []byte) (*Settings, error) {
 		return nil, err
 	}
 
-	// The settings in a file, and those of releases up to 0.7, end before the last 1.
+	// The settings in a file, and those of releases up to 0.9, end before MemberRequests.
 	full := *s
 	full.Absences = readAbsences(&in)
 	full.DataAge = readDataAge(&in)
@@ -180,16 +177,18 @@ func ParseSettings(b []byte) (*Settings, error) {
 	in.Bool()
 	full.RedisNamespace = in.String(record.MaxNamespace)
 	full.RedisAddr = in.String(wire.MaxAddr)
-	if !in.Bool() || in.Err() != nil {
+	in.Bool()
+	full.Records = append([]byte(nil), in.Bytes(in.Len())...)
+	full.MemberRequests = append([]byte(nil), in.Bytes(in.Len())...)
+	if in.Err() != nil {
 		return s, nil
 	}
 
-	if in.Len() > 0 {
-		full.Records = append([]byte(nil), in.Bytes(in.Len())...)
+	var release uint64
+	if in.Len() > 0 { // the settings of release 0.10 end here
+		release = in.Uvarint()
 	}
-	if in.Len() > 0 {
-		full.MemberRequests = append([]byte(nil), in.Bytes(in.Len())...)
-	}
+	full.Release = wire.StatedRelease(release)
 	return &full, in.Err()
 }
 

@@ -27,8 +27,7 @@ type StrongPlanInput struct {
 	// ServedUntilMS is, by member index, the Unix time in milliseconds until which the member's replicas
 	// received every write.
 	ServedUntilMS []int64
-	// IsMajority reports whether the selected members are a majority of the voters. It is nil while a member runs a
-	// release that plans without it, because all members must compute the same plan.
+	// IsMajority reports whether the selected members are a majority of the voters.
 	IsMajority func(isSelected func(member int) bool) bool
 }
 
@@ -64,7 +63,7 @@ func NewStrongPlan(v *cluster.View, t *Table, reports []*Report, in StrongPlanIn
 	pl := planner{key: v.Key, table: t, reports: reports, strong: true, replicas: make([]lineage.Replica, len(v.Members))}
 	for pid := range p.Partitions {
 		summary := summarizeStrong(reports, pid)
-		if !summary.hasCompleteReplica && in.IsMajority != nil {
+		if !summary.hasCompleteReplica {
 			summary.skipUnopenedViews(reports, pid, in)
 		}
 

@@ -65,7 +65,8 @@ func TestTheStartOfALossIsUnknownIfItIsForAnyPartition(t *testing.T) {
 			reports[m].EstablishedViews[m+1] = key(5)
 			reports[m].Replicas[m+1] = full(4)
 		}
-		p := NewStrongPlan(v, NewTable(v, 2), reports, StrongPlanInput{MayServe: true, ServedUntilMS: servedUntilMS})
+		p := NewStrongPlan(v, NewTable(v, 2), reports, StrongPlanInput{MayServe: true, ServedUntilMS: servedUntilMS,
+			IsMajority: func(func(int) bool) bool { return false }})
 
 		if want := (Loss{Partitions: len(reports) + 1, Empty: 1, SinceMS: wantMS}); p.Loss != want {
 			t.Errorf("served until %v: Loss = %+v, want %+v", servedUntilMS, p.Loss, want)

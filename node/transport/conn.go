@@ -3,7 +3,6 @@ package transport
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -31,10 +30,7 @@ type Conn struct {
 	peer          Peer
 	accepted      bool // the peer dialed
 	throttled     bool // the reader is subject to the in-flight budget; see throttle.go
-	hasKeepalives bool // both ends support keepalive frames
 	maxPending    int  // Config.MaxPending, in bytes
-
-	isDrainedBeforeClose bool // both ends support drainOption
 
 	progress   streamProgress
 	watchState watchState // state of the hang detection; only the host's watcher uses it
@@ -98,9 +94,6 @@ func newConn(h *host, hd Handler, by carrier, p Peer, accepted bool) *Conn {
 		done:       make(chan struct{}),
 		wake:       make(chan struct{}, 1),
 	}
-	alpn := by.State().NegotiatedProtocol
-	c.hasKeepalives = hasKeepalives(alpn)
-	c.isDrainedBeforeClose = strings.Contains(alpn, drainOption)
 	c.watchState.monitor.IntervalsBeforeProbe = watchdog.NodeSilentIntervals
 	if p.Class == ClassClient {
 		c.watchState.monitor.IntervalsBeforeProbe = watchdog.ClientSilentIntervals

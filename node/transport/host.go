@@ -58,6 +58,7 @@ type host struct {
 	names       nameCache
 	unreachable atomic.Pointer[[]cluster.NodeID] // nodes with a stalled connection and no successful probe
 	hangs       hangLog
+	warnTooOld  sync.Once // a rejected client dials again and again
 
 	ctx    context.Context // done when the host closes
 	cancel context.CancelFunc
@@ -330,6 +331,14 @@ func (h *host) establish(by carrier, p connPurpose, hd Handler, accepted bool) (
 	if err != nil {
 		return nil, err
 	}
+
+	// The release of another member is checked later, because only its report shows which of the two must yield.
+	if err := releaseOf(by.State().NegotiatedProtocol).Check(); err != nil && p.class == ClassClient {
+		h.warnTooOld.Do(func() { h.log.Warn("connection rejected", "addr", by.RemoteAddr(), "err", err) })
+		by.Abort(codePeerRejected, err.Error())
+		return nil, err
+	}
+
 	c := newConn(h, hd, by, Peer{Identity: id, Class: p.class, Stripe: p.stripe, Addr: by.RemoteAddr()}, accepted)
 	if !h.addConn(c) {
 		return nil, ErrClosed

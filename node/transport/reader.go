@@ -242,7 +242,7 @@ func (c *Conn) handleFrames(buf *readBuffer) (frames int, err error) {
 		if err != nil || !ok {
 			return frames, err
 		}
-		if h.Kind == wire.KindKeepalive && c.hasKeepalives && len(payload) == 0 {
+		if h.Kind == wire.KindKeepalive && len(payload) == 0 {
 			continue
 		}
 

@@ -26,9 +26,6 @@ type Stats struct {
 	Stalled      atomic.Uint64 // connections closed because the peer stalled; see ErrStalled
 	Hung         atomic.Uint64 // connections closed with ErrHung, by either end
 
-	// Deprecated: Repeats counted retransmissions of a protocol that nodes do not use. It is always zero.
-	Repeats atomic.Uint64
-
 	Backpressure atomic.Uint64 // sends rejected with ErrBackpressure
 	NotConnected atomic.Uint64 // mesh sends rejected with ErrNotConnected
 

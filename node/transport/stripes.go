@@ -12,6 +12,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/sizing"
+	"headroom/node/wire"
 )
 
 // One goroutine encrypts and decrypts all packets of a QUIC connection, which is enough for about
@@ -78,35 +79,33 @@ type connPurpose struct {
 	stripe int
 }
 
-// alpn returns the protocol name. A node that does not know the name of a stripe, because it is
-// small or of an older release, declines the handshake.
-func (p connPurpose) alpn() string {
-	if p.stripe == 0 {
-		return alpns[p.class]
-	}
-	return alpns[p.class] + "+" + strconv.Itoa(p.stripe)
-}
+// The options that end a protocol name. They select nothing, but release 0.10 requires them.
+const (
+	keepaliveOption = ";keepalive"
+	drainOption     = ";drain"
+)
 
-// keepaliveSuffix ends the protocol name of a connection with keepalive frames. Releases before 0.5 would close a
-// connection on which a keepalive arrives. They select the name without the suffix, and so receive no keepalives.
-const keepaliveSuffix = ";keepalive"
-
-func hasKeepalives(alpn string) bool { return strings.HasSuffix(alpn, keepaliveSuffix) }
-
-// drainOption in the protocol name of an optional stripe says that the dialing side closes a surplus stripe only when it
-// is idle. Releases before 0.10 close it at once, which would lose the responses to forwarded requests.
-const drainOption = ";drain"
-
-// protocols returns the names to offer or accept, the preferred one first.
+// protocols returns the protocol names to offer or accept, the preferred one first. A small node does not know the names of the
+// optional stripes, and declines their handshakes.
 func (p connPurpose) protocols() []string {
-	names := []string{p.alpn() + drainOption + keepaliveSuffix, p.alpn() + keepaliveSuffix, p.alpn()}
-	if p.stripe == 0 {
-		return names[1:]
+	name := alpns[p.class]
+	if p.stripe > 0 {
+		return []string{name + "+" + strconv.Itoa(p.stripe) + drainOption + keepaliveOption}
 	}
-	return names
+
+	// The plain name lets the oldest releases get as far as wire.Release.Check.
+	return []string{name + keepaliveOption, name}
 }
 
-// purposeOf is the inverse of alpn, for the names that acceptedProtocols returns.
+// releaseOf returns the release of a peer that has negotiated the given protocol name.
+func releaseOf(alpn string) wire.Release {
+	if !strings.HasSuffix(alpn, keepaliveOption) {
+		return wire.UnsupportedRelease
+	}
+	return wire.OldestRelease
+}
+
+// purposeOf is the inverse of protocols, for the names that acceptedProtocols returns.
 func purposeOf(alpn string) (p connPurpose, ok bool) {
 	withoutOptions, _, _ := strings.Cut(alpn, ";")
 	name, stripe, _ := strings.Cut(withoutOptions, "+")
@@ -192,15 +191,6 @@ func (e *Endpoint) Stripe(node cluster.NodeID, class Class, key int) *Conn {
 		return nil
 	}
 	return conns[key%len(conns)]
-}
-
-// ForwardingStripe returns the number of the replication stripe for requests that cannot be sent again. That is the
-// stripe of the key, or 0 if the peer might close that stripe while it is in use.
-func (e *Endpoint) ForwardingStripe(node cluster.NodeID, key int) int {
-	if c := e.Stripe(node, ClassReplication, key); c != nil && c.isDrainedBeforeClose {
-		return c.peer.Stripe
-	}
-	return 0
 }
 
 // OpenStripes returns the number of optional connections of a class on which this node sends to node.

@@ -1,7 +1,9 @@
 package transport
 
 import (
+	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -109,7 +111,6 @@ func TestOneLostStripeIsDialedAgainAndTheOthersStay(t *testing.T) {
 	})
 }
 
-// A node of an older release accepts the same protocol names as a small one.
 func TestTheSmallerNodeLimitsTheStripes(t *testing.T) {
 	for _, cores := range [][2]int{{16, 2}, {16, 8}, {8, 16}, {2, 16}} {
 		s, want := newStripedPair(t, QUIC, cores, stripeDrainTime), stripesFor(ClassReplication, min(cores[0], cores[1]), 1)-1
@@ -148,36 +149,6 @@ func TestASurplusStripeStaysOpenForItsRequestsInFlight(t *testing.T) {
 	}
 }
 
-func TestRequestsAreForwardedOnlyOnStripesThatThePeerDrains(t *testing.T) {
-	s := newStripedPair(t, QUIC, [2]int{8, 8}, stripeDrainTime)
-	s.awaitStripes(t, 1)
-	if got := s.eps[1].ForwardingStripe(1, 1); got != 1 {
-		t.Errorf("key 1 is forwarded on stripe %d, want 1", got)
-	}
-
-	// Release 0.9 offers the same protocol names, except for the first.
-	one, two, ctx := s.eps[0], s.eps[1], testContext(t)
-	current := two.Stripe(1, ClassReplication, 1)
-	conf := clientTLS(&one.creds, &one.stats, connPurpose{}, 2)
-	conf.NextProtos = []string{"headroom-node-repl/1+1;keepalive", "headroom-node-repl/1+1"}
-	qc, err := one.transport.Dial(ctx, two.Addr(), conf, quicConfig(ClassReplication, true))
-	if err != nil {
-		t.Fatal(err)
-	}
-	stream, err := qc.OpenStreamSync(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := exchangeGreetings(ctx, quicCarrier{Stream: stream, conn: qc}); err != nil {
-		t.Fatal(err)
-	}
-
-	eventually(t, "the stripe of 0.9", func() bool { return two.Stripe(1, ClassReplication, 1) != current })
-	if got := two.ForwardingStripe(1, 1); got != 0 {
-		t.Errorf("key 1 is forwarded to 0.9 on stripe %d, want 0", got)
-	}
-}
-
 func TestOnlyTheDialingNodeSendsOnBulkStripes(t *testing.T) {
 	s := newStripedPair(t, QUIC, [2]int{8, 8}, stripeDrainTime)
 	awaitConn(t, s.meshes[1], 1, ClassBulk)
@@ -197,4 +168,32 @@ func (cl *caller) echoing() handler {
 			echo().frames(c, h, payload)
 		}
 	}}
+}
+
+// Releases up to 0.4 offer only the plain protocol names.
+func TestOnlyAClientIsRejectedForAPlainProtocolName(t *testing.T) {
+	inPair(t, echo(), func(t *testing.T, p *pair) {
+		f := func(class Class, wantRejected bool) {
+			t.Helper()
+			conf := clientTLS(&p.one.creds, &p.one.stats, connPurpose{class: class}, 2)
+			conf.NextProtos = []string{alpns[class]}
+			qc, err := p.one.transport.Dial(t.Context(), p.addr(2), conf, quicConfig(class, true))
+			if err != nil {
+				t.Fatal(err)
+			}
+			s, err := qc.OpenStream()
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, _ = s.Write([]byte(greeting))
+			time.Sleep(time.Second)
+
+			cause := context.Cause(qc.Context())
+			if (cause != nil) != wantRejected || cause != nil && !strings.Contains(cause.Error(), wire.ErrTooOld.Error()) {
+				t.Errorf("a %v connection has ended with %v; want it rejected as too old: %v", class, cause, wantRejected)
+			}
+		}
+		f(ClassClient, true)
+		f(ClassControl, false)
+	})
 }

@@ -109,7 +109,7 @@ func (w *watcher) tick(now time.Duration) (expectsInput bool) {
 	maps.DeleteFunc(w.probes, func(_ cluster.NodeID, p *probe) bool { return p.state() != watchdog.Pending })
 
 	var unreachable []cluster.NodeID
-	for _, c := range w.host.filterConns(func(c *Conn) bool { return c.hasKeepalives }) {
+	for _, c := range w.host.allConns() {
 		c.keepAlive(now)
 		if !c.isMonitored() {
 			continue

@@ -297,31 +297,6 @@ func TestKeepalivesEndWithTheTraffic(t *testing.T) {
 	})
 }
 
-// A release before 0.5 offers only the plain protocol name, and does not know keepalives.
-func TestAnOlderPeerIsNeitherSentKeepalivesNorMonitored(t *testing.T) {
-	inPair(t, echo(), func(t *testing.T, p *pair) {
-		why := connPurpose{class: ClassReplication}
-		conf := clientTLS(&p.one.creds, &p.one.stats, why, 2)
-		conf.NextProtos = []string{"headroom-node-repl/1"}
-		qc, err := p.one.transport.Dial(t.Context(), p.addr(2), conf, quicConfig(why.class, true))
-		if err != nil {
-			t.Fatal(err)
-		}
-		s, err := qc.OpenStream()
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, _ = s.Write(appendFrame([]byte(greeting), 1, 0, nil)) // node 2 responds to this frame,
-		time.Sleep(time.Second)
-		_, _ = s.Write(appendFrame(nil, 2, flagReply, nil)) // and not to this one
-		_ = s.SetDeadline(time.Now().Add(time.Minute))
-		got, err := io.ReadAll(s)
-		if want := appendFrame([]byte(greeting), 1, flagReply, nil); !bytes.Equal(got, want) || qc.Context().Err() != nil {
-			t.Errorf("read %q and %v, want %q and a timeout", got, err, want)
-		}
-	})
-}
-
 // A proxy that stops forwarding still acknowledges TCP segments, so the kernel notices nothing.
 func TestATCPConnectionThatHangsIsClosed(t *testing.T) {
 	testmark.Slow(t)

@@ -5,8 +5,7 @@ import "encoding/binary"
 // Clock is the time of a heartbeat's sender, in milliseconds since the Unix epoch. Package
 // wallclock defines its two times, NodeMS and MachineMS.
 //
-// Earlier releases reject a heartbeat with unknown fields, but ignore an Endpoint that names the sender. So a Clock
-// travels as the address of a last Endpoint with the sender's ID: Status as one byte, NodeMS as a varint, and
+// A Clock travels as the address of a last Endpoint with the sender's ID: Status as one byte, NodeMS as a varint, and
 // MachineMS minus NodeMS as a varint. If SafeTimeLagMS or SinceEmptyStartMS is set, another Endpoint with the sender's ID precedes it. Its
 // address is clockProofTag and a varint: SafeTimeLagMS, or the negated SinceEmptyStartMS.
 type Clock struct {

@@ -24,8 +24,7 @@ const (
 	metaShortensTTL = 2
 )
 
-// metaAlwaysHadTTL, in the last byte of the version, stands for record.Meta.AlwaysHadTTL. Older
-// releases reject unknown flags, but all of them accept this value in that byte.
+// metaAlwaysHadTTL, in the last byte of the version, stands for record.Meta.AlwaysHadTTL.
 const metaAlwaysHadTTL = 255
 
 func metaFlags(m *record.Meta) uint8 {
@@ -69,8 +68,7 @@ func (r *Reader) readVersion() record.Version {
 	return v
 }
 
-// readVersionAndExtra reads a version and the extra byte that follows it. The first release used that byte
-// for the amount by which a merge had raised the regime.
+// readVersionAndExtra reads a version and the extra byte that follows it. See metaAlwaysHadTTL.
 func (r *Reader) readVersionAndExtra() (record.Version, uint8) {
 	return record.Version{Regime: r.U32(), Stamp: hlc.Stamp(r.U64()), Node: cluster.NodeID(r.U64())}, r.U8()
 }

@@ -90,7 +90,7 @@ func samples() []message {
 		&LinkWelcome{Status: StatusNotAllowed, ClusterNumber: 1, WallMS: 1 << 40, Namespaces: []string{"orders", "users"}},
 		&ShipRequest{Namespace: 1, Records: []Shipment{{digestOf(12), globalOf(testMeta), []byte{}},
 			{digestOf(13), globalOf(testShort), []byte("s")}}},
-		&BucketHashes{Namespace: 1, Partition: 4095, Second: 9, OldestMS: 1 << 40, Sums: [LinkBuckets]uint64{1, 2, 3}},
+		&BucketHashes{Namespace: 1, Partition: 4095, Second: 9, OldestMS: 1 << 40, Sums: [LinkBuckets]uint64{1, 2, 3}, Range: Range{0, 9}},
 		&BucketHashes{Partition: 7, Range: Range{5, PositionEnd}},
 		&Voters{Namespace: 1, View: testKey, Nodes: []cluster.NodeID{2, 3}},
 		&VersionOffer{Namespace: 1, Versions: []DigestVersion{{Digest: digestOf(8), Version: testMeta.Version.Global(7)}}},
@@ -165,6 +165,7 @@ func reread(t *testing.T, m message, b []byte) {
 	again, err := read(got.Append(nil))
 	switch m.(type) {
 	case *Replicate, *ResolveReply, *Migrate:
+	case *Hello, *BucketHashes: // these have optional bytes at their end
 	default:
 		err = errors.New("it has no version")
 	}

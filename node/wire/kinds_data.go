@@ -18,13 +18,12 @@ const (
 	KindConfirm   Kind = 37
 	KindConfirmed Kind = 38
 
-	// KindLinkProbe measures a link under load. Its payload is padding, which the response, KindLinkProbed, repeats. It is
-	// sent only to nodes whose heartbeats have a Liveness.
+	// KindLinkProbe measures a link under load. Its payload is padding, which the response, KindLinkProbed, repeats.
 	KindLinkProbe  Kind = 45
 	KindLinkProbed Kind = 46
 
 	// These kinds are sent between nodes on bulk connections. Each migration message is about one partition.
-	KindMigrate Kind = 40 // Migrate, both requests and responses; see Migrate.Step
+	KindMigrate Kind = 40 // Migrate, both requests and responses; see Migrate.Step. Flag 1 is reserved
 
 	// These kinds are sent between nodes on control connections. 42 and 43 are reserved.
 	KindProgress Kind = 41 // the payload is a Progress
@@ -58,12 +57,11 @@ const (
 const FlagForwarded uint8 = 1
 
 // FlagStages on a read or write asks the node for a latency breakdown (Stages). On a reply, it means that the payload
-// begins with the Stages. A node that does not know the flag sends a plain reply. A different layout of Stages would
-// need a new flag.
+// begins with the Stages. A different layout of Stages would need a new flag.
 const FlagStages uint8 = 2
 
 // FlagStamps on a scan requests the timestamp of each record. On the reply, it means that they are
-// included. A node that does not know the flag sends a plain reply.
+// included.
 const FlagStamps uint8 = 4
 
 // FlagAtMostOnce on a write promises that the client retries it only if it was certainly not applied. A
@@ -72,12 +70,12 @@ const FlagAtMostOnce uint8 = 8
 
 // FlagUnconfirmed on a get means that the client can ask the voters of a strong-consistency
 // namespace for confirmation itself. On the reply, it means that the client must do so; see Voters.
-// A node sets the flag on each Map if it responds to a client's KindConfirm.
+// A node sets the flag on each Map, because a client of 0.10 sends no KindConfirm otherwise.
 const FlagUnconfirmed uint8 = 16
 
 // FlagUnreadable on a scan includes unreadable records, without their contents. On the
-// reply, it means that each record says whether it is unreadable. Without the flag, or on a node
-// that does not know it, a page with such a record fails as unavailable.
+// reply, it means that each record says whether it is unreadable. Without the flag,
+// a page with such a record fails as unavailable.
 const FlagUnreadable uint8 = 32
 
 // FlagGateway on a forwarded request means that it comes from an Aerospike client; see txn.Request.

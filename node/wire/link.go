@@ -63,9 +63,22 @@ type LinkWelcome struct {
 	ClusterNumber uint8
 	WallMS        int64
 	Namespaces    []string
+}
 
-	// ComparesRanges is not in the payload. The receiver sets it if the frame has FlagComparesRanges.
-	ComparesRanges bool
+// flagComparesRanges is set on every KindLinkWelcome frame. Without it, a link of 0.10 compares whole partitions.
+const flagComparesRanges uint8 = 1
+
+// LinkWelcomeHeader returns the header of the response to the LinkHello with the given frame ID.
+func LinkWelcomeHeader(id uint64) Header {
+	return Header{Kind: KindLinkWelcome, Flags: flagComparesRanges, ID: id}
+}
+
+// LinkWelcomeRelease returns the release of the node that has sent a LinkWelcome with the header h.
+func LinkWelcomeRelease(h Header) Release {
+	if h.Flags&flagComparesRanges == 0 {
+		return UnsupportedRelease
+	}
+	return OldestRelease
 }
 
 // Append appends the payload to b.
@@ -157,16 +170,15 @@ func (r *Reader) readGlobalVersion() record.Version {
 
 // BucketHashes holds the bucket hashes of a partition in the shipping cluster, which the receiver compares with its own
 // (anti-entropy). Layout: namespace u8, partition u16, the Unix second u32 at which expiry is evaluated, the Unix
-// milliseconds u64 before which tombstones are omitted, 64 hashes u64, and the Range unless it is zero.
+// milliseconds u64 before which tombstones are omitted, 64 hashes u64, and the Range. A link of 0.10 may
+// omit the Range of a whole partition.
 type BucketHashes struct {
 	Namespace uint8
 	Partition uint16
 	Second    uint32
 	OldestMS  int64
 	Sums      [LinkBuckets]uint64
-	// Range is the part of the partition that the buckets divide evenly. Zero means all of it, and is the only value
-	// that a node without FlagComparesRanges accepts.
-	Range Range
+	Range     Range // the part of the partition that the buckets divide evenly
 }
 
 // Append appends the payload to b.
@@ -176,10 +188,7 @@ func (h *BucketHashes) Append(b []byte) []byte {
 	b = AppendU32(b, h.Second)
 	b = AppendU64(b, uint64(h.OldestMS))
 	b = appendStruct(b, h.Sums[:])
-	if h.Range != (Range{}) {
-		b = appendRange(b, h.Range, 0)
-	}
-	return b
+	return appendRange(b, h.Range, 0)
 }
 
 // Parse reads the payload.
@@ -187,6 +196,7 @@ func (h *BucketHashes) Parse(p []byte) error {
 	r := NewReader(p)
 	*h = BucketHashes{Namespace: r.U8(), Partition: r.U16(), Second: r.U32(), OldestMS: int64(r.U64())}
 	r.readStruct(h.Sums[:])
+	h.Range = Range{End: PositionEnd}
 	if r.Len() > 0 {
 		h.Range = r.readRange(0)
 	}

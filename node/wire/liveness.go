@@ -7,7 +7,7 @@ import (
 )
 
 // Liveness is the part of a heartbeat that package liveness uses to find slow members. It travels as the address of an
-// Endpoint with the sender's ID, which releases 0.8 and 0.9 ignore:
+// Endpoint with the sender's ID:
 //
 //	livenessTag | flags u8 | disk delay | pause | ack delay | extra lease | (node u64, inc u64)...
 //

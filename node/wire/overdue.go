@@ -2,9 +2,6 @@ package wire
 
 import "headroom/node/cluster"
 
-// FlagReadsOverdue is set on every KindProgress frame. Without it, releases 0.8 and 0.9 omit the Overdue of their own frames.
-const FlagReadsOverdue uint8 = 128
-
 // ProgressWithOverdue is a Progress that is followed by an Overdue, which may be empty.
 type ProgressWithOverdue struct {
 	Progress

@@ -23,7 +23,7 @@ func (p *Progress) Parse(b []byte) error {
 	return r.Done()
 }
 
-// Header flags of a KindProgress frame.
+// Header flags of a KindProgress frame. 128 is reserved.
 const (
 	FlagFillsDelayed  uint8 = 1  // the copying of some replicas waits for migrate-fill-delay
 	FlagFillsDeclined uint8 = 2  // some members have no space for their replicas

@@ -53,11 +53,22 @@ package wire
 //
 // # Changing a message
 //
-// Nodes communicate with members of 0.8 and later during a rolling upgrade, and with clients and XDR clusters of
-// every release. A node of 0.7 or earlier must get as far as a commit, because only its report reveals that it is too
-// old.
+// A node communicates with the members, clients and XDR clusters of OldestRelease and later; see Release.Check. An older
+// node must still get as far as a commit, because only its report reveals its release. An older client or link is served
+// if it sends the same bytes as one of OldestRelease.
 //
 // Never reuse a kind, step or flag with a different meaning, and give a new layout a new kind, step or flag. A node
-// ignores unknown flags in a frame's header. It rejects unknown flags in heartbeats, reports and record metadata, so
-// extend those where older releases skip data: in a report's settings (partition/settings.go), or in a heartbeat's
-// endpoints (clock.go).
+// ignores unknown flags in a frame's header. It rejects unknown kinds, and unknown flags in heartbeats, reports and record
+// metadata.
+//
+// The pseudo-namespace of a report (partition/carrier.go) and the pseudo-endpoints of a heartbeat (pulse.go) are closed:
+// add no list to the one, and no tag to the other. A new field goes at the end of one of these messages:
+//
+//	message                                 trailing bytes are ignored since
+//	partition.Settings, of a member         0.10
+//	the settings of each of its namespaces  0.10
+//	Heartbeat                               0.11
+//	Hello                                   0.11
+//
+// Release 0.10 rejects a longer Heartbeat or Hello. While it is supported, send a longer Heartbeat only to a member whose
+// report states a later release, and extend a Hello only by the flags of its header.

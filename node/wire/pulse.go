@@ -66,7 +66,7 @@ type Heartbeat struct {
 	Endpoints   []Endpoint       // the addresses of nodes that the destination does not hear
 
 	// Origin identifies the sender's cluster. It is an encoded origin.Origin of at most MaxOriginBytes bytes, and is empty
-	// if SameView is set or the sender's release does not send it. Like Clock, it is sent disguised as an Endpoint. That
+	// if SameView is set. Like Clock, it is sent disguised as an Endpoint. That
 	// Endpoint comes first, and takes the place of one element of Endpoints.
 	Origin string
 
@@ -152,7 +152,7 @@ func (h *Heartbeat) encodeFlags() (f uint8) {
 //	endpoints: count uvarint | (node u64, addr string)...
 //
 // ClusterHash is the 64-bit FNV-1a hash of the cluster's name. Endpoints with the sender's own ID carry
-// the Origin, the revisions, the Liveness, the Standing and the Clock.
+// the Origin, the revisions, the Liveness, the Standing and the Clock. New fields go after the endpoints; see protocol.go.
 func (h *Heartbeat) Append(b []byte) []byte {
 	b = AppendU64(b, h.ClusterHash)
 	b = AppendU64(b, uint64(h.To))
@@ -234,7 +234,7 @@ func (h *Heartbeat) appendEndpoints(b []byte) []byte {
 	return b
 }
 
-// ParseHeartbeat decodes a heartbeat. The result does not alias b.
+// ParseHeartbeat decodes a heartbeat, and ignores fields that a later release added. The result does not alias b.
 func ParseHeartbeat(b []byte) (*Heartbeat, error) {
 	r := NewReader(b)
 	if len(b) > MaxHeartbeatBytes {
@@ -279,10 +279,10 @@ func ParseHeartbeat(b []byte) (*Heartbeat, error) {
 	if p.Node == 0 || p.Inc == 0 {
 		r.Fail("heartbeat without a sender")
 	}
-	return p, r.Done()
+	return p, r.Err()
 }
 
-// parseEndpoints reads the endpoints. Those with the sender's own ID carry the fields that older releases do not know.
+// parseEndpoints reads the endpoints. Those with the sender's own ID carry other fields of the heartbeat.
 // Such a field is recognized only in the position at which Append writes it.
 func (h *Heartbeat) parseEndpoints(r *Reader) {
 	for left := r.Count(MaxEndpoints, 9); left > 0; left-- { // an endpoint has at least a node ID and a length byte

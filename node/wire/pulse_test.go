@@ -60,7 +60,7 @@ func FuzzPulse(f *testing.F) {
 	f.Add([]byte("garbage"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		p, err := ParseHeartbeat(b)
-		if err == nil && !bytes.Equal(p.Append(nil), b) {
+		if err == nil && !bytes.HasPrefix(b, p.Append(nil)) {
 			t.Errorf("%x decodes and encodes to %x", b, p.Append(nil))
 		}
 	})
@@ -75,7 +75,7 @@ func TestAnOriginTravelsAsAnEndpointOfTheSender(t *testing.T) {
 	older := *p
 	older.Origin, older.Endpoints = "", append([]Endpoint{{Node: p.Node, Addr: originTag + p.Origin}}, p.Endpoints...)
 	if string(older.Append(nil)) != string(p.Append(nil)) {
-		t.Error("an earlier release would not parse the origin as an endpoint")
+		t.Error("release 0.10 would not find the origin as an endpoint")
 	}
 	p.Addr, p.SeedAddr, p.Endpoints = strings.Repeat("a", MaxAddr), strings.Repeat("b", MaxAddr), nil
 	p.HeardNodes, p.Suspects = make([]cluster.NodeID, MaxHeardNodes), make([]cluster.NodeID, MaxSuspects)
@@ -96,7 +96,7 @@ func TestAStandingTravelsAsAnEndpointOfTheSender(t *testing.T) {
 
 	older.Endpoints = append([]Endpoint{{Node: p.Node, Addr: string(p.Standing.append(nil))}}, p.Endpoints...)
 	if string(older.Append(nil)) != string(p.Append(nil)) {
-		t.Error("an earlier release would not parse the standing as an endpoint")
+		t.Error("release 0.10 would not find the standing as an endpoint")
 	}
 }
 
@@ -113,7 +113,7 @@ func TestRevisionsTravelAsAnEndpointOfTheSender(t *testing.T) {
 	const encoded = "\xfd\x03\x00\x00\x00\x00\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00"
 	older.Endpoints = append([]Endpoint{{Node: p.Node, Addr: encoded}}, p.Endpoints...)
 	if string(older.Append(nil)) != string(p.Append(nil)) {
-		t.Error("an earlier release would not parse the revisions as an endpoint")
+		t.Error("release 0.10 would not find the revisions as an endpoint")
 	}
 
 	p.Addr, p.SeedAddr, p.Endpoints, p.Clock = strings.Repeat("a", MaxAddr), strings.Repeat("b", MaxAddr), nil, Clock{}

@@ -1,9 +1,5 @@
 package wire
 
-// FlagComparesRanges is set on every KindMigrate frame, because releases 0.8 and 0.9 would otherwise send a reserved step.
-// On a KindLinkWelcome frame, it means that the sender accepts BucketHashes for a Range, which releases up to 0.6 do not.
-const FlagComparesRanges uint8 = 1
-
 const (
 	// PositionEnd follows the last position of a partition. A record's position is record.Digest.Place.
 	PositionEnd = 1 << 32

@@ -17,7 +17,6 @@ type KeyQuery struct {
 }
 
 // CountChanges, as the database of a KeyQuery, asks for the ChangeCounts of the partition's master instead of a KeyPage.
-// Release 0.9 rejects it.
 const CountChanges = 0xff
 
 // ChangeCounts counts the changes of Redis keys on one node since its start. Its fields are encoded in order.

@@ -52,8 +52,8 @@ type Request struct {
 }
 
 // SetReadTouch turns the KindTouch request r into a read-touch: the master renews the record's TTL if at most the given
-// percentage of the TTL is left, and keeps the generation. SetReadTouch also adds a generation check that can never
-// pass, so that a master whose release lacks read-touch changes nothing.
+// percentage of the TTL is left, and keeps the generation. The generation check that SetReadTouch adds can never
+// pass, so the request changes nothing as a plain touch.
 func (r *Request) SetReadTouch(percent uint8) {
 	r.CheckGen = true
 	r.Generation = 0
@@ -350,11 +350,14 @@ func (s *ScanReply) Parse(b []byte) error {
 	return r.Done()
 }
 
-// Hello opens a client connection: protocol u16, client name string.
+// Hello opens a client connection: protocol u16, client name string. New fields go at the end; see protocol.go.
 type Hello struct {
 	Protocol uint16
 	Name     string
 }
+
+// HelloHeader returns the header of a Hello. Its ID states the sender's release; see StatedRelease.
+func HelloHeader() Header { return Header{Kind: KindHello, ID: uint64(CurrentRelease)} }
 
 // Append appends the payload to b.
 func (h *Hello) Append(b []byte) []byte {
@@ -362,12 +365,12 @@ func (h *Hello) Append(b []byte) []byte {
 	return AppendString(b, h.Name)
 }
 
-// Parse reads the payload.
+// Parse reads the payload, and ignores fields that a later release added.
 func (h *Hello) Parse(p []byte) error {
 	r := NewReader(p)
 	h.Protocol = r.U16()
 	h.Name = r.String(MaxName)
-	return r.Done()
+	return r.Err()
 }
 
 // Map is the partition map that a node pushes to its clients: after Hello, for every View, and

@@ -2,7 +2,7 @@ package wire
 
 // Standing carries parts of the registry.Standing of a heartbeat's sender and of its destination, as the sender knows them.
 type Standing struct {
-	Present bool // the heartbeat has a Standing; releases up to 0.9 send none
+	Present bool // the heartbeat has this part; otherwise all fields are zero
 
 	Directory, Overruled  uint64 // the sender's
 	ToDirectory, ToForced uint64 // the destination's

@@ -162,7 +162,7 @@ func (mm *MapMerger) Forget(from cluster.NodeID) {
 }
 
 // mapCovers reports whether cur, a map of the same View, lists the same members as m and all
-// its namespaces. A node of an older release lists only the namespaces that it has itself.
+// its namespaces.
 func mapCovers(cur, m *wire.Map) bool {
 	if !slices.Equal(cur.Members, m.Members) || len(cur.Namespaces) < len(m.Namespaces) {
 		return false

@@ -145,7 +145,7 @@ func (n *Node) handleAdminChange(command, argument string) any {
 	case AdminRevive:
 		i := slices.IndexFunc(n.namespaces, func(ns *namespace) bool { return ns.cfg.Name == argument })
 		if i >= 0 && n.namespaces[i].cfg.Strong {
-			return n.newOutcome("", fmt.Errorf("namespace %s uses strong consistency: run `headroom-node revive` from this release "+
+			return n.newOutcome("", fmt.Errorf("namespace %s uses strong consistency: run `headroom-node revive` "+
 				"to see the data loss, and add --accept-loss to confirm it", argument))
 		}
 		return n.Revive(argument)

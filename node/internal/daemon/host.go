@@ -76,7 +76,10 @@ func (h *memberHost) SendStriped(to cluster.NodeID, c framing.TrafficClass, key 
 }
 
 func (h *memberHost) ForwardingStripe(to cluster.NodeID, key int) int {
-	return h.net.endpoint.ForwardingStripe(to, key)
+	if c := h.net.endpoint.Stripe(to, transport.ClassReplication, key); c != nil {
+		return c.Peer().Stripe
+	}
+	return 0
 }
 
 func (h *memberHost) CanReach(peer cluster.NodeID) bool { return h.net.mesh.CanReach(peer) }

@@ -33,7 +33,7 @@ func dialInsecure(t *testing.T, n *Node) *client.Client {
 	return c
 }
 
-// Clients of older releases cache the numbers, so they must also survive a restart of all nodes.
+// The numbers must also survive a restart of all nodes.
 func TestNamespaceNumbersSurviveARestart(t *testing.T) {
 	dir := t.TempDir()
 	f := func(names []string, want ...string) {

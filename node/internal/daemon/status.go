@@ -301,7 +301,6 @@ func (ns *namespace) status() status.Namespace {
 	s.EvictionHeldBack = ns.Eviction.IsSuspended()
 	s.Overruled = ns.OverruledSettings()
 	s.Renewals = ns.Eviction.Renewals()
-	s.RenewalsPaused = ns.Eviction.AreRenewalsPaused(ns.core.Now().Mono)
 	if ns.cfg.CommitMaster {
 		s.Commit = "master"
 	}

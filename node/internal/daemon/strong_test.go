@@ -259,7 +259,7 @@ func TestSettingsThatBreakAStrongNamespaceAreRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The command of an older release does not ask whether the loss is accepted.
+	// The plain command does not ask whether the loss is accepted.
 	if o := n.handleAdminChange(AdminRevive, "bank").(Outcome); !strings.Contains(o.Error, "--accept-loss") {
 		t.Errorf("a strong namespace is revived unasked: %+v", o)
 	}

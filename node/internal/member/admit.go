@@ -19,6 +19,7 @@ func (n *Node) AnnounceRedis(namespace, addr string) {
 // settingsForReport returns this node's Settings for its report.
 func (n *Node) settingsForReport() *partition.Settings {
 	return &partition.Settings{
+		Release:           wire.CurrentRelease,
 		ClusterNumber:     n.cfg.ClusterNumber,
 		Lease:             n.control.heartbeat.LeaseDuration(),
 		HasCommittedView:  n.view.Load() != nil,

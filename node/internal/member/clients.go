@@ -15,8 +15,7 @@ import (
 // that clients get at most 50 maps a second. The map of a new View is pushed immediately.
 const MapPushDelay = 20 * time.Millisecond
 
-// partitionMapHeader is the frame header of every partition map. Its flag announces that this node responds to View
-// confirmation queries from clients.
+// partitionMapHeader is the frame header of every partition map. See wire.FlagUnconfirmed.
 var partitionMapHeader = wire.Header{Kind: wire.KindMap, Flags: wire.FlagUnconfirmed}
 
 // clientRegistry holds the client connections to which the partition map is pushed.
@@ -38,7 +37,12 @@ type clientRegistry struct {
 }
 
 // receiveHello registers a client and sends it the map.
-func (cr *clientRegistry) receiveHello(c framing.Conn, s *Session, flags uint8, payload []byte) {
+func (cr *clientRegistry) receiveHello(c framing.Conn, s *Session, header wire.Header, payload []byte) {
+	if err := wire.StatedRelease(header.ID).Check(); err != nil {
+		c.Close(err)
+		return
+	}
+
 	var h wire.Hello
 	if err := h.Parse(payload); err != nil || h.Protocol != wire.ProtocolV1 {
 		c.Close(framing.BadFrameError(err))
@@ -60,7 +64,7 @@ func (cr *clientRegistry) receiveHello(c framing.Conn, s *Session, flags uint8, 
 		cr.conns = append(cr.conns, c)
 		s.numberingEpoch = cr.numberingEpoch
 	}
-	subscribes := flags&wire.FlagReplica != 0
+	subscribes := header.Flags&wire.FlagReplica != 0
 	if subscribes && !slices.Contains(cr.replicaSubscribers, c) {
 		cr.replicaSubscribers = append(cr.replicaSubscribers, c)
 		cr.hasReplicaSubscribers.Store(true)

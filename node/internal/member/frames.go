@@ -27,11 +27,9 @@ type Session struct {
 	// Limits are the restrictions of a client's credentials; nil means none.
 	Limits *ClientLimits
 
-	numberingEpoch       uint64          // the version of the namespace numbers in the client's first map
-	firstRejectedWriteAt cluster.Instant // when a write was first rejected for lacking wire.FlagAtMostOnce, or zero
-	loggedUnsafeRetries  bool            // see warnAboutUnsafeRetries
-	voters               []sentVoters    // per namespace, the voters last sent to the client
-	acceptsShipments     []bool          // per namespace, whether it accepts records from the XDR cluster
+	numberingEpoch   uint64       // the version of the namespace numbers in the client's first map
+	voters           []sentVoters // per namespace, the voters last sent to the client
+	acceptsShipments []bool       // per namespace, whether it accepts records from the XDR cluster
 
 	clock         txn.ClockReading // see sharedClock
 	clockUsesLeft int
@@ -112,14 +110,13 @@ func (n *Node) receiveClientFrame(c framing.Conn, s *Session, h wire.Header, pay
 
 	// A client that resends an in-doubt write could apply it twice, which would break linearizability.
 	if !atMostOnce && n.isStrongWrite(h.Kind, payload) {
-		n.warnAboutUnsafeRetries(s)
 		c.ReplyBuffered(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: wire.StatusStrong})
 		return true
 	}
 
 	switch h.Kind {
 	case wire.KindHello:
-		n.receiveHello(c, s, h.Flags, payload)
+		n.receiveHello(c, s, h, payload)
 	case wire.KindGet, wire.KindGetHeader, wire.KindPut, wire.KindDelete, wire.KindTouch, wire.KindOperate:
 		n.receiveRequest(c, s, h, payload)
 	case wire.KindBatchGet, wire.KindBatchPut:

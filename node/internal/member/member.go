@@ -114,8 +114,7 @@ type Host interface {
 	// key selects the stripe, and Send uses stripe 0. Frames with the same key arrive in order unless a
 	// stripe opens, closes or is full.
 	SendStriped(to cluster.NodeID, c framing.TrafficClass, key int, h wire.Header, m framing.Message) bool
-	// ForwardingStripe returns the replication stripe that SendStriped selects for key, or 0 if that stripe may be closed
-	// while a request waits for its response.
+	// ForwardingStripe returns the replication stripe that SendStriped selects for key.
 	ForwardingStripe(to cluster.NodeID, key int) int
 	// CanReach reports whether the connections with a node are open and make progress. The Host
 	// replaces a single connection that hangs. Reconnect closes all of them, and opens new ones.

@@ -72,7 +72,7 @@ func (mq *memberRequests) updateRequests(now cluster.Instant) {
 	maps.DeleteFunc(mq.commands, func(id cluster.NodeID, c memberCommand) bool {
 		return now >= c.expiresAt || c.IsDone(records[id])
 	})
-	if mq.frozen.Load() || mq.numbering.Load() == nil || mq.numbering.Load().CannotChangeMembers() || mq.records.IsRemoved() {
+	if mq.frozen.Load() || mq.numbering.Load() == nil || mq.records.IsRemoved() {
 		return
 	}
 

@@ -120,12 +120,11 @@ func (at *absenceTracker) storeTimesFile(now cluster.Instant) {
 
 // loadTimesFile starts the clock and the absences from the times file.
 func (at *absenceTracker) loadTimesFile(st *membership.State) {
-	storedMS, byOlderRelease := at.absences.Load(at.id, at.cfg.MaxAbsence, st)
-	if byOlderRelease { // that release does not update the provenance files, so they may be outdated
-		for _, ns := range at.namespaces {
-			ns.provenance.Add(partition.UnknownProvenance(st.View.Key.Counter))
-		}
+	storedMS := at.absences.Load(at.id, at.cfg.MaxAbsence, st)
+	for _, ns := range at.namespaces {
+		ns.provenance.Add(at.absences.Core.MissedProvenance(st.View.Key.Counter))
 	}
+
 	lostWrites := func(ns *Namespace) bool {
 		return ns.files.previousProcessCrashed && !ns.isStrong() && !ns.cfg.CommitToDevice
 	}

@@ -18,10 +18,9 @@ import (
 // requests carry a hash of the namespace's name instead of the View key (forward.go).
 //
 // Clients use the positions in the partition map. All members of a View send the same positions, and a
-// namespace keeps its position when others are added or removed. So clients of older releases, which cache
-// the number and use it with every node, stay correct. A number is reassigned only after all 32 have been
-// used, or when two merging clusters have used it for different namespaces. A connection that uses such a
-// number is closed.
+// namespace keeps its position when others are added or removed. So a request that was encoded for an earlier map
+// stays correct. A number is reassigned only after all 32 have been used, or when two merging clusters have used
+// it for different namespaces. A connection that uses such a number is closed.
 
 // noNamespaceID is an ID that no namespace has.
 const noNamespaceID = math.MaxUint8

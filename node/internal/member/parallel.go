@@ -71,7 +71,7 @@ func (ns *Namespace) sendMigrateLocked(to cluster.NodeID, m *wire.Migrate) {
 }
 
 func (ns *Namespace) sendMigrate(x migrationMessage) {
-	h := wire.Header{Kind: wire.KindMigrate, Flags: wire.FlagComparesRanges}
+	h := wire.Header{Kind: wire.KindMigrate}
 	ns.n.host.SendStriped(x.to, framing.Bulk, x.partition, h, x.message)
 }
 

@@ -82,24 +82,6 @@ func (ac *accessControl) isStrongWrite(k wire.Kind, payload []byte) bool {
 	return false
 }
 
-// unsafeRetryGracePeriod is the grace period after the first rejection, in which writes without wire.FlagAtMostOnce
-// that were already in flight may still arrive.
-const unsafeRetryGracePeriod = 5 * time.Second
-
-// warnAboutUnsafeRetries logs, once per connection, that a client keeps sending writes without wire.FlagAtMostOnce
-// after a rejection. Only clients of an older release do that.
-func (ac *accessControl) warnAboutUnsafeRetries(s *Session) {
-	now := ac.host.Now()
-	switch {
-	case s.firstRejectedWriteAt == 0:
-		s.firstRejectedWriteAt = now
-	case !s.loggedUnsafeRetries && now.Sub(s.firstRejectedWriteAt) > unsafeRetryGracePeriod:
-		s.loggedUnsafeRetries = true
-		ac.log.Warn("rejecting a write to a strong-consistency namespace from a client of an older release: " +
-			"rebuild the client with this release of node/client")
-	}
-}
-
 // MayRunAdminCommand reports whether a session's client may run an admin command. changes is set if the command modifies the
 // node. Only clients without limits may run modifying commands, because they affect all namespaces.
 func (ac *accessControl) MayRunAdminCommand(s *Session, changes bool) bool {

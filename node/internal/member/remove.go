@@ -102,13 +102,8 @@ func (mq *memberRequests) checkCommand(ids []cluster.NodeID) error {
 	return nil
 }
 
-var errOlderRelease = errors.New("a member runs an older release: upgrade all nodes first")
-
 // checkMajority returns an error unless the current view can change the members.
 func (mq *memberRequests) checkMajority() error {
-	if mq.numbering.Load().CannotChangeMembers() {
-		return errOlderRelease
-	}
 	why := mq.records.WhyNoMajority()
 	if why == "" {
 		return nil
@@ -127,7 +122,7 @@ func (mq *memberRequests) checkMajority() error {
 func (mq *memberRequests) checkRemoval(ids []cluster.NodeID, force bool) error {
 	v, after := mq.View(), mq.records.Records()
 	isPresent := func(id cluster.NodeID) bool { return v.Index(id) >= 0 }
-	if force && !slices.ContainsFunc(ids, isPresent) && !mq.numbering.Load().CannotChangeMembers() {
+	if force && !slices.ContainsFunc(ids, isPresent) {
 		return mq.checkRemovable(ids, force)
 	}
 

@@ -80,7 +80,7 @@ func (xr *xdrReceiver) receiveLinkHello(c framing.Conn, s *Session, h wire.Heade
 		}
 	}
 
-	c.ReplyOrDrop(wire.Header{Kind: wire.KindLinkWelcome, Flags: wire.FlagComparesRanges, ID: h.ID}, &welcome)
+	c.ReplyOrDrop(wire.LinkWelcomeHeader(h.ID), &welcome)
 	return nil
 }
 

@@ -175,35 +175,8 @@ func TestANodeOfAnUnsupportedReleaseIsExcluded(t *testing.T) {
 		if n.View().Index(3) >= 0 || !n.Serves() {
 			t.Errorf("node%d has the view %v, and serves: %v; want it to serve without node3", n.ID, n.View(), n.Serves())
 		}
-		if why := n.proc.core.Peers.Conflicts(); len(why) != 1 || !strings.Contains(why[0], "to 0.9 first, or stop the whole cluster") {
+		if why := n.proc.core.Peers.Conflicts(); len(why) != 1 || !strings.Contains(why[0], wire.ErrTooOld.Error()) {
 			t.Errorf("node%d gives the reasons %q, want one that names both ways to upgrade", n.ID, why)
-		}
-	}
-}
-
-// asRelease8 makes the reports of node 3 look like those of release 0.8.
-func (c *lruCache) asRelease8() {
-	c.editReportsOfNode3(func(r *partition.MemberReport) {
-		r.Settings.Records = nil
-		r.Namespaces[0].DefaultTTL = 0
-	})
-}
-
-func TestNoRecordIsRenewedThatRelease8CouldMerge(t *testing.T) {
-	for _, absent := range []cluster.NodeID{2, 3} {
-		c := startLRU(t, false)
-		c.asRelease8()
-		c.settle()
-		c.logIn()
-		c.turnOver(c.readSessions)
-		c.wantSessions(t, sessions)
-
-		c.World.Node(absent).Crash(true)
-		c.run(2*time.Second, nil)
-		before := c.renewals()
-		c.turnOver(c.readSessions)
-		if got := c.renewals() - before; got != 0 {
-			t.Errorf("%d renewals without %v", got, absent)
 		}
 	}
 }

@@ -70,7 +70,7 @@ func dial(c *Client, n *Node) *clientLink {
 	l.replyAdapter = l.reply
 	l.toNode.deliverFunc, l.toClient.deliverFunc = func() { l.deliverDue(&l.toNode) }, func() { l.deliverDue(&l.toClient) }
 	hello := wire.Hello{Protocol: wire.ProtocolV1}
-	h := wire.Header{Kind: wire.KindHello}
+	h := wire.HelloHeader()
 	if !c.ReadZone.IsZero() {
 		h.Flags = wire.FlagReplica
 	}

@@ -210,10 +210,6 @@ func runLRU(seed uint64, log func(string)) (result, error) {
 	devices.InMemory = seed%3 == 0
 	c := newLRUCache(Config{Nodes: nodes, Seed: seed, Log: log}, NamespaceConfig{RF: 2, DeviceConfig: devices}, 1000)
 	c.AllowSplitBrain = true
-	if seed%5 == 0 {
-		c.asRelease8()
-		c.settle()
-	}
 
 	load := func() {
 		c.insert(nil)

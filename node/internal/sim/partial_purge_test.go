@@ -143,24 +143,6 @@ func TestAPurgeThatOnlyOneMemberFinishesSetsNothingAside(t *testing.T) {
 	}
 }
 
-// All members must compute the same plan, and releases 0.8 and 0.9 set these replicas aside.
-func TestAMemberOfRelease09KeepsItsRulesForPurges(t *testing.T) {
-	l, n := splitAroundPurge(t, 3)
-	l.editReports = func(c *wire.Commit) (undo func()) {
-		original := c.Payloads
-		report, _ := partition.ParseMemberReport(original[0])
-		report.Settings.DataAge.PlanRevision = partition.PlanRevision2
-		c.Payloads = slices.Concat([][]byte{report.Append(nil)}, original[1:])
-		return func() { c.Payloads = original }
-	}
-	mergeUnaware(l, n)
-	l.reunite(0, false)
-	l.startAll()
-	if l.setAsideRecords() == 0 || l.World.Err != nil {
-		t.Errorf("%d records are set aside, want some; error: %v", l.setAsideRecords(), l.World.Err)
-	}
-}
-
 // Node 2 brings writes of node 3 to node 1. A purge by node 1 could not tell which writes of node 3 it has had.
 func TestAPurgeWaitsForANodeWhoseWritesCameThroughAnother(t *testing.T) {
 	l := newBufferedTimeline(Config{Nodes: 5, Seed: 1}, 5)

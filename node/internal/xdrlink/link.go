@@ -116,7 +116,7 @@ func (l *Link) ConnOpened(peer cluster.NodeID) {
 	l.mu.Lock()
 	l.remote.ConnOpened(peer)
 	l.mu.Unlock()
-	l.cfg.Host.Send(peer, wire.Header{Kind: wire.KindHello}, &wire.Hello{Protocol: wire.ProtocolV1, Name: "link " + l.cfg.Name})
+	l.cfg.Host.Send(peer, wire.HelloHeader(), &wire.Hello{Protocol: wire.ProtocolV1, Name: "link " + l.cfg.Name})
 	l.sendHello(peer)
 }
 
@@ -155,11 +155,13 @@ func (l *Link) Receive(peer cluster.NodeID, h wire.Header, payload []byte) error
 		l.receiveMap(peer, m)
 		return nil
 	case wire.KindLinkWelcome:
+		if err := wire.LinkWelcomeRelease(h).Check(); err != nil {
+			return err
+		}
 		var w wire.LinkWelcome
 		if err := w.Parse(payload); err != nil {
 			return err
 		}
-		w.ComparesRanges = h.Flags&wire.FlagComparesRanges != 0
 		l.receiveWelcome(peer, w, cluster.Instant(h.ID))
 		l.wake()
 		return nil

@@ -1,6 +1,7 @@
 package xdrlink
 
 import (
+	"errors"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -137,7 +138,7 @@ type comparing struct {
 	*quick
 	remote                        *storage.Engine
 	entries, maxEntriesPerRequest int // the index entries that both sides read
-	offered, rangeRequests        int
+	offered                       int
 }
 
 func (c *comparing) Send(to cluster.NodeID, h wire.Header, m Message) bool {
@@ -146,9 +147,6 @@ func (c *comparing) Send(to cluster.NodeID, h wire.Header, m Message) bool {
 		var q wire.BucketHashes
 		if q.Parse(m.Append(nil)) != nil {
 			return false
-		}
-		if q.Range != (wire.Range{}) {
-			c.rangeRequests++
 		}
 		buckets := xdr.DifferingBuckets(countingStore{c.remote, &c.entries}, 0, &q)
 		c.x.receiveResponse(wire.Header{Kind: wire.KindDiffer, ID: h.ID}, wire.AppendU64(nil, buckets))
@@ -173,7 +171,7 @@ func (c *comparing) Send(to cluster.NodeID, h wire.Header, m Message) bool {
 }
 
 // compareOnePartition runs a link until it has shipped the local records that the remote cluster lacks.
-func compareOnePartition(t *testing.T, welcomeFlags uint8, shared, onlyLocal, onlyRemote int) *comparing {
+func compareOnePartition(t *testing.T, shared, onlyLocal, onlyRemote int) *comparing {
 	t.Helper()
 	q, l := linked(t)
 	other, _ := linked(t)
@@ -181,7 +179,7 @@ func compareOnePartition(t *testing.T, welcomeFlags uint8, shared, onlyLocal, on
 	l.cfg.Host = c
 	q.x.ns.Store = countingStore{q.store, &c.entries}
 	welcome := wire.LinkWelcome{ClusterNumber: 2, Namespaces: []string{"default"}}
-	if err := l.Receive(9, wire.Header{Kind: wire.KindLinkWelcome, Flags: welcomeFlags}, welcome.Append(nil)); err != nil {
+	if err := l.Receive(9, wire.LinkWelcomeHeader(0), welcome.Append(nil)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -218,7 +216,7 @@ func TestALargePartitionIsComparedInBoundedSteps(t *testing.T) {
 	}
 	f := func(shared, onlyLocal, onlyRemote, maxOffered int) {
 		t.Helper()
-		c := compareOnePartition(t, wire.FlagComparesRanges, shared, onlyLocal, onlyRemote)
+		c := compareOnePartition(t, shared, onlyLocal, onlyRemote)
 		if c.maxEntriesPerRequest > 6*xdr.DefaultRecordsPerRange || c.offered > maxOffered {
 			t.Errorf("%d entries read for one request; %d versions offered, want at most %d", c.maxEntriesPerRequest, c.offered, maxOffered)
 		}
@@ -228,8 +226,10 @@ func TestALargePartitionIsComparedInBoundedSteps(t *testing.T) {
 	f(10, 10, records, 20)
 }
 
-func TestAnOlderClusterComparesWholePartitions(t *testing.T) {
-	if c := compareOnePartition(t, 0, 20_000, 5, 0); c.rangeRequests > 0 || c.offered > 2000 {
-		t.Errorf("%d requests for ranges and %d versions offered, want none and five buckets", c.rangeRequests, c.offered)
+func TestALinkRejectsAClusterThatIsTooOld(t *testing.T) {
+	_, l := linked(t)
+	welcome := wire.LinkWelcome{ClusterNumber: 2, Namespaces: []string{"default"}}
+	if err := l.Receive(9, wire.Header{Kind: wire.KindLinkWelcome}, welcome.Append(nil)); !errors.Is(err, wire.ErrTooOld) {
+		t.Errorf("a welcome without flags gives %v, want %v", err, wire.ErrTooOld)
 	}
 }

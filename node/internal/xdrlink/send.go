@@ -215,16 +215,8 @@ func (sh *Shipper) read(it *xdr.Item, remoteCluster uint8, dst []byte) (s shipme
 	return s
 }
 
-// chooseRange limits the next step of c, and returns the value for wire.BucketHashes.Range. The zero Range stands for
-// the whole partition, for a remote node that cannot compare ranges.
+// chooseRange limits the next step of c, and returns the value for wire.BucketHashes.Range.
 func (sh *Shipper) chooseRange(c *xdr.Comparison) wire.Range {
-	sh.link.mu.Lock()
-	comparesRanges := sh.link.remote.ComparesRanges(c.To)
-	sh.link.mu.Unlock()
-	if !comparesRanges && c.Range.First == 0 {
-		return wire.Range{}
-	}
-
 	size := sh.ns.Store.Partition(c.Partition)
 	perRange := cmp.Or(sh.link.cfg.RecordsPerRange, xdr.DefaultRecordsPerRange)
 	c.LimitRange(1 + uint64(size.Records+size.Tombstones)/uint64(perRange))

@@ -129,7 +129,7 @@ func (t *Tracker) recordForeignNode(now cluster.Instant, p *wire.Heartbeat, haza
 	return changed
 }
 
-// recordOwnClusterNode records a node of this node's cluster. theirs is nil if the other node's release reports no origin.
+// recordOwnClusterNode records a node of this node's cluster. theirs is nil if its heartbeat has no origin.
 func (t *Tracker) recordOwnClusterNode(id cluster.NodeID, theirs *origin.Origin) {
 	f := &t.foreign
 	f.heardOwnCluster = true

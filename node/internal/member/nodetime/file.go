@@ -87,8 +87,8 @@ func (a *Absences) Store(now cluster.Instant, view cluster.ViewKey) {
 
 // Load initializes Core from the times file, and returns the safe time that the last process stored, or zero. st is
 // the membership state of that process. Without the file, the node learns the time and the absences from the other
-// members. An unreadable file counts as a long downtime. byOlderRelease means that release 0.4 wrote the file.
-func (a *Absences) Load(self cluster.NodeID, maxAbsence time.Duration, st *membership.State) (storedMS int64, byOlderRelease bool) {
+// members. An unreadable file counts as a long downtime.
+func (a *Absences) Load(self cluster.NodeID, maxAbsence time.Duration, st *membership.State) (storedMS int64) {
 	a.Core = absence.New(self, maxAbsence)
 	isUnreadable := false
 	if a.dir != nil && !st.View.Key.IsZero() {
@@ -96,7 +96,6 @@ func (a *Absences) Load(self cluster.NodeID, maxAbsence time.Duration, st *membe
 		if err == nil {
 			storedMS, err = a.Core.Decode(b)
 		}
-		byOlderRelease = err == nil && !a.Core.HasDataAges()
 		if isUnreadable = err != nil && !errors.Is(err, fs.ErrNotExist); isUnreadable {
 			a.clock.log.Warn("cannot read the stored times; this node assumes that it was down for a long time", "err", err)
 		}
@@ -105,7 +104,7 @@ func (a *Absences) Load(self cluster.NodeID, maxAbsence time.Duration, st *membe
 	if isUnreadable {
 		a.Core.AssumeLongDowntime()
 	}
-	return storedMS, byOlderRelease
+	return storedMS
 }
 
 // StoredSafeMS returns the safe time that an earlier process stored in dir, or zero.

@@ -35,7 +35,6 @@ type Report struct {
 func (r *Report) Done() bool { return r.Partitions == 0 && !r.FillsDelayed && !r.FillsDeclined }
 
 func (r *Report) flags() (f uint8) {
-	f = wire.FlagReadsOverdue
 	if r.FillsDelayed {
 		f |= wire.FlagFillsDelayed
 	}

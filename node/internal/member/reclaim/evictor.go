@@ -72,7 +72,6 @@ type Evictor struct {
 
 	thresholdPercent  atomic.Int32 // the usage above which this node evicts; see SetThreshold
 	awaitsAbsentUntil atomic.Int64 // the cluster.Instant at which awaitsAbsentNode ends
-	pausedUntil       atomic.Int64 // the cluster.Instant until which renewals are paused
 	active            atomic.Bool  // records were evicted within the minute before the last Step
 	stalled           atomic.Bool  // at the last Step, eviction could not bring the usage below the threshold
 	suspended         atomic.Bool  // the result of evict.Core.IsSuspended at the last Step
@@ -291,7 +290,6 @@ func (e *Evictor) sampleIndex(now txn.ClockReading, committed *viewplan.Namespac
 		Entries:          make([]evict.Entry, 0, evict.SampleSize),
 		NowMS:            now.WallMS,
 		LRU:              committed.Eviction.LRU,
-		HasOlderRelease:  committed.HasOlderRelease(),
 		IsOverruled:      committed.Agreed.NeverEvicts,
 		ReplicaCounts:    e.countReplicas(committed),
 		HasAbsentMembers: len(e.cfg.Node.AbsentNodes()) > 0,
@@ -350,7 +348,6 @@ func (e *Evictor) Commit(committed *viewplan.Namespace) {
 	}
 	e.renewer.viewChangedAt.Store(int64(e.cfg.Host.Now()))
 	e.commitAbsenceWait(committed)
-	e.pauseForOlderRelease(committed)
 	e.beginAccesses(committed)
 	e.reaper.isLRU.Store(committed.Eviction.LRU)
 	if committed.Eviction.LRU || committed.Eviction.All.CoverAllRecords() { // the Reaper has work even if no record has a TTL

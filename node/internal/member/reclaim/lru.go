@@ -2,14 +2,11 @@ package reclaim
 
 import (
 	"math"
-	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/evict"
-	"headroom/node/internal/protocol/registry"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/internal/protocol/viewplan"
-	"headroom/node/partition"
 	"headroom/node/record"
 	"headroom/node/storage"
 )
@@ -42,7 +39,7 @@ func (e *Evictor) beginAccesses(committed *viewplan.Namespace) {
 // IsRenewalDue implements txn.Evictions.
 func (e *Evictor) IsRenewalDue(now txn.ClockReading, m *record.Meta) bool {
 	isCloseToEviction := e.reaper.isLRU.Load() && m.Version.Stamp < evict.HorizonOf(e.KnownCutoffs())
-	return isCloseToEviction && m.Live(now.UnixSeconds()) && !e.AreRenewalsPaused(now.Mono)
+	return isCloseToEviction && m.Live(now.UnixSeconds())
 }
 
 // Renewals returns the number of records that were renewed because a client used them on this node.
@@ -79,31 +76,4 @@ func (e *Evictor) renewBeforeEviction(now cluster.Instant) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.exchange.Accept(evictableBefore)
-}
-
-// AreRenewalsPaused reports whether renewals wait for the end of an upgrade; see pauseForOlderRelease.
-func (e *Evictor) AreRenewalsPaused(now cluster.Instant) bool {
-	return int64(now) < e.pausedUntil.Load()
-}
-
-// pauseForOlderRelease stops renewals in the committed View while an absent node may be serving, if any node runs release 0.8. In a
-// merge, that release lets a renewal override the other side's write.
-func (e *Evictor) pauseForOlderRelease(committed *viewplan.Namespace) {
-	hasOlderRelease := committed.HasOlderRelease()
-	var pause time.Duration
-	for id, age := range e.cfg.Node.AbsentNodes() {
-		// A node that has handed its partitions over waits for their new masters, unless it may revive them itself.
-		r := e.cfg.Node.Records()[id]
-		waits := r.Presence == registry.Stopped && !committed.Policy.Revive
-		if !waits && r.Presence != registry.Lost {
-			pause = max(pause, partition.MaxAbsence-age)
-			hasOlderRelease = hasOlderRelease || r.MayRunOlderRelease()
-		}
-	}
-
-	var until cluster.Instant
-	if pause > 0 && committed.Eviction.LRU && hasOlderRelease {
-		until = e.cfg.Host.Now().Add(pause)
-	}
-	e.pausedUntil.Store(int64(until))
 }

@@ -16,7 +16,6 @@ import (
 	"headroom/node/internal/member/nodetime"
 	"headroom/node/internal/member/routing"
 	"headroom/node/internal/member/statefile"
-	"headroom/node/internal/protocol/registry"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/internal/protocol/xdr"
 	"headroom/node/record"
@@ -50,7 +49,6 @@ type Node interface {
 	Now() txn.ClockReading
 	View() *cluster.View
 	IsFrozen() bool
-	Records() registry.Records
 	AbsentNodes() map[cluster.NodeID]time.Duration
 	AbsentSince() (since cluster.Instant, mayReturn bool)
 }

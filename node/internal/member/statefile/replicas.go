@@ -17,8 +17,7 @@ import (
 //	| HDRMCOP2 | crc32c | state | member report of the one namespace (node/partition)
 //	| 8        | u32    | u32   |
 //
-// While the node has offline replicas, the report lists the namespace a second time, with their states. Releases up
-// to 0.6, which would destroy those replicas, reject such a file.
+// While the node has offline replicas, the report lists the namespace a second time, with their states.
 const (
 	replicasMagic       = "HDRMCOP2"
 	maxReplicasFileSize = 4 << 20 // maximum file size in bytes
@@ -27,7 +26,7 @@ const (
 // ShutdownState records in the replica state file whether the process that wrote the file shut down cleanly.
 type ShutdownState uint32
 
-// The values of ShutdownState. Older releases treat every value except Clean as Running.
+// The values of ShutdownState.
 const (
 	Running ShutdownState = iota
 	Clean                 // the node stopped properly, and everything it had acknowledged is on its devices

@@ -68,6 +68,8 @@ type Tracker struct {
 	self       cluster.NodeID
 	maxAbsence time.Duration // how long nodes may be apart and still merge
 
+	decodedNoAges bool // see MissedProvenance
+
 	// lastView is the last committed view, and lastMembers are its nodes. An earlier process may have
 	// committed the view.
 	lastView    cluster.ViewKey

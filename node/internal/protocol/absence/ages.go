@@ -56,7 +56,7 @@ func (t *Tracker) RecordServing(now Time, view cluster.ViewKey) (store bool) {
 func (t *Tracker) reportDataAge(now Time, history []cluster.ViewKey, current *cluster.View, members []cluster.Member) *partition.DataAge {
 	ages := &t.ages
 	d := &partition.DataAge{Now: clampedSeconds(now.NodeMS), RolledBackView: ages.rollbackViewCounter,
-		MergedUpToView: ages.lastViews[t.self].MergedUpToView, PlanRevision: partition.PlanRevision3}
+		MergedUpToView: ages.lastViews[t.self].MergedUpToView}
 	d.TombstonePurgeView = max(t.purge.counter, 1) // see partition.NeverPurged
 	d.WantsTombstonePurge = t.purge.wanted
 	d.Purges = t.purge.known

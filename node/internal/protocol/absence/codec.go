@@ -56,8 +56,14 @@ func DecodeSafeMS(b []byte) int64 {
 	return int64(in.U64())
 }
 
-// HasDataAges reports whether Decode has found data ages, which release 0.4 does not store.
-func (t *Tracker) HasDataAges() bool { return len(t.ages.lastViews) > 0 }
+// MissedProvenance returns what the provenance files beside the decoded file may lack, up to the view with the given counter.
+// That is nothing, unless release 0.4 has written the file: it stores no data ages, and does not update the provenance files.
+func (t *Tracker) MissedProvenance(counter uint64) *partition.Provenance {
+	if t.decodedNoAges {
+		return partition.UnknownProvenance(counter)
+	}
+	return &partition.Provenance{}
+}
 
 // Decode restores the result of Encode. After an error, it keeps the fields that it could read.
 func (t *Tracker) Decode(b []byte) (safeMS int64, err error) {
@@ -94,6 +100,7 @@ func (t *Tracker) Decode(b []byte) (safeMS int64, err error) {
 	if in.Len() > 0 { // the file of release 0.9 ends here
 		t.purge.unlisted = in.U64()
 	}
+	t.decodedNoAges = in.Err() == nil && len(t.ages.lastViews) == 0
 	return safeMS, in.Err()
 }
 

@@ -227,13 +227,12 @@ func thresholdBytes(u *storage.Usage, pct int) float64 {
 
 // Sample holds the inputs for choosing a cutoff.
 type Sample struct {
-	KnownCutoffs    storage.Cutoffs // the cutoffs that are in force or proposed
-	Entries         []Entry         // a uniform sample of up to SampleSize index entries
-	NowMS           int64           // the node time
-	SafeMS          int64           // the safe time: a time that has passed even if the clock is ahead
-	LRU             bool            // see ReportedCutoffs.LRU
-	HasOlderRelease bool            // a member runs release 0.8
-	ReplicaCounts   ReplicaCounts
+	KnownCutoffs  storage.Cutoffs // the cutoffs that are in force or proposed
+	Entries       []Entry         // a uniform sample of up to SampleSize index entries
+	NowMS         int64           // the node time
+	SafeMS        int64           // the safe time: a time that has passed even if the clock is ahead
+	LRU           bool            // see ReportedCutoffs.LRU
+	ReplicaCounts ReplicaCounts
 	// HasAbsentMembers is set while a former member may return. Its capacity is unknown, and may be far larger.
 	HasAbsentMembers bool
 	// IsOverruled is set if most members have no threshold, so that this node must not evict.
@@ -329,10 +328,7 @@ func (c *Core) chooseCutoffs(now cluster.Instant, s Sample, short []storage.Usag
 	}
 
 	if s.LRU && !s.KnownCutoffs.Includes(p.knownCutoffs) {
-		if s.HasOlderRelease {
-			return p.withHorizon(olderRenewedShare)
-		}
-		return p.withHorizon(renewedShare)
+		return p.withHorizon()
 	}
 	return p.knownCutoffs
 }

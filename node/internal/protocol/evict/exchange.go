@@ -198,12 +198,11 @@ func (e *Exchange) Receive(now cluster.Instant, from cluster.NodeID, theirs stor
 		e.knownCutoffs = e.knownCutoffs.Union(theirs...)
 		p.knownCutoffs = theirs
 
-		// The announcement follows the cutoffs, and proposes a cutoff. Releases 0.8 and 0.9 send none, and expect the others not to wait.
-		p.renewedBefore = math.MaxUint64
-		if rest := wire.NewReader(m.Cutoffs[min(len(theirs.Append(nil)), len(m.Cutoffs)):]); rest.Len() > 0 {
-			p.renewedBefore = hlc.Stamp(rest.U64())
-			e.Propose(storage.Cutoffs{{Expiry: storage.AllRecords, Before: p.renewedBefore}})
-		}
+		// The announcement follows the cutoffs, and proposes a cutoff.
+		rest := wire.NewReader(m.Cutoffs[min(len(theirs.Append(nil)), len(m.Cutoffs)):])
+		p.renewedBefore = hlc.Stamp(rest.U64())
+		e.Propose(storage.Cutoffs{{Expiry: storage.AllRecords, Before: p.renewedBefore}})
+
 		p.wantsReply = p.wantsReply || m.WantReply
 		p.capacity, p.capacityUntil = m.Capacity, now.Add(capacityLifetime)
 	}

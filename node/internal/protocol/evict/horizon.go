@@ -8,14 +8,10 @@ import (
 	"headroom/node/storage"
 )
 
-const (
-	// renewedShare is the oldest part of a full cache, as a share of its bytes. The marked records in that part are
-	// renewed before an eviction. A failover loses the marks, so a client must read a record again before that part
-	// is evicted. A larger share allows more time, but costs more writes, which BenchmarkLRU in package sim counts.
-	renewedShare = 0.1
-	// olderRenewedShare applies while a member runs release 0.8, which notices only the reads within that share.
-	olderRenewedShare = 0.3
-)
+// renewedShare is the oldest part of a full cache, as a share of its bytes. The marked records in that part are
+// renewed before an eviction. A failover loses the marks, so a client must read a record again before that part
+// is evicted. A larger share allows more time, but costs more writes, which BenchmarkLRU in package sim counts.
+const renewedShare = 0.1
 
 // horizonExpiry is the expiry of the cutoff that carries the horizon. It lies in 1970, so that cutoff evicts
 // nothing.
@@ -28,17 +24,17 @@ const horizonExpiry = 1
 // HorizonOf returns the horizon that the cutoffs define.
 func HorizonOf(c storage.Cutoffs) hlc.Stamp { return c.MinUnevictedStamp(horizonExpiry) }
 
-// withHorizon returns the known cutoffs together with a horizon. Of the bytes that the cutoffs do not evict, the
-// given share lies before the horizon. withHorizon reorders the sample.
-func (p *cutoffPlanner) withHorizon(share float64) storage.Cutoffs {
+// withHorizon returns the known cutoffs together with a horizon. Of the bytes that the cutoffs do not evict,
+// renewedShare lies before the horizon. withHorizon reorders the sample.
+func (p *cutoffPlanner) withHorizon() storage.Cutoffs {
 	slices.SortFunc(p.sample, func(a, b Entry) int {
 		p.countStep()
 		return cmp.Compare(a.Meta.Version.Stamp, b.Meta.Version.Stamp)
 	})
 	evictedShare, _ := p.estimateFreedShare(p.knownCutoffs)
 
-	// The evicted bytes lie before the horizon, and so does the given share of the rest.
-	shareBefore := evictedShare + share*(1-evictedShare)
+	// The evicted bytes lie before the horizon, and so does renewedShare of the rest.
+	shareBefore := evictedShare + renewedShare*(1-evictedShare)
 	var bytesToHorizon float64
 	for i := range p.sample {
 		bytesToHorizon += shareBefore * float64(p.recordCost(p.sample[i].Size))

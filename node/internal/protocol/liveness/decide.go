@@ -223,8 +223,8 @@ func (c *Core) probationEnd(p *peer) cluster.Instant {
 	return p.troubleAt.Add(min(d, c.cfg.MaxProbation))
 }
 
-// vote selects the peers on probation that block all leases, and those that the cluster can spare in addition. A peer of an
-// older release gets no vote, because it would not withdraw. An excluded node does not vote. The function also sets peer.isNeeded.
+// vote selects the peers on probation that block all leases, and those that the cluster can spare in addition.
+// An excluded node does not vote. The function also sets peer.isNeeded.
 //
 // Silent peers get votes too, so that the votes are in place when they return. They come last, because the list is limited.
 func (c *Core) vote(now cluster.Instant) {
@@ -232,12 +232,12 @@ func (c *Core) vote(now cluster.Instant) {
 	isCandidate := func(p *peer) bool {
 		hasVote := slices.Contains(c.votes, p.Peer)
 		mayVote := len(c.votes) < wire.MaxSlowVotes && !c.IsExcluded() && !planted.Is(planted.SlowMemberKept)
-		return p.onProbation && p.Report.Present && !hasVote && mayVote
+		return p.onProbation && !hasVote && mayVote
 	}
 
 	// A narrow link may show only in the View change that admits its node. The peers on probation follow below.
 	for _, p := range c.peers {
-		isSlowToJoin := p.Report.Present && !p.onProbation && now < p.slowToJoinUntil
+		isSlowToJoin := !p.onProbation && now < p.slowToJoinUntil
 		p.isNeeded = isSlowToJoin && !c.cfg.CanSpare([]cluster.NodeID{p.Peer.Node})
 	}
 

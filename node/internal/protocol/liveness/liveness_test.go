@@ -665,20 +665,6 @@ func TestANodeStopsServingAloneWhenLateHeartbeatsArrive(t *testing.T) {
 	}
 }
 
-func TestAPeerOfAnOlderReleaseGetsNoVote(t *testing.T) {
-	c := New(1, Config{Interval: interval, CanSpare: func([]cluster.NodeID) bool { return true }})
-	m := &Measurements{Links: []Link{
-		{Peer: wire.Process{Node: 2, Inc: 1}, Works: true, EchoAge: time.Second},
-		{Peer: wire.Process{Node: 3, Inc: 1}, Works: true, Report: wire.Liveness{Present: true}},
-	}}
-	for now := cluster.Instant(1); now < cluster.Instant(5*time.Second); now = now.Add(interval) {
-		c.Check(now, m)
-	}
-	if votes := c.ReportFor(3).Votes; len(votes) > 0 {
-		t.Errorf("votes against %v, which would not withdraw", votes)
-	}
-}
-
 func TestDisksAreProbedOnlyWhileOneIsSlow(t *testing.T) {
 	tc := newTestCluster(3)
 	countProbes := func() (n int) {

@@ -170,7 +170,7 @@ func (c *Core) hasLateDisk(p *peer) bool {
 // otherDiskDelays returns the disk delays that the peers other than p report. p may be nil.
 func (c *Core) otherDiskDelays(p *peer) (delays []time.Duration) {
 	for _, q := range c.peers {
-		if q != p && q.Works && q.Report.Present {
+		if q != p && q.Works {
 			delays = append(delays, q.Report.DiskDelay)
 		}
 	}

@@ -52,7 +52,7 @@ func (c *Core) extraLeaseFor(now cluster.Instant, p *peer) time.Duration {
 	}
 
 	roundTrip := p.roundTripAt(now)
-	if !p.Works || !p.Report.Present || roundTrip <= c.intervals(fastRoundTripIntervals) {
+	if !p.Works || roundTrip <= c.intervals(fastRoundTripIntervals) {
 		return 0
 	}
 

@@ -108,7 +108,7 @@ func (c *Core) referenceFor(p *peer) cluster.NodeID {
 	first, _ := c.search(c.cfg.Self.Node)
 	for i := range c.peers {
 		q := c.peers[(first+i)%len(c.peers)]
-		if q != p && q.Works && q.Report.Present && !q.onProbation && !q.excluded {
+		if q != p && q.Works && !q.onProbation && !q.excluded {
 			return q.Peer.Node
 		}
 	}
@@ -118,7 +118,7 @@ func (c *Core) referenceFor(p *peer) cluster.NodeID {
 func (c *Core) isLinkProbeDue(now cluster.Instant, p *peer) bool {
 	// A probe adds to the load of both links, so it must be able to change a decision.
 	isOwnLinkInDoubt := c.IsExcluded() || c.MayBeSlow() || now < c.overloadedUntil
-	if !p.Works || !p.Report.Present || p.isNeeded || isOwnLinkInDoubt {
+	if !p.Works || p.isNeeded || isOwnLinkInDoubt {
 		return false
 	}
 

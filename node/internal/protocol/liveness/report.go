@@ -160,11 +160,10 @@ func (c *Core) describeSelf() (s SlowMember, isSlow bool) {
 	return s, s.Excluded || 2*total > heard || c.isLasting(&c.symptom)
 }
 
-// areAllSlow reports whether this node and all the peers that it hears are slow for the given cause. A peer of
-// release 0.8 or 0.9 sends no verdict, so nothing shows that.
+// areAllSlow reports whether this node and all the peers that it hears are slow for the given cause.
 func (c *Core) areAllSlow(cause Cause) bool {
 	has := func(s *symptom) bool { return s.cause == cause && c.isCurrent(s) }
-	differs := func(p *peer) bool { return p.heard && (!p.Report.Present || !has(&p.symptom)) }
+	differs := func(p *peer) bool { return p.heard && !has(&p.symptom) }
 	return has(&c.symptom) && !slices.ContainsFunc(c.peers, differs)
 }
 

@@ -38,7 +38,7 @@ const MaxIDs = 7
 type Origin struct {
 	// IDs has the ID of the cluster or namespace, followed by the IDs of those that were merged into it.
 	IDs []uint64
-	// Legacy means that the cluster has had nodes of an older release, which stores no ID.
+	// Legacy means that the cluster has had data without an ID. Package identity sets it when it loads such data.
 	Legacy bool
 
 	// OldestWriteMS is the earliest write time of any record or tombstone that the cluster or namespace has held, and

@@ -18,7 +18,7 @@ const maxEncodedBytes = 24 << 10
 //
 //	records:  record bytes... | 0
 //	record:   node u64 | Revision uvarint | LastView uvarint | Presence u8 | Addr string |
-//	          count uvarint | (name string, settings bytes)... | standing (release 0.9 has none)
+//	          count uvarint | (name string, settings bytes)... | standing
 //	standing: Directory u64 | count uvarint | FormerDirectories u64... | Provisional u8 | Outvoted u8 |
 //	          Forced uvarint | Overruled uvarint | Replacing u8 | NewVote u8 | AddedIn uvarint
 //	settings: EvictsLRU u8 | AutoRevives u8 | NeverEvicts u8 | RF u32 | DefaultTTL u32
@@ -80,7 +80,7 @@ func Decode(b []byte) (Records, error) {
 			r.Settings[name] = Settings{EvictsLRU: s.Bool(), AutoRevives: s.Bool(), NeverEvicts: s.Bool(), RF: s.U32(), DefaultTTL: s.U32()}
 		}
 
-		if in.Len() > 0 {
+		if in.Len() > 0 { // the records in a file of release 0.9 end here
 			r.Directory = in.U64()
 			for range in.Count(maxFormerDirectories, 8) {
 				r.FormerDirectories = append(r.FormerDirectories, in.U64())
@@ -106,7 +106,7 @@ func (qs *Requests) Encode() []byte {
 	return b
 }
 
-// DecodeRequests is the inverse of Requests.Encode. It returns nil if b is empty or corrupt.
+// DecodeRequests is the inverse of Requests.Encode. If b is corrupt, the result has no requests.
 func DecodeRequests(b []byte) *Requests {
 	in := wire.NewReader(b)
 	qs := &Requests{HasStored: in.Bool()}
@@ -115,7 +115,7 @@ func DecodeRequests(b []byte) *Requests {
 		qs.List = append(qs.List, q)
 	}
 	if in.Err() != nil {
-		return nil
+		return &Requests{}
 	}
 	return qs
 }

@@ -89,7 +89,7 @@ type Requests struct {
 type Report struct {
 	Records  Records
 	Settings map[string]Settings
-	Requests *Requests // nil if the member runs release 0.9 or an earlier one
+	Requests *Requests
 }
 
 // Votes counts the members that are in a view, and those that are not.
@@ -202,11 +202,7 @@ func (v Votes) CanDecide() bool {
 // Decide returns the records after a commit of v, and the members whose side of a network partition a majority has
 // overruled. It may modify the reports, which are by member index.
 func Decide(v *cluster.View, reports []Report) (next Records, overruled []cluster.NodeID) {
-	// All members must compute the same records, and older releases only merge them.
-	hasOlderRelease := slices.ContainsFunc(reports, func(r Report) bool { return r.Requests == nil })
-	if !hasOlderRelease {
-		overruled = undoOverruledRemovals(v, reports)
-	}
+	overruled = undoOverruledRemovals(v, reports)
 
 	var all []Records
 	var settings []map[string]Settings
@@ -216,9 +212,6 @@ func Decide(v *cluster.View, reports []Report) (next Records, overruled []cluste
 	}
 	merged := Merge(all...)
 	next = merged.InView(v, settings)
-	if hasOlderRelease {
-		return next, nil
-	}
 
 	for i, m := range v.Members {
 		r := next[m.Node]
@@ -319,7 +312,7 @@ func (rs Records) applyRequests(v *cluster.View, reports []Report) {
 				r.Revision = q.To
 			}
 
-			wasRemoved := rs[q.Node].IsRemoved() // release 0.9 removes a node without taking its vote
+			wasRemoved := rs[q.Node].IsRemoved() // a removal from a heartbeat or a file may have left the node its vote
 			r.Provisional = r.Provisional || r.IsRemoved() || wasRemoved
 			rs[q.Node] = r
 		}

@@ -173,7 +173,7 @@ func TestNodesThatAreAddedAgainGiveAMinorityNoMajority(t *testing.T) {
 			w.commit(staying, staying, []Request{{Node: 4, To: 2}, {Node: 5, To: 2}})
 		}
 	})
-	f("removed by release 0.9", func(w *world, staying, _ []cluster.NodeID) {
+	f("removed without losing their votes", func(w *world, staying, _ []cluster.NodeID) {
 		for _, id := range staying {
 			w.records[id] = w.records[id].WithRevision(4, "", 2).WithRevision(5, "", 2)
 		}

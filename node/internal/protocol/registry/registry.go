@@ -66,10 +66,10 @@ type Record struct {
 	Standing
 }
 
-// Standing is the part of an observation that releases up to 0.9 do not keep.
+// Standing is the part of an observation that determines a node's vote.
 type Standing struct {
 	// Directory identifies the node's data directory by the incarnation that first used it. It is zero if the node has no
-	// data directory, or one of an older release. FormerDirectories are those that it has replaced. They include Directory
+	// data directory, or if it is unknown. FormerDirectories are those that it has replaced. They include Directory
 	// itself between the admission of a successor and its first view.
 	Directory         uint64
 	FormerDirectories []uint64
@@ -124,16 +124,6 @@ func (r Record) IsIntended() bool { return !r.IsRemoved() && r.Addr != "" }
 
 // IsPresent reports whether the node was a member when this node last saw its cluster, and has not been removed since.
 func (r Record) IsPresent() bool { return r.Presence == Present && r.IsIntended() }
-
-// MayRunOlderRelease reports whether the node's settings are unknown, or come from release 0.8, which reports no default-ttl.
-func (r Record) MayRunOlderRelease() bool {
-	for _, s := range r.Settings {
-		if s.DefaultTTL != 0 {
-			return false
-		}
-	}
-	return true
-}
 
 // Records holds the record of each known node.
 type Records map[cluster.NodeID]Record

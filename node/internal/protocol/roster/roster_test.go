@@ -244,7 +244,7 @@ func TestTheFirstRosterNeedsAnOperatorAndAllVoters(t *testing.T) {
 	}
 	ms[1].VoterState = nil
 	if r := Decide(ms); r.MayServe || r.ClosedReason != "node2 does not support strong consistency for this namespace" {
-		t.Errorf("with a member of an older release: %+v", r)
+		t.Errorf("with a member that reports no vote: %+v", r)
 	}
 }
 

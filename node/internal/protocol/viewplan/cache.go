@@ -10,9 +10,6 @@ import (
 	"headroom/node/partition"
 )
 
-// HasOlderRelease reports whether a member runs release 0.8.
-func (ns *Namespace) HasOlderRelease() bool { return ns.Agreed == registry.Settings{} }
-
 // IsCache reports whether all intended members, present or absent, agree that any record may be lost.
 func (ns *Namespace) IsCache() bool { return ns.Eviction.LRU && ns.Agreed.EvictsLRU }
 

@@ -23,7 +23,7 @@ type Namespace struct {
 	Policy partition.Policy
 	Table  *partition.Table
 	Plan   *partition.Plan
-	// Agreed limits the settings that destroy records. It is zero while Cluster.IgnoresRecords.
+	// Agreed limits the settings that destroy records.
 	Agreed registry.Settings
 	// RestartWait is how much longer a cache waits for absent nodes before a View may restart its unavailable partitions.
 	RestartWait time.Duration
@@ -226,8 +226,6 @@ func (ns *Namespace) planStrong(cl *Cluster, members []*partition.MemberReport, 
 	ns.VoterReports = list
 
 	in := partition.StrongPlanInput{MayServe: decision.MayServe, Revive: ns.Policy.Revive, ServedUntilMS: served}
-	if !cl.IgnoresRecords() { // release 0.8 also plans without IsMajority
-		in.IsMajority = func(isSelected func(int) bool) bool { return decision.IsMajority(list, isSelected) }
-	}
+	in.IsMajority = func(isSelected func(int) bool) bool { return decision.IsMajority(list, isSelected) }
 	ns.Plan = partition.NewStrongPlan(v, ns.Table, reports, in)
 }

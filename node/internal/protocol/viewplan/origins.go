@@ -74,7 +74,7 @@ func mergeOrigins(v *cluster.View, reports []*partition.MemberReport) *viewOrigi
 		o.hasUnknownCluster[i] = len(members[i].IDs) == 0 && len(r.History) == 0
 	}
 
-	// Members with the data of release 0.4 or earlier may belong to one cluster without sharing an ID, so other
+	// Members whose data predates their IDs may belong to one cluster without sharing an ID, so other
 	// evidence counts for them.
 	listsAsAbsent := listsAsAbsentFunc(v, reports)
 	haveMet := func(i, j int) bool {
@@ -138,7 +138,7 @@ func mergeNamespace(k cluster.ViewKey, reports []*partition.MemberReport, name s
 		}
 	}
 
-	// A member that has run a release without IDs may be related to another without sharing an ID.
+	// A member whose data predates its IDs may be related to another without sharing an ID.
 	lostID := func(m *origin.Member) bool { return m.Legacy && len(m.IDs) == 0 }
 	haveMet := func(i, j int) bool {
 		a, b := &members[i], &members[j]

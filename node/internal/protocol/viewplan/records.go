@@ -13,7 +13,7 @@ import (
 func decideRecords(v *cluster.View, reports []*partition.MemberReport) (registry.Records, []cluster.NodeID) {
 	list := make([]registry.Report, len(reports))
 	for i, r := range reports {
-		records, _ := registry.Decode(r.Settings.Records) // release 0.8 reports none
+		records, _ := registry.Decode(r.Settings.Records)
 		list[i] = registry.Report{Records: records, Settings: map[string]registry.Settings{}}
 		list[i].Requests = registry.DecodeRequests(r.Settings.MemberRequests)
 
@@ -31,9 +31,6 @@ func findSuccessors(v *cluster.View, reports []*partition.MemberReport) []bool {
 	found := make([]bool, len(reports))
 	var records []registry.Records
 	for _, r := range reports {
-		if len(r.Settings.MemberRequests) == 0 { // all members must compute the same plan
-			return found
-		}
 		decoded, _ := registry.Decode(r.Settings.Records)
 		records = append(records, decoded)
 	}
@@ -61,22 +58,8 @@ func (cl *Cluster) markOverruledAsTooOld(reports []*partition.MemberReport, maxA
 	}
 }
 
-// CannotChangeMembers reports whether a member runs release 0.9 or an earlier one, in whose views no request is decided.
-func (cl *Cluster) CannotChangeMembers() bool {
-	return slices.ContainsFunc(cl.Members, func(m Member) bool { return len(m.MemberRequests) == 0 })
-}
-
-// IgnoresRecords reports whether a member runs release 0.8, which keeps no member records.
-func (cl *Cluster) IgnoresRecords() bool {
-	return slices.ContainsFunc(cl.Members, func(m Member) bool { return len(m.Records) == 0 })
-}
-
 // limitToAgreedSettings turns off the destructive settings of c that too few of the intended members have.
 func (cl *Cluster) limitToAgreedSettings(c *Namespace, name string, maxAbsence time.Duration) {
-	if cl.IgnoresRecords() { // all members must compute the same plan
-		return
-	}
-
 	shared := cl.sharedAbsences()
 	c.Agreed = cl.Records.Agreed(name, func(id cluster.NodeID) bool {
 		return time.Duration(shared.SecondsAbsent(id))*time.Second > maxAbsence

@@ -3,26 +3,15 @@ package viewplan
 import (
 	"fmt"
 	"slices"
-
-	"headroom/node/partition"
 )
 
 // WhyUnsupported explains why member i is listed in Unsupported, and what the operator can do.
 func (cl *Cluster) WhyUnsupported(i int) string {
-	const stopAndStart = "stop the whole cluster and start all nodes with this release"
-
 	m := cl.View.Members[i]
 	if err := cl.Members[i].reportErr; err != nil {
 		return fmt.Sprintf("%v at %s has sent a corrupt report (%v): restart that node", m.Node, m.Addr, err)
 	}
-
-	// Releases up to 0.9 may omit their settings, because these travel as one more namespace.
-	if len(cl.Members[i].NamespaceNames) == partition.MaxNamespaces {
-		return fmt.Sprintf("%v at %s runs an earlier release with %d namespaces, which prevents a rolling upgrade: %s",
-			m.Node, m.Addr, partition.MaxNamespaces, stopAndStart)
-	}
-	return fmt.Sprintf("%v at %s runs release 0.7 or earlier, and a rolling upgrade starts from 0.8 or 0.9: "+
-		"do a rolling upgrade to 0.9 first, or %s", m.Node, m.Addr, stopAndStart)
+	return fmt.Sprintf("%v at %s: %v", m.Node, m.Addr, cl.Members[i].Release.Check())
 }
 
 // YieldsToUnsupported reports whether the members in Unsupported count as the cluster, so that member self must not serve.
@@ -45,7 +34,7 @@ func (cl *Cluster) YieldsToUnsupported(self int) bool {
 	case slices.Contains(cl.Unsupported, self):
 		return true
 	case theirs.running > 0 && !cl.Members[self].HasCommittedView:
-		// The other supported members may run 0.8 or 0.9, which keep the unsupported ones in their cluster.
+		// The other supported members may run the previous release, which keeps the unsupported ones in their cluster.
 		return true
 	case theirs.running != ours.running:
 		return theirs.running > ours.running

@@ -34,7 +34,7 @@ type Cluster struct {
 	View *cluster.View
 	// Members describes the members of View, by member index.
 	Members []Member
-	// Unsupported lists the members, by index, that run release 0.7 or an earlier one, or whose reports are corrupt. If there
+	// Unsupported lists the members, by index, that fail wire.Release.Check, or whose reports are corrupt. If there
 	// are any, the View must not be installed, and the remaining fields are not set.
 	Unsupported []int
 	// Namespaces has the plan of each namespace that any member has, by name.
@@ -77,12 +77,12 @@ func Compute(c *wire.Commit, cfg Config) *Cluster {
 		if err != nil {
 			r = &partition.MemberReport{}
 		}
-		if !r.IsSupported() {
-			m.Unsupported = append(m.Unsupported, i)
-		}
 		reports[i] = r
 		m.Members = append(m.Members, memberOf(r))
 		m.Members[i].reportErr = err
+		if m.Members[i].Release.Check() != nil {
+			m.Unsupported = append(m.Unsupported, i)
+		}
 	}
 	if len(m.Unsupported) > 0 {
 		return m
@@ -113,7 +113,7 @@ func memberOf(r *partition.MemberReport) Member {
 	var c Member
 	if r.Settings != nil {
 		c.Settings = *r.Settings
-	} else { // releases up to 0.2 report no settings
+	} else { // the member is unsupported, but YieldsToUnsupported must know whether it is running
 		c.HasCommittedView = len(r.History) > 0
 	}
 

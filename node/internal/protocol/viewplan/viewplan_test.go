@@ -13,7 +13,7 @@ import (
 	"headroom/node/wire"
 )
 
-// reportOf returns the report of a member with the given settings. Nil stands for release 0.2.
+// reportOf returns the report of a member with the given settings. Nil stands for an unsupported release.
 // A name that ends in "!" is that of a strong namespace.
 func reportOf(s *partition.Settings, names ...string) *partition.MemberReport {
 	r := &partition.MemberReport{}
@@ -181,7 +181,7 @@ func TestAViewWithAnUnsupportedReleaseHasNoPlan(t *testing.T) {
 		}
 	}
 	f("the first node of an upgrade", true, joining, oldRunning, oldRunning)
-	f("an upgrade to 0.9 is unfinished", true, joining, running, running, oldRunning)
+	f("an upgrade to 0.10 is unfinished", true, joining, running, running, oldRunning)
 	f("the smaller side of a network partition", true, running, oldRunning, oldRunning)
 	f("equal sides", true, running, oldRunning)
 	f("a start of all nodes, half of them old", true, joining, oldJoining)

@@ -101,7 +101,7 @@ type Input struct {
 
 // Peer is the clock of another node at the moment of a Check.
 type Peer struct {
-	// Clock is the zero value if the peer runs a release that reports no clock.
+	// Clock is the zero value if the peer's heartbeats have no clock.
 	wire.Clock
 	// HasCommittedView means that the peer has committed a view.
 	HasCommittedView bool

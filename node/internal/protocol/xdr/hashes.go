@@ -1,7 +1,6 @@
 package xdr
 
 import (
-	"cmp"
 	"math"
 
 	"headroom/node/internal/planted"
@@ -28,13 +27,8 @@ func BucketHashes(index Index, self uint8, q *wire.BucketHashes) [wire.LinkBucke
 // that differs.
 func DifferingBuckets(index Index, self uint8, q *wire.BucketHashes) (buckets uint64) {
 	// This cluster may have far more records in the range than the sender. Omitting some is safe, because the sender
-	// then only offers more versions. An older sender would offer its whole partition.
-	limit := 4 * DefaultRecordsPerRange
-	if q.Range == (wire.Range{}) {
-		limit = math.MaxInt
-	}
-
-	for i, sum := range hashFirstEntries(index, self, q, limit) {
+	// then only offers more versions.
+	for i, sum := range hashFirstEntries(index, self, q, 4*DefaultRecordsPerRange) {
 		if sum != q.Sums[i] {
 			buckets |= 1 << i
 		}
@@ -44,7 +38,7 @@ func DifferingBuckets(index Index, self uint8, q *wire.BucketHashes) (buckets ui
 
 // hashFirstEntries is like BucketHashes, but stops after about limit index entries.
 func hashFirstEntries(index Index, self uint8, q *wire.BucketHashes, limit int) (sums [wire.LinkBuckets]uint64) {
-	r := cmp.Or(q.Range, wire.Range{End: wire.PositionEnd})
+	r := q.Range
 	for from, done := r.First, false; !done && from < r.End && limit > 0; {
 		from, done = index.ScanMeta(int(q.Partition), from, entriesPerLock, func(d *record.Digest, m *record.Meta) {
 			limit--

@@ -99,12 +99,6 @@ func (r *Remote) Accepts(id cluster.NodeID, namespace string) bool {
 	return p != nil && p.hasWelcome && p.welcome.Status == wire.StatusOK && slices.Contains(p.welcome.Namespaces, namespace)
 }
 
-// ComparesRanges reports whether a node accepts bucket hashes for a part of a partition.
-func (r *Remote) ComparesRanges(id cluster.NodeID) bool {
-	p := r.peers[id]
-	return p != nil && p.welcome.ComparesRanges
-}
-
 // AnyAccepts reports whether any connected node accepts changes of a namespace.
 func (r *Remote) AnyAccepts(namespace string) bool {
 	for id := range r.peers {
