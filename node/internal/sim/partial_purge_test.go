@@ -8,7 +8,6 @@ import (
 
 	"headroom/node/internal/protocol/wallclock"
 	"headroom/node/lineage"
-	"headroom/node/partition"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
