@@ -5,12 +5,10 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"headroom/hack/release"
 	"headroom/node/status"
 )
 
@@ -74,7 +72,7 @@ func (l *chartLab) hold(names ...string) {
 
 // A pod that does not wait for its removal gets two seconds here, which is too short to hand anything over.
 func TestTheMembersFollowTheSizeOfTheStatefulSet(t *testing.T) {
-	l := startChartLab(t, chartDir, "new", false, "--set=recoverySeconds=1,scaleGuard=true")
+	l := startChartLab(t, chartDir, "new", false, "--set=recoverySeconds=1")
 	l.scale(5)
 	l.awaitSize(5)
 
@@ -158,14 +156,8 @@ func TestAStoppedClusterStartsWithFewerPodsIfTheyHaveAllRecords(t *testing.T) {
 }
 
 func TestTheChartUpgradesFromThePreviousReleaseAndRollsBack(t *testing.T) {
-	old, err := release.Ninth.SourceDir()
-	if err != nil {
-		t.Skip(err)
-	}
-	oldChart := filepath.Join(old, "hack/deploy/chart")
-	l := startChartLab(t, oldChart, "0.9.0", false, "--set=scaleGuard=true")
+	l := startChartLab(t, previousChart(t), "old", false)
 
-	l.wantHelmFailure("finish the upgrade", "--set=image.tag=new,replicas=2")
 	l.helm(chartDir, "--set=image.tag=new")
 	l.awaitRollout(3)
 	l.checkNothingLost()

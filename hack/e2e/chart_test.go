@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/release"
 	"headroom/hack/testmark"
 )
 
@@ -81,50 +82,34 @@ func TestTheChartLeavesTimeForTheHookAndTheHandover(t *testing.T) {
 	}
 
 	// With --reuse-values, the values of an earlier release lack the newer keys.
-	out, _ := renderChart(t, "{recoverySeconds: null, devices: null, legacyPods: null}")
+	out, _ := renderChart(t, "{recoverySeconds: null, devices: null}")
 	wantTexts(t, out, "terminationGracePeriodSeconds: 2599320\n", "--wait=3600s\n")
 }
 
-func TestTheChartActsOnReadinessUnlessLegacyPodsExist(t *testing.T) {
+func TestTheChartRejectsOnlyImagesBefore010(t *testing.T) {
 	needsHelm(t)
-	for _, legacy := range []bool{false, true} {
-		out, _ := renderChart(t, fmt.Sprint("redis: {enabled: true, usersSecret: u}\nimage: {tag: 0.9.0}\nlegacyPods: ", legacy))
-		redisService := regexp.MustCompile(`(?s)name: db-headroom-redis\n.*?\n---`).FindString(out)
-		wantTexts(t, redisService, "port: 6379")
-
-		for what, isLegacy := range map[string]bool{
-			"the Redis Service lists unready pods": strings.Contains(redisService, "publishNotReadyAddresses"),
-			"unready pods cannot be evicted":       !strings.Contains(out, "unhealthyPodEvictionPolicy: AlwaysAllow"),
-			"no pod is replaced without the Job":   strings.Contains(out, "{partition: 3}"),
-			"there is a Job":                       strings.Contains(out, "- update-pods"),
-		} {
-			if isLegacy != legacy {
-				t.Errorf("legacyPods=%v: %s: %v", legacy, what, isLegacy)
-			}
-		}
-	}
-	for _, image := range []string{"{}", "{tag: 0.7.0}", "{tag: 0.10.0}"} {
-		out, code := renderChart(t, "legacyPods: true\nimage: "+image)
-		if code == 0 || !strings.Contains(out, "a rolling upgrade to 0.9 first") || !strings.Contains(out, "stop the whole cluster") {
-			t.Errorf("image %s: exit %d, want a failure that names both ways to upgrade:\n%.300s", image, code, out)
+	for tag, isTooOld := range map[string]bool{"0.1.0": true, "v0.9": true, "0.10.0": false, "0.20.0": false, "latest": false} {
+		out, code := renderChart(t, fmt.Sprintf("image: {tag: %q}", tag))
+		if (code != 0) != isTooOld || strings.Contains(out, "use chart 0.10") != isTooOld {
+			t.Errorf("tag %s: exit %d, want a rejection: %v\n%.300s", tag, code, isTooOld, out)
 		}
 	}
 }
 
-func TestTheChartOrdersImageTagsAsReleases(t *testing.T) {
+// With --reuse-values, Helm checks the defaults of the installed chart against the schema of the new one.
+func TestTheChartAcceptsTheDefaultsOfThePreviousRelease(t *testing.T) {
 	needsHelm(t)
-	for _, minor := range []int{1, 7, 8, 9, 10, 11, 20} {
-		out, _ := renderChart(t, fmt.Sprintf("redis: {enabled: true, usersSecret: u}\nimage: {tag: 0.%d.0}", minor))
-		if got := strings.Contains(out, "HEADROOM_STATEFULSET, value: default/db-headroom}"); got != (minor >= 10) {
-			t.Errorf("0.%d follows the size of the StatefulSet: %v", minor, got)
-		}
-		if got := strings.Contains(out, "terminationGracePeriodSeconds: 7320\n"); got != (minor < 10) {
-			t.Errorf("0.%d is killed after two hours: %v", minor, got)
-		}
-		if got := strings.Contains(out, "client-protocol-users: /users/users"); got != (minor >= 8) {
-			t.Errorf("0.%d reads the mounted Secret: %v", minor, got)
-		}
+	wantSuccessWith(t, "", "helm", "template", "db", chartDir, "--values", filepath.Join(previousChart(t), "values.yaml"))
+}
+
+// previousChart returns the directory of the chart from which an upgrade starts.
+func previousChart(t *testing.T) string {
+	t.Helper()
+	source, err := release.Newest().SourceDir()
+	if err != nil {
+		t.Skip(err)
 	}
+	return filepath.Join(source, "hack/deploy/chart")
 }
 
 func TestTheChartClaimsAVolumeForEachDevice(t *testing.T) {
@@ -151,6 +136,23 @@ func TestTheChartWarnsOfVolumesWithoutSpaceForTheIndex(t *testing.T) {
 			t.Errorf("%s: exit %d and the advice %q, want %q\n%.300s", values, code, got, want, out)
 		}
 	}
+}
+
+func TestTheChartRejectsAnUpgradeOfPodsBefore010(t *testing.T) {
+	testmark.Exhaustive(t)
+	needsHelm(t)
+	a := startAPIServer(t)
+	install := []string{"--namespace=lab", "upgrade", "--install", "headroom", chartDir}
+
+	a.kubectl("", "run", "headroom-1", "--image=headroom:0.9.0")
+	out, code := runCommand(t, time.Minute, "helm", install...)
+	if code == 0 {
+		t.Fatalf("the upgrade was accepted:\n%s", out)
+	}
+	wantTexts(t, out, "pod headroom-1", "to chart and image 0.10", "delete statefulset headroom")
+
+	a.kubectl("", "delete", "pod", "headroom-1")
+	wantSuccessWith(t, "", "helm", install...)
 }
 
 // The test runs the commands that the chart prints. It plays the parts of the controllers and of

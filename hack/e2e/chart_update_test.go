@@ -1,14 +1,10 @@
 package e2e
 
 import (
-	"encoding/pem"
 	"errors"
 	"flag"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,8 +25,7 @@ var controller137 = flag.String("statefulset-controller", "",
 // migrate slowly, so they are lost if a pod stops too early.
 type chartLab struct {
 	*apiServer
-	kubelet  *fakeKubelet
-	helmArgs []string
+	kubelet *fakeKubelet
 }
 
 const chartLabRecords = 600
@@ -45,10 +40,7 @@ func startChartLab(t *testing.T, chart, tag string, is137 bool, helmArgs ...stri
 	}
 	images := map[string]string{"headroom:new": program("node")}
 	if tag == "old" {
-		images["headroom:old"] = releasedProgram(t, release.Seventh, "node")
-	}
-	if tag != "new" {
-		images["headroom:0.9.0"] = releasedProgram(t, release.Ninth, "node")
+		images["headroom:old"] = releasedProgram(t, release.Newest(), "node")
 	}
 	l := &chartLab{apiServer: startAPIServer(t)}
 	l.kubelet = startFakeKubelet(t, l.apiServer, images)
@@ -71,46 +63,27 @@ func startChartLab(t *testing.T, chart, tag string, is137 bool, helmArgs ...stri
 
 func (l *chartLab) startControllers(is137 bool) {
 	config := "--kubeconfig=" + l.path("admin.conf")
-	controllers := "--controllers=disruption-controller,job-controller,garbage-collector-controller"
+	controllers := "--controllers=disruption-controller,garbage-collector-controller"
 	if is137 && *controller137 != "" {
 		l.start(*controller137, config)
 	} else {
 		controllers += ",statefulset-controller"
 	}
 	l.start("kube-controller-manager", config, controllers, "--leader-elect=false", "--secure-port=0")
-	if !is137 {
-		return
-	}
 
-	if *controller137 == "" {
+	if is137 && *controller137 == "" {
 		l.kubelet.wg.Go(func() {
 			for sleepInTest(l.t, 500*time.Millisecond) {
 				l.deleteUnreadyOldPods()
 			}
 		})
 	}
-
-	// Helm reads the version from the API server.
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "https", Host: l.addr})
-	proxy.Transport = l.transport()
-	mux := http.NewServeMux()
-	mux.Handle("/", proxy)
-	mux.HandleFunc("/version", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprint(w, `{"major": "1", "minor": "37", "gitVersion": "v1.37.3"}`)
-	})
-	server := httptest.NewTLSServer(mux)
-	l.t.Cleanup(server.Close)
-	l.write("proxy.crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
-	l.helmArgs = []string{"--kube-apiserver=" + server.URL, "--kube-ca-file=" + l.path("proxy.crt")}
 }
 
 // labStatefulSet holds the fields of the chart's StatefulSet that the tests read.
 type labStatefulSet struct {
 	Metadata struct{ Generation int }
-	Spec     struct {
-		UpdateStrategy struct{ RollingUpdate struct{ Partition int } }
-	}
-	Status struct {
+	Status   struct {
 		ObservedGeneration, ReadyReplicas, UpdatedReplicas int
 		UpdateRevision                                     string
 	}
@@ -129,10 +102,8 @@ func (l *chartLab) deleteUnreadyOldPods() {
 	s, err := l.statefulSet()
 	pods, _ := l.listPods()
 	for _, p := range pods {
-		var ordinal int
-		_, notANode := fmt.Sscanf(p.Metadata.Name, "headroom-%d", &ordinal)
 		isOld := p.Metadata.Labels["controller-revision-hash"] != s.Status.UpdateRevision
-		if err == nil && notANode == nil && isOld && !p.isReady() && ordinal >= s.Spec.UpdateStrategy.RollingUpdate.Partition {
+		if err == nil && isOld && !p.isReady() {
 			l.call(http.MethodDelete, labPods+"/"+p.Metadata.Name, fmt.Sprintf(`{"preconditions": {"uid": %q}}`, p.Metadata.UID), nil)
 		}
 	}
@@ -140,7 +111,7 @@ func (l *chartLab) deleteUnreadyOldPods() {
 
 func (l *chartLab) tryHelm(chart string, args ...string) (out string, code int) {
 	l.t.Helper()
-	args = slices.Concat([]string{"--namespace=lab", "upgrade", "--install", "--reuse-values", "headroom", chart}, args, l.helmArgs)
+	args = slices.Concat([]string{"--namespace=lab", "upgrade", "--install", "--reuse-values", "headroom", chart}, args)
 	return runCommand(l.t, 5*time.Minute, "helm", args...)
 }
 
@@ -207,43 +178,6 @@ func (l *chartLab) checkNothingLost() {
 
 func (l *chartLab) evict(pod string) error {
 	return l.call(http.MethodPost, labPods+"/"+pod+"/eviction", fmt.Sprintf(`{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": %q}}`, pod), nil)
-}
-
-func TestTheChartUpgradesFromRelease07OnePodAtATime(t *testing.T) {
-	for name, is137 := range map[string]bool{"Kubernetes 1.37": true, "an older Kubernetes": false} {
-		t.Run(name, func(t *testing.T) {
-			old, err := release.Seventh.SourceDir()
-			if err != nil {
-				t.Skip(err)
-			}
-			l := startChartLab(t, filepath.Join(old, "hack/deploy/chart"), "old", is137)
-			listsUnreadyPods := func() bool {
-				return l.kubectl("", "get", "service", "headroom-redis", "-o=jsonpath={.spec.publishNotReadyAddresses}") == "true"
-			}
-
-			if out, code := l.tryHelm(chartDir, "--set=image.tag=new"); code == 0 || !strings.Contains(out, "to 0.9 first") {
-				t.Fatalf("exit code %d, want the upgrade to be rejected:\n%s", code, out)
-			}
-
-			notes := l.helm(chartDir, "--set=image.tag=0.9.0")
-			if strings.Contains(notes, "job/headroom-update-2") != is137 || !listsUnreadyPods() {
-				t.Errorf("want a Job only on 1.37, and a Redis Service that keeps the old pods:\n%s", notes)
-			}
-			l.awaitRollout(3)
-			l.checkNothingLost()
-
-			l.helm(chartDir)
-			s, _ := l.statefulSet()
-			hasJob := strings.Contains(l.kubectl("", "get", "jobs,roles", "-o=name"), "update")
-			if s.Spec.UpdateStrategy.RollingUpdate.Partition != 0 || listsUnreadyPods() || hasJob {
-				t.Error("the repeated upgrade has left its precautions in place")
-			}
-
-			l.helm(chartDir, "--set=image.tag=new")
-			l.awaitRollout(3)
-			l.checkNothingLost()
-		})
-	}
 }
 
 func TestTheChartSurvivesUpdatesDrainsAndBrokenPods(t *testing.T) {

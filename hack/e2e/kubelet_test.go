@@ -34,7 +34,7 @@ type (
 		}
 	}
 	kubeContainer struct {
-		Name, Image                   string
+		Image                         string
 		Args                          []string
 		Env                           []struct{ Name, Value string }
 		ReadinessProbe, LivenessProbe kubeProbe
@@ -133,15 +133,9 @@ func (k *fakeKubelet) sync() {
 		}
 		if spec.Metadata.DeletionTimestamp != "" {
 			p.deleted()
-		}
-		if spec.Metadata.Labels["app.kubernetes.io/name"] == "" {
-			continue // the pod of a Job
-		}
-
-		hosts += fmt.Sprintf("%s %s.headroom.lab.svc headroom.lab.svc\n", p.ip, spec.Metadata.Name)
-		if spec.Metadata.DeletionTimestamp != "" {
 			down++
 		}
+		hosts += fmt.Sprintf("%s %s.headroom.lab.svc headroom.lab.svc\n", p.ip, spec.Metadata.Name)
 	}
 	k.mostDown = max(k.mostDown, down)
 
@@ -176,9 +170,6 @@ func (k *fakeKubelet) run(alive context.Context, p *fakePod) error {
 	}
 	if err := k.mount(p); err != nil {
 		return err
-	}
-	if p.Spec.Containers[0].Name != "node" {
-		return k.runJob(alive, p)
 	}
 
 	for _, c := range p.Spec.InitContainers {
@@ -225,7 +216,7 @@ func (k *fakeKubelet) mount(p *fakePod) error {
 // mountToken writes the files with which the pod uses the permissions of its service account.
 func (k *fakeKubelet) mountToken(p *fakePod) error {
 	dir := filepath.Join(p.dir, "run/secrets/kubernetes.io/serviceaccount")
-	if err := os.MkdirAll(dir, 0o700); err != nil || p.Spec.ServiceAccountName == "" {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 
@@ -256,23 +247,6 @@ func (k *fakeKubelet) command(p *fakePod, args []string) *exec.Cmd {
 		cmd.Env = append(cmd.Env, v.Name+"="+v.Value)
 	}
 	return cmd
-}
-
-// runJob runs a Job of the chart.
-func (k *fakeKubelet) runJob(alive context.Context, p *fakePod) error {
-	cmd := k.command(p, p.Spec.Containers[0].Args)
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	defer context.AfterFunc(alive, func() { cmd.Process.Kill() })()
-
-	phase := "Succeeded"
-	if cmd.Wait() != nil {
-		phase = "Failed"
-	}
-	log, _ := os.ReadFile(p.dir + "/log")
-	k.t.Logf("%s: %s\n%s", p.Metadata.Name, phase, log)
-	return k.api.call(http.MethodPatch, labPods+"/"+p.Metadata.Name+"/status", fmt.Sprintf(`{"status": {"phase": %q}}`, phase), nil)
 }
 
 // runNode runs the node's container until it exits, fails its liveness probe, or alive ends.

@@ -24,7 +24,6 @@ import (
 	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/prometheus/prometheus/promql/parser"
 	appsv1 "k8s.io/api/apps/v1"
-	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
@@ -40,27 +39,6 @@ func read(t *testing.T, name string) []byte {
 		t.Fatal(err)
 	}
 	return b
-}
-
-func TestKubernetesKnowsEveryFieldOfTheJob(t *testing.T) {
-	if _, err := exec.LookPath("helm"); err != nil {
-		t.Skip(err)
-	}
-	text, err := exec.Command("helm", "template", "db", "../deploy/chart", "--set=legacyPods=true,image.tag=0.9.0,scaleGuard=true",
-		"--show-only=templates/update-job.yaml").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	objects := []any{&corev1.ServiceAccount{}, &rbacv1.Role{}, &rbacv1.RoleBinding{}, &batchv1.Job{}}
-	parts := bytes.Split(text, []byte("\n---\n"))
-	if len(parts) != len(objects) {
-		t.Fatalf("%d documents, want %d", len(parts), len(objects))
-	}
-	for i, part := range parts {
-		if err := yaml.UnmarshalStrict(part, objects[i]); err != nil {
-			t.Errorf("%T: %v", objects[i], err)
-		}
-	}
 }
 
 func TestKubernetesKnowsEveryFieldOfTheChart(t *testing.T) {

@@ -1,7 +1,5 @@
 # The number of nodes. Pod NAME-0 is node1, NAME-1 is node2, and so on.
 replicas: 3
-# Deprecated, and without effect: the nodes of surplus pods move their data first, however the StatefulSet is scaled.
-scaleGuard: false
 
 image:
   repository: headroom
@@ -81,9 +79,6 @@ startupSeconds: 600
 podDisruptionBudget:
   enabled: true
   maxUnavailable: 1
-
-# Set this only with `helm template`, while pods of chart 0.7 or earlier exist. `helm upgrade` detects them.
-legacyPods: false
 
 # A Secret with the files of `headroom-node certs init`: ca.crt, ca.key and secret. Empty means
 # that the chart creates one, which needs `helm install`: `helm template` creates another each time.

@@ -45,7 +45,7 @@ func (n *Node) addRoutes() {
 }
 
 // withPodProbe returns a handler that responds to the query probe=pod with the result of whyNot, and passes other
-// requests to next. Releases before 0.8 ignore that query, so the chart's probes also work with their images.
+// requests to next.
 func withPodProbe(next http.HandlerFunc, whyNot func() string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("probe") != "pod" {

@@ -30,10 +30,12 @@ import (
 // When the StatefulSet grows again, node1 runs add, which also cancels a drain.
 
 const (
-	// envStatefulSet names the pod's StatefulSet, as NAMESPACE/NAME. Unlike a flag, it is harmless to an older image.
+	// envStatefulSet names the pod's StatefulSet, as NAMESPACE/NAME.
 	envStatefulSet = "HEADROOM_STATEFULSET"
 	// sizePollInterval is the interval at which the size of the StatefulSet is read.
 	sizePollInterval = 2 * time.Second
+	// podTimeout is how long the node of this pod may take to respond.
+	podTimeout = 10 * time.Second
 	// hookPatience is how long the hook retries a request before it stops the pod in the usual way.
 	hookPatience = time.Minute
 	// indexSaveTimeout is how long a stopping pod may take to save the largest index.
@@ -61,7 +63,7 @@ func followStatefulSet(ctx context.Context, n *daemon.Node, cfg daemon.Config) {
 		if err == nil && !size.IsSurplus(n.ID()) {
 			a := &adminFlags{Flags: &adminclient.Flags{Addr: localAddr(cfg.Listen), Credentials: cfg.Credentials, Timeout: podTimeout}}
 			out := slog.NewLogLogger(cfg.Log.Handler(), slog.LevelInfo).Writer()
-			err = a.applyChanges(ctx, out, size.Changes(n.Status()), sizePollInterval)
+			err = a.applyChanges(ctx, out, size.Changes(n.Status()))
 		}
 
 		if err != nil && ctx.Err() == nil && err.Error() != logged {
@@ -71,8 +73,8 @@ func followStatefulSet(ctx context.Context, n *daemon.Node, cfg daemon.Config) {
 	}
 }
 
-// applyChanges runs add and remove. wait limits the wait for the drain.
-func (a *adminFlags) applyChanges(ctx context.Context, out io.Writer, c pod.Changes, wait time.Duration) error {
+// applyChanges runs add and remove. It waits for the drain only until the size is due to be read again.
+func (a *adminFlags) applyChanges(ctx context.Context, out io.Writer, c pod.Changes) error {
 	if len(c.Add) > 0 {
 		if err := a.addNodes(ctx, &command.Invocation{Args: c.Add, Out: out, Err: out}, false); err != nil {
 			return err
@@ -81,7 +83,7 @@ func (a *adminFlags) applyChanges(ctx context.Context, out io.Writer, c pod.Chan
 	if len(c.Remove) == 0 {
 		return nil
 	}
-	return a.removeNodes(ctx, &command.Invocation{Args: c.Remove, Out: out, Err: out}, wait, c.Force)
+	return a.removeNodes(ctx, &command.Invocation{Args: c.Remove, Out: out, Err: out}, sizePollInterval, c.Force)
 }
 
 // awaitRemoval blocks while the node may drain and its pod is surplus. It returns the node's ID if the pod has been

@@ -6,7 +6,7 @@ import "headroom/workloads/command"
 var commandGroups = []command.Group{
 	{Title: "run a cluster", Names: "init run check status top diagnose"},
 	{Title: "read and write records", Names: "get put delete scan truncate"},
-	{Title: "maintain nodes", Names: "safe-to-stop quiesce unquiesce remove add set reload update-pods scale-pods"},
+	{Title: "maintain nodes", Names: "safe-to-stop quiesce unquiesce remove add set reload"},
 	{Title: "back up and recover", Names: "backup restore revive resolve"},
 	{Title: "strong consistency and XDR", Names: "roster links"},
 	{Title: "manage credentials", Names: "certs init-pod"},

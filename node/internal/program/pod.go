@@ -6,7 +6,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -29,7 +28,6 @@ func initPodCommand(f *pflag.FlagSet) command.RunFunc {
 	f.StringSliceVar(&cfg.Zones, "zones", nil, "`NAME,…` of the zones, which become racks 1, 2, …")
 	f.StringVar(&cfg.Machine, "machine", "", "`NAME` of the Kubernetes node whose zone label is read")
 	f.StringSliceVar(&cfg.Hosts, "hosts", nil, "`HOST,…`: further names to put in the certificate")
-	f.StringVar(&cfg.UsersPath, "users", "", "`FILE` of logins to copy for client-protocol-users")
 
 	return func(ctx context.Context, c *command.Invocation) error {
 		cfg.CADir = *ca
@@ -48,25 +46,6 @@ func initPodCommand(f *pflag.FlagSet) command.RunFunc {
 		}
 		_, err = fmt.Fprintf(c.Out, "credentials of %v in %s, configuration in %s\n", id, cfg.Credentials, cfg.OutputPath)
 		return err
-	}
-}
-
-// statefulSetFlags adds the flags of the commands that run in a Job of the chart.
-func statefulSetFlags(f *pflag.FlagSet) (api *pod.API, set *string) {
-	api = &pod.API{Addr: apiServerAddr()}
-	set = f.String("statefulset", "", "`NAMESPACE/NAME` of the StatefulSet")
-	f.StringVar(&api.ServiceAccount, "service-account", pod.ServiceAccountDir, "`DIR` with the token and ca.crt for the API server")
-	return api, set
-}
-
-func updatePodsCommand(f *pflag.FlagSet) command.RunFunc {
-	api, set := statefulSetFlags(f)
-	return func(ctx context.Context, c *command.Invocation) error {
-		namespace, name, _ := strings.Cut(*set, "/")
-		if namespace == "" || name == "" {
-			return command.Usagef("update-pods needs --statefulset NAMESPACE/NAME")
-		}
-		return api.Update(ctx, namespace, name, c.Out)
 	}
 }
 

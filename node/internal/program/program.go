@@ -204,22 +204,6 @@ func deploymentCommands() []command.Subcommand {
 			Example:       "headroom-node init-pod --pod headroom-0 --ca /ca --config /config/node.yaml",
 			Setup:         initPodCommand,
 		},
-		{
-			Name:          "update-pods",
-			RequiredFlags: "--statefulset NAMESPACE/NAME",
-			About:         "let Kubernetes replace one pod at a time, whenever all are ready",
-			LongHelp:      "The Helm chart runs this command in a Job, during an upgrade from chart 0.7 or earlier.",
-			Example:       "headroom-node update-pods --statefulset default/headroom",
-			Setup:         updatePodsCommand,
-		},
-		{
-			Name:          "scale-pods",
-			RequiredFlags: "--statefulset NAMESPACE/NAME --replicas N",
-			About:         "remove the nodes of surplus pods, and add those of the other pods",
-			LongHelp:      "Chart 0.9 runs this command in a Job, before it changes the StatefulSet. Later charts do not need it.",
-			Example:       "headroom-node scale-pods --statefulset default/headroom --replicas 3",
-			Setup:         scalePodsCommand,
-		},
 	}
 }
 

@@ -72,9 +72,7 @@ env:
   - name: MACHINE
     valueFrom:
       fieldRef: {fieldPath: spec.nodeName}
-  {{- if include "headroom.followsSize" . }}
   - {name: HEADROOM_STATEFULSET, value: {{ .Release.Namespace }}/{{ include "headroom.name" . }}}
-  {{- end }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
@@ -106,8 +104,7 @@ because `helm upgrade --reuse-values` keeps the defaults of the installed chart,
 {{- if not $.Values.redis.usersSecret }}{{ fail "redis.usersSecret: name a Secret whose key `users` has NAME:PASSWORD lines" }}{{ end }}
 redis-protocol: 0.0.0.0:{{ . }}
 client-protocol-tls: {{ ne (toString $.Values.redis.tls) "false" }}
-{{- /* A node of 0.7 rejects a mounted Secret, and needs the init container's copy. */}}
-client-protocol-users: {{ if include "headroom.hasLegacyImage" $ }}/pod/headroom-data/users{{ else }}/users/users{{ end }}
+client-protocol-users: /users/users
 {{- end }}
 {{- end }}
 
@@ -146,15 +143,30 @@ namespace that is in memory or has strong consistency.
 {{- end }}
 {{- end }}
 
-{{/* Fails if a scale-down could not finish, or the surplus pods would not wait for it. `helm template` cannot check that. */}}
+{{/*
+Fails if the image or a pod is older than 0.10. Pods have the variable HEADROOM_STATEFULSET if both
+their chart and their image are 0.10 or later. `helm template` cannot check the pods.
+*/}}
+{{- define "headroom.checkRelease" -}}
+{{- $name := include "headroom.name" . }}
+{{- $tag := include "headroom.string" .Values.image.tag }}
+{{- if regexMatch "^v?0\\.[1-9]($|[^0-9])" $tag }}
+{{- fail (printf "image.tag: this chart needs an image of 0.10 or later: change the tag, or use chart 0.10 for %s" $tag) }}
+{{- end }}
+{{- range until (int .Values.replicas) }}
+{{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name .) }}
+{{- if and $pod (not (contains "HEADROOM_STATEFULSET" (toJson $pod.spec))) }}
+{{- fail (printf "pod %s has a chart or an image older than 0.10: first upgrade all pods to chart and image 0.10, or stop the whole cluster with `kubectl -n %s delete statefulset %s --cascade=foreground`, which loses the records in memory" $pod.metadata.name $.Release.Namespace $name) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Fails if a scale-down could not finish. `helm template` cannot check that. */}}
 {{- define "headroom.checkScaleDown" -}}
 {{- $name := include "headroom.name" . }}
 {{- $replicas := int .Values.replicas }}
 {{- $pod := lookup "v1" "Pod" .Release.Namespace (printf "%s-%d" $name $replicas) }}
 {{- if and $replicas $pod }}
-{{- if not (and (contains "HEADROOM_STATEFULSET" (toJson $pod.spec)) (include "headroom.followsSize" .)) }}
-{{- fail "replicas: a scale-down needs chart and image 0.10 or later in all pods: finish the upgrade with the present number first" }}
-{{- end }}
 {{- range (include "headroom.config" . | fromYaml).namespaces }}
 {{- if lt $replicas (index . "replication-factor" | default 2 | int) }}
 {{- fail (printf "replicas: too few nodes would stay for namespace %s: lower its replication-factor in an upgrade of its own first" .name) }}

@@ -6,10 +6,8 @@ metadata:
   {{- include "headroom.metadata" . | nindent 2 }}
 spec:
   maxUnavailable: {{ include "headroom.string" .Values.podDisruptionBudget.maxUnavailable }}
-  {{- if not (include "headroom.hasLegacyPods" .) }}
   # A broken pod must not block a drain. One that is still catching up waits in its hook.
   unhealthyPodEvictionPolicy: AlwaysAllow
-  {{- end }}
   selector:
     matchLabels:
       {{- include "headroom.selector" . | nindent 6 }}

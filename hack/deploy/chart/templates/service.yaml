@@ -22,9 +22,6 @@ metadata:
   name: {{ include "headroom.name" $ }}-redis
   {{- include "headroom.metadata" $ | nindent 2 }}
 spec:
-  {{- if include "headroom.hasLegacyPods" $ }}
-  publishNotReadyAddresses: true
-  {{- end }}
   selector:
     {{- include "headroom.selector" $ | nindent 4 }}
   ports:

@@ -2,6 +2,7 @@
 {{- $service := printf "%s.%s.svc" $name .Release.Namespace }}
 {{- $redisPort := include "headroom.redisPort" . }}
 {{- $recoverySeconds := .Values.recoverySeconds | default 3600 | int64 }}
+{{- include "headroom.checkRelease" . }}
 {{- include "headroom.checkVolumes" . }}
 {{- include "headroom.checkScaleDown" . }}
 {{- if gt (len (printf "%s-999.%s:4300" $name $service)) 120 }}{{ fail "a node's address would exceed 120 characters: shorten the release name" }}{{ end -}}
@@ -15,11 +16,6 @@ spec:
   replicas: {{ int64 .Values.replicas }}
   # After a restart of all pods, a node may need the others to become ready.
   podManagementPolicy: Parallel
-  {{- with include "headroom.partition" . }}
-  updateStrategy:
-    type: RollingUpdate
-    rollingUpdate: {partition: {{ . }}}
-  {{- end }}
   selector:
     matchLabels:
       {{- include "headroom.selector" . | nindent 6 }}
@@ -36,11 +32,8 @@ spec:
     spec:
       # The hook, the handover, and the saving of the index. The hook of a surplus pod also waits until its
       # node is removed, for which it gets 30 days. The pod ends as soon as the node exits.
-      terminationGracePeriodSeconds: {{ add (empty (include "headroom.followsSize" .) | ternary 0 2592000) $recoverySeconds .Values.handoverSeconds 3600 }}
-      # Kubernetes fills each of these fields from the other. Helm must own both, or a rollback to a
-      # chart without the account would keep its name, and no pod could be created.
+      terminationGracePeriodSeconds: {{ add 2592000 $recoverySeconds .Values.handoverSeconds 3600 }}
       serviceAccountName: {{ $name }}
-      serviceAccount: {{ $name }}
       {{- include "headroom.podSettings" . | nindent 6 }}
       {{- $pods := dict "matchLabels" (include "headroom.selector" . | fromYaml) }}
       {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $pods }}
@@ -74,9 +67,6 @@ spec:
             {{- if $redisPort }}
             {{- $redis := printf "%s-redis.%s" $name .Release.Namespace }}
             - --hosts=$(POD).{{ $service }},{{ $name }}-redis,{{ $redis }},{{ $redis }}.svc,{{ $redis }}.svc.cluster.local
-            {{- if include "headroom.hasLegacyImage" . }}
-            - --users=/users/users
-            {{- end }}
             {{- end }}
             {{- with .Values.zones }}
             - --zones={{ join "," . }}
@@ -86,9 +76,6 @@ spec:
             - {name: pod, mountPath: /pod}
             - {name: ca, mountPath: /ca, readOnly: true}
             - {name: config, mountPath: /config, readOnly: true}
-            {{- if $redisPort }}
-            - {name: users, mountPath: /users, readOnly: true}
-            {{- end }}
       containers:
         - name: node
           {{- include "headroom.container" . | nindent 10 }}
@@ -137,7 +124,7 @@ spec:
             failureThreshold: 3
           # Replicas may be missing although all pods are ready, and some deletions ignore readiness.
           # Pods that are all deleted together find each other quiesced, and do not wait.
-          # With HEADROOM_STATEFULSET, a surplus pod first waits until its node is removed.
+          # A surplus pod first waits until its node is removed.
           lifecycle:
             preStop:
               exec:

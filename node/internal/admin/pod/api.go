@@ -17,7 +17,7 @@ import (
 
 const (
 	apiTimeout = 30 * time.Second
-	// maxObjectBytes limits a response of the API server. It holds a list of a thousand pods.
+	// maxObjectBytes limits a response of the API server.
 	maxObjectBytes = 32 << 20
 )
 
@@ -33,12 +33,11 @@ type API struct {
 // request describes a call of the API.
 type request struct {
 	path       string
-	patch      string // a JSON merge patch to apply; empty to get the object
 	permission string // the permission that the call needs, for an error message
 }
 
-// call sends a request, and decodes the object in the response into v.
-func (a API) call(ctx context.Context, r request, v any) error {
+// get requests an object, and decodes it into v.
+func (a API) get(ctx context.Context, r request, v any) error {
 	// The kubelet replaces the token before it expires.
 	token, err := os.ReadFile(filepath.Join(a.ServiceAccount, "token"))
 	if err != nil {
@@ -51,15 +50,11 @@ func (a API) call(ctx context.Context, r request, v any) error {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca) // if ca.crt holds no certificate, the TLS handshake reports the error
 
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+a.Addr+r.path, strings.NewReader(r.patch))
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+a.Addr+r.path, nil)
 	if err != nil {
 		return err
 	}
 	req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
-	if r.patch != "" {
-		req.Method = http.MethodPatch
-		req.Header.Set("Content-Type", "application/merge-patch+json")
-	}
 
 	client := http.Client{
 		Timeout:   apiTimeout,

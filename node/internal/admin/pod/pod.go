@@ -1,6 +1,6 @@
 // Package pod prepares a node's Kubernetes pod, in the init container of the Helm chart. It
-// issues the node's certificate and derives its rack from the zone of its machine. It also steps through
-// the update from an earlier chart, and compares the members with the size of the StatefulSet.
+// issues the node's certificate and derives its rack from the zone of its machine. It also compares
+// the members with the size of the StatefulSet.
 //
 // Invariant: the output does not hold the key of the certificate authority, which the node's container never mounts.
 //
@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"net/url"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -38,8 +37,6 @@ type Config struct {
 	ConfigPath, OutputPath string
 	// Hosts are the names in the certificate besides Name, which Redis clients verify.
 	Hosts []string
-	// UsersPath, if not empty, is a file of logins. Prepare copies it to the file "users" beside OutputPath.
-	UsersPath string
 	// Zones are the zones of the cluster. Zone i is rack i+1. Without zones there is no rack.
 	Zones          []string
 	Machine        string // the Kubernetes node that runs the pod
@@ -82,27 +79,7 @@ func Prepare(ctx context.Context, c Config) (id cluster.NodeID, rack int, err er
 	if _, err := credentials.Apply(); err != nil {
 		return 0, 0, err
 	}
-	if err := c.copyUsers(); err != nil {
-		return 0, 0, fmt.Errorf("copy the logins: %w", err)
-	}
 	return id, rack, os.WriteFile(c.OutputPath, text, 0o600)
-}
-
-// copyUsers makes a copy that only its owner can read, for a pod whose node does not mount the Secret.
-func (c *Config) copyUsers() error {
-	if c.UsersPath == "" {
-		return nil
-	}
-	users, err := os.ReadFile(c.UsersPath)
-	if err != nil {
-		return err
-	}
-
-	path := filepath.Join(filepath.Dir(c.OutputPath), "users")
-	if err := os.WriteFile(path, users, 0o600); err != nil {
-		return err
-	}
-	return os.Chmod(path, 0o600) // WriteFile keeps the mode of an earlier copy
 }
 
 // fetchZone requests the machine's labels, which the downward API does not provide.
@@ -111,6 +88,6 @@ func (c *Config) fetchZone(ctx context.Context) (string, error) {
 		Metadata struct{ Labels map[string]string }
 	}
 	api := API{Addr: c.APIServerAddr, ServiceAccount: c.ServiceAccount}
-	err := api.call(ctx, request{path: "/api/v1/nodes/" + url.PathEscape(c.Machine), permission: "get nodes"}, &machine)
+	err := api.get(ctx, request{path: "/api/v1/nodes/" + url.PathEscape(c.Machine), permission: "get nodes"}, &machine)
 	return machine.Metadata.Labels[ZoneLabel], err
 }

@@ -3,6 +3,7 @@ package pod
 import (
 	"context"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -21,10 +22,19 @@ type Size struct {
 // ReadSize returns the size of a StatefulSet. The error matches os.ErrNotExist or ErrDenied if the StatefulSet or the
 // pod's permission has been deleted.
 func (a API) ReadSize(ctx context.Context, namespace, name string) (Size, error) {
-	var s statefulSet
-	r := statefulSetRequest(namespace, name)
-	r.permission = "get the StatefulSet " + name
-	err := a.call(ctx, r, &s)
+	var s struct {
+		Metadata struct{ Generation int64 }
+		Spec     struct {
+			Replicas int
+			Ordinals struct{ Start int }
+		}
+		Status struct {
+			ObservedGeneration int64
+			Replicas           int
+		}
+	}
+	path := "/apis/apps/v1/namespaces/" + url.PathEscape(namespace) + "/statefulsets/" + url.PathEscape(name)
+	err := a.get(ctx, request{path: path, permission: "get the StatefulSet " + name}, &s)
 
 	isReached := s.Status.ObservedGeneration == s.Metadata.Generation && s.Status.Replicas == s.Spec.Replicas
 	return Size{Name: name, FirstOrdinal: s.Spec.Ordinals.Start, Replicas: s.Spec.Replicas, IsReached: isReached}, err
