@@ -38,9 +38,6 @@ func TestHelpFitsOneScreen(t *testing.T) {
 	const maxLines, maxColumns = 30, 100
 	short := func(program string, command ...string) string {
 		args := slices.Concat(command, []string{"--help"})
-		if program == "node" && args[0] == "run" { // a pipe gets all its flags; see command.Subcommand.HelpIsParsed
-			args = []string{"help", "run"}
-		}
 		help := helpText(t, program, args...)
 		lines := strings.Split(strings.TrimSuffix(help, "\n"), "\n")
 		if len(lines) > maxLines || slices.ContainsFunc(lines, func(l string) bool { return utf8.RuneCountInString(l) > maxColumns }) {

@@ -84,7 +84,7 @@ func (k *KubernetesFlags) Inventory() (*Inventory, error) {
 	c := &Kubernetes{Namespace: k.Namespace, Image: cmp.Or(k.Image, DefaultImage), Nodes: 3, Generators: 1, PendingTimeout: time.Minute}
 	for _, s := range k.Settings {
 		key, value, _ := strings.Cut(s, "=")
-		set := c.setters()[strings.Replace(key, "racks", "zones", 1)] // racks is an alias
+		set := c.setters()[key]
 		if near := strict.NearestName(key, PodKeys()); set == nil && near != "" {
 			return nil, fmt.Errorf("--pods: unknown key %q: did you mean %q?", key, near)
 		}

@@ -110,9 +110,8 @@ func ParseFault(s string) (Fault, error) {
 func (f Fault) Site() (int, bool) { return f.numberAfter("site") }
 
 // numberAfter returns the number of the site or zone that f names with the given prefix, and whether it names one.
-// The prefix "rack" is an alias of "zone".
 func (f Fault) numberAfter(prefix string) (int, bool) {
-	text, ok := strings.CutPrefix(strings.Replace(f.Node, "rack", "zone", 1), prefix)
+	text, ok := strings.CutPrefix(f.Node, prefix)
 	n, err := strconv.Atoi(text)
 	return n, ok && err == nil && n > 0
 }

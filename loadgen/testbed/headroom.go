@@ -43,37 +43,27 @@ var managedFlags = []string{"node-id", "cluster-name", "listen", "seed", "http",
 
 var flagNamePattern = regexp.MustCompile(`(?m)^\s+(?:-\w, )?--([a-z0-9-]+)`)
 
-// helpArgs make a node list its flags. Earlier releases have only one form of help, and ignore the words after --help.
-var helpArgs = []string{"run", "--help", "--all"}
-
 // SettingKeys reads the flags from the binary's help, because the binary may be of another release.
 func (headroom) SettingKeys(binary string) (keys []string, err error) {
-	out, err := exec.Command(binary, helpArgs...).CombinedOutput()
-	return parseSettingKeys(binary, out, err)
-}
-
-// parseSettingKeys returns the settings in a binary's help. It reports runErr only if there are none, because the exit
-// code may be 0 or 2.
-func parseSettingKeys(binary string, help []byte, runErr error) (keys []string, err error) {
+	help, err := exec.Command(binary, "run", "--help", "--all").CombinedOutput()
 	for _, m := range flagNamePattern.FindAllStringSubmatch(string(help), -1) {
 		if !slices.Contains(managedFlags, m[1]) {
 			keys = append(keys, m[1])
 		}
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("%s run --help lists no flags: %v", binary, runErr)
+		return nil, fmt.Errorf("%s run --help lists no flags: %v", binary, err)
 	}
 	return keys, nil
 }
 
-// CheckSettings runs the binary's check command. A binary without one accepts all settings.
+// CheckSettings runs the binary's check command.
 func (headroom) CheckSettings(binary string, settings map[string]string) error {
 	out, err := exec.Command(binary, append([]string{"check"}, flagArgs(settings)...)...).CombinedOutput()
-	text := strings.TrimPrefix(strings.TrimSpace(string(out)), "headroom-node: ")
-	if err == nil || strings.HasPrefix(text, "unknown command") {
-		return nil
+	if err != nil {
+		return fmt.Errorf("the nodes refuse this: %s", strings.TrimPrefix(strings.TrimSpace(string(out)), "headroom-node: "))
 	}
-	return fmt.Errorf("the nodes refuse this: %s", text)
+	return nil
 }
 
 // flagArgs returns settings as the arguments of a command.
@@ -98,9 +88,7 @@ func (headroom) DescribeDurability(cfg *Config, device string) string {
 }
 
 func (headroom) createNodes(ctx context.Context, c *Cluster) (err error) {
-	if c.cfg.Flags, err = c.cfg.flagsWithoutReadCache(ctx); err != nil {
-		return err
-	}
+	c.cfg.Flags = c.cfg.flagsWithoutReadCache()
 	if c.cfg.Fleet != nil {
 		return c.createHostNodes(ctx)
 	}
@@ -155,35 +143,17 @@ func (headroom) createNodes(ctx context.Context, c *Cluster) (err error) {
 }
 
 // flagsWithoutReadCache returns Flags, with the flag that turns the read cache off where KeepReadCache calls for it.
-func (cfg *Config) flagsWithoutReadCache(ctx context.Context) (map[string]string, error) {
+func (cfg *Config) flagsWithoutReadCache() map[string]string {
 	const key = "read-cache-size"
 	hasDevices := cfg.DevicePathPrefix != nil || cfg.Flags["device"] != ""
 	if !hasDevices || cfg.KeepReadCache || cfg.Flags[key] != "" {
-		return cfg.Flags, nil
-	}
-
-	// A release without a read cache rejects the flag.
-	keys, err := cfg.nodeSettingKeys(ctx)
-	if err != nil || !slices.Contains(keys, key) {
-		return cfg.Flags, err
+		return cfg.Flags
 	}
 
 	flags := map[string]string{}
 	maps.Copy(flags, cfg.Flags)
 	flags[key] = "0"
-	return flags, nil
-}
-
-// nodeSettingKeys returns the settings of the program that the nodes run. A fleet's may be of another release than Binary.
-func (cfg *Config) nodeSettingKeys(ctx context.Context) ([]string, error) {
-	if cfg.Fleet == nil {
-		return headroom{}.SettingKeys(cfg.Binary)
-	}
-
-	const maxHelpBytes = 1 << 20
-	a := cfg.Fleet.Nodes[0]
-	help, err := runNodeProgram(ctx, a, "help", helpArgs, maxHelpBytes)
-	return parseSettingKeys(a.Name+": "+host.NodeProgram, help, err)
+	return flags
 }
 
 // runNodeProgram runs a command of the node's program on a host, and returns up to maxBytes from the end of its output.

@@ -86,8 +86,8 @@ func (n *node) formatLogTail() string {
 	return fmt.Sprintf("\n--- %s\n%s", name, text)
 }
 
-// ParseHostFault is like ParseFault, but for nodes on hosts. A fault may also name a zone, as
-// zone2 or rack2, and cut and heal apply to a node or a zone.
+// ParseHostFault is like ParseFault, but for nodes on hosts. A fault may also name a zone, such as
+// zone2, and cut and heal apply to a node or a zone.
 func ParseHostFault(s string, inv *host.Inventory) (Fault, error) {
 	words := strings.Fields(strings.ReplaceAll(s, "@", " @"))
 	if len(words) < 3 {

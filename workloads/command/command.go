@@ -30,8 +30,6 @@ type Program struct {
 	About       string // the rest of a sentence that starts with Name, such as "runs a node"
 	QuickStart  string // the first commands for a new user, one per line
 	Subcommands []Subcommand
-	// Aliases are verbs that work, but that the help, the manual and the completion do not list.
-	Aliases []Subcommand
 	// ReadChecks returns the checks in the folder of a verb with FolderOrJUnit. It may be nil.
 	ReadChecks func(dir string) []junit.TestCase
 	// MainSubcommands names the verbs of the program's main jobs, separated by spaces. The short help describes only these.
@@ -58,8 +56,6 @@ type Subcommand struct {
 	// MainFlags names the flags that most people need, separated by spaces. If it is set, the short help has only these
 	// flags, each with the first line of its usage, and only the first paragraph of LongHelp.
 	MainFlags string
-	// HelpIsParsed is set if other programs look up flags in the output of --help. That output is then short only on a terminal.
-	HelpIsParsed bool
 	// OutputFormats lists the extensions that --out selects among, separated by spaces. Any other name gets the
 	// first format. It is empty if --out names a folder. See also TextOrJSON and FolderOrJUnit.
 	OutputFormats string
@@ -118,8 +114,7 @@ func (p *Program) Execute(ctx context.Context, line []string, out, errOut io.Wri
 		err = v.invoke(ctx, c, run)
 	}
 	if errors.Is(err, pflag.ErrHelp) {
-		mayBeParsed := v.HelpIsParsed && !IsTerminal(out)
-		p.writeHelp(out, v, all || mayBeParsed)
+		p.writeHelp(out, v, all)
 		return nil
 	}
 	return err
@@ -163,21 +158,12 @@ func (p *Program) parse(v *Subcommand, args []string) (*Invocation, RunFunc, err
 	return &Invocation{Args: f.Args(), Flags: f}, run, p.checkArgs(v, f.Args())
 }
 
-// flagAliases maps alternative flag names to the name that all programs use.
-var flagAliases = map[string]pflag.NormalizedName{"output": "out", "rf": "replication-factor"}
-
 // NewFlagSet returns an empty set of flags for a verb.
 func NewFlagSet(verb string) *pflag.FlagSet {
 	f := pflag.NewFlagSet(verb, pflag.ContinueOnError)
 	f.SortFlags = false
 	f.SetOutput(io.Discard) // an error is printed once, by Main
 	f.Usage = func() {}
-	f.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-		if one, ok := flagAliases[name]; ok {
-			return one
-		}
-		return pflag.NormalizedName(name)
-	})
 	return f
 }
 
@@ -216,7 +202,7 @@ func (s *Subcommand) areOnlyFlags(args []string) bool {
 
 // matchCommand returns the verb whose name args begin with.
 func (p *Program) matchCommand(args []string) *Subcommand {
-	for _, v := range append(p.allCommands(), p.Aliases...) {
+	for _, v := range p.allCommands() {
 		name := strings.Fields(v.Name)
 		if len(args) >= len(name) && slices.Equal(name, args[:len(name)]) {
 			return &v

@@ -138,7 +138,7 @@ func TestCommandLines(t *testing.T) {
 	}
 	f(ExitOK, "[show lamp] [lamp]  false 10s 0B 0.05 red\n", "", "show lamp")
 	f(ExitOK, "[show -o x lamp --all] [lamp] x true", "", "-o x show lamp --all")
-	f(ExitOK, "[lamp] x false", "", "show lamp --output x")
+	f(ExitOK, "[lamp] x false", "", "show lamp --out x")
 	f(ExitOK, "[show -o show lamp] [lamp] show", "", "-o show show lamp")
 	f(ExitOK, "1m0s 1KiB 0.125 green", "", "list --wait 1m --size 1KiB --share 12.5% --color=green")
 	f(ExitOK, "[key make --size=] []", "", "key make --size=")

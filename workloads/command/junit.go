@@ -5,7 +5,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"headroom/workloads/junit"
@@ -48,7 +47,7 @@ func (p *Program) withJUnit(run RunFunc) RunFunc {
 func revokeJUnit(args []string) error {
 	for i, arg := range args {
 		flag, file, _ := strings.Cut(arg, "=")
-		switch isOut := slices.Contains([]string{"-o", "--out", "--output"}, flag); {
+		switch isOut := flag == "-o" || flag == "--out"; {
 		case isOut && flag == arg && i+1 < len(args):
 			file = args[i+1]
 		case !isOut && strings.HasPrefix(arg, "-o"):

@@ -43,7 +43,7 @@ func TestAJUnitFileShowsAPassOnlyAfterItsOwnVerdict(t *testing.T) {
 	}
 
 	for _, verb := range []string{"text ", "folder "} {
-		for _, out := range []string{"-o FILE", "-oFILE", "--out=FILE", "--output FILE"} {
+		for _, out := range []string{"-o FILE", "-oFILE", "--out=FILE", "--out FILE"} {
 			expect.Equal(t, verb+out+": a pass", run(verb+out, nil), true)
 			expect.Equal(t, verb+out+": after --help", run(verb+out+" --help", nil), true)
 			expect.Equal(t, verb+out+": a second pass", run(verb+out, nil), true)

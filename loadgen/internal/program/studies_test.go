@@ -91,7 +91,7 @@ func TestMatrixRejectsInvalidFlags(t *testing.T) {
 	}
 	f("no argument", "ycsb-a")
 	f("whole numbers", "--nodes", "0")
-	f("whole numbers", "--rf", "two")
+	f("whole numbers", "--replication-factor", "two")
 	f("p99=2ms", "--nodes", "1", "--slo", "p98=1ms")
 	f("at least one of", "--", "--duration", "1s")
 	f("no value", "--workload", "")

@@ -146,7 +146,6 @@ type NamespaceConfig struct {
 	DeviceSize     int64  // minimum size of each file in bytes; zero: 1 GiB for a new file
 	WriteBlock     int    // size of a write block in bytes; zero: 1 MiB
 	CommitToDevice bool   // acknowledge a write only when it is durable
-	LowWater       int    // has no effect, because blocks are defragmented on demand
 	StopWritesUsed int    // percent of a device in use above which writes stop; zero: 70
 	InMemory       bool   // also keep the records in memory; the devices are read only at startup
 	OpenDevice     Opener // nil: emulate.OpenPath
@@ -361,8 +360,7 @@ func (c *Config) validateAdvertise() error {
 const minMemoryLimit = record.MaxSize
 
 func (n *NamespaceConfig) validate() error {
-	hasDeviceSettings := n.DeviceSize != 0 || n.WriteBlock != 0 || n.CommitToDevice ||
-		n.LowWater != 0 || n.StopWritesUsed != 0 || n.InMemory
+	hasDeviceSettings := n.DeviceSize != 0 || n.WriteBlock != 0 || n.CommitToDevice || n.StopWritesUsed != 0 || n.InMemory
 	validWriteBlock := n.WriteBlock >= 128<<10 && n.WriteBlock <= 8<<20 && n.WriteBlock&(n.WriteBlock-1) == 0
 	validKeepDeletes := n.KeepDeletes >= partition.MaxAbsence && n.KeepDeletes <= retention.MaxKeepDeletes
 	validDeviceTimeout := n.DeviceTimeout >= minDeviceTimeout && n.DeviceTimeout <= maxDeviceTimeout
@@ -373,10 +371,10 @@ func (n *NamespaceConfig) validate() error {
 	case n.ReplicationFactor < 1 || n.ReplicationFactor > maxRF:
 		return fmt.Errorf("namespace %q: replication-factor %d: must be 1 to %d", n.Name, n.ReplicationFactor, maxRF)
 	case len(n.Devices) == 0 && hasDeviceSettings:
-		return fmt.Errorf("namespace %q: device-size, write-block-size, commit-to-device, defrag-lwm, stop-writes-used "+
+		return fmt.Errorf("namespace %q: device-size, write-block-size, commit-to-device, stop-writes-used "+
 			"and data-in-memory need a device: add device: PATH", n.Name)
-	case n.LowWater < 0 || n.LowWater > 90 || n.StopWritesUsed < 0 || n.StopWritesUsed > 95:
-		return fmt.Errorf("namespace %q: defrag-lwm must be 1 to 90 percent, and stop-writes-used 1 to 95", n.Name)
+	case n.StopWritesUsed < 0 || n.StopWritesUsed > 95:
+		return fmt.Errorf("namespace %q: stop-writes-used must be 1 to 95 percent", n.Name)
 	case n.WriteBlock != 0 && !validWriteBlock:
 		return fmt.Errorf("namespace %q: write-block-size must be a power of two from 128KiB to 8MiB", n.Name)
 	case n.KeepDeletes != 0 && !validKeepDeletes:

@@ -83,7 +83,6 @@ func (n *Node) collectTraffic(ch chan<- prometheus.Metric, s *status.Status) {
 		"foreign_datagram":   t.PulsesGarbage.Load(),
 		"refused_peer":       t.RefusedPeers.Load(),
 		"malformed_frame":    t.Malformed.Load(),
-		"lost_datagram":      0, // deprecated; the series stays for existing dashboards
 		"backpressure":       t.Backpressure.Load(),
 		"stalled_peer":       t.Stalled.Load(),
 		"connection_limit":   s.Network.RejectedConns,
@@ -179,9 +178,6 @@ func collectNamespace(ch chan<- prometheus.Metric, s *status.Namespace, node str
 	addCounters(ch, "headroom_conflicts_discarded_total",
 		"Acknowledged writes that lost a conflict after a network partition, as counted by this node, by cause: merge or access.", "cause",
 		map[string]uint64{"merge": s.Conflicts.Merge, "access": s.Conflicts.Access}, of...)
-	addCounters(ch, "headroom_conflicts_recounted_total",
-		"Always zero: kept for queries that subtract it from headroom_conflicts_discarded_total.", "cause",
-		map[string]uint64{"merge": 0, "access": 0}, of...)
 	addGauge(ch, "headroom_partitions_mastered", "Partitions that this node serves as acting master.", s.Masters[node], of...)
 	addCounter(ch, "headroom_evicted_total", "Records evicted before their expiry to free space.", s.Evicted, of...)
 	addCounter(ch, "headroom_renewals_total", "Records rewritten instead of evicted, because they had been read (evict-policy lru).",

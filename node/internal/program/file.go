@@ -99,6 +99,11 @@ func readConfigBlocks[T any](
 
 // setKey applies one key of a configuration block.
 func (f *configFile) setKey(known settings, key *token.Token, v ast.Node) error {
+	// The plans of releases up to 0.9 have this key, and init has copied it into configuration files and Helm values.
+	if key.Value == "defrag-lwm" {
+		return nil
+	}
+
 	s := known.find(key.Value)
 	if s == nil {
 		return f.unknownKeyError(key, known.keysInFile())

@@ -19,7 +19,7 @@ var flagGroups = []command.Group{
 	{Title: "network", Names: "advertise multicast transport node-transport insecure heartbeat-interval inflight-limit"},
 	{Title: "consistency", Names: "consistency commit reads missing-copies"},
 	{Title: "expiry and eviction", Names: "default-ttl keep-deletes evict-used evict-policy stop-writes-used"},
-	{Title: "devices", Names: "device-size claim-devices data-in-memory read-cache-size commit-to-device write-block-size defrag-lwm device-timeout"},
+	{Title: "devices", Names: "device-size claim-devices data-in-memory read-cache-size commit-to-device write-block-size device-timeout"},
 	{Title: "rebalancing and shutdown", Names: "migrate-rate migrate-fill-delay drain-timeout"},
 	{Title: "Redis and Aerospike clients",
 		Names: "redis-protocol redis-namespace redis-cluster redis-multi client-protocol client-protocol-tls client-protocol-users"},

@@ -58,8 +58,6 @@ func nodeCommands() []command.Subcommand {
 			MainFlags: "config listen seed credentials data-dir namespace replication-factor device memory-limit",
 			Example:   "headroom-node run --listen 10.0.0.2:4300 --seed 10.0.0.1:4300 --credentials node2\nheadroom-node run --namespace users --device users.dev",
 			Setup:     runNodeCommand,
-
-			HelpIsParsed: true, // the load generators of 0.1 to 0.5 reject a --set that it does not list
 		},
 		{
 			Name:      "check",

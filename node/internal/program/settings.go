@@ -149,8 +149,6 @@ func namespaceSettings(n *daemon.NamespaceConfig) settings {
 			"unit of writing and defragmentation; each record must fit in one block (default 1MiB)"},
 		{"commit-to-device", "true|false", valueSetter(parseBool, &n.CommitToDevice),
 			"acknowledge a write only when it is durable on the devices of its replicas (default false: a crash can lose two seconds of writes)"},
-		{"defrag-lwm", "PERCENT", valueSetter(parsePercentage, &n.LowWater),
-			"accepted, but has no effect: blocks are defragmented when free blocks are needed"},
 		{"stop-writes-used", "PERCENT", valueSetter(parsePercentage, &n.StopWritesUsed),
 			"stop writes when live data exceeds this percentage of a device (default 70)"},
 		{"evict-used", "PERCENT", valueSetter(parsePercentage, &n.EvictUsed),

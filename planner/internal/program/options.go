@@ -229,7 +229,7 @@ func addClusterFlags(o *options, f *pflag.FlagSet) {
 	f.StringVar(&o.machineType, "type", "", "server `TYPE`: a name of the catalog, or a description")
 	addZonesFlag(o, f)
 	command.CountVar(f, &o.racks, "racks", "like --zones `N`, but without requiring that the cluster survives the loss of a zone")
-	command.CountVar(f, &o.copies, "rf",
+	command.CountVar(f, &o.copies, "replication-factor",
 		"replication factor, a `NUMBER` (default: the one in the requirements that gives the highest capacity)")
 }
 

@@ -78,7 +78,6 @@ headroom-reports compare runs/before runs/after  # compare two runs`,
 		},
 		MainSubcommands:  "show compare trend serve",
 		SubcommandGroups: commandGroups,
-		Aliases:          formatCommands(),
 		Subcommands: []command.Subcommand{
 			{Name: "show", Args: "RUN [PART…]", About: "print a result, or write its report, plots or tables to a file", LongHelp: showHelp,
 				OutputFormats: ".html .htm .md .xml .csv .png .svg .pdf",
