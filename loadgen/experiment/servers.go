@@ -14,6 +14,7 @@ import (
 	"headroom/loadgen/serverstats"
 	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/testbed"
+	"headroom/node/status"
 )
 
 // machineLimits returns the known core count and link speed of the target's machines.
@@ -34,19 +35,25 @@ func (sp *Spec) checkReadFrom(consistency string) error {
 	return nil
 }
 
-// remoteConsistency returns the consistency setting of the namespace at the first seed that
-// responds, or "" if none does.
-func (l *localMachine) remoteConsistency(ctx context.Context) string {
+// checkRemote checks the release and the namespace's consistency of the first seed that responds, if one does.
+func (l *localMachine) checkRemote(ctx context.Context) error {
+	const seedTimeout = 2 * time.Second // a dead seed must not use up the time for the others
 	for _, addr := range l.Spec.Target.Addrs {
-		status, err := l.statusClient.FetchStatus(ctx, addr)
+		seedCtx, cancel := context.WithTimeout(ctx, seedTimeout)
+		text, err := l.statusClient.FetchStatus(seedCtx, addr)
+		cancel()
+
+		if errors.Is(err, status.ErrTooOld) {
+			return err
+		}
 		if err != nil {
 			continue
 		}
-		if s, err := serverstats.HeadroomServer(status, l.Spec.Namespace, l.Spec.machineLimits()); err == nil {
-			return s.Settings["consistency"]
+		if s, err := serverstats.HeadroomServer(text, l.Spec.Namespace, l.Spec.machineLimits()); err == nil {
+			return l.Spec.checkReadFrom(s.Settings["consistency"])
 		}
 	}
-	return ""
+	return nil
 }
 
 // startPollingTarget starts to sample the servers of a target. The testbed samples its own nodes.
@@ -66,10 +73,7 @@ func (l *localMachine) startPollingTarget(ctx context.Context, cfg headroom.Conf
 		return fmt.Errorf("watch %s: %w", o.Address, err)
 	}
 	l.Watcher = testbed.WatchRemote(l.statusClient, o.Target.Addrs, o.LinkSpeed, &l.observers)
-	if o.ReadFrom == (headroom.ReadFrom{}) {
-		return nil
-	}
-	return o.checkReadFrom(l.remoteConsistency(ctx))
+	return l.checkRemote(ctx)
 }
 
 func (l *localMachine) servers() []result.Server {

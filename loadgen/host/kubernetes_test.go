@@ -42,7 +42,7 @@ func TestKubernetesFlagsRejectBadInput(t *testing.T) {
 	f("name of a namespace", KubernetesFlags{Namespace: "--all-namespaces"})
 	for setting, want := range map[string]string{"node=3": `did you mean "nodes"`, "nodes": "want KEY=VALUE", "nodes=0": "want 1 to 64",
 		"memory=2GiB": "such as 8Gi", "selector=ssd": "LABEL=VALUE", "zones=4": "each of the 3 nodes",
-		"zones=4": "each of the 3 nodes", "pending-timeout=soon": "soon"} {
+		"pending-timeout=soon": "soon"} {
 		f(want, KubernetesFlags{Namespace: "bench", Settings: []string{setting}})
 	}
 }

@@ -42,10 +42,17 @@ func (n *node) status(ctx context.Context) (*Status, error) {
 		return nil, err
 	}
 	s, err := parseStatus(body)
-	if err == nil && n.host != nil && s.CommittedMS != 0 {
+	if err != nil {
+		return nil, err
+	}
+	if err := s.CheckRelease(); err != nil {
+		return nil, err
+	}
+
+	if n.host != nil && s.CommittedMS != 0 {
 		s.CommittedMS -= n.host.Clock().Offset.Round(time.Millisecond).Milliseconds()
 	}
-	return s, err
+	return s, nil
 }
 
 // Status returns the status of the node with the given name.

@@ -56,7 +56,7 @@ func fakeNode(args []string) {
 	http.HandleFunc("/readyz", func(http.ResponseWriter, *http.Request) {})
 	http.HandleFunc("/status", func(w http.ResponseWriter, _ *http.Request) {
 		files, _ := filepath.Glob(filepath.Join(dir, "pid-*"))
-		s := map[string]any{"format": "headroom-status/1", "state": "serving"}
+		s := map[string]any{"format": "headroom-status/1", "process": map[string]any{"version": "0.10.0"}, "state": "serving"}
 		var members []map[string]any
 		view := "v"
 		for _, f := range files {

@@ -11,6 +11,7 @@ import (
 
 	"headroom/loadgen/host"
 	"headroom/loadgen/result"
+	"headroom/node/status"
 	"headroom/node/timer"
 )
 
@@ -141,8 +142,8 @@ func (c *Cluster) pollUntilReady(ctx context.Context, ready func(context.Context
 		if !timer.Sleep(ctx, pause) {
 			return fmt.Errorf("the nodes did not form a cluster of %d: %w%s", len(c.nodes), why, c.logTails())
 		}
-		if why = ready(ctx); why == nil {
-			return nil
+		if why = ready(ctx); why == nil || errors.Is(why, status.ErrTooOld) {
+			return why
 		}
 		if n := c.exitedNode(); n != nil {
 			return fmt.Errorf("%s ended while starting%s", n.name, n.formatLogTail())

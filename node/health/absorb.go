@@ -182,7 +182,7 @@ func findStalledMigrations(before, now *PollRound) []Finding {
 				Node:          resp.Node,
 				Text:          fmt.Sprintf("migration of namespace %s is making no progress on %s", ns.Name, resp.Node),
 				Evidence:      ns.Migrations.StallCause,
-				Remedy:        "check the logs, devices and free space of this node and the peer; upgrade the peer if its release is older",
+				Remedy:        "check the logs, devices and free space of this node and the peer",
 			})
 		}
 		return list

@@ -75,7 +75,7 @@ func findFullNamespaces(before, now *PollRound) []Finding {
 				Remedy:        "add a node, raise memory-limit with `headroom-node set`, or raise device-size and restart",
 			}
 
-			stopped := ns.StopWrites || ns.Capacity == "stopped" || rejectsWritesBelowLimit(namespaceOf(was, ns.Name), ns)
+			stopped := ns.StopWrites || ns.Capacity == "stopped"
 			if ns.Eviction == "stalled" || ns.EvictionHeldBack {
 				list = append(list, asStalledEviction(f, ns, stopped))
 			}
@@ -138,28 +138,13 @@ func asStalledEviction(f Finding, ns *status.Namespace, writesStopped bool) Find
 	return f
 }
 
-// almostFullPct is a usage, in percent of the stop-writes threshold. Above it, a namespace that has rejected
-// a write is likely to do so again.
-const almostFullPct = 98
-
-// rejectsWritesBelowLimit reports whether a namespace rejects writes below its threshold, because the records
-// do not fit into the remaining memory. was may be nil.
-func rejectsWritesBelowLimit(was, ns *status.Namespace) bool {
-	if ns.Eviction == status.Evicting { // a node that is evicting frees space after such rejections
-		return false
-	}
-	rejectsNow := was != nil && ns.RejectedEarly > was.RejectedEarly
-	mayRejectAgain := ns.RejectedEarly > 0 && ns.FilledPct >= almostFullPct
-	return rejectsNow || mayRejectAgain
-}
-
 // estimateFullTime extrapolates when writes to a namespace will stop.
 func estimateFullTime(was, resp *Response, nsIndex int) (time.Time, bool) {
 	seconds := secondsBetween(was, resp)
 	if seconds == 0 || nsIndex >= len(was.Status.Namespaces) {
 		return time.Time{}, false
 	}
-	filledPct := resp.Status.Namespaces[nsIndex].FilledPct // zero on a node of an older release
+	filledPct := resp.Status.Namespaces[nsIndex].FilledPct
 	grownPct := filledPct - was.Status.Namespaces[nsIndex].FilledPct
 
 	// Writes stop at 100 %.
@@ -506,7 +491,7 @@ func findUnevenUsage(_, now *PollRound) (list []Finding) {
 func findDifferingRevocations(_, now *PollRound) []Finding {
 	lists := map[string][]string{}
 	for _, resp := range now.Responses {
-		if resp.Vitals != nil && resp.Vitals.Revoked != "" { // an older release reports none
+		if resp.Vitals != nil && resp.Vitals.Revoked != "" {
 			count, _, _ := strings.Cut(resp.Vitals.Revoked, ":")
 			lists[resp.Vitals.Revoked] = append(lists[resp.Vitals.Revoked], resp.Node+" with "+count)
 		}
@@ -546,10 +531,7 @@ func findExcludedNodes(before, now *PollRound) []Finding {
 func findMismatchedNodes(_, now *PollRound) (list []Finding) {
 	versions, namespaces := map[string][]string{}, map[string][]string{}
 	for resp := range now.respondingNodes() {
-		version := "an older release"
-		if resp.Vitals != nil {
-			version = resp.Vitals.Version
-		}
+		version := resp.Status.Process.Version
 		versions[version] = append(versions[version], resp.Node)
 		var has []string
 		for _, ns := range resp.Status.Namespaces {

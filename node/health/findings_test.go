@@ -24,3 +24,13 @@ func TestAnEvictionThatIsHeldBackBlamesTheLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestANodeThatIsTooOldIsNotReportedAsSilent(t *testing.T) {
+	r := filledCluster(2, 10, 0, 0, 0)
+	r.Responses[2] = Response{Node: "node3", TooOld: status.CheckRelease("node3", "0.9.0")}
+
+	findings := Diagnose(PollRound{}, r).Findings
+	if len(findings) == 0 || findings[0].Cause != "old-release" || findings[0].Urgency != "now" {
+		t.Errorf("findings %+v, want an urgent one about the release of node3", findings)
+	}
+}

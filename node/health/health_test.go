@@ -27,7 +27,7 @@ func rounds() (before, now PollRound) {
 				s.Members = append(s.Members, status.Member{Node: fmt.Sprintf("node%d", k+1), Up: true})
 			}
 			r.Responses = append(r.Responses, Response{Node: name, Addr: name + ":4300", At: at, Status: s, RoundTrip: time.Millisecond,
-				Vitals: &status.Vitals{Node: name, Version: "v1",
+				Vitals: &status.Vitals{Node: name,
 					Revoked: "0", CPUS: float64(n) / 100,
 					Links:   []status.VitalsLink{{From: "node1", Sent: n, Heard: n}},
 					Hottest: []status.VitalsRecord{{Namespace: "orders", Digest: "00", Requests: 5, Samples: 500}}}})
@@ -93,7 +93,7 @@ func TestPlantedTroubleIsNamedFirst(t *testing.T) {
 		"connection-limit": func(_, l *Response) { l.Status.Network.RejectedConns++ },
 		"udp-buffers":      func(_, l *Response) { l.Status.Network.Dropped += 100 },
 		"excluded":         func(_, l *Response) { l.Status.Excluded = []string{"cluster-number is 1 here and 2 on node4"} },
-		"versions":         func(_, l *Response) { l.Vitals.Version = "v2" },
+		"versions":         func(_, l *Response) { l.Status.Process.Version = "v2" },
 		"namespaces":       func(_, l *Response) { l.Status.Namespaces[0].RF = 1 },
 		"under-replicated": func(_, l *Response) { l.Status.PartsLeft, l.Status.BytesLeft = 5, 1e6 },
 		"silent-node":      func(_, l *Response) { l.Status, l.Vitals, l.At = nil, nil, noon.Add(3*time.Second) },

@@ -63,7 +63,7 @@ func WhyDrainIsBlocked(s *status.Status) string {
 }
 
 // LacksMajority reports whether at most half of the members are in the view of s. The absent ones may then be the cluster,
-// so no advice may suggest their removal. The node decides that. The count is for nodes of older releases, which do not say.
+// so no advice may suggest their removal. The node decides that, but only while it has a view.
 func LacksMajority(s *status.Status) bool {
 	return s.NoMajority != "" || (s.IntendedMembers > 0 && 2*len(s.Members) <= s.IntendedMembers)
 }

@@ -213,6 +213,11 @@ func describeSilence(before, now *PollRound, resp *Response) Finding {
 
 	beat := now.lastHeartbeat(resp.Node)
 	switch {
+	case resp.TooOld != nil:
+		f.layer, f.Cause = layerNode, "old-release"
+		f.Text = resp.Node + " runs a release that this program cannot diagnose"
+		f.Evidence = resp.TooOld.Error()
+		f.Remedy = "upgrade it"
 	case resp.AnnouncedShutdown:
 		f.urgencyWeight, f.Cause = 20, "stopped-node"
 		f.Text = resp.Node + " was stopped"

@@ -44,7 +44,7 @@ func TestPendingRestartsAndDifferentLoginsAreReported(t *testing.T) {
 
 	r.Responses[0].Status.LoginsID = "a"
 	r.Responses[2].Status.LoginsID = "a"
-	f("") // node2 may run an older release
+	f("") // node2 has no listener that needs logins
 
 	r.Responses[1].Status.PendingRestart = "new program"
 	f("note: new program.")

@@ -39,7 +39,6 @@ type Namespace struct {
 
 	ConflictsDiscarded uint64    `json:"conflicts_discarded"` // the sum of the counts in Conflicts
 	Conflicts          Conflicts `json:"conflicts"`           // the discarded writes by cause
-	ConflictsRecounted Conflicts `json:"conflicts_recounted"` // always zero, except on nodes of older releases
 	// StopWrites reports that the namespace is too full on this node to accept writes.
 	StopWrites bool `json:"stop_writes"`
 
@@ -63,12 +62,6 @@ type Namespace struct {
 	Renewals uint64 `json:"renewals,omitempty"`
 	// Overruled lists this node's settings that do not apply, because too few members have them.
 	Overruled []string `json:"overruled_settings,omitempty"`
-	// RenewalsPaused reports that reads renew no records, because a node is absent during an upgrade from 0.8.
-	RenewalsPaused bool `json:"renewals_paused,omitempty"`
-
-	// RejectedEarly counts the writes that did not fit in memory although StopWrites was false.
-	// Only nodes of release 0.5 report any.
-	RejectedEarly uint64 `json:"writes_rejected_early"`
 
 	Capacity      string  `json:"capacity"`   // roomy, nearly full (writes will stop soon), stopped
 	UsedPct       float64 `json:"used_pct"`   // usage in percent of the fullest device or of the memory limit

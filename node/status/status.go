@@ -22,7 +22,7 @@ type Status struct {
 	Incarnation uint64 `json:"incarnation"` // identifies this run of the process; increases with every start
 	Addr        string `json:"addr"`
 	ClusterName string `json:"cluster_name"`
-	ClusterID   string `json:"cluster_id,omitempty"`    // tells clusters with the same name apart; empty in releases up to 0.7
+	ClusterID   string `json:"cluster_id,omitempty"`    // tells clusters with the same name apart
 	ClusterKey  string `json:"cluster_key"`             // identifies the current view; empty if there is no view yet
 	ViewKey     string `json:"view_key"`                // the same as cluster_key
 	CommittedMS int64  `json:"view_committed_unix_ms"`  // when the view took effect; 0: no view yet

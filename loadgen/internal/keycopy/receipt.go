@@ -168,7 +168,7 @@ func (c *copier) readReceipts(db *database) (e evidence, err error) {
 		return found
 	}
 
-	// A node of release 0.9 reports nothing about the other nodes, which may have restarted or evicted keys.
+	// A node reports no counts while a member does not respond, which may have restarted or evicted keys.
 	source := c.source
 	reportsLosses := !source.isHeadroom || source.countChanges(db.number).isKnown()
 

@@ -14,6 +14,7 @@ import (
 	"headroom/loadgen/target/redis"
 	"headroom/node/record"
 	noderedis "headroom/node/redis"
+	"headroom/node/status"
 )
 
 // Role distinguishes the two sides of a copy.
@@ -194,6 +195,11 @@ func (s *side) readGenerations() ([]*generation, error) {
 	s.hasExpireTime = !slices.ContainsFunc(list, (*generation).isBeforeRedis7)
 	s.isHeadroom = list[0].fields["headroom_addr"] != ""
 	s.maxRecordBytes = cmp.Or(int(list[0].number("headroom_max_record_bytes")), record.MaxSize)
+	if s.isHeadroom {
+		if err := status.CheckRelease(list[0].fields["headroom_addr"], list[0].fields["headroom_version"]); err != nil {
+			return nil, s.blame(refuse("%v", err))
+		}
+	}
 	return list, nil
 }
 

@@ -1,6 +1,7 @@
 package keycopy
 
 import (
+	"cmp"
 	"crypto/sha1"
 	"errors"
 	"fmt"
@@ -58,10 +59,11 @@ type simCluster struct {
 	clients     string // the reply to CLIENT LIST
 	sets        int    // the strings that clients have written
 
-	lacksGenerations bool // as a node of release 0.9 does
-	readsTouch       bool // a read of a value ends the key's idle time
-	sharesIntegers   bool // all strings are one small integer, whose idle time only reads end
-	hasFieldTTLs     bool // the field of every hash has a TTL
+	version        string // the release of a node; empty means 0.10
+	lacksCounts    bool   // as a node does while a member does not respond
+	readsTouch     bool   // a read of a value ends the key's idle time
+	sharesIntegers bool   // all strings are one small integer, whose idle time only reads end
+	hasFieldTTLs   bool   // the field of every hash has a TTL
 
 	// onCommand sees each command of the copy that names a key, before it runs. onScan sees each SCAN.
 	onCommand func(command string, k Key, isReplaced bool)
@@ -535,7 +537,8 @@ func (s *simShard) info() string {
 
 	if s.isNode {
 		fmt.Fprintf(&b, "headroom_addr:%s\r\nprocess_id:%d\r\n", s.addr, s.runID)
-		if s.lacksGenerations {
+		fmt.Fprintf(&b, "headroom_version:%s\r\n", cmp.Or(s.version, "0.10.0"))
+		if s.lacksCounts {
 			return b.String()
 		}
 

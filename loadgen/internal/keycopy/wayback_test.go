@@ -128,10 +128,10 @@ func TestGoingBackIgnoresTheIdleTimeOfSharedIntegers(t *testing.T) {
 	f("a client creates a counter", func(old *simCluster) { old.write(Key{0, "a0 orders"}, stringKind, 0) }, "0 deleted, 3 in doubt")
 }
 
-func TestGoingBackFromNodesWithoutGenerationsDeletesNothing(t *testing.T) {
+func TestGoingBackFromNodesWithoutCountsDeletesNothing(t *testing.T) {
 	simulate(t, func(t *testing.T, w *simWorld) {
 		old, node := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
-		node.lacksGenerations = true
+		node.lacksCounts = true
 		old.fill(0, 30)
 		copyOnce(t, old, node, 0)
 
@@ -209,4 +209,18 @@ func TestGoingBackKeepsAKeyFromThreeSecondsAfterTheCopyOn(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestANodeBefore010IsRejected(t *testing.T) {
+	simulate(t, func(t *testing.T, w *simWorld) {
+		old, node := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
+		node.version = "0.9.0"
+		old.fill(0, 30)
+
+		c := newSimCopy(t, old, node)
+		c.follow = false
+		if _, _, err := c.run(t.Context()); err == nil || !strings.Contains(err.Error(), "through 0.10") {
+			t.Errorf("error %v, want the advice to upgrade", err)
+		}
+	})
 }

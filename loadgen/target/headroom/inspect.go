@@ -48,37 +48,10 @@ func (t *Target) Inspect(ctx context.Context) (in target.Inspection, err error) 
 	return in, nil
 }
 
-// reportsLimits is false for a node of an older release.
-func reportsLimits(ns *status.Namespace) bool { return ns.Limits != status.Limits{} }
-
-// limitsOf returns the limits of a namespace. For a node of an older release it derives
-// them from other fields.
-func limitsOf(s *status.Status, ns *status.Namespace) status.Limits {
-	if reportsLimits(ns) {
-		return ns.Limits
-	}
-
-	l := status.Limits{StopWritesUsedPct: sizing.DefaultStopWritesPct}
-	if ns.FilledPct > 0 {
-		// FilledPct is UsedPct relative to the limit, so their ratio gives the limit.
-		l.StopWritesUsedPct = int(math.Round(100 * ns.UsedPct / ns.FilledPct))
-	}
-	for _, d := range s.Devices {
-		if d.Path == "memory:"+ns.Name {
-			l.MemoryUsedBytes, l.MemoryLimitBytes = d.UsedBytes, d.SizeBytes
-			l.DataInMemory = true
-		}
-	}
-	return l
-}
-
 // addLimits adds the limits that apply to ns on the node that reported s.
 func addLimits(s *status.Status, ns *status.Namespace, setLen int, in *target.Inspection) {
-	limits := limitsOf(s, ns)
+	limits := ns.Limits
 	evictPct := float64(limits.EvictUsedPct)
-	if !reportsLimits(ns) && ns.Eviction != "off" {
-		in.UnknownLimit = s.Node + " runs an older release, which does not report evict-used"
-	}
 
 	partitions := float64(ns.Copies[s.Node])
 	share := partitions / cluster.Partitions
@@ -110,7 +83,7 @@ func addLimits(s *status.Status, ns *status.Namespace, setLen int, in *target.In
 	}
 	for i := range s.Namespaces {
 		other := &s.Namespaces[i]
-		machine.Used += limitsOf(s, other).MemoryUsedBytes
+		machine.Used += other.Limits.MemoryUsedBytes
 		if other != ns {
 			machine.OtherNamespaceRecords += int64(other.Records)
 		}
@@ -120,9 +93,7 @@ func addLimits(s *status.Status, ns *status.Namespace, setLen int, in *target.In
 	}
 
 	devices := slices.DeleteFunc(slices.Clone(s.Devices), func(d status.Device) bool {
-		// Older releases do not name the namespace of a device.
-		otherNamespace := d.Namespace != ns.Name && (d.Namespace != "" || limits.DataInMemory)
-		return strings.HasPrefix(d.Path, "memory:") || d.State == "failed" || d.SizeBytes == 0 || otherNamespace
+		return strings.HasPrefix(d.Path, "memory:") || d.State == "failed" || d.SizeBytes == 0 || d.Namespace != ns.Name
 	})
 	for _, d := range devices {
 		l := target.Limit{Server: s.Node, Used: d.UsedBytes, BytesNeeded: func(toAdd target.DataToAdd) int64 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"headroom/node/adminconn"
+	"headroom/node/status"
 	"headroom/node/transport"
 )
 
@@ -49,10 +50,19 @@ func NewDialer(cfg Config) (*transport.Dialer, error) {
 	return transport.NewDialer(transport.DialerConfig{Credentials: creds, Insecure: cfg.Insecure})
 }
 
-// FetchStatus returns the status of the node at addr as a headroom-status/1 JSON document.
+// FetchStatus returns the status of the node at addr as a headroom-status/1 JSON document. The error wraps
+// status.ErrTooOld if the node's release is too old.
 func (s *StatusClient) FetchStatus(ctx context.Context, addr string) ([]byte, error) {
 	text, _, _, err := s.command(ctx, addr, statusCommand)
-	return text, err
+	if err != nil {
+		return nil, err
+	}
+
+	var doc status.Status
+	if err := json.Unmarshal(text, &doc); err != nil {
+		return nil, fmt.Errorf("status of %s: %w", addr, err)
+	}
+	return text, doc.CheckRelease()
 }
 
 // command sends an admin command. It returns the response and the times of sending and receiving.

@@ -41,5 +41,8 @@ func HTTP(ctx context.Context, statusURL string) (health.Response, error) {
 	if err != nil || !strings.HasPrefix(s.Format, "headroom-status/") {
 		return health.Response{}, fmt.Errorf("%s is not the status of a Headroom node", request.URL.Redacted())
 	}
+	if err := s.CheckRelease(); err != nil {
+		return health.Response{}, err
+	}
 	return health.Response{Node: s.Node, Addr: s.Addr, At: asked, Status: &s}, nil
 }

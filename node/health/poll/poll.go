@@ -9,10 +9,10 @@ package poll
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -270,6 +270,14 @@ func (p *Poller) pollNode(ctx context.Context, n *polledNode, timeout time.Durat
 	var s status.Status
 	var v status.Vitals
 	err := call(status.Command, &s)
+	if err == nil {
+		err = s.CheckRelease()
+	}
+	n.TooOld = nil
+	if errors.Is(err, status.ErrTooOld) {
+		n.TooOld = err
+	}
+
 	vitalsSentAt := time.Now()
 	if err == nil {
 		err = call(status.VitalsCommand, &v)
@@ -291,13 +299,9 @@ func (p *Poller) pollNode(ctx context.Context, n *polledNode, timeout time.Durat
 
 	n.Status, n.At = &s, vitalsSentAt
 	n.AnnouncedShutdown = false
-	if v.UnixNS == 0 {
-		return nil // an older release does not report vitals
-	}
 	n.Vitals, n.RoundTrip = &v, time.Since(vitalsSentAt)
 
 	// The node is assumed to have read its clock halfway through the round trip.
 	n.ClockOffset = time.Unix(0, v.UnixNS).Sub(vitalsSentAt.Add(n.RoundTrip / 2))
-	n.Vitals.Version = strings.TrimSpace(v.Version)
 	return nil
 }

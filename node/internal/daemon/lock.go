@@ -54,7 +54,7 @@ func runningNodeHolds(dir string, s socket) bool {
 	}
 	defer f.Close()
 
-	// The list is empty if the node is of release 0.8 or earlier, or its file system was full.
+	// The list is empty if the file system was full.
 	ports, _ := os.ReadFile(f.Name())
 	mayHold := len(ports) == 0 || slices.Contains(strings.Fields(string(ports)), s.port())
 	return mayHold && syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) != nil // fails while a node has the lock

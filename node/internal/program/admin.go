@@ -124,8 +124,7 @@ const unsafeGrace = 5 * time.Second
 
 // whyQuiesceIsNeedless returns the reason why the node may stop without being quiesced, or "".
 func (a *adminFlags) whyQuiesceIsNeedless() (string, error) {
-	// The announcement precedes the check, so of two nodes that stop at once, at least one sees the other. An older
-	// release does not know the command. It reports that in the Outcome, which is ignored.
+	// The announcement precedes the check, so of two nodes that stop at once, at least one sees the other.
 	if err := a.SendCommand(daemon.AdminAnnounceStop, &daemon.Outcome{}); err != nil {
 		return "", err
 	}

@@ -61,8 +61,8 @@ func certsNodeCommand(f *pflag.FlagSet) command.RunFunc {
 	}
 }
 
-// reportHosts says which clients a node's new certificate would lock out. The authority does not know the previous
-// names of a certificate that an older release or the Helm chart has issued.
+// reportHosts says which clients a node's new certificate would lock out. previous is empty if the authority
+// has no record of the names, as for a certificate that the Helm chart has issued.
 func reportHosts(w io.Writer, names, previous []string) {
 	if dropped := certs.MissingHosts(previous, names); len(dropped) > 0 {
 		fmt.Fprintf(w, "warning: the node's last certificate also named %s, so clients that verify that name will fail\n", strings.Join(dropped, ", "))

@@ -172,10 +172,10 @@ func FuzzConfigFile(f *testing.F) {
 	})
 }
 
-// The load generators of 0.1 to 0.5 search the output of run --help in this way.
-func TestReleasedGeneratorsFindEverySettingInTheHelp(t *testing.T) {
+// The load generator searches the help in this way.
+func TestTheGeneratorFindsEverySettingInTheHelp(t *testing.T) {
 	var help strings.Builder
-	dispatch([]string{"run", "--help"}, &help, &help)
+	dispatch([]string{"run", "--help", "--all"}, &help, &help)
 	found := map[string]bool{}
 	for _, m := range regexp.MustCompile(`(?m)^\s+(?:-\w, )?--([a-z0-9-]+)`).FindAllStringSubmatch(help.String(), -1) {
 		found[m[1]] = true

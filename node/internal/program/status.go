@@ -168,8 +168,7 @@ func printView(w io.Writer, s *status.Status) {
 	}
 }
 
-// describeRedundancy puts Status.Shortfall into words. A node of an older release leaves that field empty even if
-// the cluster is not redundant.
+// describeRedundancy puts Status.Shortfall into words.
 func describeRedundancy(s *status.Status) string {
 	switch shortfall := copies.Shortfall(s.Shortfall); {
 	case s.Redundant, s.Shortfall == string(status.LacksNodes), s.Shortfall == string(status.LacksZones):

@@ -59,11 +59,15 @@ func parseMetrics(text io.Reader) (metrics, error) {
 	if m["headroom_view_members"] == nil {
 		return nil, errors.New("not the metrics of a Headroom node: no headroom_view_members")
 	}
+
+	// Metrics have no version. Every node that has this gauge also has all that metrics.status reads.
+	if m["headroom_removed"] == nil {
+		return nil, status.ErrTooOld
+	}
 	return m, nil
 }
 
-// status returns the part of the node's status that sumRounds reads, which is too little for findings. Its Node is
-// empty for a node of release 0.3 or earlier.
+// status returns the part of the node's status that sumRounds reads, which is too little for findings.
 func (m metrics) status() *status.Status {
 	s := &status.Status{
 		Node:      labelOf(m.sample("headroom_node_info"), "node_id"),

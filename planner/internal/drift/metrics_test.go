@@ -13,6 +13,7 @@ import (
 
 const metricsText = `headroom_node_info{node_id="x"} 1
 headroom_view_members 2
+headroom_removed 0
 headroom_quiesced 1
 headroom_partitions_mastered{namespace="a"} 2048
 headroom_records{kind="live",namespace="a"} 900

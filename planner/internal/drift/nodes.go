@@ -12,6 +12,7 @@ import (
 
 	"headroom/node/health"
 	"headroom/node/health/poll"
+	"headroom/node/status"
 	"headroom/node/timer"
 	"headroom/planner/analysis"
 	"headroom/planner/internal/observe"
@@ -60,6 +61,9 @@ func readTarget(ctx context.Context, cfg *observe.Config, interval time.Duration
 		round := poller.PollAll(ctx)
 		if !round.AnyResponded() {
 			return round, cmp.Or(cfg.Headroom.ExplainRejection(poller.SeedError()), errors.New("no node responds"))
+		}
+		if err := headroom.CheckReleases(&round); err != nil {
+			return round, err
 		}
 		for _, r := range round.Responses {
 			if r.Status == nil && headroom.IsMember(&round, r.Node) {
@@ -115,12 +119,12 @@ type urlRound struct{ metrics, statuses health.PollRound }
 func (r *urlReader) read(ctx context.Context) (round urlRound, _ error) {
 	members, firstCluster := 0, ""
 	for i, u := range r.urls {
-		fromMetrics, status, err := r.readNode(ctx, u)
+		fromMetrics, fromStatus, err := r.readNode(ctx, u)
 		if err != nil {
 			return round, fmt.Errorf("metrics of %s: %w", u.Redacted(), err)
 		}
 		round.metrics.Responses = append(round.metrics.Responses, fromMetrics)
-		round.statuses.Responses = append(round.statuses.Responses, status)
+		round.statuses.Responses = append(round.statuses.Responses, fromStatus)
 
 		node, s := fromMetrics.Node, fromMetrics.Status
 		if i == len(r.nodes) { // the first round
@@ -150,35 +154,34 @@ func (r *urlReader) read(ctx context.Context) (round urlRound, _ error) {
 	return round, nil
 }
 
-// readNode reads a node's metrics, and tries the status beside them. A failure of the latter only sets r.statusErr.
-func (r *urlReader) readNode(ctx context.Context, u *url.URL) (fromMetrics, status health.Response, _ error) {
+// readNode reads a node's metrics, and tries the status beside them. A failure of the latter only sets r.statusErr,
+// unless the node is too old.
+func (r *urlReader) readNode(ctx context.Context, u *url.URL) (fromMetrics, fromStatus health.Response, _ error) {
 	m, err := fetchMetrics(ctx, u)
 	if err != nil {
-		return fromMetrics, status, err
+		return fromMetrics, fromStatus, err
 	}
-	fromMetrics = health.Response{At: time.Now(), Status: m.status()}
-	id := fromMetrics.Status.Node
-
-	// After one failure, a status is needed only to identify a node. Each further attempt could take until its timeout.
-	if r.statusErr == nil || id == "" {
-		status, err = readStatusBeside(ctx, u)
-		if err == nil && id != "" && id != status.Node {
-			err = fmt.Errorf("the status beside %s is that of another node", u.Redacted())
-		}
-		r.statusErr = cmp.Or(r.statusErr, err)
+	s := m.status()
+	fromMetrics = health.Response{Node: s.Node, At: time.Now(), Status: s}
+	if r.statusErr != nil { // each further attempt could take until its timeout
+		return fromMetrics, fromStatus, nil
 	}
 
-	// Without any ID, the start time and the number of mastered partitions tell nodes apart.
-	fingerprint := fmt.Sprint(m.sample("process_start_time_seconds").GetGauge().GetValue(), m.value("headroom_partitions_mastered"))
-	fromMetrics.Node = cmp.Or(id, status.Node, fingerprint)
-	return fromMetrics, status, nil
+	fromStatus, r.statusErr = readStatusBeside(ctx, u)
+	if errors.Is(r.statusErr, status.ErrTooOld) {
+		return fromMetrics, fromStatus, r.statusErr
+	}
+	if r.statusErr == nil && fromStatus.Node != s.Node {
+		r.statusErr = fmt.Errorf("the status beside %s is that of another node", u.Redacted())
+	}
+	return fromMetrics, fromStatus, nil
 }
 
 func readStatusBeside(ctx context.Context, metricsURL *url.URL) (health.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 
-	status := *metricsURL
-	status.Path = strings.TrimSuffix(strings.TrimSuffix(status.Path, "/"), "/metrics") + "/status"
-	return poll.HTTP(ctx, status.String())
+	u := *metricsURL
+	u.Path = strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), "/metrics") + "/status"
+	return poll.HTTP(ctx, u.String())
 }

@@ -1,6 +1,7 @@
 package drift
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -27,8 +28,8 @@ import (
 // node serves the metrics and the status of a member of a cluster of three, which each hold all 100 records.
 type node struct {
 	id, cluster string
-	isOld       bool // the metrics lack the node's ID
-	restarts    bool // each response comes from a new process
+	version     string // empty means 0.10
+	restarts    bool   // each response comes from a new process
 	requests    atomic.Uint64
 }
 
@@ -39,6 +40,7 @@ func (n *node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	s := status.Status{Format: "headroom-status/1", Node: n.id, State: "serving", Members: make([]status.Member, 3),
 		Namespaces: []status.Namespace{{Name: "a", Records: 100, Copies: map[string]int{n.id: cluster.Partitions}}}}
+	s.Process.Version = cmp.Or(n.version, "0.10.0")
 	if n.restarts {
 		s.Incarnation = n.requests.Add(1)
 	}
@@ -46,13 +48,13 @@ func (n *node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (n *node) serveMetrics(w http.ResponseWriter) {
-	if !n.isOld {
-		fmt.Fprintf(w, "headroom_node_info{node_id=%q} 1\n", n.id)
-	}
+	fmt.Fprintf(w, "headroom_node_info{node_id=%q} 1\n", n.id)
 	if n.restarts {
 		fmt.Fprintf(w, "headroom_operations_total{namespace=\"a\",kind=\"read\"} %d\n", 100-n.requests.Add(1))
 	}
 	fmt.Fprintf(w, `headroom_view_members 3
+headroom_serving 1
+headroom_removed 0
 headroom_view_counter{cluster_id=%q} 1
 headroom_partitions_mastered{namespace="a"} 1365
 headroom_records{namespace="a",kind="live"} 100
@@ -118,10 +120,11 @@ func TestOnlyACompleteClusterIsAddedUp(t *testing.T) {
 	}
 	a, b, c := &node{id: "a", cluster: "x"}, &node{id: "b", cluster: "x"}, &node{id: "c", cluster: "x"}
 	f(exit.Done, "", a, b, c)
-	f(exit.Done, "", a, b, &node{id: "c"}) // an older release reports no cluster ID
-	oldA, oldB := &node{id: "a", isOld: true}, &node{id: "b", isOld: true}
-	f(exit.Done, "", oldA, oldB, c)
-	f(exit.BadUsage, "the same node", oldA, oldB, oldA)
+	f(exit.Done, "", a, b, &node{id: "c"}) // a node without a view reports no cluster ID
+	f(exit.Failed, "through 0.10", a, b, &node{id: "c", cluster: "x", version: "0.9.0"})
+	f(exit.Failed, "through 0.10", a, b, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintln(w, "headroom_view_members 3")
+	}))
 	f(exit.BadUsage, "names only 2", a, b)
 	f(exit.BadUsage, "the same node", a, b, a)
 	f(exit.BadUsage, "different clusters", a, b, &node{id: "c", cluster: "other"})

@@ -1,7 +1,6 @@
 package drift
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -74,11 +73,8 @@ func addNode(cluster *analysis.ObservedCluster, before, now *health.Response) {
 
 	// Memory is also listed as a device, but is counted with its namespace.
 	var deviceBytes, deviceSize int64
-	memoryBytes := map[string]int64{}
 	for _, d := range node.Devices {
-		if d.Class == "dram" {
-			memoryBytes[d.Path] = d.UsedBytes
-		} else {
+		if d.Class != "dram" {
 			deviceBytes += d.UsedBytes
 			deviceSize += d.SizeBytes
 		}
@@ -99,8 +95,7 @@ func addNode(cluster *analysis.ObservedCluster, before, now *health.Response) {
 		}
 
 		total.Records += float64(ns.Records - ns.DeadRecords + ns.Tombstones)
-		usedBytes := cmp.Or(ns.MemoryBytes, memoryBytes["memory:"+ns.Name]) // early releases report only the latter
-		total.MaxNodeBytes = max(total.MaxNodeBytes, float64(usedBytes))
+		total.MaxNodeBytes = max(total.MaxNodeBytes, float64(ns.MemoryBytes))
 		total.UnavailablePartitions = max(total.UnavailablePartitions, float64(ns.Unavailable))
 		total.MigratingPartitions += float64(ns.Migrations.PartitionsLeft)
 		if ns.StopWrites || headroom.RejectsRequests(node, ns) {

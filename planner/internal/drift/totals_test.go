@@ -27,7 +27,7 @@ func responseAt(node string, seconds, members, size, ops int) health.Response {
 		s.Namespaces = append(s.Namespaces, status.Namespace{
 			Name: name, Copies: map[string]int{node: cluster.Partitions / 2}, Records: 130 * n, DeadRecords: 30 * n, Tombstones: 20 * n,
 			Reads: uint64(factor * ops), Writes: uint64(factor * ops / 3), ReplicaWrites: uint64(ops), Unavailable: int(2 * n),
-			MemoryBytes: int64(5000 * size * (factor / 10 * 10)), // an old release reports the memory of a only as a device
+			MemoryBytes: int64(5000 * size * factor),
 			Migrations:  status.Migrations{PartitionsLeft: int(3 * n)},
 		})
 	}

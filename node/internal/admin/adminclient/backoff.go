@@ -34,7 +34,6 @@ const (
 // probeReading is a node's response to one probe.
 type probeReading struct {
 	daemon.Foreground
-	hasCounts bool // false if the node's release does not count foreground requests
 	roundTrip time.Duration
 }
 
@@ -92,7 +91,7 @@ func (c *dutyCycleController) observe(r probeReading) float64 {
 	c.lastReading = r
 
 	switch {
-	case r.hasCounts && c.requestsPerSec < idleRequestsPerSec:
+	case c.requestsPerSec < idleRequestsPerSec:
 		c.dutyCycle = 1
 	case raised:
 		c.dutyCycle = max(c.dutyCycle*dutyCycleDecreaseFactor, minDutyCycle)

@@ -18,6 +18,7 @@ import (
 	"headroom/node/client"
 	"headroom/node/health/poll"
 	"headroom/node/internal/daemon"
+	"headroom/node/status"
 	"headroom/node/transport"
 	"headroom/node/transport/certs"
 	"headroom/workloads/command"
@@ -50,9 +51,8 @@ func AddFlags(f *pflag.FlagSet) *Flags {
 
 // Client returns an SDK client for a namespace of the node's cluster.
 func (f *Flags) Client(ctx context.Context, namespace string) (*client.Client, error) {
-	var clock daemon.Clock
 	// Send an admin command first. It reports why a node is unreachable, whereas an SDK client would keep retrying.
-	if err := f.SendCommand(daemon.AdminClock, &clock); err != nil {
+	if err := f.SendCommand(daemon.AdminStatus, &status.Status{}); err != nil {
 		return nil, err
 	}
 
@@ -86,7 +86,7 @@ func (f *Flags) Client(ctx context.Context, namespace string) (*client.Client, e
 	return c, nil
 }
 
-// SendCommand sends one admin command and decodes the response into v.
+// SendCommand sends one admin command and decodes the response into v. It rejects the status of a node that is too old.
 func (f *Flags) SendCommand(request string, v any) error {
 	if err := daemon.CheckAddr("--addr", f.Addr); err != nil {
 		return command.Usage(err)
@@ -108,13 +108,15 @@ func (f *Flags) SendCommand(request string, v any) error {
 	if err != nil && ctx.Err() != nil {
 		return f.NoResponseError()
 	}
+	if s, ok := v.(*status.Status); ok && err == nil {
+		return s.CheckRelease()
+	}
 	return err
 }
 
 // Poller returns a Poller for the node's cluster.
 func (f *Flags) Poller() (*poll.Poller, error) {
-	var clock daemon.Clock
-	if err := f.SendCommand(daemon.AdminClock, &clock); err != nil {
+	if err := f.SendCommand(daemon.AdminStatus, &status.Status{}); err != nil {
 		return nil, err
 	}
 	d, err := f.newDialer()

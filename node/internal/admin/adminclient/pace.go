@@ -92,15 +92,12 @@ func newNodeProbe(d *transport.Dialer, addr string, timeout time.Duration) probe
 			conn = opened
 		}
 		sentAt := time.Now()
-		var response struct {
-			daemon.Foreground
-			Error string `json:"error"`
-		}
-		if err = conn.Call(ctx, daemon.AdminForeground, &response); err != nil {
+		if err = conn.Call(ctx, daemon.AdminForeground, &r.Foreground); err != nil {
 			conn.Close(err)
 			conn = nil
 		}
-		return probeReading{response.Foreground, response.Error == "", time.Since(sentAt)}, err
+		r.roundTrip = time.Since(sentAt)
+		return r, err
 	}
 }
 

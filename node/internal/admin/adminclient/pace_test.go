@@ -82,7 +82,7 @@ func (n *fakeNode) work(t *testing.T, p *Throttle) float64 {
 func TestBulkWorkUsesIdleCapacityAndBacksOff(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		const ms = time.Millisecond
-		n, p := &fakeNode{state: probeReading{hasCounts: true}, requests: 100, latency: ms}, newThrottle(-1)
+		n, p := &fakeNode{requests: 100, latency: ms}, newThrottle(-1)
 		lost := func(context.Context) (probeReading, error) { return probeReading{}, errors.New("no answer") }
 		defer p.startPolling([]probeFunc{n.read, lost})()
 		f := func(what string, change func(), least, most float64) {
@@ -97,6 +97,5 @@ func TestBulkWorkUsesIdleCapacityAndBacksOff(t *testing.T) {
 		f("an idle node that it saturates", func() { n.requests, n.delay = 0, 5*ms }, 0.99, 1.01)
 		f("a slower round trip", func() { n.requests, n.penalty = 100, 0 }, minDutyCycle, 0.35)
 		f("latency that has another cause", func() { n.delay, n.latency = 0, 10*ms }, 0.9, 1.01)
-		f("an older release", func() { n.state.hasCounts, n.requests, n.delay = false, 0, 5*ms }, minDutyCycle, 0.35)
 	})
 }

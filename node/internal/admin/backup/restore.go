@@ -43,7 +43,6 @@ type restoreCounts struct {
 	expired        atomic.Int64 // the record has expired since the backup
 	deleted        atomic.Int64 // removed from the cluster, because the backup has it as deleted or expired
 	deletesSkipped atomic.Int64 // deleted in the backup, but the cluster's newer version was kept
-	writeTimeLost  atomic.Int64 // the subset of written whose master could not keep the original write time
 }
 
 func (c *restoreCounts) processedRecords() int64 {
@@ -63,9 +62,6 @@ func (c *restoreCounts) String() string {
 	}
 	if newer > 0 {
 		text += "; --replace overwrites newer records"
-	}
-	if n := c.writeTimeLost.Load(); n > 0 {
-		text += fmt.Sprintf("; nodes of an older release stored %d with the current time as their write time, so restoring a later backup needs --replace", n)
 	}
 	return text
 }
@@ -239,14 +235,6 @@ func (r *restorer) write(ctx context.Context, c *restoreChange, expect *liveReco
 	}
 
 	err = r.submitWithRetries(ctx, call)
-	// A master of an older release rejects the prefix that carries the write time.
-	if c.kind == changePut && (errors.Is(err, client.ErrBadRequest) || errors.Is(err, client.ErrTooBig)) {
-		call.Body = c.Body
-		if err = r.submitWithRetries(ctx, call); err == nil {
-			r.counts.writeTimeLost.Add(1)
-		}
-	}
-
 	switch {
 	case errors.Is(err, client.ErrGeneration):
 		return false, nil

@@ -33,6 +33,9 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, er
 	if !first.AnyResponded() {
 		return nil, cfg.Headroom.ExplainRejection(poller.SeedError())
 	}
+	if err := CheckReleases(&first); err != nil {
+		return nil, err
+	}
 
 	seen := &observe.Observation{Name: "headroom " + cfg.Target.Addrs[0]}
 	seen.CurrentCluster.Store.Name = model.DefaultStore
@@ -164,7 +167,6 @@ func recordNodes(seen *observe.Observation, nodes []*status.Status) *observe.Nam
 func addHeadroomNamespace(seen *observe.Observation, ctx context.Context, c *client.Client, ns status.Namespace,
 	flash bool, nodes []*status.Status) {
 	var replicas, bytes, expandedBytes float64
-	allReportBytes := true
 	for _, node := range nodes {
 		for _, onNode := range node.Namespaces {
 			if onNode.Name != ns.Name {
@@ -173,9 +175,6 @@ func addHeadroomNamespace(seen *observe.Observation, ctx context.Context, c *cli
 			replicas += float64(onNode.Records)
 			bytes += float64(onNode.RecordBytes)
 			expandedBytes += float64(onNode.RecordBytes) * max(onNode.CompressionRatio, 1)
-			if onNode.Records > 0 && onNode.RecordBytes == 0 {
-				allReportBytes = false
-			}
 		}
 	}
 	if replicas == 0 {
@@ -191,10 +190,6 @@ func addHeadroomNamespace(seen *observe.Observation, ctx context.Context, c *cli
 		DefaultTTL: float64(ns.Limits.DefaultTTLS),
 		Records: observe.SourcedValue{Value: replicas * recordsPerReplica,
 			Source: fmt.Sprintf("the replicas on all nodes / %.3g for each record", 1/recordsPerReplica)},
-	}
-	if !allReportBytes {
-		bytes = 0 // the total is unknown
-		observed.Warn("A node runs an older release, which counts updates and deletes as writes.")
 	}
 
 	scanner := headroomScanner{client: c, namespace: ns.Name, flash: flash, ratio: max(expandedBytes/max(bytes, 1), 1)}

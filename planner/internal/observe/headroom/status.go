@@ -44,6 +44,16 @@ func Statuses(round *health.PollRound) (list []*status.Status) {
 	return list
 }
 
+// CheckReleases returns an error if a node of the round is too old to be observed.
+func CheckReleases(round *health.PollRound) error {
+	for _, r := range round.Responses {
+		if r.TooOld != nil {
+			return r.TooOld
+		}
+	}
+	return nil
+}
+
 // IsMember reports whether any node of a round has the given node in its view.
 func IsMember(round *health.PollRound, node string) bool {
 	return slices.ContainsFunc(Statuses(round), func(s *status.Status) bool {
@@ -117,7 +127,7 @@ func snapshotOf(s *status.Status, tracked string) observe.Snapshot {
 		gauges.UsedBytes = float64(ns.MemoryBytes)
 		gauges.Keys = float64(ns.Records)
 		gauges.HasEvicted = ns.Evicted > 0
-		if onFlash(s, ns.Name) && ns.RecordBytes > 0 { // older releases do not report RecordBytes
+		if onFlash(s, ns.Name) {
 			gauges.UsedBytes = float64(ns.RecordBytes)
 		}
 		if ns.FilledPct > 0 {
