@@ -111,7 +111,7 @@ func (d *deployment) helmNamespaces(list []block) (namespaces, devices block) {
 func (d *deployment) podMemory(namespaces []block) units.Bytes {
 	planned := totalMemoryLimit(d.plan.podConfig.namespaces())
 	allowance := max(planned/8, gib) // for a plan without pods
-	if request := cmp.Or(d.plan.Pod.MemoryRequestBytes, d.plan.Pod.MemoryBytes); request > 0 {
+	if request := d.plan.Pod.MemoryRequestBytes; request > 0 {
 		allowance = units.Bytes(request) - planned
 	}
 	return totalMemoryLimit(namespaces) + allowance

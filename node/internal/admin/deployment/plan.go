@@ -19,7 +19,7 @@ const (
 	maxPlanBytes = 64 << 20
 )
 
-// plan is the part of a plan file that a deployment needs. A field that an older release did not write is zero.
+// plan is the part of a plan file that a deployment needs.
 type plan struct {
 	Format string `json:"format"`
 	Store  struct {
@@ -93,8 +93,24 @@ func readPlan(path string) (*plan, error) {
 	if p.serverConfig, err = p.readConfig(path+": node_config", p.NodeConfig); err != nil {
 		return nil, err
 	}
-	p.podConfig, err = p.readConfig(path+": kubernetes.config", cmp.Or(p.Pod.Config, p.NodeConfig))
+
+	p.convertOld()
+	p.podConfig, err = p.readConfig(path+": kubernetes.config", p.Pod.Config)
 	return p, err
+}
+
+// convertOld derives the fields that the plans of earlier releases lack. It needs serverConfig.
+func (p *plan) convertOld() {
+	p.Pod.Config = cmp.Or(p.Pod.Config, p.NodeConfig)
+	p.Pod.MemoryRequestBytes = cmp.Or(p.Pod.MemoryRequestBytes, p.Pod.MemoryBytes)
+
+	// Old plans have only the total device space, which the namespaces then share equally.
+	flash := p.flashNamespaces()
+	sizes := map[string]float64{}
+	for _, ns := range flash {
+		sizes[ns] = cmp.Or(p.Devices.BytesByNamespace[ns], p.Basis.DeviceBytes/float64(len(flash)))
+	}
+	p.Devices.BytesByNamespace = sizes
 }
 
 // readConfig reads a configuration of the plan. It removes the keys whose values are only examples, and adds the
@@ -141,8 +157,6 @@ func (p *plan) flashNamespaces() (names []string) {
 }
 
 // deviceBytes returns the planned device space of a namespace on each server, or zero if the plan does not say.
-// Older plans have only the total, which is then shared equally.
 func (p *plan) deviceBytes(namespace string) units.Bytes {
-	equalShare := p.Basis.DeviceBytes / float64(len(p.flashNamespaces()))
-	return units.Bytes(cmp.Or(p.Devices.BytesByNamespace[namespace], equalShare))
+	return units.Bytes(p.Devices.BytesByNamespace[namespace])
 }
