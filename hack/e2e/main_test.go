@@ -31,7 +31,6 @@ var longestTests = []string{
 	"TestTheMembersFollowTheSizeOfTheStatefulSet",
 	"TestAScaleDownThatCannotFinishKeepsItsPodsUntilItIsCanceled",
 	"TestTheChartUpgradesFromThePreviousReleaseAndRollsBack",
-	"TestTheChartUpgradesFromRelease07OnePodAtATime",
 	"TestTheDeploymentPageLeadsToAMonitoredCluster",
 	"TestTheTutorialRunsAsItIsWritten",
 	"TestTheTutorialLeadsFromAServerToAFailoverDrill",
