@@ -14,7 +14,7 @@ import (
 	"headroom/loadgen/serverstats"
 	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/testbed"
-	"headroom/node/status"
+	"headroom/node/wire"
 )
 
 // machineLimits returns the known core count and link speed of the target's machines.
@@ -43,7 +43,7 @@ func (l *localMachine) checkRemote(ctx context.Context) error {
 		text, err := l.statusClient.FetchStatus(seedCtx, addr)
 		cancel()
 
-		if errors.Is(err, status.ErrTooOld) {
+		if errors.Is(err, wire.ErrTooOld) {
 			return err
 		}
 		if err != nil {

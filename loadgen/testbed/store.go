@@ -11,8 +11,8 @@ import (
 
 	"headroom/loadgen/host"
 	"headroom/loadgen/result"
-	"headroom/node/status"
 	"headroom/node/timer"
+	"headroom/node/wire"
 )
 
 // A Store is a database that the testbed can start. It declares which faults and features it
@@ -142,7 +142,7 @@ func (c *Cluster) pollUntilReady(ctx context.Context, ready func(context.Context
 		if !timer.Sleep(ctx, pause) {
 			return fmt.Errorf("the nodes did not form a cluster of %d: %w%s", len(c.nodes), why, c.logTails())
 		}
-		if why = ready(ctx); why == nil || errors.Is(why, status.ErrTooOld) {
+		if why = ready(ctx); why == nil || errors.Is(why, wire.ErrTooOld) {
 			return why
 		}
 		if n := c.exitedNode(); n != nil {

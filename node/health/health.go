@@ -26,7 +26,7 @@ type Response struct {
 	At                time.Time      // when the node last responded
 	Status            *status.Status // nil if it did not respond in this round
 	Vitals            *status.Vitals // nil if it did not respond, or was polled over HTTP
-	TooOld            error          // why its response was discarded, or nil; it wraps status.ErrTooOld
+	TooOld            error          // why its response was discarded, or nil; it wraps wire.ErrTooOld
 	ClockOffset       time.Duration  // its clock minus the poller's, accurate to half of RoundTrip
 	RoundTrip         time.Duration  // the round-trip time of the request for Vitals
 	AnnouncedShutdown bool           // whether it announced its shutdown before it fell silent

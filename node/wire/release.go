@@ -1,6 +1,9 @@
 package wire
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+)
 
 // Release is the release whose protocol a peer, a client or an XDR link speaks: 11 stands for 0.11. A node states it in its
 // member report, and a client or link in the frame ID of its Hello.
@@ -22,6 +25,15 @@ var ErrTooOld = errors.New("release 0.9 or earlier is too old: upgrade a cluster
 
 // StatedRelease decodes the number that a program has sent. Release 0.10 states none, so a lower number means that release.
 func StatedRelease(number uint64) Release { return Release(max(number, 10)) }
+
+// ParseRelease returns the release of a version such as "0.10.0+g1a2b3c4", or UnsupportedRelease if it has no number.
+func ParseRelease(version string) Release {
+	var major, minor Release
+	if _, err := fmt.Sscanf(version, "%d.%d", &major, &minor); err != nil {
+		return UnsupportedRelease
+	}
+	return 100*major + minor
+}
 
 // Check returns ErrTooOld unless this program communicates with r. A later release passes, because it makes that decision itself.
 func (r Release) Check() error {

@@ -51,7 +51,7 @@ func NewDialer(cfg Config) (*transport.Dialer, error) {
 }
 
 // FetchStatus returns the status of the node at addr as a headroom-status/1 JSON document. The error wraps
-// status.ErrTooOld if the node's release is too old.
+// wire.ErrTooOld if the node's release is too old.
 func (s *StatusClient) FetchStatus(ctx context.Context, addr string) ([]byte, error) {
 	text, _, _, err := s.command(ctx, addr, statusCommand)
 	if err != nil {

@@ -21,6 +21,7 @@ import (
 	"headroom/node/status"
 	"headroom/node/timer"
 	"headroom/node/transport"
+	"headroom/node/wire"
 )
 
 const (
@@ -274,7 +275,7 @@ func (p *Poller) pollNode(ctx context.Context, n *polledNode, timeout time.Durat
 		err = s.CheckRelease()
 	}
 	n.TooOld = nil
-	if errors.Is(err, status.ErrTooOld) {
+	if errors.Is(err, wire.ErrTooOld) {
 		n.TooOld = err
 	}
 

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"headroom/node/status"
+	"headroom/node/wire"
 )
 
 // maxMetricsBytes limits the metrics of one node, which grow with its namespaces and devices.
@@ -62,7 +63,7 @@ func parseMetrics(text io.Reader) (metrics, error) {
 
 	// Metrics have no version. Every node that has this gauge also has all that metrics.status reads.
 	if m["headroom_removed"] == nil {
-		return nil, status.ErrTooOld
+		return nil, wire.ErrTooOld
 	}
 	return m, nil
 }

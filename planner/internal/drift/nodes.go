@@ -12,8 +12,8 @@ import (
 
 	"headroom/node/health"
 	"headroom/node/health/poll"
-	"headroom/node/status"
 	"headroom/node/timer"
+	"headroom/node/wire"
 	"headroom/planner/analysis"
 	"headroom/planner/internal/observe"
 	"headroom/planner/internal/observe/headroom"
@@ -168,7 +168,7 @@ func (r *urlReader) readNode(ctx context.Context, u *url.URL) (fromMetrics, from
 	}
 
 	fromStatus, r.statusErr = readStatusBeside(ctx, u)
-	if errors.Is(r.statusErr, status.ErrTooOld) {
+	if errors.Is(r.statusErr, wire.ErrTooOld) {
 		return fromMetrics, fromStatus, r.statusErr
 	}
 	if r.statusErr == nil && fromStatus.Node != s.Node {
