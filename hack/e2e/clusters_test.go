@@ -50,7 +50,7 @@ func TestTwoClustersEndUpEqual(t *testing.T) {
 		t.Error("the clusters did not catch up after the heal")
 	}
 	page := filepath.Join(dir, "report.html")
-	if out, code := runCommand(t, time.Minute, program("reports"), "html", run, "-o", page); code != 0 {
+	if out, code := runCommand(t, time.Minute, program("reports"), "show", run, "-o", page); code != 0 {
 		t.Fatalf("report: exit code %d:\n%s", code, out)
 	}
 	checkSelfContained(t, page)

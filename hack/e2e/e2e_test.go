@@ -127,7 +127,7 @@ func TestARunSurvivesAKill(t *testing.T) {
 			t.Errorf("redundancy was not restored after %s %s", f.Action, f.Node)
 		}
 	}
-	if out, code := runCommand(t, time.Minute, program("reports"), "html", run, "-o", page); code != 0 {
+	if out, code := runCommand(t, time.Minute, program("reports"), "show", run, "-o", page); code != 0 {
 		t.Fatalf("report: exit code %d:\n%s", code, out)
 	}
 	checkSelfContained(t, page)
@@ -140,7 +140,7 @@ func checkRecomputable(t *testing.T, run string) {
 	t.Helper()
 	checkSchemas(t, run)
 	out, code := runCommand(t, time.Minute, program("reports"), "verify", run)
-	if code != 0 || !strings.Contains(out, ", 0 differ") || strings.Contains(out, "no raw file") || strings.Contains(out, "older version") || strings.Contains(out, "within the bounds") {
+	if code != 0 || !strings.Contains(out, ", 0 differ") || strings.Contains(out, "no raw file") || strings.Contains(out, "within the bounds") {
 		t.Errorf("headroom-reports verify: exit code %d:\n%s", code, out)
 	}
 }

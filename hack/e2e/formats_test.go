@@ -68,14 +68,16 @@ func TestEveryCommandHasEveryReportFormat(t *testing.T) {
 		}
 
 		// One plot and one table of each kind of result keep the test cheap.
-		table := strings.Fields(reportOf(t, "csv", folder))[0]
-		if text := reportOf(t, "csv", folder, table); strings.Count(text, "\n") < 2 {
+		tables, _ := runCommand(t, time.Minute, program("reports"), "show", folder, "-o", folder+".csv")
+		_, tables, _ = strings.Cut(tables, "one of:")
+		table := strings.Fields(tables)[0]
+		if text := reportOf(t, "show", folder, table); strings.Count(text, "\n") < 2 {
 			t.Errorf("%s: the table %s has no row: %s", name, table, text)
 		}
-		if files := strings.Fields(reportOf(t, "svg", folder)); len(files) > 0 {
-			plot := strings.TrimSuffix(filepath.Base(files[0]), ".svg")
-			reportOf(t, "png", folder, plot, "--narrow")
-			reportOf(t, "pdf", folder, plot)
+		if files := strings.Fields(reportOf(t, "show", folder, "--narrow", "-o", folder+"-plots/")); len(files) > 0 {
+			plot := strings.TrimSuffix(filepath.Base(files[0]), ".png")
+			reportOf(t, "show", folder, plot, "-o", folder+".svg")
+			reportOf(t, "show", folder, plot, "-o", folder+".pdf")
 		}
 	}
 }
@@ -97,19 +99,18 @@ func checkStoredStudies(t *testing.T, c release.Commit) {
 	for name, title := range reportTitles {
 		checkTextFormats(t, filepath.Join(dir, name), title)
 	}
-	wantTexts(t, reportOf(t, "md", filepath.Join(dir, "compare", "comparison.json")), "10.0.0.2:6379", "10.0.0.3:6379")
+	wantTexts(t, markdownOf(t, filepath.Join(dir, "compare", "comparison.json")), "10.0.0.2:6379", "10.0.0.3:6379")
 }
 
 // checkTextFormats checks that the formats of a result agree on its kind and verdict, and returns the terminal's text.
 func checkTextFormats(t *testing.T, folder, title string) (screen string) {
 	t.Helper()
-	screen = reportOf(t, "terminal", folder)
+	screen = reportOf(t, "show", folder)
 	verdict, _, _ := strings.Cut(screen, ":")
 	wantTexts(t, screen, "\nReport: headroom-reports show ")
-	wantTexts(t, reportOf(t, "md", folder), "# "+title, "**"+verdict+"**")
-	reportOf(t, "summary", folder)
+	wantTexts(t, markdownOf(t, folder), "# "+title, "**"+verdict+"**")
 
-	file := strings.TrimSpace(reportOf(t, "html", folder))
+	file := renderReport(t, "show", folder)
 	checkSelfContained(t, file)
 	html := string(readFile(t, file))
 	if !strings.Contains(html, ">"+verdict+"</p><h1>"+title) {
@@ -119,6 +120,14 @@ func checkTextFormats(t *testing.T, folder, title string) (screen string) {
 		t.Errorf("%s has a tile without a measurement: %s", file, tile)
 	}
 	return screen
+}
+
+// markdownOf returns the report of the result at path as Markdown.
+func markdownOf(t *testing.T, path string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "report.md")
+	reportOf(t, "show", path, "-o", file)
+	return string(readFile(t, file))
 }
 
 // reportOf returns the output of headroom-reports, which must succeed.

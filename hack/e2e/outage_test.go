@@ -63,7 +63,7 @@ func loadWithFault(t *testing.T, target, fault string, more ...string) *result.R
 		t.Fatalf("no outage was detected: %v", err)
 	}
 	checkRecomputable(t, dir)
-	summary, _ := runCommand(t, time.Minute, program("reports"), "summary", dir)
+	summary, _ := runCommand(t, time.Minute, program("reports"), "show", dir, "--verbose")
 	t.Log(summary)
 	if !strings.Contains(summary, "outage from") {
 		t.Error("the summary names no outage")

@@ -86,7 +86,7 @@ const readSelectionScript = `(async () => { const c = document.querySelector(".c
 func TestAStretchOfTimeShowsTheRawPercentile(t *testing.T) {
 	testmark.Slow(t)
 	dir := sampleRun(t)
-	page := renderReport(t, "html", dir)
+	page := renderReport(t, "show", dir)
 	b := openTab(t, 1200)
 	for _, width := range []int{1200, 390} {
 		b.resize(t, width)
@@ -133,7 +133,7 @@ func TestArrowKeysMoveTheSelectionWithinTheRun(t *testing.T) {
 	}
 	end := run.Series[len(run.Series)-1].TSec + 1
 
-	page := renderReport(t, "html", dir)
+	page := renderReport(t, "show", dir)
 	b := openTab(t, 1200)
 	b.navigate(t, page)
 	const pressKey = `(async () => {
@@ -166,7 +166,7 @@ func TestArrowKeysMoveTheSelectionWithinTheRun(t *testing.T) {
 
 func TestSeriesAreSwitchedOffAndValuesShown(t *testing.T) {
 	testmark.Slow(t)
-	page := renderReport(t, "html", sampleRun(t))
+	page := renderReport(t, "show", sampleRun(t))
 	b := openTab(t, 1200)
 	b.navigate(t, page)
 	const toggle = `(() => { const f = document.getElementById("plot-latency"); f.querySelectorAll("button.series")[1].click();
@@ -218,8 +218,8 @@ func kneeFolder(t *testing.T) string {
 func TestPagesAreWholeWithoutScriptsAndWiderThanNoScreen(t *testing.T) {
 	testmark.Slow(t)
 	dir := sampleRun(t)
-	pages := map[string]string{"run": renderReport(t, "html", dir), "compare": renderReport(t, "compare", dir, dir), "trend": renderReport(t, "trend", dir, dir, dir),
-		"knee": renderReport(t, "html", kneeFolder(t)), "plan": renderReport(t, "html", filepath.Join("..", "..", "reports", "capacity", "testdata", "plan.json"))}
+	pages := map[string]string{"run": renderReport(t, "show", dir), "compare": renderReport(t, "compare", dir, dir), "trend": renderReport(t, "trend", dir, dir, dir),
+		"knee": renderReport(t, "show", kneeFolder(t)), "plan": renderReport(t, "show", filepath.Join("..", "..", "reports", "capacity", "testdata", "plan.json"))}
 	b := openTab(t, 1200)
 	if _, err := chromedp.Call(b.ctx, emulation.SetScriptExecutionDisabled,
 		emulation.SetScriptExecutionDisabledParams{Value: true}); err != nil {
@@ -243,7 +243,7 @@ func TestPagesAreWholeWithoutScriptsAndWiderThanNoScreen(t *testing.T) {
 
 func TestTheCapacitySummaryFitsOneScreenAndOnePrintedPage(t *testing.T) {
 	testmark.Slow(t)
-	page := renderReport(t, "html", filepath.Join("..", "..", "reports", "capacity", "testdata", "plan.json"))
+	page := renderReport(t, "show", filepath.Join("..", "..", "reports", "capacity", "testdata", "plan.json"))
 	b := openTab(t, 1280)
 	b.navigate(t, page)
 	const visible = `[...document.querySelectorAll(".figures dt, figure")].filter(e => e.getBoundingClientRect().bottom <= innerHeight).map(e => e.id || e.textContent).join(", ")`
@@ -271,7 +271,7 @@ func TestAMeasuredPlanShowsItsCurvesOnTheFirstScreenAndPrintsOnTwoPages(t *testi
 		t.Fatal(err)
 	}
 	b := openTab(t, 1280)
-	b.navigate(t, renderReport(t, "html", file))
+	b.navigate(t, renderReport(t, "show", file))
 	const first = `[...document.querySelectorAll(".figures dt, figure")].filter(e => e.getBoundingClientRect().top < innerHeight / 1.5).slice(0, 2).map(e => e.id).join()`
 	if got := eval[string](t, b, first); got != "plot-options,plot-curves" {
 		t.Errorf("the first charts or key numbers are %q, want the bill and the curves", got)

@@ -59,7 +59,7 @@ func isolateSite(t *testing.T, consistency string) {
 		}
 	}
 	page := filepath.Join(dir, "report.html")
-	if out, code := runCommand(t, time.Minute, program("reports"), "html", run, "-o", page); code != 0 {
+	if out, code := runCommand(t, time.Minute, program("reports"), "show", run, "-o", page); code != 0 {
 		t.Fatalf("report: exit code %d:\n%s", code, out)
 	}
 	checkSelfContained(t, page)

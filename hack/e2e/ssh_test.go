@@ -138,7 +138,7 @@ func (l *sshLab) testFaults(t *testing.T) {
 	if log, err := os.ReadFile(filepath.Join(dir, "nodes", "node3.log")); len(log) == 0 {
 		t.Errorf("no log of node3: %v", err)
 	}
-	for _, args := range [][]string{{"verify", dir}, {"html", dir, "--out", l.path("report.html")}} {
+	for _, args := range [][]string{{"verify", dir}, {"show", dir, "--out", l.path("report.html")}} {
 		if out, code := runCommand(t, time.Minute, program("reports"), args...); code != 0 {
 			t.Errorf("headroom-reports %s: exit code %d:\n%s", args[0], code, out)
 		}

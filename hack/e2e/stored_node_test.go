@@ -161,7 +161,7 @@ func checkStoredSizing(t *testing.T, c release.Commit) {
 	})
 	file := func(name string) string { return filepath.Join(dir, name) }
 	wantSuccessWith(t, fmt.Sprint(capturedRequests, " requests"), program("loadgen"), "convert", file("capture.csv"), "-o", file("workload.yaml"))
-	wantSuccessWith(t, "", program("reports"), "html", file("sizing/plan.json"), "-o", file("report.html"))
+	wantSuccessWith(t, "", program("reports"), "show", file("sizing/plan.json"), "-o", file("report.html"))
 	checkSelfContained(t, file("report.html"))
 	wantSuccessWith(t, "Do: ", program("planner"), "plan", "local", "--model", file("sizing/model.json"), "-o", file("plan.json"))
 	wantSuccessWith(t, "", program("planner"), "diff", file("sizing/plan.json"), file("plan.json"))

@@ -44,7 +44,7 @@ func TestTheSelectorsOfTheCapacityReportShowWhatPlanComputes(t *testing.T) {
 	testmark.Slow(t)
 	file := filepath.Join(t.TempDir(), "plan.json")
 	planned := plannedJSON(t, "--set", "reads=100k/s", "--set", "writes=20k/s", "-o", file)
-	page := renderReport(t, "html", file)
+	page := renderReport(t, "show", file)
 	b := openTab(t, 1280)
 	b.navigate(t, page)
 	check := func(want []string, options ...string) {
@@ -149,6 +149,6 @@ func TestAVerifiedPlanPrintsWithWholeWords(t *testing.T) {
 	if _, err := chromedp.Call(b.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Media: "print"}); err != nil {
 		t.Fatal(err)
 	}
-	b.navigate(t, renderReport(t, "html", file))
+	b.navigate(t, renderReport(t, "show", file))
 	wantWholeWords(t, b)
 }

@@ -47,7 +47,7 @@ func TestEachProgramRuns(t *testing.T) {
 	if out := run("headroom-reports verify run"); !strings.Contains(out, ", 0 differ") {
 		t.Errorf("the results do not follow from the raw files:\n%s", out)
 	}
-	run("headroom-reports html run -o report.html")
+	run("headroom-reports show run -o report.html")
 	if page, err := os.ReadFile(filepath.Join(dir, "report.html")); !bytes.Contains(page, []byte("</html>")) {
 		t.Errorf("the report is not a complete page (read error: %v)", err)
 	}

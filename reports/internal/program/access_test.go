@@ -2,6 +2,7 @@ package program
 
 import (
 	"bytes"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -124,21 +125,23 @@ func TestPlotsAndTablesComeByName(t *testing.T) {
 			t.Errorf("%q exits %d, want %d, and prints %.300q%q, want %q", args, got, want, o.String(), e.String(), says)
 		}
 	}
-	f(0, "latency.svg", "svg", dir, "latency", "-o", filepath.Join(root, "latency.svg"))
-	f(0, "heat.png", "png", dir, "heat", "throughput", "-o", filepath.Join(root, "p"), "--dark")
-	f(0, "latency.pdf", "pdf", dir, "latency", "-o", filepath.Join(root, "latency.pdf"), "--narrow")
-	f(2, "available: throughput, latency", "png", dir, "nope")
-	f(2, "available: ", "csv", dir, "nope")
-	f(0, "| kill node3 | 10.00 s | 310 ms |", "md", dir, "faults")
-	f(0, "# Load test: ycsb-b", "md", dir)
-	f(0, "operations", "csv", dir)
-	f(0, "get,114000,", "csv", dir, "operations")
+	f(0, "latency.svg", "show", dir, "latency", "-o", filepath.Join(root, "latency.svg"))
+	f(0, "heat.png", "show", dir, "heat", "throughput", "-o", filepath.Join(root, "p")+"/", "--dark")
+	f(0, "latency.pdf", "show", dir, "latency", "-o", filepath.Join(root, "latency.pdf"), "--narrow")
+	f(2, "available: throughput, latency", "show", dir, "nope", "-o", filepath.Join(root, "nope.png"))
+	f(2, "available: ", "show", dir, "nope")
+	f(0, "", "show", dir, "faults", "-o", filepath.Join(root, "faults.md"))
+	if text, err := os.ReadFile(filepath.Join(root, "faults.md")); !bytes.Contains(text, []byte("| kill node3 | 10.00 s | 310 ms |")) {
+		t.Errorf("faults.md = %q, %v, want the row of the kill", text, err)
+	}
+	f(2, "\noperations ", "show", dir, "-o", filepath.Join(root, "tables.csv"))
+	f(0, "get,114000,", "show", dir, "operations")
 	f(2, `unknown flag "--pairs"`, "html", dir, "--pairs")
 	f(2, "even number", "compare", "--pairs", dir, dir, dir)
 	f(2, "want a share", "compare", dir, dir, "--threshold", "lots")
 	f(2, "not on loopback", "serve", root, "--listen", "0.0.0.0:1")
 	f(2, "want ADDRESS:PORT", "serve", root, "--listen", "nonsense")
-	f(2, "there is no ", "html", filepath.Join(root, "none"))
+	f(2, "there is no ", "show", filepath.Join(root, "none"))
 	f(2, "there is no ", "compare", dir, filepath.Join(root, "none"))
 	f(2, "there is no ", "serve", filepath.Join(root, "none"))
 	f(1, "at least two run folders", "trend", root)

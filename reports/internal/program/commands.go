@@ -3,7 +3,6 @@ package program
 import (
 	"context"
 	"io"
-	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -14,7 +13,7 @@ import (
 
 // options holds the flags of all subcommands. Each subcommand registers only those that it accepts.
 type options struct {
-	output, reportPath      string
+	output                  string
 	narrow, dark            bool
 	verbose                 bool
 	force, pairs, gate      bool
@@ -29,7 +28,6 @@ type options struct {
 func (o *options) newFlagSet() *pflag.FlagSet {
 	f := pflag.NewFlagSet("", pflag.ContinueOnError)
 	f.StringVarP(&o.output, "out", "o", "", "`FILE` to write, in the format of its extension")
-	f.StringVar(&o.reportPath, "report", "", "path of the HTML report to mention in the output, a `FILE`")
 	f.BoolVar(&o.verbose, "verbose", false, "print all tables and notes")
 	f.BoolVar(&o.narrow, "narrow", false, "draw plots at phone width")
 	f.BoolVar(&o.dark, "dark", false, "draw plots on a dark background")
@@ -101,38 +99,4 @@ headroom-reports compare runs/before runs/after  # compare two runs`,
 				Example: "headroom-reports serve runs", Setup: makeWithFlags(serveDir, "listen")},
 		},
 	}
-}
-
-// formatCommands returns the commands that are like show, but for one format.
-func formatCommands() []command.Subcommand {
-	return []command.Subcommand{
-		{Name: "html", Args: "RUN", About: "write a self-contained HTML report",
-			LongHelp: "By default, the report is written next to RUN. With -o FILE.md, it is Markdown.", OutputFormats: ".html .htm .md .xml",
-			Example: "headroom-reports html runs/a -o a.html", Setup: makeWithFlags(runHTML, "out")},
-		{Name: "terminal", Args: "RUN", About: "print the result as text, in about one screen",
-			Example: "headroom-reports terminal runs/a", Setup: makeWithFlags(runTerminal, "report", "verbose")},
-		{Name: "summary", Args: "RUN", About: "print the key numbers of a run or study",
-			Example: "headroom-reports summary runs/a", Setup: makeWithFlags(runSummary, "report")},
-		plotCommand("png"), plotCommand("svg"), plotCommand("pdf"),
-		tableCommand("md", "print the report or some of its tables as Markdown"),
-		tableCommand("csv", "print tables as CSV, or list their names"),
-	}
-}
-
-func plotCommand(format string) command.Subcommand {
-	otherFormats := strings.Replace(" .png .svg .pdf", " ."+format, "", 1)
-	return command.Subcommand{Name: format, Args: "RUN [PLOT…]", About: "export plots as " + strings.ToUpper(format),
-		LongHelp: "-o names a directory, a file for one plot, or a .pdf file with a page for each plot. The default is the directory plots, next to the input.",
-		Example:  "headroom-reports " + format + " runs/a -o plots", OutputFormats: "." + format + otherFormats,
-		Setup: makeWithFlags(func(w []string, o options, out io.Writer) error {
-			return exportPlots(w[0], w[1:], plotOptions{format: format, output: o.output, narrow: o.narrow, dark: o.dark}, out)
-		}, "out", "narrow", "dark")}
-}
-
-func tableCommand(format, about string) command.Subcommand {
-	return command.Subcommand{Name: format, Args: "RUN [TABLE…]", About: about, Example: "headroom-reports " + format + " runs/a",
-		OutputFormats: "." + format, WritesStdout: true,
-		Setup: makeWithFlags(func(w []string, o options, out io.Writer) error {
-			return writeTables(w, format, o.output, out)
-		}, "out")}
 }

@@ -228,7 +228,7 @@ func writePlot(d *page.Document, o options, out io.Writer) error {
 	if err != nil {
 		return command.Usage(err)
 	}
-	return plotOptions{format: format, narrow: o.narrow, dark: o.dark}.write(o.output, out, f)
+	return plotOptions{narrow: o.narrow, dark: o.dark}.write(o.output, out, f)
 }
 
 // comparisonDocument is the JSON form of a comparison.

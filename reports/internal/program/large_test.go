@@ -26,7 +26,7 @@ func renderLarge(b *testing.B, size sample.LargeRunConfig) {
 	page := filepath.Join(b.TempDir(), "r.html")
 	for b.Loop() {
 		var out, errOut bytes.Buffer
-		if code := call([]string{"html", dir, "-o", page}, &out, &errOut); code != 0 {
+		if code := call([]string{"show", dir, "-o", page}, &out, &errOut); code != 0 {
 			b.Fatalf("exit %d: %s", code, errOut.String())
 		}
 	}

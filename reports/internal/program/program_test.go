@@ -53,13 +53,11 @@ func TestExitCodes(t *testing.T) {
 			t.Errorf("%q prints %q%q, want %q", args, out.String(), errOut.String(), says)
 		}
 	}
-	f(0, page, "html", dir, "-o", page)
-	f(0, "4 nodes sustained", "terminal", dir)
+	f(0, page, "show", dir, "-o", page)
+	f(0, "4 nodes sustained", "show", dir)
 	f(0, "4 nodes sustained", "show", dir, "-o", "-")
-	f(0, "Report: x.html\n", "terminal", dir, "--report", "x.html")
-	f(0, "Warning (Interference): ", "terminal", dir, "--verbose")
-	f(0, "Note (Repetitions): ", "terminal", dir, "--verbose")
-	f(0, "Report                    x.html", "summary", dir, "--report", "x.html")
+	f(0, "Warning (Interference): ", "show", dir, "--verbose")
+	f(0, "Note (Repetitions): ", "show", dir, "--verbose")
 	plan := filepath.Join("..", "..", "capacity", "testdata")
 	f(0, "7 × big.2x", "compare", plan, filepath.Join(plan, "plan.json"))
 	f(0, `"servers": 7`, "compare", plan, plan, "--json")
@@ -68,13 +66,13 @@ func TestExitCodes(t *testing.T) {
 	f(2, "--gate applies to runs", "compare", plan, plan, "--gate")
 	f(2, "either plans or runs", "compare", plan, dir)
 	f(0, "usage:", "--help")
-	f(0, "usage:", "html", "--help")
+	f(0, "usage:", "show", "--help")
 	f(2, "give a command")
-	f(2, "unknown command", "htlm", dir)
-	f(2, "html takes RUN", "html")
-	f(2, "unknown flag", "html", dir, "--nope")
-	f(1, "not a run folder", "html", t.TempDir())
-	f(1, "", "html", dir, "-o", filepath.Join(dir, "no", "such", "r.html"))
+	f(2, "unknown command", "html", dir)
+	f(2, "show takes RUN", "show")
+	f(2, "unknown flag", "show", dir, "--nope")
+	f(1, "not a run folder", "show", t.TempDir())
+	f(1, "", "show", dir, "-o", filepath.Join(dir, "no", "such", "r.html"))
 	if text, err := os.ReadFile(page); err != nil || !bytes.HasPrefix(text, []byte("<!doctype html>")) {
 		t.Errorf("page starts %.40q, %v", text, err)
 	}
@@ -94,21 +92,19 @@ func TestPlotsGoToTheFileOrDirectoryThatOutNames(t *testing.T) {
 			t.Errorf("%s exits %d and writes %q, want %d and %q: %s", line, code, &out, wantCode, wantFiles, &errOut)
 		}
 	}
-	f(0, "two.pdf", "pdf run latency throughput -o two.pdf")
+	f(0, "two.pdf", "show run latency throughput -o two.pdf")
 	text, err := os.ReadFile("two.pdf")
 	if pages := bytes.Count(text, []byte("/Type /Page\n")); pages != 2 {
 		t.Errorf("two.pdf has %d pages, want 2: %v", pages, err)
 	}
-	f(0, "all.PDF", "pdf run -o all.PDF")
-	f(0, "plots/latency.svg plots/throughput.svg", "svg run latency throughput -o plots")
-	f(0, "old.svg/latency.svg old.svg/throughput.svg", "svg run latency throughput -o old.svg")
-	f(0, "new.pdf/latency.pdf", "pdf run latency -o new.pdf/")
-	f(0, "plots/latency.pdf", "pdf run latency -o plots")
-	f(0, "run/plots/latency.svg", "svg run latency")
-	f(0, "one", "svg run latency -o one")
-	f(2, "", "svg run -o k.svg")
-	f(2, "", "png run latency throughput -o k.png")
-	f(2, "", "csv run -o k.csv")
+	f(0, "all.PDF", "show run -o all.PDF")
+	f(0, "plots/latency.png plots/throughput.png", "show run latency throughput -o plots/")
+	f(0, "old.svg/latency.png", "show run latency -o old.svg")
+	f(0, "new.pdf/latency.png", "show run latency -o new.pdf/")
+	f(2, "", "show run latency -o k.txt")
+	f(2, "", "show run -o k.svg")
+	f(2, "", "show run latency throughput -o k.png")
+	f(2, "", "show run -o k.csv")
 	if left, _ := filepath.Glob("k.*"); left != nil {
 		t.Errorf("rejected commands left %q", left)
 	}
@@ -130,21 +126,19 @@ func TestTheExtensionSelectsTheFormat(t *testing.T) {
 		}
 	}
 	const html = "<!doctype html>"
-	f("a.md", "# ", false, "html", plan)
-	f("a.json", html, true, "html", plan)
+	f("a.md", "# ", false, "show", plan)
 	small := writeSmallRun(t)
 	f("b.json", "{", false, "compare", small, small)
 	f("c.json", "{", false, "compare", plan, plan)
 	f("c.MD", "# ", false, "compare", plan, plan)
 	f("c.html", html, false, "compare", plan, plan)
 	f("c.yaml", html, true, "compare", plan, plan)
-	f("d.md", "# ", false, "md", plan)
-	f("e.pdf", "%PDF", false, "svg", run, "latency")
+	f("e.pdf", "%PDF", false, "show", run, "latency")
 	f("link", html, false, "compare", plan, plan)
 	if _, err := os.Stat(filepath.Join(dir, "target")); err == nil {
 		t.Error("the report was written through a symbolic link")
 	}
-	if code := call([]string{"md", run, "-o", filepath.Join(run, "run.json")}, io.Discard, io.Discard); code != 2 {
+	if code := call([]string{"show", run, "-o", filepath.Join(run, "run.json")}, io.Discard, io.Discard); code != 2 {
 		t.Errorf("-o with a file of the run folder exits %d, want 2", code)
 	}
 	file, err := os.Create(filepath.Join(dir, "stdout"))

@@ -2,7 +2,6 @@ package program
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -11,9 +10,6 @@ import (
 	"strings"
 
 	"headroom/reports/internal/chart"
-	"headroom/reports/internal/runs"
-	"headroom/reports/internal/studies"
-	"headroom/reports/loadtest"
 	"headroom/reports/page"
 	"headroom/workloads/command"
 	"headroom/workloads/junit"
@@ -70,22 +66,8 @@ func rendererFor(path string, d *page.Document, failure error) func(io.Writer) e
 	}
 }
 
-// runHTML writes the whole report of a run, study or plan.
-func runHTML(words []string, o options, out io.Writer) error {
-	path := words[0]
-	output := o.output
-	d, err := loadDocument(path)
-	if err != nil {
-		return err
-	}
-
-	if output == "" {
-		output = filepath.Join(path, "report.html")
-		if !isDir(path) {
-			output = strings.TrimSuffix(path, filepath.Ext(path)) + ".html"
-		}
-	}
-
+// writeDocument writes the whole report to the file output, and prints its path.
+func writeDocument(d *page.Document, output string, out io.Writer) error {
 	if err := writeFileAtomically(output, rendererFor(output, d, d.Failure())); err != nil {
 		return err
 	}
@@ -93,52 +75,14 @@ func runHTML(words []string, o options, out io.Writer) error {
 	return nil
 }
 
-// runTerminal prints the result of a run, study or plan as text.
-func runTerminal(words []string, o options, out io.Writer) error {
-	d, err := loadDocument(words[0])
-	if err != nil {
-		return err
-	}
-	if d.Digest != nil {
-		d.Digest.Report = cmp.Or(o.reportPath, loadtest.ReportCommand(words[0]))
-	}
-	return page.WriteTerminal(out, d, o.verbose)
-}
-
-// runSummary prints the five-line summary of a run, or the verdict and key numbers of a study.
-func runSummary(words []string, o options, out io.Writer) error {
-	if studies.IsStudy(words[0]) {
-		values, err := studies.Summary(words[0])
-		for _, v := range values {
-			fmt.Fprintln(out, v.Line())
-		}
-		return err
-	}
-
-	f, err := loadRunStats(words[0])
-	if err != nil {
-		return err
-	}
-	for _, l := range runs.SummaryLines(f, o.reportPath) {
-		fmt.Fprintln(out, l)
-	}
-	return nil
-}
-
 // plotOptions holds the options for exporting a plot.
 type plotOptions struct {
-	format       string // png, svg, pdf
 	output       string // a file or a directory
 	narrow, dark bool
 }
 
 // exportPlots exports the named plots, or all plots if there are no names.
-func exportPlots(path string, names []string, p plotOptions, out io.Writer) error {
-	d, err := loadDocument(path)
-	if err != nil {
-		return err
-	}
-
+func exportPlots(d *page.Document, names []string, p plotOptions, out io.Writer) error {
 	var list []*page.Figure
 	for _, n := range names {
 		f, err := d.Figure(n)
@@ -154,10 +98,6 @@ func exportPlots(path string, names []string, p plotOptions, out io.Writer) erro
 	// --out names a file if one file can hold the plots, and otherwise a directory.
 	dir := p.output
 	switch ext := extension(dir); {
-	case dir == "" && isDir(path):
-		dir = filepath.Join(path, "plots")
-	case dir == "":
-		dir = filepath.Join(filepath.Dir(path), "plots")
 	case isDir(dir) || strings.HasSuffix(dir, "/") || len(list) == 0:
 	case len(list) == 1 || ext == "pdf":
 		return p.write(p.output, out, list...)
@@ -165,16 +105,13 @@ func exportPlots(path string, names []string, p plotOptions, out io.Writer) erro
 		return command.Usagef("-o %s: the file can hold only one plot; name one PLOT, such as %s, or a directory", dir, list[0].Name)
 	}
 
-	// A run folder may come from anyone, so neither a link nor a name in it may lead to another directory.
-	if _, err := os.Readlink(dir); err == nil && p.output == "" {
-		return fmt.Errorf("%s is a symbolic link: name a directory with -o", dir)
-	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	for _, f := range list {
+		// A run folder may come from anyone, so a name in it must not lead to another directory.
 		name := strings.ReplaceAll(filepath.ToSlash(f.Name), "/", "-")
-		if err := p.write(filepath.Join(dir, name+"."+p.format), out, f); err != nil {
+		if err := p.write(filepath.Join(dir, name+".png"), out, f); err != nil {
 			return err
 		}
 	}
@@ -186,7 +123,7 @@ func isDir(path string) bool {
 	return err == nil && info.IsDir()
 }
 
-// write writes figures to a file and prints its path. Only a PDF file can hold more than one.
+// write writes figures to a .png, .svg or .pdf file and prints its path. Only a PDF file can hold more than one.
 func (p plotOptions) write(path string, out io.Writer, figures ...*page.Figure) error {
 	var pics chart.Pictures
 	for _, f := range figures {
@@ -198,35 +135,11 @@ func (p plotOptions) write(path string, out io.Writer, figures ...*page.Figure) 
 	}
 
 	writers := map[string]func(io.Writer) error{"png": pics[0].PNG, "svg": pics[0].SVG, "pdf": pics.PDF}
-	write := writers[extension(path)]
-	if write == nil {
-		write = writers[p.format]
-	}
-	if err := writeFileAtomically(path, write); err != nil {
+	if err := writeFileAtomically(path, writers[extension(path)]); err != nil {
 		return err
 	}
 	fmt.Fprintln(out, path)
 	return nil
-}
-
-// exportTables prints the named tables as Markdown or CSV. Without names, it prints the whole document
-// as Markdown, or lists the tables for CSV.
-func exportTables(path string, names []string, format string, out io.Writer) error {
-	d, err := loadDocument(path)
-	if err != nil {
-		return err
-	}
-
-	if len(names) == 0 && format == "md" {
-		return page.WriteMarkdown(out, d)
-	}
-	if len(names) == 0 {
-		for _, t := range d.Tables() {
-			fmt.Fprintf(out, "%-14s %s\n", t.Name, t.Label)
-		}
-		return nil
-	}
-	return printTables(d, names, format, out)
 }
 
 // printTables prints tables of a document as csv or md.

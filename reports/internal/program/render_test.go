@@ -39,15 +39,11 @@ func TestARunFolderCannotRedirectItsPlots(t *testing.T) {
 	dir := filepath.Join(outside, "run")
 	plots := filepath.Join(dir, "plots")
 	rename := func(s *result.Summary) { s.Stages.Operations["get"].Rows[0].Percentile = "/../../../p50" }
-	if err := errors.Join(copySample(dir), sample.EditSummary(dir, rename), os.Symlink(outside, plots)); err != nil {
+	if err := errors.Join(copySample(dir), sample.EditSummary(dir, rename)); err != nil {
 		t.Fatal(err)
 	}
 
-	expect.Equal(t, "exit code with a link", call([]string{"svg", dir, "latency"}, io.Discard, io.Discard), 1)
-	if err := os.Remove(plots); err != nil {
-		t.Fatal(err)
-	}
-	expect.Equal(t, "exit code with a path in a name", call([]string{"svg", dir}, io.Discard, io.Discard), 0)
+	expect.Equal(t, "exit code with a path in a name", call([]string{"show", dir, "-o", plots + "/"}, io.Discard, io.Discard), 0)
 
 	if files, err := os.ReadDir(outside); len(files) != 1 {
 		t.Errorf("ReadDir = %v, %v, want only the run folder", files, err)

@@ -1,9 +1,12 @@
 package program
 
 import (
+	"fmt"
 	"io"
 	"strings"
 
+	"headroom/reports/loadtest"
+	"headroom/reports/page"
 	"headroom/workloads/command"
 )
 
@@ -20,40 +23,40 @@ func runShow(words []string, o options, out io.Writer) error {
 	}
 
 	path, names := words[0], words[1:]
+	d, err := loadDocument(path)
+	if err != nil {
+		return err
+	}
+
 	format := extension(o.output)
 	isFolder := isDir(o.output) || strings.HasSuffix(o.output, "/")
-
 	switch {
 	case o.output == "" && len(names) == 0:
-		return runTerminal(words, o, out)
+		if d.Digest != nil {
+			d.Digest.Report = loadtest.ReportCommand(path)
+		}
+		return page.WriteTerminal(out, d, o.verbose)
 	case o.output == "":
-		return exportTables(path, names, "csv", out)
+		return printTables(d, names, "csv", out)
 	case isFolder, format == "png", format == "svg", format == "pdf":
-		return exportPlots(path, names, plotOptions{format: "png", output: o.output, narrow: o.narrow, dark: o.dark}, out)
+		return exportPlots(d, names, plotOptions{output: o.output, narrow: o.narrow, dark: o.dark}, out)
+	case format == "csv" && len(names) == 0:
+		return command.Usagef("-o needs a TABLE, one of:%s", listTables(d))
 	case format == "csv", format == "md" && len(names) > 0:
-		return writeTables(words, format, o.output, out)
+		return writeFileAtomically(o.output, func(w io.Writer) error { return printTables(d, names, format, w) })
 	case len(names) > 0:
 		return command.Usagef("-o %s: a plot needs a .png, .svg or .pdf file, and a table a .csv or .md file", o.output)
 	case format == "html", format == "htm", format == "md", format == "xml":
-		return runHTML(words, o, out)
+		return writeDocument(d, o.output, out)
 	}
 	return command.Usagef("-o %s: want a .html, .md, .xml, .csv, .png, .svg or .pdf file, or a directory that ends in /", o.output)
 }
 
-// writeTables writes tables to the file output, or else to out. words[0] is the path of the result, and the other words
-// name the tables.
-func writeTables(words []string, format, output string, out io.Writer) error {
-	export := func(to io.Writer) error { return exportTables(words[0], words[1:], format, to) }
-	if output == "" || output == "-" {
-		return export(out)
+// listTables returns the name and the label of each table, each after a line break.
+func listTables(d *page.Document) string {
+	var list strings.Builder
+	for _, t := range d.Tables() {
+		fmt.Fprintf(&list, "\n%-14s %s", t.Name, t.Label)
 	}
-
-	if format == "csv" && len(words) == 1 {
-		var list strings.Builder
-		if err := export(&list); err != nil {
-			return err
-		}
-		return command.Usagef("-o needs a TABLE, one of:\n%s", strings.TrimSpace(list.String()))
-	}
-	return writeFileAtomically(output, export)
+	return list.String()
 }

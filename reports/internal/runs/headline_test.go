@@ -29,7 +29,6 @@ func TestKeyNumbersComeFromTheSteadyStateAndTheWorstFault(t *testing.T) {
 		"Lost acknowledged writes: 0 (of 50; all 40 keys were read back)",
 		"Time to full redundancy: 4.50 s (from pausing c at 30.00 s until 34.50 s)",
 		"Hit ratio: 75% (of 400 reads found a record)")
-	reporttest.Contains(t, SummaryLines(f, "")[0], "3.00k ops/s, p99 503 µs", "p99 703 µs over the whole")
 
 	f.Run.Summary.All = result.Operation{}
 	reporttest.Contains(t, overallP99Text(f), "803 µs")

@@ -197,23 +197,6 @@ func TestThroughputIsHeldAgainstWhatWasDue(t *testing.T) {
 	}
 }
 
-func TestLinesTellTheStory(t *testing.T) {
-	f := sampleFacts(t, nil, nil)
-	want := []string{
-		"Steady rate and p99       3.00k ops/s, p99 1.47 ms (median of 19 healthy seconds, 95% interval 3.00k; p99 4.71 ms over the whole 40.0 s, including faults)",
-		"Failover time             310 ms (time without service: after killing node3; worst of 2 faults)",
-		"Lost acknowledged writes  0 (of 5,981; all 5,740 keys were read back)",
-		"Time to full redundancy   4.20 s (from killing node3 at 10.00 s until 14.20 s)",
-		"Report                    out/demo/report.html",
-	}
-	got := SummaryLines(f, "out/demo/report.html")
-	for i := range want {
-		if got[i] != want[i] {
-			t.Errorf("line %d\n got %s\nwant %s", i, got[i], want[i])
-		}
-	}
-}
-
 func TestPercentilesSayWhyTheyAreAbsent(t *testing.T) {
 	v := 1234.0
 	f := func(p result.Percentiles, name, want string) {

@@ -16,7 +16,11 @@ func TestASingleAuditFindingChangesTheVerdict(t *testing.T) {
 	f := func(a result.Audit, wantStamp, sentence, value string) {
 		t.Helper()
 		a.Enabled, a.AcknowledgedWrites, a.KeysWritten = true, 9, 4
-		facts := factsOfSummary(result.Summary{Audit: a})
+		s := result.Summary{Audit: a}
+		if a.ReadBackFailed > 0 {
+			s.Verdicts = []result.Verdict{a.UnreadableVerdict()}
+		}
+		facts := factsOfSummary(s)
 		reporttest.Equal(t, "stamp", Opening(facts).Stamp, wantStamp)
 		reporttest.Contains(t, auditSentence(facts), sentence)
 		reporttest.Contains(t, reporttest.ValueLines(lostWritesValue(facts))[0]+".", value)
@@ -114,9 +118,8 @@ func TestSteadySecondsAreNamedByWhatTheyExclude(t *testing.T) {
 	reporttest.EqualLines(t, "no steady state", reporttest.ValueLines(steadyRateValue(f), steadyP99Value(f)),
 		"Steady throughput: no steady state", "Steady p99 latency: no steady state")
 	f.Steady = stats.SteadyState{Reached: true}
-	reporttest.EqualLines(t, "not evaluated", []string{steadyRateValue(f).Label, reporttest.ValueLines(steadyP99Value(f))[0],
-		keyNumbers(f, "")[0].Label},
-		"Throughput (not steady)", "p99 latency (not steady): not recorded (no interval log could be read)", "Rate and p99, not steady")
+	reporttest.EqualLines(t, "not evaluated", []string{steadyRateValue(f).Label, reporttest.ValueLines(steadyP99Value(f))[0]},
+		"Throughput (not steady)", "p99 latency (not steady): not recorded (no interval log could be read)")
 	open := result.Percentiles{CI99: map[string][2]*float64{"p99": {new(490.0), nil}}}
 	reporttest.Equal(t, "open interval", formatConfidenceInterval(open, "p99"), "(99% interval from 490 µs up to failed operations)")
 }

@@ -87,19 +87,6 @@ func Document(path string) (*page.Document, error) {
 	return Build(dir, document)
 }
 
-// Summary returns the verdict and the key numbers of the study at path.
-func Summary(path string) (page.KeyNumbers, error) {
-	if _, err := os.Stat(filepath.Join(path, devicefile.FileName)); err == nil {
-		return deviceSummary(path)
-	}
-
-	d, err := Document(path)
-	if err != nil {
-		return nil, err
-	}
-	return append(page.KeyNumbers{{Label: d.Stamp, Text: d.Lead}}, d.KeyNumbers()...), nil
-}
-
 // Build returns the report of a study whose runs are in dir. study points to its document, such as a result.Knee.
 func Build(dir string, study any) (*page.Document, error) {
 	switch s := study.(type) {
