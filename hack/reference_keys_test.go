@@ -227,7 +227,7 @@ func TestReferenceOfRequirements(t *testing.T) {
 			p.row(codeSpans(k.name), k.value, k.text)
 		}
 	}
-	p.table("### Other spellings\n\nThese spellings also work, and JSON documents have them. In a file with both, the other spelling wins.", "Key", "Other spelling")
+	p.table("### Other spellings\n\nThese spellings also work, and JSON documents have them. A file cannot have both.", "Key", "Other spelling")
 	for _, name := range requirements.Keys() {
 		if taught := requirements.DisplayedKey(name); taught != name {
 			p.row(codeSpans(taught), codeSpans(name))

@@ -108,7 +108,7 @@ func checkSchemas(t *testing.T, dir string) (matched []string) {
 		if err != nil || !d.Type().IsRegular() || filepath.Ext(path) != ".json" {
 			return err
 		}
-		text := readFile(t, path)
+		text := readCurrentFields(t, path)
 		var head struct{ Format string }
 		_ = json.Unmarshal(text, &head) // other JSON has no format
 		names := s.byFormat[head.Format]
@@ -170,6 +170,50 @@ func TestSchemasRejectWrongDocuments(t *testing.T) {
 	f(`"candidates": [{"nodes": null}]`, false, false)
 }
 
+// removedFields lists, by format, the fields that only earlier releases write. The readers convert or ignore them.
+var removedFields = map[string][]string{
+	"headroom-plan/1":         {"summary", "cheapest", "today_upgrade", "kubernetes.memory_bytes", "verification.verdict"},
+	"headroom-verification/1": {"verdict"},
+	"headroom-device/1":       {"passed", "searched.passed"},
+}
+
+// readCurrentFields returns a JSON file without its removedFields.
+func readCurrentFields(t *testing.T, path string) []byte {
+	t.Helper()
+	text := readFile(t, path)
+	var doc map[string]any
+	_ = json.Unmarshal(text, &doc) // other JSON has no format
+	fields := removedFields[fmt.Sprint(doc["format"])]
+	if fields == nil {
+		return text
+	}
+
+	for _, field := range fields {
+		deleteField(doc, field)
+	}
+	text, err := json.Marshal(doc)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text
+}
+
+// deleteField deletes the field at a path such as "a.b" from a JSON value, or from each item of a list.
+func deleteField(v any, path string) {
+	switch v := v.(type) {
+	case []any:
+		for _, item := range v {
+			deleteField(item, path)
+		}
+	case map[string]any:
+		if key, rest, isNested := strings.Cut(path, "."); isNested {
+			deleteField(v[key], rest)
+		} else {
+			delete(v, key)
+		}
+	}
+}
+
 func TestSchemasMatchTheFilesOfReleases(t *testing.T) {
 	var matched []string
 	for _, kind := range []string{"files", "sizing", "node", "regions"} {
@@ -201,7 +245,7 @@ func TestSchemasMatchThePlanner(t *testing.T) {
 	f("planner/plan", "plan", "local", "--set", "budget-usd-per-hour=0.01")
 	f("planner/comparison", "plan", "local", "--store", "headroom,valkey", "-o", filepath.Join(dir, "stores.json"))
 	f("planner/plan-diff", "whatif", "local", "--set", "records=90M")
-	f("planner/capacity", "reverse", "local", "--nodes", "4", "--type", "i4i.xlarge")
+	f("planner/capacity", "reverse", "local", "--servers", "4", "--type", "i4i.xlarge")
 	f("planner/replacement", "replace", "local", "--from", "3xi3.xlarge", "--to", "3xi4i.xlarge")
 	f("planner/sites", "sites", "local", "--rtt", "a-b=9ms,a-c=21ms,b-c=12ms", "--witness", "c")
 	checkOutput(t, "planner/catalog", "planner", "catalog", "--json")

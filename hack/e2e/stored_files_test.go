@@ -45,14 +45,14 @@ func checkStoredFiles(t *testing.T, c release.Commit) {
 	checkRecomputable(t, file("run"))
 	checkRecomputable(t, file("device"))
 	for _, folder := range []string{"run", "device"} {
-		wantSuccessWith(t, "", program("reports"), "html", file(folder), "-o", file(folder+".html"))
+		wantSuccessWith(t, "", program("reports"), "show", file(folder), "-o", file(folder+".html"))
 		checkSelfContained(t, file(folder+".html"))
 	}
 	wantSuccessWith(t, "", program("planner"), "fit", file("run"), "--device", file("profile.yaml"), "-o", file("new-model.json"))
 	wantSuccessWith(t, "", program("planner"), "plan", "profiles", "--model", file("model.json"), "--set", "catalog.types=i4i.32xlarge", "--set", "draws=200", "-o", file("new-plan.json"))
 	wantSuccessWith(t, "", program("planner"), "whatif", "profiles", "--model", file("model.json"), "--provider", "aws", "--set", "draws=200", "--set", "redundancy.fail-nodes=2")
 	wantSuccessWith(t, "", program("planner"), "diff", file("plan.json"), file("new-plan.json"))
-	wantSuccessWith(t, "", program("reports"), "html", file("plan.json"), "-o", file("plan.html"))
+	wantSuccessWith(t, "", program("reports"), "show", file("plan.json"), "-o", file("plan.html"))
 	checkModelAndPlan(t, dir, run.Summary.ID)
 	wantSuccessWith(t, "Class: ", program("loadgen"), "device", "emulated:"+file("profile.yaml")+"@1:memory:64MiB", "--rate", "100/s", "--duration", "1s", "--slice", "1s", "--warmup", "0s",
 		"--limit", "99%>30s", "--fit=false", "--out", file("again"))
@@ -104,6 +104,9 @@ func checkModelAndPlan(t *testing.T, dir, runID string) {
 	}
 	p := readStoredPlan(t, file("plan.json"))
 	checkKeepsFields(t, file("plan.json"), p)
+	if p.Summary() == "" {
+		t.Error("the plan has lost its summary")
+	}
 	if p.Best() == nil || !strings.Contains(string(readFile(t, file("plan.html"))), p.Best().Type) {
 		t.Errorf("the report does not show the recommendation %+v", p.Best())
 	}
@@ -123,7 +126,7 @@ func checkKeepsFields(t *testing.T, path string, decoded any) {
 	t.Helper()
 	var got, want any
 	text, err := json.Marshal(decoded)
-	if err = errors.Join(err, json.Unmarshal(text, &got), json.Unmarshal(readFile(t, path), &want)); err != nil {
+	if err = errors.Join(err, json.Unmarshal(text, &got), json.Unmarshal(readCurrentFields(t, path), &want)); err != nil {
 		t.Fatal(err)
 	}
 	if lost := lostValues("", got, want); len(lost) > 0 {
@@ -150,7 +153,9 @@ func lostValues(path string, got, want any) (lost []string) {
 		}
 	default:
 		omitted := got == nil && slices.Contains([]any{0.0, "", false}, want)
-		if got != want && !omitted {
+		label, isText := want.(string)
+		reworded := isText && got == strings.NewReplacer(" node", " server", "Machines", "Servers").Replace(label)
+		if got != want && !omitted && !reworded {
 			lost = append(lost, fmt.Sprintf("%s = %v, want %v", path, got, want))
 		}
 	}

@@ -207,7 +207,7 @@ func TestAccuracyVerifyRefutesAValkeyPlanWithTooFewShards(t *testing.T) {
 	r.model.ReadCPU = r.model.ReadCPU.Times(100) // 10 ns, so that one shard seems to suffice
 	p := r.plan("a.reads=30M/s")
 	if shards := p.Best().Sharding.Shards; shards != 1 {
-		t.Fatalf("the plan has %d shards, want 1:\n%s", shards, p.Summary)
+		t.Fatalf("the plan has %d shards, want 1:\n%s", shards, p.Summary())
 	}
 	if _, check := r.verify(p, "cpu"); check.Verdict != planfile.Refuted {
 		t.Errorf("one shard for 30 million reads per second is %s: %s", check.Verdict, check.Text)

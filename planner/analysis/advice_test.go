@@ -30,8 +30,8 @@ func TestLargerShardsRemedyTheProcessLimit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(p.Remedies) == 0 || p.Remedies[0].Override != "store.max-shard-size=0.3GB" || !strings.Contains(p.Summary, "1,000 processes") {
-		t.Fatalf("remedies %+v: %s", p.Remedies, p.Summary)
+	if len(p.Remedies) == 0 || p.Remedies[0].Override != "store.max-shard-size=0.3GB" || !strings.Contains(p.Summary(), "1,000 processes") {
+		t.Fatalf("remedies %+v: %s", p.Remedies, p.Summary())
 	}
 	mustMake(t, shippedInput(t, typicalRequirements, "valkey", append(sets, p.Remedies[0].Override)...))
 }

@@ -159,12 +159,12 @@ func TestRecommendingAnUncheckedTypeAddsAWarning(t *testing.T) {
 	machines := testCatalog(t)[:2]
 	machines[0].Confidence = catalog.Uncertain
 	p := randomCase{text: twoBillionRecords, typeNames: machines, sets: []string{"records=100M"}}.plan(t)
-	if p.Best().Type != "even" || !strings.Contains(p.Summary, "not checked against its provider's page") || !strings.Contains(p.Summary, " x cores") {
-		t.Errorf("%s: %q", p.Best().Type, p.Summary)
+	if p.Best().Type != "even" || !strings.Contains(p.Summary(), "not checked against its provider's page") || !strings.Contains(p.Summary(), " x cores") {
+		t.Errorf("%s: %q", p.Best().Type, p.Summary())
 	}
 	machines[0].Confidence = catalog.Derived
-	if p := (randomCase{text: twoBillionRecords, typeNames: machines, sets: []string{"records=100M"}}).plan(t); strings.Contains(p.Summary, "not checked") {
-		t.Error(p.Summary)
+	if p := (randomCase{text: twoBillionRecords, typeNames: machines, sets: []string{"records=100M"}}).plan(t); strings.Contains(p.Summary(), "not checked") {
+		t.Error(p.Summary())
 	}
 }
 
@@ -173,7 +173,7 @@ func TestNodePriceFollowsOnDemandReservedOrSpotPricing(t *testing.T) {
 	for price, want := range map[string]float64{"on-demand": 0.686, "reserved-1y": 0.4158, "reserved-3y": 0.2764, "spot": 0.2966} {
 		p := planWithCatalogs(t, twoBillionRecords, "catalog.types=i4i.2xlarge", "catalog.price="+price)
 		if got := *p.Best().USDPerHour / float64(p.Best().Nodes); math.Abs(got-want) > 1e-4 ||
-			strings.Contains(p.Summary, "reserved for three years") != (price == "reserved-3y") {
+			strings.Contains(p.Summary(), "reserved for three years") != (price == "reserved-3y") {
 			t.Errorf("%s: $%g a node, want $%g", price, got, want)
 		}
 	}
@@ -181,11 +181,11 @@ func TestNodePriceFollowsOnDemandReservedOrSpotPricing(t *testing.T) {
 	onDemand := planWithCatalogs(t, twoBillionRecords, "catalog.types=L*s_v4").Best()
 	p := planWithCatalogs(t, twoBillionRecords, "catalog.types=L*s_v4", "catalog.price=spot")
 	if best := p.Best(); *best.Cost != *onDemand.Cost || best.Type != onDemand.Type || best.Nodes != onDemand.Nodes ||
-		best.Price != catalog.OnDemand || !strings.Contains(p.Summary, "no lower spot price") {
-		t.Errorf("%d x %s for %v: %s", best.Nodes, best.Type, best.USDPerHour, p.Summary)
+		best.Price != catalog.OnDemand || !strings.Contains(p.Summary(), "no lower spot price") {
+		t.Errorf("%d x %s for %v: %s", best.Nodes, best.Type, best.USDPerHour, p.Summary())
 	}
-	if p := cachedPlan(t, smallRequirements); !strings.Contains(p.Summary, "1 of 6 server types without a published price") {
-		t.Error(p.Summary)
+	if p := cachedPlan(t, smallRequirements); !strings.Contains(p.Summary(), "1 of 6 server types without a published price") {
+		t.Error(p.Summary())
 	}
 	if err := parse(t, twoBillionRecords).Set("catalog.price=cheap"); err == nil || !strings.Contains(err.Error(), "reserved-1y") {
 		t.Errorf("error %v does not list the prices", err)

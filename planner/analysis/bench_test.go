@@ -59,7 +59,7 @@ func BenchmarkThousandNodes(b *testing.B) {
 		b.Fatal(err)
 	}
 	for b.Loop() {
-		if _, err := MaxCapacities(b.Context(), plan.Input{Requirements: r, Types: types}, "i4i.2xlarge", 0, 0, []int{3, 10, 100, 1000}); err != nil {
+		if _, err := MaxCapacities(b.Context(), plan.Input{Requirements: r, Types: types}, "i4i.2xlarge", 0, []int{3, 10, 100, 1000}); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -56,8 +56,8 @@ func TestTheBillOfThreeZonesMatchesTheHandCalculation(t *testing.T) {
 	}
 	wantDollars(t, "the items together", sum, 38_664)
 	for _, want := range []string{"Total: $38,664 a month", "Cross-zone replication: $10,461", "Cross-zone client traffic: $22,194", "Not included: ", "in 3 zones"} {
-		if !strings.Contains(p.Summary, want) {
-			t.Errorf("the summary lacks %q: %s", want, p.Summary)
+		if !strings.Contains(p.Summary(), want) {
+			t.Errorf("the summary lacks %q: %s", want, p.Summary())
 		}
 	}
 }
@@ -125,7 +125,7 @@ func TestTheBudgetCoversTheWholeBill(t *testing.T) {
 	const medianBill = 52.97 // the budget must also cover more traffic than the median
 	enough := variant{Input: plan.Input{Requirements: r, Shapes: sharedShapes}}.withSetting(fmt.Sprint("budget-usd-per-hour=", usd))
 	if p.RecommendedIndex != nil || usd < medianBill || usd > 1.15*medianBill || BestOption(t.Context(), enough.Input) == nil {
-		t.Error(p.Summary)
+		t.Error(p.Summary())
 	}
 }
 

@@ -217,8 +217,8 @@ func TestPodsHoldTheConfiguredMemoryAndFitTheirServer(t *testing.T) {
 	t.Parallel()
 	p := mustRecommend(t, marketInput(t, "valkey", "records=100M", "catalog.types=r7g.4xlarge"))
 	pod, s := p.Pod, p.Best().Sharding
-	if n := float64(pod.PerServer); pod.PerServer != s.Processes || pod.MemoryBytes < s.MaxMemory*(1+s.CopyOnWriteShare/2) ||
-		n*pod.MemoryBytes > (128-2)<<30 || n*pod.CPU > 15 {
+	if n := float64(pod.PerServer); pod.PerServer != s.Processes || pod.MemoryRequestBytes < s.MaxMemory*(1+s.CopyOnWriteShare/2) ||
+		n*pod.MemoryRequestBytes > (128-2)<<30 || n*pod.CPU > 15 {
 		t.Errorf("pod %+v for %d processes with maxmemory %.0f on 16 vCPUs and 128 GiB", pod, s.Processes, s.MaxMemory)
 	}
 	if p := mustRecommend(t, marketInput(t, "valkey", "catalog.types=cache.*")); p.Pod != nil {

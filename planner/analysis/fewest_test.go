@@ -67,8 +67,8 @@ func TestABudgetThatIsEnoughChangesNothing(t *testing.T) {
 		t.Errorf("%+v with a budget of $%g, without one %d nodes", best, *free.USDPerHour, free.Nodes)
 	}
 	q.sets[len(q.sets)-1] = fmt.Sprintf("budget-usd-per-hour=%g", *free.USDPerHour-1)
-	if p := q.plan(t); p.Best() != nil || !strings.Contains(p.Summary, fmt.Sprintf("the budget pays for %d servers", free.Nodes-1)) {
-		t.Errorf("a dollar less: %s", p.Summary)
+	if p := q.plan(t); p.Best() != nil || !strings.Contains(p.Summary(), fmt.Sprintf("the budget pays for %d servers", free.Nodes-1)) {
+		t.Errorf("a dollar less: %s", p.Summary())
 	}
 }
 

@@ -48,9 +48,9 @@ func TestAFillDelayCostsDurability(t *testing.T) {
 
 func TestTheRebuildTargetIncludesTheFillDelay(t *testing.T) {
 	if p := cachedPlan(t, memoryBoundRequirements, "redundancy.migrate-fill-delay=15m", "targets.rebuild=10m"); p.RecommendedIndex != nil {
-		t.Errorf("a rebuild within 10 min is planned despite a delay of 15 min: %s", p.Summary)
+		t.Errorf("a rebuild within 10 min is planned despite a delay of 15 min: %s", p.Summary())
 	}
 	if p := cachedPlan(t, memoryBoundRequirements, "redundancy.migrate-fill-delay=15m", "targets.rebuild=2h"); p.RecommendedIndex == nil {
-		t.Errorf("no plan for a rebuild within 2 h: %s", p.Summary)
+		t.Errorf("no plan for a rebuild within 2 h: %s", p.Summary())
 	}
 }

@@ -42,8 +42,8 @@ func TestEachQuarterOfGrowthMatchesASeparatePlan(t *testing.T) {
 		}
 		had = q.Nodes
 	}
-	if steps == 0 || !strings.Contains(p.Summary, "The cheapest step that lasts until month 3: add ") {
-		t.Errorf("%d steps\n%s", steps, p.Summary)
+	if steps == 0 || !strings.Contains(p.Summary(), "The cheapest step that lasts until month 3: add ") {
+		t.Errorf("%d steps\n%s", steps, p.Summary())
 	}
 	if p := (randomCase{text: growingRequirements, typeNames: machines, sets: []string{"growth-per-month=0%"}}).plan(t); p.Growth != nil {
 		t.Errorf("without growth: %+v", p.Growth)

@@ -39,7 +39,7 @@ func currentHeadroom(pl *plan.Planner, r *requirements.Requirements, memory *pla
 	h := &planfile.Headroom{
 		Store:   today.Store,
 		Cluster: fmt.Sprintf("%s on %s", title, explain.FormatServers(today.Servers)),
-		Failure: display.Plural(max(r.Redundancy.FailNodes, 1), "node"),
+		Failure: display.Plural(max(r.Redundancy.FailNodes, 1), "server"),
 	}
 	if today.Shards > 1 {
 		h.Cluster += fmt.Sprintf(", %d shards", today.Shards)
@@ -105,7 +105,7 @@ func (c *currentCluster) summarize(h *planfile.Headroom) {
 		h.Text = explain.FullCacheText(h)
 	}
 	if !h.Survives {
-		h.Text += fmt.Sprintf(" The cluster does not tolerate the loss of %s.", explain.Reword(h.Failure))
+		h.Text += fmt.Sprintf(" The cluster does not tolerate the loss of %s.", h.Failure)
 	}
 }
 

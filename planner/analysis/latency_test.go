@@ -52,8 +52,8 @@ func TestATargetIsEvaluatedWithTheAssumedRoundTrip(t *testing.T) {
 	f := func(feasible, assumed bool, sets ...string) {
 		t.Helper()
 		p := oneNamespace(t, measuredModel(), append([]string{"redundancy.zones=3"}, sets...)...)
-		if (p.RecommendedIndex != nil) != feasible || strings.Contains(p.Summary, "an assumed round trip") != assumed || len(p.UnevaluatedTargets) > 0 {
-			t.Errorf("%v: %s", sets, p.Summary)
+		if (p.RecommendedIndex != nil) != feasible || strings.Contains(p.Summary(), "an assumed round trip") != assumed || len(p.UnevaluatedTargets) > 0 {
+			t.Errorf("%v: %s", sets, p.Summary())
 		}
 	}
 	f(false, true, "targets.write-p99=3ms")
@@ -67,8 +67,8 @@ func TestStatedRoundTripsRuleOutATargetWithoutAModel(t *testing.T) {
 		t.Helper()
 		p := oneNamespace(t, model.Priors(), append([]string{"redundancy.zones=3", "redundancy.zone-round-trip=5ms"}, sets...)...)
 		why, err := WhyZonesTooDistant(plan.Input{Requirements: p.Requirements, Types: testCatalog(t)})
-		if (p.RecommendedIndex != nil) != feasible || strings.Contains(p.Summary, "Not evaluated") != feasible || (why == "") != feasible || err != nil {
-			t.Errorf("%v: %q, %v: %s", sets, why, err, p.Summary)
+		if (p.RecommendedIndex != nil) != feasible || strings.Contains(p.Summary(), "Not evaluated") != feasible || (why == "") != feasible || err != nil {
+			t.Errorf("%v: %q, %v: %s", sets, why, err, p.Summary())
 		}
 	}
 	f(false, "targets.read-p99=5ms")
@@ -91,8 +91,8 @@ func TestTheProbabilityIncludesTheModelsError(t *testing.T) {
 		m.Errors = e
 		p := oneNamespace(t, m, sets...)
 		if !strings.Contains(p.ProbabilityConditions, says) ||
-			p.RecommendedIndex != nil && !strings.Contains(p.Summary, p.ProbabilityConditions) {
-			t.Errorf("want %q in the conditions and the summary: %s", says, p.Summary)
+			p.RecommendedIndex != nil && !strings.Contains(p.Summary(), p.ProbabilityConditions) {
+			t.Errorf("want %q in the conditions and the summary: %s", says, p.Summary())
 		}
 		return fewestNodesOf(p, "even")
 	}
@@ -231,6 +231,6 @@ func TestAModelWithoutBatchCostsIgnoresTheClientsAndSaysSo(t *testing.T) {
 	a, b := oneNamespace(t, m), oneNamespace(t, m, "pipeline=16")
 	if *a.Best().States[0].Resources["cpu"] != *b.Best().States[0].Resources["cpu"] ||
 		!strings.Contains(strings.Join(planfile.Texts(b.Warnings), ""), "no cost per batch") {
-		t.Errorf("warnings %q\n%s", b.Warnings, b.Summary)
+		t.Errorf("warnings %q\n%s", b.Warnings, b.Summary())
 	}
 }

@@ -42,7 +42,7 @@ func TestOneFlowPerPeerLimitsTheWritesOfLargeNodes(t *testing.T) {
 	best := p.Best()
 	// Two remaining nodes would send each other 470 MB/s, and the limit is 60% of 625.
 	if best == nil || best.Nodes != 4 || best.WhyNotFewer.Resource != planfile.SerialSection.Key() {
-		t.Fatalf("want 4 nodes because of a serial section: %s", p.Summary)
+		t.Fatalf("want 4 nodes because of a serial section: %s", p.Summary())
 	}
 	if !strings.Contains(fmt.Sprint(p.UntestedNotes), "the network flow to the busiest peer, whose capacity is derived") {
 		t.Errorf("the plan does not name the section: %v", p.UntestedNotes)
@@ -104,11 +104,11 @@ func TestAHotKeyNeedsThreadsRatherThanShards(t *testing.T) {
 	t.Parallel()
 	hot := []string{"reads=300k/s", "hot-key-share=50%"}
 	if p := planOn(t, "valkey", "c7g.4xlarge", hot...); p.Best() != nil || !strings.Contains(fmt.Sprint(p.Remedies), "store.io-threads") {
-		t.Errorf("one thread cannot serve 150,000 reads per second of one key, but I/O threads can: %s", p.Summary)
+		t.Errorf("one thread cannot serve 150,000 reads per second of one key, but I/O threads can: %s", p.Summary())
 	}
 	p := planOn(t, "valkey", "c7g.4xlarge", append(hot, "store.io-threads=8", "store.tls=true", "connections=20k")...)
 	if p.Best() == nil || p.Best().Sharding.Threads*p.Best().Sharding.Processes > 16 {
-		t.Fatalf("want a plan with a vCPU for each thread: %s", p.Summary)
+		t.Fatalf("want a plan with a vCPU for each thread: %s", p.Summary())
 	}
 	for _, line := range []string{"io-threads 8", "tls-replication yes", "maxclients 22000"} {
 		if !strings.Contains(p.NodeConfig, line+"\n") {
@@ -130,7 +130,7 @@ func TestAerospikeIsConfiguredAsPlanned(t *testing.T) {
 		t.Helper()
 		p := planOn(t, "aerospike", "i4i.4xlarge", append([]string{"storage=flash"}, sets...)...)
 		if p.Best() == nil {
-			t.Fatalf("%v: %s", sets, p.Summary)
+			t.Fatalf("%v: %s", sets, p.Summary())
 		}
 		planned := *p.Best().LowWaterMark
 		if math.Abs(planned-mark) > 0.05 {

@@ -53,7 +53,7 @@ func mustPlanner(t *testing.T, in plan.Input) *plan.Planner {
 // loadMultipleOn returns the multiple of the load that a cluster carries.
 func loadMultipleOn(t *testing.T, in plan.Input, kind string, nodes int) float64 {
 	t.Helper()
-	list, err := MaxCapacities(t.Context(), in, kind, 0, 0, []int{nodes})
+	list, err := MaxCapacities(t.Context(), in, kind, 0, []int{nodes})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -202,7 +202,7 @@ func TestEachProviderGetsTheClusterOfItsOwnPlan(t *testing.T) {
 	for _, o := range all.Providers {
 		own := mustMake(t, shippedInput(t, cpuBound, "", few, "pipeline=4", "catalog.provider="+o.Provider))
 		if best := own.Best(); best.Type != o.Type || best.Nodes != o.Nodes || best.Region != o.Region ||
-			own.Providers != nil || !strings.Contains(all.Summary, o.Region) {
+			own.Providers != nil || !strings.Contains(all.Summary(), o.Region) {
 			t.Errorf("%s: %d x %s, but beside the others %+v", o.Provider, best.Nodes, best.Type, o)
 		}
 	}
@@ -219,8 +219,8 @@ func TestOnlyEqualCostsPreferNewerProcessors(t *testing.T) {
 			t.Fatal(err)
 		}
 		p, got := mustMake(t, in), ""
-		if p.Cheapest != nil && strings.Contains(p.Summary, p.Cheapest.Type+" for") {
-			got = p.Cheapest.Type
+		if _, cluster, found := strings.Cut(p.Summary(), "Lowest bill: "); found {
+			got = strings.Fields(cluster)[2] // as in "3 x old for"
 		}
 		if p.Best().Type != want || got != cheapest {
 			t.Errorf("%s: %s with %q as the cheapest, want %s and %q", rows, p.Best().Type, got, want, cheapest)
@@ -277,7 +277,7 @@ catalog: {types: [r7g.*]}
 	p := mustMake(t, shippedInput(t, cache, "valkey"))
 	within(t, "today's price", *p.CurrentComparison.USDPerHour, 2*0.206, 1e-9)
 	o := p.ManagedOffer
-	if o == nil || o.Service != "ElastiCache" || !strings.Contains(p.Summary, o.Type) || strings.HasPrefix(p.Best().Type, "cache.") {
+	if o == nil || o.Service != "ElastiCache" || !strings.Contains(p.Summary(), o.Type) || strings.HasPrefix(p.Best().Type, "cache.") {
 		t.Fatalf("managed option %+v beside %s", o, p.Best().Type)
 	}
 	own := mustMake(t, shippedInput(t, cache, "valkey", "catalog.types=cache.*", "redundancy.zones=1"))

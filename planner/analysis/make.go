@@ -79,7 +79,6 @@ func (rank *ranking) makePlan(ctx context.Context, more []planfile.PlanOption) (
 		p.Options = rank.optionTable(today, slices.Concat(searched, more), spare)
 		p.CurrentComparison = compareWithCurrent(cmp.Or(space.setup.base, space.setup).planner, best, today)
 		p.Saving = largestSaving(best)
-		repeatUpgrade(p)
 	} else if len(candidates) > 0 && len(p.UnsupportedFeatures) == 0 {
 		p.Remedies = findRemedies(ctx, input, pl)
 		p.OtherStore = findOtherStore(ctx, input, pl)
@@ -247,7 +246,7 @@ func buildPlan(ctx context.Context, pl *plan.Planner, candidates []plan.Candidat
 	case candidates[0].Feasible:
 		best = &candidates[0]
 		p.RecommendedIndex = new(0)
-		p.Cheapest, p.Providers = alternativeOffers(candidates)
+		p.Providers = providerOffers(candidates)
 		p.Model.MeasuredCoresIfExceeded = pl.MeasuredCoresIfExceeded(best)
 		priced = analyzeRecommendation(ctx, pl, p, candidates)
 	default:
@@ -260,19 +259,15 @@ func buildPlan(ctx context.Context, pl *plan.Planner, candidates []plan.Candidat
 	return p
 }
 
-// alternativeOffers returns the cheapest cluster if it is not the recommended one, and the best cluster of each
-// provider if there are several.
-func alternativeOffers(candidates []plan.Candidate) (cheapest *planfile.Offer, providers []planfile.Offer) {
-	if c := lowestBill(candidates); c != nil {
-		cheapest = c.Offer()
-	}
+// providerOffers returns the best cluster of each provider, or nil if there is only one provider.
+func providerOffers(candidates []plan.Candidate) (providers []planfile.Offer) {
 	for _, c := range plan.FirstOfEachProvider(candidates) {
 		providers = append(providers, *c.Offer())
 	}
 	if len(providers) < 2 {
-		return cheapest, nil
+		return nil
 	}
-	return cheapest, providers
+	return providers
 }
 
 // analyzeRecommendation adds the results that are computed only for the recommended candidate. It returns the

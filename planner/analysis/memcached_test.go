@@ -53,7 +53,7 @@ func TestTheRemainingMemcachedNodesHoldTheWholeCache(t *testing.T) {
 	for failures, want := range map[string]int{"0": 3, "1": 4, "2": 5} {
 		p := planMemcached(t, "redundancy.fail-nodes="+failures)
 		if best := p.Best(); best == nil || best.Nodes != want || best.Copies != 1 {
-			t.Errorf("%s failures: want %d nodes with one replica: %s", failures, want, p.Summary)
+			t.Errorf("%s failures: want %d nodes with one replica: %s", failures, want, p.Summary())
 		}
 	}
 }
@@ -83,15 +83,15 @@ func TestRequirementsThatMemcachedCannotMeetAreNamed(t *testing.T) {
 		"key-bytes=251":                   "at most 250 bytes",
 		"application.features=[hashes]":   "depends on hashes",
 	} {
-		if p := planMemcached(t, set); p.Best() != nil || !strings.Contains(p.Summary, want) {
-			t.Errorf("%s: want no plan because of %q, got %s", set, want, p.Summary)
+		if p := planMemcached(t, set); p.Best() != nil || !strings.Contains(p.Summary(), want) {
+			t.Errorf("%s: want no plan because of %q, got %s", set, want, p.Summary())
 		}
 	}
 }
 
 func TestAListOfReplicationFactorsNeedsNoRemedyForMemcached(t *testing.T) {
 	if p := planMemcached(t, "redundancy.replication-factor=[1,2]"); p.Best() == nil || p.Best().Copies != 1 {
-		t.Errorf("want a plan with one replica: %s", p.Summary)
+		t.Errorf("want a plan with one replica: %s", p.Summary())
 	}
 }
 
@@ -109,7 +109,7 @@ func TestMemcachedsRedundancyOptionsHaveSpareNodesInsteadOfReplicas(t *testing.T
 		got = append(got, fmt.Sprintf("%s: %d nodes, %d replica", o.ToleranceText, o.Nodes, o.Copies))
 	}
 	// Three nodes must remain. Three zones have equally many nodes, so that two zones need two each.
-	want := []string{"1 node: 4 nodes, 1 replica", "2 nodes: 5 nodes, 1 replica", "1 zone: 6 nodes, 1 replica"}
+	want := []string{"1 server: 4 nodes, 1 replica", "2 servers: 5 nodes, 1 replica", "1 zone: 6 nodes, 1 replica"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

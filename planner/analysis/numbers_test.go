@@ -166,7 +166,7 @@ func TestMaxCapacityNamesTheBottleneck(t *testing.T) {
 	// Memory suffices for 1.6 times the data, and is the busiest resource at the likely rate. The network suffices for
 	// 19 times that rate, but the rate may be 25 times as high.
 	in := memoryBound(t, 80e6, "reads=[16k/s, 16k/s, 400k/s]")
-	list, err := analysis.MaxCapacities(t.Context(), in, "box", 2, 0, []int{3})
+	list, err := analysis.MaxCapacities(t.Context(), in, "box", 2, []int{3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -176,7 +176,7 @@ func TestMaxCapacityNamesTheBottleneck(t *testing.T) {
 }
 
 func TestMaxCapacityScalesTheWorkloadUntilAResourceIsExhausted(t *testing.T) {
-	list, err := analysis.MaxCapacities(t.Context(), memoryBound(t, 80e6, "redundancy.replication-factor=[3, 2]"), "box", 0, 0, []int{3, 4})
+	list, err := analysis.MaxCapacities(t.Context(), memoryBound(t, 80e6, "redundancy.replication-factor=[3, 2]"), "box", 0, []int{3, 4})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -170,7 +170,7 @@ func TestAnUnknownSystemIsEvaluatedByItsMeasurements(t *testing.T) {
 		requirements.CurrentCluster{Memory: 48e9, DataUsed: 7e9, VCPU: 4, CPUUsed: 0.6})
 	wantText(t, "summary", []any{h.Cluster, h.Bottleneck, h.Survives, h.Resources[0].UtilizationAfterFailure},
 		"[memcached on 3 servers memory false <nil>]")
-	wantText(t, "the text warns", strings.HasSuffix(h.Text, "does not tolerate the loss of 1 server.") && h.Failure == "1 node", "true")
+	wantText(t, "the text warns", strings.HasSuffix(h.Text, "does not tolerate the loss of 1 server.") && h.Failure == "1 server", "true")
 	// A small server reserves a quarter: 2 x 2.1 GB of 0.7 x 12 GB.
 	f("[memory 0.5 measured, assumed not_evaluated]", requirements.CurrentCluster{Memory: 16e9, DataUsed: 1e9, Resident: 2.1e9})
 	// Network: 1.5 x 2 x 100 of 400 MB/s.

@@ -36,7 +36,7 @@ func TestAStoreThatCannotServeTheApplicationIsNotRecommended(t *testing.T) {
 			p := observedPlan(t, name, "application.features="+features)
 			if serves := strings.Contains(serving, name); (p.RecommendedIndex != nil) != serves ||
 				(len(p.UnsupportedFeatures) == 0) != serves {
-				t.Errorf("%s for %s: %s", name, features, p.Summary)
+				t.Errorf("%s for %s: %s", name, features, p.Summary())
 			}
 		}
 	}
@@ -46,7 +46,7 @@ func TestShardingRestrictionsLimitTheLayout(t *testing.T) {
 	testmark.Slow(t)
 	large := []string{"records=100M", "store.max-shard-size=5GB"}
 	if p := observedPlan(t, "redis", large...); p.Best().Sharding.Shards < 3 {
-		t.Errorf("want a cluster: %s", p.Summary)
+		t.Errorf("want a cluster: %s", p.Summary())
 	} else {
 		wantOnScreen(t, p, "needs cluster clients", true)
 	}
@@ -55,8 +55,8 @@ func TestShardingRestrictionsLimitTheLayout(t *testing.T) {
 	}
 	for _, set := range []string{"application.cross-slot=databases", "application.largest-key=6GB"} {
 		key, _, _ := strings.Cut(set, "=")
-		if p := observedPlan(t, "redis", append(large, set)...); p.RecommendedIndex != nil || !strings.Contains(p.Summary[:120], key) {
-			t.Errorf("%s: want no answer, and that reason first: %s", set, p.Summary)
+		if p := observedPlan(t, "redis", append(large, set)...); p.RecommendedIndex != nil || !strings.Contains(p.Summary()[:120], key) {
+			t.Errorf("%s: want no answer, and that reason first: %s", set, p.Summary())
 		}
 	}
 	if s := observedPlan(t, "redis", append(large, "application.largest-key=4GB")...).Best().Sharding; s.DataBytes < 4e9 || s.DataBytes > 5e9 || s.MaxMemory < s.DataBytes {
@@ -91,10 +91,10 @@ func TestMeasurementsOutrankTheModel(t *testing.T) {
 		t.Errorf("%d shards for scripts that need two cores", s.Shards)
 	}
 	if p := observedPlan(t, "redis", "today.cores-used=0.95"); p.Best().Sharding.Shards == 1 || !hasWarningCode(p, planfile.CodeUnexplained) {
-		t.Errorf("a saturated server is replaced by its like: %s", p.Summary)
+		t.Errorf("a saturated server is replaced by its like: %s", p.Summary())
 	}
 	if p := observedPlan(t, "redis", "today.cores-used=0.05"); p.Best().Sharding.Shards != 1 || hasWarningCode(p, planfile.CodeUnexplained) {
-		t.Errorf("an idle server is sharded: %s", p.Summary)
+		t.Errorf("an idle server is sharded: %s", p.Summary())
 	}
 	p := observedPlan(t, "redis", "records=10k", "today.memory=512MiB", "today.data-used=50MiB", "today.resident=419MiB", "today.fragmentation=369MiB")
 	if r := resourceOf(t, p, planfile.Memory.Key()); *r.HealthyUtilization < 0.8 || r.Origin != "measured" ||

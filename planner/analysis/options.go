@@ -123,7 +123,7 @@ func listOptions(pl *plan.Planner, candidates []plan.Candidate, hosting *plan.Ca
 	first := min(len(elsewhere), 1)
 	rows = append(rows, elsewhere[:first]...)
 
-	if c := lowestBill(candidates); c != nil {
+	if c := plan.LowestBill(candidates); c != nil {
 		spare = append(spare, describe(planfile.OptionLowestCost, c))
 	} else if best.IsCurrentCluster {
 		spare = append(spare, describe(planfile.OptionPlanned, &others[0]))
@@ -134,17 +134,6 @@ func listOptions(pl *plan.Planner, candidates []plan.Candidate, hosting *plan.Ca
 		spare = append(spare, describe(planfile.OptionFewestServers, &fewest))
 	}
 	return rows, spare
-}
-
-// lowestBill returns the feasible candidate with the lowest bill, or nil if none undercuts the first candidate.
-func lowestBill(candidates []plan.Candidate) (cheapest *plan.Candidate) {
-	limit := candidates[0].TotalUSDPerHour() * (1 - plan.UtilizationEpsilon)
-	for i := range candidates {
-		if c := &candidates[i]; c.Feasible && c.TotalUSDPerHour() < limit {
-			cheapest, limit = c, c.TotalUSDPerHour()
-		}
-	}
-	return cheapest
 }
 
 // largestSaving returns the change that lowers the bill of the recommended cluster most, or nil if none is noticeable.

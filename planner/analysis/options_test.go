@@ -307,8 +307,8 @@ func TestAnInfeasiblePlanSuggestsARemedy(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !strings.Contains(p.Summary, want) {
-			t.Errorf("want %q in: %s", want, p.Summary)
+		if !strings.Contains(p.Summary(), want) {
+			t.Errorf("want %q in: %s", want, p.Summary())
 		}
 	}
 	f("", "--store valkey can", "application.features=scripts")

@@ -27,13 +27,13 @@ func TestADeviceProfileSetsTheLimitsAheadOfTheCatalog(t *testing.T) {
 	fast, p := with("nvme").Best(), with("slow")
 	best := p.Best()
 	if best == nil || best.Nodes < 2*fast.Nodes || best.BusiestResource.Resource != "device_iops" {
-		t.Fatalf("%d nodes on the fast device, and on one with a twentieth of its IOPS: %s", fast.Nodes, p.Summary)
+		t.Fatalf("%d nodes on the fast device, and on one with a twentieth of its IOPS: %s", fast.Nodes, p.Summary())
 	}
 	if d := best.Device; d.Profile != "slow" || d.Origin != model.Emulated || d.ReadIOPS != 10e3*d.Devices {
 		t.Errorf("device limits %+v", d)
 	}
-	if !strings.Contains(p.Summary, "Emulated: device limits") {
-		t.Errorf("the summary does not give the origin of the limits: %s", p.Summary)
+	if !strings.Contains(p.Summary(), "Emulated: device limits") {
+		t.Errorf("the summary does not give the origin of the limits: %s", p.Summary())
 	}
 	if d := withModel(t, nil).Best().Device; d.Profile != "" || d.Origin != model.Published {
 		t.Errorf("device limits without a profile %+v", d)
@@ -70,9 +70,9 @@ func TestTheSummaryNamesTargetsThatWereNotEvaluated(t *testing.T) {
 	f := func(m *model.Model, set string, ignored bool) {
 		t.Helper()
 		p := withModel(t, m, set)
-		named, claims := strings.Contains(p.Summary, "Not evaluated: "+set), strings.Contains(p.Summary, "in every failure scenario")
+		named, claims := strings.Contains(p.Summary(), "Not evaluated: "+set), strings.Contains(p.Summary(), "in every failure scenario")
 		if named != ignored || claims == ignored || (len(p.UnevaluatedTargets) > 0) != ignored {
-			t.Errorf("%s: %s", set, p.Summary)
+			t.Errorf("%s: %s", set, p.Summary())
 		}
 	}
 	f(nil, "targets.read-p99=1ms", true)
@@ -86,7 +86,7 @@ func TestTheSummarySeparatesMeasurementsFromDefaults(t *testing.T) {
 	f := func(m *model.Model, want ...string) {
 		t.Helper()
 		for _, w := range want {
-			if got := withModel(t, m).Summary; !strings.Contains(got, w) {
+			if got := withModel(t, m).Summary(); !strings.Contains(got, w) {
 				t.Errorf("the summary lacks %q: %s", w, got)
 			}
 		}

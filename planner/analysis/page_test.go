@@ -50,7 +50,7 @@ func TestThePlanSummaryNeverClaims100PercentProbability(t *testing.T) {
 	certain := regexp.MustCompile(`100% probability|: 100%|probability (of )?(1|100)\b`)
 	for _, sets := range [][]string{{"catalog.types=memory"}, {"probability=99.9%", "a.reads=100k/s,150k/s,250k/s"}, {"max-nodes=3"}} {
 		p := cachedPlan(t, flashRequirements, sets...)
-		text := p.Summary
+		text := p.Summary()
 		for _, c := range p.ProbabilityCurve {
 			text += fmt.Sprintf(", %d: %s", c.Nodes, display.Probability(c.PFeasible))
 		}

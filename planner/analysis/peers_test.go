@@ -96,7 +96,7 @@ func TestPlansAreCloseToThoseOfOtherPlanners(t *testing.T) {
 		}
 		best := got.Best()
 		if best == nil {
-			t.Errorf("%s: %s", p.who, got.Summary)
+			t.Errorf("%s: %s", p.who, got.Summary())
 			continue
 		}
 		answer, plausible := fmt.Sprint(best.Nodes), p.nodes <= best.Nodes && best.Nodes <= 2*p.nodes
@@ -105,7 +105,7 @@ func TestPlansAreCloseToThoseOfOtherPlanners(t *testing.T) {
 			plausible = *best.USDPerHour <= p.usd
 		}
 		if !plausible {
-			t.Errorf("%s says %s; the answer is %s\n%s", p.who, p.says, answer, got.Summary)
+			t.Errorf("%s says %s; the answer is %s\n%s", p.who, p.says, answer, got.Summary())
 		}
 		if answer != documented[i] {
 			t.Errorf("%s: the answer is %s, but %s says %s", p.who, answer, peersPage, documented[i])

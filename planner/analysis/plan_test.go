@@ -142,9 +142,9 @@ func TestTheRecommendationIsMinimalAndSaysWhy(t *testing.T) {
 			}
 		}
 	}
-	if p.Summary == "" || !strings.Contains(p.Summary, "(default estimate)") || p.NodeConfig == "" || len(p.ProbabilityCurve) == 0 ||
+	if p.Summary() == "" || !strings.Contains(p.Summary(), "(default estimate)") || p.NodeConfig == "" || len(p.ProbabilityCurve) == 0 ||
 		p.LeastRegretNodes == nil {
-		t.Errorf("the answer lacks parts: %q", p.Summary)
+		t.Errorf("the answer lacks parts: %q", p.Summary())
 	}
 	for _, want := range []string{"device: ", "replication-factor: 2", "memory-limit: "} {
 		if !strings.Contains(p.NodeConfig, want) {
@@ -228,8 +228,8 @@ func TestPlanFileRoundTripsWithoutNaN(t *testing.T) {
 
 func TestAnInfeasiblePlanIsNotAnError(t *testing.T) {
 	p := cachedPlan(t, flashRequirements, "a.records=100G", "max-nodes=20")
-	if p.RecommendedIndex != nil || p.Summary == "" {
-		t.Errorf("answer %v, %q", p.RecommendedIndex, p.Summary)
+	if p.RecommendedIndex != nil || p.Summary() == "" {
+		t.Errorf("answer %v, %q", p.RecommendedIndex, p.Summary())
 	}
 	for _, c := range p.Candidates {
 		if c.Feasible || c.Reason == "" {
@@ -350,8 +350,8 @@ func TestEdgeCasesGetARecommendationOrAReason(t *testing.T) {
 	f := func(feasible bool, reason string, sets ...string) {
 		t.Helper()
 		p := cachedPlan(t, flashRequirements, sets...)
-		if (p.RecommendedIndex != nil) != feasible || !strings.Contains(p.Summary, reason) {
-			t.Errorf("%v: answer %v, %q", sets, p.RecommendedIndex, p.Summary)
+		if (p.RecommendedIndex != nil) != feasible || !strings.Contains(p.Summary(), reason) {
+			t.Errorf("%v: answer %v, %q", sets, p.RecommendedIndex, p.Summary())
 		}
 		if text, err := json.Marshal(p); err != nil || strings.Contains(string(text), "NaN") {
 			t.Errorf("%v: %v", sets, err)
@@ -402,7 +402,7 @@ func TestMeasuredModelPredictsPercentiles(t *testing.T) {
 	p := withModel(t, measuredModel(), "targets.read-p99=2ms", "targets.write-p99=4ms")
 	best := p.Best()
 	if best == nil {
-		t.Fatal(p.Summary)
+		t.Fatal(p.Summary())
 	}
 	for _, s := range best.States {
 		if s.P50 == nil || s.P99 == nil || s.P999 == nil || !(*s.P50 < *s.P99 && *s.P99 < *s.P999) || *s.P99 > 2 {
@@ -420,13 +420,13 @@ func TestMeasuredModelPredictsPercentiles(t *testing.T) {
 
 func TestAPartialModelMarksResultsThatUseDefaults(t *testing.T) {
 	mo := measuredModel()
-	if text := withModel(t, mo).Summary; strings.Contains(text, "(default estimate)") {
+	if text := withModel(t, mo).Summary(); strings.Contains(text, "(default estimate)") {
 		t.Errorf("all was measured, but: %q", text)
 	}
 	mo.UnmeasuredFields = []string{"read_cpu_us", "migrate_records_per_s"}
 	p := withModel(t, mo)
-	if !p.Model.UsesDefaultCPU || !p.Model.UsesDefaultRebuildRate || strings.Count(p.Summary, "(default estimate)") != 2 || strings.Contains(p.Summary, "150 ms (default estimate)") {
-		t.Errorf("%+v: %q; want the rebuild and the loss marked, and not the failover", p.Model, p.Summary)
+	if !p.Model.UsesDefaultCPU || !p.Model.UsesDefaultRebuildRate || strings.Count(p.Summary(), "(default estimate)") != 2 || strings.Contains(p.Summary(), "150 ms (default estimate)") {
+		t.Errorf("%+v: %q; want the rebuild and the loss marked, and not the failover", p.Model, p.Summary())
 	}
 }
 
@@ -447,8 +447,8 @@ func TestATighterSLONeverNeedsFewerNodes(t *testing.T) {
 
 func TestFeaturesThatVerifyDoesNotTestAreMarked(t *testing.T) {
 	p := cachedPlan(t, flashRequirements, "redundancy.sites=2", "xdr.targets=1", "xdr.link=10Gbps", "xdr.outage=1h")
-	if strong := cachedPlan(t, flashRequirements, "redundancy.mode=sc", "redundancy.sites=2"); strong.RecommendedIndex != nil || !strings.Contains(strong.Summary, "XDR cannot ship") {
-		t.Errorf("strong consistency with XDR: %s", strong.Summary)
+	if strong := cachedPlan(t, flashRequirements, "redundancy.mode=sc", "redundancy.sites=2"); strong.RecommendedIndex != nil || !strings.Contains(strong.Summary(), "XDR cannot ship") {
+		t.Errorf("strong consistency with XDR: %s", strong.Summary())
 	}
 	xdrNotes := 0
 	for _, s := range p.UntestedNotes {
@@ -508,8 +508,8 @@ func TestXDRNeedsNodeAndLinkBandwidth(t *testing.T) {
 		t.Errorf("%d nodes, with three clusters to ship to %d: want more, their network binds", x, y)
 	}
 	p := cachedPlan(t, flashRequirements, "xdr.targets=1", "xdr.link=100Mbps")
-	if p.RecommendedIndex != nil || !strings.Contains(p.Summary, "raise xdr.link") {
-		t.Errorf("a link of 12.5 MB/s carries 50,000 writes of 1 KiB a second: %q", p.Summary)
+	if p.RecommendedIndex != nil || !strings.Contains(p.Summary(), "raise xdr.link") {
+		t.Errorf("a link of 12.5 MB/s carries 50,000 writes of 1 KiB a second: %q", p.Summary())
 	}
 }
 
@@ -517,13 +517,13 @@ func TestABudgetIsForAllSites(t *testing.T) {
 	one := cachedPlan(t, flashRequirements)
 	budget := fmt.Sprintf("budget-usd-per-hour=%g", *one.Best().USDPerHour*1.5)
 	if p := cachedPlan(t, flashRequirements, budget); p.RecommendedIndex == nil {
-		t.Error(p.Summary)
+		t.Error(p.Summary())
 	}
-	if p := cachedPlan(t, flashRequirements, budget, "redundancy.sites=2"); p.RecommendedIndex != nil || !strings.Contains(p.Summary, "budget") {
-		t.Errorf("two sites for the price of one and a half: %q", p.Summary)
+	if p := cachedPlan(t, flashRequirements, budget, "redundancy.sites=2"); p.RecommendedIndex != nil || !strings.Contains(p.Summary(), "budget") {
+		t.Errorf("two sites for the price of one and a half: %q", p.Summary())
 	}
-	if p := cachedPlan(t, flashRequirements, "redundancy.sites=2"); !strings.Contains(p.Summary, "for all 2 sites") || p.Best().Cost.Machines != 2*one.Best().Cost.Machines {
-		t.Error(p.Summary)
+	if p := cachedPlan(t, flashRequirements, "redundancy.sites=2"); !strings.Contains(p.Summary(), "for all 2 sites") || p.Best().Cost.Machines != 2*one.Best().Cost.Machines {
+		t.Error(p.Summary())
 	}
 }
 
@@ -559,8 +559,7 @@ func TestMaxCapacityCoversTheWorkloadAtThePlannedSizeButNotBelow(t *testing.T) {
 	best := p.Best()
 	r := parse(t, flashRequirements)
 	list, err := MaxCapacities(t.Context(), plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes},
-		best.Type, best.Copies,
-		best.Racks, []int{best.Nodes, best.Nodes - 1, 2 * best.Nodes})
+		best.Type, best.Copies, []int{best.Nodes, best.Nodes - 1, 2 * best.Nodes})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -571,23 +570,23 @@ func TestMaxCapacityCoversTheWorkloadAtThePlannedSizeButNotBelow(t *testing.T) {
 		t.Fatal(err)
 	}
 	q := cachedPlan(t, flashRequirements, "redundancy.replication-factor=choose", "targets.durability-nines=7").Best()
-	if list, err = MaxCapacities(t.Context(), plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes}, q.Type, 0, 0,
+	if list, err = MaxCapacities(t.Context(), plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes}, q.Type, 0,
 		[]int{q.Nodes}); err != nil || *list[0].MaxCombinedFactor < 1 || list[0].Copies < q.Copies {
 		t.Errorf("a plan for %d nodes with RF %d, in reverse: %+v, %v", q.Nodes, q.Copies, list, err)
 	}
 	input := plan.Input{Requirements: r, Types: testCatalog(t), Shapes: sharedShapes}
-	if _, err := MaxCapacities(t.Context(), input, "none", 2, 1, []int{5}); err == nil {
+	if _, err := MaxCapacities(t.Context(), input, "none", 2, []int{5}); err == nil {
 		t.Error("an unknown type: no error")
 	}
-	if _, err := MaxCapacities(t.Context(), input, "even", 2, 1, []int{2}); err == nil {
+	if _, err := MaxCapacities(t.Context(), input, "even", 2, []int{2}); err == nil {
 		t.Error("two nodes for two copies and one failure: no error")
 	}
 }
 
 func TestUnevaluatedTargetsAreReported(t *testing.T) {
 	got := cachedPlan(t, flashRequirements, "targets.read-p99=2ms")
-	if len(got.UnevaluatedTargets) != 1 || !strings.Contains(got.Summary, "Not evaluated: targets.read-p99=2ms") {
-		t.Errorf("no word about the p99 target in %s", got.Summary)
+	if len(got.UnevaluatedTargets) != 1 || !strings.Contains(got.Summary(), "Not evaluated: targets.read-p99=2ms") {
+		t.Errorf("no word about the p99 target in %s", got.Summary())
 	}
 }
 

@@ -24,9 +24,6 @@ func TestPodRequestsFollowTheDemand(t *testing.T) {
 			if float64(configured) < data || float64(configured) > p.Pod.MemoryRequestBytes || p.Pod.MemoryRequestBytes > 2*data+3<<30 {
 				t.Errorf("%s, %s: %.0f bytes of data get the pod %+v", store, sets, data, p.Pod)
 			}
-			if p.Pod.MemoryBytes != p.Pod.MemoryRequestBytes {
-				t.Errorf("%s, %s: the pod has two sizes: %+v", store, sets, p.Pod)
-			}
 			return *p.Pod
 		}
 		podFor("records=10k reads=1/s catalog.types=r7g.4xlarge")

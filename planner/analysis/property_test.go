@@ -136,8 +136,8 @@ func TestTighteningRandomRequirementsNeverSavesNodes(t *testing.T) {
 		q := newRandomCase(rng)
 		pl, candidates := q.candidates(t)
 		base := summarizedPlan(t, pl, candidates)
-		if text, err := json.Marshal(base); err != nil || strings.Contains(string(text), "NaN") || base.Summary == "" {
-			t.Errorf("seed %d: %v, %q\n%s", seed, err, base.Summary, q.text)
+		if text, err := json.Marshal(base); err != nil || strings.Contains(string(text), "NaN") || base.Summary() == "" {
+			t.Errorf("seed %d: %v, %q\n%s", seed, err, base.Summary(), q.text)
 		}
 		if base.RecommendedIndex == nil {
 			continue

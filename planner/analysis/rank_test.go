@@ -131,7 +131,7 @@ func TestFewerServersWinUnlessMoreAreMuchCheaper(t *testing.T) {
 		return p
 	}
 	p := f("size4", map[int]float64{1: 1, 4: 0.85})
-	if o := p.Option(planfile.OptionLowestCost); o == nil || o.Type != "size1" || p.Cheapest.Type != "size1" {
+	if o := p.Option(planfile.OptionLowestCost); o == nil || o.Type != "size1" {
 		t.Errorf("the lowest bill is missing from %+v", p.Options)
 	}
 	wantOnScreen(t, p, "$30 a month", true)
@@ -349,8 +349,8 @@ func TestAnInfeasiblePlanNamesAStoreThatFits(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if p.Best() != nil || strings.Contains(p.Summary, "(--store headroom)") != want {
-			t.Errorf("%s: want no plan, and a hint: %v; got %s", setting, want, p.Summary)
+		if p.Best() != nil || strings.Contains(p.Summary(), "(--store headroom)") != want {
+			t.Errorf("%s: want no plan, and a hint: %v; got %s", setting, want, p.Summary())
 		}
 	}
 }

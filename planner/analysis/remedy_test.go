@@ -19,8 +19,8 @@ func TestInfeasibleRequirementsGetTheCheapestRemedy(t *testing.T) {
 		t.Helper()
 		p := cachedPlan(t, flashRequirements, sets...)
 		if p.RecommendedIndex != nil || len(p.Remedies) == 0 || !strings.HasPrefix(p.Remedies[0].Override, want) ||
-			!strings.Contains(p.Summary, requirements.DisplayedKey(p.Remedies[0].Override)) {
-			t.Errorf("%v: %+v, want %s first\n%s", sets, p.Remedies, want, p.Summary)
+			!strings.Contains(p.Summary(), requirements.DisplayedKey(p.Remedies[0].Override)) {
+			t.Errorf("%v: %+v, want %s first\n%s", sets, p.Remedies, want, p.Summary())
 		}
 	}
 	f("budget-usd-per-hour=", "budget-usd-per-hour=0.1")
@@ -31,11 +31,11 @@ func TestInfeasibleRequirementsGetTheCheapestRemedy(t *testing.T) {
 	f("targets.unavailable-per-year=", "targets.unavailable-per-year=0.1ms")
 	f("xdr.link=", "xdr.targets=1", "xdr.link=0.01Gbps")
 	p := cachedPlan(t, flashRequirements, "budget-usd-per-hour=0.1", "max-nodes=2")
-	if len(p.Remedies) != 1 || len(p.Remedies[0].ExtraOverrides) != 1 || !strings.Contains(p.Summary, " with max-servers=") {
-		t.Errorf("two requirements that nothing meets: %+v\n%s", p.Remedies, p.Summary)
+	if len(p.Remedies) != 1 || len(p.Remedies[0].ExtraOverrides) != 1 || !strings.Contains(p.Summary(), " with max-servers=") {
+		t.Errorf("two requirements that nothing meets: %+v\n%s", p.Remedies, p.Summary())
 	}
-	if p := cachedPlan(t, flashRequirements, "a.reads=9G/s"); p.RecommendedIndex != nil || p.Remedies != nil || !strings.Contains(p.Summary, "No change to the budget") {
-		t.Errorf("a load beyond any cluster: %+v\n%s", p.Remedies, p.Summary)
+	if p := cachedPlan(t, flashRequirements, "a.reads=9G/s"); p.RecommendedIndex != nil || p.Remedies != nil || !strings.Contains(p.Summary(), "No change to the budget") {
+		t.Errorf("a load beyond any cluster: %+v\n%s", p.Remedies, p.Summary())
 	}
 	if p := cachedPlan(t, flashRequirements); p.Remedies != nil {
 		t.Errorf("an answer needs no remedy: %+v", p.Remedies)
@@ -55,7 +55,7 @@ func TestApplyingASuggestedRemedyMakesThePlanFeasible(t *testing.T) {
 			tried++
 			again := randomCase{text: q.text, typeNames: q.typeNames, sets: append([]string{r.Override}, r.ExtraOverrides...)}
 			if p := again.plan(t); p.RecommendedIndex == nil || p.Best().USDPerHour != nil && *p.Best().USDPerHour != *r.USDPerHour {
-				t.Errorf("seed %d: %+v does not help: %s\n%s", seed, r, p.Summary, q.text)
+				t.Errorf("seed %d: %+v does not help: %s\n%s", seed, r, p.Summary(), q.text)
 			}
 		}
 	}

@@ -29,7 +29,7 @@ func TestAMixedClusterHasTheCapacityOfItsWeakerType(t *testing.T) {
 	}
 	alone := map[string][]planfile.Capacity{}
 	for _, kind := range []string{"even", "memory"} {
-		if alone[kind], err = MaxCapacities(t.Context(), in, kind, 2, 1, []int{7, 9, 12, 16}); err != nil {
+		if alone[kind], err = MaxCapacities(t.Context(), in, kind, 2, []int{7, 9, 12, 16}); err != nil {
 			t.Fatal(err)
 		}
 	}

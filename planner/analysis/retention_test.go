@@ -37,7 +37,7 @@ func TestDeadRecordsOnLargeDevicesAreCountedAndNamed(t *testing.T) {
 		p := planWithCatalogs(t, churnRequirements, "storage=flash", "value-size=4kB", "records=100M", "writes=500/s", "deletes=500/s", "catalog.types="+kind)
 		best := p.Best()
 		if best == nil {
-			t.Fatal(p.Summary)
+			t.Fatal(p.Summary())
 		}
 		named := false
 		for _, a := range p.Assumptions {

@@ -17,14 +17,14 @@ import (
 
 // MaxCapacities computes the capacity of clusters of the machine type named kind, for each node count in sizes. The
 // clusters store their records as the recommended cluster of that type does. If copies is 0, MaxCapacities uses
-// whichever replication factor of the requirements gives the highest capacity. If racks is 0, it uses the
-// requirements' first number of racks. It stops early if ctx ends.
-func MaxCapacities(ctx context.Context, input plan.Input, kind string, copies, racks int, sizes []int) ([]planfile.Capacity, error) {
+// whichever replication factor of the requirements gives the highest capacity. It uses the requirements' first number of
+// racks. It stops early if ctx ends.
+func MaxCapacities(ctx context.Context, input plan.Input, kind string, copies int, sizes []int) ([]planfile.Capacity, error) {
 	pl, err := plannerForType(ctx, input, kind)
 	if err != nil {
 		return nil, err
 	}
-	return capacities(ctx, pl, kind, copies, racks, sizes)
+	return capacities(ctx, pl, kind, copies, pl.Req.Redundancy.Racks[0], sizes)
 }
 
 func capacities(ctx context.Context, pl *plan.Planner, kind string, copies, racks int, sizes []int) ([]planfile.Capacity, error) {
@@ -43,7 +43,7 @@ func capacities(ctx context.Context, pl *plan.Planner, kind string, copies, rack
 		var best planfile.Capacity
 		var firstErr error
 		for _, copies := range red.Copies {
-			l := pl.LayoutOn(t, pl.NewLayout(copies, cmp.Or(racks, red.Racks[0])))
+			l := pl.LayoutOn(t, pl.NewLayout(copies, racks))
 			if err := cmp.Or(ctx.Err(), checkCluster(pl, t, l, n)); err != nil {
 				firstErr = cmp.Or(firstErr, err)
 				continue

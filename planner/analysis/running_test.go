@@ -179,7 +179,7 @@ func TestAPlanThatReliesOnEvictionConfiguresIt(t *testing.T) {
 func TestAServiceIsNamedWithTheVersionThatItRuns(t *testing.T) {
 	t.Parallel()
 	p := planOutline(t, "redis", "2xM50", 4e9)
-	if !strings.Contains(p.Summary, "Store: Redis 7.4") || !strings.Contains(p.Headroom.Cluster, "Redis 7.4") || len(p.Options[0].Changes) > 0 {
-		t.Errorf("want Redis 7.4 and no changes, got %v from %s: %s", p.Options[0].Changes, p.Headroom.Cluster, p.Summary)
+	if !strings.Contains(p.Summary(), "Store: Redis 7.4") || !strings.Contains(p.Headroom.Cluster, "Redis 7.4") || len(p.Options[0].Changes) > 0 {
+		t.Errorf("want Redis 7.4 and no changes, got %v from %s: %s", p.Options[0].Changes, p.Headroom.Cluster, p.Summary())
 	}
 }

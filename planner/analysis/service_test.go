@@ -108,7 +108,7 @@ func TestManagedClusterGetsAParameterGroupAndNoSentinels(t *testing.T) {
 		t.Fatal(err)
 	}
 	if text, _ := p.MarshalJSON(); strings.Contains(strings.ToLower(string(text)), "sentinel") {
-		t.Errorf("the plan mentions Sentinel: %s\n%s", p.Summary, p.NodeConfig)
+		t.Errorf("the plan mentions Sentinel: %s\n%s", p.Summary(), p.NodeConfig)
 	}
 	// The backlog holds 15 s of 500 writes a second, each with 520 bytes of data and 50 of protocol.
 	const want = "cache.r7g.large\nreserved-memory-percent 25\nmaxmemory-policy noeviction\nrepl-backlog-size 4275000\n#"

@@ -148,7 +148,7 @@ func planDesign(ctx context.Context, input plan.Input, out *planfile.MultiSiteDe
 		return err
 	}
 	if len(p.Options) == 0 {
-		out.WhyInfeasible = p.Summary
+		out.WhyInfeasible = p.Summary()
 		return nil
 	}
 

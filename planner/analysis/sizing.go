@@ -143,7 +143,7 @@ func NewStoreResult(p *planfile.Plan) planfile.StoreResult {
 	}
 
 	if p.Best() == nil {
-		r.Reason = p.Summary
+		r.Reason = p.Summary()
 		return r
 	}
 

@@ -105,7 +105,8 @@ func TestAStoreResultSummarizesItsPlan(t *testing.T) {
 	p.Model.UsesDefaultCPU, want.Origin = true, model.Default
 	check()
 
-	p = &planfile.Plan{Summary: "nothing fits", Model: planfile.ModelRef{IsDefaultEstimate: true},
+	p = &planfile.Plan{SummarySections: []planfile.Section{{Lines: planfile.Notes("", "nothing fits")}},
+		Model:              planfile.ModelRef{IsDefaultEstimate: true},
 		UnevaluatedTargets: make([]planfile.UnevaluatedTarget, 1)}
 	if r := NewStoreResult(p); r.Store != "headroom" || r.Servers != 0 || r.Reason != "nothing fits" ||
 		r.Origin != model.Default || len(r.Notes) != 1 {

@@ -56,7 +56,7 @@ func TestValkeyPlansHaveTheExpectedNodesShardsAndBottleneck(t *testing.T) {
 		p := storePlan(t, "valkey", sets...)
 		best := p.Best()
 		if best == nil {
-			t.Fatalf("%v: %s", sets, p.Summary)
+			t.Fatalf("%v: %s", sets, p.Summary())
 		}
 		s := best.Sharding
 		if best.Nodes != nodes || s.Shards != shards || best.Bottleneck() != bottleneck {
@@ -83,8 +83,8 @@ func TestValkeyPlansHaveTheExpectedNodesShardsAndBottleneck(t *testing.T) {
 func TestValkeyRejectsRequirementsThatItCannotMeet(t *testing.T) {
 	f := func(reason string, sets ...string) {
 		t.Helper()
-		if p := storePlan(t, "valkey", append(sets, "max-nodes=12")...); p.Best() != nil || !strings.Contains(p.Summary, reason) {
-			t.Errorf("%v: want no plan because of %q, got %s", sets, reason, p.Summary)
+		if p := storePlan(t, "valkey", append(sets, "max-nodes=12")...); p.Best() != nil || !strings.Contains(p.Summary(), reason) {
+			t.Errorf("%v: want no plan because of %q, got %s", sets, reason, p.Summary())
 		}
 	}
 	f("replicates asynchronously", "redundancy.mode=sc")
@@ -122,8 +122,8 @@ func TestForkReserveGrowsWithTheWriteRate(t *testing.T) {
 
 func TestCollectionsUseObservedCPUAndAreNotVerified(t *testing.T) {
 	p := storePlan(t, "valkey", "collection-share=100%", "observed-memory-per-key=2KiB", "observed-read-cpu=200us")
-	if s := p.Best().Sharding; s.Shards < 4 || !strings.Contains(p.Summary, "Not verified: a: 100") {
-		t.Errorf("10,000 reads of 200 us need 2 cores, but got %d shards: %s", s.Shards, p.Summary)
+	if s := p.Best().Sharding; s.Shards < 4 || !strings.Contains(p.Summary(), "Not verified: a: 100") {
+		t.Errorf("10,000 reads of 200 us need 2 cores, but got %d shards: %s", s.Shards, p.Summary())
 	}
 }
 
@@ -157,7 +157,7 @@ func TestAerospikeFillsHalfOfADevice(t *testing.T) {
 	// Two replicas of 2,080 bytes need 8.3 devices of 1 TB at 50 %, and one more may fail.
 	if best := p.Best(); best.Nodes != 10 || best.Bottleneck() != "device capacity" ||
 		!strings.Contains(strings.Join(planfile.Texts(p.Warnings), ""), "Enterprise") {
-		t.Errorf("%s %v", p.Summary, p.Warnings)
+		t.Errorf("%s %v", p.Summary(), p.Warnings)
 	}
 }
 
@@ -226,7 +226,7 @@ func TestRandomPlansForOtherStoresSerializeAndSurviveTheirFailures(t *testing.T)
 		}
 		p := storePlan(t, oneOf("valkey", "redis", "redis@8.2", "aerospike"), sets...)
 		if text, err := json.Marshal(p); err != nil || strings.Contains(string(text), "NaN") || strings.Contains(string(text), "%!") {
-			t.Fatalf("%s %v: %v\n%s\n%+v", p.Store, sets, err, p.Summary, p.Headroom)
+			t.Fatalf("%s %v: %v\n%s\n%+v", p.Store, sets, err, p.Summary(), p.Headroom)
 		}
 		best, red := p.Best(), p.Requirements.Redundancy
 		if best == nil || best.Sharding == nil {

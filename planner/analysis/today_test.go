@@ -19,8 +19,8 @@ func TestTheRecommendationIsComparedWithTheCurrentCluster(t *testing.T) {
 		t.Helper()
 		p := cachedPlan(t, flashRequirements, append(sets, "catalog.types=even")...)
 		got := p.CurrentComparison
-		if got == nil || got.NodesSaved != saves || !strings.Contains(p.Summary, got.Text) || !strings.Contains(got.Text, text) {
-			t.Fatalf("%v: %+v, want %d nodes fewer and %q\n%s", sets, got, saves, text, p.Summary)
+		if got == nil || got.NodesSaved != saves || !strings.Contains(p.Summary(), got.Text) || !strings.Contains(got.Text, text) {
+			t.Fatalf("%v: %+v, want %d nodes fewer and %q\n%s", sets, got, saves, text, p.Summary())
 		}
 		if said := strings.Contains(strings.Join(sets, " "), "usd-per-hour"); said != (p.Requirements.CurrentCluster.USDPerHour > 0) {
 			t.Errorf("%v: the plan's requirements have %g dollars an hour for today's servers", sets, p.Requirements.CurrentCluster.USDPerHour)

@@ -3,7 +3,6 @@ package analysis
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"headroom/planner/explain"
 	"headroom/planner/plan"
@@ -78,8 +77,7 @@ func computeTradeOff(pl *plan.Planner, c *plan.Candidate) planfile.RedundancyTra
 	l := c.Layout
 	tolerance := explain.FormatTolerance(planfile.FailureTolerance{FailNodes: l.FailNodes, FailRacks: l.FailRacks})
 	row := planfile.RedundancyTradeOff{
-		// The file keeps the released spelling of the label. See explain.Reword.
-		ToleranceText: strings.Replace(tolerance, "server", "node", 1),
+		ToleranceText: tolerance,
 		FailNodes:     l.FailNodes,
 		FailRacks:     l.FailRacks,
 		Copies:        l.Copies,

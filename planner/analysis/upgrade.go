@@ -248,21 +248,3 @@ func describeParts(parts planfile.ServerParts) string {
 	}
 	return strings.Join(list, ", ")
 }
-
-// repeatUpgrade fills the fields of p that repeat its first option with new parts.
-func repeatUpgrade(p *planfile.Plan) {
-	i := slices.IndexFunc(p.Options, func(o planfile.PlanOption) bool { return o.Action.HasParts() && o.Store == p.Options[0].Store })
-	if i < 0 {
-		return
-	}
-
-	o, best := &p.Options[i], &p.Options[0]
-	if today := p.Option(planfile.OptionCurrent); today != nil && today.Obstacle.Outcome.FallsShort() {
-		p.Upgrade = &planfile.Upgrade{Servers: o.Servers, Copies: o.Copies, Shards: o.Shards, ServerParts: o.Action.Parts,
-			AssumesMedianCPU: o.LacksMargin && !o.LacksReplica}
-	}
-	if o.Action.Parts.NewDriveBytes > 0 && o.Servers < best.Servers {
-		p.MissingFacts = append(p.MissingFacts, planfile.MissingFact{Fact: catalog.FactDrives, Type: o.Action.BaseType,
-			AtLowEnd: best.Recommendation, AtHighEnd: o.Recommendation})
-	}
-}

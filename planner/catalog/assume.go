@@ -21,9 +21,6 @@ const (
 	FactDriveWrites Fact = "drive_writes"
 )
 
-// FactDrives stands for the SSDs of a described server that lists none. They cannot be assumed.
-const FactDrives Fact = "drives"
-
 // Facts lists all facts that can be assumed.
 var Facts = []Fact{FactCores, FactLink, FactDriveReads, FactDriveWrites}
 

@@ -15,7 +15,7 @@ import (
 // doText says what to do, with which servers, and for how much.
 func doText(p *planfile.Plan, m Medium) string {
 	best, today := &p.Options[0], p.Option(planfile.OptionCurrent)
-	if v := p.Verification; v != nil && v.Result() == planfile.Refuted {
+	if v := p.Verification; v != nil && v.Outcome == planfile.Refuted {
 		return "Do not deploy " + deploymentName(best) + "."
 	}
 

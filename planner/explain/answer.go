@@ -82,7 +82,6 @@ func infeasibleAnswer(p *planfile.Plan) Answer {
 		}
 	}
 
-	a.Because = cmp.Or(a.Because, p.Summary)          // the oldest files have no sections
 	if h := p.Headroom; h != nil && h.Health == nil { // the findings of an observed cluster are among the risks
 		a.Today = h.Text
 	}
@@ -93,7 +92,7 @@ func infeasibleAnswer(p *planfile.Plan) Answer {
 // becauseText quotes the figure that rules out today's cluster, or else the next smaller one.
 func becauseText(p *planfile.Plan) string {
 	best, today := &p.Options[0], p.Option(planfile.OptionCurrent)
-	if v := p.Verification; v != nil && v.Result() == planfile.Refuted {
+	if v := p.Verification; v != nil && v.Outcome == planfile.Refuted {
 		return joinWords("A test refuted the plan", ": it measured ", CostsText(v.HigherThanPlanned())) + "."
 	}
 	if today != nil && today.Obstacle.Outcome.FallsShort() {

@@ -21,12 +21,12 @@ func writeCost(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, candidates
 	if len(p.CostItems) > 1 {
 		for _, item := range p.CostItems {
 			isDerived := item.Item == "machines" && candidates[0].HasDerivedPrice()
-			s.addf("%s: %s (%s).", Reword(item.Name), Price(item.USDPerMonth, isDerived), item.Basis)
+			s.addf("%s: %s (%s).", item.Name, Price(item.USDPerMonth, isDerived), item.Basis)
 		}
 	}
 	section := &(*s)[len(*s)-1]
 	section.Lines = append(section.Lines, planfile.Notef(planfile.CodeDetail, "Not included: %s.", strings.Join(p.CostExcluded, "; ")))
-	s.add(unpricedTypesText(candidates), describeCheapest(p), describeOtherProviders(p), DescribeManagedOffer(p))
+	s.add(unpricedTypesText(candidates), describeCheapest(p, candidates), describeOtherProviders(p), DescribeManagedOffer(p))
 	if p.CurrentComparison != nil {
 		s.add(p.CurrentComparison.Text)
 	}
@@ -135,7 +135,7 @@ func BillItems(pl *plan.Planner, c *plan.Candidate) []planfile.BillItem {
 		list = append(list, planfile.BillItem{Item: item, Name: name, USDPerMonth: usd, Basis: basis})
 	}
 
-	add("machines", "Machines", bill.Machines,
+	add("machines", "Servers", bill.Machines,
 		fmt.Sprintf("%d x %s at %s an hour%s", servers, t.MachineName(), hourly, priceTypeSuffixes[t.BilledPriceType(pl.Req.Price)]))
 	disk := describeFileDisk(c)
 	if t.Volume != nil {

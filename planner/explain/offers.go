@@ -42,11 +42,13 @@ func otherStoreText(p *planfile.Plan) string {
 }
 
 // describeCheapest names the cheapest option, if another one is recommended.
-func describeCheapest(p *planfile.Plan) string {
-	o := p.Cheapest
-	if o == nil {
+func describeCheapest(p *planfile.Plan, candidates []plan.Candidate) string {
+	c := plan.LowestBill(candidates)
+	if c == nil {
 		return ""
 	}
+
+	o := c.Offer()
 	text := DescribeOffer(p, o)
 	if o.Provider != p.Best().Provider {
 		text = joinWords(text, " on ", ProviderAndRegion(o.Provider, o.Region))

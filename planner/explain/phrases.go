@@ -46,7 +46,7 @@ func TradeOffNote(rows []planfile.RedundancyTradeOff) string {
 // GrowthStep describes how to expand a cluster that has become too small. oldNodes is its current number of nodes. extended
 // is the same cluster with more nodes, and replacement is a cheaper cluster, or nil.
 func GrowthStep(pl *plan.Planner, oldNodes int, extended, replacement *plan.Candidate) string {
-	more := "add " + display.Plural(extended.Layout.Nodes-oldNodes, "node")
+	more := "add " + display.Plural(extended.Layout.Nodes-oldNodes, "server")
 	switch {
 	case replacement == nil && extended.Feasible:
 		return more
@@ -60,32 +60,32 @@ func GrowthStep(pl *plan.Planner, oldNodes int, extended, replacement *plan.Cand
 	return text
 }
 
-// ResourceAmount formats extra capacity in the resource's own unit, such as "2.0 vCPU per node". more is the extra
+// ResourceAmount formats extra capacity in the resource's own unit, such as "2.0 vCPU per server". more is the extra
 // capacity as a fraction of the current capacity.
 func ResourceAmount(pl *plan.Planner, t *catalog.MachineType, resource planfile.Resource, more float64) string {
 	switch resource {
 	case planfile.IndexMemory, planfile.Memory:
-		return display.Bytes(pl.UsableMemory(t)*more) + " of memory per node"
+		return display.Bytes(pl.UsableMemory(t)*more) + " of memory per server"
 	case planfile.DeviceBytes:
-		return display.Bytes(t.TotalDeviceBytes()*more) + " of device per node"
+		return display.Bytes(t.TotalDeviceBytes()*more) + " of device per server"
 	case planfile.DeviceIOPS:
-		return display.Thousands(math.Ceil(t.ReadIOPS*more)) + " read IOPS per node, and write IOPS in proportion"
+		return display.Thousands(math.Ceil(t.ReadIOPS*more)) + " read IOPS per server, and write IOPS in proportion"
 	case planfile.DeviceBandwidth:
 		if pl.MedianDemand.FlashStoredBytes == 0 {
 			return display.Percent(more) + " of the disk's write bandwidth"
 		}
 		read, _ := t.DeviceBandwidth()
-		return fmt.Sprintf("%.3g MB/s of read bandwidth per node, and write bandwidth in proportion", read*more/1e6)
+		return fmt.Sprintf("%.3g MB/s of read bandwidth per server, and write bandwidth in proportion", read*more/1e6)
 	case planfile.CPU:
-		return fmt.Sprintf("%.1f vCPU per node", t.VCPU*more)
+		return fmt.Sprintf("%.1f vCPU per server", t.VCPU*more)
 	case planfile.Network:
-		return fmt.Sprintf("%.3g Gbps per node", t.BaselineBandwidthRange().P50*more*8/1e9)
+		return fmt.Sprintf("%.3g Gbps per server", t.BaselineBandwidthRange().P50*more*8/1e9)
 	case planfile.NamespaceSize:
 		return "by dividing the largest namespace"
 	case planfile.SerialSection:
 		return "in the busiest serial section"
 	case planfile.Packets:
-		return display.Number(t.PacketRateRange().P50*more) + " packets a second per node"
+		return display.Number(t.PacketRateRange().P50*more) + " packets a second per server"
 	case planfile.Durability:
 		return fmt.Sprintf("a target of %.1f instead of %.1f nines",
 			pl.Req.Targets.Durability-math.Log10(1+more), pl.Req.Targets.Durability)

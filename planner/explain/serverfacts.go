@@ -25,10 +25,6 @@ func missingFactsText(p *planfile.Plan) string {
 	hasBounds := false
 	lastType := ""
 	for _, f := range p.MissingFacts {
-		if f.Fact == catalog.FactDrives { // only in older files, in place of a row with drives
-			continue
-		}
-
 		name := factPhrases[f.Fact].name
 		if f.Type != lastType {
 			name += " of " + f.Type

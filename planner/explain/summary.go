@@ -44,13 +44,7 @@ func Summarize(pl *plan.Planner, p *planfile.Plan, candidates []plan.Candidate) 
 			s.add(remedyText(p.Remedies), otherStoreText(p))
 		}
 	}
-	var lines []string
-	for _, section := range *s {
-		if section.Topic != planfile.TopicAssumptions {
-			lines = append(lines, planfile.Texts(section.Lines)...)
-		}
-	}
-	p.SummarySections, p.Summary = *s, strings.Join(lines, " ")
+	p.SummarySections = *s
 }
 
 // writeFeasiblePlan writes the sections of a plan that has a recommendation.
@@ -133,7 +127,7 @@ func writeCostlyAssumptions(p *planfile.Plan, s *summaryBuilder) {
 func sensitivitySentences(p *planfile.Plan) []string {
 	var list, additions sentences
 	for _, s := range p.ShadowPrices {
-		additions = append(additions, fmt.Sprintf("%s more %s (%s)", display.Percent(s.ExtraShare), planfile.ResourceName(s.Resource), Reword(s.Amount)))
+		additions = append(additions, fmt.Sprintf("%s more %s (%s)", display.Percent(s.ExtraShare), planfile.ResourceName(s.Resource), s.Amount))
 	}
 	if len(additions) > 0 {
 		first, subject := p.ShadowPrices[0], strings.Join(additions, ", or ")
@@ -149,7 +143,7 @@ func sensitivitySentences(p *planfile.Plan) []string {
 	}
 	if i := slices.IndexFunc(p.Growth, func(q planfile.GrowthQuarter) bool { return q.Step != "" }); i >= 0 {
 		q := &p.Growth[i]
-		list.addf("The cheapest step that lasts until month %.0f: %s, for %s in total.", q.Months, Reword(q.Step),
+		list.addf("The cheapest step that lasts until month %.0f: %s, for %s in total.", q.Months, q.Step,
 			monthlyBill(q.USDPerMonth, q.DerivedPrice))
 	}
 	return list
@@ -241,10 +235,6 @@ func formatNodesOrNone(n int) string {
 func FormatServers(n int) string { return display.Plural(n, "server") }
 
 func formatZones(n int) string { return display.Plural(n, "zone") }
-
-// Reword returns a short label of a plan file in the manual's words, such as "add 2 servers" for "add 2 nodes". The file
-// keeps the released spelling, because scripts may compare labels.
-var Reword = strings.NewReplacer(" node", " server", "Machines", "Servers").Replace
 
 // CountWithNoun joins a formatted number and a phrase whose first word is a plural in s. That word becomes
 // singular after 1: "1 read a second", "1.5 reads a second".

@@ -48,7 +48,7 @@ func HeadroomText(h *planfile.Headroom, tightest, first *planfile.ResourceHeadro
 	case *tightest.Spare <= 0:
 		when := "with all servers up"
 		if planfile.OrInf(tightest.HealthyUtilization) <= 1+plan.UtilizationEpsilon {
-			when = "after the loss of " + Reword(h.Failure)
+			when = "after the loss of " + h.Failure
 		}
 		text += fmt.Sprintf("has no spare capacity: %s exceeds its limit %s.", tightest.Name, when)
 	default:

@@ -90,7 +90,7 @@ func assumedInputsText(p *planfile.Plan, m Medium) string {
 func ConfidenceText(p *planfile.Plan, probability float64) (text, dependsOn string) {
 	switch v := p.Verification; {
 	case v == nil:
-	case v.Result() == planfile.Refuted:
+	case v.Outcome == planfile.Refuted:
 		return "unknown", "estimates that a test refuted"
 	case v.UndecidedNames() != "":
 		return "unknown", "the undecided test of " + v.UndecidedNames()
@@ -146,7 +146,7 @@ func replannedText(p *planfile.Plan) string {
 // LowCPUText says what a more precise measurement of the CPU time could save. It is empty if that is nothing, or if a test has
 // refuted the plan.
 func LowCPUText(p *planfile.Plan) string {
-	isRefuted := p.Verification != nil && p.Verification.Result() == planfile.Refuted
+	isRefuted := p.Verification != nil && p.Verification.Outcome == planfile.Refuted
 	if p.Sizing == nil || p.Sizing.LowCPUCase == nil || len(p.Options) == 0 || isRefuted {
 		return ""
 	}

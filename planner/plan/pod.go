@@ -56,7 +56,6 @@ func (pl *Planner) Pod(c *Candidate) *planfile.Pod {
 		CPU:                min(podCPUPercent, maxPodCPUPercent) / 100,
 		MemoryRequestBytes: podMemory,
 		Config:             pl.Store.Deploy(pl.StoreCluster(&small)).Config,
-		MemoryBytes:        podMemory,
 	}
 }
 

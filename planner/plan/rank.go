@@ -89,6 +89,17 @@ func NearestMiss(candidates []Candidate) int {
 	return near
 }
 
+// LowestBill returns the feasible candidate with the lowest bill, or nil if none undercuts the first candidate.
+func LowestBill(candidates []Candidate) (cheapest *Candidate) {
+	limit := candidates[0].TotalUSDPerHour() * (1 - UtilizationEpsilon)
+	for i := range candidates {
+		if c := &candidates[i]; c.Feasible && c.TotalUSDPerHour() < limit {
+			cheapest, limit = c, c.TotalUSDPerHour()
+		}
+	}
+	return cheapest
+}
+
 // FirstOfEachProvider returns the first feasible and priced candidate of each provider, in the order of the candidates.
 func FirstOfEachProvider(candidates []Candidate) (list []*Candidate) {
 	seen := map[string]bool{}

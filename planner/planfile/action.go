@@ -62,13 +62,3 @@ type ServerParts struct {
 	// NewDriveBytes is the capacity of each drive, if the servers have no SSDs and need new NVMe drives.
 	NewDriveBytes float64 `json:"new_drive_bytes,omitempty"`
 }
-
-// Upgrade repeats the first option that gives today's own servers larger parts.
-type Upgrade struct {
-	Servers int `json:"servers"` // more than today only if parts alone are not enough
-	Copies  int `json:"rf"`
-	Shards  int `json:"shards,omitempty"`
-	// AssumesMedianCPU reports that the parts suffice only if the estimated CPU costs are not above their medians.
-	AssumesMedianCPU bool `json:"assumes_median_cpu,omitempty"`
-	ServerParts
-}

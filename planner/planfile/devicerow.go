@@ -32,8 +32,7 @@ type DeviceCluster struct {
 	FailureTolerance
 	PricedCluster
 	IsRequiredLevel bool `json:"required,omitempty"` // the requirements ask for this level of redundancy
-	// Fewest is the cheapest of the clusters with the fewest servers. It is absent if no cluster is feasible, and in the
-	// files of releases up to 0.9.
+	// Fewest is the cheapest of the clusters with the fewest servers. It is absent if none is known.
 	Fewest *PricedCluster `json:"fewest,omitempty"`
 }
 

@@ -3,7 +3,8 @@
 // It computes no plan and writes no sentences.
 //
 // The invariant to know: the files of every release keep opening, and a field never changes its
-// JSON type. Sentences are for people. Programs branch on a Rule or a NoteCode instead.
+// JSON type. oldfiles.go converts them as they are read. Sentences are for people. Programs branch on a Rule or a
+// NoteCode instead.
 //
 // # The descriptions of a cluster
 //

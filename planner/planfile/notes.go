@@ -171,5 +171,5 @@ func (p *Plan) decodeWithoutRequirements(b []byte) (json.RawMessage, error) {
 			}
 		}
 	}
-	return in.Requirements, nil
+	return in.Requirements, p.convertOld(b)
 }

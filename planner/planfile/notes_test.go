@@ -59,7 +59,7 @@ func TestOnlyReadFileAcceptsTheRequirementsOfALaterRelease(t *testing.T) {
 	if err := os.WriteFile(path, []byte(`{"format":"headroom-plan/1","summary":"Seven.","requirements":`+later+`}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if f, err := ReadFile(path); err != nil || f.Summary != "Seven." || string(f.RawRequirements) != later {
+	if f, err := ReadFile(path); err != nil || f.Summary() != "Seven." || string(f.RawRequirements) != later {
 		t.Errorf("ReadFile = %+v, %v", f, err)
 	}
 	if _, err := Read(path); err == nil || !strings.Contains(err.Error(), `unknown key "wheels"`) {

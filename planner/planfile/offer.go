@@ -30,8 +30,6 @@ type Pod struct {
 	// MemoryRequestBytes is the memory that the planned demand needs, and Config is the configuration for a pod of that size.
 	MemoryRequestBytes float64 `json:"memory_request_bytes,omitempty"`
 	Config             string  `json:"config,omitempty"`
-	// MemoryBytes equals MemoryRequestBytes. In older files, it is the memory of a pod that fills the server.
-	MemoryBytes float64 `json:"memory_bytes"`
 }
 
 // InOtherRegion reports whether two offers of one provider have the prices of different regions.

@@ -34,8 +34,6 @@ type Plan struct {
 	SensitiveDefaults []SensitiveDefault `json:"decisive_assumptions,omitempty"`
 	// MissingFacts lists the assumed facts about servers on which the recommendation depends.
 	MissingFacts []MissingFact `json:"missing_facts,omitempty"`
-	// Upgrade says which parts today's own servers need, if they fall short and parts can help.
-	Upgrade *Upgrade `json:"today_upgrade,omitempty"`
 	// AssumedCurrentFlags holds the flags that state the configuration which today's cluster is assumed to have.
 	AssumedCurrentFlags []string `json:"today_assumed,omitempty"`
 	// Store is the database that was sized. It is zero in older files, which are for Headroom.
@@ -62,8 +60,6 @@ type Plan struct {
 	DeviceRows []DeviceRow `json:"device_types,omitempty"`
 	// Saving is the change to the requirements that would lower the recommended bill most.
 	Saving *Saving `json:"largest_saving,omitempty"`
-	// Cheapest is the cluster with the lowest cost, if one that costs slightly more is recommended.
-	Cheapest *Offer `json:"cheapest,omitempty"`
 	// Providers holds the best cluster of each provider, if several were searched.
 	Providers []Offer `json:"providers,omitempty"`
 	// ManagedOffer is the best cluster of a managed service that runs the store.
@@ -79,7 +75,6 @@ type Plan struct {
 	CostExcluded []string   `json:"cost_excluded,omitempty"` // costs that the bill does not include
 	// TradeOffs lists the recommended server type at other levels of redundancy.
 	TradeOffs         []RedundancyTradeOff `json:"redundancy_options,omitempty"`
-	Summary           string               `json:"summary,omitempty"`     // a paragraph in plain words
 	SummarySections   []Section            `json:"page,omitempty"`        // the summary, section by section
 	CurrentComparison *CurrentComparison   `json:"instead,omitempty"`     // the comparison with today's cluster
 	Remedies          []Remedy             `json:"remedies,omitempty"`    // changes that would make an infeasible plan feasible
@@ -197,6 +192,17 @@ func (p *Plan) Best() *Candidate {
 		return nil
 	}
 	return &p.Candidates[*p.RecommendedIndex]
+}
+
+// Summary returns the sections of the summary as one paragraph, without the assumptions.
+func (p *Plan) Summary() string {
+	var lines []string
+	for _, s := range p.SummarySections {
+		if s.Topic != TopicAssumptions {
+			lines = append(lines, Texts(s.Lines)...)
+		}
+	}
+	return strings.Join(lines, " ")
 }
 
 // RecommendedStore returns the plan's store in the version that the recommended servers run.

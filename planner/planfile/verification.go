@@ -1,7 +1,6 @@
 package planfile
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 )
@@ -25,9 +24,6 @@ const (
 	NotChecked Verdict = "not checked"
 )
 
-// NotDistinguishable is the Verification.Verdict of a plan that was neither confirmed nor refuted.
-const NotDistinguishable Verdict = "not distinguishable"
-
 // Label returns the verdict as it is shown to users.
 func (v Verdict) Label() string {
 	switch v {
@@ -45,10 +41,8 @@ type Verification struct {
 	Time   string `json:"when"` // RFC 3339
 	Host   string `json:"host"` // the machine that ran the tests
 	// Outcome is Refuted if any check is refuted, "not checked" if any is undecided, and otherwise the verdict on the
-	// bottleneck. It is "confirmed" only if UnconfirmedReasons is empty. It is empty in files that have no Checks.
-	Outcome Verdict `json:"outcome,omitempty"`
-	// Verdict is Outcome, with NotDistinguishable in place of Consistent and NotChecked.
-	Verdict Verdict `json:"verdict"`
+	// bottleneck. It is "confirmed" only if UnconfirmedReasons is empty.
+	Outcome Verdict `json:"outcome"`
 	Text    string  `json:"text"` // the reason for the outcome
 	Checks  []Check `json:"checks,omitempty"`
 	// Confirmed names the measured costs and failures that agree with the plan.
@@ -67,18 +61,9 @@ type Verification struct {
 	CostComparisons     []CostComparison `json:"compared"`
 }
 
-// Result returns Outcome. A verification without one throttled the nodes to the plan's own assumptions, so it can
-// refute a plan but not confirm it.
-func (v *Verification) Result() Verdict {
-	if v.Outcome == "" && v.Verdict != Refuted {
-		return NotChecked
-	}
-	return cmp.Or(v.Outcome, v.Verdict)
-}
-
 // Headline states the result in plain words.
 func (v *Verification) Headline() string {
-	switch v.Result() {
+	switch v.Outcome {
 	case Confirmed:
 		return "the tests confirm the plan"
 	case Consistent:

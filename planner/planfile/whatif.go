@@ -65,7 +65,7 @@ func (p *Plan) Summarize() Recommendation {
 	case p.RecommendedIndex != nil:
 		return NewRecommendation(p.Best(), 1)
 	}
-	return Recommendation{Reason: p.Summary}
+	return Recommendation{Reason: p.Summary()}
 }
 
 // FailureTolerance is the number of nodes, or else of racks, that may fail at the same time.

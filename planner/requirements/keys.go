@@ -6,9 +6,8 @@ import (
 	"strings"
 )
 
-// Some keys have two spellings, which are listed here in pairs. The field tables and all JSON documents use the first,
-// which every release can read. Examples and messages use the second. Add no pair: scripts look for a key in a generated
-// file by its spelling.
+// Some keys have two spellings, which are listed here in pairs. The field tables and all JSON documents use the first.
+// Examples and messages use the second. Input may use either, because plans suggest settings in the first. Add no pair.
 var toDisplayedKey, toCanonicalKey = replacers(
 	"redundancy.racks", "redundancy.zones",
 	"fail-racks", "fail-zones",

@@ -46,7 +46,7 @@ func parseAndCheck(name string, b []byte, check func(*Requirements) error) (*Req
 	}
 	r := Defaults()
 	r.Sources = map[string]Source{}
-	w := yamlWalker{File: f, r: &r, fields: r.fields(), given: map[string]string{}}
+	w := yamlWalker{File: f, r: &r, fields: r.fields(), given: map[*field]string{}}
 	if err := f.ReadVersioned("requirements", w.setTopLevel); err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ type yamlWalker struct {
 	*strict.File
 	r      *Requirements
 	fields []field           // the top-level fields of r
-	given  map[string]string // the values that were read so far, by their keys as the file spells them
+	given  map[*field]string // the keys that were read so far, as the file spells them
 }
 
 // keySections lists the prefixes of dotted keys. Each is a block in the file.
@@ -123,6 +123,11 @@ func (w *yamlWalker) setField(fields []field, prefix string, key *token.Token, v
 	if f == nil {
 		return w.ErrorAt(key, "unknown key %q%s", key.Value, suggestFileKey(fields, prefix, key.Value))
 	}
+	if other := w.given[f]; other != "" {
+		return w.ErrorAt(key, "%s is the same setting as %s; keep one of them", key.Value, other)
+	}
+	w.given[f] = key.Value
+
 	s, err := yamlNodeToText(f.name, v)
 	if err == nil {
 		err = f.setText(s)
@@ -133,23 +138,7 @@ func (w *yamlWalker) setField(fields []field, prefix string, key *token.Token, v
 	if text := f.ambiguityWarning(s); text != "" {
 		w.r.warn(w.ErrorAt(v.GetToken(), "%s", prefix+key.Value).Error(), text)
 	}
-
-	w.given[prefix+key.Value] = s
-	return w.preferOlderSpelling(f, key)
-}
-
-// preferOlderSpelling settles a field that the file gives in both spellings. Generated files have the newer spelling,
-// so the older one is the edit of a script that was written for an earlier release.
-func (w *yamlWalker) preferOlderSpelling(f *field, at *token.Token) error {
-	older, hasOlder := w.given[f.name]
-	newer, hasNewer := w.given[DisplayedKey(f.name)]
-	if !hasOlder || !hasNewer || older == newer {
-		return nil
-	}
-
-	w.r.warn(w.ErrorAt(at, "%s", f.name).Error(),
-		fmt.Sprintf("%s overrides the %s of %s, which is the same setting; keep one of them", older, newer, DisplayedKey(f.name)))
-	return f.setText(older)
+	return nil
 }
 
 // suggestFileKey returns a suggestion for an unknown key. It first looks for a valid key in the wrong block, which is a

@@ -272,25 +272,17 @@ func TestBothSpellingsOfAKeyAreOneSetting(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, load := range []func(...string) (*Requirements, error){file, flags} {
-			for _, settings := range [][]string{{stored + value}, {taught + value}, {taught + value, stored + value}} {
+			for _, settings := range [][]string{{stored + value}, {taught + value}} {
 				if got, err := load(append(settings, needs...)...); err != nil || !cmp.Equal(want, got) {
 					t.Errorf("%s: %v\n%s", settings, err, cmp.Diff(want, got))
 				}
 			}
 		}
 
-		// In a file, the older spelling wins in either order.
+		// A file cannot have both spellings.
 		for _, settings := range [][]string{{stored + value, taught + other}, {taught + other, stored + value}} {
-			got, err := file(append(settings, needs...)...)
-			if err != nil {
-				t.Fatalf("%s: %v", settings, err)
-			}
-			if len(got.Warnings) != 1 || !strings.Contains(got.Warnings[0], "same setting") {
-				t.Errorf("%s: warnings %q, want one about the spellings", settings, got.Warnings)
-			}
-			got.Warnings = nil
-			if diff := cmp.Diff(want, got); diff != "" {
-				t.Errorf("%s:\n%s", settings, diff)
+			if _, err := file(append(settings, needs...)...); err == nil || !strings.Contains(err.Error(), "same setting") {
+				t.Errorf("%s: error %v, want one about the spellings", settings, err)
 			}
 		}
 

@@ -47,7 +47,7 @@ func TestADisturbedDeviceBenchmarkDoesNotLimitCatalogTypes(t *testing.T) {
 		j.verifyConfig(best).Device != "" {
 		t.Errorf("disturbed: %+v and %+v", own, listed)
 	}
-	if !strings.Contains(best.plan.Summary, "from the catalog") {
-		t.Error(best.plan.Summary)
+	if !strings.Contains(best.plan.Summary(), "from the catalog") {
+		t.Error(best.plan.Summary())
 	}
 }

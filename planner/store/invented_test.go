@@ -92,7 +92,7 @@ func TestAnInventedStoreGetsAPlanAndAReport(t *testing.T) {
 	best := p.Best()
 	// Two replicas take 153 GiB. A node may hold 42 GiB, and one node may fail.
 	if best == nil || best.Nodes != 5 || best.Device != nil {
-		t.Fatalf("want 5 nodes without devices: %s", p.Summary)
+		t.Fatalf("want 5 nodes without devices: %s", p.Summary())
 	}
 	if got := best.BytesPerNode * 5 / (2 * 20e6 * (pigeonSlot + pigeonIndex)); math.Abs(got-1) > 0.05 {
 		t.Errorf("the nodes hold %.2f times the store's own record size", got)
@@ -121,8 +121,8 @@ func TestAnInventedStoreGetsAPlanAndAReport(t *testing.T) {
 
 func TestAStoreHasOnlyTheFeaturesThatItDeclares(t *testing.T) {
 	for set, want := range map[string]string{"value-size=5kB": "does not fit a slot", "redundancy.mode=sc": "cannot provide redundancy.mode=sc"} {
-		if p := planPigeon(t, set); p.Best() != nil || !strings.Contains(p.Summary, want) {
-			t.Errorf("%s: want no plan because of %q, got %s", set, want, p.Summary)
+		if p := planPigeon(t, set); p.Best() != nil || !strings.Contains(p.Summary(), want) {
+			t.Errorf("%s: want no plan because of %q, got %s", set, want, p.Summary())
 		}
 	}
 }

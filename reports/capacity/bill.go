@@ -108,12 +108,16 @@ func billTable(p *ReportInput) *page.Table {
 	}
 	t := &page.Table{Name: "bill", Label: "Monthly bill of the recommended cluster",
 		Head: []string{"Item", "Per month", "Basis"}, TextColumns: map[int]bool{2: true}}
+	servers := page.Cell{Text: "Servers", Raw: "Machines"} // scripts select the row by its name in CSV
 	for _, item := range p.CostItems {
-		isDerived := item.Item == "machines" && b.DerivedPrice
-		t.Rows = append(t.Rows, []page.Cell{labelCell(item.Name), priceCell(&item.USDPerMonth, isDerived), {Text: item.Basis}})
+		name, isDerived := textCell(item.Name), false
+		if item.Item == "machines" {
+			name, isDerived = servers, b.DerivedPrice
+		}
+		t.Rows = append(t.Rows, []page.Cell{name, priceCell(&item.USDPerMonth, isDerived), {Text: item.Basis}})
 	}
 	if len(t.Rows) == 0 {
-		t.Rows = append(t.Rows, []page.Cell{labelCell("Machines"), dollarCell(monthlyMachineCost(b)), {Text: formatCluster(b.Nodes, b.Type)}})
+		t.Rows = append(t.Rows, []page.Cell{servers, dollarCell(monthlyMachineCost(b)), {Text: formatCluster(b.Nodes, b.Type)}})
 	}
 	t.Rows = append(t.Rows, []page.Cell{{Text: "Total"}, priceCell(monthlyTotal(b), b.DerivedPrice), {}})
 	return t
@@ -134,7 +138,7 @@ func tradeOffTable(p *ReportInput) *page.Table {
 		CSVHead: releasedNames, TextColumns: map[int]bool{7: true}}
 
 	for _, o := range p.TradeOffs {
-		level := labelCell(o.ToleranceText)
+		level := textCell(o.ToleranceText)
 		misses := keyCell(strings.Join(o.MissedRequirements, ", "))
 		if o.Nodes == 0 {
 			t.AddRow(level, countCell(o.Copies), countCell(o.Racks),

@@ -102,7 +102,7 @@ func billChart(p *ReportInput, name string, width float64) *page.Figure {
 func tradeOffChart(p *ReportInput) *page.Figure {
 	var list []billPoint
 	for _, t := range p.TradeOffs {
-		b := billPoint{label: fmt.Sprintf("%s, RF %d", explain.Reword(t.ToleranceText), t.Copies), servers: t.Nodes * p.readRequirements().sites()}
+		b := billPoint{label: fmt.Sprintf("%s, RF %d", t.ToleranceText, t.Copies), servers: t.Nodes * p.readRequirements().sites()}
 		if t.Cost != nil {
 			b.usdPerMonth = &t.Cost.USDPerMonth
 		}

@@ -188,9 +188,9 @@ func addConfiguration(d *page.Document, p *ReportInput) {
 		d.Add("configuration", "Node configuration", page.Code(p.NodeConfig))
 	}
 	if pod := p.Pod; pod != nil {
-		memory := fmt.Sprintf("%.0fMi", cmp.Or(pod.MemoryRequestBytes, pod.MemoryBytes)/(1<<20))
+		memory := fmt.Sprintf("%.0fMi", pod.MemoryRequestBytes/(1<<20))
 		var config page.Block
-		if pod.Config != "" { // the pods of older plans fill their server
+		if pod.Config != "" {
 			config = page.Code("# Use this configuration in a pod. Its memory settings fit the request.\n" + pod.Config)
 		}
 		d.Add("kubernetes", "Kubernetes resources",
@@ -286,9 +286,6 @@ func noteBlocks(texts ...string) (blocks []page.Block) {
 func plannerSummary(p *ReportInput) (blocks []page.Block) {
 	for _, s := range p.SummarySections {
 		blocks = append(blocks, page.Heading(s.Title), page.List(planfile.Texts(s.Lines)))
-	}
-	if len(blocks) == 0 && p.Summary != "" && p.Best() != nil {
-		return []page.Block{page.Text(p.Summary)}
 	}
 	return blocks
 }

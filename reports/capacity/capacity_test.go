@@ -82,7 +82,7 @@ func TestAUtilizationNearTheLimitHasOneValue(t *testing.T) {
 	p := load(t)
 	b, use := p.Best(), 0.9967
 	b.BusiestResource.Utilisation, b.States[1].Resources["index_memory"] = &use, &use
-	p.Summary = "Index memory is at " + display.Percent(use) + " of its limit."
+	p.SummarySections[0].Lines = planfile.Notes("", "Index memory is at "+display.Percent(use)+" of its limit.")
 	html, _ := render(t, p)
 	values := regexp.MustCompile(`99\.\d+[\s\x{a0}]?%`).FindAllString(html, -1)
 	if len(values) < 4 {
@@ -97,7 +97,7 @@ func TestAUtilizationNearTheLimitHasOneValue(t *testing.T) {
 
 func TestAnInfeasiblePlanSaysWhatStopsEachType(t *testing.T) {
 	p := load(t)
-	p.RecommendedIndex, p.Summary, p.Candidates = nil, "", p.Candidates[:1]
+	p.RecommendedIndex, p.SummarySections, p.Candidates = nil, nil, p.Candidates[:1]
 	html, md := render(t, p)
 	if !strings.Contains(html, `<p class="stamp">Not feasible</p>`) {
 		t.Error("no stamp")
@@ -127,7 +127,7 @@ func TestPriorsGiveNoPercentileAndSaySo(t *testing.T) {
 func TestHostileAndEmptyPlansAreShownSafely(t *testing.T) {
 	evil := `</style><script>alert("x")</script>|` + "\x00\n# h"
 	p := load(t)
-	p.Summary, p.NodeConfig, p.Model.Name, p.UntestedNotes = evil, evil, evil, planfile.Notes("", evil)
+	p.NodeConfig, p.Model.Name, p.UntestedNotes = evil, evil, planfile.Notes("", evil)
 	for i := range p.Candidates {
 		c := &p.Candidates[i]
 		c.Type, c.Reason, c.Source, c.Note, c.Confidence = evil, evil, evil, evil, evil

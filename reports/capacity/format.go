@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"headroom/planner/explain"
 	"headroom/planner/requirements"
 	"headroom/reports/page"
 	"headroom/workloads/display"
@@ -58,9 +57,6 @@ func textCell(text string) page.Cell { return page.Cell{Text: text} }
 func keyCell(keys string) page.Cell {
 	return page.Cell{Text: requirements.DisplayedKey(keys), Raw: keys}
 }
-
-// labelCell returns a cell with a short label of a plan file. CSV output keeps the spelling of the plan file.
-func labelCell(label string) page.Cell { return page.Cell{Text: explain.Reword(label), Raw: label} }
 
 // releasedNames maps the headers and row names of a page to their spelling in CSV, by which scripts select them.
 var releasedNames = map[string]string{

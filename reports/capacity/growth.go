@@ -123,7 +123,7 @@ func quarterTable(p *ReportInput) *page.Table {
 		}
 		t.Rows = append(t.Rows, []page.Cell{{Text: fmt.Sprintf("%.0f months", q.Months)},
 			{Text: fmt.Sprintf("× %.2f", q.RecordsFactor)}, probabilityCell(q.PFeasibleBeforeStep),
-			labelCell(cmp.Or(q.Step, "none")), {Text: after}, priceCell(quarterCost(&q), q.DerivedPrice)})
+			textCell(cmp.Or(q.Step, "none")), {Text: after}, priceCell(quarterCost(&q), q.DerivedPrice)})
 	}
 	return t
 }

@@ -36,22 +36,7 @@ func Load(path string) (*ReportInput, error) {
 	if err != nil {
 		return nil, err
 	}
-	f.Options = mergeDeviceRows(f.Options)
 	return &ReportInput{File: *f}, nil
-}
-
-// mergeDeviceRows removes each option that has the same kind and machines as an earlier option, but another device
-// type. Older plan files contain such duplicates.
-func mergeDeviceRows(options []planfile.PlanOption) (list []planfile.PlanOption) {
-	for _, o := range options {
-		repeats := func(x planfile.PlanOption) bool {
-			return x.Device != o.Device && x.Kind == o.Kind && x.SameMachines(&o)
-		}
-		if !slices.ContainsFunc(list, repeats) {
-			list = append(list, o)
-		}
-	}
-	return list
 }
 
 func loadComparison(path string) (*ReportInput, error) {
@@ -76,7 +61,8 @@ func loadComparison(path string) (*ReportInput, error) {
 	}
 
 	if c.Recommended == nil {
-		p.Plan = &planfile.Plan{Format: c.Format, Summary: "Every store is either not feasible or refuted by measurement."}
+		reason := planfile.Notes("", "Every store is either not feasible or refuted by measurement.")
+		p.Plan = &planfile.Plan{Format: c.Format, SummarySections: []planfile.Section{{Title: "Summary", Lines: reason}}}
 		if first := p.storePlans[0]; first != nil {
 			p.Date, p.PricesDate = first.Date, first.PricesDate
 		}

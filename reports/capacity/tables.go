@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"headroom/planner/explain"
 	"headroom/planner/planfile"
 	"headroom/reports/page"
 	"headroom/workloads/display"
@@ -18,7 +17,7 @@ func shadowPriceTable(p *ReportInput) *page.Table {
 	t := &page.Table{Name: "shadow-prices", Label: "Savings from larger servers",
 		Head: []string{"With more", "Extra per server", "Servers saved", "Saving per month"}}
 	for _, s := range p.ShadowPrices {
-		amount := explain.Reword(s.Amount)
+		amount := s.Amount
 		if amount == "" {
 			amount = display.Percent(s.ExtraShare)
 		}

@@ -121,7 +121,7 @@ func addLeadingSections(d *page.Document, today *planfile.Headroom, detail Optio
 	}
 	for _, p := range plans {
 		if len(p.UnsupportedFeatures) > 0 {
-			addText(d, p.Summary)
+			addText(d, p.Summary())
 		}
 	}
 	if !failing {

@@ -83,7 +83,7 @@ func headroomTable(h *planfile.Headroom) *page.Table {
 		return nil
 	}
 
-	failedHeader := "After losing " + cmp.Or(explain.Reword(h.Failure), "a server")
+	failedHeader := "After losing " + cmp.Or(h.Failure, "a server")
 	t := &page.Table{Name: "headroom", Label: "Spare capacity of the current cluster", TextColumns: map[int]bool{5: true},
 		Head: []string{"Share of the limit", "Healthy", failedHeader, "Spare capacity", "Runs out", "Origin"},
 		CSVHead: map[string]string{"Share of the limit": "Resource", "Healthy": "Utilization when healthy",
@@ -111,7 +111,7 @@ func headroomTable(h *planfile.Headroom) *page.Table {
 }
 
 func headroomChart(h *planfile.Headroom) *page.Figure {
-	failure := cmp.Or(explain.Reword(h.Failure), "a server")
+	failure := cmp.Or(h.Failure, "a server")
 	rows := newUtilizationRows("Utilization of " + h.Cluster + " at the peak rate, healthy and after the loss of " + failure + ".")
 	for _, r := range h.Resources {
 		if r.HealthyUtilization != nil {

@@ -13,14 +13,10 @@ import (
 
 // outcomeOf returns the result of a plan's verification, or "" without one.
 func outcomeOf(p *planfile.Plan) planfile.Verdict {
-	v, b := p.Verification, p.Best()
-	if v == nil {
+	if p.Verification == nil {
 		return ""
 	}
-	if v.Result() == planfile.Confirmed && b != nil && b.CPUCostsScaled && len(v.Confirmed) == 0 {
-		return planfile.Consistent // older verifications ignored the machine type
-	}
-	return v.Result()
+	return p.Verification.Outcome
 }
 
 // verificationValue returns the result of a plan's verification for the key numbers at the top of the report.
@@ -45,10 +41,8 @@ func verdictCell(v planfile.Verdict) page.Cell {
 // verdictLines states the result of a verified plan: a headline, the tests that ran, and the resources that passed,
 // failed or remain estimates.
 func verdictLines(p *planfile.Plan) []string {
-	v := *p.Verification
-	v.Outcome = outcomeOf(p)
-
-	names := namesByVerdict(&v)
+	v := p.Verification
+	names := namesByVerdict(v)
 
 	var capacity string
 	if v.Outcome == planfile.Consistent || v.Outcome == planfile.NotChecked {
@@ -62,9 +56,9 @@ func verdictLines(p *planfile.Plan) []string {
 		}
 	}
 	if v.Outcome == planfile.NotChecked {
-		add("Reason", explain.WhyNotChecked(&v))
+		add("Reason", explain.WhyNotChecked(v))
 	}
-	add("Tested", describeTests(&v))
+	add("Tested", describeTests(v))
 	add("Did not hold", names[planfile.Refuted])
 	add("Confirmed by measurement", names[planfile.Confirmed])
 	add("Passed on the test cluster", names[planfile.Consistent])

@@ -59,7 +59,7 @@ func TestTheReportGivesAVerdictOnEachResource(t *testing.T) {
 		t.Error("the headline claims more than the bottleneck's verdict, or a check's text became HTML")
 	}
 	reporttest.Contains(t, reporttest.NamedTableLines(t, Document(p), "checks")[2], "=consistent under emulation")
-	p.Verification.Verdict, p.Verification.Outcome = "refuted", "refuted"
+	p.Verification.Outcome = planfile.Refuted
 	if _, md := render(t, p); !strings.Contains(md, "**Refuted by measurement**") || !strings.Contains(md, "Do not deploy Headroom on 7 x") {
 		t.Error("a refuted plan is not flagged at the top of the report")
 	}
@@ -87,12 +87,6 @@ func TestTheReportSaysWhatWasConfirmedAndAtWhichLoad(t *testing.T) {
 		if !strings.Contains(text, want) {
 			t.Errorf("the report does not say %q", want)
 		}
-	}
-	// An earlier release wrote this.
-	p.Verification.Outcome, p.Verification.Confirmed, p.Verification.UnconfirmedReasons = "confirmed", nil, nil
-	p.Best().CPUCostsScaled = true
-	if _, md := render(t, p); !strings.Contains(md, "part of the plan remains an estimate") {
-		t.Error("an old verification on another server type is shown as confirmed")
 	}
 }
 

@@ -154,7 +154,7 @@ func (l *plannedLoad) plan(t *testing.T) *planfile.Plan {
 		t.Fatal(err)
 	}
 	if p.Best() == nil || p.Best().Nodes != 1 {
-		t.Fatalf("want a plan of one node: %s", p.Summary)
+		t.Fatalf("want a plan of one node: %s", p.Summary())
 	}
 	return p
 }

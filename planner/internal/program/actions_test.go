@@ -53,8 +53,7 @@ func TestThePlanRecommendsTheLeastDisruptiveAction(t *testing.T) {
 	f("keep: 3 x 16c-64g", "3 x 16 cores, 64GB, 10Gb/s", largeValues)
 	p := f("upgrade: 3 x 16c-64g-10gbps", "3 x 16 cores, 64GB, 1Gb/s, $200/month", largeValues)
 	expect.Equal(t, "the next action", p.Options[1].Action.Kind, planfile.ActionReshard)
-	expect.Equal(t, "today_upgrade", *p.Upgrade, planfile.Upgrade{Servers: 3, Copies: 3, Shards: 1,
-		ServerParts: planfile.ServerParts{LinkBytesPerSec: 10e9 / 8}})
+	expect.Equal(t, "the parts", p.Options[0].Action.Parts, planfile.ServerParts{LinkBytesPerSec: 10e9 / 8})
 	expect.Equal(t, "the upgrade has no price", p.Options[0].USDPerMonth, nil)
 
 	// A server of 8 GB may use 70% of 6 GiB, and cannot fork 5 GB.

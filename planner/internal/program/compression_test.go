@@ -22,7 +22,7 @@ func TestCommandsAgreeWithThePlanOnCompression(t *testing.T) {
 		want := planfile.RecordStorage{Storage: planfile.InMemory, Compressed: mode == "auto"}
 		expect.Equal(t, mode+": the plan is compressed", best.Compressed, want.Compressed)
 
-		line := fmt.Sprintf("fleet%s --type %s --nodes %d,%d", input, best.Type, best.Nodes-1, best.Nodes)
+		line := fmt.Sprintf("fleet%s --type %s --servers %d,%d", input, best.Type, best.Nodes-1, best.Nodes)
 		list := runJSON[struct{ Capacities []planfile.Capacity }](t, line).Capacities
 		if fewer, planned := *list[0].MaxCombinedFactor, *list[1].MaxCombinedFactor; fewer >= 1 || planned < 1 {
 			t.Errorf("%s: the planned %d nodes carry %g times the workload, and one fewer %g", mode, best.Nodes, planned, fewer)

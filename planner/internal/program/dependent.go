@@ -1,7 +1,6 @@
 package program
 
 import (
-	"cmp"
 	"slices"
 
 	"headroom/planner/requirements"
@@ -16,9 +15,9 @@ type dependentSetting struct {
 }
 
 // dependentSettings lists such keys with their state in r. A positive racks replaces the zones of r.
-func dependentSettings(r *requirements.Requirements, racks int) []dependentSetting {
+func dependentSettings(r *requirements.Requirements) []dependentSetting {
 	const zones, xdr = "redundancy.zones above 1", "xdr.targets, or redundancy.sites above 1"
-	hasZones := cmp.Or(racks, slices.Max(r.Redundancy.Racks)) > 1
+	hasZones := slices.Max(r.Redundancy.Racks) > 1
 	hasLink := r.XDR.LinkBandwidth.P90 > 0
 	hasOutage := r.XDR.Outage.P90 > 0
 	hasObservedStrings := slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool {

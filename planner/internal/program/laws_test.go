@@ -179,7 +179,7 @@ func checkRecommendedCluster(q question, best *planfile.PlanOption) {
 		q.Errorf("%s is not kept as today's cluster", machines)
 	}
 	var reverse struct{ Capacities []planfile.Capacity }
-	if !q.ask(&reverse, "reverse", "--nodes", fmt.Sprint(best.Nodes), "--type", best.Type) ||
+	if !q.ask(&reverse, "reverse", "--servers", fmt.Sprint(best.Nodes), "--type", best.Type) ||
 		planfile.OrInf(reverse.Capacities[0].MaxCombinedFactor) < 1 || reverse.Capacities[0].Storage != best.Storage {
 		q.Errorf("reverse denies %s on %s: %+v", machines, best.Storage, reverse)
 	}
@@ -202,7 +202,7 @@ func TestCommandsAdviseOnlyTheirOwnFlags(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, line := range []string{"plan", "whatif --set reads=2k/s", "replace", "replace --to 3xcache.r7g.large", "sites --rtt a-b=1ms",
-			"reverse --nodes 4 --type cache.r7g.large", "fleet --nodes 4 --type r7g.large --set catalog.region=eu-central-1"} {
+			"reverse --servers 4 --type cache.r7g.large", "fleet --servers 4 --type r7g.large --set catalog.region=eu-central-1"} {
 			args := strings.Fields(line)
 			_, out, errs := run(t, append(args, file)...)
 			question{T: t}.checkAdvice(args[0], out+errs)
@@ -247,7 +247,7 @@ func TestFlagsStateWhatWouldBeAssumed(t *testing.T) {
 		t.Errorf("the report's confidence ignores the value size:\n%s", text)
 	}
 	exit(0, "to 2 x cache.", "replace", "local", "--store", "valkey", "--from", "4xcache.r6g.large", "--set", "draws=100")
-	exit(0, "on network disk", "reverse", "carts", "--type", "n4-standard-2+disk", "--nodes", "7", "--set", "draws=100")
+	exit(0, "on network disk", "reverse", "carts", "--type", "n4-standard-2+disk", "--servers", "7", "--set", "draws=100")
 	exit(2, "not .pdf", "plan", "--data", "1GB", "-o", filepath.Join(t.TempDir(), "report.pdf"))
 	exit(2, "two of the three", "plan", "--data", "1GB", "--keys", "1M", "--value-size", "1kB")
 	exit(0, "replication factor 1", "plan", "--data", "10GB", "--store", "memcached", "--set", "catalog.types=r7g.*")

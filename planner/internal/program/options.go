@@ -75,7 +75,6 @@ type outputOptions struct {
 // clusterOptions describe the clusters that reverse, fleet, replace and sites evaluate.
 type clusterOptions struct {
 	nodeCounts []int
-	racks      int
 	copies     int
 	from, to   planfile.Machines
 	rttSeconds map[string]float64 // the round trips between sites, in seconds
@@ -225,10 +224,8 @@ func addDriftFlags(o *options, f *pflag.FlagSet) {
 
 func addClusterFlags(o *options, f *pflag.FlagSet) {
 	f.Func("servers", "`N`, the number of servers; fleet takes a comma-separated list", o.parseNodes)
-	f.Func("nodes", "the same as --servers `N`", o.parseNodes)
 	f.StringVar(&o.machineType, "type", "", "server `TYPE`: a name of the catalog, or a description")
 	addZonesFlag(o, f)
-	command.CountVar(f, &o.racks, "racks", "like --zones `N`, but without requiring that the cluster survives the loss of a zone")
 	command.CountVar(f, &o.copies, "replication-factor",
 		"replication factor, a `NUMBER` (default: the one in the requirements that gives the highest capacity)")
 }
@@ -304,9 +301,6 @@ func (o *options) selectCatalogs(r *requirements.Requirements) error {
 
 // applySettings applies the workload flags and --set to r, and then reads the trace that r names.
 func (o *options) applySettings(ctx context.Context, r *requirements.Requirements) error {
-	if o.racks > r.Redundancy.Racks[0] { // apply --racks first, so that --set can require surviving a rack failure
-		r.Redundancy.Racks = []int{o.racks}
-	}
 	o.zoneFailureImplied = o.workloadFlags.Zones > 1 && r.Redundancy.FailRacks == 0 && !requirements.HasSetting(o.overrides, "redundancy.fail-zones")
 
 	todaysType, err := o.nameServer(r, "today", o.currentMachines.Type)

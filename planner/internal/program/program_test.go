@@ -125,7 +125,7 @@ func TestPlanComparesStores(t *testing.T) {
 	f(command.ExitOK, "Run Valkey on", append(args, "--model", valkeyModel)...)
 	f(command.ExitUsage, "which --store does not list", append(args, "--model", valkeyModel, "--store", "headroom")...)
 	f(command.ExitUsage, "sites cannot plan", "sites", "local", "--rtt", "a-b=12ms", "--model", valkeyModel)
-	f(command.ExitOK, "6 shards", "reverse", "local", "--store", "valkey", "--nodes", "3", "--type", "i4i.xlarge", "--set", "draws=100")
+	f(command.ExitOK, "6 shards", "reverse", "local", "--store", "valkey", "--servers", "3", "--type", "i4i.xlarge", "--set", "draws=100")
 	f(command.ExitUsage, "takes one store", "whatif", "local", "--store", "valkey,redis", "--set", "reads=1/s")
 }
 
@@ -177,9 +177,9 @@ func TestExitCodes(t *testing.T) {
 	f(command.ExitUsage, "--set", "whatif", "local")
 	f(command.ExitOK, "before", append([]string{"whatif", "local", "--set", "records=90M"}, only...)...)
 	f(command.ExitUsage, "--servers", "reverse", "local", "--type", "i4i.xlarge")
-	f(command.ExitUsage, "--type", "reverse", "local", "--nodes", "4")
-	f(command.ExitUsage, "invalid number of servers", "reverse", "local", "--nodes", "0", "--type", "i4i.xlarge")
-	f(command.ExitUsage, "invalid number of servers", "fleet", "local", "--nodes", "a,b", "--type", "i4i.xlarge")
+	f(command.ExitUsage, "--type", "reverse", "local", "--servers", "4")
+	f(command.ExitUsage, "invalid number of servers", "reverse", "local", "--servers", "0", "--type", "i4i.xlarge")
+	f(command.ExitUsage, "invalid number of servers", "fleet", "local", "--servers", "a,b", "--type", "i4i.xlarge")
 	f(command.ExitUsage, "no server type", "fleet", "local", "--type", "z9")
 	f(command.ExitUsage, "nothing to fit", "fit")
 	f(command.ExitUsage, "there is no run folder", "fit", "nowhere")
@@ -189,9 +189,9 @@ func TestExitCodes(t *testing.T) {
 	f(command.ExitUsage, "--help'", "plan", "local", "--servers", "9")
 	f(command.ExitUsage, "no type matches", "plan", "local", "--type", "z9")
 	f(command.ExitOK, "in 3 zones", "reverse", "local", "--servers", "6", "--zones", "3", "--type", "i4i.xlarge", "--set", "draws=100")
-	f(command.ExitUsage, "want 3 to", "reverse", "local", "--nodes", "2", "--type", "i4i.xlarge")
-	f(command.ExitOK, "no limit", "reverse", "local", "--nodes", "4", "--type", "i4i.xlarge", "--set", "reads=0/s", "--set", "writes=0/s")
-	f(command.ExitOK, "theoretical", "fleet", "local", "--type", "i4i.xlarge", "--nodes", "3,300", "--set", "draws=100")
+	f(command.ExitUsage, "want 3 to", "reverse", "local", "--servers", "2", "--type", "i4i.xlarge")
+	f(command.ExitOK, "no limit", "reverse", "local", "--servers", "4", "--type", "i4i.xlarge", "--set", "reads=0/s", "--set", "writes=0/s")
+	f(command.ExitOK, "theoretical", "fleet", "local", "--type", "i4i.xlarge", "--servers", "3,300", "--set", "draws=100")
 	f(command.ExitOK, "i4i.xlarge", "catalog")
 	f(command.ExitOK, `"spot_usd_h": null`, "catalog", "--json")
 	f(command.ExitUsage, "unknown flag", "example", "--json")
@@ -215,14 +215,6 @@ func TestExitCodes(t *testing.T) {
 	f(command.ExitOK, "usage", "plan", "--help")
 	f(command.ExitOK, "commands", "--help")
 	f(command.ExitOK, "Exit codes", "help")
-}
-
-func TestReverseLetsTheRacksOfItsFlagFail(t *testing.T) {
-	code, out, errOut := run(t, "reverse", "local", "--type", "r6g.xlarge", "--nodes", "6", "--racks", "3", "--set",
-		"redundancy.fail-racks=1", "--set", "draws=100")
-	if code != command.ExitOK {
-		t.Errorf("exit code %d:\n%s%s", code, out, errOut)
-	}
 }
 
 func TestOutSavesWhatACommandPrints(t *testing.T) {

@@ -1,7 +1,6 @@
 package program
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -36,7 +35,7 @@ func runFleet(ctx context.Context, o *options, out io.Writer) error {
 		return err
 	}
 
-	racks := cmp.Or(o.racks, r.Redundancy.Racks[0])
+	racks := r.Redundancy.Racks[0]
 	d := &r.Redundancy
 	minNodes := max(slices.Min(d.Copies), d.FailNodes+1, o.copies, racks) + d.FailNodes
 	var sizes []int
@@ -64,7 +63,7 @@ func (o *options) runCapacities(ctx context.Context, out io.Writer, sizes []int)
 	}
 	o.printUnderstood(in.Requirements)
 
-	list, err := analysis.MaxCapacities(ctx, in, name, o.copies, o.racks, sizes)
+	list, err := analysis.MaxCapacities(ctx, in, name, o.copies, sizes)
 	if err != nil {
 		return inputError(ctx, err)
 	}

@@ -58,7 +58,7 @@ func TestAMissingFactIsNamedOnlyIfItCouldChangeTheResult(t *testing.T) {
 	f("64GB, 8x2TB nvme, 25Gb/s", "400k/s", catalog.FactCores)
 	f("64 cores, 64GB, 8x2TB nvme", "400k/s", catalog.FactLink)
 	f("64 cores, 64GB, 2TB nvme, 25Gb/s", "400k/s", catalog.FactDriveReads)
-	f("256GB, $100/month", "1k/s", catalog.FactDrives) // SSDs have no price, and spare too few servers to be recommended
+	f("256GB, $100/month", "1k/s") // SSDs are an option, not an assumption
 }
 
 func TestAMissingFactDoesNotMakeTodaysClusterInsufficient(t *testing.T) {

@@ -153,7 +153,7 @@ func (o *options) sizeOneStore(ctx context.Context, cfg size.Config, out io.Writ
 		return err
 	case p.Sizing.AllOptionsFail():
 		return errInfeasible
-	case p.Verification != nil && p.Verification.Verdict == planfile.Refuted:
+	case p.Verification != nil && p.Verification.Outcome == planfile.Refuted:
 		return errRefuted
 	}
 	return nil

@@ -52,7 +52,7 @@ func (o *options) warnUnusedSettings(stores []store.Store, needs ...*requirement
 	// With whatif, an effect before or after the change suffices.
 	var all []dependentSetting
 	for _, r := range needs {
-		all = append(all, dependentSettings(r, o.racks)...)
+		all = append(all, dependentSettings(r)...)
 	}
 	for _, s := range all {
 		effective := s

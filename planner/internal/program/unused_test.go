@@ -24,8 +24,8 @@ func TestAFlagWithoutEffectIsReported(t *testing.T) {
 	f(command.ExitOK, "", "fit", "--device", "nvme", "-o", modelFile)
 	device := []string{needs, "--model", modelFile, "--device", "nvme"}
 	for _, args := range [][]string{{"plan"}, {"plan", "--store", "headroom,valkey"}, {"whatif", "--set", "a.reads=2k/s"},
-		{"reverse", "--nodes", "3", "--type", "i4i.xlarge"},
-		{"fleet", "--nodes", "3", "--type", "i4i.xlarge"}, {"replace", "--from", "3xi4i.xlarge", "--to", "3xi4i.xlarge"},
+		{"reverse", "--servers", "3", "--type", "i4i.xlarge"},
+		{"fleet", "--servers", "3", "--type", "i4i.xlarge"}, {"replace", "--from", "3xi4i.xlarge", "--to", "3xi4i.xlarge"},
 		{"sites", "--rtt", "a-b=1ms"}} {
 		f(command.ExitOK, "--device has no effect", append(args, device...)...)
 	}

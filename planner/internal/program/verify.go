@@ -45,7 +45,7 @@ func runVerify(ctx context.Context, o *options, out io.Writer) error {
 		err = page.WritePlainText(out, capacity.VerificationOutput(p))
 		fmt.Fprintf(out, "Run folders and %s are in %s. The result was also added to %s.\n", verificationFile, cfg.Dir, o.args[0])
 	}
-	if err == nil && verification.Verdict == planfile.Refuted {
+	if err == nil && verification.Outcome == planfile.Refuted {
 		return errRefuted
 	}
 	return err

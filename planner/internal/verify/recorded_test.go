@@ -182,8 +182,8 @@ func (r *replay) measure(p *planfile.Plan, resource, name string) float64 {
 func (r *replay) wantVerdict(verdict planfile.Verdict, p *planfile.Plan, resource string) *planfile.Verification {
 	r.Helper()
 	result, c := r.verify(p, resource)
-	if c.Verdict != verdict || (result.Verdict == planfile.Refuted) != (verdict == planfile.Refuted) {
-		r.Errorf("%s on %d nodes is %s and the plan is %s, want %s: %s", resource, p.Best().Nodes, c.Verdict, result.Verdict, verdict, c.Text)
+	if c.Verdict != verdict || (result.Outcome == planfile.Refuted) != (verdict == planfile.Refuted) {
+		r.Errorf("%s on %d nodes is %s and the plan is %s, want %s: %s", resource, p.Best().Nodes, c.Verdict, result.Outcome, verdict, c.Text)
 	}
 	return result
 }

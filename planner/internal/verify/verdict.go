@@ -272,12 +272,6 @@ func (v *verifier) setVerdicts(findings []finding) {
 	result.Outcome, result.Text = overallVerdict(result.Checks)
 	v.recordOverallScope(findings)
 
-	// Verdict is coarser than Outcome: it has one value for all that is neither confirmed nor refuted.
-	result.Verdict = result.Outcome
-	if result.Outcome == planfile.Consistent || result.Outcome == planfile.NotChecked {
-		result.Verdict = planfile.NotDistinguishable
-	}
-
 	if result.Outcome != planfile.Refuted {
 		result.SmallerClusterText = v.smallerClusterText(correction)
 	}

@@ -103,21 +103,21 @@ func TestACostRefutesOnlyBeyondItsToleranceAndItsLimit(t *testing.T) {
 
 func TestTheOutcomeClaimsNoMoreThanTheBottleneck(t *testing.T) {
 	p := makePlan(t)
-	f := func(onCPU, onMemory, outcome, verdict planfile.Verdict) {
+	f := func(onCPU, onMemory, outcome planfile.Verdict) {
 		t.Helper()
 		v := newTestVerifier(t, Config{Plan: p})
 		v.setVerdicts([]finding{{resource: resourceCPU, verdict: onCPU}, {resource: resourceMemory, verdict: onMemory}})
-		if c := v.result; c.Outcome != outcome || c.Verdict != verdict {
-			t.Errorf("CPU %s and memory %s give %s (%s), want %s (%s)", onCPU, onMemory, c.Outcome, c.Verdict, outcome, verdict)
+		if c := v.result; c.Outcome != outcome {
+			t.Errorf("CPU %s and memory %s give %s, want %s", onCPU, onMemory, c.Outcome, outcome)
 		}
 		if outcome != planfile.Refuted && !strings.Contains(v.result.Text, "network") {
 			t.Errorf("the headline does not name the network as not checked: %s", v.result.Text)
 		}
 	}
-	f(planfile.Confirmed, planfile.NotChecked, planfile.Confirmed, planfile.Confirmed)
-	f(planfile.Consistent, planfile.Confirmed, planfile.Consistent, planfile.NotDistinguishable)
-	f(planfile.NotChecked, planfile.Confirmed, planfile.NotChecked, planfile.NotDistinguishable)
-	f(planfile.Confirmed, planfile.Refuted, planfile.Refuted, planfile.Refuted)
+	f(planfile.Confirmed, planfile.NotChecked, planfile.Confirmed)
+	f(planfile.Consistent, planfile.Confirmed, planfile.Consistent)
+	f(planfile.NotChecked, planfile.Confirmed, planfile.NotChecked)
+	f(planfile.Confirmed, planfile.Refuted, planfile.Refuted)
 }
 
 func TestAnInconclusiveOverloadIsNotHiddenByAConfirmedBottleneck(t *testing.T) {
