@@ -58,33 +58,14 @@ func (e *Event) MarksFault(action string) bool {
 	return e.Kind == EventFault && strings.HasPrefix(e.What, action)
 }
 
-const viewPrefix = "view "
-
 // ViewText returns the Event.What text that reports that a node has committed a view.
 func ViewText(key string, members []string) string {
-	return viewPrefix + key + ": " + strings.Join(members, " ")
+	return "view " + key + ": " + strings.Join(members, " ")
 }
-
-// View returns the key and the members of the view that e reports, or false if it reports none.
-func (e *Event) View() (key string, members []string, ok bool) {
-	text, ok := strings.CutPrefix(e.What, viewPrefix)
-	if !ok || e.Kind != EventView {
-		return "", nil, false
-	}
-	key, list, ok := strings.Cut(text, ": ")
-	return key, strings.Fields(list), ok
-}
-
-const migrationPrefix = "began"
 
 // MigrationStartText returns the Event.What text that reports that a node has started to migrate partitions.
 func MigrationStartText(partitions, bytes int64) string {
-	return fmt.Sprintf("%s: %d partitions, %d bytes", migrationPrefix, partitions, bytes)
-}
-
-// StartsMigration reports whether e is the start of a migration.
-func (e *Event) StartsMigration() bool {
-	return e.Kind == EventMigration && strings.HasPrefix(e.What, migrationPrefix)
+	return fmt.Sprintf("began: %d partitions, %d bytes", partitions, bytes)
 }
 
 // ConflictText returns the part of an EventAudit's What that reports discarded versions.

@@ -22,13 +22,9 @@ func TestEventsAreWrittenAndParsedInTheStoredFormat(t *testing.T) {
 
 	view := Event{Kind: EventView, What: "view 7f: a b"}
 	f("ViewText", ViewText("7f", []string{"a", "b"}), view.What)
-	key, members, ok := view.View()
-	f("View", []any{key, members, ok}, []any{"7f", []string{"a", "b"}, true})
 
 	began := Event{Kind: EventMigration, What: "began: 3 partitions, 40 bytes"}
 	f("MigrationStartText", MigrationStartText(3, 40), began.What)
-	f("StartsMigration", []bool{began.StartsMigration(), (&Event{Kind: EventMigration, What: "ended"}).StartsMigration()},
-		[]bool{true, false})
 
 	const text = "7 acknowledged versions of namespace ns discarded after a split (merge)"
 	conflict := Conflict{Namespace: "ns", Cause: "merge", Discarded: 7}

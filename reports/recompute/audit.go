@@ -23,9 +23,8 @@ func (c *checker) checkAudit() {
 	list, err := c.run.Audits()
 	c.reportReadError(err)
 
-	// A missing file counts as empty only if the run was not audited and run.json has a file list. Otherwise an error
-	// leaves the numbers unchecked.
-	countsAsEmpty := errors.Is(err, os.ErrNotExist) && !a.Enabled && c.hasFileList()
+	// A missing file counts as empty only if the run was not audited. Otherwise an error leaves the numbers unchecked.
+	countsAsEmpty := errors.Is(err, os.ErrNotExist) && !a.Enabled
 	if err != nil && !countsAsEmpty {
 		return
 	}
@@ -75,9 +74,6 @@ func (c *checker) compareLinearizability(want, got *result.LinearizabilityCheck,
 
 // checkConflicts recomputes the number of discarded versions from events.csv.
 func (c *checker) checkConflicts() {
-	if !c.hasFileList() {
-		return // older versions also counted the conflicts of earlier runs on the same nodes
-	}
 	if c.isMerged() {
 		// In a run on remote hosts, the controller records the events. In any other merged run the
 		// first shard polled the nodes, and checkShards compares that shard's counts.

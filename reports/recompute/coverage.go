@@ -81,10 +81,8 @@ func (c *checker) listUnchecked() error {
 		case seen:
 		case isConfigField(field):
 			c.addFinding(field, number, "", "configuration", StateConfigured)
-		case c.hasFileList():
-			c.addFinding(field, number, "", "", StateNoRawFile)
 		default:
-			c.addFinding(field, number, "", "", StateOlderVersion)
+			c.addFinding(field, number, "", "", StateNoRawFile)
 		}
 		c.report.Numbers[c.report.Findings[c.findingIndex[field]].State]++
 	})

@@ -16,6 +16,7 @@ import (
 
 	"headroom/hack/testmark"
 	"headroom/loadgen/result"
+	"headroom/reports/internal/reporttest"
 	"headroom/reports/sample"
 )
 
@@ -66,7 +67,7 @@ func TestNoNumberOfRunJSONIsForgotten(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, f := range r.Findings {
-			if f.State == StateNoRawFile || f.State == StateOlderVersion {
+			if f.State == StateNoRawFile {
 				t.Errorf("%s: %s: %s", filepath.Base(dir), f.Field, f.State)
 			}
 			if f.State != StateConfigured {
@@ -281,54 +282,12 @@ func TestARawFileChangedWithItsChecksumIsFound(t *testing.T) {
 	}
 }
 
-// convertToOldFormat converts a run folder to the format of the versions that wrote no file list.
-func convertToOldFormat(t *testing.T, dir string) {
-	t.Helper()
-	for _, f := range []string{"audit.csv", "histories.csv", "waits.csv", "meters.csv", "lanes.hlog"} {
-		if err := os.Remove(filepath.Join(dir, f)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, f := range []struct {
-		name    string
-		columns int
-	}{{"series.csv", 13}, {"generator.csv", 12}} {
-		path := filepath.Join(dir, f.name)
-		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var out strings.Builder
-		for line := range strings.Lines(string(text)) {
-			out.WriteString(strings.Join(strings.Split(strings.TrimSpace(line), ",")[:f.columns], ",") + "\n")
-		}
-		if err := os.WriteFile(path, []byte(out.String()), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
+func TestAFolderWithoutItsFileListDiffers(t *testing.T) {
+	dir := writeCompleteRun(t)
 	if err := sample.EditSummary(dir, func(s *result.Summary) { s.Files = nil }); err != nil {
 		t.Fatal(err)
 	}
-}
-
-func TestAnOlderFolderIsAccepted(t *testing.T) {
-	dir := writeCompleteRun(t)
-	convertToOldFormat(t, dir)
-	r, err := Check(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := differingFields(t, dir); len(got) > 0 && !slices.Equal(got, []string{"generator.cpu_pct"}) {
-		t.Errorf("an older folder differs in %v", got)
-	}
-	for _, f := range r.Findings {
-		if f.State == StateNoRawFile {
-			t.Errorf("%+v", f)
-		}
-	}
-	if n := r.Count(StateOlderVersion); n < 20 || r.Count(StateNoRawFile) > 0 || r.Count(StateEqual) < 100 {
-		t.Errorf("%d numbers of an older version, %d unknown, %d same", n, r.Count(StateNoRawFile), r.Count(StateEqual))
-	}
+	reporttest.Equal(t, "differing fields", differingFields(t, dir), []string{"files"})
 }
 
 // writeMergedRun writes the folder of a run that was merged from two shards.

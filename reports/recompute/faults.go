@@ -3,7 +3,6 @@ package recompute
 import (
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 
 	"headroom/loadgen/hlog"
@@ -19,20 +18,11 @@ const (
 	windowAfterSec  = 5.0
 )
 
-// Tolerances for the difference between two times in events.csv, in seconds.
-const (
-	// eventToleranceSec allows for rounding both times to six decimals.
-	eventToleranceSec = 2.1e-6
-	// oldEventToleranceSec allows for the three decimals that older versions wrote.
-	oldEventToleranceSec = 0.0021
-	// pollToleranceSec is the allowed difference for times that the generator learns by polling the nodes. They were
-	// observed to differ by up to 10 ms in valid runs.
-	pollToleranceSec = 0.02
-)
+// eventToleranceSec is the tolerance for the difference between two times in events.csv. It allows for rounding both to
+// six decimals.
+const eventToleranceSec = 2.1e-6
 
-// checkFaults checks each fault against waits.csv and the events that mark recovery. Older versions
-// wrote neither, so their faults are checked only against the bounds that the per-second data
-// gives.
+// checkFaults checks each fault against waits.csv and the events that mark recovery.
 func (c *checker) checkFaults() {
 	waits, err := c.run.Waits()
 	if c.isMerged() && err != nil { // a merged run has its own waits.csv only if it ran on remote hosts
@@ -44,15 +34,9 @@ func (c *checker) checkFaults() {
 		name := fmt.Sprintf("faults[%d].", i)
 		c.checkFaultTime(name, fault)
 		c.compareFloat(name+"duration_s", fault.DurationSec, c.meters[result.FaultMeter(i)].Diff()/1e6, "meters.csv")
-		if err == nil || c.hasFileList() {
-			c.checkFaultLatencies(name, fault, waits)
-			c.checkRecoveryEvents(name, i, fault)
-			c.reportViolatedBounds(name, fault)
-		} else {
-			c.checkFaultBounds(name, fault)
-			c.checkViewTime(name, fault)
-			c.checkRedundancyTime(name, fault)
-		}
+		c.checkFaultLatencies(name, fault, waits)
+		c.checkRecoveryEvents(name, i, fault)
+		c.reportViolatedBounds(name, fault)
 	}
 }
 
@@ -150,9 +134,7 @@ func (c *checker) checkFaultBounds(name string, fault result.Fault) {
 	}
 	switch {
 	case fault.MaxResponseMS == nil:
-	case worst == 0 && failed+inDoubt == 0:
-		c.addFinding(name+"gap_ms", formatNumber(*fault.MaxResponseMS), "",
-			"no response log holds an operation of its window", StateOlderVersion)
+	case worst == 0 && failed+inDoubt == 0: // no operation gives a bound
 	default:
 		upper := worst
 		if fault.Failed+fault.InDoubt > 0 || failed+inDoubt > 0 {
@@ -201,14 +183,9 @@ func (c *checker) gapLowerBound(op string, at float64) (ms float64) {
 
 // checkFaultTime looks for the fault in events.csv, which has one event for each affected node.
 func (c *checker) checkFaultTime(name string, fault result.Fault) {
-	tolerance := oldEventToleranceSec
-	if c.hasFileList() {
-		tolerance = eventToleranceSec
-	}
-
 	node, _, _ := strings.Cut(fault.Node, " ")
 	for _, e := range c.run.Events {
-		if e.MarksFault(fault.Action) && e.Node == node && math.Abs(e.TSec-fault.AtSec) <= tolerance {
+		if e.MarksFault(fault.Action) && e.Node == node && math.Abs(e.TSec-fault.AtSec) <= eventToleranceSec {
 			c.addFinding(name+"at_s", formatNumber(fault.AtSec), formatNumber(e.TSec), "events.csv", StateEqual)
 			return
 		}
@@ -231,112 +208,4 @@ func (c *checker) maxResponseMS(op string, from, to float64) float64 {
 func maxFiniteValue(c *hlog.Counts) float64 {
 	c.Infinite = 0
 	return c.Quantile(1)
-}
-
-// checkViewTime recomputes one_view_ms: the time from the fault until all members of a new view have committed that
-// view. The view must include the affected nodes if the fault leaves them running, and must exclude them otherwise.
-func (c *checker) checkViewTime(name string, fault result.Fault) {
-	if fault.ViewAgreedMS == nil {
-		return
-	}
-
-	wantMembers := fault.Action == "start" || fault.Action == "cont" || fault.Action == "fail-device" || fault.Action == "heal"
-	affected := c.affectedNodes(fault)
-	committed := map[string]map[string]bool{} // for each view, the nodes that have committed it
-	for _, e := range c.run.Events {
-		key, members, ok := e.View()
-		if !ok || e.TSec < fault.AtSec {
-			continue
-		}
-		none, all := viewMembership(affected, members)
-		reflectsFault := (wantMembers && all) || (!wantMembers && none)
-		if !reflectsFault {
-			continue
-		}
-
-		if committed[key] == nil {
-			committed[key] = map[string]bool{}
-		}
-		committed[key][e.Node] = true
-		if len(committed[key]) >= len(members) {
-			c.comparePolledTimes(name+"one_view_ms", *fault.ViewAgreedMS/1e3, e.TSec-fault.AtSec)
-			return
-		}
-	}
-
-	c.addFinding(name+"one_view_ms", formatNumber(*fault.ViewAgreedMS), "", "events.csv does not hold the Views", StateOlderVersion)
-}
-
-// nextFaultTime returns the time of the first fault after at, or +Inf if there is none.
-func (c *checker) nextFaultTime(at float64) float64 {
-	next := math.Inf(1)
-	for _, x := range c.run.Summary.Faults {
-		if x.AtSec > at {
-			next = min(next, x.AtSec)
-		}
-	}
-	return next
-}
-
-// comparePolledTimes compares two durations in seconds, with pollToleranceSec.
-func (c *checker) comparePolledTimes(field string, recorded, recomputed float64) {
-	s := StateDiffers
-	if math.Abs(recorded-recomputed) <= pollToleranceSec {
-		s = StateEqual
-	}
-	c.addFinding(field, formatNumber(recorded)+" s", formatNumber(math.Round(recomputed*1000)/1000)+" s", "events.csv", s)
-}
-
-// checkRedundancyTime recomputes redundancy_restored_s: the first moment after the fault at which all migrations have
-// ended. The migrations may end before the next view, as when a node hands over its partitions and leaves. The events
-// then give only a lower bound, because the recorded time is that of the first poll in the new view.
-func (c *checker) checkRedundancyTime(name string, fault result.Fault) {
-	if fault.RedundancyRestoredSec == nil {
-		return
-	}
-
-	name += "redundancy_restored_s"
-	recorded := *fault.RedundancyRestoredSec
-	view := 0.0 // the seconds from the fault until the view was agreed
-	if fault.ViewAgreedMS != nil {
-		view = *fault.ViewAgreedMS / 1e3
-	}
-
-	migrating := map[string]bool{}
-	endedEarly := false // all migrations ended before the view was agreed
-	untilNextFault := c.nextFaultTime(fault.AtSec) - fault.AtSec
-	affected := c.affectedNodes(fault)
-	for _, e := range c.run.Events {
-		since := e.TSec - fault.AtSec
-		isolated := fault.Action == "cut" && slices.Contains(affected, e.Node) // an isolated site migrates on its own
-		isLaterMigration := endedEarly && since > recorded
-		if e.Kind != result.EventMigration || since < 0 || isLaterMigration || isolated {
-			continue
-		}
-		if len(migrating) == 0 && since > untilNextFault {
-			break // this fault caused no migration, for example because its node returned at once
-		}
-
-		if e.StartsMigration() {
-			migrating[e.Node] = true
-			continue
-		}
-		delete(migrating, e.Node)
-		endedEarly = len(migrating) == 0 && since < view-oldEventToleranceSec
-		if len(migrating) == 0 && !endedEarly {
-			c.comparePolledTimes(name, recorded, since)
-			return
-		}
-	}
-
-	if !endedEarly {
-		c.addFinding(name, formatNumber(recorded), "", "events.csv holds no migration that ended", StateOlderVersion)
-		return
-	}
-
-	s := StateWithinBounds
-	if recorded < view-oldEventToleranceSec {
-		s = StateDiffers
-	}
-	c.addFinding(name, formatNumber(recorded)+" s", "at least "+formatNumber(view)+" s", "events.csv", s)
 }

@@ -47,14 +47,14 @@ func TestAFaultNeedsAnEventOfItsKindNodeAndTime(t *testing.T) {
 		c.checkFaultTime("", result.Fault{AtSec: 3, Action: "kill", Node: "a b"})
 		reporttest.Equal(t, fmt.Sprint(c.run.Events), c.finding("at_s").State, want)
 	}
-	f(result.EventFault, "a", "kill", 2.998, StateEqual)
-	f(result.EventFault, "a", "kill", 2.9978, StateDiffers)
+	f(result.EventFault, "a", "kill", 2.999998, StateEqual)
+	f(result.EventFault, "a", "kill", 2.9999978, StateDiffers)
 	f(result.EventFault, "c", "kill", 3, StateDiffers)
 	f(result.EventFault, "a", "stop", 3, StateDiffers)
 	f(result.EventView, "a", "kill", 3, StateDiffers)
 }
 
-func TestTheSecondsAroundAnOldFaultBoundItsImpact(t *testing.T) {
+func TestTheSecondsAroundAFaultBoundItsImpact(t *testing.T) {
 	// With a deadline of 2 s, operations around a fault at 10 s end from 9 s to 18 s. The upper
 	// bound of the gap adds a second on each side. The lower bound uses the seconds up to 12 s, in
 	// which a response must have begun after 9 s.
@@ -90,57 +90,8 @@ func TestTheSecondsAroundAnOldFaultBoundItsImpact(t *testing.T) {
 
 	c = checkerOf(c.run)
 	c.reportViolatedBounds("", result.Fault{AtSec: 10, InDoubt: 1})
-	reporttest.Equal(t, "a new run reports only violations", c.report.Findings,
+	reporttest.Equal(t, "only violations are reported", c.report.Findings,
 		[]Finding{{"in_doubt", "1", "at most 0", "series.csv", StateDiffers}})
 	c.checkFaultBounds("", result.Fault{AtSec: 50, MaxResponseMS: new(1.0)})
-	reporttest.Equal(t, "no operation near the fault", c.finding("gap_ms").State, StateOlderVersion)
-}
-
-func TestAViewIsAgreedWhenItsLastMemberCommitsIt(t *testing.T) {
-	run := &result.Run{Sites: &result.Sites{Sites: []result.SiteNodes{{Site: 1, Nodes: []string{"a"}},
-		{Site: 2, Nodes: []string{"c", "d"}}}}}
-	commit := func(at float64, view string, nodes ...string) {
-		for i, node := range nodes {
-			run.Events = append(run.Events, result.Event{TSec: at + float64(i)/10, Kind: result.EventView, Node: node, What: view})
-		}
-	}
-	commit(9, "view 1: a b", "a", "b")
-	commit(10, "view 2: a b d", "a", "b", "d")
-	commit(11, "view 3: a b", "a", "a", "b")
-	commit(12, "view 4: a b c d", "a", "b", "c", "d")
-	f := func(what, node string, ms float64, want State) {
-		t.Helper()
-		c := checkerOf(run)
-		c.checkViewTime("", result.Fault{AtSec: 10, Action: what, Node: node, ViewAgreedMS: &ms})
-		if got := c.finding("one_view_ms"); got.State != want || want == StateEqual && got.Recomputed != fmt.Sprint(ms/1000, " s") {
-			t.Errorf("%s %s: %+v, want %s at %v ms", what, node, got, want, ms)
-		}
-	}
-	f("kill", "c", 200, StateEqual)
-	f("kill", "c", 100, StateDiffers)
-	f("kill", "c d", 1200, StateEqual)
-	f("cut", "site2", 1200, StateEqual)
-	f("kill", "a", 200, StateOlderVersion)
-	for _, what := range []string{"start", "cont", "fail-device", "heal"} {
-		f(what, "c d", 2300, StateEqual)
-	}
-}
-
-func TestRedundancyIsRestoredWhenTheLastMigrationEnds(t *testing.T) {
-	run := &result.Run{}
-	for i, e := range [][2]string{{"a", "ended"}, {"a", "began"}, {"b", "began"}, {"a", "ended"}, {"b", "ended"}} { // at 9.5 to 13.5 s
-		run.Events = append(run.Events, result.Event{TSec: 9.5 + float64(i), Kind: result.EventMigration, Node: e[0], What: e[1]})
-	}
-	f := func(what string, next, recorded float64, want State) {
-		t.Helper()
-		c := checkerOf(run)
-		run.Summary.Faults = []result.Fault{{AtSec: 10, Action: what, Node: "b", RedundancyRestoredSec: &recorded}, {AtSec: next},
-			{AtSec: 99}}
-		c.checkRedundancyTime("", run.Summary.Faults[0])
-		reporttest.Equal(t, fmt.Sprint(what, " with the next fault at ", next), c.finding("redundancy_restored_s").State, want)
-	}
-	f("kill", 10.5, 3.5, StateEqual)
-	f("kill", 20, 2.5, StateDiffers)
-	f("cut", 20, 2.5, StateEqual)           // the migrations of a node that is cut off do not count
-	f("kill", 10.4, 3.5, StateOlderVersion) // the migrations belong to the next fault
+	reporttest.Equal(t, "no operation near the fault", c.finding("gap_ms"), Finding{})
 }

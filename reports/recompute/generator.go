@@ -24,11 +24,8 @@ func (c *checker) checkGenerator() {
 
 	g := c.run.Summary.Generator
 	list := c.run.Generator
-	if len(list) == 0 || list[0].Looks < 0 { // negative if an older version did not write the column
-		c.checkGeneratorCPUBounds()
-		if c.hasFileList() && len(list) == 0 {
-			c.checkUnsampledGenerator()
-		}
+	if len(list) == 0 {
+		c.checkUnsampledGenerator()
 		return
 	}
 
@@ -74,29 +71,6 @@ func (c *checker) checkUnsampledGenerator() {
 		"in_flight_peak", "queued", "shed", "in_flight_samples", "gc_pause_max_us", "wall_step_ms", "in_flight_mean")
 }
 
-// checkGeneratorCPUBounds checks the generator's CPU use in a run of an older version. The mean of the
-// samples in generator.csv only approximates the recorded value.
-func (c *checker) checkGeneratorCPUBounds() {
-	g := c.run.Summary.Generator
-	sum, n := 0.0, 0
-	for _, x := range c.run.Generator {
-		if x.TSec > 0 && x.TSec < c.run.Summary.DurationSec+0.5 { // excludes the audit's read-back after the measured phase
-			sum += max(x.CPUPct, 0)
-			n++
-		}
-	}
-	if n < 5 {
-		return
-	}
-
-	state := StateDiffers
-	mean := sum / float64(n)
-	if math.Abs(mean-g.CPUPct) <= 0.25*max(mean, g.CPUPct)+5 { // 25% plus 5 percentage points
-		state = StateWithinBounds
-	}
-	c.addFinding("generator.cpu_pct", formatNumber(g.CPUPct), "about "+formatNumber(math.Round(mean*10)/10), "generator.csv", state)
-}
-
 // checkMeters recomputes the numbers that derive from counters read at both ends of a phase.
 func (c *checker) checkMeters() {
 	if c.meters == nil {
@@ -137,19 +111,17 @@ func (c *checker) checkMeters() {
 		c.compareHealth(*g.Health, slices.Collect(maps.Values(c.meters)), from)
 	}
 
-	if c.hasFileList() {
-		a := s.Audit
-		read := ratio(result.MeterAuditReadNS, result.MeterAuditSampleReads, 1)
-		write := ratio(result.MeterAuditWriteNS, result.MeterAuditSampleWrites, 1)
-		c.compareFloat("audit.cost_read_ns", a.CostReadNS, read, from)
-		c.compareFloat("audit.cost_write_ns", a.CostWriteNS, write, from)
-		cost := 0.0
-		if s.DurationSec > 0 {
-			cost = 100 * (c.meters[result.MeterAuditedReads].Diff()*read +
-				c.meters[result.MeterAuditedWrites].Diff()*write) / 1e9 / s.DurationSec
-		}
-		c.compareFloat("audit.cost_cpu_pct", a.CostCPUPct, cost, from)
+	a := s.Audit
+	read := ratio(result.MeterAuditReadNS, result.MeterAuditSampleReads, 1)
+	write := ratio(result.MeterAuditWriteNS, result.MeterAuditSampleWrites, 1)
+	c.compareFloat("audit.cost_read_ns", a.CostReadNS, read, from)
+	c.compareFloat("audit.cost_write_ns", a.CostWriteNS, write, from)
+	cost := 0.0
+	if s.DurationSec > 0 {
+		cost = 100 * (c.meters[result.MeterAuditedReads].Diff()*read +
+			c.meters[result.MeterAuditedWrites].Diff()*write) / 1e9 / s.DurationSec
 	}
+	c.compareFloat("audit.cost_cpu_pct", a.CostCPUPct, cost, from)
 
 	if h := s.Shard; h != nil && h.ClockOffsetMS != nil && h.ClockErrorMS != nil {
 		c.compareFloat("shard.clock_offset_ms", *h.ClockOffsetMS, c.meters[result.MeterClockOffset].Diff()/1e6, from)

@@ -85,7 +85,6 @@ func TestComparisonsHaveTheirStatedTolerances(t *testing.T) {
 	f(func(field string, v float64) { c.compareFloat(field, v, 1e9, "") }, StateEqual, 1e9+0.9, 1e9+1.1)
 	f(func(field string, v float64) { c.compareFloat(field, v, 0, "") }, StateEqual, -1e-9, -1.1e-9)
 	f(func(field string, v float64) { c.compareWithin(field, v, 10, 0.5, "") }, StateEqual, 9.5, 9.49)
-	f(func(field string, v float64) { c.comparePolledTimes(field, v, 3) }, StateEqual, 2.981, 2.979)
 	for _, edge := range [][2]float64{{1e9, 1}, {0, 1e-9}} { // a limit and its tolerance
 		limit, near, far := edge[0], 0.9*edge[1], 1.1*edge[1]
 		f(func(field string, v float64) { c.checkAtMost(field, v, limit, "") }, StateWithinBounds, limit+near, limit+far)
@@ -99,7 +98,7 @@ func TestComparisonsHaveTheirStatedTolerances(t *testing.T) {
 }
 
 func TestTheMoreSevereOfTwoFindingsIsKept(t *testing.T) {
-	order := []State{StateConfigured, StateEqual, StateWithinBounds, StateOlderVersion, StateNoRawFile, StateDiffers}
+	order := []State{StateConfigured, StateEqual, StateWithinBounds, StateNoRawFile, StateDiffers}
 	for i, first := range order {
 		for k, second := range order {
 			c := checkerOf(&result.Run{})
@@ -111,17 +110,15 @@ func TestTheMoreSevereOfTwoFindingsIsKept(t *testing.T) {
 }
 
 func TestEachNumberOfRunJSONIsCountedOnce(t *testing.T) {
-	for want, files := range map[State][]result.File{StateOlderVersion: nil, StateNoRawFile: {{}}} {
-		c := checkerOf(&result.Run{Dir: t.TempDir(), Summary: result.Summary{Files: files}})
-		writeFile(t, c.dir+"/run.json",
-			[]byte(`{"duration_s": 1, "id": "x", "generator": {"seed": 2, "lanes": 3}, "new": [4, {"x": 5}, 6]}`))
-		c.compareFloat("duration_s", 1, 1, "")
-		if err := c.listUnchecked(); err != nil {
-			t.Fatal(err)
-		}
-		reporttest.Equal(t, "numbers", c.report.Numbers, map[State]int{StateEqual: 1, StateConfigured: 2, want: 3})
-		reporttest.Equal(t, "nested number", c.finding("new[1].x").Recorded, "5")
+	c := checkerOf(&result.Run{Dir: t.TempDir()})
+	writeFile(t, c.dir+"/run.json",
+		[]byte(`{"duration_s": 1, "id": "x", "generator": {"seed": 2, "lanes": 3}, "new": [4, {"x": 5}, 6]}`))
+	c.compareFloat("duration_s", 1, 1, "")
+	if err := c.listUnchecked(); err != nil {
+		t.Fatal(err)
 	}
+	reporttest.Equal(t, "numbers", c.report.Numbers, map[State]int{StateEqual: 1, StateConfigured: 2, StateNoRawFile: 3})
+	reporttest.Equal(t, "nested number", c.finding("new[1].x").Recorded, "5")
 }
 
 func TestRatesAndTargetsFollowFromTheSeconds(t *testing.T) {
@@ -148,33 +145,20 @@ func TestRatesAndTargetsFollowFromTheSeconds(t *testing.T) {
 }
 
 func TestTheSteadyPartEndsAtTheFirstFault(t *testing.T) {
-	f := func(want string, interrupted bool, files int, faults ...result.Fault) {
+	f := func(want string, interrupted bool, faults ...result.Fault) {
 		t.Helper()
 		s := result.Summary{DurationSec: 3, Interrupted: interrupted, Faults: faults,
 			Steady: result.SteadyState{Rule: "any", Reason: result.ReasonRateScheduled}}
 		c := checkerWithSeconds(t, s,
 			sample.Second{T: 0, Op: "get", OK: sample.DistinctPercentiles(1)}, sample.Second{T: 3, Op: "get", OK: sample.DistinctPercentiles(1)})
-		c.run.Summary.Files = make([]result.File, files)
 		c.readResponseLogs()
 		c.checkSteadyState()
 		wantRecomputed(t, c, "steady.", "to_s="+want)
 	}
-	f("3", false, 0)
-	f("1", false, 1, result.Fault{AtSec: 1.9}, result.Fault{AtSec: 2})
-	f("0", false, 1, result.Fault{AtSec: -2})
-	f("3", true, 1)
-	f("", true, 0) // an interrupted run from an older release is not checked
-}
-
-func TestAnOldRunEndsSoonAfterItsLastArrival(t *testing.T) {
-	// The last arrival is in the tenth second. At about 7 a second, a pause of 14 / 7 s is plausible.
-	for duration, want := range map[float64]State{8.9: StateDiffers, 9: StateWithinBounds, 12.9: StateWithinBounds, 13.1: StateDiffers} {
-		c := checkerOf(&result.Run{Summary: result.Summary{DurationSec: duration},
-			Series: []result.SeriesRow{{TSec: 9, Offered: 1}, {TSec: 0, Offered: 90}, {TSec: 11}}})
-		c.readResponseLogs()
-		c.checkRates()
-		reporttest.Equal(t, fmt.Sprint(duration, " s"), c.finding("duration_s").State, want)
-	}
+	f("3", false)
+	f("1", false, result.Fault{AtSec: 1.9}, result.Fault{AtSec: 2})
+	f("0", false, result.Fault{AtSec: -2})
+	f("3", true)
 }
 
 func TestMergedRunsAddCountsAndKeepTheHighestTimes(t *testing.T) {
@@ -265,7 +249,7 @@ func TestGeneratorResultsFollowFromItsSamples(t *testing.T) {
 		"in_flight_peak=9 queued=3 shed=50 in_flight_samples=50 gc_pause_max_us=70 wall_step_ms=8 in_flight_mean=6 "+
 			"little_residual=-0.25 lanes=3 worst_lane_lateness_p99_us=12.8")
 
-	c = checkerOf(&result.Run{Summary: result.Summary{Files: make([]result.File, 1), Generator: result.Generator{Shed: 1}}})
+	c = checkerOf(&result.Run{Summary: result.Summary{Generator: result.Generator{Shed: 1}}})
 	c.checkGenerator()
 	reporttest.Equal(t, "without samples", []int{c.report.Count(StateDiffers), c.report.Count(StateEqual)}, []int{1, 6})
 	for slow, want := range map[int64]float64{2: 20, 3: 300} { // the 198th of 200
@@ -273,25 +257,6 @@ func TestGeneratorResultsFollowFromItsSamples(t *testing.T) {
 			result.MeterSchedDelayPrefix + "20": {To: 3 - slow}, result.MeterSchedDelayPrefix + "5": {To: 197}}
 		reporttest.Equal(t, "p99 of the scheduling delay", c.schedulerDelayP99(), want)
 	}
-}
-
-func TestAnOldRunsCPUMustBeNearTheMeanOfItsSamples(t *testing.T) {
-	f := func(recorded, duration float64, want State) {
-		t.Helper()
-		c := checkerOf(&result.Run{Summary: result.Summary{DurationSec: duration, Generator: result.Generator{CPUPct: recorded}}})
-		for i, cpu := range []float64{999, 50, 70, -1, 20, 60, 999} { // the mean of seconds 1 to 5 is 40
-			c.run.Generator = append(c.run.Generator, result.GeneratorSample{TSec: float64(i), CPUPct: cpu})
-		}
-		c.checkGeneratorCPUBounds()
-		if got := c.finding("generator.cpu_pct"); got.State != want || want != "" && got.Recomputed != "about 40" {
-			t.Errorf("%v %% in %v s: %+v, want %s", recorded, duration, got, want)
-		}
-	}
-	f(25, 4.6, StateWithinBounds) // a quarter of the larger value, plus 5
-	f(24.9, 5.5, StateDiffers)
-	f(60, 5, StateWithinBounds)
-	f(60.1, 5, StateDiffers)
-	f(40, 4.5, "") // four samples are too few
 }
 
 func TestUtilizationIsTheMeanOverTheMeasuredPhase(t *testing.T) {

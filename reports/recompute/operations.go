@@ -168,7 +168,7 @@ func (c *checker) sumSeries(op string) (sum result.SeriesRow) {
 // measuredSeconds returns the duration of the measured phase, rounded up to whole seconds.
 func (c *checker) measuredSeconds() int { return int(math.Ceil(c.run.Summary.DurationSec)) }
 
-// checkDuration checks the length of the measured phase against the best source that the run has.
+// checkDuration checks the length of the measured phase.
 func (c *checker) checkDuration() {
 	recorded := c.run.Summary.DurationSec
 	meter, isMetered := c.meters[result.MeterMeasuredNS]
@@ -176,10 +176,8 @@ func (c *checker) checkDuration() {
 	case isMetered:
 		c.compareFloat("duration_s", recorded, meter.Diff()/1e9, "meters.csv")
 	case c.isMerged(): // see checkShards
-	case c.hasFileList():
+	default:
 		c.compareFloat("duration_s", recorded, 0, "meters.csv") // nothing was measured
-	case len(c.run.Series) > 0:
-		c.checkDurationBounds()
 	}
 }
 
@@ -188,8 +186,7 @@ func (c *checker) checkRates() {
 	c.checkDuration()
 	c.checkTotalFailureStart()
 
-	lacksRawData := len(c.run.Series) == 0 && !c.hasFileList()
-	if lacksRawData || c.isMerged() { // checkShards checks the rates of a merged run
+	if c.isMerged() { // checkShards checks the rates of a merged run
 		return
 	}
 
@@ -215,33 +212,7 @@ func (c *checker) checkRates() {
 			good = min(good, rate(samples-beyond))
 		}
 	}
-	if c.hasFileList() || s.GoodputOpsPerSec > 0 {
-		c.compareFloat("goodput_ops_per_s", s.GoodputOpsPerSec, good, "series.csv, response logs")
-	}
-}
-
-// checkDurationBounds checks the duration of a run without meters.csv against its last arrival.
-func (c *checker) checkDurationBounds() {
-	s := c.run.Summary
-	sum := c.ops[allOps].seriesTotals
-	maxIdleSec := 1.0
-	if rate := float64(sum.Offered) / max(s.DurationSec, 1); rate > 0 {
-		maxIdleSec += 14 / rate // a longer pause between Poisson arrivals has a chance of one in a million
-	}
-
-	seconds := 0 // up to the last arrival
-	for _, r := range c.run.Series {
-		if r.Offered > 0 {
-			seconds = max(seconds, r.TSec+1)
-		}
-	}
-
-	state := StateDiffers
-	if diff := s.DurationSec - float64(seconds); diff >= -1 && diff <= maxIdleSec {
-		state = StateWithinBounds
-	}
-	c.addFinding("duration_s", formatNumber(s.DurationSec), fmt.Sprintf("within %.3g of %d seconds up to the last arrival", maxIdleSec, seconds),
-		"series.csv", state)
+	c.compareFloat("goodput_ops_per_s", s.GoodputOpsPerSec, good, "series.csv, response logs")
 }
 
 // checkTotalFailureStart recomputes the second from which no operation succeeded.
@@ -297,8 +268,8 @@ func (c *checker) checkResponses(name, op string, want result.Operation) {
 		return
 	}
 
-	var boot map[string][2]*float64 // older versions resampled a longer period for all operations together
-	if len(want.Response.BootstrapCI95) > 0 && (op != allOps || c.hasFileList()) {
+	var boot map[string][2]*float64
+	if len(want.Response.BootstrapCI95) > 0 {
 		boot = o.bootstrapBlocks.Percentiles(0, c.measuredSeconds()+1).BootstrapCI95
 	}
 	c.comparePercentiles(name+"response_us",
@@ -324,9 +295,6 @@ func (c *checker) reportUnreadableLog(field, file string, err error) {
 // checkAllOperations checks the summary of all operations together.
 func (c *checker) checkAllOperations() {
 	s := c.run.Summary
-	if s.All.Count == 0 && !c.hasFileList() {
-		return // early versions did not write this summary
-	}
 	c.checkResponses("all.", allOps, s.All)
 
 	for kind, want := range map[result.Kind]result.Percentiles{result.Service: s.All.Service, result.SchedulingLag: s.All.SchedulingLag} {
@@ -348,10 +316,10 @@ func (c *checker) checkAllOperations() {
 	}
 }
 
-// ignoreUnwrittenLog returns nil if err means that the run never wrote the log, and otherwise err. If run.json has a
-// file list, any missing log counts as never written. That hides no deleted log, because checkFiles reports those.
+// ignoreUnwrittenLog returns nil if err means that the run never wrote the log, and otherwise err. Any missing log
+// counts as never written. That hides no deleted log, because checkFiles reports those.
 func (c *checker) ignoreUnwrittenLog(err error) error {
-	if c.hasFileList() && errors.Is(err, os.ErrNotExist) {
+	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	return err
@@ -405,10 +373,6 @@ func (c *checker) checkSLO() {
 	var excused outage.Excused
 	if s := &c.run.Summary; s.LimitsExcludeFailover {
 		timeline, _ := c.run.Timeline() // checkOutages reports the error
-		excusedSeconds := outage.ExcusedSeconds
-		if !outage.HasProofs(s.Verdicts) {
-			excusedSeconds = excusedWithoutProofs
-		}
 		excused = excusedSeconds(s, timeline, c.ops[allOps].bootstrapBlocks.BlockSeconds())
 	}
 
@@ -451,8 +415,7 @@ func (c *checker) checkSteadyState() {
 		c.compareFloat("steady.to_s", s.ToSec, 0, "no rule")
 		return
 	}
-	isOldInterruptedRun := c.run.Summary.Interrupted && !c.hasFileList()
-	if c.ops[allOps].readErr != nil || isOldInterruptedRun {
+	if c.ops[allOps].readErr != nil {
 		return
 	}
 

@@ -37,16 +37,13 @@ const (
 	StateEqual State = "same"
 	// StateWithinBounds marks a number that lies within the bounds that the raw files give.
 	StateWithinBounds State = "within"
-	// StateOlderVersion marks a number for which an older version wrote no raw file.
-	StateOlderVersion State = "written by an older version: not recomputed"
 	// StateNoRawFile marks a number whose raw file is missing or corrupt.
 	StateNoRawFile State = "no raw file"
 	// StateDiffers marks a number that contradicts the raw files.
 	StateDiffers State = "differs"
 )
 
-var severityByState = map[State]int{StateConfigured: 0, StateEqual: 1, StateWithinBounds: 2,
-	StateOlderVersion: 3, StateNoRawFile: 4, StateDiffers: 5}
+var severityByState = map[State]int{StateConfigured: 0, StateEqual: 1, StateWithinBounds: 2, StateNoRawFile: 3, StateDiffers: 4}
 
 // Finding is the result of checking one field of run.json. Field is its JSON path, and From names
 // the source of the recomputed value. Most fields are numbers; some are texts or lists.
@@ -128,14 +125,10 @@ func (c *checker) readMeters() {
 	switch {
 	case err == nil:
 		c.meters = meters
-	case os.IsNotExist(err) && c.hasFileList():
+	case os.IsNotExist(err):
 		c.meters = map[string]result.Meter{} // the run sampled no counters
 	}
 }
-
-// hasFileList reports whether run.json lists its raw files. The versions that write this list also
-// write a raw file for every number, unless there was nothing to record.
-func (c *checker) hasFileList() bool { return len(c.run.Summary.Files) > 0 }
 
 // isMerged reports whether the run was merged from shards. The shards' summaries are then the raw
 // data for the numbers that cannot be added up second by second.
@@ -244,10 +237,6 @@ func (c *checker) compareFields(prefix string, want, got any, from string, names
 
 // checkFiles compares the raw files with the sizes and checksums that run.json recorded.
 func (c *checker) checkFiles() {
-	if !c.hasFileList() {
-		return
-	}
-
 	known := map[string]bool{}
 	for i, f := range c.run.Summary.Files {
 		known[f.Name] = true
@@ -269,7 +258,7 @@ func (c *checker) checkFiles() {
 	list, err := result.Files(c.dir)
 	c.reportReadError(err)
 	for _, f := range list {
-		if !known[f.Name] && f.Name != "sites.json" { // releases up to 0.4 did not list that file
+		if !known[f.Name] && !mayBeUnlisted(f.Name) {
 			c.addFinding("files", "", "it was not there when run.json was written", f.Name, StateDiffers)
 		}
 	}
@@ -300,7 +289,7 @@ func (c *checker) comparePercentiles(field string, want, got result.Percentiles,
 	c.compareSets(field+".infinite", want.Infinite, got.Infinite, from)
 	c.compareSets(field+".wide", want.Wide, got.Wide, from)
 	c.compareIntervals(field+".ci99", want.CI99, got.CI99, from)
-	if len(want.BootstrapCI95) > 0 && (boot != nil || c.hasFileList()) {
+	if len(want.BootstrapCI95) > 0 {
 		c.compareIntervals(field+".boot95", want.BootstrapCI95, boot, from)
 	}
 }

@@ -22,10 +22,8 @@ func (c *checker) checkShards() {
 	for i, m := range s.MergedShards {
 		shard, err := c.run.Shard(m.Index)
 		if err != nil {
-			if c.hasFileList() {
-				c.addFinding(fmt.Sprintf("merged[%d].index", i), strconv.Itoa(m.Index), err.Error(),
-					fmt.Sprintf("shards/%d.json", m.Index), StateDiffers)
-			}
+			c.addFinding(fmt.Sprintf("merged[%d].index", i), strconv.Itoa(m.Index), err.Error(),
+				fmt.Sprintf("shards/%d.json", m.Index), StateDiffers)
 			return
 		}
 		c.compareShard(i, m, shard)
@@ -51,7 +49,7 @@ func (c *checker) checkShards() {
 
 	sum.Audit = result.SumAudits(audits)
 	c.compareAudits(s.Audit, sum.Audit, from)
-	if s.Audit.Linear != nil { // releases up to 0.4 did not merge the linearizability results
+	if hasMergedLinearizability(s) {
 		c.compareLinearizability(s.Audit.Linear, cmp.Or(sum.Audit.Linear, &result.LinearizabilityCheck{}), from)
 	}
 	c.compareFields("audit.", s.Audit, result.Audit{}, "each shard's own", "cost_read_ns", "cost_write_ns", "cost_cpu_pct")

@@ -2,8 +2,6 @@ package recompute
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 
 	"headroom/loadgen/hlog"
 	"headroom/loadgen/result"
@@ -52,27 +50,4 @@ func (c *checker) checkSites() {
 		c.comparePercentiles(fmt.Sprintf("sites.json: latency[%d].response_us", i), x.Response,
 			result.Summarize(one.Histogram(), 0), nil, "sites.hlog")
 	}
-}
-
-// affectedNodes returns the nodes that a fault was injected into.
-func (c *checker) affectedNodes(x result.Fault) []string {
-	if s := c.run.Sites; s != nil {
-		for _, site := range s.Sites {
-			if x.Node == fmt.Sprint("site", site.Site) {
-				return site.Nodes
-			}
-		}
-	}
-	return strings.Fields(x.Node)
-}
-
-// viewMembership reports whether none or all of the nodes are members of a view.
-func viewMembership(nodes, members []string) (none, all bool) {
-	n := 0
-	for _, node := range nodes {
-		if slices.Contains(members, node) {
-			n++
-		}
-	}
-	return n == 0, n == len(nodes)
 }

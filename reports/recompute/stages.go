@@ -45,8 +45,8 @@ func (c *checker) checkStages() {
 // checkSampleCounts recomputes how many operations were sampled.
 func (c *checker) checkSampleCounts(field, op string, want result.StageSummary) {
 	o := c.ops[op]
-	if o == nil || o.seriesTotals.StagesAsked < 0 {
-		return // older versions did not write these columns
+	if o == nil {
+		return
 	}
 	c.compareInt(field+"asked", want.SampledOps, o.seriesTotals.StagesAsked, "series.csv")
 	c.compareInt(field+"answered", want.OpsWithStages, o.seriesTotals.StagesAnswered, "series.csv")

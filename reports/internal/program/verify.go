@@ -74,9 +74,4 @@ func printVerification(r *recompute.Report, all bool, out io.Writer) {
 		}
 	}
 	fmt.Fprintln(out, " (--all lists them)")
-
-	if n := r.Numbers[recompute.StateOlderVersion]; n > 0 {
-		fmt.Fprintf(out, "%s not recomputed: this folder was written by an older version, which left no raw file for them\n",
-			display.Plural(n, "number"))
-	}
 }

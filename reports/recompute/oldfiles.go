@@ -7,6 +7,25 @@ import (
 	"headroom/loadgen/result"
 )
 
+// This file holds the rules by which earlier releases wrote run.json. A check cannot convert a folder as other readers
+// do, because it must recompute the numbers as they were recorded.
+
+// mayBeUnlisted reports whether an intact folder may have a file that run.json does not list. Releases up to 0.4 did not
+// list sites.json.
+func mayBeUnlisted(name string) bool { return name == "sites.json" }
+
+// hasMergedLinearizability reports whether a merged run has the sum of its shards' linearizability results. Releases up
+// to 0.4 did not merge them.
+func hasMergedLinearizability(s *result.Summary) bool { return s.Audit.Linear != nil }
+
+// excusedSeconds returns the seconds that the latency limits of a failover test left out.
+func excusedSeconds(s *result.Summary, timeline []result.TimelineRow, blockSec int) outage.Excused {
+	if outage.HasProofs(s.Verdicts) {
+		return outage.ExcusedSeconds(s, timeline, blockSec)
+	}
+	return excusedWithoutProofs(s, timeline, blockSec)
+}
+
 // excusedWithoutProofs is outage.ExcusedSeconds for the folders of releases up to 0.9, whose latency limits left out
 // other seconds.
 func excusedWithoutProofs(s *result.Summary, timeline []result.TimelineRow, blockSec int) outage.Excused {
