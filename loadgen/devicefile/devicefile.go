@@ -42,8 +42,7 @@ type Document struct {
 	ACTMultiple *float64         `json:"act_x"`
 	Load        Load             `json:"load"`
 	Limits      []string         `json:"limits"` // the latency limits; "5%>1ms" lets 5 % of the requests exceed 1 ms
-	Passed      bool             `json:"passed"`
-	Outcome     Outcome          `json:"outcome"` // empty in old folders
+	Outcome     Outcome          `json:"outcome"`
 	Cause       Cause            `json:"cause,omitempty"`
 	Stream      string           `json:"stream,omitempty"`     // the kind of request that Cause concerns
 	Reason      string           `json:"why,omitempty"`        // the reason for the outcome, in words
@@ -61,7 +60,7 @@ type Document struct {
 
 // Load describes the requests of the final run.
 type Load struct {
-	Pattern        string  `json:"pattern"`          // act or engine; empty in old folders, whose load had no syncs
+	Pattern        string  `json:"pattern"`          // act or engine; empty if the load had no syncs
 	CommitToDevice bool    `json:"commit_to_device"` // each write waits until its record is durable
 	ReadShare      float64 `json:"read_share"`       // the share of reads in the rate, from 0 to 1
 	RecordBytes    int     `json:"record_bytes"`
@@ -75,8 +74,7 @@ type Load struct {
 // SearchStep is the outcome of one rate that the search tried.
 type SearchStep struct {
 	Rate    float64 `json:"rate_ops_per_s"`
-	Passed  bool    `json:"passed"`
-	Outcome Outcome `json:"outcome"` // empty in old folders
+	Outcome Outcome `json:"outcome"`
 	Reason  string  `json:"why,omitempty"`
 }
 
@@ -110,5 +108,5 @@ type StreamSlice struct {
 	Count           int64              `json:"count"`
 	Failed          int64              `json:"failed"` // includes the requests that never completed
 	Response        result.Percentiles `json:"response_us"`
-	MaxRequestAgeUS *float64           `json:"behind_us"` // the greatest age of a request, completed or not; nil in old folders
+	MaxRequestAgeUS *float64           `json:"behind_us"` // the greatest age of a request, completed or not; nil if unknown
 }

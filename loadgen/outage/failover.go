@@ -48,7 +48,7 @@ func witnessesOf(s *result.Summary) *result.Witnesses {
 	return cmp.Or(s.Audit.Witnesses, &result.Witnesses{})
 }
 
-// HasProofs reports whether the verdicts are those of a failover gate. Releases up to 0.9 gave no proofs.
+// HasProofs reports whether the verdicts are those of a failover gate.
 func HasProofs(list []result.Verdict) bool {
 	return slices.ContainsFunc(list, func(v result.Verdict) bool { return proof(v.Check) == nothingLost })
 }

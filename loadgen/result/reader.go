@@ -122,6 +122,7 @@ func (f *folderReader) open(dir string) (*Run, error) {
 		return nil, fmt.Errorf("%s: format %.40q, this program reads %q: use the version that wrote it",
 			filepath.Join(dir, runFile), r.Summary.Format, Format)
 	}
+	r.Summary.convertOld()
 
 	workload, err := text.Read(filepath.Join(dir, workloadFile), maxFileBytes)
 	f.check(workloadFile, err)

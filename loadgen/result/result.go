@@ -54,7 +54,7 @@
 // operation completed. Per-second percentiles are meant for charts, so they are
 // written even if they have too few samples (see CanBoundPercentile).
 //
-// events.csv: t_s (microseconds; to the millisecond in old folders), kind (fault,
+// events.csv: t_s (microseconds), kind (fault,
 // view, migration, audit, phase, settled), node (may be empty), what. A settled
 // event marks when the cluster agreed on one view, or had full redundancy, after a fault.
 //
@@ -80,7 +80,7 @@
 // the in-flight limit delayed arrivals), shed (operations never started), in_flight_s
 // (sampled operations in flight, times seconds), looked_s and looks (the time covered
 // by those samples, and their number), target_s (the total service time of the
-// operations that ended). Old folders lack the columns from net_busy_pct on. Each
+// operations that ended). Each
 // line covers the second before t_s; unknown cells are empty.
 //
 // Several runs make a study (study.go): a folder with one JSON document
@@ -201,8 +201,7 @@ type Summary struct {
 	Shard *Shard `json:"shard,omitempty"`
 	// MergedShards lists the shards that this folder was merged from.
 	MergedShards []Shard `json:"merged,omitempty"`
-	// Files lists the raw files, from which every number of the summary can be recomputed. The list is empty in folders
-	// of old versions, which lack some of the raw files.
+	// Files lists the raw files, from which every number of the summary can be recomputed.
 	Files []File `json:"files,omitempty"`
 }
 
@@ -486,7 +485,7 @@ type SeriesRow struct {
 	ServiceP99US, LatenessP99US                                float64
 
 	// StagesAsked counts the sampled operations that ended, and StagesAnswered those whose stages
-	// are known. Both are negative in old folders.
+	// are known. Both are negative if they are unknown.
 	StagesAsked, StagesAnswered int64
 }
 

@@ -332,7 +332,11 @@ func ReadStudy(dir, name, format string, v any) error {
 	if head.Format != format {
 		return fmt.Errorf("%s: format %.40q, this program reads %q: use the version that wrote it", path, head.Format, format)
 	}
-	return readJSON(path, v)
+	if err := readJSON(path, v); err != nil {
+		return err
+	}
+	convertOldStudy(v)
+	return nil
 }
 
 // writeJSON writes v to a temporary file and renames that to path. A reader therefore never sees

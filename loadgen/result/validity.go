@@ -17,13 +17,9 @@ func Conclude(list []Verdict) (Decision, *Verdict) {
 	return GatePass, nil
 }
 
-// Conclude returns the outcome of the run. Folders of releases up to 0.6 have no failing verdict for unreadable records
-// or for an interruption, so it also checks those.
+// Conclude returns the outcome of the run. An interrupted run does not pass, whatever its verdicts are.
 func (s *Summary) Conclude() (Decision, *Verdict) {
 	list := slices.Clone(s.Verdicts)
-	if s.Audit.ReadBackFailed > 0 {
-		list = append(list, s.Audit.UnreadableVerdict())
-	}
 	if s.Interrupted && !slices.ContainsFunc(list, func(v Verdict) bool { return v.Rule == RuleEndedEarly }) {
 		list = append(list, RuleInterrupted.Undecidedf("stopped after %.1f s", s.DurationSec))
 	}

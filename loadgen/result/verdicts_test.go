@@ -121,7 +121,7 @@ func TestSettingsComeFromTheServerOrElseFromTheFlags(t *testing.T) {
 	}
 }
 
-func TestAnOldRunWithUnreadableRecordsOrAnInterruptionDoesNotPass(t *testing.T) {
+func TestAnInterruptedRunDoesNotPass(t *testing.T) {
 	f := func(s Summary, want Decision) {
 		t.Helper()
 		got, _ := s.Conclude()
@@ -130,5 +130,4 @@ func TestAnOldRunWithUnreadableRecordsOrAnInterruptionDoesNotPass(t *testing.T) 
 	f(Summary{}, GatePass)
 	f(Summary{Interrupted: true}, GateUndecided)
 	f(Summary{Interrupted: true, Verdicts: []Verdict{{Rule: RuleEndedEarly, Level: Info}}}, GatePass)
-	f(Summary{Interrupted: true, Audit: Audit{ReadBackFailed: 1}}, GateFail)
 }

@@ -145,7 +145,7 @@ type Step struct {
 type Percentiles struct {
 	P50US *float64 `json:"p50_us"`
 	P99US *float64 `json:"p99_us"`
-	// Histogram holds all response times. It is empty in the folders of releases up to 0.6.
+	// Histogram holds all response times.
 	Histogram Histogram `json:"histogram_us,omitempty"`
 }
 

@@ -129,7 +129,7 @@ func (o *deviceOptions) run(ctx context.Context, obs qualify.Observer) error {
 		fmt.Fprint(o.stdout, "\n"+formatRanking(r.Ranking, r.Limits))
 	}
 	switch {
-	case err != nil || r.Passed:
+	case err != nil || r.Outcome == devicefile.Passed:
 		return err
 	case r.Cause == devicefile.TestMachineFault:
 		return errors.New("the test is inconclusive, because the test machine may have caused its failure")

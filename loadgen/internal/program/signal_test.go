@@ -112,8 +112,8 @@ func TestAnInterruptedDeviceSearchKeepsItsSteps(t *testing.T) {
 	_, _, stderr := runUntil(t, afterRate, "device", "emulated:nvme:memory:64MiB", "--step", "1s", "--warmup", "0s",
 		"--limit", "50%>10s", "--fit=false", "--out", dir)
 	var doc qualify.Document
-	if err := result.ReadStudy(dir, devicefile.FileName, devicefile.Format, &doc); err != nil || len(doc.SearchSteps) == 0 || doc.Passed {
-		t.Errorf("%d steps, passed: %t, %v\n%s", len(doc.SearchSteps), doc.Passed, err, stderr)
+	if err := result.ReadStudy(dir, devicefile.FileName, devicefile.Format, &doc); err != nil || len(doc.SearchSteps) == 0 || doc.Outcome == devicefile.Passed {
+		t.Errorf("%d steps, %s, %v\n%s", len(doc.SearchSteps), doc.Outcome, err, stderr)
 	}
 }
 

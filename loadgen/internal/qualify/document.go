@@ -37,7 +37,6 @@ func outcomeOf(f *device.Failure) devicefile.Outcome {
 // setOutcome stores the verdict that f, which may be nil, implies.
 func (d *Document) setOutcome(f *device.Failure) {
 	d.Outcome = outcomeOf(f)
-	d.Passed = f == nil
 	d.Cause = ""
 	d.Stream = ""
 	d.Reason = ""
@@ -247,7 +246,7 @@ func (t *testedDevice) finish() error {
 		t.failure = &device.Failure{Cause: devicefile.Cached, Err: errors.New(t.whyCached)}
 	}
 	t.setOutcome(t.failure)
-	if t.Report == nil && t.Passed { // another device has ended the search
+	if t.Report == nil && t.Outcome == devicefile.Passed { // another device has ended the search
 		t.setOutcome(&device.Failure{Cause: devicefile.Interrupted})
 	}
 	if e, ok := t.dev.(*emulate.Device); ok {
@@ -300,7 +299,7 @@ func (t *testedDevice) newSummary() result.Summary {
 func (d *Document) addLimitsVerdict(spec *Spec) {
 	limits := strings.Join(d.Limits, ", ")
 	switch {
-	case d.Passed:
+	case d.Outcome == devicefile.Passed:
 		d.addVerdict(result.RuleLimits, result.Info, "every stream kept up, and every slice of %v is within %s",
 			min(spec.SliceDuration, spec.Duration), limits)
 	case d.Cause == devicefile.TestMachineFault:
@@ -332,7 +331,7 @@ func (t *testedDevice) addVerdicts() {
 	t.addLimitsVerdict(t.spec)
 
 	// The remaining verdicts are caveats, which do not change the outcome.
-	if t.Passed && t.nextHigherStep().Outcome == devicefile.Inconclusive {
+	if t.Outcome == devicefile.Passed && t.nextHigherStep().Outcome == devicefile.Inconclusive {
 		t.addVerdict(result.RuleLowerBound, result.Warn, "the test machine limited the search, so the device may sustain a higher rate")
 	}
 	if t.folderFailed {
@@ -345,7 +344,7 @@ func (t *testedDevice) addVerdicts() {
 		}
 		t.addVerdict(result.RuleEmulated, level, "%s", e)
 	}
-	if t.Passed && t.whyCached != "" {
+	if t.Outcome == devicefile.Passed && t.whyCached != "" {
 		t.addVerdict(result.RuleDataSize, result.Warn, "these results may be those of a cache: %s", t.whyCached)
 	}
 	for _, note := range t.boundNotes {
@@ -356,7 +355,7 @@ func (t *testedDevice) addVerdicts() {
 // nextHigherStep returns the step with the lowest rate above d.Rate that did not pass, or the zero SearchStep.
 func (d *Document) nextHigherStep() (next devicefile.SearchStep) {
 	for _, s := range d.SearchSteps {
-		if !s.Passed && s.Rate > d.Rate && (next.Rate == 0 || s.Rate < next.Rate) {
+		if s.Outcome != devicefile.Passed && s.Rate > d.Rate && (next.Rate == 0 || s.Rate < next.Rate) {
 			next = s
 		}
 	}

@@ -100,7 +100,7 @@ func TestASlowerDeviceNeverGetsAHigherRating(t *testing.T) {
 		spec.Warmup, spec.StepDuration, spec.Duration, spec.Seed = 0, time.Second, 4*time.Second, seed
 		spec.Load.Pattern = []device.Pattern{device.PatternACT, device.PatternEngine}[seed%2]
 		rate := func(d drive) float64 {
-			if r := qualifyEmulated(t, spec, d.profile(), nil); r.Passed {
+			if r := qualifyEmulated(t, spec, d.profile(), nil); r.Outcome == devicefile.Passed {
 				return r.Rate
 			}
 			return 0
@@ -139,7 +139,7 @@ func TestARunningTestCanBeRead(t *testing.T) {
 				return
 			}
 			doc := readDocument(t, spec.Dir)
-			expect.DeepEqual(t, "document", []any{doc.Incomplete, doc.Passed, doc.Outcome, len(doc.Slices)}, []any{true, false, want, 2})
+			expect.DeepEqual(t, "document", []any{doc.Incomplete, doc.Outcome, len(doc.Slices)}, []any{true, want, 2})
 			run, err := result.Open(spec.Dir)
 			read = err == nil && run.Summary.Incomplete && run.Summary.DurationSec == 7 && run.Summary.Operations["block-write"].OK > 0 &&
 				!run.Summary.MeasuredFrom.IsZero()

@@ -82,10 +82,10 @@ func TestTheSearchDoublesBisectsAndConfirms(t *testing.T) {
 		r := searchUpTo(t, stepLimit, finalLimit)
 		var steps []float64 // negative if the rate failed
 		for _, s := range r.SearchSteps {
-			steps = append(steps, map[bool]float64{true: s.Rate, false: -s.Rate}[s.Passed])
+			steps = append(steps, map[bool]float64{true: s.Rate, false: -s.Rate}[s.Outcome == devicefile.Passed])
 		}
 		expect.DeepEqual(t, "steps", steps, wantSteps)
-		expect.DeepEqual(t, "result", []any{r.Rate, r.Passed}, []any{wantRate, wantPassed})
+		expect.DeepEqual(t, "result", []any{r.Rate, r.Outcome == devicefile.Passed}, []any{wantRate, wantPassed})
 	}
 	// The rungs from 3000 are 3200, 3500, 3800, 4200, 4600, 5000, 5500 and 6000.
 	f(4700, 4700, 4600, true, 375, 750, 1500, 3000, -6000, 4200, -5000, 4600)
@@ -100,7 +100,7 @@ func TestTheSearchDoublesBisectsAndConfirms(t *testing.T) {
 func TestTheRatingDependsOnlyOnTheSustainedRate(t *testing.T) {
 	for _, stepLimit := range []float64{4100, 4700, 9000, 50_000} {
 		r := searchUpTo(t, stepLimit, 4100)
-		expect.DeepEqual(t, "rating", []any{r.Rate, r.Passed}, []any{3800.0, true})
+		expect.DeepEqual(t, "rating", []any{r.Rate, r.Outcome == devicefile.Passed}, []any{3800.0, true})
 	}
 }
 
@@ -263,7 +263,7 @@ func TestTheFinalRunIsSummarized(t *testing.T) {
 	expect.DeepEqual(t, "load", r.Load, devicefile.Load{Pattern: "act", ReadShare: 2.0 / 3, RecordBytes: 1536,
 		ReadBytes: 4096, BlockBytes: 128 << 10,
 		DefragLowWater: 0.5, ReadsPerS: 5100, BlocksPerS: 60})
-	expect.DeepEqual(t, "result", []any{r.ACTMultiple, r.Passed, r.Stream, r.WorstSlice}, []any{new(7650.0 / 3000), false, "read", 1})
+	expect.DeepEqual(t, "result", []any{r.ACTMultiple, r.Outcome == devicefile.Passed, r.Stream, r.WorstSlice}, []any{new(7650.0 / 3000), false, "read", 1})
 	expect.DeepEqual(t, "verdicts", levels(r.Verdicts), "fail LIMITS info EMULATED")
 
 	run, err := result.Open(spec.Dir)

@@ -66,9 +66,9 @@ func (q *qualification) searchAlone(ctx context.Context, tested testedDevice) (_
 
 	rating := tested.rating()
 	switch next := tested.nextHigherStep().Outcome; {
-	case tested.Passed && next == devicefile.Failed:
+	case tested.Outcome == devicefile.Passed && next == devicefile.Failed:
 		rating.Bound, rating.Note = devicefile.Exact, ""
-	case tested.Passed && next == devicefile.Inconclusive:
+	case tested.Outcome == devicefile.Passed && next == devicefile.Inconclusive:
 		rating.Note = "the test machine limited the search"
 	}
 	return rating, err

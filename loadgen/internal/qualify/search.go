@@ -131,18 +131,18 @@ func (q *qualification) tryRung(ctx context.Context, rung int, kind runKind) (de
 
 	var all Document
 	q.applyVerdictOfSet(&all)
-	if all.Passed && kind == finalRun {
+	if all.Outcome == devicefile.Passed && kind == finalRun {
 		return devicefile.Passed, nil
 	}
 
 	q.doc.SearchSteps = append(q.doc.SearchSteps,
-		devicefile.SearchStep{Rate: rate, Passed: all.Passed, Outcome: all.Outcome, Reason: all.Reason})
+		devicefile.SearchStep{Rate: rate, Outcome: all.Outcome, Reason: all.Reason})
 	for _, m := range q.devices {
 		m.SearchSteps = q.doc.SearchSteps
 	}
 	q.saveProgress()
 
-	if all.Passed {
+	if all.Outcome == devicefile.Passed {
 		q.observer.Logf("%9v  passed", units.Rate(rate))
 	} else {
 		q.observer.Logf("%9v  %s: %s", units.Rate(rate), all.Outcome, all.Reason)

@@ -634,11 +634,6 @@ func Verdicts(f *stats.RunStats) []result.Verdict {
 	}
 
 	out = slices.Concat(s.Verdicts, out)
-	if v := s.Audit.UnreadableVerdict(); s.Audit.ReadBackFailed > 0 && !slices.Contains(out, v) {
-		// Releases up to 0.6 called such an audit clean.
-		out = slices.DeleteFunc(out, func(x result.Verdict) bool { return x.Rule == result.RuleAudit && x.Level == result.Info })
-		out = append(out, v)
-	}
 	for i, v := range out {
 		if v.Rule == result.RuleInterrupted && discardReason(f) != "" {
 			out[i].Text = "the measurements were discarded, because they are incomplete after the failure of a host"

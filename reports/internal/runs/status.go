@@ -49,7 +49,7 @@ func runStatus(f *stats.RunStats) Status {
 		return incomplete
 	case slices.ContainsFunc(checks, invalidates):
 		return invalid
-	case decision == result.GateFail && !failsOnlyUndecidedLimits(s):
+	case decision == result.GateFail:
 		return targetMissed
 	case decision != result.GatePass && HasRule(checks, result.RuleInterrupted) && !HasRule(checks, result.RuleEndedEarly):
 		return Interrupted
@@ -59,19 +59,6 @@ func runStatus(f *stats.RunStats) Status {
 		return Passed
 	}
 	return Completed
-}
-
-// failsOnlyUndecidedLimits reports whether each failure of a run is an undecided latency limit. It compares counts,
-// because the verdicts of releases up to 0.6 are not marked as undecided.
-func failsOnlyUndecidedLimits(s *result.Summary) bool {
-	undecided := 0
-	for _, x := range s.SLO {
-		if x.Outcome == result.Undecided {
-			undecided++
-		}
-	}
-	failures := slices.DeleteFunc(slices.Clone(s.Verdicts), func(v result.Verdict) bool { return v.Level != result.Fail })
-	return undecided > 0 && undecided == len(failures)
 }
 
 func isLimit(v result.Verdict) bool { return v.Rule == result.RuleSLO || v.Rule == result.RuleLimits }

@@ -59,11 +59,7 @@ func comparisonVerdict(c *result.Comparison) (runs.Status, string) {
 		return runs.Passed, "The candidate is not worse than the baseline by more than " + threshold
 	}
 
-	lead := fmt.Sprintf("A regression of more than %s in %s was neither shown nor ruled out", threshold, display.List(names, "or"))
-	if _, check := c.Conclude(); check == nil && c.Reason != "" { // release 0.7 has no verdict that states the reason
-		lead += ": " + c.Reason
-	}
-	return runs.Undecided, lead
+	return runs.Undecided, fmt.Sprintf("A regression of more than %s in %s was neither shown nor ruled out", threshold, display.List(names, "or"))
 }
 
 func isShare(x result.Change) bool {

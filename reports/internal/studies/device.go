@@ -33,7 +33,7 @@ func deviceDocument(dir string, v *deviceResult) (*page.Document, error) {
 	}
 
 	d := &page.Document{Kind: "Headroom device report", Title: "Device qualification", Lead: deviceTitle(v) + "."}
-	status := map[devicefile.Outcome]runs.Status{devicefile.Passed: runs.Passed, devicefile.Inconclusive: runs.Undecided}[v.outcome()]
+	status := map[devicefile.Outcome]runs.Status{devicefile.Passed: runs.Passed, devicefile.Inconclusive: runs.Undecided}[v.Outcome]
 	if v.Cause == devicefile.Interrupted {
 		status = runs.Interrupted
 	}
@@ -93,22 +93,12 @@ func addDeviceFacts(g *page.Digest, v *deviceResult, members page.KeyNumbers) {
 	g.AddFact("Slow requests in the worst slice", strings.Join(shares, ", "))
 }
 
-// deviceSummary returns the verdict of the device test in dir. The error is fs.ErrNotExist if dir holds none.
-func deviceSummary(dir string) (page.KeyNumbers, error) {
-	var v deviceResult
-	if err := result.ReadStudy(dir, devicefile.FileName, devicefile.Format, &v); err != nil {
-		return nil, err
-	}
-	verdict, err := verdictValues(dir, &v)
-	return append(page.KeyNumbers{{Label: "Device test", Text: deviceTitle(&v)}}, verdict...), err
-}
-
 // verdictValues returns the overall verdict of a device test. For a set of devices, each device's verdict follows.
 func verdictValues(dir string, v *deviceResult) (page.KeyNumbers, error) {
 	out := page.KeyNumbers{v.verdict("Verdict")}
 	for _, folder := range v.Devices {
 		var member deviceResult
-		if err := result.ReadStudy(filepath.Join(dir, filepath.Base(folder)), devicefile.FileName, devicefile.Format, &member); err != nil {
+		if err := result.ReadStudy(filepath.Join(dir, filepath.Base(folder)), devicefile.FileName, devicefile.Format, (*devicefile.Document)(&member)); err != nil {
 			return nil, fmt.Errorf("a device of the set: %v", err) // not wrapped: fs.ErrNotExist would mean no device test
 		}
 		value := member.verdict(folder)
@@ -118,16 +108,9 @@ func verdictValues(dir string, v *deviceResult) (page.KeyNumbers, error) {
 	return out, nil
 }
 
-func (r *deviceResult) outcome() devicefile.Outcome {
-	if r.Passed {
-		return cmp.Or(r.Outcome, devicefile.Passed)
-	}
-	return cmp.Or(r.Outcome, devicefile.Failed)
-}
-
 func (r *deviceResult) verdict(label string) page.KeyNumber {
-	value := page.KeyNumber{Label: label, Text: string(r.outcome()), Note: r.Reason,
-		Good: r.Passed, Caution: r.outcome() == devicefile.Inconclusive}
+	value := page.KeyNumber{Label: label, Text: string(r.Outcome), Note: r.Reason,
+		Good: r.Outcome == devicefile.Passed, Caution: r.Outcome == devicefile.Inconclusive}
 	value.Bad = !value.Good && !value.Caution
 
 	switch {
@@ -136,7 +119,7 @@ func (r *deviceResult) verdict(label string) page.KeyNumber {
 		if len(r.Slices) > 0 && !slices.ContainsFunc(r.Slices, func(s devicefile.Slice) bool { return !s.Passed }) {
 			value.Note += "; the first " + display.MeasuredSeconds(float64(r.MeasuredSec)) + " passed"
 		}
-	case r.Passed && r.MeasuredSec > 0:
+	case r.Outcome == devicefile.Passed && r.MeasuredSec > 0:
 		value.Note = "every stream kept up for " + display.MeasuredSeconds(float64(r.MeasuredSec))
 	}
 
@@ -159,7 +142,7 @@ func (r *deviceResult) name() string {
 }
 
 func deviceTitle(v *deviceResult) string {
-	verb := map[devicefile.Outcome]string{"passed": "passes", "failed": "does not pass"}[v.outcome()]
+	verb := map[devicefile.Outcome]string{"passed": "passes", "failed": "does not pass"}[v.Outcome]
 	title := fmt.Sprintf("%s %s at %s", v.name(), cmp.Or(verb, "has no verdict"), formatRate(v.Rate))
 	if len(v.Devices) > 0 {
 		title += " each"
@@ -317,10 +300,7 @@ func searchTable(v *deviceResult) *page.Table {
 		TextColumns: map[int]bool{1: true, 2: true},
 	}
 	for _, s := range v.SearchSteps {
-		verdict := page.Cell{Text: "passed"}
-		if !s.Passed {
-			verdict = page.Cell{Text: string(cmp.Or(s.Outcome, devicefile.Failed)), Bad: s.Outcome != devicefile.Inconclusive}
-		}
+		verdict := page.Cell{Text: string(s.Outcome), Bad: s.Outcome == devicefile.Failed}
 		t.Rows = append(t.Rows, []page.Cell{rateValueCell(s.Rate), verdict, {Text: s.Reason}})
 	}
 	return t.OrNil()

@@ -14,7 +14,7 @@ import (
 func TestASetOfDevicesHasAVerdictForEach(t *testing.T) {
 	dir := t.TempDir()
 	for folder, doc := range map[string]map[string]any{
-		"device1": {"path": "/dev/a", "outcome": "passed", "passed": true, "measured_s": 30},
+		"device1": {"path": "/dev/a", "outcome": "passed", "measured_s": 30},
 		"device2": {"path": "/dev/b", "outcome": "failed", "why": "syncs fell behind"},
 		"device3": {"path": "/dev/c", "outcome": "inconclusive", "incomplete": true},
 	} {
@@ -23,9 +23,10 @@ func TestASetOfDevicesHasAVerdictForEach(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	wantText(t, document(t, dir, devicefile.FileName, map[string]any{"format": devicefile.Format, "outcome": "failed", "why": "/dev/b is slow",
-		"rate_ops_per_s": 6000, "act_x": 2, "devices": []string{"device1", "device2", "device3"}}), "syncs fell behind")
-	values, err := deviceSummary(dir)
+	set := deviceResult{Format: devicefile.Format, Outcome: devicefile.Failed, Reason: "/dev/b is slow", Rate: 6000, ACTMultiple: new(2.0),
+		Devices: []string{"device1", "device2", "device3"}}
+	wantText(t, document(t, dir, devicefile.FileName, set), "syncs fell behind", "The set of 3 devices does not pass at 6.00k ops/s each (2x of ACT)")
+	values, err := verdictValues(dir, &set)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,13 +34,13 @@ func TestASetOfDevicesHasAVerdictForEach(t *testing.T) {
 	for _, v := range values {
 		lines = append(lines, v.Label+" | "+v.Text+" | "+v.Note)
 	}
-	reporttest.EqualLines(t, "summary", lines, "Device test | The set of 3 devices does not pass at 6.00k ops/s each (2x of ACT) | ",
+	reporttest.EqualLines(t, "verdicts", lines,
 		"Verdict | failed | /dev/b is slow", "device1 | passed | /dev/a; every stream kept up for 30.0 s",
 		"device2 | failed | /dev/b; syncs fell behind", "device3 | inconclusive | /dev/c; the test is still running, or was killed")
 }
 
 func TestARatingIsShownAmongThePublishedOnes(t *testing.T) {
-	v := deviceResult{Path: "/dev/a", Rate: 90_000, ACTMultiple: new(30.0), Passed: true, MeasuredSec: 60}
+	v := deviceResult{Path: "/dev/a", Rate: 90_000, ACTMultiple: new(30.0), Outcome: devicefile.Passed, MeasuredSec: 60}
 	if ratingTable(&v) != nil {
 		t.Error("an old folder, whose load had no flushes, has a rating")
 	}

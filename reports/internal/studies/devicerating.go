@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"headroom/loadgen/devicefile"
 	"headroom/loadgen/result"
 	"headroom/planner/catalog"
 	"headroom/reports/internal/chart"
@@ -26,7 +27,7 @@ var actLimits = []string{"5%>1ms", "1%>8ms", "0.1%>64ms"}
 // ratingTable ranks the measured device among the published ACT ratings in the catalog, the highest first. It returns
 // nil unless the device passed ACT's standard test.
 func ratingTable(v *deviceResult) *page.Table {
-	if v.ACTMultiple == nil || v.Load.Pattern == "" || !v.Passed {
+	if v.ACTMultiple == nil || v.Load.Pattern == "" || v.Outcome != devicefile.Passed {
 		return nil
 	}
 

@@ -15,13 +15,6 @@ import (
 )
 
 func kneeDocument(dir string, k *result.Knee) *page.Document {
-	// Older files may record a rate as confirmed that passed only a short probe. Use the rate of the confirming probe
-	// instead.
-	if p := k.Confirmation(); p != nil && k.Confirmed {
-		k.KneeOpsPerSec, k.LowOpsPerSec = &p.RateOpsPerSec, &p.RateOpsPerSec
-		k.Response = p.Response
-	}
-
 	d := beginDocument("Maximum throughput", kneeTitle(k), kneeStatus(k), k.Study)
 	fillKneeDigest(d.Digest, k)
 	d.AddWithLayout(page.NoCard, "figures", "Key numbers", kneeValues(k).Measured())

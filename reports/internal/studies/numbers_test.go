@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"headroom/loadgen/devicefile"
 	"headroom/loadgen/result"
 	"headroom/reports/internal/chart"
 	"headroom/reports/internal/reporttest"
@@ -43,6 +44,7 @@ func search() *result.Knee {
 	last.Phase, last.Tests = result.PhaseConfirm, []result.LimitTest{{Samples: 800}}
 	last.Response.BootstrapCI95 = map[string][2]*float64{"p99": {new(190.0), new(220.0)}}
 	last.Response.CI99 = map[string][2]*float64{"p50": {new(200.0), new(202.0)}, "p99": {new(202.0), new(204.0)}}
+	k.Response = last.Response
 	return k
 }
 
@@ -121,7 +123,7 @@ const deviceJSON = `{"path": "dev", "class": "ssd", "size_bytes": 1073741824, "r
 
 func TestDeviceSlicesKeepReadsAndWritesApart(t *testing.T) {
 	var v deviceResult
-	if err := json.Unmarshal([]byte(deviceJSON), &v); err != nil {
+	if err := json.Unmarshal([]byte(deviceJSON), (*devicefile.Document)(&v)); err != nil {
 		t.Fatal(err)
 	}
 	reporttest.EqualLines(t, "table", reporttest.TableLines(sliceTable(&v)), "Slice | verdict | largest share over a limit | read p99 | write p99",
