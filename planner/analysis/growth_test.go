@@ -34,7 +34,7 @@ func TestEachQuarterOfGrowthMatchesASeparatePlan(t *testing.T) {
 		want := randomCase{text: growingRequirements, typeNames: machines, sets: []string{fmt.Sprintf("horizon-months=%g", q.Months)}}.plan(t).Best()
 		if q.Step != "" {
 			steps++
-			if q.Nodes != want.Nodes || q.Step != "add "+display.Plural(q.Nodes-had, "node") || q.PFeasibleBeforeStep >= 0.9 {
+			if q.Nodes != want.Nodes || q.Step != "add "+display.Plural(q.Nodes-had, "server") || q.PFeasibleBeforeStep >= 0.9 {
 				t.Errorf("%+v after %d nodes: a plan for it wants %d", q, had, want.Nodes)
 			}
 		} else if q.Nodes != had || want.Nodes > had || q.PFeasibleBeforeStep < 0.9 {

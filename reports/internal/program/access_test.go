@@ -136,7 +136,7 @@ func TestPlotsAndTablesComeByName(t *testing.T) {
 	}
 	f(2, "\noperations ", "show", dir, "-o", filepath.Join(root, "tables.csv"))
 	f(0, "get,114000,", "show", dir, "operations")
-	f(2, `unknown flag "--pairs"`, "html", dir, "--pairs")
+	f(2, `unknown flag "--pairs"`, "show", dir, "--pairs")
 	f(2, "even number", "compare", "--pairs", dir, dir, dir)
 	f(2, "want a share", "compare", dir, dir, "--threshold", "lots")
 	f(2, "not on loopback", "serve", root, "--listen", "0.0.0.0:1")
@@ -159,6 +159,6 @@ func TestPlotsAndTablesComeByName(t *testing.T) {
 	f(2, "available: shift, ", "compare", small, small, "--plot", "nope", "-o", filepath.Join(root, "x.svg"))
 	f(2, "ends in .png", "compare", small, small, "--plot", "shift")
 	f(2, "cannot be combined with", "compare", small, small, "--table", "shift", "--json")
-	f(2, `unknown flag "--plot"`, "html", dir, "--plot", "latency")
+	f(2, `unknown flag "--plot"`, "show", dir, "--plot", "latency")
 	f(3, "do not follow from the raw files", "verify", dir) // the sample's numbers are made up
 }
