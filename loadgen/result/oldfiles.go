@@ -3,6 +3,7 @@ package result
 import (
 	"math"
 	"slices"
+	"strings"
 )
 
 // This file gives the runs and studies of earlier releases the form of current ones, as they are read. It leaves current
@@ -11,9 +12,13 @@ import (
 // convertOld corrects the verdicts of releases up to 0.6.
 func (s *Summary) convertOld() {
 	// Those releases called an audit clean even if its records could not be read back.
-	if v := s.Audit.UnreadableVerdict(); s.Audit.ReadBackFailed > 0 && !slices.Contains(s.Verdicts, v) {
+	// A merged run reports such records for each shard, so the text may differ from that of UnreadableVerdict.
+	reportsUnreadable := func(v Verdict) bool {
+		return v.Level == Fail && strings.Contains(v.Text, "could not be read at the end")
+	}
+	if s.Audit.ReadBackFailed > 0 && !slices.ContainsFunc(s.Verdicts, reportsUnreadable) {
 		s.Verdicts = slices.DeleteFunc(s.Verdicts, func(x Verdict) bool { return x.Rule == RuleAudit && x.Level == Info })
-		s.Verdicts = append(s.Verdicts, v)
+		s.Verdicts = append(s.Verdicts, s.Audit.UnreadableVerdict())
 	}
 
 	// Their verdict on an undecided limit is a plain failure. It does not name its limit, so only the counts can show

@@ -127,6 +127,7 @@ func filledShards() []*shard {
 		s.Format, s.Loop, s.Workload = valid.Format, valid.Loop, valid.Workload
 		s.Shard, s.MeasuredFrom, s.Stages = valid.Shard, valid.MeasuredFrom.Add(7*ms), nil
 		s.Operations, s.MergedShards = map[string]result.Operation{"get": s.All}, nil
+		s.Verdicts = append(s.Verdicts, s.Audit.UnreadableVerdict()) // as in every run whose ReadBackFailed is set
 		s.Incomplete, s.seconds = false, []second{{op: "get"}}
 	}
 	return shards

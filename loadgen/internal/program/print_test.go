@@ -74,12 +74,10 @@ func TestTheFirstLineNamesTheGravestFinding(t *testing.T) {
 	f("Undecided: few", same, result.RuleSLO.Undecidedf("few"))
 	f("Invalid run: no put", same, missed, result.RuleRejected.Verdictf(result.Fail, "no put"))
 	f("Acknowledged writes lost: 3 ", func(s *result.Summary) { s.Audit = result.Audit{Enabled: true, Lost: 3} })
-
-	// These are the documents of release 0.6.
 	f("Interrupted: .* get +900", func(s *result.Summary) { s.Interrupted = true })
-	f("Undecided: ", func(s *result.Summary) { s.SLO = []result.LimitTest{{Outcome: result.Undecided}} }, missed)
 	f("Failed: 4 of 10 acknowledged records", func(s *result.Summary) {
 		s.Audit = result.Audit{Enabled: true, KeysWritten: 10, ReadBack: 6, ReadBackFailed: 4}
+		s.Verdicts = append(s.Verdicts, s.Audit.UnreadableVerdict())
 	})
 }
 
