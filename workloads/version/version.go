@@ -9,7 +9,7 @@ import (
 
 // Number is the number of this release. hack/packages/build.sh reads it from this line, and a test
 // compares it with the Helm chart.
-const Number = "0.10.0"
+const Number = "0.11.0"
 
 // archiveCommit is the commit of a source archive, which git archive writes here (see .gitattributes).
 var archiveCommit = "$Format:%H$"
@@ -34,7 +34,7 @@ func Commit() (hash string, modified bool) {
 }
 
 // String returns the number with the commit as semantic-version metadata, such as
-// "0.10.0+g1a2b3c4", or "0.10.0+g1a2b3c4.dirty" for a modified working tree.
+// "0.11.0+g1a2b3c4", or "0.11.0+g1a2b3c4.dirty" for a modified working tree.
 func String() string {
 	hash, modified := Commit()
 	switch {
