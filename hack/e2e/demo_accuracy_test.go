@@ -29,6 +29,8 @@ const (
 	minRepeats   = 3
 	// maxLowCPUFactor limits the range of costs that a run on a steady machine claims. A wider one would agree with any other run.
 	maxLowCPUFactor = 2
+	// steadyFactor is how far the speed of a steady machine may lie from its median, within a run and between runs.
+	steadyFactor = 1.05
 )
 
 // TestAccuracyOfTheDemo runs the demo five times, and once more while a busy loop takes one core. Each run must keep to
@@ -175,9 +177,42 @@ func checkUndisturbedRuns(t *testing.T, runs []*demoRun) {
 	checkRepeats(t, runs, flashRatio, repeatability{maxSpread: max(maxSpread, ofRates), maxOutliers: 1})
 	t.Run("the ratio is precise", func(t *testing.T) {
 		if spread := medianSpread(runs, flashRatio); spread > maxSpread {
-			t.Skipf("needs a steadier machine: the intervals have a factor of %.3g, want at most %g", spread, maxSpread)
+			failIfSteady(t, runs, "the intervals have a factor of %.3g, want at most %g", spread, maxSpread)
 		}
 	})
+}
+
+// failIfSteady reports an imprecise result. That is a failure if the machine was steady. Otherwise the test is skipped.
+func failIfSteady(t *testing.T, runs []*demoRun, format string, args ...any) {
+	t.Helper()
+	if why := describeUnsteadiness(runs); why != "" {
+		t.Skipf("needs a steadier machine, because %s: %s", why, fmt.Sprintf(format, args...))
+	}
+	t.Errorf("on a steady machine, "+format, args...)
+}
+
+// describeUnsteadiness returns evidence that the speed of the CPUs or the disk has varied, or "" if there is none. It
+// ignores the runs' intervals, so that one that is too wide cannot excuse itself.
+func describeUnsteadiness(runs []*demoRun) string {
+	for _, r := range runs {
+		if r.sizing.Disturbed {
+			return "run " + r.name + " was disturbed"
+		}
+		if s := r.sizing.Curves[0].Summary.MachineSpeed; s != nil && max(s.P90, 1/s.P10) > steadyFactor {
+			return fmt.Sprintf("the speed ranged from %.2f to %.2f in run %s", s.P10, s.P90, r.name)
+		}
+	}
+
+	for _, name := range []string{memoryRate, flashRate} {
+		var rates []float64
+		for _, r := range runs {
+			rates = append(rates, r.estimates()[name].Value)
+		}
+		if middle := numeric.Median(rates); max(slices.Max(rates)/middle, middle/slices.Min(rates)) > steadyFactor {
+			return fmt.Sprintf("%s was %.0f", name, rates)
+		}
+	}
+	return ""
 }
 
 // medianSpread returns the factor by which the median interval of a result extends.
@@ -279,14 +314,12 @@ func checkCostsRepeat(t *testing.T, runs []*demoRun) {
 		}
 	}
 
-	t.Run("every table is compared", func(t *testing.T) {
-		for _, r := range runs {
-			provider := r.plan.Best().Provider
-			if !slices.ContainsFunc(runs, func(other *demoRun) bool { return other != r && other.plan.Best().Provider == provider }) {
-				t.Skipf("needs a steadier machine: only run %s has the bills of %s", r.name, provider)
-			}
+	for _, r := range runs {
+		provider := r.plan.Best().Provider
+		if !slices.ContainsFunc(runs, func(other *demoRun) bool { return other != r && other.plan.Best().Provider == provider }) {
+			t.Run("run "+r.name+" agrees on another cloud", func(t *testing.T) { r.checkCostOnOtherCloud(t, runs) })
 		}
-	})
+	}
 
 	// The comparison proves little if most runs claim a range. Their recommendations may agree nevertheless.
 	t.Run("the recommended cost repeats", func(t *testing.T) {
@@ -295,9 +328,41 @@ func checkCostsRepeat(t *testing.T, runs []*demoRun) {
 			cents = append(cents, r.cost())
 		}
 		if n := len(costs["the recommendation"]); n < minRepeats && countOutliers(cents) > 0 {
-			t.Skipf("needs a steadier machine: the costs are %.0f cents, and only %d runs named no cheaper answer", cents, n)
+			failIfSteady(t, runs, "the costs are %.0f cents, and only %d runs named no cheaper answer", cents, n)
 		}
 	})
+}
+
+// checkCostOnOtherCloud plans again with the model of r, on the cloud of each comparable run, and compares the two costs.
+func (r *demoRun) checkCostOnOtherCloud(t *testing.T, runs []*demoRun) {
+	others := slices.DeleteFunc(slices.Clone(runs), func(other *demoRun) bool {
+		return other == r || other.recommended.Device != r.recommended.Device || other.saysItMayCostLess()
+	})
+	if len(others) == 0 || r.saysItMayCostLess() {
+		t.Skipf("needs a steadier machine: only run %s has the bills of %s, and no two runs claim one cost for its device type",
+			r.name, r.plan.Best().Provider)
+	}
+
+	for _, other := range others {
+		provider := other.plan.Best().Provider
+		if cents := []float64{r.costAt(t, provider), other.costAt(t, provider)}; countOutliers(cents) > 0 {
+			t.Errorf("at %s, runs %s and %s cost %.0f cents, want costs within a factor of %g", provider, r.name, other.name, cents, repeatFactor)
+		}
+	}
+}
+
+// costAt returns the ranked cost of the best cluster on one cloud, according to the model of r.
+func (r *demoRun) costAt(t *testing.T, provider string) float64 {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), planfile.PlanFile)
+	wantSuccessWith(t, "", program("planner"), "plan", "features", "--store", "headroom", "--provider", provider,
+		"--model", filepath.Join(r.root, "out", "demo", "model.json"), "-o", file)
+
+	options := readStoredPlan(t, file).Options
+	if len(options) == 0 {
+		t.Fatalf("the model of run %s gives no cluster at %s", r.name, provider)
+	}
+	return rankedCost(options[0].USDPerMonth, options[0].Servers)
 }
 
 // countOutliers returns the number of values that are not within repeatFactor of their median. An infinite value is one.

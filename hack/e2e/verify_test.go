@@ -143,8 +143,11 @@ func (r *verifyRig) skipIfBusy(dir string) {
 // checkPasses checks that verification does not refute a plan made from an accurate model.
 func (r *verifyRig) checkPasses(p *planfile.Plan, resource string, flags ...string) {
 	r.Helper()
-	if _, c := r.verify(p, resource, flags...); c.Verdict == planfile.Refuted {
+	switch _, c := r.verify(p, resource, flags...); {
+	case c.Verdict == planfile.Refuted:
 		r.Errorf("the true model was refuted: %s", c.Text)
+	case c.Verdict == planfile.NotChecked && busyMachine.MatchString(c.Text):
+		undecided(r.T, "the true model passes", "%s", c.Text)
 	}
 }
 
@@ -395,6 +398,8 @@ func checkSurvival(t *testing.T, card *planfile.Verification, dir string) *resul
 	excused := c.Verdict == planfile.NotChecked && busyMachine.MatchString(c.Text)
 	if served := ok > 0 && 1000*failed <= ok+failed; served && !held || !served && !excused { // verify requires 99.9 %
 		t.Errorf("%d operations succeeded and %d failed after the failover, but redundancy is %s: %s", ok, failed, c.Verdict, c.Text)
+	} else if !served {
+		undecided(t, "the survivors serve", "%s", c.Text)
 	}
 	return run
 }
