@@ -43,15 +43,16 @@ func TestEverythingReportsOneVersion(t *testing.T) {
 	}
 }
 
-func TestTheTableOfReleasesIsComplete(t *testing.T) {
-	text := readPage(t, "node/docs/compatibility.md")
-	rows := []string{"| " + version.Number[:strings.LastIndexByte(version.Number, '.')] + " | the current version |"}
-	for i, r := range release.All() {
-		rows = append(rows, fmt.Sprintf("| 0.%d | `%v` |", i+1, r))
+func TestTheVersionFollowsTheNewestRelease(t *testing.T) {
+	var major, minor int
+	if _, err := fmt.Sscanf(release.NewestNumber, "%d.%d", &major, &minor); err != nil {
+		t.Fatal(err)
 	}
-	for _, row := range rows {
-		if !strings.Contains(text, row) {
-			t.Errorf("the table of releases lacks %q", row)
-		}
+	next := fmt.Sprintf("%d.%d", major, minor+1)
+	if !strings.HasPrefix(version.Number, next+".") {
+		t.Errorf("the version is %s, but the newest release is %s", version.Number, release.NewestNumber)
+	}
+	if heading := "\n## " + next; !strings.Contains(readPage(t, "CHANGELOG.md"), heading) {
+		t.Errorf("CHANGELOG.md lacks the heading %q", heading)
 	}
 }

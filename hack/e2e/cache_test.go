@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/release"
 	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
 	"headroom/node/client"
@@ -136,12 +135,8 @@ func TestACacheOnFlashKeepsItsSizeAcrossACrash(t *testing.T) {
 
 func TestAFullCacheTakesWritesDuringAnUpgrade(t *testing.T) {
 	testmark.Exhaustive(t)
-	forEachRelease(t, rollingReleases(), upgradeFullCache)
-}
-
-func upgradeFullCache(t *testing.T, from release.Commit) {
 	u := &upgradeTest{link: filepath.Join(scratchDir(t), "headroom-node")}
-	u.install(t, releasedProgram(t, from, "node"))
+	u.install(t, previousProgram(t, "node"))
 	c := startCache(t, u.link, nil)
 	c.insert(4000)
 	u.install(t, program("node"))

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"headroom/hack/pages"
-	"headroom/hack/release"
 	"headroom/hack/testmark"
 )
 
@@ -84,22 +83,25 @@ func TestEveryCommandHasEveryReportFormat(t *testing.T) {
 
 func TestStoredStudiesGetTheirReports(t *testing.T) {
 	testmark.Slow(t)
-	forEachRelease(t, append([]release.Commit{release.Sixth}, releasesSince(release.Eighth)...), checkStoredStudies)
+	forEachArchive(t, "studies", writeStudies, checkStoredStudies)
 }
 
-func checkStoredStudies(t *testing.T, c release.Commit) {
-	dir := unpackArchive(t, archiveOf(c, "studies"), func(dir string) {
-		releasedProgram(t, c, "node")
-		runEveryCommand(t, dir, "whole=1; PATH="+quote(filepath.Dir(releasedProgram(t, c, "loadgen")))+":$PATH")
-		// The documents suffice, and the other files name paths of this machine.
-		if out, err := exec.Command("find", dir, "-type", "f", "!", "-regex", dir+`/[a-z]*/[a-z]*\.json`, "-delete").CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
-	})
+func checkStoredStudies(t *testing.T, dir string) {
 	for name, title := range reportTitles {
 		checkTextFormats(t, filepath.Join(dir, name), title)
 	}
 	wantTexts(t, markdownOf(t, filepath.Join(dir, "compare", "comparison.json")), "10.0.0.2:6379", "10.0.0.3:6379")
+}
+
+// writeStudies makes a release write an archive of kind "studies" to dir.
+func writeStudies(t *testing.T, dir string) {
+	previousProgram(t, "node") // the load generator starts the node that is in its own directory
+	runEveryCommand(t, dir, "whole=1; PATH="+quote(filepath.Dir(previousProgram(t, "loadgen")))+":$PATH")
+
+	// The documents suffice, and the other files name paths of this machine.
+	if out, err := exec.Command("find", dir, "-type", "f", "!", "-regex", dir+`/[a-z]*/[a-z]*\.json`, "-delete").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
 }
 
 // checkTextFormats checks that the formats of a result agree on its kind and verdict, and returns the terminal's text.

@@ -14,6 +14,7 @@ import (
 	"headroom/hack/isolate"
 	"headroom/hack/programs"
 	"headroom/hack/release"
+	"headroom/hack/testmark"
 )
 
 var (
@@ -41,10 +42,11 @@ var longestTests = []string{
 	"TestMachinesInNetworkNamespaces",
 	"TestVerifyKillsAWholeRack",
 	"TestNamespacesChangeByRollingRestart",
-	"TestARollingUpgradeOfTwoRegionsLosesNoWrite",
-	"TestARollingUpgradeInMemoryFailsNoOperation",
-	"TestARollingUpgradeOnDevicesFailsNoOperation",
-	"TestARollingUpgradeOfAStrongNamespaceIsLinearizable",
+	"TestARollingUpgradeAndRollbackOfTwoRegionsLoseNoWrite",
+	"TestARollingUpgradeAndRollbackInMemoryFailNoOperation",
+	"TestARollingUpgradeAndRollbackOnDevicesFailNoOperation",
+	"TestARollingUpgradeAndRollbackOfAStrongNamespaceAreLinearizable",
+	"TestARollingUpgradeAndRollbackOfAFullLRUCacheReturnNoOldValue",
 }
 
 func TestMain(m *testing.M) {
@@ -103,11 +105,12 @@ func runTests(m *testing.M) (int, error) {
 // downloadReleaseModules fetches the dependencies of the releases. The isolated tests that build a
 // release have no network.
 func downloadReleaseModules() error {
-	for _, r := range release.All() {
-		if !mayBuild(r, "node") {
-			continue
-		}
+	built := []release.Commit{release.Newest()}
+	if testmark.IsExhaustive {
+		built = append(built, rejectedRelease)
+	}
 
+	for _, r := range built {
 		source, err := r.SourceDir()
 		if errors.Is(err, release.ErrNoHistory) {
 			continue // its tests skip themselves
@@ -133,4 +136,22 @@ var dependOnSources = sync.OnceFunc(func() {
 func program(name string) string {
 	dependOnSources()
 	return filepath.Join(bin, "headroom-"+name)
+}
+
+// releasedProgram returns the path of a program of a release. It skips the test if the clone lacks the commit.
+func releasedProgram(t *testing.T, c release.Commit, name string) string {
+	t.Helper()
+	path, err := c.ProgramPath(name)
+	if errors.Is(err, release.ErrNoHistory) {
+		t.Skip(err)
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// previousProgram is like program, but for the newest release.
+func previousProgram(t *testing.T, name string) string {
+	t.Helper()
+	return releasedProgram(t, release.Newest(), name)
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/release"
 	"headroom/hack/rig"
 	"headroom/hack/testmark"
 	"headroom/node/status"
@@ -14,36 +13,34 @@ import (
 
 func TestARemovalOutlastsARollingUpgrade(t *testing.T) {
 	testmark.Slow(t)
-	forEachRelease(t, []release.Commit{release.Ninth}, func(t *testing.T, from release.Commit) {
-		u := startUpgradeTest(t, from, rig.Config{})
-		dir, addr := t.TempDir(), freeAddr(t)
-		start := func(program string) (kill func()) {
-			return startNodeIn(t, program, dir, "--node-id", "5", "--cluster-name", "local", "--listen", addr, "--http", "off",
-				"--seed", strings.Join(u.Cluster.Addrs(), ","), "--data-dir", "data", "--credentials", u.Cluster.CredentialsDir(),
-				"--replication-factor", "2", "--heartbeat-interval", slowHeartbeats)
-		}
-		change := func(program, command string) {
-			wantSuccessWith(t, "node5 is", program, command, "node5", "--addr", u.Cluster.Addrs()[0], "--credentials", u.Cluster.CredentialsDir())
-		}
+	u := startUpgradeTest(t, rig.Config{})
+	dir, addr := t.TempDir(), freeAddr(t)
+	start := func(program string) (kill func()) {
+		return startNodeIn(t, program, dir, "--node-id", "5", "--cluster-name", "local", "--listen", addr, "--http", "off",
+			"--seed", strings.Join(u.Cluster.Addrs(), ","), "--data-dir", "data", "--credentials", u.Cluster.CredentialsDir(),
+			"--replication-factor", "2", "--heartbeat-interval", slowHeartbeats)
+	}
+	change := func(program, command string) {
+		wantSuccessWith(t, "node5 is", program, command, "node5", "--addr", u.Cluster.Addrs()[0], "--credentials", u.Cluster.CredentialsDir())
+	}
 
-		kill := start(u.old)
-		u.awaitOneView(t, 5)
-		change(u.old, "remove")
-		u.replaceAll(t)
+	kill := start(u.old)
+	u.awaitOneView(t, 5)
+	change(u.old, "remove")
+	u.upgrade(t)
 
-		// The upgrade must not make the removed data directory look like a successor.
-		kill()
-		start(u.new)
-		awaitStatusWith(t, `"state": "removed"`, u.new, "--addr", addr, "--credentials", u.Cluster.CredentialsDir())
-		wait(t, 3*time.Second)
-		u.awaitOneView(t, 4)
+	// The upgrade must not make the removed data directory look like a successor.
+	kill()
+	start(u.new)
+	awaitStatusWith(t, `"state": "removed"`, u.new, "--addr", addr, "--credentials", u.Cluster.CredentialsDir())
+	wait(t, 3*time.Second)
+	u.awaitOneView(t, 4)
 
-		change(u.new, "add")
-		u.awaitOneView(t, 5)
-		change(u.new, "remove")
-		u.awaitOneView(t, 4)
-		u.checkNothingFailed(t)
-	})
+	change(u.new, "add")
+	u.awaitOneView(t, 5)
+	change(u.new, "remove")
+	u.awaitOneView(t, 4)
+	u.checkNothingFailed(t)
 }
 
 func TestServersThatAreGoneAreRemovedByForceAndReplaced(t *testing.T) {

@@ -9,9 +9,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"headroom/hack/release"
-	"headroom/hack/testmark"
 )
 
 // TestInitDeploysWhatThePlannerWrites passes the plan of each example to init, and its output to the programs that read it.
@@ -21,24 +18,6 @@ func TestInitDeploysWhatThePlannerWrites(t *testing.T) {
 			// --json prints the same document as -o, without the slow scenarios.
 			line := "plan --json --store headroom --set draws=100 --set catalog.types=i4i.* " + args
 			plan, err := exec.Command(program("planner"), strings.Fields(line)...).Output()
-			if err != nil {
-				t.Fatal(err)
-			}
-			checkDeployment(t, plan)
-		})
-	}
-}
-
-func TestInitDeploysThePlansOfReleases(t *testing.T) {
-	testmark.Slow(t)
-	for _, c := range release.All() {
-		t.Run(c.Number(), func(t *testing.T) {
-			example := filepath.Join(t.TempDir(), "needs.yaml")
-			const needs = "version: 1\nnamespaces: [{name: orders, storage: flash, records: 100M, value-size: 1KiB, reads: 1k/s, writes: 1k/s}]\n"
-			if err := os.WriteFile(example, []byte(needs), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			plan, err := exec.Command(releasedProgram(t, c, "planner"), "plan", example, "--json", "--set", "draws=100").Output()
 			if err != nil {
 				t.Fatal(err)
 			}

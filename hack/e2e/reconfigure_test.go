@@ -13,7 +13,6 @@ import (
 
 	as "github.com/aerospike/aerospike-client-go/v8"
 
-	"headroom/hack/release"
 	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
@@ -44,15 +43,11 @@ const (
 )
 
 // TestNamespacesChangeByRollingRestart adds two namespaces and removes one, under load, in two
-// clusters with XDR in both directions. Clients of the current version, of a release and of
-// Aerospike stay connected.
+// clusters with XDR in both directions. Clients of the current version, of the previous release
+// and of Aerospike stay connected.
 func TestNamespacesChangeByRollingRestart(t *testing.T) {
 	testmark.Exhaustive(t)
-	forEachRelease(t, releasesSince(release.Second), changeNamespaces)
-}
-
-func changeNamespaces(t *testing.T, clients release.Commit) {
-	old, current := releasedProgram(t, clients, "node"), program("node")
+	old, current := previousProgram(t, "node"), program("node")
 	regions := newRegions(t, current, scratchDir(t), [2]int{3, 2})
 	a, b := regions[0], regions[1]
 	var gateway string

@@ -16,8 +16,7 @@ import (
 )
 
 // region is one of two clusters on loopback that replicate the namespace "orders" to each
-// other (XDR). Each node can run a different program. The configuration uses only keys that
-// the second release knows.
+// other (XDR). Each node can run a different program.
 type region struct {
 	dir    string
 	number int // cluster-number: 1 or 2
@@ -64,6 +63,38 @@ func newRegions(t *testing.T, tool, dir string, nodes [2]int) (regions [2]*regio
 		}
 	}
 	return regions
+}
+
+// newPlainRegion is like newRegions, but configures one cluster of three nodes without XDR, at a loopback address. In the
+// namespaces, # is replaced by the node number.
+func newPlainRegion(t *testing.T, tool, dir, host string, namespaces ...string) *region {
+	r := &region{dir: filepath.Join(dir, "region1"), number: 1, procs: make([]*exec.Cmd, 3)}
+	if err := os.MkdirAll(r.dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for range r.procs {
+		r.addrs = append(r.addrs, strings.Replace(freeAddr(t), "127.0.0.1", host, 1))
+	}
+	t.Cleanup(r.kill)
+	r.runCerts(t, tool, "init")
+	r.runCerts(t, tool, "client", "--name", "e2e", "--out", "client")
+
+	for n, addr := range r.addrs {
+		r.runCerts(t, tool, "node", "--node-id", fmt.Sprint(n+1), "--out", fmt.Sprint("certs", n+1))
+		text := fmt.Sprintf(`listen: %s
+http: "off"
+seeds: ["%s"]
+credentials: certs#
+data-dir: data#
+heartbeat-interval: %s
+namespaces: [%s]
+`, addr, strings.Join(r.addrs, `", "`), slowHeartbeats, strings.Join(namespaces, ", "))
+		text = strings.ReplaceAll(text, "#", fmt.Sprint(n+1))
+		if err := os.WriteFile(filepath.Join(r.dir, fmt.Sprintf("node%d.yaml", n+1)), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return r
 }
 
 func (r *region) runCerts(t *testing.T, tool string, args ...string) {
@@ -115,6 +146,15 @@ func (r *region) start(t *testing.T, n int, path string) {
 	r.procs[n] = cmd
 }
 
+// startAll runs a program as every node, and waits until the cluster has settled.
+func (r *region) startAll(t *testing.T, path string) {
+	t.Helper()
+	for n := range r.addrs {
+		r.start(t, n, path)
+	}
+	r.awaitSettled(t)
+}
+
 // stop shuts node n down gracefully.
 func (r *region) stop(t *testing.T, n int) {
 	t.Helper()
@@ -130,10 +170,15 @@ func (r *region) stop(t *testing.T, n int) {
 	}
 }
 
+// kill kills all nodes together.
 func (r *region) kill() {
-	for n, cmd := range r.procs {
+	for _, cmd := range r.procs {
 		if cmd != nil {
 			cmd.Process.Kill()
+		}
+	}
+	for n, cmd := range r.procs {
+		if cmd != nil {
 			cmd.Wait()
 			r.procs[n] = nil
 		}

@@ -8,17 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/release"
 	"headroom/hack/testmark"
 )
 
 func TestRevocationsCrossAnUpgrade(t *testing.T) {
 	testmark.Exhaustive(t)
-	forEachRelease(t, rollingReleases(), revokeAcrossUpgrade)
-}
-
-func revokeAcrossUpgrade(t *testing.T, from release.Commit) {
-	old, current := releasedProgram(t, from, "node"), program("node")
+	old, current := previousProgram(t, "node"), program("node")
 	t.Chdir(scratchDir(t))
 	run := func(name string, args ...string) {
 		t.Helper()

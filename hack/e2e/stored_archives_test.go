@@ -14,30 +14,42 @@ import (
 	"headroom/hack/stored"
 )
 
-// remake makes the selected TestStored tests write their archives before they read them. See
-// hack/docs/releasing.md.
-var remake = flag.Bool("remake", false, "write the archives of the selected tests with the programs of their releases")
-
-// archivedReleases returns the releases that have an archive of one kind: the given ones, and all
-// from 0.4 on.
-func archivedReleases(earlier ...release.Commit) []release.Commit {
-	return slices.Concat(earlier, releasesSince(release.Fourth))
-}
+// See hack/docs/releasing.md.
+var remake = flag.Bool("remake", false, "write the newest release's archives of the selected TestStored tests, with its programs")
 
 // archiveOf returns the path of a release's archive of one kind.
-func archiveOf(c release.Commit, kind string) string {
-	return filepath.Join(sourceRoot, "hack", "e2e", "testdata", c.Number()+"-"+kind+".tar.zst")
+func archiveOf(number, kind string) string {
+	return filepath.Join(sourceRoot, "hack", "e2e", "testdata", number+"-"+kind+".tar.zst")
 }
 
-// unpackArchive returns a new directory with the files of an archive. With -remake, it first replaces
-// the archive by the files that write leaves in an empty directory.
-func unpackArchive(t *testing.T, archive string, write func(dir string)) (dir string) {
-	t.Helper()
+// forEachArchive unpacks each archive of one kind, and calls check in a subtest that is named after the release. The
+// newest release must have an archive. With -remake, it is first replaced by the files that write leaves in an empty
+// directory.
+func forEachArchive(t *testing.T, kind string, write, check func(t *testing.T, dir string)) {
 	if *remake {
-		from := scratchDir(t)
-		write(from)
-		pack(t, archive, from)
+		t.Run(release.NewestNumber+" is written", func(t *testing.T) {
+			dir := scratchDir(t)
+			write(t, dir)
+			pack(t, archiveOf(release.NewestNumber, kind), dir)
+		})
 	}
+	if _, err := os.Stat(archiveOf(release.NewestNumber, kind)); err != nil {
+		t.Errorf("%v; see hack/docs/releasing.md", err)
+	}
+
+	archives, err := filepath.Glob(archiveOf("*", kind))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, archive := range archives {
+		number, _, _ := strings.Cut(filepath.Base(archive), "-")
+		t.Run(number, func(t *testing.T) { check(t, unpackArchive(t, archive)) })
+	}
+}
+
+// unpackArchive returns a new directory with the files of an archive.
+func unpackArchive(t *testing.T, archive string) (dir string) {
+	t.Helper()
 	dir = scratchDir(t)
 	if err := stored.Unpack(archive, dir); err != nil {
 		t.Fatal(err)

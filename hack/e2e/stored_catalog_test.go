@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"headroom/hack/release"
 	"headroom/hack/testmark"
 )
 
@@ -24,8 +23,7 @@ var azurePrices = fmt.Sprintf(`{"Items": [
 // catalog import for azurePrices.
 func TestStoredCatalogsPriceAPlan(t *testing.T) {
 	testmark.Slow(t)
-	forEachRelease(t, archivedReleases(), func(t *testing.T, c release.Commit) {
-		dir := unpackArchive(t, archiveOf(c, "catalog"), func(dir string) { writeCatalog(t, releasedProgram(t, c, "planner"), dir) })
+	forEachArchive(t, "catalog", writeCatalog, func(t *testing.T, dir string) {
 		for price, usdPerHour := range map[string]float64{"on-demand": 0.3, "spot": 0.05, "reserved-1y": 0.2, "reserved-3y": 0.1} {
 			path := filepath.Join(dir, price+".json")
 			wantSuccessWith(t, "", program("planner"), "plan", "local", "--catalog", filepath.Join(dir, "brazil.csv"), "--provider", "azure",
@@ -43,10 +41,10 @@ func TestStoredCatalogsPriceAPlan(t *testing.T) {
 }
 
 // writeCatalog makes a released planner write an archive of kind "catalog" to dir.
-func writeCatalog(t *testing.T, planner, dir string) {
+func writeCatalog(t *testing.T, dir string) {
 	prices := filepath.Join(t.TempDir(), "azure.json")
 	if err := os.WriteFile(prices, []byte(azurePrices), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	wantSuccessWith(t, " in brazilsouth", planner, "catalog", "import", prices, "-o", filepath.Join(dir, "brazil.csv"))
+	wantSuccessWith(t, " in brazilsouth", previousProgram(t, "planner"), "catalog", "import", prices, "-o", filepath.Join(dir, "brazil.csv"))
 }

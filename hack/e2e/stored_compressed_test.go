@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/release"
 	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
@@ -46,6 +45,32 @@ func (n *singleNode) compression(t *testing.T, tool string) compressionStatus {
 	return s.Namespaces[0]
 }
 
+func orderRecord(i int) (client.Key, record.Value) {
+	text := fmt.Sprintf(`{"customer_number":%d,"payment_status":"authorized","shipping_method":"standard ground"}`, i)
+	return client.Key{Set: "orders", Value: record.Int(int64(i))}, record.String(text)
+}
+
+// putOrders writes storedOrders orders.
+func (n *singleNode) putOrders(t *testing.T) {
+	for i := range storedOrders {
+		key, v := orderRecord(i)
+		if err := n.Put(t.Context(), key, []record.Bin{{Name: "v", Value: v}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func (n *singleNode) checkOrders(t *testing.T) {
+	t.Helper()
+	for i := range storedOrders {
+		key, want := orderRecord(i)
+		r, err := n.Get(t.Context(), key)
+		if got, _ := r.Get("v"); err != nil || got != want {
+			t.Fatalf("order %d = %v, %v", i, got, err)
+		}
+	}
+}
+
 func visitRecord(i int) storedRecord {
 	text := fmt.Sprintf("GET /catalog/item/%d HTTP/1.1|Mozilla/5.0 (X11; Linux x86_64)|Accept-Language: en-GB|Cache-Control: no-cache", i)
 	return storedRecord{key: client.Key{Set: "visits", Value: record.Int(int64(i))}, writes: 1,
@@ -54,8 +79,7 @@ func visitRecord(i int) storedRecord {
 
 func TestStoredCompressedRecordsOpen(t *testing.T) {
 	testmark.Slow(t)
-	forEachRelease(t, releasesSince(release.Fifth), func(t *testing.T, c release.Commit) {
-		dir := unpackArchive(t, archiveOf(c, "compressed"), func(dir string) { writeCompressed(t, releasedProgram(t, c, "node"), dir) })
+	forEachArchive(t, "compressed", writeCompressed, func(t *testing.T, dir string) {
 		var want compressionStatus
 		if err := json.Unmarshal(readFile(t, filepath.Join(dir, compressionFile)), &want); err != nil {
 			t.Fatal(err)
@@ -78,7 +102,7 @@ func checkStoredCompressed(t *testing.T, dir string, want compressionStatus) {
 	// Compression is off, so the node trains no dictionary. The second start opens what the first has written.
 	for range 2 {
 		n := startSingleNode(t, program("node"), dir)
-		n.checkOrders(t, storedOrders)
+		n.checkOrders(t)
 		list := storedRecords()
 		for i := range storedVisits {
 			list = append(list, visitRecord(i))
@@ -117,7 +141,8 @@ func checkStoredUptime(t *testing.T, from string) {
 }
 
 // writeCompressed makes a released node write an archive of kind "compressed" to dir.
-func writeCompressed(t *testing.T, old, dir string) {
+func writeCompressed(t *testing.T, dir string) {
+	old := previousProgram(t, "node")
 	killed, ended := filepath.Join(dir, "killed"), filepath.Join(dir, "ended")
 	if err := os.Mkdir(killed, 0o700); err != nil {
 		t.Fatal(err)
@@ -136,7 +161,7 @@ func writeCompressed(t *testing.T, old, dir string) {
 			return nil
 		})
 	}
-	n.putOrders(t, 0, storedOrders)
+	n.putOrders(t)
 	awaitDictionaries(1)
 	for i := range storedVisits {
 		write(visitRecord(i))
@@ -153,6 +178,6 @@ func writeCompressed(t *testing.T, old, dir string) {
 		t.Fatal(err)
 	}
 	n = startSingleNode(t, old, ended)
-	n.checkOrders(t, storedOrders)
+	n.checkOrders(t)
 	n.stop(syscall.SIGTERM)
 }

@@ -19,7 +19,6 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"headroom/hack/release"
 	"headroom/hack/testmark"
 )
 
@@ -39,12 +38,10 @@ const (
 
 func TestStoredDeploymentsKeepTheirIdentitiesAndGrow(t *testing.T) {
 	testmark.Slow(t)
-	forEachRelease(t, releasesSince(release.Eighth), checkStoredDeployment)
+	forEachArchive(t, "deployment", writeDeployment, checkStoredDeployment)
 }
 
-func checkStoredDeployment(t *testing.T, c release.Commit) {
-	dir := unpackArchive(t, archiveOf(c, "deployment"), func(dir string) { writeDeployment(t, c, dir) })
-
+func checkStoredDeployment(t *testing.T, dir string) {
 	// The directory's name is the default name of a cluster, and must not replace the stored one.
 	out := filepath.Join(dir, "moved")
 	if err := os.Rename(filepath.Join(dir, "shop"), out); err != nil {
@@ -157,9 +154,9 @@ func redateCertificates(t *testing.T, dir string) {
 }
 
 // writeDeployment makes a release write an archive of kind "deployment" to dir.
-func writeDeployment(t *testing.T, c release.Commit, dir string) {
+func writeDeployment(t *testing.T, dir string) {
 	const needs = "version: 1\nnamespaces: [{name: orders, storage: dram, records: 100k, value-size: 100B, reads: 100/s, writes: 100/s}]\n"
-	planner := exec.Command(releasedProgram(t, c, "planner"), "plan", "needs.yaml", "--store", "headroom",
+	planner := exec.Command(previousProgram(t, "planner"), "plan", "needs.yaml", "--store", "headroom",
 		"--set", "draws=100", "--set", "catalog.types=m6g.large", "-o", "plan.json")
 	planner.Dir = dir
 	if err := os.WriteFile(filepath.Join(dir, "needs.yaml"), []byte(needs), 0o600); err != nil {
@@ -170,6 +167,6 @@ func writeDeployment(t *testing.T, c release.Commit, dir string) {
 	}
 
 	for _, nodes := range []string{firstHosts, remainingHosts} {
-		runInit(t, releasedProgram(t, c, "node"), filepath.Join(dir, "shop"), nodes)
+		runInit(t, previousProgram(t, "node"), filepath.Join(dir, "shop"), nodes)
 	}
 }

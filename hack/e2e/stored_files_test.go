@@ -16,28 +16,32 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/release"
 	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
 )
 
+// anyLatency keeps a plan feasible although its model was measured on a busy machine.
+const anyLatency = "targets.read-p99=1s"
+
 // TestStoredRunsModelsAndPlansAreRead reads the archives of kind "files". They hold the folders of
 // a run and of a device qualification, a device profile, a model, a plan and a node's metrics.
 func TestStoredRunsModelsAndPlansAreRead(t *testing.T) {
 	testmark.Slow(t)
-	forEachRelease(t, archivedReleases(release.First), checkStoredFiles)
+	forEachArchive(t, "files", writeFiles, checkStoredFiles)
 }
 
-func checkStoredFiles(t *testing.T, c release.Commit) {
-	dir := unpackArchive(t, archiveOf(c, "files"), func(dir string) { writeFiles(t, c, dir) })
+func checkStoredFiles(t *testing.T, dir string) {
 	file := func(name string) string { return filepath.Join(dir, name) }
 	run, err := result.Open(file("run"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	checkKeepsFields(t, file("run/run.json"), run.Summary)
+	if _, err := os.Stat(file("run/witnesses.json")); err == nil {
+		checkKeepsFields(t, file("run/witnesses.json"), run.Summary.Audit.Witnesses)
+	}
 	checkAuditClean(t, run.Summary.Audit)
 	if len(run.Summary.Faults) != 2 || run.Summary.Operations["get"].Count == 0 {
 		t.Errorf("the run has %d faults and operations %v", len(run.Summary.Faults), run.Summary.Operations)
@@ -49,11 +53,12 @@ func checkStoredFiles(t *testing.T, c release.Commit) {
 		checkSelfContained(t, file(folder+".html"))
 	}
 	wantSuccessWith(t, "", program("planner"), "fit", file("run"), "--device", file("profile.yaml"), "-o", file("new-model.json"))
-	wantSuccessWith(t, "", program("planner"), "plan", "profiles", "--model", file("model.json"), "--set", "catalog.types=i4i.32xlarge", "--set", "draws=200", "-o", file("new-plan.json"))
-	wantSuccessWith(t, "", program("planner"), "whatif", "profiles", "--model", file("model.json"), "--provider", "aws", "--set", "draws=200", "--set", "redundancy.fail-nodes=2")
+	wantSuccessWith(t, "", program("planner"), "plan", "profiles", "--model", file("model.json"), "--set", "catalog.types=i4i.32xlarge", "--set", "draws=200", "--set", anyLatency, "-o", file("new-plan.json"))
+	wantSuccessWith(t, "", program("planner"), "whatif", "profiles", "--model", file("model.json"), "--provider", "aws", "--set", "draws=200", "--set", anyLatency, "--set", "redundancy.fail-nodes=2")
 	wantSuccessWith(t, "", program("planner"), "diff", file("plan.json"), file("new-plan.json"))
 	wantSuccessWith(t, "", program("reports"), "show", file("plan.json"), "-o", file("plan.html"))
 	checkModelAndPlan(t, dir, run.Summary.ID)
+	checkDeployment(t, readFile(t, file("plan.json")))
 	wantSuccessWith(t, "Class: ", program("loadgen"), "device", "emulated:"+file("profile.yaml")+"@1:memory:64MiB", "--rate", "100/s", "--duration", "1s", "--slice", "1s", "--warmup", "0s",
 		"--limit", "99%>30s", "--fit=false", "--out", file("again"))
 
@@ -66,17 +71,15 @@ func checkStoredFiles(t *testing.T, c release.Commit) {
 	checkDriftReads(t, proxy.URL+"/metrics", file("plan.json"), "profiles")
 }
 
-// TestDriftReadsTheNodesOfReleases checks that one planner can watch clusters that have not been upgraded.
-func TestDriftReadsTheNodesOfReleases(t *testing.T) {
+// TestDriftReadsANodeOfThePreviousRelease checks that one planner can watch clusters that have not been upgraded.
+func TestDriftReadsANodeOfThePreviousRelease(t *testing.T) {
 	testmark.Slow(t)
 	plan := filepath.Join(t.TempDir(), "plan.json")
 	wantSuccessWith(t, "", program("planner"), "plan", "local", "--set", "draws=100", "--set", "catalog.types=i4i.xlarge", "-o", plan)
-	forEachRelease(t, release.All(), func(t *testing.T, c release.Commit) {
-		out := checkDriftReads(t, startIdleNode(t, releasedProgram(t, c, "node")), plan, "1 in the cluster")
-		if strings.Contains(out, "not checked") {
-			t.Errorf("drift has not read the status:\n%s", out)
-		}
-	})
+	out := checkDriftReads(t, startIdleNode(t, previousProgram(t, "node")), plan, "1 in the cluster")
+	if strings.Contains(out, "not checked") {
+		t.Errorf("drift has not read the status:\n%s", out)
+	}
 }
 
 // checkDriftReads checks that drift compares a node with a plan and prints want. It returns the output.
@@ -163,13 +166,13 @@ func lostValues(path string, got, want any) (lost []string) {
 }
 
 // writeFiles makes a release write an archive of kind "files" to out.
-func writeFiles(t *testing.T, c release.Commit, out string) {
+func writeFiles(t *testing.T, out string) {
 	t.Helper()
-	releasedProgram(t, c, "node") // the load generator starts the node that is in its own directory
+	previousProgram(t, "node") // the load generator starts the node that is in its own directory
 	earlier := func(line string, more ...string) {
 		t.Helper()
 		args := append(strings.Fields(line), more...)
-		cmd := exec.Command(releasedProgram(t, c, args[0]))
+		cmd := exec.Command(previousProgram(t, args[0]))
 		cmd.Args, cmd.Dir = append([]string{"headroom-" + args[0]}, args[1:]...), out // the files contain no local path
 		if text, err := cmd.CombinedOutput(); err != nil && cmd.ProcessState.ExitCode() != 3 {
 			t.Fatalf("%s: %v\n%s", line, err, text)
@@ -180,9 +183,9 @@ func writeFiles(t *testing.T, c release.Commit, out string) {
 	earlier("loadgen device test.dev --size 64MiB --rate 300/s --duration 3s --slice 1s --warmup 1s --profile profile.yaml --out device",
 		"--limit", "99%>30s")
 	earlier("planner fit run --device profile.yaml -o model.json")
-	earlier("planner plan profiles --model model.json --set catalog.types=i4i.32xlarge --set draws=200 -o plan.json")
+	earlier("planner plan profiles --model model.json --set catalog.types=i4i.32xlarge --set draws=200 -o plan.json", "--set", anyLatency)
 
-	metrics, err := get(t.Context(), startIdleNode(t, releasedProgram(t, c, "node")))
+	metrics, err := get(t.Context(), startIdleNode(t, previousProgram(t, "node")))
 	if err != nil {
 		t.Fatal(err)
 	}

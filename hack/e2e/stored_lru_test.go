@@ -13,7 +13,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"headroom/hack/release"
 	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/hlc"
@@ -48,9 +47,7 @@ func lruRecord(i int64) storedRecord {
 
 func TestStoredLRUCachesKeepTheirRenewalsAndEvictions(t *testing.T) {
 	testmark.Slow(t)
-	forEachRelease(t, releasesSince(release.Eighth), func(t *testing.T, c release.Commit) {
-		dir := unpackArchive(t, archiveOf(c, "lru"), func(dir string) { writeLRU(t, releasedProgram(t, c, "node"), dir) })
-
+	forEachArchive(t, "lru", writeLRU, func(t *testing.T, dir string) {
 		var want map[int64]lruVersion
 		if err := json.Unmarshal(readFile(t, filepath.Join(dir, lruVersionsFile)), &want); err != nil {
 			t.Fatal(err)
@@ -116,7 +113,8 @@ func (n *singleNode) lruVersions(t *testing.T) map[int64]lruVersion {
 }
 
 // writeLRU makes a released node write an archive of kind "lru" to dir.
-func writeLRU(t *testing.T, old, dir string) {
+func writeLRU(t *testing.T, dir string) {
+	old := previousProgram(t, "node")
 	killed, ended := filepath.Join(dir, "killed"), filepath.Join(dir, "ended")
 	if err := os.Mkdir(killed, 0o700); err != nil {
 		t.Fatal(err)

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/release"
 	"headroom/hack/testmark"
 	"headroom/node/status"
 )
@@ -18,9 +17,7 @@ import (
 // removed, and then node2 crashed. The last view has only node1, so only node.members tells the other two apart.
 func TestStoredMemberRecordsKeepRemovalsAndAbsences(t *testing.T) {
 	testmark.Slow(t)
-	forEachRelease(t, releasesSince(release.Ninth), func(t *testing.T, c release.Commit) {
-		dir := unpackArchive(t, archiveOf(c, "members"), func(dir string) { writeMembers(t, releasedProgram(t, c, "node"), dir) })
-
+	forEachArchive(t, "members", writeMembers, func(t *testing.T, dir string) {
 		// Each node runs alone, so it can learn nothing from the other.
 		for id, want := range map[string]map[string]string{
 			"1": {"node1": status.MemberPresent, "node2": status.MemberAbsent, "node3": status.MemberRemoved},
@@ -54,7 +51,9 @@ func awaitMemberStates(t *testing.T, program, addr string, want map[string]strin
 }
 
 // writeMembers makes a released node write an archive of kind "members" to dir.
-func writeMembers(t *testing.T, old, dir string) {
+func writeMembers(t *testing.T, dir string) { writeMembersWith(t, previousProgram(t, "node"), dir) }
+
+func writeMembersWith(t *testing.T, node, dir string) {
 	var addrs []string
 	for _, host := range []string{"127.0.0.2", "127.0.0.3", "127.0.0.4"} { // no later run gives a node one of these addresses
 		addrs = append(addrs, strings.Replace(freeAddr(t), "127.0.0.1", host, 1))
@@ -64,16 +63,16 @@ func writeMembers(t *testing.T, old, dir string) {
 		if err := os.MkdirAll(home, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		kills = append(kills, startMemoryNode(t, old, home, "--node-id", fmt.Sprint(i+1), "--listen", addrs[i],
+		kills = append(kills, startMemoryNode(t, node, home, "--node-id", fmt.Sprint(i+1), "--listen", addrs[i],
 			"--seed", strings.Join(addrs, ","), "--heartbeat-interval", slowHeartbeats))
 	}
-	awaitMemberStates(t, old, addrs[0], map[string]string{"node2": status.MemberPresent, "node3": status.MemberPresent})
-	awaitStatusWith(t, `"redundant": true`, old, "--insecure", "--addr", addrs[0])
+	awaitMemberStates(t, node, addrs[0], map[string]string{"node2": status.MemberPresent, "node3": status.MemberPresent})
+	awaitStatusWith(t, `"redundant": true`, node, "--insecure", "--addr", addrs[0])
 
-	wantSuccessWith(t, "", old, "remove", "node3", "--insecure", "--addr", addrs[0])
-	awaitMemberStates(t, old, addrs[2], map[string]string{"node3": status.MemberRemoved})
+	wantSuccessWith(t, "", node, "remove", "node3", "--insecure", "--addr", addrs[0])
+	awaitMemberStates(t, node, addrs[2], map[string]string{"node3": status.MemberRemoved})
 	kills[2]()
 	kills[1]()
-	awaitMemberStates(t, old, addrs[0], map[string]string{"node2": status.MemberAbsent, "node3": status.MemberRemoved})
+	awaitMemberStates(t, node, addrs[0], map[string]string{"node2": status.MemberAbsent, "node3": status.MemberRemoved})
 	kills[0]()
 }

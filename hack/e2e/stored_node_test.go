@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/release"
 	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/node/client"
@@ -112,11 +111,10 @@ func wantSuccessWith(t *testing.T, says, path string, args ...string) {
 // node was killed right after a truncate.
 func TestStoredTruncationsAndDataSetsOpen(t *testing.T) {
 	testmark.Slow(t)
-	forEachRelease(t, archivedReleases(release.Third), checkStoredNode)
+	forEachArchive(t, "node", writeNode, checkStoredNode)
 }
 
-func checkStoredNode(t *testing.T, c release.Commit) {
-	dir := unpackArchive(t, archiveOf(c, "node"), func(dir string) { writeNode(t, c, dir) })
+func checkStoredNode(t *testing.T, dir string) {
 	// Later starts open what the current version wrote.
 	for _, end := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM, syscall.SIGKILL} {
 		n := startSingleNode(t, program("node"), dir)
@@ -134,31 +132,27 @@ func checkStoredNode(t *testing.T, c release.Commit) {
 }
 
 // writeNode makes a release write an archive of kind "node" to dir.
-func writeNode(t *testing.T, c release.Commit, dir string) {
-	n := startSingleNode(t, releasedProgram(t, c, "node"), dir)
+func writeNode(t *testing.T, dir string) {
+	n := startSingleNode(t, previousProgram(t, "node"), dir)
 	for i, r := range storedRecords() {
 		counter := client.Key{Set: "counters", Value: record.Int(int64(i))}
 		if err := errors.Join(r.write(t.Context(), n.Client), n.Put(t.Context(), counter, r.bins[:1])); err != nil {
 			t.Fatal(err)
 		}
 	}
-	wantSuccessWith(t, "100 were written", releasedProgram(t, c, "loadgen"), n.dataSet("load")...)
+	wantSuccessWith(t, "100 were written", previousProgram(t, "loadgen"), n.dataSet("load")...)
 	truncateCounters(t, n.gateway)
 	n.stop(syscall.SIGKILL)
 }
 
 // TestStoredCapturesAndSizingFoldersAreRead reads the archives of kind "sizing", which hold a
-// capture and a sizing folder. Each takes nearly a megabyte, so only a release that changes their
-// formats adds another.
+// capture and a sizing folder.
 func TestStoredCapturesAndSizingFoldersAreRead(t *testing.T) {
 	testmark.Slow(t)
-	forEachRelease(t, []release.Commit{release.Third, release.Fifth}, checkStoredSizing)
+	forEachArchive(t, "sizing", writeSizing, checkStoredSizing)
 }
 
-func checkStoredSizing(t *testing.T, c release.Commit) {
-	dir := unpackArchive(t, archiveOf(c, "sizing"), func(dir string) {
-		t.Run("remake", func(t *testing.T) { writeSizing(t, c, dir) }) // a subtest, to restore the PATH afterwards
-	})
+func checkStoredSizing(t *testing.T, dir string) {
 	file := func(name string) string { return filepath.Join(dir, name) }
 	wantSuccessWith(t, fmt.Sprint(capturedRequests, " requests"), program("loadgen"), "convert", file("capture.csv"), "-o", file("workload.yaml"))
 	wantSuccessWith(t, "", program("reports"), "show", file("sizing/plan.json"), "-o", file("report.html"))
@@ -180,15 +174,15 @@ func checkStoredSizing(t *testing.T, c release.Commit) {
 }
 
 // writeSizing makes a release write an archive of kind "sizing" to dir.
-func writeSizing(t *testing.T, c release.Commit, dir string) {
+func writeSizing(t *testing.T, dir string) {
 	bin := t.TempDir()
 	for _, name := range []string{"node", "loadgen", "planner"} {
-		if err := os.Symlink(releasedProgram(t, c, name), filepath.Join(bin, "headroom-"+name)); err != nil {
+		if err := os.Symlink(previousProgram(t, name), filepath.Join(bin, "headroom-"+name)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	redis := startRedisConsole(t)
-	t.Setenv("PATH", bin)
+	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
 	t.Chdir(dir) // so that the files name no directory of this machine
 	capture := exec.Command("headroom-loadgen", "capture", "redis://"+redis.Addr, "--duration", "5s", "-o", "capture.csv")
 	messages, err := capture.StderrPipe()
@@ -198,7 +192,7 @@ func writeSizing(t *testing.T, c release.Commit, dir string) {
 	for lines := bufio.NewScanner(messages); lines.Scan() && !strings.HasPrefix(lines.Text(), "recording"); {
 	}
 	collections := 0
-	for ; c != release.Third && collections < 20; collections += 2 { // 0.3 captures only strings
+	for ; collections < 20; collections += 2 {
 		redis.do("ZADD", "private:board", "1", fmt.Sprint("private", collections))
 		redis.do("HSET", "private:cart", fmt.Sprint("private", collections), "private")
 	}
@@ -212,21 +206,4 @@ func writeSizing(t *testing.T, c release.Commit, dir string) {
 	if err := os.Remove("sizing/report.html"); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// The manifest of command templates is stored in the target, so a release writes it in each run of the test.
-func TestStoredKeysOfTemplatesAreReusedAndRemoved(t *testing.T) {
-	testmark.Slow(t)
-	forEachRelease(t, releasesSince(release.Fifth), func(t *testing.T, c release.Commit) {
-		old, redis := releasedProgram(t, c, "loadgen"), startRedisConsole(t)
-		redis.do("SET", "other", "data")
-		data := []string{"leaderboard", "--target", "redis://" + redis.Addr, "--set", "records=5"}
-		wantSuccessWith(t, "", old, append([]string{"load", "--deadline", "1m"}, data...)...)
-		wantSuccessWith(t, "reusing the keys", program("loadgen"), slices.Concat([]string{"run", "--no-load", "--closed", "1", "--deadline", "1m",
-			"--warmup", "0s", "--duration", "1s", "--out", filepath.Join(t.TempDir(), "run")}, data)...)
-		wantSuccessWith(t, "", program("loadgen"), append([]string{"clean"}, data...)...)
-		if keys := redis.do("KEYS", "*").Words(); !slices.Equal(keys, []string{"other"}) {
-			t.Errorf("the keys after clean are %q, want only the other data", keys)
-		}
-	})
 }

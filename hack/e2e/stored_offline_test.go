@@ -6,7 +6,6 @@ import (
 	"syscall"
 	"testing"
 
-	"headroom/hack/release"
 	"headroom/hack/testmark"
 )
 
@@ -16,8 +15,7 @@ const unmountedDevice = "device2.unmounted"
 
 func TestStoredOfflineReplicasReturnWithTheirDevice(t *testing.T) {
 	testmark.Slow(t)
-	forEachRelease(t, releasesSince(release.Seventh), func(t *testing.T, c release.Commit) {
-		dir := unpackArchive(t, archiveOf(c, "offline"), func(dir string) { writeOffline(t, releasedProgram(t, c, "node"), dir) })
+	forEachArchive(t, "offline", writeOffline, func(t *testing.T, dir string) {
 		if _, err := os.Stat(filepath.Join(dir, "data", "default.absent")); err != nil {
 			t.Fatal(err)
 		}
@@ -42,7 +40,8 @@ func runWithoutDevice(t *testing.T, program, dir string) {
 }
 
 // writeOffline makes a released node write an archive of kind "offline" to dir.
-func writeOffline(t *testing.T, old, dir string) {
+func writeOffline(t *testing.T, dir string) {
+	old := previousProgram(t, "node")
 	n := startWithTwoDevices(t, old, dir)
 	for _, r := range storedRecords() {
 		if err := r.write(t.Context(), n.Client); err != nil {

@@ -13,7 +13,6 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"headroom/hack/release"
 	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
@@ -80,8 +79,7 @@ func crowdedRecord(i int) storedRecord {
 
 func TestStoredRedisKeysAndPagedIndexesOpen(t *testing.T) {
 	testmark.Slow(t)
-	forEachRelease(t, releasesSince(release.Seventh), func(t *testing.T, c release.Commit) {
-		dir := unpackArchive(t, archiveOf(c, "redis"), func(dir string) { writeRedis(t, releasedProgram(t, c, "node"), dir) })
+	forEachArchive(t, "redis", writeRedis, func(t *testing.T, dir string) {
 		for name, wantWarm := range map[string]bool{"killed": false, "ended": true} {
 			t.Run(name, func(t *testing.T) {
 				checkStoredRedis(t, program("node"), filepath.Join(dir, name), wantWarm)
@@ -149,7 +147,8 @@ func dialRedisDatabase(t *testing.T, addr string, db int) *goredis.Client {
 }
 
 // writeRedis makes a released node write an archive of kind "redis" to dir.
-func writeRedis(t *testing.T, old, dir string) {
+func writeRedis(t *testing.T, dir string) {
+	old := previousProgram(t, "node")
 	killed, ended, addr := filepath.Join(dir, "killed"), filepath.Join(dir, "ended"), freeAddr(t)
 	if err := os.Mkdir(killed, 0o700); err != nil {
 		t.Fatal(err)

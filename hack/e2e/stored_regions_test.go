@@ -4,7 +4,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"headroom/hack/release"
 	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
@@ -42,11 +41,10 @@ func checkRecords(t *testing.T, where string, c *client.Client, generations bool
 // an incremental backup. Region 1 made its last changes while region 2 was down.
 func TestStoredRegionsAndBackupsOpen(t *testing.T) {
 	testmark.Slow(t)
-	forEachRelease(t, archivedReleases(release.Second), checkStoredRegions)
+	forEachArchive(t, "regions", writeRegions, checkStoredRegions)
 }
 
-func checkStoredRegions(t *testing.T, c release.Commit) {
-	dir := unpackArchive(t, archiveOf(c, "regions"), func(dir string) { writeRegions(t, releasedProgram(t, c, "node"), dir) })
+func checkStoredRegions(t *testing.T, dir string) {
 	regions := newRegions(t, program("node"), dir, [2]int{1, 1})
 	a, b := regions[0], regions[1]
 	for range 2 { // the second start opens what the current version has written
@@ -66,8 +64,8 @@ func checkStoredRegions(t *testing.T, c release.Commit) {
 
 // writeRegions makes a released node write an archive of kind "regions" to dir. All deletes
 // are shipped before the link is cut, because tombstones expire as the archive ages.
-func writeRegions(t *testing.T, old, dir string) {
-	t.Helper()
+func writeRegions(t *testing.T, dir string) {
+	old := previousProgram(t, "node")
 	regions := newRegions(t, old, dir, [2]int{1, 1})
 	a, b := regions[0], regions[1]
 	for _, r := range regions {

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"headroom/hack/release"
 	"headroom/hack/testmark"
 )
 
@@ -17,8 +16,7 @@ const formerMemberFile = "former-member.txt"
 
 func TestStoredSearchesGoOnWaitingForFormerMembers(t *testing.T) {
 	testmark.Slow(t)
-	forEachRelease(t, releasesSince(release.Eighth), func(t *testing.T, c release.Commit) {
-		dir := unpackArchive(t, archiveOf(c, "search"), func(dir string) { writeSearch(t, releasedProgram(t, c, "node"), dir) })
+	forEachArchive(t, "search", writeSearch, func(t *testing.T, dir string) {
 		runWithoutFormerMember(t, program("node"), dir)
 	})
 }
@@ -38,7 +36,8 @@ func startMemoryNode(t *testing.T, program, dir string, flags ...string) (kill f
 }
 
 // writeSearch makes a released node write an archive of kind "search" to dir.
-func writeSearch(t *testing.T, old, dir string) {
+func writeSearch(t *testing.T, dir string) {
+	old := previousProgram(t, "node")
 	first := freeAddr(t)
 	second := strings.Replace(freeAddr(t), "127.0.0.1", "127.0.0.2", 1) // no later run gives this address to the first node
 

@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/release"
 	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
@@ -45,8 +44,7 @@ func stateRegion(t *testing.T, tool, dir string) *region {
 
 func TestStoredCutoffsAbsencesAndRevocationsAreKept(t *testing.T) {
 	testmark.Slow(t)
-	forEachRelease(t, archivedReleases(), func(t *testing.T, c release.Commit) {
-		dir := unpackArchive(t, archiveOf(c, "state"), func(dir string) { writeState(t, releasedProgram(t, c, "node"), dir) })
+	forEachArchive(t, "state", writeState, func(t *testing.T, dir string) {
 		r := stateRegion(t, program("node"), dir)
 		times, revoked := filepath.Join(r.dir, "data1", "node.times"), filepath.Join(r.dir, "data1", "revoked")
 		storedTimes, storedRevoked := readTimes(t, times), string(readFile(t, revoked))
@@ -188,7 +186,8 @@ func checkRevocations(t *testing.T, r *region, path, stored string) {
 }
 
 // writeState makes a released node write an archive of kind "state" to dir.
-func writeState(t *testing.T, old, dir string) {
+func writeState(t *testing.T, dir string) {
+	old := previousProgram(t, "node")
 	r := stateRegion(t, old, dir)
 	r.start(t, 0, old)
 	r.start(t, 1, old)

@@ -12,21 +12,19 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/release"
 	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
 
-// storedNodes describes the archived nodes of the first release: the signal that stopped each, its number of
-// devices, and the flags that it needs in addition to those set by storedNode.
+// storedNodes describes the archived nodes of the first release, one stopped cleanly and one killed: the number of
+// devices of each, and the flags that it needs in addition to those set by storedNode.
 var storedNodes = map[string]struct {
-	end     syscall.Signal
 	devices int
 	flags   []string
 }{
-	"ended":  {syscall.SIGTERM, 1, nil},
-	"killed": {syscall.SIGKILL, 2, []string{"--commit-to-device=true"}},
+	"ended":  {1, nil},
+	"killed": {2, []string{"--commit-to-device=true"}},
 }
 
 // storedDir holds the archives of storedNodes, which the tests of package storage also read.
@@ -34,7 +32,7 @@ var storedDir = filepath.Join("..", "..", "node", "storage", "testdata")
 
 // storedNode starts a node on the data in dir. It returns a client, and a function that closes the client and
 // stops the node with a signal.
-func storedNode(t *testing.T, program, dir, kind string) (*client.Client, func(syscall.Signal)) {
+func storedNode(t *testing.T, dir, kind string) (*client.Client, func(syscall.Signal)) {
 	t.Helper()
 	n, addr := storedNodes[kind], freeAddr(t)
 	var devices []string
@@ -42,7 +40,7 @@ func storedNode(t *testing.T, program, dir, kind string) (*client.Client, func(s
 		devices = append(devices, filepath.Join(dir, fmt.Sprintf("device%d", i+1)))
 	}
 	var log bytes.Buffer
-	cmd := exec.Command(program, append([]string{"run", "--node-id", "1", "--insecure", "--listen", addr, "--http", "off", "--replication-factor", "1",
+	cmd := exec.Command(program("node"), append([]string{"run", "--node-id", "1", "--insecure", "--listen", addr, "--http", "off", "--replication-factor", "1",
 		"--data-dir", filepath.Join(dir, "data"), "--device", strings.Join(devices, ","), "--device-size", "4MiB", "--write-block-size", "128KiB"}, n.flags...)...)
 	cmd.Stdout, cmd.Stderr = &log, &log
 	if err := cmd.Start(); err != nil {
@@ -178,16 +176,15 @@ func TestStoredDevicesOfTheFirstReleaseOpen(t *testing.T) {
 	testmark.Slow(t)
 	for kind := range storedNodes {
 		t.Run(kind, func(t *testing.T) {
-			archive := filepath.Join(storedDir, "node-"+kind+".tar.zst")
-			dir := unpackArchive(t, archive, func(dir string) { writeDevices(t, kind, dir) })
-			c, end := storedNode(t, program("node"), dir, kind)
+			dir := unpackArchive(t, filepath.Join(storedDir, "node-"+kind+".tar.zst"))
+			c, end := storedNode(t, dir, kind)
 			checkStored(t, c)
 			extra := client.Key{Value: record.String("written by today's node")}
 			if err := c.Put(t.Context(), extra, []record.Bin{{Name: "a", Value: record.Int(1)}}); err != nil {
 				t.Fatal(err)
 			}
 			end(syscall.SIGTERM)
-			c, end = storedNode(t, program("node"), dir, kind) // the data must also be intact after the current version has written to it
+			c, end = storedNode(t, dir, kind) // the data must also be intact after the current version has written to it
 			if err := c.Delete(t.Context(), extra); err != nil {
 				t.Errorf("the record written before the restart: %v", err)
 			}
@@ -195,17 +192,4 @@ func TestStoredDevicesOfTheFirstReleaseOpen(t *testing.T) {
 			end(syscall.SIGTERM)
 		})
 	}
-}
-
-// writeDevices makes a node of the first release write storedRecords to dir.
-func writeDevices(t *testing.T, kind, dir string) {
-	t.Helper()
-	c, end := storedNode(t, releasedProgram(t, release.First, "node"), dir, kind)
-	for _, r := range storedRecords() {
-		if err := r.write(t.Context(), c); err != nil {
-			t.Fatal(err)
-		}
-	}
-	checkStored(t, c)
-	end(storedNodes[kind].end)
 }

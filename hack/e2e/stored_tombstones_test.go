@@ -7,7 +7,6 @@ import (
 	"syscall"
 	"testing"
 
-	"headroom/hack/release"
 	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
@@ -18,8 +17,7 @@ import (
 // with the index file of a clean shutdown.
 func TestStoredTombstonePurgesAndIndexesOpen(t *testing.T) {
 	testmark.Slow(t)
-	forEachRelease(t, releasesSince(release.Sixth), func(t *testing.T, c release.Commit) {
-		dir := unpackArchive(t, archiveOf(c, "tombstones"), func(dir string) { writeTombstones(t, releasedProgram(t, c, "node"), dir) })
+	forEachArchive(t, "tombstones", writeTombstones, func(t *testing.T, dir string) {
 		if _, err := os.Stat(filepath.Join(dir, "ended", "data", "default.index")); err != nil {
 			t.Fatal(err)
 		}
@@ -52,7 +50,8 @@ func tombstonePurgeView(t *testing.T, dir string) uint64 {
 }
 
 // writeTombstones makes a released node write an archive of kind "tombstones" to dir.
-func writeTombstones(t *testing.T, old, dir string) {
+func writeTombstones(t *testing.T, dir string) {
+	old := previousProgram(t, "node")
 	killed, ended := filepath.Join(dir, "killed"), filepath.Join(dir, "ended")
 	if err := os.Mkdir(killed, 0o700); err != nil {
 		t.Fatal(err)

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/release"
 	"headroom/hack/rig"
 	"headroom/hack/testmark"
 	"headroom/node/client"
@@ -90,22 +89,17 @@ func (u *cacheUser) turnOver(t *testing.T) {
 	}
 }
 
-func TestARollingUpgradeOfAFullLRUCacheReturnsNoOldValue(t *testing.T) {
+func TestARollingUpgradeAndRollbackOfAFullLRUCacheReturnNoOldValue(t *testing.T) {
 	testmark.Slow(t)
-	forEachRelease(t, rollingReleases(), func(t *testing.T, from release.Commit) {
-		if from != release.Newest() {
-			testmark.Exhaustive(t)
-		}
-		t.Run("devices", func(t *testing.T) { upgradeLRUCache(t, from, new(string)) })
-		t.Run("memory", func(t *testing.T) {
-			testmark.Exhaustive(t)
-			upgradeLRUCache(t, from, nil)
-		})
+	t.Run("devices", func(t *testing.T) { upgradeLRUCache(t, new(string)) })
+	t.Run("memory", func(t *testing.T) {
+		testmark.Exhaustive(t)
+		upgradeLRUCache(t, nil)
 	})
 }
 
-func upgradeLRUCache(t *testing.T, from release.Commit, device *string) {
-	u := &upgradeTest{link: filepath.Join(scratchDir(t), "headroom-node"), old: releasedProgram(t, from, "node"), new: program("node")}
+func upgradeLRUCache(t *testing.T, device *string) {
+	u := &upgradeTest{link: filepath.Join(scratchDir(t), "headroom-node"), old: previousProgram(t, "node"), new: program("node")}
 	u.install(t, u.old)
 
 	// Each node evicts above about 5 MiB, far below the usage at which writes stop.
@@ -122,23 +116,25 @@ func upgradeLRUCache(t *testing.T, from release.Commit, device *string) {
 	user := &cacheUser{Client: dial(t.Context(), t, u.Cluster), rand: rand.New(rand.NewPCG(1, 1))}
 	user.turnOver(t)
 
-	upgrade, endUpgrade := context.WithCancel(t.Context())
-	var load sync.WaitGroup
-	t.Cleanup(load.Wait)
-	load.Go(func() { user.runUntil(t, func() bool { return upgrade.Err() != nil }) })
-	for _, node := range u.Cluster.Names() {
-		u.replace(t, node, u.new)
-	}
-	endUpgrade()
-	load.Wait()
+	for _, path := range []string{u.new, u.old} {
+		replacing, stop := context.WithCancel(t.Context())
+		var load sync.WaitGroup
+		t.Cleanup(load.Wait)
+		load.Go(func() { user.runUntil(t, func() bool { return replacing.Err() != nil }) })
+		for _, node := range u.Cluster.Names() {
+			u.replace(t, node, path)
+		}
+		stop()
+		load.Wait()
 
-	// Release 0.8 loses sessions if its renewals are late, so only the upgraded cluster must keep them all.
-	end := user.pages + int64(len(user.sessions))
-	user.runUntil(t, func() bool { return user.pages == end })
-	t.Logf("%d of %d reads missed until the end of the upgrade", user.misses, user.pages)
-	user.misses = 0
-	user.turnOver(t)
-	if user.misses > 0 {
-		t.Errorf("the upgraded cache has evicted %d sessions in use", user.misses)
+		// A cache may miss while its nodes restart. Afterwards, it must keep all sessions that are in use.
+		end := user.pages + int64(len(user.sessions))
+		user.runUntil(t, func() bool { return user.pages == end })
+		t.Logf("%d reads missed during the change to %s", user.misses, path)
+		user.misses = 0
+		user.turnOver(t)
+		if user.misses > 0 {
+			t.Fatalf("after the change to %s, the cache has evicted %d sessions in use", path, user.misses)
+		}
 	}
 }

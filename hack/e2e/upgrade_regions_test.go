@@ -12,68 +12,58 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/release"
 	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
 
-func TestARollingUpgradeOfTwoRegionsLosesNoWrite(t *testing.T) {
-	testmark.Exhaustive(t)
-	forEachRelease(t, rollingReleases(), upgradeRegions)
-}
+// Linked clusters are upgraded independently, so XDR and the commands must work across the two releases.
+func TestXDRAndCommandsWorkWithThePreviousRelease(t *testing.T) {
+	testmark.Slow(t)
+	programs := [2]string{program("node"), previousProgram(t, "node")}
+	regions := newRegions(t, programs[1], scratchDir(t), [2]int{2, 2})
+	var writers []*modelWriter
+	for i, r := range regions {
+		r.start(t, 0, programs[i])
+		r.start(t, 1, programs[i])
+		r.awaitSettled(t)
 
-// Linked clusters are upgraded independently, so XDR and the commands must work across any two releases.
-func TestXDRAndCommandsWorkAcrossReleases(t *testing.T) {
-	testmark.Exhaustive(t)
-	forEachRelease(t, releasesSince(release.Second), func(t *testing.T, c release.Commit) {
-		programs := [2]string{program("node"), releasedProgram(t, c, "node")}
-		regions := newRegions(t, programs[1], scratchDir(t), [2]int{2, 2})
-		var writers []*modelWriter
-		for i, r := range regions {
-			r.start(t, 0, programs[i])
-			r.start(t, 1, programs[i])
-			r.awaitSettled(t)
+		// The first region writes before the second one runs, so its link begins with a comparison.
+		writers = append(writers, startCounters(t, r, "orders", fmt.Sprint("of-", r.number)))
+	}
+	wait(t, 3*time.Second)
+	for _, w := range writers {
+		w.finish(t)
+	}
 
-			// The first region writes before the second one runs, so its link begins with a comparison.
-			writers = append(writers, startCounters(t, r, "orders", fmt.Sprint("of-", r.number)))
-		}
-		wait(t, 3*time.Second)
+	for _, r := range regions {
+		r.awaitShipped(t)
+	}
+	for i, r := range regions {
+		other, backup := programs[1-i], filepath.Join(r.dir, "backup")
+		r.mustRun(t, other, "status")
+		r.mustRun(t, other, "links")
+		r.mustRun(t, other, "backup", "--namespace", "orders", "--rate", "0", "--out", backup)
+
+		restored := restoreAlone(t, backup)
 		for _, w := range writers {
-			w.finish(t)
+			w.check(t, fmt.Sprint("region ", r.number), r.dial(t, "orders"))
+			w.check(t, fmt.Sprint("the backup of region ", r.number), restored)
 		}
-
-		for _, r := range regions {
-			r.awaitShipped(t)
-		}
-		for i, r := range regions {
-			other, backup := programs[1-i], filepath.Join(r.dir, "backup")
-			r.mustRun(t, other, "status")
-			r.mustRun(t, other, "links")
-			r.mustRun(t, other, "backup", "--namespace", "orders", "--rate", "0", "--out", backup)
-
-			restored := restoreAlone(t, backup)
-			for _, w := range writers {
-				w.check(t, fmt.Sprint("region ", r.number), r.dial(t, "orders"))
-				w.check(t, fmt.Sprint("the backup of region ", r.number), restored)
-			}
-		}
-	})
+	}
 }
 
-// upgradeRegions replaces the nodes of two clusters one at a time under load.
+// The nodes of two clusters are replaced one at a time under load, and those of the first are then rolled back.
 // The clusters have a strong namespace, one in memory, and one on devices with XDR in both
 // directions. Clients of both versions stay connected throughout, and a chain of backups is
 // taken before, during and after the upgrade.
-func upgradeRegions(t *testing.T, from release.Commit) {
-	old, current, dir := releasedProgram(t, from, "node"), program("node"), scratchDir(t)
+func TestARollingUpgradeAndRollbackOfTwoRegionsLoseNoWrite(t *testing.T) {
+	testmark.Exhaustive(t)
+	old, current, dir := previousProgram(t, "node"), program("node"), scratchDir(t)
 	regions := newRegions(t, old, dir, [2]int{3, 2})
 	a, b := regions[0], regions[1]
 	for _, r := range regions {
-		for n := range r.addrs {
-			r.start(t, n, old)
-		}
-		r.awaitSettled(t)
+		r.startAll(t, old)
 	}
 	a.await(t, 0, nil, "roster", "set", "--nodes", "all")
 	writers := []*modelWriter{
@@ -98,6 +88,11 @@ func upgradeRegions(t *testing.T, from release.Commit) {
 	a.replace(t, 2, current)
 	a.replace(t, 1, current)
 	b.replace(t, 1, current)
+	wait(t, time.Second)
+	backUp(old)
+	for n := range a.addrs {
+		a.replace(t, n, old)
+	}
 	wait(t, time.Second)
 	for _, w := range writers {
 		w.finish(t)

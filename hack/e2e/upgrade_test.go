@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -12,10 +13,11 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/release"
 	"headroom/hack/rig"
 	"headroom/hack/testmark"
+	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
+	"headroom/node/status"
 )
 
 // generousDeadline is the deadline of an operation in tests that allow no operation to fail. On a busy
@@ -31,10 +33,11 @@ type upgradeTest struct {
 	faults   []rig.Fault
 }
 
-// startUpgradeTest starts four nodes of a release under load. cfg may set Device, Flags, RedisAddrs and WorkloadOverrides.
-func startUpgradeTest(t *testing.T, from release.Commit, cfg rig.Config) *upgradeTest {
+// startUpgradeTest starts four nodes of the previous release under load. cfg may set Device, Flags, RedisAddrs and
+// WorkloadOverrides.
+func startUpgradeTest(t *testing.T, cfg rig.Config) *upgradeTest {
 	t.Helper()
-	u := &upgradeTest{link: filepath.Join(scratchDir(t), "headroom-node"), old: releasedProgram(t, from, "node"), new: program("node")}
+	u := &upgradeTest{link: filepath.Join(scratchDir(t), "headroom-node"), old: previousProgram(t, "node"), new: program("node")}
 	u.install(t, u.old)
 
 	flags := map[string]string{"replication-factor": "2", "heartbeat-interval": slowHeartbeats}
@@ -130,51 +133,53 @@ func (u *upgradeTest) checkNothingFailed(t *testing.T) {
 	}
 }
 
-func TestARollingUpgradeInMemoryFailsNoOperation(t *testing.T) {
+func TestARollingUpgradeAndRollbackInMemoryFailNoOperation(t *testing.T) {
 	testmark.Exhaustive(t)
 	asLargeMachines(t)
-	forEachRelease(t, rollingReleases(), func(t *testing.T, from release.Commit) { startUpgradeTest(t, from, rig.Config{}).upgradeAll(t) })
-}
-
-func TestARollingUpgradeOnDevicesFailsNoOperation(t *testing.T) {
-	testmark.Slow(t)
-	forEachRelease(t, rollingReleases(), func(t *testing.T, from release.Commit) {
-		startUpgradeTest(t, from, rig.Config{Device: new(string)}).upgradeAll(t)
-	})
-}
-
-func TestARollingUpgradeOfAStrongNamespaceIsLinearizable(t *testing.T) {
-	testmark.Slow(t)
-	forEachRelease(t, rollingReleases(), func(t *testing.T, from release.Commit) {
-		// A key takes one strong write per round trip. With YCSB's exponent, the hottest key gets 24 writes a second, which
-		// queue up on a busy machine. With this one, it gets three.
-		u := startUpgradeTest(t, from, rig.Config{Device: new(string), Flags: map[string]string{"consistency": "strong"},
-			WorkloadOverrides: []string{"keys.exponent", "0.6"}})
-		u.replaceAll(t)
-		if failed, doubt := checkLinearizable(t, u.Rig, u.faults); failed+doubt != 0 {
-			t.Errorf("%d operations failed and %d are in doubt, want none", failed, doubt)
-		}
-	})
-}
-
-// A Redis client loses its connection to each node that stops, and with it the commands in flight.
-func TestARollingUpgradeLosesNoRedisWrite(t *testing.T) {
-	testmark.Exhaustive(t)
-	forEachRelease(t, rollingReleases(), func(t *testing.T, from release.Commit) {
-		addrs := []string{freeAddr(t), freeAddr(t), freeAddr(t), freeAddr(t)}
-		u := startUpgradeTest(t, from, rig.Config{Device: new(string), RedisAddrs: addrs})
-		u.replaceAll(t)
-		finishLoad(t, u.Rig, u.faults)
-	})
-}
-
-// upgradeAll replaces the nodes one at a time, and checks that no operation failed.
-func (u *upgradeTest) upgradeAll(t *testing.T) {
-	u.replaceAll(t)
+	u := startUpgradeTest(t, rig.Config{})
+	u.upgradeAndRollBack(t)
 	u.checkNothingFailed(t)
 }
 
-func (u *upgradeTest) replaceAll(t *testing.T) {
+func TestARollingUpgradeAndRollbackOnDevicesFailNoOperation(t *testing.T) {
+	testmark.Slow(t)
+	u := startUpgradeTest(t, rig.Config{Device: new(string)})
+	u.upgradeAndRollBack(t)
+	u.checkNothingFailed(t)
+}
+
+func TestARollingUpgradeAndRollbackOfAStrongNamespaceAreLinearizable(t *testing.T) {
+	testmark.Slow(t)
+	// A key takes one strong write per round trip. With YCSB's exponent, the hottest key gets 24 writes a second, which
+	// queue up on a busy machine. With this one, it gets three.
+	u := startUpgradeTest(t, rig.Config{Device: new(string), Flags: map[string]string{"consistency": "strong"},
+		WorkloadOverrides: []string{"keys.exponent", "0.6"}})
+	u.upgradeAndRollBack(t)
+	if failed, doubt := checkLinearizable(t, u.Rig, u.faults); failed+doubt != 0 {
+		t.Errorf("%d operations failed and %d are in doubt, want none", failed, doubt)
+	}
+}
+
+// A Redis client loses its connection to each node that stops, and with it the commands in flight.
+func TestARollingUpgradeAndRollbackLoseNoRedisWrite(t *testing.T) {
+	testmark.Exhaustive(t)
+	addrs := []string{freeAddr(t), freeAddr(t), freeAddr(t), freeAddr(t)}
+	u := startUpgradeTest(t, rig.Config{Device: new(string), RedisAddrs: addrs})
+	u.upgradeAndRollBack(t)
+	finishLoad(t, u.Rig, u.faults)
+}
+
+// upgradeAndRollBack replaces all nodes one at a time, and then replaces them again by the previous release.
+func (u *upgradeTest) upgradeAndRollBack(t *testing.T) {
+	u.upgrade(t)
+	for _, node := range u.Cluster.Names() {
+		u.replace(t, node, u.old)
+	}
+	u.awaitOneView(t, 4)
+	wait(t, 2*time.Second)
+}
+
+func (u *upgradeTest) upgrade(t *testing.T) {
 	for i, node := range u.Cluster.Names() {
 		u.replace(t, node, u.new)
 		if i == 1 { // an old node may restart among new ones
@@ -187,11 +192,7 @@ func (u *upgradeTest) replaceAll(t *testing.T) {
 
 func TestANewNodeJoinsAnOldClusterAndLeavesAgain(t *testing.T) {
 	testmark.Exhaustive(t)
-	forEachRelease(t, rollingReleases(), joinAndLeave)
-}
-
-func joinAndLeave(t *testing.T, from release.Commit) {
-	u := startUpgradeTest(t, from, rig.Config{})
+	u := startUpgradeTest(t, rig.Config{})
 	log, err := os.Create(filepath.Join(u.Dir(), "node5.log"))
 	if err != nil {
 		t.Fatal(err)
@@ -215,4 +216,40 @@ func joinAndLeave(t *testing.T, from release.Commit) {
 	u.awaitOneView(t, 4)
 	wait(t, 2*time.Second)
 	u.checkNothingFailed(t)
+}
+
+// The generator of the previous release starts, monitors, kills and restarts current nodes, and audits them with its client.
+func TestThePreviousGeneratorDrivesCurrentNodes(t *testing.T) {
+	testmark.Slow(t)
+	mixed := scratchDir(t) // the generator starts the node that is in its own directory
+	generator, dir := filepath.Join(mixed, "headroom-loadgen"), filepath.Join(mixed, "run")
+	err := errors.Join(os.WriteFile(generator, readFile(t, previousProgram(t, "loadgen")), 0o700),
+		os.Symlink(program("node"), filepath.Join(mixed, "headroom-node")))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	out, code := runCommand(t, 2*time.Minute, generator, "run", "ycsb-a", "--local-nodes", "3",
+		"--rate", "300/s", "--warmup", "1s", "--duration", "8s", "--set", "replication-factor=2", "--set", "records=1k",
+		"--fault", "kill node3 @2s", "--fault", "start node3 @5s", "--out", dir)
+	t.Log(out)
+	checkExitCode(t, code, dir)
+
+	run, err := result.Open(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkAuditClean(t, run.Summary.Audit)
+	if faults := run.Summary.Faults; len(faults) != 2 || faults[1].RedundancyRestoredSec == nil {
+		t.Errorf("faults %+v, want a kill, a start and restored redundancy", faults)
+	}
+}
+
+func TestARollbackKeepsRemovalsAndAbsences(t *testing.T) {
+	testmark.Slow(t)
+	old, dir, addr := previousProgram(t, "node"), t.TempDir(), freeAddr(t)
+	writeMembersWith(t, program("node"), dir)
+
+	startMemoryNode(t, old, filepath.Join(dir, "node1"), "--node-id", "1", "--listen", addr)
+	awaitMemberStates(t, old, addr, map[string]string{"node2": status.MemberAbsent, "node3": status.MemberRemoved})
 }

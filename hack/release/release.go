@@ -1,5 +1,5 @@
-// Package release gives tests the source and the programs of released commits. Both are
-// kept in the user's cache directory, so that each release is extracted and built once.
+// Package release gives tests and benchmarks the source and the programs of a commit, such as the newest release.
+// Both are kept in the user's cache directory, so that each commit is extracted and built once.
 //
 // Invariant: an entry of the cache appears by a rename, so it is complete or absent.
 //
@@ -12,40 +12,18 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 )
 
-// Commit is the hash of a released commit.
+// Commit is the full hash of a commit.
 type Commit string
 
-// The releases that the current tree must stay compatible with.
-const (
-	First   Commit = "5cde709880fe8a19c3d9f27f2759e4fec5d453df"
-	Second  Commit = "3fdec42009c276a73164316d15390f1d9af71ce4" // adds strong-consistency namespaces, XDR and backups
-	Third   Commit = "fb3de29c38e77639274a33fb662edc48b704f053" // adds captures, manifests, truncation marks and sizing folders
-	Fourth  Commit = "f27fa786d2b0e0374e75647a97af5eb70e133293" // adds eviction cutoffs, absences and imported catalogs
-	Fifth   Commit = "c39d2d5af97fa7fdcee386a9a2f921dae6ffee81" // adds compression and cluster IDs
-	Sixth   Commit = "d0352581e0789d45b69e3b0002992f12fd6fd42e" // adds the early purge of tombstones
-	Seventh Commit = "10a96d4e86b0fe3c9c9a78f254789a2f1a7b9220" // adds Redis keys, the paged index and offline replicas
-	Eighth  Commit = "e0b9ef0a74960c73ff983cac24bf0670bf7ed06c" // adds renewed records, scripts and the directories of init
-	Ninth   Commit = "62668693b2804584a0864d7f3af1552652b2b1e5" // adds member records
-)
+// NewestNumber is the number of the most recent release.
+const NewestNumber = "0.10"
 
-// All lists the releases, oldest first.
-func All() []Commit {
-	return []Commit{First, Second, Third, Fourth, Fifth, Sixth, Seventh, Eighth, Ninth}
-}
-
-// OldestRolling is the oldest release from which a rolling upgrade may start.
-const OldestRolling = Eighth
-
-// Newest returns the most recent release.
-func Newest() Commit { return All()[len(All())-1] }
-
-// Number returns the release's number, such as "0.2". The commit must be one of All.
-func (c Commit) Number() string { return fmt.Sprintf("0.%d", slices.Index(All(), c)+1) }
+// Newest returns the commit of the most recent release.
+func Newest() Commit { return "bd8676bf7ff53f7a9acd0fbacec6da478d10759a" }
 
 // String returns the abbreviated hash.
 func (c Commit) String() string { return string(c[:7]) }
