@@ -1,5 +1,5 @@
 // Package server embeds a node in a program or a test. The node is the same as that of headroom-node run, and the admin
-// commands of headroom-node work with it. Package client reads and writes its records.
+// commands of headroom-node work with it, except set and reload. Package client reads and writes its records.
 //
 // The fields of Config and of its parts are described by
 //
@@ -75,6 +75,10 @@ func (n *Node) SafeToStop() (safe bool, reason string) { return n.node.SafeToSto
 // SetRoster changes the voters of a strong-consistency namespace. Only the principal can do this; other nodes return the
 // principal's address in Outcome.Ask.
 func (n *Node) SetRoster(c RosterChange) Outcome { return n.node.SetRoster(c) }
+
+// ReloadLogins replaces the logins of Redis and Aerospike clients with those of the file at path. It closes the connections
+// whose password was removed, and returns their number. After an error, nothing has changed.
+func (n *Node) ReloadLogins(path string) (closed int, err error) { return n.node.ReloadLogins(path) }
 
 // Failed returns a channel that receives an error if the node cannot continue. The caller must then Close the node.
 func (n *Node) Failed() <-chan error { return n.node.Failed() }
