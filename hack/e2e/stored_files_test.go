@@ -53,8 +53,10 @@ func checkStoredFiles(t *testing.T, dir string) {
 		checkSelfContained(t, file(folder+".html"))
 	}
 	wantSuccessWith(t, "", program("planner"), "fit", file("run"), "--device", file("profile.yaml"), "-o", file("new-model.json"))
-	wantSuccessWith(t, "", program("planner"), "plan", "profiles", "--model", file("model.json"), "--set", "catalog.types=i4i.32xlarge", "--set", "draws=200", "--set", anyLatency, "-o", file("new-plan.json"))
-	wantSuccessWith(t, "", program("planner"), "whatif", "profiles", "--model", file("model.json"), "--provider", "aws", "--set", "draws=200", "--set", anyLatency, "--set", "redundancy.fail-nodes=2")
+	wantSuccessWith(t, "", program("planner"), "plan", "profiles", "--model", file("model.json"), "--set", "catalog.types=i4i.32xlarge",
+		"--set", "draws=200", "--set", anyLatency, "-o", file("new-plan.json"))
+	wantSuccessWith(t, "", program("planner"), "whatif", "profiles", "--model", file("model.json"), "--provider", "aws",
+		"--set", "draws=200", "--set", anyLatency, "--set", "redundancy.fail-nodes=2")
 	wantSuccessWith(t, "", program("planner"), "diff", file("plan.json"), file("new-plan.json"))
 	wantSuccessWith(t, "", program("reports"), "show", file("plan.json"), "-o", file("plan.html"))
 	checkModelAndPlan(t, dir, run.Summary.ID)

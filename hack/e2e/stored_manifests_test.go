@@ -49,7 +49,8 @@ func writeManifests(t *testing.T, dir string) {
 	}
 	for name, data := range storedDataSets(dir) {
 		redis := startRedisConsole(t)
-		wantSuccessWith(t, "", previousProgram(t, "loadgen"), append([]string{"load", "--deadline", "1m", "--target", "redis://" + redis.Addr}, data...)...)
+		wantSuccessWith(t, "", previousProgram(t, "loadgen"),
+			append([]string{"load", "--deadline", "1m", "--target", "redis://" + redis.Addr}, data...)...)
 		redis.save(filepath.Join(dir, name+".json"))
 	}
 }
