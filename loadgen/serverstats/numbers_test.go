@@ -131,10 +131,9 @@ func TestAHeadroomStatusDescribesOneNamespace(t *testing.T) {
 	expect.DeepEqual(t, "in memory", f(status, "a", Limits{}), want)
 	want.Settings = map[string]string{"replication-factor": "3", "commit": "master", "consistency": "strong", "device": "file, class nvme"}
 	expect.DeepEqual(t, "on a device", f(status, "b", Limits{}), want)
-	expect.DeepEqual(t, "an empty status", gaps(f("{}", "a", Limits{})), []string{"CPU and resident memory", "network utilization"})
-	expect.DeepEqual(t, "a given link speed", len(gaps(f("{}", "a", Limits{LinkBitsPerSec: 1}))), 1)
-	expect.DeepEqual(t, "loopback", len(gaps(f(`{"network":{"interface":"lo"}}`, "a", Limits{}))), 1)
-	expect.DeepEqual(t, "cores", []float64{HeadroomCores(0, 4), HeadroomCores(0.5, 4), HeadroomCores(8, 4)}, []float64{4, 0.5, 4})
+	expect.DeepEqual(t, "an empty status", gaps(f("{}", "a", Limits{})), []string{"network utilization"})
+	expect.DeepEqual(t, "a given link speed", len(gaps(f("{}", "a", Limits{LinkBitsPerSec: 1}))), 0)
+	expect.DeepEqual(t, "loopback", len(gaps(f(`{"network":{"interface":"lo"}}`, "a", Limits{}))), 0)
 	if _, err := HeadroomServer([]byte("{"), "a", Limits{}); err == nil {
 		t.Error("a truncated status was accepted")
 	}

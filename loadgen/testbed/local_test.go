@@ -324,9 +324,8 @@ func TestClustersShareADeviceDirectoryAndLeaveItsFiles(t *testing.T) {
 	}
 	used := map[string]bool{old: true}
 	var clusters []*Cluster
-	binary := nodeWithFlags(t, "device")
 	for range 2 {
-		c, err := prepareCluster(t.Context(), Config{Nodes: 1, Binary: binary, DevicePathPrefix: new(string), DeviceDir: dir})
+		c, err := prepareCluster(t.Context(), Config{Nodes: 1, Binary: "never-started", DevicePathPrefix: new(string), DeviceDir: dir})
 		if err != nil {
 			t.Fatal(err)
 		}

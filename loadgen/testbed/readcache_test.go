@@ -1,28 +1,16 @@
 package testbed
 
 import (
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// nodeWithFlags returns a program whose help lists the given flags.
-func nodeWithFlags(t *testing.T, flags ...string) string {
-	path := filepath.Join(t.TempDir(), "node")
-	script := "#!/bin/sh\nprintf '  --%s X\\n' " + strings.Join(flags, " ") + "\n"
-	if err := os.WriteFile(path, []byte(script), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
 func TestNodesOnDevicesHaveNoReadCacheUnlessAskedTo(t *testing.T) {
 	f := func(name string, cfg Config, want ...string) {
 		t.Helper()
 		cfg.Nodes = 1
-		cfg.Binary = nodeWithFlags(t, "device", "read-cache-size")
+		cfg.Binary = "never-started"
 		numFlags := len(cfg.Flags)
 		c, err := prepareCluster(t.Context(), cfg)
 		if err != nil {

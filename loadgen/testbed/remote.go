@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"time"
-
-	"headroom/loadgen/serverstats"
 )
 
 // maxRemoteNodes limits the number of nodes that are polled in a remote cluster.
@@ -164,7 +162,7 @@ func (s *Sample) setReportedUse(before, now *Status) {
 		return
 	}
 	s.CPUPct = 100 * (p.CPUS - before.Process.CPUS) / (p.UptimeS - before.Process.UptimeS)
-	if cores := serverstats.HeadroomCores(p.Cores, p.GOMAXPROCS); cores > 0 {
+	if cores := min(p.Cores, float64(p.GOMAXPROCS)); cores > 0 {
 		s.CPUBusyPct = new(s.CPUPct / cores)
 	}
 }
