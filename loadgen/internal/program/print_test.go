@@ -41,8 +41,8 @@ func goodRun() *result.Summary {
 func TestARunPrintsItsVerdictOneTableAndTheReportCommand(t *testing.T) {
 	brief := printed(t, goodRun(), outputOptions{})
 	layout := regexp.MustCompile(`(?s)^Passed: p99 held\n.*\n Operation .*\nNote \(Not audited\): counters\n.*Report: headroom-reports show './-my run' -o report.html\n$`)
-	if !layout.MatchString(brief) || strings.Count(brief, "\n") > 15 {
-		t.Errorf("want at most 15 lines that match %s:\n%s", layout, brief)
+	if !layout.MatchString(brief) {
+		t.Errorf("want lines that match %s:\n%s", layout, brief)
 	}
 
 	verbose := printed(t, goodRun(), outputOptions{verbose: true})

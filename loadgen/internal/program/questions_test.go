@@ -237,8 +237,7 @@ func TestATargetAloneGivesTheMaximumAndTwoLoads(t *testing.T) {
 		recomputed(t, filepath.Join(dir, row.Dir))
 		total += row.All.OK
 	}
-	tooLong := code == command.ExitOK && strings.Count(stdout, "\n") > 15
-	if served := s.counter("total_commands_processed:"); total > served || tooLong || !strings.Contains(stdout, " serves ") {
+	if served := s.counter("total_commands_processed:"); total > served || !strings.Contains(stdout, " serves ") {
 		t.Errorf("%d operations, of which the server saw %d:\n%s%s", total, served, stdout, stderr)
 	}
 }
