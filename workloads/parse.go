@@ -14,11 +14,8 @@ import (
 // fileKind describes workload files, with their size limit.
 var fileKind = strict.FileKind{Description: "a workload", MaxBytes: 1 << 20}
 
-// Error is an error in a workload file, with its position.
-type Error = strict.Error
-
-// Parse parses a workload file. name is the file name for errors, which are of type *Error. Parse checks each key and
-// value, but not their combination; call Validate for that, after any overrides.
+// Parse parses a workload file. name is the file name for errors, which are of type *strict.Error. Parse checks each
+// key and value, but not their combination; call Validate for that, after any overrides.
 func Parse(name string, text []byte) (*Workload, error) {
 	f, err := strict.Read(name, text, fileKind)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"headroom/workloads/expect"
+	"headroom/workloads/strict"
 )
 
 func TestShippedWorkloadsAreValidAndPrintBack(t *testing.T) {
@@ -45,9 +46,9 @@ func TestFaultsInAFileHaveTheirPlace(t *testing.T) {
 	f := func(text, want string) {
 		t.Helper()
 		_, err := Parse("w.yaml", []byte(text))
-		var at *Error
+		var at *strict.Error
 		if !errors.As(err, &at) || !strings.Contains(err.Error(), want) {
-			t.Errorf("Parse(%q) = %v, want an *Error with %q", text, err, want)
+			t.Errorf("Parse(%q) = %v, want a *strict.Error with %q", text, err, want)
 		}
 	}
 	f("version: 1\nname: x\nrecrods: 5\n", `w.yaml:3:1: unknown key "recrods": did you mean "records"?`)

@@ -14,9 +14,9 @@ import (
 // Latency is a distribution of request latencies.
 type Latency struct {
 	// Kind is CompletionLatency or Total, and empty when fio recorded no latencies.
-	Kind           string
-	Min, Max, Mean time.Duration
-	Count          float64 // number of requests
+	Kind     string
+	Min, Max time.Duration
+	Count    float64 // number of requests
 	// Quantiles are in ascending order. A quantile with less than one request above it is omitted. The list
 	// is empty if fio recorded no percentiles.
 	Quantiles []Quantile
@@ -65,9 +65,9 @@ type jobResult struct {
 
 // latencies holds the latency statistics of one job, in nanoseconds.
 type latencies struct {
-	min, max, mean float64
-	percentiles    map[float64]float64 // the latency at each percentile from 0 to 100
-	bins           map[float64]float64 // the number of requests at each latency
+	min, max    float64
+	percentiles map[float64]float64 // the latency at each percentile from 0 to 100
+	bins        map[float64]float64 // the number of requests at each latency
 }
 
 func (l *latencies) hasDistribution() bool { return l != nil && len(l.percentiles)+len(l.bins) > 0 }
@@ -112,7 +112,6 @@ func (s *latencyStats) toLatencies(unit float64) (*latencies, error) {
 	l := &latencies{
 		min:         low * unit,
 		max:         high * unit,
-		mean:        float64(s.Mean) * unit,
 		percentiles: map[float64]float64{},
 		bins:        map[float64]float64{},
 	}
@@ -175,15 +174,12 @@ func mergeLatencies(parts []jobResult) Latency {
 	}
 
 	out := Latency{Kind: kind, Min: math.MaxInt64}
-	sum := 0.0
 	sampleSize := math.Inf(1)
 	for i, l := range list {
 		out.Min, out.Max = min(out.Min, nanoseconds(l.min)), max(out.Max, nanoseconds(l.max))
-		sum += l.mean * parts[i].count
 		out.Count += parts[i].count
 		sampleSize = min(sampleSize, parts[i].count)
 	}
-	out.Mean = nanoseconds(sum / max(out.Count, 1))
 
 	// A quantile needs at least one request above it: in the combined histogram, or else in every job. The 1e-9 allows
 	// for floating-point error.

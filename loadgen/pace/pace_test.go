@@ -111,8 +111,8 @@ func TestEveryProfileOffersItsIntegral(t *testing.T) {
 	f := func(text string, at time.Duration, want float64) {
 		t.Helper()
 		p := profile(t, text)
-		if got := float64(p.Mean(at)) * at.Seconds(); math.Abs(got-want) > 0.001*want+0.5 {
-			t.Errorf("%s: Mean says %.1f arrivals in %v, want %.1f", text, got, at, want)
+		if got := p.expectedArrivals(at.Seconds()); math.Abs(got-want) > 0.001*want+0.5 {
+			t.Errorf("%s: the segments hold %.1f arrivals in %v, want %.1f", text, got, at, want)
 		}
 		count := func(s Schedule) (n float64) {
 			for last := time.Duration(0); ; n++ {
@@ -212,7 +212,7 @@ func TestPartsOfAProfileAddUp(t *testing.T) {
 	if got := float64(p.DividedBy(4).Peak()); math.Abs(got-375) > 0.1 {
 		t.Errorf("a quarter of a peak of 1500 is %v", got)
 	}
-	if got := p.DividedBy(4).Mean(3 * time.Second); math.Abs(float64(got)-250) > 0.1 {
+	if got := p.DividedBy(4).meanRate(3 * time.Second); math.Abs(got-250) > 0.1 {
 		t.Errorf("a quarter of a mean of 1000 is %v", got)
 	}
 	if p.IsConstant() || !ConstantProfile(5).IsConstant() {

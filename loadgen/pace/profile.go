@@ -240,14 +240,6 @@ func (p *Profile) Peak() units.Rate {
 	return units.Rate(peak)
 }
 
-// Mean returns the mean rate from time zero to d, or the peak rate if d is not positive.
-func (p *Profile) Mean(d time.Duration) units.Rate {
-	if d <= 0 {
-		return p.Peak()
-	}
-	return units.Rate(p.expectedArrivals(d.Seconds()) / d.Seconds())
-}
-
 // IsConstant reports whether the rate never changes.
 func (p *Profile) IsConstant() bool {
 	for _, seg := range p.segments {
@@ -283,28 +275,6 @@ func (p *Profile) StepStarts() (list []time.Duration) {
 }
 
 func fromSeconds(s float64) time.Duration { return time.Duration(math.Round(s * 1e9)) }
-
-// expectedArrivals returns the expected number of arrivals in the first t seconds, including the warm-up (warmupSeconds).
-func (p *Profile) expectedArrivals(t float64) float64 {
-	before := min(t, p.warmupSeconds) * p.segments[0].startRate
-	if t -= p.warmupSeconds; t <= 0 {
-		return before
-	}
-	if p.repeats {
-		cycles := math.Floor(t / p.lengthSeconds)
-		before += cycles * p.totalArrivals
-		t -= cycles * p.lengthSeconds
-	}
-	seg := p.segments[0]
-	for _, next := range p.segments[1:] {
-		if next.start > t {
-			break
-		}
-		seg = next
-	}
-	t -= seg.start
-	return before + seg.arrivalsBefore + seg.startRate*t + seg.slope*t*t/2
-}
 
 // profileCursor maps cumulative arrival counts of a profile to times. The counts must be passed in ascending order.
 type profileCursor struct {

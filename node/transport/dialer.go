@@ -21,9 +21,6 @@ type DialerConfig struct {
 	PacketConn net.PacketConn
 	// Protocol is the protocol to connect with. Empty means Auto, or QUIC with a PacketConn.
 	Protocol Protocol
-	// MaxPending bounds the bytes waiting to be sent on one connection. Zero
-	// means DefaultMaxPending.
-	MaxPending int
 	// Loops, if not nil, may read the Dialer's connections together with those of other Dialers.
 	Loops *SharedLoops
 	// Log may be nil.
@@ -57,7 +54,7 @@ func NewDialer(cfg DialerConfig) (*Dialer, error) {
 	}
 
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
-	h := newHost(cfg.Credentials, []net.PacketConn{pc}, log, cmp.Or(cfg.MaxPending, DefaultMaxPending))
+	h := newHost(cfg.Credentials, []net.PacketConn{pc}, log, DefaultMaxPending)
 	h.protocol = effectiveProtocol(cfg.PacketConn, cfg.Protocol)
 	h.countsFrames = true
 	if cfg.Loops != nil {

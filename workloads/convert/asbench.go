@@ -33,7 +33,6 @@ var asbenchKeys = map[string]bool{"stage": true, "desc": true, "duration": true,
 
 // asbenchConverter converts one file.
 type asbenchConverter struct {
-	file  string
 	w     *workloads.Workload
 	notes []Note
 	// All stages of a workload share these settings. Each field that ends in Line holds the number of the line that set
@@ -61,7 +60,7 @@ func Asbench(name string, b []byte) (*workloads.Workload, []Note, error) {
 	w.Keys.Distribution = "uniform"
 	w.Records = 1_000_000
 
-	a := &asbenchConverter{file: name, w: w}
+	a := &asbenchConverter{w: w}
 	for i := range stages {
 		a.stageNumber = i + 1
 		if err := a.convertStage(&stages[i]); err != nil {

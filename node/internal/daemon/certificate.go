@@ -19,12 +19,8 @@ import (
 	"headroom/workloads/loopback"
 )
 
-const (
-	// certReloadInterval is the interval at which the credentials directory is reread.
-	certReloadInterval = time.Minute
-	// CertificateWarning is how long before its certificate expires a node starts to warn.
-	CertificateWarning = status.CertificateWarning
-)
+// certReloadInterval is the interval at which the credentials directory is reread.
+const certReloadInterval = time.Minute
 
 // certStore holds a node's credentials, and renews them and those of the XDR links.
 type certStore struct {

@@ -18,7 +18,7 @@ import (
 func governed(n *Node) (rate float64, wakes uint64) {
 	n.tasks.mu.Lock()
 	defer n.tasks.mu.Unlock()
-	return n.tasks.governor.controller.Rate(), n.tasks.governor.wakeSampler.Total().Count
+	return n.tasks.governor.controller.rate, n.tasks.governor.wakeSampler.Total().Count
 }
 
 func TestANodeLimitsMigrationAndSamplesOnlyWhileItHasClients(t *testing.T) {

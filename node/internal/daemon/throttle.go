@@ -119,9 +119,6 @@ func (t *throttle) Adjust(s loadSample) float64 {
 	return t.rate
 }
 
-// Rate returns the result of the last call of Adjust.
-func (t *throttle) Rate() float64 { return t.rate }
-
 // detectClients updates hasClients. It detects new clients immediately, but takes activeWindow to detect that
 // they have left.
 func (t *throttle) detectClients(s loadSample) {
