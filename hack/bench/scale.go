@@ -28,7 +28,7 @@ const (
 	deviceBytesPerRecord = 180
 	// fileBytesPerRecord allows for the backup and two saved indexes.
 	fileBytesPerRecord = 220
-	// memoryBytesPerRecord gives the memory limit of a node. It suffices for all releases.
+	// memoryBytesPerRecord gives the memory limit of a node.
 	memoryBytesPerRecord = 64
 	// spareBytes is added to each device and memory limit.
 	spareBytes = 256 << 20

@@ -122,8 +122,7 @@ func TestNilReportAndCopiesInStateNoneAreSentAsNothing(t *testing.T) {
 	}
 }
 
-// A release without strong namespaces must read all others. It refuses flags and bytes
-// that it does not know, and passes over a namespace that it does not have.
+// Release 0.10 expects the votes in this form.
 func TestVotesFollowAsANamespaceOfTheirOwn(t *testing.T) {
 	r := settledReport(4)
 	r.History = nil

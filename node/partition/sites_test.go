@@ -70,8 +70,7 @@ func TestMastersStandAtTheirSite(t *testing.T) {
 	}
 }
 
-// Releases that do not know sites take a RackID for the number of a rack. So do all
-// others until every member names its site.
+// Until every member names its site, a RackID counts as the number of a rack.
 func TestSitesCountWhenAllNameOne(t *testing.T) {
 	v := stretched()
 	v.Members = v.Members[1:]

@@ -283,7 +283,7 @@ func TestRandomRecordsGetNoDictionary(t *testing.T) {
 		s.restart(true, nil)
 		s.check(1)
 		if format := binary.LittleEndian.Uint32(s.readFile("test.volume")[12:]); format != 1 || s.Compression().Dictionaries != 0 {
-			t.Errorf("format %d and %+v, want what older releases read", format, s.Compression())
+			t.Errorf("format %d and %+v, want format 1 and no dictionary", format, s.Compression())
 		}
 		s.fill(0, 1)
 		s.settle(time.Minute)

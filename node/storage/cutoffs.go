@@ -27,7 +27,7 @@ const (
 	// AnyExpiry is the Expiry of a Cutoff that evicts the versions with a TTL by write time alone.
 	AnyExpiry = math.MaxUint32
 	// AllRecords is the Expiry of a Cutoff that also evicts the versions without a TTL. Like their expiry, it is zero and
-	// stands for never. Releases before 0.8 ignore such a Cutoff.
+	// stands for never.
 	AllRecords = 0
 )
 

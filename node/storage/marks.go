@@ -52,8 +52,7 @@ func (e *Engine) SearchUsed(p int, c Cursor, f UseFilter, dst []record.Digest) (
 	return dst, next, done
 }
 
-// clearMarksLocked removes the marks of a partition whose pages are about to be stored. Release 0.8 would read a marked
-// record as a tombstone.
+// clearMarksLocked removes the marks of a partition whose pages are about to be stored; see packedUseMark.
 func (e *Engine) clearMarksLocked(sh *shard) {
 	if !sh.mayHaveMarks {
 		return

@@ -9,14 +9,14 @@ import (
 	"headroom/node/record"
 )
 
-func TestASmallNamespaceHoldsAsManyRecordsAsInRelease06(t *testing.T) {
+func TestASmallNamespaceCountsFixedSizes(t *testing.T) {
 	testmark.Slow(t)
 	for _, perPartition := range []int64{512, 768, 1024, 2048} {
 		limit := perPartition * cluster.Partitions
 		e := open(t, Config{MemoryLimit: limit})
 		random := rand.NewChaCha8([32]byte{1})
 
-		// A hash table and a shared row took 280 bytes, and an entry 44.
+		// A partition counts as 280 bytes, and an entry as 44.
 		want := (limit/100*stopWritesPct - 280*cluster.Partitions) / 44
 
 		// The later rounds check that removals and drops give the space back.

@@ -63,7 +63,7 @@ func (e *Engine) Usages() (list []Usage) {
 
 // A partition takes a whole segment for its first record, so a few thousand records would fill a very small namespace,
 // and deleting some would free nothing. Below smallMemoryLimit, the free part of those segments therefore does not count
-// as used. Partitions and entries count with the sizes that they have in release 0.6, so that an upgrade stops no writes.
+// as used. Partitions and entries count with fixed sizes. Raising those could stop writes after an upgrade.
 const (
 	smallMemoryLimit    = 8 * cluster.Partitions * segmentSize
 	smallPartitionBytes = 256 + rowSize

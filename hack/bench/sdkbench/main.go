@@ -1,5 +1,5 @@
 // Command sdkbench is the closed loop with which hack/bench measures the SDK without the load
-// generator. It uses only the API of the first release, so that it builds against any commit.
+// generator. It is also built against the commit that --base names.
 //
 // It prints one line when the measurement starts, and the records per second when it ends. It exits
 // at the first failed operation.

@@ -18,7 +18,7 @@ import (
 )
 
 // versionPrefix begins a line with the version of an entry: `#v VERSION ORIGIN STATE REVOCATION`.
-// Older releases read it as a comment.
+// parseRevocations reads it as a comment.
 const versionPrefix = "#v "
 
 // maxVersion keeps versions, which are Unix milliseconds, far from overflowing.
@@ -34,7 +34,7 @@ type entryKey struct {
 
 // revocationEntry is the latest known decision to make or undo one revocation.
 type revocationEntry struct {
-	// version orders the decisions. It is zero for a revocation stored by an older release.
+	// version orders the decisions. It is zero for a revocation that was stored as a plain line alone.
 	version uint64
 	// undone marks a revocation that was undone. Such an entry is kept forever, so that a node
 	// which missed the decision cannot bring the revocation back.
@@ -85,8 +85,8 @@ func (es revocationEntries) revoked() revocations {
 	return list
 }
 
-// encode returns the list as it is stored and exchanged. Equal lists have equal text. A plain
-// line for each revocation in effect keeps the file valid for older releases.
+// encode returns the list as it is stored and exchanged. Equal lists have equal text. Each revocation in effect also
+// has a plain line, so the text is a valid file for a credentials directory, and equals that of release 0.10.
 func (es revocationEntries) encode() string {
 	var lines []string
 	for k, e := range es {

@@ -52,16 +52,16 @@ func TestRevocationListsConvergeInAnyOrder(t *testing.T) {
 	}
 }
 
-func TestTheStoredListIsCompatibleWithOlderReleases(t *testing.T) {
-	es, err := decodeEntries("client ada\nserial 1f\n") // as they write it
+func TestTheStoredListIsAlsoAPlainList(t *testing.T) {
+	es, err := decodeEntries("client ada\nserial 1f\n")
 	if err != nil {
 		t.Fatal(err)
 	}
 	es.recordDecision(entryKey{revocation: "client ada"}, true, time.Now())
 	es.recordDecision(entryKey{"client bob", 3}, false, time.Now())
-	got, err := parseRevocations(es.encode()) // as they read it
+	got, err := parseRevocations(es.encode())
 	if want := (revocations{"serial 1f": {}, "client bob": {}}); err != nil || !maps.Equal(got, want) {
-		t.Errorf("they would read %v, %v; want %v", got, err, want)
+		t.Errorf("the plain lines are %v, %v; want %v", got, err, want)
 	}
 	for _, bad := range []string{"#v 1 0 revoked", "#v x 0 revoked client a", "#v 1 0 maybe client a", "#v 18446744073709551615 0 revoked client a", "#v 1 0 revoked client a/b"} {
 		if _, err := decodeEntries(bad); err == nil {
