@@ -115,7 +115,7 @@ func (l *sshLab) testPreflight(t *testing.T) {
 func (l *sshLab) testFaults(t *testing.T) {
 	dir := l.path(`run's "out"`)
 	out := l.measure(t, l.args("run", `run's "out"`, "--rate", "300/s", "--warmup", "1s", "--duration", "16s", "--device", "file", "--set", "device-size=128MiB",
-		"--fault", "kill rack3 @2s", "--fault", "start node3 @6s", "--fault", "cut node1 @11s", "--fault", "heal node1 @15s", "--verbose")...)
+		"--fault", "kill zone3 @2s", "--fault", "start node3 @6s", "--fault", "cut node1 @11s", "--fault", "heal node1 @15s", "--verbose")...)
 	wantTexts(t, out, "CPU per host: db1 (node1)", "timestamped on the host", "the partition dropped")
 	r, err := result.Open(dir)
 	if err != nil {
