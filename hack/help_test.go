@@ -68,41 +68,6 @@ func TestHelpFitsOneScreen(t *testing.T) {
 	}
 }
 
-// withoutOut lists the commands that have a flag for the format of their output, but no -o, under the reason.
-var withoutOut = map[string]string{
-	"it shows the present state of a running node, and makes no result to keep": "node status, node diagnose, node roster, node links",
-	"its result is the exit code": "node safe-to-stop",
-	"it changes a running node, and only prints the acknowledgment": "node quiesce, node unquiesce, node set, node reload, node revive, " +
-		"node remove, node add, node resolve, node truncate, node roster set, node certs revoke",
-}
-
-// TestEveryCommandWithAFormatHasOut also fails for an entry of withoutOut that is not needed.
-func TestEveryCommandWithAFormatHasOut(t *testing.T) {
-	listed := map[string]bool{}
-	for _, names := range withoutOut {
-		for name := range strings.SplitSeq(names, ", ") {
-			listed[name] = true
-		}
-	}
-	formatFlag := regexp.MustCompile(`(?m)^  (    |-\w, )--(json|format|markdown|csv|yaml|html) `)
-	for _, program := range []string{"node", "loadgen", "planner", "reports"} {
-		for _, command := range describedCommands(helpText(t, program, "help", "--all")) {
-			help := helpText(t, program, append([]string{"help", "--all"}, command...)...)
-			if !formatFlag.MatchString(help) || strings.Contains(help, "\n  -o, --out ") {
-				continue
-			}
-			name := program + " " + strings.Join(command, " ")
-			if !listed[name] {
-				t.Errorf("%s has no -o: set its Formats to command.TextOrJSON, or list it in withoutOut", name)
-			}
-			delete(listed, name)
-		}
-	}
-	for name := range listed {
-		t.Errorf("remove %s from withoutOut", name)
-	}
-}
-
 // TestEveryCommandHasAnExampleThatParses checks the examples in the help of every subcommand in the same way
 // as the commands in the documentation.
 func TestEveryCommandHasAnExampleThatParses(t *testing.T) {

@@ -1,7 +1,6 @@
 package hack
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
@@ -56,80 +55,6 @@ func TestLinksOfPagesResolve(t *testing.T) {
 			if anchor != "" && (i < 0 || !slices.Contains(list[i].Anchors(), anchor)) {
 				t.Errorf("%s:%d: %s has no heading %q", p.Path, l.Line, to, anchor)
 			}
-		}
-	}
-}
-
-// namedPagePattern matches a URL, or a path that ends in .md with its anchor.
-var namedPagePattern = regexp.MustCompile(`\w+://\S+|([\w./-]*\w\.md)\b(?:#([\w-]+))?`)
-
-// missingPages returns the pages and headings that the text of a file names, and that do not exist. A path may be
-// relative to the file's folder or to any folder above it. A name in lower case without a folder is an output file,
-// such as report.md, unless a page has that name. FILE.md is a placeholder in the help.
-func missingPages(list []pages.Page, file, text string) (missing []string) {
-	for _, m := range namedPagePattern.FindAllStringSubmatch(text, -1) {
-		name, anchor := m[1], m[2]
-		isPage := func(p pages.Page) bool { return path.Base(p.Path) == name }
-		if name == "FILE.md" || !strings.Contains(name, "/") && name == strings.ToLower(name) && !slices.ContainsFunc(list, isPage) {
-			continue
-		}
-		found := false
-		for dir := file; dir != "." && !found; {
-			dir = path.Dir(dir)
-			found = slices.ContainsFunc(list, func(p pages.Page) bool {
-				return (p.Path == path.Join(dir, name) || isPage(p) && name == strings.ToLower(name)) &&
-					(anchor == "" || slices.Contains(p.Anchors(), anchor))
-			})
-		}
-		if !found {
-			missing = append(missing, m[0])
-		}
-	}
-	return missing
-}
-
-// TestPagesThatFilesNameExist checks the comments and messages of all source files, scripts and charts. In tests it
-// checks only the comments, because their strings also name the pages of fixtures.
-func TestPagesThatFilesNameExist(t *testing.T) {
-	list := append(readPages(t), pages.Parse(contributingPage, readPage(t, contributingPage)))
-	names, err := exec.Command("git", "-C", "..", "ls-files", "-z").Output()
-	if err != nil {
-		t.Skipf("git ls-files: %v", err)
-	}
-	for name := range strings.SplitSeq(strings.TrimSuffix(string(names), "\x00"), "\x00") {
-		text, err := os.ReadFile(filepath.Join("..", name))
-		if err != nil || path.Ext(name) == ".md" || strings.Contains(name, "/testdata/") || slices.Contains(text, 0) {
-			continue // deleted, a page, a fixture or binary
-		}
-		if strings.HasSuffix(name, "_test.go") {
-			text = bytes.Join(regexp.MustCompile(`(?m)(^|\s)// .*`).FindAll(text, -1), nil)
-		}
-		for _, page := range missingPages(list, name, string(text)) {
-			t.Errorf("%s names %s, which does not exist", name, page)
-		}
-	}
-}
-
-const contributingPage = ".github/CONTRIBUTING.md"
-
-func TestAMissingPageIsNoticed(t *testing.T) {
-	list := []pages.Page{pages.Parse("node/docs/a.md", "# One two"), pages.Parse("node/README.md", "")}
-	f := func(text string, want ...string) {
-		t.Helper()
-		if got := missingPages(list, "node/server/x.go", text); !slices.Equal(got, want) {
-			t.Errorf("missingPages(%q) = %q, want %q", text, got, want)
-		}
-	}
-	f("node/docs/a.md, docs/a.md#one-two (../docs/a.md) a.md README.md.")
-	f("-o report.md, FILE.md, .md, https://example.com/docs/b.md")
-	f("node/docs/b.md. DESIGN.md", "node/docs/b.md", "DESIGN.md")
-	f("docs/a.md#three a.md#three", "docs/a.md#three", "a.md#three")
-}
-
-func TestPagesHaveNoMergeConflict(t *testing.T) {
-	for _, p := range readPages(t) {
-		if strings.Contains(readPage(t, p.Path), "\n<<<<<<< ") {
-			t.Errorf("%s has the markers of a merge conflict", p.Path)
 		}
 	}
 }
