@@ -6,12 +6,14 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"headroom/loadgen/drive"
 	"headroom/loadgen/target"
+	"headroom/node/wire"
 	"headroom/workloads"
 	"headroom/workloads/template"
 )
@@ -185,6 +187,9 @@ func (s *Set) numManifests() int64 {
 // other records.
 func (s *Set) findOtherData(ctx context.Context, commandKeys, minOther int64) error {
 	usage, err := s.inspectAllNodes(ctx)
+	if errors.Is(err, wire.ErrTooOld) {
+		return err
+	}
 	if err != nil {
 		s.capacityWarning = fmt.Sprintf("it was not checked whether the load evicts other data or stops writes: %v", err)
 		s.cfg.Logf("warning: %s", s.capacityWarning)

@@ -9,6 +9,7 @@ import (
 	"headroom/loadgen/drive"
 	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/target"
+	"headroom/node/wire"
 	"headroom/workloads"
 )
 
@@ -18,6 +19,7 @@ type store struct {
 	records, limit int64 // as reported by Inspect; each of the records has 100 bytes
 	reserve        int64
 	effect         string
+	inspectErr     error
 	writes         atomic.Int64
 }
 
@@ -37,7 +39,7 @@ func (s *store) Inspect(context.Context) (target.Inspection, error) {
 		Records: s.records,
 		Limits: []target.Limit{{Server: "fake", Name: "limit", Effect: s.effect, Used: 100 * s.records, Max: s.limit, Reserve: s.reserve,
 			BytesNeeded: func(d target.DataToAdd) int64 { return int64(d.Records) * int64(d.Sizes[0]) }}},
-	}, nil
+	}, s.inspectErr
 }
 
 // open returns the data set of so many records of 100 bytes, and a driver for it.
@@ -103,6 +105,20 @@ func TestAnInterruptedLoadResumes(t *testing.T) {
 	wantError(t, s.Reuse(t.Context(), d), "were deleted, evicted or have expired")
 	if n, err := s.Load(t.Context(), d, true); err != nil || n != 40_000 {
 		t.Errorf("Load of a damaged data set = %d, %v, want all records", n, err)
+	}
+}
+
+// The limits of such a member are unknown, so the load could fill it.
+func TestNothingIsLoadedIfAMemberIsTooOld(t *testing.T) {
+	to := newStore()
+	to.inspectErr = wire.ErrTooOld
+	s, d := open(t, to, 100, nil)
+
+	_, err := s.Load(t.Context(), d, true)
+	wantError(t, err, "too old")
+	wantError(t, s.findOtherData(t.Context(), 0, 0), "too old")
+	if n := to.writes.Load(); n > 0 {
+		t.Errorf("%d records were written", n)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"headroom/loadgen/drive"
 	"headroom/loadgen/target"
+	"headroom/node/wire"
 	"headroom/workloads"
 	"headroom/workloads/units"
 )
@@ -171,6 +172,10 @@ func (s *Set) claimKeySpace(ctx context.Context, loaded uint64) error {
 	}
 
 	usage, inspectErr := s.inspectAllNodes(ctx)
+	if errors.Is(inspectErr, wire.ErrTooOld) {
+		return inspectErr
+	}
+
 	counts := &keyCounts{records: int64(loaded), bytes: int64(float64(loaded) * w.ValueSize.Mean())}
 	s.pipelineDepth = pipelineDepth(usage)
 	if inspectErr == nil && usage.Records > 0 {
