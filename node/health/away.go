@@ -126,6 +126,10 @@ func WhyUnconfirmed(now PollRound, node string) string {
 		return ""
 	}
 
+	if err := now.CheckReleases(); err != nil {
+		return err.Error()
+	}
+
 	for _, m := range self.Status.Members {
 		switch resp := now.responseOf(m.Node); {
 		case resp == nil:

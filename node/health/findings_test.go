@@ -33,4 +33,7 @@ func TestANodeThatIsTooOldIsNotReportedAsSilent(t *testing.T) {
 	if len(findings) == 0 || findings[0].Cause != "old-release" || findings[0].Urgency != "now" {
 		t.Errorf("findings %+v, want an urgent one about the release of node3", findings)
 	}
+	if why := WhyUnconfirmed(r, "node1"); !strings.Contains(why, "node3: release 0.9") {
+		t.Errorf("a stop of node1 is unconfirmed because %q, want the release of node3", why)
+	}
 }

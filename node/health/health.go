@@ -64,6 +64,16 @@ func (r *PollRound) responseOf(node string) *Response {
 	return nil
 }
 
+// CheckReleases returns an error if a node's response was discarded because its release is too old.
+func (r *PollRound) CheckReleases() error {
+	for _, resp := range r.Responses {
+		if resp.TooOld != nil {
+			return resp.TooOld
+		}
+	}
+	return nil
+}
+
 // Cluster is a summary of the cluster's health, in the format headroom-cluster/1. Fields may be added but
 // are never renamed.
 type Cluster struct {

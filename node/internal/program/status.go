@@ -3,6 +3,7 @@ package program
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -17,6 +18,7 @@ import (
 	"headroom/node/internal/daemon"
 	"headroom/node/internal/member/copies"
 	"headroom/node/status"
+	"headroom/node/wire"
 	"headroom/workloads/command"
 )
 
@@ -62,7 +64,9 @@ func (a *adminFlags) printOtherLogins(w io.Writer, loginsID string) {
 		// Keep the wait short, because an operator who connects through a tunnel cannot reach the other members.
 		member.Timeout /= 3
 		var s status.Status
-		if err := member.SendCommand(daemon.AdminStatus, &s); err != nil {
+		if err := member.SendCommand(daemon.AdminStatus, &s); errors.Is(err, wire.ErrTooOld) {
+			fmt.Fprintln(out, err)
+		} else if err != nil {
 			fmt.Fprintf(out, "logins of %s: not compared, because it does not respond\n", node)
 		} else if s.LoginsID != "" && s.LoginsID != loginsID {
 			fmt.Fprintf(out, "LOGINS DIFFER between this node and %s: %s\n", node, health.LoginsAdvice)

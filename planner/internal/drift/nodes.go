@@ -62,7 +62,7 @@ func readTarget(ctx context.Context, cfg *observe.Config, interval time.Duration
 		if !round.AnyResponded() {
 			return round, cmp.Or(cfg.Headroom.ExplainRejection(poller.SeedError()), errors.New("no node responds"))
 		}
-		if err := headroom.CheckReleases(&round); err != nil {
+		if err := round.CheckReleases(); err != nil {
 			return round, err
 		}
 		for _, r := range round.Responses {

@@ -33,7 +33,7 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, er
 	if !first.AnyResponded() {
 		return nil, cfg.Headroom.ExplainRejection(poller.SeedError())
 	}
-	if err := CheckReleases(&first); err != nil {
+	if err := first.CheckReleases(); err != nil {
 		return nil, err
 	}
 

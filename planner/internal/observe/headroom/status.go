@@ -44,16 +44,6 @@ func Statuses(round *health.PollRound) (list []*status.Status) {
 	return list
 }
 
-// CheckReleases returns an error if a node of the round is too old to be observed.
-func CheckReleases(round *health.PollRound) error {
-	for _, r := range round.Responses {
-		if r.TooOld != nil {
-			return r.TooOld
-		}
-	}
-	return nil
-}
-
 // IsMember reports whether any node of a round has the given node in its view.
 func IsMember(round *health.PollRound, node string) bool {
 	return slices.ContainsFunc(Statuses(round), func(s *status.Status) bool {
