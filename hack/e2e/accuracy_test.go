@@ -22,15 +22,10 @@ func missedTarget(t *testing.T, format string, args ...any) {
 	}
 }
 
-// undecided reports that the machine has kept a check from deciding. In make accuracy, that is a skipped subtest, so the
-// calling test goes on.
+// undecided reports that a check could not decide. That is a skipped subtest, so the calling test goes on.
 func undecided(t *testing.T, check, format string, args ...any) {
 	t.Helper()
-	if strings.HasPrefix(t.Name(), accuracyPrefix) {
-		t.Run(check, func(t *testing.T) { t.Skipf("needs a steadier machine: "+format, args...) })
-	} else {
-		t.Logf("not asserted: "+format, args...)
-	}
+	t.Run(check, func(t *testing.T) { t.Skipf(format, args...) })
 }
 
 // TestAccuracyOfScenarios repeats scenarios of make e2e and also asserts their times and rates.

@@ -18,8 +18,7 @@ import (
 )
 
 var (
-	parallel = flag.Int("at-once", runtime.NumCPU()+1,
-		"the number of tests that run at once, each in a network namespace; 0 runs them one at a time in this process")
+	parallel = flag.Int("at-once", runtime.NumCPU()+1, "without -short, the number of tests that run at once")
 
 	// TestMain sets the directories of the repository and of the programs.
 	sourceRoot, bin string
@@ -89,7 +88,7 @@ func runTests(m *testing.M) (int, error) {
 	os.Setenv(programs.BinDirEnv, bin) // for the isolated tests and the scripts of hack/netns
 
 	// The Kubernetes tests need the machine's network.
-	if child || testing.Short() || *parallel == 0 || *kubernetesImage != "" {
+	if child || testing.Short() || *kubernetesImage != "" {
 		return m.Run(), nil
 	}
 	if err := downloadReleaseModules(); err != nil {

@@ -143,10 +143,10 @@ func (r *verifyRig) skipIfBusy(dir string) {
 // checkPasses checks that verification does not refute a plan made from an accurate model.
 func (r *verifyRig) checkPasses(p *planfile.Plan, resource string, flags ...string) {
 	r.Helper()
-	switch _, c := r.verify(p, resource, flags...); {
-	case c.Verdict == planfile.Refuted:
+	switch _, c := r.verify(p, resource, flags...); c.Verdict {
+	case planfile.Refuted:
 		r.Errorf("the true model was refuted: %s", c.Text)
-	case c.Verdict == planfile.NotChecked && busyMachine.MatchString(c.Text):
+	case planfile.NotChecked:
 		undecided(r.T, "the true model passes", "%s", c.Text)
 	}
 }
