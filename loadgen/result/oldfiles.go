@@ -2,6 +2,7 @@ package result
 
 import (
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -21,26 +22,16 @@ func (s *Summary) convertOld() {
 		s.Verdicts = append(s.Verdicts, s.Audit.UnreadableVerdict())
 	}
 
-	// Their verdict on an undecided limit is a plain failure. It does not name its limit, so only the counts can show
-	// that no limit was missed.
-	undecided := 0
-	for _, limit := range s.SLO {
-		if limit.Outcome == Undecided {
-			undecided++
-		}
-	}
-	var failures []*Verdict
+	// Their verdict on an undecided limit is a plain failure, which only its wording tells from a missed limit.
 	for i, v := range s.Verdicts {
-		if v.Rule == RuleSLO && v.Level == Fail {
-			failures = append(failures, &s.Verdicts[i])
-		}
-	}
-	if len(failures) == undecided {
-		for _, v := range failures {
-			v.Undecided = true
+		if v.Rule == RuleSLO && v.Level == Fail && oldUndecidedLimit.MatchString(v.Text) {
+			s.Verdicts[i].Undecided = true
 		}
 	}
 }
+
+// oldUndecidedLimit matches the verdict on an undecided latency limit in the wording of releases 0.1 to 0.6.
+var oldUndecidedLimit = regexp.MustCompile(`<= \S+ ms (not tested|is undecided)`)
 
 // convertOldStudy converts the study that document points to.
 func convertOldStudy(document any) {

@@ -21,9 +21,44 @@ func TestTheVerdictsOfAnOldRunAreCorrected(t *testing.T) {
 	f(Summary{Audit: audit, Verdicts: []Verdict{{Rule: RuleAudit, Level: Info}}}, audit.UnreadableVerdict())
 	f(Summary{Audit: audit, Verdicts: []Verdict{audit.UnreadableVerdict()}}, audit.UnreadableVerdict())
 
-	failure := Verdict{Rule: RuleSLO, Level: Fail}
-	f(Summary{SLO: []LimitTest{{Outcome: Undecided}}, Verdicts: []Verdict{failure}}, Verdict{Rule: RuleSLO, Level: Fail, Undecided: true})
-	f(Summary{SLO: []LimitTest{{Outcome: Undecided}, {Outcome: SLOMissed}}, Verdicts: []Verdict{failure, failure}}, failure, failure)
+	missed := RuleSLO.Verdictf(Fail, "p50 <= 1 ms missed: 9 of 10 operations were slower, 5 allowed")
+	for _, text := range []string{
+		"p99 <= 0.5 ms not tested: 0 of 0 operations were slower, 0 allowed",
+		"get.p99 <= 1e+04 ms not tested, which takes 299 operations: 0 of 10 operations were slower, 0 allowed",
+		"p99 <= 1 ms is undecided, because it was missed only with the generator's scheduling lag: 9 of 10 operations were slower, 0 allowed",
+	} {
+		f(Summary{Verdicts: []Verdict{missed, {Rule: RuleSLO, Level: Fail, Text: text}}}, missed, RuleSLO.Undecidedf("%s", text))
+	}
+}
+
+func TestTheVerdictsOfACurrentRunAreNotConverted(t *testing.T) {
+	audit := Audit{ReadBackFailed: 1}
+	for _, verdict := range []Verdict{
+		RuleSLO.Verdictf(Fail, "p50 <= 1 ms missed: 9 of 10 operations were slower, 5 allowed"),
+		RuleSLO.Verdictf(Fail, "failover <= 1s missed: it took 2 s"),
+		RuleSLO.Verdictf(Fail, "throughput >= 100/s missed"),
+		RuleSLO.Undecidedf("p99 was not tested, which takes 299 operations"),
+	} {
+		s := Summary{Audit: audit, SLO: []LimitTest{{Outcome: Undecided}}, Verdicts: []Verdict{verdict, audit.UnreadableVerdict()}}
+		s.convertOld()
+		check(t, "verdicts", s.Verdicts, []Verdict{verdict, audit.UnreadableVerdict()})
+	}
+}
+
+func TestCurrentStudiesAreNotConverted(t *testing.T) {
+	f := func(newStudy func() any) {
+		t.Helper()
+		study := newStudy()
+		convertOldStudy(study)
+		check(t, "study", study, newStudy())
+	}
+	f(func() any {
+		confirmation := Probe{Phase: PhaseConfirm, Outcome: SLOMet, RateOpsPerSec: 900}
+		return &Knee{Confirmed: true, KneeOpsPerSec: new(900.4), Probes: []Probe{confirmation}}
+	})
+	f(func() any {
+		return &Comparison{Study: Study{Verdicts: []Verdict{RuleLowerBound.Undecidedf("why")}}, Gate: GateUndecided, Reason: "why"}
+	})
 }
 
 func TestOldStudiesAreConverted(t *testing.T) {
