@@ -120,8 +120,8 @@ func checkTutorialPlan(t *testing.T, file string) {
 	if n.PeakFactor.P50 != 2 || !p.Requirements.Grows() {
 		t.Errorf("%s lacks the stated peak or growth: %+v", file, n)
 	}
-	if p.CurrentComparison == nil || p.CurrentComparison.Type != "r6g.large" {
-		t.Errorf("%s is not compared with today's servers: %+v", file, p.CurrentComparison)
+	if today := p.Option(planfile.OptionCurrent); today == nil || today.Type != "r6g.large" {
+		t.Errorf("%s is not compared with today's servers: %+v", file, today)
 	}
 
 	v := p.Verification

@@ -61,9 +61,10 @@ func TestPricesOfTwoRegionsAreNotCompared(t *testing.T) {
 		p := mustMake(t, shippedInput(t, typicalRequirements, "valkey", "records=10M", "catalog.files=aws,elasticache,"+file, "catalog.types=r6g.xlarge",
 			"today.type=cache.r7g.large", "today.servers=4", "today.store=redis@7.0"))
 		managed, compared := explain.DescribeManagedOffer(p), missing == ""
-		if strings.Contains(managed, " times ") != compared || (p.CurrentComparison.SavedUSDPerHour != nil) != compared ||
-			!strings.Contains(managed, missing) || !strings.Contains(p.CurrentComparison.Text, missing) {
-			t.Errorf("%v: %s\n%s", rows, managed, p.CurrentComparison.Text)
+		_, today, _ := strings.Cut(p.Summary(), "The recommendation has")
+		if strings.Contains(managed, " times ") != compared || strings.Contains(today, ", and costs ") != compared ||
+			!strings.Contains(managed, missing) || !strings.Contains(today, missing) {
+			t.Errorf("%v: %s\n%s", rows, managed, today)
 		}
 		if p.Memory != nil {
 			t.Errorf("advice for a managed node: %s", p.Memory.Text)

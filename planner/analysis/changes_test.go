@@ -195,9 +195,9 @@ func TestAManagedClusterGetsAManagedRecommendationOnItsOwnCloud(t *testing.T) {
 		return p
 	}
 	light := []string{"records=2M", "writes=1k/s"}
-	if p := f("redis@6.0", "1xP3", "Azure Managed Redis", "retired on 2028-09-30", light...); p.CurrentComparison.Servers != 2 ||
+	if p := f("redis@6.0", "1xP3", "Azure Managed Redis", "retired on 2028-09-30", light...); p.Option(planfile.OptionCurrent).Servers != 2 ||
 		p.Options[0].Store.Version != "7.4" {
-		t.Errorf("an instance has %d nodes, and moves to %v", p.CurrentComparison.Servers, p.Options[0].Store)
+		t.Errorf("an instance has %d nodes, and moves to %v", p.Option(planfile.OptionCurrent).Servers, p.Options[0].Store)
 	}
 	f("redis", "1xredis-standard-50gb", "Memorystore for Redis", "", light...)
 	f("valkey", "6xhighmem-medium", "Memorystore", "", light...)

@@ -72,11 +72,6 @@ func describeRecommendation(p *planfile.Plan) map[string]string {
 	texts := map[string]string{"answer": fmt.Sprintf("%s%s, RF %d", c.Type, racksSuffix(c.Racks), c.Copies), "nodes": fmt.Sprint(c.Nodes)}
 	if c.Cost != nil {
 		texts["cost"] = explain.Price(c.Cost.USDPerMonth, c.DerivedPrice) + " a month"
-	} else if c.USDPerHour != nil {
-		texts["cost"] = explain.MarkDerived(fmt.Sprintf("$%.2f an hour", *c.USDPerHour), c.DerivedPrice)
-	}
-	if p.KeepsUnchecked() {
-		return texts
 	}
 
 	b := c.BusiestResource

@@ -42,7 +42,7 @@ func TestCompareListsEachDifferenceWithBothValues(t *testing.T) {
 	x.RebuildSec, x.MTTDLYears = new(600.0), new(40.0)
 	y.BusiestResource = &planfile.Bottleneck{Resource: "network", State: "s3", Utilisation: new(0.6)}
 	y.WhyNotFewer = &planfile.SmallerCluster{Resource: "memory", State: "s4"}
-	y.USDPerHour, y.PFeasible, y.BytesPerNode = new(2.5), 0.9, 5<<20
+	y.Cost, y.PFeasible, y.BytesPerNode = &planfile.Bill{USDPerMonth: 1825}, 0.9, 5<<20
 
 	a := planRecommending(smallWith(t), x, option("y", 0, 3, 2), option("same", 4, 2, 1), option("z", 7, 2, 1))
 	b := planRecommending(smallWith(t), y, option("x", 8, 2, 1), option("same", 4, 2, 1), option("z", 9, 3, 1), option("z", 9, 2, 3))
@@ -60,7 +60,7 @@ func TestCompareListsEachDifferenceWithBothValues(t *testing.T) {
 	add(planfile.DiffInput, "model", "old", "new")
 	add(planfile.DiffRecommendation, "answer", "x, RF 2", "y in 2 racks, RF 3")
 	add(planfile.DiffRecommendation, "nodes", "5", "6")
-	add(planfile.DiffRecommendation, "cost", "$1,234 a month", "$2.50 an hour")
+	add(planfile.DiffRecommendation, "cost", "$1,234 a month", "$1,825 a month")
 	add(planfile.DiffRecommendation, "binding", "memory in state s1 at 80%", "network in state s3 at 60%")
 	add(planfile.DiffRecommendation, "why not fewer", "network in state s2", "memory in state s4")
 	add(planfile.DiffRecommendation, "probability", "95%", "90%")

@@ -172,19 +172,6 @@ func TestDemandingMoreNeverSavesNodesOrLatency(t *testing.T) {
 	})
 }
 
-func TestTheSeedDoesNotChangeTheRecommendation(t *testing.T) {
-	testmark.Slow(t)
-	t.Parallel()
-	forEveryStore(t, 2, func(t *testing.T, rng *rand.Rand, q trial) bool {
-		_, a := q.search(t)
-		_, b := q.with(fmt.Sprint("seed=", rng.Uint64())).search(t)
-		if a[0].Layout.Nodes != b[0].Layout.Nodes || a[0].Probability != b[0].Probability {
-			t.Errorf("%d nodes with probability %g, and %d with %g for another seed\n%v", a[0].Layout.Nodes, a[0].Probability, b[0].Layout.Nodes, b[0].Probability, q)
-		}
-		return a[0].Feasible
-	})
-}
-
 func TestARecommendationMeetsEveryTargetInEveryState(t *testing.T) {
 	testmark.Slow(t)
 	t.Parallel()

@@ -275,7 +275,7 @@ namespaces: [{name: a, records: 100M, value-size: 1kB, key-bytes: 20, reads: 5k/
 catalog: {types: [r7g.*]}
 `
 	p := mustMake(t, shippedInput(t, cache, "valkey"))
-	within(t, "today's price", *p.CurrentComparison.USDPerHour, 2*0.206, 1e-9)
+	within(t, "today's price", p.Option(planfile.OptionCurrent).Cost.Machines, 2*0.206*730, 1e-9)
 	o := p.ManagedOffer
 	if o == nil || o.Service != "ElastiCache" || !strings.Contains(p.Summary(), o.Type) || strings.HasPrefix(p.Best().Type, "cache.") {
 		t.Fatalf("managed option %+v beside %s", o, p.Best().Type)

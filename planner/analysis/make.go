@@ -77,7 +77,9 @@ func (rank *ranking) makePlan(ctx context.Context, more []planfile.PlanOption) (
 		addSteps(searched, space.setup)
 		addSteps(spare, space.setup)
 		p.Options = rank.optionTable(today, slices.Concat(searched, more), spare)
-		p.CurrentComparison = compareWithCurrent(cmp.Or(space.setup.base, space.setup).planner, best, today)
+		if row := p.Option(planfile.OptionCurrent); row != nil {
+			row.ShareOfListPrice = shareOfListPrice(cmp.Or(space.setup.base, space.setup).planner)
+		}
 		p.Saving = largestSaving(best)
 	} else if len(candidates) > 0 && len(p.UnsupportedFeatures) == 0 {
 		p.Remedies = findRemedies(ctx, input, pl)
@@ -359,7 +361,7 @@ func InputFromPlan(p *planfile.Plan, dir string) (in plan.Input, err error) {
 		return in, errors.New("the plan has no requirements: run plan again")
 	}
 
-	in = plan.Input{Requirements: p.Requirements.Clone(), Store: p.Store.OrDefault()}
+	in = plan.Input{Requirements: p.Requirements.Clone(), Store: p.Store}
 	in.Requirements.PrepareForReplanning(maps.Clone(p.Sources))
 	if len(p.Options) > 0 && p.Options[0].Obstacle.Outcome != "" { // the plan kept today's cluster without some margins
 		verdict.RestoreDefaultMargins(in.Requirements)

@@ -154,12 +154,6 @@ func TestEachLevelOfRedundancyHasItsBill(t *testing.T) {
 		}
 		near(t, "dollars per month", row.Cost.USDPerMonth, 365*float64(want[2]), 1e-6)
 	}
-	near(t, "saved machines", float64(p.CurrentComparison.NodesSaved), 10-5, 0)
-	near(t, "saved dollars", *p.CurrentComparison.SavedUSDPerHour, 7-2.5, 1e-9)
-
-	p = planOf(t, memoryBound(t, 60e6, "redundancy.sites=2", "today.servers=10", "today.usd-per-hour=7"))
-	near(t, "saved machines at two sites", float64(p.CurrentComparison.NodesSaved), 10-6, 0)
-	near(t, "saved dollars at two sites", *p.CurrentComparison.SavedUSDPerHour, 7-3, 1e-9)
 }
 
 func TestMaxCapacityNamesTheBottleneck(t *testing.T) {

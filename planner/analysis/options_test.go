@@ -115,9 +115,8 @@ func TestTheOrderOfOptionsAgreesWithTheRecommendation(t *testing.T) {
 			return
 		}
 		saved := today.Cost.USDPerMonth - best.Cost.USDPerMonth
-		if x := p.CurrentComparison; *x.SavedUSDPerMonth != saved || x.KeepsCurrent != (today == best) ||
-			today.Obstacle.IsZero() && saved <= 0 && !x.KeepsCurrent {
-			t.Errorf("the bill falls by %g and today's obstacle is %q, but %+v", saved, today.Obstacle.Outcome, x)
+		if today.Obstacle.IsZero() && saved <= 0 && today != best {
+			t.Errorf("the bill falls by %g and today's cluster is enough, but it is replaced by %+v", saved, best)
 		}
 		if best.Provider != today.Provider || best.Service != today.Service {
 			t.Errorf("%s is replaced by %s", today.Type, best.Type)
@@ -146,7 +145,7 @@ func TestARecommendedClusterIsKeptOnceItRuns(t *testing.T) {
 		first := mustMake(t, marketInput(t, store, sets...)).Options[0]
 		p := mustMake(t, marketInput(t, store, append(sets, "today.store="+store, "today.type="+first.Type,
 			fmt.Sprint("today.servers=", first.Servers), fmt.Sprint("today.shards=", first.Shards))...))
-		if !p.CurrentComparison.KeepsCurrent || *p.Best().Cost != *first.Cost {
+		if !p.KeepsCurrent() || *p.Best().Cost != *first.Cost {
 			t.Errorf("after buying %d x %s: %+v", first.Servers, first.Type, p.Options)
 		}
 	})
@@ -212,9 +211,9 @@ func TestTheCurrentClusterIsKeptOrRejectedWithAReason(t *testing.T) {
 		t.Helper()
 		running := []string{"today.store=valkey@8.1", "today.servers=6", "today.shards=3", "today.type=cache.r8g.large"}
 		p := mustRecommend(t, marketInput(t, "valkey", slices.Concat(running, inThreeZones, sets)...))
-		if got := p.Option(planfile.OptionCurrent); got.Obstacle.Outcome != want || p.CurrentComparison.KeepsCurrent != keep {
+		if got := p.Option(planfile.OptionCurrent); got.Obstacle.Outcome != want || p.KeepsCurrent() != keep {
 			t.Errorf("%v: obstacle %q (%s), keep %v; want %q, %v",
-				sets, got.Obstacle.Outcome, got.Reason, p.CurrentComparison.KeepsCurrent, want, keep)
+				sets, got.Obstacle.Outcome, got.Reason, p.KeepsCurrent(), want, keep)
 		}
 		return p
 	}
@@ -271,9 +270,9 @@ func TestPayingAboveListPriceIsNoReasonToReplaceTheCurrentCluster(t *testing.T) 
 	t.Parallel()
 	p := mustRecommend(t, marketInput(t, "valkey", "today.store=valkey@8.1", "today.servers=6", "today.type=cache.r8g.large",
 		"today.usd-per-hour=5", "catalog.types=cache.r8g.large"))
-	if !p.CurrentComparison.KeepsCurrent || math.Abs(p.Best().Cost.Machines-5*730) > 1e-6 ||
+	if !p.KeepsCurrent() || math.Abs(p.Best().Cost.Machines-5*730) > 1e-6 ||
 		!strings.Contains(fmt.Sprint(explain.NewAnswer(p, explain.Terminal)), "list price") {
-		t.Errorf("%+v, %v", p.CurrentComparison, explain.NewAnswer(p, explain.Terminal))
+		t.Errorf("%+v, %v", p.Options[0], explain.NewAnswer(p, explain.Terminal))
 	}
 }
 

@@ -51,7 +51,11 @@ func TestADeviceProfileDoesNotRaiseTheCatalogRatesOfOtherMachineTypes(t *testing
 		return catalog.MachineType{Name: name, Devices: 2, ReadIOPS: iops, WriteIOPS: iops,
 			ReadBytesPerSec: math.NaN(), WriteBytesPerSec: math.NaN()}
 	}
-	pl, err := plan.New(plan.Input{Requirements: parse(t, smallRequirements), Model: measuredModel(),
+	m := measuredModel()
+	name, device := m.PlanDevice()
+	device.Origin = model.Measured
+	m.Devices[name] = device
+	pl, err := plan.New(plan.Input{Requirements: parse(t, smallRequirements), Model: m,
 		Types: []catalog.MachineType{row("even", 1e3), row("small", 100e3), row("large", 9e6), row("unknown", math.NaN())}})
 	if err != nil {
 		t.Fatal(err)

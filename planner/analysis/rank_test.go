@@ -140,7 +140,7 @@ func TestFewerServersWinUnlessMoreAreMuchCheaper(t *testing.T) {
 
 	// A working cluster is replaced only by one that lowers the bill by a tenth, even if another has fewer servers.
 	running := []string{"today.store=headroom", "today.type=size1", fmt.Sprint("today.servers=", small.Servers)}
-	if p := f("size1", map[int]float64{1: 1, 4: 0.85}, running...); !p.CurrentComparison.KeepsCurrent {
+	if p := f("size1", map[int]float64{1: 1, 4: 0.85}, running...); !p.KeepsCurrent() {
 		t.Errorf("today's cluster is replaced: %+v", p.Options)
 	}
 	f("size2", map[int]float64{1: 1, 2: 0.8, 4: 0.85}, append(running, "overhead-usd-per-server-month=1000")...)
@@ -210,7 +210,7 @@ func TestOnlyAStatedMarginRaisesTheBill(t *testing.T) {
 
 	growing := planRunning(t, "redis@7.1", "2xcache.r6g.large", "value-size=1000B", "reads=5k/s", "writes=500/s", "records=5M",
 		"growth-per-month=3%", "horizon-months=12")
-	if growing.CurrentComparison.KeepsCurrent || growing.Option(planfile.OptionCurrent).Obstacle.Outcome != planfile.BelowMargin {
+	if growing.KeepsCurrent() || growing.Option(planfile.OptionCurrent).Obstacle.Outcome != planfile.BelowMargin {
 		t.Errorf("a plan for growth has no margin: %+v", growing.Options)
 	}
 }

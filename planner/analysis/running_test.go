@@ -151,7 +151,7 @@ func TestTheClusterLastsForTheReportedMonths(t *testing.T) {
 	}
 	for horizon, want := range map[float64]bool{0.9 * months: true, 1.2 * months: false} {
 		later := planOutline(t, "valkey", "2xcache.r7g.large", 4e9, append(sets, fmt.Sprintf("horizon-months=%.1f", horizon))...)
-		if later.CurrentComparison.KeepsCurrent != want {
+		if later.KeepsCurrent() != want {
 			t.Errorf("the cluster lasts %g months, but a plan for %.1f months keeps it: %v", months, horizon, !want)
 		}
 	}

@@ -56,7 +56,7 @@ func NewOption(p *planfile.Plan, c *result.Curve) planfile.SizingOption {
 	}
 
 	// The changes from today's cluster are listed only if the application can keep its clients.
-	o.IsCurrentCluster = p.CurrentComparison != nil && p.CurrentComparison.KeepsCurrent
+	o.IsCurrentCluster = p.KeepsCurrent()
 	if len(p.Options) > 0 {
 		o.Standing = p.Options[0].Standing
 	}
@@ -119,7 +119,7 @@ func TypeWithFewestNodes(p *planfile.Plan) string {
 
 // NewStoreResult summarizes a plan for a comparison of stores. The caller sets KillTest and Plan.
 func NewStoreResult(p *planfile.Plan) planfile.StoreResult {
-	s := p.RecommendedStore().OrDefault()
+	s := p.RecommendedStore()
 	r := planfile.StoreResult{
 		Store:               s.Name,
 		Version:             s.Version,

@@ -106,7 +106,7 @@ func TestAStoreResultSummarizesItsPlan(t *testing.T) {
 	check()
 
 	p = &planfile.Plan{SummarySections: []planfile.Section{{Lines: planfile.Notes("", "nothing fits")}},
-		Model:              planfile.ModelRef{IsDefaultEstimate: true},
+		Store: model.StoreID{Name: "headroom"}, Model: planfile.ModelRef{IsDefaultEstimate: true},
 		UnevaluatedTargets: make([]planfile.UnevaluatedTarget, 1)}
 	if r := NewStoreResult(p); r.Store != "headroom" || r.Servers != 0 || r.Reason != "nothing fits" ||
 		r.Origin != model.Default || len(r.Notes) != 1 {

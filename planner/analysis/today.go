@@ -116,30 +116,14 @@ func keptOption(su *setup, v *verdict.Verdict, price catalog.PriceType) *rankedO
 	return &rankedOption{PlanOption: o, candidate: c, planner: pl, setup: su, marginSetting: v.MarginSetting}
 }
 
-// compareWithCurrent compares the recommendation with today's cluster. It returns nil if today is nil.
-func compareWithCurrent(pl *plan.Planner, best *rankedOption, today *planfile.PlanOption) *planfile.CurrentComparison {
-	if today == nil {
-		return nil
+// shareOfListPrice returns the stated price of today's servers divided by the catalog's, or 0 if either is unknown.
+func shareOfListPrice(pl *plan.Planner) float64 {
+	if pl.Req.CurrentCluster.USDPerHour == 0 || pl.CurrentType == nil {
+		return 0
 	}
-	t := &pl.CurrentCluster
-	sites := pl.Req.Redundancy.Sites
-	offer := best.candidate.Offer()
-	out := &planfile.CurrentComparison{Servers: t.Servers, Type: t.Type, NodesSaved: t.Servers - offer.Nodes*sites,
-		KeepsCurrent: best.candidate.IsCurrentCluster}
-	regions := ""
-	if t.USDPerHour > 0 {
-		out.USDPerHour = new(t.USDPerHour)
+	list := plan.ZeroIfNaN(pl.CurrentType.BilledUSDPerHour(pl.Req.Price)) * float64(pl.CurrentCluster.Servers)
+	if list == 0 {
+		return 0
 	}
-	if pl.Req.CurrentCluster.USDPerHour > 0 && pl.CurrentType != nil {
-		out.ListUSDPerHour = plan.ZeroIfNaN(pl.CurrentType.BilledUSDPerHour(pl.Req.Price)) * float64(t.Servers)
-	}
-	if t.USDPerHour > 0 && today.Cost != nil && offer.USDPerHour != nil {
-		regions = explain.RegionMismatchWarning(offer, &today.Offer)
-		if !today.InOtherRegion(offer) {
-			out.SavedUSDPerHour = new(t.USDPerHour - *offer.USDPerHour*float64(sites))
-			out.SavedUSDPerMonth = new(today.Cost.USDPerMonth - best.Cost.USDPerMonth)
-		}
-	}
-	out.Text = explain.CompareWithCurrent(out, today.Cost) + regions
-	return out
+	return pl.CurrentCluster.USDPerHour / list
 }

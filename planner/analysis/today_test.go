@@ -7,27 +7,29 @@ import (
 	"testing"
 
 	"headroom/planner/plan"
+	"headroom/planner/planfile"
 )
 
 func TestTheRecommendationIsComparedWithTheCurrentCluster(t *testing.T) {
 	bare := cachedPlan(t, flashRequirements, "catalog.types=even")
-	if bare.CurrentComparison != nil {
-		t.Errorf("nobody said what runs today: %+v", bare.CurrentComparison)
+	if today := bare.Option(planfile.OptionCurrent); today != nil {
+		t.Errorf("no cluster runs today, but the options have %+v", today)
 	}
 	nodes, usd := bare.Best().Nodes, *bare.Best().USDPerHour
 	f := func(saves int, dollars float64, text string, sets ...string) {
 		t.Helper()
 		p := cachedPlan(t, flashRequirements, append(sets, "catalog.types=even")...)
-		got := p.CurrentComparison
-		if got == nil || got.NodesSaved != saves || !strings.Contains(p.Summary(), got.Text) || !strings.Contains(got.Text, text) {
-			t.Fatalf("%v: %+v, want %d nodes fewer and %q\n%s", sets, got, saves, text, p.Summary())
+		best, today := &p.Options[0], p.Option(planfile.OptionCurrent)
+		if today == nil || today.Servers-best.Servers != saves || !strings.Contains(p.Summary(), text) {
+			t.Fatalf("%v: %+v, want %d nodes fewer and %q\n%s", sets, today, saves, text, p.Summary())
 		}
 		if said := strings.Contains(strings.Join(sets, " "), "usd-per-hour"); said != (p.Requirements.CurrentCluster.USDPerHour > 0) {
 			t.Errorf("%v: the plan's requirements have %g dollars an hour for today's servers", sets, p.Requirements.CurrentCluster.USDPerHour)
 		}
-		if math.IsNaN(dollars) != (got.SavedUSDPerHour == nil) ||
-			got.SavedUSDPerHour != nil && math.Abs(*got.SavedUSDPerHour-dollars) > 1e-9 {
-			t.Errorf("%v: saves %v dollars an hour, want %v", sets, got.SavedUSDPerHour, dollars)
+		if math.IsNaN(dollars) != (today.Cost == nil) {
+			t.Errorf("%v: today's bill is %v", sets, today.Cost)
+		} else if today.Cost != nil {
+			within(t, "saved dollars an hour", (today.Cost.Machines-best.Cost.Machines)/planfile.HoursPerMonth, dollars, 1e-9)
 		}
 	}
 	f(20-nodes, 40-usd, "Today: 20 x memory, for $29,200 a month", "today.servers=20", "today.type=Memory")

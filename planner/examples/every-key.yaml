@@ -148,5 +148,4 @@ budget-usd-per-hour: 0         # * for the whole bill; 0: none
 horizon-months: 0              # months of growth to plan for
 probability: 90%               # of meeting the requirements; the median case must always pass
 draws: 2000                    # Monte Carlo samples
-seed: 1                        # deprecated: every plan uses the same samples
 max-servers: 256               # largest cluster to consider, up to 1000

@@ -50,7 +50,7 @@ func NewAnswer(p *planfile.Plan, m Medium) Answer {
 	switch {
 	case len(p.Options) == 0:
 		a = infeasibleAnswer(p)
-	case p.Best() == nil || p.Options[0].Obstacle.Outcome == planfile.Unchecked: // only in older files
+	case p.Best() == nil || p.Options[0].Obstacle.Outcome == planfile.Unchecked:
 		a = Answer{Do: "Run plan again.", Because: "This plan keeps today's cluster without a check of its capacity.", Today: todayText(p)}
 	default:
 		a = Answer{Do: doText(p, m), Because: becauseText(p), Today: todayText(p), Unsure: unsureText(p, m), Details: detailTexts(p, m)}

@@ -90,7 +90,6 @@ func describeChanges(kinds []planfile.Change, from, to *planfile.PlanOption, s s
 		{planfile.OtherCloud, from.Provider == "", "leaves your servers",
 			"The plan leaves today's servers; a catalog can add other servers of your own."},
 		{planfile.OtherCloud, from.Provider != "", "another cloud", ""},
-		{planfile.OtherSize, true, "many more servers", ""},
 		{planfile.OtherVersion, true, "another version", ""},
 		{planfile.OtherServer, len(kinds) == 1, "same clients", ""},
 		{risk, RetirementDate(from) != "" && from.Service != to.Service && from.Obstacle.Outcome.FallsShort(), "", retirementText(from)},

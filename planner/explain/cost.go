@@ -27,8 +27,8 @@ func writeCost(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, candidates
 	section := &(*s)[len(*s)-1]
 	section.Lines = append(section.Lines, planfile.Notef(planfile.CodeDetail, "Not included: %s.", strings.Join(p.CostExcluded, "; ")))
 	s.add(unpricedTypesText(candidates), describeCheapest(p, candidates), describeOtherProviders(p), DescribeManagedOffer(p))
-	if p.CurrentComparison != nil {
-		s.add(p.CurrentComparison.Text)
+	if today := p.Option(planfile.OptionCurrent); today != nil {
+		s.add(compareWithCurrent(&p.Options[0], today))
 	}
 	s.add(uncheckedTypeText(candidates))
 }
@@ -226,7 +226,7 @@ var priceNames = map[catalog.PriceType]string{catalog.OnDemand: "on demand", cat
 func PriceName(p catalog.PriceType) string { return cmp.Or(priceNames[p], string(p)) }
 
 // PriceTerms names the region, the price type, the zones and the traffic of the recommended bill. It is empty without a bill.
-func PriceTerms(best *planfile.Candidate) string {
+func PriceTerms(best *planfile.Candidate, m Medium) string {
 	if best == nil || best.Cost == nil {
 		return ""
 	}
@@ -236,6 +236,6 @@ func PriceTerms(best *planfile.Candidate) string {
 	terms.addIf(best.Provider != "" && best.Price != "", "%s", PriceName(best.Price))
 	terms = append(terms, formatZones(max(best.Racks, 1)))
 	terms.addIf(best.Cost.Traffic() >= 1, "with %s of traffic", display.Dollars(best.Cost.Traffic()))
-	terms.addIf(best.Cost.LacksTraffic, "without traffic, which is unknown and may exceed the servers' price (--network)")
+	terms.addIf(best.Cost.LacksTraffic, "without traffic, which is unknown and may exceed the servers' price%s", m.flagsSuffix("--network"))
 	return "Prices: " + strings.Join(terms, ", ") + "."
 }

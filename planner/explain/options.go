@@ -18,7 +18,7 @@ var storageNames = map[planfile.Storage]string{
 
 // kindLabels holds the words with which the label of an option starts, for the kinds whose name says enough.
 var kindLabels = map[planfile.OptionKind]string{
-	planfile.OptionLowestCost: "lowest bill", planfile.OptionFewestServers: "fewest servers", planfile.OptionFewerServers: "fewer servers",
+	planfile.OptionLowestCost: "lowest bill", planfile.OptionFewestServers: "fewest servers",
 	planfile.OptionWithMargin: "with margin", planfile.OptionLikeForLike: "like for like",
 	planfile.OptionGrowth: fmt.Sprintf("lasts %d months", planfile.GrowthMonths),
 }
@@ -80,8 +80,6 @@ func mainDifference(o, best *planfile.PlanOption) string {
 		return hosting
 	case o.Obstacle.Change == planfile.OtherTopology && o.Shards != best.Shards:
 		return display.Plural(o.Shards, "shard")
-	case o.Obstacle.Change == planfile.OtherSize:
-		return "smaller servers"
 	}
 	return ""
 }
@@ -134,7 +132,7 @@ func productName(o, best *planfile.PlanOption) string {
 	} else if o.Service != "" {
 		return name + " on " + o.Service
 	}
-	return storeName(o.Store, best.Store) + " " + storageName(o)
+	return joinWords(storeName(o.Store, best.Store), " ", storageName(o))
 }
 
 // storeName returns the title of a store, with its version only if that distinguishes it from the other store.

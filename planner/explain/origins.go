@@ -98,7 +98,7 @@ func latencyOrigins(pl *plan.Planner) (list []planfile.InputOrigin) {
 		in := planfile.InputOrigin{Input: op + "_us", Name: op + " latency", Origin: model.Measured}
 		if !isLatencyMeasured(pl, op, source) {
 			in.Origin = model.Default
-		} else if source == plan.DeviceCurve && cmp.Or(device.Origin, model.Measured) != model.Measured {
+		} else if source == plan.DeviceCurve && device.Origin != model.Measured {
 			in.Origin = model.Emulated
 		}
 		list = append(list, in)

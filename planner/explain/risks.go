@@ -18,7 +18,7 @@ func InputWarnings(p *planfile.Plan) []string {
 }
 
 var (
-	inputCodes = []planfile.NoteCode{planfile.CodeRequirements, planfile.CodeLowProbability, planfile.CodeSeedIgnored,
+	inputCodes = []planfile.NoteCode{planfile.CodeRequirements, planfile.CodeLowProbability,
 		planfile.CodeCatalog, planfile.CodeStalePrice}
 	// urgentCodes mark the warnings that the recommended cluster may not work.
 	urgentCodes = []planfile.NoteCode{planfile.CodeHotKey, planfile.CodeIncomplete, planfile.CodeApplication, planfile.CodeGuaranteeChange}
@@ -111,12 +111,11 @@ func missingPriceText(p *planfile.Plan) string {
 
 // currentPriceText warns if today's cluster and the other options may not be priced on the same terms.
 func currentPriceText(p *planfile.Plan) string {
-	current, today := p.CurrentComparison, p.Option(planfile.OptionCurrent)
-	switch {
-	case current == nil || current.USDPerHour == nil || today == nil || p.Requirements == nil:
-	case current.ListUSDPerHour > 0 && math.Abs(*current.USDPerHour/current.ListUSDPerHour-1) > planfile.CostTieTolerance:
+	switch today := p.Option(planfile.OptionCurrent); {
+	case today == nil || today.USDPerMonth == nil || p.Requirements == nil:
+	case today.ShareOfListPrice > 0 && math.Abs(today.ShareOfListPrice-1) > planfile.CostTieTolerance:
 		return fmt.Sprintf("You pay %s of the list price, but other types have list prices; a catalog can add yours.",
-			display.Percent(*current.USDPerHour/current.ListUSDPerHour))
+			display.Percent(today.ShareOfListPrice))
 	case p.Requirements.CurrentCluster.USDPerHour == 0 && today.BilledPrice != "" && today.BilledPrice != catalog.OnDemand:
 		return "Today's row has the " + string(today.BilledPrice) + " price too; set today.usd-per-hour if you pay more."
 	}

@@ -1,7 +1,6 @@
 package explain
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"strings"
@@ -81,32 +80,37 @@ func FullCacheText(h *planfile.Headroom) string {
 	return text
 }
 
-// CompareWithCurrent compares the recommendation with today's servers. bill is their total monthly cost, or nil if unknown.
-func CompareWithCurrent(current *planfile.CurrentComparison, bill *planfile.Bill) string {
-	today := serversName(current.Servers, cmp.Or(current.Type, planfile.UnnamedType))
+// compareWithCurrent compares the recommendation with today's servers.
+func compareWithCurrent(best, today *planfile.PlanOption) string {
 	price, servers := "at an unknown price", "the same number of servers"
-	if bill != nil {
-		price = "for " + Price(bill.USDPerMonth, bill.DerivedPrice) + " a month in total"
+	if today.Cost != nil {
+		price = "for " + Price(today.Cost.USDPerMonth, today.Cost.DerivedPrice) + " a month in total"
 	}
-	if current.KeepsCurrent {
-		return fmt.Sprintf("Today: %s, %s. Keep it.", today, price)
+	text := fmt.Sprintf("Today: %s, %s.", serversName(today.Servers, today.Type), price)
+	if best == today {
+		return text + " Keep it."
 	}
-	if n := current.NodesSaved; n > 0 {
+
+	if n := today.Servers - best.Servers; n > 0 {
 		servers = FormatServers(n) + " fewer"
 	} else if n < 0 {
 		servers = display.Plural(-n, "more server")
 	}
-	text := fmt.Sprintf("Today: %s, %s. The recommendation has %s", today, price, servers)
-	if current.SavedUSDPerMonth == nil {
+	text += " The recommendation has " + servers
+	if today.Cost == nil || best.Cost == nil {
 		return text + "."
 	}
-	difference := "about the same"
-	if share := *current.SavedUSDPerMonth / bill.USDPerMonth; share >= 0.005 {
-		difference = display.Percent(share) + " less"
-	} else if share <= -0.005 {
-		difference = display.Percent(-share) + " more"
+
+	switch share := 1 - best.Cost.USDPerMonth/today.Cost.USDPerMonth; {
+	case today.InOtherRegion(&best.Offer):
+	case share >= 0.005:
+		text += ", and costs " + display.Percent(share) + " less"
+	case share <= -0.005:
+		text += ", and costs " + display.Percent(-share) + " more"
+	default:
+		text += ", and costs about the same"
 	}
-	return text + ", and costs " + difference + "."
+	return text + "." + RegionMismatchWarning(&best.Offer, &today.Offer)
 }
 
 // doubtTexts asks for each fact that a verdict may lack.

@@ -9,7 +9,6 @@ import (
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
-	"headroom/planner/requirements"
 	"headroom/workloads/display"
 )
 
@@ -26,10 +25,6 @@ func Warnings(pl *plan.Planner, best *plan.Candidate) planfile.NoteList {
 	if !pl.Model.HasBatchCosts() && !pl.UsesStatedCPU() {
 		list.Addf(planfile.CodeNoBatchCost, "the model has no cost per batch, so connections and pipeline have no effect; "+
 			"clients without pipelining may need several times the planned CPU; run size or fit again")
-	}
-	if pl.Req.Seed != requirements.Defaults().Seed {
-		list.Addf(planfile.CodeSeedIgnored,
-			"seed has no effect: every plan uses the same Monte Carlo samples; raise draws for a more precise probability")
 	}
 
 	list = append(list, observationWarnings(pl)...)

@@ -45,8 +45,7 @@ type Model struct {
 	// PerKiBCPU.
 	ReplicaKiBCPU Estimate `json:"replica_per_kib_cpu_us,omitzero"`
 	// BatchCPU is the CPU time of a batch of client requests, and ReplicaBatchCPU that of a batch of replica writes on
-	// both nodes together. Both are zero in a model of an earlier release, whose costs per operation include the
-	// batches of its runs.
+	// both nodes together. Both are zero if the costs per operation include the batches.
 	BatchCPU        Estimate `json:"batch_cpu_us,omitzero"`
 	ReplicaBatchCPU Estimate `json:"replica_batch_cpu_us,omitzero"`
 	// WakeCPU and ReplicaWakeCPU are the additional CPU time of a client batch and of a replica batch if it wakes an
@@ -243,6 +242,7 @@ func Load(path string) (*Model, error) {
 	if err := dec.Decode(m); err != nil {
 		return nil, fmt.Errorf("%s: not a model that headroom-planner fit wrote: %w", path, err)
 	}
+	m.ConvertOld()
 	if err := m.Validate(); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

@@ -23,7 +23,7 @@ func withDeviceProfile(types []catalog.MachineType, m *model.Model) []catalog.Ma
 	for i := range types {
 		t := &types[i]
 
-		measuredOnType := m.Host.Type == t.Name && cmp.Or(d.Origin, model.Measured) == model.Measured // older models state no origin
+		measuredOnType := m.Host.Type == t.Name && d.Origin == model.Measured
 		keepsListedRates := !t.AcceptsProfile(d.ReadIOPS) || d.LowerBound && !math.IsNaN(t.ReadIOPS+t.WriteIOPS)
 		if t.Devices == 0 || (keepsListedRates && !measuredOnType) {
 			continue

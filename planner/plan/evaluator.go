@@ -66,12 +66,9 @@ type PeakLoad struct {
 // NewEvaluator returns the evaluator of a plan's recommendation. Plans without a VerificationBasis take their machine from the
 // catalogs and their costs from m, or from the defaults if m is nil.
 func NewEvaluator(p *planfile.Plan, m *model.Model) (*Evaluator, error) {
-	if p.KeepsUnchecked() {
-		return nil, planfile.ErrUnchecked
-	}
 	best := p.Best()
 	if best == nil {
-		return nil, errors.New("the plan has no recommendation: no cluster meets its requirements")
+		return nil, errors.New("the plan has no recommendation: it found no cluster that meets its requirements")
 	}
 	isComplete := p.Requirements != nil && best.BusiestResource != nil && best.WhyNotFewer != nil
 	hasValidNodes := 1 <= best.Copies && best.Copies <= best.Nodes && best.Nodes <= MaxNodes

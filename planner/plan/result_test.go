@@ -74,7 +74,7 @@ func (f *fixture) evaluator(nodes int) *Evaluator {
 func TestEvaluatorDescribesThePlan(t *testing.T) {
 	f := flashFixture(t, "commit-to-device=true", "pipeline=4", "deletes=50k/s")
 	device := roundDevice(t)
-	device.WakeCPU = 0
+	device.WakeCPU, device.Origin = 0, model.Measured
 	f.Model.Host.Type, f.Model.Devices = "box", map[string]model.Device{"nvme": device}
 	e := f.evaluator(4)
 	c, d, k := e.Costs, e.Demand, e.machine

@@ -7,7 +7,7 @@ import (
 )
 
 // Action says what the user must do to get an option. An option can need several things, such as more memory and a
-// setting. Kind then names the most disruptive one, and the other fields list the rest. Older files have no actions.
+// setting. Kind then names the most disruptive one, and the other fields list the rest.
 type Action struct {
 	Kind ActionKind `json:"kind"`
 	// BaseType is the server type that gets the Parts. The option's own type is the result.

@@ -130,7 +130,7 @@ type SmallerCluster struct {
 	PlannedAtQuantile  *float64 `json:"enough_at_level,omitempty"`
 	SmallerAtQuantile  *float64 `json:"at_level,omitempty"`
 	Text               string   `json:"text"`
-	Rule               Rule     `json:"rule,omitempty"` // the reason as a code; empty in older files
+	Rule               Rule     `json:"rule,omitempty"` // the reason as a code
 }
 
 // StateLacksRedundancy is the SmallerCluster.State of a cluster that is too small for its redundancy, whatever its load.

@@ -7,7 +7,7 @@ import (
 )
 
 // NoteCode identifies the subject of a note or a section. Programs branch on codes and never on text,
-// so any sentence can be reworded. The code is empty in older files, and in notes that no program
+// so any sentence can be reworded. The code is empty in notes that no program
 // needs to tell apart.
 type NoteCode string
 
@@ -27,7 +27,6 @@ const (
 	CodeRequirements    NoteCode = "requirements"    // a value in the requirements may be a mistake
 	CodeLowProbability  NoteCode = "low_probability" // the required probability is below the median
 	CodeNoBatchCost     NoteCode = "no_batch_cost"   // the model ignores connections and pipelining
-	CodeSeedIgnored     NoteCode = "seed_ignored"    // the seed has no effect
 	CodeFullCache       NoteCode = "full_cache"      // today's cache evicts keys
 	CodeGuaranteeChange NoteCode = "guarantee"       // a guarantee of today's cluster changes
 	CodeApplication     NoteCode = "application"     // the application may not work with the planned layout
@@ -40,7 +39,6 @@ const (
 	CodeHotKey          NoteCode = "hot_key"         // one key takes much of a server
 	CodeQuota           NoteCode = "quota"           // the cluster exceeds a default quota of its service
 	CodeSurcharge       NoteCode = "surcharge"       // a service charges more for an old version
-	CodeDeviceStalls    NoteCode = "device_stalls"   // only in plans of earlier releases: stalls could break a latency target
 )
 
 // The codes of the parts of a plan that verify does not test, besides CodeStore.
@@ -171,5 +169,5 @@ func (p *Plan) decodeWithoutRequirements(b []byte) (json.RawMessage, error) {
 			}
 		}
 	}
-	return in.Requirements, p.convertOld(b)
+	return in.Requirements, p.convertOld(b, in.Requirements)
 }

@@ -30,7 +30,6 @@ const (
 	OtherEdition      Change = "other_edition"      // the option needs a paid license
 	OtherTopology     Change = "other_topology"     // the option switches cluster mode on or off, or has fewer replicas
 	OtherStorage      Change = "other_storage"      // the option moves the records between memory, local flash and network disks
-	OtherSize         Change = "other_size"         // the option has more than twice as many servers; only in older files
 	OtherHosting      Change = "other_hosting"      // the option moves to, from or between managed services
 	OtherCloud        Change = "other_cloud"        // the option moves to another cloud, or leaves the user's own servers
 	OtherVersion      Change = "other_version"      // the option runs another version of the store

@@ -2,9 +2,12 @@ package planfile
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"headroom/planner/model"
 )
 
 func decodePlan(t *testing.T, text string) *Plan {
@@ -16,34 +19,91 @@ func decodePlan(t *testing.T, text string) *Plan {
 	return p
 }
 
+// wantConversion checks that a plan of an earlier release with the fields old is read as one with the fields current. It
+// also checks that neither is converted if it is in a current file.
+func wantConversion(t *testing.T, old, current string) {
+	t.Helper()
+	f := func(file, fields string) {
+		t.Helper()
+		want := &Plan{}
+		if err := json.Unmarshal([]byte(fields), (*planFields)(want)); err != nil { // converts nothing
+			t.Fatal(err)
+		}
+		got := &Plan{}
+		if _, err := got.decodeWithoutRequirements([]byte(file)); err != nil {
+			t.Fatal(err)
+		}
+		if diff := cmp.Diff(want, got, cmp.AllowUnexported(model.Dist{})); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", file, diff)
+		}
+	}
+	const converted = `"store": {"name": "headroom"}, "page": [{"about": "Summary", "lines": ["Seven."]}], `
+	f(`{"summary": "Seven.", `+old+`}`, `{`+converted+current+`}`)
+	f(`{`+current+`}`, `{`+current+`}`)
+	if !strings.Contains(old, `"requirements"`) {
+		f(`{`+old+`}`, `{`+old+`}`)
+	}
+}
+
 func TestOldPlansAreReadAsCurrentOnes(t *testing.T) {
 	f := func(old, current string) {
 		t.Helper()
-		want := &Plan{}
-		if err := json.Unmarshal([]byte(current), (*planFields)(want)); err != nil { // converts nothing
-			t.Fatal(err)
-		}
-		for _, text := range []string{old, current} {
-			if diff := cmp.Diff(want, decodePlan(t, text)); diff != "" {
-				t.Errorf("%s (-want +got):\n%s", text, diff)
-			}
+		wantConversion(t, old, current)
+	}
+	f(`"page": [{"lines": ["Eight."]}]`, `"page": [{"about": "", "lines": ["Eight."]}]`)
+	f(`"instead": {"text": "Today: 9."}`, `"page": [{"about": "Summary", "lines": ["Seven."]}, {"about": "Today", "lines": ["Today: 9."]}]`)
+	f(`"kubernetes": {"memory_bytes": 9}`, `"kubernetes": {"memory_request_bytes": 9}`)
+	f(`"kubernetes": {"memory_bytes": 9, "memory_request_bytes": 2}`, `"kubernetes": {"memory_request_bytes": 2}`)
+	f(`"missing_facts": [{"fact": "drives"}]`, `"missing_facts": []`)
+	f(`"basis": {"model": {"devices": {"measured": {}, "nvme": {}}}}`,
+		`"basis": {"model": {"devices": {"measured": {"origin": "measured"}, "nvme": {}}}}`)
+
+	f(`"cost_items": [{"name": "Machines"}]`, `"cost_items": [{"name": "Servers"}]`)
+	f(`"growth": [{"step": "add 2 nodes"}]`, `"growth": [{"step": "add 2 servers"}]`)
+	f(`"shadow_prices": [{"amount": "2 vCPU per node"}]`, `"shadow_prices": [{"amount": "2 vCPU per server"}]`)
+	f(`"today_headroom": {"failure": "1 node"}`, `"today_headroom": {"failure": "1 server"}`)
+}
+
+func TestTheOptionsOfOldPlansAreConverted(t *testing.T) {
+	const best = `"answer": 0, "candidates": [{}], "origins": [{}], `
+	f := func(old, current string) {
+		t.Helper()
+		wantConversion(t, best+old, best+current)
+	}
+	f(`"options": [{"type": "a", "device": "x"}, {"type": "a", "device": "y"}]`, `"options": [{"type": "a", "device": "x"}]`)
+	f(`"options": [{"kind": "fewer_servers", "obstacle": "other_size", "changes": ["other_size", "other_cloud"]}]`,
+		`"options": [{"kind": "planned", "obstacle": "other_cloud", "changes": ["other_cloud"]}]`)
+	f(`"options": [{"kind": "today"}], "instead": {"usd_per_hour": 3, "list_usd_per_hour": 4}`,
+		`"options": [{"kind": "today", "share_of_list_price": 0.75}]`)
+	f(`"instead": {"keep": true}`, `"options": [{"kind": "today", "store": {"name": "headroom"}, "recommended": true}]`)
+
+	const unchecked = `"candidates": [{"rule": "not_checked"}], "options": [{"kind": "today", "obstacle": "not_checked"}]`
+	wantConversion(t, `"answer": 0, `+unchecked, unchecked)
+}
+
+func TestAPlanOfTheFirstReleaseGetsABillForAllSites(t *testing.T) {
+	const cluster = `"type": "a", "nodes": 3, "usd_per_hour": 2`
+	const bill = `"cost": {"usd_per_month": 2920, "machines": 2920, "traffic_unknown": true}`
+	wantConversion(t, `"requirements": {"redundancy": {"sites": "2"}}, "model": {"prior": true}, "answer": 0,
+		"candidates": [{"feasible": true, `+cluster+`}], "growth": [{`+cluster+`}], "remedies": [{`+cluster+`}]`,
+		`"model": {"prior": true}, "answer": 0, "candidates": [{"feasible": true, `+cluster+`, `+bill+`}],
+		"growth": [{`+cluster+`, "usd_per_month": 2920}], "remedies": [{`+cluster+`, "usd_per_month": 2920}],
+		"options": [{"kind": "planned", "store": {"name": "headroom"}, "recommended": true, "servers": 6, "usd_per_month": 2920,
+			`+cluster+`, `+bill+`}],
+		"cost_items": [{"item": "machines", "name": "Servers", "usd_per_month": 2920, "basis": "6 x a"}],
+		"origins": [{"input": "model", "name": "all performance estimates", "origin": "default"}]`)
+}
+
+func TestAnOldVerificationClaimsNoMoreThanItShowed(t *testing.T) {
+	f := func(verification string, want Verdict) {
+		t.Helper()
+		p := decodePlan(t, `{"summary": "Seven.", "answer": 0, "candidates": [{"transferred": true}], "verification": `+verification+`}`)
+		if v := p.Verification; v.Outcome != want || len(v.Checks) != 1 {
+			t.Errorf("%s: %+v, want %q and one check", verification, v, want)
 		}
 	}
-	f(`{"summary": "Seven."}`, `{"page": [{"about": "Summary", "lines": ["Seven."]}]}`)
-	f(`{"summary": "Seven.", "page": [{"lines": ["Eight."]}]}`, `{"page": [{"lines": ["Eight."]}]}`)
-	f(`{"kubernetes": {"memory_bytes": 9}}`, `{"kubernetes": {"memory_request_bytes": 9}}`)
-	f(`{"kubernetes": {"memory_bytes": 9, "memory_request_bytes": 2}}`, `{"kubernetes": {"memory_request_bytes": 2}}`)
-	f(`{"missing_facts": [{"fact": "drives"}]}`, `{"missing_facts": []}`)
-	f(`{"options": [{"type": "a", "device": "x"}, {"type": "a", "device": "y"}]}`, `{"options": [{"type": "a", "device": "x"}]}`)
-
-	f(`{"verification": {"verdict": "refuted"}}`, `{"verification": {"outcome": "refuted"}}`)
-	f(`{"verification": {"verdict": "confirmed"}}`, `{"verification": {"outcome": "not checked"}}`)
-	f(`{"verification": {"verdict": "confirmed", "outcome": "confirmed"}}`, `{"verification": {"outcome": "confirmed"}}`)
-	const scaled = `"answer": 0, "candidates": [{"transferred": true}]`
-	f(`{`+scaled+`, "verification": {"outcome": "confirmed"}}`, `{`+scaled+`, "verification": {"outcome": "consistent under emulation"}}`)
-
-	f(`{"cost_items": [{"name": "Machines"}]}`, `{"cost_items": [{"name": "Servers"}]}`)
-	f(`{"growth": [{"step": "add 2 nodes"}]}`, `{"growth": [{"step": "add 2 servers"}]}`)
-	f(`{"shadow_prices": [{"amount": "2 vCPU per node"}]}`, `{"shadow_prices": [{"amount": "2 vCPU per server"}]}`)
-	f(`{"today_headroom": {"failure": "1 node"}}`, `{"today_headroom": {"failure": "1 server"}}`)
+	f(`{"verdict": "refuted"}`, Refuted)
+	f(`{"verdict": "confirmed"}`, NotChecked)
+	f(`{"outcome": "confirmed", "checks": [{}]}`, Consistent)
+	f(`{"outcome": "confirmed", "checks": [{}], "confirmed": ["memory"]}`, Confirmed)
 }

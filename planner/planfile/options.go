@@ -30,6 +30,8 @@ type PlanOption struct {
 	// store of this option does. Both are set only if that bill is higher than the recommended one.
 	SameFillUSDPerMonth float64 `json:"same_fill_usd_per_month,omitempty"`
 	DeviceFill          float64 `json:"device_fill,omitempty"`
+	// ShareOfListPrice is the stated price of today's servers divided by the catalog's. It is zero unless both are known.
+	ShareOfListPrice float64 `json:"share_of_list_price,omitempty"`
 	// Changes lists what the option changes from today's cluster, the most costly change first.
 	Changes []Change `json:"changes,omitempty"`
 	// Obstacle is the outcome of today's cluster, or the main change that an alternative needs. Reason may give the details.
@@ -53,7 +55,6 @@ const (
 	OptionHosting       OptionKind = "hosting"        // a managed service instead of plain machines, or the reverse
 	OptionLowestCost    OptionKind = "lowest_cost"    // the cluster with the lowest bill
 	OptionFewestServers OptionKind = "fewest_servers" // the cluster with the fewest servers
-	OptionFewerServers  OptionKind = "fewer_servers"  // a much smaller cluster that costs little more; only in older files
 	OptionProvider      OptionKind = "provider"       // the best cluster on another cloud
 	OptionGrowth        OptionKind = "growth"         // the best cluster that lasts 12 months
 	OptionWithMargin    OptionKind = "with_margin"    // the best cluster with all default margins, if today's is kept without them
@@ -179,6 +180,9 @@ func (o *PlanOption) sameServers(other PlanOption) bool {
 
 // Option returns the first option of a kind, or nil.
 func (p *Plan) Option(kind OptionKind) *PlanOption { return FindOption(p.Options, kind) }
+
+// KeepsCurrent reports whether the recommendation is today's cluster.
+func (p *Plan) KeepsCurrent() bool { return len(p.Options) > 0 && p.Options[0].Kind == OptionCurrent }
 
 // FindOption returns the first option of a kind in a table, or nil.
 func FindOption(options []PlanOption, kind OptionKind) *PlanOption {

@@ -1,7 +1,6 @@
 package planfile
 
 import (
-	"errors"
 	"slices"
 	"strings"
 
@@ -21,7 +20,7 @@ type Plan struct {
 	Requirements *requirements.Requirements `json:"requirements"`
 	Model        ModelRef                   `json:"model"`
 	// Date is the day on which the plan was made, and PricesDate that of the recommended servers' price, as the catalog
-	// spells it. Older files have neither.
+	// spells it.
 	Date       string `json:"date,omitempty"`
 	PricesDate string `json:"prices_date,omitempty"`
 	// Sources says which keys of Requirements were stated or observed. The other keys were assumed or chosen.
@@ -36,7 +35,7 @@ type Plan struct {
 	MissingFacts []MissingFact `json:"missing_facts,omitempty"`
 	// AssumedCurrentFlags holds the flags that state the configuration which today's cluster is assumed to have.
 	AssumedCurrentFlags []string `json:"today_assumed,omitempty"`
-	// Store is the database that was sized. It is zero in older files, which are for Headroom.
+	// Store is the database that was sized.
 	Store model.StoreID `json:"store,omitzero"`
 	// UnsupportedFeatures lists the features that the application depends on and the store lacks.
 	UnsupportedFeatures []requirements.Feature `json:"unserved,omitempty"`
@@ -74,12 +73,11 @@ type Plan struct {
 	CostItems    []BillItem `json:"cost_items,omitempty"`    // the lines of the recommendation's bill
 	CostExcluded []string   `json:"cost_excluded,omitempty"` // costs that the bill does not include
 	// TradeOffs lists the recommended server type at other levels of redundancy.
-	TradeOffs         []RedundancyTradeOff `json:"redundancy_options,omitempty"`
-	SummarySections   []Section            `json:"page,omitempty"`        // the summary, section by section
-	CurrentComparison *CurrentComparison   `json:"instead,omitempty"`     // the comparison with today's cluster
-	Remedies          []Remedy             `json:"remedies,omitempty"`    // changes that would make an infeasible plan feasible
-	OtherStore        *PlanOption          `json:"other_store,omitempty"` // the best cluster of another store, if the plan is infeasible
-	Calculation       []string             `json:"arithmetic,omitempty"`  // the calculation of the bottleneck, line by line
+	TradeOffs       []RedundancyTradeOff `json:"redundancy_options,omitempty"`
+	SummarySections []Section            `json:"page,omitempty"`        // the summary, section by section
+	Remedies        []Remedy             `json:"remedies,omitempty"`    // changes that would make an infeasible plan feasible
+	OtherStore      *PlanOption          `json:"other_store,omitempty"` // the best cluster of another store, if the plan is infeasible
+	Calculation     []string             `json:"arithmetic,omitempty"`  // the calculation of the bottleneck, line by line
 	// ShadowPrices lists the additional resources that would make a smaller cluster feasible.
 	ShadowPrices []ShadowPrice `json:"shadow_prices,omitempty"`
 	// ProbabilityCurve holds the probability of meeting the requirements for node counts around the recommended one.
@@ -130,7 +128,7 @@ type ModelRef struct {
 type Section struct {
 	Title string   `json:"about"` // the title
 	Lines []Note   `json:"lines"`
-	Topic NoteCode `json:"topic,omitempty"` // Title as a code; empty in older files
+	Topic NoteCode `json:"topic,omitempty"` // Title as a code
 }
 
 // Assumption is one assumption behind the results. Input is its key, if it can be changed.
@@ -170,7 +168,7 @@ type VerificationBasis struct {
 	DeviceBytes        float64      `json:"device_bytes"`        // all devices of a node together
 	NetworkBytesPerSec float64      `json:"network_bytes_per_s"` // sustained, in each direction
 	// Speed is the speed of a vCPU on the catalog's scale. The model's transfer factor includes the speed of the measured
-	// machine. Older files have no speed.
+	// machine.
 	Speed         float64 `json:"cpu_speed,omitempty"`
 	PacketsPerSec float64 `json:"network_packets_per_s,omitempty"` // zero means no limit
 	// KernelTimeFactor is the factor on kernel time relative to the measured machine. Zero means 1.
@@ -185,10 +183,9 @@ type VerificationBasis struct {
 	FsyncSec          float64 `json:"fsync_s,omitempty"`
 }
 
-// Best returns the recommended candidate. It returns nil if there is none, or if the plan keeps a cluster that has no
-// evaluation; see KeepsUnchecked.
+// Best returns the recommended candidate, or nil.
 func (p *Plan) Best() *Candidate {
-	if p.RecommendedIndex == nil || p.KeepsUnchecked() {
+	if p.RecommendedIndex == nil {
 		return nil
 	}
 	return &p.Candidates[*p.RecommendedIndex]
@@ -212,15 +209,6 @@ func (p *Plan) RecommendedStore() model.StoreID {
 	}
 	return p.Store
 }
-
-// KeepsUnchecked reports whether the recommendation is today's cluster, although its capacity could not be evaluated.
-// Only older files have such a plan.
-func (p *Plan) KeepsUnchecked() bool {
-	return p.RecommendedIndex != nil && p.Candidates[*p.RecommendedIndex].Rule == RuleNotChecked && len(p.Options) > 0
-}
-
-// ErrUnchecked is the error of a command that needs the capacity of a cluster for which KeepsUnchecked is true.
-var ErrUnchecked = errors.New("the plan keeps today's cluster, whose capacity was not checked: run plan again")
 
 // Write writes the plan file.
 func (p *Plan) Write(path string) error { return text.WriteJSON(path, p) }

@@ -5,23 +5,21 @@ type Rule string
 
 // These rules reject a server type in a layout, whatever the number of nodes.
 const (
-	RuleStore          Rule = "store"           // the store lacks a required feature
-	RuleNodeReplicas   Rule = "node_replicas"   // the tolerated node failures lose every replica
-	RuleRackReplicas   Rule = "rack_replicas"   // the tolerated zone failures lose every replica
-	RuleNoReplicas     Rule = "no_replicas"     // the store cannot keep several replicas
-	RuleRacks          Rule = "racks"           // the tolerated failures leave no zone
-	RuleZoneQuorum     Rule = "zone_quorum"     // the tolerated zone failures leave no majority of the primaries or voters
-	RuleVoters         Rule = "voters"          // the tolerated failures can leave no quorum
-	RuleEngine         Rule = "engine"          // the managed service does not run the store
-	RuleUnknownNetwork Rule = "unknown_network" // the catalog has no network bandwidth; only in older files
-	RuleUnknownPrice   Rule = "unknown_price"   // there is a budget, but no price
-	RuleUnknownDevice  Rule = "unknown_device"  // the catalog has no device rates; only in older files
-	RuleNoDevice       Rule = "no_device"       // records are on flash, but there is no device
-	RuleDeviceProfile  Rule = "device_profile"  // the model describes another device
-	RuleXDRLink        Rule = "xdr_link"        // the XDR link is too slow
-	RuleRoundTrips     Rule = "round_trips"     // the distance between zones exceeds a latency target
-	RuleDeviceLatency  Rule = "device_latency"  // the profile of the device exceeds a latency target
-	RuleIdleLatency    Rule = "idle_latency"    // an idle node exceeds a latency target
+	RuleStore         Rule = "store"          // the store lacks a required feature
+	RuleNodeReplicas  Rule = "node_replicas"  // the tolerated node failures lose every replica
+	RuleRackReplicas  Rule = "rack_replicas"  // the tolerated zone failures lose every replica
+	RuleNoReplicas    Rule = "no_replicas"    // the store cannot keep several replicas
+	RuleRacks         Rule = "racks"          // the tolerated failures leave no zone
+	RuleZoneQuorum    Rule = "zone_quorum"    // the tolerated zone failures leave no majority of the primaries or voters
+	RuleVoters        Rule = "voters"         // the tolerated failures can leave no quorum
+	RuleEngine        Rule = "engine"         // the managed service does not run the store
+	RuleUnknownPrice  Rule = "unknown_price"  // there is a budget, but no price
+	RuleNoDevice      Rule = "no_device"      // records are on flash, but there is no device
+	RuleDeviceProfile Rule = "device_profile" // the model describes another device
+	RuleXDRLink       Rule = "xdr_link"       // the XDR link is too slow
+	RuleRoundTrips    Rule = "round_trips"    // the distance between zones exceeds a latency target
+	RuleDeviceLatency Rule = "device_latency" // the profile of the device exceeds a latency target
+	RuleIdleLatency   Rule = "idle_latency"   // an idle node exceeds a latency target
 )
 
 // These rules follow from the terms of a managed service.
@@ -57,7 +55,6 @@ const (
 	RuleBurstable      Rule = "burstable"     // the workload is too large for a burstable type
 	RuleLowProbability Rule = "improbable"    // too many Monte Carlo samples fail
 	RuleRedundancy     Rule = "redundancy"    // today's cluster has too few replicas or servers
-	RuleNotChecked     Rule = "not_checked"   // today's cluster is kept, but too little is known to evaluate it; only in older files
 	RuleSufficient     Rule = "sufficient"    // the next smaller cluster meets the requirements too
 	RuleTooExpensive   Rule = "too_expensive" // not evaluated, because a cheaper cluster is feasible
 )

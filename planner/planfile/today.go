@@ -2,23 +2,6 @@ package planfile
 
 import "headroom/planner/model"
 
-// CurrentComparison compares the recommendation with the cluster that runs today.
-type CurrentComparison struct {
-	Servers         int      `json:"servers"`            // the number of servers today
-	Type            string   `json:"type,omitempty"`     // today's server type
-	USDPerHour      *float64 `json:"usd_per_hour"`       // the price of all servers; null if unknown
-	NodesSaved      int      `json:"saves_nodes"`        // negative if the recommendation has more servers
-	SavedUSDPerHour *float64 `json:"saves_usd_per_hour"` // on machines only; null across regions of a provider
-	// SavedUSDPerMonth is today's whole bill minus the recommended one. It is null if either is unknown, or across regions.
-	SavedUSDPerMonth *float64 `json:"saves_usd_per_month"`
-	// ListUSDPerHour is the catalog's price of all servers, if the requirements state a different price. Otherwise it
-	// is zero.
-	ListUSDPerHour float64 `json:"list_usd_per_hour,omitempty"`
-	// KeepsCurrent reports that the recommendation is today's cluster.
-	KeepsCurrent bool   `json:"keep,omitempty"`
-	Text         string `json:"text"`
-}
-
 // Headroom describes how much more load the cluster that runs today can take, with every input at
 // its median.
 type Headroom struct {

@@ -52,13 +52,11 @@ type Verification struct {
 	// ReplannedWith lists the measurements of earlier plans' verifications that this plan includes.
 	ReplannedWith []CostComparison `json:"replanned_with,omitempty"`
 	// SmallerClusterText says whether fewer nodes would suffice with the measured costs.
-	SmallerClusterText string `json:"fewer,omitempty"`
-	// SmallerIsCalculated reports that the claim about fewer nodes was calculated, not run.
-	SmallerIsCalculated bool             `json:"by_arithmetic"`
-	Bottleneck          *Bottleneck      `json:"binding"` // the bottleneck of the plan
-	TestCluster         TestCluster      `json:"miniature"`
-	FailureTests        []FailureTest    `json:"trials"`
-	CostComparisons     []CostComparison `json:"compared"`
+	SmallerClusterText string           `json:"fewer,omitempty"`
+	Bottleneck         *Bottleneck      `json:"binding"` // the bottleneck of the plan
+	TestCluster        TestCluster      `json:"miniature"`
+	FailureTests       []FailureTest    `json:"trials"`
+	CostComparisons    []CostComparison `json:"compared"`
 }
 
 // Headline states the result in plain words.

@@ -36,8 +36,6 @@ func NewRecommendation(c *Candidate, sites int) Recommendation {
 	}
 	if c.Cost != nil {
 		rec.USDPerMonth = &c.Cost.USDPerMonth
-	} else if c.USDPerHour != nil { // older files have no bill
-		rec.USDPerMonth = new(*c.USDPerHour * HoursPerMonth * float64(sites))
 	}
 	if smaller := c.WhyNotFewer; smaller != nil && smaller.Rule == RuleUnknownLoad {
 		rec.Bottleneck = string(RuleUnknownLoad)
@@ -58,7 +56,7 @@ func (r *Recommendation) SameCluster(b *Recommendation) bool {
 // Summarize returns the recommendation of the plan in brief.
 func (p *Plan) Summarize() Recommendation {
 	switch {
-	case p.KeepsUnchecked(), len(p.Options) > 0 && p.Options[0].LacksMargin:
+	case len(p.Options) > 0 && (p.Options[0].LacksMargin || p.Best() == nil):
 		return p.Options[0].Recommendation
 	case p.RecommendedIndex != nil && p.Requirements != nil:
 		return NewRecommendation(p.Best(), p.Requirements.Redundancy.Sites)

@@ -260,21 +260,12 @@ func (r *Requirements) fields() []field {
 		floatField("horizon-months", kindPlain, 600, &r.HorizonMonths),
 		floatField("probability", kindFraction, 0.999, &r.Probability),
 		intField("draws", 100, 100_000, &r.NumSamples),
-		parsedField("seed", &r.Seed, func(n uint64) string { return strconv.FormatUint(n, 10) }, parseSeed),
 		intField("max-nodes", 1, MaxNodes, &r.MaxNodes),
 	}, r.priceFields(), r.storeFields(), r.CurrentCluster.fields(), r.Application.fields(), r.cacheFields())
 }
 
 func checkPrice(s string) (string, error) {
 	return s, checkWord(catalog.PriceType(s), catalog.PriceTypes...)
-}
-
-func parseSeed(s string) (uint64, error) {
-	seed, err := strconv.ParseUint(strings.TrimSpace(s), 10, 64)
-	if err != nil {
-		return 0, fmt.Errorf("%q: want a whole number", s)
-	}
-	return seed, nil
 }
 
 // maxServers bounds the servers and the processes of today's cluster.

@@ -36,10 +36,10 @@ func Load(name string) (*Requirements, error) {
 
 // Parse parses and validates a requirements file. name appears in error messages. An error in a key is an *Error.
 func Parse(name string, b []byte) (*Requirements, error) {
-	return parseAndCheck(name, b, (*Requirements).Validate)
+	return parseAndConvert(name, b, func(*Requirements) {})
 }
 
-func parseAndCheck(name string, b []byte, check func(*Requirements) error) (*Requirements, error) {
+func parseAndConvert(name string, b []byte, convert func(*Requirements)) (*Requirements, error) {
 	f, err := strict.Read(name, b, fileKind)
 	if err != nil {
 		return nil, err
@@ -50,7 +50,8 @@ func parseAndCheck(name string, b []byte, check func(*Requirements) error) (*Req
 	if err := f.ReadVersioned("requirements", w.setTopLevel); err != nil {
 		return nil, err
 	}
-	if err := check(&r); err != nil {
+	convert(&r)
+	if err := r.Validate(); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	r.markObserved()
@@ -77,7 +78,7 @@ func (w *yamlWalker) setTopLevel(key *token.Token, v ast.Node) error {
 			w.r.MarkStated(canonicalKey(key.Value + "." + inner.Value))
 			return w.setField(w.fields, key.Value+".", inner, v)
 		})
-	case w.HoldsUsedAnchor(key) && findField(w.fields, canonicalKey(key.Value)) == nil:
+	case key.Value == oldSeedKey, w.HoldsUsedAnchor(key) && findField(w.fields, canonicalKey(key.Value)) == nil:
 		return nil
 	}
 	w.r.MarkStated(canonicalKey(key.Value))
@@ -276,7 +277,7 @@ func jsonObject(fields, zero []field) map[string]any {
 
 // UnmarshalJSON decodes the output of MarshalJSON.
 func (r *Requirements) UnmarshalJSON(b []byte) error {
-	got, err := parseAndCheck("requirements", b, (*Requirements).validateBackwardCompatible)
+	got, err := parseAndConvert("requirements", b, (*Requirements).convertOldPlan)
 	if err != nil {
 		return err
 	}

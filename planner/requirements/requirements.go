@@ -63,7 +63,6 @@ type Requirements struct {
 	HorizonMonths float64        // the months of growth that the plan must cover
 	Probability   float64        // the required probability of meeting the requirements
 	NumSamples    int            // the number of Monte Carlo samples
-	Seed          uint64         // accepted for files of earlier releases; plans do not depend on it
 	MaxNodes      int
 
 	// Sources holds the source of each key that is not assumed. If it is nil, all keys count as stated.
@@ -236,7 +235,7 @@ func Defaults() Requirements {
 		Price: catalog.OnDemand,
 		// An estimate for a boot disk, monitoring, and a share of the work that failures and upgrades cause.
 		ServerOverhead: 30,
-		Probability:    0.9, NumSamples: 2000, Seed: 1, MaxNodes: cluster.MaxMembers,
+		Probability:    0.9, NumSamples: 2000, MaxNodes: cluster.MaxMembers,
 	}
 }
 
@@ -256,19 +255,6 @@ const MaxCopies = 16
 
 // Validate returns the first error in the requirements. The message begins with the key concerned.
 func (r *Requirements) Validate() error {
-	if err := r.validateBackwardCompatible(); err != nil {
-		return err
-	}
-	if i := slices.IndexFunc(r.Namespaces, func(n Namespace) bool { return !n.CommitAll }); i >= 0 && r.Redundancy.StrongConsistency {
-		return fmt.Errorf("namespace %q: commit: master is incompatible with redundancy.mode: sc, in which a write waits for all replicas; set commit: all",
-			r.Namespaces[i].Name)
-	}
-	return nil
-}
-
-// validateBackwardCompatible runs the subset of Validate's checks that requirements stored by earlier releases also
-// pass, so that old plan files still open.
-func (r *Requirements) validateBackwardCompatible() error {
 	if len(r.Namespaces) == 0 {
 		return errors.New("namespaces: missing, want at least one entry that begins with \"- name: …\"")
 	}
@@ -282,6 +268,10 @@ func (r *Requirements) validateBackwardCompatible() error {
 		}
 		if slices.ContainsFunc(r.Namespaces[:i], func(o Namespace) bool { return o.Name == n.Name }) {
 			return fmt.Errorf("namespace %q is listed twice", n.Name)
+		}
+		if !n.CommitAll && r.Redundancy.StrongConsistency {
+			return fmt.Errorf("namespace %q: commit: master is incompatible with redundancy.mode: sc, in which a write waits for all replicas; set commit: all",
+				n.Name)
 		}
 	}
 	if err := r.checkNumbers(); err != nil {

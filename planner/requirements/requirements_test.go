@@ -394,7 +394,7 @@ func TestStrongConsistencyRejectsCommitMasterExceptInAStoredPlan(t *testing.T) {
 		}
 	}
 	stored, err := json.Marshal(r)
-	if err := errors.Join(err, json.Unmarshal(stored, r)); err != nil || !r.Redundancy.StrongConsistency || r.Namespaces[0].CommitAll {
+	if err := errors.Join(err, json.Unmarshal(stored, r)); err != nil || !r.Redundancy.StrongConsistency || !r.Namespaces[0].CommitAll {
 		t.Errorf("%v: %s", err, stored)
 	}
 }

@@ -214,7 +214,7 @@ func addRecommendation(d *page.Document, p *ReportInput, notes ...string) explai
 	} else if len(p.Options) > 0 {
 		blocks = append(blocks, narrowRecommendationTable(p.Options))
 	}
-	if note := joinNonEmpty(" ", slices.Concat(p.Understood, []string{explain.PriceTerms(p.Best())}, notes)...); note != "" {
+	if note := joinNonEmpty(" ", slices.Concat(p.Understood, []string{explain.PriceTerms(p.Best(), explain.Terminal)}, notes)...); note != "" {
 		blocks = append(blocks, page.Note(note))
 	}
 	if slices.ContainsFunc(p.Options, func(o planfile.PlanOption) bool { return o.DerivedPrice }) {

@@ -19,24 +19,12 @@ func hourlyToMonthly(hour *float64) *float64 {
 	return &month
 }
 
-// monthlyTotal returns a candidate's monthly bill, or nil if it is unknown. For a plan file without itemized bills,
-// the total covers only the machines.
+// monthlyTotal returns a candidate's monthly bill, or nil if it is unknown.
 func monthlyTotal(c *planfile.Candidate) *float64 {
-	if c.Cost != nil {
-		return &c.Cost.USDPerMonth
-	}
-	if !c.Feasible {
+	if c.Cost == nil {
 		return nil
 	}
-	return hourlyToMonthly(c.USDPerHour)
-}
-
-// monthlyMachineCost is the monthly price of a candidate's machines, or nil if it is unknown.
-func monthlyMachineCost(c *planfile.Candidate) *float64 {
-	if c.Cost != nil {
-		return &c.Cost.Machines
-	}
-	return hourlyToMonthly(c.USDPerHour)
+	return &c.Cost.USDPerMonth
 }
 
 func formatDollars(v *float64) string { return display.Optional(v, display.Dollars, page.Missing) }
@@ -67,7 +55,7 @@ func costNote(c *planfile.Candidate, price catalog.PriceType) string {
 	if w := explain.ProviderAndRegion(c.Provider, c.Region); w != "" {
 		where += ", on " + w
 	}
-	if b == nil || b.USDPerMonth == b.Machines {
+	if b.USDPerMonth == b.Machines {
 		return "servers only" + where
 	}
 	return billParts(b) + where
@@ -108,16 +96,12 @@ func billTable(p *ReportInput) *page.Table {
 	}
 	t := &page.Table{Name: "bill", Label: "Monthly bill of the recommended cluster",
 		Head: []string{"Item", "Per month", "Basis"}, TextColumns: map[int]bool{2: true}}
-	servers := page.Cell{Text: "Servers", Raw: "Machines"} // scripts select the row by its name in CSV
 	for _, item := range p.CostItems {
 		name, isDerived := textCell(item.Name), false
 		if item.Item == "machines" {
-			name, isDerived = servers, b.DerivedPrice
+			name.Raw, isDerived = "Machines", b.DerivedPrice // scripts select the row by its name in CSV
 		}
 		t.Rows = append(t.Rows, []page.Cell{name, priceCell(&item.USDPerMonth, isDerived), {Text: item.Basis}})
-	}
-	if len(t.Rows) == 0 {
-		t.Rows = append(t.Rows, []page.Cell{servers, dollarCell(monthlyMachineCost(b)), {Text: formatCluster(b.Nodes, b.Type)}})
 	}
 	t.Rows = append(t.Rows, []page.Cell{{Text: "Total"}, priceCell(monthlyTotal(b), b.DerivedPrice), {}})
 	return t

@@ -102,16 +102,19 @@ func candidateTable(p *ReportInput, view candidateView) *page.Table {
 
 // feasibleCells returns the cells of a feasible candidate's row, starting at the Servers column.
 func feasibleCells(c *planfile.Candidate) []page.Cell {
-	var disks, traffic *float64
+	var servers, disks, traffic *float64
 	if c.Cost != nil {
-		disks, traffic = &c.Cost.Disks, new(c.Cost.Traffic())
+		servers, disks = &c.Cost.Machines, &c.Cost.Disks
+		if !c.Cost.LacksTraffic {
+			traffic = new(c.Cost.Traffic())
+		}
 	}
 	var bottleneck, use page.Cell
 	if b := c.BusiestResource; b != nil {
 		bottleneck = textCell(planfile.ResourceName(b.Resource) + " (" + planfile.StateName(b.State) + ")")
 		use = shareCell(b.Utilisation)
 	}
-	return []page.Cell{countCell(c.Nodes), priceCell(monthlyMachineCost(c), c.DerivedPrice), dollarCell(disks), dollarCell(traffic),
+	return []page.Cell{countCell(c.Nodes), priceCell(servers, c.DerivedPrice), dollarCell(disks), dollarCell(traffic),
 		priceCell(monthlyTotal(c), c.DerivedPrice), probabilityCell(c.PFeasible),
 		bottleneck, use, textCell(formatStoredBytes(c)), textCell(formatRebuild(c)),
 		textCell(formatYears(c.MTTDLYears)), textCell(c.Confidence)}

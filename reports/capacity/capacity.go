@@ -35,13 +35,13 @@ func Document(p *ReportInput) *page.Document {
 	d := &page.Document{Kind: reportKind, Title: joinNonEmpty(": ", "Capacity plan", needs.Name), Meta: describeDates(p),
 		Footer: "Format: " + p.Format + "."}
 
-	feasible, answer := p.Best() != nil, reportAnswer(p, needs)
+	feasible, answer := p.Best() != nil, explain.NewAnswer(p.Plan, explain.Report)
 	d.Answer = answerLines(answer)
 	d.Lead = describeTerms(p, needs)
 
 	if feasible {
 		addSummary(d, p, needs, answer.Risks)
-	} else if p.KeepsUnchecked() {
+	} else if len(p.Options) > 0 {
 		d.Stamp = "Not checked"
 		addFirstTable(d, p, answer.Risks)
 		d.Add("curves", curvesTitle, latencyCurves(p, chart.WideWidth))
@@ -83,8 +83,6 @@ func describeDates(p *ReportInput) string {
 	var prices, tested string
 	if p.PricesDate != "" {
 		prices = "prices of " + p.PricesDate
-	} else if b := p.Best(); b != nil && b.Date != "" { // older files have only the date of the catalog's row
-		prices = "catalog of " + b.Date
 	}
 	if v := p.Verification; v != nil && v.Time != "" {
 		date, _, _ := strings.Cut(v.Time, "T")
@@ -300,11 +298,11 @@ func evidenceVerdicts(p *ReportInput) page.Verdicts {
 	}
 
 	best := p.Best()
-	if p.RecommendedIndex == nil {
+	if best == nil && len(p.Options) == 0 {
 		add("fail", "Feasibility", "no candidate meets the requirements")
 	}
 	if outcomeOf(p.Plan) == planfile.Refuted {
-		add("fail", "Plan refuted", replaceKeysWithNames(p.Verification.Text))
+		add("fail", "Plan refuted", p.Verification.Text)
 	}
 	if s := p.Sizing; s != nil && best != nil && s.AllOptionsFail() {
 		add("fail", "Latency target", missedTargetsText)

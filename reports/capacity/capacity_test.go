@@ -97,7 +97,7 @@ func TestAUtilizationNearTheLimitHasOneValue(t *testing.T) {
 
 func TestAnInfeasiblePlanSaysWhatStopsEachType(t *testing.T) {
 	p := load(t)
-	p.RecommendedIndex, p.SummarySections, p.Candidates = nil, nil, p.Candidates[:1]
+	p.RecommendedIndex, p.Options, p.SummarySections, p.Candidates = nil, nil, nil, p.Candidates[:1]
 	html, md := render(t, p)
 	if !strings.Contains(html, `<p class="stamp">Not feasible</p>`) {
 		t.Error("no stamp")

@@ -12,11 +12,11 @@ import (
 
 // Summarize returns the recommendation of the plan in brief.
 func (r *ReportInput) Summarize() planfile.Recommendation {
-	if r.KeepsUnchecked() {
-		return r.Plan.Summarize()
-	}
 	if b := r.Best(); b != nil {
 		return planfile.NewRecommendation(b, r.readRequirements().sites())
+	}
+	if len(r.Options) > 0 {
+		return r.Options[0].Recommendation
 	}
 	return planfile.Recommendation{}
 }

@@ -129,8 +129,7 @@ func TestTheLatencyChartMarksThePlannedLoad(t *testing.T) {
 
 func TestAReportStatesItsDates(t *testing.T) {
 	p := load(t)
-	p.Best().Date = "2025-03"
-	reporttest.Equal(t, "an older file", Document(p).Meta, "planned on an unknown date · catalog of 2025-03")
+	reporttest.Equal(t, "no dates", Document(p).Meta, "planned on an unknown date · prices undated")
 	p.Date, p.PricesDate = "2026-09-01", "2026-07-20"
 	reporttest.Equal(t, "dates", Document(p).Meta, "planned 2026-09-01 · prices of 2026-07-20")
 }

@@ -51,7 +51,7 @@ func growthChart(p *ReportInput) *page.Figure {
 	// The axis has one unit, so a single cluster without a price makes it count servers.
 	hasPrices := monthlyTotal(best) != nil
 	for _, q := range p.Growth {
-		if q.Nodes > 0 && quarterCost(&q) == nil {
+		if q.Nodes > 0 && q.USDPerMonth == nil {
 			hasPrices = false
 		}
 	}
@@ -74,7 +74,7 @@ func growthChart(p *ReportInput) *page.Figure {
 			panel.Bands = append(panel.Bands, chart.Band{From: q.Months, To: q.Months, Edge: &chart.Red, Label: "no cluster fits"})
 			break
 		}
-		s.Points = append(s.Points, chart.Point{X: q.Months, Y: value(q.Nodes, quarterCost(&q))})
+		s.Points = append(s.Points, chart.Point{X: q.Months, Y: value(q.Nodes, q.USDPerMonth)})
 		if q.Step != "" {
 			panel.Bands = append(panel.Bands, chart.Band{
 				From:  q.Months,
@@ -87,10 +87,6 @@ func growthChart(p *ReportInput) *page.Figure {
 
 	panel.Series = []chart.Series{s}
 	return page.Draw("growth", panel.Alt, panel, chart.WideWidth)
-}
-
-func quarterCost(q *planfile.GrowthQuarter) *float64 {
-	return cmp.Or(q.USDPerMonth, hourlyToMonthly(q.USDPerHour))
 }
 
 // timeUntilFullChart shows the time until the cluster is full, for a plan without expansion steps.
@@ -123,7 +119,7 @@ func quarterTable(p *ReportInput) *page.Table {
 		}
 		t.Rows = append(t.Rows, []page.Cell{{Text: fmt.Sprintf("%.0f months", q.Months)},
 			{Text: fmt.Sprintf("× %.2f", q.RecordsFactor)}, probabilityCell(q.PFeasibleBeforeStep),
-			textCell(cmp.Or(q.Step, "none")), {Text: after}, priceCell(quarterCost(&q), q.DerivedPrice)})
+			textCell(cmp.Or(q.Step, "none")), {Text: after}, priceCell(q.USDPerMonth, q.DerivedPrice)})
 	}
 	return t
 }

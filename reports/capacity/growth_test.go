@@ -15,16 +15,15 @@ func TestGrowthShowsEachQuarterAndTheRangeOfTheEstimate(t *testing.T) {
 	reporttest.EqualLines(t, "chart without quarters", reporttest.ChartLines(growthChart(p)), "Full in: 4.5 months, span 2.5 to 8.5, dot 4.5")
 
 	p.Growth = []planfile.GrowthQuarter{
-		{Months: 3, RecordsFactor: 1.25, PFeasibleBeforeStep: 0.6, Cluster: planfile.Cluster{Nodes: 7, Type: "big", USDPerHour: new(3.0)}},
-		{Months: 6, Cluster: planfile.Cluster{Nodes: 9, Type: "big", USDPerHour: new(4.0), USDPerMonth: new(3100.0)}}, {Months: 9}}
+		{Months: 3, RecordsFactor: 1.25, PFeasibleBeforeStep: 0.6, Cluster: planfile.Cluster{Nodes: 7, Type: "big", USDPerMonth: new(2190.0)}},
+		{Months: 6, Cluster: planfile.Cluster{Nodes: 9, Type: "big", USDPerMonth: new(3100.0)}}, {Months: 9}}
 	d := &page.Document{}
 	d.Add("", "", growthBlocks(p)...)
 	reporttest.EqualLines(t, "range", reporttest.NamedTableLines(t, d, "growth")[1:], "Fast (90th percentile) | 2.5 months",
 		"Median | 4.5 months", "Slow (10th percentile) | 8.5 months")
-	// A month has 730 hours.
 	reporttest.Contains(t, reporttest.NamedTableLines(t, d, "quarters")[1], "3 months | × 1.25 | 60% =0.6 | ", " | 7 × big | $2,190 =2190")
 	reporttest.EqualLines(t, "cost", reporttest.ChartLines(reporttest.Figure(t, d, "growth")), ": (0, 1460) (3, 2190) (6, 3100)")
-	p.Growth[0].USDPerHour = nil
+	p.Growth[0].USDPerMonth = nil
 	reporttest.EqualLines(t, "servers without a price", reporttest.ChartLines(growthChart(p)), ": (0, 6) (3, 7) (6, 9)")
 }
 

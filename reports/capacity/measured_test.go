@@ -111,7 +111,7 @@ func TestEveryTableMarksTheResultsOfDisturbedRunsAsBounds(t *testing.T) {
 	f(pointTable(s), "≥ 27,000", "≤ 990 us", "≈ 9 ms")
 	f(optionTable(s), "≥ 2,000", "≤ 990 us", "≥ 27,000")
 
-	p.DeviceRows[0].ReadP99RangeMS = nil // as in the plans of release 0.9
+	p.DeviceRows[0].ReadP99RangeMS = nil
 	f(shortDeviceTable(p.Plan), "≈ 1.5 ms")
 
 	f(measurementBlocks(&planfile.Verification{CostComparisons: []planfile.CostComparison{

@@ -16,7 +16,8 @@ import (
 func sixServers() *ReportInput {
 	return sourceOf(&planfile.Plan{RecommendedIndex: new(0),
 		Candidates: []planfile.Candidate{{Type: "big", Nodes: 6, Copies: 2, Racks: 3, Feasible: true, PFeasible: 0.97,
-			USDPerHour: new(2.0), BytesPerNode: 5 << 30, RebuildSec: new(720.0), MTTDLYears: new(420.0), DowntimeSecPerYear: new(31.0),
+			USDPerHour: new(2.0), Cost: &planfile.Bill{USDPerMonth: 1460, Machines: 1460, LacksTraffic: true},
+			BytesPerNode: 5 << 30, RebuildSec: new(720.0), MTTDLYears: new(420.0), DowntimeSecPerYear: new(31.0),
 			BusiestResource: &planfile.Bottleneck{State: "nodes_lost", Resource: "cpu", Utilisation: new(0.9)},
 			States: []planfile.StateLoad{
 				{State: "healthy", Nodes: 6,
@@ -96,8 +97,8 @@ func TestSummaryAddsUpNamespacesAndSites(t *testing.T) {
 	n := p.readRequirements()
 	// The peak is 3,100 * 2 * 1.5² + 50.
 	reporttest.Equal(t, "peak", fmt.Sprint(n.peakRate()), "14000")
-	reporttest.Contains(t, reportAnswer(p, n).Do, "on 12 x big (replication factor 2, 3 zones, 6 per site), for $2,920 a month.")
-	reporttest.Equal(t, "bill", costValue(p.Best(), n).Text, "$2,920")
+	p.Options = []planfile.PlanOption{{Recommendation: planfile.NewRecommendation(p.Best(), n.sites())}}
+	reporttest.Contains(t, Document(p).Answer[0].Text, "on 12 x big (replication factor 2, 3 zones, 6 per site)")
 	values := reporttest.ValueLines(serversValue(p.Best(), n), toleranceValue(p), confidenceValue(p))
 	reporttest.Equal(t, "servers", values[0], "Servers: 12 (big, replication factor 2, in 3 zones, 6 per site)")
 	reporttest.Contains(t, values[1]+values[2], "Survives the loss of: 2 ", "rebuild time 12 min", "Confidence: 97% ")
@@ -124,7 +125,7 @@ func TestCostsAreMonthlyAndInTheirColumns(t *testing.T) {
 		"big (recommended) | 2 | 3 | 6 | $1,460 =1460 | $1,460 =1460 | 97% =0.97 | CPU (server failure)",
 		"small | 3 | 1 | 11 | $1,500 =1500 | $1,730 =1730 | 50% =0.5 | ")
 	reporttest.EqualLines(t, "all columns", reporttest.TableLines(candidateTable(p, fullCandidateView))[1:],
-		"big (recommended) | 2 | 3 | 6 | $1,460 =1460 | not recorded | not recorded | $1,460 =1460 | 97% =0.97 | "+
+		"big (recommended) | 2 | 3 | 6 | $1,460 =1460 | $0 =0 | not recorded | $1,460 =1460 | 97% =0.97 | "+
 			"CPU (server failure) | 90% =0.9 | 5 GiB | 12 min | 420 years | ",
 		"small | 3 | 1 | 11 | $1,500 =1500 | $200 =200 | $0 =0 | $1,730 =1730 | 50% =0.5 |  |  | not recorded | not recorded | not recorded | ")
 	reporttest.EqualLines(t, "larger servers", reporttest.TableLines(shadowPriceTable(p)),

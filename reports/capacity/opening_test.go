@@ -1,6 +1,7 @@
 package capacity
 
 import (
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -52,20 +53,13 @@ func TestTheReportOpensWithTheAnswerTheOptionsAndTheCurves(t *testing.T) {
 	}
 }
 
-func TestAStoredPlanListsEachPurchaseOnce(t *testing.T) {
+func TestOptionsAreNamedByTheirDevices(t *testing.T) {
 	p := load(t)
-	for _, row := range [][2]string{{"file", "big"}, {"emulated:sata-ssd", "big"}, {"file", planfile.MeasuredType}, {"file:/a", planfile.MeasuredType}} {
+	p.Options = nil
+	for _, row := range [][2]string{{"file", "big"}, {"file", planfile.MeasuredType}, {"file:/a", planfile.MeasuredType}} {
 		o := optionOf(row[1], 7+len(p.Options))
 		o.Device, o.Storage = row[0], planfile.OnFlash
 		p.Options = append(p.Options, *o)
-	}
-	file := filepath.Join(t.TempDir(), "plan.json")
-	if err := p.Write(file); err != nil {
-		t.Fatal(err)
-	}
-	p, err := Load(file)
-	if err != nil {
-		t.Fatal(err)
 	}
 	var got []string
 	for _, row := range recommendationTable(p.Options).Rows {
@@ -82,7 +76,7 @@ func TestEveryWarningAppearsOnce(t *testing.T) {
 		p.Sizing.Options = []planfile.SizingOption{{Device: "file:/mnt/0", Type: "big", Nodes: 7}} // it missed the latency target
 		p.Sizing.SetIndexes()
 		if !feasible {
-			p.RecommendedIndex = nil
+			p.RecommendedIndex, p.Options = nil, nil
 		}
 		_, md := render(t, p)
 		warnings := evidenceVerdicts(p)
@@ -128,5 +122,25 @@ func TestTheShortAnswerHasThreeRisksAndVerboseHasAll(t *testing.T) {
 	wantAll(t, short, " more risks)")
 	if text := plainText(t, PlanOutput(p, OptionalSections{Verbose: true})); strings.Count(text, "A minor risk.") != 20 {
 		t.Errorf("want every risk:\n%s", text)
+	}
+}
+
+func TestAStoredPlanThatKeepsAnUncheckedClusterRecommendsNothing(t *testing.T) {
+	const text = `{"format": "headroom-plan/1", "summary": "Keep it.", "answer": 0,
+		"candidates": [{"type": "ours", "nodes": 3, "rule": "not_checked"}],
+		"options": [{"kind": "today", "type": "ours", "servers": 3, "usd_per_month": 730, "obstacle": "not_checked", "reason": "no size"}]}`
+	file := filepath.Join(t.TempDir(), "plan.json")
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p, err := Load(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	html, md := render(t, p)
+	wantAll(t, html, `<p class="stamp">Not checked</p>`)
+	wantAll(t, md, "Run plan again.", "Not checked: no size.", "3 x ours", "$730")
+	if strings.Contains(md, "meets the requirements") || strings.Contains(md, "Confidence") {
+		t.Errorf("the report states a result that the plan lacks:\n%s", md)
 	}
 }

@@ -39,7 +39,7 @@ func SizingOutput(p *planfile.Plan, detail OptionalSections) *page.Document {
 		for _, text := range answer.Risks {
 			caveats = append(caveats, "Risk: "+text)
 		}
-		legend := joinNonEmpty(" ", explain.PriceTerms(p.Best()), "The p99 is predicted for the planned load.", rangesText(s))
+		legend := joinNonEmpty(" ", explain.PriceTerms(p.Best(), explain.Terminal), "The p99 is predicted for the planned load.", rangesText(s))
 		notes := slices.Concat([]string{legend}, driveCaveats(s), p.Understood, caveats)
 		d.AddWithLayout(page.NoCard, "answer", "", append([]page.Block{shortDeviceTable(p)}, noteBlocks(notes...)...)...)
 

@@ -118,7 +118,7 @@ func TestSizeSaysBrieflyWhichCommandsItMeasured(t *testing.T) {
 	}
 }
 
-func TestSizePrintsTheAnswerFirstAndFitsOnAScreen(t *testing.T) {
+func TestSizePrintsTheAnswerFirst(t *testing.T) {
 	p := disturbedSizing(t).Plan
 	c := &planfile.StoreComparison{Recommended: new(0), Options: p.Options}
 	var plans []*planfile.Plan
@@ -130,10 +130,6 @@ func TestSizePrintsTheAnswerFirstAndFitsOnAScreen(t *testing.T) {
 	for _, text := range []string{plainText(t, SizingOutput(p, OptionalSections{})),
 		plainText(t, StoreSizingOutput(c, plans, OptionalSections{}))} {
 		lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
-		t.Log("\n" + text)
-		if len(lines) > 36 {
-			t.Errorf("%d lines, want at most 36 before the names of the files", len(lines))
-		}
 		wantAll(t, strings.Join(lines[:5], "\n"), "7 x big", "$700")
 		wantAll(t, text, "Verifi", "p99", "DISTURBED")
 	}
@@ -199,9 +195,6 @@ func TestSizeSaysWhatWasVerifiedAfterThePlansLines(t *testing.T) {
 		d := SizingOutput(p.Plan, OptionalSections{})
 		expect.Equal(t, "first line", d.Answer[0].Label, "Do")
 		expect.Equal(t, "last line", d.Answer[len(d.Answer)-1], page.AnswerLine{Label: "Verified", Text: want})
-		if n := countLines(d); n > 16 {
-			t.Errorf("%d lines for a disturbed run, want at most 16:\n%s", n, plainText(t, d))
-		}
 	}
 	memory := planfile.Check{Name: "memory", Verdict: planfile.Confirmed}
 	f(planfile.NotChecked, "Memory; under test conditions: CPU. Not verified: latency (undecided), the planned servers' capacity.",

@@ -31,22 +31,8 @@ func describeTerms(p *ReportInput, n *requirementsView) string {
 	if b == nil {
 		return workloadHeading(p)
 	}
-	terms := []string{workloadHeading(p) + ".", "Records are " + n.describeStorage(b) + ".", explain.PriceTerms(b)}
+	terms := []string{workloadHeading(p) + ".", "Records are " + n.describeStorage(b) + ".", explain.PriceTerms(b, explain.Report)}
 	return joinNonEmpty(" ", append(terms, p.Understood...)...)
-}
-
-// reportAnswer returns the answer of a plan. For a file that predates the table of options, the recommendation is the only option.
-func reportAnswer(p *ReportInput, n *requirementsView) explain.Answer {
-	plan := *p.Plan
-	if best := p.Best(); best != nil && len(p.Options) == 0 {
-		o := planfile.PlanOption{Kind: planfile.OptionPlanned, Store: p.RecommendedStore()}
-		o.Recommendation = planfile.NewRecommendation(best, n.sites())
-		if p.CurrentComparison != nil && p.CurrentComparison.KeepsCurrent {
-			o.Kind = planfile.OptionCurrent
-		}
-		plan.Options = []planfile.PlanOption{o}
-	}
-	return explain.NewAnswer(&plan, explain.Report)
 }
 
 // addSummary adds the first part of the report of a plan that has a recommendation. It prints on two pages.
@@ -177,43 +163,29 @@ func serversValue(b *planfile.Candidate, n *requirementsView) page.KeyNumber {
 }
 
 func costValue(b *planfile.Candidate, n *requirementsView) page.KeyNumber {
-	usd := planfile.NewRecommendation(b, n.sites()).USDPerMonth // older files have the price of one site
-	if usd == nil {
+	if b.Cost == nil {
 		return page.KeyNumber{Label: "Cost per month", Text: "no price", Note: "the catalog has no price for this server"}
 	}
 	price := cmp.Or(b.Price, n.Catalog.Price)
 	caveat := priceCaveat(price, "")
-	return page.KeyNumber{Label: "Cost per month", Text: formatPrice(usd, b.DerivedPrice),
+	return page.KeyNumber{Label: "Cost per month", Text: formatPrice(&b.Cost.USDPerMonth, b.DerivedPrice),
 		Note: joinNonEmpty("; ", costNote(b, price), caveat), Caution: caveat != ""}
 }
 
-// savingValue compares the recommended bill with today's, if both are known. Older plan files have only the price of
-// today's machines, which is comparable only if the recommended bill has no other item.
+// savingValue compares the recommended bill with today's, if both are known and for the same region.
 func savingValue(p *ReportInput) (v page.KeyNumber, ok bool) {
-	comparison := p.CurrentComparison
-	if comparison == nil || comparison.KeepsCurrent || comparison.USDPerHour == nil || comparison.SavedUSDPerHour == nil {
-		return v, false
-	}
-
 	today := p.Option(planfile.OptionCurrent)
-	bill := p.Best().Cost
-	derived := p.Best().DerivedPrice
-	var saved float64
-	switch {
-	case today != nil && today.USDPerMonth != nil && p.Options[0].USDPerMonth != nil:
-		saved = planfile.BillDifference(today, &p.Options[0])
-		v.Note = "today's whole bill is " + formatPrice(today.USDPerMonth, today.DerivedPrice)
-		derived = derived || today.DerivedPrice
-	case bill == nil || bill.USDPerMonth == bill.Machines:
-		saved = *hourlyToMonthly(comparison.SavedUSDPerHour)
-		v.Note = fmt.Sprintf("on servers; today's %s cost %s",
-			explain.FormatServers(comparison.Servers), formatDollars(hourlyToMonthly(comparison.USDPerHour)))
-	default:
+	if today == nil || p.KeepsCurrent() {
+		return v, false
+	}
+	best := &p.Options[0]
+	if today.USDPerMonth == nil || best.USDPerMonth == nil || today.InOtherRegion(&best.Offer) {
 		return v, false
 	}
 
-	v.Label = "Saving per month"
-	v.Text = explain.Price(math.Abs(saved), derived)
+	saved := planfile.BillDifference(today, best)
+	v = page.KeyNumber{Label: "Saving per month", Text: explain.Price(math.Abs(saved), best.DerivedPrice || today.DerivedPrice),
+		Note: "today's whole bill is " + formatPrice(today.USDPerMonth, today.DerivedPrice)}
 	if saved < 0 {
 		v.Label = "Extra per month"
 		v.Caution = true
@@ -317,13 +289,8 @@ func evidenceTable(p *ReportInput) *page.Table {
 		}
 		add(display.Capitalize(string(origin))+" inputs", items)
 	}
-	if len(p.Origins) == 0 && p.Model.IsDefaultEstimate {
-		add("Default inputs", []string{"all performance estimates"})
-	} else if len(p.Origins) == 0 {
-		add("Measured inputs", []string{"a model fitted to " + display.Plural(len(p.Model.Runs), "run")})
-	}
 
-	if p.Verification == nil || len(p.Verification.Checks) == 0 {
+	if p.Verification == nil {
 		text := "the whole plan; headroom-planner verify tests it on a running cluster"
 		if !isStoreTestable(p.Plan) {
 			text = "the whole plan; headroom-planner verify does not start " + p.Store.Title()

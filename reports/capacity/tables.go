@@ -1,7 +1,6 @@
 package capacity
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -273,7 +272,7 @@ func remedyTable(p *ReportInput) *page.Table {
 		Head: []string{"Change to the requirements", "Cluster", "Per month"}, TextColumns: map[int]bool{1: true}}
 	for _, r := range p.Remedies {
 		t.AddRow(keyCell(strings.Join(append([]string{r.Override}, r.ExtraOverrides...), ", ")), textCell(formatCluster(r.Nodes, r.Type)),
-			priceCell(cmp.Or(r.USDPerMonth, hourlyToMonthly(r.USDPerHour)), r.DerivedPrice))
+			priceCell(r.USDPerMonth, r.DerivedPrice))
 	}
 	return t
 }

@@ -17,8 +17,6 @@ func describeCurrentCluster(p *ReportInput) string {
 		return p.Headroom.Text
 	case p.comparison != nil && len(p.comparison.CurrentHeadroomText) > 0:
 		return p.comparison.CurrentHeadroomText[0]
-	case p.CurrentComparison != nil && p.CurrentComparison.SavedUSDPerHour == nil: // otherwise savingValue reports the comparison
-		return p.CurrentComparison.Text
 	}
 	return ""
 }

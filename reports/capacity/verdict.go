@@ -83,10 +83,7 @@ func namesByVerdict(v *planfile.Verification) map[planfile.Verdict]string {
 // verifiedText is the short form of verdictLines, which follows the label "Verified". It says what was verified and what
 // was not.
 func verifiedText(p *planfile.Plan) string {
-	switch {
-	case p.Verification == nil && p.KeepsUnchecked():
-		return "Nothing, because " + planfile.ErrUnchecked.Error() + "."
-	case p.Verification == nil:
+	if p.Verification == nil {
 		return "Nothing; --verbose gives the reason."
 	}
 

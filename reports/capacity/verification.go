@@ -3,7 +3,6 @@ package capacity
 import (
 	"fmt"
 	"math"
-	"regexp"
 	"strings"
 
 	"headroom/planner/planfile"
@@ -21,9 +20,6 @@ func verificationBlocks(p *planfile.Plan) []page.Block {
 	if v == nil {
 		return []page.Block{page.Placeholder("This plan was not verified on a running cluster. " +
 			"headroom-planner verify measures its costs on real nodes and injects the failures that it must survive.")}
-	}
-	if len(v.Checks) == 0 {
-		return legacyVerification(v)
 	}
 
 	note := fmt.Sprintf("Measured at %s on %s. Utilization is the share of the limit in the worst scenario, with the planned and with the measured costs.",
@@ -48,26 +44,6 @@ func checkTable(v *planfile.Verification) *page.Table {
 		t.AddRow(name, verdictCell(k.Verdict), use(k.Planned), use(k.Measured), textCell(k.Text))
 	}
 	return t
-}
-
-// legacyVerification shows a verification that has no verdicts per resource.
-func legacyVerification(c *planfile.Verification) []page.Block {
-	text := "Recorded result: " + replaceKeysWithNames(c.Text)
-	if c.SmallerIsCalculated {
-		text += " (the claim about fewer servers is calculated, not tested)"
-	}
-	m := c.TestCluster
-	blocks := []page.Block{page.Text(text + "."),
-		page.Text("This verification throttled the nodes to the plan's own assumptions, so it does not check them. Run headroom-planner verify again."),
-		page.Text(fmt.Sprintf("Run at %s on %s on a scaled-down cluster: %d nodes, %s operations per second (the plan's divided by %s), %s records of %s (divided by %s). Emulated: %s.",
-			c.Time, c.Host, m.Nodes, formatSignificant(m.OpsPerSec), formatSignificant(m.RateScale), display.Thousands(float64(m.Records)),
-			m.ValueSize, formatSignificant(m.DataScale), m.EmulatedDevice))}
-	if m.TimeDilation > 1 {
-		blocks = append(blocks,
-			page.Text(fmt.Sprintf("The devices were emulated and slowed down %.4g times: the measured times are longer than on real devices by that factor.",
-				m.TimeDilation)))
-	}
-	return blocks
 }
 
 // measurementBlocks returns the tables of failure tests and of predicted and measured values. c may be nil.
@@ -104,19 +80,6 @@ func measurementBlocks(c *planfile.Verification) (blocks []page.Block) {
 		}
 	}
 	return blocks
-}
-
-// keyPattern matches the keys of states and resources. It does not match machine types, which have digits.
-var keyPattern = regexp.MustCompile(`\b[a-z]+(_[a-z]+)+\b`)
-
-// replaceKeysWithNames replaces the snake_case keys of states and resources in text with their display names.
-func replaceKeysWithNames(text string) string {
-	return keyPattern.ReplaceAllStringFunc(text, func(key string) string {
-		if planfile.ParseResource(key) >= 0 {
-			return planfile.ResourceName(key)
-		}
-		return planfile.StateName(key)
-	})
 }
 
 func formatMeasured(v *float64, unit string) string {

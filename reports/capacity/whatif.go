@@ -293,7 +293,7 @@ func zoneToleranceValue(p *ReportInput, n *requirementsView) (v page.KeyNumber, 
 			Cost: t.Cost, DerivedPrice: t.Cost != nil && t.Cost.DerivedPrice}, n.sites())
 	}
 	if own := p.plannedScenario(); own != nil {
-		if s := p.scenario(zone, own.Price); s != nil && otherProviderTitle(p, s) == "" { // older plans may name another provider
+		if s := p.scenario(zone, own.Price); s != nil && otherProviderTitle(p, s) == "" { // only the same provider is comparable
 			survivor = s.Recommendation
 		}
 	}

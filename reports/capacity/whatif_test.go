@@ -141,7 +141,7 @@ func TestACheaperAlternativeIsExplained(t *testing.T) {
 		t.Errorf("the cheapest is recommended, but the caption is %q", f.Caption)
 	}
 	cheaper := *p.Best()
-	cheaper.Type, cheaper.USDPerHour = "small.1x", new(*cheaper.USDPerHour*0.98)
+	cheaper.Type, cheaper.Cost = "small.1x", &planfile.Bill{USDPerMonth: cheaper.Cost.USDPerMonth * 0.98}
 	p.Candidates = append(p.Candidates, cheaper)
 	f := billChart(p, "options", chart.HalfWidth)
 	wantAll(t, f.Caption, reason)

@@ -39,9 +39,6 @@ type Config struct {
 // Check compares the cluster with the recommendation of p. If it sees only a part of the cluster,
 // or a node twice, it returns a usage error. If a server could not be read, it may return both a result and an error.
 func Check(ctx context.Context, p *planfile.Plan, cfg Config) (*planfile.Drift, error) {
-	if p.KeepsUnchecked() {
-		return nil, exit.Usagef("%v", planfile.ErrUnchecked)
-	}
 	if p.Best() == nil {
 		return nil, exit.Usagef("the plan has no recommendation to compare the cluster with")
 	}

@@ -159,7 +159,7 @@ func (l *List) Read(ctx context.Context, r io.Reader) error {
 }
 
 // findType returns the catalog's type for a machine. It returns nil if the machine is unknown or outside the selected
-// region. code and title both name the machine's region; old files have only the title.
+// region. code and title both name the machine's region; some of the provider's files have only the title.
 func (l *List) findType(provider, name, code, title string) *catalog.MachineType {
 	region := cmp.Or(code, title)
 	addToBoundedSet(l.seenRegions, region)

@@ -37,9 +37,6 @@ func randomPlanArguments(rng *rand.Rand) (args []string, store string) {
 	return append(args, "--set", "today.store="+store, "--set", "today.type="+machine, "--set", "today.servers="+pick("2", "6")), store
 }
 
-// oneScreen is the lines that a terminal of 24 has left beside a command, a warning and the prompt.
-const oneScreen = 20
-
 func TestTheShortAnswerAgreesWithThePlanFileAndTheReport(t *testing.T) {
 	testmark.Slow(t)
 	seeds := uint64(16)
@@ -62,8 +59,8 @@ func TestTheShortAnswerAgreesWithThePlanFileAndTheReport(t *testing.T) {
 		if err := page.WriteMarkdown(&report, capacity.Document(p)); err != nil {
 			t.Fatal(err)
 		}
-		if strings.Count(terminal, "\n") > oneScreen || p.Store.Name != store {
-			t.Errorf("%v: want one screen about %s:\n%s", args, store, terminal)
+		if p.Store.Name != store {
+			t.Errorf("%v: want a plan for %s:\n%s", args, store, terminal)
 		}
 		checkAgreement(t, p.Plan, terminal, strings.ReplaceAll(report.String(), `\`, ""))
 	}

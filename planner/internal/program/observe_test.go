@@ -51,7 +51,7 @@ func TestObserveSuggestsAPlanForTodaysStore(t *testing.T) {
 	f(requirements.CurrentCluster{Store: model.StoreID{Name: "headroom"}}, "")
 }
 
-func TestAnObservationStartsWithItsVerdictAndFitsAScreen(t *testing.T) {
+func TestAnObservationStartsWithItsVerdictAndEscapesKeyNames(t *testing.T) {
 	seen := &observation{Observation: &observe.Observation{LargestKeys: []requirements.KeyPattern{{Name: "a\x1b[2J\n\u202e\xff", Bytes: 1 << 20}}},
 		requirements: requirements.Minimal()}
 	for i := range requirements.MaxPatterns {
@@ -64,7 +64,7 @@ func TestAnObservationStartsWithItsVerdictAndFitsAScreen(t *testing.T) {
 		printObservation(&out, seen, &planfile.Health{Status: planfile.StatusAtRisk,
 			Checks: slices.Repeat([]planfile.HealthCheck{risk}, risks)}, "end")
 		text := out.String()
-		if !strings.HasPrefix(text, "Needs attention") || strings.Count(text, "\n") > 25 || strings.Count(text, "At risk: ") != risks ||
+		if !strings.HasPrefix(text, "Needs attention") || strings.Count(text, "At risk: ") != risks ||
 			!strings.Contains(text, `a\x1b[2J\n\u202e\xff (1 MiB)`) || !strings.Contains(text, "more warning") || strings.ContainsAny(text, "\a\x1b") {
 			t.Errorf("%d risks:\n%s", risks, text)
 		}

@@ -65,7 +65,7 @@ func (o *options) verifyConfig(p *planfile.Plan) (cfg verify.Config, err error) 
 		if cfg.Model, err = readModel(o.model); err != nil {
 			return cfg, err
 		}
-		if s := cfg.Model.StoreID(); s.Name != p.Store.OrDefault().Name {
+		if s := cfg.Model.StoreID(); s.Name != p.Store.Name {
 			return cfg, command.Usagef("--model %s describes %s, but the plan is for %s", o.model, s.Title(), p.Store.Title())
 		}
 		if err := checkWritable(o.model); err != nil {

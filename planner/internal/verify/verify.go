@@ -272,13 +272,12 @@ func (v *verifier) prepare() (err error) {
 	}
 	host, _ := os.Hostname() // the name is only a label
 	v.result = &planfile.Verification{
-		Format:              planfile.VerificationFormat,
-		Time:                time.Now().UTC().Format(time.RFC3339),
-		Bottleneck:          v.recommended.BusiestResource,
-		Host:                fmt.Sprintf("%s, %d cores", host, runtime.NumCPU()),
-		SmallerIsCalculated: true,
-		FailureTests:        []planfile.FailureTest{},
-		CostComparisons:     []planfile.CostComparison{},
+		Format:          planfile.VerificationFormat,
+		Time:            time.Now().UTC().Format(time.RFC3339),
+		Bottleneck:      v.recommended.BusiestResource,
+		Host:            fmt.Sprintf("%s, %d cores", host, runtime.NumCPU()),
+		FailureTests:    []planfile.FailureTest{},
+		CostComparisons: []planfile.CostComparison{},
 	}
 	v.result.TestCluster.EmulatedDevice = "nothing"
 	if v.onFlash() {

@@ -1,13 +1,11 @@
 package program
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 
 	"headroom/planner/planfile"
 	"headroom/reports/capacity"
-	"headroom/reports/internal/stats"
 	"headroom/reports/internal/studies"
 	"headroom/reports/loadtest"
 	"headroom/reports/page"
@@ -24,18 +22,6 @@ func loadDocument(path string) (*page.Document, error) {
 // isPlan reports whether path is a plan file or a folder of headroom-planner size.
 func isPlan(path string) bool {
 	return hasFile(filepath.Split(planfile.ResultPath(path))) && !hasFile(path, "run.json") && !studies.IsStudy(path)
-}
-
-// loadRunStats reads the run folder dir.
-func loadRunStats(dir string) (*stats.RunStats, error) {
-	if isPlan(dir) {
-		return nil, fmt.Errorf("%s is not a run folder; headroom-reports show prints the summary of a plan", dir)
-	}
-	run, problems, err := stats.Load(dir)
-	if err != nil {
-		return nil, err
-	}
-	return stats.Derive(run, problems), nil
 }
 
 // hasFile reports whether dir holds the file name.

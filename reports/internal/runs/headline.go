@@ -320,19 +320,6 @@ func otherAuditFindingsText(a result.Audit) string {
 
 func joinClauses(parts []string) string { return display.List(parts, "and") }
 
-// headlineValues returns all key numbers of a run in a fixed order, whether or not they were measured.
-func headlineValues(f *stats.RunStats) page.KeyNumbers {
-	list := page.KeyNumbers{steadyRateValue(f), steadyP99Value(f), failoverValue(f), lostWritesValue(f), redundancyValue(f)}
-	list = append(list, hitRatioValues(f)...)
-	if why := discardReason(f); why != "" {
-		for i := range list {
-			list[i].Text = "discarded"
-			list[i].Note = why
-		}
-	}
-	return list
-}
-
 // measuredValues returns the key numbers that the run measured, for the top of its report.
 func measuredValues(f *stats.RunStats) (list page.KeyNumbers) {
 	s := &f.Run.Summary

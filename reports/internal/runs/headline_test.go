@@ -21,7 +21,7 @@ func TestKeyNumbersComeFromTheSteadyStateAndTheWorstFault(t *testing.T) {
 	f.Curves = []stats.Curve{{Kind: result.Response, Percentiles: ascending(800)}}
 	f.Steady = stats.SteadyState{Reached: true, Healthy: true, Seconds: 25, Rate: stats.Interval{Value: 3000, Low: 2900, High: 3100, N: 25},
 		Response: withP99Interval(ascending(500), 490, 520)}
-	reporttest.EqualLines(t, "key numbers", reporttest.ValueLines(headlineValues(f)...),
+	reporttest.EqualLines(t, "key numbers", reporttest.ValueLines(measuredValues(f)...),
 		"Steady throughput: 3.00k ops/s (median of 25 healthy seconds, 95% interval 2.90k to 3.10k)",
 		"Steady p99 latency: 503 µs (over 25 healthy seconds (99% interval 490 to 520 µs); "+
 			"703 µs over the whole 60.0 s, including faults)",

@@ -75,7 +75,7 @@ func TestMeasurementsOfARunThatLostAHostAreDiscarded(t *testing.T) {
 	f := stats.Derive(&result.Run{Dir: t.TempDir(), Events: []result.Event{{Kind: "phase", What: "measured phase"}},
 		Summary: result.Summary{Interrupted: true, Verdicts: []result.Verdict{{Rule: "INTERRUPTED", Level: result.Fail, Text: "nothing was measured"},
 			{Rule: "HOST", Level: result.Fail, Text: "INVALID: lost the connection to db3 (EOF)"}}}}, nil)
-	text := html(t, f) + headlineText(f)
-	contains(t, text, "were discarded, because a host failed: lost the connection to db3", "discarded (lost the connection")
+	text := html(t, f)
+	contains(t, text, "were discarded, because a host failed: lost the connection to db3")
 	omits(t, text, "completed no operation", "nothing was measured", "injected no fault")
 }

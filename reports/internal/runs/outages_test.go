@@ -8,20 +8,13 @@ import (
 	"headroom/reports/internal/stats"
 )
 
-// headlineText returns the key numbers of a run, one on each line.
-func headlineText(f *stats.RunStats) (text string) {
-	for _, v := range headlineValues(f) {
-		text += v.Line() + "\n"
-	}
-	return text
-}
-
 func TestUnmeasuredServiceIsNeverReportedAsFine(t *testing.T) {
 	f := func(s result.Summary, want ...string) {
 		t.Helper()
 		s.Operations = map[string]result.Operation{"get": {Count: 5000, OK: 4000, Failed: 1000}}
 		redis := map[string][]result.NodeSample{"cache_6379": {result.UnknownSample(), result.UnknownSample()}}
-		text := headlineText(stats.Derive(&result.Run{Dir: t.TempDir(), Summary: s, Nodes: redis}, nil))
+		facts := stats.Derive(&result.Run{Dir: t.TempDir(), Summary: s, Nodes: redis}, nil)
+		text := failoverValue(facts).Line() + "\n" + redundancyValue(facts).Line()
 		for _, w := range append(want, "Time to full redundancy   not ") {
 			if !strings.Contains(text, w) {
 				t.Errorf("no %q in\n%s", w, text)

@@ -93,7 +93,7 @@ func TestHitRatioIsShownOnlyIfAReadMissed(t *testing.T) {
 	f := func(reads, missed int64, want ...string) {
 		t.Helper()
 		s := result.Summary{Operations: map[string]result.Operation{"get": {OK: reads, NotFound: missed}}}
-		reporttest.EqualLines(t, "hit ratio", reporttest.ValueLines(headlineValues(factsOfSummary(s))[5:]...), want...)
+		reporttest.EqualLines(t, "hit ratio", reporttest.ValueLines(hitRatioValues(factsOfSummary(s))...), want...)
 	}
 	f(0, 0)
 	f(50, 0)
