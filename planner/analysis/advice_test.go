@@ -95,7 +95,9 @@ func TestLimitsOfManagedNodesAreReported(t *testing.T) {
 	f("7.1", cpuBound, "I/O threads are estimated", true)
 	f("7.1", typicalRequirements, "I/O threads are estimated", false)
 
-	p := &planfile.Plan{Store: model.StoreID{Name: "redis", Version: "8.2"}, ManagedOffer: &planfile.Offer{Service: "ElastiCache", CPUBound: true}}
+	o := planfile.PlanOption{Kind: planfile.OptionHosting, Store: model.StoreID{Name: "redis", Version: "8.2"}}
+	o.Service, o.CPUBound = "ElastiCache", true
+	p := &planfile.Plan{Store: o.Store, Options: []planfile.PlanOption{o}}
 	if text := explain.DescribeManagedOffer(p); !strings.Contains(text, "does not offer") || !strings.Contains(text, "I/O threads") {
 		t.Errorf("the comparison lacks a caveat: %s", text)
 	}

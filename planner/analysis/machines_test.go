@@ -276,7 +276,7 @@ catalog: {types: [r7g.*]}
 `
 	p := mustMake(t, shippedInput(t, cache, "valkey"))
 	within(t, "today's price", p.Option(planfile.OptionCurrent).Cost.Machines, 2*0.206*730, 1e-9)
-	o := p.ManagedOffer
+	o := p.ManagedOffer()
 	if o == nil || o.Service != "ElastiCache" || !strings.Contains(p.Summary(), o.Type) || strings.HasPrefix(p.Best().Type, "cache.") {
 		t.Fatalf("managed option %+v beside %s", o, p.Best().Type)
 	}
@@ -291,7 +291,7 @@ catalog: {types: [r7g.*]}
 	if fixed := mustMake(t, shippedInput(t, cache, "valkey", "catalog.types=cache.r7g.16xlarge", "store.shards=6")).Best(); fixed.Nodes != 12 || fixed.Sharding.Processes != 1 {
 		t.Errorf("6 shards with a replica each run on %d nodes", fixed.Nodes)
 	}
-	if mustMake(t, shippedInput(t, cache, "headroom")).ManagedOffer != nil {
+	if mustMake(t, shippedInput(t, cache, "headroom")).ManagedOffer() != nil {
 		t.Error("ElastiCache does not run Headroom")
 	}
 }

@@ -70,10 +70,9 @@ func (rank *ranking) makePlan(ctx context.Context, more []planfile.PlanOption) (
 		explain.UnderstoodUse(rank.current.planner))
 	p.HitRatio = describeHitRatio(input.Requirements)
 	today := rank.describeToday(p, running)
-	hosting := compareHosting(ctx, pl, p, candidates)
 
 	if !best.RuledOut {
-		searched, spare := listOptions(pl, candidates, hosting, choiceFlags(input, pl))
+		searched, spare := listOptions(pl, candidates, bestOtherHosting(ctx, pl, candidates), choiceFlags(input, pl))
 		addSteps(searched, space.setup)
 		addSteps(spare, space.setup)
 		p.Options = rank.optionTable(today, slices.Concat(searched, more), spare)
@@ -184,18 +183,12 @@ func (rank *ranking) describeToday(p *planfile.Plan, running *setup) *planfile.P
 	return &row
 }
 
-// compareHosting sets the ManagedOffer of p, and returns the cheapest cluster of pl.ForOtherHosting, or nil.
-func compareHosting(ctx context.Context, pl *plan.Planner, p *planfile.Plan, candidates []plan.Candidate) *plan.Candidate {
+// bestOtherHosting returns the cheapest cluster of pl.ForOtherHosting, or nil.
+func bestOtherHosting(ctx context.Context, pl *plan.Planner, candidates []plan.Candidate) *plan.Candidate {
 	if len(candidates) == 0 || pl.ForOtherHosting("") == nil {
 		return nil
 	}
-	other := pl.ForOtherHosting(candidates[0].MachineType.Provider).Best(ctx)
-	for _, c := range []*plan.Candidate{other, &candidates[0]} {
-		if c != nil && c.Feasible && c.MachineType.Managed() {
-			p.ManagedOffer = c.Offer()
-		}
-	}
-	return other
+	return pl.ForOtherHosting(candidates[0].MachineType.Provider).Best(ctx)
 }
 
 // describeCandidates returns the candidates in the form of a plan file.

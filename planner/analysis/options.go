@@ -22,6 +22,7 @@ func newOption(pl *plan.Planner, kind planfile.OptionKind, c *plan.Candidate) pl
 		o.Kind = planfile.OptionCurrent
 	}
 	o.Recommendation = planfile.NewRecommendation(&result, pl.Req.Redundancy.Sites)
+	o.CPUBound = c.Offer().CPUBound
 	o.Overhead = float64(o.Servers) * pl.Req.ServerOverhead
 	return o
 }

@@ -73,7 +73,7 @@ func describeOtherProviders(p *planfile.Plan) string {
 // DescribeManagedOffer compares the best cluster of a managed service with the recommendation. It is empty if the plan has no
 // managed cluster, or already recommends a managed service.
 func DescribeManagedOffer(p *planfile.Plan) string {
-	o, best := p.ManagedOffer, p.Best()
+	o, best := p.ManagedOffer(), p.Best()
 	isManaged := best != nil && best.Service != ""
 	if o == nil || isManaged {
 		return ""

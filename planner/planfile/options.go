@@ -184,6 +184,16 @@ func (p *Plan) Option(kind OptionKind) *PlanOption { return FindOption(p.Options
 // KeepsCurrent reports whether the recommendation is today's cluster.
 func (p *Plan) KeepsCurrent() bool { return len(p.Options) > 0 && p.Options[0].Kind == OptionCurrent }
 
+// ManagedOffer returns the alternative in which a managed service runs the plan's store, or nil.
+func (p *Plan) ManagedOffer() *Offer {
+	for i := range p.Options {
+		if o := &p.Options[i]; o.Kind == OptionHosting && o.Service != "" && o.Store.Name == p.Store.Name {
+			return &o.Offer
+		}
+	}
+	return nil
+}
+
 // FindOption returns the first option of a kind in a table, or nil.
 func FindOption(options []PlanOption, kind OptionKind) *PlanOption {
 	for i := range options {

@@ -61,8 +61,6 @@ type Plan struct {
 	Saving *Saving `json:"largest_saving,omitempty"`
 	// Providers holds the best cluster of each provider, if several were searched.
 	Providers []Offer `json:"providers,omitempty"`
-	// ManagedOffer is the best cluster of a managed service that runs the store.
-	ManagedOffer *Offer `json:"managed,omitempty"`
 	// ProbabilityConditions says what the probabilities assume, and which errors of the model they include.
 	ProbabilityConditions string `json:"probability_conditions,omitempty"`
 	// Warnings describe inputs that were accepted but may be mistakes.
