@@ -172,8 +172,9 @@ func TestSchemasRejectWrongDocuments(t *testing.T) {
 
 // removedFields lists, by format, the fields that only earlier releases write. The readers convert or ignore them.
 var removedFields = map[string][]string{
-	"headroom-plan/1":         {"summary", "cheapest", "today_upgrade", "kubernetes.memory_bytes", "verification.verdict"},
-	"headroom-verification/1": {"verdict"},
+	"headroom-plan/1": {"summary", "cheapest", "today_upgrade", "instead", "managed", "requirements.seed",
+		"kubernetes.memory_bytes", "verification.verdict", "verification.by_arithmetic"},
+	"headroom-verification/1": {"verdict", "by_arithmetic"},
 	"headroom-device/1":       {"passed", "searched.passed"},
 }
 
