@@ -73,12 +73,12 @@ image: ## write the container image to out/headroom-image.tar, without Docker: m
 test e2e lint reference: export HEADROOM_BIN = $(abspath $(BIN))
 
 test: build ## run the quick tests, a simulated seed and each program once; FULL=1 adds the slow tests
-	@$(MAKE) --no-print-directory -k -j2 $(if $(FULL),test-packages test-programs test-sim test-storage test-4096,test-quick test-seeds)
+	@$(MAKE) --no-print-directory -k -j2 $(if $(FULL),test-packages test-sim test-storage test-4096,test-quick test-seeds)
 
 # Many tests wait for networks, files and timers. More packages than CPUs therefore run
 # at once, and the simulation uses the idle time. CPU is the bottleneck, so GOGC is as high
 # as in headroom-node.
-.PHONY: test-quick test-seeds test-packages test-programs test-sim test-storage test-4096
+.PHONY: test-quick test-seeds test-packages test-sim test-storage test-4096
 test race static: export GOGC := 400
 TEST = $(GO) test -vet=off -timeout 30m -tags $(TAGS), $(FLAGS)
 SHORT = $(if $(FULL),,-short)
@@ -96,9 +96,6 @@ test-seeds:
 # The remaining targets belong to FULL=1. It includes the checks of the repository and the tests of the tools in hack.
 test-packages:
 	$(TEST) -p $(AT_ONCE) $$($(TESTED) | grep -vxE 'headroom/(node/internal/sim|node/storage|node/internal/slab|hack/e2e)')
-
-test-programs:
-	$(TEST) ./hack/e2e -short -run TestARunSurvivesAKill
 
 # The simulator and the storage engine treat all partitions alike, and their tests take half the time with 128.
 # That build also enables package invariants.

@@ -16,8 +16,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"headroom/hack/testmark"
 )
 
 // apiServer is etcd and kube-apiserver on loopback, with RBAC but without a kubelet or
@@ -31,7 +29,6 @@ type apiServer struct {
 
 // startAPIServer also points KUBECONFIG at the user admin, and HOME at an empty directory.
 func startAPIServer(t *testing.T) *apiServer {
-	testmark.Slow(t)
 	for _, tool := range []string{"etcd", "kube-apiserver", "kubectl"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("needs %s", tool)

@@ -29,7 +29,6 @@ const backupRecords = 500
 
 func startBackupCluster(t *testing.T) *backupCluster {
 	t.Helper()
-	testmark.Slow(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
 	c, err := testbed.Start(ctx, testbed.Config{Nodes: 3, Binary: program("node"), Dir: scratchDir(t), DevicePathPrefix: new(string),

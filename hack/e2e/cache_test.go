@@ -24,7 +24,6 @@ type cacheCluster struct {
 
 func startCache(t *testing.T, binary string, device *string) *cacheCluster {
 	t.Helper()
-	testmark.Slow(t)
 	flags := map[string]string{"replication-factor": "2", "memory-limit": "8MiB", "evict-used": "50"}
 	if device != nil {
 		flags["device-size"], flags["memory-limit"], flags["commit-to-device"] = "64MiB", "2560KiB", "true"

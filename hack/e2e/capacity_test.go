@@ -23,7 +23,6 @@ import (
 // headroom-node against node i.
 func startThreeNodes(t *testing.T, cfg testbed.Config) (*testbed.Cluster, func(i int, args ...string) (string, int)) {
 	t.Helper()
-	testmark.Slow(t)
 	cfg.Nodes, cfg.Binary, cfg.Dir = 3, program("node"), scratchDir(t)
 	c, err := testbed.Start(t.Context(), cfg)
 	if err != nil {

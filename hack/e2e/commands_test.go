@@ -59,7 +59,7 @@ func TestCommandsOfPagesRun(t *testing.T) {
 	ran := 0
 	for i := range list {
 		p := &list[i]
-		script := pageScript(p, !testing.Short() && (p.Path == "README.md" || testmark.IsExhaustive))
+		script := pageScript(p, p.Path == "README.md" || testmark.IsExhaustive)
 		if !strings.Contains(script, "\nstep ") {
 			continue
 		}
@@ -97,10 +97,7 @@ func runScript(t *testing.T, dir string, p *pages.Page, script string) {
 	if err := os.WriteFile(file, []byte(script), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	limit := 5 * time.Minute
-	if !testing.Short() {
-		limit = 30 * time.Minute // the tutorial measures two stores, which takes long on a busy machine
-	}
+	const limit = 30 * time.Minute // the tutorial measures two stores, which takes long on a busy machine
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, os.Args[0])

@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/testmark"
 	"headroom/planner/catalog"
 	"headroom/planner/planfile"
 	"headroom/planner/size"
@@ -90,7 +89,6 @@ func checkShortAnswer(t *testing.T, text string) {
 }
 
 func TestTheDemoSizesACluster(t *testing.T) {
-	testmark.Slow(t)
 	r := runDemo(t, scratchDir(t), "demo")
 	out, best := filepath.Join(r.root, "out", "demo"), r.plan.Best()
 	if best == nil || best.Nodes != r.recommended.Nodes || best.Type != r.recommended.Type || r.recommended.USDPerMonth == nil {

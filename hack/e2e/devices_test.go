@@ -21,7 +21,6 @@ import (
 // individual files; see testbed.Config.DevicePrefixByFile.
 func startWithDevices(t *testing.T, odd map[string]string, flags map[string]string) *rig.Rig {
 	t.Helper()
-	testmark.Slow(t)
 	all := map[string]string{"replication-factor": "2", "device-size": "96MiB", "heartbeat-interval": slowHeartbeats}
 	for k, v := range flags {
 		all[k] = v

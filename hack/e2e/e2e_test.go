@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"headroom/hack/rig"
-	"headroom/hack/testmark"
 	"headroom/loadgen/drive"
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
@@ -190,7 +189,6 @@ func startScenario(t *testing.T) *rig.Rig {
 // startScenarioWithDeadline is like startScenario, but sets the deadline of each operation.
 func startScenarioWithDeadline(t *testing.T, deadline time.Duration) *rig.Rig {
 	t.Helper()
-	testmark.Slow(t)
 	cfg := inMemoryConfig()
 	cfg.Deadline = deadline
 	return startUnderLoad(t, cfg)

@@ -75,7 +75,6 @@ func runExample(t *testing.T, needs string, lines ...string) {
 
 // TestExamplesOfPagesRun runs the blocks that need servers, devices or hours, with smaller ones in their place.
 func TestExamplesOfPagesRun(t *testing.T) {
-	testmark.Slow(t)
 	for name, run := range map[string]func(*testing.T){
 		"certification": runCertification, "import": runImport, "shards": runShards, "roster": runRoster, "drift": runDrift,
 		"valkey": runValkeyCluster, "cache": runCacheSizing, "prometheus": runPrometheus, "truncate": runTruncate,

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 )
 
@@ -49,7 +48,6 @@ func startSentinel(t *testing.T) (addr string, pid int) {
 }
 
 func TestTheFailoverGateOfTheManual(t *testing.T) {
-	testmark.Slow(t)
 	sentinel, pid := startSentinel(t)
 	dir := filepath.Join(scratchDir(t), "failover")
 	line := pageCommands(t, "loadgen/docs/failover.md", "headroom-loadgen", "127.0.0.1:26379", sentinel,

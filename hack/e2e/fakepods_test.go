@@ -10,13 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 )
 
 // fakePods puts a kubectl on PATH whose pods are network namespaces, and returns its directory.
 func fakePods(t *testing.T) string {
-	testmark.Slow(t)
 	name := fmt.Sprint("hrpods", os.Getpid())
 	if out, err := exec.Command("ip", "netns", "add", name).CombinedOutput(); err != nil {
 		t.Skipf("needs network namespaces: %v: %s", err, out)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"headroom/hack/pages"
-	"headroom/hack/testmark"
 )
 
 // reportTitles holds the title of the report of each folder that everyCommand writes.
@@ -51,7 +50,6 @@ func runEveryCommand(t *testing.T, dir, setup string) {
 }
 
 func TestEveryCommandHasEveryReportFormat(t *testing.T) {
-	testmark.Slow(t)
 	t.Parallel()
 	dir := scratchDir(t)
 	runEveryCommand(t, dir, "")
@@ -82,7 +80,6 @@ func TestEveryCommandHasEveryReportFormat(t *testing.T) {
 }
 
 func TestStoredStudiesGetTheirReports(t *testing.T) {
-	testmark.Slow(t)
 	forEachArchive(t, "studies", writeStudies, checkStoredStudies)
 }
 

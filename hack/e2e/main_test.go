@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	parallel = flag.Int("at-once", runtime.NumCPU()+1, "without -short, the number of tests that run at once")
+	parallel = flag.Int("at-once", runtime.NumCPU()+1, "the number of tests that run at once")
 
 	// TestMain sets the directories of the repository and of the programs.
 	sourceRoot, bin string
@@ -59,6 +59,11 @@ func TestMain(m *testing.M) {
 	}
 	os.Setenv("SOURCE_DATE_EPOCH", "1798243200") // 2026-12-26: fixed, because the planner warns about old prices
 	flag.Parse()
+	if testing.Short() {
+		fmt.Println("slow: run the end-to-end tests without -short")
+		return
+	}
+
 	code, err := runTests(m)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "e2e:", err)
@@ -88,7 +93,7 @@ func runTests(m *testing.M) (int, error) {
 	os.Setenv(programs.BinDirEnv, bin) // for the isolated tests and the scripts of hack/netns
 
 	// The Kubernetes tests need the machine's network.
-	if child || testing.Short() || *kubernetesImage != "" {
+	if child || *kubernetesImage != "" {
 		return m.Run(), nil
 	}
 	if err := downloadReleaseModules(); err != nil {

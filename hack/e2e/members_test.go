@@ -7,12 +7,10 @@ import (
 	"time"
 
 	"headroom/hack/rig"
-	"headroom/hack/testmark"
 	"headroom/node/status"
 )
 
 func TestARemovalOutlastsARollingUpgrade(t *testing.T) {
-	testmark.Slow(t)
 	u := startUpgradeTest(t, rig.Config{})
 	dir, addr := t.TempDir(), freeAddr(t)
 	start := func(program string) (kill func()) {
@@ -44,7 +42,6 @@ func TestARemovalOutlastsARollingUpgrade(t *testing.T) {
 }
 
 func TestServersThatAreGoneAreRemovedByForceAndReplaced(t *testing.T) {
-	testmark.Slow(t)
 	node := program("node")
 	var addrs, dirs []string
 	for range 4 { // the last server replaces the third
@@ -87,7 +84,6 @@ func TestServersThatAreGoneAreRemovedByForceAndReplaced(t *testing.T) {
 }
 
 func TestSuccessorsOfMostServersVoteOnlyByForce(t *testing.T) {
-	testmark.Slow(t)
 	node, first := program("node"), freeAddr(t)
 	start := func(id int, addr string) (kill func()) {
 		return startMemoryNode(t, node, t.TempDir(), "--node-id", fmt.Sprint(id), "--listen", addr, "--seed", first,

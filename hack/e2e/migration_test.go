@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"headroom/hack/testmark"
 )
 
 // shopApplication defines a web shop for the test of the migration page. `shop CLIENT FIRST LAST` serves those users
@@ -70,7 +68,6 @@ for h in 10.0.0.{1,2,3}; do await settled $h; done
 // TestTheMigrationPageMovesACache follows the page while a shop uses a real Valkey, lets the shop use the nodes, and
 // moves it back. The old server is 20 ms away, and keeps a queue.
 func TestTheMigrationPageMovesACache(t *testing.T) {
-	testmark.Slow(t)
 	pauseFile := filepath.Join(t.TempDir(), "pause")
 
 	// These commands of the page are limited to the database $db, and pass the proxy.

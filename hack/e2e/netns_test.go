@@ -17,7 +17,6 @@ func TestMachinesInNetworkNamespaces(t *testing.T) {
 
 // TestTheDeploymentPageLeadsToAMonitoredCluster also does the page's routine work under load, such as replacing servers.
 func TestTheDeploymentPageLeadsToAMonitoredCluster(t *testing.T) {
-	testmark.Slow(t)
 	runNetnsScript(t, "deploy")
 }
 

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/testmark"
 	"headroom/loadgen/testbed"
 	"headroom/planner/requirements"
 )
@@ -20,7 +19,6 @@ import (
 // Headroom node through both of its protocols. Each has known records and a known load. Servers that are not
 // installed are skipped.
 func TestObserveFindsWhatIsThere(t *testing.T) {
-	testmark.Slow(t)
 	f := func(scheme, name string, args func(port string) []string) {
 		t.Run(scheme, func(t *testing.T) {
 			path, err := exec.LookPath(name)

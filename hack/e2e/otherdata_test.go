@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/redis"
@@ -173,7 +172,6 @@ func occupiedNode(t *testing.T, aerospike bool) occupiedServer {
 
 // onOccupiedServers runs test against each kind of server.
 func onOccupiedServers(t *testing.T, test func(*testing.T, occupiedServer)) {
-	testmark.Slow(t)
 	for name, start := range map[string]func(*testing.T) occupiedServer{"redis": occupiedRedis, "memcached": occupiedMemcached,
 		"headroom":  func(t *testing.T) occupiedServer { return occupiedNode(t, false) },
 		"aerospike": func(t *testing.T) occupiedServer { return occupiedNode(t, true) }} {

@@ -13,7 +13,6 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"headroom/hack/stored"
-	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/planfile"
 	"headroom/reports/sample"
@@ -84,7 +83,6 @@ const readSelectionScript = `(async () => { const c = document.querySelector(".c
   await new Promise(r => setTimeout(r, 25)); } return {Choice: "never", P99: ""}; })()`
 
 func TestAStretchOfTimeShowsTheRawPercentile(t *testing.T) {
-	testmark.Slow(t)
 	dir := sampleRun(t)
 	page := renderReport(t, "show", dir)
 	b := openTab(t, 1200)
@@ -125,7 +123,6 @@ func TestAStretchOfTimeShowsTheRawPercentile(t *testing.T) {
 }
 
 func TestArrowKeysMoveTheSelectionWithinTheRun(t *testing.T) {
-	testmark.Slow(t)
 	dir := sampleRun(t)
 	run, err := result.Open(dir)
 	if err != nil {
@@ -165,7 +162,6 @@ func TestArrowKeysMoveTheSelectionWithinTheRun(t *testing.T) {
 }
 
 func TestSeriesAreSwitchedOffAndValuesShown(t *testing.T) {
-	testmark.Slow(t)
 	page := renderReport(t, "show", sampleRun(t))
 	b := openTab(t, 1200)
 	b.navigate(t, page)
@@ -216,7 +212,6 @@ func kneeFolder(t *testing.T) string {
 }
 
 func TestPagesAreWholeWithoutScriptsAndWiderThanNoScreen(t *testing.T) {
-	testmark.Slow(t)
 	dir := sampleRun(t)
 	pages := map[string]string{"run": renderReport(t, "show", dir), "compare": renderReport(t, "compare", dir, dir), "trend": renderReport(t, "trend", dir, dir, dir),
 		"knee": renderReport(t, "show", kneeFolder(t)), "plan": renderReport(t, "show", filepath.Join("..", "..", "reports", "capacity", "testdata", "plan.json"))}
@@ -242,7 +237,6 @@ func TestPagesAreWholeWithoutScriptsAndWiderThanNoScreen(t *testing.T) {
 }
 
 func TestTheCapacitySummaryFitsOneScreenAndOnePrintedPage(t *testing.T) {
-	testmark.Slow(t)
 	page := renderReport(t, "show", filepath.Join("..", "..", "reports", "capacity", "testdata", "plan.json"))
 	b := openTab(t, 1280)
 	b.navigate(t, page)
@@ -255,7 +249,6 @@ func TestTheCapacitySummaryFitsOneScreenAndOnePrintedPage(t *testing.T) {
 }
 
 func TestAMeasuredPlanShowsItsCurvesOnTheFirstScreenAndPrintsOnTwoPages(t *testing.T) {
-	testmark.Slow(t)
 	dir := scratchDir(t)
 	if err := stored.Unpack(filepath.Join("testdata", "0.3-sizing.tar.zst"), dir); err != nil {
 		t.Fatal(err)

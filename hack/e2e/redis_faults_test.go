@@ -49,7 +49,6 @@ type redisMode struct {
 
 // checkRedisFaults audits a load through redis:// during a kill, a rolling restart and a join.
 func checkRedisFaults(t *testing.T, mode redisMode) {
-	testmark.Slow(t)
 	addrs := []string{freeAddr(t), freeAddr(t), freeAddr(t), freeAddr(t)} // the last node joins later
 	flags := map[string]string{
 		"consistency": mode.consistency, "redis-cluster": strconv.FormatBool(mode.cluster),

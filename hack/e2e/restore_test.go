@@ -115,7 +115,6 @@ func TestABackupUnderWritesAndKillsIsRestored(t *testing.T) {
 }
 
 func TestABackupWithoutRoomIsNoBackup(t *testing.T) {
-	testmark.Slow(t)
 	dir := mountSmallDisk(t, "2m")
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

@@ -215,25 +215,6 @@ func deleteField(v any, path string) {
 	}
 }
 
-func TestSchemasMatchTheFilesOfReleases(t *testing.T) {
-	var matched []string
-	for _, kind := range []string{"files", "sizing", "node", "regions"} {
-		archives, _ := filepath.Glob(filepath.Join("testdata", "*-"+kind+".tar.zst"))
-		for _, archive := range archives {
-			dir := filepath.Join(t.TempDir(), filepath.Base(archive))
-			if err := stored.Unpack(archive, dir); err != nil {
-				t.Fatal(err)
-			}
-			matched = append(matched, checkSchemas(t, dir)...)
-		}
-	}
-	for _, name := range []string{"loadgen/run", "loadgen/environment", "loadgen/device", "node/status", "node/backup", "planner/plan", "planner/model"} {
-		if !slices.Contains(matched, name) {
-			t.Errorf("no archive has a document of the schema %s", name)
-		}
-	}
-}
-
 func TestSchemasMatchThePlanner(t *testing.T) {
 	dir := scratchDir(t)
 	plan := filepath.Join(dir, "plan.json")

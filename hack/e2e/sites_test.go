@@ -106,7 +106,6 @@ func checkServiceDuringCut(t *testing.T, r *result.Run, strong bool) {
 }
 
 func TestZoneReadsOfAStrongNamespaceAreRejected(t *testing.T) {
-	testmark.Slow(t)
 	c, _ := startThreeNodes(t, testbed.Config{Flags: map[string]string{"consistency": "strong", "rack": "1"}})
 	dir := t.TempDir() // with an ssh that always fails: the flag must be rejected before any login
 	hosts := filepath.Join(dir, "hosts.yaml")

@@ -313,7 +313,6 @@ func (m *machines) mergedInTwoViews() bool {
 
 func runSplitTest(t *testing.T, a *splitTest) {
 	t.Helper()
-	testmark.Slow(t)
 	m := newMachines(t, splitTestNodes)
 	m.startNodes(t)
 	m.await(t, time.Minute)

@@ -31,7 +31,6 @@ generators: [load1, load2]
 `
 
 func TestHostsOverSSH(t *testing.T) {
-	testmark.Slow(t)
 	l := newSSHLab(t)
 	l.write(t, "my hosts.yaml", labInventory)
 	const numBasic = 3 // the cases of the first line; the others are exhaustive

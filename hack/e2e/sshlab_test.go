@@ -11,8 +11,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"headroom/hack/testmark"
 )
 
 // labHosts are the machines of an sshLab. Machine i has the address 10.77.0.(i+1).
@@ -28,7 +26,6 @@ type sshLab struct {
 const nobodyUID = 65534
 
 func newSSHLab(t *testing.T) *sshLab {
-	testmark.Slow(t)
 	for _, tool := range []string{"ip", "nft", "ssh", "ssh-keygen", "/usr/sbin/sshd", "unshare", "setpriv"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("needs %s", tool)

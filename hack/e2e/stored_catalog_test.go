@@ -6,8 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-
-	"headroom/hack/testmark"
 )
 
 // azurePrices is a price list with one machine type. Its hourly prices are $0.30 on demand and $0.05
@@ -22,7 +20,6 @@ var azurePrices = fmt.Sprintf(`{"Items": [
 // TestStoredCatalogsPriceAPlan reads the archives of kind "catalog", which hold the result of
 // catalog import for azurePrices.
 func TestStoredCatalogsPriceAPlan(t *testing.T) {
-	testmark.Slow(t)
 	forEachArchive(t, "catalog", writeCatalog, func(t *testing.T, dir string) {
 		for price, usdPerHour := range map[string]float64{"on-demand": 0.3, "spot": 0.05, "reserved-1y": 0.2, "reserved-3y": 0.1} {
 			path := filepath.Join(dir, price+".json")

@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -78,7 +77,6 @@ func visitRecord(i int) storedRecord {
 }
 
 func TestStoredCompressedRecordsOpen(t *testing.T) {
-	testmark.Slow(t)
 	forEachArchive(t, "compressed", writeCompressed, func(t *testing.T, dir string) {
 		var want compressionStatus
 		if err := json.Unmarshal(readFile(t, filepath.Join(dir, compressionFile)), &want); err != nil {

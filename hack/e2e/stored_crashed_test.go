@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/testmark"
 	"headroom/node/record"
 )
 
@@ -17,7 +16,6 @@ var crashedNamespaces = []string{
 }
 
 func TestStoredClustersRecoverFromACrashOfAllNodes(t *testing.T) {
-	testmark.Slow(t)
 	forEachArchive(t, "crashed", writeCrashed, func(t *testing.T, dir string) {
 		r := newPlainRegion(t, program("node"), dir, "127.0.0.1", crashedNamespaces...)
 		r.startAll(t, program("node"))

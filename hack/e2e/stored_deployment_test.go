@@ -18,8 +18,6 @@ import (
 	"time"
 
 	goredis "github.com/redis/go-redis/v9"
-
-	"headroom/hack/testmark"
 )
 
 // The archives of kind "deployment" hold plan.json and the directory "shop", which init wrote for firstHosts and then
@@ -37,7 +35,6 @@ const (
 )
 
 func TestStoredDeploymentsKeepTheirIdentitiesAndGrow(t *testing.T) {
-	testmark.Slow(t)
 	forEachArchive(t, "deployment", writeDeployment, checkStoredDeployment)
 }
 

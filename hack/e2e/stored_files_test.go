@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
@@ -26,9 +24,8 @@ import (
 const anyLatency = "targets.read-p99=1s"
 
 // TestStoredRunsModelsAndPlansAreRead reads the archives of kind "files". They hold the folders of
-// a run and of a device qualification, a device profile, a model, a plan and a node's metrics.
+// a run and of a device qualification, a device profile, a model and a plan.
 func TestStoredRunsModelsAndPlansAreRead(t *testing.T) {
-	testmark.Slow(t)
 	forEachArchive(t, "files", writeFiles, checkStoredFiles)
 }
 
@@ -63,19 +60,11 @@ func checkStoredFiles(t *testing.T, dir string) {
 	checkDeployment(t, readFile(t, file("plan.json")))
 	wantSuccessWith(t, "Class: ", program("loadgen"), "device", "emulated:"+file("profile.yaml")+"@1:memory:64MiB", "--rate", "100/s", "--duration", "1s", "--slice", "1s", "--warmup", "0s",
 		"--limit", "99%>30s", "--fit=false", "--out", file("again"))
-
-	metrics, err := os.ReadFile(file("metrics.txt"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(metrics) }))
-	defer proxy.Close()
-	checkDriftReads(t, proxy.URL+"/metrics", file("plan.json"), "profiles")
+	checkDriftReads(t, startIdleNode(t, program("node")), file("plan.json"), "in the cluster")
 }
 
 // TestDriftReadsANodeOfThePreviousRelease checks that one planner can watch clusters that have not been upgraded.
 func TestDriftReadsANodeOfThePreviousRelease(t *testing.T) {
-	testmark.Slow(t)
 	plan := filepath.Join(t.TempDir(), "plan.json")
 	wantSuccessWith(t, "", program("planner"), "plan", "local", "--set", "draws=100", "--set", "catalog.types=i4i.xlarge", "-o", plan)
 	out := checkDriftReads(t, startIdleNode(t, previousProgram(t, "node")), plan, "1 in the cluster")
@@ -186,14 +175,6 @@ func writeFiles(t *testing.T, out string) {
 		"--limit", "99%>30s")
 	earlier("planner fit run --device profile.yaml -o model.json")
 	earlier("planner plan profiles --model model.json --set catalog.types=i4i.32xlarge --set draws=200 -o plan.json", "--set", anyLatency)
-
-	metrics, err := get(t.Context(), startIdleNode(t, previousProgram(t, "node")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(out, "metrics.txt"), metrics, 0o600); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // startIdleNode runs a node until the test ends, and returns the URL of its metrics.

@@ -13,7 +13,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/hlc"
 	"headroom/node/record"
@@ -46,7 +45,6 @@ func lruRecord(i int64) storedRecord {
 }
 
 func TestStoredLRUCachesKeepTheirRenewalsAndEvictions(t *testing.T) {
-	testmark.Slow(t)
 	forEachArchive(t, "lru", writeLRU, func(t *testing.T, dir string) {
 		var want map[int64]lruVersion
 		if err := json.Unmarshal(readFile(t, filepath.Join(dir, lruVersionsFile)), &want); err != nil {

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"testing"
 	"time"
-
-	"headroom/hack/testmark"
 )
 
 // The archives of kind "manifests" hold the data sets that the generator left in Redis, with their manifests: the keys
@@ -24,7 +22,6 @@ func storedDataSets(dir string) map[string][]string {
 }
 
 func TestStoredDataSetsInRedisAreReusedAndRemoved(t *testing.T) {
-	testmark.Slow(t)
 	forEachArchive(t, "manifests", writeManifests, func(t *testing.T, dir string) {
 		for name, data := range storedDataSets(dir) {
 			redis := startRedisConsole(t)
@@ -103,7 +100,6 @@ func (c redisConsole) restore(path string) {
 // The receipts of a copy name the running servers, so they cannot be archived. Without them, the repetition would take
 // the keys that the source has lost for deleted ones.
 func TestACopyFindsTheReceiptsOfThePreviousRelease(t *testing.T) {
-	testmark.Slow(t)
 	source, target := startRedisConsole(t), startRedisConsole(t)
 	args := []string{"copy", "redis://" + source.Addr, "redis://" + target.Addr}
 	source.do("SET", "lost", "1")

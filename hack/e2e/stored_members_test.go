@@ -9,14 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/testmark"
 	"headroom/node/status"
 )
 
 // The archives of kind "members" hold the data directories of two of three nodes with records in memory. node3 was
 // removed, and then node2 crashed. The last view has only node1, so only node.members tells the other two apart.
 func TestStoredMemberRecordsKeepRemovalsAndAbsences(t *testing.T) {
-	testmark.Slow(t)
 	forEachArchive(t, "members", writeMembers, func(t *testing.T, dir string) {
 		// Each node runs alone, so it can learn nothing from the other.
 		for id, want := range map[string]map[string]string{

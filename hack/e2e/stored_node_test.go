@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/node/client"
 	"headroom/node/record"
@@ -110,7 +109,6 @@ func wantSuccessWith(t *testing.T, says, path string, args ...string) {
 // directory and the device of a node with storedRecords and a data set of the load generator. The
 // node was killed right after a truncate.
 func TestStoredTruncationsAndDataSetsOpen(t *testing.T) {
-	testmark.Slow(t)
 	forEachArchive(t, "node", writeNode, checkStoredNode)
 }
 
@@ -148,7 +146,6 @@ func writeNode(t *testing.T, dir string) {
 // TestStoredCapturesAndSizingFoldersAreRead reads the archives of kind "sizing", which hold a
 // capture and a sizing folder.
 func TestStoredCapturesAndSizingFoldersAreRead(t *testing.T) {
-	testmark.Slow(t)
 	forEachArchive(t, "sizing", writeSizing, checkStoredSizing)
 }
 

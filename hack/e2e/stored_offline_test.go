@@ -5,8 +5,6 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
-
-	"headroom/hack/testmark"
 )
 
 // The archives of kind "offline" hold a node with storedRecords on two devices. During its last run, the second device
@@ -14,7 +12,6 @@ import (
 const unmountedDevice = "device2.unmounted"
 
 func TestStoredOfflineReplicasReturnWithTheirDevice(t *testing.T) {
-	testmark.Slow(t)
 	forEachArchive(t, "offline", writeOffline, func(t *testing.T, dir string) {
 		if _, err := os.Stat(filepath.Join(dir, "data", "default.absent")); err != nil {
 			t.Fatal(err)

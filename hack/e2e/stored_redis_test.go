@@ -13,7 +13,6 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -78,7 +77,6 @@ func crowdedRecord(i int) storedRecord {
 }
 
 func TestStoredRedisKeysAndPagedIndexesOpen(t *testing.T) {
-	testmark.Slow(t)
 	forEachArchive(t, "redis", writeRedis, func(t *testing.T, dir string) {
 		for name, wantWarm := range map[string]bool{"killed": false, "ended": true} {
 			t.Run(name, func(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -40,7 +39,6 @@ func checkRecords(t *testing.T, where string, c *client.Client, generations bool
 // directories and devices of two single-node regions, with a roster and XDR state, and a full and
 // an incremental backup. Region 1 made its last changes while region 2 was down.
 func TestStoredRegionsAndBackupsOpen(t *testing.T) {
-	testmark.Slow(t)
 	forEachArchive(t, "regions", writeRegions, checkStoredRegions)
 }
 

@@ -5,8 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"headroom/hack/testmark"
 )
 
 // The archives of kind "search" hold the data directory of one of two nodes with records in memory. Both crashed, and
@@ -15,7 +13,6 @@ import (
 const formerMemberFile = "former-member.txt"
 
 func TestStoredSearchesGoOnWaitingForFormerMembers(t *testing.T) {
-	testmark.Slow(t)
 	forEachArchive(t, "search", writeSearch, func(t *testing.T, dir string) {
 		runWithoutFormerMember(t, program("node"), dir)
 	})

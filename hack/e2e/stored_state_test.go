@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -43,7 +42,6 @@ func stateRegion(t *testing.T, tool, dir string) *region {
 }
 
 func TestStoredCutoffsAbsencesAndRevocationsAreKept(t *testing.T) {
-	testmark.Slow(t)
 	forEachArchive(t, "state", writeState, func(t *testing.T, dir string) {
 		r := stateRegion(t, program("node"), dir)
 		times, revoked := filepath.Join(r.dir, "data1", "node.times"), filepath.Join(r.dir, "data1", "revoked")

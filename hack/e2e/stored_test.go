@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -173,7 +172,6 @@ func checkStored(t *testing.T, c *client.Client) {
 }
 
 func TestStoredDevicesOfTheFirstReleaseOpen(t *testing.T) {
-	testmark.Slow(t)
 	for kind := range storedNodes {
 		t.Run(kind, func(t *testing.T) {
 			dir := unpackArchive(t, filepath.Join(storedDir, "node-"+kind+".tar.zst"))

@@ -7,7 +7,6 @@ import (
 	"syscall"
 	"testing"
 
-	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -16,7 +15,6 @@ import (
 // storedRecords that has purged the tombstones of many other records: in "killed" after a crash, and in "ended"
 // with the index file of a clean shutdown.
 func TestStoredTombstonePurgesAndIndexesOpen(t *testing.T) {
-	testmark.Slow(t)
 	forEachArchive(t, "tombstones", writeTombstones, func(t *testing.T, dir string) {
 		if _, err := os.Stat(filepath.Join(dir, "ended", "data", "default.index")); err != nil {
 			t.Fatal(err)

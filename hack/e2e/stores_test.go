@@ -88,7 +88,6 @@ func TestStoresFailOver(t *testing.T) {
 }
 
 func TestStoreServersNeedAPasswordAndEndWithTheTestbed(t *testing.T) {
-	testmark.Slow(t)
 	c, err := testbed.Start(t.Context(), testbed.Config{Store: installedStores(t)[0], Nodes: 2})
 	if err != nil {
 		t.Fatal(err)
@@ -120,7 +119,6 @@ func TestStoreServersNeedAPasswordAndEndWithTheTestbed(t *testing.T) {
 }
 
 func TestStoreErrorsSayWhatToDo(t *testing.T) {
-	testmark.Slow(t)
 	name := installedStores(t)[0]
 	fails := func(want string, args ...string) {
 		t.Helper()

@@ -22,7 +22,6 @@ import (
 // factor 2.
 func strongRig(t *testing.T, cfg rig.Config) *rig.Rig {
 	t.Helper()
-	testmark.Slow(t)
 	flags := map[string]string{"replication-factor": "2", "consistency": "strong"}
 	maps.Copy(flags, cfg.Flags)
 	cfg.Binary, cfg.Flags, cfg.Seed = program("node"), flags, 1

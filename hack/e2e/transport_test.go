@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/testmark"
 	"headroom/loadgen/relay"
 	"headroom/node/status"
 )
@@ -20,7 +19,6 @@ import (
 // All nodes ask for TCP, but node 2 advertises a relay that passes only UDP. Node 1 dials it and
 // falls back to QUIC, whereas node 2 dials node 3 over TCP.
 func TestStatusShowsTheReplicationProtocol(t *testing.T) {
-	testmark.Slow(t)
 	addrs := []string{freeAddr(t), freeAddr(t), freeAddr(t)}
 	advertised, dir := []string{addrs[0], udpRelay(t, addrs[1]), addrs[2]}, t.TempDir()
 	start := func(i int) (stop func()) {

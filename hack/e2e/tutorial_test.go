@@ -26,7 +26,6 @@ func TestTheTutorialRunsAsItIsWritten(t *testing.T) {
 // TestTheTutorialLeadsFromAServerToAFailoverDrill deploys an estimated plan. Measuring Headroom would double the test's run
 // time, and duplicate TestTheDemoSizesACluster.
 func TestTheTutorialLeadsFromAServerToAFailoverDrill(t *testing.T) {
-	testmark.Slow(t)
 	checkTutorial(t, false)
 }
 

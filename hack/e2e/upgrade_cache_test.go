@@ -90,7 +90,6 @@ func (u *cacheUser) turnOver(t *testing.T) {
 }
 
 func TestARollingUpgradeAndRollbackOfAFullLRUCacheReturnNoOldValue(t *testing.T) {
-	testmark.Slow(t)
 	t.Run("devices", func(t *testing.T) { upgradeLRUCache(t, new(string)) })
 	t.Run("memory", func(t *testing.T) {
 		testmark.Exhaustive(t)

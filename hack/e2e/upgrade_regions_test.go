@@ -19,7 +19,6 @@ import (
 
 // Linked clusters are upgraded independently, so XDR and the commands must work across the two releases.
 func TestXDRAndCommandsWorkWithThePreviousRelease(t *testing.T) {
-	testmark.Slow(t)
 	programs := [2]string{program("node"), previousProgram(t, "node")}
 	regions := newRegions(t, programs[1], scratchDir(t), [2]int{2, 2})
 	var writers []*modelWriter

@@ -142,14 +142,12 @@ func TestARollingUpgradeAndRollbackInMemoryFailNoOperation(t *testing.T) {
 }
 
 func TestARollingUpgradeAndRollbackOnDevicesFailNoOperation(t *testing.T) {
-	testmark.Slow(t)
 	u := startUpgradeTest(t, rig.Config{Device: new(string)})
 	u.upgradeAndRollBack(t)
 	u.checkNothingFailed(t)
 }
 
 func TestARollingUpgradeAndRollbackOfAStrongNamespaceAreLinearizable(t *testing.T) {
-	testmark.Slow(t)
 	// A key takes one strong write per round trip. With YCSB's exponent, the hottest key gets 24 writes a second, which
 	// queue up on a busy machine. With this one, it gets three.
 	u := startUpgradeTest(t, rig.Config{Device: new(string), Flags: map[string]string{"consistency": "strong"},
@@ -220,7 +218,6 @@ func TestANewNodeJoinsAnOldClusterAndLeavesAgain(t *testing.T) {
 
 // The generator of the previous release starts, monitors, kills and restarts current nodes, and audits them with its client.
 func TestThePreviousGeneratorDrivesCurrentNodes(t *testing.T) {
-	testmark.Slow(t)
 	mixed := scratchDir(t) // the generator starts the node that is in its own directory
 	generator, dir := filepath.Join(mixed, "headroom-loadgen"), filepath.Join(mixed, "run")
 	err := errors.Join(os.WriteFile(generator, readFile(t, previousProgram(t, "loadgen")), 0o700),
@@ -246,7 +243,6 @@ func TestThePreviousGeneratorDrivesCurrentNodes(t *testing.T) {
 }
 
 func TestARollbackKeepsRemovalsAndAbsences(t *testing.T) {
-	testmark.Slow(t)
 	old, dir, addr := previousProgram(t, "node"), t.TempDir(), freeAddr(t)
 	writeMembersWith(t, program("node"), dir)
 

@@ -13,8 +13,6 @@ import (
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
-
-	"headroom/hack/testmark"
 )
 
 // plannedJSON runs plan for a small catalog and returns the parts of its recommendation that the
@@ -41,7 +39,6 @@ func plannedJSON(t *testing.T, args ...string) (want []string) {
 }
 
 func TestTheSelectorsOfTheCapacityReportShowWhatPlanComputes(t *testing.T) {
-	testmark.Slow(t)
 	file := filepath.Join(t.TempDir(), "plan.json")
 	planned := plannedJSON(t, "--set", "reads=100k/s", "--set", "writes=20k/s", "-o", file)
 	page := renderReport(t, "show", file)
@@ -131,7 +128,6 @@ func wantWholeWords(t *testing.T, b *tab) {
 }
 
 func TestAVerifiedPlanPrintsWithWholeWords(t *testing.T) {
-	testmark.Slow(t)
 	stored, err := os.ReadFile(filepath.Join("..", "..", "reports", "capacity", "testdata", "plan.json"))
 	var plan map[string]any
 	if err != nil || json.Unmarshal(stored, &plan) != nil {

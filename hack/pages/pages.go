@@ -4,8 +4,8 @@
 //
 // A mark after the language of a shell block says how the block is tested:
 //
-//	sh run        go test ./hack/e2e runs the commands, in page order
-//	sh e2e        the same, but not with -short, because they take longer
+//	sh run        make e2e runs the commands, in page order
+//	sh e2e        the same, but they take longer
 //	sh by=PATH    the shell script or Go test at PATH runs these commands
 //	sh example    not run; only the subcommands and flags are checked
 //	sh            allowed only if the block calls none of the project's programs
