@@ -40,7 +40,7 @@ type Stages struct {
 type StageSummary struct {
 	SamplingInterval int   `json:"every"`    // one in SamplingInterval operations was sampled
 	SampledOps       int64 `json:"asked"`    // sampled operations that ended
-	OpsWithStages    int64 `json:"answered"` // sampled operations with reported stages; the others failed or reached an older node
+	OpsWithStages    int64 `json:"answered"` // sampled operations with reported stages; the others failed
 	Samples          int64 `json:"samples"`  // the lines of stages.csv: all operations with a response, or a uniform subset
 	// Rows holds the mean stages of the operations near a percentile of the response time. The
 	// stages of a row therefore add up to the response time of those operations.

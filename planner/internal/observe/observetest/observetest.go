@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/hack/testmark"
 	"headroom/loadgen/serverstats"
 	"headroom/workloads/expect"
 
@@ -32,7 +31,9 @@ type observation interface {
 // the program is missing.
 func StartServer(t *testing.T, program string, args ...string) (addr string) {
 	t.Helper()
-	testmark.Slow(t)
+	if testing.Short() {
+		t.Skip("slow: starts a real server")
+	}
 	path, err := exec.LookPath(program)
 	if err != nil {
 		t.Skip(program + " is not installed")
