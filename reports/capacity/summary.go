@@ -41,7 +41,11 @@ func addSummary(d *page.Document, p *ReportInput, n *requirementsView, risks []s
 		d.Stamp = "Refuted by measurement"
 	}
 
-	addFirstTable(d, p, risks)
+	// A table that only repeats the answer follows the charts, so that they stay on the first screen.
+	repeatsAnswer := len(p.Options) == 1 && len(p.DeviceRows) == 0 && len(risks) == 0
+	if !repeatsAnswer {
+		addFirstTable(d, p, risks)
+	}
 	if p.Sizing != nil || len(p.DeviceRows) > 0 {
 		addMainCharts(d, p)
 	}
@@ -60,6 +64,9 @@ func addSummary(d *page.Document, p *ReportInput, n *requirementsView, risks []s
 	d.OmitInPrint("what-if")
 	if p.Sizing == nil && len(p.DeviceRows) == 0 { // the saving on today's cluster matters more than the charts
 		addMainCharts(d, p)
+	}
+	if repeatsAnswer {
+		addFirstTable(d, p, nil)
 	}
 	d.Add("stores", "Stores compared on the same workload", storeSummaryTable(p.stores()), storeLoadNote(p.stores(), n))
 }
