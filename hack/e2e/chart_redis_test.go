@@ -34,18 +34,7 @@ func TestTheChartChecksItsRedisValues(t *testing.T) {
 	}
 	out, _ := renderChart(t, "redis: {enabled: true, usersSecret: app-users, port: 7000, tls: false}")
 	wantTexts(t, out, "name: db-headroom-redis\n", "port: 7000,", "containerPort: 7000,", "redis-protocol: 0.0.0.0:7000\n",
-		"client-protocol-tls: false\n", `secretName: "app-users"`)
-}
-
-func TestTheChartMountsTheLoginsUnlessTheImageNeedsACopy(t *testing.T) {
-	needsHelm(t)
-	for tag, want := range map[string]bool{"": false, "0.8.1": false, "0.10.0": false, "0.7.0": true, "v0.7": true} {
-		out, _ := renderChart(t, "{redis: {enabled: true, usersSecret: u}, image: {tag: '"+tag+"'}}")
-		copies, mounts := strings.Contains(out, "--users="), strings.Contains(out, "client-protocol-users: /users/users\n")
-		if copies != want || mounts == want {
-			t.Errorf("tag %q: copies %v and mounts %v, want %v and %v", tag, copies, mounts, want, !want)
-		}
-	}
+		"client-protocol-tls: false\n", `secretName: "app-users"`, "client-protocol-users: /users/users\n")
 }
 
 func TestTheChartServesRedisClientsWithTLSAndLogins(t *testing.T) {

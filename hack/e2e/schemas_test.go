@@ -175,6 +175,7 @@ var removedFields = map[string][]string{
 	"headroom-plan/1": {"summary", "cheapest", "today_upgrade", "instead", "managed", "requirements.seed",
 		"kubernetes.memory_bytes", "verification.verdict", "verification.by_arithmetic"},
 	"headroom-verification/1": {"verdict", "by_arithmetic"},
+	"headroom-status/1":       {"namespaces.conflicts_recounted", "namespaces.writes_rejected_early", "namespaces.renewals_paused"},
 	"headroom-device/1":       {"passed", "searched.passed"},
 }
 
