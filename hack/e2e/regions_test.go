@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -22,6 +23,7 @@ type region struct {
 	number int // cluster-number: 1 or 2
 	addrs  []string
 	procs  []*exec.Cmd // nil: the node is stopped
+	tool   string      // the program with which await runs commands; empty: the current one
 }
 
 // regionTimeout only guards against a hang. A restart takes seconds, but rebalancing yields to other work, so
@@ -205,7 +207,7 @@ func (r *region) mustRun(t *testing.T, tool string, args ...string) string {
 func (r *region) await(t *testing.T, n int, ok func(out string) bool, args ...string) {
 	t.Helper()
 	for end := time.Now().Add(regionTimeout); ; wait(t, 200*time.Millisecond) {
-		out, code := runCommand(t, regionTimeout, program("node"), append(args, r.flags(n)...)...)
+		out, code := runCommand(t, regionTimeout, cmp.Or(r.tool, program("node")), append(args, r.flags(n)...)...)
 		if code == 0 && (ok == nil || ok(out)) {
 			return
 		}

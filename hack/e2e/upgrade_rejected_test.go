@@ -17,6 +17,7 @@ func TestAReleaseThatIsTooOldIsRejectedAndLosesNothing(t *testing.T) {
 	testmark.Exhaustive(t)
 	old, current := releasedProgram(t, rejectedRelease, "node"), program("node")
 	r := newPlainRegion(t, old, scratchDir(t), "127.0.0.1", "{name: default, device: default#.dev, device-size: 16MiB, write-block-size: 128KiB}")
+	r.tool = old // the current commands reject the status of an old node
 	r.startAll(t, old)
 	c := r.dial(t, "default")
 	for _, stored := range storedRecords() {
@@ -37,6 +38,7 @@ func TestAReleaseThatIsTooOldIsRejectedAndLosesNothing(t *testing.T) {
 	for n := range r.addrs {
 		r.stop(t, n)
 	}
+	r.tool = current
 	r.startAll(t, current)
 	checkStored(t, r.dial(t, "default"))
 
