@@ -22,6 +22,7 @@ func TestTheVerdictsOfAnOldRunAreCorrected(t *testing.T) {
 	f(Summary{Audit: audit, Verdicts: []Verdict{audit.UnreadableVerdict()}}, audit.UnreadableVerdict())
 
 	missed := RuleSLO.Verdictf(Fail, "p50 <= 1 ms missed: 9 of 10 operations were slower, 5 allowed")
+	f(Summary{Audit: audit, Verdicts: []Verdict{missed}}, missed, audit.UnreadableVerdict())
 	for _, text := range []string{
 		"p99 <= 0.5 ms not tested: 0 of 0 operations were slower, 0 allowed",
 		"get.p99 <= 1e+04 ms not tested, which takes 299 operations: 0 of 10 operations were slower, 0 allowed",

@@ -79,6 +79,24 @@ func TestTheOptionsOfOldPlansAreConverted(t *testing.T) {
 
 	const unchecked = `"candidates": [{"rule": "not_checked"}], "options": [{"kind": "today", "obstacle": "not_checked"}]`
 	wantConversion(t, `"answer": 0, `+unchecked, unchecked)
+	wantConversion(t, `"answer": 0, "candidates": [{"rule": "not_checked"}], "options": [{"kind": "today"}]`, unchecked)
+}
+
+func TestAnUncheckedPlanIsSummarizedByItsOption(t *testing.T) {
+	p := decodePlan(t, `{"options": [{"kind": "today", "type": "a", "obstacle": "not_checked"}]}`)
+	if got := p.Summarize().Type; got != "a" {
+		t.Errorf("the summary has the type %q, want a", got)
+	}
+}
+
+func TestTheManagedOfferRunsThePlansStoreOnAService(t *testing.T) {
+	p := decodePlan(t, `{"store": {"name": "redis"}, "options": [
+		{"kind": "hosting", "type": "a", "store": {"name": "redis"}},
+		{"kind": "hosting", "type": "b", "store": {"name": "valkey"}, "service": "elasticache"},
+		{"kind": "hosting", "type": "c", "store": {"name": "redis"}, "service": "elasticache"}]}`)
+	if got := p.ManagedOffer(); got == nil || got.Type != "c" {
+		t.Errorf("ManagedOffer() = %+v, want the type c", got)
+	}
 }
 
 func TestAPlanOfTheFirstReleaseGetsABillForAllSites(t *testing.T) {
