@@ -14,7 +14,7 @@ type dependentSetting struct {
 	isMet        bool
 }
 
-// dependentSettings lists such keys with their state in r. A positive racks replaces the zones of r.
+// dependentSettings lists such keys with their state in r.
 func dependentSettings(r *requirements.Requirements) []dependentSetting {
 	const zones, xdr = "redundancy.zones above 1", "xdr.targets, or redundancy.sites above 1"
 	hasZones := slices.Max(r.Redundancy.Racks) > 1
