@@ -230,12 +230,16 @@ func (b *batch) send(ctx context.Context, chunks []*chunk) {
 			done <- ch
 		}
 
-		if err := b.client.submitTo(ch.node, &ch.call, b.deadline); err != nil {
+		err := b.client.submitTo(ch.node, &ch.call, b.deadline)
+		ch.completed = err != nil // abandon must skip a chunk that is not in flight
+		switch err {
+		case nil:
+			waiting++
+		case ErrBusy:
+			b.route.FinishChunk(ch.Chunk, wire.StatusBusy, b.setResult)
+		default:
 			b.route.RequeueChunk(ch.Chunk, statusOf(err), false)
-			ch.completed = true // it is not in flight, so abandon must skip it
-			continue
 		}
-		waiting++
 	}
 
 	var last *chunk
@@ -263,14 +267,7 @@ func (b *batch) send(ctx context.Context, chunks []*chunk) {
 
 // encode builds the payload of a chunk. The result is valid until the next call.
 func (b *batch) encode(ch *chunk) []byte {
-	now := b.client.Now()
-	q := wire.Batch{
-		Namespace:  b.namespace,
-		View:       b.client.routes.Load().partitionMap.View.Tag(),
-		SentMS:     uint32(time.Duration(now).Milliseconds()),
-		DeadlineMS: wire.TimeoutMS(b.deadline.Sub(now)),
-		TTL:        b.options.ttl,
-	}
+	q := wire.Batch{Namespace: b.namespace, TTL: b.options.ttl} // conn.appendFrame sets the other fields
 	p := q.AppendHead(b.payload[:0], len(ch.Items))
 	for _, i := range ch.Items {
 		p = append(p, b.digests[i][:]...)
@@ -286,12 +283,12 @@ func (b *batch) encode(ch *chunk) []byte {
 func (b *batch) handleChunkResult(ch *chunk) {
 	switch st := ch.call.Status; {
 	case ch.call.Err == nil:
-		b.route.HandleResponse(ch.Chunk, ch.reply, b.setResult)
+		b.route.HandleResponse(ch.Chunk, ch.reply, ch.node.conn.Load().spendRetry, b.setResult)
 	case st == wire.StatusStrong && !ch.call.op.Strong: // the next round uses the strong-consistency protocol
 		b.route.RequeueChunk(ch.Chunk, st, false)
 	case ch.call.op.Strong && ch.call.op.InDoubt: // the write may have been applied, so it must not be resent
 		b.route.FinishChunk(ch.Chunk, wire.StatusInDoubt, b.setResult)
-	case st.Retryable():
+	case st.Retryable() && st != wire.StatusBusy:
 		b.route.ReduceFrameSize()
 		b.route.RequeueChunk(ch.Chunk, st, ch.call.op.InDoubt)
 	default:

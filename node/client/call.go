@@ -47,11 +47,12 @@ type Call struct {
 	Submitted cluster.Instant // time of Submit, on the clock of Client.Now
 	Completed cluster.Instant // time of completion, on the same clock
 
-	op         route.Op // routing and retry state
-	node       *node    // the node on whose connection the call was sent
-	readOnly   bool     // the call is an operate that only reads
-	rawPayload []byte   // the whole payload of a batch or scan request, which is sent only once
-	flags      uint8    // frame flags of a batch or scan request; after completion, the reply's flags
+	op         route.Op        // routing and retry state
+	node       *node           // the node on whose connection the call was sent
+	sentAt     cluster.Instant // when the last attempt was sent
+	readOnly   bool            // the call is an operate that only reads
+	rawPayload []byte          // the whole payload of a batch or scan request, which is sent only once
+	flags      uint8           // frame flags of a batch or scan request; after completion, the reply's flags
 }
 
 // errNotConnected and errConnFull are the temporary reasons why a call could not be sent.
@@ -162,7 +163,7 @@ func (c *Client) route(call *Call, now cluster.Instant, first bool) error {
 	case err == nil:
 		c.recheckRoute(r)
 		return nil
-	case first && err == errConnFull:
+	case err == ErrBusy, first && err == errConnFull:
 		return ErrBusy
 	}
 	call.op.AwaitsConnection = err == errNotConnected
@@ -218,7 +219,7 @@ func statusOf(err error) wire.Status {
 }
 
 // handleReply handles a node's response to a call that was removed from the in-flight table.
-func (c *Client) handleReply(call *Call, r *wire.Reply, now cluster.Instant) {
+func (c *Client) handleReply(from *conn, call *Call, r *wire.Reply, now cluster.Instant) {
 	call.Last = r.Status
 	if r.Status == wire.StatusStrong {
 		c.strongNamespaces[call.Namespace].Store(true)
@@ -229,7 +230,12 @@ func (c *Client) handleReply(call *Call, r *wire.Reply, now cluster.Instant) {
 		master = c.routes.Load().masterID(call)
 	}
 
-	switch call.op.HandleReply(r.Status, master) {
+	step := call.op.HandleReply(r.Status, master)
+	if step == route.Park && !from.spendRetry() {
+		step = call.op.HandleOverBudget(r)
+	}
+
+	switch step {
 	case route.Resend:
 		call.node.stats.retries.Add(1)
 		c.resend(call, now)
@@ -239,7 +245,9 @@ func (c *Client) handleReply(call *Call, r *wire.Reply, now cluster.Instant) {
 			c.fail(call, r.Status, err, now)
 		}
 	default:
-		call.Gen = r.Generation
+		if r.Status != wire.StatusBusy {
+			call.Gen = r.Generation
+		}
 		call.Expiry = r.Expiry
 		call.Bins = r.Bins
 		st := route.FinalStatus(call.Kind, call.op.InDoubt, r.Status)

@@ -33,6 +33,7 @@ type conn struct {
 	slots            []slot          // the table of calls in flight; grows to Config.MaxInFlight
 	freeSlots        []uint32        // empty slots; the one emptied last is used first
 	inFlight         int             // number of calls in flight
+	window           route.Window[*Call]
 	nextExpiry       cluster.Instant // no call in flight expires before this time
 	requestsSent     uint64
 	repliesReceived  uint64
@@ -86,8 +87,8 @@ func (cn *conn) requestMap(l link) error {
 	})
 }
 
-// send puts call into a slot and its frame into the send buffer. If queued is set, the frame may wait there for a
-// Flush. After an error, errConnFull or errNotConnected, the caller still owns the call.
+// send puts call into a slot and its frame into the send buffer, or leaves it to the window. If queued is set, the frame may
+// wait for a Flush. After an error, ErrBusy, errConnFull or errNotConnected, the caller still owns the call.
 func (cn *conn) send(call *Call, now cluster.Instant, queued bool) error {
 	lone, err := cn.enqueue(call, now, queued)
 	if lone && err == nil {
@@ -115,18 +116,34 @@ func (cn *conn) enqueue(call *Call, now cluster.Instant, queued bool) (lone bool
 		return false, errNotConnected
 	}
 
-	lone = !queued && (cn.inFlight == 0 || call.rawPayload != nil)
-	i, ok := cn.takeSlotLocked()
-	if !ok {
+	if cn.inFlight+cn.window.Held() >= cn.client.cfg.MaxInFlight {
 		return false, errConnFull
 	}
+
+	switch cn.window.Admit(now, cn.inFlight) {
+	case route.End:
+		return false, ErrBusy
+	case route.Park:
+		call.rawPayload = slices.Clone(call.rawPayload) // a batch reuses its buffer
+		cn.window.Hold(now, call, call.op.Deadline)
+		cn.client.requestTimerTicks()
+		return false, nil
+	}
+
+	lone = !queued && (cn.inFlight == 0 || call.rawPayload != nil)
+	return lone, cn.startCallLocked(call, now, queued || lone)
+}
+
+// startCallLocked puts an admitted call in flight. isFlushedLater means that a call of Flush will follow.
+func (cn *conn) startCallLocked(call *Call, now cluster.Instant, isFlushedLater bool) (err error) {
+	i := cn.takeSlotLocked()
 
 	// appendFrameFunc takes its arguments from these fields, so that no call allocates a closure.
 	s := &cn.slots[i]
 	cn.call = call
 	cn.callID = uint64(s.generation)<<32 | uint64(i)
 	cn.now = now
-	if queued || lone {
+	if isFlushedLater {
 		err = cn.link.Put(cn.appendFrameFunc)
 	} else {
 		err = cn.link.Append(cn.appendFrameFunc)
@@ -136,14 +153,15 @@ func (cn *conn) enqueue(call *Call, now cluster.Instant, queued bool) (lone bool
 		cn.freeSlots = append(cn.freeSlots, i)
 		select {
 		case <-cn.link.Done():
-			return false, errNotConnected
+			return errNotConnected
 		default:
-			return false, errConnFull
+			return errConnFull
 		}
 	}
 
 	s.call = call
 	call.node, call.Node = cn.node, cn.peer
+	call.sentAt = now
 	call.Attempts++
 	cn.inFlight++
 	cn.requestsSent++
@@ -151,7 +169,7 @@ func (cn *conn) enqueue(call *Call, now cluster.Instant, queued bool) (lone bool
 	// The timer's ticks flush queued calls and request missing votes. A call needs no ticks if the caller
 	// has promised to flush it and it is not a strong-consistency read, which has a nonzero ReadSeq. The
 	// timer then only has to wake at the call's deadline.
-	if !queued || !cn.client.cfg.ManualFlush || call.op.ReadSeq != 0 {
+	if !call.Queued || !cn.client.cfg.ManualFlush || call.op.ReadSeq != 0 {
 		cn.client.requestTimerTicks()
 	}
 	if call.op.Deadline < cn.nextExpiry {
@@ -161,30 +179,44 @@ func (cn *conn) enqueue(call *Call, now cluster.Instant, queued bool) (lone bool
 	if call.Stages != nil {
 		cn.recordSendTimeLocked(call)
 	}
-	return lone, nil
+	return nil
 }
 
-// takeSlotLocked returns the index of a free slot, or false if Config.MaxInFlight slots are in use.
-func (cn *conn) takeSlotLocked() (uint32, bool) {
+// startHeldCallsLocked sends the held calls for which the window has space.
+func (cn *conn) startHeldCallsLocked(now cluster.Instant) {
+	for {
+		call, ok := cn.window.Next(now, cn.inFlight)
+		if !ok {
+			return
+		}
+		if cn.startCallLocked(call, now, false) != nil {
+			cn.window.Hold(now, call, call.op.Deadline)
+			return
+		}
+	}
+}
+
+// takeSlotLocked returns the index of a free slot.
+func (cn *conn) takeSlotLocked() uint32 {
 	if n := len(cn.freeSlots); n > 0 {
 		i := cn.freeSlots[n-1]
 		cn.freeSlots = cn.freeSlots[:n-1]
-		return i, true
-	}
-	if len(cn.slots) >= cn.client.cfg.MaxInFlight {
-		return 0, false
+		return i
 	}
 	cn.slots = append(cn.slots, slot{})
-	return uint32(len(cn.slots) - 1), true
+	return uint32(len(cn.slots) - 1)
 }
 
-// appendFrame encodes cn.call; it runs under cn.mu from within enqueue.
+// appendFrame encodes cn.call; it runs under cn.mu from within startCallLocked.
 func (cn *conn) appendFrame(b []byte) []byte {
 	call := cn.call
 	at := len(b)
 	h := wire.Header{Kind: call.Kind, ID: cn.callID, Flags: call.op.Flags() | call.flags}
 	if call.Stages != nil {
 		h.Flags |= wire.FlagStages
+	}
+	if cn.window.IsRefusing(cn.now) && call.Kind != wire.KindScan {
+		h.Flags |= wire.FlagRefusing
 	}
 
 	// With many requests in flight, the client offers to collect the votes for a read itself; see
@@ -196,20 +228,23 @@ func (cn *conn) appendFrame(b []byte) []byte {
 			cn.newestReadSeq.Store(call.op.ReadSeq)
 		}
 	}
-	b = wire.AppendHeader(b, h)
-	if call.rawPayload != nil {
-		b = append(b, call.rawPayload...)
-	} else {
-		q := wire.Request{
-			Digest:     call.Digest,
-			TTL:        call.TTL,
-			View:       cn.client.routes.Load().partitionMap.View.Tag(),
-			SentMS:     uint32(time.Duration(cn.now).Milliseconds()),
-			DeadlineMS: wire.TimeoutMS(call.op.Deadline.Sub(cn.now)),
-			CheckGen:   call.CheckGen,
-			Generation: call.Generation,
-			Body:       call.Body,
-		}
+
+	q := wire.Request{
+		Digest:     call.Digest,
+		TTL:        call.TTL,
+		View:       cn.client.routes.Load().partitionMap.View.Tag(),
+		SentMS:     uint32(time.Duration(cn.now).Milliseconds()),
+		DeadlineMS: wire.TimeoutMS(call.op.Deadline.Sub(cn.now)),
+		CheckGen:   call.CheckGen,
+		Generation: call.Generation,
+		Body:       call.Body,
+	}
+	b = append(wire.AppendHeader(b, h), call.rawPayload...)
+	switch call.Kind {
+	case wire.KindScan:
+	case wire.KindBatchGet, wire.KindBatchPut:
+		wire.StampBatch(b[at+wire.HeaderSize:], q.View, q.SentMS, q.DeadlineMS)
+	default:
 		b = q.Append(b)
 	}
 	b[at+wire.HeaderSize] = cn.namespaceNumbers[call.Namespace] // every request begins with its namespace
@@ -217,15 +252,29 @@ func (cn *conn) appendFrame(b []byte) []byte {
 	return b
 }
 
-// takeCall removes and returns the call with this ID, or nil if it is no longer in flight.
-func (cn *conn) takeCall(id uint64) *Call {
+// takeCall removes and returns the call that has got the reply r, or nil if it is no longer in flight.
+func (cn *conn) takeCall(id uint64, r *wire.Reply, now cluster.Instant) *Call {
 	cn.mu.Lock()
 	defer cn.mu.Unlock()
 	if cn.findCallLocked(id) == nil {
 		return nil
 	}
+
 	cn.repliesReceived++
-	return cn.takeCallLocked(uint32(id))
+	call := cn.takeCallLocked(uint32(id))
+	cn.window.Record(now, now.Sub(call.sentAt), r, cn.inFlight)
+	cn.startHeldCallsLocked(now)
+	return call
+}
+
+// spendRetry calls route.Window.SpendRetry. A connection that has ended has no budget to keep.
+func (cn *conn) spendRetry() bool {
+	if cn == nil {
+		return true
+	}
+	cn.mu.Lock()
+	defer cn.mu.Unlock()
+	return cn.window.SpendRetry(cn.client.Now())
 }
 
 // findCallLocked returns the call with this id, or nil.
@@ -276,6 +325,7 @@ func (cn *conn) takeExpiredCalls(now cluster.Instant, out []*Call) []*Call {
 		case call == nil:
 		case now >= call.op.Deadline:
 			out = append(out, cn.takeCallLocked(uint32(i)))
+			cn.window.Record(now, now.Sub(call.sentAt), &wire.Reply{Status: wire.StatusTimeout}, cn.inFlight)
 		default:
 			cn.nextExpiry = min(cn.nextExpiry, call.op.Deadline)
 		}
@@ -283,11 +333,38 @@ func (cn *conn) takeExpiredCalls(now cluster.Instant, out []*Call) []*Call {
 	return out
 }
 
+// sweepHeldCalls sends the held calls that may go, and moves those that must fail as overloaded to out.
+func (cn *conn) sweepHeldCalls(now cluster.Instant, backlog int, out []*Call) []*Call {
+	cn.mu.Lock()
+	defer cn.mu.Unlock()
+	if cn.window.Held() == 0 {
+		return out
+	}
+	cn.client.requestTimerTicks()
+	out = cn.window.Sweep(now, backlog, out)
+	cn.startHeldCallsLocked(now)
+	return out
+}
+
+// rerouteHeldCalls routes the held calls that match again. They have not been sent.
+func (cn *conn) rerouteHeldCalls(now cluster.Instant, match func(*Call) bool) {
+	cn.mu.Lock()
+	calls := cn.window.TakeIf(match, nil)
+	cn.mu.Unlock()
+	for _, call := range calls {
+		if call.op.CallerRetries {
+			cn.client.finish(call, wire.StatusUnavailable, ErrUnavailable, now)
+		} else {
+			cn.client.resend(call, now)
+		}
+	}
+}
+
 // rejectCallsIfIdle makes cn reject further calls if it has none in flight, and reports whether it does.
 func (cn *conn) rejectCallsIfIdle() bool {
 	cn.mu.Lock()
 	defer cn.mu.Unlock()
-	cn.closed = cn.inFlight == 0
+	cn.closed = cn.inFlight+cn.window.Held() == 0
 	return cn.closed
 }
 
@@ -297,7 +374,9 @@ func (cn *conn) handleClosed(now cluster.Instant) {
 	cn.mu.Lock()
 	cn.closed = true
 	cn.mu.Unlock()
-	for _, call := range cn.takeCallsIf(func(*Call) bool { return true }, nil) {
+	all := func(*Call) bool { return true }
+	cn.rerouteHeldCalls(now, all)
+	for _, call := range cn.takeCallsIf(all, nil) {
 		cn.client.handleLostCall(call, now)
 	}
 	cn.client.cfg.AfterDone()
@@ -360,11 +439,6 @@ func (cn *conn) handleReply(h wire.Header, payload []byte) {
 		cn.holdReply(h, payload)
 		return
 	}
-	call := cn.takeCall(h.ID)
-	if call == nil {
-		cn.client.lateReplies.Add(1)
-		return
-	}
 
 	// The caller of a batch or scan parses the payload itself.
 	var s wire.Stages
@@ -375,17 +449,21 @@ func (cn *conn) handleReply(h wire.Header, payload []byte) {
 	if staged {
 		payload, err = s.Parse(payload)
 	}
-	switch {
-	case err != nil:
-	case staged && call.Stages == nil:
-		err = errUnexpectedStages
-	case !isBatchOrScan:
+	if err == nil && !isBatchOrScan {
 		err = r.Parse(payload)
-	case call.rawPayload == nil:
-		err = fmt.Errorf("%w: batch or scan reply to a single request", wire.ErrFrame)
 	}
 
 	now := cn.client.Now()
+	call := cn.takeCall(h.ID, &r, now)
+	switch {
+	case call == nil:
+		cn.client.lateReplies.Add(1)
+		return
+	case staged && call.Stages == nil:
+		err = errUnexpectedStages
+	case isBatchOrScan && call.rawPayload == nil:
+		err = fmt.Errorf("%w: batch or scan reply to a single request", wire.ErrFrame)
+	}
 	if err != nil {
 		cn.client.handleLostCall(call, now)
 		cn.closeMalformed(err)
@@ -405,7 +483,7 @@ func (cn *conn) handleReply(h wire.Header, payload []byte) {
 	if call.rawPayload != nil && r.Status == wire.StatusOK {
 		r.Status = wire.StatusBadRequest // successful batches and scans have replies of their own kind
 	}
-	cn.client.handleReply(call, &r, now)
+	cn.client.handleReply(cn, call, &r, now)
 }
 
 // peerID returns the ID of the node at the other end.

@@ -16,7 +16,7 @@ var (
 	ErrInDoubt     = errors.New("client: in doubt, the write may or may not take effect")
 	ErrTimeout     = errors.New("client: deadline exceeded, nothing was applied")
 	ErrUnavailable = errors.New("client: record is unavailable, no node can serve it now")
-	ErrBusy        = errors.New("client: too many requests are queued, reduce the concurrency")
+	ErrBusy        = errors.New("client: overloaded, nothing was applied; reduce the load, or add nodes")
 	ErrGeneration  = errors.New("client: generation mismatch, read the record again")
 	ErrExists      = errors.New("client: record already exists")
 	ErrTooBig      = errors.New("client: record is larger than 1 MiB")

@@ -80,6 +80,7 @@ func (c *Client) runTimer() {
 		c.mu.Lock()
 		s.nodes = append(s.nodes[:0], c.allNodes...)
 		c.mu.Unlock()
+		s.backlog, _ = s.unfinishedCalls()
 		for _, n := range s.nodes {
 			c.sweepNode(&s, n, now, moved)
 		}
@@ -95,6 +96,7 @@ type sweepBuffers struct {
 	nodes      []*node
 	calls      []*Call
 	parked     []*Call
+	backlog    int // the calls that were in flight or held when the pass began
 	idlePasses int // passes in a row without requestTimerTicks
 }
 
@@ -121,8 +123,15 @@ func (c *Client) sweepNode(s *sweepBuffers, n *node, now cluster.Instant, moved 
 	}
 	clear(s.calls)
 
+	s.calls = cn.sweepHeldCalls(now, s.backlog, s.calls[:0])
+	for _, call := range s.calls {
+		c.fail(call, wire.StatusBusy, ErrBusy, now)
+	}
+	clear(s.calls)
+
 	if moved {
 		r := c.routes.Load()
+		cn.rerouteHeldCalls(now, func(call *Call) bool { return hasLeft || !call.op.CallerRetries && r.masterID(call) != call.op.Master })
 		s.calls = cn.takeCallsIf(func(call *Call) bool { return call.op.ShouldReroute(r.masterID(call), hasLeft) }, s.calls[:0])
 		for _, call := range s.calls {
 			c.handleLostCall(call, now)
@@ -183,18 +192,18 @@ func (c *Client) hasNewRoute(r *routes, call *Call) bool {
 	return n != nil && call.op.HasNewRoute(n.id, n.conn.Load() != nil)
 }
 
-// inFlight reports whether any call is in flight, and returns a lower bound on the deadlines of the calls in flight.
-func (s *sweepBuffers) inFlight() (live bool, expiry cluster.Instant) {
+// unfinishedCalls returns the number of calls that are in flight or held, and a lower bound on the deadlines of those in flight.
+func (s *sweepBuffers) unfinishedCalls() (count int, expiry cluster.Instant) {
 	expiry = cluster.Never
 	for _, n := range s.nodes {
 		if cn := n.conn.Load(); cn != nil {
 			cn.mu.Lock()
-			live = live || cn.inFlight > 0
+			count += cn.inFlight + cn.window.Held()
 			expiry = min(expiry, cn.nextExpiry)
 			cn.mu.Unlock()
 		}
 	}
-	return live, expiry
+	return count, expiry
 }
 
 // nextSleep returns how long runTimer may sleep.
@@ -207,8 +216,8 @@ func (c *Client) nextSleep(s *sweepBuffers) time.Duration {
 
 	// A nonzero lastSeq means that the client has made strong-consistency reads. A call in flight may then
 	// be waiting for votes, which only the ticks time out.
-	live, expiry := s.inFlight()
-	if mayAwaitVotes := live && c.votes.lastSeq.Load() != 0; c.ticksNeeded.Swap(false) || mayAwaitVotes {
+	calls, expiry := s.unfinishedCalls()
+	if mayAwaitVotes := calls > 0 && c.votes.lastSeq.Load() != 0; c.ticksNeeded.Swap(false) || mayAwaitVotes {
 		c.timerIdle.Store(false)
 		s.idlePasses = 0
 	}

@@ -69,7 +69,7 @@ func (cn *conn) holdReply(h wire.Header, payload []byte) {
 		cn.closeMalformed(errNoVoterList)
 		return
 	case number == 0: // the read was sent before the client knew that the namespace has strong consistency
-		if call := cn.takeCall(h.ID); call != nil {
+		if call := cn.takeCall(h.ID, &unconfirmed, cn.client.Now()); call != nil {
 			call.op.ReadSeq = cn.client.votes.nextSeq()
 			cn.client.resend(call, cn.client.Now())
 		}
@@ -192,11 +192,14 @@ func (c *Client) sweepVotes(now cluster.Instant) {
 	c.resendUnconfirmed(again, now)
 }
 
+// unconfirmed stands for the reply to a read that has to be repeated.
+var unconfirmed = wire.Reply{Status: wire.StatusUnavailable}
+
 // resendUnconfirmed resends reads whose responses were not confirmed.
 func (c *Client) resendUnconfirmed(list []route.HeldResponse[*heldReply], now cluster.Instant) {
 	for _, a := range list {
 		k := a.Payload
-		if call := k.conn.takeCall(k.header.ID); call != nil {
+		if call := k.conn.takeCall(k.header.ID, &unconfirmed, now); call != nil {
 			call.node.stats.retries.Add(1)
 			c.resend(call, now)
 		}

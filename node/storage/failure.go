@@ -50,6 +50,14 @@ func (e *Engine) Access(p int) Access {
 	return Online
 }
 
+// NumDevices returns the number of device slots, which exceeds every result of DeviceSlotOf.
+func (e *Engine) NumDevices() int {
+	if e.log == nil {
+		return 1
+	}
+	return len(e.log.volumes)
+}
+
 // NumHealthyDevices counts the devices that work.
 func (e *Engine) NumHealthyDevices() int {
 	if e.log == nil {

@@ -64,6 +64,9 @@ func (overloadError) Error() string {
 // Retryable signals to callers that do not import this package that the write had no effect and may be retried.
 func (overloadError) Retryable() bool { return true }
 
+// IsOverload signals to the same callers that the device is making space for the write.
+func (overloadError) IsOverload() bool { return true }
+
 // DefaultStopWritesPct is the percentage of a device's capacity above which writes stop.
 // At a higher usage, defragmentation moves more bytes than it frees.
 const DefaultStopWritesPct = sizing.DefaultStopWritesPct

@@ -130,14 +130,6 @@ func (c *Conn) Protocol() Protocol {
 	return QUIC
 }
 
-// RoundTrip returns the lowest round-trip time that QUIC has measured. It is zero over TCP.
-func (c *Conn) RoundTrip() time.Duration {
-	if s, ok := c.carrier.(quicCarrier); ok {
-		return s.conn.ConnectionStats().MinRTT
-	}
-	return 0
-}
-
 // Accepted reports whether the other side dialed.
 func (c *Conn) Accepted() bool { return c.accepted }
 

@@ -92,7 +92,7 @@ const (
 	StatusNotFound            // the record certainly does not exist
 	StatusUnavailable         // retryable: no member has a Full replica, or the request was queued for too long
 	StatusNotMaster           // retryable: this node does not master the partition
-	StatusBusy                // retryable: too many requests wait for this record
+	StatusBusy                // retryable: the node is overloaded; see Overloaded
 	StatusInDoubt             // the write may or may not take effect
 	StatusTimeout             // deadline passed, not applied
 	StatusGeneration          // the record's generation differs from the one that the request requires
@@ -111,7 +111,7 @@ const (
 )
 
 var statusNames = [statusCount]string{
-	"ok", "not found", "unavailable", "not master", "busy", "in doubt", "timeout",
+	"ok", "not found", "unavailable", "not master", "overloaded", "in doubt", "timeout",
 	"generation mismatch", "record too big", "bin type mismatch", "stop writes", "unknown namespace", "bad request",
 	"stale view", "shutting down", "exists", "other key", "not allowed", "strong namespace",
 }

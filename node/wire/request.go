@@ -220,6 +220,11 @@ func (bt *Batch) AppendHead(b []byte, n int) []byte {
 	return AppendUvarint(b, uint64(n))
 }
 
+// StampBatch sets the fields of an encoded Batch that depend on when it is sent.
+func StampBatch(payload []byte, view uint64, sentMS, deadlineMS uint32) {
+	AppendU32(AppendU32(AppendU64(payload[:1], view), sentMS), deadlineMS)
+}
+
 // Parse reads the payload into bt, reusing bt.Items; bodies alias it.
 func (bt *Batch) Parse(p []byte, puts bool) error {
 	r := NewReader(p)

@@ -94,8 +94,9 @@ func lastChunkTo(all []*Chunk, to cluster.NodeID) *Chunk {
 }
 
 // HandleResponse processes the payload of a node's response to a chunk. It calls done for each item with a final outcome,
-// and leaves the others for the next round.
-func (b *Batch) HandleResponse(c *Chunk, payload []byte, done func(i int, s wire.Status, r *wire.Reply)) {
+// and leaves the others for the next round. spendRetry is Window.SpendRetry; it is called once if the node was overloaded.
+func (b *Batch) HandleResponse(c *Chunk, payload []byte, spendRetry func() bool, done func(i int, s wire.Status, r *wire.Reply)) {
+	isCharged, isWithinBudget := false, false
 	rd := wire.NewReader(payload)
 	var r wire.Reply // shared by all items, because it escapes to the heap
 	for _, i := range c.Items {
@@ -103,7 +104,11 @@ func (b *Batch) HandleResponse(c *Chunk, payload []byte, done func(i int, s wire
 			r = wire.Reply{Status: wire.StatusBadRequest}
 			b.items[i].inDoubt = b.kind == wire.KindBatchPut
 		}
-		if r.Status.Retryable() {
+		isOverloaded := r.Queue() != wire.QueueNone
+		if isOverloaded && !isCharged {
+			isCharged, isWithinBudget = true, spendRetry()
+		}
+		if r.Status.Retryable() && (!isOverloaded || isWithinBudget) {
 			b.items[i].lastStatus = r.Status
 			b.unsent = append(b.unsent, i)
 			continue

@@ -21,6 +21,8 @@ const (
 	// takes to change its master. At BackoffMax, a call that waits for a new View sends 20 requests a second.
 	BackoffMin = 2 * time.Millisecond
 	BackoffMax = 50 * time.Millisecond
+	// overBudgetBackoffMax applies instead of BackoffMax to a call that has exceeded the retry budget.
+	overBudgetBackoffMax = 400 * time.Millisecond
 	// RedialMin and RedialMax bound the pause between dials of a member. A restarted node is back within a second; a
 	// node that stays down costs one handshake a second.
 	RedialMin = 20 * time.Millisecond
@@ -54,6 +56,7 @@ type Op struct {
 	InDoubt          bool            // an attempt may have taken effect
 	SentToReplica    bool            // this attempt of a read goes to a replica; any further one goes to the master
 	numBackoffs      uint8
+	isOverBudget     bool
 }
 
 // OpTraits holds the properties of an operation that the retry rules depend on.
@@ -150,6 +153,16 @@ func (o *Op) HandleReply(s wire.Status, master cluster.NodeID) Step {
 	return Park
 }
 
+// HandleOverBudget returns the step that replaces Park if Window.SpendRetry has denied the retry. A call that the node has rejected
+// as overloaded fails. Any other waits for a View or a master, so it goes on, but with longer pauses.
+func (o *Op) HandleOverBudget(r *wire.Reply) Step {
+	if r.Queue() != wire.QueueNone {
+		return End
+	}
+	o.isOverBudget = true
+	return Park
+}
+
 // HandleNodeLost returns the next step for an operation whose node will never respond. A write is then in doubt.
 func (o *Op) HandleNodeLost() Step {
 	o.InDoubt = o.InDoubt || !o.readOnly
@@ -214,6 +227,9 @@ func (o *Op) HasNewRoute(master cluster.NodeID, connected bool) bool {
 // retrying at the same moment.
 func (o *Op) ScheduleRetry(now cluster.Instant, r *rand.Rand) {
 	d := Backoff(o.numBackoffs)
+	if o.isOverBudget {
+		d = min(BackoffMin<<min(o.numBackoffs, 16), overBudgetBackoffMax)
+	}
 	o.numBackoffs++
 	o.RetryAt = now.Add(d/2 + time.Duration(r.Int64N(int64(d/2)+1)))
 }

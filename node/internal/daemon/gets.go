@@ -20,27 +20,18 @@ func (ns *namespace) queueDeviceRead(f member.Fetch) (ok bool) {
 		return trySend(ns.migrationReads, f) // if the queue is full, the migration retries
 	}
 	r := ns.readers[ns.store.DeviceSlotOf(f.Partition())]
-	g, isGet := f.(*member.DeviceGet)
-	switch {
-	case f.IsBulk():
-		return trySend(r.migrationReads, f) // if the queue is full, the migration retries
-	case isGet:
-		ok = r.queueGet(ns.store, g)
-	default:
-		ok = trySend(r.requests, func() {
-			f.Read()
-			f.Done()
-		})
+	if g, isGet := f.(*member.DeviceGet); isGet {
+		return r.queueGet(g)
 	}
-	if !ok {
-		ns.rejectedReads.Add(1)
+	if f.IsBulk() {
+		return trySend(r.migrationReads, f)
 	}
-	return ok
+	return trySend(r.requests, f)
 }
 
 // queueGet queues a get for a getStream if the device supports streams and is fast, and otherwise for the goroutines
 // that do blocking reads. It reports false if the chosen queue is full.
-func (r *deviceReaders) queueGet(e *storage.Engine, g *member.DeviceGet) bool {
+func (r *deviceReaders) queueGet(g *member.DeviceGet) bool {
 	streamKey := uint32(g.Partition())
 	if c, ok := g.Conn().(*conn); ok {
 		streamKey = c.session.CounterStripe // keep a connection's gets on one stream, so that their responses are sent together
@@ -48,7 +39,7 @@ func (r *deviceReaders) queueGet(e *storage.Engine, g *member.DeviceGet) bool {
 	stream := r.streams[streamKey%uint32(len(r.streams))]
 	reader := stream.activeReader.Load()
 	if reader == nil || !reader.IsDeviceFast() {
-		return trySend(r.requests, func() { r.serveGet(e, g) })
+		return trySend[member.Fetch](r.requests, g)
 	}
 	if !trySend(stream.gets, g) {
 		return false
@@ -57,20 +48,10 @@ func (r *deviceReaders) queueGet(e *storage.Engine, g *member.DeviceGet) bool {
 	return true
 }
 
-// serveGet reads the record of one get and sends the response.
-func (r *deviceReaders) serveGet(e *storage.Engine, g *member.DeviceGet) {
-	if g.Begin(r.readTime.FinishesWithin) {
-		g.SetRecord(e.GetCached(g.Digest(), nil))
-		r.readTime.Record(g.Elapsed())
-	}
-	g.Done()
-}
-
 // getStream serves gets from one device through a storage.Reader, in one goroutine. It submits all
 // queued gets with one system call, and sends the responses to a batch of completed reads with
 // one write for each connection.
 type getStream struct {
-	readTime     readEstimate // estimated duration of a read; per stream, so that streams share no cache line
 	gets         chan *member.DeviceGet
 	activeReader atomic.Pointer[storage.Reader] // publishes reader to other goroutines; nil unless run is running
 
@@ -120,7 +101,7 @@ func (s *getStream) beginQueuedGets(ctx context.Context) bool {
 }
 
 func (s *getStream) begin(g *member.DeviceGet) {
-	if g.Begin(s.readTime.FinishesWithin) {
+	if g.Begin() {
 		s.reader.Get(g.Digest(), g, s.finishGet)
 	}
 }
@@ -132,7 +113,6 @@ func (s *getStream) isIdle() bool {
 
 func (s *getStream) finishGet(result *storage.GetResult) {
 	g := result.Tag.(*member.DeviceGet)
-	s.readTime.Record(g.Elapsed())
 	g.SetRecord(result.Meta, result.Body, result.Found)
 	if c, ok := g.DoneBuffered().(*conn); ok {
 		s.bufferedResponses++

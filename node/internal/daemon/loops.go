@@ -45,20 +45,6 @@ const (
 	migrationCopiers = 8
 )
 
-// copyRecords reads in-memory records on behalf of a parallel migration, until ctx ends.
-func (ns *namespace) copyRecords(ctx context.Context) {
-	contention.Label()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case f := <-ns.migrationReads:
-			f.Read()
-			f.Done()
-		}
-	}
-}
-
 // runEvery calls f each period until ctx ends.
 func runEvery(ctx context.Context, period time.Duration, f func()) {
 	t := time.NewTicker(period)

@@ -26,7 +26,7 @@ type namespace struct {
 	guards          []*disk.Guard                 // one per device; nil for a device that could not be opened
 	deviceClasses   []atomic.Pointer[deviceClass] // one per device; nil until classifyDevices has detected it
 	readers         []*deviceReaders              // one per device; nil if all records are in memory
-	migrationReads  chan member.Fetch             // queue of in-memory reads for copyRecords; nil if not used
+	migrationReads  chan member.Fetch             // queue of in-memory reads of a parallel migration; nil if not used
 	writesDurable   chan struct{}                 // capacity 1: signals that writes have become durable
 	deviceFailed    []chan struct{}               // one per device, capacity 1: the engine has marked it failed
 	devicesChanged  chan struct{}                 // capacity 1: a device has failed or resumed
@@ -35,7 +35,6 @@ type namespace struct {
 
 	changedCfg       atomic.Pointer[NamespaceConfig] // cfg as changed by Apply or deriveMemoryLimits; nil if unchanged
 	memoryLimit      atomic.Int64                    // the configured limit; zero if deriveMemoryLimits sets it
-	rejectedReads    atomic.Uint64                   // reads rejected because a device's queue was full
 	loggedFullness   atomic.Uint32                   // the fullness that was logged last
 	loggedTombstones bool                            // the last fullness log named tombstones as the cause; only watchCapacity uses it
 }

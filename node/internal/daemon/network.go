@@ -5,7 +5,6 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member/framing"
@@ -100,14 +99,6 @@ func (nw *nodeNetwork) replicationConns(peer cluster.NodeID) int {
 		return 0
 	}
 	return 1 + nw.endpoint.OpenStripes(peer, transport.ClassReplication)
-}
-
-// minRoundTripTime returns the lowest round-trip time measured to a peer, or zero without a connection.
-func (nw *nodeNetwork) minRoundTripTime(peer cluster.NodeID) time.Duration {
-	if c := nw.mesh.Conn(peer, transport.ClassControl); c != nil {
-		return c.RoundTrip()
-	}
-	return 0
 }
 
 // isOwnListener reports whether an outgoing TCP connection leads to this node, under any of its names.

@@ -218,7 +218,6 @@ func (n *Node) createCore() {
 		ClusterNumber:  n.cfg.Number,
 		XDRAcceptRules: n.cfg.acceptRules(),
 		Host:           &n.host,
-		RoundTrip:      n.net.minRoundTripTime,
 		CountNodes:     func(seed string) int { return n.net.endpoint.CountHosts(seed) },
 		Rand:           newRand,
 		Log:            n.log,
@@ -319,7 +318,7 @@ func (n *Node) addNamespace(ns *namespace) error {
 	parallel := n.cfg.Cores >= parallelMigrationCores
 	reads := len(c.Devices) * maxMigrationReads
 	if parallel && !ns.store.GetMayBlock() {
-		ns.migrationReads = make(chan member.Fetch, readQueueLen)
+		ns.migrationReads = make(chan member.Fetch, migrationQueueLen)
 		reads = 2 * migrationCopiers
 	}
 
@@ -439,7 +438,7 @@ func (n *Node) startLoops() {
 		n.wg.Go(func() { ns.store.RunCompaction(ctx) })
 		if ns.migrationReads != nil {
 			for range migrationCopiers {
-				n.wg.Go(func() { ns.copyRecords(ctx) })
+				n.wg.Go(func() { serveFetches(ctx, ns.migrationReads) })
 			}
 		}
 		if ns.dir != nil {

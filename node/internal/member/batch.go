@@ -89,7 +89,13 @@ func (rh *requestHandler) receiveBatch(c framing.Conn, s *Session, h wire.Header
 		return
 	}
 	if int(q.Namespace) >= len(rh.namespaces) || len(q.Items) == 0 {
-		rh.responder.rejectBatch(c, h.ID, len(q.Items), wire.StatusNamespace)
+		rh.responder.rejectBatch(c, h.ID, len(q.Items), &wire.Reply{Status: wire.StatusNamespace})
+		return
+	}
+
+	deadline, rejection := rh.admitInput(s, q.SentMS, q.DeadlineMS)
+	if rejection != nil {
+		rh.responder.rejectBatch(c, h.ID, len(q.Items), rejection)
 		return
 	}
 
@@ -102,12 +108,6 @@ func (rh *requestHandler) receiveBatch(c framing.Conn, s *Session, h wire.Header
 	ns.Stats.HotKeys.AddBatch(&s.sampler, s.digests)
 
 	if h.Kind == wire.KindBatchGet && !ns.readsFromDevice && ns.tryFastBatchGet(c, s, h.ID, stages) {
-		return
-	}
-
-	deadline, ok := rh.requestDeadline(s, rh.host.Now(), q.SentMS, q.DeadlineMS)
-	if !ok {
-		rh.responder.rejectBatch(c, h.ID, len(q.Items), wire.StatusTimeout)
 		return
 	}
 
@@ -154,11 +154,11 @@ func (rh *requestHandler) receiveBatch(c framing.Conn, s *Session, h wire.Header
 // costs 5% of a write. The same records are prefetched together; more would not fit in the L1 cache.
 const recordsPerClockRead = 16
 
-// rejectBatch responds to every item of a batch with the status st.
-func (rs *responder) rejectBatch(c framing.Conn, id uint64, items int, st wire.Status) {
+// rejectBatch responds to every item of a batch with r.
+func (rs *responder) rejectBatch(c framing.Conn, id uint64, items int, r *wire.Reply) {
 	reply := rs.newBatchReply(c, id, items)
 	for i := range items {
-		reply.setItemReply(i, &wire.Reply{Status: st}, nil)
+		reply.setItemReply(i, r, nil)
 	}
 }
 
@@ -217,7 +217,7 @@ func (ns *Namespace) tryFastBatchGet(c framing.Conn, s *Session, id uint64, stag
 		if ok {
 			c.Reply(ns.n.prependStages(wire.Header{Kind: wire.KindBatchReply, ID: id}, stages, &kept))
 		} else {
-			ns.n.rejectBatch(c, id, items, wire.StatusUnavailable)
+			ns.n.rejectBatch(c, id, items, &wire.Reply{Status: wire.StatusUnavailable})
 		}
 	})
 	return true

@@ -3,7 +3,6 @@ package member
 import (
 	"slices"
 	"sync"
-	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member/framing"
@@ -20,8 +19,9 @@ type DeviceGet struct {
 	read        optimisticRead
 	reply       wire.Reply // kept in the struct to save an allocation
 	readStarted bool
-	isTimed     bool            // deviceState.readTimer times this read
-	beganAt     cluster.Instant // when Begin was called
+	isTimed     bool // deviceState.readTimer times this read
+	gate        *gate
+	queuedAt    cluster.Instant
 }
 
 // deviceGetPool is the pool to which DoneBuffered returns DeviceGets.
@@ -40,8 +40,12 @@ func (ns *Namespace) submitDeviceGet(q *txn.Request) {
 	g.namespace = ns
 	g.request = *q
 	g.request.Body = slices.Clone(q.Body)
-	if !ns.n.host.Fetch(ns, g) {
-		ns.n.reply(q.From, &wire.Reply{Status: wire.StatusBusy})
+	reads := ns.gates.readsOf(g.Partition())
+	g.gate, g.queuedAt = reads, ns.n.host.Now()
+	if reads.admit() && ns.n.host.Fetch(ns, g) {
+		reads.waiting.Add(1)
+	} else {
+		ns.n.reply(q.From, ns.n.overloaded(wire.QueueDeviceReads))
 	}
 }
 
@@ -60,25 +64,17 @@ func (g *DeviceGet) Conn() framing.Conn {
 	return c
 }
 
-// Elapsed returns the time since Begin.
-func (g *DeviceGet) Elapsed() time.Duration { return g.namespace.n.host.Now().Sub(g.beganAt) }
-
 // Begin reports whether the caller should read the record. If not, the get has been served or
 // passed to the transaction core.
-//
-// inTime reports whether a device read usually completes within the given time; nil means always. A get that
-// would miss its deadline is rejected immediately. Otherwise an overloaded device would complete every get,
-// but all of them too late.
-func (g *DeviceGet) Begin(inTime func(left time.Duration) bool) bool {
+func (g *DeviceGet) Begin() bool {
 	n := g.namespace.n
 	now := n.host.Now()
-	g.beganAt = now
 	if stages := g.request.From.StageTimes; stages != nil {
 		stages.Started = now
 	}
 
-	missesDeadline := now >= g.request.Deadline || (inTime != nil && !inTime(g.request.Deadline.Sub(now)))
-	if missesDeadline {
+	if now >= g.request.Deadline {
+		g.gate.leave(now.Sub(g.queuedAt))
 		n.overdueRequests.Add(1)
 		n.reply(g.request.From, &wire.Reply{Status: wire.StatusTimeout})
 		return false
@@ -86,6 +82,7 @@ func (g *DeviceGet) Begin(inTime func(left time.Duration) bool) bool {
 
 	g.read, g.readStarted = g.namespace.beginGet(&g.request)
 	if !g.readStarted {
+		g.gate.waiting.Add(-1)
 		g.namespace.runRequest(&g.request)
 	}
 	g.isTimed = g.readStarted && g.namespace.devices.readTimer.begin(now)
@@ -101,7 +98,7 @@ func (g *DeviceGet) SetRecord(m record.Meta, body []byte, ok bool) {
 
 // Read implements Fetch.
 func (g *DeviceGet) Read() {
-	if g.Begin(nil) {
+	if g.Begin() {
 		g.SetRecord(g.namespace.store.GetCached(&g.request.Digest, nil))
 	}
 }
@@ -139,6 +136,7 @@ func (g *DeviceGet) result() (r wire.Reply, ok bool) {
 		return r, false
 	}
 	ns, now := g.namespace, g.namespace.n.Now()
+	g.gate.leave(now.Mono.Sub(g.queuedAt))
 	if g.isTimed {
 		ns.devices.readTimer.end(now.Mono)
 	}

@@ -2,7 +2,6 @@ package member
 
 import (
 	"slices"
-	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member/framing"
@@ -199,6 +198,8 @@ func (ns *Namespace) applyShardEffectsOnceLocked(index int) (again bool) {
 	for i := range out.Replies {
 		r := &out.Replies[i]
 		switch {
+		case r.Reply.Queue() != wire.QueueNone:
+			ns.n.reply(r.To, ns.n.overloaded(r.Reply.Queue()))
 		case r.RevealsState && leaseLost:
 			r.Reply = wire.Reply{Status: wire.StatusUnavailable} // the client retries
 			ns.reply(r.To, &r.Reply)
@@ -281,18 +282,17 @@ func (ns *Namespace) sendTxnMessage(index int, m *txn.Send) {
 	}
 }
 
-// tickShards retransmits unanswered messages, times out overdue operations, and runs the requests that
-// were parked without a lease. It reports whether a transaction core has anything in flight or
-// parked. lateAcks, if not nil, is called for each write that has awaited a replica for minReportedAckDelay.
-func (ns *Namespace) tickShards(lateAcks func(replica cluster.NodeID, waited time.Duration)) (busy bool) {
+// tickShards resends lost or rejected messages, times out overdue operations, and runs the parked requests. It reports whether
+// a transaction core has anything in flight or parked. measure, if not nil, is called for each such core.
+func (ns *Namespace) tickShards(measure func(core *txn.Core, now cluster.Instant)) (busy bool) {
 	for i := range ns.shards {
 		sh := &ns.shards[i]
 		sh.mu.Lock()
 		if now := ns.n.Now(); sh.core.Deadline(now.Mono) != cluster.Never {
 			sh.core.Tick(now)
 			ns.applyShardEffectsLocked(i)
-			if lateAcks != nil {
-				sh.core.EachLateAck(now.Mono, minReportedAckDelay, lateAcks)
+			if measure != nil {
+				measure(sh.core, now.Mono)
 			}
 			busy = true
 		}

@@ -33,6 +33,8 @@ type recordLoad struct {
 	shard     int
 	request   txn.LoadRequest
 	result    txn.Record
+	gate      *gate
+	queuedAt  cluster.Instant
 	isTimed   bool // deviceState.readTimer times this read
 }
 
@@ -46,8 +48,10 @@ func (l *recordLoad) Read() {
 }
 
 func (l *recordLoad) Done() {
+	now := l.namespace.n.host.Now()
+	l.gate.leave(now.Sub(l.queuedAt))
 	if l.isTimed {
-		l.namespace.devices.readTimer.end(l.namespace.n.host.Now())
+		l.namespace.devices.readTimer.end(now)
 	}
 	l.namespace.withShardCore(l.shard, func(core *txn.Core) { core.HandleLoadResult(l.namespace.n.Now(), l.request.ID, &l.result) })
 }
@@ -57,7 +61,11 @@ func (l *recordLoad) Done() {
 func (ns *Namespace) submitLoadsLocked(shard int, loads []txn.LoadRequest) (again bool) {
 	core := ns.shards[shard].core
 	for _, l := range loads {
-		if !ns.n.host.Fetch(ns, &recordLoad{namespace: ns, shard: shard, request: l}) {
+		g := ns.gates.readsOf(l.Digest.Partition())
+		load := &recordLoad{namespace: ns, shard: shard, request: l, gate: g, queuedAt: ns.n.host.Now()}
+		if (!l.IsNewWork || g.admit()) && ns.n.host.Fetch(ns, load) {
+			g.waiting.Add(1)
+		} else {
 			core.LoadRejected(ns.n.Now(), l.ID)
 			again = true
 		}

@@ -15,6 +15,7 @@ import (
 // forwarder tracks the requests that this node has forwarded, and relays their responses or fails them.
 type forwarder struct {
 	*env
+	lease     *lease
 	responder *responder
 
 	forwards forwardTable
@@ -85,17 +86,24 @@ func (ns *Namespace) forward(now cluster.Instant, to cluster.NodeID, q *txn.Requ
 
 	// The request is registered before it is sent, because another goroutine may receive the response at once.
 	stripe := n.host.ForwardingStripe(to, key)
-	id, ok := n.forwards.add(&forwardedRequest{
+	request := forwardedRequest{
 		origin:   q.From,
 		node:     to,
+		gate:     &n.gatesOf(to).master,
+		sentAt:   now,
 		stripe:   uint8(stripe),
 		isRead:   isRepeatableRead(q.Kind),
 		deadline: cmp.Or(q.Deadline, cluster.Never),
-	})
+	}
+	id, ok := uint32(0), request.gate.admit()
+	if ok {
+		id, ok = n.forwards.add(&request)
+	}
 	if !ok {
-		n.reply(q.From, &wire.Reply{Status: wire.StatusNotMaster})
+		n.reply(q.From, n.overloaded(wire.QueueMaster))
 		return
 	}
+	request.gate.waiting.Add(1)
 
 	q.SentMS = uint32(time.Duration(now).Milliseconds()) // the receiver measures queueing against this node's clock
 	q.DeadlineMS = wire.TimeoutMS(q.Deadline.Sub(now))
@@ -122,6 +130,7 @@ func (ns *Namespace) forward(now cluster.Instant, to cluster.NodeID, q *txn.Requ
 
 	// A lost connection may have failed the request already. Only the caller that takes it from the table responds.
 	if _, ok := n.forwards.take(id); ok {
+		request.gate.waiting.Add(-1)
 		n.reply(q.From, &wire.Reply{Status: wire.StatusNotMaster})
 	}
 }
@@ -164,7 +173,10 @@ func (f *forwarder) relayForwardedReply(c framing.Conn, s *Session, h wire.Heade
 		*r = wire.Reply{Status: request.statusIfLost()}
 	}
 
-	if r.Status == wire.StatusTimeout && f.host.Now() < request.deadline {
+	now := s.sharedClock(f.lease).Mono
+	request.recordReply(r, now)
+
+	if r.Status == wire.StatusTimeout && now < request.deadline {
 		r.Status = wire.StatusNotMaster // the master has overestimated the request's age, so the client retries
 	}
 	if f.responder.shedRelayedReplyIfBusy(&request, r) {
@@ -177,9 +189,24 @@ func (f *forwarder) relayForwardedReply(c framing.Conn, s *Session, h wire.Heade
 	f.responder.reply(request.origin, r)
 }
 
+// recordReply passes the master's reply to the gate of a request.
+func (f *forwardedRequest) recordReply(r *wire.Reply, now cluster.Instant) {
+	if !r.Status.Retryable() {
+		f.gate.leave(now.Sub(f.sentAt))
+		return
+	}
+
+	f.gate.waiting.Add(-1)
+	if q := r.Queue(); q != wire.QueueNone && q != wire.QueueRecord {
+		f.gate.rejected.Add(1)
+	}
+}
+
 // failForwards fails the forwarded requests that are overdue or whose connection is lost. isLost may be nil.
 func (f *forwarder) failForwards(isLost func(*forwardedRequest) bool) {
-	for _, r := range f.forwards.takeFailed(f.host.Now(), isLost) {
+	now := f.host.Now()
+	for _, r := range f.forwards.takeFailed(now, isLost) {
+		r.gate.leave(now.Sub(r.sentAt))
 		f.responder.reply(r.origin, &wire.Reply{Status: r.statusIfLost()})
 	}
 }

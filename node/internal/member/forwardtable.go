@@ -11,8 +11,7 @@ import (
 )
 
 const (
-	// maxForwards limits a node's forwarded requests in flight. Further requests get StatusNotMaster,
-	// and the client contacts the master itself.
+	// maxForwards limits a node's forwarded requests in flight. Further requests are rejected as overloaded.
 	maxForwards = 16 << 10
 	// forwardRings is the number of independently locked parts of a forwardTable. It must be a power of two.
 	forwardRings = 16
@@ -24,6 +23,8 @@ const (
 type forwardedRequest struct {
 	origin   txn.RequestSource
 	node     cluster.NodeID
+	gate     *gate // counts the request as waiting
+	sentAt   cluster.Instant
 	deadline cluster.Instant
 	id       uint32
 	stripe   uint8

@@ -67,6 +67,7 @@ func (n *Node) Receive(c framing.Conn, s *Session, h wire.Header, payload []byte
 	if s.heldBatch != nil {
 		s.countHeldFrame()
 	}
+	s.queueDelay.framesInRead++
 	isKnownKind := false
 	switch s.Class {
 	case framing.Client:
@@ -89,6 +90,7 @@ func (n *Node) Receive(c framing.Conn, s *Session, h wire.Header, payload []byte
 // HandleInputDrained reports that Receive has been called for all frames that have arrived on a connection.
 func (n *Node) HandleInputDrained(s *Session) {
 	s.clockUsesLeft = 0
+	s.queueDelay.endRead()
 	if s.heldBatch != nil {
 		s.flushHeldBatch()
 	}
@@ -97,6 +99,9 @@ func (n *Node) HandleInputDrained(s *Session) {
 func (n *Node) receiveClientFrame(c framing.Conn, s *Session, h wire.Header, payload []byte) (isKnownKind bool) {
 	requestedScanFlags := h.Flags & scanFlags
 	atMostOnce := h.Flags&wire.FlagAtMostOnce != 0
+	if h.Flags&wire.FlagRefusing != 0 && h.Kind != wire.KindScan {
+		n.refusingClients.Add(1)
+	}
 	h.Flags &= wire.FlagStages | wire.FlagUnconfirmed | wire.FlagReplica // a client may not set FlagForwarded
 
 	if startsWithNamespace(h.Kind) && len(payload) > 0 && !n.translateNamespaceNumber(c, s, h, payload) {

@@ -172,9 +172,6 @@ type Config struct {
 	Host           Host
 	Rand           func() *rand.Rand // returns a new source at each call
 	Log            *slog.Logger
-	// RoundTrip returns the network round-trip time to a peer, without blocking. If RoundTrip is nil, round-trip times
-	// count as negligible.
-	RoundTrip func(peer cluster.NodeID) time.Duration
 	// CountNodes is identity.Config.CountNodes.
 	CountNodes func(seed string) int
 	// Failures are the planned failures, which the members that stay after a removal must survive. It may be nil.
@@ -219,6 +216,7 @@ type Config struct {
 //	clientRegistry    clients.go         the clients' connections, and their partition map
 //	accessControl     permissions.go     the count of denied requests
 //	requestHandler    requests.go        the count of overdue requests
+//	admission         admission.go       the queues for the other nodes, and the counts of rejections
 //	forwarder         forward.go         the forwarded requests in flight
 //	responder         replies.go         no state; it sends responses
 //	xdrReceiver       xdrreceive.go      no state; it serves the links of other clusters
@@ -243,6 +241,7 @@ type Node struct {
 	clientRegistry
 	accessControl
 	requestHandler
+	admission
 	forwarder
 	responder
 	xdrReceiver
@@ -308,8 +307,9 @@ func (n *Node) connectParts() {
 
 	n.clientRegistry = clientRegistry{env: e, viewState: view, namespaceTable: namespaces, records: records, slowness: &n.slowness}
 	n.accessControl = accessControl{env: e, namespaceTable: namespaces}
-	n.requestHandler = requestHandler{env: e, namespaceTable: namespaces, lease: &n.lease, service: service, responder: &n.responder}
-	n.forwarder = forwarder{env: e, responder: &n.responder}
+	n.requestHandler = requestHandler{env: e, namespaceTable: namespaces, lease: &n.lease, service: service,
+		responder: &n.responder, admission: &n.admission}
+	n.forwarder = forwarder{env: e, lease: &n.lease, responder: &n.responder}
 	n.responder = responder{env: e, namespaceTable: namespaces}
 	n.xdrReceiver = xdrReceiver{env: e, namespaceTable: namespaces, lease: &n.lease, service: service}
 }

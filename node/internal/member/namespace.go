@@ -120,6 +120,7 @@ type Namespace struct {
 	migration migrator
 	plan      atomic.Pointer[viewplan.Namespace]
 	Routes    routing.Table
+	gates     deviceGates
 
 	// The Host calls or reads these components.
 	Stats          *stats.Requests
@@ -200,6 +201,7 @@ func (n *Node) OpenNamespace(c NamespaceConfig) (*Namespace, error) {
 // initCores creates the migration core and the shards' transaction cores.
 func (ns *Namespace) initCores() {
 	n, c := ns.n, &ns.cfg
+	ns.gates.ns, ns.gates.reads = ns, make([]gate, ns.store.NumDevices())
 	ns.setsAndKeys.since = ns.store.NextStamp()
 	ns.migration.core = migrate.New(migrate.Config{
 		Self:               n.id,
@@ -238,7 +240,7 @@ func (ns *Namespace) initCores() {
 			MayDropSetOrKey: ns.mayDropSetOrKey,
 			MaxReapedStamp:  ns.Reaper.MaxReapedStamp,
 			SafeMS:          n.Clock.SafeMS,
-			RoundTrip:       n.cfg.RoundTrip,
+			Admission:       &ns.gates,
 		})
 	}
 }

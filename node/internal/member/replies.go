@@ -50,12 +50,15 @@ func (ns *Namespace) reply(to txn.RequestSource, r *wire.Reply) {
 	// The reply aliases the core's buffers, which are reused before the device has synced.
 	kept := *r
 	kept.Bins = slices.Clone(r.Bins)
+	heldAt, syncs := ns.n.host.Now(), &ns.gates.syncs
 	held, full := ns.DurabilityGate.Hold(func(ok bool) {
+		now := ns.n.host.Now()
+		syncs.leave(now.Sub(heldAt))
 		if !ok {
 			kept = wire.Reply{Status: wire.StatusInDoubt}
 		}
 		if to.StageTimes != nil {
-			to.StageTimes.Durable = ns.n.host.Now()
+			to.StageTimes.Durable = now
 		}
 		ns.n.reply(to, &kept)
 	})
@@ -64,14 +67,15 @@ func (ns *Namespace) reply(to txn.RequestSource, r *wire.Reply) {
 	if full {
 		r = &wire.Reply{Status: wire.StatusInDoubt}
 	}
-	if !held {
+	if held {
+		syncs.waiting.Add(1)
+	} else {
 		ns.n.reply(to, r)
 	}
 }
 
 // respondToPeer sends the response to another node's message. With CommitToDevice, a write is acknowledged
-// when it is durable. If it does not become durable, no response is sent and the other node
-// retries.
+// when it is durable. If it does not become durable, it is rejected, and the other node sends it again.
 func (ns *Namespace) respondToPeer(a *txn.PeerResponse) {
 	if !ns.cfg.CommitToDevice || a.Kind != wire.KindReplicated || a.Status != wire.StatusOK {
 		sendPeerResponse(a)
@@ -79,14 +83,14 @@ func (ns *Namespace) respondToPeer(a *txn.PeerResponse) {
 	}
 
 	kept := *a
-	held, full := ns.DurabilityGate.Hold(func(ok bool) {
-		if ok {
-			sendPeerResponse(&kept)
+	respond := func(isDurable bool) {
+		if !isDurable {
+			kept.Status = wire.StatusBusy
 		}
-	})
-	alreadyDurable := !held && !full
-	if alreadyDurable {
-		sendPeerResponse(a)
+		sendPeerResponse(&kept)
+	}
+	if held, full := ns.DurabilityGate.Hold(respond); !held {
+		respond(!full)
 	}
 }
 
@@ -103,8 +107,8 @@ func sendPeerResponse(a *txn.PeerResponse) {
 	}
 	h := wire.Header{Kind: a.Kind, ID: a.To.ID}
 	if a.Kind == wire.KindResolved {
-		c.ReplyOrDrop(h, &a.Resolved)
+		c.Reply(h, &a.Resolved)
 	} else {
-		c.ReplyOrDrop(h, (*statusByte)(&a.Status))
+		c.Reply(h, (*statusByte)(&a.Status))
 	}
 }

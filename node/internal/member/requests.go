@@ -16,6 +16,7 @@ type requestHandler struct {
 	lease     *lease
 	service   *serviceState
 	responder *responder
+	admission *admission
 
 	overdueRequests atomic.Uint64
 }
@@ -44,6 +45,12 @@ func (rh *requestHandler) receiveRequest(c framing.Conn, s *Session, h wire.Head
 	}
 	ns := rh.namespaces[q.Namespace]
 
+	var rejection *wire.Reply
+	if q.Deadline, rejection = rh.admitInput(s, q.SentMS, q.DeadlineMS); rejection != nil {
+		rh.responder.reply(q.From, rejection)
+		return
+	}
+
 	// A client's connection is throttled when memory is short. A peer's connection also carries replication, so it
 	// cannot wait, and the request is rejected instead.
 	if q.Forwarded && rh.responder.shedRequestIfBusy(c, len(payload)) {
@@ -62,10 +69,8 @@ func (rh *requestHandler) receiveRequest(c framing.Conn, s *Session, h wire.Head
 				return
 			}
 		case ns.needsDeviceGet(q):
-			if rh.setDeadlineOrReject(s, q) {
-				ns.reserveRecordBytes(q)
-				ns.submitDeviceGet(q)
-			}
+			ns.reserveRecordBytes(q)
+			ns.submitDeviceGet(q)
 			return
 		case ns.tryFastGet(c, s, q):
 			return
@@ -73,19 +78,8 @@ func (rh *requestHandler) receiveRequest(c framing.Conn, s *Session, h wire.Head
 	}
 
 	// The core handles all writes, and the gets that must wait or be forwarded.
-	if rh.setDeadlineOrReject(s, q) {
-		ns.reserveRecordBytes(q)
-		ns.runRequest(q)
-	}
-}
-
-// setDeadlineOrReject sets the deadline of a request. If it has passed, setDeadlineOrReject rejects the
-// request and returns false.
-func (rh *requestHandler) setDeadlineOrReject(s *Session, q *txn.Request) (ok bool) {
-	if q.Deadline, ok = rh.requestDeadline(s, rh.host.Now(), q.SentMS, q.DeadlineMS); !ok {
-		rh.responder.reply(q.From, &wire.Reply{Status: wire.StatusTimeout})
-	}
-	return ok
+	ns.reserveRecordBytes(q)
+	ns.runRequest(q)
 }
 
 // tryFastGet serves a get without the shard's lock if this node serves the partition.
@@ -130,9 +124,6 @@ func (ns *Namespace) tryLockFreeRead(s *Session, q *txn.Request) (r wire.Reply, 
 		stages.StorageDone = now.Mono
 	}
 
-	if _, ok := ns.n.requestDeadline(s, now.Mono, q.SentMS, q.DeadlineMS); !ok {
-		return wire.Reply{Status: wire.StatusTimeout}, true
-	}
 	ns.Stats.FastReads.Add(s.CounterStripe, 1)
 	if q.IsUse(q.Kind) {
 		read.markUsed(&q.Digest)

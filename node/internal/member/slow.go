@@ -148,18 +148,6 @@ func (p *deviceProbe) Done() {
 // allocating for each sweep.
 const minReportedAckDelay = 50 * time.Millisecond
 
-// ackDelays collects the longest wait for each replica.
-type ackDelays struct {
-	byNode *map[cluster.NodeID]time.Duration // nil while there is no delay
-}
-
-func (a *ackDelays) add(replica cluster.NodeID, waited time.Duration) {
-	if a.byNode == nil {
-		a.byNode = &map[cluster.NodeID]time.Duration{}
-	}
-	(*a.byNode)[replica] = max((*a.byNode)[replica], waited)
-}
-
 // isAloneButForSlowPeers reports whether this node is the only member, and other nodes are on probation. They rejoin if this
 // node is leaving, so that it can hand its partitions over.
 func (sl *slowness) isAloneButForSlowPeers(v *cluster.View) bool {

@@ -44,6 +44,8 @@ type Store interface {
 	Fullness(p, extra int) float64
 	BodySize(d *record.Digest) int
 	OnDevices() bool
+	NumDevices() int
+	DeviceSlotOf(p int) int
 	NumHealthyDevices() int
 	ProbeWorkingDevices(withWrites bool)
 	DetachFailedDevices()

@@ -9,17 +9,17 @@ import (
 // SweepEvery is the interval at which SweepRequests must be called while anything is in flight.
 const SweepEvery = 10 * time.Millisecond
 
-// SweepRequests retransmits unanswered messages and times out overdue requests. It reports whether anything
-// is in flight.
+// SweepRequests resends lost or rejected messages, times out overdue requests, and adjusts the limits of the queues. It
+// reports whether anything is in flight. Calls must not overlap.
 func (n *Node) SweepRequests() (busy bool) {
-	var delays ackDelays
 	for _, ns := range n.namespaces {
-		busy = ns.tickShards(delays.add) || busy
+		busy = ns.tickShards(ns.gates.measure) || busy
+		busy = ns.gates.update(n.host.Now()) || busy
 		if ns.isStrong() && ns.votes.Barrier.Tick() {
 			busy = true
 		}
 	}
-	n.slowness.ackDelays.Store(delays.byNode)
+	n.slowness.ackDelays.Store(new(n.updatePeerGates(n.host.Now(), n.view.Load())))
 	n.failForwards(nil)
 	return busy || n.ForwardsInFlight() > 0
 }

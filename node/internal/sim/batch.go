@@ -124,7 +124,7 @@ func (b *batch) handleReply(c *route.Chunk, r *wire.Reply) {
 		b.RequeueChunk(c, r.Status, false)
 	default:
 		before := len(b.Remaining())
-		b.HandleResponse(c, r.Bins, b.recordItem)
+		b.HandleResponse(c, r.Bins, func() bool { return true }, b.recordItem)
 
 		// In an AP namespace, StatusNotMaster is also the reply to a write that was applied and then superseded.
 		for _, i := range b.Remaining()[before:] {

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"headroom/node/internal/protocol/overload"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -20,19 +21,54 @@ type coalescedPut struct {
 	expiry     uint32
 }
 
-// runQueue executes the requests that were queued behind a write of their record.
-func (c *Core) runQueue(now ClockReading, queue []*Request) {
-	if last := c.lastCoalesciblePut(now, queue); last > 0 {
-		// If executeWrite stores the last put, it calls coalesce, which takes the earlier puts and clears the field.
-		c.putsToCoalesce = queue[:last]
-		c.HandleRequest(now, queue[last])
-		if c.putsToCoalesce != nil { // the last put was rejected, so the others run on their own
-			c.putsToCoalesce = nil
-			c.runWaitingRequests(now, queue[:last])
+// queueBehindWrite makes a request wait for its record's write in flight, or rejects it if the record is overloaded.
+func (c *Core) queueBehindWrite(now ClockReading, inFlight *op, q *Request) {
+	if inFlight.queueLimit == nil {
+		inFlight.queueLimit = new(overload.Limit)
+		inFlight.queueLimit.Update(now.Mono, overload.One(0, 0)) // normally, a request does not wait
+	}
+	if waiting := len(inFlight.queuedRequests); waiting >= MaxQueuedPerRecord || !inFlight.queueLimit.Admits(now.Mono, waiting) {
+		c.rejectAsOverloaded(q, wire.QueueRecord)
+		return
+	}
+
+	if !q.ownedByCore {
+		q = q.clone()
+	}
+	q.queuedAt = now.Mono
+	inFlight.queuedRequests = append(inFlight.queuedRequests, q)
+	c.queuedBytes += requestOverheadBytes + len(q.Body)
+}
+
+// runQueue executes the requests that were queued behind a write of their record, until one of them starts a write.
+func (c *Core) runQueue(now ClockReading, queue []*Request, limit *overload.Limit) {
+	for len(queue) > 0 {
+		if next := c.writesInFlight[queue[0].Digest]; next != nil {
+			if len(next.queuedRequests) > 0 {
+				queue = append(next.queuedRequests, queue...)
+			}
+			next.queuedRequests, next.queueLimit = queue, limit
+			return
 		}
+
+		last := c.lastCoalesciblePut(now, queue)
+		c.queuedBytes -= requestBytes(queue[:last+1])
+		for _, q := range queue[:last+1] {
+			limit.Update(now.Mono, overload.One(now.Mono.Sub(q.queuedAt), len(queue)))
+		}
+
+		// If executeWrite stores the last put, it calls coalesce, which takes the earlier puts and clears the field.
+		if last > 0 {
+			c.putsToCoalesce = queue[:last]
+		}
+		c.runWaitingRequests(now, queue[last:last+1])
+		rejected := c.putsToCoalesce // the last put has failed, so the others run on their own
+		c.putsToCoalesce = nil
+		c.runWaitingRequests(now, rejected)
+
+		clear(queue[:last+1])
 		queue = queue[last+1:]
 	}
-	c.runWaitingRequests(now, queue) // once one request starts a write, the rest queue behind it
 }
 
 // lastCoalesciblePut returns the index of the last put in queue that can replace all the puts before it. That put is

@@ -49,6 +49,8 @@ type Core struct {
 	// noSpaceUntil maps a replica that has rejected a write for lack of space to the time until
 	// which it counts as accepting no writes.
 	noSpaceUntil map[cluster.NodeID]cluster.Instant
+	// buffersFullAt is when the store last rejected a write because its device was behind.
+	buffersFullAt cluster.Instant
 
 	// parkedRequests holds the requests that wait for a View, a lease or a handover. heldMessages holds
 	// the messages that wait for a View. parkedBytes and heldBytes are the sizes of their bodies.
@@ -155,6 +157,9 @@ func (c *Core) Reset() {
 // maxEndedOps. The value is small, so that a reused op is still in the CPU's cache.
 const maxEndedOps = 4
 
+// maxFreeOps limits the ended ops that are kept for reuse.
+const maxFreeOps = 64
+
 // SetStopWritesNodes sets the nodes that currently accept no writes except deletes. A write that such a node
 // would have to replicate is rejected before it is stored anywhere. The node's remaining space is
 // reserved for the writes in flight. The Core takes ownership of the slice.
@@ -234,9 +239,9 @@ func (c *Core) HandleRequest(now ClockReading, q *Request) {
 	case !q.isRead() && c.isRoutedByOtherView(q) && !planted.Is(planted.OldMapNotFenced):
 		c.fenceWrite(q)
 
-	case q.awaitsStorage && c.noReplicaFlushes(now, p):
+	case q.awaitsStorage && (c.noReplicaFlushes(now, p) || c.buffersFullAt == now.Mono):
 		// This saves computing the write again on every Tick.
-		c.parkRequest(q)
+		c.parkForStorage(now, q)
 
 	case c.cfg.Strong && p.needsResolving() && !p.reconciled[q.Digest]:
 		c.queueUntilReconciled(now, p, q)
@@ -277,8 +282,16 @@ func (c *Core) startRequest(now ClockReading, p *partitionState, q *Request) {
 
 	// Writes of one record run one at a time, so that none builds on a version that is still being replicated.
 	if inFlight := c.writesInFlight[q.Digest]; inFlight != nil {
-		c.queueBehindWrite(inFlight, q)
+		c.queueBehindWrite(now, inFlight, q)
 		return
+	}
+
+	// A write that has waited for its record or a device has been admitted before.
+	if c.cfg.Admission != nil && q.queuedAt == 0 && !q.awaitsStorage {
+		if full := c.cfg.Admission.AdmitWrite(p.WriteSet); full != wire.QueueNone {
+			c.rejectAsOverloaded(q, full)
+			return
+		}
 	}
 
 	// A write that waits for neither a peer nor a device finishes within this call, so it needs no op.
@@ -295,19 +308,6 @@ func (c *Core) startRequest(now ClockReading, p *partitionState, q *Request) {
 	o := c.newOp(q)
 	c.writesInFlight[q.Digest] = o
 	c.runOp(now, p, o)
-}
-
-func (c *Core) queueBehindWrite(inFlight *op, q *Request) {
-	if len(inFlight.queuedRequests) >= MaxQueuedPerRecord {
-		c.reply(q.From, wire.StatusBusy)
-		return
-	}
-
-	if !q.ownedByCore {
-		q = q.clone()
-	}
-	inFlight.queuedRequests = append(inFlight.queuedRequests, q)
-	c.queuedBytes += requestOverheadBytes + len(q.Body)
 }
 
 // deferRead makes a read wait for its record's write in flight, or rejects it if too many reads are
@@ -362,6 +362,10 @@ func (req *Request) clone() *Request {
 
 func (c *Core) reply(to RequestSource, s wire.Status) {
 	c.effects.Replies = append(c.effects.Replies, Reply{To: to, Reply: wire.Reply{Status: s}})
+}
+
+func (c *Core) rejectAsOverloaded(q *Request, full wire.Queue) {
+	c.effects.Replies = append(c.effects.Replies, Reply{To: q.From, Reply: wire.Overloaded(full)})
 }
 
 // serveRead serves a read from the store. It replies at once if the record is in memory.

@@ -95,7 +95,7 @@ func (c *Core) executeWrite(now ClockReading, p *partitionState, o *op) {
 	c.blockReads(o)
 	if err := c.cfg.Store.Put(&o.req.Digest, m, body); err != nil {
 		o.reply = wire.Reply{Status: writeErrorStatus(err)}
-		if c.parkForEviction(now, &o.req, o.reply.Status) {
+		if c.parkIfStoreIsBehind(now, &o.req, err) {
 			c.endOp(now, o)
 		} else {
 			c.finishOp(now, o)
@@ -147,12 +147,12 @@ func (c *Core) executeUnreplicated(now ClockReading, q *Request) {
 	m, body, bins, changed, status := c.computeWrite(now, q, old)
 	if changed {
 		if err := c.cfg.Store.Put(&q.Digest, m, body); err != nil {
+			if c.parkIfStoreIsBehind(now, q, err) {
+				return
+			}
 			m, status = record.Meta{}, writeErrorStatus(err)
 		}
 		c.notifyWriteInFlight(&q.Digest, WriteWithoutReplicas, localOrigin)
-	}
-	if c.parkForEviction(now, q, status) {
-		return
 	}
 
 	if !q.isBackground() {

@@ -1,7 +1,9 @@
 package txn
 
 import (
+	"errors"
 	"slices"
+	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/internal/planted"
@@ -54,11 +56,46 @@ func (c *Core) admitWrite(now ClockReading, p *partitionState, o *op, tombstone 
 	}
 
 	if overdue {
-		q := o.req.clone()
-		q.awaitsStorage = true
-		c.stats.Parked++
+		c.parkForStorage(now, o.req.clone())
 		c.endOp(now, o)
-		c.parkRequest(q)
 	}
 	return !overdue
+}
+
+// parkForStorage makes a write wait until the devices can take it, or rejects it if they are overloaded. The Core must
+// own q.
+func (c *Core) parkForStorage(now ClockReading, q *Request) {
+	if c.cfg.Admission != nil && !c.cfg.Admission.MayAwaitStorage() {
+		c.rejectAsOverloaded(q, wire.QueueDeviceWrites)
+		return
+	}
+
+	if q.stalledAt == 0 {
+		c.stats.Parked++
+		q.awaitsStorage, q.stalledAt = true, now.Mono
+	}
+	c.parkRequest(q)
+}
+
+// parkIfStoreIsBehind parks a write that the store has rejected with err, if a flush or an eviction will make space for it. It
+// reports whether it has taken care of the request.
+func (c *Core) parkIfStoreIsBehind(now ClockReading, q *Request, err error) bool {
+	var behind interface{ IsOverload() bool }
+	if !errors.As(err, &behind) {
+		return c.parkForEviction(now, q, writeErrorStatus(err))
+	}
+	c.buffersFullAt = now.Mono
+	c.parkForStorage(now, q.clone())
+	return true
+}
+
+// StorageQueue returns the number of writes that are parked for storage, and the longest wait among them.
+func (c *Core) StorageQueue(now cluster.Instant) (writes int, longest time.Duration) {
+	for _, q := range c.parkedRequests {
+		if q.stalledAt != 0 {
+			writes++
+			longest = max(longest, now.Sub(q.stalledAt))
+		}
+	}
+	return writes, longest
 }

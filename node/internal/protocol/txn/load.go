@@ -14,6 +14,8 @@ import (
 type LoadRequest struct {
 	ID     uint64
 	Digest record.Digest
+	// IsNewWork means that the op has had no effect and needs no other node, so that rejecting it is cheap.
+	IsNewWork bool
 }
 
 // Record is the result of reading a record.
@@ -62,13 +64,17 @@ func (c *Core) requestLoad(o *op) {
 	}
 	o.loading = true
 	o.loadCount++
-	c.effects.Loads = append(c.effects.Loads, LoadRequest{ID: o.id, Digest: o.req.Digest})
+	isNewWork := len(o.awaitedNodes) == 0 && !o.applied && !o.reconciling && !o.fromPreviousMaster
+	c.effects.Loads = append(c.effects.Loads, LoadRequest{ID: o.id, Digest: o.req.Digest, IsNewWork: isNewWork})
 }
 
-// loadForPeer requests a LoadRequest for another node's query. It ignores the query if MaxPeerQueries is reached, or
-// if the same query already has a LoadRequest. The sender repeats a query until it gets a response.
+// loadForPeer requests a LoadRequest for another node's query, unless the same query already has one.
 func (c *Core) loadForPeer(from RequestSource, m *wire.ResolveRequest) {
-	if c.peerQueryOrigins[from] || len(c.peerQueries) >= MaxPeerQueries {
+	if c.peerQueryOrigins[from] {
+		return
+	}
+	if len(c.peerQueries) >= MaxPeerQueries {
+		c.rejectStaleMessage(from, wire.KindResolve)
 		return
 	}
 	c.lastOpID++
@@ -111,19 +117,18 @@ func (c *Core) loadingOp(id uint64) *op {
 	return o
 }
 
-// replyToPeerQuery responds to a query for which the record r has been loaded. It sends nothing if the Core is
-// frozen, or if r is outdated and the current version needs another load. The peer then repeats its query.
+// replyToPeerQuery responds to a query for which the record r has been loaded. It rejects the query if the Core is
+// frozen, or if r is outdated and the current version needs another load.
 func (c *Core) replyToPeerQuery(id uint64, q peerQuery, r *Record) {
 	delete(c.peerQueries, id)
 	delete(c.peerQueryOrigins, q.from)
-	if c.frozen {
-		return
-	}
 	m, body, ok, ready := c.readStore(&q.digest, 0)
 	switch {
+	case c.frozen, !ready && !(r.Found && r.Meta.Version == m.Version):
+		c.rejectStaleMessage(q.from, wire.KindResolve)
 	case ready:
 		c.replyResolved(q.from, Record{m, body, ok})
-	case r.Found && r.Meta.Version == m.Version:
+	default:
 		c.replyResolved(q.from, *r)
 	}
 }
@@ -133,6 +138,7 @@ func (c *Core) LoadRejected(now ClockReading, id uint64) {
 	if q, ok := c.peerQueries[id]; ok {
 		delete(c.peerQueries, id)
 		delete(c.peerQueryOrigins, q.from)
+		c.rejectStaleMessage(q.from, wire.KindResolve)
 		return
 	}
 
@@ -148,10 +154,10 @@ func (c *Core) LoadRejected(now ClockReading, id uint64) {
 	case o.reconciling:
 		c.retryRewrite(now, c.stateOfPartition(o.req.Digest.Partition()), o)
 	case o.req.isRead():
-		c.reply(o.req.From, wire.StatusBusy)
+		c.rejectAsOverloaded(&o.req, wire.QueueDeviceReads)
 		c.endOp(now, o)
 	default:
-		o.reply = wire.Reply{Status: wire.StatusBusy}
+		o.reply = wire.Overloaded(wire.QueueDeviceReads)
 		c.finishOp(now, o)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/planted"
+	"headroom/node/internal/protocol/overload"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -75,13 +76,11 @@ type op struct {
 	duplicateVersions []duplicateVersion
 	// sentAt is when the op last sent its message to the nodes in awaitedNodes.
 	sentAt cluster.Instant
-	// unansweredSince is when the op began to wait for awaitedNodes, or one of them last rejected its message.
+	// awaitedSince is when the op began to wait for awaitedNodes.
+	awaitedSince cluster.Instant
+	// unansweredSince is awaitedSince, or when one of awaitedNodes last rejected the message.
 	unansweredSince cluster.Instant
-	// resendCount counts how often the message was sent again since any node last responded. Each
-	// resend doubles the delay before the next. It is at most maxResendDoublings.
-	resendCount uint8
-	// messageInTransit is true if the connections accepted the last write message and no node has rejected
-	// it. The message is then probably on its way, so resending it is less urgent.
+	// messageInTransit is true if the connections accepted the last message and no node has rejected it.
 	messageInTransit bool
 
 	// loading is true while a LoadRequest of the record is outstanding. There is at most one at a time.
@@ -121,6 +120,8 @@ type op struct {
 	waitingAdoptedWrites []*op
 	// queuedRequests holds the later requests for the record, in order of arrival. It has at most MaxQueuedPerRecord elements.
 	queuedRequests []*Request
+	// queueLimit limits queuedRequests. It passes from op to op with them, and is nil if there are none.
+	queueLimit *overload.Limit
 	// coalescedPuts lists the earlier puts that this op's put has replaced before they were stored.
 	// They share its outcome. See coalesce.go.
 	coalescedPuts []coalescedPut
@@ -157,7 +158,8 @@ func (o *op) keepRecord(m record.Meta, body []byte) {
 // await makes the op wait for a response from each of the nodes, and starts its resend timer.
 func (o *op) await(now ClockReading, nodes ...cluster.NodeID) {
 	o.awaitedNodes = append(o.awaitedNodes[:0], nodes...)
-	o.sentAt, o.unansweredSince = now.Mono, now.Mono
+	o.sentAt, o.awaitedSince, o.unansweredSince = now.Mono, now.Mono, now.Mono
+	o.messageInTransit = false
 }
 
 // hasStarted reports whether an op that has not ended is running. It is false only for an adopted write that
@@ -225,7 +227,7 @@ func (c *Core) queryDuplicates(now ClockReading, p *partitionState, o *op) {
 
 // sendToAwaitedNodes sends the message of the op's phase to all nodes in awaitedNodes. Repeating it is harmless.
 func (c *Core) sendToAwaitedNodes(o *op) {
-	o.messageInTransit = o.phase != phaseResolving
+	o.messageInTransit = true
 	for _, n := range o.awaitedNodes {
 		s := Send{To: n, ID: o.id}
 		switch o.phase {
@@ -289,7 +291,6 @@ func (o *op) supersededReply() wire.Reply {
 func (c *Core) replicate(now ClockReading, p *partitionState, o *op) {
 	o.phase = phaseReplicating
 	o.applied = true
-	o.resendCount = 0
 	c.updateOpSize(o)
 
 	// The write needs every member, not a majority, so that any in-sync replica can take over as master.
@@ -369,13 +370,12 @@ func (c *Core) endOp(now ClockReading, o *op) {
 	delete(c.writesInFlight, o.req.Digest)
 
 	readers := o.waitingReads
-	queue := o.queuedRequests
+	queue, limit := o.queuedRequests, o.queueLimit
 	adopted := o.waitingAdoptedWrites
 	o.waitingReads = nil
 	o.queuedRequests = nil
 	o.waitingAdoptedWrites = nil
 	c.waitingReadCount -= len(readers)
-	c.queuedBytes -= requestBytes(queue)
 
 	// The reads run first, because the next write would block them again, and a hot key could starve them. Adopted
 	// writes precede the queue, because the previous master has already applied them.
@@ -383,7 +383,7 @@ func (c *Core) endOp(now ClockReading, o *op) {
 	for _, a := range adopted {
 		c.startAdoptedWrite(now, a)
 	}
-	c.runQueue(now, queue)
+	c.runQueue(now, queue, limit)
 }
 
 // runWaitingRequests executes requests that have waited, and rejects those whose deadline has passed.

@@ -101,8 +101,9 @@ func (c *Core) handleAdopt(now ClockReading, from RequestSource, m *wire.Replica
 		c.rejectStaleMessage(from, wire.KindAdopt)
 		return
 	}
-	if c.isAdopting(from, m) {
-		return // repeats could otherwise queue up faster than they are replicated
+	if o := c.adoptingOp(from, m); o != nil {
+		o.req.From = from // the first message's connection may have ended
+		return
 	}
 
 	o := c.newOp(&Request{Request: wire.Request{Namespace: m.Namespace, Digest: m.Digest, Body: m.Body},
@@ -112,11 +113,18 @@ func (c *Core) handleAdopt(now ClockReading, from RequestSource, m *wire.Replica
 	c.startAdoptedWrite(now, o)
 }
 
-// isAdopting reports whether m repeats a KindAdopt message to which this node has yet to respond.
-func (c *Core) isAdopting(from RequestSource, m *wire.Replicate) bool {
-	repeats := func(o *op) bool { return o.fromPreviousMaster && !o.replied && o.req.From.ID == from.ID }
+// adoptingOp returns the op of an earlier copy of the KindAdopt message m, if this node has yet to respond to it.
+func (c *Core) adoptingOp(from RequestSource, m *wire.Replicate) *op {
 	inFlight := c.writesInFlight[m.Digest]
-	return inFlight != nil && (repeats(inFlight) || slices.ContainsFunc(inFlight.waitingAdoptedWrites, repeats))
+	if inFlight == nil {
+		return nil
+	}
+	for _, o := range append([]*op{inFlight}, inFlight.waitingAdoptedWrites...) {
+		if o.fromPreviousMaster && !o.replied && o.req.From.ID == from.ID {
+			return o
+		}
+	}
+	return nil
 }
 
 // startAdoptedWrite runs a write that the previous master has handed over, or queues it behind the record's write in
@@ -161,8 +169,6 @@ func (c *Core) ReceiveReplicated(now ClockReading, from cluster.NodeID, id uint6
 		return // the op has ended, or was rerun with a new id
 	}
 
-	// Any response shows that the member is reachable, so the backoff starts over.
-	o.resendCount = 0
 	if s != wire.StatusOK {
 		o.messageInTransit = false
 		o.unansweredSince = now.Mono
@@ -170,6 +176,9 @@ func (c *Core) ReceiveReplicated(now ClockReading, from cluster.NodeID, id uint6
 
 	if c.frozen || o.phase == phaseResolving {
 		return // a View change has interrupted the write, which needs the acknowledgements of the new write set
+	}
+	if c.cfg.Admission != nil {
+		c.cfg.Admission.RecordAck(from, s, now.Mono.Sub(o.awaitedSince))
 	}
 	if s == wire.StatusStaleView || s == wire.StatusBusy {
 		return // Tick resends the write, or Commit reruns it
@@ -220,8 +229,8 @@ func (c *Core) ReceiveResolved(now ClockReading, from cluster.NodeID, id uint64,
 		return
 	}
 
-	o.resendCount = 0
 	if m.Status == wire.StatusStaleView {
+		o.messageInTransit = false
 		return // the member's version is still unknown, so Tick repeats the query
 	}
 	i := slices.Index(o.awaitedNodes, from)
@@ -237,6 +246,7 @@ func (c *Core) ReceiveResolved(now ClockReading, from cluster.NodeID, id uint64,
 	switch {
 	case !p.needsResolving() && !c.cfg.Strong: // the migration has merged the replica meanwhile
 	case m.Status == wire.StatusOK && !c.mergeVersion(now, p, from, o, m):
+		o.messageInTransit = false
 		return // HandleLoadResult or Tick repeats the query
 	case o.queriedDuplicates && m.Status == wire.StatusNotFound:
 		o.duplicateVersions = append(o.duplicateVersions, duplicateVersion{node: from})
@@ -246,6 +256,7 @@ func (c *Core) ReceiveResolved(now ClockReading, from cluster.NodeID, id uint64,
 
 	// One duplicate may have deleted the record that another one supplies, so the deletes are applied last.
 	if len(o.awaitedNodes) == 1 && !c.restoreTombstone(p, o) {
+		o.messageInTransit = false
 		return
 	}
 

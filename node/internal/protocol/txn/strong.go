@@ -36,13 +36,13 @@ func (c *Core) queueUntilReconciled(now ClockReading, p *partitionState, q *Requ
 		return
 	}
 	if inFlight := c.writesInFlight[q.Digest]; inFlight != nil {
-		c.queueBehindWrite(inFlight, q)
+		c.queueBehindWrite(now, inFlight, q)
 		return
 	}
 
 	// The reconciling op counts as the record's write in flight, so later requests queue behind it too.
 	o := c.newReconcilingOp(now, q.Namespace, &q.Digest)
-	c.queueBehindWrite(o, q)
+	c.queueBehindWrite(now, o, q)
 	o.await(now, p.ReplicasToCompare...)
 	c.sendToAwaitedNodes(o)
 }
@@ -86,6 +86,7 @@ func (c *Core) compareReplica(now ClockReading, p *partitionState, o *op, from c
 	if foundThere && (!foundHere || m.Meta.Version.Newer(local.Version)) {
 		c.blockReads(o)
 		if _, _, _, err := c.cfg.Store.PutNewer(&o.req.Digest, m.Meta, m.Body); err != nil {
+			o.messageInTransit = false
 			return // Tick repeats the query
 		}
 	}

@@ -38,7 +38,7 @@
 //  1. A partition has one acting master in a View, and that master runs one write per record at a time. Each
 //     write gets a newer version than the one that it replaces.
 //  2. The master sends the whole record, and a replica keeps the newest version. Messages may therefore be
-//     repeated or reordered, and the master resends them until they are acknowledged.
+//     repeated or reordered, and the master resends one that was rejected or lost with its connection.
 //  3. A replica stores a write only in the View in which it was sent, and only until it freezes. A node freezes
 //     before it reports its replicas for the next View. So no write of the old View changes a replica after its
 //     report, and a master that was left out gets no further acknowledgement from the members of the next View.
@@ -79,9 +79,9 @@ import (
 // Limits of one Core. Work beyond a limit is rejected with a retryable status or postponed, so
 // that nothing grows without bound.
 const (
-	// MaxQueuedPerRecord limits the requests that wait for one record. It corresponds to Aerospike's
-	// transaction-pending-limit (20), but allows 64 writers on one hot key.
-	MaxQueuedPerRecord = 64
+	// MaxQueuedPerRecord limits the requests that wait for one record while its replica does not respond. Otherwise
+	// their delay limits them; see queueBehindWrite.
+	MaxQueuedPerRecord = 4096
 	// MaxParkedRequests limits the requests that wait for a View or a lease.
 	MaxParkedRequests = 8192
 	// MaxWaitingBytes limits the bytes of the parked requests and, separately, of the held messages.
@@ -92,7 +92,7 @@ const (
 	// MaxWaitingReads limits the reads that wait for writes in flight.
 	MaxWaitingReads = 8192
 	// MaxPeerQueries limits the queries from other nodes that wait for a device. Further queries are
-	// dropped, and their senders repeat them.
+	// rejected, and their senders repeat them.
 	MaxPeerQueries = 1024
 	// maxOps is the number of operations in flight (see op) above which a Core sheds work: it abandons overdue writes
 	// without waiting for inDoubtRetryPeriod, and does not start to reconcile further records.
@@ -104,15 +104,12 @@ const (
 
 // Retransmission of messages to other nodes.
 const (
-	// resendDelay is the delay before a message is first resent. Applying a message twice is harmless.
+	// resendDelay is the delay before a message that was rejected or could not be sent is sent again.
 	resendDelay = 50 * time.Millisecond
-	// The resend delay doubles with each resend, up to 3.2 s. Connections are reliable, so a silent peer
-	// is probably busy, and duplicates would only add to its load.
-	maxResendDoublings = 6
-	// A record of at least largeRecordBytes bytes that a connection has accepted is sent again only
-	// after largeResendDelay. Under overload, earlier repeats would crowd out the first transmissions.
-	largeRecordBytes = 16 << 10
-	largeResendDelay = 5 * time.Second
+	// A message that a connection has accepted gets a response unless that connection ends, so a repeat would only lengthen
+	// the queue in which it waits. A node of release 0.10 drops a response if its buffers are full, which is assumed
+	// after lostResponseDelay.
+	lostResponseDelay = 5 * time.Second
 	// noSpaceBackoff is how long a replica counts as accepting no writes after it has rejected one. The write
 	// is resent every resendDelay, and each rejection restarts this period.
 	noSpaceBackoff = 4 * resendDelay
@@ -166,8 +163,18 @@ type Config struct {
 	// SafeMS returns a Unix time in milliseconds that has certainly passed, even if the node's clock is ahead. If
 	// SafeMS is nil, ClockReading.WallMS is trusted instead.
 	SafeMS func() int64
-	// RoundTrip returns the network round-trip time to a node. If it is nil, that time is negligible.
-	RoundTrip func(n cluster.NodeID) time.Duration
+	// Admission protects the replicas and the devices from overload. If it is nil, they admit every write.
+	Admission Admission
+}
+
+// Admission applies package overload to the queues that the Cores of a node share.
+type Admission interface {
+	// AdmitWrite returns the queue that cannot take another write soon, or wire.QueueNone.
+	AdmitWrite(writeSet []cluster.NodeID) wire.Queue
+	// RecordAck records a replica's response to a write, and the time since the write was first sent.
+	RecordAck(replica cluster.NodeID, s wire.Status, latency time.Duration)
+	// MayAwaitStorage reports whether a write that the devices cannot take now may wait for them.
+	MayAwaitStorage() bool
 }
 
 // These are the changes that Config.OnWriteInFlight reports in the number of a record's writes in flight.
@@ -216,8 +223,10 @@ type Request struct {
 	BackdatedStamp  hlc.Stamp       // if not zero, the write gets this stamp, unless the replaced version is later
 	ShippedMeta     *record.Meta    // if not nil, the metadata of Body as another cluster shipped it; see ship.go
 
-	ownedByCore   bool // this is the Core's own copy, including Body
-	awaitsStorage bool // the request is a write that was parked because no replica flushed in time, or until eviction frees space
+	queuedAt      cluster.Instant // when the request was queued for its record, or zero
+	stalledAt     cluster.Instant // when the request was first parked for a device, or zero
+	ownedByCore   bool            // this is the Core's own copy, including Body
+	awaitsStorage bool            // the request is a write that was parked until a device catches up, or until eviction frees space
 }
 
 func (req *Request) isRead() bool { return req.Kind == wire.KindGet || req.Kind == wire.KindGetHeader }

@@ -23,14 +23,14 @@ func (c *Core) EachWriteInFlight(f func(pid int, isRepeated bool)) {
 	}
 }
 
-// EachLateAck calls f for each replica that has not responded to a write, or to a request for its version, for at least the
-// given time. A node may be passed more than once. A frozen Core ignores responses, and reports none. A new master is not
-// reported either, because it waits for its own replicas.
-func (c *Core) EachLateAck(now cluster.Instant, atLeast time.Duration, f func(replica cluster.NodeID, waited time.Duration)) {
+// EachAwaitedAck calls f for each replica that has not responded to a write, or to a request for its version. A node may be passed
+// more than once. A frozen Core ignores responses, and reports none. A new master is not reported either, because it waits for its
+// own replicas.
+func (c *Core) EachAwaitedAck(now cluster.Instant, f func(replica cluster.NodeID, waited time.Duration)) {
 	for _, o := range c.opsByAge {
-		if waited := now.Sub(o.unansweredSince); waited >= atLeast && o.phase != phaseHandingOver && !c.frozen {
+		if o.phase != phaseHandingOver && o.phase != phaseEnded && !c.frozen {
 			for _, n := range o.awaitedNodes {
-				f(n, waited)
+				f(n, now.Sub(o.unansweredSince))
 			}
 		}
 	}
@@ -85,7 +85,6 @@ func (c *Core) rerunOp(now ClockReading, o *op) {
 		return
 	}
 
-	o.resendCount = 0
 	c.reassignID(o)
 
 	p := c.stateOfPartition(o.req.Digest.Partition())
@@ -305,7 +304,7 @@ func (c *Core) Deadline(now cluster.Instant) cluster.Instant {
 	return now.Add(resendDelay / 5)
 }
 
-// Tick resends the unacknowledged messages, enforces the deadlines, and retries the parked requests in
+// Tick resends the lost or rejected messages, enforces the deadlines, and retries the parked requests in
 // case the lease has been renewed.
 func (c *Core) Tick(now ClockReading) {
 	c.recycleEndedOps()
@@ -318,7 +317,7 @@ func (c *Core) Tick(now ClockReading) {
 }
 
 // tickOp enforces the deadlines of an op and of the requests that wait for it. It resends the op's
-// message, with exponential backoff, to the nodes that have not responded.
+// message to the nodes that have not responded, unless it is on its way.
 func (c *Core) tickOp(now ClockReading, o *op) {
 	if o.phase == phaseEnded || c.view == nil {
 		return
@@ -334,29 +333,20 @@ func (c *Core) tickOp(now ClockReading, o *op) {
 	if c.frozen || len(o.awaitedNodes) == 0 {
 		return
 	}
-	wait := resendDelay << o.resendCount
-	if o.messageInTransit && len(o.body) >= largeRecordBytes {
-		wait = largeResendDelay
+	wait := resendDelay
+	if o.messageInTransit {
+		wait = lostResponseDelay
 	}
-	if waited := now.Mono.Sub(o.sentAt); waited >= wait && !c.mayBeInTransit(o, waited) {
+	if now.Mono.Sub(o.sentAt) >= wait {
 		o.sentAt = now.Mono
-		o.resendCount = min(o.resendCount+1, maxResendDoublings)
 		c.sendToAwaitedNodes(o)
 	}
 }
 
-// mayBeInTransit reports whether the op has waited less than two round trips to one of the awaited nodes,
-// so that the acknowledgement cannot be expected yet.
-func (c *Core) mayBeInTransit(o *op, waited time.Duration) bool {
-	return o.messageInTransit && c.cfg.RoundTrip != nil &&
-		slices.ContainsFunc(o.awaitedNodes, func(n cluster.NodeID) bool { return waited < 2*c.cfg.RoundTrip(n) })
-}
-
-// SendFailed records that a message of an op could not be sent. The message has put no load on its
-// receiver, so it is resent after resendDelay, without backoff.
+// SendFailed records that a message of an op could not be sent.
 func (c *Core) SendFailed(id uint64) {
 	if o := c.ops[id]; o != nil {
-		o.resendCount, o.messageInTransit = 0, false
+		o.messageInTransit = false
 	}
 }
 
@@ -366,7 +356,7 @@ func (c *Core) ConnectionLost(now cluster.Instant, n cluster.NodeID) {
 	for _, o := range c.opsByAge {
 		if slices.Contains(o.awaitedNodes, n) {
 			o.sentAt = now.Add(-resendDelay) // makes the resend due at once
-			o.resendCount, o.messageInTransit = 0, false
+			o.messageInTransit = false
 		}
 	}
 }
@@ -440,7 +430,7 @@ func (c *Core) recycleEndedOps() {
 
 // recycleOp keeps an ended op for reuse, unless the free list would hold too much memory.
 func (c *Core) recycleOp(o *op) {
-	if len(c.freeOps) < MaxQueuedPerRecord && (len(c.freeOps)+1)*cap(o.buf) <= maxScratchBytes {
+	if len(c.freeOps) < maxFreeOps && (len(c.freeOps)+1)*cap(o.buf) <= maxScratchBytes {
 		c.freeOps = append(c.freeOps, o)
 	}
 }

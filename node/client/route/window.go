@@ -1,0 +1,151 @@
+package route
+
+import (
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/overload"
+	"headroom/node/wire"
+)
+
+// A client's backlog counts as growing for growthMemory after it has reached a new peak.
+const growthMemory = 500 * time.Millisecond
+
+// Window limits the calls in flight on one connection while their latency shows a queue, and holds the other calls.
+// The zero Window has no limit. T is the caller's type of a call.
+//
+// Held calls are sent in order as long as the client's backlog does not grow, as in a bulk load or after a pause. If it grows,
+// the newest go first, so that the calls that succeed are still in time. The others wait, because the overload may be a
+// hiccup. If it lasts for a second, or for half of a call's timeout, they fail. The Window then refuses the excess at once,
+// until that has not been necessary for a second.
+type Window[T any] struct {
+	limit   overload.Limit
+	retries overload.Budget
+	sent    uint64 // the number of admitted calls
+
+	held          []heldCall[T]   // oldest first
+	refusingUntil cluster.Instant // zero if the Window has never refused a call
+
+	rejections  streak // of the node's rejections
+	holding     streak // of the sweeps that found held calls
+	growth      streak // of the new values of peakBacklog
+	peakBacklog int    // the client's most unfinished calls during holding
+}
+
+// streak is a series of events without a gap of more than overload.Memory.
+type streak struct{ first, last cluster.Instant }
+
+// add records an event, and returns the length of the streak.
+func (s *streak) add(now cluster.Instant) time.Duration {
+	if s.last == 0 || now.Sub(s.last) > overload.Memory {
+		s.first = now
+	}
+	s.last = now
+	return now.Sub(s.first)
+}
+
+type heldCall[T any] struct {
+	call            T
+	since, deadline cluster.Instant
+}
+
+// Admit returns Resend if a call may be sent, Park if the caller must pass it to Hold, and End if it must fail as overloaded.
+func (w *Window[T]) Admit(now cluster.Instant, inFlight int) Step {
+	switch {
+	case w.limit.Admits(now, inFlight+len(w.held)) && len(w.held) == 0:
+		w.sent++
+		return Resend
+	case w.IsRefusing(now):
+		w.refusingUntil = now.Add(overload.Memory)
+		return End
+	}
+	return Park
+}
+
+// IsRefusing reports whether the overload is a lasting one; see wire.FlagRefusing.
+func (w *Window[T]) IsRefusing(now cluster.Instant) bool { return now < w.refusingUntil }
+
+// Hold keeps a call until Next, Sweep or TakeIf returns it.
+func (w *Window[T]) Hold(now cluster.Instant, call T, deadline cluster.Instant) {
+	w.held = append(w.held, heldCall[T]{call, now, deadline})
+}
+
+// Held returns the number of held calls.
+func (w *Window[T]) Held() int { return len(w.held) }
+
+// Next returns a held call if one may be sent. Call it whenever a call has left the connection.
+func (w *Window[T]) Next(now cluster.Instant, inFlight int) (call T, ok bool) {
+	if len(w.held) == 0 || !w.limit.Admits(now, inFlight) {
+		return call, false
+	}
+
+	next, rest := &w.held[0], w.held[1:]
+	if last := len(w.held) - 1; w.growth.last != 0 && now.Sub(w.growth.last) < growthMemory {
+		next, rest = &w.held[last], w.held[:last]
+		if now.Sub(next.since) > overload.Target/2 && !w.limit.IsQueueShort() {
+			return call, false // a new call will take its place
+		}
+	}
+
+	w.sent++
+	call, *next, w.held = next.call, heldCall[T]{}, rest
+	return call, true
+}
+
+// Record records that a call has left the connection after latency. r is its reply, which has StatusTimeout if there was none.
+func (w *Window[T]) Record(now cluster.Instant, latency time.Duration, r *wire.Reply, inFlight int) {
+	w.limit.IsClient = true
+	switch q := r.Queue(); {
+	case !r.Status.Retryable():
+		w.limit.Update(now, overload.One(latency, inFlight))
+	case q != wire.QueueNone && q != wire.QueueRecord: // a hot key says nothing about the node's other records
+		w.limit.Update(now, overload.Sample{Rejected: 1, Waiting: inFlight})
+		if w.rejections.add(now) > overload.Memory {
+			w.refusingUntil = now.Add(overload.Memory) // which ends the retries
+		}
+	}
+}
+
+// SpendRetry reports whether the retry budget allows another attempt of a call that the node has rejected.
+func (w *Window[T]) SpendRetry(now cluster.Instant) bool {
+	return w.retries.Spend(now, w.sent) && !w.IsRefusing(now)
+}
+
+// Sweep appends the held calls that must fail as overloaded to out. backlog is the number of the client's unfinished calls on all
+// connections. Call it every few milliseconds while calls are held.
+func (w *Window[T]) Sweep(now cluster.Instant, backlog int, out []T) []T {
+	if len(w.held) == 0 {
+		return out
+	}
+
+	oldest := &w.held[0]
+	isLasting := now.Sub(oldest.since) >= oldest.deadline.Sub(now)
+	switch {
+	case w.holding.add(now) == 0:
+		w.peakBacklog = backlog
+	case backlog > w.peakBacklog+w.peakBacklog/32:
+		w.peakBacklog = backlog
+		isLasting = w.growth.add(now) > overload.Memory || isLasting
+	}
+
+	if isLasting {
+		w.refusingUntil = now.Add(overload.Memory)
+	}
+	if !w.IsRefusing(now) {
+		return out
+	}
+	return w.TakeIf(func(T) bool { return true }, out)
+}
+
+// TakeIf moves the held calls that match to out.
+func (w *Window[T]) TakeIf(match func(T) bool, out []T) []T {
+	w.held = slices.DeleteFunc(w.held, func(h heldCall[T]) bool {
+		matches := match(h.call)
+		if matches {
+			out = append(out, h.call)
+		}
+		return matches
+	})
+	return out
+}

@@ -1,0 +1,247 @@
+package member
+
+import (
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/overload"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/wire"
+)
+
+// This file applies package overload to the queues that many goroutines share. The queue of a connection's input is in
+// deadlines.go, and that of a record in package txn.
+
+// gate is an overload.Limit that is safe for concurrent use. Requests only count, and SweepRequests adjusts the limit.
+type gate struct {
+	isLimited atomic.Bool
+	space     atomic.Int64 // how many more requests the limit admits
+	wasFull   atomic.Bool  // a request has been kept out since the last update
+
+	waiting                atomic.Int64
+	done, rejected         atomic.Int64 // these and the latencies are the next overload.Sample
+	minLatency, sumLatency atomic.Int64
+
+	limit overload.Limit // only update uses it
+	delay atomic.Int64   // the last overload.Limit.Delay, or zero if the queue is idle
+}
+
+// admit reports whether a request may join the queue.
+func (g *gate) admit() bool {
+	if !g.isLimited.Load() {
+		return true
+	}
+	if g.space.Load() <= 0 {
+		g.wasFull.Store(true)
+		return false
+	}
+	g.space.Add(-1)
+	return true
+}
+
+// record records that a request has left the queue.
+func (g *gate) record(latency time.Duration) {
+	if g.done.Add(1) == 1 || int64(latency) < g.minLatency.Load() {
+		g.minLatency.Store(int64(latency))
+	}
+	g.sumLatency.Add(int64(latency))
+	if g.isLimited.Load() {
+		g.space.Add(1)
+	}
+}
+
+// leave is record for a request that was counted in g.waiting.
+func (g *gate) leave(latency time.Duration) {
+	g.waiting.Add(-1)
+	g.record(latency)
+}
+
+// update adjusts the limit, and reports whether the queue is in use. Calls must not overlap.
+func (g *gate) update(now cluster.Instant) (busy bool) {
+	s := overload.Sample{
+		MinLatency: time.Duration(g.minLatency.Load()),
+		Done:       int(g.done.Swap(0)),
+		Rejected:   int(g.rejected.Swap(0)),
+		SumLatency: time.Duration(g.sumLatency.Swap(0)),
+		Waiting:    int(g.waiting.Load()),
+	}
+	if g.wasFull.Swap(false) {
+		g.limit.Admits(now, math.MaxInt) // keeps the limit in force
+	}
+	g.limit.Update(now, s)
+
+	limit := g.limit.Max()
+	g.space.Store(int64(limit - s.Waiting))
+	g.isLimited.Store(limit > 0)
+
+	busy = limit > 0 || s.Waiting > 0
+	g.delay.Store(0)
+	if busy {
+		g.delay.Store(int64(g.limit.Delay()))
+	}
+	return busy
+}
+
+// peerGates are the queues of the requests that wait for another node.
+type peerGates struct {
+	replica, master gate
+
+	// Only SweepRequests uses these.
+	awaitedAcks int
+	longestWait time.Duration
+}
+
+// admission holds the gates for the other nodes, and counts the rejections of all queues.
+type admission struct {
+	gatesByPeer sync.Map // a *peerGates for each cluster.NodeID
+
+	rejections      [wire.NumQueues]atomic.Uint64
+	refusingClients atomic.Uint64 // the requests with wire.FlagRefusing
+}
+
+func (a *admission) gatesOf(peer cluster.NodeID) *peerGates {
+	g, ok := a.gatesByPeer.Load(peer)
+	if !ok {
+		g, _ = a.gatesByPeer.LoadOrStore(peer, new(peerGates))
+	}
+	return g.(*peerGates)
+}
+
+// overloaded counts a rejection, and returns its reply.
+func (a *admission) overloaded(q wire.Queue) *wire.Reply {
+	a.rejections[q].Add(1)
+	return new(wire.Overloaded(q))
+}
+
+// countAwaitedAck counts a write that waits for a replica, for the next call of updatePeerGates.
+func (a *admission) countAwaitedAck(replica cluster.NodeID, waited time.Duration) {
+	g := a.gatesOf(replica)
+	g.awaitedAcks++
+	g.longestWait = max(g.longestWait, waited)
+}
+
+// updatePeerGates adjusts the limits for the members of v, and forgets those for other nodes. It returns the value for
+// liveness.Measurements.AckDelays.
+func (a *admission) updatePeerGates(now cluster.Instant, v *cluster.View) (ackDelays map[cluster.NodeID]time.Duration) {
+	a.gatesByPeer.Range(func(key, value any) bool {
+		peer, g := key.(cluster.NodeID), value.(*peerGates)
+		if v.Index(peer) < 0 {
+			a.gatesByPeer.Delete(peer)
+		}
+
+		g.replica.waiting.Store(int64(g.awaitedAcks))
+		g.replica.update(now)
+		g.master.update(now)
+
+		if g.longestWait >= minReportedAckDelay {
+			if ackDelays == nil {
+				ackDelays = map[cluster.NodeID]time.Duration{}
+			}
+			ackDelays[peer] = g.longestWait
+		}
+		g.awaitedAcks, g.longestWait = 0, 0
+		return true
+	})
+	return ackDelays
+}
+
+// deviceGates are the queues of a namespace's devices. They implement txn.Admission together with the gates of the peers.
+type deviceGates struct {
+	ns      *Namespace
+	reads   []gate // by device
+	syncs   gate   // the responses that wait for DurabilityGate
+	buffers gate   // the writes that are parked until the write buffers have space
+
+	// Only SweepRequests uses these.
+	parkedWrites int
+	longestWait  time.Duration
+}
+
+func (d *deviceGates) readsOf(pid int) *gate { return &d.reads[d.ns.store.DeviceSlotOf(pid)] }
+
+func (d *deviceGates) AdmitWrite(writeSet []cluster.NodeID) wire.Queue {
+	if !d.syncs.admit() {
+		return wire.QueueDeviceWrites
+	}
+	for _, replica := range writeSet {
+		if !d.ns.n.gatesOf(replica).replica.admit() {
+			return wire.QueueReplica
+		}
+	}
+	return wire.QueueNone
+}
+
+func (d *deviceGates) RecordAck(replica cluster.NodeID, s wire.Status, latency time.Duration) {
+	switch g := &d.ns.n.gatesOf(replica).replica; s {
+	case wire.StatusOK:
+		g.record(latency)
+	case wire.StatusBusy:
+		g.rejected.Add(1)
+	}
+}
+
+// MayAwaitStorage lets no write wait during an overload. The write buffers keep the device busy meanwhile.
+func (d *deviceGates) MayAwaitStorage() bool {
+	isLimited := d.buffers.isLimited.Load()
+	d.buffers.wasFull.Store(isLimited)
+	return !isLimited
+}
+
+// measure counts the requests that wait in a transaction core, for the next update.
+func (d *deviceGates) measure(core *txn.Core, now cluster.Instant) {
+	core.EachAwaitedAck(now, d.ns.n.countAwaitedAck)
+	writes, wait := core.StorageQueue(now)
+	d.parkedWrites += writes
+	d.longestWait = max(d.longestWait, wait)
+}
+
+// update adjusts the limits, and reports whether a queue is in use.
+func (d *deviceGates) update(now cluster.Instant) (busy bool) {
+	// The parked writes leave all at once, so their wait is sampled instead.
+	d.buffers.waiting.Store(int64(d.parkedWrites))
+	d.buffers.record(d.longestWait)
+	d.parkedWrites, d.longestWait = 0, 0
+
+	busy = d.buffers.update(now)
+	busy = d.syncs.update(now) || busy
+	for i := range d.reads {
+		busy = d.reads[i].update(now) || busy
+	}
+	return busy
+}
+
+// Load describes the queues of a node.
+type Load struct {
+	// Rejections counts the requests that each queue has rejected since the start.
+	Rejections [wire.NumQueues]uint64
+	// Refusing counts the requests whose clients were refusing other calls; see wire.FlagRefusing.
+	Refusing uint64
+	// Delays has the longest current delay in each kind of queue. It is not measured for the input and for records.
+	Delays [wire.NumQueues]time.Duration
+}
+
+// Load returns the state of the node's queues. It may be called from any goroutine.
+func (n *Node) Load() (l Load) {
+	l.Refusing = n.refusingClients.Load()
+	for q := range l.Rejections {
+		l.Rejections[q] = n.rejections[q].Load()
+	}
+
+	addDelay := func(q wire.Queue, g *gate) { l.Delays[q] = max(l.Delays[q], time.Duration(g.delay.Load())) }
+	n.gatesByPeer.Range(func(_, g any) bool {
+		addDelay(wire.QueueReplica, &g.(*peerGates).replica)
+		addDelay(wire.QueueMaster, &g.(*peerGates).master)
+		return true
+	})
+	for _, ns := range n.namespaces {
+		addDelay(wire.QueueDeviceWrites, &ns.gates.syncs)
+		addDelay(wire.QueueDeviceWrites, &ns.gates.buffers)
+		for i := range ns.gates.reads {
+			addDelay(wire.QueueDeviceReads, &ns.gates.reads[i])
+		}
+	}
+	return l
+}

@@ -1,0 +1,37 @@
+package wire
+
+// Queue names the queue whose delay made a node reject a request as overloaded. It is sent in place of the generation of a
+// reply with StatusBusy.
+type Queue uint8
+
+// These are the values of Queue.
+const (
+	QueueNone         Queue = iota // a buffer is full for a moment, or the node runs release 0.10
+	QueueInput                     // requests wait until the node reads them, for lack of CPU time or bandwidth
+	QueueReplica                   // writes wait for a replica
+	QueueMaster                    // forwarded requests wait for their master
+	QueueDeviceReads               // reads wait for a device
+	QueueDeviceWrites              // writes wait for a device
+	QueueRecord                    // writes wait for earlier writes of their record
+	NumQueues
+)
+
+// String returns the name of the queue, as in metrics.
+func (q Queue) String() string {
+	return [...]string{"buffer", "input", "replica", "master", "device_reads", "device_writes", "record", "unknown"}[min(q, NumQueues)]
+}
+
+// FlagRefusing on a read or write means that its client is refusing other calls for this node, because they would be late.
+// The node would not know of that overload otherwise.
+const FlagRefusing uint8 = 32
+
+// Overloaded returns the reply to a request that was not admitted to q.
+func Overloaded(q Queue) Reply { return Reply{Status: StatusBusy, Generation: uint16(q)} }
+
+// Queue returns the argument of Overloaded. It is QueueNone for any other reply.
+func (r *Reply) Queue() Queue {
+	if r.Status != StatusBusy {
+		return QueueNone
+	}
+	return Queue(min(r.Generation, uint16(NumQueues)))
+}
