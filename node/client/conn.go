@@ -215,8 +215,8 @@ func (cn *conn) appendFrame(b []byte) []byte {
 	if call.Stages != nil {
 		h.Flags |= wire.FlagStages
 	}
-	if cn.window.IsRefusing(cn.now) && call.Kind != wire.KindScan {
-		h.Flags |= wire.FlagRefusing
+	if call.Kind != wire.KindScan {
+		h.Flags |= cn.window.Flags(cn.now)
 	}
 
 	// With many requests in flight, the client offers to collect the votes for a read itself; see
@@ -334,7 +334,7 @@ func (cn *conn) takeExpiredCalls(now cluster.Instant, out []*Call) []*Call {
 }
 
 // sweepHeldCalls sends the held calls that may go, and moves those that must fail as overloaded to out.
-func (cn *conn) sweepHeldCalls(now cluster.Instant, backlog int, out []*Call) []*Call {
+func (cn *conn) sweepHeldCalls(now cluster.Instant, backlog route.Backlog, out []*Call) []*Call {
 	cn.mu.Lock()
 	defer cn.mu.Unlock()
 	if cn.window.Held() == 0 {

@@ -3,6 +3,7 @@ package client
 import (
 	"time"
 
+	"headroom/node/client/route"
 	"headroom/node/cluster"
 	"headroom/node/wire"
 )
@@ -80,7 +81,7 @@ func (c *Client) runTimer() {
 		c.mu.Lock()
 		s.nodes = append(s.nodes[:0], c.allNodes...)
 		c.mu.Unlock()
-		s.backlog, _ = s.unfinishedCalls()
+		s.backlog, _ = s.unfinishedCalls(now)
 		for _, n := range s.nodes {
 			c.sweepNode(&s, n, now, moved)
 		}
@@ -96,8 +97,8 @@ type sweepBuffers struct {
 	nodes      []*node
 	calls      []*Call
 	parked     []*Call
-	backlog    int // the calls that were in flight or held when the pass began
-	idlePasses int // passes in a row without requestTimerTicks
+	backlog    route.Backlog // when the pass began
+	idlePasses int           // passes in a row without requestTimerTicks
 }
 
 // sweepNode ends the calls in flight to n whose deadline has passed. If the map or the connections have changed, it
@@ -192,18 +193,18 @@ func (c *Client) hasNewRoute(r *routes, call *Call) bool {
 	return n != nil && call.op.HasNewRoute(n.id, n.conn.Load() != nil)
 }
 
-// unfinishedCalls returns the number of calls that are in flight or held, and a lower bound on the deadlines of those in flight.
-func (s *sweepBuffers) unfinishedCalls() (count int, expiry cluster.Instant) {
+// unfinishedCalls returns the backlog, and a lower bound on the deadlines of those in flight.
+func (s *sweepBuffers) unfinishedCalls(now cluster.Instant) (b route.Backlog, expiry cluster.Instant) {
 	expiry = cluster.Never
 	for _, n := range s.nodes {
 		if cn := n.conn.Load(); cn != nil {
 			cn.mu.Lock()
-			count += cn.inFlight + cn.window.Held()
+			cn.window.AddTo(&b, now, cn.inFlight)
 			expiry = min(expiry, cn.nextExpiry)
 			cn.mu.Unlock()
 		}
 	}
-	return count, expiry
+	return b, expiry
 }
 
 // nextSleep returns how long runTimer may sleep.
@@ -216,12 +217,12 @@ func (c *Client) nextSleep(s *sweepBuffers) time.Duration {
 
 	// A nonzero lastSeq means that the client has made strong-consistency reads. A call in flight may then
 	// be waiting for votes, which only the ticks time out.
-	calls, expiry := s.unfinishedCalls()
-	if mayAwaitVotes := calls > 0 && c.votes.lastSeq.Load() != 0; c.ticksNeeded.Swap(false) || mayAwaitVotes {
+	now := c.Now()
+	backlog, expiry := s.unfinishedCalls(now)
+	if mayAwaitVotes := backlog.Calls > 0 && c.votes.lastSeq.Load() != 0; c.ticksNeeded.Swap(false) || mayAwaitVotes {
 		c.timerIdle.Store(false)
 		s.idlePasses = 0
 	}
-	now := c.Now()
 	c.parkMu.Lock()
 	defer c.parkMu.Unlock()
 	at := now.Add(timerTick)

@@ -11,8 +11,11 @@ const (
 	maxFullCopyTime = 6 * time.Hour
 )
 
-// MinMigrationRate returns the bytes per second below which the adaptive throttle never slows the migrations of a node
-// that holds the given bytes.
+// MinMigrationRate returns the bytes per second below which the adaptive throttle slows the migrations of a node
+// that holds the given bytes only if it is overloaded.
 func MinMigrationRate(heldBytes float64) float64 {
-	return max(BaseMigrationRate, heldBytes/maxFullCopyTime.Seconds())
+	return max(BaseMigrationRate, FullCopyRate(heldBytes))
 }
+
+// FullCopyRate is the part of MinMigrationRate that a node keeps even if clients have to wait.
+func FullCopyRate(heldBytes float64) float64 { return heldBytes / maxFullCopyTime.Seconds() }

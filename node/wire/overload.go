@@ -21,9 +21,11 @@ func (q Queue) String() string {
 	return [...]string{"buffer", "input", "replica", "master", "device_reads", "device_writes", "record", "unknown"}[min(q, NumQueues)]
 }
 
-// FlagRefusing on a read or write means that its client is refusing other calls for this node, because they would be late.
-// The node would not know of that overload otherwise.
-const FlagRefusing uint8 = 32
+// A client notices an overload before the node does, and reports it with these flags on its reads and writes.
+const (
+	FlagQueueing uint8 = 4  // the client's calls wait in a queue, so background work should yield
+	FlagRefusing uint8 = 32 // the client fails other calls for this node, because they would be late
+)
 
 // Overloaded returns the reply to a request that was not admitted to q.
 func Overloaded(q Queue) Reply { return Reply{Status: StatusBusy, Generation: uint16(q)} }

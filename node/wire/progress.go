@@ -30,4 +30,5 @@ const (
 	FlagOnlyWaiting   uint8 = 4  // Partitions is not zero, and all those migrations are postponed
 	FlagCaughtUp      uint8 = 8  // the member has XDR links, and they have delivered all but its latest changes
 	FlagHasCorrupt    uint8 = 16 // the member has found corrupt records that are not repaired yet
+	FlagClientsWait   uint8 = 32 // clients wait in a queue of the member
 )

@@ -17,7 +17,7 @@ const growthMemory = 500 * time.Millisecond
 //
 // Held calls are sent in order as long as the client's backlog does not grow, as in a bulk load or after a pause. If it grows,
 // the newest go first, so that the calls that succeed are still in time. The others wait, because the overload may be a
-// hiccup. If it lasts for a second, or for half of a call's timeout, they fail. The Window then refuses the excess at once,
+// hiccup. If it lasts for a second, or for most of a call's timeout, they fail. The Window then refuses the excess at once,
 // until that has not been necessary for a second.
 type Window[T any] struct {
 	limit   overload.Limit
@@ -63,8 +63,19 @@ func (w *Window[T]) Admit(now cluster.Instant, inFlight int) Step {
 	return Park
 }
 
-// IsRefusing reports whether the overload is a lasting one; see wire.FlagRefusing.
+// IsRefusing reports whether the overload is a lasting one.
 func (w *Window[T]) IsRefusing(now cluster.Instant) bool { return now < w.refusingUntil }
+
+// Flags returns the flags with which a read or write reports the Window's state to the node.
+func (w *Window[T]) Flags(now cluster.Instant) uint8 {
+	switch {
+	case w.IsRefusing(now):
+		return wire.FlagQueueing | wire.FlagRefusing
+	case len(w.held) > 0 || w.limit.Delay() > overload.QueueingDelay:
+		return wire.FlagQueueing
+	}
+	return 0
+}
 
 // Hold keeps a call until Next, Sweep or TakeIf returns it.
 func (w *Window[T]) Hold(now cluster.Instant, call T, deadline cluster.Instant) {
@@ -83,7 +94,7 @@ func (w *Window[T]) Next(now cluster.Instant, inFlight int) (call T, ok bool) {
 	next, rest := &w.held[0], w.held[1:]
 	if last := len(w.held) - 1; w.growth.last != 0 && now.Sub(w.growth.last) < growthMemory {
 		next, rest = &w.held[last], w.held[:last]
-		if now.Sub(next.since) > overload.Target/2 && !w.limit.IsQueueShort() {
+		if now.Sub(next.since) > overload.Target/2 {
 			return call, false // a new call will take its place
 		}
 	}
@@ -112,21 +123,32 @@ func (w *Window[T]) SpendRetry(now cluster.Instant) bool {
 	return w.retries.Spend(now, w.sent) && !w.IsRefusing(now)
 }
 
-// Sweep appends the held calls that must fail as overloaded to out. backlog is the number of the client's unfinished calls on all
-// connections. Call it every few milliseconds while calls are held.
-func (w *Window[T]) Sweep(now cluster.Instant, backlog int, out []T) []T {
+// Backlog describes all connections of a client.
+type Backlog struct {
+	Calls      int  // the calls that are in flight or held
+	IsRefusing bool // some Window refuses calls
+}
+
+// AddTo adds the Window's connection to b.
+func (w *Window[T]) AddTo(b *Backlog, now cluster.Instant, inFlight int) {
+	b.Calls += inFlight + len(w.held)
+	b.IsRefusing = b.IsRefusing || w.IsRefusing(now)
+}
+
+// Sweep appends the held calls that must fail as overloaded to out. Call it every few milliseconds while calls are held.
+func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
 	if len(w.held) == 0 {
 		return out
 	}
 
 	oldest := &w.held[0]
-	isLasting := now.Sub(oldest.since) >= oldest.deadline.Sub(now)
+	isLasting := b.IsRefusing || now.Sub(oldest.since) >= 3*oldest.deadline.Sub(now)
 	switch {
 	case w.holding.add(now) == 0:
-		w.peakBacklog = backlog
-	case backlog > w.peakBacklog+w.peakBacklog/32:
-		w.peakBacklog = backlog
-		isLasting = w.growth.add(now) > overload.Memory || isLasting
+		w.peakBacklog = b.Calls
+	case b.Calls > w.peakBacklog+w.peakBacklog/32:
+		w.peakBacklog = b.Calls
+		isLasting = w.growth.add(now) > overload.Memory && b.Calls >= overload.MinQueueLength || isLasting
 	}
 
 	if isLasting {

@@ -26,6 +26,7 @@ const (
 type migrationGovernor struct {
 	*environment
 	fixedRate atomic.Int64 // bytes per second; zero means adaptive
+	rate      atomic.Int64 // the current limit in bytes per second, or zero
 
 	// Only the periodic tasks use the remaining fields, under their lock.
 	controller  throttle
@@ -40,11 +41,13 @@ type migrationGovernor struct {
 func (g *migrationGovernor) adjustMigrationRate() bool {
 	totals, numMigrating := g.loadTotals()
 	sample := loadSample{
-		Elapsed:   totals.Elapsed - g.totals.Elapsed,
-		Migrating: numMigrating > 0,
-		SentBytes: totals.SentBytes - g.totals.SentBytes,
-		HeldBytes: totals.HeldBytes,
-		Requests:  totals.Requests - g.totals.Requests,
+		Elapsed:     totals.Elapsed - g.totals.Elapsed,
+		Migrating:   numMigrating > 0,
+		SentBytes:   totals.SentBytes - g.totals.SentBytes,
+		HeldBytes:   totals.HeldBytes,
+		RecordBytes: totals.RecordBytes,
+		IsQueueing:  g.core.AreClientsQueueing(),
+		Requests:    totals.Requests - g.totals.Requests,
 	}
 	for i, l := range totals.Latencies {
 		last := g.totals.Latencies[i]
@@ -69,9 +72,10 @@ func (g *migrationGovernor) adjustMigrationRate() bool {
 		g.wakeSampler.SetPeriod(idleWakeSampleInterval)
 	}
 
+	g.rate.Store(int64(rate))
 	rate /= float64(max(numMigrating, 1))
 	for _, ns := range g.namespaces {
-		ns.SetMigrationPace(rate, int(math.Ceil(rate*migrationSliceDuration.Seconds())))
+		ns.SetMigrationPace(rate, int(math.Ceil(rate*migrationSliceDuration.Seconds())), fixed == 0)
 	}
 	return sample.Migrating
 }
@@ -104,6 +108,7 @@ func (g *migrationGovernor) loadTotals() (totals loadSample, migrating int) {
 		totals.HeldBytes += p.HeldBytes
 		if p.PartitionsLeft > 0 {
 			migrating++
+			totals.RecordBytes = max(totals.RecordBytes, float64(p.HeldBytes)/float64(max(ns.store.Stats().Records, 1)))
 		}
 		ns.EachShardStats(func(st txn.Stats) { totals.Requests += st.ReplicaWrites })
 	}

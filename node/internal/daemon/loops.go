@@ -63,6 +63,7 @@ func runEvery(ctx context.Context, period time.Duration, f func()) {
 type mapPusher struct {
 	*environment
 	gateways *gatewaySet
+	governor *migrationGovernor
 
 	soon chan struct{} // capacity 1: clients need a new partition map
 	now  chan struct{} // capacity 1: clients need a new partition map immediately
@@ -70,6 +71,7 @@ type mapPusher struct {
 
 // run sends the partition map to every client when it changes, until ctx ends.
 func (p *mapPusher) run(ctx context.Context) {
+	delay := member.MapPushDelay
 	for {
 		select {
 		case <-ctx.Done():
@@ -80,11 +82,23 @@ func (p *mapPusher) run(ctx context.Context) {
 			case <-ctx.Done():
 				return
 			case <-p.now:
-			case <-time.After(member.MapPushDelay):
+			case <-time.After(delay):
 			}
 		}
-		p.core.PushMap()
+		delay = p.delayAfter(p.core.PushMap())
 		p.gateways.aerospike.Refresh()
 		p.gateways.redis.Refresh()
 	}
+}
+
+// maxMapPushDelay limits how long clients keep an outdated map. Nodes forward their requests meanwhile.
+const maxMapPushDelay = 5 * time.Second
+
+// delayAfter returns the delay of the next push, so that the maps take no more bandwidth than the migration that changes them.
+func (p *mapPusher) delayAfter(pushedBytes int) time.Duration {
+	rate := p.governor.rate.Load()
+	if rate == 0 {
+		return member.MapPushDelay
+	}
+	return min(max(time.Duration(pushedBytes)*time.Second/time.Duration(rate), member.MapPushDelay), maxMapPushDelay)
 }

@@ -98,7 +98,8 @@ func newNode(cfg Config) *Node {
 	n.control.events = make(chan func(cluster.Instant), maxControlEvents)
 	n.control.mu = make(chanMutex, 1)
 	n.control.suspension.Limit = member.MaxClockDivergence
-	n.mapPusher = mapPusher{environment: env, gateways: &n.gateways, soon: make(chan struct{}, 1), now: make(chan struct{}, 1)}
+	n.mapPusher = mapPusher{environment: env, gateways: &n.gateways, governor: &n.governor,
+		soon: make(chan struct{}, 1), now: make(chan struct{}, 1)}
 	n.reaper = reaper{env, joinWarnings{environment: env, dir: &n.dir, net: &n.net, control: &n.control}}
 
 	// Adapters for the packages member and transport.

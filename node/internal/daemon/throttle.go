@@ -23,6 +23,14 @@ const (
 	// have to be reduced many times before it slowed migration.
 	maxRateToSentRatio = 2
 
+	// A node that is nearly saturated cannot afford even sizing.BaseMigrationRate. The floor of the rate therefore begins at
+	// firstFloor, and grows by firstFloorIncreaseFactor until clients wait in a queue. From then on, it changes like the rate.
+	firstFloor               = 80 << 10
+	firstFloorIncreaseFactor = 1.25
+	// Whatever the load, the floor is at least lowestFloor, and moves one record for every requestsPerRecord requests.
+	lowestFloor       = 24 << 10
+	requestsPerRecord = 50
+
 	// A mean latency may exceed its baseline by toleratedLatencyShare*baseline + toleratedDelay. This tolerance
 	// is small because migration adds long delays to a few requests, so the 99th percentile rises faster than
 	// the mean.
@@ -58,22 +66,28 @@ type latencyTotal struct {
 
 // loadSample describes a node's work during one interval.
 type loadSample struct {
-	Elapsed   time.Duration              // the length of the interval
-	Migrating bool                       // whether the node has partitions to send
-	SentBytes uint64                     // the bytes that the node's migrations moved
-	HeldBytes int64                      // the size of the node's replicas
-	Requests  uint64                     // the client requests that the node handled, as master or as replica
-	Latencies [numLatencies]latencyTotal // the latencies that were measured
+	Elapsed     time.Duration              // the length of the interval
+	Migrating   bool                       // whether the node has partitions to send
+	SentBytes   uint64                     // the bytes that the node's migrations moved
+	HeldBytes   int64                      // the size of the node's replicas
+	RecordBytes float64                    // the mean size of a record in a migration
+	IsQueueing  bool                       // whether clients wait in a queue of any node
+	Requests    uint64                     // the client requests that the node handled, as master or as replica
+	Latencies   [numLatencies]latencyTotal // the latencies that were measured
 }
 
 // throttle adapts the migration rate to the latency that clients see. It has no clock and no
 // lock, and the zero value is ready to use.
 //
-// Invariants: without clients, the rate is unlimited. With clients, it is at least sizing.MinMigrationRate, and
-// it is reduced only when a latency exceeds its baseline by more than the tolerance.
+// Invariants: without clients, the rate is unlimited. With clients, it is at least the floor, and it is reduced only
+// when a latency exceeds its baseline by more than the tolerance, or clients wait in a queue.
 type throttle struct {
 	// rate is the limit in bytes per second, or +Inf for none.
 	rate float64
+	// floor is the lowest rate. It reaches sizing.MinMigrationRate unless clients wait in a queue.
+	floor float64
+	// hasYielded reports whether clients have waited in a queue during this migration.
+	hasYielded bool
 	// hasClients reports whether the last complete window reached minActiveRequests.
 	hasClients bool
 	// windowRequests and windowElapsed are the request count and the age of the current window.
@@ -86,11 +100,14 @@ type throttle struct {
 // Adjust processes the sample of one interval, and returns the rate for the next interval.
 func (t *throttle) Adjust(s loadSample) float64 {
 	t.detectClients(s)
-	floor := sizing.MinMigrationRate(float64(s.HeldBytes))
+
+	// sent is the measured rate in bytes per second. A decrease starts from it if the limit was not reached.
+	seconds := max(s.Elapsed, time.Millisecond).Seconds()
+	sent := float64(s.SentBytes) / seconds
 
 	// At the floor, migration costs little. A latency that stays high then has another cause, such
 	// as the clients of a lost node, and becomes the new baseline.
-	undisturbed := !s.Migrating || t.rate <= floor
+	undisturbed := !s.Migrating || t.rate <= t.floor
 	exceedsTolerance, mayGrow := false, true
 	for i := range t.latencies {
 		l := &t.latencies[i]
@@ -101,13 +118,12 @@ func (t *throttle) Adjust(s loadSample) float64 {
 		mayGrow = mayGrow && l.excessOverBaseline < maxExcessForGrowth
 	}
 
-	// sent is the measured rate in bytes per second. A decrease starts from it if the limit was not reached.
-	sent := float64(s.SentBytes) / max(s.Elapsed, time.Millisecond).Seconds()
+	t.adjustFloor(s, float64(s.Requests)/seconds)
 	switch {
 	case !t.hasClients:
 		t.rate = math.Inf(1)
-	case !s.Migrating:
-		t.rate = floor
+	case !s.Migrating, s.IsQueueing:
+		t.rate = t.floor
 	case exceedsTolerance:
 		t.rate = min(t.rate, sent) * rateDecreaseFactor
 	case mayGrow:
@@ -115,8 +131,25 @@ func (t *throttle) Adjust(s loadSample) float64 {
 	default:
 		t.rate = min(t.rate, sent*maxRateToSentRatio)
 	}
-	t.rate = max(t.rate, floor)
+	t.rate = max(t.rate, t.floor)
 	return t.rate
+}
+
+func (t *throttle) adjustFloor(s loadSample, requestRate float64) {
+	switch {
+	case !s.Migrating:
+		t.floor, t.hasYielded = firstFloor, false
+	case s.IsQueueing:
+		t.floor, t.hasYielded = t.floor*rateDecreaseFactor, true
+	case t.hasYielded:
+		t.floor *= rateIncreaseFactor
+	default:
+		t.floor *= firstFloorIncreaseFactor
+	}
+
+	held := float64(s.HeldBytes)
+	share := max(requestRate/requestsPerRecord*s.RecordBytes, lowestFloor)
+	t.floor = min(max(t.floor, share, sizing.FullCopyRate(held)), sizing.MinMigrationRate(held))
 }
 
 // detectClients updates hasClients. It detects new clients immediately, but takes activeWindow to detect that

@@ -2,6 +2,7 @@ package member
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -87,25 +88,47 @@ func (g *gate) update(now cluster.Instant) (busy bool) {
 
 // peerGates are the queues of the requests that wait for another node.
 type peerGates struct {
+	node            cluster.NodeID
 	replica, master gate
 
 	// Only SweepRequests uses these.
 	awaitedAcks int
 	longestWait time.Duration
+	ackRate     float64         // the acknowledgements per second in about the last rateWindow
+	inTimeAt    cluster.Instant // when the replica last had neither a long delay nor a limit
+	normalRate  float64         // ackRate at that time
 }
+
+const (
+	// rateWindow is the time over which peerGates.ackRate is averaged.
+	rateWindow = 250 * time.Millisecond
+	// No overload divides a replica's throughput by stalledDivisor.
+	stalledDivisor = 8
+)
 
 // admission holds the gates for the other nodes, and counts the rejections of all queues.
 type admission struct {
-	gatesByPeer sync.Map // a *peerGates for each cluster.NodeID
+	gatesByPeer sync.Map        // a *peerGates for each cluster.NodeID
+	peers       []*peerGates    // those of the members; only SweepRequests uses it
+	updatedAt   cluster.Instant // when updatePeerGates last ran
 
 	rejections      [wire.NumQueues]atomic.Uint64
 	refusingClients atomic.Uint64 // the requests with wire.FlagRefusing
+	wasQueueing     atomic.Bool   // requests have been delayed or rejected since the last progress report
+}
+
+// recordClientQueue records a request with wire.FlagQueueing.
+func (a *admission) recordClientQueue(flags uint8) {
+	a.wasQueueing.Store(true)
+	if flags&wire.FlagRefusing != 0 {
+		a.refusingClients.Add(1)
+	}
 }
 
 func (a *admission) gatesOf(peer cluster.NodeID) *peerGates {
 	g, ok := a.gatesByPeer.Load(peer)
 	if !ok {
-		g, _ = a.gatesByPeer.LoadOrStore(peer, new(peerGates))
+		g, _ = a.gatesByPeer.LoadOrStore(peer, &peerGates{node: peer})
 	}
 	return g.(*peerGates)
 }
@@ -113,6 +136,9 @@ func (a *admission) gatesOf(peer cluster.NodeID) *peerGates {
 // overloaded counts a rejection, and returns its reply.
 func (a *admission) overloaded(q wire.Queue) *wire.Reply {
 	a.rejections[q].Add(1)
+	if q != wire.QueueRecord {
+		a.wasQueueing.Store(true)
+	}
 	return new(wire.Overloaded(q))
 }
 
@@ -123,29 +149,68 @@ func (a *admission) countAwaitedAck(replica cluster.NodeID, waited time.Duration
 	g.longestWait = max(g.longestWait, waited)
 }
 
-// updatePeerGates adjusts the limits for the members of v, and forgets those for other nodes. It returns the value for
-// liveness.Measurements.AckDelays.
-func (a *admission) updatePeerGates(now cluster.Instant, v *cluster.View) (ackDelays map[cluster.NodeID]time.Duration) {
-	a.gatesByPeer.Range(func(key, value any) bool {
-		peer, g := key.(cluster.NodeID), value.(*peerGates)
-		if v.Index(peer) < 0 {
-			a.gatesByPeer.Delete(peer)
-		}
+// updatePeerGates adjusts the limits for the members of v, and returns the result of ackDelays.
+func (a *admission) updatePeerGates(now cluster.Instant, v *cluster.View) map[cluster.NodeID]time.Duration {
+	elapsed := now.Sub(a.updatedAt)
+	a.updatedAt = now
 
+	a.peers = a.peers[:0]
+	for peer, value := range a.gatesByPeer.Range {
+		g := value.(*peerGates)
+		if v.Index(g.node) < 0 {
+			a.gatesByPeer.Delete(peer)
+			continue
+		}
+		a.peers = append(a.peers, g)
+
+		g.ackRate = (g.ackRate*rateWindow.Seconds() + float64(g.replica.done.Load())) / (rateWindow + elapsed).Seconds()
 		g.replica.waiting.Store(int64(g.awaitedAcks))
 		g.replica.update(now)
 		g.master.update(now)
-
-		if g.longestWait >= minReportedAckDelay {
-			if ackDelays == nil {
-				ackDelays = map[cluster.NodeID]time.Duration{}
-			}
-			ackDelays[peer] = g.longestWait
+		if g.longestWait < overload.Target && !g.replica.isLimited.Load() {
+			g.normalRate, g.inTimeAt = g.ackRate, now
 		}
+	}
+
+	delays := a.ackDelays(now)
+	for _, g := range a.peers {
 		g.awaitedAcks, g.longestWait = 0, 0
-		return true
-	})
-	return ackDelays
+	}
+	return delays
+}
+
+// ackDelays returns the value for liveness.Measurements.AckDelays.
+//
+// A long queue shows a slow replica only if that replica gets less done than it used to, or than all others. Otherwise the load
+// has risen, and an exclusion would make that worse. A limit keeps the queue of a slow replica short, so its delay is then the time
+// since it was last in time.
+func (a *admission) ackDelays(now cluster.Instant) (delays map[cluster.NodeID]time.Duration) {
+	for _, g := range a.peers {
+		delay := g.longestWait
+		if isLimited := g.replica.isLimited.Load(); isLimited || g.awaitedAcks >= overload.MinQueueLength {
+			if !a.isSlowReplica(g) {
+				continue
+			}
+			if isLimited {
+				delay = now.Sub(g.inTimeAt)
+			}
+		}
+
+		if delay >= minReportedAckDelay {
+			if delays == nil {
+				delays = map[cluster.NodeID]time.Duration{}
+			}
+			delays[g.node] = delay
+		}
+	}
+	return delays
+}
+
+// isSlowReplica reports whether a replica's throughput is below half of what can be expected, while the others keep up.
+func (a *admission) isSlowReplica(g *peerGates) bool {
+	keepsUp := func(other *peerGates) bool { return other.inTimeAt == a.updatedAt }
+	isFaster := func(other *peerGates) bool { return keepsUp(other) && max(other.ackRate, g.normalRate) > 2*g.ackRate }
+	return slices.ContainsFunc(a.peers, isFaster) || g.ackRate < g.normalRate/stalledDivisor
 }
 
 // deviceGates are the queues of a namespace's devices. They implement txn.Admission together with the gates of the peers.
@@ -211,6 +276,12 @@ func (d *deviceGates) update(now cluster.Instant) (busy bool) {
 		busy = d.reads[i].update(now) || busy
 	}
 	return busy
+}
+
+// takeQueueing reports whether clients have been delayed by a queue since the last call.
+func (n *Node) takeQueueing() bool {
+	delays := n.Load().Delays
+	return n.wasQueueing.Swap(false) || slices.Max(delays[:]) > overload.QueueingDelay
 }
 
 // Load describes the queues of a node.

@@ -106,12 +106,12 @@ func (cr *clientRegistry) ClientDisconnected(c framing.Conn) {
 }
 
 // PushMap sends the current partition map to every client. The Host calls it in response to
-// Host.PushMap: immediately if that call was urgent, otherwise after MapPushDelay.
-func (cr *clientRegistry) PushMap() {
+// Host.PushMap: immediately if that call was urgent, otherwise after at least MapPushDelay. It returns the bytes sent.
+func (cr *clientRegistry) PushMap() (bytes int) {
 	numbering := cr.numbering.Load()
 	m := cr.buildMap(numbering)
 	if m == nil {
-		return
+		return 0
 	}
 	cr.mu.Lock()
 	cr.mapGeneration++
@@ -124,6 +124,7 @@ func (cr *clientRegistry) PushMap() {
 		c.ReplyOrDrop(partitionMapHeader, &current) // a client with a full buffer misses this map and gets the next
 	}
 	cr.pushReplicaList(subscribers...)
+	return len(current) * len(conns)
 }
 
 // buildMap returns the partition map for the View of numbering. It returns nil before the first View, and while the

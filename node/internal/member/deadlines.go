@@ -45,12 +45,17 @@ func (e *queueDelayEstimator) endRead() {
 // that drift by 100 ppm diverge by 6 ms in that time.
 const driftAdjustIntervalMS = 60_000
 
+// isNewMinimum compares by subtraction, because the times may wrap around.
+func (e *queueDelayEstimator) isNewMinimum(sentMS uint32, nowMS int64) bool {
+	return !e.hasSample || int32(uint32(nowMS)-sentMS)-e.minTransitMS < 0
+}
+
 // queuedMS returns the milliseconds that a request sent at sentMS has queued;
 // nowMS is this node's clock.
 func (e *queueDelayEstimator) queuedMS(sentMS uint32, nowMS int64) uint32 {
 	e.lastAtMS = nowMS
 	transitMS := int32(uint32(nowMS) - sentMS)
-	if !e.hasSample || transitMS-e.minTransitMS < 0 { // compare by subtraction, because both values may wrap around
+	if e.isNewMinimum(sentMS, nowMS) {
 		e.minTransitMS = transitMS
 		e.hasSample = true
 		e.updatedAtMS = nowMS
@@ -131,7 +136,13 @@ func (rh *requestHandler) admitInput(s *Session, sentMS, timeoutMS uint32) (dead
 		timeout = rh.cfg.DefaultTimeout
 	}
 
+	// A shared reading may be older than the request, so it must not become the shortest transit time.
 	now := s.sharedClock(rh.lease).Mono
+	if s.queueDelay.isNewMinimum(sentMS, time.Duration(now).Milliseconds()) {
+		s.clockUsesLeft = 0
+		now = s.sharedClock(rh.lease).Mono
+	}
+
 	nowMS := time.Duration(now).Milliseconds()
 	queuedMS := s.queueDelay.queuedMS(sentMS, nowMS)
 	isOverloaded := s.queueDelay.isOverloaded(sentMS, queuedMS, nowMS)

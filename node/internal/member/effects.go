@@ -25,12 +25,13 @@ func (ns *Namespace) TickMigration(now cluster.Instant) (busy bool, deadline clu
 }
 
 // SetMigrationPace sets the migration rate and limits the bytes that one step of a fill sends. Zero means no
-// limit.
-func (ns *Namespace) SetMigrationPace(rate float64, sliceBytes int) {
+// limit. For isYielding, see migrate.Core.SetYielding.
+func (ns *Namespace) SetMigrationPace(rate float64, sliceBytes int, isYielding bool) {
 	ns.migration.mu.Lock()
 	defer ns.migration.mu.Unlock()
 	ns.migration.core.SetRate(rate)
 	ns.migration.core.SetMaxStepBytes(sliceBytes)
+	ns.migration.core.SetYielding(isYielding)
 }
 
 // takeDrained returns and clears the list of partitions that the shards have finished draining.

@@ -99,8 +99,8 @@ func (n *Node) HandleInputDrained(s *Session) {
 func (n *Node) receiveClientFrame(c framing.Conn, s *Session, h wire.Header, payload []byte) (isKnownKind bool) {
 	requestedScanFlags := h.Flags & scanFlags
 	atMostOnce := h.Flags&wire.FlagAtMostOnce != 0
-	if h.Flags&wire.FlagRefusing != 0 && h.Kind != wire.KindScan {
-		n.refusingClients.Add(1)
+	if h.Flags&wire.FlagQueueing != 0 && h.Kind != wire.KindScan {
+		n.recordClientQueue(h.Flags)
 	}
 	h.Flags &= wire.FlagStages | wire.FlagUnconfirmed | wire.FlagReplica // a client may not set FlagForwarded
 

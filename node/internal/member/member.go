@@ -302,7 +302,8 @@ func (n *Node) connectParts() {
 	n.absenceTracker = absenceTracker{env: e, viewState: view, namespaceTable: namespaces,
 		control: control, records: records, lease: &n.lease, clock: n.Clock}
 	n.tombstonePurger = tombstonePurger{env: e, namespaceTable: namespaces, control: control, records: records, absent: absent}
-	n.progressReporter = progressReporter{env: e, viewState: view, namespaceTable: namespaces, lease: &n.lease, absent: absent}
+	n.progressReporter = progressReporter{env: e, viewState: view, namespaceTable: namespaces, lease: &n.lease, absent: absent,
+		takeQueueing: n.takeQueueing}
 	n.slowness = slowness{env: e}
 
 	n.clientRegistry = clientRegistry{env: e, viewState: view, namespaceTable: namespaces, records: records, slowness: &n.slowness}

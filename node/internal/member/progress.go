@@ -1,6 +1,7 @@
 package member
 
 import (
+	"slices"
 	"sync"
 
 	"headroom/node/cluster"
@@ -14,8 +15,10 @@ type progressReporter struct {
 	*env
 	*viewState
 	*namespaceTable
-	lease  *lease
-	absent *absenceTracker
+	lease        *lease
+	absent       *absenceTracker
+	takeQueueing func() bool // Node.takeQueueing
+	isQueueing   bool        // its last result; progressMu guards it
 
 	Progress   *progress.Exchange // the Host may call its methods that are safe for concurrent use
 	progressMu sync.Mutex         // serializes SendProgress; taken before the locks of the cores
@@ -89,8 +92,19 @@ func (pr *progressReporter) SendProgress() {
 		pr.Progress.MarkCaughtUp(at.Mono, at.WallMS, v)
 	}
 
+	pr.isQueueing = pr.takeQueueing()
+	p.IsQueueing = pr.isQueueing
 	p.Overdue = pr.overdueReplicas(now)
 	pr.Progress.Send(now, v, &p)
+}
+
+// AreClientsQueueing reports whether clients waited in a queue of any member at its last report.
+func (pr *progressReporter) AreClientsQueueing() bool {
+	pr.progressMu.Lock()
+	defer pr.progressMu.Unlock()
+	v := pr.view.Load()
+	isQueueing := func(m cluster.Member) bool { return pr.Progress.ReportOf(m.Node).IsQueueing }
+	return pr.isQueueing || v != nil && slices.ContainsFunc(v.Members, isQueueing)
 }
 
 // receiveProgress handles another member's progress report.

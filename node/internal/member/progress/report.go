@@ -25,6 +25,7 @@ type Report struct {
 	FillsDeclined bool // some nodes have no space for their replicas
 	XDRCaughtUp   bool // no migration runs, and the XDR links are caught up
 	HasCorrupt    bool // the member has found corrupt records that are not repaired yet
+	IsQueueing    bool // clients wait in a queue of the member, so migrations must yield
 
 	Overdue wire.Overdue // the partitions whose writes the member has not flushed in time
 
@@ -50,6 +51,9 @@ func (r *Report) flags() (f uint8) {
 	if r.HasCorrupt {
 		f |= wire.FlagHasCorrupt
 	}
+	if r.IsQueueing {
+		f |= wire.FlagClientsWait
+	}
 	return f
 }
 
@@ -58,5 +62,6 @@ func (r *Report) setFlags(f uint8) {
 	r.FillsDeclined = f&wire.FlagFillsDeclined != 0
 	r.XDRCaughtUp = f&wire.FlagCaughtUp != 0
 	r.HasCorrupt = f&wire.FlagHasCorrupt != 0
+	r.IsQueueing = f&wire.FlagClientsWait != 0
 	r.Migrating = r.Partitions > 0 && f&wire.FlagOnlyWaiting == 0
 }

@@ -75,7 +75,7 @@ func boolToInt(b bool) int {
 // or zero if there is no such job. It skips peers that have not committed the View yet, because
 // they would not respond.
 func (c *Core) startNextJob() int {
-	if len(c.activeJobs) >= c.cfg.MaxActiveJobs {
+	if len(c.activeJobs) >= c.cfg.MaxActiveJobs || c.rateLimiter.includesOverhead && !c.rateLimiter.allows(c.now) {
 		return 0
 	}
 
@@ -96,6 +96,9 @@ func (c *Core) startNextJob() int {
 		return 0
 	}
 
+	if c.rateLimiter.includesOverhead {
+		c.rateLimiter.take(jobOverheadBytes)
+	}
 	j := best.queuedJobs[0]
 	best.queuedJobs = best.queuedJobs[1:]
 	at, _ := slices.BinarySearchFunc(c.activeJobs, j.priority, comparePriority)

@@ -13,8 +13,9 @@ const maxBurstTime = 5 * time.Millisecond
 // rateLimiter is a token bucket that may go into debt. A whole batch may be sent whenever there is no
 // debt, so a record larger than the burst still passes.
 type rateLimiter struct {
-	rate, tokens float64 // in bytes per second and in bytes; a zero rate means no limit
-	refilledAt   cluster.Instant
+	rate, tokens     float64 // in bytes per second and in bytes; a zero rate means no limit
+	refilledAt       cluster.Instant
+	includesOverhead bool // see Core.SetYielding
 }
 
 func (l *rateLimiter) setRate(rate float64) {
@@ -50,3 +51,9 @@ func (l *rateLimiter) allowedAt(now cluster.Instant) cluster.Instant {
 	// Add a nanosecond, so that rounding never leaves a debt.
 	return now.Add(time.Duration(-l.tokens/l.rate*1e9) + 1)
 }
+
+// jobOverheadBytes is about the size of the messages of one partition's migration, without its records.
+const jobOverheadBytes = 1500
+
+// SetYielding sets whether the rate protects clients. It then limits the overhead of migrations too.
+func (c *Core) SetYielding(isYielding bool) { c.rateLimiter.includesOverhead = isYielding }

@@ -32,6 +32,8 @@ const (
 	// Target is the queue delay that a node allows during an overload. A client's Limit aims at half of it, so that
 	// the client refuses the excess before a node has to spend anything on it.
 	Target = 100 * time.Millisecond
+	// QueueingDelay is the queue delay from which background work yields.
+	QueueingDelay = Target / 4
 	// Memory is how long a limit stays after it was last reached.
 	Memory = time.Second
 
@@ -42,14 +44,14 @@ const (
 	normalPeriod = 30 * time.Second
 	// spreadIntervals is the length of the moving average Limit.spread.
 	spreadIntervals = 16
-	// A queue that is shorter than minQueueLength never gets a limit, because chance decides whether it grows.
-	minQueueLength = 16
+	// A queue that is shorter than MinQueueLength never gets a limit, because chance decides whether it grows.
+	MinQueueLength = 16
 	// A growing queue gets a limit at once if a new request would wait for surgeDelay.
 	surgeDelay = 4 * Target
 	// A long queue that is late by hopelessDelay gets a limit without growing, because its requests begin to time out.
 	hopelessDelay = time.Second
-	// A limit that has halved the throughput for maxFutileIntervals, and has not shortened the delay, is lifted.
-	maxFutileIntervals = 5
+	// A limit that has not ended the delay within maxFutileIntervals is lifted.
+	maxFutileIntervals = 8
 )
 
 // Sample describes work that has left a queue.
@@ -95,9 +97,8 @@ type Limit struct {
 	normalRate float64          // the throughput per second in about the last Memory without a limit
 	spread     time.Duration    // how far the mean is normally above the lowest latency, as for a mix of near and distant replicas
 
-	onset            Sample  // the first of the consecutive late intervals; zero if the last was in time
-	risingIntervals  int     // the consecutive intervals in which the queue has grown
-	firstRate        float64 // the throughput per second when the limit was set
+	onset            Sample // the first of the consecutive late intervals; zero if the last was in time
+	risingIntervals  int    // the consecutive intervals in which the queue has grown
 	futileIntervals  int
 	excessRejections int // by how many the recent rejections outnumber the finished requests
 }
@@ -124,9 +125,6 @@ func (l *Limit) Normal() time.Duration {
 
 // Delay returns the queue delay in the last interval.
 func (l *Limit) Delay() time.Duration { return max(l.previous.MinLatency-l.Normal(), 0) }
-
-// IsQueueShort reports whether the queue had time to spare in the last interval.
-func (l *Limit) IsQueueShort() bool { return l.Delay() < l.target()/2 }
 
 // Update records a sample, and adjusts the limit at the end of an interval. The delay of an interval is that of its fastest
 // request, so that a few slow requests do not count as a queue.
@@ -172,12 +170,12 @@ func (l *Limit) target() time.Duration {
 }
 
 // isMostlyRejected reports whether rejections begin to cost the node more than they save.
-func (l *Limit) isMostlyRejected() bool { return l.excessRejections > minQueueLength }
+func (l *Limit) isMostlyRejected() bool { return l.excessRejections > MinQueueLength }
 
 // keepsGrowing reports whether the queue is late, and has grown for several intervals. rate is the current throughput.
 func (l *Limit) keepsGrowing(rate float64) bool {
 	s, delay := &l.current, l.current.MinLatency-l.Normal()
-	isLong := s.Waiting >= minQueueLength
+	isLong := s.Waiting >= MinQueueLength
 
 	l.risingIntervals++
 	if delay < l.target()/4 || s.MinLatency <= l.previous.MinLatency || !l.IsClient && s.Waiting <= l.previous.Waiting {
@@ -188,7 +186,7 @@ func (l *Limit) keepsGrowing(rate float64) bool {
 	switch {
 	case isRising && isLong && float64(s.Waiting) > rate*(l.Normal()+surgeDelay).Seconds():
 		return true // the latency lags far behind a queue that grows this fast
-	case delay > hopelessDelay && s.Waiting > 4*minQueueLength:
+	case delay > hopelessDelay && s.Waiting > 4*MinQueueLength:
 		return true
 	case delay <= l.target() || !isLong && !l.IsClient:
 		l.onset = Sample{}
@@ -214,21 +212,28 @@ func (l *Limit) adjust(now cluster.Instant, rate float64) {
 		return
 	}
 
+	isLateAtLimit := s.MinLatency > l.Normal()+l.target() && s.Waiting <= l.limit+l.limit/4 && s.Rejected == 0
+
 	// The one additional request lets a small limit grow, so that the clients of a node converge to equal shares.
 	usual := l.Normal() + l.spread
 	delay := max(s.meanLatency()-usual, 0)
 	if spare := 1 - float64(delay)/float64(l.target()); spare > 0 {
-		l.limit = min(l.limit+int(spare*float64(l.limit))+1, 2*s.Waiting+minQueueLength)
+		l.limit = min(l.limit+int(spare*float64(l.limit))+1, 2*s.Waiting+MinQueueLength)
 	} else {
 		l.limit = min(l.limit, int(rate*(usual+l.target()).Seconds())+1)
 	}
 
 	l.futileIntervals++
-	if delay <= l.target() || rate > l.normalRate/2 || s.Rejected > 0 {
+	if !isLateAtLimit {
 		l.futileIntervals = 0
 	}
-	if l.futileIntervals == maxFutileIntervals { // the normal latency has risen
-		l.lift()
+	if l.futileIntervals < maxFutileIntervals {
+		return
+	}
+
+	// If other callers cause the delay, it will grow and set a new limit. If the limit has cost throughput, the delay is normal.
+	l.lift()
+	if rate < l.normalRate/2 {
 		l.forgetOldLatencies(now)
 	}
 }
