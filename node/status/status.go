@@ -105,6 +105,8 @@ type Status struct {
 	PlannedFailures *PlannedFailures `json:"planned_failures,omitempty"`
 	// DroppedLogLines counts the log lines that were lost because standard error stalled or failed.
 	DroppedLogLines uint64 `json:"dropped_log_lines,omitempty"`
+	// Load says whether the node is overloaded. It is absent if that is unknown, because the node runs release 0.10.
+	Load *Load `json:"load,omitempty"`
 	// LatencyBoundsUS are the inclusive upper bounds of the buckets of the read and write histograms.
 	LatencyBoundsUS []int64 `json:"latency_bounds_us"`
 }

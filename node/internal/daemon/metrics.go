@@ -5,6 +5,7 @@ import (
 
 	"headroom/node/internal/member/stats"
 	"headroom/node/status"
+	"headroom/node/wire"
 )
 
 // metricsCollector is the prometheus.Collector of Status and of the transport's counters.
@@ -65,6 +66,21 @@ func (m metricsCollector) Collect(ch chan<- prometheus.Metric) {
 		collectXDRLink(ch, &s.Links[i])
 	}
 	n.collectTraffic(ch, s)
+	n.collectLoad(ch, s.Load.Overload)
+}
+
+func (n *Node) collectLoad(ch chan<- prometheus.Metric, overload *status.Bottleneck) {
+	rejections := n.core.Load().Rejections
+	for q := wire.QueueInput; q < wire.NumQueues; q++ {
+		addCounter(ch, "headroom_overload_rejections_total",
+			"Requests rejected as overloaded, by queue: input, replica, master, device_reads, device_writes or record.",
+			rejections[q], "queue", q.String())
+	}
+	if overload.IsCurrent() {
+		addGauge(ch, "headroom_overloaded",
+			"1 while this node or its SDK clients reject calls, by resource: cpu, device_reads, device_writes, hot_key, network, peer or unknown.",
+			1, "resource", overload.Resource)
+	}
 }
 
 // collectTraffic sends the metrics of client errors, the protocol gateways and dropped traffic.

@@ -21,12 +21,13 @@ const (
 )
 
 // periodicTasks schedules a node's periodic tasks: resending lost messages, expiring requests, reporting
-// migration progress and setting the migration rate.
+// migration progress, setting the migration rate and detecting overload.
 type periodicTasks struct {
 	*environment
 	ready    *readiness
 	join     *joinState
 	governor *migrationGovernor
+	load     loadMonitor
 
 	mu               sync.Mutex // guards all below; held during the periodic tasks
 	timer            *time.Timer
@@ -99,6 +100,10 @@ func (t *periodicTasks) runLocked() {
 		if t.governor.adjustMigrationRate() {
 			t.emptySweeps = 0 // do not become idle: a running migration needs regular rate adjustments
 		}
+	}
+
+	if now.Sub(t.load.measuredAt) >= usageInterval {
+		t.load.update(t.log, now, t.load.measure(t.environment, now))
 	}
 
 	t.idle = t.emptySweeps > sweepsUntilIdle

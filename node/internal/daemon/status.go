@@ -153,6 +153,7 @@ func (n *Node) Status() *status.Status {
 	s.Hangs = n.net.statusHangs(n.links.all)
 	s.BlockedPeers = nodeNames(n.core.Peers.BlockedPeers())
 	s.SlowMembers = statusSlowMembers(n.core)
+	s.Load = n.tasks.load.statusAt(n.monotonicNow())
 	s.Foreign = statusForeignNodes(n.core)
 	s.AbsentS = absentNodeSeconds(n.core)
 
