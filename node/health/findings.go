@@ -49,7 +49,7 @@ func runChecks(before, now PollRound) []Finding {
 	for _, f := range checks {
 		list = append(list, f(&before, &now)...)
 	}
-	return rankFindings(mergeIntoSlowMembers(list))
+	return rankFindings(addOverload(mergeIntoSlowMembers(list), &now))
 }
 
 // forEachNode calls f for each node that responded, and collects the findings. was is the node's
@@ -532,6 +532,9 @@ func findMismatchedNodes(_, now *PollRound) (list []Finding) {
 	versions, namespaces := map[string][]string{}, map[string][]string{}
 	for resp := range now.respondingNodes() {
 		version := resp.Status.Process.Version
+		if resp.Status.Load == nil {
+			version += ", which does not report overload"
+		}
 		versions[version] = append(versions[version], resp.Node)
 		var has []string
 		for _, ns := range resp.Status.Namespaces {

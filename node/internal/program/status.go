@@ -111,6 +111,12 @@ func printStatus(w io.Writer, s *status.Status) {
 	if s.Problem != "" {
 		fmt.Fprintln(w, "problem:", s.Problem)
 	}
+	if s.Load == nil {
+		fmt.Fprintln(w, "overload: unknown, because this release does not report it")
+	} else if s.Load.Overload != nil {
+		f := health.DescribeOverload(s.Node, s.Load.Overload)
+		fmt.Fprintf(w, "OVERLOAD: %s; %s\n  %s\n", f.Text, f.Evidence, f.Remedy)
+	}
 	for i := range s.SlowMembers {
 		f := health.DescribeSlowMember(&s.SlowMembers[i])
 		fmt.Fprintf(w, "SLOW: %s: %s\n  %s\n", f.Text, f.Evidence, f.Remedy)

@@ -92,3 +92,18 @@ func TestStatusNamesTheNodesWithoutAWorkingDevice(t *testing.T) {
 	f(status.Status{PartsLeft: 9, Waiting: daemon.WaitingNoRoom, Shortfall: "failed-devices"}, "UNDER-REPLICATED until the failed devices work again or are replaced")
 	f(status.Status{PartsLeft: 9}, "left to copy")
 }
+
+func TestStatusShowsAnOverloadAndDoesNotHideAnUnknownOne(t *testing.T) {
+	f := func(load *status.Load, want string) {
+		t.Helper()
+		var out strings.Builder
+		printStatus(&out, &status.Status{Node: "node1", Load: load})
+		if got := strings.Split(out.String(), "\n")[1]; got != want {
+			t.Errorf("the second line is %q, want %q", got, want)
+		}
+	}
+	f(&status.Load{Overload: &status.Bottleneck{Resource: "cpu", Evidence: "why", AgoS: 30}},
+		"OVERLOAD: node1 was overloaded 30 s ago: the bottleneck was the CPU; why")
+	f(&status.Load{}, "no view yet: looking for other nodes")
+	f(nil, "overload: unknown, because this release does not report it")
+}
