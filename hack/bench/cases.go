@@ -106,6 +106,7 @@ var allCases = []benchCase{
 
 	// Failures.
 	{"kills", "30 kills of one node of four under 2,000 operations/s: failover time, rebuild time, lost writes", measureKills},
+	{"overload", "goodput at up to ten times the capacity, under a CPU quota, beside Valkey; draws hack/docs/overload.png", measureOverload},
 
 	// Resource use.
 	{"idle", "CPU of a node without clients, alone and in a cluster of five", measureIdle},

@@ -48,18 +48,19 @@ func parseURL(url, ca string) *target.Spec {
 	return &spec
 }
 
-// addGenerator loads the records into the server at url, and adds a side whose client is the load generator, with
-// its audit enabled. credentials is a Headroom node's credentials directory, or the CA file for TLS.
-func (c *comparison) addGenerator(s server, url, credentials string) {
+// openTarget connects to the server at url for the current scope. credentials is a Headroom node's credentials
+// directory, or the CA file for TLS.
+func (c *comparison) openTarget(url, credentials string) target.Target {
 	dial, cancel := context.WithTimeout(c.ctx, waitTimeout)
 	defer cancel()
-	t, err := drivers.Open(dial, parseURL(url, credentials), headroom.Config{Credentials: credentials, Connections: c.connections})
-	if err != nil {
-		failf("connect to %s: %w", s.name, err)
-	}
+	t := must(drivers.Open(dial, parseURL(url, credentials), headroom.Config{Credentials: credentials, Connections: c.connections}))
 	c.cleanup(func() { t.Close() })
+	return t
+}
 
-	cfg := drive.Config{Workload: c.load, Target: t, ClosedLoopClients: c.inFlight, Lanes: c.connections,
+// addGenerator loads the records into the server at url, and adds a side whose client is the load generator, with its audit.
+func (c *comparison) addGenerator(s server, url, credentials string) {
+	cfg := drive.Config{Workload: c.load, Target: c.openTarget(url, credentials), ClosedLoopClients: c.inFlight, Lanes: c.connections,
 		Duration: c.measuredTime, Seed: c.seed}
 	cfg.Warmup = c.measuredTime/4 + time.Duration(c.connections)*warmupPerConnection
 	if c.inFlight > 0 {
