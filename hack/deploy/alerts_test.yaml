@@ -228,3 +228,17 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="HeadroomDeviceHangs", job="a"}', value: 1}
+  - name: an overload alerts once for each cluster, and a burst does not
+    interval: 1m
+    input_series:
+      - {series: 'headroom_overloaded{job="cpu", instance="1", resource="cpu"}', values: 1x40}
+      - {series: 'headroom_overloaded{job="cpu", instance="2", resource="cpu"}', values: 1x40}
+      - {series: 'headroom_overloaded{job="cpu", instance="3", resource="peer"}', values: 1x40}
+      - {series: 'headroom_overloaded{job="link", instance="4", resource="peer"}', values: 1x40}
+      - {series: 'headroom_overloaded{job="burst", instance="5", resource="cpu"}', values: _x30 1 stale}
+    promql_expr_test:
+      - expr: count by (alertname, job, resource) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="HeadroomOverloaded", job="cpu", resource="cpu"}', value: 1}
+          - {labels: '{alertname="HeadroomOverloaded", job="link", resource="peer"}', value: 1}

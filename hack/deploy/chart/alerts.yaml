@@ -44,6 +44,16 @@ groups:
         annotations:
           summary: "the {{ $labels.cause }} of every node of {{ $labels.job }} is too slow"
           do: "`headroom-node diagnose` gives the delay. Check the network, storage or hosts that the nodes share."
+      # A node that waits for another one reports the resource "peer", which alerts only if no node names a resource.
+      - alert: HeadroomOverloaded
+        expr: >-
+          group by (job, cluster, namespace, resource) (last_over_time(headroom_overloaded{resource!="peer"}[1m]))
+          or on (job, cluster, namespace) group by (job, cluster, namespace, resource) (last_over_time(headroom_overloaded[1m]))
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.job }} is overloaded, so some calls fail; the bottleneck is {{ $labels.resource }}"
+          do: "Lower the load, or add nodes unless the cause is a hot key. `headroom-node diagnose` names the node and the remedy."
       - alert: HeadroomRestartPending
         expr: headroom_restart_pending == 1
         for: 1h
@@ -272,13 +282,6 @@ groups:
         annotations:
           summary: "device {{ $labels.path }} of {{ $labels.instance }} hangs repeatedly"
           do: "Check the device, its file system and the kernel's log."
-      - alert: HeadroomDeviceOverload
-        expr: rate(headroom_device_overloads_total[5m]) > 0
-        for: 5m
-        labels: {severity: ticket}
-        annotations:
-          summary: "device {{ $labels.path }} of {{ $labels.instance }} cannot keep up with the writes"
-          do: "Check whether the device is failing. If it is not, add devices or nodes."
       - alert: HeadroomCertificateEnds
         expr: headroom_certificate_ends_seconds - time() < 30 * 86400
         labels: {severity: ticket}

@@ -2635,13 +2635,12 @@ tests:
   - {series: 'headroom_view_members{instance="2",}', values: 2x70}
   - {series: 'up{instance="1",}', values: 1x70}
   - {series: 'up{instance="2",}', values: 1x70}
-- name: overloaded device
+- name: very slow device
   interval: 1m
   promql_expr_test:
   - expr: group by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1w]))
     eval_time: 70m
     exp_samples:
-    - {labels: '{alertname="HeadroomDeviceOverload"}', value: 1}
     - {labels: '{alertname="HeadroomRequestsFailing"}', value: 1}
     - {labels: '{alertname="HeadroomNearlyFull"}', value: 1}
     - {labels: '{alertname="HeadroomSlowRequests"}', value: 1}
@@ -2651,15 +2650,13 @@ tests:
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_capacity{instance="1",namespace="default"}', values: 1x70}
   - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 1x70}
-  - {series: 'headroom_client_errors_total{instance="1",kind="in_doubt",protocol="headroom"}', values: 10+12.91x70}
-  - {series: 'headroom_client_errors_total{instance="1",kind="overloaded",protocol="headroom"}', values: 1305+1684.73x70}
-  - {series: 'headroom_client_errors_total{instance="1",kind="timeout",protocol="headroom"}', values: 16+20.66x70}
-  - {series: 'headroom_client_errors_total{instance="2",kind="in_doubt",protocol="headroom"}', values: 15+19.36x70}
-  - {series: 'headroom_client_errors_total{instance="2",kind="overloaded",protocol="headroom"}', values: 1033+1333.58x70}
-  - {series: 'headroom_client_errors_total{instance="2",kind="timeout",protocol="headroom"}', values: 17+21.95x70}
+  - {series: 'headroom_client_errors_total{instance="1",kind="in_doubt",protocol="headroom"}', values: 7+9.37x70}
+  - {series: 'headroom_client_errors_total{instance="1",kind="timeout",protocol="headroom"}', values: 40+53.53x70}
+  - {series: 'headroom_client_errors_total{instance="2",kind="in_doubt",protocol="headroom"}', values: 7+9.37x70}
+  - {series: 'headroom_client_errors_total{instance="2",kind="timeout",protocol="headroom"}', values: 11+14.72x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
@@ -2675,8 +2672,6 @@ tests:
   - {series: 'headroom_device_failed{instance="2",class="unknown",path="0"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="unknown",path="0"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="unknown",path="0"}', values: 2089+2696.86x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="unknown",path="0"}', values: 1625+2097.84x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
@@ -2703,7 +2698,7 @@ tests:
   - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="no_room"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="fill_delay"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="no_room"}', values: 0x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="+Inf"}', values: 32+40.02x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="+Inf"}', values: 32+41.49x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0001"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.00025"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0005"}', values: 0+0.00x70}
@@ -2716,13 +2711,13 @@ tests:
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.1"}', values: 1+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.25"}', values: 1+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.5"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1"}', values: 29+36.15x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1"}', values: 32+41.49x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1e-05"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5"}', values: 32+40.02x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5"}', values: 32+41.49x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="5e-06"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="+Inf"}', values: 32+40.02x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="+Inf"}', values: 32+41.49x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0001"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.00025"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0005"}', values: 0+0.00x70}
@@ -2735,24 +2730,24 @@ tests:
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.1"}', values: 1+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.25"}', values: 1+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.5"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1"}', values: 28+34.86x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1"}', values: 32+41.49x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1e-05"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5"}', values: 32+40.02x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5"}', values: 32+41.49x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="5e-06"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_count{instance="1",kind="write",namespace="default"}', values: 32+40.02x70}
-  - {series: 'headroom_operation_duration_seconds_count{instance="2",kind="write",namespace="default"}', values: 32+40.02x70}
+  - {series: 'headroom_operation_duration_seconds_count{instance="1",kind="write",namespace="default"}', values: 32+41.49x70}
+  - {series: 'headroom_operation_duration_seconds_count{instance="2",kind="write",namespace="default"}', values: 32+41.49x70}
   - {series: 'headroom_operations_total{instance="1",kind="forwarded",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 10+12.91x70}
+  - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 7+9.37x70}
   - {series: 'headroom_operations_total{instance="1",kind="read",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 5075+6487.18x70}
-  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 2387+3017.02x70}
+  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 1080+1378.40x70}
+  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 1109+1417.21x70}
   - {series: 'headroom_operations_total{instance="2",kind="forwarded",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="2",kind="in_doubt",namespace="default"}', values: 15+19.36x70}
+  - {series: 'headroom_operations_total{instance="2",kind="in_doubt",namespace="default"}', values: 7+9.37x70}
   - {series: 'headroom_operations_total{instance="2",kind="read",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 5074+6485.89x70}
-  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 2120+2672.33x70}
+  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 1076+1373.05x70}
+  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 1091+1393.12x70}
   - {series: 'headroom_partitions_unavailable{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_unavailable{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 0x70}
@@ -2767,10 +2762,141 @@ tests:
   - {series: 'headroom_restart_pending{instance="2",}', values: 0x70}
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.9311915706833325x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000012567676505676096x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.9345916311878814x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000012567676505676096x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.9580142702192183x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.000001256820813892949x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.9576364857187128x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.000001256820813892949x70}
+  - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 1x70}
+  - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 1x70}
+  - {series: 'headroom_view_members{instance="1",}', values: 2x70}
+  - {series: 'headroom_view_members{instance="2",}', values: 2x70}
+  - {series: 'up{instance="1",}', values: 1x70}
+  - {series: 'up{instance="2",}', values: 1x70}
+- name: overload
+  interval: 1m
+  promql_expr_test:
+  - expr: group by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1w]))
+    eval_time: 70m
+    exp_samples:
+    - {labels: '{alertname="HeadroomOverloaded"}', value: 1}
+    - {labels: '{alertname="HeadroomSlowRequests"}', value: 1}
+  input_series:
+  - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
+  - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
+  - {series: 'headroom_capacity{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
+  - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="1",cause="access",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="1",cause="merge",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="2",cause="access",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="2",cause="merge",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_data_dir_hung{instance="1",}', values: 0x70}
+  - {series: 'headroom_data_dir_hung{instance="2",}', values: 0x70}
+  - {series: 'headroom_device_damaged_total{instance="1",class="unknown",path="0"}', values: 0+0.00x70}
+  - {series: 'headroom_device_damaged_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
+  - {series: 'headroom_device_failed{instance="1",class="unknown",path="0"}', values: 0x70}
+  - {series: 'headroom_device_failed{instance="2",class="unknown",path="0"}', values: 0x70}
+  - {series: 'headroom_device_hangs_total{instance="1",class="unknown",path="0"}', values: 0+0.00x70}
+  - {series: 'headroom_device_hangs_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
+  - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
+  - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
+  - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
+  - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
+  - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_left{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="fill_delay"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="no_room"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="fill_delay"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="no_room"}', values: 0x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="+Inf"}', values: 12+102.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0001"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.00025"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0005"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.001"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0025"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.005"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.01"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.025"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.05"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.1"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.25"}', values: 4+28.07x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.5"}', values: 12+102.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1"}', values: 12+102.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1e-05"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5"}', values: 12+102.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5e-05"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="5e-05"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="5e-06"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="+Inf"}', values: 22+196.52x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0001"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.00025"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0005"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.001"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0025"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.005"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.01"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.025"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.05"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.1"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.25"}', values: 2+9.36x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.5"}', values: 22+196.52x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1"}', values: 22+196.52x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1e-05"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5"}', values: 22+196.52x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5e-05"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="5e-05"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="5e-06"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_count{instance="1",kind="write",namespace="default"}', values: 12+102.94x70}
+  - {series: 'headroom_operation_duration_seconds_count{instance="2",kind="write",namespace="default"}', values: 22+196.52x70}
+  - {series: 'headroom_operations_total{instance="1",kind="forwarded",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="1",kind="read",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 584+4997.27x70}
+  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 436+3612.26x70}
+  - {series: 'headroom_operations_total{instance="2",kind="forwarded",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="2",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="2",kind="read",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 382+3106.92x70}
+  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 712+6195.12x70}
+  - {series: 'headroom_overloaded{instance="1",resource="device_writes"}', values: 1x70}
+  - {series: 'headroom_overloaded{instance="2",resource="device_writes"}', values: 1x70}
+  - {series: 'headroom_partitions_unavailable{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_partitions_unavailable{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_partitions_under_replicated{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_quiesced{instance="1",}', values: 0x70}
+  - {series: 'headroom_quiesced{instance="2",}', values: 0x70}
+  - {series: 'headroom_removed{instance="1",}', values: 0x70}
+  - {series: 'headroom_removed{instance="2",}', values: 0x70}
+  - {series: 'headroom_replicas_set_aside{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_replicas_set_aside{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_restart_pending{instance="1",}', values: 0x70}
+  - {series: 'headroom_restart_pending{instance="2",}', values: 0x70}
+  - {series: 'headroom_serving{instance="1",}', values: 1x70}
+  - {series: 'headroom_serving{instance="2",}', values: 1x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.29656083289676594x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.000001256820813892949x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.29656083289676594x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.000001256820813892949x70}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 1x70}
   - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 1x70}
   - {series: 'headroom_view_members{instance="1",}', values: 2x70}

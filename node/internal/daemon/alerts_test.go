@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"headroom/node/status"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -63,12 +64,16 @@ var alertCases = []alertCase{
 		s.eachDevice(func(d *stallingDevice) { d.syncTime.Store(int64(80 * time.Millisecond)) })
 		b.putConcurrently(1000, 10)
 	})},
-	{"overloaded device", "DeviceOverload RequestsFailing NearlyFull SlowRequests ClusterSlow",
+	{"very slow device", "RequestsFailing NearlyFull SlowRequests ClusterSlow",
 		onDevicesDuring(func(b *bubble, s *stallingCluster) {
 			s.eachDevice(func(d *stallingDevice) { d.syncTime.Store(int64(400 * time.Millisecond)) })
 			b.putConcurrently(2000, 10)
 			b.putConcurrently(120, 50_000)
 		})},
+	{"overload", "Overloaded SlowRequests", onDevicesDuring(func(b *bubble, s *stallingCluster) {
+		s.eachDevice(func(d *stallingDevice) { d.syncTime.Store(int64(80 * time.Millisecond)) })
+		b.putAtRate(400, 20_000, 6*time.Second)
+	})},
 	{"corrupt records", "DamagedRecords RequestsFailing", onDevicesDuring(func(b *bubble, s *stallingCluster) {
 		b.putConcurrently(40, 20_000)
 		noError(b.t, s.devices[1][0].WriteAt(make([]byte, 3<<20), 128<<10))
@@ -158,6 +163,16 @@ func (b *bubble) putConcurrently(writes, size int) {
 			<-done
 		}
 	}
+}
+
+// putAtRate overwrites 40 records without waiting for the replies, and ignores errors.
+func (b *bubble) putAtRate(perSecond, size int, d time.Duration) {
+	var calls sync.WaitGroup
+	for k := range perSecond * int(d.Seconds()) {
+		calls.Go(func() { _ = b.putSized(k%40, size) })
+		time.Sleep(time.Second / time.Duration(perSecond))
+	}
+	calls.Wait()
 }
 
 func (b *bubble) restartAhead(d time.Duration) {
