@@ -262,6 +262,9 @@ func (l *bulkLane) run(ctx context.Context) {
 		if err := l.targetLane.Submit(op); err != nil {
 			if errors.Is(err, target.ErrFull) {
 				err = nil // back pressure is not an error, and the keys are retried
+			} else { // the next keys would be rejected too
+				l.targetLane.Flush()
+				<-idle.C
 			}
 			l.complete(&target.Result{Token: uint64(slot), Outcome: target.Failed, Err: err})
 		}

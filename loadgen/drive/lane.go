@@ -411,8 +411,9 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 		l.failRejected(err)
 	}
 
+	// After a rejection, a closed loop without think time waits for a response. It would otherwise spin.
 	l.held = heldOp{kind: noHeldOp}
-	return sent, true
+	return sent, err == nil || !l.usesBursts
 }
 
 // takeSlotLocked moves a free slot to the busy ones, and resets it for the held operation.
@@ -623,6 +624,10 @@ func (l *lane) resumeSlots() {
 // failRejected fails the operation in l.op, which the target's Submit has rejected with err.
 func (l *lane) failRejected(err error) {
 	l.complete(&target.Result{Token: l.op.Token, Outcome: target.Failed, Err: err})
+
+	l.mu.Lock()
+	l.numCompleted-- // the target has no more capacity than before
+	l.mu.Unlock()
 }
 
 // shedUnstarted counts as failed the arrivals that were due but never started, because they are part of the offered load.

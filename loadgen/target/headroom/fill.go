@@ -104,10 +104,13 @@ func (f *Filler) isMaster(node string, k client.Key) (bool, error) {
 // DeleteRecords deletes the records that Fill wrote.
 func (f *Filler) DeleteRecords(ctx context.Context) error {
 	return f.forEachKey(ctx, 0, f.nextRecord, func(k client.Key) (bool, error) {
-		for range 3 {
+		for failures := 0; failures < 3; {
 			err := f.client.Delete(ctx, k)
 			if err == nil || errors.Is(err, client.ErrNotFound) {
 				break
+			}
+			if !errors.Is(err, client.ErrBusy) || !timer.Sleep(ctx, fillRetryDelay) {
+				failures++
 			}
 		}
 		return ctx.Err() == nil, nil

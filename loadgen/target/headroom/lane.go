@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"headroom/loadgen/target"
@@ -72,6 +73,8 @@ type lane struct {
 	disableLoops func() // nil unless AfterBurst has enabled Target.loops
 	maxInFlight  int
 	workers      *target.Workers // executes scans and batches
+
+	hasSeenOverload atomic.Bool // a call has ended with client.ErrBusy
 
 	mu          sync.Mutex // guards all below; never held while calling out
 	freeCalls   []*call
@@ -163,7 +166,11 @@ func (l *lane) Submit(op *target.Op) error {
 	if err != nil {
 		l.group.inFlight[c.session].Add(-1)
 		l.freeCall(c)
-		if errors.Is(err, client.ErrBusy) {
+
+		// The client also rejects a call if its buffers are full, for which a closed loop waits. It refuses calls as overloaded
+		// only after some have failed.
+		isClosedLoop := l.afterBurst != nil
+		if errors.Is(err, client.ErrBusy) && isClosedLoop && !l.hasSeenOverload.Load() {
 			return target.ErrFull
 		}
 	}
@@ -258,6 +265,9 @@ func (c *call) onDone(*client.Call) {
 		}
 	} else {
 		r.Err = c.Err
+		if errors.Is(c.Err, client.ErrBusy) {
+			l.hasSeenOverload.Store(true)
+		}
 	}
 
 	switch {
