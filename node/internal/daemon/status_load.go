@@ -9,7 +9,6 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
-	"headroom/node/internal/protocol/overload"
 	"headroom/node/linux"
 	"headroom/node/status"
 	"headroom/node/wire"
@@ -21,8 +20,6 @@ const (
 	bottleneckMemory = 5 * time.Minute
 	// overloadEndLogDelay is the time without overload after which its end is logged. It limits the rate of both log lines.
 	overloadEndLogDelay = 30 * time.Second
-	// longQueueDelay is half of the delay at which SDK clients hold an overloaded queue.
-	longQueueDelay = overload.Target / 4
 	// The CPU is the bottleneck from saturatedCPUShare of the cores, and is ruled out below spareCPUShare.
 	saturatedCPUShare, spareCPUShare = 0.85, 0.5
 	// Below idleCores, a node that is not overloaded saves the cost of runQueueTime.
@@ -42,7 +39,7 @@ type usage struct {
 func (u *usage) isShedding() bool { return u.rejected+u.Refusing > 0 }
 
 func (u *usage) isLong(q wire.Queue) bool {
-	return u.Rejections[q] > 0 || u.Delays[q] >= longQueueDelay
+	return u.Rejections[q] > 0 || u.IsDelayed(q)
 }
 
 // bottleneck returns the resource that limits the node if it is overloaded, and whether it is the node's own.

@@ -95,15 +95,18 @@ type peerGates struct {
 	awaitedAcks int
 	longestWait time.Duration
 	ackRate     float64         // the acknowledgements per second in about the last rateWindow
-	inTimeAt    cluster.Instant // when the replica last had neither a long delay nor a limit
-	normalRate  float64         // ackRate at that time
+	isInTime    bool            // the replica has neither a long delay nor a limit
+	normalRate  float64         // ackRate when the replica was last in time
+	keptUpAt    cluster.Instant // when the replica was last in time, or not far slower than expected
 }
 
 const (
 	// rateWindow is the time over which peerGates.ackRate is averaged.
 	rateWindow = 250 * time.Millisecond
-	// No overload divides a replica's throughput by stalledDivisor.
-	stalledDivisor = 8
+	// A replica is slow if its throughput is below the expected one by slowReplicaFactor. A surge of load can have that effect
+	// for surgeTime, until the limits apply.
+	slowReplicaFactor = 4
+	surgeTime         = 1500 * time.Millisecond
 )
 
 // admission holds the gates for the other nodes, and counts the rejections of all queues.
@@ -167,8 +170,9 @@ func (a *admission) updatePeerGates(now cluster.Instant, v *cluster.View) map[cl
 		g.replica.waiting.Store(int64(g.awaitedAcks))
 		g.replica.update(now)
 		g.master.update(now)
-		if g.longestWait < overload.Target && !g.replica.isLimited.Load() {
-			g.normalRate, g.inTimeAt = g.ackRate, now
+		g.isInTime = g.longestWait < overload.Target && !g.replica.isLimited.Load()
+		if g.isInTime {
+			g.normalRate = g.ackRate
 		}
 	}
 
@@ -181,21 +185,25 @@ func (a *admission) updatePeerGates(now cluster.Instant, v *cluster.View) map[cl
 
 // ackDelays returns the value for liveness.Measurements.AckDelays.
 //
-// A long queue shows a slow replica only if that replica gets less done than it used to, or than all others. Otherwise the load
-// has risen, and an exclusion would make that worse. A limit keeps the queue of a slow replica short, so its delay is then the time
-// since it was last in time.
+// Long queues are no evidence of a slow replica, because the load may have risen, and an exclusion would make that worse. The
+// delay is then the time for which the replica has been far slower than expected, beyond surgeTime.
 func (a *admission) ackDelays(now cluster.Instant) (delays map[cluster.NodeID]time.Duration) {
+	isLoaded := slices.ContainsFunc(a.peers, func(g *peerGates) bool {
+		return g.replica.isLimited.Load() || g.awaitedAcks >= overload.MinQueueLength
+	})
+
 	for _, g := range a.peers {
-		delay := g.longestWait
-		if isLimited := g.replica.isLimited.Load(); isLimited || g.awaitedAcks >= overload.MinQueueLength {
-			if !a.isSlowReplica(g) {
-				continue
-			}
-			if isLimited {
-				delay = now.Sub(g.inTimeAt)
-			}
+		isFaster := func(other *peerGates) bool {
+			return other.isInTime && max(other.ackRate, g.normalRate) > slowReplicaFactor*g.ackRate
+		}
+		if g.isInTime || !slices.ContainsFunc(a.peers, isFaster) || g.keptUpAt == 0 {
+			g.keptUpAt = now
 		}
 
+		delay := g.longestWait
+		if isLoaded {
+			delay = now.Sub(g.keptUpAt) - surgeTime
+		}
 		if delay >= minReportedAckDelay {
 			if delays == nil {
 				delays = map[cluster.NodeID]time.Duration{}
@@ -204,13 +212,6 @@ func (a *admission) ackDelays(now cluster.Instant) (delays map[cluster.NodeID]ti
 		}
 	}
 	return delays
-}
-
-// isSlowReplica reports whether a replica's throughput is below half of what can be expected, while the others keep up.
-func (a *admission) isSlowReplica(g *peerGates) bool {
-	keepsUp := func(other *peerGates) bool { return other.inTimeAt == a.updatedAt }
-	isFaster := func(other *peerGates) bool { return keepsUp(other) && max(other.ackRate, g.normalRate) > 2*g.ackRate }
-	return slices.ContainsFunc(a.peers, isFaster) || g.ackRate < g.normalRate/stalledDivisor
 }
 
 // deviceGates are the queues of a namespace's devices. They implement txn.Admission together with the gates of the peers.
@@ -293,6 +294,9 @@ type Load struct {
 	// Delays has the longest current delay in each kind of queue. It is not measured for the input and for records.
 	Delays [wire.NumQueues]time.Duration
 }
+
+// IsDelayed reports whether requests wait noticeably in q.
+func (l *Load) IsDelayed(q wire.Queue) bool { return l.Delays[q] > overload.QueueingDelay }
 
 // Load returns the state of the node's queues. It may be called from any goroutine.
 func (n *Node) Load() (l Load) {

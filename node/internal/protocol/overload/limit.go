@@ -42,6 +42,9 @@ const (
 	minInterval = 100 * time.Millisecond
 	// normalPeriod is how long the lowest latency is remembered. Only time without a limit counts.
 	normalPeriod = 30 * time.Second
+	// A node with a CPU quota works in bursts, so requests wait although the queue empties in each period. The mean delay may
+	// therefore exceed the target by maxBurstiness.
+	maxBurstiness = 50 * time.Millisecond
 	// spreadIntervals is the length of the moving average Limit.spread.
 	spreadIntervals = 16
 	// A queue that is shorter than MinQueueLength never gets a limit, because chance decides whether it grows.
@@ -215,12 +218,12 @@ func (l *Limit) adjust(now cluster.Instant, rate float64) {
 	isLateAtLimit := s.MinLatency > l.Normal()+l.target() && s.Waiting <= l.limit+l.limit/4 && s.Rejected == 0
 
 	// The one additional request lets a small limit grow, so that the clients of a node converge to equal shares.
-	usual := l.Normal() + l.spread
-	delay := max(s.meanLatency()-usual, 0)
+	mean := s.meanLatency()
+	delay := max(s.MinLatency-l.Normal(), mean-l.Normal()-l.spread-maxBurstiness, 0)
 	if spare := 1 - float64(delay)/float64(l.target()); spare > 0 {
-		l.limit = min(l.limit+int(spare*float64(l.limit))+1, 2*s.Waiting+MinQueueLength)
+		l.limit = min(l.limit+int(spare*float64(l.limit)/2)+1, max(l.limit, 2*s.Waiting+MinQueueLength))
 	} else {
-		l.limit = min(l.limit, int(rate*(usual+l.target()).Seconds())+1)
+		l.limit = min(l.limit, int(rate*(mean-delay+l.target()).Seconds())+1)
 	}
 
 	l.futileIntervals++
