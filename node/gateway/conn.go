@@ -37,6 +37,9 @@ type Conn struct {
 	batchBytes   int             // the size of the input after the last call of readMore
 
 	pausesAtLastRead int32 // Listener.pauseCount at the last read; 0 before the first read
+	aliveAt          int64 // the Listener.tickTime at which the client last seemed to wait for its responses
+	hasHungUp        bool
+	isStreaming      bool // the client had sent further requests before the last responses
 
 	lastActive atomic.Int64 // the Listener.uptimeSeconds when a request was last read or a response written
 
@@ -81,6 +84,18 @@ func (c *Conn) recordInput() {
 	if !c.Stale { // otherwise more old input may follow
 		c.pausesAtLastRead = pauses
 	}
+	if !wasPaused {
+		c.aliveAt = c.listener.tickTime()
+	}
+}
+
+// HasHungUp reports whether the client has closed the connection after it had waited for a response. A client that ends its
+// output right after its requests has not hung up. HasHungUp queries the kernel at most once per tickInterval.
+func (c *Conn) HasHungUp() bool {
+	if now := c.listener.tickTime(); now != c.aliveAt && !c.hasHungUp {
+		c.aliveAt, c.hasHungUp = now, c.isClosedAfterWaiting()
+	}
+	return c.hasHungUp
 }
 
 // HasInput reports whether the client has probably sent more than the Handler has seen.
@@ -220,6 +235,9 @@ func (c *Conn) respond(w *Worker, in []byte) ([]byte, error) {
 		timer.Yield()
 	}
 	c.recordProgress(since, in, rest)
+	if len(rest) < len(in) {
+		c.isStreaming = len(rest) > 0 || c.filledBuffer
+	}
 
 	if cap(in) > 2*largeReadSize && len(rest) < len(in) { // a large request has ended, so its buffer is released
 		in = nil

@@ -15,9 +15,10 @@
 // The goroutine reads up to 64 KiB of a pipeline, waits until all replies are in the Inbox, and sends the responses
 // in one write. While that write is blocked, it buffers further input.
 //
-// A gateway repeats only a request that was certainly not applied. After any other failure, the client learns that
-// its write is in doubt. After a pause of the process, a client may have timed out and written elsewhere. Writes that
-// waited too long are therefore not applied.
+// A gateway repeats only a request that was certainly not applied, within a budget (Worker.MayRetry), and only while
+// its client waits (Conn.HasHungUp). After any other failure, the client learns that its write is in doubt.
+// After a pause of the process, a client may have timed out and written elsewhere. Writes that waited too long are
+// therefore not applied.
 //
 // After QUIT, a protocol error or the end of the input, a connection sends all earlier responses and ends its output.
 // Unread input would make the kernel reset the connection, so the node discards input until the client closes. It
@@ -43,6 +44,7 @@ import (
 	"headroom/node/internal/fdlimit"
 	"headroom/node/internal/inflight"
 	"headroom/node/internal/member/stats"
+	"headroom/node/internal/protocol/overload"
 )
 
 // Config configures a Listener. Listen and Log are required.
@@ -107,6 +109,9 @@ type Listener struct {
 
 	workers sync.Pool
 	buffers bufferPools
+
+	retryMu sync.Mutex // guards retries
+	retries overload.Budget
 
 	mu        sync.Mutex // guards conns
 	conns     map[*Conn]struct{}

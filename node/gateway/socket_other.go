@@ -2,8 +2,9 @@
 
 package gateway
 
-func (*socket) hasUnreadInput() bool   { return false }
-func (*socket) hasUnackedOutput() bool { return false }
+func (*socket) hasUnreadInput() bool     { return false }
+func (*socket) hasUnackedOutput() bool   { return false }
+func (*Conn) isClosedAfterWaiting() bool { return false }
 
 // isInputAbandoned cannot know the input's age here, so the first input after a pause counts as too old, unless the
 // connection is new.

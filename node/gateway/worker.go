@@ -32,8 +32,9 @@ type Worker struct {
 	// PendingReplies counts the responses that the Handler has yet to append to Out.
 	PendingReplies inflight.Share
 
-	listener *Listener
-	handler  Handler
+	listener     *Listener
+	handler      Handler
+	isOverBudget bool // the retry budget was spent at the last call of MayRetry
 }
 
 func newWorker(ls *Listener) *Worker {

@@ -81,6 +81,9 @@ const maxConcurrentItems = 128
 func (w *worker) submitItems(s *responseStream, timeoutMS uint32) error {
 	end := time.Now().Add(effectiveTimeout(timeoutMS))
 	for todo := w.items; len(todo) > 0; {
+		if w.Conn.HasHungUp() {
+			return gateway.ErrStale
+		}
 		round := independentPrefix(todo[:min(len(todo), maxConcurrentItems)])
 		numRetries, err := w.submitRound(s, round, end)
 		if err != nil {
@@ -89,7 +92,7 @@ func (w *worker) submitItems(s *responseStream, timeoutMS uint32) error {
 
 		// Pause only if the round has finished no item at all.
 		if numRetries == len(round) {
-			time.Sleep(retryInterval)
+			time.Sleep(w.RetryPause(retryInterval))
 		}
 		todo = todo[len(round)-numRetries:] // submitRound has moved the items to retry to the end of the round
 	}
@@ -139,7 +142,7 @@ func (w *worker) submitRound(s *responseStream, items []batchItem, end time.Time
 		if inTime {
 			r = *w.Inbox.Reply(i)
 		}
-		if r.Status.Retryable() && time.Until(end) > retryInterval {
+		if w.mayRetry(&r, end) {
 			numRetries++
 			at := len(items) - numRetries
 			items[i], items[at] = items[at], items[i]

@@ -289,12 +289,15 @@ var resultsByStatus = map[wire.Status]message.Result{
 	wire.StatusOtherKey:     message.KeyMismatch,
 }
 
-func resultOf(s wire.Status) message.Result {
-	if s == wire.StatusOK { // the common case needs no map lookup
+func resultOf(r *wire.Reply) message.Result {
+	if r.Status == wire.StatusOK { // the common case needs no map lookup
 		return message.OK
 	}
-	if r, ok := resultsByStatus[s]; ok {
-		return r
+	if q := r.Queue(); q != wire.QueueNone && q != wire.QueueRecord { // message.Busy means a hot key
+		return message.Overload
+	}
+	if res, ok := resultsByStatus[r.Status]; ok {
+		return res
 	}
 	return message.ServerError
 }

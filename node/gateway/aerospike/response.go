@@ -8,7 +8,7 @@ import (
 
 // appendResponse appends the response to q, given the node's reply r. It adds no frame header.
 func appendResponse(out []byte, q *message.Request, r *wire.Reply) []byte {
-	h := message.Head{Result: resultOf(r.Status), Timeout: q.Timeout}
+	h := message.Head{Result: resultOf(r), Timeout: q.Timeout}
 	if h.Result != message.OK {
 		return h.Append(out)
 	}

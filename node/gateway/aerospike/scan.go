@@ -98,7 +98,7 @@ func (s *scan) sendPartition(pid int, after *record.Digest) error {
 	}
 
 	for s.recordsLeft > 0 {
-		if s.worker.gateway.IsClosing() { // fail, because a normal end would tell the client that the scan is complete
+		if s.worker.gateway.IsClosing() || s.worker.Conn.HasHungUp() { // a normal end would mean a complete scan
 			return net.ErrClosed
 		}
 

@@ -197,7 +197,7 @@ func (w *worker) lookup(q *message.Request) (r wire.Reply, ok bool) {
 // through it, whether it came from memory, a device or another node, so that every read can renew the record's TTL
 // (read-touch). The read does not wait for the renewal.
 func (w *worker) appendReply(q *message.Request, r *wire.Reply) {
-	w.gateway.countResult(resultOf(r.Status))
+	w.gateway.countResult(resultOf(r))
 	w.Out = appendResponse(w.Out, q, r)
 
 	// In a read, the TTL field holds a percentage. A value from 1 to 100 renews the record's TTL if at most that
@@ -233,7 +233,7 @@ func effectiveTimeout(timeoutMS uint32) time.Duration {
 }
 
 // submitAndWait submits a request to the node and waits for the reply, which is valid until the next
-// request. It retries while the partition is temporarily unavailable.
+// request. It retries temporary failures.
 func (w *worker) submitAndWait(req *nodeRequest) *wire.Reply {
 	left := effectiveTimeout(req.DeadlineMS)
 	end := time.Now().Add(left)
@@ -245,10 +245,16 @@ func (w *worker) submitAndWait(req *nodeRequest) *wire.Reply {
 		}
 
 		r := w.Inbox.Reply(0)
-		left = time.Until(end)
-		if !r.Status.Retryable() || r.Status == wire.StatusBusy || left <= retryInterval {
+		isBufferFull := r.Status == wire.StatusBusy && r.Queue() == wire.QueueNone
+		if isBufferFull || !w.mayRetry(r, end) {
 			return r
 		}
-		time.Sleep(retryInterval)
+		time.Sleep(w.RetryPause(retryInterval))
+		left = time.Until(end)
 	}
+}
+
+// mayRetry reports whether r is a temporary failure, and a retry can begin before end.
+func (w *worker) mayRetry(r *wire.Reply, end time.Time) bool {
+	return r.Status.Retryable() && w.MayRetry(r) && time.Until(end) > w.RetryPause(retryInterval)
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/gateway"
@@ -59,7 +60,7 @@ func (s scope) cursorsFrom(c cursor, n int) (list []cursor) {
 // If it is zero, the pages only count the keys.
 func (w *worker) queryKeys(positions []cursor, digests int) ([]wire.KeyPage, resp.Error) {
 	pages := make([]wire.KeyPage, len(positions))
-	for retry := (retryTimer{}); ; retry.pause() {
+	for retry := (retryTimer{}); !w.Conn.HasHungUp(); time.Sleep(w.RetryPause(retry.pause())) {
 		w.beginRound(len(positions))
 		for i, c := range positions {
 			timer.Yield()
@@ -69,18 +70,20 @@ func (w *worker) queryKeys(positions []cursor, digests int) ([]wire.KeyPage, res
 			return nil, errCannotList
 		}
 
-		complete := true
+		var failure *wire.Reply
 		for i := range pages {
-			r := w.Inbox.Reply(i)
-			complete = complete && r.Status == wire.StatusOK && pages[i].Parse(r.Bins) == nil
+			if r := w.Inbox.Reply(i); r.Status != wire.StatusOK || pages[i].Parse(r.Bins) != nil {
+				failure = r
+			}
 		}
-		if complete {
+		if failure == nil {
 			return pages, ""
 		}
-		if !w.mayRetry(&retry) {
-			return nil, errCannotList
+		if !w.mayRetry(&retry, failure) {
+			return nil, errorOf(failure, errCannotList)
 		}
 	}
+	return nil, errHungUp
 }
 
 // submitKeyQuery submits request i of the inbox's round to the master of a partition.
@@ -276,7 +279,7 @@ func (w *worker) truncate(out *resp.Writer, args [][]byte, sets []string) resp.E
 
 // truncateSet repeats a truncation while it fails without an effect.
 func (g *Gateway) truncateSet(set string) error {
-	for retry := (retryTimer{}); ; retry.pause() {
+	for retry := (retryTimer{}); ; time.Sleep(retry.pause()) {
 		err := g.node.Truncate(set)
 		if !errors.Is(err, gateway.ErrUnavailable) || g.IsClosing() || !retry.allows() {
 			return err

@@ -3,6 +3,7 @@ package redis
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -35,6 +36,9 @@ var errorCodes = []errorCode{
 	{"CLUSTERDOWN", stats.Unavailable},
 }
 
+// overloadedIndex counts errOverloaded in Gateway.errors. Its code is UNAVAILABLE, which programs know as "not applied".
+const overloadedIndex = math.MaxUint8
+
 // probes lists the commands that clients send to find out what a server can do. They expect ERR if it cannot, and carry
 // on. None of these commands reads or writes a key.
 var probes = []string{"client", "command", "cluster", "module", "sentinel"}
@@ -50,7 +54,7 @@ func unsupportedCode(command []byte) string {
 
 // Errors returns the number of error replies since the start.
 func (g *Gateway) Errors() map[stats.ErrorKind]uint64 {
-	kinds := map[uint8]stats.ErrorKind{}
+	kinds := map[uint8]stats.ErrorKind{overloadedIndex: stats.Overloaded}
 	for i, c := range errorCodes {
 		kinds[uint8(i)] = c.kind
 	}
@@ -67,6 +71,9 @@ func (g *Gateway) countReply(reply []byte) {
 func (g *Gateway) countError(text []byte) {
 	name, _, _ := bytes.Cut(text, []byte(" "))
 	i := slices.IndexFunc(errorCodes, func(c errorCode) bool { return c.name == string(name) })
+	if bytes.HasPrefix(text, []byte(errOverloaded)) {
+		i = overloadedIndex
+	}
 	g.errors.Add(uint8(max(i, 0)))
 }
 
@@ -74,7 +81,11 @@ func (g *Gateway) countError(text []byte) {
 func (g *Gateway) errorStats() (fields string, total uint64) {
 	var b strings.Builder
 	for i, c := range errorCodes {
-		if n := g.errors.Count(uint8(i)); n > 0 {
+		n := g.errors.Count(uint8(i))
+		if c.name == "UNAVAILABLE" {
+			n += g.errors.Count(overloadedIndex)
+		}
+		if n > 0 {
 			fmt.Fprintf(&b, "errorstat_%s:count=%d\r\n", c.name, n)
 			total += n
 		}

@@ -1,6 +1,10 @@
 package redis
 
-import "time"
+import (
+	"time"
+
+	"headroom/node/wire"
+)
 
 const (
 	// retryTimeout is how long requests that were certainly not applied are repeated. It exceeds a failover. A command
@@ -21,20 +25,21 @@ func (t *retryTimer) allows() bool {
 	return time.Since(t.failingSince) < retryTimeout
 }
 
-// pause sleeps for a quarter of the time since the first failure, within the limits, so the pauses grow
-// exponentially.
-func (t *retryTimer) pause() {
-	time.Sleep(min(max(time.Since(t.failingSince)/4, minRetryPause), maxRetryPause))
+// pause returns a quarter of the time since the first failure, within the limits, so the pauses grow exponentially.
+func (t *retryTimer) pause() time.Duration {
+	return min(max(time.Since(t.failingSince)/4, minRetryPause), maxRetryPause)
 }
 
-// mayRetry is like retryTimer.allows, but a pipeline waits only once. If a command has used up retryTimeout, the
-// commands behind it have waited just as long. They therefore get a single attempt.
-func (w *worker) mayRetry(t *retryTimer) bool {
-	if !w.session.hasGivenUp() && t.allows() {
-		return true
+// mayRetry reports whether a request that has failed with r may be repeated. A pipeline waits only once: if a command has used
+// up retryTimeout, the commands behind it have waited just as long. They therefore get a single attempt.
+//
+// A bulk load needs no retry budget. Its client slows down while it waits, and session.waveSize limits its requests.
+func (w *worker) mayRetry(t *retryTimer, r *wire.Reply) bool {
+	if w.session.hasGivenUp() || !t.allows() {
+		w.session.gaveUpAt = time.Now()
+		return false
 	}
-	w.session.gaveUpAt = time.Now()
-	return false
+	return w.MayRetry(r) || (w.session.isBulkLoad && !w.Conn.HasHungUp())
 }
 
 // admit is like gateway.Worker.Admit, but a pipeline waits only once.
@@ -54,9 +59,15 @@ func (s *session) hasGivenUp() bool {
 
 // endInput runs the remaining commands. If the client has sent no others, its next command begins a new pipeline.
 func (w *worker) endInput(rest []byte) error {
+	s := w.session
+	if len(w.steps) > 0 && len(rest) > 0 {
+		s.isBulkLoad = true
+	}
+
 	err := w.drain()
-	if err == nil && !w.session.gaveUpAt.IsZero() && len(rest) == 0 && !w.Conn.HasInput() {
-		w.session.gaveUpAt = time.Time{}
+	mustReset := s.isBulkLoad || !s.gaveUpAt.IsZero()
+	if mustReset && len(rest) == 0 && !w.Conn.HasInput() {
+		s.gaveUpAt, s.isBulkLoad = time.Time{}, false
 	}
 	return err
 }

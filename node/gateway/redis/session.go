@@ -20,6 +20,8 @@ type session struct {
 	transaction *transaction    // nil outside MULTI
 	gaveUpAt    time.Time       // when a command of the current pipeline last failed as UNAVAILABLE, or zero
 	slotMap     slotMapEvidence // used only in cluster mode
+	waveSize    int             // the most requests in the next wave
+	isBulkLoad  bool            // the current pipeline is longer than a wave, or than one read
 }
 
 const (
@@ -182,7 +184,7 @@ func (w *worker) client(out *resp.Writer, args [][]byte) resp.Error {
 
 func (w *worker) resetSession(out *resp.Writer, _ [][]byte) resp.Error {
 	w.endTransaction()
-	*w.session = session{id: w.session.id, slotMap: w.session.slotMap}
+	*w.session = session{id: w.session.id, slotMap: w.session.slotMap, waveSize: w.session.waveSize}
 	w.Conn.SetLogin(nil)
 	out.Status("RESET")
 	return ""

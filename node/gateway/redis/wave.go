@@ -49,6 +49,9 @@ import (
 //   - A read in a strong-consistency namespace found an expired key, which the master must delete.
 //   - The memory budget did not admit the request or its reply (mayReplyWith).
 //
+// After temporary failures, the next wave has only as many requests as the node has accepted, and at least one. A connection
+// thus probes a failed or overloaded master with one request at a time. Each wave without a failure may be larger by half.
+//
 // worker.drainTo is the loop: it finishes a wave, emits the finished steps in order, and starts the next wave.
 
 const (
@@ -72,8 +75,10 @@ const (
 // therefore have codes of their own.
 const (
 	errInDoubt     resp.Error = "INDOUBT the write may or may not take effect"
-	errUnavailable resp.Error = "UNAVAILABLE the key's partition is unavailable or overloaded; the command was not applied"
-	errOverloaded  resp.Error = "UNAVAILABLE the node is at its inflight-limit; the command was not applied"
+	errUnavailable resp.Error = "UNAVAILABLE the key's partition is unavailable; the command was not applied"
+	errOverloaded  resp.Error = "UNAVAILABLE the cluster is overloaded; the command was not applied"
+	errNoMemory    resp.Error = errOverloaded + ", because the node is at its inflight-limit"
+	errHungUp      resp.Error = "UNAVAILABLE the client has hung up; the command was not applied"
 	errFull        resp.Error = "OOM command not allowed when the namespace's memory or devices are full"
 )
 
@@ -130,7 +135,7 @@ func (w *worker) startWave() {
 	window := w.steps[w.emitted:min(w.emitted+maxWaveSteps, len(w.steps))]
 
 	scripts := 0
-	for i := 0; i < len(window) && scripts < maxWaveScripts; i++ {
+	for i := 0; i < len(window) && scripts < maxWaveScripts && len(v.batches) < w.session.waveSize; i++ {
 		// Only the first unfinished step of a key starts a batch.
 		if window[i].done || w.queues[window[i].queue].head != w.emitted+i {
 			continue
@@ -146,6 +151,8 @@ func (w *worker) startWave() {
 		switch {
 		case w.heldReplyBytes > redis.MaxReplyBytes:
 			w.fail(&b, redis.ErrLongReply)
+		case !b.writes && w.Conn.HasHungUp():
+			w.fail(&b, errHungUp)
 		case !b.isGet() && b.bytes > record.MaxSize:
 			w.fail(&b, redis.ErrTooLarge)
 		default:
@@ -171,7 +178,7 @@ func (w *worker) awaitTurn() {
 
 	if v.mustPause {
 		v.mustPause = false
-		v.retry.pause()
+		time.Sleep(w.RetryPause(v.retry.pause()))
 	}
 	if !needsBudget {
 		return
@@ -192,7 +199,7 @@ func (w *worker) awaitTurn() {
 	if !w.admit(size, charge) {
 		for i := range w.queues {
 			for q := &w.queues[i]; q.head != noStep; {
-				w.fail(&batch{queue: q, steps: 1}, errOverloaded)
+				w.fail(&batch{queue: q, steps: 1}, errNoMemory)
 			}
 		}
 	}
@@ -353,6 +360,7 @@ func (w *worker) awaitReplies(n int) error {
 func (w *worker) finishWave() error {
 	v := &w.wave
 	writes := false
+	w.session.waveSize = min(w.session.waveSize*3/2+1, maxWaveSteps)
 	if len(v.batches) > 0 {
 		if err := w.awaitReplies(len(v.batches)); err != nil {
 			return err
@@ -363,9 +371,12 @@ func (w *worker) finishWave() error {
 			v.retry = retryTimer{}
 		}
 		var nowMS int64
+		accepted := len(v.batches)
 		for i := range v.batches {
-			if retry := w.finishBatch(&v.batches[i], w.Inbox.Reply(i), &nowMS); i == 0 {
-				v.mustPause = retry
+			if retry := w.finishBatch(&v.batches[i], w.Inbox.Reply(i), &nowMS); retry {
+				v.mustPause = v.mustPause || i == 0
+				accepted--
+				w.session.waveSize = max(accepted, 1)
 			}
 			writes = writes || v.batches[i].writes
 		}
@@ -390,10 +401,10 @@ func (w *worker) finishBatch(b *batch, r *wire.Reply, nowMS *int64) (retry bool)
 	case s == wire.StatusInDoubt && b.writes:
 		w.fail(b, errInDoubt)
 	case MayRepeat(s, b.writes):
-		if w.mayRetry(&w.wave.retry) {
+		if w.mayRetry(&w.wave.retry, r) {
 			return true
 		}
-		w.fail(b, errUnavailable)
+		w.fail(b, errorOf(r, errUnavailable))
 	case b.merged: // repeat the commands one by one, to find the one that was rejected
 		b.queue.unmerged = true
 	case s == wire.StatusTooBig:
@@ -404,6 +415,14 @@ func (w *worker) finishBatch(b *batch, r *wire.Reply, nowMS *int64) (retry bool)
 		w.fail(b, errorf("ERR the node rejected the command: %v", s))
 	}
 	return false
+}
+
+// errorOf returns errOverloaded if r is such a rejection, and otherwise the other error.
+func errorOf(r *wire.Reply, other resp.Error) resp.Error {
+	if r.Status == wire.StatusBusy {
+		return errOverloaded
+	}
+	return other
 }
 
 // MayRepeat reports whether a request failed temporarily and had no effect, so that the gateway sends it again.

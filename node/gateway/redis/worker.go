@@ -55,12 +55,14 @@ var (
 // or the input ends.
 func (w *worker) HandleInput(in []byte) (rest []byte, err error) {
 	if w.Conn.Session == nil {
-		w.Conn.Session = &session{id: w.gateway.lastClientID.Add(1), slotMap: w.gateway.topology.Load().scans.evidenceAtConnect()}
+		slotMap := w.gateway.topology.Load().scans.evidenceAtConnect()
+		w.Conn.Session = &session{id: w.gateway.lastClientID.Add(1), slotMap: slotMap, waveSize: maxWaveSteps}
 	}
 	w.session = w.Conn.Session.(*session)
 
 	for len(in) > 0 {
 		if len(w.steps) >= maxWaveSteps {
+			w.session.isBulkLoad = true
 			if err := w.drain(); err != nil {
 				return in, err
 			}
