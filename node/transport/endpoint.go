@@ -28,6 +28,7 @@ type Endpoint struct {
 	handshakeLimit handshakeLimit
 	clientConns    atomic.Int64 // accepted connections of clients, including those that are opening
 	peerConns      atomic.Int64 // accepted connections of nodes, including those that are opening
+	warnedInMinute atomic.Int64 // when reserveConn last logged a rejection; the first minute is 1
 	heartbeats     heartbeatSockets
 
 	numPeers        atomic.Int32  // the peers of the Mesh, which determine the number of stripes
@@ -203,7 +204,7 @@ func (e *Endpoint) acceptLoop(via *udpSocket, ln *quic.Listener) {
 		}
 		free, ok := e.reserveConn(qc.ConnectionState().TLS.NegotiatedProtocol)
 		if !ok {
-			e.wg.Go(func() { qc.CloseWithError(codeConnLimit, "too many connections") })
+			e.wg.Go(func() { qc.CloseWithError(codeConnLimit, errConnLimit.Error()) })
 			continue
 		}
 		context.AfterFunc(qc.Context(), free)
@@ -221,6 +222,9 @@ func (e *Endpoint) reserveConn(protocol string) (free func(), ok bool) {
 	if open.Add(1) > int64(limit) {
 		open.Add(-1)
 		e.stats.OverLimit.Add(1)
+		if minute := int64(e.now()/time.Minute) + 1; e.warnedInMinute.Swap(minute) != minute {
+			e.log.Warn("rejecting connections at the limit", "limit", limit, "next", "share one SDK client in each process")
+		}
 		return nil, false
 	}
 	return func() { open.Add(-1) }, true

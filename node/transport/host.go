@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -26,6 +27,10 @@ import (
 // side before the first frame. The peer's greeting confirms to the dialing side that its certificate was accepted.
 // TLS 1.3 alone does not, because the client finishes the handshake first (RFC 8446 §4.4.4).
 const greeting = "HDR1"
+
+// limitNotice replaces the greeting on a TCP connection beyond the limit. If file descriptors are short, it replaces the
+// handshake, so it has the length of a TLS record header.
+const limitNotice = "FULL\n"
 
 // stallCheckInterval is how often stalled connections are looked for. They are found
 // within 1.25 times stallTimeout.
@@ -282,11 +287,14 @@ func (h *host) dialQUIC(ctx context.Context, at netip.AddrPort, p connPurpose, e
 // translateError maps QUIC errors to the errors of this package that callers test for.
 func (h *host) translateError(err error) error {
 	var te *quic.TransportError
+	var header tls.RecordHeaderError
 	switch {
 	case h.ctx.Err() != nil:
 		return ErrClosed
 	case errors.Is(err, ErrPeerRejected):
 		return err
+	case errors.As(err, &header) && string(header.RecordHeader[:]) == limitNotice:
+		return fmt.Errorf("%w: the node is short of file descriptors", errConnLimit)
 	case errors.As(err, &te) && te.ErrorCode.IsCryptoError():
 		return errors.Join(ErrPeerRejected, err)
 	}
@@ -309,6 +317,9 @@ func exchangeGreetings(ctx context.Context, s carrier) error {
 	var b [len(greeting)]byte
 	if _, err := io.ReadFull(s, b[:]); err != nil {
 		return err
+	}
+	if string(b[:]) == limitNotice[:len(b)] {
+		return errConnLimit
 	}
 	if string(b[:]) != greeting {
 		return fmt.Errorf("%w: unexpected greeting %q", ErrPeerRejected, b)

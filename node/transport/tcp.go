@@ -168,7 +168,7 @@ func (e *Endpoint) acceptTCP() {
 	conf := serverTLS(&e.creds, &e.stats, protocols)
 	conf.DynamicRecordSizingDisabled = true // records as large as the batch: a client waits for whole batches
 
-	ln := fdlimit.Listener{TCPListener: e.tcp, Guard: e.cfg.FDGuard}
+	ln := fdlimit.Listener{TCPListener: e.tcp, Guard: e.cfg.FDGuard, Notice: limitNotice}
 	opening := make(chan struct{}, maxUnauthenticatedConns)
 	for {
 		// Take a slot before accepting, so that further connections wait in the kernel's backlog.
@@ -221,7 +221,8 @@ func (e *Endpoint) acceptTLS(s tlsCarrier) error {
 	}
 	var ok bool
 	if s.sock.desc.onClose, ok = e.reserveConn(s.State().NegotiatedProtocol); !ok {
-		return errors.New("too many connections")
+		_, _ = s.Write([]byte(limitNotice)) // the client may have left
+		return errConnLimit
 	}
 	if err := exchangeGreetings(ctx, s); err != nil {
 		return err

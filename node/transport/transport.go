@@ -58,6 +58,8 @@ var (
 	ErrHung = errors.New("transport: the connection hangs")
 )
 
+var errConnLimit = errors.New("too many connections")
+
 // Class separates traffic that must not delay each other. Each class has its own connection, with its own congestion
 // and flow control.
 type Class uint8

@@ -16,6 +16,7 @@ import (
 
 	"headroom/hack/testmark"
 	"headroom/node/cluster"
+	"headroom/node/internal/fdlimit"
 	"headroom/node/transport/certs"
 	"headroom/node/wire"
 )
@@ -594,8 +595,8 @@ func testConnectionLimitHolds(t *testing.T, p Protocol) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := d.Dial(testContext(t), e.Addr().String(), handler{}); err == nil {
-		t.Error("a second connection was accepted, limit 1")
+	if _, err := d.Dial(testContext(t), e.Addr().String(), handler{}); err == nil || !strings.Contains(err.Error(), "too many connections") {
+		t.Errorf("a second connection with a limit of 1: %v, want an error that names the limit", err)
 	}
 	if _, err := listen(t, nodeConfig(t, dir, 2, handler{})).Dial(testContext(t), e.Addr().String(), ClassControl, 1); err != nil {
 		t.Errorf("the clients keep a node from connecting: %v", err)
@@ -603,6 +604,21 @@ func testConnectionLimitHolds(t *testing.T, p Protocol) {
 	c.Close(nil)
 	if got := e.Stats().OverLimit.Load(); got != 1 {
 		t.Errorf("over limit = %d, want 1", got)
+	}
+}
+
+func TestAClientLearnsThatTheNodeIsShortOfDescriptors(t *testing.T) {
+	dir := devDir(t, 1)
+	cfg := nodeConfig(t, dir, 1, echo())
+	cfg.FDGuard = &fdlimit.Guard{Ceiling: func() uint64 { return 0 }, OnReject: func() {}}
+	e := listen(t, cfg)
+
+	_, err := newDialer(t, dir, TCP).Dial(testContext(t), e.Addr().String(), handler{})
+	if err == nil || !strings.Contains(err.Error(), "file descriptors") {
+		t.Errorf("Dial = %v, want an error that names the file descriptors", err)
+	}
+	if got := dialsBy(t, newDialer(t, dir, Auto), e); got != QUIC {
+		t.Errorf("reached by %s, want QUIC, which needs no descriptor", got)
 	}
 }
 

@@ -46,7 +46,8 @@ func (g *Guard) Admits(c *net.TCPConn) (ok bool) {
 // Listener is a TCP listener that closes the connections that its Guard does not admit.
 type Listener struct {
 	*net.TCPListener
-	Guard *Guard
+	Guard  *Guard
+	Notice string // sent before such a connection is closed
 }
 
 // Accept implements net.Listener.
@@ -59,6 +60,7 @@ func (l Listener) Accept() (net.Conn, error) {
 		if l.Guard.Admits(c) {
 			return c, nil
 		}
+		_, _ = c.Write([]byte(l.Notice)) // the send buffer is empty, so this does not block
 		c.Close()
 	}
 }
