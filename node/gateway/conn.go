@@ -37,9 +37,12 @@ type Conn struct {
 	batchBytes   int             // the size of the input after the last call of readMore
 
 	pausesAtLastRead int32 // Listener.pauseCount at the last read; 0 before the first read
-	aliveAt          int64 // the Listener.tickTime at which the client last seemed to wait for its responses
-	hasHungUp        bool
-	isStreaming      bool // the client had sent further requests before the last responses
+
+	readAt       time.Duration // the Listener.Uptime of the last read
+	aliveAt      int64         // the Listener.tickTime at which the client last seemed to wait for its responses
+	isStreaming  bool          // the client had sent further requests before the last responses
+	isHalfClosed bool          // the client has ended its output, and may still read
+	hasHungUp    bool          // the result of HasHungUp, which stays true
 
 	lastActive atomic.Int64 // the Listener.uptimeSeconds when a request was last read or a response written
 
@@ -75,6 +78,7 @@ func (c *Conn) isIdle(now int64) bool {
 func (c *Conn) recordInput() {
 	now := c.listener.Uptime()
 	c.lastActive.Store(int64(now/time.Second) + 1) // as in uptimeSeconds
+	c.readAt = now
 
 	pauses := c.listener.pauseCount.Load()
 

@@ -53,7 +53,7 @@ type Config struct {
 	TLS    *tls.Config   // nil disables TLS
 	Logins *logins.Table // nil requires no login
 	Log    *slog.Logger
-	// MaxConns limits the open connections; further ones are closed. Zero means defaultMaxConns.
+	// MaxConns limits the open connections; further ones get Protocol.Rejection. Zero means defaultMaxConns.
 	MaxConns int
 	// FDGuard rejects connections when file descriptors are short. It may be nil.
 	FDGuard *fdlimit.Guard
@@ -74,6 +74,8 @@ type Protocol struct {
 	IdleTimeout time.Duration
 	// MaxRequestAge is the time after which a client may have timed out, and written the record elsewhere.
 	MaxRequestAge time.Duration
+	// Rejection is sent to a connection beyond Config.MaxConns or Config.FDGuard, which is then closed.
+	Rejection []byte
 }
 
 const (
@@ -82,6 +84,10 @@ const (
 	tickInterval = 200 * time.Millisecond
 	// handshakeTimeout limits the TLS handshake.
 	handshakeTimeout = 10 * time.Second
+	// At most maxRejections connections at a time get rejectionTimeout for the TLS handshake that precedes Protocol.Rejection.
+	// They are few, because they cost CPU time, and may hold reserved file descriptors.
+	maxRejections    = 4
+	rejectionTimeout = time.Second
 	// The process counts as paused if two ticks of tickInterval are more than pauseThreshold apart.
 	pauseThreshold = 500 * time.Millisecond
 )
@@ -100,7 +106,7 @@ type Listener struct {
 	cfg       Config
 	protocol  Protocol
 	log       *slog.Logger
-	tcp       net.Listener
+	tcp       *net.TCPListener
 	stats     Stats
 	startedAt time.Time
 
@@ -129,11 +135,10 @@ func Listen(cfg Config) (*Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	ln = fdlimit.Listener{TCPListener: ln.(*net.TCPListener), Guard: cfg.FDGuard}
 	ls := &Listener{
 		cfg:       cfg,
 		log:       cfg.Log,
-		tcp:       ln,
+		tcp:       ln.(*net.TCPListener),
 		startedAt: time.Now(),
 		conns:     map[*Conn]struct{}{},
 		done:      make(chan struct{}),
@@ -224,8 +229,10 @@ func (ls *Listener) IsClosing() bool {
 
 // accept accepts connections until the Listener closes.
 func (ls *Listener) accept() {
+	handshakes := make(chan struct{}, maxRejections)
+	var warnedAt time.Time
 	for {
-		nc, err := ls.tcp.Accept()
+		nc, err := ls.tcp.AcceptTCP()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
@@ -240,15 +247,41 @@ func (ls *Listener) accept() {
 		}
 
 		ls.stats.Accepted.Add(1)
-		ls.mu.Lock()
-		full := len(ls.conns) >= ls.cfg.MaxConns || ls.IsClosing()
-		ls.mu.Unlock()
-		if full {
-			ls.stats.Rejected.Add(1)
-			nc.Close()
-			continue
+		isFull := ls.Conns() >= ls.cfg.MaxConns
+		if isFull && time.Since(warnedAt) >= time.Minute { // the FDGuard has a warning of its own
+			warnedAt = time.Now()
+			ls.log.Warn("rejecting clients at the connection limit", "addr", ls.Addr().String(), "limit", ls.cfg.MaxConns,
+				"next", "reduce the clients' connection pools, or add nodes")
 		}
-		ls.openConn(nc.(*net.TCPConn))
+		if isFull || !ls.cfg.FDGuard.Admits(nc) {
+			ls.reject(nc, handshakes)
+		} else {
+			ls.openConn(nc)
+		}
+	}
+}
+
+// reject sends Protocol.Rejection and closes c, without blocking. With TLS, it sends nothing if handshakes is full.
+func (ls *Listener) reject(c net.Conn, handshakes chan struct{}) {
+	ls.stats.Rejected.Add(1)
+	send := func() {
+		_ = c.SetDeadline(time.Now().Add(rejectionTimeout))
+		_, _ = c.Write(ls.protocol.Rejection) // the client may have left
+		c.Close()
+	}
+
+	switch {
+	case !ls.TLS():
+		send() // the send buffer is empty
+	case len(handshakes) == cap(handshakes):
+		c.Close()
+	default:
+		handshakes <- struct{}{}
+		c = tls.Server(c, ls.cfg.TLS)
+		ls.wg.Go(func() {
+			send()
+			<-handshakes
+		})
 	}
 }
 

@@ -14,8 +14,12 @@ func (c *Conn) isInputAbandoned() bool {
 	return age >= c.listener.protocol.MaxRequestAge || (hungUp && age >= pauseThreshold)
 }
 
-// minTimeoutMS is the shortest wait after which the end of a client's output counts as a timeout.
-const minTimeoutMS = 100
+const (
+	// minTimeoutMS is the shortest wait after which the end of a client's output counts as a timeout.
+	minTimeoutMS = 100
+	// maxAlertBytes is the size of the alert that ends TLS 1.2 with AES-GCM. That of TLS 1.3 is shorter.
+	maxAlertBytes = 31
+)
 
 // isClosedAfterWaiting implements HasHungUp. A close and a half-close both send a FIN, so only its time tells them apart. That is
 // the time of the last ACK, unless the client may have acknowledged responses since. A closed socket resets the connection then.
@@ -24,8 +28,15 @@ func (c *Conn) isClosedAfterWaiting() bool {
 	if info.State != unix.BPF_TCP_CLOSE_WAIT {
 		return info.State == unix.BPF_TCP_CLOSE
 	}
-	lastAckIsFIN := !c.isStreaming && info.Last_data_sent >= info.Last_data_recv // these fields are ages
-	return lastAckIsFIN && info.Last_data_recv >= info.Last_ack_recv+minTimeoutMS
+
+	// The fields of info are ages in milliseconds. Only the first result counts, because keepalives are acknowledged too.
+	requestAge := info.Last_data_recv
+	if unread := c.sock.queuedBytes(unix.SIOCINQ); c.records != nil && unread <= maxAlertBytes {
+		requestAge = uint32((c.listener.Uptime() - c.readAt).Milliseconds())
+	}
+	lastAckIsFIN := !c.isStreaming && info.Last_data_sent >= info.Last_data_recv
+	c.isHalfClosed = c.isHalfClosed || !lastAckIsFIN || requestAge < info.Last_ack_recv+minTimeoutMS
+	return !c.isHalfClosed
 }
 
 func (s *socket) tcpInfo() *unix.TCPInfo {

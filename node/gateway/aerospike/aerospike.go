@@ -63,11 +63,17 @@ func Start(cfg Config) (*Gateway, error) {
 	g := &Gateway{Listener: l, cfg: cfg, node: cfg.Node}
 	g.Refresh()
 
+	// A client's first request is about records, or a login. The response to a login has its result in the place of Info1.
+	overload := message.Head{Info1: byte(message.Overload), Info3: message.LastMessage, Result: message.Overload}
+	rejection := overload.Append(message.BeginFrame(nil))
+	message.EndFrame(rejection, 0, message.TypeRecord)
+
 	l.Serve(gateway.Protocol{
 		NewHandler:    func(w *gateway.Worker) gateway.Handler { return newWorker(g, w) },
 		OnTick:        g.Refresh, // nothing announces the addresses of other members' Gateways
 		IdleTimeout:   idleTimeout,
 		MaxRequestAge: maxRequestAge,
+		Rejection:     rejection,
 	})
 	return g, nil
 }

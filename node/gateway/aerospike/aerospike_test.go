@@ -234,8 +234,8 @@ func TestConnectionsAreLimited(t *testing.T) {
 		value(t, c)
 		open = append(open, c)
 	}
-	if _, err := dial(t, g).Read(make([]byte, 1)); err == nil {
-		t.Error("a fifth connection is served")
+	if got := value(t, dial(t, g)); got != "result 18" {
+		t.Errorf("a fifth connection gets %s, want an overload", got)
 	}
 	open[0].Close()
 	for end := time.Now().Add(time.Minute); g.Conns() > 3 && time.Now().Before(end); {

@@ -126,6 +126,7 @@ func Start(cfg Config) (*Gateway, error) {
 		NewHandler:    func(w *gateway.Worker) gateway.Handler { return newWorker(g, w) },
 		OnTick:        g.tick,
 		MaxRequestAge: retryTimeout,
+		Rejection:     []byte("-ERR max number of clients reached\r\n"),
 	})
 	return g, nil
 }
