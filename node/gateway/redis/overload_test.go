@@ -214,22 +214,23 @@ func TestRejectionsKeepTheOrderOfAKey(t *testing.T) {
 
 		// The values are too large to share a request. Each reply is the key's length, which shows the writes before it.
 		const valueBytes = maxMergedBytes
-		lengths, failures := [3]int{}, 0
+		failures := 0
 		for range 10 {
 			var in []byte
 			for i := range 12 {
-				in = fmt.Appendf(in, "*3\r\n$6\r\nappend\r\n$1\r\n%d\r\n$%d\r\n%s\r\n", i%3, valueBytes, strings.Repeat("x", valueBytes))
+				in = fmt.Appendf(in, "*3\r\n$6\r\nappend\r\n$1\r\n%d\r\n$%d\r\n%s\r\n", i%3, valueBytes+i, strings.Repeat("x", valueBytes+i))
 			}
-			w.Out, lengths = nil, [3]int{}
+			w.Out = nil
 			clear(n.records)
 			w.HandleInput(in)
 
+			var lengths [3]int
 			for i, reply := range slices.Collect(strings.Lines(string(w.Out))) {
 				if reply[0] == '-' {
 					failures++
 					continue
 				}
-				lengths[i%3] += valueBytes
+				lengths[i%3] += valueBytes + i
 				if want := fmt.Sprintf(":%d\r\n", lengths[i%3]); reply != want {
 					t.Errorf("command %d: got %q, want %q", i, reply, want)
 				}

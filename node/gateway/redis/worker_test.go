@@ -179,7 +179,7 @@ func TestUnreadRepliesAreBounded(t *testing.T) {
 func TestAWaveHasFewScripts(t *testing.T) {
 	n := &scriptedNode{}
 	w := newTestWorker(t, n)
-	w.session = &session{}
+	w.session = &session{waveSize: maxWaveSteps}
 	for key := range 100 {
 		w.addScript(redis.Named([]byte("eval")), [][]byte{[]byte("return"), []byte("1"), fmt.Append(nil, key)})
 	}
