@@ -9,9 +9,6 @@ import (
 	"headroom/node/wire"
 )
 
-// A client's backlog counts as growing for growthMemory after it has reached a new peak.
-const growthMemory = 500 * time.Millisecond
-
 // Window limits the calls in flight on one connection while their latency shows a queue, and holds the other calls.
 // The zero Window has no limit. T is the caller's type of a call.
 //
@@ -92,9 +89,9 @@ func (w *Window[T]) Next(now cluster.Instant, inFlight int) (call T, ok bool) {
 	}
 
 	next, rest := &w.held[0], w.held[1:]
-	if last := len(w.held) - 1; w.growth.last != 0 && now.Sub(w.growth.last) < growthMemory {
+	if last := len(w.held) - 1; w.growth.last != 0 && now.Sub(w.growth.last) < overload.Memory {
 		next, rest = &w.held[last], w.held[:last]
-		if now.Sub(next.since) > overload.Target/2 {
+		if now.Sub(next.since) > overload.QueueingDelay && w.limit.Delay() > overload.QueueingDelay {
 			return call, false // a new call will take its place
 		}
 	}

@@ -94,15 +94,13 @@ type peerGates struct {
 	// Only SweepRequests uses these.
 	awaitedAcks int
 	longestWait time.Duration
-	ackRate     float64         // the acknowledgements per second in about the last rateWindow
+	ackRate     float64         // the acknowledgements per second in about the last overload.RateWindow
 	isInTime    bool            // the replica has neither a long delay nor a limit
 	normalRate  float64         // ackRate when the replica was last in time
 	keptUpAt    cluster.Instant // when the replica was last in time, or not far slower than expected
 }
 
 const (
-	// rateWindow is the time over which peerGates.ackRate is averaged.
-	rateWindow = 250 * time.Millisecond
 	// A replica is slow if its throughput is below the expected one by slowReplicaFactor. A surge of load can have that effect
 	// for surgeTime, until the limits apply.
 	slowReplicaFactor = 4
@@ -166,7 +164,7 @@ func (a *admission) updatePeerGates(now cluster.Instant, v *cluster.View) map[cl
 		}
 		a.peers = append(a.peers, g)
 
-		g.ackRate = (g.ackRate*rateWindow.Seconds() + float64(g.replica.done.Load())) / (rateWindow + elapsed).Seconds()
+		g.ackRate = overload.MovingRate(g.ackRate, int(g.replica.done.Load()), elapsed, overload.RateWindow)
 		g.replica.waiting.Store(int64(g.awaitedAcks))
 		g.replica.update(now)
 		g.master.update(now)

@@ -23,6 +23,8 @@
 package overload
 
 import (
+	"cmp"
+	"math"
 	"time"
 
 	"headroom/node/cluster"
@@ -34,27 +36,29 @@ const (
 	Target = 100 * time.Millisecond
 	// QueueingDelay is the queue delay from which background work yields.
 	QueueingDelay = Target / 4
+	// MinQueueLength is the length below which chance decides whether a queue grows.
+	MinQueueLength = 16
+	// RateWindow is the time over which the throughput is averaged.
+	RateWindow = 250 * time.Millisecond
 	// Memory is how long a limit stays after it was last reached.
 	Memory = time.Second
+)
 
-	// minInterval is the shortest time over which finished work is counted. It is a whole period of a CPU quota, and a
-	// quarter of that while there is no limit.
-	minInterval = 100 * time.Millisecond
+const (
+	// A limit is adjusted at most once per adjustInterval, which is the usual period of a CPU quota. Without a limit, the
+	// queue is checked every checkInterval.
+	adjustInterval = 100 * time.Millisecond
+	checkInterval  = 25 * time.Millisecond
 	// normalPeriod is how long the lowest latency is remembered. Only time without a limit counts.
 	normalPeriod = 30 * time.Second
-	// A node with a CPU quota works in bursts, so requests wait although the queue empties in each period. The mean delay may
-	// therefore exceed the target by maxBurstiness.
-	maxBurstiness = 50 * time.Millisecond
-	// spreadIntervals is the length of the moving average Limit.spread.
-	spreadIntervals = 16
-	// A queue that is shorter than MinQueueLength never gets a limit, because chance decides whether it grows.
-	MinQueueLength = 16
+	// toleranceIntervals is the length of the moving average Limit.tolerance.
+	toleranceIntervals = 16
 	// A growing queue gets a limit at once if a new request would wait for surgeDelay.
-	surgeDelay = 4 * Target
+	surgeDelay = 3 * Target
 	// A long queue that is late by hopelessDelay gets a limit without growing, because its requests begin to time out.
 	hopelessDelay = time.Second
-	// A limit that has not ended the delay within maxFutileIntervals is lifted.
-	maxFutileIntervals = 8
+	// A delay that a limit has not changed in maxFutileIntervals counts as normal.
+	maxFutileIntervals = 4
 )
 
 // Sample describes work that has left a queue.
@@ -83,6 +87,11 @@ func (s *Sample) add(more Sample) {
 
 func (s *Sample) meanLatency() time.Duration { return s.SumLatency / time.Duration(s.Done) }
 
+// MovingRate returns the average of a rate per second over about the last window, after count events in the time elapsed.
+func MovingRate(rate float64, count int, elapsed, window time.Duration) float64 {
+	return (rate*window.Seconds() + float64(count)) / (window + elapsed).Seconds()
+}
+
 // Limit decides how many requests may be in one queue. The zero Limit is that of a node, and admits everything.
 type Limit struct {
 	// IsClient means that the excess can wait in the caller. The limit then applies even if the queue is not getting longer.
@@ -91,19 +100,21 @@ type Limit struct {
 	limit     int             // zero means none
 	reachedAt cluster.Instant // when the limit was set, or last kept a request out
 
-	current  Sample          // the sum of the current interval
-	previous Sample          // that of the last interval
-	beganAt  cluster.Instant // when the current interval began
+	current, previous Sample          // the sums of the current interval and of the last one
+	beganAt           cluster.Instant // when the current interval began
+	doneAt            cluster.Instant // when a request last finished
+	recentRate        float64         // the throughput per second
 
-	lowest     [2]time.Duration // the lowest latency of the current and the last normalPeriod; zero if unknown
-	rotateAt   cluster.Instant  // when the current normalPeriod ends
-	normalRate float64          // the throughput per second in about the last Memory without a limit
-	spread     time.Duration    // how far the mean is normally above the lowest latency, as for a mix of near and distant replicas
+	// These describe the latency of an empty queue.
+	lowest    [2]time.Duration // the lowest latency of the current and the last normalPeriod; zero if unknown
+	rotateAt  cluster.Instant  // when the current normalPeriod ends
+	tolerance time.Duration    // how far the mean may be above the lowest latency, as for a mix of near and distant replicas
+	pause     time.Duration    // the longest recent wait of many requests for any progress, as under a CPU quota
 
 	onset            Sample // the first of the consecutive late intervals; zero if the last was in time
 	risingIntervals  int    // the consecutive intervals in which the queue has grown
-	futileIntervals  int
-	excessRejections int // by how many the recent rejections outnumber the finished requests
+	futileIntervals  int    // the consecutive intervals in which the queue was late despite the limit
+	excessRejections int    // by how many the recent rejections outnumber the finished requests
 }
 
 // Max returns the number of requests that may be in the queue, or zero if there is no limit.
@@ -129,40 +140,58 @@ func (l *Limit) Normal() time.Duration {
 // Delay returns the queue delay in the last interval.
 func (l *Limit) Delay() time.Duration { return max(l.previous.MinLatency-l.Normal(), 0) }
 
-// Update records a sample, and adjusts the limit at the end of an interval. The delay of an interval is that of its fastest
-// request, so that a few slow requests do not count as a queue.
+// Update records a sample, and sets or adjusts the limit at the end of an interval.
 func (l *Limit) Update(now cluster.Instant, s Sample) {
+	l.record(now, s)
 	if l.limit > 0 && now.Sub(l.reachedAt) > Memory+l.Normal() {
-		l.lift()
-	}
-	l.current.add(s)
-	if s.Done > 0 && (l.lowest[0] == 0 || s.MinLatency < l.lowest[0]) {
-		l.lowest[0] = max(s.MinLatency, 1)
+		l.limit, l.onset, l.risingIntervals = 0, Sample{}, 0
 	}
 
-	interval := minInterval / 4
+	interval := checkInterval
 	if l.limit > 0 {
-		interval = max(minInterval, l.Normal())
+		interval = max(adjustInterval, l.Normal())
 	}
 	elapsed := now.Sub(l.beganAt)
 	if elapsed < interval || l.current.Done+l.current.Rejected == 0 {
 		return
 	}
 
-	rate := float64(l.current.Done) / elapsed.Seconds()
+	// An interval that includes a pause understates the throughput, and the average understates it after a rise.
+	l.recentRate = MovingRate(l.recentRate, l.current.Done, elapsed, RateWindow)
+	rate := max(l.recentRate, float64(l.current.Done)/elapsed.Seconds())
 	l.excessRejections = max(l.excessRejections+l.current.Rejected-l.current.Done, 0)
+
 	switch {
+	case l.excessRejections > MinQueueLength: // rejections begin to cost the node more than they save
+		l.limit = max(cmp.Or(l.limit, l.current.Waiting)/2, 1)
+		l.reachedAt, l.excessRejections = now, 0
+	case l.current.Done == 0:
 	case l.limit > 0:
 		l.rotateAt = l.rotateAt.Add(elapsed)
-		l.adjust(now, rate)
-	case l.isMostlyRejected() || l.keepsGrowing(rate):
-		l.reachedAt = now
-		l.limit = max(l.current.Waiting, 1)
-		l.adjust(now, rate)
-	case l.current.Done > 0:
-		l.learnNormalState(now, elapsed)
+		l.adjust(rate)
+	case l.keepsGrowing(rate):
+		l.limit, l.reachedAt = l.lengthFor(rate, l.target()), now
+	default:
+		l.learnNormalLatency(now)
 	}
+
+	l.pause -= l.pause / 8
 	l.previous, l.current, l.beganAt = l.current, Sample{}, now
+}
+
+func (l *Limit) record(now cluster.Instant, s Sample) {
+	l.current.add(s)
+	if s.Done == 0 {
+		return
+	}
+
+	if l.lowest[0] == 0 || s.MinLatency < l.lowest[0] {
+		l.lowest[0] = max(s.MinLatency, 1)
+	}
+	if s.Waiting >= MinQueueLength {
+		l.pause = max(l.pause, min(now.Sub(l.doneAt), adjustInterval))
+	}
+	l.doneAt = now
 }
 
 func (l *Limit) target() time.Duration {
@@ -172,16 +201,14 @@ func (l *Limit) target() time.Duration {
 	return Target
 }
 
-// isMostlyRejected reports whether rejections begin to cost the node more than they save.
-func (l *Limit) isMostlyRejected() bool { return l.excessRejections > MinQueueLength }
-
-// keepsGrowing reports whether the queue is late, and has grown for several intervals. rate is the current throughput.
+// keepsGrowing reports whether the queue is late, and has grown for several intervals. rate is the current throughput. The
+// delay is that of the fastest request, so that a few slow ones do not count as a queue.
 func (l *Limit) keepsGrowing(rate float64) bool {
 	s, delay := &l.current, l.current.MinLatency-l.Normal()
 	isLong := s.Waiting >= MinQueueLength
 
 	l.risingIntervals++
-	if delay < l.target()/4 || s.MinLatency <= l.previous.MinLatency || !l.IsClient && s.Waiting <= l.previous.Waiting {
+	if delay < QueueingDelay/2 || s.MinLatency <= l.previous.MinLatency || !l.IsClient && s.Waiting <= l.previous.Waiting {
 		l.risingIntervals = 0
 	}
 	isRising := l.risingIntervals >= 2
@@ -191,7 +218,7 @@ func (l *Limit) keepsGrowing(rate float64) bool {
 		return true // the latency lags far behind a queue that grows this fast
 	case delay > hopelessDelay && s.Waiting > 4*MinQueueLength:
 		return true
-	case delay <= l.target() || !isLong && !l.IsClient:
+	case delay <= Target || !isLong && !l.IsClient || s.Waiting < MinQueueLength/4:
 		l.onset = Sample{}
 		return false
 	case l.onset.Done == 0:
@@ -199,61 +226,50 @@ func (l *Limit) keepsGrowing(rate float64) bool {
 		return false
 	}
 
-	isSlower := s.MinLatency > l.onset.MinLatency+l.target()/2
+	isSlower := s.MinLatency > l.onset.MinLatency+Target/2
 	isLonger := l.IsClient || 2*s.Waiting > 3*l.onset.Waiting
 	return isRising && isSlower && isLonger
 }
 
-// adjust sets the limit for the next interval. rate is the throughput of the current one.
-func (l *Limit) adjust(now cluster.Instant, rate float64) {
+// lengthFor returns the number of requests in a queue that has the given throughput and delay, by Little's law.
+func (l *Limit) lengthFor(rate float64, delay time.Duration) int {
+	return max(int(math.Round(rate*(l.Normal()+l.tolerance+l.pause+delay).Seconds())), 1)
+}
+
+// adjust sets the limit for the next interval. It adds at least one request while the delay is short, and shrinks in proportion
+// otherwise. The clients of a node therefore converge to equal shares.
+func (l *Limit) adjust(rate float64) {
 	s := &l.current
-	if l.isMostlyRejected() {
-		l.limit, l.reachedAt, l.excessRejections = max(l.limit/2, 1), now, 0
+	delay := s.meanLatency() - l.Normal() - l.tolerance - l.pause
+	if delay < l.target() {
+		spare := 1 - float64(max(delay, 0))/float64(l.target())
+		needed := 2*s.Waiting + MinQueueLength
+		l.limit = min(l.limit+int(spare*float64(l.limit)/2)+1, max(l.limit, needed))
+		l.tolerance = max(l.tolerance+min(delay, 0)/toleranceIntervals, 0)
+		l.futileIntervals = 0
 		return
 	}
-	if s.Done == 0 {
-		return
+
+	// A shorter queue does not help against a delay that has another cause.
+	obeysLimit := s.Waiting <= l.limit+l.limit/2
+	isSteady := l.previous.Done > 0 && (s.meanLatency()-l.previous.meanLatency()).Abs() < s.meanLatency()/4
+	if obeysLimit && isSteady {
+		l.futileIntervals++
 	}
-
-	isLateAtLimit := s.MinLatency > l.Normal()+l.target() && s.Waiting <= l.limit+l.limit/4 && s.Rejected == 0
-
-	// The one additional request lets a small limit grow, so that the clients of a node converge to equal shares.
-	mean := s.meanLatency()
-	delay := max(s.MinLatency-l.Normal(), mean-l.Normal()-l.spread-maxBurstiness, 0)
-	if spare := 1 - float64(delay)/float64(l.target()); spare > 0 {
-		l.limit = min(l.limit+int(spare*float64(l.limit)/2)+1, max(l.limit, 2*s.Waiting+MinQueueLength))
-	} else {
-		l.limit = min(l.limit, int(rate*(mean-delay+l.target()).Seconds())+1)
-	}
-
-	l.futileIntervals++
-	if !isLateAtLimit {
+	if l.futileIntervals == maxFutileIntervals {
+		l.tolerance += delay - l.target()/2
 		l.futileIntervals = 0
 	}
-	if l.futileIntervals < maxFutileIntervals {
-		return
-	}
-
-	// If other callers cause the delay, it will grow and set a new limit. If the limit has cost throughput, the delay is normal.
-	l.lift()
-	if rate < l.normalRate/2 {
-		l.forgetOldLatencies(now)
-	}
+	l.limit = min(l.limit, l.lengthFor(rate, l.target()*2/3))
 }
 
-func (l *Limit) lift() { l.limit, l.onset, l.risingIntervals, l.futileIntervals = 0, Sample{}, 0, 0 }
-
-func (l *Limit) learnNormalState(now cluster.Instant, elapsed time.Duration) {
-	l.normalRate = (l.normalRate*Memory.Seconds() + float64(l.current.Done)) / (Memory + elapsed).Seconds()
-	if s := &l.current; s.MinLatency-l.Normal() < l.target()/4 {
-		l.spread += (s.meanLatency() - s.MinLatency - l.spread) / spreadIntervals
+func (l *Limit) learnNormalLatency(now cluster.Instant) {
+	s := &l.current
+	if s.MinLatency-l.Normal() < QueueingDelay/2 {
+		l.tolerance += (s.meanLatency() - s.MinLatency - l.tolerance) / toleranceIntervals
 	}
 	if now >= l.rotateAt {
-		l.forgetOldLatencies(now)
+		l.lowest = [2]time.Duration{max(s.MinLatency, 1), l.lowest[0]}
+		l.rotateAt = now.Add(normalPeriod)
 	}
-}
-
-func (l *Limit) forgetOldLatencies(now cluster.Instant) {
-	l.lowest = [2]time.Duration{max(l.current.MinLatency, 1), l.lowest[0]}
-	l.rotateAt = now.Add(normalPeriod)
 }

@@ -334,7 +334,7 @@ func (c *Core) tickOp(now ClockReading, o *op) {
 		return
 	}
 	wait := resendDelay
-	if o.messageInTransit {
+	if o.messageInTransit && !planted.Is(planted.RepeatedInTransit) {
 		wait = lostResponseDelay
 	}
 	if now.Mono.Sub(o.sentAt) >= wait {
