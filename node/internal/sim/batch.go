@@ -1,8 +1,6 @@
 package sim
 
 import (
-	"time"
-
 	"headroom/node/client/route"
 	"headroom/node/cluster"
 	"headroom/node/wire"
@@ -19,10 +17,10 @@ func (c *Client) submitTo(r *remoteNode, kind wire.Kind, payload []byte, deadlin
 		return false
 	}
 	nature := route.OpTraits{Kind: kind, Strong: c.d.cfg.Namespaces[payload[0]].Strong}
-	x := &call{Op: route.NewOp(nature, deadline), kind: kind, chunk: &requestChunk{done}, start: c.d.World.now}
+	x := &call{Op: route.NewOp(nature, deadline), kind: kind, chunk: &requestChunk{done}, body: payload, start: c.d.World.now}
 	x.CallerRetries = true
 	c.scheduleTimeout(deadline, x)
-	l.sendCall(x, payload)
+	l.admit(x)
 	return true
 }
 
@@ -95,14 +93,7 @@ func (b *batch) sendRound() {
 }
 
 func (b *batch) encode(items []int) []byte {
-	now := b.c.d.World.now
-	q := wire.Batch{
-		Namespace:  uint8(b.keys[0].namespaceIndex),
-		View:       b.c.partitionMaps.Map().View.Tag(),
-		SentMS:     uint32(time.Duration(now).Milliseconds()),
-		DeadlineMS: wire.TimeoutMS(b.deadline.Sub(now)),
-		TTL:        wire.TTLNever,
-	}
+	q := wire.Batch{Namespace: uint8(b.keys[0].namespaceIndex), TTL: wire.TTLNever} // Client.encode sets the other fields
 	for _, i := range items {
 		q.Items = append(q.Items, wire.BatchItem{Digest: b.keys[i].digest, Body: b.bodies[i]})
 	}
@@ -120,11 +111,13 @@ func (b *batch) handleReply(c *route.Chunk, r *wire.Reply) {
 			b.operations[i].inDoubtAttempts++
 		}
 		b.RequeueChunk(c, wire.StatusUnavailable, true)
-	case r.Status.Retryable(): // the node does not have the namespace
+	case r.Status == wire.StatusBusy:
+		b.FinishChunk(c, r.Status, b.recordItem)
+	case isRetryableOrTimeout(r.Status): // the node does not have the namespace, or the chunk was not sent
 		b.RequeueChunk(c, r.Status, false)
 	default:
 		before := len(b.Remaining())
-		b.HandleResponse(c, r.Bins, func() bool { return true }, b.recordItem)
+		b.HandleResponse(c, r.Bins, b.c.nodes[c.To].link.spendRetry, b.recordItem)
 
 		// In an AP namespace, StatusNotMaster is also the reply to a write that was applied and then superseded.
 		for _, i := range b.Remaining()[before:] {

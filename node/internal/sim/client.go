@@ -14,8 +14,8 @@ import (
 )
 
 // Client is one process of an application. As in package client, package route chooses the
-// partition map, the destination of each request, and the time of each retry. Each worker runs one
-// operation at a time.
+// partition map, the destination of each request, the calls in flight, and the time of each retry. Each
+// worker runs one operation at a time.
 type Client struct {
 	d    *DataPlane
 	ID   cluster.NodeID // identifies the client in Network.Cut; higher than all node IDs
@@ -33,6 +33,7 @@ type Client struct {
 	unfinishedOps   int // operations, batches and scans that have started but not ended
 	deadlines       []callDeadline
 	expiryScheduled bool // expireOverdueCalls is scheduled
+	hasNoWindow     bool // the client has neither a window nor a retry budget, like the SDK of release 0.10
 	// Failed counts operations that ended neither OK nor not found.
 	Failed int
 	// ReadZone is the zone whose replicas the client prefers for reads, as in client.Config.
@@ -67,11 +68,12 @@ type call struct {
 	write     *write        // set for a put or delete of Client.Do
 	operation *operation    // set for an operation of Client.Execute
 	chunk     *requestChunk // set for a part of a batch or scan, which is sent once
-	body      []byte
+	body      []byte        // the record or the operations; for a chunk, the whole payload
 	start     cluster.Instant
 	done      func()
 
-	link           *clientLink
+	link           *clientLink // nil while the call is held or awaits a retry
+	sentAt         cluster.Instant
 	id             uint64 // the request ID on link
 	clientConfirms bool   // the client, instead of the master, collects the quorum that confirms a read
 	ended          bool
@@ -176,7 +178,7 @@ func (c *Client) sendFirstAttempt(x *call) {
 		if i, ok := c.nearbyReplicas.Replica(c.namespaceIndex(x.key.namespaceIndex), x.key.pid()); ok {
 			if l := c.nodes[c.partitionMaps.Map().Members[i].Node].link; l.servesNamespace(x.key.namespaceIndex) {
 				x.Master, x.SentToReplica = c.masterOfKey(x.key), true
-				c.send(l, x)
+				l.admit(x)
 				return
 			}
 		}
@@ -236,26 +238,33 @@ func (c *Client) sendToMaster(x *call) {
 		c.scheduleRetry(x)
 		return
 	}
-	c.send(l, x)
+	l.admit(x)
 }
 
-func (c *Client) send(l *clientLink, x *call) {
+// encode returns the payload of a call that is sent now.
+func (c *Client) encode(x *call) []byte {
 	now := c.d.World.now
 	q := &wire.Request{
-		Namespace:  uint8(x.key.namespaceIndex),
-		Digest:     x.key.digest,
 		TTL:        wire.TTLNever,
 		View:       c.partitionMaps.Map().View.Tag(),
 		SentMS:     uint32(time.Duration(now).Milliseconds()),
 		DeadlineMS: wire.TimeoutMS(x.Deadline.Sub(now)),
 		Body:       x.body,
 	}
+	if x.chunk != nil {
+		if x.kind != wire.KindScan {
+			wire.StampBatch(x.body, q.View, q.SentMS, q.DeadlineMS)
+		}
+		return x.body
+	}
+
+	q.Namespace, q.Digest = uint8(x.key.namespaceIndex), x.key.digest
 	if a := x.operation; a != nil {
 		q.TTL = a.ttl
 		q.CheckGen = a.checkGen
 		q.Generation = a.expectedGen
 	}
-	l.sendRequest(x, q)
+	return c.d.World.encode(nil, q)
 }
 
 // directOrRelayLink returns the link to r, or a link to another node that can relay requests to r, or nil.
@@ -295,14 +304,28 @@ func (c *Client) cancelRetry(x *call) bool {
 }
 
 func (c *Client) resend(x *call) {
-	if !x.ended {
+	if x.chunk != nil {
+		c.failUnsent(x, wire.StatusUnavailable)
+	} else if !x.ended {
 		c.sendToMaster(x)
+	}
+}
+
+// failUnsent ends a call whose current attempt was never sent, so that only earlier attempts can be in doubt.
+func (c *Client) failUnsent(x *call, st wire.Status) {
+	switch {
+	case x.ended:
+	case x.chunk != nil:
+		x.ended = true
+		x.chunk.onReply(&wire.Reply{Status: st})
+	default:
+		c.finish(x, x.FailureStatus(st), &wire.Reply{}, cluster.ViewKey{})
 	}
 }
 
 // handleReply finishes or retries the call that a reply belongs to. It ignores replies to calls that have ended.
 func (c *Client) handleReply(l *clientLink, id uint64, r *wire.Reply, view cluster.ViewKey) {
-	x := l.removeCall(id)
+	x := l.removeCall(id, r)
 	if x == nil || x.ended {
 		return
 	}
@@ -318,7 +341,11 @@ func (c *Client) handleReply(l *clientLink, id uint64, r *wire.Reply, view clust
 		x.markInDoubt()
 	}
 
-	switch x.HandleReply(r.Status, c.masterOfKey(x.key)) {
+	step := x.HandleReply(r.Status, c.masterOfKey(x.key))
+	if step == route.Park && !l.spendRetry() {
+		step = x.HandleOverBudget(r)
+	}
+	switch step {
 	case route.Resend:
 		c.resend(x)
 	case route.Park:
@@ -383,18 +410,19 @@ func (c *Client) expire(x *call) {
 	if x.ended {
 		return
 	}
+	if c.cancelRetry(x) || x.link == nil {
+		c.failUnsent(x, wire.StatusTimeout)
+		return
+	}
+
+	x.link.removeCall(x.id, &wire.Reply{Status: wire.StatusTimeout})
 	if x.chunk != nil {
-		x.link.removeCall(x.id)
 		x.ended = true
 		x.chunk.onReply(nil)
 		return
 	}
-	sent := !c.cancelRetry(x) && x.link != nil
-	if sent {
-		x.link.removeCall(x.id)
-		x.markInDoubt()
-	}
-	x.MarkExpired(sent)
+	x.markInDoubt()
+	x.MarkExpired(true)
 	c.finish(x, x.FailureStatus(wire.StatusTimeout), &wire.Reply{}, cluster.ViewKey{})
 }
 
@@ -467,6 +495,7 @@ func (c *Client) rerouteCalls() {
 			continue
 		}
 
+		r.link.rerouteHeldCalls(func(x *call) bool { return r.leftMapAt != 0 || x.key != nil && c.masterOfKey(x.key) != x.Master })
 		misrouted := r.link.removeCallsIf(func(x *call) bool {
 			m := cluster.NodeID(0)
 			if x.key != nil {

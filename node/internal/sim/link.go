@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"headroom/node/client/route"
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
 	"headroom/node/internal/member/framing"
@@ -35,10 +36,15 @@ type clientLink struct {
 	blockedFrames    []func()
 	key              *testKey // the key of the single-record request that the node is handling
 
-	nextID    uint64
-	calls     map[uint64]*call
-	callOrder []uint64 // the IDs of calls, ascending; removeCallsIf removes those that have finished
+	nextID         uint64
+	calls          map[uint64]*call
+	callOrder      []uint64 // the IDs of calls, ascending; removeCallsIf removes those that have finished
+	window         route.Window[*call]
+	sweepScheduled bool
 }
+
+// sweepInterval is the interval at which a client sweeps its held calls, as in package client.
+const sweepInterval = 5 * time.Millisecond
 
 // maxLinkLossDetectionDelay is the longest time that a client takes to react to the loss of a link.
 const maxLinkLossDetectionDelay = 5 * time.Millisecond
@@ -150,26 +156,77 @@ func (l *clientLink) deliverDue(p *pipe) {
 	}
 }
 
-// sendRequest encodes and sends a single-record request, and counts the attempt if it is a write.
-func (l *clientLink) sendRequest(x *call, q *wire.Request) {
+// admit sends, holds or refuses a call, as the window decides.
+func (l *clientLink) admit(x *call) {
+	now := l.c.d.World.now
+	switch l.window.Admit(now, len(l.calls)) {
+	case route.Resend:
+		l.sendCall(x)
+	case route.Park:
+		x.link = nil
+		l.window.Hold(now, x, x.Deadline)
+		l.scheduleSweep()
+	default:
+		l.c.failUnsent(x, wire.StatusBusy)
+	}
+}
+
+// scheduleSweep keeps sweeping the window while it holds calls.
+func (l *clientLink) scheduleSweep() {
+	if l.sweepScheduled || l.window.Held() == 0 {
+		return
+	}
+	l.sweepScheduled = true
+	l.c.d.World.After(sweepInterval, func() {
+		for _, x := range l.window.Sweep(l.c.d.World.now, l.c.unfinishedOps-len(l.c.awaitingRetry), nil) {
+			l.c.failUnsent(x, wire.StatusBusy)
+		}
+		l.sendHeldCalls()
+		l.sweepScheduled = false
+		l.scheduleSweep()
+	})
+}
+
+func (l *clientLink) sendHeldCalls() {
+	for {
+		x, ok := l.window.Next(l.c.d.World.now, len(l.calls))
+		if !ok {
+			return
+		}
+		if !x.ended {
+			l.sendCall(x)
+		}
+	}
+}
+
+func (l *clientLink) rerouteHeldCalls(match func(*call) bool) {
+	for _, x := range l.window.TakeIf(match, nil) {
+		l.c.resend(x)
+	}
+}
+
+// spendRetry calls route.Window.SpendRetry. A link that has ended has no budget to keep.
+func (l *clientLink) spendRetry() bool {
+	return l == nil || l.c.hasNoWindow || l.window.SpendRetry(l.c.d.World.now)
+}
+
+// sendCall registers a call on the link, sends its frame, and counts the attempt if it is a write.
+func (l *clientLink) sendCall(x *call) {
 	if x.write != nil {
 		x.write.sendCount++
 	}
-	l.sendCall(x, l.c.d.World.encode(nil, q))
-}
-
-// sendCall registers a call on the link and sends its frame. The first byte of payload must be an index in
-// DataConfig.Namespaces; sendCall replaces that byte with the node's number for the namespace.
-func (l *clientLink) sendCall(x *call, payload []byte) {
-	payload[0] = l.namespaceNumbers[l.c.namespaceIndex(int(payload[0]))]
+	payload := l.c.encode(x)
+	payload[0] = l.namespaceNumbers[l.c.namespaceIndex(int(payload[0]))] // from an index in DataConfig.Namespaces
 	l.nextID++
 	id := l.nextID
 	l.calls[id] = x
 	l.callOrder = append(l.callOrder, id)
-	x.link, x.id = l, id
+	x.link, x.id, x.sentAt = l, id, l.c.d.World.now
 	h := wire.Header{Kind: x.kind, ID: id, Flags: x.Flags()}
 	if x.kind == wire.KindScan {
 		h.Flags |= wire.FlagUnreadable
+	} else if l.window.IsRefusing(x.sentAt) {
+		h.Flags |= wire.FlagRefusing
 	}
 	x.clientConfirms = l.c.chooseClientConfirmation(x)
 	if x.clientConfirms {
@@ -284,7 +341,9 @@ func (l *clientLink) disconnect() {
 	if l.alive() {
 		l.to.proc.core.ClientDisconnected(l)
 	}
-	for _, x := range l.removeCallsIf(func(*call) bool { return true }) {
+	all := func(*call) bool { return true }
+	l.rerouteHeldCalls(all)
+	for _, x := range l.removeCallsIf(all) {
 		l.c.handleLostCall(x)
 	}
 }
@@ -307,11 +366,16 @@ func (l *clientLink) removeCallsIf(match func(*call) bool) []*call {
 	return out
 }
 
-func (l *clientLink) removeCall(id uint64) *call {
+// removeCall removes and returns the call that has got the reply r, or nil if it is not in flight.
+func (l *clientLink) removeCall(id uint64, r *wire.Reply) *call {
 	x := l.calls[id]
 	delete(l.calls, id)
 	if len(l.calls) == 0 {
 		l.callOrder = l.callOrder[:0]
+	}
+	if now := l.c.d.World.now; x != nil && !l.c.hasNoWindow { // a window without samples admits everything
+		l.window.Record(now, now.Sub(x.sentAt), r, len(l.calls))
+		l.sendHeldCalls()
 	}
 	return x
 }

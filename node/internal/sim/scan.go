@@ -74,7 +74,7 @@ func (s *partitionScan) retry() {
 // handlePage handles one page. r is nil if no reply arrived.
 func (s *partitionScan) handlePage(r *wire.Reply) {
 	p := wire.ScanReply{Status: wire.StatusTimeout, HasUnreadableFlags: true}
-	if r != nil && !r.Status.Retryable() {
+	if r != nil && !isRetryableOrTimeout(r.Status) {
 		if err := p.Parse(r.Bins); err != nil {
 			s.c.d.World.fail("invalid scan reply: %v", err)
 			return

@@ -103,7 +103,7 @@ func (c *Client) scheduleVoteTimeout() {
 // retryReads resends the reads whose replies could not be confirmed.
 func (c *Client) retryReads(list []route.HeldResponse[*unconfirmedReply]) {
 	for _, a := range list {
-		if x := a.Payload.link.removeCall(a.Payload.id); x != nil {
+		if x := a.Payload.link.removeCall(a.Payload.id, &wire.Reply{Status: wire.StatusUnavailable}); x != nil {
 			c.resend(x)
 		}
 	}
