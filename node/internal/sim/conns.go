@@ -38,8 +38,8 @@ type nodeConn struct {
 	session member.Session
 }
 
-// receive handles a frame from another node.
-func (p *process) receive(from inboundKey, kind wire.Kind, payload []byte) {
+// receive handles a frame from another node. unread is the number of its connection's further frames that have arrived.
+func (p *process) receive(from inboundKey, kind wire.Kind, payload []byte, unread int) {
 	c := p.conns[from]
 	if c == nil {
 		c = &nodeConn{p: p, from: from, session: member.Session{Class: from.class, Peer: from.node, Stripe: from.stripe}}
@@ -56,7 +56,9 @@ func (p *process) receive(from inboundKey, kind wire.Kind, payload []byte) {
 		payload = r.Rest()
 	}
 	p.core.Receive(c, &c.session, h, payload)
-	p.core.HandleInputDrained(&c.session)
+	if unread == 0 {
+		p.core.HandleInputDrained(&c.session)
+	}
 	p.relayedView = cluster.ViewKey{}
 	if from.class == framing.Replication {
 		p.scheduleSweep(true)

@@ -34,6 +34,7 @@ type clientLink struct {
 	session          member.Session         // the node's state of the connection
 	readInterrupted  bool                   // a read is interrupted, and later frames wait; see coroutines.go
 	blockedFrames    []func()
+	unreadFrames     int      // the frames that have arrived at the node, and wait for its CPU
 	key              *testKey // the key of the single-record request that the node is handling
 
 	nextID         uint64
@@ -144,9 +145,12 @@ func (l *clientLink) deliverDue(p *pipe) {
 				fn()
 			}
 		case l.alive():
+			l.unreadFrames++
 			l.to.deliver(l, func() {
+				l.unreadFrames--
 				if l.to.Inc == l.inc { // the node may restart before a delayed delivery
 					fn()
+					l.reportIfDrained()
 					l.to.scheduleTick()
 				}
 			})
@@ -242,7 +246,6 @@ func (l *clientLink) receive(k *testKey, h wire.Header, payload []byte) {
 	take := func() {
 		l.key = k
 		p.core.Receive(l, &l.session, h, payload)
-		p.core.HandleInputDrained(&l.session)
 	}
 	isRead := h.Kind == wire.KindGet || h.Kind == wire.KindGetHeader || h.Kind == wire.KindBatchGet
 	switch {
@@ -265,6 +268,14 @@ func (l *clientLink) resumeBlockedFrames() {
 		f := l.blockedFrames[0]
 		l.blockedFrames = l.blockedFrames[1:]
 		f()
+	}
+	l.reportIfDrained()
+}
+
+// reportIfDrained notifies the node if it has handled all frames that have arrived.
+func (l *clientLink) reportIfDrained() {
+	if l.unreadFrames == 0 && !l.readInterrupted {
+		l.to.proc.core.HandleInputDrained(&l.session)
 	}
 }
 

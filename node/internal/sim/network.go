@@ -101,6 +101,7 @@ type conn struct {
 	fromInc, toInc    cluster.Incarnation
 	queue, spareQueue []frame // spareQueue is a buffer that queue reuses
 	deliveryScheduled bool
+	unreadFrames      int  // the frames that have arrived, and wait for the receiver's CPU
 	heldAtSender      bool // the first frame is delayed at its sender, and is lost if the sender dies
 	lastDeliveryAt    cluster.Instant
 	stalledAt         cluster.Instant // when a cut link began to block the first frame, or zero
@@ -330,12 +331,13 @@ func (n *Network) tryDeliver(k connKey, c *conn) {
 	}
 
 	c.lastDeliveryAt = n.w.now
+	c.unreadFrames += len(burst)
 	source := inboundKey{from.ID, c.fromInc, k.channel}
 	for _, f := range burst {
 		if to.deliversNow() {
-			to.receiveFrame(source, f.kind, f.payload)
+			to.receiveFrame(c, source, f.kind, f.payload)
 		} else {
-			to.deliver(c.key, func() { to.receiveFrame(source, f.kind, f.payload) })
+			to.deliver(c.key, func() { to.receiveFrame(c, source, f.kind, f.payload) })
 		}
 	}
 	c.spareQueue = burst

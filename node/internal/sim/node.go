@@ -336,9 +336,10 @@ func (n *Node) handlePortClosed(to cluster.NodeID) {
 	n.runOrDelayControlTurn()
 }
 
-func (n *Node) receiveFrame(from inboundKey, kind wire.Kind, payload []byte) {
+func (n *Node) receiveFrame(c *conn, from inboundKey, kind wire.Kind, payload []byte) {
+	c.unreadFrames--
 	n.w.addToTrace("frame", uint64(n.ID), uint64(from.node), uint64(kind))
-	n.proc.receive(from, kind, payload)
+	n.proc.receive(from, kind, payload, c.unreadFrames)
 	if n.w.OnFrame != nil {
 		n.w.OnFrame(kind)
 	}
