@@ -300,6 +300,9 @@ func (n *Network) tryDeliver(k connKey, c *conn) {
 			return
 		}
 		broken = true
+		if from.Up && k.class == framing.Replication { // the receiver may be waiting for responses among the lost frames
+			to.deliver(c.key, func() { to.connectionLost(from.ID, k.stripe) })
+		}
 	}
 
 	if broken {

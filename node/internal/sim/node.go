@@ -358,13 +358,14 @@ func (n *Node) receiveFrame(c *conn, from inboundKey, kind wire.Kind, payload []
 }
 
 // send sends a frame to another node, and reports whether the connection accepted it.
-// NetConfig.SendFailure does not apply to the reply to a forwarded request, which returns on the
-// request's connection and is lost only with that connection.
+// NetConfig.SendFailure does not apply to the response to a forwarded request, a write or a query, which
+// returns on the request's connection and is lost only with that connection.
 func (n *Node) send(to cluster.NodeID, ch channel, kind wire.Kind, payload []byte) bool {
 	if to < 1 || int(to) > n.w.cfg.Nodes {
 		return false
 	}
-	if ch.class != framing.Control && kind != wire.KindReply && n.w.Net.chance(n.w.Net.cfg.SendFailure) {
+	isResponse := kind == wire.KindReply || kind == wire.KindReplicated || kind == wire.KindResolved
+	if ch.class != framing.Control && !isResponse && n.w.Net.chance(n.w.Net.cfg.SendFailure) {
 		return false
 	}
 	if n.w.Net.Drop != nil && n.w.Net.Drop(n.ID, to, kind, payload) {
