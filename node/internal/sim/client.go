@@ -341,6 +341,10 @@ func (c *Client) handleReply(l *clientLink, id uint64, r *wire.Reply, view clust
 		x.markInDoubt()
 	}
 
+	if x.write != nil && r.Queue() != wire.QueueNone {
+		x.write.sendCount--
+	}
+
 	step := x.HandleReply(r.Status, c.masterOfKey(x.key))
 	if step == route.Park && !l.spendRetry() {
 		step = x.HandleOverBudget(r)

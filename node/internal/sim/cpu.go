@@ -63,6 +63,9 @@ func (n *Node) runOnCPU(stream any, fn func()) {
 		fn()
 		return
 	}
+	if n.w.shareCPU != nil {
+		stream, fn = nil, n.w.shareCPU(n, queuedMessage{stream, fn})
+	}
 	if stream != datagramStream || len(n.cpu.queue) < maxInboxMessages {
 		n.cpu.queue = append(n.cpu.queue, queuedMessage{stream, fn})
 	}

@@ -103,7 +103,7 @@ type DataPlane struct {
 	// AllowSplitBrain is set if both sides of a network partition may acknowledge writes, so that reads
 	// may be stale.
 	AllowSplitBrain            bool
-	lateReadsDisabled          bool // set during the final reads, which a late device read could make time out
+	lateReadsDisabled          bool // set during the final reads, which a late or rejected device read could fail
 	knownWrites                *knownWrites
 	media                      []*storageMedia // the storage of each node and namespace; see mediaOf
 	stateDirs                  map[nodeNamespace]*faulty.Dir
@@ -116,6 +116,8 @@ type DataPlane struct {
 	onPut func(k *testKey, st wire.Status)
 	// onCall, if not nil, is called with the outcome of each call of Client.Do.
 	onCall func(x *call, st wire.Status)
+	// queueRead, if not nil, returns how long a read waits for its device.
+	queueRead func(n *Node) time.Duration
 	// inDoubtAfterStripeLoss counts the failed operations that are in doubt, and during which a stripe was lost.
 	inDoubtAfterStripeLoss int
 	// editReports, if not nil, may replace the reports of a commit while its plans are computed.

@@ -41,7 +41,7 @@ type write struct {
 	end           cluster.Instant // when the write was acknowledged, or Never
 	removesRecord bool            // the write is a delete, or stands for the state before the first write
 	acked         bool
-	sendCount     int             // how many times the client sent the write
+	sendCount     int             // how many times the client sent the write, except those rejected as overloaded
 	notApplied    bool            // the reply guaranteed that the write was not applied
 	view          cluster.ViewKey // the View of the node that acknowledged the write
 	beforeMerge   *write          // the write as its client saw it, if it has won a merge and carries the merge's time

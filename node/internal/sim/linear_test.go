@@ -2,6 +2,7 @@ package sim
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -74,7 +75,10 @@ func (k *testKey) history() []porcupine.Operation {
 			again--
 		}
 		t.may = true
-		if w.id == 0 || w.notApplied {
+
+		// An optional put that no read has returned explains nothing, and doubles the cost of the check.
+		isUnseen := !w.removesRecord && !slices.ContainsFunc(k.reads, func(r completedRead) bool { return r.id == w.id })
+		if w.id == 0 || w.notApplied || isUnseen {
 			continue
 		}
 		for range min(again, maxRepeats) {

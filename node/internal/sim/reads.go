@@ -8,7 +8,7 @@ import (
 
 const (
 	// maxPendingReads bounds the reads that wait for a namespace's devices. It is small, so that
-	// rejections are tested too.
+	// rejections are tested too. Like a late read, such a rejection is a fault that may fail a call.
 	maxPendingReads = 12
 	// lateReadFraction is the fraction of reads that take up to maxReadDelay. That delay exceeds the
 	// deadline of some requests, and the lifetime of most Views.
@@ -27,12 +27,15 @@ func (ns *namespace) startFetch(f member.Fetch) bool {
 		ns.fetchFromMemory(f)
 		return true
 	}
-	if v.pendingReads >= maxPendingReads {
+	if v.pendingReads >= maxPendingReads && !ns.p.d.lateReadsDisabled {
 		return false
 	}
 	v.pendingReads++
 	w := ns.p.d.World
 	queued := v.randomReadTime()
+	if ns.p.d.queueRead != nil {
+		queued += ns.p.d.queueRead(ns.p.n)
+	}
 	late := v.randomReadTime() + w.randomNear(ns.p.n.slowness.DeviceLatency)
 	if v.rand.Float64() < lateReadFraction && !ns.p.d.lateReadsDisabled {
 		w.countFault(FaultLateRead)

@@ -77,6 +77,7 @@ var scenarios = slices.Concat([]scenario{
 	safeToStopScenario,
 	lruScenario,
 	lruInUseScenario,
+	overloadScenario,
 }, linkedScenarios, crowdedScenarios, operatorScenarios, replicaScenarios, stripedScenarios, narrowScenarios, compressedScenarios,
 	purgingScenarios, denseScenarios, redisScenarios, memberScenarios, []scenario{randomOperatorScenario}, livenessScenarios)
 
@@ -365,6 +366,9 @@ func historiesOf(seed uint64, i int) (list []history) {
 	}
 	if i%8 == 5 {
 		list = append(list, history{seed, otherCluster})
+	}
+	if i%4 == 1 {
+		list = append(list, history{seed, overloadScenario})
 	}
 	if i%4 == 1 {
 		list = append(list, history{seed, operatorScenarios[i/4%len(operatorScenarios)]})

@@ -87,6 +87,8 @@ type World struct {
 	OnFrame func(k wire.Kind)
 	// onCrashPoint, if not nil, is called at each step of a view change or a migration: see Node.markCrashPoint.
 	onCrashPoint func(n *Node, migration bool)
+	// shareCPU, if not nil, takes each message that must wait for a CPU, and returns a function that runs one of them.
+	shareCPU func(n *Node, m queuedMessage) func()
 	// FaultCounts counts the faults that happened, by kind.
 	FaultCounts map[string]int
 	// Events counts dispatched events.
