@@ -254,7 +254,10 @@ func (n *Network) sendFrame(from, to *Node, ch channel, kind wire.Kind, payload 
 	}
 	n.Frames++
 	n.Bytes += uint64(len(payload)) + wire.HeaderSize
-	delay, _ := n.crossSlowLinks(from, to, packet{bytes: len(payload) + wire.HeaderSize, isFrame: true})
+	var delay time.Duration
+	if to.Up { // without acknowledgements, congestion control keeps the frames off the link
+		delay, _ = n.crossSlowLinks(from, to, packet{bytes: len(payload) + wire.HeaderSize, isFrame: true})
+	}
 	c.queue = append(c.queue, frame{kind, payload, n.w.now.Add(delay)})
 	if !c.deliveryScheduled {
 		n.scheduleNextFrame(k, c)
