@@ -40,16 +40,13 @@ const (
 // build returns the cluster, whose nodes are down.
 func (s smallCluster) build(seed uint64, log func(string)) *DataPlane {
 	cfg := Config{Nodes: s.nodes, Seed: seed, Net: NetConfig{Latency: s.latency, ReportClosedPorts: true}, Log: log}
-	dc := DataConfig{Namespaces: []NamespaceConfig{{RF: 2, Strong: s.strong}}, Keys: 384, UsedPartitions: 96, Shards: 2}
-
-	// Package daemon slows migrations down for the clients. Here they have a fixed share.
-	dc.MigrationRate, dc.MaxActiveMigrations = migrationShare/s.recordTime.Seconds(), 1
+	dc := DataConfig{Namespaces: []NamespaceConfig{{RF: 2, Strong: s.strong}}, Keys: 384, UsedPartitions: 96, Shards: 2,
+		MaxActiveMigrations: 1}
 	switch s.bottleneck {
 	case limitedByCPU:
 		cfg.Hardware.EventTime = s.recordTime / eventsPerRecord
 	case limitedByLink:
 		dc.PaddingBytes = linkPadding
-		dc.MigrationRate *= linkPadding / typicalRecordBytes
 	case limitedByDevice:
 		dc.Namespaces[0].DeviceConfig = DeviceConfig{Devices: 1, Blocks: 256, WriteBlock: 8 << 10, CommitToDevice: true,
 			Latency: 200 * time.Microsecond}
@@ -63,18 +60,31 @@ func (s smallCluster) build(seed uint64, log func(string)) *DataPlane {
 
 // limit puts the bottleneck in place, and returns the function that removes it.
 func (s smallCluster) limit(d *DataPlane, c *recordCosts) (remove func()) {
-	if s.bottleneck != limitedByLink {
-		c.bottleneck, c.recordTime = s.bottleneck, s.recordTime
-		return func() { c.bottleneck = "" }
+	// Package daemon slows migrations down for the clients. Here they have a fixed share.
+	migrationRate := migrationShare / s.recordTime.Seconds()
+	var link SlowLink
+	if s.bottleneck == limitedByLink {
+		migrationRate *= linkPadding / typicalRecordBytes
+		link = SlowLink{BytesPerSecond: linkPadding / s.recordTime.Seconds(), Buffer: 20 * time.Millisecond}
 	}
 
-	setLinks := func(l SlowLink) {
-		for _, n := range d.World.Nodes {
-			n.SetSlowness(Slowness{In: l, Out: l})
-		}
+	c.bottleneck, c.recordTime = s.bottleneck, s.recordTime
+	d.limitRates(migrationRate, link)
+	return func() {
+		c.bottleneck = ""
+		d.limitRates(0, SlowLink{})
 	}
-	setLinks(SlowLink{BytesPerSecond: linkPadding / s.recordTime.Seconds(), Buffer: 20 * time.Millisecond})
-	return func() { setLinks(SlowLink{}) }
+}
+
+// limitRates sets DataConfig.MigrationRate and the links of all nodes.
+func (d *DataPlane) limitRates(migrationRate float64, link SlowLink) {
+	d.cfg.MigrationRate = migrationRate
+	for _, n := range d.World.Nodes {
+		n.SetSlowness(Slowness{In: link, Out: link})
+	}
+	for n := range d.World.liveNodes() {
+		n.proc.namespaces[0].SetMigrationRate(migrationRate * typicalRecordBytes)
+	}
 }
 
 // recordCosts charges the CPU or the device of a node for each record.
