@@ -182,7 +182,15 @@ func (l *clientLink) scheduleSweep() {
 	}
 	l.sweepScheduled = true
 	l.c.d.World.After(sweepInterval, func() {
-		for _, x := range l.window.Sweep(l.c.d.World.now, l.c.unfinishedOps-len(l.c.awaitingRetry), nil) {
+		now := l.c.d.World.now
+		var backlog route.Backlog
+		for _, r := range l.c.nodes { // the random iteration order cannot affect the result
+			if r.link != nil {
+				r.link.window.AddTo(&backlog, now, len(r.link.calls))
+			}
+		}
+
+		for _, x := range l.window.Sweep(now, backlog, nil) {
 			l.c.failUnsent(x, wire.StatusBusy)
 		}
 		l.sendHeldCalls()
@@ -229,8 +237,8 @@ func (l *clientLink) sendCall(x *call) {
 	h := wire.Header{Kind: x.kind, ID: id, Flags: x.Flags()}
 	if x.kind == wire.KindScan {
 		h.Flags |= wire.FlagUnreadable
-	} else if l.window.IsRefusing(x.sentAt) {
-		h.Flags |= wire.FlagRefusing
+	} else {
+		h.Flags |= l.window.Flags(x.sentAt)
 	}
 	x.clientConfirms = l.c.chooseClientConfirmation(x)
 	if x.clientConfirms {
