@@ -82,8 +82,9 @@ func drawOverloadPlan(seed uint64) overloadPlan {
 // overloadRun is one run of an overloadPlan. Its methods leave their errors in World.Err.
 type overloadRun struct {
 	*DataPlane
-	plan overloadPlan
-	r    *rand.Rand
+	plan  overloadPlan
+	r     *rand.Rand
+	costs *recordCosts
 
 	capacity float64 // in calls per second, with the nodes that are up when the burst begins
 	baseRate float64
@@ -94,20 +95,30 @@ type overloadRun struct {
 	lastViewAt        cluster.Instant // when a node last committed a view under the open loop, or zero
 }
 
-func runOverload(p overloadPlan, seed uint64, log func(string)) *overloadRun {
+// prepareOverload starts a cluster and its clients, and measures the capacity.
+func prepareOverload(p overloadPlan, seed uint64, log func(string)) *overloadRun {
 	o := &overloadRun{DataPlane: p.build(seed, log), plan: p, r: rand.New(rand.NewPCG(seed, 0x10ae))}
-	w := o.World
-	w.logf("the plan: %v", p)
-	costs := chargeForRecords(o.DataPlane)
+	o.World.logf("the plan: %v", p)
+	o.costs = chargeForRecords(o.DataPlane)
 	if o.start() != nil {
 		return o
 	}
 
-	o.measureCapacities(costs)
+	o.measureCapacities()
+	for _, c := range o.Clients[p.oldClients:] {
+		c.hasNoWindow = false
+	}
+	return o
+}
+
+func runOverload(p overloadPlan, seed uint64, log func(string)) *overloadRun {
+	o := prepareOverload(p, seed, log)
+	w := o.World
 	if w.Err != nil {
 		return o
 	}
-	removeLimit := p.limit(o.DataPlane, costs)
+
+	removeLimit := p.limit(o.DataPlane, o.costs)
 	o.offerLoad()
 	o.checkRecovery()
 	removeLimit()
@@ -131,8 +142,8 @@ func (o *overloadRun) start() error {
 	if err := o.Start(); err != nil {
 		return err
 	}
-	for i := range overloadClients {
-		o.NewClient(0).hasNoWindow = i >= overloadClients-o.plan.oldClients
+	for range overloadClients {
+		o.NewClient(0).hasNoWindow = true // until the capacity is measured
 	}
 	o.run(100 * time.Millisecond)
 	return o.WriteAllKeys(o.Clients[0])
@@ -148,14 +159,14 @@ func (o *overloadRun) call(c *Client, done func()) {
 }
 
 // measureCapacities sets the capacity and the base rate. It leaves the node of a join down.
-func (o *overloadRun) measureCapacities(costs *recordCosts) {
-	o.capacity = o.measureCapacity(costs)
+func (o *overloadRun) measureCapacities() {
+	o.capacity = o.measureCapacity()
 	lowest := o.capacity
 
 	if n := o.World.Node(o.plan.faultNode); o.plan.fault != noFault {
 		n.Crash(false)
 		o.awaitRebuild()
-		remaining := o.measureCapacity(costs)
+		remaining := o.measureCapacity()
 		lowest = min(lowest, remaining)
 
 		if o.plan.fault == joinFault {
@@ -174,18 +185,27 @@ func (o *overloadRun) awaitRebuild() {
 	_ = o.Await(fmt.Sprintf("the end of the rebuild (%v)", o.plan), maxRebuildTime, o.IsConverged) // an error is in World.Err
 }
 
-// measureCapacity returns the calls per second of a closed loop. Its queues are too short for any admission rule, so the
-// result does not depend on the rules under test.
-func (o *overloadRun) measureCapacity(costs *recordCosts) float64 {
-	const workers, warmUp, period = 48, 300 * time.Millisecond, time.Second
-	defer o.plan.limit(o.DataPlane, costs)()
+// measureCapacity returns the calls per second of a closed loop. Its clients have no window, and its queues are too short for
+// a node's admission rule, so the result does not depend on the rules under test.
+func (o *overloadRun) measureCapacity() float64 {
+	defer o.plan.limit(o.DataPlane, o.costs)()
+	return o.runClosedLoop(48, time.Second)
+}
 
+// runClosedLoop returns the calls per second that some workers make in a period, and asserts that no call fails.
+func (o *overloadRun) runClosedLoop(workers int, period time.Duration) float64 {
+	const warmUp = 300 * time.Millisecond
 	finished, isRunning := 0, true
-	failed := o.failed()
+	o.onCall = func(x *call, st wire.Status) {
+		finished++
+		if c := (finishedCall{x.key, x.start, o.World.now, st}); c.failed() {
+			o.fail("a call of a closed loop with %d workers failed: %v", workers, c)
+		}
+	}
+
 	for i := range workers {
 		var next func()
 		next = func() {
-			finished++
 			if isRunning {
 				o.World.After(0, func() { o.call(o.Clients[i%overloadClients], next) })
 			}
@@ -198,9 +218,7 @@ func (o *overloadRun) measureCapacity(costs *recordCosts) float64 {
 	o.run(period)
 	rate := float64(finished) / period.Seconds()
 	isRunning = false
-	if o.StopLoad() == nil && o.failed() > failed {
-		o.fail("%d calls of a closed loop failed", o.failed()-failed)
-	}
+	_ = o.StopLoad() // an error is in World.Err
 	return rate
 }
 
@@ -340,29 +358,49 @@ func (o *overloadRun) logGoodput() {
 	}
 }
 
-// Each bottleneck runs with a fixed plan, so that no change of the random plans can leave one out.
-func TestGoodputSurvivesABurst(t *testing.T) {
+// forEachBottleneck runs a test with a fixed plan for each bottleneck and consistency mode.
+func forEachBottleneck(t *testing.T, test func(t *testing.T, p overloadPlan)) {
 	for _, b := range []bottleneck{limitedByCPU, limitedByLink, limitedByDevice} {
 		for _, strong := range []bool{false, true} {
+			c := smallCluster{nodes: 3, strong: strong, bottleneck: b, recordTime: 3 * time.Millisecond, writes: 0.5}
 			t.Run(fmt.Sprintf("%s,strong=%v", b, strong), func(t *testing.T) {
-				o := runOverload(overloadPlan{
-					smallCluster: smallCluster{nodes: 3, strong: strong, bottleneck: b, recordTime: 3 * time.Millisecond, writes: 0.5},
-					baseLoad:     0.8, burstLoad: 2, burstLength: 4 * time.Second, fault: noFault, faultNode: 1,
-				}, 1, nil)
-				defer o.Close()
-				if err := o.World.Err; err != nil {
-					t.Fatal(err)
-				}
-
-				if !slices.ContainsFunc(o.calls, finishedCall.failed) {
-					t.Error("proves nothing: no call failed in the burst")
-				}
-				fraction, p99 := o.goodput(o.burstAt, o.burstEnd)
-				t.Logf("capacity %.0f/s, goodput %.0f %%, p99 %v", o.capacity, 100*fraction, p99)
-				if fraction < 0.85 {
-					t.Errorf("goodput at twice the capacity = %.0f %% of the capacity, want at least 85 %%", 100*fraction)
-				}
+				test(t, overloadPlan{smallCluster: c, fault: noFault, faultNode: 1})
 			})
 		}
 	}
+}
+
+func TestGoodputSurvivesABurst(t *testing.T) {
+	forEachBottleneck(t, func(t *testing.T, p overloadPlan) {
+		p.baseLoad, p.burstLoad, p.burstLength = 0.8, 2, 4*time.Second
+		o := runOverload(p, 1, nil)
+		defer o.Close()
+		if err := o.World.Err; err != nil {
+			t.Fatal(err)
+		}
+
+		if !slices.ContainsFunc(o.calls, finishedCall.failed) {
+			t.Error("proves nothing: no call failed in the burst")
+		}
+		fraction, p99 := o.goodput(o.burstAt, o.burstEnd)
+		t.Logf("capacity %.0f/s, goodput %.0f %%, p99 %v", o.capacity, 100*fraction, p99)
+		if fraction < 0.85 {
+			t.Errorf("goodput at twice the capacity = %.0f %% of the capacity, want at least 85 %%", 100*fraction)
+		}
+	})
+}
+
+// A closed loop slows down by itself, so its queue is no reason to fail a call.
+func TestAClosedLoopFailsNoCall(t *testing.T) {
+	forEachBottleneck(t, func(t *testing.T, p overloadPlan) {
+		o := prepareOverload(p, 1, nil)
+		defer o.Close()
+		p.limit(o.DataPlane, o.costs)
+		for _, latency := range []time.Duration{100 * time.Millisecond, 300 * time.Millisecond} {
+			o.runClosedLoop(int(o.capacity*latency.Seconds()), 3*time.Second) // Little's law
+		}
+		if err := o.World.Err; err != nil {
+			t.Error(err)
+		}
+	})
 }
