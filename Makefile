@@ -21,7 +21,7 @@ BUILD = GOGC=400 $(GO) build $(shell git status -s >/dev/null 2>&1 && echo -buil
 MAINS = $(foreach p,$(PROGRAMS),./$p/headroom-$p)
 
 .DEFAULT_GOAL := help
-.PHONY: help release-check mutate accuracy build cross install uninstall packages image test check static race sim sim-liveness sim-scenarios sim-planted sim-figures sim-verdicts soak crash bench bench-planner bench-commands bench-peers bench-cpu bench-tail bench-gate bench-scale bench-scaling compat plan-bytes manifests e2e e2e-kubernetes demo fmt lint deadcode vulncheck clean
+.PHONY: help release-check mutate accuracy build cross install uninstall packages image test check static race sim sim-liveness sim-overload sim-scenarios sim-planted sim-figures sim-verdicts soak crash bench bench-planner bench-commands bench-peers bench-cpu bench-tail bench-gate bench-scale bench-scaling compat plan-bytes manifests e2e e2e-kubernetes demo fmt lint deadcode vulncheck clean
 
 # The targets that `make help` describes. It only names the others.
 COMMON := build install demo test check lint fmt e2e sim bench packages clean
@@ -156,6 +156,9 @@ sim: ## simulate each seed with AP, strong consistency and XDR: make sim SEEDS=2
 
 sim-liveness: ## check that a cluster serves while nodes stay slow, with AP and strong consistency: make sim-liveness SEEDS=100
 	$(SIMULATE) -run 'TestSeeds$$' -scenario liveness -first $(or $(FIRST),1) -seeds $(SEEDS)
+
+sim-overload: ## check that a cluster recovers from a load above its capacity: make sim-overload SEEDS=100
+	$(SIMULATE) -run 'TestSeeds$$' -scenario overload -first $(or $(FIRST),1) -seeds $(SEEDS)
 
 sim-scenarios: ## simulate each seed in every scenario, also in the rare ones (hours): make sim-scenarios SEEDS=500
 	$(SIMULATE) -run 'TestSeeds$$|RareSlowness' -scenario all -first $(or $(FIRST),1) -seeds $(SEEDS)

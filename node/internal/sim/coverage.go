@@ -14,6 +14,7 @@ package sim
 //   - Links: one-way failures, network partitions, flapping, congestion, hung connections, and links that drop only
 //     large packets.
 //   - Packets: loss, duplication, reordering and delay.
+//   - Load: bursts of up to ten times the capacity.
 //
 // # Checks
 //
@@ -57,6 +58,24 @@ package sim
 // Until its first late packet arrives, a node with a sudden long delay cannot tell that from a network partition, and
 // may serve an AP namespace alone. It must stop by the end of the run, and the check for counted conflicts then
 // replaces the one for linearizability.
+//
+// # Overload
+//
+// The clients of the other scenarios wait for each reply. The overload scenario, which "make sim" runs for every fourth
+// seed, offers a rate instead. It draws three or four nodes, AP or strong consistency, a share of writes, and a
+// bottleneck: the CPU, the links between the nodes, or devices with commit-to-device. A closed loop measures the
+// capacity, which is a few hundred to a few thousand calls a second. Some clients have neither a window nor a retry budget,
+// like the SDK of release 0.10.
+//
+// The load is 40 to 90 % of the capacity, with a burst of 1.2 to 10 times the capacity for 0.3 to 6 s. In half of the
+// runs, a node is killed, joins or restarts gracefully, and the load refers to the capacity without that node. The checks are:
+//
+//   - No call fails before the burst, or later than 2 s after the burst or the failover.
+//   - No view changes without a fault, and no other node is excluded.
+//   - The rebuild ends under load, no acknowledged write is lost, and each key's history is linearizable.
+//
+// Migrations have a fixed share of the bottleneck, because the simulator lacks the governor of package daemon. The frames
+// of clients count as small, so reads cannot saturate a link.
 //
 // # Times and traffic
 //

@@ -134,7 +134,8 @@ func runOverload(p overloadPlan, seed uint64, log func(string)) *overloadRun {
 func (o *overloadRun) run(d time.Duration) { _ = o.World.Run(d) }
 
 func (o *overloadRun) fail(format string, args ...any) {
-	o.World.fail("%v; capacity %.0f/s, burst from %v to %v: %s", o.plan, o.capacity, o.burstAt, o.burstEnd, fmt.Sprintf(format, args...))
+	o.World.fail("%v; capacity %.0f/s, burst from %v to %v, rejections %v: %s",
+		o.plan, o.capacity, o.burstAt, o.burstEnd, o.rejections(), fmt.Sprintf(format, args...))
 }
 
 // start starts the cluster and the clients, and writes all keys.
@@ -353,9 +354,19 @@ func (o *overloadRun) logGoodput() {
 		fraction, p99 := o.goodput(at, at.Add(step))
 		o.World.logf("from %v: goodput %.0f %%, p99 %v, failures %v", at, 100*fraction, p99.Round(time.Millisecond), failures)
 	}
+}
+
+// rejections returns the number of requests that the running nodes have rejected, for each queue.
+func (o *overloadRun) rejections() map[wire.Queue]uint64 {
+	sums := map[wire.Queue]uint64{}
 	for n := range o.World.liveNodes() {
-		o.World.logf("node%d has rejected %v", n.ID, n.proc.core.Load().Rejections)
+		for q, count := range n.proc.core.Load().Rejections {
+			if count > 0 {
+				sums[wire.Queue(q)] += count
+			}
+		}
 	}
+	return sums
 }
 
 // forEachBottleneck runs a test with a fixed plan for each bottleneck and consistency mode.
