@@ -146,6 +146,7 @@ const (
 	LastReplicaExcluded
 	ProbationNotGrowing
 	ExtraLeaseNotReported
+	RepeatedInTransit
 	BugLimit // one more than the highest Bug
 )
 
@@ -282,4 +283,5 @@ var ViolatedRules = [BugLimit]string{
 	LastReplicaExcluded:       "slowness never takes the last replica of a partition out of service",
 	ProbationNotGrowing:       "the time before an excluded node returns grows with each relapse",
 	ExtraLeaseNotReported:     "a commit waits for the longer lease of a slow member",
+	RepeatedInTransit:         "a write is sent again only after a lost connection or a rejection",
 }

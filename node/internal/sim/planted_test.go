@@ -158,6 +158,8 @@ func testFor(b planted.Bug) string {
 		planted.LinkRemoteViewIgnored, planted.LinkOverflowForgotten, planted.LinkChangeForgotten,
 		planted.LinkLostFramesNotResent, planted.LinkDeletesNotCompared:
 		return "TestLinked.*"
+	case planted.RepeatedInTransit:
+		return "TestGoodputSurvivesABurst"
 	case planted.ServesBeforeClusterFound:
 		return "TestNodesWithoutRecordsServeOnlyOnceTheyHaveFoundTheirCluster"
 	case planted.DemotedBeforeStored:
@@ -206,6 +208,8 @@ func scenarioFor(b planted.Bug) string {
 	switch {
 	case b == planted.MinorityRemovesMembers, b == planted.AbsentDrainNeverEnds, b == planted.RemovedWhileUnavailable:
 		return "members-operator"
+	case b == planted.RepeatedInTransit:
+		return "overload"
 	case b == planted.ForcedRemovalStands:
 		return "members-forced"
 	case b == planted.LastReplicaExcluded:
