@@ -55,6 +55,7 @@ type cacheRun struct {
 	failed      map[wire.Status]int
 	sent        []func() // sends each write
 	busy        []uint64 // the writes to repeat, as a client would
+	unanswered  int      // the writes without a reply, which may be parked until a device has space
 }
 
 func newCacheRun(t *testing.T, nodes int, c NamespaceConfig, threshold, pad int) *cacheRun {
@@ -77,6 +78,7 @@ func (r *cacheRun) digest(key int) (k record.Digest) {
 // Reply counts the writes that failed. A delete of an evicted record is not a failure. The frame
 // ID is the position of the write in sent.
 func (r *cacheRun) Reply(h wire.Header, m framing.Message) {
+	r.unanswered--
 	switch s := m.(*wire.Reply).Status; s {
 	case wire.StatusOK, wire.StatusNotFound:
 	case wire.StatusBusy:
@@ -88,7 +90,12 @@ func (r *cacheRun) Reply(h wire.Header, m framing.Message) {
 
 func (r *cacheRun) send(kind wire.Kind, q wire.Request) {
 	h := wire.Header{Kind: kind, ID: uint64(len(r.sent))}
-	r.sent = append(r.sent, func() { masterOf(r.d, q.Digest.Partition()).p.core.Receive(r, &member.Session{}, h, q.Append(nil)) })
+	r.sent = append(r.sent, func() {
+		p := masterOf(r.d, q.Digest.Partition()).p
+		r.unanswered++
+		p.core.Receive(r, &member.Session{}, h, q.Append(nil))
+		p.scheduleSweep(true)
+	})
 	r.sent[h.ID]()
 }
 
@@ -103,12 +110,13 @@ func (r *cacheRun) delete(key int) {
 	r.send(wire.KindDelete, wire.Request{Digest: r.digest(key)})
 }
 
-// run lets time pass, with a step of eviction on every node each 10 ms.
+// run lets time pass, with a step of eviction on every node each 10 ms. It waits for all writes, because a later
+// write may overtake one that is parked or repeated.
 func (r *cacheRun) run(d time.Duration) {
 	r.t.Helper()
-	for end := r.d.World.Now().Add(d); r.d.World.Now() < end || len(r.busy) > 0; {
+	for end := r.d.World.Now().Add(d); r.d.World.Now() < end || len(r.busy)+r.unanswered > 0; {
 		if r.d.World.Now() > end.Add(2*time.Second) {
-			r.t.Fatalf("%d writes are still rejected as busy after 2 s", len(r.busy))
+			r.t.Fatalf("after 2 s, %d writes are still rejected as busy, and %d have no reply", len(r.busy), r.unanswered)
 		}
 		again := r.busy
 		r.busy = nil
