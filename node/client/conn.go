@@ -397,6 +397,10 @@ func (cn *conn) handleFrame(h wire.Header, payload []byte) {
 			cn.closeMalformed(err)
 			return
 		}
+		cn.mu.Lock()
+		cn.window.SetMapFlags(h.Flags)
+		cn.mu.Unlock()
+
 		cn.setNamespaceNumbers(m)
 		cn.client.receiveMap(cn.peerID(), m)
 	case wire.KindRemoved:

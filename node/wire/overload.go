@@ -27,6 +27,9 @@ const (
 	FlagRefusing uint8 = 32 // the client fails other calls for this node, because they would be late
 )
 
+// FlagCPUQuota on a Map means that the node has a CPU quota, so that its replies come in bursts.
+const FlagCPUQuota uint8 = 4
+
 // Overloaded returns the reply to a request that was not admitted to q.
 func Overloaded(q Queue) Reply { return Reply{Status: StatusBusy, Generation: uint16(q)} }
 

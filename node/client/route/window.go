@@ -60,6 +60,9 @@ func (w *Window[T]) Admit(now cluster.Instant, inFlight int) Step {
 	return Park
 }
 
+// SetMapFlags passes on the flags of the node's last partition map.
+func (w *Window[T]) SetMapFlags(flags uint8) { w.limit.HasCPUQuota = flags&wire.FlagCPUQuota != 0 }
+
 // IsRefusing reports whether the overload is a lasting one.
 func (w *Window[T]) IsRefusing(now cluster.Instant) bool { return now < w.refusingUntil }
 

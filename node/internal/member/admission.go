@@ -61,7 +61,7 @@ func (g *gate) leave(latency time.Duration) {
 }
 
 // update adjusts the limit, and reports whether the queue is in use. Calls must not overlap.
-func (g *gate) update(now cluster.Instant) (busy bool) {
+func (g *gate) update(now cluster.Instant, hasCPUQuota bool) (busy bool) {
 	s := overload.Sample{
 		MinLatency: time.Duration(g.minLatency.Load()),
 		Done:       int(g.done.Swap(0)),
@@ -72,6 +72,7 @@ func (g *gate) update(now cluster.Instant) (busy bool) {
 	if g.wasFull.Swap(false) {
 		g.limit.Admits(now, math.MaxInt) // keeps the limit in force
 	}
+	g.limit.HasCPUQuota = hasCPUQuota
 	g.limit.Update(now, s)
 
 	limit := g.limit.Max()
@@ -113,6 +114,7 @@ type admission struct {
 	peers       []*peerGates    // those of the members; only SweepRequests uses it
 	updatedAt   cluster.Instant // when updatePeerGates last ran
 
+	hasCPUQuota     atomic.Bool // see overload.Limit.HasCPUQuota
 	rejections      [wire.NumQueues]atomic.Uint64
 	refusingClients atomic.Uint64 // the requests with wire.FlagRefusing
 	wasQueueing     atomic.Bool   // requests have been delayed or rejected since the last progress report
@@ -166,8 +168,8 @@ func (a *admission) updatePeerGates(now cluster.Instant, v *cluster.View) map[cl
 
 		g.ackRate = overload.MovingRate(g.ackRate, int(g.replica.done.Load()), elapsed, overload.RateWindow)
 		g.replica.waiting.Store(int64(g.awaitedAcks))
-		g.replica.update(now)
-		g.master.update(now)
+		g.replica.update(now, a.hasCPUQuota.Load())
+		g.master.update(now, a.hasCPUQuota.Load())
 		g.isInTime = g.longestWait < overload.Target && !g.replica.isLimited.Load()
 		if g.isInTime {
 			g.normalRate = g.ackRate
@@ -269,10 +271,11 @@ func (d *deviceGates) update(now cluster.Instant) (busy bool) {
 	d.buffers.record(d.longestWait)
 	d.parkedWrites, d.longestWait = 0, 0
 
-	busy = d.buffers.update(now)
-	busy = d.syncs.update(now) || busy
+	hasCPUQuota := d.ns.n.hasCPUQuota.Load()
+	busy = d.buffers.update(now, hasCPUQuota)
+	busy = d.syncs.update(now, hasCPUQuota) || busy
 	for i := range d.reads {
-		busy = d.reads[i].update(now) || busy
+		busy = d.reads[i].update(now, hasCPUQuota) || busy
 	}
 	return busy
 }
@@ -281,6 +284,13 @@ func (d *deviceGates) update(now cluster.Instant) (busy bool) {
 func (n *Node) takeQueueing() bool {
 	delays := n.Load().Delays
 	return n.wasQueueing.Swap(false) || slices.Max(delays[:]) > overload.QueueingDelay
+}
+
+// SetCPUQuota sets whether the node has a CPU quota, and tells the clients of a change.
+func (n *Node) SetCPUQuota(hasQuota bool) {
+	if n.hasCPUQuota.Swap(hasQuota) != hasQuota {
+		n.host.PushMap(false)
+	}
 }
 
 // Load describes the queues of a node.

@@ -306,7 +306,8 @@ func (n *Node) connectParts() {
 		takeQueueing: n.takeQueueing}
 	n.slowness = slowness{env: e}
 
-	n.clientRegistry = clientRegistry{env: e, viewState: view, namespaceTable: namespaces, records: records, slowness: &n.slowness}
+	n.clientRegistry = clientRegistry{env: e, viewState: view, namespaceTable: namespaces, records: records,
+		slowness: &n.slowness, admission: &n.admission}
 	n.accessControl = accessControl{env: e, namespaceTable: namespaces}
 	n.requestHandler = requestHandler{env: e, namespaceTable: namespaces, lease: &n.lease, service: service,
 		responder: &n.responder, admission: &n.admission}

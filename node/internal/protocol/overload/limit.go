@@ -24,7 +24,6 @@ package overload
 
 import (
 	"cmp"
-	"math"
 	"time"
 
 	"headroom/node/cluster"
@@ -49,6 +48,8 @@ const (
 	// queue is checked every checkInterval.
 	adjustInterval = 100 * time.Millisecond
 	checkInterval  = 25 * time.Millisecond
+	// quotaPause is about how long a node with a CPU quota pauses in each period.
+	quotaPause = 75 * time.Millisecond
 	// normalPeriod is how long the lowest latency is remembered. Only time without a limit counts.
 	normalPeriod = 30 * time.Second
 	// toleranceIntervals is the length of the moving average Limit.tolerance.
@@ -96,20 +97,20 @@ func MovingRate(rate float64, count int, elapsed, window time.Duration) float64 
 type Limit struct {
 	// IsClient means that the excess can wait in the caller. The limit then applies even if the queue is not getting longer.
 	IsClient bool
+	// HasCPUQuota means that the node stops whenever it has used up its CPU quota. A queue must then last through that pause.
+	HasCPUQuota bool
 
 	limit     int             // zero means none
 	reachedAt cluster.Instant // when the limit was set, or last kept a request out
 
 	current, previous Sample          // the sums of the current interval and of the last one
 	beganAt           cluster.Instant // when the current interval began
-	doneAt            cluster.Instant // when a request last finished
 	recentRate        float64         // the throughput per second
 
 	// These describe the latency of an empty queue.
 	lowest    [2]time.Duration // the lowest latency of the current and the last normalPeriod; zero if unknown
 	rotateAt  cluster.Instant  // when the current normalPeriod ends
 	tolerance time.Duration    // how far the mean may be above the lowest latency, as for a mix of near and distant replicas
-	pause     time.Duration    // the longest recent wait of many requests for any progress, as under a CPU quota
 
 	onset            Sample // the first of the consecutive late intervals; zero if the last was in time
 	risingIntervals  int    // the consecutive intervals in which the queue has grown
@@ -142,7 +143,10 @@ func (l *Limit) Delay() time.Duration { return max(l.previous.MinLatency-l.Norma
 
 // Update records a sample, and sets or adjusts the limit at the end of an interval.
 func (l *Limit) Update(now cluster.Instant, s Sample) {
-	l.record(now, s)
+	l.current.add(s)
+	if s.Done > 0 && (l.lowest[0] == 0 || s.MinLatency < l.lowest[0]) {
+		l.lowest[0] = max(s.MinLatency, 1)
+	}
 	if l.limit > 0 && now.Sub(l.reachedAt) > Memory+l.Normal() {
 		l.limit, l.onset, l.risingIntervals = 0, Sample{}, 0
 	}
@@ -170,35 +174,23 @@ func (l *Limit) Update(now cluster.Instant, s Sample) {
 		l.rotateAt = l.rotateAt.Add(elapsed)
 		l.adjust(rate)
 	case l.keepsGrowing(rate):
-		l.limit, l.reachedAt = l.lengthFor(rate, l.target()), now
+		l.limit, l.reachedAt = l.targetLength(rate), now
 	default:
 		l.learnNormalLatency(now)
 	}
 
-	l.pause -= l.pause / 8
 	l.previous, l.current, l.beganAt = l.current, Sample{}, now
 }
 
-func (l *Limit) record(now cluster.Instant, s Sample) {
-	l.current.add(s)
-	if s.Done == 0 {
-		return
-	}
-
-	if l.lowest[0] == 0 || s.MinLatency < l.lowest[0] {
-		l.lowest[0] = max(s.MinLatency, 1)
-	}
-	if s.Waiting >= MinQueueLength {
-		l.pause = max(l.pause, min(now.Sub(l.doneAt), adjustInterval))
-	}
-	l.doneAt = now
-}
-
 func (l *Limit) target() time.Duration {
+	target := Target
 	if l.IsClient {
-		return Target / 2
+		target /= 2
 	}
-	return Target
+	if l.HasCPUQuota {
+		target += quotaPause
+	}
+	return target
 }
 
 // keepsGrowing reports whether the queue is late, and has grown for several intervals. rate is the current throughput. The
@@ -218,7 +210,7 @@ func (l *Limit) keepsGrowing(rate float64) bool {
 		return true // the latency lags far behind a queue that grows this fast
 	case delay > hopelessDelay && s.Waiting > 4*MinQueueLength:
 		return true
-	case delay <= Target || !isLong && !l.IsClient || s.Waiting < MinQueueLength/4:
+	case delay <= l.target() || !isLong && !l.IsClient || s.Waiting < MinQueueLength/4:
 		l.onset = Sample{}
 		return false
 	case l.onset.Done == 0:
@@ -231,16 +223,16 @@ func (l *Limit) keepsGrowing(rate float64) bool {
 	return isRising && isSlower && isLonger
 }
 
-// lengthFor returns the number of requests in a queue that has the given throughput and delay, by Little's law.
-func (l *Limit) lengthFor(rate float64, delay time.Duration) int {
-	return max(int(math.Round(rate*(l.Normal()+l.tolerance+l.pause+delay).Seconds())), 1)
+// targetLength returns the length of a queue with that throughput and the target delay, by Little's law. One more request
+// makes the clients of a node converge to equal shares.
+func (l *Limit) targetLength(rate float64) int {
+	return int(rate*(l.Normal()+l.tolerance+l.target()).Seconds()) + 1
 }
 
-// adjust sets the limit for the next interval. It adds at least one request while the delay is short, and shrinks in proportion
-// otherwise. The clients of a node therefore converge to equal shares.
+// adjust sets the limit for the next interval.
 func (l *Limit) adjust(rate float64) {
 	s := &l.current
-	delay := s.meanLatency() - l.Normal() - l.tolerance - l.pause
+	delay := s.meanLatency() - l.Normal() - l.tolerance
 	if delay < l.target() {
 		spare := 1 - float64(max(delay, 0))/float64(l.target())
 		needed := 2*s.Waiting + MinQueueLength
@@ -253,14 +245,15 @@ func (l *Limit) adjust(rate float64) {
 	// A shorter queue does not help against a delay that has another cause.
 	obeysLimit := s.Waiting <= l.limit+l.limit/2
 	isSteady := l.previous.Done > 0 && (s.meanLatency()-l.previous.meanLatency()).Abs() < s.meanLatency()/4
-	if obeysLimit && isSteady {
-		l.futileIntervals++
-	}
-	if l.futileIntervals == maxFutileIntervals {
-		l.tolerance += delay - l.target()/2
+	l.futileIntervals++
+	if !obeysLimit || !isSteady || delay < l.target()*3/2 {
 		l.futileIntervals = 0
 	}
-	l.limit = min(l.limit, l.lengthFor(rate, l.target()*2/3))
+	if l.futileIntervals == maxFutileIntervals {
+		l.tolerance += delay - l.target()
+		l.futileIntervals = 0
+	}
+	l.limit = min(l.limit, l.targetLength(rate))
 }
 
 func (l *Limit) learnNormalLatency(now cluster.Instant) {
