@@ -76,6 +76,15 @@ func drawOverloadPlan(seed uint64) overloadPlan {
 	p.burstLength = drawBetween(r, 300*time.Millisecond, longest).Round(time.Millisecond)
 	p.faultAfter = time.Duration(r.Int64N(int64(2 * p.burstLength))).Round(time.Millisecond)
 	p.faultNode = cluster.NodeID(1 + r.IntN(p.nodes))
+
+	// The backlog of an old client needs spare capacity to drain. So do links during a rebuild, because a master sends each
+	// write to the old and the new replica.
+	if p.oldClients > 0 {
+		p.baseLoad = min(p.baseLoad, 0.6)
+	}
+	if p.bottleneck == limitedByLink && (p.fault == joinFault || p.fault == restartFault) {
+		p.baseLoad = min(p.baseLoad, 0.4)
+	}
 	return p
 }
 
@@ -295,6 +304,9 @@ func (o *overloadRun) recoveredAt() cluster.Instant {
 	recovered := o.burstEnd.Add(recoveryTime)
 	if o.plan.fault == killFault { // a join and a graceful restart have no failover
 		recovered = max(recovered, o.lastViewAt.Add(recoveryTime))
+	}
+	if o.plan.oldClients > 0 { // they repeat the rejected calls until their deadlines
+		recovered = recovered.Add(opTimeout)
 	}
 	return recovered
 }
