@@ -231,8 +231,8 @@ func (c *Client) handleReply(from *conn, call *Call, r *wire.Reply, now cluster.
 	}
 
 	step := call.op.HandleReply(r.Status, master)
-	if step == route.Park && !from.spendRetry() {
-		step = call.op.HandleOverBudget(r)
+	if step == route.Park {
+		step = from.retry(call, r, now)
 	}
 
 	switch step {

@@ -267,14 +267,21 @@ func (cn *conn) takeCall(id uint64, r *wire.Reply, now cluster.Instant) *Call {
 	return call
 }
 
-// spendRetry calls route.Window.SpendRetry. A connection that has ended has no budget to keep.
-func (cn *conn) spendRetry() bool {
+// retry calls route.Window.Retry.
+func (cn *conn) retry(call *Call, r *wire.Reply, now cluster.Instant) route.Step {
+	cn.mu.Lock()
+	defer cn.mu.Unlock()
+	return cn.window.Retry(now, &call.op, r)
+}
+
+// isRefusing calls route.Window.IsRefusing. cn may be nil.
+func (cn *conn) isRefusing() bool {
 	if cn == nil {
-		return true
+		return false
 	}
 	cn.mu.Lock()
 	defer cn.mu.Unlock()
-	return cn.window.SpendRetry(cn.client.Now())
+	return cn.window.IsRefusing(cn.client.Now())
 }
 
 // findCallLocked returns the call with this id, or nil.
@@ -337,7 +344,7 @@ func (cn *conn) takeExpiredCalls(now cluster.Instant, out []*Call) []*Call {
 func (cn *conn) sweepHeldCalls(now cluster.Instant, backlog route.Backlog, out []*Call) []*Call {
 	cn.mu.Lock()
 	defer cn.mu.Unlock()
-	if cn.window.Held() == 0 {
+	if !cn.window.NeedsSweep(now) {
 		return out
 	}
 	cn.client.requestTimerTicks()
@@ -456,6 +463,10 @@ func (cn *conn) handleReply(h wire.Header, payload []byte) {
 	if err == nil && !isBatchOrScan {
 		err = r.Parse(payload)
 	}
+	if err == nil && h.Kind == wire.KindBatchReply {
+		items := wire.NewReader(payload)
+		_ = r.Parse(items.Bytes(wire.MaxPayload)) // the window takes the first item for the whole batch
+	}
 
 	now := cn.client.Now()
 	call := cn.takeCall(h.ID, &r, now)
@@ -474,7 +485,7 @@ func (cn *conn) handleReply(h wire.Header, payload []byte) {
 		return
 	}
 
-	if staged && !r.Status.Retryable() && r.Status != wire.StatusInDoubt {
+	if isFinal := !r.Status.Retryable() && r.Status != wire.StatusInDoubt; staged && (isFinal || isBatchOrScan) {
 		cn.fillStages(call, &s, now)
 	}
 	if isBatchOrScan {

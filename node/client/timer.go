@@ -81,7 +81,12 @@ func (c *Client) runTimer() {
 		c.mu.Lock()
 		s.nodes = append(s.nodes[:0], c.allNodes...)
 		c.mu.Unlock()
+
 		s.backlog, _ = s.unfinishedCalls(now)
+		c.parkMu.Lock()
+		s.backlog.Calls += len(c.parked)
+		c.parkMu.Unlock()
+
 		for _, n := range s.nodes {
 			c.sweepNode(&s, n, now, moved)
 		}

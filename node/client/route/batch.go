@@ -94,9 +94,9 @@ func lastChunkTo(all []*Chunk, to cluster.NodeID) *Chunk {
 }
 
 // HandleResponse processes the payload of a node's response to a chunk. It calls done for each item with a final outcome,
-// and leaves the others for the next round. spendRetry is Window.SpendRetry; it is called once if the node was overloaded.
-func (b *Batch) HandleResponse(c *Chunk, payload []byte, spendRetry func() bool, done func(i int, s wire.Status, r *wire.Reply)) {
-	isCharged, isWithinBudget := false, false
+// and leaves the others for the next round.
+// isRefusing is Window.IsRefusing; an item that was rejected as overloaded then fails.
+func (b *Batch) HandleResponse(c *Chunk, payload []byte, isRefusing bool, done func(i int, s wire.Status, r *wire.Reply)) {
 	rd := wire.NewReader(payload)
 	var r wire.Reply // shared by all items, because it escapes to the heap
 	for _, i := range c.Items {
@@ -104,11 +104,7 @@ func (b *Batch) HandleResponse(c *Chunk, payload []byte, spendRetry func() bool,
 			r = wire.Reply{Status: wire.StatusBadRequest}
 			b.items[i].inDoubt = b.kind == wire.KindBatchPut
 		}
-		isOverloaded := r.Queue() != wire.QueueNone
-		if isOverloaded && !isCharged {
-			isCharged, isWithinBudget = true, spendRetry()
-		}
-		if r.Status.Retryable() && (!isOverloaded || isWithinBudget) {
+		if r.Status.Retryable() && (r.Queue() == wire.QueueNone || !isRefusing) {
 			b.items[i].lastStatus = r.Status
 			b.unsent = append(b.unsent, i)
 			continue

@@ -23,6 +23,8 @@ const (
 	BackoffMax = 50 * time.Millisecond
 	// overBudgetBackoffMax applies instead of BackoffMax to a call that has exceeded the retry budget.
 	overBudgetBackoffMax = 400 * time.Millisecond
+	// If an overloaded node has rejected such a call, its pauses begin where they are after overloadedBackoffs pauses.
+	overloadedBackoffs = 6
 	// RedialMin and RedialMax bound the pause between dials of a member. A restarted node is back within a second; a
 	// node that stays down costs one handshake a second.
 	RedialMin = 20 * time.Millisecond
@@ -150,16 +152,6 @@ func (o *Op) HandleReply(s wire.Status, master cluster.NodeID) Step {
 	if master != 0 && master != o.Master {
 		return Resend // a newer map has already arrived
 	}
-	return Park
-}
-
-// HandleOverBudget returns the step that replaces Park if Window.SpendRetry has denied the retry. A call that the node has rejected
-// as overloaded fails. Any other waits for a View or a master, so it goes on, but with longer pauses.
-func (o *Op) HandleOverBudget(r *wire.Reply) Step {
-	if r.Queue() != wire.QueueNone {
-		return End
-	}
-	o.isOverBudget = true
 	return Park
 }
 

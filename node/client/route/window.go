@@ -9,6 +9,10 @@ import (
 	"headroom/node/wire"
 )
 
+// maxOrderlyWait is how long a call is held if the client's backlog does not grow. Such a client slows down by itself, so a
+// longer wait would only give its share of the node to other clients.
+const maxOrderlyWait = 4 * overload.Target
+
 // Window limits the calls in flight on one connection while their latency shows a queue, and holds the other calls.
 // The zero Window has no limit. T is the caller's type of a call.
 //
@@ -24,18 +28,22 @@ type Window[T any] struct {
 	held          []heldCall[T]   // oldest first
 	refusingUntil cluster.Instant // zero if the Window has never refused a call
 
-	rejections  streak // of the node's rejections
-	holding     streak // of the sweeps that found held calls
-	growth      streak // of the new values of peakBacklog
-	peakBacklog int    // the client's most unfinished calls during holding
+	rejectedAt  cluster.Instant // when the node last rejected a call as overloaded, or zero
+	holding     streak          // of the sweeps that found calls held or rejected
+	growth      streak          // of the new values of peakBacklog
+	peakBacklog int             // the client's most unfinished calls during holding
 }
 
 // streak is a series of events without a gap of more than overload.Memory.
 type streak struct{ first, last cluster.Instant }
 
+func (s *streak) isCurrent(now cluster.Instant) bool {
+	return s.last != 0 && now.Sub(s.last) <= overload.Memory
+}
+
 // add records an event, and returns the length of the streak.
 func (s *streak) add(now cluster.Instant) time.Duration {
-	if s.last == 0 || now.Sub(s.last) > overload.Memory {
+	if !s.isCurrent(now) {
 		s.first = now
 	}
 	s.last = now
@@ -85,18 +93,25 @@ func (w *Window[T]) Hold(now cluster.Instant, call T, deadline cluster.Instant) 
 // Held returns the number of held calls.
 func (w *Window[T]) Held() int { return len(w.held) }
 
-// Next returns a held call if one may be sent. Call it whenever a call has left the connection.
+// Next returns a held call if one may be sent. Call it whenever a call has left the connection, and after Sweep.
 func (w *Window[T]) Next(now cluster.Instant, inFlight int) (call T, ok bool) {
-	if len(w.held) == 0 || !w.limit.Admits(now, inFlight) {
+	if len(w.held) == 0 {
 		return call, false
 	}
 
 	next, rest := &w.held[0], w.held[1:]
-	if last := len(w.held) - 1; w.growth.last != 0 && now.Sub(w.growth.last) < overload.Memory {
+	maySend := w.limit.Admits(now, inFlight)
+	if last := len(w.held) - 1; w.growth.isCurrent(now) {
 		next, rest = &w.held[last], w.held[:last]
-		if now.Sub(next.since) > overload.QueueingDelay && w.limit.Delay() > overload.QueueingDelay {
-			return call, false // a new call will take its place
-		}
+
+		// A new call will soon take the place of an old one, unless the node has time to spare.
+		isOld := now.Sub(next.since) > overload.QueueingDelay
+		maySend = maySend && !(isOld && w.limit.Delay() > overload.QueueingDelay)
+	} else if now.Sub(next.since) > maxOrderlyWait {
+		maySend = true
+	}
+	if !maySend {
+		return call, false
 	}
 
 	w.sent++
@@ -112,20 +127,34 @@ func (w *Window[T]) Record(now cluster.Instant, latency time.Duration, r *wire.R
 		w.limit.Update(now, overload.One(latency, inFlight))
 	case q != wire.QueueNone && q != wire.QueueRecord: // a hot key says nothing about the node's other records
 		w.limit.Update(now, overload.Sample{Rejected: 1, Waiting: inFlight})
-		if w.rejections.add(now) > overload.Memory {
-			w.refusingUntil = now.Add(overload.Memory) // which ends the retries
+		w.rejectedAt = now
+		if w.IsRefusing(now) {
+			w.refusingUntil = now.Add(overload.Memory)
 		}
 	}
 }
 
-// SpendRetry reports whether the retry budget allows another attempt of a call that the node has rejected.
-func (w *Window[T]) SpendRetry(now cluster.Instant) bool {
-	return w.retries.Spend(now, w.sent) && !w.IsRefusing(now)
+// Retry returns the step that replaces Park for a call that got the reply r. Beyond the retry budget, the call waits longer, so
+// that it adds little load. A call that was rejected as overloaded fails instead if the overload is a lasting one.
+func (w *Window[T]) Retry(now cluster.Instant, o *Op, r *wire.Reply) Step {
+	q := r.Queue()
+	switch {
+	case q != wire.QueueNone && w.IsRefusing(now):
+		return End
+	case w.retries.Spend(now, w.sent):
+	case q == wire.QueueRecord:
+		return End
+	case q == wire.QueueNone:
+		o.isOverBudget = true
+	default:
+		o.isOverBudget, o.numBackoffs = true, max(o.numBackoffs, overloadedBackoffs)
+	}
+	return Park
 }
 
 // Backlog describes all connections of a client.
 type Backlog struct {
-	Calls      int  // the calls that are in flight or held
+	Calls      int  // the calls that are in flight, held or parked
 	IsRefusing bool // some Window refuses calls
 }
 
@@ -135,29 +164,35 @@ func (w *Window[T]) AddTo(b *Backlog, now cluster.Instant, inFlight int) {
 	b.IsRefusing = b.IsRefusing || w.IsRefusing(now)
 }
 
-// Sweep appends the held calls that must fail as overloaded to out. Call it every few milliseconds while calls are held.
+// NeedsSweep reports whether calls are held, or have just been rejected.
+func (w *Window[T]) NeedsSweep(now cluster.Instant) bool {
+	return len(w.held) > 0 || w.rejectedAt != 0 && now.Sub(w.rejectedAt) < overBudgetBackoffMax
+}
+
+// Sweep appends the held calls that must fail as overloaded to out. Call it every few milliseconds while NeedsSweep.
 func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
-	if len(w.held) == 0 {
-		return out
+	if w.holding.add(now) == 0 {
+		w.peakBacklog = b.Calls
 	}
 
-	oldest := &w.held[0]
-	isLasting := b.IsRefusing || now.Sub(oldest.since) >= 3*oldest.deadline.Sub(now)
-	switch {
-	case w.holding.add(now) == 0:
+	// A backlog whose calls expire would grow otherwise.
+	isExpiring := func(h *heldCall[T]) bool { return now.Sub(h.since) >= 3*h.deadline.Sub(now) }
+	hasGrown := b.Calls > w.peakBacklog+w.peakBacklog/32 && b.Calls >= overload.MinQueueLength
+	if hasGrown {
 		w.peakBacklog = b.Calls
-	case b.Calls > w.peakBacklog+w.peakBacklog/32:
-		w.peakBacklog = b.Calls
-		isLasting = w.growth.add(now) > overload.Memory && b.Calls >= overload.MinQueueLength || isLasting
+	}
+	for len(w.held) > 0 && isExpiring(&w.held[0]) {
+		out = append(out, w.held[0].call)
+		w.held[0], w.held = heldCall[T]{}, w.held[1:]
+		hasGrown = b.Calls > w.peakBacklog*3/4
 	}
 
-	if isLasting {
+	isLasting := hasGrown && w.growth.add(now) > overload.Memory
+	if isLasting || b.IsRefusing && len(w.held) > 0 {
 		w.refusingUntil = now.Add(overload.Memory)
+		out = w.TakeIf(func(T) bool { return true }, out)
 	}
-	if !w.IsRefusing(now) {
-		return out
-	}
-	return w.TakeIf(func(T) bool { return true }, out)
+	return out
 }
 
 // TakeIf moves the held calls that match to out.

@@ -117,7 +117,8 @@ func (b *batch) handleReply(c *route.Chunk, r *wire.Reply) {
 		b.RequeueChunk(c, r.Status, false)
 	default:
 		before := len(b.Remaining())
-		b.HandleResponse(c, r.Bins, b.c.nodes[c.To].link.spendRetry, b.recordItem)
+		l := b.c.nodes[c.To].link
+		b.HandleResponse(c, r.Bins, l != nil && l.window.IsRefusing(b.c.d.World.now), b.recordItem)
 
 		// In an AP namespace, StatusNotMaster is also the reply to a write that was applied and then superseded.
 		for _, i := range b.Remaining()[before:] {

@@ -346,8 +346,9 @@ func (c *Client) handleReply(l *clientLink, id uint64, r *wire.Reply, view clust
 	}
 
 	step := x.HandleReply(r.Status, c.masterOfKey(x.key))
-	if step == route.Park && !l.spendRetry() {
-		step = x.HandleOverBudget(r)
+	if step == route.Park && !c.hasNoWindow {
+		step = l.window.Retry(c.d.World.now, &x.Op, r)
+		l.scheduleSweep()
 	}
 	switch step {
 	case route.Resend:

@@ -175,15 +175,15 @@ func (l *clientLink) admit(x *call) {
 	}
 }
 
-// scheduleSweep keeps sweeping the window while it holds calls.
+// scheduleSweep keeps sweeping the window while it needs that.
 func (l *clientLink) scheduleSweep() {
-	if l.sweepScheduled || l.window.Held() == 0 {
+	if l.sweepScheduled || !l.window.NeedsSweep(l.c.d.World.now) {
 		return
 	}
 	l.sweepScheduled = true
 	l.c.d.World.After(sweepInterval, func() {
 		now := l.c.d.World.now
-		var backlog route.Backlog
+		backlog := route.Backlog{Calls: len(l.c.awaitingRetry)}
 		for _, r := range l.c.nodes { // the random iteration order cannot affect the result
 			if r.link != nil {
 				r.link.window.AddTo(&backlog, now, len(r.link.calls))
@@ -215,11 +215,6 @@ func (l *clientLink) rerouteHeldCalls(match func(*call) bool) {
 	for _, x := range l.window.TakeIf(match, nil) {
 		l.c.resend(x)
 	}
-}
-
-// spendRetry calls route.Window.SpendRetry. A link that has ended has no budget to keep.
-func (l *clientLink) spendRetry() bool {
-	return l == nil || l.c.hasNoWindow || l.window.SpendRetry(l.c.d.World.now)
 }
 
 // sendCall registers a call on the link, sends its frame, and counts the attempt if it is a write.

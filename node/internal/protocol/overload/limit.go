@@ -58,7 +58,7 @@ const (
 	surgeDelay = 3 * Target
 	// A long queue that is late by hopelessDelay gets a limit without growing, because its requests begin to time out.
 	hopelessDelay = time.Second
-	// A delay that a limit has not changed in maxFutileIntervals counts as normal.
+	// A delay that a limit has not ended within maxFutileIntervals counts as normal.
 	maxFutileIntervals = 4
 )
 
@@ -204,9 +204,10 @@ func (l *Limit) keepsGrowing(rate float64) bool {
 		l.risingIntervals = 0
 	}
 	isRising := l.risingIntervals >= 2
+	isSteep := s.MinLatency > l.previous.MinLatency+checkInterval/4
 
 	switch {
-	case isRising && isLong && float64(s.Waiting) > rate*(l.Normal()+surgeDelay).Seconds():
+	case isRising && isSteep && isLong && float64(s.Waiting) > rate*(l.Normal()+surgeDelay).Seconds():
 		return true // the latency lags far behind a queue that grows this fast
 	case delay > hopelessDelay && s.Waiting > 4*MinQueueLength:
 		return true
@@ -244,13 +245,12 @@ func (l *Limit) adjust(rate float64) {
 
 	// A shorter queue does not help against a delay that has another cause.
 	obeysLimit := s.Waiting <= l.limit+l.limit/2
-	isSteady := l.previous.Done > 0 && (s.meanLatency()-l.previous.meanLatency()).Abs() < s.meanLatency()/4
 	l.futileIntervals++
-	if !obeysLimit || !isSteady || delay < l.target()*3/2 {
+	if !obeysLimit || delay < l.target()*3/2 {
 		l.futileIntervals = 0
 	}
 	if l.futileIntervals == maxFutileIntervals {
-		l.tolerance += delay - l.target()
+		l.tolerance += min(delay-l.target(), Target)
 		l.futileIntervals = 0
 	}
 	l.limit = min(l.limit, l.targetLength(rate))
