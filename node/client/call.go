@@ -221,6 +221,7 @@ func statusOf(err error) wire.Status {
 // handleReply handles a node's response to a call that was removed from the in-flight table.
 func (c *Client) handleReply(from *conn, call *Call, r *wire.Reply, now cluster.Instant) {
 	call.Last = r.Status
+	call.op.InDoubt = call.op.InDoubt || r.IsSuperseded()
 	if r.Status == wire.StatusStrong {
 		c.strongNamespaces[call.Namespace].Store(true)
 	}

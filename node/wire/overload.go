@@ -33,6 +33,13 @@ const FlagCPUQuota uint8 = 4
 // Overloaded returns the reply to a request that was not admitted to q.
 func Overloaded(q Queue) Reply { return Reply{Status: StatusBusy, Generation: uint16(q)} }
 
+// Superseded is the reply to a write that was applied, but has lost against a newer version in a View change. Its client should
+// repeat it, and must not report that it had no effect.
+func Superseded() Reply { return Reply{Status: StatusNotMaster, Generation: 1} }
+
+// IsSuperseded reports whether r is a result of Superseded.
+func (r *Reply) IsSuperseded() bool { return r.Status == StatusNotMaster && r.Generation == 1 }
+
 // Queue returns the argument of Overloaded. It is QueueNone for any other reply.
 func (r *Reply) Queue() Queue {
 	if r.Status != StatusBusy {

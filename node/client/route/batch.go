@@ -104,6 +104,7 @@ func (b *Batch) HandleResponse(c *Chunk, payload []byte, isRefusing bool, done f
 			r = wire.Reply{Status: wire.StatusBadRequest}
 			b.items[i].inDoubt = b.kind == wire.KindBatchPut
 		}
+		b.items[i].inDoubt = b.items[i].inDoubt || r.IsSuperseded()
 		if r.Status.Retryable() && (r.Queue() == wire.QueueNone || !isRefusing) {
 			b.items[i].lastStatus = r.Status
 			b.unsent = append(b.unsent, i)

@@ -28,10 +28,11 @@ type Window[T any] struct {
 	held          []heldCall[T]   // oldest first
 	refusingUntil cluster.Instant // zero if the Window has never refused a call
 
-	rejectedAt  cluster.Instant // when the node last rejected a call as overloaded, or zero
-	holding     streak          // of the sweeps that found calls held or rejected
-	growth      streak          // of the new values of peakBacklog
-	peakBacklog int             // the client's most unfinished calls during holding
+	rejectedAt   cluster.Instant // when the node last rejected a call as overloaded, or zero
+	holding      streak          // of the sweeps that found calls held or rejected
+	growth       streak          // of the new values of peakBacklog
+	firstBacklog int             // the client's unfinished calls when holding began
+	peakBacklog  int             // the most since then
 }
 
 // streak is a series of events without a gap of more than overload.Memory.
@@ -135,7 +136,7 @@ func (w *Window[T]) Record(now cluster.Instant, latency time.Duration, r *wire.R
 }
 
 // Retry returns the step that replaces Park for a call that got the reply r. Beyond the retry budget, the call waits longer, so
-// that it adds little load. A call that was rejected as overloaded fails instead if the overload is a lasting one.
+// that it adds little load. A call that was rejected as overloaded fails instead if the backlog grows.
 func (w *Window[T]) Retry(now cluster.Instant, o *Op, r *wire.Reply) Step {
 	q := r.Queue()
 	switch {
@@ -146,6 +147,8 @@ func (w *Window[T]) Retry(now cluster.Instant, o *Op, r *wire.Reply) Step {
 		return End
 	case q == wire.QueueNone:
 		o.isOverBudget = true
+	case w.growth.isCurrent(now) && w.peakBacklog > w.firstBacklog*3/2:
+		return End
 	default:
 		o.isOverBudget, o.numBackoffs = true, max(o.numBackoffs, overloadedBackoffs)
 	}
@@ -172,7 +175,7 @@ func (w *Window[T]) NeedsSweep(now cluster.Instant) bool {
 // Sweep appends the held calls that must fail as overloaded to out. Call it every few milliseconds while NeedsSweep.
 func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
 	if w.holding.add(now) == 0 {
-		w.peakBacklog = b.Calls
+		w.firstBacklog, w.peakBacklog = b.Calls, b.Calls
 	}
 
 	// A backlog whose calls expire would grow otherwise.

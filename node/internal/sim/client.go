@@ -335,6 +335,8 @@ func (c *Client) handleReply(l *clientLink, id uint64, r *wire.Reply, view clust
 		return
 	}
 
+	x.InDoubt = x.InDoubt || r.IsSuperseded()
+
 	// StatusNotMaster is also the reply to a write that was applied and then superseded.
 	mayBeSuperseded := r.Status == wire.StatusNotMaster && !c.d.isStrong(x.key)
 	if r.Status == wire.StatusInDoubt || mayBeSuperseded {

@@ -124,7 +124,7 @@ func (c *Core) coalesce(now ClockReading, o *op, first uint16) {
 // respondCoalesced sends the outcome of o to the clients of the puts that were coalesced into o.
 func (c *Core) respondCoalesced(o *op) {
 	for _, w := range o.coalescedPuts {
-		r := wire.Reply{Status: o.reply.Status}
+		r := wire.Reply{Status: o.reply.Status, Generation: o.reply.Generation} // see wire.Superseded
 		if r.Status == wire.StatusOK {
 			r.Generation, r.Expiry = w.generation, w.expiry
 		}

@@ -281,7 +281,7 @@ func (c *Core) notifyWriteInFlight(d *record.Digest, by int32, origin uint8) {
 // The client is told to retry if that is safe. Otherwise the write is in doubt.
 func (o *op) supersededReply() wire.Reply {
 	if o.isSafeToRetry() {
-		return wire.Reply{Status: wire.StatusNotMaster}
+		return wire.Superseded()
 	}
 	return wire.Reply{Status: wire.StatusInDoubt}
 }
