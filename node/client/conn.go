@@ -216,7 +216,7 @@ func (cn *conn) appendFrame(b []byte) []byte {
 		h.Flags |= wire.FlagStages
 	}
 	if call.Kind != wire.KindScan {
-		h.Flags |= cn.window.Flags(cn.now)
+		h.Flags |= cn.window.Flags(cn.now, &call.op)
 	}
 
 	// With many requests in flight, the client offers to collect the votes for a read itself; see

@@ -21,10 +21,13 @@ func (q Queue) String() string {
 	return [...]string{"buffer", "input", "replica", "master", "device_reads", "device_writes", "record", "unknown"}[min(q, NumQueues)]
 }
 
-// A client notices an overload before the node does, and reports it with these flags on its reads and writes.
+// A client notices an overload before the node does. It reports its state in two bits of the flags of its reads and writes.
 const (
-	FlagQueueing uint8 = 4  // the client's calls wait in a queue, so background work should yield
-	FlagRefusing uint8 = 32 // the client fails other calls for this node, because they would be late
+	FlagsOfClientState uint8 = 4 | 32
+
+	FlagsQueueing  uint8 = 4      // its calls wait in a queue, so background work should yield
+	FlagsRefusing  uint8 = 4 | 32 // it also fails other calls for this node, because they would be late
+	FlagsInsisting uint8 = 32     // it repeats a rejected call, and waits for that instead of sending more, so the call is admitted
 )
 
 // FlagCPUQuota on a Map means that the node has a CPU quota, so that its replies come in bursts.

@@ -95,7 +95,7 @@ func lastChunkTo(all []*Chunk, to cluster.NodeID) *Chunk {
 
 // HandleResponse processes the payload of a node's response to a chunk. It calls done for each item with a final outcome,
 // and leaves the others for the next round.
-// isRefusing is Window.IsRefusing; an item that was rejected as overloaded then fails.
+// isRefusing is Window.IsRefusing; an item that was rejected as overloaded then fails, as one for a hot key always does.
 func (b *Batch) HandleResponse(c *Chunk, payload []byte, isRefusing bool, done func(i int, s wire.Status, r *wire.Reply)) {
 	rd := wire.NewReader(payload)
 	var r wire.Reply // shared by all items, because it escapes to the heap
@@ -105,7 +105,8 @@ func (b *Batch) HandleResponse(c *Chunk, payload []byte, isRefusing bool, done f
 			b.items[i].inDoubt = b.kind == wire.KindBatchPut
 		}
 		b.items[i].inDoubt = b.items[i].inDoubt || r.IsSuperseded()
-		if r.Status.Retryable() && (r.Queue() == wire.QueueNone || !isRefusing) {
+		isFinal := r.Queue() == wire.QueueRecord || r.Queue() != wire.QueueNone && isRefusing
+		if r.Status.Retryable() && !isFinal {
 			b.items[i].lastStatus = r.Status
 			b.unsent = append(b.unsent, i)
 			continue

@@ -58,6 +58,7 @@ type Op struct {
 	InDoubt          bool            // an attempt may have taken effect
 	SentToReplica    bool            // this attempt of a read goes to a replica; any further one goes to the master
 	numBackoffs      uint8
+	wasOverloaded    bool // the last attempt was rejected as overloaded
 	isOverBudget     bool
 }
 

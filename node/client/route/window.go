@@ -1,7 +1,6 @@
 package route
 
 import (
-	"slices"
 	"time"
 
 	"headroom/node/cluster"
@@ -13,47 +12,32 @@ import (
 // longer wait would only give its share of the node to other clients.
 const maxOrderlyWait = 4 * overload.Target
 
-// Window limits the calls in flight on one connection while their latency shows a queue, and holds the other calls.
+// Window limits the calls in flight on one connection while their latency shows a growing queue, and holds the other calls.
 // The zero Window has no limit. T is the caller's type of a call.
 //
 // Held calls are sent in order as long as the client's backlog does not grow, as in a bulk load or after a pause. If it grows,
 // the newest go first, so that the calls that succeed are still in time. The others wait, because the overload may be a
-// hiccup. If it lasts for a second, or for most of a call's timeout, they fail. The Window then refuses the excess at once,
-// until that has not been necessary for a second.
+// hiccup. They fail once the backlog has grown for a second, or would take a second to send. The Window then refuses the excess
+// at once, until that has not been necessary for a second.
 type Window[T any] struct {
 	limit   overload.Limit
 	retries overload.Budget
 	sent    uint64 // the number of admitted calls
 
 	held          []heldCall[T]   // oldest first
+	nextExpiry    cluster.Instant // no held call expires before this time
+	rejectedAt    cluster.Instant // when the node last rejected a call as overloaded, or zero
 	refusingUntil cluster.Instant // zero if the Window has never refused a call
 
-	rejectedAt   cluster.Instant // when the node last rejected a call as overloaded, or zero
-	holding      streak          // of the sweeps that found calls held or rejected
-	growth       streak          // of the new values of peakBacklog
-	firstBacklog int             // the client's unfinished calls when holding began
-	peakBacklog  int             // the most since then
-}
-
-// streak is a series of events without a gap of more than overload.Memory.
-type streak struct{ first, last cluster.Instant }
-
-func (s *streak) isCurrent(now cluster.Instant) bool {
-	return s.last != 0 && now.Sub(s.last) <= overload.Memory
-}
-
-// add records an event, and returns the length of the streak.
-func (s *streak) add(now cluster.Instant) time.Duration {
-	if !s.isCurrent(now) {
-		s.first = now
-	}
-	s.last = now
-	return now.Sub(s.first)
+	holding      streak // of the sweeps that found calls held or rejected
+	firstBacklog int    // the client's unfinished calls when that streak began
+	peakBacklog  int    // the most since then
+	growth       streak // of the rises of peakBacklog
 }
 
 type heldCall[T any] struct {
-	call            T
-	since, deadline cluster.Instant
+	call             T
+	since, expiresAt cluster.Instant
 }
 
 // Admit returns Resend if a call may be sent, Park if the caller must pass it to Hold, and End if it must fail as overloaded.
@@ -69,26 +53,30 @@ func (w *Window[T]) Admit(now cluster.Instant, inFlight int) Step {
 	return Park
 }
 
-// SetMapFlags passes on the flags of the node's last partition map.
-func (w *Window[T]) SetMapFlags(flags uint8) { w.limit.HasCPUQuota = flags&wire.FlagCPUQuota != 0 }
-
 // IsRefusing reports whether the overload is a lasting one.
 func (w *Window[T]) IsRefusing(now cluster.Instant) bool { return now < w.refusingUntil }
 
+// SetMapFlags passes on the flags of the node's last partition map.
+func (w *Window[T]) SetMapFlags(flags uint8) { w.limit.HasCPUQuota = flags&wire.FlagCPUQuota != 0 }
+
 // Flags returns the flags with which a read or write reports the Window's state to the node.
-func (w *Window[T]) Flags(now cluster.Instant) uint8 {
+func (w *Window[T]) Flags(now cluster.Instant, o *Op) uint8 {
 	switch {
 	case w.IsRefusing(now):
-		return wire.FlagQueueing | wire.FlagRefusing
+		return wire.FlagsRefusing
+	case o.wasOverloaded && !w.growth.isCurrent(now):
+		return wire.FlagsInsisting
 	case len(w.held) > 0 || w.limit.Delay() > overload.QueueingDelay:
-		return wire.FlagQueueing
+		return wire.FlagsQueueing
 	}
 	return 0
 }
 
-// Hold keeps a call until Next, Sweep or TakeIf returns it.
+// Hold keeps a call until Next, Sweep or TakeIf returns it. The call expires while the node would still have time for it.
 func (w *Window[T]) Hold(now cluster.Instant, call T, deadline cluster.Instant) {
-	w.held = append(w.held, heldCall[T]{call, now, deadline})
+	expiresAt := now.Add(deadline.Sub(now) * 3 / 4)
+	w.held = append(w.held, heldCall[T]{call, now, expiresAt})
+	w.nextExpiry = min(w.nextExpiry, expiresAt)
 }
 
 // Held returns the number of held calls.
@@ -111,7 +99,7 @@ func (w *Window[T]) Next(now cluster.Instant, inFlight int) (call T, ok bool) {
 	} else if now.Sub(next.since) > maxOrderlyWait {
 		maySend = true
 	}
-	if !maySend {
+	if !maySend || now >= next.expiresAt {
 		return call, false
 	}
 
@@ -135,22 +123,25 @@ func (w *Window[T]) Record(now cluster.Instant, latency time.Duration, r *wire.R
 	}
 }
 
-// Retry returns the step that replaces Park for a call that got the reply r. Beyond the retry budget, the call waits longer, so
-// that it adds little load. A call that was rejected as overloaded fails instead if the backlog grows.
+// Retry returns the step that replaces Park for a call that got the reply r. Beyond the retry budget, a call fails if the node
+// is overloaded by it, and otherwise makes longer pauses.
 func (w *Window[T]) Retry(now cluster.Instant, o *Op, r *wire.Reply) Step {
 	q := r.Queue()
-	switch {
-	case q != wire.QueueNone && w.IsRefusing(now):
+	o.wasOverloaded = q != wire.QueueNone
+	if o.wasOverloaded && w.IsRefusing(now) {
 		return End
-	case w.retries.Spend(now, w.sent):
-	case q == wire.QueueRecord:
+	}
+	if w.retries.Spend(now, w.sent) {
+		return Park
+	}
+
+	isSurging := w.growth.isCurrent(now) && w.peakBacklog > w.firstBacklog*3/2
+	if q == wire.QueueRecord || o.wasOverloaded && isSurging {
 		return End
-	case q == wire.QueueNone:
-		o.isOverBudget = true
-	case w.growth.isCurrent(now) && w.peakBacklog > w.firstBacklog*3/2:
-		return End
-	default:
-		o.isOverBudget, o.numBackoffs = true, max(o.numBackoffs, overloadedBackoffs)
+	}
+	o.isOverBudget = true
+	if o.wasOverloaded {
+		o.numBackoffs = max(o.numBackoffs, overloadedBackoffs)
 	}
 	return Park
 }
@@ -177,21 +168,23 @@ func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
 	if w.holding.add(now) == 0 {
 		w.firstBacklog, w.peakBacklog = b.Calls, b.Calls
 	}
-
-	// A backlog whose calls expire would grow otherwise.
-	isExpiring := func(h *heldCall[T]) bool { return now.Sub(h.since) >= 3*h.deadline.Sub(now) }
 	hasGrown := b.Calls > w.peakBacklog+w.peakBacklog/32 && b.Calls >= overload.MinQueueLength
 	if hasGrown {
 		w.peakBacklog = b.Calls
 	}
-	for len(w.held) > 0 && isExpiring(&w.held[0]) {
-		out = append(out, w.held[0].call)
-		w.held[0], w.held = heldCall[T]{}, w.held[1:]
-		hasGrown = b.Calls > w.peakBacklog*3/4
+
+	// A large backlog whose calls expire would grow otherwise.
+	if before := len(out); now >= w.nextExpiry {
+		out = w.takeIf(func(h *heldCall[T]) bool { return now >= h.expiresAt }, out)
+		hasGrown = hasGrown || len(out) > before && b.Calls > w.peakBacklog*3/4
 	}
 
-	isLasting := hasGrown && w.growth.add(now) > overload.Memory
-	if isLasting || b.IsRefusing && len(w.held) > 0 {
+	isLasting := b.IsRefusing && len(w.held) > 0
+	if hasGrown {
+		isHopeless := float64(len(w.held)) > w.limit.Rate()*overload.Memory.Seconds() && b.Calls > w.firstBacklog*3/2
+		isLasting = w.growth.add(now) > overload.Memory || isHopeless || isLasting
+	}
+	if isLasting {
 		w.refusingUntil = now.Add(overload.Memory)
 		out = w.TakeIf(func(T) bool { return true }, out)
 	}
@@ -200,12 +193,37 @@ func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
 
 // TakeIf moves the held calls that match to out.
 func (w *Window[T]) TakeIf(match func(T) bool, out []T) []T {
-	w.held = slices.DeleteFunc(w.held, func(h heldCall[T]) bool {
-		matches := match(h.call)
-		if matches {
+	return w.takeIf(func(h *heldCall[T]) bool { return match(h.call) }, out)
+}
+
+func (w *Window[T]) takeIf(match func(*heldCall[T]) bool, out []T) []T {
+	w.nextExpiry = cluster.Never
+	kept := w.held[:0]
+	for i := range w.held {
+		if h := &w.held[i]; match(h) {
 			out = append(out, h.call)
+		} else {
+			w.nextExpiry = min(w.nextExpiry, h.expiresAt)
+			kept = append(kept, *h)
 		}
-		return matches
-	})
+	}
+	clear(w.held[len(kept):])
+	w.held = kept
 	return out
+}
+
+// streak is a series of events without a gap of more than overload.Memory.
+type streak struct{ first, last cluster.Instant }
+
+func (s *streak) isCurrent(now cluster.Instant) bool {
+	return s.last != 0 && now.Sub(s.last) <= overload.Memory
+}
+
+// add records an event, and returns the length of the streak.
+func (s *streak) add(now cluster.Instant) time.Duration {
+	if !s.isCurrent(now) {
+		s.first = now
+	}
+	s.last = now
+	return now.Sub(s.first)
 }

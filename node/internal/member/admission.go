@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"sync"
@@ -116,14 +117,14 @@ type admission struct {
 
 	hasCPUQuota     atomic.Bool // see overload.Limit.HasCPUQuota
 	rejections      [wire.NumQueues]atomic.Uint64
-	refusingClients atomic.Uint64 // the requests with wire.FlagRefusing
+	refusingClients atomic.Uint64 // the requests with wire.FlagsRefusing
 	wasQueueing     atomic.Bool   // requests have been delayed or rejected since the last progress report
 }
 
-// recordClientQueue records a request with wire.FlagQueueing.
-func (a *admission) recordClientQueue(flags uint8) {
+// recordClientState records the wire.FlagsOfClientState of a request, which are not zero.
+func (a *admission) recordClientState(flags uint8) {
 	a.wasQueueing.Store(true)
-	if flags&wire.FlagRefusing != 0 {
+	if flags == wire.FlagsRefusing {
 		a.refusingClients.Add(1)
 	}
 }
@@ -221,12 +222,23 @@ type deviceGates struct {
 	syncs   gate   // the responses that wait for DurabilityGate
 	buffers gate   // the writes that are parked until the write buffers have space
 
+	busyReadRate atomic.Int64 // the reads per second of the slowest device with a long queue, or zero
+
 	// Only SweepRequests uses these.
 	parkedWrites int
 	longestWait  time.Duration
 }
 
 func (d *deviceGates) readsOf(pid int) *gate { return &d.reads[d.ns.store.DeviceSlotOf(pid)] }
+
+// maxReadTime returns the longest time that a read can take without a queue in its device. An overloaded device is not slow, so if
+// all devices with a long queue finish many reads, the time is that for overload.MinQueueLength of them.
+func (d *deviceGates) maxReadTime() time.Duration {
+	if rate := d.busyReadRate.Load(); rate > 0 {
+		return overload.MinQueueLength * time.Second / time.Duration(rate)
+	}
+	return math.MaxInt64
+}
 
 func (d *deviceGates) AdmitWrite(writeSet []cluster.NodeID) wire.Queue {
 	if !d.syncs.admit() {
@@ -274,9 +286,16 @@ func (d *deviceGates) update(now cluster.Instant) (busy bool) {
 	hasCPUQuota := d.ns.n.hasCPUQuota.Load()
 	busy = d.buffers.update(now, hasCPUQuota)
 	busy = d.syncs.update(now, hasCPUQuota) || busy
+
+	var slowest float64
 	for i := range d.reads {
-		busy = d.reads[i].update(now, hasCPUQuota) || busy
+		g := &d.reads[i]
+		busy = g.update(now, hasCPUQuota) || busy
+		if g.waiting.Load() >= overload.MinQueueLength {
+			slowest = min(cmp.Or(slowest, math.Inf(1)), g.limit.Rate())
+		}
 	}
+	d.busyReadRate.Store(int64(slowest))
 	return busy
 }
 
@@ -297,7 +316,7 @@ func (n *Node) SetCPUQuota(hasQuota bool) {
 type Load struct {
 	// Rejections counts the requests that each queue has rejected since the start.
 	Rejections [wire.NumQueues]uint64
-	// Refusing counts the requests whose clients were refusing other calls; see wire.FlagRefusing.
+	// Refusing counts the requests whose clients were refusing other calls; see wire.FlagsRefusing.
 	Refusing uint64
 	// Delays has the longest current delay in each kind of queue. It is not measured for the input and for records.
 	Delays [wire.NumQueues]time.Duration

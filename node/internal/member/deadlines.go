@@ -99,6 +99,7 @@ func (e *queueDelayEstimator) isOverloaded(sentMS, queuedMS uint32, nowMS int64)
 const (
 	steadyDelayMS       = 250
 	steadyDelayJitterMS = 50
+	busySteadyDelayMS   = 4000 // applies instead if requests arrive together, as they do from a queue
 )
 
 // remainingTime returns the part of its timeout that a request has left. It is not positive for an overdue request.
@@ -114,7 +115,8 @@ func (e *queueDelayEstimator) remainingTime(queuedMS uint32, nowMS int64, timeou
 		e.overdueSinceMS = nowMS
 		e.overdueDelayMS = queuedMS
 	}
-	if nowMS-e.overdueSinceMS < steadyDelayMS || e.emptyAtMS < e.overdueSinceMS {
+	steadyMS := nowMS - e.overdueSinceMS
+	if steadyMS < steadyDelayMS || e.emptyAtMS < e.overdueSinceMS && steadyMS < busySteadyDelayMS {
 		return remaining
 	}
 
@@ -152,7 +154,7 @@ func (rh *requestHandler) admitInput(s *Session, sentMS, timeoutMS uint32) (dead
 	case remaining <= 0:
 		rh.overdueRequests.Add(1)
 		return 0, &wire.Reply{Status: wire.StatusTimeout}
-	case isOverloaded:
+	case isOverloaded && !s.isInsisting:
 		return 0, rh.admission.overloaded(wire.QueueInput)
 	}
 	return now.Add(remaining), nil

@@ -42,7 +42,7 @@ func (ns *Namespace) submitDeviceGet(q *txn.Request) {
 	g.request.Body = slices.Clone(q.Body)
 	reads := ns.gates.readsOf(g.Partition())
 	g.gate, g.queuedAt = reads, ns.n.host.Now()
-	if reads.admit() && ns.n.host.Fetch(ns, g) {
+	if (q.IsAdmitted || reads.admit()) && ns.n.host.Fetch(ns, g) {
 		reads.waiting.Add(1)
 	} else {
 		ns.n.reply(q.From, ns.n.overloaded(wire.QueueDeviceReads))

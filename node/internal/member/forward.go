@@ -95,7 +95,7 @@ func (ns *Namespace) forward(now cluster.Instant, to cluster.NodeID, q *txn.Requ
 		isRead:   isRepeatableRead(q.Kind),
 		deadline: cmp.Or(q.Deadline, cluster.Never),
 	}
-	id, ok := uint32(0), request.gate.admit()
+	id, ok := uint32(0), q.IsAdmitted || request.gate.admit()
 	if ok {
 		id, ok = n.forwards.add(&request)
 	}

@@ -34,6 +34,7 @@ type Session struct {
 	clock         txn.ClockReading // see sharedClock
 	clockUsesLeft int
 
+	isInsisting   bool // the current request has wire.FlagsInsisting
 	queueDelay    queueDelayEstimator
 	sampler       stats.Sampler
 	req           txn.Request
@@ -99,9 +100,11 @@ func (n *Node) HandleInputDrained(s *Session) {
 func (n *Node) receiveClientFrame(c framing.Conn, s *Session, h wire.Header, payload []byte) (isKnownKind bool) {
 	requestedScanFlags := h.Flags & scanFlags
 	atMostOnce := h.Flags&wire.FlagAtMostOnce != 0
-	if h.Flags&wire.FlagQueueing != 0 && h.Kind != wire.KindScan {
-		n.recordClientQueue(h.Flags)
+	clientState := h.Flags & wire.FlagsOfClientState
+	if clientState != 0 && h.Kind != wire.KindScan {
+		n.recordClientState(clientState)
 	}
+	s.isInsisting = clientState == wire.FlagsInsisting
 	h.Flags &= wire.FlagStages | wire.FlagUnconfirmed | wire.FlagReplica // a client may not set FlagForwarded
 
 	if startsWithNamespace(h.Kind) && len(payload) > 0 && !n.translateNamespaceNumber(c, s, h, payload) {

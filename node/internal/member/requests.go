@@ -28,6 +28,7 @@ func (rh *requestHandler) OverdueRequests() uint64 { return rh.overdueRequests.L
 func (rh *requestHandler) receiveRequest(c framing.Conn, s *Session, h wire.Header, payload []byte) {
 	q := &s.req
 	*q = txn.Request{Kind: h.Kind, From: txn.RequestSource{Conn: c, ID: h.ID}, Forwarded: h.Flags&wire.FlagForwarded != 0}
+	q.IsAdmitted = s.isInsisting
 	q.FromGateway = h.Flags&wire.FlagGateway != 0
 	if err := q.Parse(payload); err != nil {
 		c.Close(err)

@@ -55,7 +55,7 @@ func (n *Node) checkLiveness(now cluster.Instant) (changed bool) {
 	c.heartbeat.EachLink(now, func(l heartbeat.Link) { m.Links = append(m.Links, liveness.Link(l)) })
 	m.DiskDelay = max(c.dataDir.timer.delay(now), c.sealer.StoringFor(now))
 	for _, ns := range n.namespaces {
-		m.DiskDelay = max(m.DiskDelay, ns.devices.readTimer.delay(now))
+		m.DiskDelay = max(m.DiskDelay, min(ns.devices.readTimer.delay(now), ns.gates.maxReadTime()))
 
 		// A failed device is not slow. Responses wait for it until the next View detaches it, which needs this node as a member.
 		if stall := ns.DurabilityGate.StalledFor(now); !ns.WantsRepair() {

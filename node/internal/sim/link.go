@@ -233,7 +233,7 @@ func (l *clientLink) sendCall(x *call) {
 	if x.kind == wire.KindScan {
 		h.Flags |= wire.FlagUnreadable
 	} else {
-		h.Flags |= l.window.Flags(x.sentAt)
+		h.Flags |= l.window.Flags(x.sentAt, &x.Op)
 	}
 	x.clientConfirms = l.c.chooseClientConfirmation(x)
 	if x.clientConfirms {

@@ -95,7 +95,7 @@ func MovingRate(rate float64, count int, elapsed, window time.Duration) float64 
 
 // Limit decides how many requests may be in one queue. The zero Limit is that of a node, and admits everything.
 type Limit struct {
-	// IsClient means that the excess can wait in the caller. The limit then applies even if the queue is not getting longer.
+	// IsClient means that the queue holds only one client's share of the requests, and that the excess can wait in that client.
 	IsClient bool
 	// HasCPUQuota means that the node stops whenever it has used up its CPU quota. A queue must then last through that pause.
 	HasCPUQuota bool
@@ -129,6 +129,9 @@ func (l *Limit) Admits(now cluster.Instant, waiting int) bool {
 	l.reachedAt = now
 	return false
 }
+
+// Rate returns the recent throughput per second.
+func (l *Limit) Rate() float64 { return l.recentRate }
 
 // Normal returns the latency of the empty queue.
 func (l *Limit) Normal() time.Duration {
@@ -220,7 +223,7 @@ func (l *Limit) keepsGrowing(rate float64) bool {
 	}
 
 	isSlower := s.MinLatency > l.onset.MinLatency+Target/2
-	isLonger := l.IsClient || 2*s.Waiting > 3*l.onset.Waiting
+	isLonger := 2*s.Waiting > 3*l.onset.Waiting
 	return isRising && isSlower && isLonger
 }
 

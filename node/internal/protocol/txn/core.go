@@ -287,7 +287,7 @@ func (c *Core) startRequest(now ClockReading, p *partitionState, q *Request) {
 	}
 
 	// A write that has waited for its record or a device has been admitted before.
-	if c.cfg.Admission != nil && q.queuedAt == 0 && !q.awaitsStorage {
+	if c.cfg.Admission != nil && !q.IsAdmitted && q.queuedAt == 0 && !q.awaitsStorage {
 		if full := c.cfg.Admission.AdmitWrite(p.WriteSet); full != wire.QueueNone {
 			c.rejectAsOverloaded(q, full)
 			return

@@ -65,7 +65,7 @@ func (c *Core) admitWrite(now ClockReading, p *partitionState, o *op, tombstone 
 // parkForStorage makes a write wait until the devices can take it, or rejects it if they are overloaded. The Core must
 // own q.
 func (c *Core) parkForStorage(now ClockReading, q *Request) {
-	if c.cfg.Admission != nil && !c.cfg.Admission.MayAwaitStorage() {
+	if c.cfg.Admission != nil && !q.IsAdmitted && !c.cfg.Admission.MayAwaitStorage() {
 		c.rejectAsOverloaded(q, wire.QueueDeviceWrites)
 		return
 	}

@@ -64,7 +64,7 @@ func (c *Core) requestLoad(o *op) {
 	}
 	o.loading = true
 	o.loadCount++
-	isNewWork := len(o.awaitedNodes) == 0 && !o.applied && !o.reconciling && !o.fromPreviousMaster
+	isNewWork := !o.req.IsAdmitted && len(o.awaitedNodes) == 0 && !o.applied && !o.reconciling && !o.fromPreviousMaster
 	c.effects.Loads = append(c.effects.Loads, LoadRequest{ID: o.id, Digest: o.req.Digest, IsNewWork: isNewWork})
 }
 
