@@ -155,7 +155,7 @@ func TestOpThatSurvivesAViewChangeLoadsItsRecordAgain(t *testing.T) {
 	w := newDeviceWorld(t)
 	superseded := w.request(3, wire.KindPut, 7, body(5))
 	w.commit(2, 2, 3, 2, 1)
-	w.queue = nil
+	w.dropMessages()
 
 	// The new master stores a newer version before the handover arrives, so it must load that version.
 	w.request(2, wire.KindPut, 7, body(6))
@@ -237,6 +237,7 @@ func TestDuplicatesOnDevicesAreResolved(t *testing.T) {
 	}
 	get := w.request(3, wire.KindGet, 7, nil)
 	w.deliver()
+	w.reconnect(1)
 	w.tick(resendDelay) // the query is repeated while the record is being read
 	w.deliver()
 	if n := len(w.nodes[1].loads); n != 1 {

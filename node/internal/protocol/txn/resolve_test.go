@@ -62,7 +62,7 @@ func TestAWaitForADuplicateIsReportedWithItsLength(t *testing.T) {
 	w.tick(time.Millisecond) // the query is not delivered
 
 	waits := map[cluster.NodeID]time.Duration{}
-	w.nodes[2].core.EachLateAck(w.now.Mono, 0, func(n cluster.NodeID, waited time.Duration) { waits[n] = waited })
+	w.nodes[2].core.EachAwaitedAck(w.now.Mono, func(n cluster.NodeID, waited time.Duration) { waits[n] = waited })
 	if want := map[cluster.NodeID]time.Duration{1: time.Millisecond}; !maps.Equal(waits, want) {
 		t.Errorf("the waits are %v, want %v", waits, want)
 	}

@@ -35,7 +35,7 @@ func TestAcknowledgementFromThePreviousViewIsIgnored(t *testing.T) {
 			t.Fatalf("answered %v while node 1 of the write set holds %d", w.status(id), w.stored(1, 7))
 		}
 	}
-	w.cut[1] = false
+	w.reconnect(1)
 	w.tick(resendDelay)
 	w.deliver()
 	w.tick(resendDelay)
@@ -136,7 +136,7 @@ func TestCommitMasterKeepsReplicatingAfterTheResponse(t *testing.T) {
 	if w.status(first) != wire.StatusOK {
 		t.Fatalf("answered %v, want ok at once", w.status(first))
 	}
-	w.queue = nil // lost
+	w.dropMessages()
 	w.tick(resendDelay)
 	w.deliver()
 	if w.stored(1, 7) != 1 {
@@ -211,8 +211,7 @@ func TestAnAbandonedWriteReportsTheReplicaThatLacksIt(t *testing.T) {
 	}
 }
 
-// A write is resent to a silent replica with exponential backoff. The backoff is reset when the
-// connection ends, or when it could not accept the message.
+// A write is resent without the wait for a lost response if the connection has ended, or could not accept the message.
 func TestWriteIsResentPromptlyAfterReconnecting(t *testing.T) {
 	for _, unsent := range []bool{false, true} {
 		w := newWorld(t, 2)

@@ -27,7 +27,7 @@ func TestWriteIsAcknowledgedOnlyWhenEveryReplicaHasIt(t *testing.T) {
 	if w.status(id) != noReply {
 		t.Fatalf("answered %v while one replica is missing", w.status(id))
 	}
-	w.cut[1] = false
+	w.reconnect(1)
 	w.tick(resendDelay)
 	w.deliver()
 	if w.status(id) != wire.StatusOK {
@@ -455,6 +455,8 @@ func randomHistory(t *testing.T, seed uint64) {
 				if rnd.IntN(10) > 0 {
 					m.run()
 					w.collect(w.nodes[m.to])
+				} else {
+					w.reportLoss(m)
 				}
 			}
 		}
@@ -505,7 +507,7 @@ func TestAReadWaitsForTheWriteInFlight(t *testing.T) {
 	if w.status(get) != noReply || w.status(other) != wire.StatusNotFound || count != 1 {
 		t.Fatalf("get of the record %v, of another %v, %d unsettled; want none, not found and 1", w.status(get), w.status(other), count)
 	}
-	w.cut[1] = false
+	w.reconnect(1)
 	w.tick(resendDelay)
 	w.deliver()
 	v, _ := record.Bins(w.replies[get].Bins).Get("a")
@@ -537,7 +539,7 @@ func TestPooledOperationsDoNotRetainLargeBuffers(t *testing.T) {
 	w := newWorld(t, 2)
 	w.commit(1, 2, 2, 1)
 	c := w.nodes[2].core
-	for key := range 2 * MaxQueuedPerRecord {
+	for key := range 2 * maxFreeOps {
 		if s := w.status(w.request(2, wire.KindPut, key, make([]byte, 1<<20))); s != wire.StatusBadRequest {
 			t.Fatalf("%v, want a refusal", s)
 		}
@@ -578,8 +580,8 @@ func TestInDoubtWriteKeepsReplicatingAndBlocksReads(t *testing.T) {
 		t.Errorf("put %v, get %v; want in doubt and timeout", w.status(put), w.status(get))
 	}
 	w.queue = nil
-	w.cut[1] = false
-	w.tick(resendDelay << maxResendDoublings)
+	w.reconnect(1)
+	w.tick(resendDelay)
 	w.deliver()
 	if got := w.stored(1, 7); got != 1 {
 		t.Errorf("the replica holds %d, want 1", got)

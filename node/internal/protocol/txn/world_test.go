@@ -165,6 +165,28 @@ func (w *world) deliver() {
 	}
 }
 
+// reportLoss tells both ends that the connection of a lost message has ended.
+func (w *world) reportLoss(m message) {
+	w.nodes[m.from].core.ConnectionLost(w.now.Mono, m.to)
+	w.nodes[m.to].core.ConnectionLost(w.now.Mono, m.from)
+}
+
+// dropMessages loses the messages in transit, together with their connections.
+func (w *world) dropMessages() {
+	for _, m := range w.queue {
+		w.reportLoss(m)
+	}
+	w.queue = nil
+}
+
+// reconnect ends the cut of a node, and replaces its connections.
+func (w *world) reconnect(n cluster.NodeID) {
+	w.cut[n] = false
+	for peer := range w.nodes {
+		w.reportLoss(message{from: peer, to: n})
+	}
+}
+
 func (w *world) request(n cluster.NodeID, kind wire.Kind, key int, body []byte) uint64 {
 	w.nextID++
 	q := &Request{Kind: kind, From: RequestSource{ID: w.nextID}, Request: wire.Request{Digest: digest(key), Body: body}}
