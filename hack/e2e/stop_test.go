@@ -13,7 +13,7 @@ import (
 func TestANodeOnDevicesRestartsWithoutCopyingItsData(t *testing.T) {
 	testmark.Exhaustive(t)
 	r := startUnderLoad(t, rig.Config{
-		Binary: program("node"), Nodes: 3, Device: new(string), Rate: 500, Seed: 1, Deadline: generousDeadline,
+		Binary: program("node"), Nodes: 3, Device: new(string), Rate: 2000, Seed: 1, Deadline: generousDeadline,
 		Flags:             map[string]string{"device-size": "256MiB", "heartbeat-interval": slowHeartbeats, "drain-timeout": "1h"},
 		WorkloadOverrides: []string{"records", "10k", "value-size", "1KiB"},
 	})

@@ -33,8 +33,7 @@ type upgradeTest struct {
 	faults   []rig.Fault
 }
 
-// startUpgradeTest starts four nodes of the previous release under load. cfg may set Device, Flags, RedisAddrs and
-// WorkloadOverrides.
+// startUpgradeTest starts four nodes of the previous release under load. cfg may set Device, Flags and RedisAddrs.
 func startUpgradeTest(t *testing.T, cfg rig.Config) *upgradeTest {
 	t.Helper()
 	u := &upgradeTest{link: filepath.Join(scratchDir(t), "headroom-node"), old: previousProgram(t, "node"), new: program("node")}
@@ -47,7 +46,7 @@ func startUpgradeTest(t *testing.T, cfg rig.Config) *upgradeTest {
 	maps.Copy(flags, cfg.Flags)
 	u.Rig = startUnderLoad(t, rig.Config{Binary: u.link, Nodes: 4, Device: cfg.Device, Flags: flags, RedisAddrs: cfg.RedisAddrs,
 		Rate: 500, Seed: 1, Deadline: generousDeadline,
-		WorkloadOverrides: append(cfg.WorkloadOverrides, "records", "10k", "value-size", "500B")})
+		WorkloadOverrides: []string{"records", "10k", "value-size", "500B"}})
 	return u
 }
 
@@ -148,10 +147,7 @@ func TestARollingUpgradeAndRollbackOnDevicesFailNoOperation(t *testing.T) {
 }
 
 func TestARollingUpgradeAndRollbackOfAStrongNamespaceAreLinearizable(t *testing.T) {
-	// A key takes one strong write per round trip. With YCSB's exponent, the hottest key gets 24 writes a second, which
-	// queue up on a busy machine. With this one, it gets three.
-	u := startUpgradeTest(t, rig.Config{Device: new(string), Flags: map[string]string{"consistency": "strong"},
-		WorkloadOverrides: []string{"keys.exponent", "0.6"}})
+	u := startUpgradeTest(t, rig.Config{Device: new(string), Flags: map[string]string{"consistency": "strong"}})
 	u.upgradeAndRollBack(t)
 	if failed, doubt := checkLinearizable(t, u.Rig, u.faults); failed+doubt != 0 {
 		t.Errorf("%d operations failed and %d are in doubt, want none", failed, doubt)
