@@ -1,0 +1,206 @@
+package route
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/wire"
+)
+
+// connModel is a Window in front of a node that works on one call at a time and rejects none. A call is its time of submission.
+type connModel struct {
+	window    Window[cluster.Instant]
+	random    *rand.Rand
+	capacity  float64 // the calls that the node finishes per second
+	roundTrip time.Duration
+
+	now      cluster.Instant
+	freeAt   cluster.Instant // when the node will have finished all calls in flight
+	inFlight []modelCall     // oldest first
+	result   connResult
+}
+
+type modelCall struct{ submittedAt, sentAt, doneAt cluster.Instant }
+
+// connResult describes one period of a connModel.
+type connResult struct {
+	latencies []time.Duration // of the successful calls, sorted
+	refused   int
+}
+
+const modelTimeout = 2 * time.Second
+
+func logUniform(r *rand.Rand, low, high float64) float64 {
+	return low * math.Pow(high/low, r.Float64())
+}
+
+// forRandomConns runs f on connections that take 200 to 5,000 calls a second, and have had half of that for a second.
+func forRandomConns(t *testing.T, f func(t *testing.T, m *connModel)) {
+	for seed := range uint64(40) {
+		m := &connModel{random: rand.New(rand.NewPCG(seed, 143)), now: cluster.Instant(time.Hour)}
+		m.capacity = logUniform(m.random, 200, 5000)
+		m.roundTrip = time.Duration(logUniform(m.random, 200e3, 20e6))
+		m.runOpenLoop(0.5, time.Second)
+		t.Run(fmt.Sprintf("seed %d, %.0f per s, %v", seed, m.capacity, m.roundTrip.Round(time.Microsecond)), func(t *testing.T) { f(t, m) })
+	}
+}
+
+func (m *connModel) submit() {
+	switch m.window.Admit(m.now, len(m.inFlight)) {
+	case Park:
+		m.window.Hold(m.now, m.now, m.now.Add(modelTimeout))
+	case End:
+		m.result.refused++
+	default:
+		m.send(m.now)
+	}
+}
+
+func (m *connModel) send(submittedAt cluster.Instant) {
+	service := (0.5 + m.random.Float64()) / m.capacity
+	m.freeAt = max(m.freeAt, m.now).Add(time.Duration(service * float64(time.Second)))
+	m.inFlight = append(m.inFlight, modelCall{submittedAt, m.now, m.freeAt.Add(m.roundTrip)})
+}
+
+func (m *connModel) sendHeldCalls() {
+	for call, ok := m.window.Next(m.now, len(m.inFlight)); ok; call, ok = m.window.Next(m.now, len(m.inFlight)) {
+		m.send(call)
+	}
+}
+
+// run calls arrive in each millisecond for the number of new calls, and sweeps as often as the SDK does.
+func (m *connModel) run(length time.Duration, arrive func() int) connResult {
+	m.result = connResult{}
+	for step := range length / time.Millisecond {
+		end := m.now.Add(time.Millisecond)
+		for len(m.inFlight) > 0 && m.inFlight[0].doneAt <= end {
+			call := m.inFlight[0]
+			m.now, m.inFlight = max(m.now, call.doneAt), m.inFlight[1:]
+			m.window.Record(m.now, m.now.Sub(call.sentAt), &wire.Reply{}, len(m.inFlight))
+			m.result.latencies = append(m.result.latencies, m.now.Sub(call.submittedAt))
+			m.sendHeldCalls()
+		}
+
+		m.now = end
+		for range arrive() {
+			m.submit()
+		}
+		if step%5 == 0 {
+			var b Backlog
+			m.window.AddTo(&b, m.now, len(m.inFlight))
+			m.result.refused += len(m.window.Sweep(m.now, b, nil))
+			m.sendHeldCalls()
+		}
+	}
+	slices.Sort(m.result.latencies)
+	return m.result
+}
+
+// runOpenLoop offers load times the capacity, with random arrivals.
+func (m *connModel) runOpenLoop(load float64, length time.Duration) connResult {
+	return m.run(length, func() (calls int) {
+		for sum := m.random.ExpFloat64(); sum < load*m.capacity/1000; sum += m.random.ExpFloat64() {
+			calls++
+		}
+		return calls
+	})
+}
+
+func TestAWindowRefusesOnlyTheExcessOfAnOverload(t *testing.T) {
+	forRandomConns(t, func(t *testing.T, m *connModel) {
+		load := logUniform(m.random, 1.2, 10)
+		onset := m.runOpenLoop(load, 4*time.Second)
+		settled := m.runOpenLoop(load, 6*time.Second)
+		if goodput := float64(len(onset.latencies)+len(settled.latencies)) / 10 / m.capacity; goodput < 0.9 {
+			t.Errorf("load %.1f: the goodput is %.2f of the capacity, want at least 0.9", load, goodput)
+		}
+		if p99 := settled.latencies[len(settled.latencies)*99/100]; p99 >= 250*time.Millisecond {
+			t.Errorf("load %.1f: the p99 is %v, want less than 250 ms", load, p99)
+		}
+		if got := m.window.Flags(m.now); got&wire.FlagRefusing == 0 {
+			t.Errorf("load %.1f: the flags are %#x during the overload, want FlagRefusing", load, got)
+		}
+	})
+}
+
+func TestAWindowRefusesNothingTwoSecondsAfterABurst(t *testing.T) {
+	forRandomConns(t, func(t *testing.T, m *connModel) {
+		load, length := logUniform(m.random, 1.2, 10), time.Duration(logUniform(m.random, 0.2e9, 8e9))
+		m.runOpenLoop(load, length)
+		m.runOpenLoop(0.7, 2*time.Second)
+		if r := m.runOpenLoop(0.7, 4*time.Second); r.refused > 0 {
+			t.Errorf("after %v at load %.1f: %d calls are refused", length, load, r.refused)
+		}
+		if got := m.window.Flags(m.now); got&wire.FlagRefusing != 0 {
+			t.Errorf("after %v at load %.1f: the flags are still %#x", length, load, got)
+		}
+	})
+}
+
+func TestAWindowRefusesNothingOfALoadThatFits(t *testing.T) {
+	f := func(name string, run func(m *connModel) connResult) {
+		t.Run(name, func(t *testing.T) {
+			forRandomConns(t, func(t *testing.T, m *connModel) {
+				if r := run(m); r.refused > 0 {
+					t.Errorf("%d calls are refused, and %d succeed; the final round trip is %v", r.refused, len(r.latencies), m.roundTrip)
+				}
+			})
+		})
+	}
+
+	f("high load", func(m *connModel) connResult { return m.runOpenLoop(0.9, 10*time.Second) })
+	f("step in latency", func(m *connModel) connResult {
+		m.roundTrip += time.Duration(logUniform(m.random, 20e6, 500e6))
+		return m.runOpenLoop(0.5, 10*time.Second)
+	})
+	f("pause", func(m *connModel) connResult {
+		m.freeAt = m.now.Add(time.Duration(logUniform(m.random, 50e6, 900e6)))
+		return m.runOpenLoop(0.6, 10*time.Second)
+	})
+	f("closed loop", func(m *connModel) connResult {
+		callers := int(logUniform(m.random, 0.01, 0.8) * m.capacity) // each call waits for up to 0.8 s
+		return m.run(10*time.Second, func() int { return callers - len(m.inFlight) - m.window.Held() })
+	})
+}
+
+func TestOnlyLastingRejectionsOfANodeEndTheRetries(t *testing.T) {
+	f := func(r wire.Reply, length time.Duration, wantRetry bool) {
+		t.Helper()
+		var w Window[int]
+		now := cluster.Instant(time.Hour)
+		for end := now.Add(length); now < end; now = now.Add(10 * time.Millisecond) {
+			w.Record(now, time.Millisecond, &r, 10)
+		}
+		if got := w.SpendRetry(now); got != wantRetry {
+			t.Errorf("after %v of %v by %v: SpendRetry = %t, want %t", length, r.Status, r.Queue(), got, wantRetry)
+		}
+	}
+	f(wire.Overloaded(wire.QueueReplica), 3*time.Second, false)
+	f(wire.Overloaded(wire.QueueReplica), 200*time.Millisecond, true)
+	f(wire.Overloaded(wire.QueueRecord), 3*time.Second, true)
+	f(wire.Reply{Status: wire.StatusBusy}, 3*time.Second, true)
+	f(wire.Reply{Status: wire.StatusUnavailable}, 3*time.Second, true)
+}
+
+func TestHeldCallsLeaveInOrderAndAreNotOvertaken(t *testing.T) {
+	var w Window[int]
+	for call := range 6 {
+		w.Hold(1, call, cluster.Instant(time.Minute))
+	}
+	if got := w.Admit(2, 0); got != Park {
+		t.Errorf("Admit = %v while calls are held, want Park", got)
+	}
+
+	got := w.TakeIf(func(call int) bool { return call%2 == 1 }, nil)
+	for call, ok := w.Next(2, 0); ok; call, ok = w.Next(2, 0) {
+		got = append(got, call)
+	}
+	if want := []int{1, 3, 5, 0, 2, 4}; !slices.Equal(got, want) {
+		t.Errorf("TakeIf and Next return %v, want %v", got, want)
+	}
+}
