@@ -144,7 +144,7 @@ type replica struct {
 	got []byte
 }
 
-func (r *replica) ReplyOrDrop(_ wire.Header, m framing.Message) { r.got = m.Append(r.got) }
+func (r *replica) Reply(_ wire.Header, m framing.Message) { r.got = m.Append(r.got) }
 
 // The former master, and members in sync outside the replica set, hold Full
 // copies until they drop them; a View change before that counts them as equal

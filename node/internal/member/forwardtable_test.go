@@ -75,7 +75,7 @@ func TestOneClientCanFillTheForwardTable(t *testing.T) {
 func TestALostStripeFailsOnlyItsForwardedRequests(t *testing.T) {
 	n := New(Config{Host: &isolatedHost{}})
 	add := func(node cluster.NodeID, stripe uint8) uint32 {
-		id, _ := n.forwards.add(&forwardedRequest{node: node, stripe: stripe, deadline: cluster.Never})
+		id, _ := n.forwards.add(&forwardedRequest{node: node, gate: new(gate), stripe: stripe, deadline: cluster.Never})
 		return id
 	}
 	lost := add(2, 1)
