@@ -25,8 +25,8 @@ func TestANodeLimitsMigrationAndSamplesOnlyWhileItHasClients(t *testing.T) {
 	testmark.Slow(t)
 	inBubble(t, 3, func(b *bubble) {
 		b.fill(600)
-		if rate, wakes := governed(b.nodes[1]); rate != minMigrationRate || wakes == 0 {
-			t.Errorf("with clients: %.0f B/s and %d samples, want the floor and some", rate, wakes)
+		if rate, wakes := governed(b.nodes[1]); rate <= 0 || rate > minMigrationRate || wakes == 0 {
+			t.Errorf("with clients: %.0f B/s and %d samples, want at most the floor, and some", rate, wakes)
 		}
 		time.Sleep(3 * activeWindow)
 		_, before := governed(b.nodes[1])

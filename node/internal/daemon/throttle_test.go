@@ -16,6 +16,9 @@ type modelNode struct {
 	capacity float64 // the bytes per second that it sends without a limit
 	held     int64   // the bytes of its replicas
 	requests uint64  // per interval
+	// Clients wait in a queue while the node sends more than queuesAbove, unless that is zero.
+	queuesAbove float64
+	recordBytes float64
 	// latency returns one of the latencies while the node sends at a rate; zero means no samples.
 	latency func(kind int, sent float64) time.Duration
 }
@@ -29,6 +32,8 @@ func (m *modelNode) run(seconds int, migrating bool) (mean float64) {
 			sent = min(m.rate, m.capacity)
 		}
 		s.SentBytes = uint64(sent * throttleInterval.Seconds())
+		s.RecordBytes = m.recordBytes
+		s.IsQueueing = m.queuesAbove > 0 && sent > m.queuesAbove
 		for kind := range s.Latencies {
 			if d := m.latency(kind, sent); d > 0 {
 				s.Latencies[kind] = latencyTotal{Count: 10, SumNS: 10 * int64(d)}
@@ -119,8 +124,8 @@ func TestALatencyThatMigrationDoesNotCauseBecomesTheBaseline(t *testing.T) {
 	m := modelNode{capacity: 100e6, requests: 100, latency: constantLatency(300 * time.Microsecond)}
 	m.run(5, false)
 	m.latency = constantLatency(3 * time.Millisecond) // the clients of the lost node have arrived
-	if got := m.run(2, true); math.Abs(got-minMigrationRate) > 1 {
-		t.Errorf("%.0f B/s while clients suffer, want the floor", got)
+	if got := m.run(2, true); got <= 0 || got > minMigrationRate {
+		t.Errorf("%.0f B/s while clients suffer, want at most the floor", got)
 	}
 	m.run(15, true)
 	if got := m.run(1, true); got < 0.95*m.capacity {
@@ -135,6 +140,55 @@ func TestTheFloorSendsALargeNodesDataInSixHours(t *testing.T) {
 	if got := m.run(2, true); math.Abs(got-60e6) > 1 {
 		t.Errorf("%.0f B/s while clients suffer, want 60 MB/s", got)
 	}
+}
+
+// harmfulLatency rises with any migration, so that the rate stays at its floor.
+func harmfulLatency(_ int, sent float64) time.Duration {
+	return time.Duration(float64(300*time.Microsecond) * (1 + sent/1e3))
+}
+
+func TestTheFloorBeginsLowAndRisesWhileNoClientQueues(t *testing.T) {
+	m := modelNode{capacity: 100e6, requests: 100, latency: harmfulLatency}
+	for migration := range 2 {
+		m.run(5, false)
+		if m.rate > minMigrationRate/10 {
+			t.Errorf("migration %d begins at %.0f B/s, want a small part of the floor", migration, m.rate)
+		}
+		m.run(3, true)
+		if got := m.run(1, true); got < 0.99*minMigrationRate {
+			t.Errorf("migration %d: %.0f B/s after 3 s, want at least the floor", migration, got)
+		}
+	}
+}
+
+func TestMigrationYieldsBelowTheFloorWhileClientsQueue(t *testing.T) {
+	m := modelNode{capacity: 100e6, requests: 100, queuesAbove: 400e3, latency: constantLatency(time.Millisecond)}
+	m.run(5, false)
+	m.run(3, true)
+	if got := m.run(10, true); got < m.queuesAbove/2 || got > m.queuesAbove {
+		t.Errorf("%.0f B/s, want most of the spare %.0f", got, m.queuesAbove)
+	}
+
+	m.queuesAbove = 0
+	m.run(5, true)
+	if got := m.run(1, true); got < 0.99*minMigrationRate {
+		t.Errorf("%.0f B/s when the queues have been empty for 5 s, want at least the floor", got)
+	}
+}
+
+func TestMigrationKeepsAShareInALastingOverload(t *testing.T) {
+	f := func(name string, m modelNode, want float64) {
+		t.Helper()
+		m.capacity, m.queuesAbove, m.latency = 1e9, 1, constantLatency(100*time.Millisecond)
+		m.run(5, false)
+		m.run(10, true)
+		if got := m.run(5, true); got < 0.99*want || got > 4*want {
+			t.Errorf("%s: %.0f B/s, want %.0f or somewhat more", name, got, want)
+		}
+	}
+	f("few requests", modelNode{requests: 10, recordBytes: 100}, 16<<10)
+	f("one record for 100 requests", modelNode{requests: 4000, recordBytes: 1000}, 400e3)
+	f("a full copy in six hours", modelNode{requests: 10, recordBytes: 100, held: 1296e9}, 60e6)
 }
 
 func TestAFailoverStallDoesNotRaiseTheBaseline(t *testing.T) {
