@@ -28,11 +28,15 @@ type network struct {
 	sim  *simnet.Simnet
 	cut  atomic.Pointer[func(a, b byte) bool]
 	lose atomic.Pointer[func(p *simnet.Packet) bool]
+	link simnet.NodeBiDiLinkSettings // the link of each node's host
 	simnet.PerfectRouter
 }
 
+// firstClientHost is the lowest host of a client. The bandwidth of such a host is unlimited.
+const firstClientHost = 100
+
 func newNetwork() *network {
-	n := &network{}
+	n := &network{link: simnet.NodeBiDiLinkSettings{Latency: 500 * time.Microsecond}}
 	n.sim = &simnet.Simnet{Router: n}
 	return n
 }
@@ -56,7 +60,11 @@ func (n *network) addr(h byte) *net.UDPAddr {
 }
 
 func (n *network) conn(h byte) net.PacketConn {
-	return n.sim.NewEndpoint(n.addr(h), simnet.NodeBiDiLinkSettings{Latency: 500 * time.Microsecond})
+	link := n.link
+	if h >= firstClientHost {
+		link = simnet.NodeBiDiLinkSettings{Latency: link.Latency}
+	}
+	return n.sim.NewEndpoint(n.addr(h), link)
 }
 
 // bubble is a cluster in a synctest bubble, with one client.
@@ -74,14 +82,19 @@ func inBubble(t *testing.T, n int, f func(b *bubble)) { inBubbleWith(t, n, nil, 
 
 // inBubbleWith is inBubble for nodes whose configuration with has changed.
 func inBubbleWith(t *testing.T, n int, with func(id byte, c *Config), f func(b *bubble)) {
+	inBubbleOn(t, newNetwork(), n, with, f)
+}
+
+// inBubbleOn is inBubbleWith on a network that has no hosts yet.
+func inBubbleOn(t *testing.T, on *network, n int, with func(id byte, c *Config), f func(b *bubble)) {
 	virtualtime.Test(t, func(t *testing.T) {
-		b := &bubble{t: t, net: newNetwork(), nodes: map[byte]*Node{}, conns: map[byte]net.PacketConn{}, with: with}
+		b := &bubble{t: t, net: on, nodes: map[byte]*Node{}, conns: map[byte]net.PacketConn{}, with: with}
 		for h := byte(1); int(h) <= n; h++ {
 			for _, host := range []byte{h, 10 + h, 20 + h} { // each restart needs another host
 				b.conns[host] = b.net.conn(host)
 			}
 		}
-		clientConn := b.net.conn(100)
+		clientConn := b.net.conn(firstClientHost)
 		defer b.net.sim.Close()
 		defer func() { // also after a failure: a goroutine left in the bubble would panic, and end all tests
 			for _, n := range b.nodes {
