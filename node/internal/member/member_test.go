@@ -182,6 +182,7 @@ func TestRequestQueuedPastItsDeadlineTimesOut(t *testing.T) {
 	if s := c.ask(h.node, wire.KindGet, q); s != wire.StatusNotFound {
 		t.Fatalf("a prompt get: %v, want not found", s)
 	}
+	h.node.HandleInputDrained(&c.session)
 	h.run(100 * time.Millisecond) // the next one, sent as early, has queued since
 	if s := c.ask(h.node, wire.KindGet, q); s != wire.StatusTimeout || h.node.OverdueRequests() != 1 {
 		t.Errorf("a get that queued for 100 ms of its 50: %v, %d overdue; want a timeout, counted", s, h.node.OverdueRequests())
