@@ -90,7 +90,7 @@ func (m *connModel) run(length time.Duration, arrive func() int) connResult {
 		for range arrive() {
 			m.submit()
 		}
-		if step%5 == 0 {
+		if step%5 == 0 && m.window.NeedsSweep(m.now) {
 			var b Backlog
 			m.window.AddTo(&b, m.now, len(m.inFlight))
 			m.result.refused += len(m.window.Sweep(m.now, b, nil))
@@ -168,23 +168,28 @@ func TestAWindowRefusesNothingOfALoadThatFits(t *testing.T) {
 	})
 }
 
-func TestOnlyLastingRejectionsOfANodeEndTheRetries(t *testing.T) {
-	f := func(r wire.Reply, length time.Duration, wantRetry bool) {
+func TestRejectionsEndTheRetriesOnlyIfTheBacklogKeepsGrowing(t *testing.T) {
+	f := func(r wire.Reply, length time.Duration, growth int, want Step) {
 		t.Helper()
 		var w Window[int]
-		now := cluster.Instant(time.Hour)
+		now, backlog := cluster.Instant(time.Hour), Backlog{Calls: 100}
 		for end := now.Add(length); now < end; now = now.Add(10 * time.Millisecond) {
 			w.Record(now, time.Millisecond, &r, 10)
+			backlog.Calls += growth
+			if w.NeedsSweep(now) {
+				w.Sweep(now, backlog, nil)
+			}
 		}
-		if got := w.SpendRetry(now); got != wantRetry {
-			t.Errorf("after %v of %v by %v: SpendRetry = %t, want %t", length, r.Status, r.Queue(), got, wantRetry)
+		if got := w.Retry(now, new(Op), &r); got != want {
+			t.Errorf("after %v of %v by %v, with growth %d: Retry = %v, want %v", length, r.Status, r.Queue(), growth, got, want)
 		}
 	}
-	f(wire.Overloaded(wire.QueueReplica), 3*time.Second, false)
-	f(wire.Overloaded(wire.QueueReplica), 200*time.Millisecond, true)
-	f(wire.Overloaded(wire.QueueRecord), 3*time.Second, true)
-	f(wire.Reply{Status: wire.StatusBusy}, 3*time.Second, true)
-	f(wire.Reply{Status: wire.StatusUnavailable}, 3*time.Second, true)
+	f(wire.Overloaded(wire.QueueReplica), 3*time.Second, 5, End)
+	f(wire.Overloaded(wire.QueueReplica), 3*time.Second, 0, Park)
+	f(wire.Overloaded(wire.QueueReplica), 200*time.Millisecond, 5, Park)
+	f(wire.Overloaded(wire.QueueRecord), 3*time.Second, 5, Park)
+	f(wire.Reply{Status: wire.StatusBusy}, 3*time.Second, 5, Park)
+	f(wire.Reply{Status: wire.StatusUnavailable}, 3*time.Second, 5, Park)
 }
 
 func TestHeldCallsLeaveInOrderAndAreNotOvertaken(t *testing.T) {
