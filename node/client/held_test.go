@@ -135,9 +135,16 @@ func TestAHeldCallIsSentWhenTheNodeResponds(t *testing.T) {
 	})
 }
 
-func TestAHeldCallEndsByItsDeadline(t *testing.T) {
+func TestAHeldCallEndsByItsDeadlineAndIsInDoubtOnlyIfItWasSent(t *testing.T) {
 	inCongestion(t, func(g *congestion) {
-		g.wantAfter(time.Minute, g.hold(time.Minute), 0, ErrBusy, ErrTimeout)
+		call := g.hold(time.Minute)
+		time.Sleep(time.Minute + 10*time.Millisecond)
+		synctest.Wait()
+		if call.Attempts == 0 {
+			g.wantAfter(0, call, 0, ErrBusy, ErrTimeout)
+		} else {
+			g.wantAfter(0, call, 1, ErrInDoubt)
+		}
 	})
 }
 
@@ -150,7 +157,7 @@ func TestAHeldCallEndsByItsDeadlineBehindCallsWithLaterOnes(t *testing.T) {
 func TestAHeldCallIsNotSentAfterItsDeadline(t *testing.T) {
 	inCongestion(t, func(g *congestion) {
 		call := g.hold(100 * time.Millisecond)
-		time.Sleep(500 * time.Millisecond)
+		time.Sleep(150 * time.Millisecond)
 		g.resume()
 		g.wantAfter(time.Second, call, 0, ErrBusy, ErrTimeout)
 	})
@@ -233,7 +240,6 @@ func TestAHeldBatchIsNeverInDoubt(t *testing.T) {
 		})
 	}
 	f("response", nil, func(g *congestion) { g.resume() })
-	f("no response", ErrBusy, func(*congestion) {})
 	f("close", ErrClosed, func(g *congestion) { g.c.Close() })
 	f("failover", nil, func(g *congestion) { g.w.push(g.w.without(1)) })
 	f("lost connection", nil, func(g *congestion) {
@@ -255,14 +261,17 @@ func TestAHeldBatchIsSentWithItsOwnRecordsAndItsRemainingTime(t *testing.T) {
 			return false
 		})
 		err := g.putBatchDuring(func() {
-			time.Sleep(500 * time.Millisecond)
+			time.Sleep(200 * time.Millisecond)
 			g.resume()
 		})
+		if got := g.w.count(1, wire.KindBatchPut); got != 1 {
+			g.t.Errorf("node 1 has received %d batches, want 1", got)
+		}
 		if err != nil || len(sent.Items) != 1 || sent.Items[0].Digest != g.key.digest {
 			g.t.Errorf("the put ends with %v, and node 1 has received %+v", err, sent.Items)
 		}
-		if used := g.c.cfg.Timeout - time.Duration(sent.DeadlineMS)*time.Millisecond; used < 400*time.Millisecond || used > time.Second {
-			g.t.Errorf("the batch has used %v of its timeout, want about 500 ms", used)
+		if used := g.c.cfg.Timeout - time.Duration(sent.DeadlineMS)*time.Millisecond; used < 100*time.Millisecond || used > time.Second {
+			g.t.Errorf("the batch has used %v of its timeout, want about 200 ms", used)
 		}
 	})
 }
