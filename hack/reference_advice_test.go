@@ -22,6 +22,8 @@ var nodeMetricAdvice = map[string]string{
 	"headroom_device_failed":               "1",
 	"headroom_device_hangs_total":          "increasing",
 	"headroom_device_overloads_total":      "increasing",
+	"headroom_overloaded":                  "present for minutes",
+	"headroom_overload_rejections_total":   "increasing",
 	"headroom_device_used_bytes":           "on course to reach `stop-writes-used` within a week",
 	"headroom_dropped_total":               "increasing quickly",
 	"headroom_eviction":                    "3; also 2, unless the namespace is a cache",

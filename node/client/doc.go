@@ -14,7 +14,7 @@
 //
 // Every call has one of three outcomes:
 //   - It succeeded: the error is nil, or ErrNotFound, which is a definite result.
-//   - It failed and was not applied: ErrTimeout, ErrUnavailable, ErrGeneration and others.
+//   - It failed and was not applied: ErrTimeout, ErrUnavailable, ErrBusy, ErrGeneration and others.
 //   - It is in doubt: ErrInDoubt means that the write may have been applied, or may still be
 //     applied shortly afterwards.
 //
@@ -38,6 +38,12 @@
 // member, even if the partition has moved. That node may be forwarding the write, and a
 // forwarded duplicate could overwrite a newer write.
 //
+// # Overload
+//
+// If a node's latency keeps growing, the client limits its calls in flight to that node, and holds the others. If
+// that lasts for a second, the excess fails at once with ErrBusy. Retries are limited to about a tenth of the calls.
+// A program with a fixed number of calls in flight only slows down.
+//
 // # Terms
 //
 // A View is a cluster membership on which the nodes have agreed. An AP namespace accepts writes on both
@@ -50,7 +56,7 @@
 // the message layouts.
 //
 // Invariant: every Call completes exactly once, and a late reply is ignored. A Call is always in
-// exactly one place: a connection's in-flight table, the parked list, or the goroutine that
+// exactly one place: a connection's in-flight table or window, the parked list, or the goroutine that
 // removed it from one of those. Only that goroutine may finish or resend it.
 //
 // Lock order: Client.mu, then conn.mu or Client.parkMu, then the link's lock. No lock is held

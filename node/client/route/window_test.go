@@ -122,8 +122,8 @@ func TestAWindowRefusesOnlyTheExcessOfAnOverload(t *testing.T) {
 		if p99 := settled.latencies[len(settled.latencies)*99/100]; p99 >= 250*time.Millisecond {
 			t.Errorf("load %.1f: the p99 is %v, want less than 250 ms", load, p99)
 		}
-		if got := m.window.Flags(m.now); got&wire.FlagRefusing == 0 {
-			t.Errorf("load %.1f: the flags are %#x during the overload, want FlagRefusing", load, got)
+		if got := m.window.Flags(m.now, new(Op)); got != wire.FlagsRefusing {
+			t.Errorf("load %.1f: the flags are %#x during the overload, want FlagsRefusing", load, got)
 		}
 	})
 }
@@ -136,7 +136,7 @@ func TestAWindowRefusesNothingTwoSecondsAfterABurst(t *testing.T) {
 		if r := m.runOpenLoop(0.7, 4*time.Second); r.refused > 0 {
 			t.Errorf("after %v at load %.1f: %d calls are refused", length, load, r.refused)
 		}
-		if got := m.window.Flags(m.now); got&wire.FlagRefusing != 0 {
+		if got := m.window.Flags(m.now, new(Op)); got&wire.FlagsRefusing != 0 {
 			t.Errorf("after %v at load %.1f: the flags are still %#x", length, load, got)
 		}
 	})

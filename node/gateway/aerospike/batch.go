@@ -13,6 +13,7 @@ import (
 type batchItem struct {
 	request message.Request
 	nodeRequest
+	wasApplied bool // see finalReply
 }
 
 // handleBatch handles a batch. It serves reads from local memory as it parses them, and then submits the
@@ -52,7 +53,7 @@ func (w *worker) handleBatch(q *message.Request) error {
 			w.appendHead(message.Head{Result: res, Timeout: item.Timeout})
 			continue
 		}
-		w.items = append(w.items, batchItem{item, req})
+		w.items = append(w.items, batchItem{request: item, nodeRequest: req})
 		hasPendingWrite = hasPendingWrite || req.isWrite()
 	}
 	if err = batch.CheckEnd(); err == nil {
@@ -142,6 +143,7 @@ func (w *worker) submitRound(s *responseStream, items []batchItem, end time.Time
 		if inTime {
 			r = *w.Inbox.Reply(i)
 		}
+		items[i].wasApplied = items[i].wasApplied || r.IsSuperseded()
 		if w.mayRetry(&r, end) {
 			numRetries++
 			at := len(items) - numRetries
@@ -149,7 +151,7 @@ func (w *worker) submitRound(s *responseStream, items []batchItem, end time.Time
 			continue
 		}
 
-		w.appendReply(&items[i].request, &r)
+		w.appendReply(&items[i].request, finalReply(&r, items[i].wasApplied))
 		if err := s.sendIfFull(); err != nil {
 			return 0, err
 		}

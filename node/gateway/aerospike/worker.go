@@ -237,7 +237,7 @@ func effectiveTimeout(timeoutMS uint32) time.Duration {
 func (w *worker) submitAndWait(req *nodeRequest) *wire.Reply {
 	left := effectiveTimeout(req.DeadlineMS)
 	end := time.Now().Add(left)
-	for {
+	for wasApplied := false; ; {
 		req.DeadlineMS = uint32(max(1, left.Milliseconds()))
 		w.gateway.node.Submit(req.kind, &req.Request, &w.Inbox, w.Inbox.BeginRound(1))
 		if !w.Inbox.Wait(left+timeoutGrace, w.gateway.Done()) {
@@ -246,12 +246,21 @@ func (w *worker) submitAndWait(req *nodeRequest) *wire.Reply {
 
 		r := w.Inbox.Reply(0)
 		isBufferFull := r.Status == wire.StatusBusy && r.Queue() == wire.QueueNone
+		wasApplied = wasApplied || r.IsSuperseded()
 		if isBufferFull || !w.mayRetry(r, end) {
-			return r
+			return finalReply(r, wasApplied)
 		}
 		time.Sleep(w.RetryPause(retryInterval))
 		left = time.Until(end)
 	}
+}
+
+// finalReply returns r, unless that is a temporary failure of a write that an earlier attempt has applied.
+func finalReply(r *wire.Reply, wasApplied bool) *wire.Reply {
+	if wasApplied && r.Status.Retryable() {
+		return &wire.Reply{Status: wire.StatusInDoubt}
+	}
+	return r
 }
 
 // mayRetry reports whether r is a temporary failure, and a retry can begin before end.

@@ -88,6 +88,7 @@ func (ns *Namespace) deleteVersion(v record.DigestVersion, backdate hlc.Stamp, c
 		Kind:            wire.KindDelete,
 		From:            txn.RequestSource{Conn: caller},
 		Forwarded:       true, // a node that has stopped being the master does not pass the delete on
+		IsAdmitted:      true, // expiry and eviction limit themselves, and an overload needs the space that they free
 		Deadline:        deadline,
 	})
 }

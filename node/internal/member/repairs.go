@@ -50,7 +50,7 @@ func (ns *Namespace) requestViewForRepairs(now cluster.Instant) {
 	}
 	differ := ns.WantsComparison()
 	if differ {
-		ns.n.log.Info("comparing replicas to repair a corrupt record, or a write that was missed for lack of space",
+		ns.n.log.Info("comparing replicas, because one may lack a record or have an unreadable one",
 			"namespace", ns.cfg.Name)
 	}
 

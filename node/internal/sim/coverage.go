@@ -75,7 +75,7 @@ package sim
 //   - The rebuild ends under load, no acknowledged write is lost, and each key's history is linearizable.
 //
 // With clients of release 0.10, the load is at most 60 %, and the recovery may take 2 s longer. If a node joins or restarts,
-// links are loaded to 40 %.
+// links are loaded to 40 %, or to 20 % with strong consistency.
 //
 // Migrations have a fixed share of the bottleneck, because the simulator lacks the governor of package daemon. The frames
 // of clients count as small, so reads cannot saturate a link.

@@ -78,12 +78,15 @@ func drawOverloadPlan(seed uint64) overloadPlan {
 	p.faultNode = cluster.NodeID(1 + r.IntN(p.nodes))
 
 	// The backlog of an old client needs spare capacity to drain. So do links during a rebuild, because a master sends each
-	// write to the old and the new replica.
+	// write to the old and the new replica. With strong consistency, it also fetches each record before its first use.
 	if p.oldClients > 0 {
 		p.baseLoad = min(p.baseLoad, 0.6)
 	}
 	if p.bottleneck == limitedByLink && (p.fault == joinFault || p.fault == restartFault) {
 		p.baseLoad = min(p.baseLoad, 0.4)
+		if p.strong {
+			p.baseLoad /= 2
+		}
 	}
 	return p
 }

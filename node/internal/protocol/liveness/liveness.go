@@ -110,7 +110,8 @@ type Link struct {
 type Measurements struct {
 	Links     []Link
 	DiskDelay time.Duration // how long this node waits for its disks
-	// AckDelays has the age of the oldest replica write that each peer has not acknowledged. It may omit short delays.
+	// AckDelays has the age of the oldest replica write that each peer has not acknowledged. It may omit short delays, and
+	// omits those that an overload explains.
 	AckDelays map[cluster.NodeID]time.Duration
 	// ProbeDelays has the age of each probe that a peer has not answered; see Core.LinksToProbe.
 	ProbeDelays map[cluster.NodeID]time.Duration
