@@ -283,7 +283,13 @@ func (b *batch) encode(ch *chunk) []byte {
 func (b *batch) handleChunkResult(ch *chunk) {
 	switch st := ch.call.Status; {
 	case ch.call.Err == nil:
-		b.route.HandleResponse(ch.Chunk, ch.reply, ch.node.conn.Load().isRefusing(), b.setResult)
+		retry := func(r *wire.Reply) route.Step {
+			if cn := ch.node.conn.Load(); cn != nil {
+				return cn.retry(&ch.call, r, b.client.Now())
+			}
+			return route.Park
+		}
+		b.route.HandleResponse(ch.Chunk, ch.reply, retry, b.setResult)
 	case st == wire.StatusStrong && !ch.call.op.Strong: // the next round uses the strong-consistency protocol
 		b.route.RequeueChunk(ch.Chunk, st, false)
 	case ch.call.op.Strong && ch.call.op.InDoubt: // the write may have been applied, so it must not be resent

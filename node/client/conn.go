@@ -274,16 +274,6 @@ func (cn *conn) retry(call *Call, r *wire.Reply, now cluster.Instant) route.Step
 	return cn.window.Retry(now, &call.op, r)
 }
 
-// isRefusing calls route.Window.IsRefusing. cn may be nil.
-func (cn *conn) isRefusing() bool {
-	if cn == nil {
-		return false
-	}
-	cn.mu.Lock()
-	defer cn.mu.Unlock()
-	return cn.window.IsRefusing(cn.client.Now())
-}
-
 // findCallLocked returns the call with this id, or nil.
 func (cn *conn) findCallLocked(id uint64) *Call {
 	if i := uint32(id); int(i) < len(cn.slots) && cn.slots[i].generation == uint32(id>>32) {

@@ -95,8 +95,9 @@ func lastChunkTo(all []*Chunk, to cluster.NodeID) *Chunk {
 
 // HandleResponse processes the payload of a node's response to a chunk. It calls done for each item with a final outcome,
 // and leaves the others for the next round.
-// isRefusing is Window.IsRefusing; an item that was rejected as overloaded then fails, as one for a hot key always does.
-func (b *Batch) HandleResponse(c *Chunk, payload []byte, isRefusing bool, done func(i int, s wire.Status, r *wire.Reply)) {
+// retry stands for Window.Retry. It is called for the first item that was rejected as overloaded, and decides for all of them.
+func (b *Batch) HandleResponse(c *Chunk, payload []byte, retry func(*wire.Reply) Step, done func(i int, s wire.Status, r *wire.Reply)) {
+	var isDecided, failsIfOverloaded bool
 	rd := wire.NewReader(payload)
 	var r wire.Reply // shared by all items, because it escapes to the heap
 	for _, i := range c.Items {
@@ -105,8 +106,11 @@ func (b *Batch) HandleResponse(c *Chunk, payload []byte, isRefusing bool, done f
 			b.items[i].inDoubt = b.kind == wire.KindBatchPut
 		}
 		b.items[i].inDoubt = b.items[i].inDoubt || r.IsSuperseded()
-		isFinal := r.Queue() == wire.QueueRecord || r.Queue() != wire.QueueNone && isRefusing
-		if r.Status.Retryable() && !isFinal {
+		isOverloaded := r.Queue() != wire.QueueNone
+		if isOverloaded && !isDecided {
+			isDecided, failsIfOverloaded = true, retry(&r) == End
+		}
+		if r.Status.Retryable() && !(isOverloaded && failsIfOverloaded) {
 			b.items[i].lastStatus = r.Status
 			b.unsent = append(b.unsent, i)
 			continue

@@ -136,7 +136,7 @@ func TestAWindowRefusesNothingTwoSecondsAfterABurst(t *testing.T) {
 		if r := m.runOpenLoop(0.7, 4*time.Second); r.refused > 0 {
 			t.Errorf("after %v at load %.1f: %d calls are refused", length, load, r.refused)
 		}
-		if got := m.window.Flags(m.now, new(Op)); got&wire.FlagsRefusing != 0 {
+		if got := m.window.Flags(m.now, new(Op)); got&wire.FlagsRefusing == wire.FlagsRefusing {
 			t.Errorf("after %v at load %.1f: the flags are still %#x", length, load, got)
 		}
 	})

@@ -117,8 +117,13 @@ func (b *batch) handleReply(c *route.Chunk, r *wire.Reply) {
 		b.RequeueChunk(c, r.Status, false)
 	default:
 		before := len(b.Remaining())
-		l := b.c.nodes[c.To].link
-		b.HandleResponse(c, r.Bins, l != nil && l.window.IsRefusing(b.c.d.World.now), b.recordItem)
+		retry := func(r *wire.Reply) route.Step {
+			if l := b.c.nodes[c.To].link; l != nil {
+				return l.window.Retry(b.c.d.World.now, new(route.Op), r)
+			}
+			return route.Park
+		}
+		b.HandleResponse(c, r.Bins, retry, b.recordItem)
 
 		// In an AP namespace, StatusNotMaster is also the reply to a write that was applied and then superseded.
 		for _, i := range b.Remaining()[before:] {
