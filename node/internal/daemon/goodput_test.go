@@ -88,9 +88,9 @@ func (b *bubble) runClosedLoop(newCall func(*rand.Rand) *client.Call, callers ui
 	return float64(completed.Load()) / length.Seconds()
 }
 
-// randomPuts returns a source of puts of 1 kB to many records.
-func randomPuts(t *testing.T) func(*rand.Rand) *client.Call {
-	body, err := record.AppendBody(nil, "", record.Value{}, padded(1000))
+// randomPuts returns a source of puts of size bytes to many records.
+func randomPuts(t *testing.T, size int) func(*rand.Rand) *client.Call {
+	body, err := record.AppendBody(nil, "", record.Value{}, padded(size))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,7 +134,7 @@ func TestAClosedLoopThatFillsTheLinksFailsNoCall(t *testing.T) {
 	for _, callers := range []uint64{200, 500} {
 		inBubbleOn(t, newSlowNetwork(), 3, nil, func(b *bubble) {
 			b.await("full redundancy", b.settled)
-			b.runClosedLoop(randomPuts(b.t), callers)
+			b.runClosedLoop(randomPuts(b.t, 1000), callers)
 		})
 	}
 }
@@ -146,7 +146,7 @@ func TestABurstBeyondTheLinksCapacityCostsOnlyTheExcess(t *testing.T) {
 		t.Run(fmt.Sprint(c.load, " times"), func(t *testing.T) {
 			inBubbleOn(t, newSlowNetwork(), 3, nil, func(b *bubble) {
 				b.await("full redundancy", b.settled)
-				puts, view := randomPuts(b.t), b.nodes[1].View().Key
+				puts, view := randomPuts(b.t, 1000), b.nodes[1].View().Key
 				capacity := b.runClosedLoop(puts, 100)
 				outcomes := b.offerLoad(puts,
 					loadPhase{capacity / 2, before}, loadPhase{capacity * c.load, burst}, loadPhase{capacity / 2, 2 * recovery})
@@ -178,6 +178,21 @@ func TestABurstBeyondTheLinksCapacityCostsOnlyTheExcess(t *testing.T) {
 	}
 }
 
+// Few large records make a long queue.
+func TestABurstOfLargeRecordsChangesNoView(t *testing.T) {
+	testmark.Slow(t)
+	for _, rate := range []float64{55, 65, 80, 110} { // the capacity is about 50
+		inBubbleOn(t, newSlowNetwork(), 3, nil, func(b *bubble) {
+			b.await("full redundancy", b.settled)
+			view := b.nodes[1].View().Key
+			b.offerLoad(randomPuts(b.t, 20_000), loadPhase{10, time.Second}, loadPhase{rate, 8 * time.Second})
+			if got := b.nodes[1].View().Key; got != view {
+				b.t.Errorf("at %.0f puts/s, the View has changed from %v to %v", rate, view, got)
+			}
+		})
+	}
+}
+
 // A record takes one increment per round trip to its replica, which is 100 a second here.
 func TestAHotKeyDoesNotMultiplyTheRequests(t *testing.T) {
 	testmark.Slow(t)
@@ -202,7 +217,7 @@ func TestAHotKeyDoesNotMultiplyTheRequests(t *testing.T) {
 				var others []callOutcome
 				var wg sync.WaitGroup
 				if c.otherRate > 0 {
-					wg.Go(func() { others = b.offerLoad(randomPuts(b.t), loadPhase{c.otherRate, length}) })
+					wg.Go(func() { others = b.offerLoad(randomPuts(b.t, 1000), loadPhase{c.otherRate, length}) })
 				}
 				outcomes := b.offerLoad(newCall, loadPhase{c.load * capacity, length})
 				wg.Wait()
@@ -239,7 +254,7 @@ func TestALongRoundTripFailsNoCall(t *testing.T) {
 	distant.link.Latency = 75 * time.Millisecond
 	inBubbleOn(t, distant, 3, nil, func(b *bubble) {
 		b.await("full redundancy", b.settled)
-		outcomes := b.offerLoad(randomPuts(b.t), loadPhase{50, 3 * time.Second}, loadPhase{300, 8 * time.Second})
+		outcomes := b.offerLoad(randomPuts(b.t, 1000), loadPhase{50, 3 * time.Second}, loadPhase{300, 8 * time.Second})
 		if failures := failuresFrom(outcomes, 0); len(failures) > 0 {
 			b.t.Errorf("some of %d calls fail: %v", len(outcomes), failures)
 		}

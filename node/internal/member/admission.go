@@ -107,13 +107,21 @@ const (
 	// for surgeTime, until the limits apply.
 	slowReplicaFactor = 4
 	surgeTime         = 1500 * time.Millisecond
+	// With large records, as few as minFlowingQueue writes are a long queue.
+	minFlowingQueue = 3
 )
+
+func (g *peerGates) hasLongQueue() bool {
+	isFlowing := g.awaitedAcks >= minFlowingQueue && g.ackRate > 1
+	return g.replica.isLimited.Load() || g.awaitedAcks >= overload.MinQueueLength || isFlowing
+}
 
 // admission holds the gates for the other nodes, and counts the rejections of all queues.
 type admission struct {
 	gatesByPeer sync.Map        // a *peerGates for each cluster.NodeID
 	peers       []*peerGates    // those of the members; only SweepRequests uses it
 	updatedAt   cluster.Instant // when updatePeerGates last ran
+	loadedUntil cluster.Instant // surgeTime after a replica last had a long queue
 
 	hasCPUQuota     atomic.Bool // see overload.Limit.HasCPUQuota
 	rejections      [wire.NumQueues]atomic.Uint64
@@ -189,9 +197,9 @@ func (a *admission) updatePeerGates(now cluster.Instant, v *cluster.View) map[cl
 // Long queues are no evidence of a slow replica, because the load may have risen, and an exclusion would make that worse. The
 // delay is then the time for which the replica has been far slower than expected, beyond surgeTime.
 func (a *admission) ackDelays(now cluster.Instant) (delays map[cluster.NodeID]time.Duration) {
-	isLoaded := slices.ContainsFunc(a.peers, func(g *peerGates) bool {
-		return g.replica.isLimited.Load() || g.awaitedAcks >= overload.MinQueueLength
-	})
+	if slices.ContainsFunc(a.peers, (*peerGates).hasLongQueue) {
+		a.loadedUntil = now.Add(surgeTime)
+	}
 
 	for _, g := range a.peers {
 		isFaster := func(other *peerGates) bool {
@@ -202,7 +210,7 @@ func (a *admission) ackDelays(now cluster.Instant) (delays map[cluster.NodeID]ti
 		}
 
 		delay := g.longestWait
-		if isLoaded {
+		if now < a.loadedUntil {
 			delay = now.Sub(g.keptUpAt) - surgeTime
 		}
 		if delay >= minReportedAckDelay {

@@ -217,7 +217,7 @@ type Request struct {
 	From            RequestSource
 	AnyReplica      bool            // a get that any complete replica may serve; package member implements that
 	Forwarded       bool            // already forwarded once by another node
-	IsAdmitted      bool            // no queue rejects the request for its delay; see wire.FlagsInsisting
+	IsAdmitted      bool            // no replica or device rejects the request for its delay; see wire.FlagsInsisting
 	FromGateway     bool            // the rules for Aerospike clients apply; see gateway.go
 	Deadline        cluster.Instant // if zero, the Core derives it from DeadlineMS or Config.DefaultTimeout
 	ExpectedVersion record.Version  // if not zero, the write applies only to this version
