@@ -120,7 +120,7 @@ func (cn *conn) enqueue(call *Call, now cluster.Instant, queued bool) (lone bool
 		return false, errConnFull
 	}
 
-	switch cn.window.Admit(now, cn.inFlight) {
+	switch cn.window.Admit(now, call.op.Deadline, cn.inFlight) {
 	case route.End:
 		return false, ErrBusy
 	case route.Park:

@@ -41,8 +41,8 @@
 // # Overload
 //
 // If a node's latency keeps growing, the client limits its calls in flight to that node, and holds the others. If
-// that lasts for a second, the excess fails at once with ErrBusy. Retries are limited to about a tenth of the calls.
-// A program with a fixed number of calls in flight only slows down.
+// that lasts for a second, and for a third of the timeout, the excess fails at once with ErrBusy. Retries are limited to
+// about a tenth of the calls. A fixed number of calls in flight only slows down, if they take less than a second.
 //
 // # Terms
 //

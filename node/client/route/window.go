@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"time"
 
 	"headroom/node/cluster"
@@ -12,13 +13,20 @@ import (
 // longer wait would only give its share of the node to other clients.
 const maxOrderlyWait = 4 * overload.Target
 
+// refusalPeriod is the interval at which all Windows stop refusing calls. Callers that come back after an error look like an
+// overload, and only holding their calls shows whether the backlog still grows.
+const refusalPeriod = cluster.Instant(5 * time.Second)
+
+// timeoutSamples is the length of the moving average of the calls' timeouts.
+const timeoutSamples = 16
+
 // Window limits the calls in flight on one connection while their latency shows a growing queue, and holds the other calls.
 // The zero Window has no limit. T is the caller's type of a call.
 //
 // Held calls are sent in order as long as the client's backlog does not grow, as in a bulk load or after a pause. If it grows,
 // the newest go first, so that the calls that succeed are still in time. The others wait, because the overload may be a
-// hiccup. They fail once the backlog has grown for a second, or would take a second to send. The Window then refuses the excess
-// at once, until that has not been necessary for a second.
+// hiccup. They fail once the backlog has grown for Window.patience, or would take that long to send. The Window then refuses the
+// excess at once, until that has not been necessary for a second, or the refusalPeriod ends.
 type Window[T any] struct {
 	limit   overload.Limit
 	retries overload.Budget
@@ -33,6 +41,7 @@ type Window[T any] struct {
 	firstBacklog int    // the client's unfinished calls when that streak began
 	peakBacklog  int    // the most since then
 	growth       streak // of the rises of peakBacklog
+	excess       streak // of the rejections beyond the retry budget that are due to this client's load
 }
 
 type heldCall[T any] struct {
@@ -41,16 +50,27 @@ type heldCall[T any] struct {
 }
 
 // Admit returns Resend if a call may be sent, Park if the caller must pass it to Hold, and End if it must fail as overloaded.
-func (w *Window[T]) Admit(now cluster.Instant, inFlight int) Step {
+func (w *Window[T]) Admit(now, deadline cluster.Instant, inFlight int) Step {
+	timeout := min(deadline.Sub(now), time.Minute)
+	w.limit.Timeout = (cmp.Or(w.limit.Timeout, timeout)*(timeoutSamples-1) + timeout) / timeoutSamples
+
 	switch {
 	case w.limit.Admits(now, inFlight+len(w.held)) && len(w.held) == 0:
 		w.sent++
 		return Resend
 	case w.IsRefusing(now):
-		w.refusingUntil = now.Add(overload.Memory)
+		w.keepRefusing(now)
 		return End
 	}
 	return Park
+}
+
+// patience returns how long an overload must last before calls fail early. A caller with a long timeout prefers to wait.
+func (w *Window[T]) patience() time.Duration { return max(overload.Memory, w.limit.Timeout/3) }
+
+func (w *Window[T]) keepRefusing(now cluster.Instant) {
+	w.refusingUntil = min(now.Add(overload.Memory), now-now%refusalPeriod+refusalPeriod)
+	w.holding, w.growth = streak{}, streak{}
 }
 
 // IsRefusing reports whether the overload is a lasting one.
@@ -74,7 +94,8 @@ func (w *Window[T]) Flags(now cluster.Instant, o *Op) uint8 {
 
 // Hold keeps a call until Next, Sweep or TakeIf returns it. The call expires while the node would still have time for it.
 func (w *Window[T]) Hold(now cluster.Instant, call T, deadline cluster.Instant) {
-	expiresAt := now.Add(deadline.Sub(now) * 3 / 4)
+	timeout := deadline.Sub(now)
+	expiresAt := deadline.Add(-max(timeout/4, min(timeout*2/3, overload.Target)))
 	w.held = append(w.held, heldCall[T]{call, now, expiresAt})
 	w.nextExpiry = min(w.nextExpiry, expiresAt)
 }
@@ -112,13 +133,17 @@ func (w *Window[T]) Next(now cluster.Instant, inFlight int) (call T, ok bool) {
 func (w *Window[T]) Record(now cluster.Instant, latency time.Duration, r *wire.Reply, inFlight int) {
 	w.limit.IsClient = true
 	switch q := r.Queue(); {
+	case r.Status == wire.StatusTimeout || r.Status == wire.StatusInDoubt:
+		s := overload.One(latency, inFlight)
+		s.Expired = 1
+		w.limit.Update(now, s)
 	case !r.Status.Retryable():
 		w.limit.Update(now, overload.One(latency, inFlight))
 	case q != wire.QueueNone && q != wire.QueueRecord: // a hot key says nothing about the node's other records
 		w.limit.Update(now, overload.Sample{Rejected: 1, Waiting: inFlight})
 		w.rejectedAt = now
 		if w.IsRefusing(now) {
-			w.refusingUntil = now.Add(overload.Memory)
+			w.keepRefusing(now)
 		}
 	}
 }
@@ -136,7 +161,8 @@ func (w *Window[T]) Retry(now cluster.Instant, o *Op, r *wire.Reply) Step {
 	}
 
 	isSurging := w.growth.isCurrent(now) && w.peakBacklog > w.firstBacklog*3/2
-	if q == wire.QueueRecord || o.wasOverloaded && isSurging {
+	isExcess := q == wire.QueueRecord || o.wasOverloaded && isSurging
+	if isExcess && w.excess.add(now) >= w.patience()-overload.Memory {
 		return End
 	}
 	o.isOverBudget = true
@@ -181,11 +207,11 @@ func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
 
 	isLasting := b.IsRefusing && len(w.held) > 0
 	if hasGrown {
-		isHopeless := float64(len(w.held)) > w.limit.Rate()*overload.Memory.Seconds() && b.Calls > w.firstBacklog*3/2
-		isLasting = w.growth.add(now) > overload.Memory || isHopeless || isLasting
+		isHopeless := float64(len(w.held)) > w.limit.Rate()*w.patience().Seconds() && b.Calls > w.firstBacklog*3/2
+		isLasting = w.growth.add(now) > w.patience() || isHopeless || isLasting
 	}
 	if isLasting {
-		w.refusingUntil = now.Add(overload.Memory)
+		w.keepRefusing(now)
 		out = w.TakeIf(func(T) bool { return true }, out)
 	}
 	return out

@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"sort"
 	"testing"
 	"time"
 
@@ -18,10 +19,11 @@ type connModel struct {
 	random    *rand.Rand
 	capacity  float64 // the calls that the node finishes per second
 	roundTrip time.Duration
+	timeout   time.Duration
 
 	now      cluster.Instant
 	freeAt   cluster.Instant // when the node will have finished all calls in flight
-	inFlight []modelCall     // oldest first
+	inFlight []modelCall     // by doneAt
 	result   connResult
 }
 
@@ -30,10 +32,8 @@ type modelCall struct{ submittedAt, sentAt, doneAt cluster.Instant }
 // connResult describes one period of a connModel.
 type connResult struct {
 	latencies []time.Duration // of the successful calls, sorted
-	refused   int
+	refused   int             // includes the calls that have timed out
 }
-
-const modelTimeout = 2 * time.Second
 
 func logUniform(r *rand.Rand, low, high float64) float64 {
 	return low * math.Pow(high/low, r.Float64())
@@ -42,7 +42,7 @@ func logUniform(r *rand.Rand, low, high float64) float64 {
 // forRandomConns runs f on connections that take 200 to 5,000 calls a second, and have had half of that for a second.
 func forRandomConns(t *testing.T, f func(t *testing.T, m *connModel)) {
 	for seed := range uint64(40) {
-		m := &connModel{random: rand.New(rand.NewPCG(seed, 143)), now: cluster.Instant(time.Hour)}
+		m := &connModel{random: rand.New(rand.NewPCG(seed, 143)), now: cluster.Instant(time.Hour), timeout: 2 * time.Second}
 		m.capacity = logUniform(m.random, 200, 5000)
 		m.roundTrip = time.Duration(logUniform(m.random, 200e3, 20e6))
 		m.runOpenLoop(0.5, time.Second)
@@ -51,9 +51,9 @@ func forRandomConns(t *testing.T, f func(t *testing.T, m *connModel)) {
 }
 
 func (m *connModel) submit() {
-	switch m.window.Admit(m.now, len(m.inFlight)) {
+	switch m.window.Admit(m.now, m.now.Add(m.timeout), len(m.inFlight)) {
 	case Park:
-		m.window.Hold(m.now, m.now, m.now.Add(modelTimeout))
+		m.window.Hold(m.now, m.now, m.now.Add(m.timeout))
 	case End:
 		m.result.refused++
 	default:
@@ -64,7 +64,9 @@ func (m *connModel) submit() {
 func (m *connModel) send(submittedAt cluster.Instant) {
 	service := (0.5 + m.random.Float64()) / m.capacity
 	m.freeAt = max(m.freeAt, m.now).Add(time.Duration(service * float64(time.Second)))
-	m.inFlight = append(m.inFlight, modelCall{submittedAt, m.now, m.freeAt.Add(m.roundTrip)})
+	call := modelCall{submittedAt, m.now, min(m.freeAt.Add(m.roundTrip), submittedAt.Add(m.timeout))}
+	at := sort.Search(len(m.inFlight), func(i int) bool { return m.inFlight[i].doneAt > call.doneAt })
+	m.inFlight = slices.Insert(m.inFlight, at, call)
 }
 
 func (m *connModel) sendHeldCalls() {
@@ -81,8 +83,14 @@ func (m *connModel) run(length time.Duration, arrive func() int) connResult {
 		for len(m.inFlight) > 0 && m.inFlight[0].doneAt <= end {
 			call := m.inFlight[0]
 			m.now, m.inFlight = max(m.now, call.doneAt), m.inFlight[1:]
-			m.window.Record(m.now, m.now.Sub(call.sentAt), &wire.Reply{}, len(m.inFlight))
-			m.result.latencies = append(m.result.latencies, m.now.Sub(call.submittedAt))
+			reply := wire.Reply{Status: wire.StatusTimeout}
+			if latency := m.now.Sub(call.submittedAt); latency < m.timeout {
+				reply.Status = wire.StatusOK
+				m.result.latencies = append(m.result.latencies, latency)
+			} else {
+				m.result.refused++
+			}
+			m.window.Record(m.now, m.now.Sub(call.sentAt), &reply, len(m.inFlight))
 			m.sendHeldCalls()
 		}
 
@@ -115,8 +123,8 @@ func TestAWindowRefusesOnlyTheExcessOfAnOverload(t *testing.T) {
 	forRandomConns(t, func(t *testing.T, m *connModel) {
 		load := logUniform(m.random, 1.2, 10)
 		onset := m.runOpenLoop(load, 4*time.Second)
-		settled := m.runOpenLoop(load, 6*time.Second)
-		if goodput := float64(len(onset.latencies)+len(settled.latencies)) / 10 / m.capacity; goodput < 0.9 {
+		settled := m.runOpenLoop(load, 9*time.Second) // the end of a refusalPeriod is among these
+		if goodput := float64(len(onset.latencies)+len(settled.latencies)) / 13 / m.capacity; goodput < 0.9 {
 			t.Errorf("load %.1f: the goodput is %.2f of the capacity, want at least 0.9", load, goodput)
 		}
 		if p99 := settled.latencies[len(settled.latencies)*99/100]; p99 >= 250*time.Millisecond {
@@ -124,6 +132,31 @@ func TestAWindowRefusesOnlyTheExcessOfAnOverload(t *testing.T) {
 		}
 		if got := m.window.Flags(m.now, new(Op)); got != wire.FlagsRefusing {
 			t.Errorf("load %.1f: the flags are %#x during the overload, want FlagsRefusing", load, got)
+		}
+	})
+}
+
+func TestShortTimeoutsKeepTheGoodput(t *testing.T) {
+	forRandomConns(t, func(t *testing.T, m *connModel) {
+		load := logUniform(m.random, 1.2, 10)
+		m.timeout = m.roundTrip + time.Duration(logUniform(m.random, 50e6, 500e6))
+		m.runOpenLoop(load, 4*time.Second)
+		if goodput := float64(len(m.runOpenLoop(load, 6*time.Second).latencies)) / 6 / m.capacity; goodput < 0.85 {
+			t.Errorf("load %.1f, timeout %v: the goodput is %.2f of the capacity, want at least 0.85", load, m.timeout, goodput)
+		}
+	})
+}
+
+func TestAClosedLoopIsNotRefusedOnceItHasStoppedGrowing(t *testing.T) {
+	forRandomConns(t, func(t *testing.T, m *connModel) {
+		const ramp = 3 * time.Second
+		callers, began := logUniform(m.random, 0.1, 0.8)*m.capacity, m.now
+		arrive := func() int {
+			return int(callers*min(m.now.Sub(began).Seconds()/ramp.Seconds(), 1)) - len(m.inFlight) - m.window.Held()
+		}
+		m.run(ramp+time.Duration(refusalPeriod), arrive)
+		if r := m.run(6*time.Second, arrive); r.refused > 0 {
+			t.Errorf("%d calls of %.0f callers are refused", r.refused, callers)
 		}
 	})
 }
@@ -162,6 +195,13 @@ func TestAWindowRefusesNothingOfALoadThatFits(t *testing.T) {
 		m.freeAt = m.now.Add(time.Duration(logUniform(m.random, 50e6, 900e6)))
 		return m.runOpenLoop(0.6, 10*time.Second)
 	})
+	f("burst within a long timeout", func(m *connModel) connResult {
+		m.timeout = 30 * time.Second
+		m.runOpenLoop(0.5, time.Second)
+		r := m.runOpenLoop(2, time.Duration(logUniform(m.random, 1e9, 5e9)))
+		r.refused += m.runOpenLoop(0.5, 12*time.Second).refused
+		return r
+	})
 	f("closed loop", func(m *connModel) connResult {
 		callers := int(logUniform(m.random, 0.01, 0.8) * m.capacity) // each call waits for up to 0.8 s
 		return m.run(10*time.Second, func() int { return callers - len(m.inFlight) - m.window.Held() })
@@ -197,7 +237,7 @@ func TestHeldCallsLeaveInOrderAndAreNotOvertaken(t *testing.T) {
 	for call := range 6 {
 		w.Hold(1, call, cluster.Instant(time.Minute))
 	}
-	if got := w.Admit(2, 0); got != Park {
+	if got := w.Admit(2, cluster.Never, 0); got != Park {
 		t.Errorf("Admit = %v while calls are held, want Park", got)
 	}
 

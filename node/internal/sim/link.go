@@ -163,7 +163,7 @@ func (l *clientLink) deliverDue(p *pipe) {
 // admit sends, holds or refuses a call, as the window decides.
 func (l *clientLink) admit(x *call) {
 	now := l.c.d.World.now
-	switch l.window.Admit(now, len(l.calls)) {
+	switch l.window.Admit(now, x.Deadline, len(l.calls)) {
 	case route.Resend:
 		l.sendCall(x)
 	case route.Park:

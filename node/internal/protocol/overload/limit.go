@@ -65,6 +65,7 @@ const (
 // Sample describes work that has left a queue.
 type Sample struct {
 	Done       int           // the number of finished requests
+	Expired    int           // the number of those that have timed out
 	Rejected   int           // the number of requests that a later queue has rejected
 	MinLatency time.Duration // the lowest latency among Done
 	SumLatency time.Duration // the total latency of Done
@@ -81,6 +82,7 @@ func (s *Sample) add(more Sample) {
 		s.MinLatency = more.MinLatency
 	}
 	s.Done += more.Done
+	s.Expired += more.Expired
 	s.Rejected += more.Rejected
 	s.SumLatency += more.SumLatency
 	s.Waiting = max(s.Waiting, more.Waiting)
@@ -99,6 +101,8 @@ type Limit struct {
 	IsClient bool
 	// HasCPUQuota means that the node stops whenever it has used up its CPU quota. A queue must then last through that pause.
 	HasCPUQuota bool
+	// Timeout is the usual timeout of the requests, or zero if that is unknown. A short one needs a shorter queue.
+	Timeout time.Duration
 
 	limit     int             // zero means none
 	reachedAt cluster.Instant // when the limit was set, or last kept a request out
@@ -193,6 +197,10 @@ func (l *Limit) target() time.Duration {
 	if l.HasCPUQuota {
 		target += quotaPause
 	}
+	if l.Timeout > 0 {
+		fatalDelay := max(l.Timeout-l.Normal(), checkInterval)
+		target = min(target, fatalDelay/3)
+	}
 	return target
 }
 
@@ -214,6 +222,8 @@ func (l *Limit) keepsGrowing(rate float64) bool {
 		return true // the latency lags far behind a queue that grows this fast
 	case delay > hopelessDelay && s.Waiting > 4*MinQueueLength:
 		return true
+	case 2*s.Expired > s.Done && s.Waiting >= MinQueueLength/4:
+		return true // timeouts end the growth
 	case delay <= l.target() || !isLong && !l.IsClient || s.Waiting < MinQueueLength/4:
 		l.onset = Sample{}
 		return false
@@ -249,7 +259,7 @@ func (l *Limit) adjust(rate float64) {
 	// A shorter queue does not help against a delay that has another cause.
 	obeysLimit := s.Waiting <= l.limit+l.limit/2
 	l.futileIntervals++
-	if !obeysLimit || delay < l.target()*3/2 {
+	if !obeysLimit || s.Expired > 0 || delay < l.target()*3/2 {
 		l.futileIntervals = 0
 	}
 	if l.futileIntervals == maxFutileIntervals {
