@@ -207,7 +207,9 @@ func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
 
 	isLasting := b.IsRefusing && len(w.held) > 0
 	if hasGrown {
-		isHopeless := float64(len(w.held)) > w.limit.Rate()*w.patience().Seconds() && b.Calls > w.firstBacklog*3/2
+		// The rate is up to date only once calls have waited for a while.
+		isTooLong := float64(len(w.held)) > w.limit.Rate()*w.patience().Seconds() && now.Sub(w.held[0].since) > overload.Target
+		isHopeless := isTooLong && b.Calls > w.firstBacklog*3/2
 		isLasting = w.growth.add(now) > w.patience() || isHopeless || isLasting
 	}
 	if isLasting {
