@@ -115,8 +115,10 @@ func (w *Window[T]) Next(now cluster.Instant, inFlight int) (call T, ok bool) {
 		next, rest = &w.held[last], w.held[:last]
 
 		// A new call will soon take the place of an old one, unless the node has time to spare.
-		isOld := now.Sub(next.since) > overload.QueueingDelay
-		maySend = maySend && !(isOld && w.limit.Delay() > overload.QueueingDelay)
+		hasJustRefused := w.refusingUntil != 0 && now.Sub(w.refusingUntil) < 2*overload.Memory
+		age := now.Sub(next.since)
+		isBusy := w.limit.Delay() > overload.QueueingDelay || hasJustRefused && age > overload.Target
+		maySend = maySend && !(age > overload.QueueingDelay && isBusy)
 	} else if now.Sub(next.since) > maxOrderlyWait {
 		maySend = true
 	}

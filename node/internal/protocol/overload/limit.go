@@ -48,8 +48,8 @@ const (
 	// queue is checked every checkInterval.
 	adjustInterval = 100 * time.Millisecond
 	checkInterval  = 25 * time.Millisecond
-	// quotaPause is about how long a node with a CPU quota pauses in each period.
-	quotaPause = 75 * time.Millisecond
+	// A node with a CPU quota pauses for about 75 ms in each period. A write waits for the pauses of its master and its replica.
+	quotaPauses = 150 * time.Millisecond
 	// normalPeriod is how long the lowest latency is remembered. Only time without a limit counts.
 	normalPeriod = 30 * time.Second
 	// toleranceIntervals is the length of the moving average Limit.tolerance.
@@ -195,7 +195,7 @@ func (l *Limit) target() time.Duration {
 		target /= 2
 	}
 	if l.HasCPUQuota {
-		target += quotaPause
+		target += quotaPauses
 	}
 	if l.Timeout > 0 {
 		fatalDelay := max(l.Timeout-l.Normal(), checkInterval)
