@@ -23,9 +23,9 @@ import (
 )
 
 const (
-	nodeQuota      = 5 * time.Millisecond // a node's CPU time in every 100 ms; one core can then offer ten times the capacity
-	valkeyPipeline = 1000                 // on each of 8 connections; together about two periods of work, so that Valkey is never idle
-	maxOfferLagUS  = 50_000               // the limit for the p99 of the generator's lag, which is half a period of the quota
+	nodeQuota      = 10 * time.Millisecond // a node's CPU time in every 100 ms; one core can then offer ten times the capacity
+	valkeyPipeline = 1000                  // on each of 8 connections; together about two periods of work, so that Valkey is never idle
+	maxOfferLagUS  = 50_000                // the limit for the p99 of the generator's lag, which is half a period of the quota
 )
 
 // measureOverload prints and draws goodput against offered load, for three nodes and for Valkey with the same total quota.
