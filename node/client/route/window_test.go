@@ -249,3 +249,18 @@ func TestHeldCallsLeaveInOrderAndAreNotOvertaken(t *testing.T) {
 		t.Errorf("TakeIf and Next return %v, want %v", got, want)
 	}
 }
+
+func TestAHeldCallFailsBeforeItsDeadline(t *testing.T) {
+	var w Window[time.Duration]
+	now := cluster.Instant(time.Hour)
+	for _, timeout := range []time.Duration{2 * time.Second, 30 * time.Millisecond, 300 * time.Millisecond} {
+		w.Hold(now, timeout, now.Add(timeout))
+		if failed := w.Sweep(now.Add(timeout/4), Backlog{}, nil); len(failed) > 0 {
+			t.Errorf("a call with a timeout of %v fails after a quarter of it", timeout)
+		}
+		now = now.Add(timeout * 9 / 10)
+		if failed := w.Sweep(now, Backlog{}, nil); len(failed) != 1 {
+			t.Errorf("a call with a timeout of %v is still held after nine tenths of it", timeout)
+		}
+	}
+}

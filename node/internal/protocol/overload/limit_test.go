@@ -193,3 +193,23 @@ func TestRejectionsOfALaterQueueShrinkTheLimit(t *testing.T) {
 		t.Errorf("the limit is %d after a second of rejections with 1,000 in flight, want 1 to 100", got)
 	}
 }
+
+func TestTheNormalLatencyIsTheLowest(t *testing.T) {
+	var l Limit
+	for i, ms := range []time.Duration{8, 5, 50, 9} {
+		l.Update(cluster.Instant(i), One(ms*time.Millisecond, 1))
+	}
+	if got := l.Normal(); got != 5*time.Millisecond {
+		t.Errorf("Normal = %v, want 5ms", got)
+	}
+}
+
+func TestASteadyQueueGetsALimitOnlyIfMostRequestsExpire(t *testing.T) {
+	for expired, wantsLimit := range map[int]bool{0: false, 4: false, 6: true} {
+		var l Limit
+		l.Update(cluster.Instant(checkInterval), Sample{Done: 10, Expired: expired, MinLatency: Target, SumLatency: 10 * Target, Waiting: 10})
+		if hasLimit := l.Max() > 0; hasLimit != wantsLimit {
+			t.Errorf("after %d of 10 requests have expired, the limit is %d", expired, l.Max())
+		}
+	}
+}
