@@ -92,6 +92,15 @@ func TestAPlanPromisesOnlyWhatWasChecked(t *testing.T) {
 	f("today.unknown=largest-key", "check its largest keys", "at most 1 MiB")
 }
 
+func TestAPlanAcceptsMSETInAStrongNamespace(t *testing.T) {
+	for mode, want := range map[string]bool{"sc": true, "ap": false} {
+		p := observedPlan(t, "headroom", "application.commands=GET,MSET", "records=2M", "redundancy.mode="+mode)
+		if got := strings.Contains(p.NodeConfig, "redis-multi: per-key"); p.Best() == nil || got != want {
+			t.Errorf("mode %s: redis-multi is set: %v, want %v\n%s", mode, got, want, p.NodeConfig)
+		}
+	}
+}
+
 func TestACacheGetsTheEvictionPolicyThatKeepsItsGuarantees(t *testing.T) {
 	f := func(wantLRU bool, wantWarning string, sets ...string) {
 		t.Helper()

@@ -5,8 +5,22 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/target"
 )
+
+// Headroom rejects an MSET of several keys in a strong-consistency namespace.
+func TestABatchAvoidsMSETInAStrongNamespace(t *testing.T) {
+	s := newFakeServer(t, "redis")
+	const info = "headroom_strong_consistency:1\r\n"
+	s.mu.Lock()
+	s.cluster = func(words []string) string {
+		return map[string]string{"INFO": fmt.Sprintf("$%d\r\n%s\r\n", len(info), info), "MSET": "-UNSUPPORTED\r\n"}[words[0]]
+	}
+	s.mu.Unlock()
+
+	targettest.CheckKinds(t, dialStream(t, "redis", s.l.Addr().String(), 1))
+}
 
 func TestARedisTargetPromisesWhatItsServersReport(t *testing.T) {
 	bulk := func(fields string) string { return fmt.Sprintf("$%d\r\n%s\r\n", len(fields), fields) }

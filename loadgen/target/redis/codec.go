@@ -67,7 +67,7 @@ func (c *codec) Encode(b []byte, op *target.Op) []byte {
 			b = c.appendKey(b, k, op.Kind)
 		}
 	case target.BatchWrite:
-		if op.TTL > 0 || c.splitsBatches { // MSET cannot set a TTL
+		if op.TTL > 0 || c.splitsWrites() { // MSET cannot set a TTL
 			for i, k := range op.Keys {
 				b = c.appendSet(b, op, k, op.Values[i])
 			}
@@ -126,7 +126,7 @@ func (c *codec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []byte, r 
 		return c.decodeHashWriteWithTTL(in, kind, buf, r)
 	case kind == target.BatchRead && !c.splitsBatches:
 		return c.decodeArray(in, n, buf, r, item)
-	case kind == stream.BatchWriteWithTTL, c.splitsBatches && (kind == target.BatchRead || kind == target.BatchWrite):
+	case kind == stream.BatchWriteWithTTL, kind == target.BatchRead, kind == target.BatchWrite && c.splitsWrites():
 		return stream.DecodeReplies(kind, n, buf, r, item, func(buf []byte, r *target.Result) ([]byte, error) {
 			return c.decodeOne(in, target.Write, buf, r)
 		})

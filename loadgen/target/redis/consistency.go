@@ -10,7 +10,7 @@ import (
 // detectConsistency records the consistency guarantee if the servers are Headroom nodes. Their guarantee
 // depends on their namespace, whereas the guarantee of Redis depends on the number of servers. Any other
 // server, or one that denies INFO, leaves the default in place.
-func detectConsistency(ctx context.Context, t stream.QueryableTarget) {
+func detectConsistency(ctx context.Context, t stream.QueryableTarget) stream.Consistency {
 	consistency := stream.ConsistencyUnstated
 	for _, addr := range t.Servers() {
 		consistency = queryConsistency(ctx, t, addr)
@@ -19,6 +19,7 @@ func detectConsistency(ctx context.Context, t stream.QueryableTarget) {
 		}
 	}
 	t.SetConsistency(consistency)
+	return consistency
 }
 
 func queryConsistency(ctx context.Context, t stream.QueryableTarget, addr string) stream.Consistency {

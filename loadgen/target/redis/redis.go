@@ -77,24 +77,41 @@ const numRedirectProbes = 16
 // Records are strings. A batch is one MGET or MSET, or pipelined SETs if the records have a TTL. Operate is
 // an INCR of a separate counter key.
 func Dial(ctx context.Context, cfg *target.Spec) (target.Target, error) {
-	t, err := discoverServers(ctx, cfg)
+	servers := newServers(cfg)
+	t, err := discoverTopology(ctx, cfg, servers)
 	if err != nil {
 		return nil, err
 	}
-	detectConsistency(ctx, t.(stream.QueryableTarget))
+
+	if detectConsistency(ctx, t.(stream.QueryableTarget)) == stream.ConsistencyStrong {
+		for _, s := range servers {
+			s.Protocol = protocol{Spec: s.Spec, avoidsMSET: true}
+		}
+	}
 	return t, nil
+}
+
+// newServers returns a server for each address.
+func newServers(cfg *target.Spec) (servers []*stream.Server) {
+	for _, addr := range cfg.Addrs {
+		servers = append(servers, newServer(stream.SpecForServer(cfg, addr), false))
+	}
+	return servers
 }
 
 // discoverServers returns the target for the topology behind the addresses.
 func discoverServers(ctx context.Context, cfg *target.Spec) (target.Target, error) {
+	return discoverTopology(ctx, cfg, newServers(cfg))
+}
+
+// discoverTopology is discoverServers for the result of newServers.
+func discoverTopology(ctx context.Context, cfg *target.Spec, servers []*stream.Server) (target.Target, error) {
 	if cfg.Sentinel != "" {
 		return dialSentinel(ctx, cfg)
 	}
 
-	servers := make([]*stream.Server, len(cfg.Addrs))
 	maps := make([]*stream.SlotMap, len(cfg.Addrs))
 	errs := stream.ForEachAddr(ctx, cfg.Addrs, func(ctx context.Context, i int) (err error) {
-		servers[i] = newServer(stream.SpecForServer(cfg, cfg.Addrs[i]), false)
 		maps[i], err = identifyServer(ctx, servers[i])
 		return err
 	})
@@ -139,7 +156,11 @@ type protocol struct {
 	// splitsBatches sends a batch as pipelined single-key commands. A cluster node's records are spread over many
 	// slots, and one MGET or MSET cannot span slots.
 	splitsBatches bool
+	// avoidsMSET does the same for writes only. Headroom rejects an MSET of several keys in a strong-consistency namespace.
+	avoidsMSET bool
 }
+
+func (p protocol) splitsWrites() bool { return p.splitsBatches || p.avoidsMSET }
 
 func (p protocol) NewCodec() stream.Codec { return &codec{protocol: p} }
 
@@ -156,6 +177,9 @@ func (p protocol) Describe() (dialect, batch string) {
 	dialect = strings.ToUpper(cmp.Or(p.Spec.Dialect, dialectRESP2))
 	if p.splitsBatches {
 		return dialect, "single commands in one write"
+	}
+	if p.avoidsMSET {
+		return dialect, "MGET and pipelined SETs"
 	}
 	return dialect, "MGET and MSET; pipelined SETs with a TTL"
 }

@@ -132,6 +132,22 @@ func TestKeysExpireWithMillisecondPrecision(t *testing.T) {
 	}
 }
 
+func TestAnMSETAcrossKeysFollowsTheRuleOfMULTIWithStrongConsistency(t *testing.T) {
+	t.Parallel()
+	f := func(isPerKey bool, lines ...string) {
+		t.Helper()
+		c := dial(t, startCluster(t, 1, func(c *daemon.Config) {
+			c.Namespaces[0].Strong, c.RedisMultiPerKey = true, isPerKey
+		})[0].RedisAddr())
+		eventually(t, "the namespace serves", func() bool { return c.do("get a") == "$-1" })
+		c.expect(lines...)
+	}
+	f(false, "mset a 1 b 1 -> -UNSUPPORTED Headroom cannot run MSET atomically across keys; the node setting redis-multi: per-key…",
+		"exists a b -> :0", "mset a 1 -> +OK", "mset a 2 a 3 -> +OK", "get a -> $1 3",
+		"multi -> +OK", "mset a 1 b 1 -> -UNSUPPORTED Headroom cannot run MULTI…", "exec -> -EXECABORT…")
+	f(true, "mset a 1 b 2 -> +OK", "mget a b -> *2 $1 1 $1 2")
+}
+
 func TestOnlyAUserWhoHasLoggedInIsServed(t *testing.T) {
 	t.Parallel()
 	users := filepath.Join(t.TempDir(), "users")

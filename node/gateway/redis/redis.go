@@ -29,7 +29,8 @@ type Config struct {
 	Version  string          // the node's release
 	// ClusterMode redirects clients to the master of a key, instead of forwarding their commands.
 	ClusterMode bool
-	// MultiPerKey accepts a transaction with several keys, which is then atomic only for each key.
+	// MultiPerKey accepts a transaction with several keys, and such an MSET with strong consistency. Each is then
+	// atomic only for each key.
 	MultiPerKey bool
 }
 

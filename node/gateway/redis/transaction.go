@@ -9,8 +9,10 @@ import (
 )
 
 const (
-	errSeveralKeys resp.Error = "UNSUPPORTED Headroom cannot run MULTI atomically across keys; " +
-		"the node setting redis-multi: per-key accepts atomicity for each key"
+	notAtomic = " atomically across keys; the node setting redis-multi: per-key accepts atomicity for each key"
+
+	errSeveralKeys     resp.Error = "UNSUPPORTED Headroom cannot run MULTI" + notAtomic
+	errMSETAcrossKeys  resp.Error = "UNSUPPORTED Headroom cannot run MSET" + notAtomic
 	errLongTransaction resp.Error = "UNSUPPORTED Headroom limits a transaction to 32 MiB and 262144 commands or keys"
 )
 
@@ -109,6 +111,15 @@ func (t *transaction) addKeys(c *redis.Command, args [][]byte) (hasOtherKey bool
 		hasOtherKey = hasOtherKey || t.database != t.keyDatabase || !bytes.Equal(args[0], t.key)
 	}
 	return hasOtherKey
+}
+
+// needsAtomicityAcrossKeys reports whether w.args, an MSET, breaks the rule for transactions. That rule applies to it with
+// strong consistency, where no order of two MSETs would explain a mixture of their values. Inside a transaction, enqueue checks it.
+func (w *worker) needsAtomicityAcrossKeys(c *redis.Command) bool {
+	if w.gateway.cfg.MultiPerKey || w.session.transaction != nil || !w.gateway.node.IsStrong() {
+		return false
+	}
+	return new(transaction).addKeys(c, w.args[1:])
 }
 
 // addTransaction adds the commands of t to the pipeline.

@@ -199,6 +199,8 @@ func (w *worker) check() (int, resp.Error) {
 			unsupportedCode(w.args[0]), w.args[1], c.Name, strings.Join(c.Subcommands, ", "))
 	case c.Name == "msetnx" && len(w.args) > 3:
 		return 0, "UNSUPPORTED Headroom runs MSETNX only with one key, because it has no atomicity across keys"
+	case c.Name == "mset" && w.needsAtomicityAcrossKeys(c):
+		return 0, errMSETAcrossKeys
 	case c.Group == redis.Connection || c.Group == redis.Server:
 		return i, ""
 	}

@@ -81,7 +81,7 @@ func nodeSettings(c *daemon.Config) settings {
 		{"redis-cluster", "true|false", valueSetter(parseBool, &c.RedisCluster),
 			"act as a Redis Cluster, so that clients go straight to the master of a key (default false)"},
 		{"redis-multi", "one-key|per-key", choiceSetter("one-key", "per-key", &c.RedisMultiPerKey),
-			"reject MULTI across keys, or accept it with atomicity only for each key (default one-key)"},
+			"reject MULTI across keys, and such an MSET with strong consistency, or accept them with atomicity only for each key (default one-key)"},
 		{"client-protocol", "HOST:PORT", valueSetter(parseString, &c.ClientProtocol),
 			"TCP address for clients that speak the Aerospike wire protocol (default: none)"},
 		{"client-protocol-tls", "true|false", valueSetter(parseExplicitBool, &c.ClientProtocolTLS),

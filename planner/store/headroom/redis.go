@@ -23,8 +23,8 @@ func writeRedisProtocol(b *strings.Builder, r *requirements.Requirements) {
 	if a.Protocol == requirements.RedisClusterProtocol {
 		b.WriteString("redis-cluster: true\n")
 	}
-	if usesMulti(a) {
-		b.WriteString("redis-multi: per-key          # MULTI is atomic only for each key\n")
+	if usesMulti(a) || r.Redundancy.StrongConsistency && a.MaySend("mset") {
+		b.WriteString("redis-multi: per-key          # MULTI and MSET are atomic only for each key\n")
 	}
 }
 
