@@ -99,7 +99,8 @@ func checkVotes(now *PollRound, resp *Response, ns *status.Namespace) (f Finding
 	}
 	if strong.Roster == nil {
 		f.Cause, f.Evidence = "no-roster", "it has no roster yet"
-		f.Remedy = "when all nodes are members: headroom-node roster set --namespace " + ns.Name + " --nodes all"
+		f.Remedy = "start all nodes with this namespace, or remove those that will not return; " +
+			"to begin without them: headroom-node roster set --namespace " + ns.Name + " --nodes all"
 		return f, !strong.Open && !now.hasRoster(ns.Name)
 	}
 
@@ -126,6 +127,15 @@ func checkVotes(now *PollRound, resp *Response, ns *status.Namespace) (f Finding
 		f.Evidence = fmt.Sprintf("%d of %d votes are present", strong.Votes, len(strong.Roster.Nodes))
 		if len(down) == 0 || shortestDowntime >= expectedRebootTime { // a reboot is no reason to change the roster
 			f.Remedy += "; if a voter will not return: headroom-node roster set --namespace " + ns.Name + " --nodes all"
+		}
+	case len(missing) == 0 && len(strong.Roster.Critical) > 0 && len(strong.Roster.Critical) < len(resp.Status.Members):
+		f.urgencyWeight, f.Cause = minWeightSoon-1, "no-witness"
+		f.Node = ""
+		f.Text = fmt.Sprintf("strong-consistency namespace %s loses its quorum with %s", ns.Name, strings.Join(strong.Roster.Critical, ", "))
+		f.Evidence = fmt.Sprintf("%d of its %d votes are on one server, rack or site", len(strong.Roster.Critical), len(strong.Roster.Nodes))
+		f.Remedy = "add a node with witness: true at a third place; it votes, but stores no records"
+		if !strong.Roster.Follows {
+			f.Remedy += "; the voters are fixed, so also run: headroom-node roster set --namespace " + ns.Name + " --nodes all"
 		}
 	default:
 		return f, false

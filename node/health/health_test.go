@@ -65,6 +65,10 @@ func TestPlantedTroubleIsNamedFirst(t *testing.T) {
 			l.Status.Namespaces[0].Strong = &status.Strong{Open: true, Votes: 2, Needed: 2,
 				Roster: &status.Roster{Nodes: []string{"node1", "node2", "node9"}}}
 		},
+		"no-witness": func(_, l *Response) {
+			l.Status.Namespaces[0].Strong = &status.Strong{Open: true, Votes: 2, Needed: 2,
+				Roster: &status.Roster{Nodes: []string{"node1", "node2"}, Follows: true, Critical: []string{"node1"}}}
+		},
 		"hanging-device": func(_, l *Response) { l.Status.Devices[0].RecentHangs = 2 },
 		"failed-device":  func(_, l *Response) { l.Status.Devices[0].Error = "input/output error" },
 		"set-aside": func(_, l *Response) {

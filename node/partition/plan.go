@@ -33,6 +33,8 @@ type Plan struct {
 	ages      *Ages            // the ages of the members' data; nil unless some PartitionPlan.SetAside is set
 	members   []cluster.Member // the members of the View
 	evictions Evictions
+
+	changesRoster bool // see StrongPlanInput
 	// purgeViews are the Views of the members' purges of tombstones, which a lineage must not forget.
 	purgeViews []cluster.ViewKey
 	// lineageCache caches the results of LineageAfterCommit. Thousands of replicas share a few lineages, and

@@ -52,6 +52,8 @@ type NamespaceReport struct {
 	Cutoffs []byte
 	// AnnouncesStored says that the member has devices, and announces when it has stored a view on them.
 	AnnouncesStored bool
+	// CommitsToDevice is the commit-to-device setting. Release 0.10 does not report it.
+	CommitsToDevice bool
 	// Provenance records the views in which partitions were revived or records deleted.
 	Provenance *Provenance
 	// Origin is the namespace's encoded origin.Origin, which distinguishes separately created namespaces of the same

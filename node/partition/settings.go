@@ -86,7 +86,8 @@ func (r *MemberReport) readSettings(in *wire.Reader) {
 }
 
 // appendNamespaceSettings appends MaxRecordBytes u32, ShippedByXDR u8, Cutoffs bytes, AnnouncesStored u8, Provenance bytes,
-// Origin bytes, Stalled, 1 u8, EvictsLRU u8, NeverEvicts u8, DefaultTTL u32 and Accesses. New fields go at the end.
+// Origin bytes, Stalled, 1 u8, EvictsLRU u8, NeverEvicts u8, DefaultTTL u32, Accesses and CommitsToDevice u8.
+// New fields go at the end.
 func appendNamespaceSettings(b []byte, n *NamespaceReport) []byte {
 	b = wire.AppendU32(b, n.MaxRecordBytes)
 	b = wire.AppendBool(b, n.ShippedByXDR)
@@ -99,7 +100,8 @@ func appendNamespaceSettings(b []byte, n *NamespaceReport) []byte {
 	b = wire.AppendBool(b, n.EvictsLRU)
 	b = wire.AppendBool(b, n.NeverEvicts)
 	b = wire.AppendU32(b, n.DefaultTTL)
-	return n.Accesses.Append(b)
+	b = n.Accesses.Append(b)
+	return wire.AppendBool(b, n.CommitsToDevice)
 }
 
 func readNamespaceSettings(in *wire.Reader, n *NamespaceReport) {
@@ -120,6 +122,7 @@ func readNamespaceSettings(in *wire.Reader, n *NamespaceReport) {
 	n.NeverEvicts = in.Bool()
 	n.DefaultTTL = in.U32()
 	n.Accesses = lineage.ReadAccesses(in)
+	n.CommitsToDevice = in.Len() > 0 && in.Bool()
 }
 
 // Append appends the encoding of s to b.

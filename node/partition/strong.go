@@ -21,6 +21,8 @@ type StrongPlanInput struct {
 	// MayServe means that the View may serve. Otherwise every partition is unavailable, and no replica
 	// changes.
 	MayServe bool
+	// ChangesRoster means that the View puts another roster in force.
+	ChangesRoster bool
 	// Revive restarts the partitions without a complete replica from their newest replicas, or as empty partitions if
 	// no replica has records. The newest version of each record on those replicas wins.
 	Revive bool
@@ -51,7 +53,7 @@ type Loss struct {
 
 // NewStrongPlan is NewPlan for a strong-consistency namespace. It modifies the reports.
 func NewStrongPlan(v *cluster.View, t *Table, reports []*Report, in StrongPlanInput) *Plan {
-	p := &Plan{Key: v.Key, members: v.Members}
+	p := &Plan{Key: v.Key, members: v.Members, changesRoster: in.ChangesRoster}
 	if !in.MayServe {
 		for pid := range p.Partitions {
 			p.Partitions[pid].Master = NoMember
@@ -78,10 +80,22 @@ func NewStrongPlan(v *cluster.View, t *Table, reports []*Report, in StrongPlanIn
 		pl.planPartition(pid, &p.Partitions[pid])
 		if summary.revived {
 			p.Partitions[pid].revivedReplica = summary.bestReplica
+		}
+		if summary.revived || !p.Partitions[pid].Available {
 			p.Partitions[pid].ReportedEstablishedView = summary.newestServedView
 		}
 	}
 	return p
+}
+
+// LacksCompleteReplica reports whether a partition has served, and none of the reports has a complete replica of it.
+func LacksCompleteReplica(reports []*Report) bool {
+	for pid := range cluster.Partitions {
+		if s := summarizeStrong(reports, pid); !s.newestServedView.IsZero() && !s.hasCompleteReplica {
+			return true
+		}
+	}
+	return false
 }
 
 // strongSummary summarizes the replicas of a strong-consistency partition.
@@ -237,18 +251,30 @@ func (p *Plan) assumedStrongState(pid int, c lineage.Replica, established cluste
 	return c
 }
 
-// StrongStateAfterCommit returns the state of the member's replica once the View is committed. The View
-// may not be sealed yet, so a complete replica stays complete even if the View does not need it.
-func (p *Plan) StrongStateAfterCommit(pid int, member uint16, c lineage.Replica, established cluster.ViewKey) lineage.Replica {
+// StrongStateAfterCommit returns the state of the member's replica once the View is committed, and its entry in
+// Report.EstablishedViews. The View may not be sealed yet, so a complete replica stays complete even if the View does not need it.
+//
+// An unavailable partition normally stays as it is, because skipUnopenedViews needs to see who has sealed which View. But
+// a majority of a new roster may lack all nodes that know where the partition was last served, and would then serve an old
+// replica, or none. So the View that changes the roster tells all its members.
+func (p *Plan) StrongStateAfterCommit(pid int, member uint16, c lineage.Replica, established cluster.ViewKey) (lineage.Replica, cluster.ViewKey) {
 	part := &p.Partitions[pid]
+	newest := part.ReportedEstablishedView
 	if !part.Available {
-		return c
+		if !p.changesRoster || !established.Less(newest) {
+			return c, established
+		}
+		if c.State == lineage.Full && newest.Less(c.Key) { // otherwise it would seem to build on that View
+			c.State = lineage.Leftover
+		}
+		return c, newest
 	}
+
 	after := p.ReplicaAfterCommit(pid, member, p.assumedStrongState(pid, c, established))
 	if after.State != lineage.Full && part.countsAsComplete(c, established) {
-		return c
+		return c, newest
 	}
-	return after
+	return after, newest
 }
 
 // StrongStateAfterSeal returns the state of the member's replica c once the View is sealed.

@@ -45,7 +45,7 @@ func TestAViewThatOnlyAMinoritySealedOutdatesNoReplica(t *testing.T) {
 		if got := p.Partitions[0].Available; got != c.want {
 			t.Errorf("%s: Available = %v, want %v", name, got, c.want)
 		}
-		if got := p.StrongStateAfterCommit(0, 0, c.replica, key(c.sealed[0])); c.want && got != full(9) {
+		if got, _ := p.StrongStateAfterCommit(0, 0, c.replica, key(c.sealed[0])); c.want && got != full(9) {
 			t.Errorf("%s: the replica after the commit is %v, want %v", name, got, full(9))
 		}
 	}

@@ -212,6 +212,10 @@ type Roster struct {
 	// Casting is the node that breaks the tie when exactly half of the votes are present.
 	Casting   string `json:"casting"`
 	MastersAt uint8  `json:"masters_at,omitempty"` // the preferred site for masters; 0: no preference
+	// Follows is set if the voters follow the members, and not if an operator has fixed them.
+	Follows bool `json:"follows_members"`
+	// Critical lists the voters of a site, rack or node whose failure would end the quorum of all voters.
+	Critical []string `json:"critical_nodes,omitempty"`
 }
 
 // Stranger is a roster node that cannot vote.

@@ -12,6 +12,8 @@ type Release uint64
 const (
 	// CurrentRelease is the release that this program states.
 	CurrentRelease Release = 11
+	// FollowingRelease is the first release in which the voters of a roster follow the members.
+	FollowingRelease Release = 11
 	// OldestRelease is the oldest release with which this program communicates.
 	OldestRelease Release = 10
 	// UnsupportedRelease stands for a program that lacks a part of the protocol of OldestRelease. The codec that misses the

@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -45,7 +44,6 @@ func flushCluster(t *testing.T, flush func() string, want string) {
 // startCluster starts real nodes, and waits until their partitions have moved. change may be nil.
 func startCluster(t *testing.T, size int, change func(*daemon.Config)) (nodes []*daemon.Node) {
 	t.Helper()
-	strong := false
 	for range size {
 		cfg := daemon.Config{
 			Listen: "127.0.0.1:0", HTTP: "off", Insecure: true, DataDir: t.TempDir(), RedisProtocol: "127.0.0.1:0",
@@ -58,7 +56,6 @@ func startCluster(t *testing.T, size int, change func(*daemon.Config)) (nodes []
 		if change != nil {
 			change(&cfg)
 		}
-		strong = cfg.Namespaces[0].Strong
 
 		n, err := daemon.Start(t.Context(), cfg)
 		if err != nil {
@@ -68,15 +65,8 @@ func startCluster(t *testing.T, size int, change func(*daemon.Config)) (nodes []
 		nodes = append(nodes, n)
 	}
 
-	roster := daemon.RosterChange{Namespace: "default"}
 	for _, n := range nodes {
-		roster.Nodes = append(roster.Nodes, n.ID())
 		eventually(t, "all nodes have joined", func() bool { return len(n.Status().Members) == size })
-	}
-	if strong {
-		eventually(t, "the roster is set", func() bool {
-			return slices.ContainsFunc(nodes, func(n *daemon.Node) bool { return n.SetRoster(roster).Done != "" })
-		})
 	}
 	for _, n := range nodes {
 		c := dial(t, n.RedisAddr())

@@ -132,8 +132,8 @@ type NamespaceConfig struct {
 	// complete one that remains. Otherwise the partition is unavailable until a complete replica
 	// returns.
 	MissingFresh bool
-	// Strong makes single-record operations linearizable, and requires a quorum of the voters
-	// that SetRoster defines. It cannot be changed once the namespace has data.
+	// Strong makes single-record operations linearizable, and requires a quorum of the voters.
+	// It cannot be changed once the namespace has data.
 	Strong bool
 	// Leased lets a strong-consistency namespace serve reads under its lease, without
 	// confirmation by a quorum. Reads can then be stale if clocks run at different rates.

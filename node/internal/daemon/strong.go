@@ -80,7 +80,10 @@ func (ns *namespace) statusStrong() *status.Strong {
 		s.Strangers = append(s.Strangers, status.Stranger{Node: x.Node.String(), Why: x.Why})
 	}
 	if r := state.Roster; r.Exists() {
-		s.Roster = &status.Roster{Number: r.Number, Casting: r.TieBreaker.String(), MastersAt: uint8(r.MasterSite)}
+		s.Roster = &status.Roster{Number: r.Number, Casting: r.TieBreaker.String(), MastersAt: uint8(r.MasterSite), Follows: state.FollowsMembers}
+		for _, n := range state.CriticalVoters {
+			s.Roster.Critical = append(s.Roster.Critical, n.String())
+		}
 		for _, v := range r.Voters {
 			s.Roster.Nodes = append(s.Roster.Nodes, v.Node.String())
 		}

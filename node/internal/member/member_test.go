@@ -9,7 +9,6 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/disk/faulty"
 	"headroom/node/internal/member/framing"
-	"headroom/node/internal/member/quorum"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/record"
@@ -231,10 +230,6 @@ func startStoringVotes(t *testing.T) (h *isolatedHost, bank *Namespace) {
 		t.Fatal(err)
 	}
 	n.control.membership.WantView(h.now)
-	h.run(time.Second)
-	if _, err := n.SetRoster("bank", quorum.RosterChange{}); err != nil {
-		t.Fatal(err)
-	}
 
 	// The writes of the View itself succeed.
 	h.slow = true

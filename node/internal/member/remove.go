@@ -168,7 +168,7 @@ func (mq *memberRequests) WhyDrainCannotFinish(id cluster.NodeID) string {
 	return ""
 }
 
-// checkLoss rejects a removal that takes a vote away from a roster or, unless acceptsLoss is set, could lose records.
+// checkLoss rejects a removal of a voter that would keep its vote or, unless acceptsLoss is set, a removal that could lose records.
 func (mq *memberRequests) checkLoss(ids []cluster.NodeID, acceptsLoss bool) error {
 	switch shortfall := mq.locateCopies().Shortfall; {
 	case shortfall == copies.Unconfirmed:
@@ -180,11 +180,19 @@ func (mq *memberRequests) checkLoss(ids []cluster.NodeID, acceptsLoss bool) erro
 
 	plans := mq.numbering.Load()
 	isLeaving := func(v roster.Voter) bool { return slices.Contains(ids, v.Node) }
+	isDraining := func(v roster.Voter) bool { return isLeaving(v) && mq.records.isBeingRemoved(v.Node) }
 	for _, name := range plans.NamesByNumber {
 		c := plans.Namespaces[name]
-		if c != nil && c.RosterDecision != nil && slices.ContainsFunc(c.RosterDecision.EffectiveRoster().Voters, isLeaving) {
-			return fmt.Errorf("a voter of namespace %s cannot be removed: first run "+
+		if c == nil || c.RosterDecision == nil || !slices.ContainsFunc(c.RosterDecision.EffectiveRoster().Voters, isLeaving) {
+			continue
+		}
+
+		switch d := c.RosterDecision; {
+		case !d.MayServe || !d.FollowsMembers() || d.Membership.LacksReplicas:
+			return fmt.Errorf("namespace %s is unavailable or has fixed voters, so a voter cannot be removed: first run "+
 				"`headroom-node roster set --namespace %[1]s --nodes ID,…` with nodes that stay", name)
+		case slices.ContainsFunc(d.EffectiveRoster().Voters, isDraining):
+			return quorum.ErrViewChanging // the next View takes the vote away
 		}
 	}
 	return nil

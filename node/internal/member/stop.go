@@ -67,8 +67,7 @@ func (ho *handover) IsHandoverComplete() bool {
 	if len(v.Members) <= 1 {
 		return !ho.slowness.isAloneButForSlowPeers(v)
 	}
-	i := v.Index(ho.id)
-	if i < 0 || !v.Members[i].Quiesced || ho.frozen.Load() {
+	if !ho.isQuiescedIn(v) {
 		return false
 	}
 
@@ -77,6 +76,13 @@ func (ho *handover) IsHandoverComplete() bool {
 		return false
 	}
 	return !ho.isMasterOfAnyPartition() && ho.forwardsDrainedOrTimedOut()
+}
+
+// isQuiescedIn reports whether this node is quiesced in the current View v, and the rosters have been adapted to that.
+func (ho *handover) isQuiescedIn(v *cluster.View) bool {
+	i := v.Index(ho.id)
+	isChangingRoster := func(ns *Namespace) bool { return ns.isStrong() && ns.votes.IsRosterChanging(v.Key) }
+	return i >= 0 && v.Members[i].Quiesced && !ho.frozen.Load() && !slices.ContainsFunc(ho.namespaces, isChangingRoster)
 }
 
 // maxForwardsWait limits how long a leaving node waits for the responses to forwarded requests. A
@@ -102,10 +108,7 @@ func (ho *handover) isDispensable() bool {
 	}
 
 	v := ho.view.Load()
-	if v == nil || ho.frozen.Load() {
-		return false
-	}
-	if i := v.Index(ho.id); i < 0 || !v.Members[i].Quiesced {
+	if v == nil || !ho.isQuiescedIn(v) {
 		return false
 	}
 	if _, allReported := ho.progress.reportedProgress(v); !allReported || ho.isMasterOfAnyPartition() {
@@ -163,9 +166,12 @@ func (ho *handover) whyQuiesceIncomplete(v *cluster.View) string {
 }
 
 // mayStopBeforeFills reports whether this node may stop while its replicas of the namespace are being replaced.
-// Records in memory would lose a replica for good. With strong consistency, a crash of the remaining replica could
-// leave a partition unavailable until an operator revives it.
-func (ns *Namespace) mayStopBeforeFills() bool { return ns.store.OnDevices() && !ns.isStrong() }
+// Records in memory would lose a replica for good. With strong consistency and buffered writes, a crash of the remaining
+// replica could leave a partition unavailable until an operator revives it.
+func (ns *Namespace) mayStopBeforeFills() bool {
+	committed := ns.CommittedPlan()
+	return ns.store.OnDevices() && (!ns.isStrong() || committed != nil && committed.AllCommitToDevice)
+}
 
 // holdsNeededReplica reports whether this node must keep running for any of its replicas.
 func (ns *Namespace) holdsNeededReplica() bool {

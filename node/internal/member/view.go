@@ -56,6 +56,7 @@ func (ns *Namespace) freezeAndReport(members []cluster.Member) partition.Namespa
 		EvictsLRU:       ns.cfg.EvictLRU,
 		NeverEvicts:     !ns.reportedThreshold,
 		AnnouncesStored: ns.cfg.Dir != nil,
+		CommitsToDevice: ns.cfg.CommitToDevice,
 		Stalled:         ns.stalledReplicas(),
 		Provenance:      ns.provenance.Current(),
 	}

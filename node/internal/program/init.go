@@ -6,7 +6,6 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
-	"strings"
 	"text/tabwriter"
 
 	"github.com/goccy/go-yaml/ast"
@@ -88,9 +87,5 @@ func printDeployment(out io.Writer, dir string, r *deployment.Result) {
 
 	if slices.ContainsFunc(r.Servers, func(s deployment.Server) bool { return s.Change != deployment.Unchanged }) {
 		fmt.Fprintln(out, "\nNext: copy each new or updated directory to its server, install the package, and run the directory's install.sh as root.")
-	}
-	if len(r.StrongNamespaces) > 0 {
-		fmt.Fprintf(out, "When all nodes run, choose the voters of %s: headroom-node roster set --namespace NAME --nodes all\n",
-			strings.Join(r.StrongNamespaces, ", "))
 	}
 }

@@ -167,15 +167,15 @@ func clusterCommands() []command.Subcommand {
 		{
 			Name:          "roster set",
 			RequiredFlags: "--nodes all|ID,…",
-			About:         "set the voting nodes of a strong-consistency namespace",
+			About:         "fix the voters of a strong-consistency namespace, or let them follow the members",
 			LongHelp:      "The namespace serves requests while a majority of these nodes is connected. A change needs a majority of both the old and the new roster, and fails no request.",
-			Example:       "headroom-node roster set --namespace bank --nodes all\nheadroom-node roster set --namespace bank --nodes 1,2,4 --dry-run",
+			Example:       "headroom-node roster set --namespace bank --nodes 1,2,4 --dry-run\nheadroom-node roster set --namespace bank --nodes all",
 			Setup:         rosterSetCommand,
 		},
 		{
 			Name:     "roster",
 			About:    "show the voters of a strong-consistency namespace, and how many may fail",
-			LongHelp: "'roster set' changes them.",
+			LongHelp: "They follow the members, unless 'roster set' has fixed them.",
 			Example:  "headroom-node roster --namespace bank",
 			Setup:    rosterCommand,
 		},

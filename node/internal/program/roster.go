@@ -82,14 +82,15 @@ func printRoster(w io.Writer, s *status.Status, ns *status.Namespace) {
 	strong := ns.Strong
 	fmt.Fprintf(w, "namespace %s: %s\n", ns.Name, availabilityText(strong))
 	if strong.Roster == nil {
-		fmt.Fprintf(w,
-			"no roster yet. When all nodes are up, set one with:\n  headroom-node roster set --namespace %s --nodes all\n",
-			ns.Name)
+		fmt.Fprintln(w, "The namespace gets its roster when all nodes are up; see headroom-node diagnose.")
 		return
 	}
 
 	fmt.Fprintf(w, "roster %d: %d of %d votes present, %d needed for a quorum\n",
 		strong.Roster.Number, strong.Votes, len(strong.Roster.Nodes), strong.Needed)
+	if !strong.Roster.Follows {
+		fmt.Fprintln(w, "the voters are fixed, and do not follow the members")
+	}
 	if site := strong.Roster.MastersAt; site != 0 {
 		warning := ""
 		if !slices.ContainsFunc(s.Members, func(m status.Member) bool { return m.Site == site && !m.Witness }) {
@@ -171,7 +172,7 @@ func faultToleranceText(t *status.Strong) string {
 func rosterSetCommand(f *pflag.FlagSet) command.RunFunc {
 	a := newAdminFlags(f)
 	name := strongNamespaceFlag(f)
-	nodes := f.String("nodes", "", "`ID,…` of up to 9 voting nodes, or all for the current members")
+	nodes := f.String("nodes", "", "`ID,…` of up to 9 voting nodes, or all to let the voters follow the members")
 	casting := f.String("casting", "",
 		"`ID` of the tie-breaker, which decides when exactly half of the votes are present (default: a witness, otherwise the lowest ID)")
 	mastersAt := f.Uint8("masters-at", 0, "place the masters at this `SITE` if possible (default: at all sites)")
@@ -228,9 +229,11 @@ func (a *adminFlags) setRoster(change daemon.RosterChange, old *status.Roster, w
 		return err
 	}
 
-	isPending := !change.DryRun && strings.HasPrefix(o.Done, "becomes")
-	if !isPending || wait <= 0 {
+	if change.DryRun || wait <= 0 {
 		return a.printOutcome(&o.Outcome, out)
+	}
+	if !strings.HasPrefix(o.Done, "becomes") {
+		old = nil // the roster is as requested, but may not be in force yet
 	}
 
 	for end := time.Now().Add(wait); ; time.Sleep(waitPollInterval) {
@@ -239,9 +242,10 @@ func (a *adminFlags) setRoster(change daemon.RosterChange, old *status.Roster, w
 			return err
 		}
 
-		hasNewRoster := ns.Strong.Roster != nil && (old == nil || ns.Strong.Roster.Number > old.Number)
+		r := ns.Strong.Roster
+		isNew := r != nil && (old == nil || r.Number > old.Number)
 		switch {
-		case ns.Strong.Open && hasNewRoster:
+		case ns.Strong.Open && isNew && isRequested(r, change):
 			if !a.json {
 				printRoster(out, s, ns)
 				return nil
@@ -253,6 +257,12 @@ func (a *adminFlags) setRoster(change daemon.RosterChange, old *status.Roster, w
 			return fmt.Errorf("the roster has not taken effect after %v: the namespace is %s", wait, availabilityText(ns.Strong))
 		}
 	}
+}
+
+// isRequested reports whether r is the result of the change, as opposed to an automatic change that has preceded it.
+func isRequested(r *status.Roster, change daemon.RosterChange) bool {
+	isFixed := (len(change.Nodes) > 0 || change.Casting != 0) && !change.Force
+	return r.MastersAt == change.MastersAt && !(isFixed && r.Follows)
 }
 
 // showDataLoss prints the data that a revive would lose.
@@ -304,7 +314,7 @@ func strongStatusText(n *status.Namespace) string {
 	t := n.Strong
 	text := availabilityText(t)
 	if t.Roster == nil {
-		return text + "; set the voters with: headroom-node roster set --namespace " + n.Name + " --nodes all"
+		return text
 	}
 	return fmt.Sprintf("%s; %d of %d votes present, %d needed", text, t.Votes, len(t.Roster.Nodes), t.Needed)
 }

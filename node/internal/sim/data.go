@@ -209,9 +209,6 @@ func (d *DataPlane) Start() error {
 	for _, n := range d.World.Nodes {
 		n.Start()
 	}
-	if err := d.setInitialRosters(); err != nil {
-		return err
-	}
 	return d.Await("all nodes serve", 10*time.Second, d.IsConverged)
 }
 

@@ -10,7 +10,6 @@ import (
 	"headroom/hack/testmark"
 	"headroom/node/cluster"
 	"headroom/node/hlc"
-	"headroom/node/internal/member/quorum"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/retention"
 	"headroom/node/storage"
@@ -60,10 +59,13 @@ var encounters = []encounter{
 		m.write(m.home)
 		m.truncate(m.away)
 	}},
-	{name: "rosters", prepare: func(m *twoClusters) {
-		m.setRosterOf(m.home)
-		m.setRosterOf(m.away)
-		m.write(m.home)
+	{name: "rosters", devices: true, prepare: func(m *twoClusters) {
+		m.writeStrong(m.home)
+		m.writeStrong(m.away)
+	}},
+	{name: "one unused roster", devices: true, merges: true, prepare: func(m *twoClusters) {
+		m.writeStrong(m.home)
+		m.write(m.away)
 	}},
 	{name: "stored deletes and overwrites", devices: true, prepare: func(m *twoClusters) {
 		m.write(m.home)
@@ -319,19 +321,10 @@ func (tc *twoClusters) truncate(c *subcluster) {
 	_ = tc.Await("the truncation", 10*time.Second, func() bool { return done })
 }
 
-func (tc *twoClusters) setRosterOf(c *subcluster) {
+// writeStrong inserts records into the strong-consistency namespace.
+func (tc *twoClusters) writeStrong(c *subcluster) {
 	tc.use(c)
-	var ids []cluster.NodeID
-	for _, n := range c.nodes {
-		ids = append(ids, n.ID)
-	}
-	principal := tc.World.Node(slices.Max(ids))
-	if _, err := principal.proc.core.SetRoster(namespaceName(strongNamespace), quorum.RosterChange{Nodes: ids}); err != nil {
-		tc.World.fail("cannot set the roster: %v", err)
-	}
-	principal.runControlTurn()
-	principal.scheduleTick()
-	tc.run(2 * time.Second)
+	c.records = append(c.records, tc.insert(strongNamespace, 30, 0)...)
 }
 
 // age gives a cluster more views than a node remembers, and lets two days pass.

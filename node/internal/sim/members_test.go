@@ -29,6 +29,10 @@ func removeUnforced(n *member.Node, now cluster.Instant, ids []cluster.NodeID) e
 	return n.Remove(now, ids, false)
 }
 
+func addMembers(n *member.Node, now cluster.Instant, ids []cluster.NodeID) error {
+	return n.Add(now, ids)
+}
+
 func removeForced(n *member.Node, now cluster.Instant, ids []cluster.NodeID) error {
 	return n.Remove(now, ids, true)
 }
@@ -287,7 +291,6 @@ func TestRemovalsThatCouldLoseRecordsAreRejected(t *testing.T) {
 	f(NamespaceConfig{RF: 2}, 0, "only 1 would stay")
 	f(NamespaceConfig{RF: 1}, 1, "may hold their only replica")
 	f(NamespaceConfig{RF: 3}, 2, "only 1 of the 3 voting members")
-	f(NamespaceConfig{RF: 2, Strong: true}, 0, "roster set")
 }
 
 func TestARestartedClusterInMemoryDoesNotWaitForARemovedSeed(t *testing.T) {

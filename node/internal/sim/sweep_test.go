@@ -79,7 +79,7 @@ var scenarios = slices.Concat([]scenario{
 	lruInUseScenario,
 	overloadScenario,
 }, linkedScenarios, crowdedScenarios, operatorScenarios, replicaScenarios, stripedScenarios, narrowScenarios, compressedScenarios,
-	purgingScenarios, denseScenarios, redisScenarios, memberScenarios, []scenario{randomOperatorScenario}, livenessScenarios)
+	purgingScenarios, denseScenarios, redisScenarios, memberScenarios, []scenario{randomOperatorScenario, votersScenario}, livenessScenarios)
 
 // strong and linkedScenarios are not in rounds: seeds run them in addition.
 var (
@@ -350,7 +350,7 @@ func historiesOf(seed uint64, i int) (list []history) {
 		list = append(list, history{seed, lruScenario}, history{seed, lruInUseScenario})
 	}
 	if i%8 == 6 {
-		list = append(list, history{seed, memberScenarios[i/8%len(memberScenarios)]}, history{seed, randomOperatorScenario})
+		list = append(list, history{seed, memberScenarios[i/8%len(memberScenarios)]}, history{seed, randomOperatorScenario}, history{seed, votersScenario})
 	}
 	if i%16 == 4 {
 		list = append(list, history{seed, narrowScenarios[i/16%len(narrowScenarios)]})

@@ -1,8 +1,6 @@
 package sim
 
 import (
-	"time"
-
 	"headroom/node/cluster"
 	"headroom/node/disk"
 	"headroom/node/disk/faulty"
@@ -32,25 +30,6 @@ func (d *DataPlane) reopenStateDir(n *Node, nsIndex int) disk.Dir {
 // batch or scan.
 func (d *DataPlane) isStrong(k *testKey) bool {
 	return k != nil && d.cfg.Namespaces[k.namespaceIndex].Strong
-}
-
-// setInitialRosters sets the roster of each strong-consistency namespace to all nodes, as an
-// operator would.
-func (d *DataPlane) setInitialRosters() error {
-	for i := range d.cfg.Namespaces {
-		if !d.cfg.Namespaces[i].Strong {
-			continue
-		}
-		if err := d.Await("one view of all nodes", 10*time.Second, d.World.AllServeOneView); err != nil {
-			return err
-		}
-		var all []cluster.NodeID
-		for _, n := range d.World.Nodes {
-			all = append(all, n.ID)
-		}
-		d.setRoster(i, all...)
-	}
-	return d.World.Err
 }
 
 func voterIDs(voters []roster.Voter) (list []cluster.NodeID) {

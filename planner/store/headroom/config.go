@@ -69,7 +69,7 @@ func writeNamespace(b *strings.Builder, c *store.Cluster, n *requirements.Namesp
 		b.WriteString("    commit: master\n")
 	}
 	if r.Redundancy.StrongConsistency {
-		b.WriteString("    consistency: strong       # then choose the voters once: headroom-node roster set\n")
+		b.WriteString("    consistency: strong\n")
 	} else if r.UsesXDR() || n.TombstoneRetention.P50 > 0 {
 		fmt.Fprintf(b, "    keep-deletes: %s\n", requirements.FormatDuration(tombstoneRetention(r, n)))
 	}

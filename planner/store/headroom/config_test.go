@@ -93,7 +93,7 @@ func TestConfigAtItsLimits(t *testing.T) {
 	f(func(c *store.Cluster) { c.Type.Devices = 2 }, "the server's 2 devices")
 	f(func(c *store.Cluster) {}, "the server's device,")
 	f(func(c *store.Cluster) { c.Volume = "gp3" }, "a volume: gp3")
-	f(func(c *store.Cluster) { c.Requirements.Redundancy.StrongConsistency = true }, "    consistency: strong ")
+	f(func(c *store.Cluster) { c.Requirements.Redundancy.StrongConsistency = true }, "    consistency: strong\n")
 	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].TombstoneRetention = model.Exact(3 * 86400) }, "keep-deletes: 72h\n")
 	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].Name = "a: b" }, `name: "a: b"`)
 	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].TTL = model.Exact(50 * 8766 * 3600) }, "default-ttl: 438300h")

@@ -47,9 +47,7 @@ type Result struct {
 	Servers     []Server // sorted by ID
 	// ChangedClients lists the directories of the clients whose credentials have changed.
 	ChangedClients []string
-	// StrongNamespaces lists the namespaces that serve nothing until their roster is set.
-	StrongNamespaces []string
-	Warnings         []string
+	Warnings       []string
 }
 
 // Server describes the directory of one server, which is named after its address.
@@ -95,7 +93,7 @@ func Write(cfg Config) (*Result, error) {
 	if err := d.writeSecrets(); err != nil {
 		return nil, err
 	}
-	r := &Result{ClusterName: d.state.ClusterName, StrongNamespaces: d.strongNamespaces(), Warnings: d.warnings()}
+	r := &Result{ClusterName: d.state.ClusterName, Warnings: d.warnings()}
 	for _, h := range d.hostsByID() {
 		change, err := d.writeNodeCredentials(h)
 		if err != nil {
@@ -308,13 +306,4 @@ func (d *deployment) formerServers() (addresses []string) {
 		}
 	}
 	return addresses
-}
-
-func (d *deployment) strongNamespaces() (names []string) {
-	for _, ns := range d.plan.serverConfig.overlay(d.hosts.shared.config).namespaces() {
-		if ns.text("consistency") == "strong" {
-			names = append(names, ns.text("name"))
-		}
-	}
-	return names
 }

@@ -74,8 +74,9 @@ func (t *Tracker) updateOrigin() *origin.Origin {
 	}
 	o := t.baseOrigin
 	for _, ns := range t.namespaces {
-		o.Include(new(ns.currentOrigin()))
-		o.HasRoster = o.HasRoster || ns.source.HasRoster()
+		own := ns.currentOrigin()
+		o.Include(&own)
+		o.HasRoster = o.HasRoster || ns.source.HasRoster() && !own.IsEmpty()
 	}
 	t.updateSeedStatus(&o)
 	t.current.Store(&o)

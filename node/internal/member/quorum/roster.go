@@ -12,7 +12,8 @@ import (
 	"headroom/node/internal/protocol/viewplan"
 )
 
-// RosterChange is an operator's command to set the voters of a strong-consistency namespace.
+// RosterChange is an operator's command to set the voters of a strong-consistency namespace. Nodes or TieBreaker fix
+// the voters, unless Force is set. Otherwise they follow the members from then on.
 type RosterChange struct {
 	Nodes      []cluster.NodeID // empty means all members that stay, or nine spread over sites and racks
 	TieBreaker cluster.NodeID   // the tie-breaker; zero means a witness, or else the lowest ID
@@ -41,9 +42,15 @@ func (v *Votes) SetRoster(plan *viewplan.Namespace, c RosterChange, isBeingRemov
 	if i := slices.IndexFunc(c.Nodes, isBeingRemoved); i >= 0 {
 		return "", fmt.Errorf("%v is draining or removed, and cannot become a voter: run `headroom-node add %[1]v` first", c.Nodes[i])
 	}
-	if len(c.Nodes) == 0 {
-		staying := slices.DeleteFunc(slices.Clone(plan.View.Members), func(m cluster.Member) bool { return isBeingRemoved(m.Node) })
-		c.Nodes = defaultVoters(staying)
+
+	fixesVoters := (len(c.Nodes) > 0 || c.TieBreaker != 0) && !c.Force
+	staying := slices.DeleteFunc(slices.Clone(plan.VoterReports), func(m roster.Member) bool { return isBeingRemoved(m.Node) })
+	if len(c.Nodes) == 0 && len(staying) > 0 {
+		best := plan.RosterDecision.EffectiveRoster().BestFor(staying)
+		c.TieBreaker = cmp.Or(c.TieBreaker, best.TieBreaker)
+		for _, v := range best.Voters {
+			c.Nodes = append(c.Nodes, v.Node)
+		}
 	}
 	switch {
 	case len(c.Nodes) == 0 || len(c.Nodes) > roster.MaxVoters:
@@ -53,12 +60,13 @@ func (v *Votes) SetRoster(plan *viewplan.Namespace, c RosterChange, isBeingRemov
 	}
 
 	// The next View decides. Predicting its decision gives the operator a rejection at once, and serves a dry run.
-	w := &roster.ChangeRequest{ID: v.newRandomID(), Nodes: c.Nodes, TieBreaker: c.TieBreaker, MasterSite: c.MasterSite, Force: c.Force}
+	id := roster.NewRequestID(v.cfg.Rand().Uint64(), fixesVoters)
+	w := &roster.ChangeRequest{ID: id, Nodes: c.Nodes, TieBreaker: c.TieBreaker, MasterSite: c.MasterSite, Force: c.Force}
 	current := v.snapshot.Load()
 	if current == nil {
 		return "", ErrViewChanging
 	}
-	decision := roster.Decide(current.predictNextReports(v.cfg.Self, w))
+	decision := current.predict(v.cfg.Self, func(self *roster.Member) { self.Request = w })
 	switch {
 	case decision.RejectionReason != "":
 		return "", errors.New(decision.RejectionReason)
@@ -95,41 +103,4 @@ func describeRoster(r *roster.Roster) string {
 		s += fmt.Sprintf(", or half if they include %v", r.TieBreaker)
 	}
 	return s
-}
-
-// defaultVoters chooses the voters if the operator names none. It chooses all members or, if there are
-// more than roster.MaxVoters, spreads the voters over as many sites and racks as possible.
-func defaultVoters(members []cluster.Member) []cluster.NodeID {
-	type rank struct{ inSite, inRack int } // voters already chosen in the same site and rack
-	left := slices.Clone(members)
-	slices.SortFunc(left, func(a, b cluster.Member) int { return cmp.Compare(a.Node, b.Node) })
-	var chosen []cluster.Member
-	rankOf := func(m cluster.Member) (r rank) {
-		for _, c := range chosen {
-			if c.Rack.Site() == m.Rack.Site() {
-				r.inSite++
-				if m.Rack.Number() != 0 && c.Rack == m.Rack {
-					r.inRack++
-				}
-			}
-		}
-		return r
-	}
-
-	// Each voter comes from the site, and then the rack, with the fewest voters so far. The lowest ID breaks a tie.
-	for len(left) > 0 && len(chosen) < roster.MaxVoters {
-		m := slices.MinFunc(left, func(a, b cluster.Member) int {
-			x, y := rankOf(a), rankOf(b)
-			return cmp.Or(cmp.Compare(x.inSite, y.inSite), cmp.Compare(x.inRack, y.inRack))
-		})
-		chosen = append(chosen, m)
-		left = slices.DeleteFunc(left, func(o cluster.Member) bool { return o.Node == m.Node })
-	}
-
-	list := make([]cluster.NodeID, len(chosen))
-	for i, m := range chosen {
-		list[i] = m.Node
-	}
-	slices.Sort(list)
-	return list
 }

@@ -21,6 +21,8 @@ type Status struct {
 	Votes           int // the roster's votes that are present in this View
 	VotesNeeded     int
 	InvalidVoters   []roster.InvalidVoter // members in the roster whose vote does not count
+	FollowsMembers  bool                  // see roster.Decision.FollowsMembers
+	CriticalVoters  []cluster.NodeID      // see roster.Roster.CriticalVoters
 
 	// ServedPartitions is the number of partitions that serve requests, and MasterlessPartitions the number that have no master.
 	ServedPartitions, MasterlessPartitions int
@@ -61,21 +63,35 @@ func (v *Votes) publishSnapshot(open bool, why string) {
 	v.snapshot.Store(x)
 }
 
-// predictNextReports predicts the members' reports in the next View, if self requests the roster change w.
-func (s *snapshot) predictNextReports(self cluster.NodeID, w *roster.ChangeRequest) []roster.Member {
-	list := s.members
+// predict returns the decision of a next View with the same members. edit may change the report of the member self.
+func (s *snapshot) predict(self cluster.NodeID, edit func(*roster.Member)) *roster.Decision {
+	list := slices.Clone(s.members)
 	if s.decision.MayServe {
 		list = s.decision.MembersAfterSeal(s.view, s.members)
 	}
-	out := make([]roster.Member, len(list))
-	for i, m := range list {
-		m.Request = nil
-		if m.Node == self {
-			m.Request = w
+	for i := range list {
+		list[i].Request = nil
+		if list[i].Node == self {
+			edit(&list[i])
 		}
-		out[i] = m
 	}
-	return out
+	return roster.Decide(list, s.decision.Membership)
+}
+
+// isRosterBehind reports whether another View would change the roster. Changes happen one at a time, so a View that
+// completes one may leave the next undone.
+func (s *snapshot) isRosterBehind() bool {
+	return s.decision.MayServe && s.predict(0, nil).NextRoster.Exists()
+}
+
+// IsRosterChanging reports whether the roster that suits the members of View k is not yet in force on all of them.
+func (v *Votes) IsRosterChanging(k cluster.ViewKey) bool {
+	state := v.snapshot.Load()
+	if state == nil || state.view != k {
+		return true
+	}
+	isSealingChange := state.decision.MayServe && !state.open && state.decision.NextRoster.Exists()
+	return isSealingChange || state.isRosterBehind()
 }
 
 // Status returns the namespace's status. committed returns its plan in the current View, or nil.
@@ -93,6 +109,8 @@ func (v *Votes) Status(committed func() *viewplan.Namespace) *Status {
 		Votes:            state.decision.CountVotes(state.members, r),
 		VotesNeeded:      r.VotesNeeded(),
 		InvalidVoters:    state.decision.InvalidVoters(state.members),
+		FollowsMembers:   state.decision.FollowsMembers(),
+		CriticalVoters:   r.CriticalVoters(state.members),
 		LossAcceptedAtMS: state.voterState.LossAcceptedAtMS,
 		ConfirmStats:     v.Barrier.stats(),
 	}
@@ -116,16 +134,18 @@ func (v *Votes) AwaitsFirstRoster() bool {
 	return state != nil && !state.decision.EffectiveRoster().Exists()
 }
 
-// WhyVoteNeeded returns a reason if an open strong-consistency namespace would lose its quorum without this node,
-// and "" otherwise.
+// WhyVoteNeeded returns a reason if an open strong-consistency namespace would lose its quorum by a planned stop of this
+// node, and "" otherwise.
 func (v *Votes) WhyVoteNeeded() string {
 	state := v.snapshot.Load()
 	if state == nil || !state.decision.MayServe {
 		return ""
 	}
-	voters := state.decision.Voters(state.members)
+
+	stopping := state.predict(v.cfg.Self, func(self *roster.Member) { self.MayLeave = !self.Rack.Witness() })
+	voters := stopping.Voters(state.members)
 	remains := func(o roster.Voter) bool { return o.Node != v.cfg.Self && slices.Contains(voters, o.Node) }
-	if state.decision.EffectiveRoster().HasMajority(remains) {
+	if stopping.EffectiveRoster().HasMajority(remains) {
 		return ""
 	}
 	return fmt.Sprintf("namespace %s would lose its quorum without this node", v.cfg.Name)

@@ -173,10 +173,12 @@ func (v *Votes) open() {
 	v.Barrier.Open(committed.View.Key, committed.RosterDecision.EffectiveRoster(), committed.RosterDecision.Voters(committed.VoterReports))
 	v.cfg.Namespace.Open()
 	v.checkRosterChange()
-	if v.pendingChange != nil {
+	v.publishSnapshot(true, v.lastRejection)
+
+	isFirstMember := committed.View.Principal() == v.cfg.Self
+	if v.pendingChange != nil || isFirstMember && v.snapshot.Load().isRosterBehind() {
 		v.cfg.Namespace.WantView(v.cfg.Host.Now())
 	}
-	v.publishSnapshot(true, v.lastRejection)
 }
 
 // close stops the namespace from serving, because the View may end.

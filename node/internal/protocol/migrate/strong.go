@@ -51,13 +51,8 @@ func (c *Core) DistrustReplicas() {
 
 // commitStrong moves one replica to its state in a View that is not sealed yet.
 func (c *Core) commitStrong(pid int) {
-	part := &c.plan.Partitions[pid]
-	before := c.replicaStates.Replicas[pid]
-	established := c.replicaStates.EstablishedViews[pid]
-	c.replicaStates.Replicas[pid] = c.plan.StrongStateAfterCommit(pid, c.selfIndex, before, established)
-	if part.Available {
-		c.replicaStates.EstablishedViews[pid] = part.ReportedEstablishedView
-	}
+	r := &c.replicaStates
+	r.Replicas[pid], r.EstablishedViews[pid] = c.plan.StrongStateAfterCommit(pid, c.selfIndex, r.Replicas[pid], r.EstablishedViews[pid])
 }
 
 // Seal reports to the Core that all members have committed the View. From then on, this node

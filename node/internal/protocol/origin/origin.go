@@ -55,7 +55,7 @@ type Origin struct {
 	// MayLackPartitions means that some partitions are not known to be available. In a merge, those partitions would
 	// invalidate the replicas of the other cluster.
 	MayLackPartitions bool
-	// HasRoster means that a strong-consistency namespace has a roster.
+	// HasRoster means that a strong-consistency namespace has a roster, and has had a write.
 	HasRoster bool
 	// Searching means that the node's process has not found its cluster yet. MissesNodes means that the process also
 	// knows of a node outside the proposed view that may hold the cluster's records. Only reports carry these two.

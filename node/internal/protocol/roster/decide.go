@@ -12,14 +12,16 @@ import (
 // Member is a member of a proposed View, with its report.
 type Member struct {
 	Node       cluster.NodeID
-	Witness    bool
+	Rack       cluster.RackID
+	MayLeave   bool           // the member is stopping or quiesced; never set for a witness, whose stop is not announced
+	IsUnused   bool           // the member knows of no write to the namespace
 	VoterState *VoterState    // nil if the member does not support strong consistency for the namespace
 	Request    *ChangeRequest // the operator's pending request on this member, or nil
 }
 
 // ChangeRequest is an operator's request to make Nodes the voters.
 type ChangeRequest struct {
-	ID         uint64 // random and non-zero; it becomes the epoch of a first or forced roster
+	ID         uint64 // from NewRequestID; it becomes the epoch of a first or forced roster
 	Nodes      []cluster.NodeID
 	TieBreaker cluster.NodeID // the tie-breaker; zero selects a witness, or else the lowest ID
 	MasterSite cluster.SiteID
@@ -29,6 +31,8 @@ type ChangeRequest struct {
 // Decision states whether a View may serve a strong-consistency namespace, and with which
 // roster. Every member computes the same Decision from the same reports.
 type Decision struct {
+	Membership Membership // the argument of Decide
+
 	MayServe     bool   // the View has a majority, and may serve once it is sealed
 	ClosedReason string // the reason if MayServe is false
 	Roster       Roster // the roster in force when the View begins
@@ -73,8 +77,8 @@ func (d *Decision) Voters(members []Member) (list []cluster.NodeID) {
 // the old and the new roster, and all its members persist the new roster before any of them seals
 // the View. Every later majority of the old roster therefore learns of the new one. Views need both
 // majorities until the new roster is known to be in force.
-func Decide(members []Member) *Decision {
-	d := &Decision{}
+func Decide(members []Member, nodes Membership) *Decision {
+	d := &Decision{Membership: nodes}
 	req := firstRequest(members)
 
 	// Every member must seal the View, and a member without a VoterState cannot.
@@ -149,36 +153,48 @@ func (d *Decision) findPendingRoster(members []Member) {
 	}
 }
 
-// createFirstRoster creates the namespace's first roster, if an operator has requested it and all its
-// voters are present. It is never automatic, because each side of a network partition would create its own.
+// createFirstRoster creates the namespace's first roster. Each side of a network partition would create its own, so that
+// needs either all nodes of the cluster, or an operator's request whose voters are all present.
 func (d *Decision) createFirstRoster(members []Member) {
 	d.ClosedReason = "no roster"
-	req := firstRequest(members)
-	if req == nil {
+	switch req := firstRequest(members); {
+	case req != nil:
+		next, missing := d.buildRoster(members, req)
+		if missing != 0 {
+			d.ClosedReason += fmt.Sprintf(": %v is absent", missing)
+			return
+		}
+		d.NextRoster = next
+		d.NextRoster.Epoch = req.ID
+	case !d.Membership.IsFollowed:
 		return
-	}
-	next, missing := d.buildRoster(members, req)
-	if missing != 0 {
-		d.ClosedReason = fmt.Sprintf("no roster: %v is absent", missing)
+	case d.Membership.WhyIncomplete != "":
+		d.ClosedReason += ": " + d.Membership.WhyIncomplete
 		return
+	default:
+		next, ok := d.followMembers(members)
+		if !ok {
+			return
+		}
+		d.NextRoster = next
+		d.NextRoster.Epoch = d.Membership.NewEpoch
 	}
-	next.Epoch = req.ID
 
 	d.MayServe = true
 	d.ClosedReason = ""
-	d.NextRoster = next
 }
 
-// planRosterChange sets d.NextRoster to the roster that an operator has requested. Without a request, it
-// readmits the voters that have returned with a new data directory.
+// planRosterChange sets d.NextRoster to the roster that an operator has requested. Without a request, it lets the
+// voters follow the members. Of fixed voters, it only readmits those that have returned with a new data directory.
 func (d *Decision) planRosterChange(members []Member) {
 	if req := firstRequest(members); req != nil {
 		d.DecidedRequestID = req.ID
 		next, missing := d.buildRoster(members, req)
+		changesMode := d.Membership.IsFollowed && next.IsFixed() != d.Roster.IsFixed()
 		switch {
 		case missing != 0:
 			d.RejectionReason = fmt.Sprintf("%v is absent", missing)
-		case slices.Equal(next.Voters, d.Roster.Voters) && next.TieBreaker == d.Roster.TieBreaker && next.MasterSite == d.Roster.MasterSite:
+		case next.hasSameVotes(&d.Roster) && next.MasterSite == d.Roster.MasterSite && !changesMode:
 			// The requested roster is already in force.
 		case !d.hasMajority(members, &next):
 			d.RejectionReason = "a majority of the new roster is not present"
@@ -188,17 +204,30 @@ func (d *Decision) planRosterChange(members []Member) {
 		return
 	}
 
-	// Readmission is safe because the View has a majority without these voters, and so knows every View that served.
+	// A new data directory may get a vote, because the View has a majority without it, and so knows every View that served.
+	next, ok := d.readmitVoters(members), true
+	if d.FollowsMembers() && !d.Membership.LacksReplicas {
+		next, ok = d.followMembers(members)
+	}
+	if ok && !next.hasSameVotes(&d.Roster) && d.hasMajority(members, &next) {
+		d.NextRoster = next
+	}
+}
+
+// readmitVoters returns the successor of d.Roster in which the present voters have their current data directories.
+func (d *Decision) readmitVoters(members []Member) Roster {
 	voters := slices.Clone(d.Roster.Voters)
 	for i := range voters {
 		if m := findMember(members, voters[i].Node); m != nil && !d.IsOutdated(m.Node) {
 			voters[i].DataDirID = m.VoterState.DataDirID
 		}
 	}
+
 	next := d.Roster.successor(voters)
-	if !slices.Equal(next.Voters, d.Roster.Voters) && d.hasMajority(members, &next) {
-		d.NextRoster = next
+	if d.Membership.IsFollowed {
+		next.RequestID = d.Roster.RequestID // the voters stay fixed
 	}
+	return next
 }
 
 // firstRequest returns the first valid ChangeRequest among the members' reports. Any others wait for a later View.
@@ -220,7 +249,7 @@ func (d *Decision) buildRoster(members []Member, req *ChangeRequest) (next Roste
 		v := Voter{Node: n}
 		if m := findMember(members, n); m != nil {
 			v.DataDirID = m.VoterState.DataDirID
-			if tieBreaker == 0 && m.Witness {
+			if tieBreaker == 0 && m.Rack.Witness() {
 				tieBreaker = n
 			}
 		} else if i := slices.IndexFunc(d.Roster.Voters, func(v Voter) bool { return v.Node == n }); i >= 0 {

@@ -20,6 +20,7 @@ type epochHistory struct {
 	presentVoters    int              // the number of that roster's voters that are present and can vote
 	newestServedView cluster.ViewKey  // the newest View that the current process of any member has opened
 	nodes            []cluster.NodeID // the members that belong to this history
+	isUsed           bool             // one of those members knows of a write
 }
 
 // chooseHistory selects the epoch that the View continues, and sets d.Roster to its roster. If the members belong to
@@ -37,6 +38,12 @@ func (d *Decision) chooseHistory(members []Member) (why string) {
 	histories = slices.DeleteFunc(histories, func(h *epochHistory) bool { return slices.ContainsFunc(all, h.abandonedBy) })
 	if len(histories) == 0 {
 		return ""
+	}
+
+	// Members without a write lose nothing by leaving their history, in which they then count as wiped.
+	isUnused := func(h *epochHistory) bool { return !h.isUsed && d.Membership.IsFollowed }
+	if slices.ContainsFunc(histories, func(h *epochHistory) bool { return h.isUsed }) {
+		histories = slices.DeleteFunc(histories, isUnused)
 	}
 
 	best := histories[0]
@@ -58,7 +65,7 @@ func (d *Decision) chooseHistory(members []Member) (why string) {
 			d.OutdatedMembers = append(d.OutdatedMembers, members[i].Node)
 		}
 	}
-	if len(histories) == 1 {
+	if len(histories) == 1 || isUnused(best) {
 		return ""
 	}
 
@@ -98,6 +105,7 @@ func addToHistory(histories []*epochHistory, m *Member) []*epochHistory {
 		h.newestServedView = s.ServedView
 	}
 	h.nodes = append(h.nodes, m.Node)
+	h.isUsed = h.isUsed || !m.IsUnused
 	return histories
 }
 

@@ -46,9 +46,10 @@
 // A history is the sequence of rosters and Views since the first roster, or since an operator last forced a roster
 // without a majority. Each history has a random ID, its epoch. Nodes that return from an abandoned history have no
 // vote, and their replicas count as torn. If both histories have served, the nodes of the one with fewer votes hand
-// over their AP data and exit.
+// over their AP data and exit. Nodes that start together may each create a first roster before they meet. A history
+// that has had no write then yields to the other.
 //
-// Start reading at Roster, then VoterState, then Decide, then history.go.
+// Start reading at Roster, then VoterState, then Decide, follow.go and history.go.
 package roster
 
 import (
@@ -71,7 +72,7 @@ type Roster struct {
 	Epoch           uint64           // a random ID, chosen for the first roster and for each forced one, and kept by their successors
 	AbandonedEpochs []AbandonedEpoch // the epochs that forced rosters have abandoned, newest first, at most maxAbandonedEpochs
 	Number          uint64           // incremented with each change; zero if there is no roster
-	RequestID       uint64           // the ID of the ChangeRequest that created this roster; zero for an automatic change
+	RequestID       uint64           // the ID of the ChangeRequest that chose the voters, or zero; see IsFixed
 	Voters          []Voter          // ascending by Node, at most MaxVoters
 	TieBreaker      cluster.NodeID   // the tie-breaker, which decides if exactly half of the voters are present
 	MasterSite      cluster.SiteID   // the preferred site for masters; zero for no preference
@@ -110,6 +111,10 @@ func (r *Roster) Exists() bool { return r.Number > 0 }
 
 func (r *Roster) hasVoter(n cluster.NodeID) bool {
 	return slices.ContainsFunc(r.Voters, func(v Voter) bool { return v.Node == n })
+}
+
+func (r *Roster) hasSameVotes(o *Roster) bool {
+	return slices.Equal(r.Voters, o.Voters) && r.TieBreaker == o.TieBreaker
 }
 
 // HasMajority reports whether the voters for which present returns true are a majority: more than

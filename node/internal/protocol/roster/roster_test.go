@@ -59,6 +59,7 @@ type world struct {
 	opened  cluster.ViewKey // the last View that may have served
 	changes int
 	opens   int
+	follows bool // the voters follow the members
 }
 
 func (w *world) tryView() {
@@ -68,7 +69,7 @@ func (w *world) tryView() {
 	for i := range w.nodes {
 		if w.rand.IntN(4) > 0 {
 			s := w.nodes[i]
-			members = append(members, Member{Node: cluster.NodeID(i + 1), VoterState: &s})
+			members = append(members, Member{Node: cluster.NodeID(i + 1), VoterState: &s, MayLeave: w.follows && w.rand.IntN(4) == 0})
 		}
 	}
 	if len(members) == 0 {
@@ -77,7 +78,7 @@ func (w *world) tryView() {
 	if w.rand.IntN(3) == 0 {
 		members[w.rand.IntN(len(members))].Request = w.randomRequest()
 	}
-	r := Decide(members)
+	r := Decide(members, Membership{IsFollowed: w.follows, WhyIncomplete: "an operator sets the first roster"})
 	if !r.MayServe || w.opened.Counter > 0 && !r.Roster.Exists() {
 		return // a second first roster would start a second history
 	}
@@ -145,9 +146,9 @@ func (w *world) randomRequest() *ChangeRequest {
 func TestALaterViewKnowsOfEveryEarlierOpenView(t *testing.T) {
 	testmark.Slow(t)
 	changes, opens := 0, 0
-	for seed := range uint64(3000) {
+	for seed := range uint64(6000) {
 		w := &world{
-			t: t, rand: rand.New(rand.NewPCG(seed, 1)),
+			t: t, rand: rand.New(rand.NewPCG(seed, 1)), follows: seed%2 == 1,
 			nodes: make([]VoterState, 3+seed%5), known: make([]cluster.ViewKey, 3+seed%5),
 		}
 		for i := range w.nodes {
@@ -192,7 +193,7 @@ func TestOutdatedDataDirectoryHasNoVote(t *testing.T) {
 	counter := uint64(0)
 	open := func(ms []Member) {
 		counter++
-		k, r := cluster.ViewKey{Counter: counter, Proposer: 1, Inc: 1}, Decide(ms)
+		k, r := cluster.ViewKey{Counter: counter, Proposer: 1, Inc: 1}, Decide(ms, Membership{})
 		if !r.MayServe {
 			t.Fatalf("View %d does not open: %s", counter, r.ClosedReason)
 		}
@@ -217,33 +218,33 @@ func TestOutdatedDataDirectoryHasNoVote(t *testing.T) {
 	old := nodes[2]
 	open(members(0, 1, 2))
 	nodes[2] = old
-	if r := Decide(members(0, 2)); r.MayServe || len(r.OutdatedMembers) != 1 || r.OutdatedMembers[0] != 3 {
+	if r := Decide(members(0, 2), Membership{}); r.MayServe || len(r.OutdatedMembers) != 1 || r.OutdatedMembers[0] != 3 {
 		t.Errorf("a View with one vote and one old directory: %+v", r)
 	}
-	if r := Decide(members(0, 1, 2)); !r.MayServe || len(r.OutdatedMembers) != 1 {
+	if r := Decide(members(0, 1, 2), Membership{}); !r.MayServe || len(r.OutdatedMembers) != 1 {
 		t.Errorf("a View with two votes and one old directory: %+v", r)
 	}
 	nodes[2] = VoterState{DataDirID: 9}
-	if r := Decide(members(1, 2)); r.MayServe {
+	if r := Decide(members(1, 2), Membership{}); r.MayServe {
 		t.Errorf("a View with one vote and one lost directory opens: %+v", r)
 	}
 	open(members(0, 1, 2))
-	if r := Decide(members(1, 2)); !r.MayServe {
+	if r := Decide(members(1, 2), Membership{}); !r.MayServe {
 		t.Errorf("the new directory was not taken in: %+v", r)
 	}
 }
 
-func TestTheFirstRosterNeedsAnOperatorAndAllVoters(t *testing.T) {
+func TestAFirstRosterThatAnOperatorSetsNeedsAllVoters(t *testing.T) {
 	ms := []Member{{Node: 1, VoterState: &VoterState{DataDirID: 1}}, {Node: 2, VoterState: &VoterState{DataDirID: 2}}}
-	if r := Decide(ms); r.MayServe || r.ClosedReason != "no roster" {
+	if r := Decide(ms, Membership{}); r.MayServe || r.ClosedReason != "no roster" {
 		t.Errorf("without a wish: %+v", r)
 	}
 	ms[0].Request = &ChangeRequest{ID: 3, Nodes: []cluster.NodeID{1, 2, 3}}
-	if r := Decide(ms); r.MayServe || r.ClosedReason != "no roster: node3 is absent" {
+	if r := Decide(ms, Membership{}); r.MayServe || r.ClosedReason != "no roster: node3 is absent" {
 		t.Errorf("with a voter missing: %+v", r)
 	}
 	ms[1].VoterState = nil
-	if r := Decide(ms); r.MayServe || r.ClosedReason != "node2 does not support strong consistency for this namespace" {
+	if r := Decide(ms, Membership{}); r.MayServe || r.ClosedReason != "node2 does not support strong consistency for this namespace" {
 		t.Errorf("with a member that reports no vote: %+v", r)
 	}
 }
@@ -279,7 +280,7 @@ func TestRosterWithLargeOrRepeatedIDsCanBeDecoded(t *testing.T) {
 		ms[i] = Member{Node: id, VoterState: &VoterState{DataDirID: uint64(id)}}
 	}
 	ms[0].Request = &ChangeRequest{ID: 1, Nodes: ids}
-	r := Decide(ms)
+	r := Decide(ms, Membership{})
 	s := ms[0].VoterState
 	s.Commit(cluster.ViewKey{Counter: 1, Proposer: 3, Inc: 1}, ms, r)
 	got, _, err := Decode(Encode(s, nil))
@@ -311,7 +312,7 @@ func TestAHistoryThatServedAfterAForcedRosterIsNotDiscarded(t *testing.T) {
 	}
 	side := slices.Clone(list[:2])
 	side[0].Request = &ChangeRequest{ID: 9, Nodes: []cluster.NodeID{1, 2}, Force: true}
-	r := Decide(side)
+	r := Decide(side, Membership{})
 	if !r.MayServe || r.NextRoster.Epoch != 9 {
 		t.Fatalf("two of five, by force: %+v", r)
 	}
@@ -320,13 +321,13 @@ func TestAHistoryThatServedAfterAForcedRosterIsNotDiscarded(t *testing.T) {
 		side[i].VoterState.Seal(key(6))
 		side[i].VoterState.ServedView = key(6)
 	}
-	if r := Decide(list); !r.MayServe || len(r.OutdatedMembers) != 3 || r.Roster.Epoch != 9 {
+	if r := Decide(list, Membership{}); !r.MayServe || len(r.OutdatedMembers) != 3 || r.Roster.Epoch != 9 {
 		t.Errorf("the others were cut off and have not served: %+v", r)
 	}
 	for _, m := range list[2:] {
 		m.VoterState.SealedView, m.VoterState.ServedView = key(7), key(7)
 	}
-	if r := Decide(list); r.MayServe || r.Conflict == "" || !slices.Equal(r.ForeignMembers, []cluster.NodeID{1, 2}) {
+	if r := Decide(list, Membership{}); r.MayServe || r.Conflict == "" || !slices.Equal(r.ForeignMembers, []cluster.NodeID{1, 2}) {
 		t.Errorf("the others have served: MayServe = %v, Conflict = %q, ForeignMembers = %v; want false, a reason, and nodes 1 and 2",
 			r.MayServe, r.Conflict, r.ForeignMembers)
 	}
@@ -340,7 +341,7 @@ func TestTheRosterThatWasSealedLastIsInForce(t *testing.T) {
 		list := make([]Member, 2)
 		list[order[0]] = Member{Node: 2, VoterState: &VoterState{DataDirID: 102, Roster: lost, SealedView: cluster.ViewKey{Counter: 9}}}
 		list[order[1]] = Member{Node: 3, VoterState: &VoterState{DataDirID: 103, Roster: good, SealedView: cluster.ViewKey{Counter: 11}}}
-		if r := Decide(list); !slices.Equal(r.Roster.Voters, good.Voters) {
+		if r := Decide(list, Membership{}); !slices.Equal(r.Roster.Voters, good.Voters) {
 			t.Errorf("in force is %+v, want that of View 11", r.Roster)
 		}
 	}

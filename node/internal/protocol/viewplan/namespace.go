@@ -13,6 +13,7 @@ import (
 	"headroom/node/lineage"
 	"headroom/node/partition"
 	"headroom/node/storage"
+	"headroom/node/wire"
 )
 
 // Namespace is the immutable state that a View determines for one namespace.
@@ -29,6 +30,8 @@ type Namespace struct {
 	RestartWait time.Duration
 	// HasFills means that some partition of Plan has ReplicasToFill.
 	HasFills bool
+	// AllCommitToDevice means that all members except witnesses acknowledge only durable writes.
+	AllCommitToDevice bool
 	// AwaitsCluster means that all partitions are unavailable, because only nodes outside the View can know whether they
 	// have records; see Cluster.Searching.
 	AwaitsCluster bool
@@ -72,12 +75,14 @@ func (cl *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name
 	members := make([]*partition.MemberReport, len(c.ClusterIndex))
 	reports := make([]*partition.Report, len(c.ClusterIndex))
 	c.AnnouncesStored = make([]bool, len(c.ClusterIndex))
+	c.AllCommitToDevice = true
 	for i, at := range c.ClusterIndex {
 		c.Settings = append(c.Settings, &cl.Members[at].Settings)
 		members[i] = all[at]
 		r := all[at].Namespace(name)
 		reports[i] = r.Report
 		c.AnnouncesStored[i] = r.AnnouncesStored
+		c.AllCommitToDevice = c.AllCommitToDevice && (r.CommitsToDevice || c.View.Members[i].Rack.Witness())
 	}
 	c.Policy = partition.PolicyOf(members, name)
 	c.Eviction = evict.MergeReports(members, name)
@@ -198,6 +203,26 @@ func (ns *Namespace) planAP(cfg Config, members []*partition.MemberReport, repor
 	slices.Sort(ns.rolledBackNodes)
 }
 
+// membershipOf describes the nodes of the cluster to the roster of a namespace.
+func (cl *Cluster) membershipOf(ns *Namespace, name string) roster.Membership {
+	nodes := roster.Membership{NewEpoch: newOriginID(cl.View.Key, name)}
+	nodes.IsFollowed = !slices.ContainsFunc(ns.Settings, func(s *partition.Settings) bool { return s.Release < wire.FollowingRelease })
+	for _, m := range cl.Records.Select(func(r registry.Record) bool { return r.IsDraining() || !r.IsIntended() }) {
+		nodes.Retired = append(nodes.Retired, m.Node)
+	}
+
+	absent := cl.Records.Select(func(r registry.Record) bool { return r.IsIntended() && r.Presence != registry.Present })
+	switch {
+	case cl.Searching:
+		nodes.WhyIncomplete = "the nodes have not found their cluster"
+	case len(absent) > 0:
+		nodes.WhyIncomplete = absent[0].Node.String() + " is absent"
+	case len(ns.MembersWithoutNamespace) > 0:
+		nodes.WhyIncomplete = ns.MembersWithoutNamespace[0].String() + " does not have the namespace"
+	}
+	return nodes
+}
+
 // planStrong computes the decision and the plan of a strong-consistency namespace.
 func (ns *Namespace) planStrong(cl *Cluster, members []*partition.MemberReport, reports []*partition.Report, name string) {
 	v := ns.View
@@ -205,7 +230,9 @@ func (ns *Namespace) planStrong(cl *Cluster, members []*partition.MemberReport, 
 	served := make([]int64, len(members))
 	for i, m := range members {
 		list[i].Node = v.Members[i].Node
-		list[i].Witness = v.Members[i].Rack.Witness()
+		list[i].Rack = v.Members[i].Rack
+		list[i].MayLeave = v.Members[i].Quiesced && !v.Members[i].Rack.Witness()
+		list[i].IsUnused = cl.origins.namespaces[name].members[ns.ClusterIndex[i]].IsEmpty()
 		r := m.Namespace(name)
 		list[i].VoterState, list[i].Request = r.VoterState, r.RosterRequest
 		if r.VoterState != nil {
@@ -214,11 +241,17 @@ func (ns *Namespace) planStrong(cl *Cluster, members []*partition.MemberReport, 
 	}
 
 	// The replicas in an outdated data directory may claim to be Full, but lack acknowledged writes.
-	decision := roster.Decide(list)
+	nodes := cl.membershipOf(ns, name)
+	decision := roster.Decide(list, nodes)
 	for i := range reports {
 		if decision.IsOutdated(v.Members[i].Node) {
 			reports[i].DemoteAllToSpares()
 		}
+	}
+
+	if !ns.Policy.Revive && partition.LacksCompleteReplica(reports) {
+		nodes.LacksReplicas = true
+		decision = roster.Decide(list, nodes)
 	}
 
 	ns.Table = ns.Table.WithMastersAt(decision.EffectiveRoster().MasterSite)
@@ -226,6 +259,7 @@ func (ns *Namespace) planStrong(cl *Cluster, members []*partition.MemberReport, 
 	ns.VoterReports = list
 
 	in := partition.StrongPlanInput{MayServe: decision.MayServe, Revive: ns.Policy.Revive, ServedUntilMS: served}
+	in.ChangesRoster = decision.NextRoster.Exists()
 	in.IsMajority = func(isSelected func(int) bool) bool { return decision.IsMajority(list, isSelected) }
 	ns.Plan = partition.NewStrongPlan(v, ns.Table, reports, in)
 }
