@@ -32,6 +32,8 @@ type scriptedNode struct {
 	cluster  Cluster
 }
 
+func (*scriptedNode) IsStrong() bool { return false }
+
 func (n *scriptedNode) Submit(q *txn.Request) {
 	n.requests++
 	r := wire.Reply{Bins: n.body.RawBins()}

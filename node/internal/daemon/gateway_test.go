@@ -398,21 +398,15 @@ func TestTheOtherProtocolOnAStrongNamespace(t *testing.T) {
 		c.DataDir, c.Namespaces = t.TempDir(), []NamespaceConfig{{Name: "default", Strong: true}}
 	})
 	key, _ := as.NewKey("default", "users", 7)
-	late := as.NewWritePolicy(0, 0)
-	late.TotalTimeout = 300 * time.Millisecond
-	if err := other.Put(late, key, as.BinMap{"a": 1}); err == nil {
-		t.Error("a write succeeds before anybody votes")
-	}
-	if o := n.SetRoster(RosterChange{Namespace: "default"}); o.Error != "" {
-		t.Fatal(o.Error)
-	}
 	if err := own.Put(t.Context(), client.Key{Set: "users", Value: record.Int(7)},
 		[]record.Bin{{Name: "a", Value: record.Int(1)}}); err != nil { // waits until the namespace is open
 		t.Fatal(err)
 	}
 	// The client looks for new masters once a second.
-	for before := time.Now(); other.GetNodes()[0].PartitionGeneration() < 2 && time.Since(before) < patience; {
-		time.Sleep(50 * time.Millisecond)
+	for before := time.Now(); time.Since(before) < patience; time.Sleep(50 * time.Millisecond) {
+		if _, err := other.Get(nil, key); err == nil {
+			break
+		}
 	}
 	if err := other.Add(nil, key, as.BinMap{"a": 2}); err != nil {
 		t.Fatal(err)

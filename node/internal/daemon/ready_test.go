@@ -289,11 +289,6 @@ func TestANodeWhoseRecordsAreAllUnavailableIsNotReady(t *testing.T) {
 func TestANodeWithoutAQuorumIsNotReady(t *testing.T) {
 	testmark.Slow(t)
 	inBubbleWith(t, 3, strongly(t), func(b *bubble) {
-		b.await("readiness for the first roster", b.allReady("?check=redundant"))
-		if isReady(b.nodes[1], "") || !isReady(b.nodes[1], "?check=serving") {
-			t.Error("without a roster, only the default check must fail")
-		}
-		b.vote(0)
 		b.await("readiness", b.allReady(""))
 		cut := func(a, z byte) bool { return a == 3 || z == 3 }
 		b.net.cut.Store(&cut)

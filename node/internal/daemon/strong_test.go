@@ -34,7 +34,11 @@ func (b *bubble) vote(casting cluster.NodeID) {
 		if o := b.principal().SetRoster(RosterChange{Namespace: name, Casting: casting}); o.Error != "" {
 			b.t.Fatal(o.Error)
 		}
-		b.await("roster of "+name, func() bool { return b.open(name) })
+		b.await("roster of "+name, func() bool {
+			return b.open(name) && !slices.ContainsFunc(b.principal().Status().Namespaces, func(ns status.Namespace) bool {
+				return ns.Name == name && ns.Strong.Roster.Follows != (casting == 0)
+			})
+		})
 	}
 }
 
@@ -226,13 +230,17 @@ func TestAStrongNamespaceAnswersOnOneSideOfASplit(t *testing.T) {
 func TestSafeToStopCountsVotes(t *testing.T) {
 	testmark.Slow(t)
 	inBubbleWith(t, 3, strongly(t), func(b *bubble) {
-		b.await("yes while nobody votes yet", func() bool { ok, _ := b.nodes[1].SafeToStop(); return ok })
-		b.vote(0)
+		isSafe := func() bool { ok, _ := b.nodes[1].SafeToStop(); return ok }
 		b.await("full redundancy", b.settled)
-		b.await("yes with three of three votes", func() bool { ok, _ := b.nodes[1].SafeToStop(); return ok })
+		b.await("yes with three of three votes", isSafe)
 		b.lose("3")
 		b.await("full redundancy", b.settled)
-		b.await("no with two of three votes", func() bool {
+		b.await("yes with two of three votes, because a stop hands the quorum over", isSafe)
+
+		if o := b.principal().SetRoster(RosterChange{Namespace: "default", Nodes: []cluster.NodeID{1, 2, 3}}); o.Error != "" {
+			t.Fatal(o.Error)
+		}
+		b.await("no with two of three fixed votes", func() bool {
 			_, why := b.nodes[1].SafeToStop()
 			return strings.Contains(why, "would lose its quorum")
 		})

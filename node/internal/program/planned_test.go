@@ -188,12 +188,6 @@ func (l *plannedLoad) start(t *testing.T, config string) (*daemon.Node, *client.
 	}
 	t.Cleanup(func() { node.Close() })
 	time.Sleep(30 * time.Second) // for the first view
-	if l.strong {
-		if o := node.SetRoster(daemon.RosterChange{Namespace: "default"}); o.Error != "" {
-			t.Fatal(o.Error)
-		}
-		time.Sleep(30 * time.Second)
-	}
 	c, err := client.Dial(t.Context(), client.Config{Seeds: []string{cfg.Listen}, Insecure: true, PacketConn: clientConn})
 	if err != nil {
 		t.Fatal(err)
