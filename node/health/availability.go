@@ -128,7 +128,7 @@ func checkVotes(now *PollRound, resp *Response, ns *status.Namespace) (f Finding
 		if len(down) == 0 || shortestDowntime >= expectedRebootTime { // a reboot is no reason to change the roster
 			f.Remedy += "; if a voter will not return: headroom-node roster set --namespace " + ns.Name + " --nodes all"
 		}
-	case len(missing) == 0 && len(strong.Roster.Critical) > 0 && len(strong.Roster.Critical) < len(resp.Status.Members):
+	case len(missing) == 0 && needsWitness(resp.Status, strong.Roster):
 		f.urgencyWeight, f.Cause = minWeightSoon-1, "no-witness"
 		f.Node = ""
 		f.Text = fmt.Sprintf("strong-consistency namespace %s loses its quorum with %s", ns.Name, strings.Join(strong.Roster.Critical, ", "))
@@ -141,6 +141,12 @@ func checkVotes(now *PollRound, resp *Response, ns *status.Namespace) (f Finding
 		return f, false
 	}
 	return f, true
+}
+
+// needsWitness reports whether one failure could end the quorum although nodes with replicas remain.
+func needsWitness(s *status.Status, r *status.Roster) bool {
+	remains := func(m status.Member) bool { return !m.Witness && !slices.Contains(r.Critical, m.Node) }
+	return len(r.Critical) > 0 && slices.ContainsFunc(s.Members, remains)
 }
 
 // hasRoster reports whether any node knows a roster of the namespace.

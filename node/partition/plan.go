@@ -34,7 +34,7 @@ type Plan struct {
 	members   []cluster.Member // the members of the View
 	evictions Evictions
 
-	changesRoster bool // see StrongPlanInput
+	changesMajorities bool // see StrongPlanInput
 	// purgeViews are the Views of the members' purges of tombstones, which a lineage must not forget.
 	purgeViews []cluster.ViewKey
 	// lineageCache caches the results of LineageAfterCommit. Thousands of replicas share a few lineages, and

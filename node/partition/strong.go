@@ -1,6 +1,8 @@
 package partition
 
 import (
+	"cmp"
+
 	"headroom/node/cluster"
 	"headroom/node/internal/planted"
 	"headroom/node/lineage"
@@ -21,8 +23,8 @@ type StrongPlanInput struct {
 	// MayServe means that the View may serve. Otherwise every partition is unavailable, and no replica
 	// changes.
 	MayServe bool
-	// ChangesRoster means that the View puts another roster in force.
-	ChangesRoster bool
+	// ChangesMajorities means that the View puts a roster with other voters or another tie-breaker in force.
+	ChangesMajorities bool
 	// Revive restarts the partitions without a complete replica from their newest replicas, or as empty partitions if
 	// no replica has records. The newest version of each record on those replicas wins.
 	Revive bool
@@ -53,7 +55,7 @@ type Loss struct {
 
 // NewStrongPlan is NewPlan for a strong-consistency namespace. It modifies the reports.
 func NewStrongPlan(v *cluster.View, t *Table, reports []*Report, in StrongPlanInput) *Plan {
-	p := &Plan{Key: v.Key, members: v.Members, changesRoster: in.ChangesRoster}
+	p := &Plan{Key: v.Key, members: v.Members, changesMajorities: in.ChangesMajorities}
 	if !in.MayServe {
 		for pid := range p.Partitions {
 			p.Partitions[pid].Master = NoMember
@@ -64,13 +66,8 @@ func NewStrongPlan(v *cluster.View, t *Table, reports []*Report, in StrongPlanIn
 
 	pl := planner{key: v.Key, table: t, reports: reports, strong: true, replicas: make([]lineage.Replica, len(v.Members))}
 	for pid := range p.Partitions {
-		summary := summarizeStrong(reports, pid)
-		if !summary.hasCompleteReplica {
-			summary.skipUnopenedViews(reports, pid, in)
-		}
-
-		// A partition that has served but has no complete replica may have lost acknowledged writes.
-		if !summary.newestServedView.IsZero() && !summary.hasCompleteReplica {
+		summary := summarizeStrong(reports, pid, in)
+		if summary.mayHaveLostWrites() {
 			p.Loss.add(in.ServedUntilMS, reports, pid, summary.bestReplica)
 			summary.revived = in.Revive
 			p.Loss.Revived = in.Revive
@@ -88,10 +85,13 @@ func NewStrongPlan(v *cluster.View, t *Table, reports []*Report, in StrongPlanIn
 	return p
 }
 
-// LacksCompleteReplica reports whether a partition has served, and none of the reports has a complete replica of it.
-func LacksCompleteReplica(reports []*Report) bool {
+// LacksCompleteReplica reports whether the View serves, but leaves a partition unavailable.
+func (in StrongPlanInput) LacksCompleteReplica(reports []*Report) bool {
+	if !in.MayServe || in.Revive {
+		return false
+	}
 	for pid := range cluster.Partitions {
-		if s := summarizeStrong(reports, pid); !s.newestServedView.IsZero() && !s.hasCompleteReplica {
+		if s := summarizeStrong(reports, pid, in); s.mayHaveLostWrites() {
 			return true
 		}
 	}
@@ -111,7 +111,12 @@ func isEquallyComplete(c, best lineage.Replica) bool {
 	return c.HoldsRecords() && c.State == best.State && c.Key.Counter == best.Key.Counter
 }
 
-func summarizeStrong(reports []*Report, pid int) (summary strongSummary) {
+// mayHaveLostWrites reports whether the partition has served, but has no complete replica.
+func (s *strongSummary) mayHaveLostWrites() bool {
+	return !s.newestServedView.IsZero() && !s.hasCompleteReplica
+}
+
+func summarizeStrong(reports []*Report, pid int, in StrongPlanInput) (summary strongSummary) {
 	for _, r := range reports {
 		if r != nil && summary.newestServedView.Less(r.EstablishedViews[pid]) {
 			summary.newestServedView = r.EstablishedViews[pid]
@@ -126,6 +131,9 @@ func summarizeStrong(reports []*Report, pid int) (summary strongSummary) {
 		if c.IsMoreComplete(summary.bestReplica) {
 			summary.bestReplica = c
 		}
+	}
+	if !summary.hasCompleteReplica {
+		summary.skipUnopenedViews(reports, pid, in)
 	}
 	return summary
 }
@@ -256,16 +264,19 @@ func (p *Plan) assumedStrongState(pid int, c lineage.Replica, established cluste
 //
 // An unavailable partition normally stays as it is, because skipUnopenedViews needs to see who has sealed which View. But
 // a majority of a new roster may lack all nodes that know where the partition was last served, and would then serve an old
-// replica, or none. So the View that changes the roster tells all its members.
+// replica, or none. So a View that changes the voters tells all its members, and every View tells those that know nothing.
 func (p *Plan) StrongStateAfterCommit(pid int, member uint16, c lineage.Replica, established cluster.ViewKey) (lineage.Replica, cluster.ViewKey) {
 	part := &p.Partitions[pid]
 	newest := part.ReportedEstablishedView
 	if !part.Available {
-		if !p.changesRoster || !established.Less(newest) {
+		mustLearn := established.Less(newest) && (p.changesMajorities || established.IsZero())
+		if !mustLearn {
 			return c, established
 		}
-		if c.State == lineage.Full && newest.Less(c.Key) { // otherwise it would seem to build on that View
-			c.State = lineage.Leftover
+
+		// A replica of a later View that was not sealed would otherwise seem to build on newest.
+		if c.State == lineage.Full && newest.Less(c.Key) {
+			c.Key = cmp.Or(established, cluster.ViewKey{Counter: 1})
 		}
 		return c, newest
 	}

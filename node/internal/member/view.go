@@ -152,7 +152,7 @@ func (n *Node) beginSealing(v *cluster.View) {
 func (ns *Namespace) applyPlan(committed *viewplan.Namespace) {
 	n := ns.n
 	droppedBefore := ns.MigrationProgress().DroppedAsTooOld
-	if r := committed.RosterDecision; r != nil && r.MayServe && r.IsOutdated(n.id) {
+	if r := committed.RosterDecision; r != nil && r.StartsAnew(n.id) {
 		ns.withMigrationCore((*migrate.Core).DistrustReplicas)
 	}
 

@@ -89,7 +89,7 @@ func printRoster(w io.Writer, s *status.Status, ns *status.Namespace) {
 	fmt.Fprintf(w, "roster %d: %d of %d votes present, %d needed for a quorum\n",
 		strong.Roster.Number, strong.Votes, len(strong.Roster.Nodes), strong.Needed)
 	if !strong.Roster.Follows {
-		fmt.Fprintln(w, "the voters are fixed, and do not follow the members")
+		fmt.Fprintln(w, "the voters do not follow the members: they are fixed, or a member runs release 0.10")
 	}
 	if site := strong.Roster.MastersAt; site != 0 {
 		warning := ""
@@ -174,7 +174,7 @@ func rosterSetCommand(f *pflag.FlagSet) command.RunFunc {
 	name := strongNamespaceFlag(f)
 	nodes := f.String("nodes", "", "`ID,…` of up to 9 voting nodes, or all to let the voters follow the members")
 	casting := f.String("casting", "",
-		"`ID` of the tie-breaker, which decides when exactly half of the votes are present (default: a witness, otherwise the lowest ID)")
+		"`ID` of the tie-breaker, which decides when exactly half of the votes are present (default: a witness, if there is one)")
 	mastersAt := f.Uint8("masters-at", 0, "place the masters at this `SITE` if possible (default: at all sites)")
 	force := f.Bool("force", false, "replace a roster whose majority is permanently lost; writes that only those nodes had are lost")
 	dry := f.Bool("dry-run", false, "show the result without changing the roster")
@@ -261,8 +261,17 @@ func (a *adminFlags) setRoster(change daemon.RosterChange, old *status.Roster, w
 
 // isRequested reports whether r is the result of the change, as opposed to an automatic change that has preceded it.
 func isRequested(r *status.Roster, change daemon.RosterChange) bool {
-	isFixed := (len(change.Nodes) > 0 || change.Casting != 0) && !change.Force
-	return r.MastersAt == change.MastersAt && !(isFixed && r.Follows)
+	if change.Force && r.Follows { // other members may have become voters since
+		return true
+	}
+
+	var nodes []string
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(change.Nodes))) {
+		nodes = append(nodes, id.String())
+	}
+	hasNodes := nodes == nil || slices.Equal(nodes, r.Nodes)
+	hasCasting := change.Casting == 0 || change.Casting.String() == r.Casting
+	return hasNodes && hasCasting && r.MastersAt == change.MastersAt
 }
 
 // showDataLoss prints the data that a revive would lose.

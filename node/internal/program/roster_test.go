@@ -48,7 +48,7 @@ func TestARosterIsShownAndChanged(t *testing.T) {
 	f(0, "node3 would be: node3, 1 of 1", "roster", "set", "--nodes", "3", "--dry-run")
 	f(0, "is already", "roster", "set", "--nodes", "all", "--dry-run")
 	f(0, "roster 1: 1 of 1 votes present, 1 needed", "roster", "set", "--nodes", "all")
-	f(0, "the voters are fixed", "roster", "set", "--namespace", "bank", "--nodes", "3")
+	f(0, "they are fixed", "roster", "set", "--namespace", "bank", "--nodes", "3")
 	f(0, `"follows_members":true`, "roster", "set", "--nodes", "all", "--json")
 	f(0, "masters are placed at site 2 if possible; NO NODE of that site is up", "roster", "set", "--nodes", "all", "--masters-at", "2")
 	f(0, "It loses its quorum if one of these voters fails", "roster")

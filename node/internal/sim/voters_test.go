@@ -10,6 +10,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
 	"headroom/node/internal/member/quorum"
+	"headroom/node/internal/protocol/membership"
 	"headroom/node/internal/protocol/roster"
 	"headroom/node/wire"
 )
@@ -86,6 +87,8 @@ func (o votersOperator) wipe(n *Node) {
 	n.Crash(false)
 	o.unplug(n)
 	o.putDisk(n, nil)
+	delete(o.stateDirs, nodeNamespace{n.ID, nodeFilesNamespaceIndex})
+	n.Disk, n.newestCommitted = membership.State{}, cluster.ViewKey{}
 	n.Start()
 }
 
@@ -269,5 +272,63 @@ func TestNewVotersDoNotServeAPartitionWhoseReplicasAreAway(t *testing.T) {
 		}
 		_ = x.StopLoad() // the next call returns any error
 		x.must(x.checkOperations())
+	}
+}
+
+// One view is sealed only on node 1, and the next leaves a roster change pending. Completing that change without node 3 would
+// destroy the evidence that the first view never served.
+func TestAPendingRosterWaitsWhilePartitionsAreUnavailable(t *testing.T) {
+	x := startOperatorRun(t, 3, durableStrong)
+	run := func() { x.must(x.World.Run(3 * time.Second)) }
+	run()
+	x.World.Net.Drop = func(_, to cluster.NodeID, kind wire.Kind, _ []byte) bool { return kind == wire.KindSeal && to != 1 }
+	x.World.Node(3).quiesce(true)
+	run()
+	x.groups([]cluster.NodeID{1}, []cluster.NodeID{2, 3})
+	run()
+	x.groups([]cluster.NodeID{1, 2}, []cluster.NodeID{3})
+	run()
+	if x.state().MasterlessPartitions == 0 {
+		t.Fatal("proves nothing: all partitions are available")
+	}
+
+	x.World.Net.Drop = nil
+	x.World.Net.HealAll()
+	x.World.Node(3).quiesce(false)
+	x.must(x.Await("all partitions and votes", 20*time.Second, func() bool { return x.settledWithAllVotes() && len(x.voters(0)) == 3 }))
+	x.must(x.stopAndCheck())
+}
+
+// A wiped node that is its own only seed starts a history. Without a write, it must yield even to a minority of its cluster.
+func TestAWipedSeedYieldsToItsCluster(t *testing.T) {
+	for seed := range uint64(6) {
+		d := NewDataPlane(Config{Nodes: 3, Seeds: 1, Seed: seed, SkipInvariants: true},
+			DataConfig{Namespaces: []NamespaceConfig{durableStrong}, Keys: 16, UsedPartitions: 8})
+		x, n := operatorRun{d, t}, d.World.Nodes
+		t.Cleanup(x.Close)
+		x.lateReadsDisabled = true
+		x.must(x.startTwoClients())
+		x.must(x.WriteAllKeys(x.Clients[0]))
+
+		n[1].Crash(false)
+		n[2].Crash(false)
+		votersOperator{DataPlane: d}.wipe(n[0])
+		x.must(x.Await("the seed has a roster", 20*time.Second, func() bool { return n[0].proc.namespaces[0].QuorumStatus().Open }))
+
+		x.start(2)
+		n[0].quiesce(true) // for another view
+		x.must(x.World.Run(time.Second))
+		n[0].quiesce(false)
+		n[1].Crash(false)
+		x.must(x.World.Run(2 * time.Second))
+		if n[0].proc.namespaces[0].QuorumStatus().Open {
+			t.Errorf("seed %d: the seed serves its own history after it has met its cluster", seed)
+		}
+
+		x.start(2, 3)
+		x.must(x.Await("all votes", 20*time.Second, x.settledWithAllVotes))
+		x.sendKeepalives()
+		x.must(x.World.Run(3 * time.Second))
+		x.must(x.stopAndCheck())
 	}
 }

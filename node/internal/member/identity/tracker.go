@@ -76,7 +76,7 @@ func (t *Tracker) updateOrigin() *origin.Origin {
 	for _, ns := range t.namespaces {
 		own := ns.currentOrigin()
 		o.Include(&own)
-		o.HasRoster = o.HasRoster || ns.source.HasRoster() && !own.IsEmpty()
+		o.HasRoster = o.HasRoster || ns.source.HasRoster() && own.OldestWriteMS != 0
 	}
 	t.updateSeedStatus(&o)
 	t.current.Store(&o)
@@ -138,7 +138,13 @@ func (t *Tracker) Commit(plans *viewplan.Cluster) {
 		base.MultiNodeSinceMS = origin.Earliest(base.MultiNodeSinceMS, t.cfg.Node.Now().WallMS)
 	}
 	for _, ns := range t.namespaces {
+		isUnused := ns.currentOrigin().OldestWriteMS == 0
 		ns.baseOrigin = plans.NamespaceOrigin(ns.name)
+
+		// The other members' writes must not count for a roster that this node may still have stored.
+		if d := plans.Namespaces[ns.name].RosterDecision; d != nil && isUnused && (!d.MayServe || len(d.OutdatedMembers) > 0) {
+			ns.baseOrigin.OldestWriteMS = 0
+		}
 		if !ns.strong && plans.Namespaces[ns.name].Plan.CountUnavailable() > 0 {
 			base.MayLackPartitions = true
 		}

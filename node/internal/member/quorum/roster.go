@@ -13,10 +13,10 @@ import (
 )
 
 // RosterChange is an operator's command to set the voters of a strong-consistency namespace. Nodes or TieBreaker fix
-// the voters, unless Force is set. Otherwise they follow the members from then on.
+// the voters, unless Force has an effect. Otherwise they follow the members from then on.
 type RosterChange struct {
 	Nodes      []cluster.NodeID // empty means all members that stay, or nine spread over sites and racks
-	TieBreaker cluster.NodeID   // the tie-breaker; zero means a witness, or else the lowest ID
+	TieBreaker cluster.NodeID   // the tie-breaker; zero lets the cluster choose
 	MasterSite cluster.SiteID   // the preferred site for masters; zero means no preference
 	// Force starts a new history because a majority of the voters is permanently lost. Writes that
 	// only the lost nodes had are discarded. All Nodes must be members.
@@ -43,7 +43,8 @@ func (v *Votes) SetRoster(plan *viewplan.Namespace, c RosterChange, isBeingRemov
 		return "", fmt.Errorf("%v is draining or removed, and cannot become a voter: run `headroom-node add %[1]v` first", c.Nodes[i])
 	}
 
-	fixesVoters := (len(c.Nodes) > 0 || c.TieBreaker != 0) && !c.Force
+	startsHistory := c.Force && !plan.RosterDecision.MayServe
+	fixesVoters := (len(c.Nodes) > 0 || c.TieBreaker != 0) && !startsHistory
 	staying := slices.DeleteFunc(slices.Clone(plan.VoterReports), func(m roster.Member) bool { return isBeingRemoved(m.Node) })
 	if len(c.Nodes) == 0 && len(staying) > 0 {
 		best := plan.RosterDecision.EffectiveRoster().BestFor(staying)

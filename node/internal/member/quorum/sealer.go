@@ -129,7 +129,7 @@ func (s *Sealer) advanceStage() {
 	case seal.StoreSealed:
 		for _, v := range s.namespacesToOpen() {
 			v.cfg.Namespace.Seal()
-			v.voterState.Seal(s.core.View())
+			v.voterState.Seal(s.core.View(), v.currentPlan.RosterDecision)
 		}
 		s.startStoringVotes(wire.SealSealed)
 	case seal.Open:

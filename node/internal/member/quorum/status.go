@@ -81,7 +81,7 @@ func (s *snapshot) predict(self cluster.NodeID, edit func(*roster.Member)) *rost
 // isRosterBehind reports whether another View would change the roster. Changes happen one at a time, so a View that
 // completes one may leave the next undone.
 func (s *snapshot) isRosterBehind() bool {
-	return s.decision.MayServe && s.predict(0, nil).NextRoster.Exists()
+	return s.decision.MayServe && !s.decision.StaysPending && s.predict(0, nil).NextRoster.Exists()
 }
 
 // IsRosterChanging reports whether the roster that suits the members of View k is not yet in force on all of them.

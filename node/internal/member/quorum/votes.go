@@ -121,9 +121,12 @@ func (v *Votes) Commit(committed *viewplan.Namespace) {
 	switch {
 	case slices.Contains(decision.ForeignMembers, v.cfg.Self):
 		v.leaveDivergedCluster()
-	case decision.MayServe && decision.IsOutdated(v.cfg.Self):
+	case decision.StartsAnew(v.cfg.Self):
+		if !decision.MayServe {
+			v.voterState = roster.VoterState{}
+		}
 		v.voterState.DataDirID = v.newRandomID()
-		v.cfg.Log.Warn("the data directory is an outdated copy, or predates a forced roster: "+
+		v.cfg.Log.Warn("the data directory is an outdated copy, or has a roster that the cluster does not use: "+
 			"this node cannot vote until the other voters readmit it", "namespace", v.cfg.Name)
 		v.cfg.Namespace.WantView(v.cfg.Host.Now())
 	}

@@ -37,6 +37,7 @@ type Decision struct {
 	ClosedReason string // the reason if MayServe is false
 	Roster       Roster // the roster in force when the View begins
 	NextRoster   Roster // the roster in force once the View is sealed; zero if Roster stays
+	StaysPending bool   // NextRoster remains pending instead; see Membership.LacksReplicas
 
 	// OutdatedMembers lists the members whose data directory is an outdated copy, or belongs to an epoch that a forced roster
 	// has abandoned. They have no vote, and must generate a new VoterState.DataDirID.
@@ -48,6 +49,8 @@ type Decision struct {
 
 	DecidedRequestID uint64 // the ID of the ChangeRequest that this View has evaluated, or zero
 	RejectionReason  string // the reason if that ChangeRequest was rejected
+
+	unusedMembers []cluster.NodeID // the members of other histories that have had no write
 }
 
 // EffectiveRoster returns the roster that applies once the View is sealed.
@@ -58,8 +61,21 @@ func (d *Decision) EffectiveRoster() *Roster {
 	return &d.Roster
 }
 
+// ChangesMajorities reports whether sealing the View changes which sets of nodes are a majority.
+func (d *Decision) ChangesMajorities() bool {
+	isSameNode := func(a, b Voter) bool { return a.Node == b.Node }
+	isSame := slices.EqualFunc(d.Roster.Voters, d.NextRoster.Voters, isSameNode) && d.Roster.TieBreaker == d.NextRoster.TieBreaker
+	return d.NextRoster.Exists() && !d.StaysPending && !isSame
+}
+
 // IsOutdated reports whether n is listed in OutdatedMembers.
 func (d *Decision) IsOutdated(n cluster.NodeID) bool { return slices.Contains(d.OutdatedMembers, n) }
+
+// StartsAnew reports whether n must give up its vote and its replicas in this View. Without a quorum, only a member of
+// a history without writes does, which must not serve that history again.
+func (d *Decision) StartsAnew(n cluster.NodeID) bool {
+	return d.IsOutdated(n) && (d.MayServe || slices.Contains(d.unusedMembers, n))
+}
 
 // Voters returns the members that have a vote once the View is sealed.
 func (d *Decision) Voters(members []Member) (list []cluster.NodeID) {
@@ -136,6 +152,7 @@ func (d *Decision) evaluateQuorum(members []Member) {
 	if !changePending {
 		d.planRosterChange(members)
 	}
+	d.StaysPending = changePending && d.Membership.IsFollowed && d.Membership.LacksReplicas && firstRequest(members) == nil
 }
 
 // findPendingRoster sets d.NextRoster if an earlier View has agreed on a successor of the roster in force.
@@ -326,9 +343,8 @@ func (d *Decision) MembersAfterSeal(k cluster.ViewKey, members []Member) []Membe
 	out := slices.Clone(members)
 	for i := range out {
 		s := *out[i].VoterState
-		s.Roster = *d.EffectiveRoster()
-		s.NextRoster, s.NextAgreedIn = Roster{}, cluster.ViewKey{}
-		s.SealedView = k
+		s.adopt(k, d)
+		s.Seal(k, d)
 		s.SealedByVoters = nil
 		if d.IsOutdated(out[i].Node) {
 			s.DataDirID = 0 // the member's new ID is not known here, and zero matches no voter
@@ -351,7 +367,7 @@ func (d *Decision) InvalidVoters(members []Member) (list []InvalidVoter) {
 		switch {
 		case m == nil || d.canVote(members, v):
 		case d.IsOutdated(v.Node):
-			list = append(list, InvalidVoter{v.Node, "its data directory is an outdated copy, or predates a forced roster"})
+			list = append(list, InvalidVoter{v.Node, "its data directory is an outdated copy, or has a roster that the cluster does not use"})
 		default:
 			list = append(list, InvalidVoter{v.Node, "its data directory is not the one that was admitted to the roster"})
 		}

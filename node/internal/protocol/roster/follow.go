@@ -25,8 +25,8 @@ type Membership struct {
 	IsFollowed bool
 	// Retired lists the nodes that are draining, removed or replaced.
 	Retired []cluster.NodeID
-	// LacksReplicas means that a partition has no complete replica. The voters then stay, because a change can destroy the
-	// evidence that an absent replica is complete; see partition.Plan.StrongStateAfterCommit.
+	// LacksReplicas means that a partition has no complete replica. Only an operator then changes the voters,
+	// because that can destroy the evidence that an absent replica is complete; see partition.Plan.StrongStateAfterCommit.
 	LacksReplicas bool
 	// WhyIncomplete is the reason why other nodes may have or create a roster, or is empty.
 	WhyIncomplete string
@@ -97,13 +97,14 @@ func (r *Roster) successorFor(members []Member, away []Voter) Roster {
 	}
 	next := r.successor(voters)
 
-	// A witness exists to break ties. Otherwise the role moves only if it matters, and its node is away.
+	// A witness breaks ties between other nodes. Otherwise the role moves only if it matters, and its node cannot serve.
 	witness := slices.IndexFunc(members, func(m Member) bool { return m.Rack.Witness() })
+	servers := slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.Rack.Witness() })
 	switch {
-	case witness >= 0:
+	case witness >= 0 && len(voters) > 2:
 		next.TieBreaker = members[witness].Node
-	case len(voters)%2 == 0 && findMember(members, next.TieBreaker) == nil:
-		next.TieBreaker = members[0].Node
+	case len(voters)%2 == 0 && len(servers) > 0 && findMember(servers, next.TieBreaker) == nil:
+		next.TieBreaker = servers[0].Node
 	}
 	return next
 }

@@ -38,7 +38,7 @@ func (s *site) view(ids ...cluster.NodeID) *Decision {
 	for _, m := range members {
 		if n := &s.nodes[m.Node-1]; d.MayServe {
 			n.VoterState.Commit(k, members, d)
-			n.VoterState.Seal(k)
+			n.VoterState.Seal(k, d)
 			n.Request = nil
 		}
 	}
@@ -88,8 +88,8 @@ func TestTheFirstRosterWaitsForAllNodesAndADataNode(t *testing.T) {
 	}
 
 	s.membership.WhyIncomplete = ""
-	if r := s.view().EffectiveRoster(); r.Epoch != 7 || r.TieBreaker != 2 {
-		t.Errorf("got %+v, want epoch 7, and the witness as the tie-breaker", r)
+	if r := s.view().EffectiveRoster(); r.Epoch != 7 || r.TieBreaker != 1 {
+		t.Errorf("got %+v, want epoch 7, and the only data node as the tie-breaker", r)
 	}
 }
 
@@ -160,6 +160,7 @@ func TestCriticalVoters(t *testing.T) {
 	}
 	f(newSite(0, 0), 1)
 	f(newSite(0, 0, 0))
+	f(newSite(witness, a), 2)
 	f(newSite(1, 2, 1, 2), 1, 3)
 	f(newSite(1, 2, 2), 2, 3)
 	f(newSite(a, a, b, b), 1, 2)

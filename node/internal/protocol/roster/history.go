@@ -66,6 +66,11 @@ func (d *Decision) chooseHistory(members []Member) (why string) {
 		}
 	}
 	if len(histories) == 1 || isUnused(best) {
+		for _, h := range all {
+			if h != best && isUnused(h) {
+				d.unusedMembers = append(d.unusedMembers, h.nodes...)
+			}
+		}
 		return ""
 	}
 

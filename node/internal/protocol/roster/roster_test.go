@@ -78,7 +78,7 @@ func (w *world) tryView() {
 	if w.rand.IntN(3) == 0 {
 		members[w.rand.IntN(len(members))].Request = w.randomRequest()
 	}
-	r := Decide(members, Membership{IsFollowed: w.follows, WhyIncomplete: "an operator sets the first roster"})
+	r := Decide(members, Membership{IsFollowed: w.follows, LacksReplicas: w.rand.IntN(4) == 0, WhyIncomplete: "an operator sets the first roster"})
 	if !r.MayServe || w.opened.Counter > 0 && !r.Roster.Exists() {
 		return // a second first roster would start a second history
 	}
@@ -116,7 +116,7 @@ func (w *world) install(k cluster.ViewKey, members []Member, r *Decision) {
 		if stop == 0 {
 			return
 		}
-		w.nodes[m.Node-1].Seal(k)
+		w.nodes[m.Node-1].Seal(k, r)
 		w.known[m.Node-1] = k
 	}
 	if r.NextRoster.Exists() {
@@ -199,7 +199,7 @@ func TestOutdatedDataDirectoryHasNoVote(t *testing.T) {
 		}
 		for _, m := range ms {
 			nodes[m.Node-1].Commit(k, ms, r)
-			nodes[m.Node-1].Seal(k)
+			nodes[m.Node-1].Seal(k, r)
 		}
 		for _, m := range ms {
 			for _, o := range ms {
@@ -318,7 +318,7 @@ func TestAHistoryThatServedAfterAForcedRosterIsNotDiscarded(t *testing.T) {
 	}
 	for i := range side {
 		side[i].VoterState.Commit(key(6), side, r)
-		side[i].VoterState.Seal(key(6))
+		side[i].VoterState.Seal(key(6), r)
 		side[i].VoterState.ServedView = key(6)
 	}
 	if r := Decide(list, Membership{}); !r.MayServe || len(r.OutdatedMembers) != 3 || r.Roster.Epoch != 9 {

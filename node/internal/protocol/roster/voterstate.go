@@ -39,14 +39,7 @@ func (s *VoterState) Commit(k cluster.ViewKey, members []Member, d *Decision) {
 	if !d.MayServe {
 		return
 	}
-
-	// A new roster stays pending until Seal, because other members may not have stored it yet.
-	s.Roster = d.Roster
-	s.NextRoster = d.NextRoster
-	s.NextAgreedIn = cluster.ViewKey{}
-	if d.NextRoster.Exists() {
-		s.NextAgreedIn = k
-	}
+	s.adopt(k, d)
 
 	// A data directory that is restored from a copy cannot detect that itself, so the others remember its progress.
 	for i := range members {
@@ -57,11 +50,21 @@ func (s *VoterState) Commit(k cluster.ViewKey, members []Member, d *Decision) {
 	s.dropNonVoters()
 }
 
+// adopt takes the rosters of View k. A new roster stays pending until Seal, because other members may not have stored it yet.
+func (s *VoterState) adopt(k cluster.ViewKey, d *Decision) {
+	s.Roster = d.Roster
+	s.NextRoster = d.NextRoster
+	s.NextAgreedIn = cluster.ViewKey{}
+	if d.NextRoster.Exists() {
+		s.NextAgreedIn = k
+	}
+}
+
 // Seal records that all members have committed View k. From then on, this node must assume that the
 // View has served requests. The caller must persist the VoterState before it notifies other nodes.
-func (s *VoterState) Seal(k cluster.ViewKey) {
+func (s *VoterState) Seal(k cluster.ViewKey, d *Decision) {
 	s.SealedView = k
-	if s.NextAgreedIn == k && s.NextRoster.Exists() {
+	if s.NextAgreedIn == k && s.NextRoster.Exists() && !d.StaysPending {
 		s.Roster = s.NextRoster
 		s.NextRoster = Roster{}
 		s.NextAgreedIn = cluster.ViewKey{}

@@ -232,7 +232,7 @@ func (ns *Namespace) planStrong(cl *Cluster, members []*partition.MemberReport, 
 		list[i].Node = v.Members[i].Node
 		list[i].Rack = v.Members[i].Rack
 		list[i].MayLeave = v.Members[i].Quiesced && !v.Members[i].Rack.Witness()
-		list[i].IsUnused = cl.origins.namespaces[name].members[ns.ClusterIndex[i]].IsEmpty()
+		list[i].IsUnused = cl.origins.namespaces[name].members[ns.ClusterIndex[i]].OldestWriteMS == 0
 		r := m.Namespace(name)
 		list[i].VoterState, list[i].Request = r.VoterState, r.RosterRequest
 		if r.VoterState != nil {
@@ -249,7 +249,9 @@ func (ns *Namespace) planStrong(cl *Cluster, members []*partition.MemberReport, 
 		}
 	}
 
-	if !ns.Policy.Revive && partition.LacksCompleteReplica(reports) {
+	isMajority := func(isSelected func(int) bool) bool { return decision.IsMajority(list, isSelected) }
+	in := partition.StrongPlanInput{MayServe: decision.MayServe, Revive: ns.Policy.Revive, ServedUntilMS: served, IsMajority: isMajority}
+	if in.LacksCompleteReplica(reports) {
 		nodes.LacksReplicas = true
 		decision = roster.Decide(list, nodes)
 	}
@@ -258,8 +260,6 @@ func (ns *Namespace) planStrong(cl *Cluster, members []*partition.MemberReport, 
 	ns.RosterDecision = decision
 	ns.VoterReports = list
 
-	in := partition.StrongPlanInput{MayServe: decision.MayServe, Revive: ns.Policy.Revive, ServedUntilMS: served}
-	in.ChangesRoster = decision.NextRoster.Exists()
-	in.IsMajority = func(isSelected func(int) bool) bool { return decision.IsMajority(list, isSelected) }
+	in.ChangesMajorities = decision.ChangesMajorities()
 	ns.Plan = partition.NewStrongPlan(v, ns.Table, reports, in)
 }
