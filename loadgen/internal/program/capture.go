@@ -169,14 +169,14 @@ func consoleQueryFunc(c *redis.Console) func(...[]string) ([]trace.Reply, error)
 	}
 }
 
-// createTrace creates a new file, compressed according to its name. finish closes the file,
+// createTrace creates a new private file, compressed according to its name. finish closes the file,
 // and removes it unless keep is set.
 func createTrace(path string, stdout io.Writer) (w io.Writer, finish func(keep bool) error, err error) {
 	if path == text.Stdin {
 		return stdout, func(bool) error { return nil }, nil
 	}
 
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, os.ErrExist) {
 		return nil, nil, command.Usagef("%s already exists; remove it, or give another name with -o", path)
 	} else if err != nil {

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"headroom/loadgen/experiment"
@@ -22,6 +23,25 @@ func TestDefaultsOfADerivedWorkloadAreReported(t *testing.T) {
 		if notes := strings.Join(o.notes, "\n"); strings.Contains(notes, "is a default") != reported || strings.Contains(notes, "no record gets a TTL") != reported {
 			t.Errorf("%s: %s", keys, notes)
 		}
+	}
+}
+
+func TestACaptureIsPrivate(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "capture.csv")
+	defer syscall.Umask(syscall.Umask(0)) // the test is not parallel
+	_, finish, err := createTrace(path, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := finish(true); err != nil {
+		t.Fatal(err)
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := info.Mode().Perm(); got != 0o600 {
+		t.Errorf("mode %o, want 600", got)
 	}
 }
 
