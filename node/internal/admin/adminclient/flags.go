@@ -5,10 +5,12 @@
 package adminclient
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -49,8 +51,9 @@ func AddFlags(f *pflag.FlagSet) *Flags {
 	return a
 }
 
-// Client returns an SDK client for a namespace of the node's cluster.
-func (f *Flags) Client(ctx context.Context, namespace string) (*client.Client, error) {
+// Client returns an SDK client of the node's cluster, which must have all the given namespaces. The first one is the
+// client's default.
+func (f *Flags) Client(ctx context.Context, namespaces ...string) (*client.Client, error) {
 	// Send an admin command first. It reports why a node is unreachable, whereas an SDK client would keep retrying.
 	if err := f.SendCommand(daemon.AdminStatus, &status.Status{}); err != nil {
 		return nil, err
@@ -65,7 +68,7 @@ func (f *Flags) Client(ctx context.Context, namespace string) (*client.Client, e
 		Identity:    creds,
 		Insecure:    f.Insecure,
 		Name:        "headroom-node",
-		Namespace:   namespace,
+		Namespace:   cmp.Or(namespaces...),
 		Timeout:     f.Timeout,
 		DialTimeout: f.Timeout,
 	})
@@ -73,17 +76,24 @@ func (f *Flags) Client(ctx context.Context, namespace string) (*client.Client, e
 		return nil, err
 	}
 
-	if _, err := c.NamespaceIndex(namespace); err != nil {
-		var names []string
-		for _, n := range c.Map().Namespaces {
-			if n.Name != "" {
-				names = append(names, n.Name)
-			}
+	present := Namespaces(c)
+	for _, name := range namespaces {
+		if !slices.Contains(present, name) {
+			c.Close()
+			return nil, command.Usagef("the cluster has no namespace %q; it has %s", name, strings.Join(present, ", "))
 		}
-		c.Close()
-		return nil, command.Usagef("the cluster has no namespace %q; it has %s", namespace, strings.Join(names, ", "))
 	}
 	return c, nil
+}
+
+// Namespaces returns the names of the cluster's namespaces, including those that c may not use.
+func Namespaces(c *client.Client) (names []string) {
+	for _, n := range c.Map().Namespaces {
+		if n.Name != "" {
+			names = append(names, n.Name)
+		}
+	}
+	return names
 }
 
 // SendCommand sends one admin command and decodes the response into v. It rejects the status of a node that is too old.

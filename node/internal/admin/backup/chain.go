@@ -1,68 +1,74 @@
 package backup
 
 import (
+	"context"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 
 	"headroom/node/record"
 )
 
-// backupChain is a backup followed by the earlier backups that it is based on, newest first.
-type backupChain struct {
-	dirs      []string
-	manifests []*manifest
-}
+// backupChain is the backup of a namespace followed by the earlier backups that it is based on, newest first.
+type backupChain []*manifest
 
-// openChain orders the backups in dirs. It is an error if a base is missing, or if a backup belongs
+// newChain orders the backups of one namespace. It is an error if a base is missing, or if a backup belongs
 // to another chain.
-func openChain(dirs []string) (*backupChain, error) {
+func newChain(named []*manifest) (backupChain, error) {
 	byID := map[string]*manifest{}
-	dirOf := map[string]string{}
 	isBase := map[string]bool{}
-	var named []*manifest
-	for _, dir := range dirs {
-		m, err := openFinishedBackup(dir)
-		if err != nil {
-			return nil, err
-		}
+	for _, m := range named {
 		if byID[m.ID] != nil {
-			return nil, fmt.Errorf("%s and %s are the same backup: list it once", dirOf[m.ID], dir)
+			return nil, fmt.Errorf("%s and %s are the same backup: list it once", byID[m.ID].dir, m.dir)
 		}
 		byID[m.ID] = m
-		dirOf[m.ID] = dir
 		isBase[m.BaseID] = true
-		named = append(named, m)
 	}
 
 	// The chain starts at the newest backup, which is the only one that is not a base.
-	c := &backupChain{}
+	var c backupChain
 	for _, m := range named {
 		if m.BaseID != "" && byID[m.BaseID] == nil {
 			return nil, fmt.Errorf("%s is an incremental backup, and its base (id %s) is missing: add the base's directory to the command",
-				dirOf[m.ID], m.BaseID)
+				m.dir, m.BaseID)
 		}
 		if !isBase[m.ID] {
-			c.manifests = append(c.manifests, m)
+			c = append(c, m)
 		}
 	}
-	if len(c.manifests) != 1 {
+	if len(c) != 1 {
 		return nil, errors.New("these backups do not form one chain: list one full backup and its incremental backups, each made --since the previous one")
 	}
 
 	// Follow the bases back to the full backup.
-	for m := c.manifests[0]; ; {
-		c.dirs = append(c.dirs, dirOf[m.ID])
-		if m.BaseID == "" {
-			return c, nil
-		}
+	for m := c[0]; m.BaseID != ""; {
 		m = byID[m.BaseID]
-		c.manifests = append(c.manifests, m)
-		if len(c.manifests) > len(dirs) {
+		c = append(c, m)
+		if len(c) > len(named) {
 			return nil, fmt.Errorf("%w: the incremental backup chain contains a cycle", ErrCorrupt)
 		}
 	}
+	return c, nil
+}
+
+// verifyChains reads all files of the chains, and prints a line to w for each intact chain.
+func verifyChains(ctx context.Context, chains []backupChain, w io.Writer) error {
+	ignore := func(*recordEntry) error { return nil }
+	for _, c := range chains {
+		err := forEachParallel(ctx, slices.Collect(indexesUpTo(sliceCount)), 2, func(_ context.Context, i int) error {
+			return c.visitSlice(i, recordVisitor{ignore, ignore, func() error { return nil }})
+		})
+		if err == nil {
+			m := c[0]
+			_, err = fmt.Fprintf(w, "%s is intact: %d records of namespace %s%s\n", m.dir, m.Records, m.Namespace, m.describeSkipped())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // recordVisitor receives the contents of a chain.
@@ -78,11 +84,11 @@ type recordVisitor struct {
 }
 
 // visitSlice visits the records of the i-th range of partitions, and verifies its file in each backup.
-func (c *backupChain) visitSlice(i int, v recordVisitor) error {
-	readers := make([]*sliceReader, len(c.dirs))
-	for k, dir := range c.dirs {
+func (c backupChain) visitSlice(i int, v recordVisitor) error {
+	readers := make([]*sliceReader, len(c))
+	for k, m := range c {
 		var err error
-		if readers[k], err = openSlice(dir, c.manifests[k].Files[i]); err != nil {
+		if readers[k], err = openSlice(m.dir, m.Files[i]); err != nil {
 			return err
 		}
 		defer readers[k].close()

@@ -12,10 +12,11 @@ import (
 
 // partitionIndex describes the records that the cluster has in one partition.
 type partitionIndex struct {
-	db       *client.Client
-	throttle *adminclient.Throttle
-	pid      int // the loaded partition, or noPartition
-	records  map[record.Digest]liveRecord
+	db        *client.Client
+	namespace string
+	throttle  *adminclient.Throttle
+	pid       int // the loaded partition, or noPartition
+	records   map[record.Digest]liveRecord
 }
 
 const noPartition = -1
@@ -57,6 +58,10 @@ func (p *partitionIndex) load(ctx context.Context, pid int) error {
 	p.pid, p.records = noPartition, map[record.Digest]liveRecord{}
 	steps := p.throttle.NewStepper()
 	var body []byte
+	addCorrupt := func(r client.Record) error {
+		p.records[r.Digest] = liveRecord{stamp: r.Stamp, generation: r.Generation, corrupt: true}
+		return nil
+	}
 	err := p.db.Scan(ctx, "", func(r client.Record) error {
 		var err error
 		if body, err = record.AppendBody(body[:0], r.Set, r.Key, binsOf(&r)); err != nil {
@@ -64,10 +69,7 @@ func (p *partitionIndex) load(ctx context.Context, pid int) error {
 		}
 		p.records[r.Digest] = liveRecord{stamp: r.Stamp, generation: r.Generation, expiry: r.Expiry, checksum: bodyChecksum(body)}
 		return steps.Add(ctx, len(body))
-	}, client.WithPartitions(pid, 1), client.WithStamps(), client.WithUnreadable(0, func(r client.Record) error {
-		p.records[r.Digest] = liveRecord{stamp: r.Stamp, generation: r.Generation, corrupt: true}
-		return nil
-	}))
+	}, client.WithNamespace(p.namespace), client.WithPartitions(pid, 1), client.WithStamps(), client.WithUnreadable(0, addCorrupt))
 	if err == nil {
 		p.pid = pid
 	}

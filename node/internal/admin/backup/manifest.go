@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -31,7 +32,7 @@ const (
 	maxManifestSize = 1 << 20
 )
 
-// manifest describes a backup.
+// manifest describes the backup of one namespace.
 type manifest struct {
 	Format     string      `json:"format"`
 	ID         string      `json:"id"`
@@ -45,6 +46,11 @@ type manifest struct {
 	Unreadable int64       `json:"unreadable"`      // records skipped because all their replicas are corrupt
 	Bytes      int64       `json:"bytes"`           // total size of the files
 	Files      []sliceFile `json:"files"`           // the complete files
+
+	// The backup's other namespaces. Each has a subdirectory with its own backup.json; the totals above exclude them.
+	OtherNamespaces []string `json:"other_namespaces,omitempty"`
+
+	dir string // the directory that the manifest was read from
 }
 
 // sliceFile is one file of records.
@@ -63,6 +69,12 @@ type sliceFile struct {
 const maxListedDigests = 64
 
 func sliceFileName(i int) string { return fmt.Sprintf("%03d.records", i) }
+
+// namespaceDir returns the subdirectory for one of a backup's other namespaces. A name may contain any byte, so it is
+// escaped. The prefix makes ".." and "backup.json" ordinary names.
+func namespaceDir(dir, namespace string) string {
+	return filepath.Join(dir, "namespace-"+url.PathEscape(namespace))
+}
 
 // hasSlice reports whether the file of a slice is complete.
 func (m *manifest) hasSlice(slice int) bool {
@@ -142,7 +154,7 @@ func loadManifest(dir, name string) (*manifest, error) {
 		return nil, err
 	}
 
-	m := &manifest{}
+	m := &manifest{dir: dir}
 	if err := json.Unmarshal(b, m); err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrCorrupt, path, err)
 	}
@@ -190,8 +202,37 @@ func openFinishedBackup(dir string) (*manifest, error) {
 	return m, nil
 }
 
-// createNewFile is like os.Create, but replaces a link at path instead of following it.
+// openBackups opens finished backups, and returns their manifests by namespace. If only is not empty, the result has no
+// other namespace, and damage to the subdirectory of another does not matter.
+func openBackups(dirs []string, only string) (map[string][]*manifest, error) {
+	byNamespace := map[string][]*manifest{}
+	for _, dir := range dirs {
+		top, err := openFinishedBackup(dir)
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range append([]string{top.Namespace}, top.OtherNamespaces...) {
+			if only != "" && name != only {
+				continue
+			}
+			m := top
+			if name != top.Namespace {
+				if m, err = openFinishedBackup(namespaceDir(dir, name)); err != nil {
+					return nil, err
+				}
+			}
+			if m.Namespace != name {
+				return nil, fmt.Errorf("%w: %s holds namespace %q, expected %q", ErrCorrupt, m.dir, m.Namespace, name)
+			}
+			byNamespace[name] = append(byNamespace[name], m)
+		}
+	}
+	return byNamespace, nil
+}
+
+// createNewFile is like os.Create, but replaces a link at path instead of following it. Like a device,
+// the file is accessible only to its owner.
 func createNewFile(path string) (*os.File, error) {
 	_ = syscall.Unlink(path) // if it remains, OpenFile fails
-	return os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o666)
+	return os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 }

@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"headroom/node/cgroup"
 	"headroom/node/client"
 	"headroom/node/hlc"
 	"headroom/node/internal/admin/adminclient"
@@ -69,7 +71,8 @@ func (c *restoreCounts) String() string {
 // restorer writes the records of a chain into a cluster.
 type restorer struct {
 	db             *client.Client
-	namespace      uint8
+	namespace      string // the namespace to write to
+	namespaceIndex uint8
 	overwriteNewer bool // also overwrite newer records
 	throttle       *adminclient.Throttle
 	counts         restoreCounts
@@ -92,10 +95,26 @@ const (
 // maxConcurrentWrites is the number of concurrent writes for each record file that is being restored.
 const maxConcurrentWrites = 32
 
+// run restores all records of a chain, and prints its progress to w.
+func (r *restorer) run(ctx context.Context, c backupChain, w io.Writer) (err error) {
+	if r.namespaceIndex, err = r.db.NamespaceIndex(r.namespace); err != nil {
+		return err
+	}
+	stop := reportProgress(w, func() progress {
+		done := r.counts.processedRecords()
+		return progress{done, c[0].Records, fmt.Sprintf("%s: %d of %d records", r.namespace, done, c[0].Records)}
+	})
+	defer stop()
+
+	workers := limitWorkers(len(r.db.Members()), cgroup.Usable().Memory, c...)
+	allSlices := slices.Collect(indexesUpTo(sliceCount))
+	return forEachParallel(ctx, allSlices, workers, func(ctx context.Context, i int) error { return r.restoreSlice(ctx, c, i) })
+}
+
 // restoreSlice restores the records of the i-th range of partitions.
-func (r *restorer) restoreSlice(ctx context.Context, c *backupChain, i int) error {
+func (r *restorer) restoreSlice(ctx context.Context, c backupChain, i int) error {
 	var block []restoreChange
-	index := &partitionIndex{db: r.db, throttle: r.throttle, pid: noPartition}
+	index := &partitionIndex{db: r.db, namespace: r.namespace, throttle: r.throttle, pid: noPartition}
 	add := func(kind changeKind) func(*recordEntry) error {
 		return func(e *recordEntry) error {
 			block = append(block, restoreChange{*e, kind})
@@ -211,7 +230,7 @@ func (r *restorer) remove(ctx context.Context, c *restoreChange, live liveRecord
 func (r *restorer) write(ctx context.Context, c *restoreChange, expect *liveRecord) (applied bool, err error) {
 	call := &client.Call{
 		Kind:      wire.KindDelete,
-		Namespace: r.namespace,
+		Namespace: r.namespaceIndex,
 		Digest:    c.Digest,
 		TTL:       wire.TTLNever,
 		Body:      wire.AppendRestored(nil, hlc.Stamp(c.Stamp), nil),

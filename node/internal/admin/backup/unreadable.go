@@ -36,7 +36,7 @@ func (j *backupJob) repairedSlices(ctx context.Context) (repaired map[int]bool, 
 		return nil, err
 	}
 	stillCorrupt := map[record.Digest]bool{}
-	err = j.db.Scan(ctx, "", func(client.Record) error { return nil }, client.WithDigests(list),
+	err = j.db.Scan(ctx, "", func(client.Record) error { return nil }, client.WithDigests(list), client.WithNamespace(j.namespace),
 		client.WithUnreadable(adminclient.RepairTimeout, func(r client.Record) error {
 			stillCorrupt[r.Digest] = true
 			return nil

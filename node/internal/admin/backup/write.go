@@ -16,12 +16,12 @@ import (
 	"headroom/node/wire"
 )
 
-// backupJob is a backup in progress.
+// backupJob is the backup of one namespace, in progress.
 type backupJob struct {
 	db           *client.Client
 	dir          string
-	baseDir      string // directory of the earlier backup, or empty
-	baseManifest *manifest
+	namespace    string
+	baseManifest *manifest // the earlier backup of the namespace, or nil
 	throttle     *adminclient.Throttle
 
 	mu              sync.Mutex // guards all below
@@ -116,7 +116,7 @@ func (j *backupJob) writeSlice(ctx context.Context, i int) (err error) {
 	// An incremental backup reads the same slice of its base alongside, to omit the bodies of unchanged records.
 	var old *sliceReader
 	if j.baseManifest != nil {
-		if old, err = openSlice(j.baseDir, j.baseManifest.Files[i]); err != nil {
+		if old, err = openSlice(j.baseManifest.dir, j.baseManifest.Files[i]); err != nil {
 			return err
 		}
 		defer old.close()
@@ -208,7 +208,7 @@ func (j *backupJob) scanPartition(ctx context.Context, w *sliceWriter, p int, ea
 		return w.add(ctx, p, &e)
 	}
 	err := j.db.Scan(ctx, "", func(r client.Record) error { return visit(r, true) }, client.WithPartitions(p, 1), client.WithStamps(),
-		client.WithUnreadable(0, func(r client.Record) error { return visit(r, false) }))
+		client.WithNamespace(j.namespace), client.WithUnreadable(0, func(r client.Record) error { return visit(r, false) }))
 	if err != nil {
 		return err
 	}
