@@ -28,6 +28,7 @@ var nodeMetricAdvice = map[string]string{
 	"headroom_dropped_total":               "increasing quickly",
 	"headroom_eviction":                    "3; also 2, unless the namespace is a cache",
 	"headroom_eviction_lru":                "0 for a namespace with evict-policy lru, because some member lacks that setting",
+	"headroom_health":                      "`verdict` is not `healthy` for minutes",
 	"headroom_link_clock_seconds":          "more than 0.5 s either way",
 	"headroom_link_faults":                 "above 0",
 	"headroom_link_lag_seconds":            "above a minute, or increasing",

@@ -242,3 +242,23 @@ tests:
         exp_samples:
           - {labels: '{alertname="HeadroomOverloaded", job="cpu", resource="cpu"}', value: 1}
           - {labels: '{alertname="HeadroomOverloaded", job="link", resource="peer"}', value: 1}
+  - name: the verdict decides whether partitions are unavailable, unless the node reports none
+    interval: 1m
+    input_series:
+      - {series: 'headroom_partitions_unavailable{job="old", instance="1"}', values: 7x40}
+      - {series: 'headroom_partitions_unavailable{job="outdated view", instance="2"}', values: 7x40}
+      - {series: 'headroom_health{job="outdated view", instance="2", verdict="out-of-service"}', values: 1x40}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="HeadroomUnavailable", job="old"}', value: 1}
+  - name: a node cannot tell whether it is healthy
+    interval: 1m
+    input_series:
+      - {series: 'headroom_health{job="a", instance="1", verdict="unknown"}', values: 1x40}
+    promql_expr_test:
+      - expr: count by (alertname, verdict) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{alertname="HeadroomUnhealthy", verdict="unknown"}', value: 1}

@@ -133,6 +133,18 @@ func CheckPresent(s *Status, ns *Namespace) Verdict {
 	return plan.Check(members, nil, nil)
 }
 
+// FindLackOfMembers returns the verdict on the first namespace that lacks nodes or zones, or the zero Verdict. Members
+// without a namespace count as if they had it, because the rolling restart that adds or removes it must go on.
+func FindLackOfMembers(s *Status) Verdict {
+	for _, ns := range s.Namespaces {
+		ns.Lacking = nil
+		if v := CheckPresent(s, &ns); v.LacksMembers() {
+			return v
+		}
+	}
+	return Verdict{}
+}
+
 // DefaultRF is the default replication factor.
 const DefaultRF = 2
 

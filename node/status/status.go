@@ -10,8 +10,16 @@ const (
 	VitalsCommand = "vitals" // returns Vitals
 )
 
-// ShortfallRebalancing is the Status.Shortfall of a cluster whose replicas are moving, while none is missing.
-const ShortfallRebalancing = "rebalancing"
+// The values of Status.Shortfall, besides LacksNodes and LacksZones. Package copies explains and decides them.
+const (
+	ShortfallUnavailable   = "unavailable"
+	ShortfallCopying       = "copying"
+	ShortfallRebalancing   = "rebalancing"
+	ShortfallNoRoom        = "no-room"
+	ShortfallFillDelay     = "fill-delay"
+	ShortfallSetAside      = "set-aside"
+	ShortfallFailedDevices = "failed-devices"
+)
 
 // Status describes the cluster as one node sees it. It is the output of `headroom-node status
 // --json` and of GET /status, in the format "headroom-status/1". Fields may be added but are
@@ -33,6 +41,8 @@ type Status struct {
 	// State is joining, serving, waiting, frozen, leaving, unstored (metadata cannot be written),
 	// slow, wrong-clock, revoked, removed, duplicate or rejected.
 	State string `json:"state"`
+	// Health is the node's verdict, with its reason. A node of release 0.10 does not report it.
+	Health Health `json:"health,omitzero"`
 
 	Problem     string            `json:"problem,omitempty"`  // the node's most serious problem, in words
 	Excluded    []string          `json:"excluded,omitempty"` // reasons why nodes with a conflicting configuration are excluded

@@ -4,6 +4,16 @@
 groups:
   - name: headroom
     rules:
+      # This rule shows the nodes' verdict, so that no lasting one is without an alert. The other rules name causes, and fire sooner.
+      - alert: HeadroomUnhealthy
+        expr: >-
+          group by (job, cluster, namespace, verdict)
+          (last_over_time(headroom_health{verdict!~"healthy|rebalancing|recovering"}[1m]) unless on (job, instance) headroom_removed == 1)
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "the health of {{ $labels.job }} is {{ $labels.verdict }}"
+          do: "The console and `headroom-node diagnose` give the reason and the remedy."
       - alert: HeadroomNodeDown
         expr: >-
           up{job=~".*headroom.*", job!~".*loadgen.*"} == 0
@@ -100,12 +110,15 @@ groups:
         annotations:
           summary: "the data-dir of {{ $labels.instance }} does not respond"
           do: "Check its file system. The node stops serving when it has to write there, and rejoins by itself."
+      # A node's count applies only if its verdict agrees. Nodes of release 0.10 report no verdict.
       - alert: HeadroomUnavailable
-        expr: max by (job, cluster, namespace) (headroom_partitions_unavailable) > 0
+        expr: >-
+          max by (job, cluster, namespace) (headroom_partitions_unavailable
+          unless on (job, instance) headroom_health{verdict!~"unavailable|no-majority"}) > 0
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: "{{ $value }} partitions of {{ $labels.namespace }} have no complete replica"
+          summary: "{{ $value }} partitions of {{ $labels.namespace }} cannot be read or written"
           do: "Run `headroom-node diagnose`, which names the cause. The partitions return with the nodes that hold their replicas."
       - alert: HeadroomWritesRefused
         expr: headroom_capacity == 2

@@ -43,15 +43,15 @@ tests:
   - {series: 'headroom_device_hangs_total{instance="1",class="unknown",path="dev"}', values: 0+0.00x4320}
   - {series: 'headroom_device_hangs_total{instance="2",class="unknown",path="dev"}', values: 0+0.00x4320}
   - {series: 'headroom_device_hangs_total{instance="3",class="unknown",path="dev"}', values: 0+0.00x4320}
-  - {series: 'headroom_device_overloads_total{instance="1",class="unknown",path="dev"}', values: 0+0.00x4320}
-  - {series: 'headroom_device_overloads_total{instance="2",class="unknown",path="dev"}', values: 0+0.00x4320}
-  - {series: 'headroom_device_overloads_total{instance="3",class="unknown",path="dev"}', values: 0+0.00x4320}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x4320}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x4320}
   - {series: 'headroom_eviction_lru{instance="3",namespace="default"}', values: 0x4320}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x4320}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x4320}
   - {series: 'headroom_eviction{instance="3",namespace="default"}', values: 0x4320}
+  - {series: 'headroom_health{instance="1",verdict="healthy"}', values: 1x4320}
+  - {series: 'headroom_health{instance="2",verdict="healthy"}', values: 1x4320}
+  - {series: 'headroom_health{instance="3",verdict="healthy"}', values: 1x4320}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x4320}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x4320}
   - {series: 'headroom_link_faults{instance="3",}', values: 0x4320}
@@ -239,11 +239,11 @@ tests:
   - {series: 'headroom_serving{instance="2",}', values: 1x4320}
   - {series: 'headroom_serving{instance="3",}', values: 1x4320}
   - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.004751819597099727x4320}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.000010022722013276687x4320}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.000010022723599556255x4320}
   - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.004502452971012862x4320}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.000009677110909370594x4320}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.000009677112440950867x4320}
   - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="device"}', values: 0.0045994288811577536x4320}
-  - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="memory"}', values: 0.000009645691718106405x4320}
+  - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="memory"}', values: 0.000009645693244714013x4320}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 1x4320}
   - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 1x4320}
   - {series: 'headroom_view_counter{instance="3",cluster_id="0cdf5456"}', values: 1x4320}

@@ -12,6 +12,7 @@ tests:
     - {labels: '{alertname="HeadroomNodeDown"}', value: 1}
     - {labels: '{alertname="HeadroomNodeMissing"}', value: 1}
     - {labels: '{alertname="HeadroomMemberAbsent"}', value: 1}
+    - {labels: '{alertname="HeadroomUnhealthy"}', value: 1}
   input_series:
   - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
@@ -19,7 +20,7 @@ tests:
   - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
   - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
@@ -35,12 +36,12 @@ tests:
   - {series: 'headroom_device_failed{instance="2",class="dram",path="memory:default"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="degraded"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="degraded"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 1x70}
@@ -86,8 +87,8 @@ tests:
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
   - {series: 'headroom_serving{instance="3",}', values: 1 stale}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000016061302996992772x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000016061302996992772x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000016061305538988525x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000016061305538988525x70}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 2x70}
   - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 2x70}
   - {series: 'headroom_view_members{instance="1",}', values: 2x70}
@@ -118,6 +119,7 @@ tests:
     - {labels: '{alertname="HeadroomNodeMissing"}', value: 1}
     - {labels: '{alertname="HeadroomMemberAbsent"}', value: 1}
     - {labels: '{alertname="HeadroomUnavailable"}', value: 1}
+    - {labels: '{alertname="HeadroomUnhealthy"}', value: 1}
   input_series:
   - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="rf3"}', values: 1x70}
@@ -137,12 +139,11 @@ tests:
   - {series: 'headroom_device_failed{instance="1",class="dram",path="memory:rf3"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:rf3"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:rf3"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="rf3"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="rf3"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="no-majority"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 2x70}
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
@@ -179,7 +180,7 @@ tests:
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_serving{instance="2",}', values: 1 stale}
   - {series: 'headroom_serving{instance="3",}', values: 1 stale}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.000001060045997801523x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000010600461655732425x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="rf3",resource="memory"}', values: 0x70}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 4x70}
   - {series: 'headroom_view_members{instance="1",}', values: 1x70}
@@ -225,15 +226,15 @@ tests:
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="3",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="3",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="3",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="3",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="healthy"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="healthy"}', values: 1x70}
+  - {series: 'headroom_health{instance="3",verdict="out-of-service"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="3",}', values: 0x70}
@@ -300,11 +301,11 @@ tests:
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
   - {series: 'headroom_serving{instance="3",}', values: 0x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000016061302996992772x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000016061302996992772x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000016061305538988525x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000016061305538988525x70}
   - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="memory"}', values: 0x70}
-  - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 4x70}
-  - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 4x70}
+  - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 5x70}
+  - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 5x70}
   - {series: 'headroom_view_members{instance="1",}', values: 2x70}
   - {series: 'headroom_view_members{instance="2",}', values: 2x70}
   - {series: 'headroom_view_members{instance="3",}', values: 3x70}
@@ -318,6 +319,7 @@ tests:
     eval_time: 70m
     exp_samples:
     - {labels: '{alertname="HeadroomUnderReplicated"}', value: 1}
+    - {labels: '{alertname="HeadroomUnhealthy"}', value: 1}
   input_series:
   - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
@@ -341,12 +343,12 @@ tests:
   - {series: 'headroom_device_failed{instance="2",class="dram",path="memory:default"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="under-replicated"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="under-replicated"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
@@ -393,8 +395,8 @@ tests:
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0x70}
   - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0x70}
-  - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 3x70}
-  - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 3x70}
+  - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 4x70}
+  - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 4x70}
   - {series: 'headroom_view_members{instance="1",}', values: 2x70}
   - {series: 'headroom_view_members{instance="2",}', values: 2x70}
   - {series: 'up{instance="1",}', values: 1x70}
@@ -417,9 +419,9 @@ tests:
   - {series: 'headroom_device_damaged_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_failed{instance="1",class="dram",path="memory:default"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="healthy"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
@@ -442,7 +444,7 @@ tests:
   - {series: 'headroom_replicas_set_aside{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_restart_pending{instance="1",}', values: 0x70}
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000016061302996992772x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000016061305538988525x70}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 2x70}
   - {series: 'headroom_view_members{instance="1",}', values: 1x70}
   - {series: 'up{instance="1",}', values: 1x70}
@@ -455,6 +457,7 @@ tests:
     - {labels: '{alertname="HeadroomViewsDiffer"}', value: 1}
     - {labels: '{alertname="HeadroomMemberAbsent"}', value: 1}
     - {labels: '{alertname="HeadroomUnderReplicated"}', value: 1}
+    - {labels: '{alertname="HeadroomUnhealthy"}', value: 1}
   input_series:
   - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
@@ -478,12 +481,12 @@ tests:
   - {series: 'headroom_device_failed{instance="2",class="dram",path="memory:default"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="under-replicated"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="under-replicated"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 1x70}
@@ -528,8 +531,8 @@ tests:
   - {series: 'headroom_restart_pending{instance="2",}', values: 0x70}
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000016061302996992772x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000016061302996992772x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000016061305538988525x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000016061305538988525x70}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 2x70}
   - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 2x70}
   - {series: 'headroom_view_members{instance="1",}', values: 1x70}
@@ -546,6 +549,7 @@ tests:
     - {labels: '{alertname="HeadroomViewsDiffer"}', value: 1}
     - {labels: '{alertname="HeadroomMemberAbsent"}', value: 1}
     - {labels: '{alertname="HeadroomNotServing"}', value: 1}
+    - {labels: '{alertname="HeadroomUnhealthy"}', value: 1}
   input_series:
   - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
@@ -558,7 +562,7 @@ tests:
   - {series: 'headroom_clock_ignored_step_seconds{instance="3",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
   - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
-  - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="3",}', values: 0x70}
@@ -580,15 +584,15 @@ tests:
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="3",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="3",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="3",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="3",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="degraded"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="out-of-service"}', values: 1x70}
+  - {series: 'headroom_health{instance="3",verdict="degraded"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 2x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 1x70}
   - {series: 'headroom_link_faults{instance="3",}', values: 1x70}
@@ -655,9 +659,9 @@ tests:
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_serving{instance="2",}', values: 0x70}
   - {series: 'headroom_serving{instance="3",}', values: 1x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000016061302996992772x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000010279233918075375x70}
-  - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="memory"}', values: 0.0000016061302996992772x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000016061305538988525x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000010279235544952655x70}
+  - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="memory"}', values: 0.0000016061305538988525x70}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 2x70}
   - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 1x70}
   - {series: 'headroom_view_counter{instance="3",cluster_id="0cdf5456"}', values: 2x70}
@@ -681,14 +685,14 @@ tests:
   - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
-  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
   - {series: 'headroom_conflicts_discarded_total{instance="1",cause="access",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_conflicts_discarded_total{instance="1",cause="merge",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_conflicts_discarded_total{instance="2",cause="access",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_conflicts_discarded_total{instance="2",cause="merge",namespace="default"}', values: 10+87.82x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="2",cause="merge",namespace="default"}', values: 10+89.13x70}
   - {series: 'headroom_data_dir_hung{instance="1",}', values: 0x70}
   - {series: 'headroom_data_dir_hung{instance="2",}', values: 0x70}
   - {series: 'headroom_device_damaged_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
@@ -697,12 +701,12 @@ tests:
   - {series: 'headroom_device_failed{instance="2",class="dram",path="memory:default"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="healthy"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="healthy"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
@@ -716,7 +720,7 @@ tests:
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 630+5532.79x70}
+  - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 630+5614.97x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_left{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="fill_delay"}', values: 0x70}
@@ -727,12 +731,12 @@ tests:
   - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="1",kind="read",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 24+0.00x70}
-  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 36+87.82x70}
+  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 36+89.13x70}
   - {series: 'headroom_operations_total{instance="2",kind="forwarded",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="2",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="2",kind="read",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 26+0.00x70}
-  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 34+87.82x70}
+  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 34+89.13x70}
   - {series: 'headroom_partitions_unavailable{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_unavailable{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 0x70}
@@ -747,8 +751,8 @@ tests:
   - {series: 'headroom_restart_pending{instance="2",}', values: 0x70}
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000016061302996992772x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000016061302996992772x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000016061305538988525x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000016061305538988525x70}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 3x70}
   - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 3x70}
   - {series: 'headroom_view_members{instance="1",}', values: 2x70}
@@ -762,6 +766,7 @@ tests:
     eval_time: 70m
     exp_samples:
     - {labels: '{alertname="HeadroomUnavailable"}', value: 1}
+    - {labels: '{alertname="HeadroomUnhealthy"}', value: 1}
   input_series:
   - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
@@ -772,8 +777,8 @@ tests:
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="3",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
   - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 0.001x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
@@ -796,15 +801,15 @@ tests:
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="3",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="3",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="3",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="3",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="unavailable"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="unavailable"}', values: 1x70}
+  - {series: 'headroom_health{instance="3",verdict="unavailable"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="3",}', values: 0x70}
@@ -871,12 +876,12 @@ tests:
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
   - {series: 'headroom_serving{instance="3",}', values: 1x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.000001060045997801523x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000004818390899097832x70}
-  - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="memory"}', values: 0.0000005782069078917398x70}
-  - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 3x70}
-  - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 3x70}
-  - {series: 'headroom_view_counter{instance="3",cluster_id="0cdf5456"}', values: 3x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000010600461655732425x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000004818391661696557x70}
+  - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="memory"}', values: 0.0000005782069994035869x70}
+  - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 2x70}
+  - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 2x70}
+  - {series: 'headroom_view_counter{instance="3",cluster_id="0cdf5456"}', values: 2x70}
   - {series: 'headroom_view_members{instance="1",}', values: 3x70}
   - {series: 'headroom_view_members{instance="2",}', values: 3x70}
   - {series: 'headroom_view_members{instance="3",}', values: 3x70}
@@ -891,6 +896,7 @@ tests:
     exp_samples:
     - {labels: '{alertname="HeadroomWritesRefused"}', value: 1}
     - {labels: '{alertname="HeadroomRequestsFailing"}', value: 1}
+    - {labels: '{alertname="HeadroomUnhealthy"}', value: 1}
   input_series:
   - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
@@ -900,8 +906,8 @@ tests:
   - {series: 'headroom_client_errors_total{instance="2",kind="out_of_space",protocol="headroom"}', values: 20+117.80x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
   - {series: 'headroom_conflicts_discarded_total{instance="1",cause="access",namespace="default"}', values: 0+0.00x70}
@@ -916,12 +922,12 @@ tests:
   - {series: 'headroom_device_failed{instance="2",class="dram",path="memory:default"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="degraded"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="degraded"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
@@ -1029,7 +1035,7 @@ tests:
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
   - {series: 'headroom_conflicts_discarded_total{instance="1",cause="access",namespace="default"}', values: 0+0.00x70}
@@ -1044,12 +1050,12 @@ tests:
   - {series: 'headroom_device_failed{instance="2",class="dram",path="memory:default"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="healthy"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="healthy"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
@@ -1143,15 +1149,15 @@ tests:
   - {series: 'headroom_device_hangs_total{instance="1",class="unknown",path="dev"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="unknown",path="dev"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="3",class="unknown",path="dev"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="unknown",path="dev"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="unknown",path="dev"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="3",class="unknown",path="dev"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="3",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="3",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="healthy"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="healthy"}', values: 1x70}
+  - {series: 'headroom_health{instance="3",verdict="healthy"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="3",}', values: 0x70}
@@ -1219,11 +1225,11 @@ tests:
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
   - {series: 'headroom_serving{instance="3",}', values: 1x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.7656109568924763x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.00000653519178295157x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000065351928172655205x70}
   - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.6994900106153987x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.000006126742296517097x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.000006126743266186425x70}
   - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="device"}', values: 0.7621309070884195x70}
-  - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="memory"}', values: 0.00000650377259168738x70}
+  - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="memory"}', values: 0.000006503773621028667x70}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 1x70}
   - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 1x70}
   - {series: 'headroom_view_counter{instance="3",cluster_id="0cdf5456"}', values: 1x70}
@@ -1244,12 +1250,13 @@ tests:
     - {labels: '{alertname="HeadroomMemberAbsent"}', value: 1}
     - {labels: '{alertname="HeadroomNoRoomForReplicas"}', value: 1}
     - {labels: '{alertname="HeadroomUnderReplicated"}', value: 1}
+    - {labels: '{alertname="HeadroomUnhealthy"}', value: 1}
   input_series:
   - {series: 'headroom_capacity{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
   - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
@@ -1265,12 +1272,12 @@ tests:
   - {series: 'headroom_device_failed{instance="2",class="unknown",path="dev"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="unknown",path="dev"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="unknown",path="dev"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="unknown",path="dev"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="unknown",path="dev"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="under-replicated"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="under-replicated"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 1x70}
@@ -1283,12 +1290,12 @@ tests:
   - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
-  - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 1123920+0.00x70}
+  - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 1103850+0.00x70}
   - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 802800+0.00x70}
-  - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 57x70}
+  - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 58x70}
   - {series: 'headroom_migrate_partitions_left{instance="2",namespace="default"}', values: 59x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="fill_delay"}', values: 0x70}
-  - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="no_room"}', values: 57x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="no_room"}', values: 58x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="fill_delay"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="no_room"}', values: 59x70}
   - {series: 'headroom_operations_total{instance="1",kind="forwarded",namespace="default"}', values: 0+0.00x70}
@@ -1303,7 +1310,7 @@ tests:
   - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 114+0.00x70}
   - {series: 'headroom_partitions_unavailable{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_unavailable{instance="2",namespace="default"}', values: 0x70}
-  - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 57x70}
+  - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 58x70}
   - {series: 'headroom_partitions_under_replicated{instance="2",namespace="default"}', values: 59x70}
   - {series: 'headroom_quiesced{instance="1",}', values: 0x70}
   - {series: 'headroom_quiesced{instance="2",}', values: 0x70}
@@ -1317,9 +1324,9 @@ tests:
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
   - {series: 'headroom_serving{instance="3",}', values: 1 stale}
   - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.8978528494466312x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000077291210509908x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.8943727996425745x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.00000779195943351918x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.000007729122274265952x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.8908927498385177x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.000007760541470502806x70}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 2x70}
   - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 2x70}
   - {series: 'headroom_view_members{instance="1",}', values: 2x70}
@@ -1357,12 +1364,12 @@ tests:
   - {series: 'headroom_device_failed{instance="2",class="dram",path="memory:default"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 2x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 2x70}
+  - {series: 'headroom_health{instance="1",verdict="healthy"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="healthy"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
@@ -1470,7 +1477,7 @@ tests:
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
   - {series: 'headroom_conflicts_discarded_total{instance="1",cause="access",namespace="default"}', values: 0+0.00x70}
@@ -1485,12 +1492,12 @@ tests:
   - {series: 'headroom_device_failed{instance="2",class="dram",path="memory:default"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 3x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 3x70}
+  - {series: 'headroom_health{instance="1",verdict="healthy"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="healthy"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
@@ -1553,6 +1560,7 @@ tests:
     - {labels: '{alertname="HeadroomNotServing"}', value: 1}
     - {labels: '{alertname="HeadroomClockSkew"}', value: 1}
     - {labels: '{alertname="HeadroomMemberAbsent"}', value: 1}
+    - {labels: '{alertname="HeadroomUnhealthy"}', value: 1}
   input_series:
   - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
@@ -1562,9 +1570,9 @@ tests:
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="3",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
-  - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 172800.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 172800x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="3",}', values: 1x70}
@@ -1586,15 +1594,15 @@ tests:
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="3",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="3",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="3",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="3",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="degraded"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="degraded"}', values: 1x70}
+  - {series: 'headroom_health{instance="3",verdict="out-of-service"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="3",}', values: 0x70}
@@ -1661,8 +1669,8 @@ tests:
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
   - {series: 'headroom_serving{instance="3",}', values: 0x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000016061302996992772x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000016061302996992772x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000016061305538988525x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000016061305538988525x70}
   - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="memory"}', values: 0x70}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 2x70}
   - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 2x70}
@@ -1713,15 +1721,15 @@ tests:
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="3",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="3",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="3",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="3",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="healthy"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="healthy"}', values: 1x70}
+  - {series: 'headroom_health{instance="3",verdict="healthy"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="3",}', values: 0x70}
@@ -1788,9 +1796,9 @@ tests:
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
   - {series: 'headroom_serving{instance="3",}', values: 1x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.000001060045997801523x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000010279233918075375x70}
-  - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="memory"}', values: 0.0000011242912097894942x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000010600461655732425x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000010279235544952655x70}
+  - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="memory"}', values: 0.0000011242913877291967x70}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 3x70}
   - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 3x70}
   - {series: 'headroom_view_counter{instance="3",cluster_id="0cdf5456"}', values: 3x70}
@@ -1808,6 +1816,7 @@ tests:
     exp_samples:
     - {labels: '{alertname="HeadroomMemberSlow"}', value: 1}
     - {labels: '{alertname="HeadroomNotServing"}', value: 1}
+    - {labels: '{alertname="HeadroomUnhealthy"}', value: 1}
   input_series:
   - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
@@ -1819,8 +1828,8 @@ tests:
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="3",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.451x70}
-  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 0.45x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 0.451x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="3",}', values: 0x70}
@@ -1842,15 +1851,15 @@ tests:
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="3",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="3",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="3",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="3",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="degraded"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="out-of-service"}', values: 1x70}
+  - {series: 'headroom_health{instance="3",verdict="degraded"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="3",}', values: 0x70}
@@ -1938,6 +1947,7 @@ tests:
     eval_time: 70m
     exp_samples:
     - {labels: '{alertname="HeadroomMemberSlow"}', value: 1}
+    - {labels: '{alertname="HeadroomUnhealthy"}', value: 1}
   input_series:
   - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
@@ -1948,8 +1958,8 @@ tests:
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="3",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
-  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
-  - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 0.001x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="3",}', values: 0x70}
@@ -1971,15 +1981,15 @@ tests:
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="3",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="3",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="3",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="3",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="degraded"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="degraded"}', values: 1x70}
+  - {series: 'headroom_health{instance="3",verdict="degraded"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="3",}', values: 0x70}
@@ -2068,6 +2078,7 @@ tests:
     eval_time: 70m
     exp_samples:
     - {labels: '{alertname="HeadroomClusterSlow"}', value: 1}
+    - {labels: '{alertname="HeadroomUnhealthy"}', value: 1}
   input_series:
   - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
@@ -2102,15 +2113,15 @@ tests:
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="3",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="3",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="3",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="3",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="degraded"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="degraded"}', values: 1x70}
+  - {series: 'headroom_health{instance="3",verdict="degraded"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="3",}', values: 0x70}
@@ -2199,6 +2210,7 @@ tests:
     eval_time: 70m
     exp_samples:
     - {labels: '{alertname="HeadroomDataDirHung"}', value: 1}
+    - {labels: '{alertname="HeadroomUnhealthy"}', value: 1}
   input_series:
   - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
@@ -2206,7 +2218,7 @@ tests:
   - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
@@ -2215,19 +2227,19 @@ tests:
   - {series: 'headroom_conflicts_discarded_total{instance="2",cause="access",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_conflicts_discarded_total{instance="2",cause="merge",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_data_dir_hung{instance="1",}', values: 1x70}
-  - {series: 'headroom_data_dir_hung{instance="2",}', values: 0x70}
+  - {series: 'headroom_data_dir_hung{instance="2",}', values: 1x70}
   - {series: 'headroom_device_damaged_total{instance="1",class="unknown",path="0"}', values: 0+0.00x70}
   - {series: 'headroom_device_damaged_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
   - {series: 'headroom_device_failed{instance="1",class="unknown",path="0"}', values: 0x70}
   - {series: 'headroom_device_failed{instance="2",class="unknown",path="0"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="unknown",path="0"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="unknown",path="0"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="degraded"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="degraded"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
@@ -2273,9 +2285,9 @@ tests:
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.0002951441410198706x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000003141919126419024x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000003141919623685346x70}
   - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.0002951441410198706x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000003141919126419024x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000003141919623685346x70}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 1x70}
   - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 1x70}
   - {series: 'headroom_view_members{instance="1",}', values: 2x70}
@@ -2289,6 +2301,7 @@ tests:
     eval_time: 70m
     exp_samples:
     - {labels: '{alertname="HeadroomDeviceFailed"}', value: 1}
+    - {labels: '{alertname="HeadroomUnhealthy"}', value: 1}
   input_series:
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_absorbs_failure{instance="3",failure="server",namespace="default"}', values: 1x70}
@@ -2298,7 +2311,7 @@ tests:
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="3",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
   - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
   - {series: 'headroom_clock_offset_seconds{instance="3",}', values: 0.001x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
@@ -2322,15 +2335,15 @@ tests:
   - {series: 'headroom_device_hangs_total{instance="1",class="unknown",path="default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="unknown",path="default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="3",class="unknown",path="default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="unknown",path="default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="unknown",path="default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="3",class="unknown",path="default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="3",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="3",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="degraded"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="healthy"}', values: 1x70}
+  - {series: 'headroom_health{instance="3",verdict="healthy"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="3",}', values: 0x70}
@@ -2399,9 +2412,9 @@ tests:
   - {series: 'headroom_serving{instance="3",}', values: 1x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0x70}
   - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.0005902882820397412x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000006283838252838048x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000006283839247370692x70}
   - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="device"}', values: 0.0005902882820397412x70}
-  - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="memory"}', values: 0.0000006283838252838048x70}
+  - {series: 'headroom_usage_ratio{instance="3",namespace="default",resource="memory"}', values: 0.0000006283839247370692x70}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 2x70}
   - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 2x70}
   - {series: 'headroom_view_counter{instance="3",cluster_id="0cdf5456"}', values: 2x70}
@@ -2421,6 +2434,7 @@ tests:
     - {labels: '{alertname="HeadroomMemberSlow"}', value: 1}
     - {labels: '{alertname="HeadroomNotServing"}', value: 1}
     - {labels: '{alertname="HeadroomUnderReplicated"}', value: 1}
+    - {labels: '{alertname="HeadroomUnhealthy"}', value: 1}
   input_series:
   - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
@@ -2429,7 +2443,7 @@ tests:
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
-  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
   - {series: 'headroom_conflicts_discarded_total{instance="1",cause="access",namespace="default"}', values: 0+0.00x70}
@@ -2442,14 +2456,14 @@ tests:
   - {series: 'headroom_device_damaged_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
   - {series: 'headroom_device_failed{instance="1",class="unknown",path="0"}', values: 0x70}
   - {series: 'headroom_device_failed{instance="2",class="unknown",path="0"}', values: 0x70}
-  - {series: 'headroom_device_hangs_total{instance="1",class="unknown",path="0"}', values: 2+10.00x70}
+  - {series: 'headroom_device_hangs_total{instance="1",class="unknown",path="0"}', values: 1+5.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="unknown",path="0"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="out-of-service"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="under-replicated"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_member_slow{instance="1",cause="disk",member="node1",state="excluded"}', values: 1x70}
@@ -2497,9 +2511,9 @@ tests:
   - {series: 'headroom_serving{instance="1",}', values: 0x70}
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.0002951441410198706x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000003141919126419024x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000003141919623685346x70}
   - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.0002951441410198706x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000003141919126419024x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000003141919623685346x70}
   - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 4x70}
   - {series: 'headroom_view_members{instance="1",}', values: 2x70}
   - {series: 'headroom_view_members{instance="2",}', values: 1x70}
@@ -2517,143 +2531,6 @@ tests:
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_capacity{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 0x70}
-  - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
-  - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
-  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0x70}
-  - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
-  - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
-  - {series: 'headroom_conflicts_discarded_total{instance="1",cause="access",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_conflicts_discarded_total{instance="1",cause="merge",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_conflicts_discarded_total{instance="2",cause="access",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_conflicts_discarded_total{instance="2",cause="merge",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_data_dir_hung{instance="1",}', values: 0x70}
-  - {series: 'headroom_data_dir_hung{instance="2",}', values: 0x70}
-  - {series: 'headroom_device_damaged_total{instance="1",class="unknown",path="0"}', values: 0+0.00x70}
-  - {series: 'headroom_device_damaged_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
-  - {series: 'headroom_device_failed{instance="1",class="unknown",path="0"}', values: 0x70}
-  - {series: 'headroom_device_failed{instance="2",class="unknown",path="0"}', values: 0x70}
-  - {series: 'headroom_device_hangs_total{instance="1",class="unknown",path="0"}', values: 0+0.00x70}
-  - {series: 'headroom_device_hangs_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="unknown",path="0"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
-  - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
-  - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
-  - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
-  - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
-  - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
-  - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
-  - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
-  - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
-  - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
-  - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
-  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
-  - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
-  - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
-  - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
-  - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
-  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
-  - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
-  - {series: 'headroom_migrate_partitions_left{instance="2",namespace="default"}', values: 0x70}
-  - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="fill_delay"}', values: 0x70}
-  - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="no_room"}', values: 0x70}
-  - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="fill_delay"}', values: 0x70}
-  - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="no_room"}', values: 0x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="+Inf"}', values: 16+218.61x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0001"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.00025"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0005"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.001"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0025"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.005"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.01"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.025"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.05"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.1"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.25"}', values: 16+218.61x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.5"}', values: 16+218.61x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1"}', values: 16+218.61x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1e-05"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5"}', values: 16+218.61x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5e-05"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="5e-05"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="5e-06"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="+Inf"}', values: 16+218.61x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0001"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.00025"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0005"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.001"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0025"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.005"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.01"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.025"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.05"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.1"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.25"}', values: 16+218.61x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.5"}', values: 16+218.61x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1"}', values: 16+218.61x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1e-05"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5"}', values: 16+218.61x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5e-05"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="5e-05"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="5e-06"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_count{instance="1",kind="write",namespace="default"}', values: 16+218.61x70}
-  - {series: 'headroom_operation_duration_seconds_count{instance="2",kind="write",namespace="default"}', values: 16+218.61x70}
-  - {series: 'headroom_operations_total{instance="1",kind="forwarded",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="1",kind="read",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 1550+21860.58x70}
-  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 550+7286.86x70}
-  - {series: 'headroom_operations_total{instance="2",kind="forwarded",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="2",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="2",kind="read",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 1550+21860.58x70}
-  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 550+7286.86x70}
-  - {series: 'headroom_partitions_unavailable{instance="1",namespace="default"}', values: 0x70}
-  - {series: 'headroom_partitions_unavailable{instance="2",namespace="default"}', values: 0x70}
-  - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 0x70}
-  - {series: 'headroom_partitions_under_replicated{instance="2",namespace="default"}', values: 0x70}
-  - {series: 'headroom_quiesced{instance="1",}', values: 0x70}
-  - {series: 'headroom_quiesced{instance="2",}', values: 0x70}
-  - {series: 'headroom_removed{instance="1",}', values: 0x70}
-  - {series: 'headroom_removed{instance="2",}', values: 0x70}
-  - {series: 'headroom_replicas_set_aside{instance="1",namespace="default"}', values: 0x70}
-  - {series: 'headroom_replicas_set_aside{instance="2",namespace="default"}', values: 0x70}
-  - {series: 'headroom_restart_pending{instance="1",}', values: 0x70}
-  - {series: 'headroom_restart_pending{instance="2",}', values: 0x70}
-  - {series: 'headroom_serving{instance="1",}', values: 1x70}
-  - {series: 'headroom_serving{instance="2",}', values: 1x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.0014166918768953789x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000012567676505676096x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.0014166918768953789x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000012567676505676096x70}
-  - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 1x70}
-  - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 1x70}
-  - {series: 'headroom_view_members{instance="1",}', values: 2x70}
-  - {series: 'headroom_view_members{instance="2",}', values: 2x70}
-  - {series: 'up{instance="1",}', values: 1x70}
-  - {series: 'up{instance="2",}', values: 1x70}
-- name: very slow device
-  interval: 1m
-  promql_expr_test:
-  - expr: group by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1w]))
-    eval_time: 70m
-    exp_samples:
-    - {labels: '{alertname="HeadroomRequestsFailing"}', value: 1}
-    - {labels: '{alertname="HeadroomNearlyFull"}', value: 1}
-    - {labels: '{alertname="HeadroomSlowRequests"}', value: 1}
-    - {labels: '{alertname="HeadroomClusterSlow"}', value: 1}
-  input_series:
-  - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
-  - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
-  - {series: 'headroom_capacity{instance="1",namespace="default"}', values: 1x70}
-  - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 1x70}
-  - {series: 'headroom_client_errors_total{instance="1",kind="in_doubt",protocol="headroom"}', values: 7+9.37x70}
-  - {series: 'headroom_client_errors_total{instance="1",kind="timeout",protocol="headroom"}', values: 40+53.53x70}
-  - {series: 'headroom_client_errors_total{instance="2",kind="in_doubt",protocol="headroom"}', values: 7+9.37x70}
-  - {series: 'headroom_client_errors_total{instance="2",kind="timeout",protocol="headroom"}', values: 11+14.72x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
@@ -2676,6 +2553,148 @@ tests:
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="healthy"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="healthy"}', values: 1x70}
+  - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
+  - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
+  - {series: 'headroom_members{instance="1",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="1",state="slow"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="absent"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="draining"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
+  - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
+  - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
+  - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_left{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="fill_delay"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="no_room"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="fill_delay"}', values: 0x70}
+  - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="no_room"}', values: 0x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="+Inf"}', values: 16+222.91x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0001"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.00025"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0005"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.001"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0025"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.005"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.01"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.025"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.05"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.1"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.25"}', values: 16+222.91x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.5"}', values: 16+222.91x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1"}', values: 16+222.91x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1e-05"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5"}', values: 16+222.91x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5e-05"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="5e-05"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="5e-06"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="+Inf"}', values: 16+222.91x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0001"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.00025"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0005"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.001"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0025"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.005"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.01"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.025"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.05"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.1"}', values: 1+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.25"}', values: 16+222.91x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.5"}', values: 16+222.91x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1"}', values: 16+222.91x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1e-05"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5"}', values: 16+222.91x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5e-05"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="5e-05"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="5e-06"}', values: 0+0.00x70}
+  - {series: 'headroom_operation_duration_seconds_count{instance="1",kind="write",namespace="default"}', values: 16+222.91x70}
+  - {series: 'headroom_operation_duration_seconds_count{instance="2",kind="write",namespace="default"}', values: 16+222.91x70}
+  - {series: 'headroom_operations_total{instance="1",kind="forwarded",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="1",kind="read",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 550+7430.34x70}
+  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 550+7430.34x70}
+  - {series: 'headroom_operations_total{instance="2",kind="forwarded",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="2",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="2",kind="read",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 550+7430.34x70}
+  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 550+7430.34x70}
+  - {series: 'headroom_partitions_unavailable{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_partitions_unavailable{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_partitions_under_replicated{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_quiesced{instance="1",}', values: 0x70}
+  - {series: 'headroom_quiesced{instance="2",}', values: 0x70}
+  - {series: 'headroom_removed{instance="1",}', values: 0x70}
+  - {series: 'headroom_removed{instance="2",}', values: 0x70}
+  - {series: 'headroom_replicas_set_aside{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_replicas_set_aside{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_restart_pending{instance="1",}', values: 0x70}
+  - {series: 'headroom_restart_pending{instance="2",}', values: 0x70}
+  - {series: 'headroom_serving{instance="1",}', values: 1x70}
+  - {series: 'headroom_serving{instance="2",}', values: 1x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.0014166918768953789x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000012567678494741385x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.0014166918768953789x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000012567678494741385x70}
+  - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 1x70}
+  - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 1x70}
+  - {series: 'headroom_view_members{instance="1",}', values: 2x70}
+  - {series: 'headroom_view_members{instance="2",}', values: 2x70}
+  - {series: 'up{instance="1",}', values: 1x70}
+  - {series: 'up{instance="2",}', values: 1x70}
+- name: very slow device
+  interval: 1m
+  promql_expr_test:
+  - expr: group by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1w]))
+    eval_time: 70m
+    exp_samples:
+    - {labels: '{alertname="HeadroomRequestsFailing"}', value: 1}
+    - {labels: '{alertname="HeadroomNearlyFull"}', value: 1}
+    - {labels: '{alertname="HeadroomSlowRequests"}', value: 1}
+    - {labels: '{alertname="HeadroomClusterSlow"}', value: 1}
+    - {labels: '{alertname="HeadroomUnhealthy"}', value: 1}
+  input_series:
+  - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
+  - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
+  - {series: 'headroom_capacity{instance="1",namespace="default"}', values: 1x70}
+  - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 1x70}
+  - {series: 'headroom_client_errors_total{instance="1",kind="in_doubt",protocol="headroom"}', values: 7+9.36x70}
+  - {series: 'headroom_client_errors_total{instance="1",kind="overloaded",protocol="headroom"}', values: 13+17.38x70}
+  - {series: 'headroom_client_errors_total{instance="1",kind="timeout",protocol="headroom"}', values: 38+50.80x70}
+  - {series: 'headroom_client_errors_total{instance="2",kind="in_doubt",protocol="headroom"}', values: 14+18.72x70}
+  - {series: 'headroom_client_errors_total{instance="2",kind="overloaded",protocol="headroom"}', values: 9+12.03x70}
+  - {series: 'headroom_client_errors_total{instance="2",kind="timeout",protocol="headroom"}', values: 37+49.46x70}
+  - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
+  - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
+  - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="1",cause="access",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="1",cause="merge",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="2",cause="access",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_conflicts_discarded_total{instance="2",cause="merge",namespace="default"}', values: 0+0.00x70}
+  - {series: 'headroom_data_dir_hung{instance="1",}', values: 0x70}
+  - {series: 'headroom_data_dir_hung{instance="2",}', values: 0x70}
+  - {series: 'headroom_device_damaged_total{instance="1",class="unknown",path="0"}', values: 0+0.00x70}
+  - {series: 'headroom_device_damaged_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
+  - {series: 'headroom_device_failed{instance="1",class="unknown",path="0"}', values: 0x70}
+  - {series: 'headroom_device_failed{instance="2",class="unknown",path="0"}', values: 0x70}
+  - {series: 'headroom_device_hangs_total{instance="1",class="unknown",path="0"}', values: 0+0.00x70}
+  - {series: 'headroom_device_hangs_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
+  - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
+  - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="degraded"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="degraded"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_member_slow{instance="1",cause="disk",member="node1",state="all"}', values: 1x70}
@@ -2698,7 +2717,7 @@ tests:
   - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="no_room"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="fill_delay"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="no_room"}', values: 0x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="+Inf"}', values: 32+41.49x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="+Inf"}', values: 32+41.44x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0001"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.00025"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0005"}', values: 0+0.00x70}
@@ -2711,13 +2730,13 @@ tests:
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.1"}', values: 1+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.25"}', values: 1+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.5"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1"}', values: 32+41.49x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1"}', values: 32+41.44x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1e-05"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5"}', values: 32+41.49x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5"}', values: 32+41.44x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="5e-06"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="+Inf"}', values: 32+41.49x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="+Inf"}', values: 32+41.44x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0001"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.00025"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0005"}', values: 0+0.00x70}
@@ -2730,24 +2749,24 @@ tests:
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.1"}', values: 1+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.25"}', values: 1+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.5"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1"}', values: 32+41.49x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1"}', values: 32+41.44x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1e-05"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5"}', values: 32+41.49x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5"}', values: 32+41.44x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="5e-06"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_count{instance="1",kind="write",namespace="default"}', values: 32+41.49x70}
-  - {series: 'headroom_operation_duration_seconds_count{instance="2",kind="write",namespace="default"}', values: 32+41.49x70}
+  - {series: 'headroom_operation_duration_seconds_count{instance="1",kind="write",namespace="default"}', values: 32+41.44x70}
+  - {series: 'headroom_operation_duration_seconds_count{instance="2",kind="write",namespace="default"}', values: 32+41.44x70}
   - {series: 'headroom_operations_total{instance="1",kind="forwarded",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 7+9.37x70}
+  - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 7+9.36x70}
   - {series: 'headroom_operations_total{instance="1",kind="read",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 1080+1378.40x70}
-  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 1109+1417.21x70}
+  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 1080+1376.94x70}
+  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 1110+1417.05x70}
   - {series: 'headroom_operations_total{instance="2",kind="forwarded",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="2",kind="in_doubt",namespace="default"}', values: 7+9.37x70}
+  - {series: 'headroom_operations_total{instance="2",kind="in_doubt",namespace="default"}', values: 14+18.72x70}
   - {series: 'headroom_operations_total{instance="2",kind="read",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 1076+1373.05x70}
-  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 1091+1393.12x70}
+  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 1079+1375.61x70}
+  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 1107+1413.04x70}
   - {series: 'headroom_partitions_unavailable{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_unavailable{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 0x70}
@@ -2762,10 +2781,10 @@ tests:
   - {series: 'headroom_restart_pending{instance="2",}', values: 0x70}
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.9580142702192183x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.000001256820813892949x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.9576364857187128x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.000001256820813892949x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.9451695972020335x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000012567678494741385x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.9455473817025389x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000012567678494741385x70}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 1x70}
   - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 1x70}
   - {series: 'headroom_view_members{instance="1",}', values: 2x70}
@@ -2780,6 +2799,7 @@ tests:
     exp_samples:
     - {labels: '{alertname="HeadroomOverloaded"}', value: 1}
     - {labels: '{alertname="HeadroomSlowRequests"}', value: 1}
+    - {labels: '{alertname="HeadroomUnhealthy"}', value: 1}
   input_series:
   - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
@@ -2787,7 +2807,7 @@ tests:
   - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
-  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
+  - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="2",}', values: 0.001x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="2",}', values: 0x70}
@@ -2807,6 +2827,8 @@ tests:
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="degraded"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="degraded"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
@@ -2827,7 +2849,7 @@ tests:
   - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="no_room"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="fill_delay"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="no_room"}', values: 0x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="+Inf"}', values: 12+102.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="+Inf"}', values: 10+86.94x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0001"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.00025"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0005"}', values: 0+0.00x70}
@@ -2838,15 +2860,15 @@ tests:
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.025"}', values: 1+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.05"}', values: 1+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.1"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.25"}', values: 4+28.07x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.5"}', values: 12+102.94x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1"}', values: 12+102.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.25"}', values: 6+48.30x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.5"}', values: 10+86.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1"}', values: 10+86.94x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1e-05"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5"}', values: 12+102.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5"}', values: 10+86.94x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="5e-06"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="+Inf"}', values: 22+196.52x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="+Inf"}', values: 15+135.23x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0001"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.00025"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0005"}', values: 0+0.00x70}
@@ -2857,27 +2879,27 @@ tests:
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.025"}', values: 1+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.05"}', values: 1+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.1"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.25"}', values: 2+9.36x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.5"}', values: 22+196.52x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1"}', values: 22+196.52x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.25"}', values: 12+106.25x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.5"}', values: 15+135.23x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1"}', values: 15+135.23x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1e-05"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5"}', values: 22+196.52x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5"}', values: 15+135.23x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="5e-06"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_count{instance="1",kind="write",namespace="default"}', values: 12+102.94x70}
-  - {series: 'headroom_operation_duration_seconds_count{instance="2",kind="write",namespace="default"}', values: 22+196.52x70}
+  - {series: 'headroom_operation_duration_seconds_count{instance="1",kind="write",namespace="default"}', values: 10+86.94x70}
+  - {series: 'headroom_operation_duration_seconds_count{instance="2",kind="write",namespace="default"}', values: 15+135.23x70}
   - {series: 'headroom_operations_total{instance="1",kind="forwarded",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="1",kind="read",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 584+4997.27x70}
-  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 436+3612.26x70}
+  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 495+4298.48x70}
+  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 341+2810.92x70}
   - {series: 'headroom_operations_total{instance="2",kind="forwarded",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="2",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="2",kind="read",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 382+3106.92x70}
-  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 712+6195.12x70}
-  - {series: 'headroom_overloaded{instance="1",resource="device_writes"}', values: 1x70}
+  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 315+2559.77x70}
+  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 521+4549.63x70}
+  - {series: 'headroom_overloaded{instance="1",resource="peer"}', values: 1x70}
   - {series: 'headroom_overloaded{instance="2",resource="device_writes"}', values: 1x70}
   - {series: 'headroom_partitions_unavailable{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_unavailable{instance="2",namespace="default"}', values: 0x70}
@@ -2894,9 +2916,9 @@ tests:
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.29656083289676594x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.000001256820813892949x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000012567678494741385x70}
   - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.29656083289676594x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.000001256820813892949x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000012567678494741385x70}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 1x70}
   - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 1x70}
   - {series: 'headroom_view_members{instance="1",}', values: 2x70}
@@ -2912,9 +2934,10 @@ tests:
     - {labels: '{alertname="HeadroomDamagedRecords"}', value: 1}
     - {labels: '{alertname="HeadroomRequestsFailing"}', value: 1}
   input_series:
+  - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_capacity{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 0x70}
-  - {series: 'headroom_client_errors_total{instance="1",kind="unavailable",protocol="headroom"}', values: 529+1766.65x70}
+  - {series: 'headroom_client_errors_total{instance="1",kind="unavailable",protocol="headroom"}', values: 223+655.62x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
@@ -2927,18 +2950,18 @@ tests:
   - {series: 'headroom_conflicts_discarded_total{instance="2",cause="merge",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_data_dir_hung{instance="1",}', values: 0x70}
   - {series: 'headroom_data_dir_hung{instance="2",}', values: 0x70}
-  - {series: 'headroom_device_damaged_total{instance="1",class="unknown",path="0"}', values: 29+96.85x70}
+  - {series: 'headroom_device_damaged_total{instance="1",class="unknown",path="0"}', values: 20+58.80x70}
   - {series: 'headroom_device_damaged_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
   - {series: 'headroom_device_failed{instance="1",class="unknown",path="0"}', values: 0x70}
   - {series: 'headroom_device_failed{instance="2",class="unknown",path="0"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="unknown",path="0"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="unknown",path="0"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="unknown",path="0"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="healthy"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="rebalancing"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
@@ -2951,84 +2974,84 @@ tests:
   - {series: 'headroom_members{instance="2",state="present"}', values: 2x70}
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
-  - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 381330+1273488.08x70}
-  - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 180630+603231.20x70}
+  - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 381330+1121114.35x70}
+  - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_left{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="fill_delay"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="no_room"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="fill_delay"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="no_room"}', values: 0x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="+Inf"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="+Inf"}', values: 2+2.94x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0001"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.00025"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0005"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.001"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0025"}', values: 2+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.005"}', values: 2+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.01"}', values: 2+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.025"}', values: 2+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.05"}', values: 2+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.1"}', values: 2+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.25"}', values: 2+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.5"}', values: 2+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.0025"}', values: 2+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.005"}', values: 2+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.01"}', values: 2+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.025"}', values: 2+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.05"}', values: 2+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.1"}', values: 2+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.25"}', values: 2+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="0.5"}', values: 2+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1"}', values: 2+2.94x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="1e-05"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5"}', values: 2+2.94x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="2.5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="1",kind="write",namespace="default",le="5e-06"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="+Inf"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.0001"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.00025"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.0005"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.001"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.0025"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.005"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.01"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.025"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.05"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.1"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.25"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.5"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="1"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="1e-05"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="2.5"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="2.5e-05"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="5e-05"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="5e-06"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="+Inf"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="+Inf"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.0001"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.00025"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.0005"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.001"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.0025"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.005"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.01"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.025"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.05"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.1"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.25"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="0.5"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="1"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="1e-05"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="2.5"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="2.5e-05"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="5e-05"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="read",namespace="default",le="5e-06"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="+Inf"}', values: 2+2.94x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0001"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.00025"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0005"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.001"}', values: 1+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0025"}', values: 2+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.005"}', values: 2+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.01"}', values: 2+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.025"}', values: 2+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.05"}', values: 2+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.1"}', values: 2+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.25"}', values: 2+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.5"}', values: 2+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.0025"}', values: 2+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.005"}', values: 2+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.01"}', values: 2+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.025"}', values: 2+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.05"}', values: 2+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.1"}', values: 2+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.25"}', values: 2+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="0.5"}', values: 2+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1"}', values: 2+2.94x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="1e-05"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5"}', values: 2+2.94x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="2.5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="5e-05"}', values: 0+0.00x70}
   - {series: 'headroom_operation_duration_seconds_bucket{instance="2",kind="write",namespace="default",le="5e-06"}', values: 0+0.00x70}
-  - {series: 'headroom_operation_duration_seconds_count{instance="1",kind="write",namespace="default"}', values: 2+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_count{instance="2",kind="read",namespace="default"}', values: 1+3.34x70}
-  - {series: 'headroom_operation_duration_seconds_count{instance="2",kind="write",namespace="default"}', values: 2+3.34x70}
+  - {series: 'headroom_operation_duration_seconds_count{instance="1",kind="write",namespace="default"}', values: 2+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_count{instance="2",kind="read",namespace="default"}', values: 1+2.94x70}
+  - {series: 'headroom_operation_duration_seconds_count{instance="2",kind="write",namespace="default"}', values: 2+2.94x70}
   - {series: 'headroom_operations_total{instance="1",kind="forwarded",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="1",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="1",kind="read",namespace="default"}', values: 549+1833.44x70}
-  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 70+66.79x70}
-  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 70+66.79x70}
+  - {series: 'headroom_operations_total{instance="1",kind="read",namespace="default"}', values: 243+714.42x70}
+  - {series: 'headroom_operations_total{instance="1",kind="replica_write",namespace="default"}', values: 70+58.80x70}
+  - {series: 'headroom_operations_total{instance="1",kind="write",namespace="default"}', values: 70+58.80x70}
   - {series: 'headroom_operations_total{instance="2",kind="forwarded",namespace="default"}', values: 0+0.00x70}
   - {series: 'headroom_operations_total{instance="2",kind="in_doubt",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_operations_total{instance="2",kind="read",namespace="default"}', values: 20+66.79x70}
-  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 70+66.79x70}
-  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 70+66.79x70}
+  - {series: 'headroom_operations_total{instance="2",kind="read",namespace="default"}', values: 20+58.80x70}
+  - {series: 'headroom_operations_total{instance="2",kind="replica_write",namespace="default"}', values: 70+58.80x70}
+  - {series: 'headroom_operations_total{instance="2",kind="write",namespace="default"}', values: 70+58.80x70}
   - {series: 'headroom_partitions_unavailable{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_unavailable{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_partitions_under_replicated{instance="1",namespace="default"}', values: 0x70}
@@ -3044,11 +3067,11 @@ tests:
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.29656083289676594x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000012567676505676096x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000012567678494741385x70}
   - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.29656083289676594x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000012567676505676096x70}
-  - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 19x70}
-  - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 19x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000012567678494741385x70}
+  - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 21x70}
+  - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 21x70}
   - {series: 'headroom_view_members{instance="1",}', values: 2x70}
   - {series: 'headroom_view_members{instance="2",}', values: 2x70}
   - {series: 'up{instance="1",}', values: 1x70}
@@ -3081,12 +3104,12 @@ tests:
   - {series: 'headroom_device_failed{instance="2",class="unknown",path="default"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="unknown",path="default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="unknown",path="default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="unknown",path="default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="unknown",path="default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="recovering"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="recovering"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
@@ -3100,9 +3123,9 @@ tests:
   - {series: 'headroom_members{instance="2",state="removed"}', values: 0x70}
   - {series: 'headroom_members{instance="2",state="slow"}', values: 0x70}
   - {series: 'headroom_migrate_bytes_total{instance="1",namespace="default"}', values: 0+0.00x70}
-  - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 80280+0.00x70}
+  - {series: 'headroom_migrate_bytes_total{instance="2",namespace="default"}', values: 120420+0.00x70}
   - {series: 'headroom_migrate_partitions_left{instance="1",namespace="default"}', values: 0x70}
-  - {series: 'headroom_migrate_partitions_left{instance="2",namespace="default"}', values: 36x70}
+  - {series: 'headroom_migrate_partitions_left{instance="2",namespace="default"}', values: 34x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="fill_delay"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="1",namespace="default",reason="no_room"}', values: 0x70}
   - {series: 'headroom_migrate_partitions_waiting{instance="2",namespace="default",reason="fill_delay"}', values: 0x70}
@@ -3131,10 +3154,10 @@ tests:
   - {series: 'headroom_restart_pending{instance="2",}', values: 0x70}
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.029656083289676595x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.00000012567676505676096x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.044484124934514896x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.00000018851517742112077x70}
   - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.29656083289676594x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000012567676505676096x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000012567678494741385x70}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 4x70}
   - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 4x70}
   - {series: 'headroom_view_members{instance="1",}', values: 2x70}
@@ -3148,6 +3171,7 @@ tests:
     eval_time: 70m
     exp_samples:
     - {labels: '{alertname="HeadroomReplicasSetAside"}', value: 1}
+    - {labels: '{alertname="HeadroomUnhealthy"}', value: 1}
   input_series:
   - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="default"}', values: 1x70}
   - {series: 'headroom_absorbs_failure{instance="2",failure="server",namespace="default"}', values: 1x70}
@@ -3171,12 +3195,12 @@ tests:
   - {series: 'headroom_device_failed{instance="2",class="unknown",path="dev"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="unknown",path="dev"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="unknown",path="dev"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="unknown",path="dev"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="unknown",path="dev"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="degraded"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="degraded"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
@@ -3222,9 +3246,9 @@ tests:
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="device"}', values: 0.0007083459384476894x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000007540605903405658x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0.0000007540607096844831x70}
   - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="device"}', values: 0.0007378603525496764x70}
-  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000007854797816047561x70}
+  - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0.0000007854799059213366x70}
   - {series: 'headroom_view_counter{instance="1",cluster_id="0cdf5456"}', values: 7x70}
   - {series: 'headroom_view_counter{instance="2",cluster_id="0cdf5456"}', values: 7x70}
   - {series: 'headroom_view_members{instance="1",}', values: 2x70}
@@ -3258,12 +3282,11 @@ tests:
   - {series: 'headroom_device_failed{instance="1",class="dram",path="memory:users"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:orders"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:users"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:orders"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:users"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="orders"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="users"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="orders"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="users"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="healthy"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
@@ -3300,7 +3323,7 @@ tests:
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="orders",resource="memory"}', values: 0x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="users",resource="memory"}', values: 0x70}
-  - {series: 'headroom_view_counter{instance="1",cluster_id="cc87c68e"}', values: 1x70}
+  - {series: 'headroom_view_counter{instance="1",cluster_id="72484262"}', values: 1x70}
   - {series: 'headroom_view_members{instance="1",}', values: 1x70}
   - {series: 'up{instance="1",}', values: 1x70}
 - name: half-applied change
@@ -3319,7 +3342,7 @@ tests:
   - {series: 'headroom_capacity{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_certificate_ends_seconds{instance="1",}', values: 157680000x70}
   - {series: 'headroom_certificate_ends_seconds{instance="2",}', values: 157680000x70}
-  - {series: 'headroom_client_errors_total{instance="2",kind="wrong_login",protocol="redis"}', values: 1+1172.73x70}
+  - {series: 'headroom_client_errors_total{instance="2",kind="wrong_login",protocol="redis"}', values: 1+1989.09x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="2",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0.001x70}
@@ -3338,16 +3361,16 @@ tests:
   - {series: 'headroom_device_failed{instance="2",class="dram",path="memory:default"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:default"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="2",class="dram",path="memory:default"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="2",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="default"}', values: 0x70}
   - {series: 'headroom_eviction{instance="2",namespace="default"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="healthy"}', values: 1x70}
+  - {series: 'headroom_health{instance="2",verdict="healthy"}', values: 1x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_faults{instance="2",}', values: 0x70}
-  - {series: 'headroom_logins_info{instance="1",cluster_id="b34907fd",logins_id="ff15e86c"}', values: 1x70}
-  - {series: 'headroom_logins_info{instance="2",cluster_id="b34907fd",logins_id="430b078e"}', values: 1x70}
+  - {series: 'headroom_logins_info{instance="1",cluster_id="f6958a66",logins_id="018ab0e0"}', values: 1x70}
+  - {series: 'headroom_logins_info{instance="2",cluster_id="f6958a66",logins_id="74890f2b"}', values: 1x70}
   - {series: 'headroom_members{instance="1",state="absent"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="draining"}', values: 0x70}
   - {series: 'headroom_members{instance="1",state="present"}', values: 2x70}
@@ -3392,8 +3415,8 @@ tests:
   - {series: 'headroom_serving{instance="2",}', values: 1x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="default",resource="memory"}', values: 0x70}
   - {series: 'headroom_usage_ratio{instance="2",namespace="default",resource="memory"}', values: 0x70}
-  - {series: 'headroom_view_counter{instance="1",cluster_id="b34907fd"}', values: 1x70}
-  - {series: 'headroom_view_counter{instance="2",cluster_id="b34907fd"}', values: 1x70}
+  - {series: 'headroom_view_counter{instance="1",cluster_id="f6958a66"}', values: 1x70}
+  - {series: 'headroom_view_counter{instance="2",cluster_id="f6958a66"}', values: 1x70}
   - {series: 'headroom_view_members{instance="1",}', values: 2x70}
   - {series: 'headroom_view_members{instance="2",}', values: 2x70}
   - {series: 'up{instance="1",}', values: 1x70}
@@ -3426,15 +3449,14 @@ tests:
   - {series: 'headroom_device_failed{instance="1",class="dram",path="memory:users"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:orders"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:users"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:orders"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:users"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="orders"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="users"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="orders"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="users"}', values: 0x70}
+  - {series: 'headroom_health{instance="1",verdict="healthy"}', values: 1x70}
   - {series: 'headroom_link_clock_seconds{instance="1",link="two"}', values: 0x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
-  - {series: 'headroom_link_lag_seconds{instance="1",link="two",namespace="orders"}', values: 1.031+58.45x70}
+  - {series: 'headroom_link_lag_seconds{instance="1",link="two",namespace="orders"}', values: 1.025+59.49x70}
   - {series: 'headroom_link_lag_seconds{instance="1",link="two",namespace="users"}', values: 0+0.00x70}
   - {series: 'headroom_link_refused_total{instance="1",link="two",namespace="orders",reason="ahead"}', values: 0+0.00x70}
   - {series: 'headroom_link_refused_total{instance="1",link="two",namespace="orders",reason="bad"}', values: 0+0.00x70}
@@ -3478,9 +3500,9 @@ tests:
   - {series: 'headroom_replicas_set_aside{instance="1",namespace="users"}', values: 0x70}
   - {series: 'headroom_restart_pending{instance="1",}', values: 0x70}
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
-  - {series: 'headroom_usage_ratio{instance="1",namespace="orders",resource="memory"}', values: 0.000000032357077570583977x70}
+  - {series: 'headroom_usage_ratio{instance="1",namespace="orders",resource="memory"}', values: 0.00000003235708269168491x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="users",resource="memory"}', values: 0x70}
-  - {series: 'headroom_view_counter{instance="1",cluster_id="f3effa1e"}', values: 1x70}
+  - {series: 'headroom_view_counter{instance="1",cluster_id="7f2a0228"}', values: 1x70}
   - {series: 'headroom_view_members{instance="1",}', values: 1x70}
   - {series: 'up{instance="1",}', values: 1x70}
 - name: clock of the linked cluster
@@ -3495,7 +3517,7 @@ tests:
   - {series: 'headroom_absorbs_failure{instance="1",failure="server",namespace="users"}', values: 1x70}
   - {series: 'headroom_capacity{instance="1",namespace="orders"}', values: 0x70}
   - {series: 'headroom_capacity{instance="1",namespace="users"}', values: 0x70}
-  - {series: 'headroom_certificate_ends_seconds{instance="1",}', values: 157679999x70}
+  - {series: 'headroom_certificate_ends_seconds{instance="1",}', values: 157680000x70}
   - {series: 'headroom_clock_ignored_step_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_offset_seconds{instance="1",}', values: 0x70}
   - {series: 'headroom_clock_wrong{instance="1",}', values: 0x70}
@@ -3510,13 +3532,12 @@ tests:
   - {series: 'headroom_device_failed{instance="1",class="dram",path="memory:users"}', values: 0x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:orders"}', values: 0+0.00x70}
   - {series: 'headroom_device_hangs_total{instance="1",class="dram",path="memory:users"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:orders"}', values: 0+0.00x70}
-  - {series: 'headroom_device_overloads_total{instance="1",class="dram",path="memory:users"}', values: 0+0.00x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="orders"}', values: 0x70}
   - {series: 'headroom_eviction_lru{instance="1",namespace="users"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="orders"}', values: 0x70}
   - {series: 'headroom_eviction{instance="1",namespace="users"}', values: 0x70}
-  - {series: 'headroom_link_clock_seconds{instance="1",link="two"}', values: 1.999x70}
+  - {series: 'headroom_health{instance="1",verdict="healthy"}', values: 1x70}
+  - {series: 'headroom_link_clock_seconds{instance="1",link="two"}', values: 2x70}
   - {series: 'headroom_link_faults{instance="1",}', values: 0x70}
   - {series: 'headroom_link_lag_seconds{instance="1",link="two",namespace="orders"}', values: 0+0.00x70}
   - {series: 'headroom_link_lag_seconds{instance="1",link="two",namespace="users"}', values: 0+0.00x70}
@@ -3564,6 +3585,6 @@ tests:
   - {series: 'headroom_serving{instance="1",}', values: 1x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="orders",resource="memory"}', values: 0x70}
   - {series: 'headroom_usage_ratio{instance="1",namespace="users",resource="memory"}', values: 0x70}
-  - {series: 'headroom_view_counter{instance="1",cluster_id="f3d1ec31"}', values: 1x70}
+  - {series: 'headroom_view_counter{instance="1",cluster_id="ff7c8d61"}', values: 1x70}
   - {series: 'headroom_view_members{instance="1",}', values: 1x70}
   - {series: 'up{instance="1",}', values: 1x70}

@@ -24,20 +24,20 @@ type alertCase struct {
 }
 
 var alertCases = []alertCase{
-	{"dead node", "NodeDown NodeMissing MemberAbsent", after(3, nil, func(b *bubble) { b.crash(3) })},
+	{"dead node", "NodeDown NodeMissing MemberAbsent Unhealthy", after(3, nil, func(b *bubble) { b.crash(3) })},
 	{"all nodes dead", "NodeDown ClusterMissing", after(2, nil, func(b *bubble) { b.crash(1, 2) })},
-	{"no quorum", "NodeDown NodeMissing MemberAbsent Unavailable", after(3, strongly, func(b *bubble) { b.crash(2, 3) })},
+	{"no quorum", "NodeDown NodeMissing MemberAbsent Unavailable Unhealthy", after(3, strongly, func(b *bubble) { b.crash(2, 3) })},
 	{"removed node that still runs", "", after(3, withDataDirs, (*bubble).removeNode3)},
-	{"dead node that is removed and not replaced", "UnderReplicated", recordMissingSuccessor},
+	{"dead node that is removed and not replaced", "UnderReplicated Unhealthy", recordMissingSuccessor},
 	{"single node", "", after(1, nil, func(*bubble) {})},
-	{"split in halves", "ViewsDiffer MemberAbsent UnderReplicated", after(2, nil, func(b *bubble) { b.cutLink(1, 2) })},
-	{"broken link", "LinkFault ViewsDiffer MemberAbsent NotServing", after(3, nil, func(b *bubble) { b.cutLink(2, 3) })},
+	{"split in halves", "ViewsDiffer MemberAbsent UnderReplicated Unhealthy", after(2, nil, func(b *bubble) { b.cutLink(1, 2) })},
+	{"broken link", "LinkFault ViewsDiffer MemberAbsent NotServing Unhealthy", after(3, nil, func(b *bubble) { b.cutLink(2, 3) })},
 	{"healed split", "WritesDiscarded", during(2, nil, (*bubble).writeOnBothSides)},
-	{"lost replicas", "Unavailable", after(3, nil, (*bubble).restartTwoEmpty)},
-	{"full", "WritesRefused RequestsFailing", during(2, limitedMemory(0), (*bubble).overfill)},
+	{"lost replicas", "Unavailable Unhealthy", after(3, nil, (*bubble).restartTwoEmpty)},
+	{"full", "WritesRefused RequestsFailing Unhealthy", during(2, limitedMemory(0), (*bubble).overfill)},
 	{"nearly full", "NearlyFull", after(2, limitedMemory(0), func(b *bubble) { b.fillToPct(94) })},
 	{"too full for a failure", "CannotAbsorbFailure", after(3, smallDevices, func(b *bubble) { b.fillToPct(72) })},
-	{"no room", "NodeDown NodeMissing MemberAbsent NoRoomForReplicas UnderReplicated", after(3, smallDevices, func(b *bubble) {
+	{"no room", "NodeDown NodeMissing MemberAbsent NoRoomForReplicas UnderReplicated Unhealthy", after(3, smallDevices, func(b *bubble) {
 		b.fillToPct(72)
 		b.crash(3)
 	})},
@@ -47,30 +47,30 @@ var alertCases = []alertCase{
 		}
 	})},
 	{"stalled eviction", "EvictionStalled", after(2, limitedMemory(50), func(b *bubble) { b.fillToPct(75) })},
-	{"wrong clock", "WrongClock NotServing ClockSkew MemberAbsent", after(3, nil, func(b *bubble) { b.restartAhead(48 * time.Hour) })},
+	{"wrong clock", "WrongClock NotServing ClockSkew MemberAbsent Unhealthy", after(3, nil, func(b *bubble) { b.restartAhead(48 * time.Hour) })},
 	{"skewed clock", "ClockSkew", after(3, nil, func(b *bubble) { b.restartAhead(5 * time.Second) })},
-	{"slow member", "MemberSlow NotServing", recordSlowness("delay/excluded")},
-	{"slow member with a last replica", "MemberSlow", recordSlowness("fsync/kept")},
-	{"all members slow", "ClusterSlow", recordSlowness("delay/all")},
-	{"hung data-dir", "DataDirHung", onDevicesDuring(func(b *bubble, s *stallingCluster) {
+	{"slow member", "MemberSlow NotServing Unhealthy", recordSlowness("delay/excluded")},
+	{"slow member with a last replica", "MemberSlow Unhealthy", recordSlowness("fsync/kept")},
+	{"all members slow", "ClusterSlow Unhealthy", recordSlowness("delay/all")},
+	{"hung data-dir", "DataDirHung Unhealthy", onDevicesDuring(func(b *bubble, s *stallingCluster) {
 		s.dataDirs.freeze()
 		b.await("the hang", func() bool { return b.nodes[1].Status().DataDirError != "" })
 	})},
-	{"failed device", "DeviceFailed", recordFailedDevice},
-	{"hanging device", "DeviceHangs MemberSlow NotServing UnderReplicated", onDevicesDuring(func(b *bubble, s *stallingCluster) {
+	{"failed device", "DeviceFailed Unhealthy", recordFailedDevice},
+	{"hanging device", "DeviceHangs MemberSlow NotServing UnderReplicated Unhealthy", onDevicesDuring(func(b *bubble, s *stallingCluster) {
 		b.hangRepeatedly(6, s.devices[1][0])
 	})},
 	{"slow device", "SlowRequests", onDevicesDuring(func(b *bubble, s *stallingCluster) {
 		s.eachDevice(func(d *stallingDevice) { d.syncTime.Store(int64(80 * time.Millisecond)) })
 		b.putConcurrently(1000, 10)
 	})},
-	{"very slow device", "RequestsFailing NearlyFull SlowRequests ClusterSlow",
+	{"very slow device", "RequestsFailing NearlyFull SlowRequests ClusterSlow Unhealthy",
 		onDevicesDuring(func(b *bubble, s *stallingCluster) {
 			s.eachDevice(func(d *stallingDevice) { d.syncTime.Store(int64(400 * time.Millisecond)) })
 			b.putConcurrently(2000, 10)
 			b.putConcurrently(120, 50_000)
 		})},
-	{"overload", "Overloaded SlowRequests", onDevicesDuring(func(b *bubble, s *stallingCluster) {
+	{"overload", "Overloaded SlowRequests Unhealthy", onDevicesDuring(func(b *bubble, s *stallingCluster) {
 		s.eachDevice(func(d *stallingDevice) { d.syncTime.Store(int64(80 * time.Millisecond)) })
 		b.putAtRate(400, 20_000, 6*time.Second)
 	})},
@@ -82,7 +82,7 @@ var alertCases = []alertCase{
 		}
 	})},
 	{"stuck migration", "MigrationStuck", recordStuckMigration},
-	{"old replicas", "ReplicasSetAside", after(2, oneReplicaOnDevices, (*bubble).returnAfterRevive)},
+	{"old replicas", "ReplicasSetAside Unhealthy", after(2, oneReplicaOnDevices, (*bubble).returnAfterRevive)},
 	{"expiring certificate", "CertificateEnds", recordExpiringCertificate},
 	{"half-applied change", "LoginsDiffer ClientErrors RestartPending", recordHalfAppliedChange},
 	{"XDR link down", "LinkDown LinkBehind", recordLinkDown},

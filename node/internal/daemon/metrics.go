@@ -27,6 +27,8 @@ func (m metricsCollector) Collect(ch chan<- prometheus.Metric) {
 			v.Key.Counter, "cluster_id", n.certs.clusterID())
 	}
 
+	addGauge(ch, "headroom_health", "Always 1; the label verdict is the health that the node's status reports.", 1,
+		"verdict", string(s.Health.Verdict))
 	addGauge(ch, "headroom_serving", "1 if this node serves requests.", boolToInt(s.State == "serving"))
 	addGauge(ch, "headroom_data_dir_hung", "1 while a file operation in data-dir has exceeded device-timeout.",
 		boolToInt(s.DataDirError != ""))

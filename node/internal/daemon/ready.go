@@ -17,7 +17,8 @@ import (
 // read records through this node.
 const (
 	// checkRejoined is the default, for load balancers. If the node started empty, it must also have found its cluster.
-	// If it joined running nodes, the resulting migrations must have ended. It must also be able to store records.
+	// If it joined running nodes, the resulting migrations must have ended. It must also be able to store records,
+	// and no strong-consistency namespace may have lost its majority.
 	checkRejoined = ""
 	// checkServing requires only that clients can read records through this node.
 	checkServing = "serving"

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"headroom/node/contention"
+	"headroom/node/status"
 	"headroom/workloads/loopback"
 )
 
@@ -59,26 +61,34 @@ func withPodProbe(next http.HandlerFunc, whyNot func() string) http.HandlerFunc 
 }
 
 // readyz responds with 200 if the node passes the requested check, and otherwise with 503 and the
-// reason. The body of a 200 response names the failed devices.
+// reason. Further lines give the verdict, unless it is healthy, and name the failed devices.
 func (n *Node) readyz(w http.ResponseWriter, r *http.Request) {
 	check := r.URL.Query().Get("check")
 	if check != checkRejoined && check != checkServing && check != checkRedundant {
 		http.Error(w, "check must be serving or redundant", http.StatusBadRequest)
 		return
 	}
-	if why := n.ready.whyNotReady(check); why != "" {
-		http.Error(w, why, http.StatusServiceUnavailable)
-		return
-	}
 
-	// whyNotReady leaves this out, because a node's start must not wait for the nodes that start after it.
+	why := n.ready.whyNotReady(check)
 	s := n.Status()
-	if v := findLackOfMembers(s); check == checkRedundant && v.LacksMembers() {
-		http.Error(w, v.Reason, http.StatusServiceUnavailable)
-		return
+
+	// whyNotReady leaves these two cases out, because a node's start must not wait for the nodes that start after it.
+	// A pod that serves another namespace must also stay ready without a majority; see whyPodNotReady.
+	switch {
+	case check == checkRejoined && s.Health.Verdict == status.NoMajority:
+		why = cmp.Or(why, s.Health.Reason)
+	case check == checkRedundant && !s.Redundant:
+		why = cmp.Or(why, s.DescribeRedundancy())
 	}
 
-	fmt.Fprintln(w, "ready")
+	if why != "" {
+		http.Error(w, why, http.StatusServiceUnavailable)
+	} else {
+		fmt.Fprintln(w, "ready")
+	}
+	if s.Health.Verdict != status.Healthy {
+		fmt.Fprintln(w, "health:", s.Health)
+	}
 	for _, d := range s.Devices {
 		if d.Error != "" {
 			fmt.Fprintf(w, "device %s failed: %s\n", d.Path, d.Error)

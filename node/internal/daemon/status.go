@@ -177,6 +177,7 @@ func (n *Node) Status() *status.Status {
 	n.gateways.addStatus(s)
 	s.Process = n.statusProcess()
 	s.LatencyBoundsUS = slices.Clone(stats.LatencyBoundsUS[:])
+	s.Health = s.Judge()
 	return s
 }
 
@@ -201,20 +202,8 @@ func (n *Node) addCopies(s *status.Status) {
 	s.PartsLeft, s.BytesLeft = a.Progress.Partitions, a.Progress.Bytes
 	s.Waiting = waitingReason(&a.Progress)
 
-	s.Shortfall = cmp.Or(string(a.Shortfall), string(findLackOfMembers(s).Lack))
+	s.Shortfall = cmp.Or(string(a.Shortfall), string(status.FindLackOfMembers(s).Lack))
 	s.Redundant = s.Shortfall == ""
-}
-
-// findLackOfMembers returns the verdict on the first namespace that lacks nodes or zones, or the zero Verdict. Members
-// without a namespace count as if they had it, because the rolling restart that adds or removes it must go on.
-func findLackOfMembers(s *status.Status) status.Verdict {
-	for _, ns := range s.Namespaces {
-		ns.Lacking = nil
-		if v := status.CheckPresent(s, &ns); v.LacksMembers() {
-			return v
-		}
-	}
-	return status.Verdict{}
 }
 
 func (n *Node) statusProcess() status.Process {

@@ -8,8 +8,8 @@ import (
 
 // Values of Status.Waiting.
 const (
-	WaitingNoRoom    = "no-room"
-	WaitingFillDelay = "fill-delay"
+	WaitingNoRoom    = status.ShortfallNoRoom
+	WaitingFillDelay = status.ShortfallFillDelay
 )
 
 func waitingReason(sum *progress.Report) string {

@@ -16,7 +16,6 @@ import (
 	"headroom/node/health"
 	"headroom/node/internal/admin/adminclient"
 	"headroom/node/internal/daemon"
-	"headroom/node/internal/member/copies"
 	"headroom/node/status"
 	"headroom/node/wire"
 	"headroom/workloads/command"
@@ -139,13 +138,15 @@ func printStatus(w io.Writer, s *status.Status) {
 			"check for broken links below, and whether the others still list it as a member")
 	}
 
+	if s.ClusterKey == "" && s.State != status.MemberRemoved {
+		fmt.Fprintln(w, "no view yet: looking for other nodes")
+	}
+	fmt.Fprintln(w, "health:", s.Judge())
+
 	switch {
-	case s.State == status.MemberRemoved: // its last view is outdated
+	case s.ClusterKey == "", s.State == status.MemberRemoved: // a removed node's last view is outdated
 		return
 	case s.State == status.StateSlow: // so is this one's, but a device may be the cause
-	case s.ClusterKey == "":
-		fmt.Fprintln(w, "no view yet: looking for other nodes")
-		return
 	default:
 		printView(w, s)
 	}
@@ -160,7 +161,7 @@ func printStatus(w io.Writer, s *status.Status) {
 
 // printView writes the members and the namespaces.
 func printView(w io.Writer, s *status.Status) {
-	fmt.Fprintf(w, "view %s, principal %s, %s\n\n", s.ClusterKey, s.Principal, describeRedundancy(s))
+	fmt.Fprintf(w, "view %s, principal %s, %s\n\n", s.ClusterKey, s.Principal, s.DescribeRedundancy())
 	printMembers(w, s.Members)
 	printMemberRecords(w, s)
 	for _, why := range s.Excluded {
@@ -176,27 +177,6 @@ func printView(w io.Writer, s *status.Status) {
 	for i := range s.Namespaces {
 		printNamespace(w, s, &s.Namespaces[i])
 	}
-}
-
-// describeRedundancy puts Status.Shortfall into words.
-func describeRedundancy(s *status.Status) string {
-	switch shortfall := copies.Shortfall(s.Shortfall); {
-	case s.Redundant, s.Shortfall == string(status.LacksNodes), s.Shortfall == string(status.LacksZones):
-		return describeMissingReplicas(s)
-	case shortfall == copies.Unavailable:
-		return "some partitions are UNAVAILABLE"
-	case shortfall == copies.SetAside:
-		return "UNDER-REPLICATED while replicas are set aside"
-	case shortfall == copies.FailedDevices:
-		return "UNDER-REPLICATED until the failed devices work again or are replaced"
-	case s.PartsLeft == 0:
-		return "redundancy not confirmed by all members yet"
-	case s.Waiting == daemon.WaitingNoRoom:
-		return fmt.Sprintf("%d partitions UNDER-REPLICATED: the nodes have no space for more replicas", s.PartsLeft)
-	case s.Waiting == daemon.WaitingFillDelay:
-		return fmt.Sprintf("%d partitions under-replicated until migrate-fill-delay ends", s.PartsLeft)
-	}
-	return fmt.Sprintf("%d partitions, %.1f MB left to copy", s.PartsLeft, float64(s.BytesLeft)/1e6)
 }
 
 func printMembers(w io.Writer, members []status.Member) {
@@ -230,23 +210,6 @@ func addressWidth(members []status.Member) int {
 		width = max(width, len(m.Addr))
 	}
 	return width
-}
-
-// describeMissingReplicas describes a cluster in which no migrations remain. A namespace may yet lack nodes or zones, or be
-// unavailable because members lack it.
-func describeMissingReplicas(s *status.Status) string {
-	for _, ns := range s.Namespaces {
-		if len(ns.Lacking) > 0 && ns.Unavailable > 0 && (ns.Strong == nil || ns.Strong.Roster != nil) {
-			return fmt.Sprintf("%d partitions of namespace %s are unavailable", ns.Unavailable, ns.Name)
-		}
-
-		// Unlike status.CheckPresent, this also tells a single node that it has only one replica.
-		plan, members := status.PlanOf(s, &ns)
-		if v := plan.Check(members, nil, nil); v.LacksMembers() {
-			return v.Reason
-		}
-	}
-	return "full redundancy"
 }
 
 // printDevice writes a device's class with the evidence for it, its state and its usage. For an

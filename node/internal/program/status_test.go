@@ -107,3 +107,22 @@ func TestStatusShowsAnOverloadAndDoesNotHideAnUnknownOne(t *testing.T) {
 	f(&status.Load{}, "no view yet: looking for other nodes")
 	f(nil, "overload: unknown, because this release does not report it")
 }
+
+func TestStatusShowsTheVerdictAlsoOfANodeThatReportsNone(t *testing.T) {
+	f := func(s status.Status, want string) {
+		t.Helper()
+		var out strings.Builder
+		printStatus(&out, &s)
+		if !strings.Contains(out.String(), "\nhealth: "+want) {
+			t.Errorf("the status lacks the health %q:\n%s", want, &out)
+		}
+	}
+	f(status.Status{State: "serving", ClusterKey: "1", Health: status.Health{Verdict: status.Degraded, Reason: "why"}}, "degraded: why\n")
+
+	// These are the fields of release 0.10.
+	f(status.Status{State: "serving", ClusterKey: "1", Redundant: true}, "healthy: ")
+	f(status.Status{State: "serving", ClusterKey: "1", Shortfall: "unconfirmed"}, "unknown: ")
+	f(status.Status{State: "serving", ClusterKey: "1", Namespaces: []status.Namespace{{Unavailable: 7}}}, "unavailable: 7 of")
+	f(status.Status{State: "joining"}, "out-of-service: ")
+	f(status.Status{State: "removed", ClusterKey: "1", Redundant: true}, "out-of-service: ")
+}

@@ -66,14 +66,14 @@ type Shortfall string
 // The shortfalls.
 const (
 	None          Shortfall = ""
-	Unconfirmed   Shortfall = "unconfirmed"               // the node cannot tell
-	Unavailable   Shortfall = "unavailable"               // a partition has no complete replica on any member
-	Copying       Shortfall = "copying"                   // missing replicas are being created
-	Rebalancing   Shortfall = status.ShortfallRebalancing // replicas are moving, but none is missing
-	NoRoom        Shortfall = "no-room"                   // the members have no space for the missing replicas
-	FillDelay     Shortfall = "fill-delay"                // the missing replicas wait for migrate-fill-delay
-	SetAside      Shortfall = "set-aside"                 // the only nodes that could hold a replica have set their own aside
-	FailedDevices Shortfall = "failed-devices"            // too few members have a working device
+	Unconfirmed   Shortfall = "unconfirmed"                 // the node cannot tell
+	Unavailable   Shortfall = status.ShortfallUnavailable   // a partition has no complete replica on any member
+	Copying       Shortfall = status.ShortfallCopying       // missing replicas are being created
+	Rebalancing   Shortfall = status.ShortfallRebalancing   // replicas are moving, but none is missing
+	NoRoom        Shortfall = status.ShortfallNoRoom        // the members have no space for the missing replicas
+	FillDelay     Shortfall = status.ShortfallFillDelay     // the missing replicas wait for migrate-fill-delay
+	SetAside      Shortfall = status.ShortfallSetAside      // the only nodes that could hold a replica have set their own aside
+	FailedDevices Shortfall = status.ShortfallFailedDevices // too few members have a working device
 )
 
 var explanations = map[Shortfall]string{
