@@ -94,7 +94,9 @@ func (p *Poller) PollAll(ctx context.Context) health.PollRound {
 		return isForgotten || p.isRemoved(n)
 	})
 	for _, name := range slices.Sorted(maps.Keys(p.nodes)) {
-		r.Responses = append(r.Responses, p.nodes[name].Response)
+		resp := p.nodes[name].Response
+		resp.AnnouncedShutdown = resp.AnnouncedShutdown || (resp.Status == nil && p.isReportedStopped(name))
+		r.Responses = append(r.Responses, resp)
 	}
 	return r
 }
@@ -226,6 +228,19 @@ func (p *Poller) isRemoved(n *polledNode) bool {
 	}
 	for _, other := range p.nodes {
 		if other.Status != nil && other.Status.MemberState(n.Node) == status.MemberRemoved {
+			return true
+		}
+	}
+	return false
+}
+
+// isReportedStopped reports whether a responding node knows that the named one has shut down cleanly. A shutdown
+// often takes less than the time between two rounds, so the Poller itself may not have seen it.
+func (p *Poller) isReportedStopped(name string) bool {
+	isStopped := func(r status.MemberRecord) bool { return r.Node == name && r.Stopped }
+	hasLeft := func(l status.VitalsLink) bool { return l.From == name && l.Left } // before the view has changed
+	for _, n := range p.nodes {
+		if n.Status != nil && (slices.ContainsFunc(n.Status.MemberRecords, isStopped) || slices.ContainsFunc(n.Vitals.Links, hasLeft)) {
 			return true
 		}
 	}

@@ -86,3 +86,21 @@ func TestANodeThatHasJustDiedDoesNotCostTheWholeTimeout(t *testing.T) {
 		}
 	}
 }
+
+func TestAShutdownBetweenTwoRoundsIsNotTakenForACrash(t *testing.T) {
+	p := &Poller{nodes: map[string]*polledNode{"node2": {}}}
+	f := func(record status.MemberRecord, link status.VitalsLink, want bool) {
+		t.Helper()
+		p.nodes["node1"] = &polledNode{Response: health.Response{
+			Status: &status.Status{MemberRecords: []status.MemberRecord{record}},
+			Vitals: &status.Vitals{Links: []status.VitalsLink{link}},
+		}}
+		if got := p.isReportedStopped("node2"); got != want {
+			t.Errorf("with %+v and %+v, node2 is stopped: %v, want %v", record, link, got, want)
+		}
+	}
+	f(status.MemberRecord{Node: "node2", Stopped: true}, status.VitalsLink{}, true)
+	f(status.MemberRecord{Node: "node2"}, status.VitalsLink{From: "node2", Left: true}, true)
+	f(status.MemberRecord{Node: "node2", State: status.MemberAbsent}, status.VitalsLink{From: "node2"}, false)
+	f(status.MemberRecord{Node: "node3", Stopped: true}, status.VitalsLink{From: "node3", Left: true}, false)
+}
