@@ -2,6 +2,9 @@ package e2e
 
 import (
 	"context"
+	"errors"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,12 +19,19 @@ import (
 // consoleSnapshot is a snapshot of the console's page.
 type consoleSnapshot struct {
 	State    string            `json:"state"`
+	Health   string            `json:"health"`
+	Green    int               `json:"green"` // the number of elements whose text has the color of health
+	Text     string            `json:"text"`
 	Findings []string          `json:"findings"`
 	Nodes    map[string]string `json:"nodes"` // state by name
 	Width    int               `json:"width"` // scroll width of the page, in CSS pixels
 }
 
 const snapshotScript = `({state: document.getElementById("state").textContent,
+	health: document.getElementById("health").textContent,
+	green: [...document.querySelectorAll("main *")].map(e => getComputedStyle(e).color.match(/\d+/g).map(Number))
+		.filter(([r, g, b]) => g > r + 40 && g > b + 40).length,
+	text: document.body.textContent.replace(document.querySelector("script").textContent, ""),
 	findings: [...document.querySelectorAll(".finding b")].map(e => e.textContent),
 	nodes: Object.fromEntries([...document.querySelectorAll("article")].map(e => [e.dataset.node, e.dataset.state])),
 	width: document.documentElement.scrollWidth})`
@@ -104,4 +114,131 @@ func TestTheConsoleSaysThatANodeDied(t *testing.T) {
 		t.Errorf("without a node's status, the page shows %q", totals)
 	}
 	b.checkNoErrors(t, url)
+}
+
+// watchedCluster is a cluster whose first node's console is open in a browser.
+type watchedCluster struct {
+	*testbed.Cluster
+	tab *tab
+}
+
+// watchCluster starts three nodes, and waits until the console shows them as healthy.
+func watchCluster(t *testing.T, flags map[string]string) *watchedCluster {
+	t.Helper()
+	b := openTab(t, 1000)
+	ctx, cancel := context.WithTimeout(t.Context(), browserTimeout)
+	t.Cleanup(cancel)
+	c, err := testbed.Start(ctx, testbed.Config{Nodes: 3, Binary: program("node"), Dir: scratchDir(t), Flags: flags})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+
+	b.visit(t, "http://"+c.HTTPAddr("node1")+"/")
+	b.await(t, "a healthy cluster", settleLimit, isShownHealthy)
+	return &watchedCluster{c, b}
+}
+
+func isShownHealthy(s consoleSnapshot) bool {
+	return strings.HasPrefix(s.Health, "healthy: ") && len(s.Nodes) == 3 && s.Green > 0
+}
+
+func (c *watchedCluster) inject(t *testing.T, action testbed.Action, node string) {
+	t.Helper()
+	if _, err := c.Inject(t.Context(), testbed.Fault{Action: action, Node: node}, nil); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// get returns the body of a path of the first node, whatever the status code, or the error.
+func (c *watchedCluster) get(path string) string {
+	r, err := http.Get("http://" + c.HTTPAddr("node1") + path)
+	if err != nil {
+		return err.Error()
+	}
+	defer r.Body.Close()
+	body, _ := io.ReadAll(r.Body) // a partial body fails the caller's check
+	return string(body)
+}
+
+func TestTheConsoleShowsTheSameVerdictAsStatusWhenDataIsLost(t *testing.T) {
+	c := watchCluster(t, map[string]string{"replication-factor": "1"})
+	c.inject(t, testbed.Kill, "node3")
+
+	c.tab.await(t, "one verdict everywhere", settleLimit, func(s consoleSnapshot) bool {
+		if !strings.HasPrefix(s.Health, "unavailable: ") || s.Green > 0 || strings.Contains(s.Text, "replicated") {
+			return false
+		}
+		line := "\nhealth: " + s.Health + "\n"
+		out, _ := runCommand(t, time.Minute, program("node"), "status", "--addr", c.Addrs()[0], "--credentials", c.CredentialsDir())
+		return strings.Contains(out, line) && strings.Contains(c.get("/readyz"), line) &&
+			strings.Contains(c.get("/metrics"), `headroom_health{verdict="unavailable"} 1`)
+	})
+	c.tab.saveScreenshot(t, "lost")
+}
+
+func TestTheConsoleLooksStaleWhileItsNodeDoesNotRespond(t *testing.T) {
+	c := watchCluster(t, nil)
+	isStale := func(s consoleSnapshot) bool {
+		return strings.HasPrefix(s.State, "not updated for ") && strings.HasPrefix(s.Health, "unknown: ") && s.Green == 0
+	}
+
+	c.inject(t, testbed.Stop, "node1")
+	c.tab.await(t, "stale data of a paused node", settleLimit, isStale)
+	c.inject(t, testbed.Cont, "node1")
+	c.tab.await(t, "current data", settleLimit, isShownHealthy)
+
+	c.inject(t, testbed.Kill, "node1")
+	c.tab.await(t, "stale data of a dead node", settleLimit, isStale)
+	c.tab.saveScreenshot(t, "stale")
+}
+
+func TestTheConsoleTellsAStopFromACrash(t *testing.T) {
+	// With rare heartbeats, a busy machine does not make the node look dead before it has said goodbye.
+	c := watchCluster(t, map[string]string{"heartbeat-interval": "1s"})
+
+	// The page polls no node during the shutdown, as happens when that is quick.
+	eval[bool](t, c.tab, `new Promise(done => { const f = fetch; fetch = () => new Promise(go => {
+		window.resume = () => { fetch = f; go(f("cluster")); return true; };
+		done(true);
+	}); })`)
+	c.inject(t, testbed.Term, "node3")
+	poll(t, "node1 has seen the shutdown", func() error {
+		if body := c.get("/status"); !strings.Contains(body, `"stopped":true`) {
+			return errors.New(body)
+		}
+		return nil
+	})
+	eval[bool](t, c.tab, "resume()")
+
+	c.tab.await(t, "a stopped node", settleLimit, func(s consoleSnapshot) bool {
+		return s.Nodes["node3"] == "stopped" && s.Health == "degraded: node3 was stopped" && !strings.Contains(s.Text, "not respond")
+	})
+	c.tab.saveScreenshot(t, "stopped")
+}
+
+func TestTheConsoleKeepsASelectionAndShowsMarkupAsText(t *testing.T) {
+	c := watchCluster(t, nil)
+
+	// Between the redraws, the finding's evidence changes, and another finding comes and goes above it.
+	const selectAndRedraw = `fetch("cluster").then(r => r.json()).then(c => {
+		const finding = {urgency: "now", cause: "silent-node", node: "node9", text: "<i>text</i>", next: "headroom-node remove <node9>"};
+		const other = {urgency: "now", cause: "split", text: "another", next: "another remedy"};
+		c.health.reason = "<i>reason</i>";
+		show({...c, findings: [finding]});
+		getSelection().selectAllChildren(document.querySelector(".finding").lastChild);
+		show({...c, findings: [other, {...finding, evidence: "1 s ago"}]});
+		show({...c, findings: [{...finding, evidence: "2 s ago"}]});
+		return [getSelection().toString(), document.getElementById("findings").textContent, document.querySelector("#health span").textContent];
+	})`
+	got := eval[[]string](t, c.tab, selectAndRedraw)
+	if want := "headroom-node remove <node9>"; strings.TrimSpace(got[0]) != want {
+		t.Errorf("the selection is %q, want %q", got[0], want)
+	}
+	if want := "<i>text</i>2 s agoheadroom-node remove <node9>"; got[1] != want {
+		t.Errorf("the findings read %q, want %q", got[1], want)
+	}
+	if want := ": <i>reason</i>"; !strings.HasSuffix(got[2], want) {
+		t.Errorf("the health reads %q, want %q at the end", got[2], want)
+	}
 }

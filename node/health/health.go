@@ -11,6 +11,7 @@
 package health
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"time"
@@ -89,6 +90,9 @@ type Cluster struct {
 	Nodes          []Node    `json:"nodes"`
 	Findings       []Finding `json:"findings"`
 	Latency        Latency   `json:"latency"`
+
+	// Health is the most serious verdict of any node. A node that does not respond counts as unknown.
+	Health status.Health `json:"health"`
 }
 
 // Node is one row of the table of nodes.
@@ -109,6 +113,9 @@ type Node struct {
 	PartitionsLeft int       `json:"partitions_left"` // partitions that it has yet to migrate
 	UptimeS        float64   `json:"uptime_s"`
 	Devices        []Storage `json:"devices"`
+
+	// Health is the node's own verdict, or unknown if it does not respond.
+	Health status.Health `json:"health"`
 }
 
 // Storage is a device, or the memory of a namespace.
@@ -128,6 +135,9 @@ func Diagnose(before, now PollRound) *Cluster {
 		n := describeNode(before.responseOf(resp.Node), resp, now.At)
 		if n.State == "silent" && now.isSlow(resp.Node) {
 			n.State = status.StateSlow
+		}
+		if n.Health.IsWorseThan(c.Health) {
+			c.Health = n.Health
 		}
 		c.ReadsPerSec += n.ReadsPerSec
 		c.WritesPerSec += n.WritesPerSec
@@ -149,6 +159,8 @@ func Diagnose(before, now PollRound) *Cluster {
 			}
 		}
 	}
+
+	c.Health = cmp.Or(c.Health, status.Health{Verdict: status.Unknown, Reason: "no node responds"})
 	return c
 }
 
@@ -157,8 +169,9 @@ func describeNode(was, resp *Response, now time.Time) Node {
 	s := resp.Status
 	if s == nil {
 		n.State, n.SilentSeconds = "silent", now.Sub(resp.At).Seconds()
+		n.Health = status.Health{Verdict: status.Unknown, Reason: resp.Node + " does not respond"}
 		if resp.AnnouncedShutdown {
-			n.State = "stopped"
+			n.State, n.Health.Reason = "stopped", resp.Node+" was stopped"
 		}
 		return n
 	}
@@ -166,6 +179,7 @@ func describeNode(was, resp *Response, now time.Time) Node {
 	n.Cores = s.Process.Cores
 	n.UptimeS = s.Process.UptimeS
 	n.State = s.State
+	n.Health = s.Judge()
 	if s.Quiesced {
 		n.State = "quiesced"
 	}

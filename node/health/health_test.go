@@ -146,3 +146,23 @@ func TestARevokedNodeIsNotBlamedOnTheNetwork(t *testing.T) {
 		t.Errorf("%+v", list)
 	}
 }
+
+func TestTheClusterHasTheWorstVerdictOfItsNodes(t *testing.T) {
+	before, now := rounds()
+	f := func(want string) {
+		t.Helper()
+		if got := Diagnose(before, now).Health.String(); got != want {
+			t.Errorf("the health is %q, want %q", got, want)
+		}
+	}
+	f("healthy: every partition has all its replicas")
+
+	now.Responses[2].Status, now.Responses[2].Vitals = nil, nil
+	f("unknown: node3 does not respond")
+
+	now.Responses[1].Status.Health = status.Health{Verdict: status.Unavailable, Reason: "why"}
+	f("unavailable: why")
+
+	now.Responses = nil
+	f("unknown: no node responds")
+}

@@ -13,6 +13,7 @@ import (
 
 	"headroom/node/health"
 	"headroom/node/internal/admin/adminclient"
+	"headroom/node/status"
 	"headroom/workloads/command"
 	"headroom/workloads/display"
 	"headroom/workloads/units"
@@ -72,7 +73,7 @@ func diagnoseCommand(f *pflag.FlagSet) command.RunFunc {
 
 func printFindings(w io.Writer, c *health.Cluster) error {
 	var b strings.Builder
-	if len(c.Findings) == 0 {
+	if len(c.Findings) == 0 && c.Health.Verdict == status.Healthy {
 		fmt.Fprintf(&b, "no problems found on the %d nodes of cluster %s\n", len(c.Nodes), c.Name)
 	}
 	for _, f := range c.Findings {
@@ -81,6 +82,9 @@ func printFindings(w io.Writer, c *health.Cluster) error {
 			fmt.Fprintf(&b, "      %s\n", f.Evidence)
 		}
 		fmt.Fprintf(&b, "      → %s\n", f.Remedy)
+	}
+	if c.Health.Verdict != status.Healthy {
+		fmt.Fprintln(&b, "health:", c.Health)
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
