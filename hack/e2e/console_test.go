@@ -123,11 +123,14 @@ type watchedCluster struct {
 }
 
 // watchCluster starts three nodes, and waits until the console shows them as healthy.
-func watchCluster(t *testing.T, flags map[string]string) *watchedCluster {
+func watchCluster(t *testing.T, replicationFactor string) *watchedCluster {
 	t.Helper()
 	b := openTab(t, 1000)
 	ctx, cancel := context.WithTimeout(t.Context(), browserTimeout)
 	t.Cleanup(cancel)
+
+	// With rare heartbeats, a busy machine does not make a node look slow or dead.
+	flags := map[string]string{"heartbeat-interval": "1s", "replication-factor": replicationFactor}
 	c, err := testbed.Start(ctx, testbed.Config{Nodes: 3, Binary: program("node"), Dir: scratchDir(t), Flags: flags})
 	if err != nil {
 		t.Fatal(err)
@@ -162,7 +165,7 @@ func (c *watchedCluster) get(path string) string {
 }
 
 func TestTheConsoleShowsTheSameVerdictAsStatusWhenDataIsLost(t *testing.T) {
-	c := watchCluster(t, map[string]string{"replication-factor": "1"})
+	c := watchCluster(t, "1")
 	c.inject(t, testbed.Kill, "node3")
 
 	c.tab.await(t, "one verdict everywhere", settleLimit, func(s consoleSnapshot) bool {
@@ -178,7 +181,7 @@ func TestTheConsoleShowsTheSameVerdictAsStatusWhenDataIsLost(t *testing.T) {
 }
 
 func TestTheConsoleLooksStaleWhileItsNodeDoesNotRespond(t *testing.T) {
-	c := watchCluster(t, nil)
+	c := watchCluster(t, "2")
 	isStale := func(s consoleSnapshot) bool {
 		return strings.HasPrefix(s.State, "not updated for ") && strings.HasPrefix(s.Health, "unknown: ") && s.Green == 0
 	}
@@ -194,8 +197,7 @@ func TestTheConsoleLooksStaleWhileItsNodeDoesNotRespond(t *testing.T) {
 }
 
 func TestTheConsoleTellsAStopFromACrash(t *testing.T) {
-	// With rare heartbeats, a busy machine does not make the node look dead before it has said goodbye.
-	c := watchCluster(t, map[string]string{"heartbeat-interval": "1s"})
+	c := watchCluster(t, "2")
 
 	// The page polls no node during the shutdown, as happens when that is quick.
 	eval[bool](t, c.tab, `new Promise(done => { const f = fetch; fetch = () => new Promise(go => {
@@ -218,7 +220,7 @@ func TestTheConsoleTellsAStopFromACrash(t *testing.T) {
 }
 
 func TestTheConsoleKeepsASelectionAndShowsMarkupAsText(t *testing.T) {
-	c := watchCluster(t, nil)
+	c := watchCluster(t, "2")
 
 	// Between the redraws, the finding's evidence changes, and another finding comes and goes above it.
 	const selectAndRedraw = `fetch("cluster").then(r => r.json()).then(c => {
