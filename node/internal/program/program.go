@@ -167,7 +167,7 @@ func clusterCommands() []command.Subcommand {
 		{
 			Name:          "roster set",
 			RequiredFlags: "--nodes all|ID,…",
-			About:         "fix the voters of a strong-consistency namespace, or let them follow the members",
+			About:         "set the voters of a strong-consistency namespace",
 			LongHelp:      "The namespace serves requests while a majority of these nodes is connected. A change needs a majority of both the old and the new roster, and fails no request.",
 			Example:       "headroom-node roster set --namespace bank --nodes 1,2,4 --dry-run\nheadroom-node roster set --namespace bank --nodes all",
 			Setup:         rosterSetCommand,

@@ -172,7 +172,7 @@ func faultToleranceText(t *status.Strong) string {
 func rosterSetCommand(f *pflag.FlagSet) command.RunFunc {
 	a := newAdminFlags(f)
 	name := strongNamespaceFlag(f)
-	nodes := f.String("nodes", "", "`ID,…` of up to 9 voting nodes, or all to let the voters follow the members")
+	nodes := f.String("nodes", "", "`ID,…` of up to 9 voting nodes, or all to follow the members")
 	casting := f.String("casting", "",
 		"`ID` of the tie-breaker, which decides when exactly half of the votes are present (default: a witness, if there is one)")
 	mastersAt := f.Uint8("masters-at", 0, "place the masters at this `SITE` if possible (default: at all sites)")
