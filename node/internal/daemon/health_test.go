@@ -46,9 +46,7 @@ func TestANodeWithoutAMajorityIsNotReadyAlthoughAnAPNamespaceServes(t *testing.T
 	testmark.Slow(t)
 	for _, witness := range []bool{false, true} {
 		inBubbleWith(t, 3, stronglyAndAP(t, witness), func(b *bubble) {
-			b.awaitPodsReady() // the first roster is set after the installation
-			b.awaitVerdict(3, status.Unavailable, http.StatusOK)
-			b.vote(0)
+			b.awaitPodsReady()
 			b.awaitVerdict(3, status.Healthy, http.StatusOK)
 
 			b.isolateNode3()
@@ -70,7 +68,7 @@ func TestTheRestartsThatRemoveAStrongNamespaceLeaveTheNodesReady(t *testing.T) {
 	testmark.Slow(t)
 	with := stronglyAndAP(t, false)
 	inBubbleWith(t, 3, with, func(b *bubble) {
-		b.vote(0)
+		b.vote(1) // fixed voters, which lose their majority
 		b.with = func(id byte, c *Config) {
 			with(id, c)
 			c.Namespaces = c.Namespaces[1:]

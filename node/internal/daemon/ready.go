@@ -86,7 +86,7 @@ func (r *readiness) whyNotReady(check string) string {
 		return why
 	}
 
-	// A missing roster fails only the default check: deployments wait for the other checks before they set the first roster.
+	// A missing roster fails only the default check. It waits for all nodes, whose start may wait for the other checks.
 	if why := r.core.WhyNoRecords(); why != "" && (why != member.NoRosterReason || check == checkRejoined) {
 		return why
 	}
