@@ -41,7 +41,7 @@ type Window[T any] struct {
 	firstBacklog int    // the client's unfinished calls when that streak began
 	peakBacklog  int    // the most since then
 	growth       streak // of the rises of peakBacklog
-	excess       streak // of the rejections beyond the retry budget that are due to this client's load
+	excess       streak // of the calls that have failed beyond the retry budget
 }
 
 type heldCall[T any] struct {
@@ -67,6 +67,9 @@ func (w *Window[T]) Admit(now, deadline cluster.Instant, inFlight int) Step {
 
 // patience returns how long an overload must last before calls fail early. A caller with a long timeout prefers to wait.
 func (w *Window[T]) patience() time.Duration { return max(overload.Memory, w.limit.Timeout/3) }
+
+// minWait returns how long some call must have waited before any fails early. It is zero unless the timeouts are long.
+func (w *Window[T]) minWait() time.Duration { return w.patience() - overload.Memory }
 
 func (w *Window[T]) keepRefusing(now cluster.Instant) {
 	w.refusingUntil = min(now.Add(overload.Memory), now-now%refusalPeriod+refusalPeriod)
@@ -164,7 +167,9 @@ func (w *Window[T]) Retry(now cluster.Instant, o *Op, r *wire.Reply) Step {
 
 	isSurging := w.growth.isCurrent(now) && w.peakBacklog > w.firstBacklog*3/2
 	isExcess := q == wire.QueueRecord || o.wasOverloaded && isSurging
-	if isExcess && w.excess.add(now) >= w.patience()-overload.Memory {
+	waited := max(w.limit.Timeout-o.Deadline.Sub(now), 0)
+	if isExcess && (waited >= w.minWait() || w.excess.isCurrent(now)) {
+		w.excess.add(now)
 		return End
 	}
 	o.isOverBudget = true
@@ -210,7 +215,8 @@ func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
 	isLasting := b.IsRefusing && len(w.held) > 0
 	if hasGrown {
 		// The rate is up to date only once calls have waited for a while.
-		isTooLong := float64(len(w.held)) > w.limit.Rate()*w.patience().Seconds() && now.Sub(w.held[0].since) > overload.Target
+		hasWaited := len(w.held) > 0 && now.Sub(w.held[0].since) > max(overload.Target, w.minWait())
+		isTooLong := hasWaited && float64(len(w.held)) > w.limit.Rate()*w.patience().Seconds()
 		isHopeless := isTooLong && b.Calls > w.firstBacklog*3/2
 		isLasting = w.growth.add(now) > w.patience() || isHopeless || isLasting
 	}

@@ -202,6 +202,16 @@ func TestAWindowRefusesNothingOfALoadThatFits(t *testing.T) {
 		r.refused += m.runOpenLoop(0.5, 12*time.Second).refused
 		return r
 	})
+	f("near standstill within a long timeout", func(m *connModel) connResult {
+		m.timeout = 30 * time.Second
+		m.runOpenLoop(0.5, time.Second)
+		m.runOpenLoop(2, time.Second)
+		m.capacity /= 20
+		r := m.runOpenLoop(10, time.Duration(logUniform(m.random, 1e9, 3e9)))
+		m.capacity *= 20
+		r.refused += m.runOpenLoop(0.5, 12*time.Second).refused
+		return r
+	})
 	f("closed loop", func(m *connModel) connResult {
 		callers := int(logUniform(m.random, 0.01, 0.8) * m.capacity) // each call waits for up to 0.8 s
 		return m.run(10*time.Second, func() int { return callers - len(m.inFlight) - m.window.Held() })
@@ -230,6 +240,29 @@ func TestRejectionsEndTheRetriesOnlyIfTheBacklogKeepsGrowing(t *testing.T) {
 	f(wire.Overloaded(wire.QueueRecord), 3*time.Second, 5, Park)
 	f(wire.Reply{Status: wire.StatusBusy}, 3*time.Second, 5, Park)
 	f(wire.Reply{Status: wire.StatusUnavailable}, 3*time.Second, 5, Park)
+}
+
+func TestAHotKeyFailsCallsWithALongTimeoutOnlyOnceOneHasWaited(t *testing.T) {
+	const timeout = 30 * time.Second
+	var w Window[int]
+	now, rejection := cluster.Instant(time.Hour), wire.Overloaded(wire.QueueRecord)
+	retry := func(waited time.Duration) Step {
+		now = now.Add(10 * time.Millisecond)
+		return w.Retry(now, &Op{Deadline: now.Add(timeout - waited)}, &rejection)
+	}
+	w.Admit(now, now.Add(timeout), 0)
+
+	for range 2000 {
+		if retry(time.Second) == End {
+			t.Fatal("a call fails although none has waited for more than a second")
+		}
+	}
+	if retry(timeout/3) != End && retry(timeout/3) != End { // the budget may allow one retry
+		t.Error("a call that has waited for a third of its timeout is retried")
+	}
+	if retry(0) != End && retry(0) != End {
+		t.Error("a new call waits although the overload lasts")
+	}
 }
 
 func TestHeldCallsLeaveInOrderAndAreNotOvertaken(t *testing.T) {

@@ -30,6 +30,8 @@ const (
 	// Whatever the load, the floor is at least lowestFloor, and moves one record for every requestsPerRecord requests.
 	lowestFloor       = 24 << 10
 	requestsPerRecord = 50
+	// If clients keep waiting at that lowest floor, migration is not the cause, and the floor doubles every shareDoublingTime.
+	shareDoublingTime = 10 * time.Second
 
 	// A mean latency may exceed its baseline by toleratedLatencyShare*baseline + toleratedDelay. This tolerance
 	// is small because migration adds long delays to a few requests, so the 99th percentile rises faster than
@@ -88,6 +90,8 @@ type throttle struct {
 	floor float64
 	// hasYielded reports whether clients have waited in a queue during this migration.
 	hasYielded bool
+	// futileTime rises while clients wait although the floor is at its lowest, and otherwise falls.
+	futileTime time.Duration
 	// hasClients reports whether the last complete window reached minActiveRequests.
 	hasClients bool
 	// windowRequests and windowElapsed are the request count and the age of the current window.
@@ -138,7 +142,7 @@ func (t *throttle) Adjust(s loadSample) float64 {
 func (t *throttle) adjustFloor(s loadSample, requestRate float64) {
 	switch {
 	case !s.Migrating:
-		t.floor, t.hasYielded = firstFloor, false
+		t.floor, t.hasYielded, t.futileTime = firstFloor, false, 0
 	case s.IsQueueing:
 		t.floor, t.hasYielded = t.floor*rateDecreaseFactor, true
 	case t.hasYielded:
@@ -149,7 +153,14 @@ func (t *throttle) adjustFloor(s loadSample, requestRate float64) {
 
 	held := float64(s.HeldBytes)
 	share := max(requestRate/requestsPerRecord*s.RecordBytes, lowestFloor)
-	t.floor = min(max(t.floor, share, sizing.FullCopyRate(held)), sizing.MinMigrationRate(held))
+	share = max(share*math.Exp2(float64(t.futileTime)/float64(shareDoublingTime)), sizing.FullCopyRate(held))
+	highest := sizing.MinMigrationRate(held)
+	if s.Migrating && s.IsQueueing && t.floor < share && share < highest {
+		t.futileTime += s.Elapsed
+	} else {
+		t.futileTime = max(t.futileTime-s.Elapsed, 0)
+	}
+	t.floor = min(max(t.floor, share), highest)
 }
 
 // detectClients updates hasClients. It detects new clients immediately, but takes activeWindow to detect that

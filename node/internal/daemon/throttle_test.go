@@ -181,7 +181,7 @@ func TestMigrationKeepsAShareInALastingOverload(t *testing.T) {
 		t.Helper()
 		m.capacity, m.queuesAbove, m.latency = 1e9, 1, constantLatency(100*time.Millisecond)
 		m.run(5, false)
-		m.run(10, true)
+		m.run(2, true)
 		if got := m.run(5, true); got < 0.99*want || got > 4*want {
 			t.Errorf("%s: %.0f B/s, want %.0f or somewhat more", name, got, want)
 		}
@@ -189,6 +189,23 @@ func TestMigrationKeepsAShareInALastingOverload(t *testing.T) {
 	f("few requests", modelNode{requests: 10, recordBytes: 100}, 16<<10)
 	f("one record for 100 requests", modelNode{requests: 4000, recordBytes: 1000}, 400e3)
 	f("a full copy in six hours", modelNode{requests: 10, recordBytes: 100, held: 1296e9}, 60e6)
+}
+
+// A busy machine or a bulk load delays clients whatever migration does, and must not keep the cluster under-replicated for hours.
+func TestMigrationRegainsItsFloorIfYieldingDoesNotHelp(t *testing.T) {
+	m := modelNode{capacity: 1e9, requests: 10, recordBytes: 100, queuesAbove: 1, latency: constantLatency(100 * time.Millisecond)}
+	m.run(5, false)
+	m.run(75, true)
+	if got := m.run(5, true); got < 0.95*minMigrationRate {
+		t.Errorf("%.0f B/s after 75 s, want about %.0f", got, float64(minMigrationRate))
+	}
+
+	m.run(1, false)
+	m.queuesAbove = 60e3
+	m.run(600, true)
+	if got := m.run(10, true); got > m.queuesAbove {
+		t.Errorf("%.0f B/s in the next migration, want at most the spare %.0f", got, m.queuesAbove)
+	}
 }
 
 func TestAFailoverStallDoesNotRaiseTheBaseline(t *testing.T) {
