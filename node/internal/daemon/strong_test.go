@@ -235,15 +235,14 @@ func TestSafeToStopCountsVotes(t *testing.T) {
 		b.await("yes with three of three votes", isSafe)
 		b.lose("3")
 		b.await("full redundancy", b.settled)
-		b.await("yes with two of three votes, because a stop hands the quorum over", isSafe)
-
-		if o := b.principal().SetRoster(RosterChange{Namespace: "default", Nodes: []cluster.NodeID{1, 2, 3}}); o.Error != "" {
-			t.Fatal(o.Error)
-		}
-		b.await("no with two of three fixed votes", func() bool {
+		b.await("no with two of three votes", func() bool {
 			_, why := b.nodes[1].SafeToStop()
-			return strings.Contains(why, "would lose its quorum")
+			return strings.Contains(why, "would lose its quorum") && strings.Contains(why, "quiesce")
 		})
+		if _, err := b.nodes[1].core.Quiesce(true); err != nil {
+			t.Fatal(err)
+		}
+		b.await("yes once the node has handed the quorum over", isSafe)
 	})
 }
 

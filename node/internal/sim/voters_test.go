@@ -180,10 +180,7 @@ func TestPlannedStopsDownToOneNodeFailNoOperation(t *testing.T) {
 		x := startLoadedStrongRun(t, len(order))
 		stopped := order[:len(order)-1]
 		for _, id := range stopped {
-			x.must(x.Await("the node is safe to stop", 20*time.Second, func() bool {
-				safe, _ := x.World.Node(id).proc.core.SafeToStop()
-				return safe
-			}))
+			x.must(x.Await("redundancy", 20*time.Second, x.IsConverged))
 			x.stop(10*time.Second, id)
 		}
 		x.start(stopped...)

@@ -134,21 +134,29 @@ func (v *Votes) AwaitsFirstRoster() bool {
 	return state != nil && !state.decision.EffectiveRoster().Exists()
 }
 
-// WhyVoteNeeded returns a reason if an open strong-consistency namespace would lose its quorum by a planned stop of this
-// node, and "" otherwise.
+// WhyVoteNeeded returns a reason if an open strong-consistency namespace would lose its quorum without this node,
+// and "" otherwise. It does not count on a handover, because the node may be killed.
 func (v *Votes) WhyVoteNeeded() string {
 	state := v.snapshot.Load()
 	if state == nil || !state.decision.MayServe {
 		return ""
 	}
 
-	stopping := state.predict(v.cfg.Self, func(self *roster.Member) { self.MayLeave = !self.Rack.Witness() })
-	voters := stopping.Voters(state.members)
-	remains := func(o roster.Voter) bool { return o.Node != v.cfg.Self && slices.Contains(voters, o.Node) }
-	if stopping.EffectiveRoster().HasMajority(remains) {
+	// Once the View is open, a change of the roster is complete.
+	d, members := state.decision, state.members
+	if state.open {
+		members = d.MembersAfterSeal(state.view, members)
+		d = &roster.Decision{Roster: members[0].VoterState.Roster, NextRoster: members[0].VoterState.NextRoster}
+	}
+	if d.IsMajority(members, func(i int) bool { return members[i].Node != v.cfg.Self }) {
 		return ""
 	}
-	return fmt.Sprintf("namespace %s would lose its quorum without this node", v.cfg.Name)
+
+	why := fmt.Sprintf("namespace %s would lose its quorum without this node", v.cfg.Name)
+	if state.predict(v.cfg.Self, func(self *roster.Member) { self.MayLeave = !self.Rack.Witness() }).NextRoster.Exists() {
+		why += "; run `headroom-node quiesce --wait 5m` to hand the quorum over first"
+	}
+	return why
 }
 
 // LostVote reports whether the roster of a strong-consistency namespace lists this node, but its
