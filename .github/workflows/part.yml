@@ -27,7 +27,7 @@ jobs:
       # Some modules in hack require a later patch release than the top go.mod, and setup-go disables toolchain downloads.
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
           cache-dependency-path: "**/go.sum"
 

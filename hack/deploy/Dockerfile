@@ -13,7 +13,7 @@
 #   docker run --restart unless-stopped -v node1:/data -v $PWD/node1:/data/headroom-data/certs:ro \
 #     -p 4300:4300/udp -p 4300:4300/tcp headroom \
 #     run --listen 0.0.0.0:4300 --advertise 10.0.0.1:4300 --seed 10.0.0.1:4300 --credentials headroom-data/certs
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum LICENSE ./
 COPY hack/notices.sh hack/

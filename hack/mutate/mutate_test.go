@@ -14,7 +14,7 @@ import (
 func writeModule(t *testing.T, files map[string]string) string {
 	t.Helper()
 	root := t.TempDir()
-	files["go.mod"] = "module example\n\ngo 1.26\n"
+	files["go.mod"] = "module example\n\ngo 1.27\n"
 	writeFiles(t, root, files)
 	return root
 }
