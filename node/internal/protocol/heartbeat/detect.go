@@ -45,7 +45,7 @@ func (c *Core) nextCheckAt(p *peer) cluster.Instant {
 
 	// These times must match the conditions in detectFailures, or Tick would run late or spin.
 	if p.timedOut {
-		return min(graceEndsAt, p.silentSince.Add(timeout+timeout/2))
+		return min(graceEndsAt, p.silentSince.Add(c.brokenLinkTimeout(p)))
 	}
 	return min(graceEndsAt, p.silentSince.Add(timeout), c.nextProbeAt(p))
 }
@@ -67,6 +67,20 @@ func (c *Core) suspicionTimeout(p *peer) time.Duration {
 	}
 	t += t * time.Duration(c.healthScore) / 4 // a quarter more for each point; see maxHealthScore
 	return t + c.extraWait(p)
+}
+
+// heavyLossRate is a value of arrivalStats.recentLossRate that one outage does not reach.
+const heavyLossRate = 0.3
+
+// brokenLinkTimeout returns the silence after which p is lost although no other node suspects it. The loss on a link shows
+// only when a heartbeat arrives. Heavy loss on another link thus suggests that this node misses p's heartbeats by chance.
+func (c *Core) brokenLinkTimeout(p *peer) time.Duration {
+	timeout := c.suspicionTimeout(p)
+	isLossy := func(q *peer) bool { return q != p && q.heard && q.arrivals.recentLossRate > heavyLossRate }
+	if slices.ContainsFunc(c.peers, isLossy) {
+		return 3 * timeout
+	}
+	return timeout + timeout/2
 }
 
 // startRound schedules the regular heartbeats to all peers and seeds.
@@ -167,7 +181,7 @@ func (c *Core) detectFailures(now cluster.Instant) {
 			c.declareLost(now, p, PeerPortClosed)
 		case p.timedOut && confirmed && !c.isAnnouncing(now, p):
 			c.declareLost(now, p, PeerSilent)
-		case p.timedOut && silence >= timeout+timeout/2:
+		case p.timedOut && silence >= c.brokenLinkTimeout(p):
 			// p seems to be alive, but the members of a View must all hear each other to hold leases.
 			c.declareLost(now, p, LinkBroken)
 		}

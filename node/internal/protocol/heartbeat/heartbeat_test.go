@@ -22,6 +22,8 @@ type bus struct {
 	mute  map[string]bool // address whose heartbeats get lost
 	dup   map[int]string
 	all   []Event
+
+	drops func(from, to string) bool // selects further heartbeats that get lost; may be nil
 }
 
 func newBus(t *testing.T) *bus {
@@ -69,6 +71,7 @@ func (b *bus) deliver(from int, o Outgoing) {
 		b.t.Fatal(err)
 	}
 	switch i := slices.Index(b.addrs, o.Addr); {
+	case b.drops != nil && b.drops(b.addrs[from], o.Addr):
 	case b.down[o.Addr] && o.Node != 0:
 		b.cores[from].PortRefused(b.now, o.Node)
 	case i >= 0 && !b.down[o.Addr] && !b.mute[b.addrs[from]]:

@@ -213,6 +213,7 @@ func (c *Core) storeReport(now cluster.Instant, p *peer, m *wire.Heartbeat) {
 		p.fullyConnectedView = m.View
 	}
 	if !slices.Equal(heard, p.heardNodes) || m.HeardListPartial != p.heardListIsPartial {
+		c.probeReturnedNodes(now, p.heardNodes, heard)
 		p.heardNodes = heard
 		p.heardListIsPartial = m.HeardListPartial
 		c.effects.PeersChanged = true
@@ -222,6 +223,17 @@ func (c *Core) storeReport(now cluster.Instant, p *peer, m *wire.Heartbeat) {
 	if !slices.Equal(suspects, p.suspectedNodes) {
 		p.suspectedNodes = suspects
 		c.probeSuspects(now, suspects)
+	}
+}
+
+// probeReturnedNodes probes the lost nodes that a peer has begun to hear. The next regular retry may be several intervals
+// away. Until then the link would seem broken, and a View could drop this node for the one that has returned.
+func (c *Core) probeReturnedNodes(now cluster.Instant, heardBefore, heard []cluster.NodeID) {
+	for _, q := range c.peers {
+		hasReturned := q.wasLost && !q.heard && containsSorted(heard, q.member.Node) && !containsSorted(heardBefore, q.member.Node)
+		if hasReturned {
+			q.probe(now)
+		}
 	}
 }
 
