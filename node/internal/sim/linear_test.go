@@ -37,8 +37,7 @@ var register = porcupine.NondeterministicModel{
 	},
 }
 
-// checkLinear asserts that the history of each key is linearizable. In-doubt operations stay open until
-// the end.
+// checkLinear asserts that the history of each key is linearizable. An in-doubt write may take effect at any later time.
 func (d *DataPlane) checkLinear() error {
 	model := register.ToModel()
 	for _, k := range d.keys {
@@ -57,8 +56,10 @@ func (k *testKey) history() []porcupine.Operation {
 	add := func(t registerOp, call, ret int64) {
 		h = append(h, porcupine.Operation{ClientId: len(h), Input: t, Call: call, Return: ret})
 	}
+	lastReadEnd := map[uint64]int64{}
 	for _, r := range k.reads {
 		add(registerOp{read: true, id: r.id}, int64(r.start), int64(r.end))
+		lastReadEnd[r.id] = max(lastReadEnd[r.id], int64(r.end))
 	}
 	for _, w := range k.writes {
 		t := registerOp{id: w.id}
@@ -76,16 +77,33 @@ func (k *testKey) history() []porcupine.Operation {
 		}
 		t.may = true
 
-		// An optional put that no read has returned explains nothing, and doubles the cost of the check.
-		isUnseen := !w.removesRecord && !slices.ContainsFunc(k.reads, func(r completedRead) bool { return r.id == w.id })
-		if w.id == 0 || w.notApplied || isUnseen {
+		// An optional write explains nothing after the last read of its value, and doubles the cost of the check.
+		end = min(end, lastReadEnd[t.id])
+		if w.id == 0 || w.notApplied || end < int64(w.start) {
 			continue
 		}
 		for range min(again, maxRepeats) {
 			add(t, int64(w.start), end)
 		}
 	}
-	return h
+	return withoutImplied(h, lastReadEnd)
+}
+
+// withoutImplied drops the operations that can take effect right before a shorter one within their own time: a read before a read
+// of the same value, and a write that no read has returned before any certain write. The cost of the check is exponential in
+// the number of concurrent operations, and an overload has dozens on each key.
+func withoutImplied(h []porcupine.Operation, lastReadEnd map[uint64]int64) []porcupine.Operation {
+	return slices.DeleteFunc(slices.Clone(h), func(outer porcupine.Operation) bool {
+		o := outer.Input.(registerOp)
+		_, isSeen := lastReadEnd[o.id]
+		return (o.read || !isSeen) && slices.ContainsFunc(h, func(inner porcupine.Operation) bool {
+			if inner.Call <= outer.Call || inner.Return > outer.Return {
+				return false
+			}
+			i := inner.Input.(registerOp)
+			return o.read && i == o || !o.read && !i.read && !i.may
+		})
+	})
 }
 
 // maxRepeats bounds how many attempts of one write the models treat as separate operations.
