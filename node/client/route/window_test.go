@@ -257,10 +257,13 @@ func TestAHotKeyFailsCallsWithALongTimeoutOnlyOnceOneHasWaited(t *testing.T) {
 			t.Fatal("a call fails although none has waited for more than a second")
 		}
 	}
-	if retry(timeout/3) != End && retry(timeout/3) != End { // the budget may allow one retry
+
+	// The budget may allow one retry.
+	fails := func(waited time.Duration) bool { return slices.Contains([]Step{retry(waited), retry(waited)}, End) }
+	if !fails(timeout / 3) {
 		t.Error("a call that has waited for a third of its timeout is retried")
 	}
-	if retry(0) != End && retry(0) != End {
+	if !fails(0) {
 		t.Error("a new call waits although the overload lasts")
 	}
 }
