@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -22,9 +23,7 @@ import (
 func startWithDevices(t *testing.T, odd map[string]string, flags map[string]string) *rig.Rig {
 	t.Helper()
 	all := map[string]string{"replication-factor": "2", "device-size": "96MiB", "heartbeat-interval": slowHeartbeats}
-	for k, v := range flags {
-		all[k] = v
-	}
+	maps.Copy(all, flags)
 	return startUnderLoad(t, rig.Config{Binary: program("node"), Nodes: 3, Device: new(string), Devices: 2, DeviceOverrides: odd, Flags: all,
 		Rate: 1000, Seed: 1, WorkloadOverrides: []string{"records", "10k", "value-size", "1KiB"}})
 }

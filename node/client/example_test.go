@@ -127,8 +127,7 @@ func ExampleClient_Scan() {
 	defer c.Close()
 	seen := 0
 	err = c.Scan(context.Background(), "users", func(client.Record) error { seen++; return nil })
-	var e *client.ScanError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*client.ScanError](err); ok {
 		err = c.Scan(context.Background(), "users", func(client.Record) error { seen++; return nil },
 			client.WithPartitions(e.Partition, 4096-e.Partition))
 	}

@@ -105,8 +105,7 @@ func (e *Engine) getFromLog(d *record.Digest, dst []byte, mode readMode) (m reco
 
 		v := e.log.volumes[located.slot()]
 		body, err := e.readBody(d, &located, dst, mode)
-		var broken *DeviceError
-		if errors.As(err, &broken) {
+		if _, ok := errors.AsType[*DeviceError](err); ok {
 			// A second error at one location may be a bad sector. The probe distinguishes that from a failed device.
 			deviceFailed := v.isFailed() || (located.loc == failedLoc && !v.passesProbe())
 			if deviceFailed {

@@ -674,8 +674,7 @@ func TestRestartedNodeResetsOldConnections(t *testing.T) {
 		case <-tick.C:
 		}
 	}
-	var reset *quic.StatelessResetError
-	if !errors.As(c.Err(), &reset) {
+	if _, ok := errors.AsType[*quic.StatelessResetError](c.Err()); !ok {
 		t.Errorf("closed after %v with %v, want a stateless reset", time.Since(start), c.Err())
 	}
 }

@@ -110,8 +110,7 @@ func (h *memberHost) Persist(st *membership.State) bool {
 func (h *memberHost) StoreReplicaStatesNow(s *member.Namespace) {
 	h.dir.retryUntilStored(func() error {
 		err := s.StoreReplicaStates()
-		var failed *storage.DeviceError
-		if errors.As(err, &failed) { // do not retry: the states will be stored with the next View
+		if _, ok := errors.AsType[*storage.DeviceError](err); ok { // do not retry: the states will be stored with the next View
 			h.log.Error("cannot store replica states because a device failed; a view change will follow", "namespace",
 				s.Name(), "err", err)
 			return nil

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -118,8 +119,8 @@ func (d *DataPlane) randomRedisCommand(r *rand.Rand, k *redisKey) *redisCommand 
 
 // lastOwner returns the value of the last SET that is known to have succeeded.
 func (k *redisKey) lastOwner() string {
-	for i := len(k.commands) - 1; i >= 0; i-- {
-		if c := k.commands[i]; c.reply == redisOK || c.reply == redisNull && c.has("get") {
+	for _, c := range slices.Backward(k.commands) {
+		if c.reply == redisOK || c.reply == redisNull && c.has("get") {
 			return c.args[0]
 		}
 	}

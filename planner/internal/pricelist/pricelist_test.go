@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"os"
 	"path/filepath"
@@ -37,9 +38,7 @@ func (l line) attributes() map[string]string {
 	if l.other["cacheEngine"] == "" {
 		a["operatingSystem"], a["tenancy"], a["preInstalledSw"], a["capacitystatus"], a["marketoption"] = "Linux", "Shared", "NA", "Used", "OnDemand"
 	}
-	for k, v := range l.other {
-		a[k] = v
-	}
+	maps.Copy(a, l.other)
 	return a
 }
 

@@ -3,6 +3,7 @@ package prometheus
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"net/http"
 	"net/http/httptest"
@@ -34,9 +35,7 @@ type history metrics
 func (h history) add(labels string, from, to float64, own metrics) {
 	all := metrics{"redis_db_keys{": linearSeries(1e6, 0), "redis_memory_used_bytes{": linearSeries(1e9, 0),
 		"redis_memory_max_bytes{": linearSeries(1e10, 0), "redis_cluster_enabled{": linearSeries(0, 0)}
-	for name, f := range own {
-		all[name] = f
-	}
+	maps.Copy(all, own)
 	for name, f := range all {
 		h[name+labels+"}"] = func(s float64) float64 {
 			if s < from || s > to {
