@@ -17,6 +17,10 @@ const maxOrderlyWait = 4 * overload.Target
 // overload, and only holding their calls shows whether the backlog still grows.
 const refusalPeriod = cluster.Instant(5 * time.Second)
 
+// spareHeld is the number of calls that a Window holds although it refuses calls. A load that fits fills a small limit by
+// chance, and each such refusal would prolong the refusals.
+const spareHeld = overload.MinQueueLength / 2
+
 // timeoutSamples is the length of the moving average of the calls' timeouts.
 const timeoutSamples = 16
 
@@ -26,10 +30,12 @@ const timeoutSamples = 16
 // Held calls are sent in order as long as the client's backlog does not grow, as in a bulk load or after a pause. If it grows,
 // the newest go first, so that the calls that succeed are still in time. The others wait, because the overload may be a
 // hiccup. They fail once the backlog has grown for Window.patience, or would take that long to send. The Window then refuses the
-// excess at once, until that has not been necessary for a second, or the refusalPeriod ends.
+// excess at once, until that has not been necessary for a second, or the refusalPeriod ends. Calls go out of order and fail early
+// only while the demand is excessive.
 type Window[T any] struct {
 	limit   overload.Limit
 	retries overload.Budget
+	demand  demand
 	sent    uint64 // the number of admitted calls
 
 	held          []heldCall[T]   // oldest first
@@ -53,12 +59,13 @@ type heldCall[T any] struct {
 func (w *Window[T]) Admit(now, deadline cluster.Instant, inFlight int) Step {
 	timeout := min(deadline.Sub(now), time.Minute)
 	w.limit.Timeout = (cmp.Or(w.limit.Timeout, timeout)*(timeoutSamples-1) + timeout) / timeoutSamples
+	w.demand.add(now, w.limit.Rate())
 
 	switch {
 	case w.limit.Admits(now, inFlight+len(w.held)) && len(w.held) == 0:
 		w.sent++
 		return Resend
-	case w.IsRefusing(now):
+	case w.IsRefusing(now) && len(w.held) >= spareHeld:
 		w.keepRefusing(now)
 		return End
 	}
@@ -77,7 +84,14 @@ func (w *Window[T]) keepRefusing(now cluster.Instant) {
 }
 
 // IsRefusing reports whether the overload is a lasting one.
-func (w *Window[T]) IsRefusing(now cluster.Instant) bool { return now < w.refusingUntil }
+func (w *Window[T]) IsRefusing(now cluster.Instant) bool {
+	return now < w.refusingUntil && w.demand.isExcessive(now)
+}
+
+// isFlooded reports whether the backlog grows, and a stall of the node does not explain that.
+func (w *Window[T]) isFlooded(now cluster.Instant) bool {
+	return w.growth.isCurrent(now) && w.demand.isExcessive(now)
+}
 
 // SetMapFlags passes on the flags of the node's last partition map.
 func (w *Window[T]) SetMapFlags(flags uint8) { w.limit.HasCPUQuota = flags&wire.FlagCPUQuota != 0 }
@@ -87,7 +101,7 @@ func (w *Window[T]) Flags(now cluster.Instant, o *Op) uint8 {
 	switch {
 	case w.IsRefusing(now):
 		return wire.FlagsRefusing
-	case o.wasOverloaded && !w.growth.isCurrent(now):
+	case o.wasOverloaded && !w.isFlooded(now):
 		return wire.FlagsInsisting
 	case len(w.held) > 0 || w.limit.Delay() > overload.QueueingDelay:
 		return wire.FlagsQueueing
@@ -114,7 +128,7 @@ func (w *Window[T]) Next(now cluster.Instant, inFlight int) (call T, ok bool) {
 
 	next, rest := &w.held[0], w.held[1:]
 	maySend := w.limit.Admits(now, inFlight)
-	if last := len(w.held) - 1; w.growth.isCurrent(now) {
+	if last := len(w.held) - 1; w.isFlooded(now) {
 		next, rest = &w.held[last], w.held[:last]
 
 		// A new call will soon take the place of an old one, unless the node has time to spare.
@@ -122,7 +136,7 @@ func (w *Window[T]) Next(now cluster.Instant, inFlight int) (call T, ok bool) {
 		age := now.Sub(next.since)
 		isBusy := w.limit.Delay() > overload.QueueingDelay || hasJustRefused && age > overload.Target
 		maySend = maySend && !(age > overload.QueueingDelay && isBusy)
-	} else if now.Sub(next.since) > maxOrderlyWait {
+	} else if now.Sub(next.since) > maxOrderlyWait && !w.growth.isCurrent(now) {
 		maySend = true
 	}
 	if !maySend || now >= next.expiresAt {
@@ -165,7 +179,7 @@ func (w *Window[T]) Retry(now cluster.Instant, o *Op, r *wire.Reply) Step {
 		return Park
 	}
 
-	isSurging := w.growth.isCurrent(now) && w.peakBacklog > w.firstBacklog*3/2
+	isSurging := w.isFlooded(now) && w.peakBacklog > w.firstBacklog*3/2
 	isExcess := q == wire.QueueRecord || o.wasOverloaded && isSurging
 	waited := max(w.limit.Timeout-o.Deadline.Sub(now), 0)
 	if isExcess && (waited >= w.minWait() || w.excess.isCurrent(now)) {
@@ -212,7 +226,7 @@ func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
 		hasGrown = hasGrown || len(out) > before && b.Calls > w.peakBacklog*3/4
 	}
 
-	isLasting := b.IsRefusing && len(w.held) > 0
+	isLasting := b.IsRefusing && len(w.held) > spareHeld
 	if hasGrown {
 		// The rate is up to date only once calls have waited for a while.
 		hasWaited := len(w.held) > 0 && now.Sub(w.held[0].since) > max(overload.Target, w.minWait())
@@ -220,7 +234,7 @@ func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
 		isHopeless := isTooLong && b.Calls > w.firstBacklog*3/2
 		isLasting = w.growth.add(now) > w.patience() || isHopeless || isLasting
 	}
-	if isLasting {
+	if isLasting && w.demand.isExcessive(now) {
 		w.keepRefusing(now)
 		out = w.TakeIf(func(T) bool { return true }, out)
 	}

@@ -136,6 +136,21 @@ func TestAWindowRefusesOnlyTheExcessOfAnOverload(t *testing.T) {
 	})
 }
 
+func TestAWindowRefusesTheExcessOnceASlowdownLasts(t *testing.T) {
+	forRandomConns(t, func(t *testing.T, m *connModel) {
+		m.runOpenLoop(0.9, 2*time.Second)
+		m.capacity /= 2
+		m.runOpenLoop(1.5, 2*peakPeriod+3*time.Second)
+		r := m.runOpenLoop(1.5, 6*time.Second)
+		if goodput := float64(len(r.latencies)) / 6 / m.capacity; goodput < 0.9 {
+			t.Fatalf("the goodput is %.2f of the capacity, want at least 0.9", goodput)
+		}
+		if p99 := r.latencies[len(r.latencies)*99/100]; p99 >= 250*time.Millisecond {
+			t.Errorf("the p99 is %v, want less than 250 ms", p99)
+		}
+	})
+}
+
 func TestShortTimeoutsKeepTheGoodput(t *testing.T) {
 	forRandomConns(t, func(t *testing.T, m *connModel) {
 		load := logUniform(m.random, 1.2, 10)
@@ -195,6 +210,14 @@ func TestAWindowRefusesNothingOfALoadThatFits(t *testing.T) {
 		m.freeAt = m.now.Add(time.Duration(logUniform(m.random, 50e6, 900e6)))
 		return m.runOpenLoop(0.6, 10*time.Second)
 	})
+	f("slowdown under a load that was served before", func(m *connModel) connResult {
+		m.runOpenLoop(0.9, 2*time.Second)
+		m.capacity /= 2
+		r := m.runOpenLoop(1.2, time.Duration(logUniform(m.random, 1.2e9, 2e9)))
+		m.capacity *= 2
+		r.refused += m.runOpenLoop(0.6, 4*time.Second).refused
+		return r
+	})
 	f("burst within a long timeout", func(m *connModel) connResult {
 		m.timeout = 30 * time.Second
 		m.runOpenLoop(0.5, time.Second)
@@ -224,6 +247,7 @@ func TestRejectionsEndTheRetriesOnlyIfTheBacklogKeepsGrowing(t *testing.T) {
 		var w Window[int]
 		now, backlog := cluster.Instant(time.Hour), Backlog{Calls: 100}
 		for end := now.Add(length); now < end; now = now.Add(10 * time.Millisecond) {
+			w.Admit(now, now.Add(2*time.Second), 0)
 			w.Record(now, time.Millisecond, &r, 10)
 			backlog.Calls += growth
 			if w.NeedsSweep(now) {
