@@ -126,6 +126,8 @@ type admission struct {
 	hasCPUQuota     atomic.Bool // see overload.Limit.HasCPUQuota
 	rejections      [wire.NumQueues]atomic.Uint64
 	refusingClients atomic.Uint64 // the requests with wire.FlagsRefusing
+	lastFullQueue   atomic.Uint32 // the wire.Queue of the last rejection, except for that of a record
+	lastRejectedAt  atomic.Int64  // the cluster.Instant of that rejection
 	wasQueueing     atomic.Bool   // requests have been delayed or rejected since the last progress report
 }
 
@@ -146,12 +148,22 @@ func (a *admission) gatesOf(peer cluster.NodeID) *peerGates {
 }
 
 // overloaded counts a rejection, and returns its reply.
-func (a *admission) overloaded(q wire.Queue) *wire.Reply {
+func (a *admission) overloaded(now cluster.Instant, q wire.Queue) *wire.Reply {
 	a.rejections[q].Add(1)
 	if q != wire.QueueRecord {
 		a.wasQueueing.Store(true)
+		a.lastFullQueue.Store(uint32(q))
+		a.lastRejectedAt.Store(int64(now))
 	}
 	return new(wire.Overloaded(q))
+}
+
+// fullQueue returns a queue that has just rejected requests, or wire.QueueNone.
+func (a *admission) fullQueue(now cluster.Instant) wire.Queue {
+	if now.Sub(cluster.Instant(a.lastRejectedAt.Load())) > overload.Memory {
+		return wire.QueueNone
+	}
+	return wire.Queue(a.lastFullQueue.Load())
 }
 
 // countAwaitedAck counts a write that waits for a replica, for the next call of updatePeerGates.
@@ -177,6 +189,9 @@ func (a *admission) updatePeerGates(now cluster.Instant, v *cluster.View) map[cl
 
 		g.ackRate = overload.MovingRate(g.ackRate, int(g.replica.done.Load()), elapsed, overload.RateWindow)
 		g.replica.waiting.Store(int64(g.awaitedAcks))
+		if a.fullQueue(now) == wire.QueueReplica {
+			g.replica.wasFull.Store(true) // no write reaches the gate during a View change, but its limit is needed afterwards
+		}
 		g.replica.update(now, a.hasCPUQuota.Load())
 		g.master.update(now, a.hasCPUQuota.Load())
 		g.isInTime = g.longestWait < overload.Target && !g.replica.isLimited.Load()
@@ -268,6 +283,8 @@ func (d *deviceGates) RecordAck(replica cluster.NodeID, s wire.Status, latency t
 		g.rejected.Add(1)
 	}
 }
+
+func (d *deviceGates) FullQueue(now cluster.Instant) wire.Queue { return d.ns.n.fullQueue(now) }
 
 // MayAwaitStorage lets no write wait during an overload. The write buffers keep the device busy meanwhile.
 func (d *deviceGates) MayAwaitStorage() bool {

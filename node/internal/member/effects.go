@@ -200,7 +200,7 @@ func (ns *Namespace) applyShardEffectsOnceLocked(index int) (again bool) {
 		r := &out.Replies[i]
 		switch {
 		case r.Reply.Queue() != wire.QueueNone:
-			ns.n.reply(r.To, ns.n.overloaded(r.Reply.Queue()))
+			ns.n.reply(r.To, ns.n.overloaded(ns.n.host.Now(), r.Reply.Queue()))
 		case r.RevealsState && leaseLost:
 			r.Reply = wire.Reply{Status: wire.StatusUnavailable} // the client retries
 			ns.reply(r.To, &r.Reply)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/protocol/overload"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -18,6 +19,7 @@ type fakeAdmission struct {
 }
 
 func (a *fakeAdmission) AdmitWrite([]cluster.NodeID) wire.Queue { return a.full }
+func (a *fakeAdmission) FullQueue(cluster.Instant) wire.Queue   { return a.full }
 func (a *fakeAdmission) MayAwaitStorage() bool                  { return !a.isStorageOverloaded }
 func (a *fakeAdmission) RecordAck(_ cluster.NodeID, _ wire.Status, latency time.Duration) {
 	a.ackLatencies = append(a.ackLatencies, latency)
@@ -53,6 +55,52 @@ func TestAWriteThatIsNotAdmittedHasNoEffect(t *testing.T) {
 	if r := w.replies[get]; w.status(get) != wire.StatusOK || r.Generation != 1 || intOf(r.Bins) != 1 {
 		t.Errorf("a read returns %v with generation %d and value %d, want ok, 1 and 1", w.status(get), r.Generation, intOf(r.Bins))
 	}
+}
+
+func TestAnOverloadedNodeParksOnlyAFewRequests(t *testing.T) {
+	f := func(full wire.Queue, wantServed int) {
+		t.Helper()
+		w, admission := newAdmissionWorld(t, 2)
+		admission.full = full
+		w.nodes[1].core.Freeze()
+		var ids []uint64
+		for key := range 100 {
+			ids = append(ids, w.request(1, wire.KindGet, key, nil))
+		}
+
+		w.tick(100 * time.Millisecond)
+		w.commit(2, 1, 2, 1)
+		for _, id := range ids[:wantServed] {
+			if got := w.status(id); got != wire.StatusNotFound {
+				t.Errorf("queue %v: request %d ends with %v, want not found", full, id, got)
+			}
+		}
+		for _, id := range ids[wantServed:] {
+			w.wantOverloaded(id, full)
+		}
+	}
+	f(wire.QueueNone, 100)
+	f(wire.QueueInput, overload.MinQueueLength)
+}
+
+func TestAWriteOfAnOlderViewIsNotForwarded(t *testing.T) {
+	w := newWorld(t, 2)
+	w.commit(4, 2, 2, 1)
+	core := w.nodes[1].core
+	olderTag := core.viewTag
+	w.commit(5, 2, 2, 1)
+
+	f := func(kind wire.Kind, tag uint64, wantForwards int) {
+		t.Helper()
+		core.HandleRequest(w.now, &Request{Kind: kind, Digest: digest(7), View: tag, Body: body(1)})
+		if got := len(core.PendingEffects().Forwards); got != wantForwards {
+			t.Errorf("%v with the tag %#x: %d forwards, want %d", kind, tag, got, wantForwards)
+		}
+		w.collect(w.nodes[1])
+	}
+	f(wire.KindPut, olderTag, 0)
+	f(wire.KindPut, core.viewTag, 1)
+	f(wire.KindGet, olderTag, 1)
 }
 
 func TestTheLatencyOfAnAcknowledgementIncludesItsRepeats(t *testing.T) {

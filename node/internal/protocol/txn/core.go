@@ -8,6 +8,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/internal/planted"
+	"headroom/node/internal/protocol/overload"
 	"headroom/node/internal/scratch"
 	"headroom/node/record"
 	"headroom/node/redis"
@@ -220,10 +221,14 @@ func (c *Core) HandleRequest(now ClockReading, q *Request) {
 
 	case c.frozen || p == nil || p.draining:
 		// The master may be about to change, so the request waits for the commit or the handover.
-		c.parkRequest(q)
+		c.parkUnlessOverloaded(now, q)
 
 	case p.Master == 0:
 		c.reply(q.From, wire.StatusUnavailable)
+
+	case !q.isRead() && c.isRoutedByOtherView(q) && !planted.Is(planted.OldMapNotFenced):
+		// The master would fence the write too, so forwarding it would only load the link.
+		c.fenceWrite(q)
 
 	case p.Master != c.cfg.Self && q.Forwarded:
 		// The two nodes disagree about the master. Forwarding again could send the request in a circle.
@@ -234,10 +239,7 @@ func (c *Core) HandleRequest(now ClockReading, q *Request) {
 
 	case !now.HasLease():
 		// Without a lease, the other members may already have committed a View with another master.
-		c.parkRequest(q)
-
-	case !q.isRead() && c.isRoutedByOtherView(q) && !planted.Is(planted.OldMapNotFenced):
-		c.fenceWrite(q)
+		c.parkUnlessOverloaded(now, q)
 
 	case q.awaitsStorage && (c.noReplicaFlushes(now, p) || c.buffersFullAt == now.Mono):
 		// This saves computing the write again on every Tick.
@@ -329,6 +331,19 @@ func (c *Core) deferRead(q *Request) bool {
 	inFlight.waitingReads = append(inFlight.waitingReads, q)
 	c.waitingReadCount++
 	return true
+}
+
+// parkUnlessOverloaded parks a request, but lets few wait on an overloaded node. Parked requests all run at once, and would keep
+// its CPU or its link from the heartbeats.
+func (c *Core) parkUnlessOverloaded(now ClockReading, q *Request) {
+	isNewWork := !q.ownedByCore && !q.IsAdmitted
+	if isNewWork && c.cfg.Admission != nil && len(c.parkedRequests) >= overload.MinQueueLength {
+		if full := c.cfg.Admission.FullQueue(now.Mono); full != wire.QueueNone {
+			c.rejectAsOverloaded(q, full)
+			return
+		}
+	}
+	c.parkRequest(q)
 }
 
 // parkRequest keeps a request until the next Commit, change of master or Tick. It rejects the request if too
