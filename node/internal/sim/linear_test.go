@@ -2,7 +2,8 @@ package sim
 
 import (
 	"math"
-	"slices"
+	"math/rand/v2"
+	"testing"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -11,6 +12,10 @@ import (
 // linearLimit bounds the linearizability check of one key. A key has a few hundred operations, and most
 // checks take microseconds.
 const linearLimit = 2 * time.Minute
+
+// quickLinearLimit is the time after which a check tries isLinearWithoutRepeats. The search is exponential in the number of
+// concurrent operations, and an overload has dozens on each key.
+const quickLinearLimit = 20 * time.Millisecond
 
 // registerOp is the input of one operation in the register model.
 type registerOp struct {
@@ -41,7 +46,16 @@ var register = porcupine.NondeterministicModel{
 func (d *DataPlane) checkLinear() error {
 	model := register.ToModel()
 	for _, k := range d.keys {
-		switch porcupine.CheckOperationsTimeout(model, k.history(), linearLimit) {
+		h := k.history()
+		result := porcupine.CheckOperationsTimeout(model, h, quickLinearLimit)
+		if result == porcupine.Unknown {
+			if isLinearWithoutRepeats(h) {
+				continue
+			}
+			result = porcupine.CheckOperationsTimeout(model, h, linearLimit)
+		}
+
+		switch result {
 		case porcupine.Illegal:
 			d.World.fail("the history of key %d in partition %d is not linearizable: %v; %v", k.index, k.pid(), k.writes, k.reads)
 		case porcupine.Unknown:
@@ -86,24 +100,73 @@ func (k *testKey) history() []porcupine.Operation {
 			add(t, int64(w.start), end)
 		}
 	}
-	return withoutImplied(h, lastReadEnd)
+	return h
 }
 
-// withoutImplied drops the operations that can take effect right before a shorter one within their own time: a read before a read
-// of the same value, and a write that no read has returned before any certain write. The cost of the check is exponential in
-// the number of concurrent operations, and an overload has dozens on each key.
-func withoutImplied(h []porcupine.Operation, lastReadEnd map[uint64]int64) []porcupine.Operation {
-	return slices.DeleteFunc(slices.Clone(h), func(outer porcupine.Operation) bool {
-		o := outer.Input.(registerOp)
-		_, isSeen := lastReadEnd[o.id]
-		return (o.read || !isSeen) && slices.ContainsFunc(h, func(inner porcupine.Operation) bool {
-			if inner.Call <= outer.Call || inner.Return > outer.Return {
+// zone is the time in which a register must hold one value: from the first end to the last start among the value's write and
+// its reads.
+type zone struct{ firstEnd, lastStart int64 }
+
+// isLinearWithoutRepeats reports whether h is linearizable if each value is written exactly once. That is so unless a read ends
+// before its write starts, or each of two values must precede the other (Gibbons and Korach, Testing Shared Memories, 1997).
+func isLinearWithoutRepeats(h []porcupine.Operation) bool {
+	writeStarts := map[uint64]int64{0: -1}
+	zones := map[uint64]zone{0: {-1, -1}}
+	for _, op := range h {
+		in := op.Input.(registerOp)
+		if !in.read {
+			if _, isRepeat := writeStarts[in.id]; isRepeat && in.may {
+				continue
+			} else if isRepeat {
+				return false // a delete
+			}
+			writeStarts[in.id] = op.Call
+		}
+
+		z, ok := zones[in.id]
+		if !ok {
+			z = zone{op.Return, op.Call}
+		}
+		zones[in.id] = zone{min(z.firstEnd, op.Return), max(z.lastStart, op.Call)}
+	}
+
+	for id, a := range zones {
+		if start, ok := writeStarts[id]; !ok || a.firstEnd < start {
+			return false
+		}
+		for other, b := range zones {
+			if other != id && a.firstEnd < b.lastStart && b.firstEnd < a.lastStart {
 				return false
 			}
-			i := inner.Input.(registerOp)
-			return o.read && i == o || !o.read && !i.read && !i.may
-		})
-	})
+		}
+	}
+	return true
+}
+
+func TestZonesAgreeWithTheSearch(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 143))
+	verdicts := map[bool]int{}
+	for range 3000 {
+		var h []porcupine.Operation
+		writes := 1 + r.IntN(4)
+		for i := range writes + r.IntN(5) {
+			in := registerOp{id: uint64(i + 1)}
+			if i >= writes {
+				in = registerOp{read: true, id: r.Uint64N(uint64(writes + 1))}
+			}
+			start := r.Int64N(12)
+			h = append(h, porcupine.Operation{ClientId: i, Input: in, Call: start, Return: start + r.Int64N(10)})
+		}
+
+		want := porcupine.CheckOperations(register.ToModel(), h)
+		if got := isLinearWithoutRepeats(h); got != want {
+			t.Fatalf("isLinearWithoutRepeats(%v) = %v, want %v", h, got, want)
+		}
+		verdicts[want]++
+	}
+	if verdicts[true] < 500 || verdicts[false] < 500 {
+		t.Errorf("proves nothing: the verdicts are %v", verdicts)
+	}
 }
 
 // maxRepeats bounds how many attempts of one write the models treat as separate operations.
