@@ -248,7 +248,7 @@ func (f *offerFile) read(w *jsonWalker, key string) error {
 		})
 	}
 	var value string
-	if err := w.Decode(&value); err != nil {
+	if err := w.decode(&value); err != nil {
 		return err
 	}
 	return f.list.readPreambleEntry(normalizeColumnName(key), value)
@@ -256,7 +256,7 @@ func (f *offerFile) read(w *jsonWalker, key string) error {
 
 func (f *offerFile) readProduct(w *jsonWalker, sku string) error {
 	var p struct{ Attributes product }
-	if err := w.Decode(&p); err != nil {
+	if err := w.decode(&p); err != nil {
 		return err
 	}
 	if k, ok := f.list.matchProduct(&p.Attributes); ok {
@@ -271,7 +271,7 @@ func (f *offerFile) readProduct(w *jsonWalker, sku string) error {
 func (f *offerFile) readOffers(w *jsonWalker, term, sku string) error {
 	k, ok := f.products[sku]
 	if !ok {
-		return w.skip()
+		return w.SkipValue()
 	}
 	var offers map[string]struct {
 		TermAttributes  reservationTerms
@@ -280,7 +280,7 @@ func (f *offerFile) readOffers(w *jsonWalker, term, sku string) error {
 			PricePerUnit map[string]string
 		}
 	}
-	if err := w.Decode(&offers); err != nil {
+	if err := w.decode(&offers); err != nil {
 		return err
 	}
 	for code, offer := range offers {

@@ -33,7 +33,7 @@ type azureItem struct {
 // readAzure reads the next item and adds it to the enclosing page.
 func (l *List) readAzure(w *jsonWalker, enclosing *page) error {
 	var item azureItem
-	if err := w.Decode(&item); err != nil {
+	if err := w.decode(&item); err != nil {
 		return err
 	}
 	l.fileSource = "Azure Retail Prices API"

@@ -3,6 +3,7 @@ package pricelist
 import (
 	"context"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"io"
 )
@@ -33,50 +34,54 @@ func (r *itemReader) Read(p []byte) (int, error) {
 
 // jsonWalker visits the members of JSON objects and arrays one at a time.
 type jsonWalker struct {
-	*json.Decoder
+	*jsontext.Decoder
 	in *itemReader
 }
 
-func newJSONWalker(in *itemReader) *jsonWalker { return &jsonWalker{json.NewDecoder(in), in} }
+func newJSONWalker(in *itemReader) *jsonWalker {
+	// Rejecting duplicate names would keep all names of an object in memory, and an offer file has very many.
+	return &jsonWalker{jsontext.NewDecoder(in, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)), in}
+}
 
 // forEachMember calls visit for every member of the next value, which must be an object or an array. The key
 // is empty in an array. visit must consume the member's value.
 func (w *jsonWalker) forEachMember(visit func(key string) error) error {
-	open, err := w.Token()
+	open, err := w.ReadToken()
 	if err != nil {
 		return err
 	}
-	if open != json.Delim('{') && open != json.Delim('[') {
+	kind := open.Kind()
+	if kind != '{' && kind != '[' {
 		return errFormat
 	}
 
-	for err == nil && w.More() {
+	for w.PeekKind() != '}' && w.PeekKind() != ']' {
 		w.in.beginItem()
-		var key json.Token
-		if open == json.Delim('{') {
-			key, err = w.Token()
+		var key string
+		if kind == '{' {
+			name, err := w.ReadToken()
+			if err != nil {
+				return err
+			}
+			key = name.String()
 		}
-		if name, _ := key.(string); err == nil {
-			err = visit(name)
+		if err := visit(key); err != nil {
+			return err
 		}
 	}
 
-	if err == nil {
-		_, err = w.Token() // the closing bracket
-	}
-	if err == io.EOF {
-		return io.ErrUnexpectedEOF
-	}
+	_, err = w.ReadToken() // the closing bracket
 	return err
 }
 
-// discardedValue discards a JSON value without copying it.
-type discardedValue struct{}
-
-func (*discardedValue) UnmarshalJSON([]byte) error { return nil }
-
-// skip consumes the next value.
-func (w *jsonWalker) skip() error { return w.Decode(&discardedValue{}) }
+// decode stores the next value in v.
+func (w *jsonWalker) decode(v any) error {
+	value, err := w.ReadValue()
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(value, v)
+}
 
 // readJSON reads an AWS offer file, pages of the Azure API one after another, or an array of
 // Azure's items or pages.
@@ -106,15 +111,15 @@ func (l *List) readDocument(w *jsonWalker, offer *offerFile) error {
 			isPage = true
 			return w.forEachMember(func(string) error { return l.readAzure(w, &p) })
 		case "NextPageLink", "nextPageLink":
-			return w.Decode(&p.next)
+			return w.decode(&p.next)
 		case "Error", "error", "Message", "message":
-			return w.Decode(&failure)
+			return w.decode(&failure)
 		case "": // an element of a bare array
 			hasPrices = true
 			return l.readAzure(w, &p)
 		}
 		hasUnknownKey = true
-		return w.skip()
+		return w.SkipValue()
 	})
 
 	switch {
