@@ -7,17 +7,19 @@ import (
 	"headroom/node/internal/protocol/overload"
 )
 
-// peakPeriod is how long a throughput is remembered, at least. It is longer than a change of the members slows a node down.
-const peakPeriod = 3 * time.Second
+// maxStall is how long a change of the members may slow a node down.
+const maxStall = 3 * time.Second
 
 // demand compares the calls for a node with the highest throughput that the node has had recently. A backlog that grows
 // under a load that the node has just served comes from a stall, and needs patience instead of refusals.
 type demand struct {
-	peaks    [2]float64      // the highest throughput per second in the current and the last peakPeriod
-	rotateAt cluster.Instant // when the current peakPeriod ends
+	peaks    [2]float64      // the highest throughput per second in the current and the last period of maxStall
+	rotateAt cluster.Instant // when the current period ends
 
 	backlog   float64 // the calls that would wait at the peak throughput, up to maxBacklog
 	updatedAt cluster.Instant
+
+	firstStallAt, lastStallAt cluster.Instant // of a series of stalls without a gap of more than maxStall
 }
 
 func (d *demand) peak() float64 { return max(d.peaks[0], d.peaks[1]) }
@@ -34,12 +36,36 @@ func (d *demand) backlogAt(now cluster.Instant) float64 {
 // add records a call. throughput is the node's current one.
 func (d *demand) add(now cluster.Instant, throughput float64) {
 	if now >= d.rotateAt {
-		d.peaks, d.rotateAt = [2]float64{0, d.peaks[0]}, now.Add(peakPeriod)
+		d.peaks, d.rotateAt = [2]float64{0, d.peaks[0]}, now.Add(maxStall)
 	}
 	d.peaks[0] = max(d.peaks[0], throughput)
 
 	d.backlog, d.updatedAt = min(d.backlogAt(now)+1, d.maxBacklog()), now
 }
 
-// isExcessive reports whether calls arrive faster than the peak throughput.
-func (d *demand) isExcessive(now cluster.Instant) bool { return d.backlogAt(now) > d.maxBacklog()/2 }
+// recordStall records that a call has been held for long.
+func (d *demand) recordStall(now cluster.Instant) {
+	if d.lastStallAt == 0 || now.Sub(d.lastStallAt) > maxStall {
+		d.firstStallAt = now
+	}
+	d.lastStallAt = now
+}
+
+// recordRefusal records that calls were refused. That prevents stalls, so it keeps the verdict of isPeakOutOfReach.
+func (d *demand) recordRefusal(now cluster.Instant) {
+	if d.isPeakOutOfReach(now) {
+		d.lastStallAt = now
+	} else {
+		d.firstStallAt, d.lastStallAt = 0, 0
+	}
+}
+
+// isPeakOutOfReach reports whether the stalls have lasted too long, as they do if the node's capacity varies or has fallen.
+func (d *demand) isPeakOutOfReach(now cluster.Instant) bool {
+	return d.lastStallAt.Sub(d.firstStallAt) > maxStall && now.Sub(d.lastStallAt) <= maxStall
+}
+
+// isExcessive reports whether calls may arrive faster than the node can keep finishing them.
+func (d *demand) isExcessive(now cluster.Instant) bool {
+	return d.isPeakOutOfReach(now) || d.backlogAt(now) > d.maxBacklog()/2
+}

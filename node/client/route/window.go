@@ -17,10 +17,6 @@ const maxOrderlyWait = 4 * overload.Target
 // overload, and only holding their calls shows whether the backlog still grows.
 const refusalPeriod = cluster.Instant(5 * time.Second)
 
-// spareHeld is the number of calls that a Window holds although it refuses calls. A load that fits fills a small limit by
-// chance, and each such refusal would prolong the refusals.
-const spareHeld = overload.MinQueueLength / 2
-
 // timeoutSamples is the length of the moving average of the calls' timeouts.
 const timeoutSamples = 16
 
@@ -65,7 +61,7 @@ func (w *Window[T]) Admit(now, deadline cluster.Instant, inFlight int) Step {
 	case w.limit.Admits(now, inFlight+len(w.held)) && len(w.held) == 0:
 		w.sent++
 		return Resend
-	case w.IsRefusing(now) && len(w.held) >= spareHeld:
+	case w.IsRefusing(now):
 		w.keepRefusing(now)
 		return End
 	}
@@ -81,6 +77,7 @@ func (w *Window[T]) minWait() time.Duration { return w.patience() - overload.Mem
 func (w *Window[T]) keepRefusing(now cluster.Instant) {
 	w.refusingUntil = min(now.Add(overload.Memory), now-now%refusalPeriod+refusalPeriod)
 	w.holding, w.growth = streak{}, streak{}
+	w.demand.recordRefusal(now)
 }
 
 // IsRefusing reports whether the overload is a lasting one.
@@ -215,6 +212,9 @@ func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
 	if w.holding.add(now) == 0 {
 		w.firstBacklog, w.peakBacklog = b.Calls, b.Calls
 	}
+	if len(w.held) > 0 && now.Sub(w.held[0].since) > 2*overload.Target {
+		w.demand.recordStall(now)
+	}
 	hasGrown := b.Calls > w.peakBacklog+w.peakBacklog/32 && b.Calls >= overload.MinQueueLength
 	if hasGrown {
 		w.peakBacklog = b.Calls
@@ -226,7 +226,7 @@ func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
 		hasGrown = hasGrown || len(out) > before && b.Calls > w.peakBacklog*3/4
 	}
 
-	isLasting := b.IsRefusing && len(w.held) > spareHeld
+	isLasting := b.IsRefusing && len(w.held) > 0
 	if hasGrown {
 		// The rate is up to date only once calls have waited for a while.
 		hasWaited := len(w.held) > 0 && now.Sub(w.held[0].since) > max(overload.Target, w.minWait())

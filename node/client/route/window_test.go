@@ -140,13 +140,30 @@ func TestAWindowRefusesTheExcessOnceASlowdownLasts(t *testing.T) {
 	forRandomConns(t, func(t *testing.T, m *connModel) {
 		m.runOpenLoop(0.9, 2*time.Second)
 		m.capacity /= 2
-		m.runOpenLoop(1.5, 2*peakPeriod+3*time.Second)
+		m.runOpenLoop(1.5, maxStall+2*time.Second)
 		r := m.runOpenLoop(1.5, 6*time.Second)
 		if goodput := float64(len(r.latencies)) / 6 / m.capacity; goodput < 0.9 {
 			t.Fatalf("the goodput is %.2f of the capacity, want at least 0.9", goodput)
 		}
 		if p99 := r.latencies[len(r.latencies)*99/100]; p99 >= 250*time.Millisecond {
 			t.Errorf("the p99 is %v, want less than 250 ms", p99)
+		}
+	})
+}
+
+func TestAWindowKeepsTheGoodputWhileTheCapacityVaries(t *testing.T) {
+	forRandomConns(t, func(t *testing.T, m *connModel) {
+		mean, swing := m.capacity, logUniform(m.random, 0.1, 0.35)
+		succeeded := 0
+		for second := range 20 {
+			swing = -swing
+			m.capacity = mean * (1 + swing)
+			if r := m.runOpenLoop(1.2*mean/m.capacity, time.Second); second >= 8 {
+				succeeded += len(r.latencies)
+			}
+		}
+		if goodput := float64(succeeded) / 12 / mean; goodput < 0.9 {
+			t.Errorf("swing %.2f: the goodput is %.2f of the mean capacity, want at least 0.9", swing, goodput)
 		}
 	})
 }
