@@ -126,8 +126,7 @@ type admission struct {
 	hasCPUQuota     atomic.Bool // see overload.Limit.HasCPUQuota
 	rejections      [wire.NumQueues]atomic.Uint64
 	refusingClients atomic.Uint64 // the requests with wire.FlagsRefusing
-	lastFullQueue   atomic.Uint32 // the wire.Queue of the last rejection, except for that of a record
-	lastRejectedAt  atomic.Int64  // the cluster.Instant of that rejection
+	rejectingUntil  atomic.Int64  // overload.Memory after the last rejection by a queue other than that of a record
 	wasQueueing     atomic.Bool   // requests have been delayed or rejected since the last progress report
 }
 
@@ -152,18 +151,9 @@ func (a *admission) overloaded(now cluster.Instant, q wire.Queue) *wire.Reply {
 	a.rejections[q].Add(1)
 	if q != wire.QueueRecord {
 		a.wasQueueing.Store(true)
-		a.lastFullQueue.Store(uint32(q))
-		a.lastRejectedAt.Store(int64(now))
+		a.rejectingUntil.Store(int64(now.Add(overload.Memory)))
 	}
 	return new(wire.Overloaded(q))
-}
-
-// fullQueue returns a queue that has just rejected requests, or wire.QueueNone.
-func (a *admission) fullQueue(now cluster.Instant) wire.Queue {
-	if now.Sub(cluster.Instant(a.lastRejectedAt.Load())) > overload.Memory {
-		return wire.QueueNone
-	}
-	return wire.Queue(a.lastFullQueue.Load())
 }
 
 // countAwaitedAck counts a write that waits for a replica, for the next call of updatePeerGates.
@@ -189,9 +179,6 @@ func (a *admission) updatePeerGates(now cluster.Instant, v *cluster.View) map[cl
 
 		g.ackRate = overload.MovingRate(g.ackRate, int(g.replica.done.Load()), elapsed, overload.RateWindow)
 		g.replica.waiting.Store(int64(g.awaitedAcks))
-		if a.fullQueue(now) == wire.QueueReplica {
-			g.replica.wasFull.Store(true) // no write reaches the gate during a View change, but its limit is needed afterwards
-		}
 		g.replica.update(now, a.hasCPUQuota.Load())
 		g.master.update(now, a.hasCPUQuota.Load())
 		g.isInTime = g.longestWait < overload.Target && !g.replica.isLimited.Load()
@@ -284,7 +271,9 @@ func (d *deviceGates) RecordAck(replica cluster.NodeID, s wire.Status, latency t
 	}
 }
 
-func (d *deviceGates) FullQueue(now cluster.Instant) wire.Queue { return d.ns.n.fullQueue(now) }
+func (d *deviceGates) IsRejecting(now cluster.Instant) bool {
+	return int64(now) < d.ns.n.rejectingUntil.Load()
+}
 
 // MayAwaitStorage lets no write wait during an overload. The write buffers keep the device busy meanwhile.
 func (d *deviceGates) MayAwaitStorage() bool {

@@ -19,7 +19,7 @@ type fakeAdmission struct {
 }
 
 func (a *fakeAdmission) AdmitWrite([]cluster.NodeID) wire.Queue { return a.full }
-func (a *fakeAdmission) FullQueue(cluster.Instant) wire.Queue   { return a.full }
+func (a *fakeAdmission) IsRejecting(cluster.Instant) bool       { return a.full != wire.QueueNone }
 func (a *fakeAdmission) MayAwaitStorage() bool                  { return !a.isStorageOverloaded }
 func (a *fakeAdmission) RecordAck(_ cluster.NodeID, _ wire.Status, latency time.Duration) {
 	a.ackLatencies = append(a.ackLatencies, latency)
@@ -76,7 +76,9 @@ func TestAnOverloadedNodeParksOnlyAFewRequests(t *testing.T) {
 			}
 		}
 		for _, id := range ids[wantServed:] {
-			w.wantOverloaded(id, full)
+			if got := w.status(id); got != wire.StatusUnavailable {
+				t.Errorf("queue %v: request %d ends with %v, want unavailable", full, id, got)
+			}
 		}
 	}
 	f(wire.QueueNone, 100)

@@ -228,7 +228,7 @@ func (c *Core) HandleRequest(now ClockReading, q *Request) {
 
 	case !q.isRead() && c.isRoutedByOtherView(q) && !planted.Is(planted.OldMapNotFenced):
 		// The master would fence the write too, so forwarding it would only load the link.
-		c.fenceWrite(q)
+		c.fenceWrite(now, q)
 
 	case p.Master != c.cfg.Self && q.Forwarded:
 		// The two nodes disagree about the master. Forwarding again could send the request in a circle.
@@ -265,10 +265,10 @@ func (c *Core) isRoutedByOtherView(q *Request) bool { return q.View != 0 && q.Vi
 // fenceWrite handles a write that was routed with the partition map of another View. If that View is
 // newer, the write is parked until this node commits it. If it is older, the write is rejected: it may
 // have waited in the buffers of a paused node, while its client retried elsewhere and moved on.
-func (c *Core) fenceWrite(q *Request) {
+func (c *Core) fenceWrite(now ClockReading, q *Request) {
 	clientIsAhead := q.View>>32 > c.viewTag>>32 // the upper half of a tag is the View's counter
 	if clientIsAhead {
-		c.parkRequest(q)
+		c.parkUnlessOverloaded(now, q)
 		return
 	}
 	c.reply(q.From, wire.StatusNotMaster)
@@ -337,11 +337,10 @@ func (c *Core) deferRead(q *Request) bool {
 // its CPU or its link from the heartbeats.
 func (c *Core) parkUnlessOverloaded(now ClockReading, q *Request) {
 	isNewWork := !q.ownedByCore && !q.IsAdmitted
-	if isNewWork && c.cfg.Admission != nil && len(c.parkedRequests) >= overload.MinQueueLength {
-		if full := c.cfg.Admission.FullQueue(now.Mono); full != wire.QueueNone {
-			c.rejectAsOverloaded(q, full)
-			return
-		}
+	isLong := len(c.parkedRequests) >= overload.MinQueueLength
+	if isNewWork && isLong && c.cfg.Admission != nil && c.cfg.Admission.IsRejecting(now.Mono) {
+		c.reply(q.From, wire.StatusUnavailable) // the caller retries, because the load may fit by then
+		return
 	}
 	c.parkRequest(q)
 }

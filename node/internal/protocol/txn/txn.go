@@ -173,8 +173,8 @@ type Admission interface {
 	AdmitWrite(writeSet []cluster.NodeID) wire.Queue
 	// RecordAck records a replica's response to a write, and the time since the write was first sent.
 	RecordAck(replica cluster.NodeID, s wire.Status, latency time.Duration)
-	// FullQueue returns a queue of the node that has just rejected requests, or wire.QueueNone.
-	FullQueue(now cluster.Instant) wire.Queue
+	// IsRejecting reports whether a queue of the node has just rejected a request.
+	IsRejecting(now cluster.Instant) bool
 	// MayAwaitStorage reports whether a write that the devices cannot take now may wait for them.
 	MayAwaitStorage() bool
 }
