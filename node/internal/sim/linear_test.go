@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+
+	"headroom/node/cluster"
 )
 
 // linearLimit bounds the linearizability check of one key. A key has a few hundred operations, and most
@@ -143,29 +145,63 @@ func isLinearWithoutRepeats(h []porcupine.Operation) bool {
 	return true
 }
 
-func TestZonesAgreeWithTheSearch(t *testing.T) {
+// drawHistory returns a key with a few random operations, and its history without any shortcut.
+func drawHistory(r *rand.Rand) (k *testKey, full []porcupine.Operation) {
+	k = &testKey{}
+	add := func(in registerOp, start, end cluster.Instant) {
+		full = append(full, porcupine.Operation{ClientId: len(full), Input: in, Call: int64(start), Return: int64(end)})
+	}
+
+	for id := range 1 + r.Uint64N(4) {
+		start := cluster.Instant(r.IntN(14))
+		w := &write{id: id + 1, start: start, end: start + cluster.Instant(r.IntN(6)), acked: r.IntN(3) > 0,
+			removesRecord: r.IntN(5) == 0, sendCount: 1 + r.IntN(2)}
+		k.writes = append(k.writes, w)
+
+		in, end := registerOp{id: w.id}, cluster.Never
+		if w.removesRecord {
+			in.id = 0
+		}
+		if w.acked {
+			end = w.end
+		}
+		for attempt := range w.sendCount {
+			in.may = attempt > 0 || !w.acked
+			add(in, start, end)
+		}
+	}
+
+	for range r.IntN(5) {
+		start := cluster.Instant(r.IntN(18))
+		read := completedRead{start: start, end: start + cluster.Instant(r.IntN(5)), id: r.Uint64N(uint64(len(k.writes) + 1))}
+		k.reads = append(k.reads, read)
+		add(registerOp{read: true, id: read.id}, read.start, read.end)
+	}
+	return k, full
+}
+
+func TestTheShortcutsOfTheLinearizabilityCheckKeepItsVerdict(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 143))
-	verdicts := map[bool]int{}
+	model := register.ToModel()
+	illegal, acceptedByZones := 0, 0
 	for range 3000 {
-		var h []porcupine.Operation
-		writes := 1 + r.IntN(4)
-		for i := range writes + r.IntN(5) {
-			in := registerOp{id: uint64(i + 1)}
-			if i >= writes {
-				in = registerOp{read: true, id: r.Uint64N(uint64(writes + 1))}
-			}
-			start := r.Int64N(12)
-			h = append(h, porcupine.Operation{ClientId: i, Input: in, Call: start, Return: start + r.Int64N(10)})
+		k, full := drawHistory(r)
+		want := porcupine.CheckOperations(model, full)
+		if got := porcupine.CheckOperations(model, k.history()); got != want {
+			t.Fatalf("the shortened history of %v is linearizable: %v, want %v", full, got, want)
 		}
 
-		want := porcupine.CheckOperations(register.ToModel(), h)
-		if got := isLinearWithoutRepeats(h); got != want {
-			t.Fatalf("isLinearWithoutRepeats(%v) = %v, want %v", h, got, want)
+		switch isAccepted := isLinearWithoutRepeats(k.history()); {
+		case isAccepted && !want:
+			t.Fatalf("isLinearWithoutRepeats accepts %v", full)
+		case isAccepted:
+			acceptedByZones++
+		case !want:
+			illegal++
 		}
-		verdicts[want]++
 	}
-	if verdicts[true] < 500 || verdicts[false] < 500 {
-		t.Errorf("proves nothing: the verdicts are %v", verdicts)
+	if illegal < 500 || acceptedByZones < 500 {
+		t.Errorf("proves nothing: %d histories are illegal, and the zones accept %d", illegal, acceptedByZones)
 	}
 }
 
