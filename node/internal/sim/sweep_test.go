@@ -191,14 +191,18 @@ func (t *tally) one(h history) {
 	if r.linked != nil {
 		t.ops += r.linked.Acked
 	}
-	if *soakFile != "" && t.seeds%500 == 0 {
+
+	showsProgress := *soakFile != "" || testing.Verbose()
+	if showsProgress && t.seeds%500 == 0 {
 		fmt.Printf("%d histories, %.1f virtual hours, %d failed\n", t.seeds, t.virtual.Hours(), len(t.failures))
 	}
 	if err != nil {
 		f := fmt.Sprintf("seed %d (%s): %v\n  replay: go test ./node/internal/sim -run TestSeeds -seed %d -scenario %s%s", h.seed, h.name, err, h.seed, h.name, tagged())
 		t.failures = append(t.failures, f)
-		if *soakFile != "" {
+		if showsProgress {
 			fmt.Println(f)
+		}
+		if *soakFile != "" {
 			recordFailure(f)
 		}
 	}
