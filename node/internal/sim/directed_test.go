@@ -61,7 +61,7 @@ var directed = []struct {
 	{"strong-half-committed", func(seed uint64) error { return halfCommitted(seed, false) }},
 	{"strong-half-changed", func(seed uint64) error { return halfCommitted(seed, true) }},
 	{"strong-even-split", evenSplit},
-	{"strong-suspended-node", readFromSuspendedNode},
+	{"strong-suspended-node", readFromEachSuspendedNode},
 	{"strong-partial-write", readOfPartialWrite},
 	{"strong-crash-before-sync", crashBeforeSync},
 }
@@ -170,8 +170,8 @@ func sameCounter(seed uint64) error {
 // overlappingPauses pauses all nodes but one, so that this one continues alone. When the others resume,
 // they must not commit a view without it.
 func overlappingPauses(seed uint64) error {
-	r := rand.New(rand.NewPCG(206+seed, 77)) // of 400 seeds, only 209 exposed the bug
-	w := NewWorld(Config{Nodes: 3 + r.IntN(4), Seed: 206 + seed})
+	r := rand.New(rand.NewPCG(961+seed, 77)) // 962 is one of the few seeds that expose the bug
+	w := NewWorld(Config{Nodes: 3 + r.IntN(4), Seed: 961 + seed})
 	w.startAll(w.Nodes...)
 	live := w.Nodes[r.IntN(len(w.Nodes))]
 	last := w.now

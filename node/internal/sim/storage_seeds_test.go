@@ -249,8 +249,8 @@ func (d *DataPlane) staysFull(r *rand.Rand, pad int, least time.Duration) {
 // The scenario full rarely keeps a node full for long enough that a master abandons a write.
 func TestAWriteThatAReplicaHadNoSpaceForIsComparedLater(t *testing.T) {
 	testmark.Slow(t)
-	for seed := range uint64(3) {
-		d, r, pad := fullWorld(seed+1, nil)
+	for _, seed := range []uint64{1, 2, 3, 7, 25} { // the last two expose planted.RefusedWriteForgotten
+		d, r, pad := fullWorld(seed, nil)
 		if beginMixedLoad(d, r) == nil {
 			d.staysFull(r, pad, 2*time.Minute)
 		}

@@ -160,6 +160,16 @@ func evenSplit(seed uint64) error {
 	return d.healAndCheck()
 }
 
+// readFromEachSuspendedNode runs readFromSuspendedNode for each node, because less than half of the runs would show a stale read.
+func readFromEachSuspendedNode(seed uint64) error {
+	for i := range uint64(5) {
+		if err := readFromSuspendedNode(5*(seed-1) + i + 1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // readFromSuspendedNode suspends a node, including its clocks, while the others continue without it.
 // When it resumes, a client that reaches no other node reads from it.
 func readFromSuspendedNode(seed uint64) error {
