@@ -435,6 +435,10 @@ func TestSeedsThatOnceFailed(t *testing.T) {
 	if _, err := runLRUInUse(1502, nil); err != nil {
 		t.Errorf("seed 1502 (lru-in-use): %v", err)
 	}
+	// With 128 partitions, an overloaded node without a lease is asked to renew a session.
+	if _, err := runLRUInUse(1094, nil); err != nil {
+		t.Errorf("seed 1094 (lru-in-use): %v", err)
+	}
 	// With 128 partitions, a put is coalesced into the put that later wins the merge.
 	if _, _, err := oneSplit(1756, nil); err != nil {
 		t.Errorf("seed 1756 (one-split): %v", err)

@@ -336,7 +336,8 @@ func (c *Core) deferRead(q *Request) bool {
 // parkUnlessOverloaded parks a request, but lets few wait on an overloaded node. Parked requests all run at once, and would keep
 // its CPU or its link from the heartbeats.
 func (c *Core) parkUnlessOverloaded(now ClockReading, q *Request) {
-	isNewWork := !q.ownedByCore && !q.IsAdmitted
+	// Renewals limit themselves, and a record whose renewal is unavailable is evicted.
+	isNewWork := !q.ownedByCore && !q.IsAdmitted && !q.isRenewal()
 	isLong := len(c.parkedRequests) >= overload.MinQueueLength
 	if isNewWork && isLong && c.cfg.Admission != nil && c.cfg.Admission.IsRejecting(now.Mono) {
 		c.reply(q.From, wire.StatusUnavailable) // the caller retries, because the load may fit by then
