@@ -43,6 +43,7 @@ type Window[T any] struct {
 	firstBacklog int    // the client's unfinished calls when that streak began
 	peakBacklog  int    // the most since then
 	growth       streak // of the rises of peakBacklog
+	flood        streak // of those rises while the demand was excessive
 	excess       streak // of the calls that have failed beyond the retry budget
 }
 
@@ -76,18 +77,13 @@ func (w *Window[T]) minWait() time.Duration { return w.patience() - overload.Mem
 
 func (w *Window[T]) keepRefusing(now cluster.Instant) {
 	w.refusingUntil = min(now.Add(overload.Memory), now-now%refusalPeriod+refusalPeriod)
-	w.holding, w.growth = streak{}, streak{}
+	w.holding, w.growth, w.flood = streak{}, streak{}, streak{}
 	w.demand.recordRefusal(now)
 }
 
 // IsRefusing reports whether the overload is a lasting one.
 func (w *Window[T]) IsRefusing(now cluster.Instant) bool {
 	return now < w.refusingUntil && w.demand.isExcessive(now)
-}
-
-// isFlooded reports whether the backlog grows, and a stall of the node does not explain that.
-func (w *Window[T]) isFlooded(now cluster.Instant) bool {
-	return w.growth.isCurrent(now) && w.demand.isExcessive(now)
 }
 
 // SetMapFlags passes on the flags of the node's last partition map.
@@ -98,7 +94,7 @@ func (w *Window[T]) Flags(now cluster.Instant, o *Op) uint8 {
 	switch {
 	case w.IsRefusing(now):
 		return wire.FlagsRefusing
-	case o.wasOverloaded && !w.isFlooded(now):
+	case o.wasOverloaded && !w.flood.isCurrent(now):
 		return wire.FlagsInsisting
 	case len(w.held) > 0 || w.limit.Delay() > overload.QueueingDelay:
 		return wire.FlagsQueueing
@@ -125,7 +121,7 @@ func (w *Window[T]) Next(now cluster.Instant, inFlight int) (call T, ok bool) {
 
 	next, rest := &w.held[0], w.held[1:]
 	maySend := w.limit.Admits(now, inFlight)
-	if last := len(w.held) - 1; w.isFlooded(now) {
+	if last := len(w.held) - 1; w.flood.isCurrent(now) {
 		next, rest = &w.held[last], w.held[:last]
 
 		// A new call will soon take the place of an old one, unless the node has time to spare.
@@ -176,7 +172,7 @@ func (w *Window[T]) Retry(now cluster.Instant, o *Op, r *wire.Reply) Step {
 		return Park
 	}
 
-	isSurging := w.isFlooded(now) && w.peakBacklog > w.firstBacklog*3/2
+	isSurging := w.flood.isCurrent(now) && w.peakBacklog > w.firstBacklog*3/2
 	isExcess := q == wire.QueueRecord || o.wasOverloaded && isSurging
 	waited := max(w.limit.Timeout-o.Deadline.Sub(now), 0)
 	if isExcess && (waited >= w.minWait() || w.excess.isCurrent(now)) {
@@ -233,6 +229,9 @@ func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
 		isTooLong := hasWaited && float64(len(w.held)) > w.limit.Rate()*w.patience().Seconds()
 		isHopeless := isTooLong && b.Calls > w.firstBacklog*3/2
 		isLasting = w.growth.add(now) > w.patience() || isHopeless || isLasting
+		if w.demand.isExcessive(now) {
+			w.flood.add(now)
+		}
 	}
 	if isLasting && w.demand.isExcessive(now) {
 		w.keepRefusing(now)
