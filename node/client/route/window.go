@@ -62,12 +62,15 @@ func (w *Window[T]) Admit(now, deadline cluster.Instant, inFlight int) Step {
 	case w.limit.Admits(now, inFlight+len(w.held)) && len(w.held) == 0:
 		w.sent++
 		return Resend
-	case w.IsRefusing(now):
+	case w.IsRefusing(now) && len(w.held) >= w.spare():
 		w.keepRefusing(now)
 		return End
 	}
 	return Park
 }
+
+// spare returns the number of calls that are held instead of refused, because a load that fits often fills a very low limit.
+func (w *Window[T]) spare() int { return max(overload.MinQueueLength/4-w.limit.Max(), 0) }
 
 // patience returns how long an overload must last before calls fail early. A caller with a long timeout prefers to wait.
 func (w *Window[T]) patience() time.Duration { return max(overload.Memory, w.limit.Timeout/3) }
@@ -129,7 +132,7 @@ func (w *Window[T]) Next(now cluster.Instant, inFlight int) (call T, ok bool) {
 		age := now.Sub(next.since)
 		isBusy := w.limit.Delay() > overload.QueueingDelay || hasJustRefused && age > overload.Target
 		maySend = maySend && !(age > overload.QueueingDelay && isBusy)
-	} else if now.Sub(next.since) > maxOrderlyWait && !w.growth.isCurrent(now) {
+	} else if now.Sub(next.since) > maxOrderlyWait && !w.growth.isCurrent(now) && !w.IsRefusing(now) {
 		maySend = true
 	}
 	if !maySend || now >= next.expiresAt {
@@ -222,7 +225,7 @@ func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
 		hasGrown = hasGrown || len(out) > before && b.Calls > w.peakBacklog*3/4
 	}
 
-	isLasting := b.IsRefusing && len(w.held) > 0
+	isLasting := b.IsRefusing && len(w.held) > w.spare()
 	if hasGrown {
 		// The rate is up to date only once calls have waited for a while.
 		hasWaited := len(w.held) > 0 && now.Sub(w.held[0].since) > max(overload.Target, w.minWait())
