@@ -150,3 +150,30 @@ func TestARepeatedAdoptionIsAcknowledgedOnItsOwnConnection(t *testing.T) {
 		t.Errorf("the responses are %+v, want one on the new connection", got)
 	}
 }
+
+// Reads return the write from the master, so the loss of the master must not undo it.
+func TestAnInterruptedWriteReachesTheReplicaAlthoughTheMasterCannotStoreItAgain(t *testing.T) {
+	w := newWorld(t, 2)
+	w.commit(1, 1, 2, 1)
+	put := w.request(1, wire.KindPut, 7, body(1))
+	w.dropMessages()
+
+	core := w.nodes[1].core
+	core.cfg.Store = fullBufferStore{core.cfg.Store}
+	w.commit(2, 1, 2, 1)
+	get := w.request(1, wire.KindGet, 7, nil)
+	if got := w.status(get); got != noReply {
+		t.Errorf("a read ends with %v before the replica has the write", got)
+	}
+
+	w.deliver()
+	if got := w.status(put); got != wire.StatusInDoubt {
+		t.Errorf("the put ends with %v, want in doubt", got)
+	}
+	if got := w.stored(2, 7); got != 1 {
+		t.Errorf("the replica has the value %d, want 1", got)
+	}
+	if got := w.status(get); got != wire.StatusOK {
+		t.Errorf("the read ends with %v, want ok", got)
+	}
+}

@@ -185,12 +185,11 @@ func (c *Core) replicateAgain(now ClockReading, p *partitionState, o *op) {
 		inheritMeta(&o.meta, stored)
 	}
 	if err := c.cfg.Store.Put(&o.req.Digest, o.meta, o.body); err != nil {
-		// The write stays here with its old version, and it is unknown which replicas have it.
+		// The write stays here with its old version. The replicas must still get it, because reads would return it otherwise,
+		// and the loss of this replica would then undo it.
 		o.awaitedNodes = append(o.awaitedNodes[:0], c.cfg.Self)
 		c.reportMissedWrite(o)
-		o.reply = wire.Reply{Status: wire.StatusInDoubt}
-		c.finishOp(now, o)
-		return
+		c.respondInDoubt(o)
 	}
 
 	c.replicate(now, p, o)
