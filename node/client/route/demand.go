@@ -19,6 +19,7 @@ type demand struct {
 	backlog   float64 // the calls that would wait at the peak throughput, up to maxBacklog
 	updatedAt cluster.Instant
 
+	nextTurnAt                cluster.Instant // see takeTurn
 	firstStallAt, lastStallAt cluster.Instant // of a series of stalls without a gap of more than maxStall
 }
 
@@ -41,6 +42,16 @@ func (d *demand) add(now cluster.Instant, throughput float64) {
 	d.peaks[0] = max(d.peaks[0], throughput)
 
 	d.backlog, d.updatedAt = min(d.backlogAt(now)+1, d.maxBacklog()), now
+}
+
+// takeTurn reports whether one more call keeps to the peak throughput, and counts it if so.
+func (d *demand) takeTurn(now cluster.Instant) bool {
+	if now < d.nextTurnAt {
+		return false
+	}
+	gap := time.Duration(float64(time.Second) / max(d.peak(), overload.MinQueueLength))
+	d.nextTurnAt = max(d.nextTurnAt, now.Add(-overload.QueueingDelay)).Add(gap)
+	return true
 }
 
 // recordStall records that a call has been held for long.

@@ -10,7 +10,8 @@ import (
 )
 
 // maxOrderlyWait is how long a call is held if the client's backlog does not grow. Such a client slows down by itself, so a
-// longer wait would only give its share of the node to other clients.
+// longer wait would only give its share of the node to other clients. Older calls exceed the limit at the node's pace, because
+// all of them at once would jam it.
 const maxOrderlyWait = 4 * overload.Target
 
 // refusalPeriod is the interval at which all Windows stop refusing calls. Callers that come back after an error look like an
@@ -26,8 +27,8 @@ const timeoutSamples = 16
 // Held calls are sent in order as long as the client's backlog does not grow, as in a bulk load or after a pause. If it grows,
 // the newest go first, so that the calls that succeed are still in time. The others wait, because the overload may be a
 // hiccup. They fail once the backlog has grown for Window.patience, or would take that long to send. The Window then refuses the
-// excess at once, until that has not been necessary for a second, or the refusalPeriod ends. Calls go out of order and fail early
-// only while the demand is excessive.
+// excess at once, until that has not been necessary for a second, or the refusalPeriod ends. Calls fail early only while the
+// demand is excessive, and otherwise stay in order until one expires.
 type Window[T any] struct {
 	limit   overload.Limit
 	retries overload.Budget
@@ -43,7 +44,7 @@ type Window[T any] struct {
 	firstBacklog int    // the client's unfinished calls when that streak began
 	peakBacklog  int    // the most since then
 	growth       streak // of the rises of peakBacklog
-	flood        streak // of those rises while the demand was excessive
+	flood        streak // of those rises while the demand was excessive, or calls expired
 	excess       streak // of the calls that have failed beyond the retry budget
 }
 
@@ -133,7 +134,7 @@ func (w *Window[T]) Next(now cluster.Instant, inFlight int) (call T, ok bool) {
 		isBusy := w.limit.Delay() > overload.QueueingDelay || hasJustRefused && age > overload.Target
 		maySend = maySend && !(age > overload.QueueingDelay && isBusy)
 	} else if now.Sub(next.since) > maxOrderlyWait && !w.growth.isCurrent(now) && !w.IsRefusing(now) {
-		maySend = true
+		maySend = w.demand.takeTurn(now) || maySend
 	}
 	if !maySend || now >= next.expiresAt {
 		return call, false
@@ -220,10 +221,12 @@ func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
 	}
 
 	// A large backlog whose calls expire would grow otherwise.
-	if before := len(out); now >= w.nextExpiry {
+	before := len(out)
+	if now >= w.nextExpiry {
 		out = w.takeIf(func(h *heldCall[T]) bool { return now >= h.expiresAt }, out)
-		hasGrown = hasGrown || len(out) > before && b.Calls > w.peakBacklog*3/4
 	}
+	hasExpired := len(out) > before
+	hasGrown = hasGrown || hasExpired && b.Calls > w.peakBacklog*3/4
 
 	isLasting := b.IsRefusing && len(w.held) > w.spare()
 	if hasGrown {
@@ -232,7 +235,7 @@ func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
 		isTooLong := hasWaited && float64(len(w.held)) > w.limit.Rate()*w.patience().Seconds()
 		isHopeless := isTooLong && b.Calls > w.firstBacklog*3/2
 		isLasting = w.growth.add(now) > w.patience() || isHopeless || isLasting
-		if w.demand.isExcessive(now) {
+		if hasExpired || w.demand.isExcessive(now) {
 			w.flood.add(now)
 		}
 	}

@@ -327,6 +327,27 @@ func TestHeldCallsLeaveInOrderAndAreNotOvertaken(t *testing.T) {
 	}
 }
 
+func TestOldCallsExceedTheLimitOnlyAtThePaceOfTheNode(t *testing.T) {
+	forRandomConns(t, func(t *testing.T, m *connModel) {
+		m.runOpenLoop(2, 800*time.Millisecond)
+		if m.window.Held() == 0 {
+			t.Fatal("proves nothing: the burst has left no call held")
+		}
+
+		// The load keeps the backlog as it is, and the connection's queue drains to the limit.
+		backlog, longest := len(m.inFlight)+m.window.Held(), 0
+		keepBacklog := func() int { return backlog - len(m.inFlight) - m.window.Held() }
+		m.run(500*time.Millisecond, keepBacklog)
+		m.run(time.Second, func() int {
+			longest = max(longest, len(m.inFlight))
+			return keepBacklog()
+		})
+		if wait := float64(longest) / m.capacity; wait > 0.3 {
+			t.Errorf("%d calls are in flight, which take %.2f s; want at most 0.3 s", longest, wait)
+		}
+	})
+}
+
 func TestAHeldCallFailsBeforeItsDeadline(t *testing.T) {
 	var w Window[time.Duration]
 	now := cluster.Instant(time.Hour)
