@@ -10,9 +10,13 @@ import (
 // maxStall is how long a change of the members may slow a node down.
 const maxStall = 3 * time.Second
 
-// demand compares the calls for a node with the highest throughput that the node has had recently. A backlog that grows
-// under a load that the node has just served comes from a stall, and needs patience instead of refusals.
+// demand compares the calls for a node with the highest throughput that the node has had recently. While the
+// members change, a backlog that grows under a load that the node has just served comes from a stall, and needs patience
+// instead of refusals.
 type demand struct {
+	hasNewMap     bool            // a partition map has arrived since the last call
+	changingUntil cluster.Instant // maxStall after the first call with the last map
+
 	peaks    [2]float64      // the highest throughput per second in the current and the last period of maxStall
 	rotateAt cluster.Instant // when the current period ends
 
@@ -22,6 +26,8 @@ type demand struct {
 	nextTurnAt                cluster.Instant // see takeTurn
 	firstStallAt, lastStallAt cluster.Instant // of a series of stalls without a gap of more than maxStall
 }
+
+func (d *demand) isChanging(now cluster.Instant) bool { return now < d.changingUntil }
 
 func (d *demand) peak() float64 { return max(d.peaks[0], d.peaks[1]) }
 
@@ -36,6 +42,9 @@ func (d *demand) backlogAt(now cluster.Instant) float64 {
 
 // add records a call. throughput is the node's current one.
 func (d *demand) add(now cluster.Instant, throughput float64) {
+	if d.hasNewMap {
+		d.hasNewMap, d.changingUntil = false, now.Add(maxStall)
+	}
 	if now >= d.rotateAt {
 		d.peaks, d.rotateAt = [2]float64{0, d.peaks[0]}, now.Add(maxStall)
 	}
@@ -78,5 +87,5 @@ func (d *demand) isPeakOutOfReach(now cluster.Instant) bool {
 
 // isExcessive reports whether calls may arrive faster than the node can keep finishing them.
 func (d *demand) isExcessive(now cluster.Instant) bool {
-	return d.isPeakOutOfReach(now) || d.backlogAt(now) > d.maxBacklog()/2
+	return !d.isChanging(now) || d.isPeakOutOfReach(now) || d.backlogAt(now) > d.maxBacklog()/2
 }

@@ -10,8 +10,8 @@ import (
 )
 
 // maxOrderlyWait is how long a call is held if the client's backlog does not grow. Such a client slows down by itself, so a
-// longer wait would only give its share of the node to other clients. Older calls exceed the limit at the node's pace, because
-// all of them at once would jam it.
+// longer wait would only give its share of the node to other clients. While the members change, older calls exceed the limit
+// only at the node's pace, because all of them at once would jam it.
 const maxOrderlyWait = 4 * overload.Target
 
 // refusalPeriod is the interval at which all Windows stop refusing calls. Callers that come back after an error look like an
@@ -63,15 +63,12 @@ func (w *Window[T]) Admit(now, deadline cluster.Instant, inFlight int) Step {
 	case w.limit.Admits(now, inFlight+len(w.held)) && len(w.held) == 0:
 		w.sent++
 		return Resend
-	case w.IsRefusing(now) && len(w.held) >= w.spare():
+	case w.IsRefusing(now):
 		w.keepRefusing(now)
 		return End
 	}
 	return Park
 }
-
-// spare returns the number of calls that are held instead of refused, because a load that fits often fills a very low limit.
-func (w *Window[T]) spare() int { return max(overload.MinQueueLength/4-w.limit.Max(), 0) }
 
 // patience returns how long an overload must last before calls fail early. A caller with a long timeout prefers to wait.
 func (w *Window[T]) patience() time.Duration { return max(overload.Memory, w.limit.Timeout/3) }
@@ -90,8 +87,11 @@ func (w *Window[T]) IsRefusing(now cluster.Instant) bool {
 	return now < w.refusingUntil && w.demand.isExcessive(now)
 }
 
-// SetMapFlags passes on the flags of the node's last partition map.
-func (w *Window[T]) SetMapFlags(flags uint8) { w.limit.HasCPUQuota = flags&wire.FlagCPUQuota != 0 }
+// SetMapFlags records that the node has sent a partition map with these flags.
+func (w *Window[T]) SetMapFlags(flags uint8) {
+	w.limit.HasCPUQuota = flags&wire.FlagCPUQuota != 0
+	w.demand.hasNewMap = true
+}
 
 // Flags returns the flags with which a read or write reports the Window's state to the node.
 func (w *Window[T]) Flags(now cluster.Instant, o *Op) uint8 {
@@ -133,8 +133,8 @@ func (w *Window[T]) Next(now cluster.Instant, inFlight int) (call T, ok bool) {
 		age := now.Sub(next.since)
 		isBusy := w.limit.Delay() > overload.QueueingDelay || hasJustRefused && age > overload.Target
 		maySend = maySend && !(age > overload.QueueingDelay && isBusy)
-	} else if now.Sub(next.since) > maxOrderlyWait && !w.growth.isCurrent(now) && !w.IsRefusing(now) {
-		maySend = w.demand.takeTurn(now) || maySend
+	} else if now.Sub(next.since) > maxOrderlyWait && !w.growth.isCurrent(now) {
+		maySend = !w.demand.isChanging(now) || w.demand.takeTurn(now) || maySend
 	}
 	if !maySend || now >= next.expiresAt {
 		return call, false
@@ -228,7 +228,7 @@ func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
 	hasExpired := len(out) > before
 	hasGrown = hasGrown || hasExpired && b.Calls > w.peakBacklog*3/4
 
-	isLasting := b.IsRefusing && len(w.held) > w.spare()
+	isLasting := b.IsRefusing && len(w.held) > 0
 	if hasGrown {
 		// The rate is up to date only once calls have waited for a while.
 		hasWaited := len(w.held) > 0 && now.Sub(w.held[0].since) > max(overload.Target, w.minWait())

@@ -156,6 +156,7 @@ func TestAWindowKeepsTheGoodputWhileTheCapacityVaries(t *testing.T) {
 		mean, swing := m.capacity, logUniform(m.random, 0.1, 0.35)
 		succeeded := 0
 		for second := range 20 {
+			m.window.SetMapFlags(0) // as during a long rebuild
 			swing = -swing
 			m.capacity = mean * (1 + swing)
 			if r := m.runOpenLoop(1.2*mean/m.capacity, time.Second); second >= 8 {
@@ -227,8 +228,9 @@ func TestAWindowRefusesNothingOfALoadThatFits(t *testing.T) {
 		m.freeAt = m.now.Add(time.Duration(logUniform(m.random, 50e6, 900e6)))
 		return m.runOpenLoop(0.6, 10*time.Second)
 	})
-	f("slowdown under a load that was served before", func(m *connModel) connResult {
+	f("slowdown by a change of the members", func(m *connModel) connResult {
 		m.runOpenLoop(0.9, 2*time.Second)
+		m.window.SetMapFlags(0)
 		m.capacity /= 2
 		r := m.runOpenLoop(1.2, time.Duration(logUniform(m.random, 1.2e9, 2e9)))
 		m.capacity *= 2
@@ -330,6 +332,7 @@ func TestHeldCallsLeaveInOrderAndAreNotOvertaken(t *testing.T) {
 func TestOldCallsExceedTheLimitOnlyAtThePaceOfTheNode(t *testing.T) {
 	forRandomConns(t, func(t *testing.T, m *connModel) {
 		m.runOpenLoop(2, 800*time.Millisecond)
+		m.window.SetMapFlags(0)
 		if m.window.Held() == 0 {
 			t.Fatal("proves nothing: the burst has left no call held")
 		}

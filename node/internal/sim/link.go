@@ -299,6 +299,7 @@ func (l *clientLink) reply(h wire.Header, m framing.Message) {
 		x := l.to.proc.parseMapCached(m)
 		l.send(&l.toClient, func() {
 			l.namespaceNumbers = l.c.partitionMaps.NamespaceNumbers(x)
+			l.window.SetMapFlags(h.Flags)
 			l.c.handleMap(l.to.ID, x)
 		})
 		return
