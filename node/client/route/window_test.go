@@ -140,7 +140,10 @@ func TestAWindowRefusesTheExcessOnceASlowdownLasts(t *testing.T) {
 	forRandomConns(t, func(t *testing.T, m *connModel) {
 		m.runOpenLoop(0.9, 2*time.Second)
 		m.capacity /= 2
-		m.runOpenLoop(1.5, maxStall+2*time.Second)
+		m.window.SetMapFlags(0)
+		m.runOpenLoop(1.5, maxStall/2)
+		m.window.SetMapFlags(0) // the change of the members goes on
+		m.runOpenLoop(1.5, maxStall/2+2*time.Second)
 		r := m.runOpenLoop(1.5, 6*time.Second)
 		if goodput := float64(len(r.latencies)) / 6 / m.capacity; goodput < 0.9 {
 			t.Fatalf("the goodput is %.2f of the capacity, want at least 0.9", goodput)
@@ -266,7 +269,6 @@ func TestRejectionsEndTheRetriesOnlyIfTheBacklogKeepsGrowing(t *testing.T) {
 		var w Window[int]
 		now, backlog := cluster.Instant(time.Hour), Backlog{Calls: 100}
 		for end := now.Add(length); now < end; now = now.Add(10 * time.Millisecond) {
-			w.Admit(now, now.Add(2*time.Second), 0)
 			w.Record(now, time.Millisecond, &r, 10)
 			backlog.Calls += growth
 			if w.NeedsSweep(now) {
