@@ -126,7 +126,6 @@ type admission struct {
 	hasCPUQuota     atomic.Bool // see overload.Limit.HasCPUQuota
 	rejections      [wire.NumQueues]atomic.Uint64
 	refusingClients atomic.Uint64 // the requests with wire.FlagsRefusing
-	rejectingUntil  atomic.Int64  // overload.Memory after the last rejection by a queue other than that of a record
 	wasQueueing     atomic.Bool   // requests have been delayed or rejected since the last progress report
 }
 
@@ -147,11 +146,10 @@ func (a *admission) gatesOf(peer cluster.NodeID) *peerGates {
 }
 
 // overloaded counts a rejection, and returns its reply.
-func (a *admission) overloaded(now cluster.Instant, q wire.Queue) *wire.Reply {
+func (a *admission) overloaded(q wire.Queue) *wire.Reply {
 	a.rejections[q].Add(1)
 	if q != wire.QueueRecord {
 		a.wasQueueing.Store(true)
-		a.rejectingUntil.Store(int64(now.Add(overload.Memory)))
 	}
 	return new(wire.Overloaded(q))
 }
@@ -269,10 +267,6 @@ func (d *deviceGates) RecordAck(replica cluster.NodeID, s wire.Status, latency t
 	case wire.StatusBusy:
 		g.rejected.Add(1)
 	}
-}
-
-func (d *deviceGates) IsRejecting(now cluster.Instant) bool {
-	return int64(now) < d.ns.n.rejectingUntil.Load()
 }
 
 // MayAwaitStorage lets no write wait during an overload. The write buffers keep the device busy meanwhile.

@@ -155,7 +155,7 @@ func (rh *requestHandler) admitInput(s *Session, sentMS, timeoutMS uint32) (dead
 		rh.overdueRequests.Add(1)
 		return 0, &wire.Reply{Status: wire.StatusTimeout}
 	case isOverloaded && !s.isInsisting:
-		return 0, rh.admission.overloaded(now, wire.QueueInput)
+		return 0, rh.admission.overloaded(wire.QueueInput)
 	}
 	return now.Add(remaining), nil
 }

@@ -45,7 +45,7 @@ func (ns *Namespace) submitDeviceGet(q *txn.Request) {
 	if (q.IsAdmitted || reads.admit()) && ns.n.host.Fetch(ns, g) {
 		reads.waiting.Add(1)
 	} else {
-		ns.n.reply(q.From, ns.n.overloaded(ns.n.host.Now(), wire.QueueDeviceReads))
+		ns.n.reply(q.From, ns.n.overloaded(wire.QueueDeviceReads))
 	}
 }
 

@@ -200,7 +200,7 @@ func (ns *Namespace) applyShardEffectsOnceLocked(index int) (again bool) {
 		r := &out.Replies[i]
 		switch {
 		case r.Reply.Queue() != wire.QueueNone:
-			ns.n.reply(r.To, ns.n.overloaded(ns.n.host.Now(), r.Reply.Queue()))
+			ns.n.reply(r.To, ns.n.overloaded(r.Reply.Queue()))
 		case r.RevealsState && leaseLost:
 			r.Reply = wire.Reply{Status: wire.StatusUnavailable} // the client retries
 			ns.reply(r.To, &r.Reply)
@@ -223,6 +223,12 @@ func (ns *Namespace) applyShardEffectsOnceLocked(index int) (again bool) {
 	if len(out.MissedWrites) > 0 {
 		ns.repairs.divergence.AddMissedWrites(out.MissedWrites)
 		ns.Eviction.Accesses.Abandon()
+	}
+
+	if out.HasParkedToRun {
+		ns.n.host.RunSoon(func() {
+			ns.withShardCore(index, func(core *txn.Core) { core.RunParkedRequests(ns.n.Now()) })
+		})
 	}
 
 	// The lock order forbids taking the migration lock here, so TickMigration passes these partitions on.

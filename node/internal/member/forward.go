@@ -100,7 +100,7 @@ func (ns *Namespace) forward(now cluster.Instant, to cluster.NodeID, q *txn.Requ
 		id, ok = n.forwards.add(&request)
 	}
 	if !ok {
-		n.reply(q.From, n.overloaded(now, wire.QueueMaster))
+		n.reply(q.From, n.overloaded(wire.QueueMaster))
 		return
 	}
 	request.gate.waiting.Add(1)

@@ -127,6 +127,8 @@ type Host interface {
 	// StoreReplicaStatesNow calls Namespace.StoreReplicaStates for a View that was just committed. It returns when the
 	// replica states are stored, or storing them has failed.
 	StoreReplicaStatesNow(s *Namespace)
+	// RunSoon runs f in the background, once other work has had its turn. f does not block.
+	RunSoon(f func())
 	// RunInBackground runs f in the background, so f may block on a device.
 	RunInBackground(f func())
 	// StoreInBackground is like RunInBackground, for the writes without which the node cannot install a View.

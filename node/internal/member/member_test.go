@@ -73,6 +73,8 @@ func (h *isolatedHost) RunInBackground(write func()) {
 	write()
 }
 
+func (h *isolatedHost) RunSoon(f func()) { h.Post(func(cluster.Instant) { f() }) }
+
 func (h *isolatedHost) StoreInBackground(write func()) { h.RunInBackground(write) }
 
 // finishWrites ends the hang of the disk.

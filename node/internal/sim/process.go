@@ -191,6 +191,9 @@ func (p *process) RunInBackground(f func()) {
 	}
 }
 
+// RunSoon implements member.Host.
+func (p *process) RunSoon(f func()) { p.runAfter(p.randomYieldTime(), f) }
+
 // StoreInBackground implements member.Host. Node.DelaySyncs does not apply, so that a View can overtake the other writes.
 func (p *process) StoreInBackground(f func()) { p.runAfter(p.n.randomFileWriteTime(), f) }
 

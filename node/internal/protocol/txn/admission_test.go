@@ -19,7 +19,6 @@ type fakeAdmission struct {
 }
 
 func (a *fakeAdmission) AdmitWrite([]cluster.NodeID) wire.Queue { return a.full }
-func (a *fakeAdmission) IsRejecting(cluster.Instant) bool       { return a.full != wire.QueueNone }
 func (a *fakeAdmission) MayAwaitStorage() bool                  { return !a.isStorageOverloaded }
 func (a *fakeAdmission) RecordAck(_ cluster.NodeID, _ wire.Status, latency time.Duration) {
 	a.ackLatencies = append(a.ackLatencies, latency)
@@ -57,32 +56,36 @@ func TestAWriteThatIsNotAdmittedHasNoEffect(t *testing.T) {
 	}
 }
 
-func TestAnOverloadedNodeParksOnlyAFewRequests(t *testing.T) {
-	f := func(full wire.Queue, wantServed int) {
-		t.Helper()
-		w, admission := newAdmissionWorld(t, 2)
-		admission.full = full
-		w.nodes[1].core.Freeze()
-		var ids []uint64
-		for key := range 100 {
-			ids = append(ids, w.request(1, wire.KindGet, key, nil))
-		}
-
-		w.tick(100 * time.Millisecond)
-		w.commit(2, 1, 2, 1)
-		for _, id := range ids[:wantServed] {
-			if got := w.status(id); got != wire.StatusNotFound {
-				t.Errorf("queue %v: request %d ends with %v, want not found", full, id, got)
-			}
-		}
-		for _, id := range ids[wantServed:] {
-			if got := w.status(id); got != wire.StatusUnavailable {
-				t.Errorf("queue %v: request %d ends with %v, want unavailable", full, id, got)
-			}
-		}
+func TestParkedRequestsRunInOrderAndAFewAtATime(t *testing.T) {
+	const parked = 100
+	w, _ := newAdmissionWorld(t, 2)
+	core := w.nodes[1].core
+	w.now.LeaseExpiry = 0
+	var want []uint64
+	for key := range parked {
+		want = append(want, w.request(1, wire.KindGet, key, nil))
 	}
-	f(wire.QueueNone, 100)
-	f(wire.QueueInput, overload.MinQueueLength)
+
+	var got []uint64
+	w.now.LeaseExpiry = cluster.Never
+	core.Tick(w.now)
+	for calls := 1; ; calls++ {
+		effects := core.PendingEffects()
+		if len(effects.Replies) > maxUnparkedPerCall {
+			t.Errorf("call %d has run %d requests, want at most %d", calls, len(effects.Replies), maxUnparkedPerCall)
+		}
+		for _, r := range effects.Replies {
+			got = append(got, r.To.ID)
+		}
+		if !effects.HasParkedToRun {
+			break
+		}
+		core.Reset()
+		core.RunParkedRequests(w.now)
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the requests have run in the order %v, want %v", got, want)
+	}
 }
 
 func TestAWriteOfAnOlderViewIsNotForwarded(t *testing.T) {

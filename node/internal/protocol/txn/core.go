@@ -8,7 +8,6 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/internal/planted"
-	"headroom/node/internal/protocol/overload"
 	"headroom/node/internal/scratch"
 	"headroom/node/record"
 	"headroom/node/redis"
@@ -138,6 +137,7 @@ func (c *Core) Reset() {
 	effects.ExecutedSamples = effects.ExecutedSamples[:0]
 	effects.Loads = effects.Loads[:0]
 	effects.MissedWrites = effects.MissedWrites[:0]
+	effects.HasParkedToRun = false
 
 	c.replyBins, c.replyBytes = c.replyBins[:0], 0
 	if cap(c.replyBins) > maxScratchBytes {
@@ -221,7 +221,7 @@ func (c *Core) HandleRequest(now ClockReading, q *Request) {
 
 	case c.frozen || p == nil || p.draining:
 		// The master may be about to change, so the request waits for the commit or the handover.
-		c.parkUnlessOverloaded(now, q)
+		c.parkRequest(q)
 
 	case p.Master == 0:
 		c.reply(q.From, wire.StatusUnavailable)
@@ -239,7 +239,7 @@ func (c *Core) HandleRequest(now ClockReading, q *Request) {
 
 	case !now.HasLease():
 		// Without a lease, the other members may already have committed a View with another master.
-		c.parkUnlessOverloaded(now, q)
+		c.parkRequest(q)
 
 	case q.awaitsStorage && (c.noReplicaFlushes(now, p) || c.buffersFullAt == now.Mono):
 		// This saves computing the write again on every Tick.
@@ -268,7 +268,7 @@ func (c *Core) isRoutedByOtherView(q *Request) bool { return q.View != 0 && q.Vi
 func (c *Core) fenceWrite(now ClockReading, q *Request) {
 	clientIsAhead := q.View>>32 > c.viewTag>>32 // the upper half of a tag is the View's counter
 	if clientIsAhead {
-		c.parkUnlessOverloaded(now, q)
+		c.parkRequest(q)
 		return
 	}
 	c.reply(q.From, wire.StatusNotMaster)
@@ -333,19 +333,6 @@ func (c *Core) deferRead(q *Request) bool {
 	return true
 }
 
-// parkUnlessOverloaded parks a request, but lets few wait on an overloaded node. Parked requests all run at once, and would keep
-// its CPU or its link from the heartbeats.
-func (c *Core) parkUnlessOverloaded(now ClockReading, q *Request) {
-	// Renewals limit themselves, and a record whose renewal is unavailable is evicted.
-	isNewWork := !q.ownedByCore && !q.IsAdmitted && !q.isRenewal()
-	isLong := len(c.parkedRequests) >= overload.MinQueueLength
-	if isNewWork && isLong && c.cfg.Admission != nil && c.cfg.Admission.IsRejecting(now.Mono) {
-		c.reply(q.From, wire.StatusUnavailable) // the caller retries, because the load may fit by then
-		return
-	}
-	c.parkRequest(q)
-}
-
 // parkRequest keeps a request until the next Commit, change of master or Tick. It rejects the request if too
 // many are parked.
 func (c *Core) parkRequest(q *Request) {
@@ -361,11 +348,20 @@ func (c *Core) parkRequest(q *Request) {
 	c.parkedRequests = append(c.parkedRequests, q)
 }
 
-// runParkedRequests runs all parked requests. Those that still cannot run are parked again.
-func (c *Core) runParkedRequests(now ClockReading) {
+// RunParkedRequests runs the oldest parked requests, and parks those again that still cannot run. It stops after
+// maxUnparkedPerCall, because its caller may be the control plane, which must go on sending heartbeats.
+func (c *Core) RunParkedRequests(now ClockReading) {
 	todo := c.parkedRequests
-	c.parkedRequests, c.parkedBytes = nil, 0
-	c.runWaitingRequests(now, todo)
+	c.parkedRequests = nil
+
+	tried := 0
+	for ; tried < len(todo) && tried-len(c.parkedRequests) < maxUnparkedPerCall; tried++ {
+		c.parkedBytes -= len(todo[tried].Body)
+		c.runWaitingRequests(now, todo[tried:tried+1])
+	}
+
+	c.parkedRequests = append(c.parkedRequests, todo[tried:]...)
+	c.effects.HasParkedToRun = tried < len(todo)
 }
 
 func (req *Request) clone() *Request {

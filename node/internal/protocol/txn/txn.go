@@ -84,6 +84,8 @@ const (
 	MaxQueuedPerRecord = 4096
 	// MaxParkedRequests limits the requests that wait for a View or a lease.
 	MaxParkedRequests = 8192
+	// maxUnparkedPerCall limits the parked requests that run in one call; see RunParkedRequests.
+	maxUnparkedPerCall = 16
 	// MaxWaitingBytes limits the bytes of the parked requests and, separately, of the held messages.
 	// With 32 shards, that is 256 MiB in total.
 	MaxWaitingBytes = 4 << 20
@@ -173,8 +175,6 @@ type Admission interface {
 	AdmitWrite(writeSet []cluster.NodeID) wire.Queue
 	// RecordAck records a replica's response to a write, and the time since the write was first sent.
 	RecordAck(replica cluster.NodeID, s wire.Status, latency time.Duration)
-	// IsRejecting reports whether a queue of the node has just rejected a request.
-	IsRejecting(now cluster.Instant) bool
 	// MayAwaitStorage reports whether a write that the devices cannot take now may wait for them.
 	MayAwaitStorage() bool
 }
@@ -277,6 +277,7 @@ type Effects struct {
 	ExecutedSamples   []*StageTimes // the sampled requests whose record was read or written during the call
 	Loads             []LoadRequest // records to read from a device outside the Core's lock; see HandleLoadResult
 	MissedWrites      []MissedWrite
+	HasParkedToRun    bool // call RunParkedRequests, after other work has had its turn
 }
 
 // MissedWrite reports that the Core has stopped replicating a write of a partition. Node's replica counts

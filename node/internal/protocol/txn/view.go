@@ -54,7 +54,10 @@ func (c *Core) Commit(now ClockReading, v *cluster.View, list []Assignment) {
 	// because a rerun can start further ops, which already belong to this View.
 	running := slices.Clone(c.opsByAge)
 	for _, o := range running {
-		c.parkedRequests = append(c.parkedRequests, o.waitingReads...) // the record may have another master in this View
+		for _, q := range o.waitingReads { // the record may have another master in this View
+			c.parkedRequests = append(c.parkedRequests, q)
+			c.parkedBytes += len(q.Body)
+		}
 		o.waitingReads = nil
 		if o.phase != phaseEnded {
 			if p := c.stateOfPartition(o.req.Digest.Partition()); p != nil {
@@ -71,7 +74,7 @@ func (c *Core) Commit(now ClockReading, v *cluster.View, list []Assignment) {
 		}
 	}
 
-	c.runParkedRequests(now)
+	c.RunParkedRequests(now)
 	c.replayHeldMessages(now)
 }
 
@@ -250,7 +253,7 @@ func (c *Core) BecomeMaster(now ClockReading, pid int, writeSet []cluster.NodeID
 		}
 	}
 
-	c.runParkedRequests(now)
+	c.RunParkedRequests(now)
 }
 
 // ReplicaDropped records that this node has dropped its replica. The node stores no more writes of the
@@ -283,7 +286,7 @@ func (c *Core) SetMaster(now ClockReading, pid int, n cluster.NodeID) {
 			c.rerunOp(now, o)
 		}
 	}
-	c.runParkedRequests(now)
+	c.RunParkedRequests(now)
 }
 
 // MarkDuplicatesMerged records that all the partition's duplicates have been merged into the store. Reads are then
@@ -311,7 +314,7 @@ func (c *Core) Tick(now ClockReading) {
 		c.tickOp(now, o)
 	}
 	if len(c.parkedRequests) > 0 {
-		c.runParkedRequests(now)
+		c.RunParkedRequests(now)
 	}
 }
 

@@ -144,6 +144,9 @@ func (w *world) collect(n *testNode) {
 		q.Forwarded = true
 		w.post(n.id, f.To, func() { w.nodes[f.To].core.HandleRequest(w.now, &q) })
 	}
+	if out.HasParkedToRun {
+		w.post(n.id, n.id, func() { n.core.RunParkedRequests(w.now) })
+	}
 	n.loads = append(n.loads, out.Loads...)
 	n.core.Reset()
 }
