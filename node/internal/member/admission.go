@@ -248,16 +248,10 @@ func (d *deviceGates) maxReadTime() time.Duration {
 	return math.MaxInt64
 }
 
-func (d *deviceGates) AdmitWrite(writeSet []cluster.NodeID) wire.Queue {
-	if !d.syncs.admit() {
-		return wire.QueueDeviceWrites
-	}
-	for _, replica := range writeSet {
-		if !d.ns.n.gatesOf(replica).replica.admit() {
-			return wire.QueueReplica
-		}
-	}
-	return wire.QueueNone
+func (d *deviceGates) AdmitToDevices() bool { return d.syncs.admit() }
+
+func (d *deviceGates) AdmitToReplica(replica cluster.NodeID) bool {
+	return d.ns.n.gatesOf(replica).replica.admit()
 }
 
 func (d *deviceGates) RecordAck(replica cluster.NodeID, s wire.Status, latency time.Duration) {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/protocol/overload"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -18,8 +17,9 @@ type fakeAdmission struct {
 	ackLatencies        []time.Duration
 }
 
-func (a *fakeAdmission) AdmitWrite([]cluster.NodeID) wire.Queue { return a.full }
-func (a *fakeAdmission) MayAwaitStorage() bool                  { return !a.isStorageOverloaded }
+func (a *fakeAdmission) AdmitToDevices() bool               { return a.full != wire.QueueDeviceWrites }
+func (a *fakeAdmission) AdmitToReplica(cluster.NodeID) bool { return a.full != wire.QueueReplica }
+func (a *fakeAdmission) MayAwaitStorage() bool              { return !a.isStorageOverloaded }
 func (a *fakeAdmission) RecordAck(_ cluster.NodeID, _ wire.Status, latency time.Duration) {
 	a.ackLatencies = append(a.ackLatencies, latency)
 }

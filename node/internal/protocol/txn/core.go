@@ -277,6 +277,9 @@ func (c *Core) fenceWrite(now ClockReading, q *Request) {
 // startRequest creates an op for a write, or for a read that must query diverged replicas, and runs it. A write is
 // queued instead if another write of the record is in flight.
 func (c *Core) startRequest(now ClockReading, p *partitionState, q *Request) {
+	if !c.admit(p, q) {
+		return
+	}
 	if q.isRead() {
 		c.runOp(now, p, c.newOp(q))
 		return
@@ -286,14 +289,6 @@ func (c *Core) startRequest(now ClockReading, p *partitionState, q *Request) {
 	if inFlight := c.writesInFlight[q.Digest]; inFlight != nil {
 		c.queueBehindWrite(now, inFlight, q)
 		return
-	}
-
-	// A write that has waited for its record or a device has been admitted before.
-	if c.cfg.Admission != nil && !q.IsAdmitted && q.queuedAt == 0 && !q.awaitsStorage {
-		if full := c.cfg.Admission.AdmitWrite(p.WriteSet); full != wire.QueueNone {
-			c.rejectAsOverloaded(q, full)
-			return
-		}
 	}
 
 	// A write that waits for neither a peer nor a device finishes within this call, so it needs no op.
@@ -310,6 +305,29 @@ func (c *Core) startRequest(now ClockReading, p *partitionState, q *Request) {
 	o := c.newOp(q)
 	c.writesInFlight[q.Digest] = o
 	c.runOp(now, p, o)
+}
+
+// admit reports whether the devices and the replicas can take the writes and queries of q soon, and rejects q otherwise.
+func (c *Core) admit(p *partitionState, q *Request) bool {
+	// A request that has waited for its record or a device has been admitted before.
+	if c.cfg.Admission == nil || q.IsAdmitted || q.queuedAt != 0 || q.awaitsStorage {
+		return true
+	}
+
+	isFull := func(replica cluster.NodeID) bool { return !c.cfg.Admission.AdmitToReplica(replica) }
+	isDuplicateFull := func(d Duplicate) bool { return isFull(d.Node) }
+	mustQuery := p.needsResolving() && !p.reconciled[q.Digest]
+	switch {
+	case !q.isRead() && !c.cfg.Admission.AdmitToDevices():
+		c.rejectAsOverloaded(q, wire.QueueDeviceWrites)
+	case !q.isRead() && slices.ContainsFunc(p.WriteSet, isFull),
+		mustQuery && slices.ContainsFunc(p.ReplicasToCompare, isFull),
+		mustQuery && slices.ContainsFunc(p.Duplicates, isDuplicateFull):
+		c.rejectAsOverloaded(q, wire.QueueReplica)
+	default:
+		return true
+	}
+	return false
 }
 
 // deferRead makes a read wait for its record's write in flight, or rejects it if too many reads are

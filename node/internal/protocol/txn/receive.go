@@ -239,6 +239,10 @@ func (c *Core) ReceiveResolved(now ClockReading, from cluster.NodeID, id uint64,
 		return
 	}
 
+	if c.cfg.Admission != nil {
+		c.cfg.Admission.RecordAck(from, wire.StatusOK, now.Mono.Sub(o.awaitedSince))
+	}
+
 	if o.reconciling {
 		c.compareReplica(now, p, o, from, m)
 		return

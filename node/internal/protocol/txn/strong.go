@@ -35,6 +35,9 @@ func (c *Core) queueUntilReconciled(now ClockReading, p *partitionState, q *Requ
 		c.reply(q.From, wire.StatusBusy)
 		return
 	}
+	if !c.admit(p, q) {
+		return
+	}
 	if inFlight := c.writesInFlight[q.Digest]; inFlight != nil {
 		c.queueBehindWrite(now, inFlight, q)
 		return

@@ -171,9 +171,11 @@ type Config struct {
 
 // Admission applies package overload to the queues that the Cores of a node share.
 type Admission interface {
-	// AdmitWrite returns the queue that cannot take another write soon, or wire.QueueNone.
-	AdmitWrite(writeSet []cluster.NodeID) wire.Queue
-	// RecordAck records a replica's response to a write, and the time since the write was first sent.
+	// AdmitToDevices reports whether the devices can take another write soon.
+	AdmitToDevices() bool
+	// AdmitToReplica reports whether a replica can take another write or query soon.
+	AdmitToReplica(replica cluster.NodeID) bool
+	// RecordAck records a replica's response to a write or query, and the time since that was first sent.
 	RecordAck(replica cluster.NodeID, s wire.Status, latency time.Duration)
 	// MayAwaitStorage reports whether a write that the devices cannot take now may wait for them.
 	MayAwaitStorage() bool
