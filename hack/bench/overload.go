@@ -17,6 +17,7 @@ import (
 	"headroom/hack/rig"
 	"headroom/loadgen/drive"
 	"headroom/loadgen/hlog"
+	"headroom/loadgen/pace"
 	runresult "headroom/loadgen/result"
 	"headroom/loadgen/target"
 	"headroom/workloads/units"
@@ -28,6 +29,9 @@ const (
 	maxOfferLagUS  = 50_000                // the limit for the p99 of the generator's lag, which is half a period of the quota
 )
 
+// offeredLoads are the multiples of the capacity that measureOverload offers.
+var offeredLoads = []float64{0.5, 0.9, 1.2, 2, 5, 10}
+
 // measureOverload prints and draws goodput against offered load, for three nodes and for Valkey with the same total quota.
 func measureOverload(b *bench) {
 	c := newComparison(b, setup{workload: uniformPutsWorkload + "records=10k value-size=1000B", connections: 1})
@@ -38,43 +42,81 @@ func measureOverload(b *bench) {
 		b.limitCPU(nodeQuota, must(r.PID(name)))
 	}
 
-	printHeader(os.Stdout, "server", "times the capacity", "offered/s", "goodput/s", "% of the capacity", "p99 of successes, ms")
 	sdk := c.openTarget(strings.Join(r.Cluster.Addrs(), ","), r.Cluster.CredentialsDir())
-	ourLabel, ours := c.measureGoodput("Headroom", refusingTarget{sdk, drive.MaxInFlight})
-	theirLabel, theirs := c.measureGoodput("Valkey", refusingTarget{c.openTarget("redis://"+valkey.addr, ""), valkeyPipeline})
+	ours := c.newGoodputCurve(headroomName, refusingTarget{sdk, drive.MaxInFlight})
+	theirs := c.newGoodputCurve("Valkey", refusingTarget{c.openTarget("redis://"+valkey.addr, ""), valkeyPipeline})
+	b.interleave(minRounds, ours.measureRound, theirs.measureRound)
+
+	printHeader(os.Stdout, "server", "times the capacity", "rounds", "goodput, % of the capacity", "p99 of successes, ms")
+	ours.printRows()
+	theirs.printRows()
+	fmt.Printf("\nThe capacities are %v and %v puts/s.\n", ours.capacities, theirs.capacities)
 
 	p := plot.New()
 	p.X.Label.Text, p.Y.Label.Text = "offered load, times the server's own capacity", "goodput, % of the server's own capacity"
 	p.X.Min, p.X.Max, p.Y.Min, p.Y.Max = 0, 10.2, 0, 150
 	p.Legend.Top = true
-	check(plotutil.AddLinePoints(p, ourLabel, ours, theirLabel, theirs))
+	check(plotutil.AddLinePoints(p, ours.name, ours.medians(), theirs.name, theirs.medians()))
 	check(p.Save(560, 300, "hack/docs/overload.png"))
 }
 
-// measureGoodput prints a row for each load, and returns a labeled curve of the loads that the generator could offer.
-func (c *comparison) measureGoodput(name string, t target.Target) (label string, curve plotter.XYs) {
-	phase := cmp.Or(c.roundDuration, 10*time.Second)
-	newDriver := func(rate float64) *drive.Driver {
-		d := must(drive.New(drive.Config{Workload: c.load, Target: t, Rate: units.Rate(rate), MaxInFlight: drive.MaxInFlight,
-			Lanes: 8, Warmup: phase / 2, Duration: phase, Seed: c.seed, NoAudit: true}))
-		check(d.Load(c.ctx, nil))
-		return d
-	}
-	capacity := float64(must(newDriver(1).Calibrate(c.ctx, 2048, phase*3/2)).Rate)
+// A goodputCurve holds the results of one server. The maps have a value for each round in which the generator could offer a load.
+type goodputCurve struct {
+	*comparison
+	name       string
+	target     target.Target
+	capacities series
+	goodputs   map[float64]series // in percent of the capacity
+	p99s       map[float64]series // in milliseconds
+}
 
-	for _, times := range []float64{0.5, 0.9, 1.2, 2, 5, 10} {
+func (c *comparison) newGoodputCurve(name string, t target.Target) *goodputCurve {
+	return &goodputCurve{comparison: c, name: name, target: t, goodputs: map[float64]series{}, p99s: map[float64]series{}}
+}
+
+// newDriver returns a driver that does not spin, because a busy neighbor of a virtual CPU slows the server down by up to a third.
+func (g *goodputCurve) newDriver(rate float64) *drive.Driver {
+	phase := cmp.Or(g.roundDuration, 3*time.Second)
+	d := must(drive.New(drive.Config{Workload: g.load, Target: g.target, Rate: units.Rate(rate), MaxInFlight: drive.MaxInFlight,
+		Wait: pace.Sleep, Lanes: 8, Warmup: phase, Duration: phase, Seed: g.seed, NoAudit: true}))
+	check(d.Load(g.ctx, nil))
+	return d
+}
+
+// measureRound offers each load once. It measures the capacity before each, because the speed of a shared machine drifts.
+func (g *goodputCurve) measureRound() {
+	for _, times := range offeredLoads {
+		capacity := float64(must(g.newDriver(1).Calibrate(g.ctx, 2048, 3*time.Second)).Rate)
+		g.capacities = append(g.capacities, capacity)
+
 		successes := responseSink{hlog.NewCounts()}
-		r := must(newDriver(times*capacity).Run(c.ctx, successes, nil))
-		check(c.ctx.Err())
-		if !wasOffered(r) {
-			printRow(os.Stdout, name, times, "not offered: the generator fell behind", "", "", "")
-			continue
+		r := must(g.newDriver(times*capacity).Run(g.ctx, successes, nil))
+		check(g.ctx.Err())
+		if wasOffered(r) {
+			goodput := float64(r.Achieved-successes.CountAbove(float64(drive.DefaultDeadline))) / r.Duration.Seconds()
+			g.goodputs[times] = append(g.goodputs[times], 100*goodput/capacity)
+			g.p99s[times] = append(g.p99s[times], successes.Quantile(0.99)/1e6)
 		}
-		goodput := float64(r.Achieved-successes.CountAbove(float64(drive.DefaultDeadline))) / phase.Seconds()
-		printRow(os.Stdout, name, times, float64(r.Offered)/phase.Seconds(), goodput, 100*goodput/capacity, successes.Quantile(0.99)/1e6)
-		curve = append(curve, plotter.XY{X: times, Y: 100 * goodput / capacity})
 	}
-	return fmt.Sprintf("%s, capacity %.0f puts/s", name, capacity), curve
+}
+
+func (g *goodputCurve) printRows() {
+	for _, times := range offeredLoads {
+		if rounds := len(g.goodputs[times]); rounds > 0 {
+			printRow(os.Stdout, g.name, times, rounds, g.goodputs[times], g.p99s[times])
+		} else {
+			printRow(os.Stdout, g.name, times, 0, "not offered: the generator fell behind", "")
+		}
+	}
+}
+
+func (g *goodputCurve) medians() (curve plotter.XYs) {
+	for _, times := range offeredLoads {
+		if goodputs := g.goodputs[times]; len(goodputs) > 0 {
+			curve = append(curve, plotter.XY{X: times, Y: goodputs.median()})
+		}
+	}
+	return curve
 }
 
 // wasOffered reports whether the generator passed the arrivals of a run to the client in time.
