@@ -338,6 +338,7 @@ func (cn *conn) sweepHeldCalls(now cluster.Instant, backlog route.Backlog, out [
 		return out
 	}
 	cn.client.requestTimerTicks()
+	cn.startHeldCallsLocked(now)
 	out = cn.window.Sweep(now, backlog, out)
 	cn.startHeldCallsLocked(now)
 	return out
@@ -395,7 +396,7 @@ func (cn *conn) handleFrame(h wire.Header, payload []byte) {
 			return
 		}
 		cn.mu.Lock()
-		cn.window.SetMapFlags(h.Flags)
+		cn.window.RecordMap()
 		cn.mu.Unlock()
 
 		cn.setNamespaceNumbers(m)

@@ -30,9 +30,6 @@ const (
 	FlagsInsisting uint8 = 32     // it repeats a rejected call, and waits for that instead of sending more, so the call is admitted
 )
 
-// FlagCPUQuota on a Map means that the node has a CPU quota, so that its replies come in bursts.
-const FlagCPUQuota uint8 = 4
-
 // Overloaded returns the reply to a request that was not admitted to q.
 func Overloaded(q Queue) Reply { return Reply{Status: StatusBusy, Generation: uint16(q)} }
 

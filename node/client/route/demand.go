@@ -23,8 +23,7 @@ type demand struct {
 	backlog   float64 // the calls that would wait at the peak throughput, up to maxBacklog
 	updatedAt cluster.Instant
 
-	nextTurnAt                cluster.Instant // see takeTurn
-	firstStallAt, lastStallAt cluster.Instant // of a series of stalls without a gap of more than maxStall
+	nextTurnAt cluster.Instant // see takeTurn
 }
 
 func (d *demand) isChanging(now cluster.Instant) bool { return now < d.changingUntil }
@@ -63,29 +62,7 @@ func (d *demand) takeTurn(now cluster.Instant) bool {
 	return true
 }
 
-// recordStall records that a call has been held for long.
-func (d *demand) recordStall(now cluster.Instant) {
-	if d.lastStallAt == 0 || now.Sub(d.lastStallAt) > maxStall {
-		d.firstStallAt = now
-	}
-	d.lastStallAt = now
-}
-
-// recordRefusal records that calls were refused. That prevents stalls, so it keeps the verdict of isPeakOutOfReach.
-func (d *demand) recordRefusal(now cluster.Instant) {
-	if d.isPeakOutOfReach(now) {
-		d.lastStallAt = now
-	} else {
-		d.firstStallAt, d.lastStallAt = 0, 0
-	}
-}
-
-// isPeakOutOfReach reports whether the stalls have lasted too long, as they do if the node's capacity varies or has fallen.
-func (d *demand) isPeakOutOfReach(now cluster.Instant) bool {
-	return d.lastStallAt.Sub(d.firstStallAt) > maxStall && now.Sub(d.lastStallAt) <= maxStall
-}
-
 // isExcessive reports whether calls may arrive faster than the node can keep finishing them.
 func (d *demand) isExcessive(now cluster.Instant) bool {
-	return !d.isChanging(now) || d.isPeakOutOfReach(now) || d.backlogAt(now) > d.maxBacklog()/2
+	return !d.isChanging(now) || d.backlogAt(now) > d.maxBacklog()/2
 }

@@ -59,11 +59,14 @@ func (w *Window[T]) Admit(now, deadline cluster.Instant, inFlight int) Step {
 	w.limit.Timeout = (cmp.Or(w.limit.Timeout, timeout)*(timeoutSamples-1) + timeout) / timeoutSamples
 	w.demand.add(now, w.limit.Rate())
 
+	// A node needs less CPU time for calls that arrive together, and those of a long queue can wait for the next reply or sweep.
+	fits := w.limit.Admits(now, inFlight+len(w.held))
+	isBatching := w.limit.Max() > 0 && inFlight >= overload.MinQueueLength
 	switch {
-	case w.limit.Admits(now, inFlight+len(w.held)) && len(w.held) == 0:
+	case fits && !isBatching && len(w.held) == 0:
 		w.sent++
 		return Resend
-	case w.IsRefusing(now):
+	case !fits && w.IsRefusing(now):
 		w.keepRefusing(now)
 		return End
 	}
@@ -79,7 +82,6 @@ func (w *Window[T]) minWait() time.Duration { return w.patience() - overload.Mem
 func (w *Window[T]) keepRefusing(now cluster.Instant) {
 	w.refusingUntil = min(now.Add(overload.Memory), now-now%refusalPeriod+refusalPeriod)
 	w.holding, w.growth, w.flood = streak{}, streak{}, streak{}
-	w.demand.recordRefusal(now)
 }
 
 // IsRefusing reports whether the overload is a lasting one.
@@ -87,11 +89,8 @@ func (w *Window[T]) IsRefusing(now cluster.Instant) bool {
 	return now < w.refusingUntil && w.demand.isExcessive(now)
 }
 
-// SetMapFlags records that the node has sent a partition map with these flags.
-func (w *Window[T]) SetMapFlags(flags uint8) {
-	w.limit.HasCPUQuota = flags&wire.FlagCPUQuota != 0
-	w.demand.hasNewMap = true
-}
+// RecordMap records that the node has sent a partition map.
+func (w *Window[T]) RecordMap() { w.demand.hasNewMap = true }
 
 // Flags returns the flags with which a read or write reports the Window's state to the node.
 func (w *Window[T]) Flags(now cluster.Instant, o *Op) uint8 {
@@ -117,7 +116,7 @@ func (w *Window[T]) Hold(now cluster.Instant, call T, deadline cluster.Instant) 
 // Held returns the number of held calls.
 func (w *Window[T]) Held() int { return len(w.held) }
 
-// Next returns a held call if one may be sent. Call it whenever a call has left the connection, and after Sweep.
+// Next returns a held call if one may be sent. Call it whenever a call has left the connection, and before and after Sweep.
 func (w *Window[T]) Next(now cluster.Instant, inFlight int) (call T, ok bool) {
 	if len(w.held) == 0 {
 		return call, false
@@ -209,11 +208,11 @@ func (w *Window[T]) NeedsSweep(now cluster.Instant) bool {
 
 // Sweep appends the held calls that must fail as overloaded to out. Call it every few milliseconds while NeedsSweep.
 func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
+	if !w.NeedsSweep(now) {
+		return out
+	}
 	if w.holding.add(now) == 0 {
 		w.firstBacklog, w.peakBacklog = b.Calls, b.Calls
-	}
-	if len(w.held) > 0 && now.Sub(w.held[0].since) > 2*overload.Target {
-		w.demand.recordStall(now)
 	}
 	hasGrown := b.Calls > w.peakBacklog+w.peakBacklog/32 && b.Calls >= overload.MinQueueLength
 	if hasGrown {

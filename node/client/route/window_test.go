@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/protocol/overload"
 	"headroom/node/wire"
 )
 
@@ -101,6 +102,7 @@ func (m *connModel) run(length time.Duration, arrive func() int) connResult {
 		if step%5 == 0 && m.window.NeedsSweep(m.now) {
 			var b Backlog
 			m.window.AddTo(&b, m.now, len(m.inFlight))
+			m.sendHeldCalls()
 			m.result.refused += len(m.window.Sweep(m.now, b, nil))
 			m.sendHeldCalls()
 		}
@@ -140,9 +142,9 @@ func TestAWindowRefusesTheExcessOnceASlowdownLasts(t *testing.T) {
 	forRandomConns(t, func(t *testing.T, m *connModel) {
 		m.runOpenLoop(0.9, 2*time.Second)
 		m.capacity /= 2
-		m.window.SetMapFlags(0)
+		m.window.RecordMap()
 		m.runOpenLoop(1.5, maxStall/2)
-		m.window.SetMapFlags(0) // the change of the members goes on
+		m.window.RecordMap() // the change of the members goes on
 		m.runOpenLoop(1.5, maxStall/2+2*time.Second)
 		r := m.runOpenLoop(1.5, 6*time.Second)
 		if goodput := float64(len(r.latencies)) / 6 / m.capacity; goodput < 0.9 {
@@ -159,7 +161,7 @@ func TestAWindowKeepsTheGoodputWhileTheCapacityVaries(t *testing.T) {
 		mean, swing := m.capacity, logUniform(m.random, 0.1, 0.35)
 		succeeded := 0
 		for second := range 20 {
-			m.window.SetMapFlags(0) // as during a long rebuild
+			m.window.RecordMap() // as during a long rebuild
 			swing = -swing
 			m.capacity = mean * (1 + swing)
 			if r := m.runOpenLoop(1.2*mean/m.capacity, time.Second); second >= 8 {
@@ -233,7 +235,7 @@ func TestAWindowRefusesNothingOfALoadThatFits(t *testing.T) {
 	})
 	f("slowdown by a change of the members", func(m *connModel) connResult {
 		m.runOpenLoop(0.9, 2*time.Second)
-		m.window.SetMapFlags(0)
+		m.window.RecordMap()
 		m.capacity /= 2
 		r := m.runOpenLoop(1.2, time.Duration(logUniform(m.random, 1.2e9, 2e9)))
 		m.capacity *= 2
@@ -313,6 +315,24 @@ func TestAHotKeyFailsCallsWithALongTimeoutOnlyOnceOneHasWaited(t *testing.T) {
 	}
 }
 
+func TestAWindowSendsInBatchesOnlyDuringAnOverload(t *testing.T) {
+	forRandomConns(t, func(t *testing.T, m *connModel) {
+		admit := func(inFlight int) Step { return m.window.Admit(m.now, m.now.Add(m.timeout), inFlight) }
+		if got := admit(1000); got != Resend {
+			t.Errorf("Admit = %v before the overload, want Resend", got)
+		}
+
+		m.runOpenLoop(2, 4*time.Second)
+		m.window.TakeIf(func(cluster.Instant) bool { return true }, nil)
+		if got := admit(0); got != Resend {
+			t.Errorf("Admit = %v on an idle connection, want Resend", got)
+		}
+		if space := m.window.limit.Max() - 1; space >= overload.MinQueueLength && admit(space) != Park {
+			t.Error("a call within the limit of a long queue is not held for the next batch")
+		}
+	})
+}
+
 func TestHeldCallsLeaveInOrderAndAreNotOvertaken(t *testing.T) {
 	var w Window[int]
 	for call := range 6 {
@@ -334,7 +354,7 @@ func TestHeldCallsLeaveInOrderAndAreNotOvertaken(t *testing.T) {
 func TestOldCallsExceedTheLimitOnlyAtThePaceOfTheNode(t *testing.T) {
 	forRandomConns(t, func(t *testing.T, m *connModel) {
 		m.runOpenLoop(2, 800*time.Millisecond)
-		m.window.SetMapFlags(0)
+		m.window.RecordMap()
 		if m.window.Held() == 0 {
 			t.Fatal("proves nothing: the burst has left no call held")
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
-	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -120,9 +119,6 @@ func (m *loadMonitor) measure(env *environment, now cluster.Instant) *usage {
 	if u.isShedding() || u.used > idleCores {
 		waitTime = runQueueTime() // includes the time for which a CPU quota has throttled the threads
 		u.cores = cgroup.Usable().Cores
-	}
-	if env.cfg.PacketConn == nil { // virtual time has no CPU quota
-		env.core.SetCPUQuota(u.cores < float64(runtime.NumCPU()))
 	}
 	u.isCPUMeasured = cpuTime > 0 && waitTime > 0 && m.waitTime > 0
 	if u.isCPUMeasured {

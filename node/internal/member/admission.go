@@ -62,7 +62,7 @@ func (g *gate) leave(latency time.Duration) {
 }
 
 // update adjusts the limit, and reports whether the queue is in use. Calls must not overlap.
-func (g *gate) update(now cluster.Instant, hasCPUQuota bool) (busy bool) {
+func (g *gate) update(now cluster.Instant) (busy bool) {
 	s := overload.Sample{
 		MinLatency: time.Duration(g.minLatency.Load()),
 		Done:       int(g.done.Swap(0)),
@@ -73,7 +73,6 @@ func (g *gate) update(now cluster.Instant, hasCPUQuota bool) (busy bool) {
 	if g.wasFull.Swap(false) {
 		g.limit.Admits(now, math.MaxInt) // keeps the limit in force
 	}
-	g.limit.HasCPUQuota = hasCPUQuota
 	g.limit.Update(now, s)
 
 	limit := g.limit.Max()
@@ -123,7 +122,6 @@ type admission struct {
 	updatedAt   cluster.Instant // when updatePeerGates last ran
 	loadedUntil cluster.Instant // surgeTime after a replica last had a long queue
 
-	hasCPUQuota     atomic.Bool // see overload.Limit.HasCPUQuota
 	rejections      [wire.NumQueues]atomic.Uint64
 	refusingClients atomic.Uint64 // the requests with wire.FlagsRefusing
 	wasQueueing     atomic.Bool   // requests have been delayed or rejected since the last progress report
@@ -177,8 +175,8 @@ func (a *admission) updatePeerGates(now cluster.Instant, v *cluster.View) map[cl
 
 		g.ackRate = overload.MovingRate(g.ackRate, int(g.replica.done.Load()), elapsed, overload.RateWindow)
 		g.replica.waiting.Store(int64(g.awaitedAcks))
-		g.replica.update(now, a.hasCPUQuota.Load())
-		g.master.update(now, a.hasCPUQuota.Load())
+		g.replica.update(now)
+		g.master.update(now)
 		g.isInTime = g.longestWait < overload.Target && !g.replica.isLimited.Load()
 		if g.isInTime {
 			g.normalRate = g.ackRate
@@ -285,14 +283,13 @@ func (d *deviceGates) update(now cluster.Instant) (busy bool) {
 	d.buffers.record(d.longestWait)
 	d.parkedWrites, d.longestWait = 0, 0
 
-	hasCPUQuota := d.ns.n.hasCPUQuota.Load()
-	busy = d.buffers.update(now, hasCPUQuota)
-	busy = d.syncs.update(now, hasCPUQuota) || busy
+	busy = d.buffers.update(now)
+	busy = d.syncs.update(now) || busy
 
 	var slowest float64
 	for i := range d.reads {
 		g := &d.reads[i]
-		busy = g.update(now, hasCPUQuota) || busy
+		busy = g.update(now) || busy
 		if g.waiting.Load() >= overload.MinQueueLength {
 			slowest = min(cmp.Or(slowest, math.Inf(1)), g.limit.Rate())
 		}
@@ -305,13 +302,6 @@ func (d *deviceGates) update(now cluster.Instant) (busy bool) {
 func (n *Node) takeQueueing() bool {
 	delays := n.Load().Delays
 	return n.wasQueueing.Swap(false) || slices.Max(delays[:]) > overload.QueueingDelay
-}
-
-// SetCPUQuota sets whether the node has a CPU quota, and tells the clients of a change.
-func (n *Node) SetCPUQuota(hasQuota bool) {
-	if n.hasCPUQuota.Swap(hasQuota) != hasQuota {
-		n.host.PushMap(false)
-	}
 }
 
 // Load describes the queues of a node.

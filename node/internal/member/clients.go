@@ -15,14 +15,17 @@ import (
 // that clients get at most 50 maps a second. The map of a new View is pushed immediately.
 const MapPushDelay = 20 * time.Millisecond
 
+// partitionMapHeader is the frame header of every partition map. Its flag announces that this node responds to View
+// confirmation queries from clients.
+var partitionMapHeader = wire.Header{Kind: wire.KindMap, Flags: wire.FlagUnconfirmed}
+
 // clientRegistry holds the client connections to which the partition map is pushed.
 type clientRegistry struct {
 	*env
 	*viewState
 	*namespaceTable
-	records   *memberRecords
-	slowness  *slowness
-	admission *admission
+	records  *memberRecords
+	slowness *slowness
 
 	hasReplicaSubscribers atomic.Bool // some client has subscribed to wire.Replicas
 
@@ -32,15 +35,6 @@ type clientRegistry struct {
 	mapGeneration      uint64
 	currentMap         framing.Encoded // the latest map; nil before the first View
 	numberingEpoch     uint64          // the version of the namespace numbers in currentMap
-}
-
-// mapHeader returns the frame header of a partition map. See wire.FlagUnconfirmed.
-func (cr *clientRegistry) mapHeader() wire.Header {
-	h := wire.Header{Kind: wire.KindMap, Flags: wire.FlagUnconfirmed}
-	if cr.admission.hasCPUQuota.Load() {
-		h.Flags |= wire.FlagCPUQuota
-	}
-	return h
 }
 
 // receiveHello registers a client and sends it the map.
@@ -80,7 +74,7 @@ func (cr *clientRegistry) receiveHello(c framing.Conn, s *Session, header wire.H
 	cr.mu.Unlock()
 
 	if current != nil {
-		c.ReplyOrDrop(cr.mapHeader(), &current)
+		c.ReplyOrDrop(partitionMapHeader, &current)
 	}
 	if subscribes {
 		cr.pushReplicaList(c)
@@ -128,7 +122,7 @@ func (cr *clientRegistry) PushMap() (bytes int) {
 	conns, subscribers := slices.Clone(cr.conns), slices.Clone(cr.replicaSubscribers)
 	cr.mu.Unlock()
 	for _, c := range conns {
-		c.ReplyOrDrop(cr.mapHeader(), &current) // a client with a full buffer misses this map and gets the next
+		c.ReplyOrDrop(partitionMapHeader, &current) // a client with a full buffer misses this map and gets the next
 	}
 	cr.pushReplicaList(subscribers...)
 	return len(current) * len(conns)

@@ -309,7 +309,7 @@ func (n *Node) connectParts() {
 	n.slowness = slowness{env: e}
 
 	n.clientRegistry = clientRegistry{env: e, viewState: view, namespaceTable: namespaces, records: records,
-		slowness: &n.slowness, admission: &n.admission}
+		slowness: &n.slowness}
 	n.accessControl = accessControl{env: e, namespaceTable: namespaces}
 	n.requestHandler = requestHandler{env: e, namespaceTable: namespaces, lease: &n.lease, service: service,
 		responder: &n.responder, admission: &n.admission}

@@ -190,6 +190,7 @@ func (l *clientLink) scheduleSweep() {
 			}
 		}
 
+		l.sendHeldCalls()
 		for _, x := range l.window.Sweep(now, backlog, nil) {
 			l.c.failUnsent(x, wire.StatusBusy)
 		}
@@ -299,7 +300,7 @@ func (l *clientLink) reply(h wire.Header, m framing.Message) {
 		x := l.to.proc.parseMapCached(m)
 		l.send(&l.toClient, func() {
 			l.namespaceNumbers = l.c.partitionMaps.NamespaceNumbers(x)
-			l.window.SetMapFlags(h.Flags)
+			l.window.RecordMap()
 			l.c.handleMap(l.to.ID, x)
 		})
 		return

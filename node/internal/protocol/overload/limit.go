@@ -48,8 +48,6 @@ const (
 	// queue is checked every checkInterval.
 	adjustInterval = 100 * time.Millisecond
 	checkInterval  = 25 * time.Millisecond
-	// A node with a CPU quota pauses for about 75 ms in each period. A write waits for the pauses of its master and its replica.
-	quotaPauses = 150 * time.Millisecond
 	// normalPeriod is how long the lowest latency is remembered. Only time without a limit counts.
 	normalPeriod = 30 * time.Second
 	// toleranceIntervals is the length of the moving average Limit.tolerance.
@@ -99,8 +97,6 @@ func MovingRate(rate float64, count int, elapsed, window time.Duration) float64 
 type Limit struct {
 	// IsClient means that the queue holds only one client's share of the requests, and that the excess can wait in that client.
 	IsClient bool
-	// HasCPUQuota means that the node stops whenever it has used up its CPU quota. A queue must then last through that pause.
-	HasCPUQuota bool
 	// Timeout is the usual timeout of the requests, or zero if that is unknown. A short one needs a shorter queue.
 	Timeout time.Duration
 
@@ -193,9 +189,6 @@ func (l *Limit) target() time.Duration {
 	target := Target
 	if l.IsClient {
 		target /= 2
-	}
-	if l.HasCPUQuota {
-		target += quotaPauses
 	}
 	if l.Timeout > 0 {
 		fatalDelay := max(l.Timeout-l.Normal(), checkInterval)
