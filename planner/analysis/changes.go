@@ -112,7 +112,7 @@ func completeAction(o, today *planfile.PlanOption) planfile.Action {
 		a.Kind = planfile.ActionMove
 	case o.Shards != today.Shards && today.Shards > 0:
 		a.Kind = planfile.ActionReshard
-	case o.Servers != today.Servers || cmp.Or(a.BaseType, o.Type) != today.Type:
+	case o.Servers != today.Servers || o.Witnesses != today.Witnesses || cmp.Or(a.BaseType, o.Type) != today.Type:
 		a.Kind = planfile.ActionResize
 	case a.HasParts():
 		a.Kind = planfile.ActionUpgrade

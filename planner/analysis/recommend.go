@@ -39,7 +39,8 @@ func Recommend(ctx context.Context, input plan.Input) (*planfile.Plan, error) {
 	}
 
 	p, err := rank.makePlan(ctx, slices.Concat(rank.otherStorageOption(ctx, input), RelatedOptions(ctx, input, best),
-		rank.likeForLikeOption(ctx, input), su.otherStoreOptions(ctx, input, best), su.otherServiceOptions(ctx, input, best)))
+		rank.likeForLikeOption(ctx, input), witnessOption(ctx, input, best),
+		su.otherStoreOptions(ctx, input, best), su.otherServiceOptions(ctx, input, best)))
 	if err == nil && p.Best() != nil {
 		AddDecisiveInputs(ctx, input, p)
 	}
@@ -67,6 +68,18 @@ func (rank *ranking) likeForLikeOption(ctx context.Context, input plan.Input) []
 	o.SetOutcome(planfile.BelowMargin, "it does not survive the loss of a server")
 	o.LacksReplica = true
 	return list
+}
+
+// witnessOption returns the cluster in which a witness replaces the spare server of best, as a list of at most one option.
+// It must be cheaper than best, and is only an alternative because it cannot restore lost replicas.
+func witnessOption(ctx context.Context, input plan.Input, best *planfile.PlanOption) []planfile.PlanOption {
+	required := &input.Requirements.Redundancy
+	isOpen := required.StrongConsistency && required.Witness == "" && best.Witnesses == 0
+	if !isOpen || best.Nodes != 2*required.FailNodes+1 {
+		return nil
+	}
+	v := onSameCloud(input, best).withSetting(requirements.KeyWitness + "=" + requirements.AlwaysWitness)
+	return v.cheaperOptions(ctx, planfile.OptionWitness, best, planfile.NoSpareServer)
 }
 
 // otherStorageOption returns the option that keeps all records on flash or, if some are there already, in memory.

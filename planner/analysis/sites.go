@@ -13,6 +13,7 @@ import (
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
+	"headroom/planner/requirements"
 	"headroom/planner/store/registry"
 )
 
@@ -182,8 +183,9 @@ func planStretchCluster(ctx context.Context, input plan.Input, s *Sites) (planfi
 		return out, errors.New("redundancy.replication-factor: want at least 2, to tolerate the loss of a site")
 	}
 	input.CloneRequirements().Traffic.RacksAreRegions = true
+	input.Requirements.Redundancy.Witness = requirements.NeverWitness // without a site for it
 	if s.Witness != "" {
-		input.Requirements.Redundancy.Witnesses = 1
+		input.Requirements.Redundancy.Witness = requirements.AlwaysWitness
 		out.Text = append(out.Text, explain.WitnessNode(s.Witness))
 	}
 	for i := range input.Requirements.Namespaces {

@@ -23,6 +23,7 @@ func computeTradeOffs(ctx context.Context, pl *plan.Planner, best *plan.Candidat
 	zones := max(best.Layout.Racks, defaultZones)
 	chosen := best.Layout.WithNodes(0)
 	chosen.Shards = topology.ShardRule{}
+	chosen.Witnesses = 0
 	levels := []plan.Layout{
 		{Copies: 2, Racks: 1, FailNodes: 1}, {Copies: 3, Racks: 1, FailNodes: 1}, {Copies: 3, Racks: 1, FailNodes: 2},
 		{Copies: 2, Racks: zones, FailNodes: 1, FailRacks: 1}, {Copies: 3, Racks: zones, FailNodes: 1, FailRacks: 1},

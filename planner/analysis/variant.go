@@ -105,3 +105,15 @@ func (v variant) options(ctx context.Context, kind planfile.OptionKind) []planfi
 	o.Kind, o.Flags = kind, v.flags
 	return []planfile.PlanOption{o}
 }
+
+// cheaperOptions is like options for a variant that gives up a safeguard of best. It omits a cluster that saves nothing.
+func (v variant) cheaperOptions(
+	ctx context.Context, kind planfile.OptionKind, best *planfile.PlanOption, loss planfile.Change,
+) []planfile.PlanOption {
+	list := v.options(ctx, kind)
+	if len(list) == 0 || !(planfile.BillDifference(best, &list[0]) > 0) { // the difference of unknown bills is NaN
+		return nil
+	}
+	list[0].Obstacle.Change = loss
+	return list
+}

@@ -64,6 +64,7 @@ type MachineType struct {
 	USDPerHour1Yr  float64 // reserved for one year
 	USDPerHour3Yr  float64 // reserved for three years
 	USDPerHourSpot float64 // for spot machines, which the provider may reclaim at any time
+	Witness        Witness // the server for the witness of a cluster of this type; see AssignWitnesses
 
 	Confidence      Confidence
 	Source          string

@@ -43,6 +43,7 @@ multiplexing: false            # true: a client sends on a connection while earl
 redundancy:
   replication-factor: 2        # or [2, 3], or choose: 1 to 4
   mode: ap                     # or sc: strong consistency
+  witness: auto                # with sc, a node that only votes, if the quorum needs it; never; or always, also in today's cluster
   fail-servers: 1              # simultaneous failures to tolerate, with all targets met
   fail-zones: 0                # the same for whole zones
   zones: 1                     # availability zones, or racks in your own data center; also [1, 3]

@@ -23,7 +23,7 @@ func doText(p *planfile.Plan, m Medium) string {
 	if safe := p.Option(planfile.OptionWithMargin); safe != nil && best.Obstacle.Outcome == planfile.BelowMargin {
 		text += " For a safety margin, " + actionText(safe, today) + "."
 	}
-	text = joinSentences(text, fewestServersText(p), clusterClientsText(p, m))
+	text = joinSentences(text, fewestServersText(p), clusterClientsText(p, m), lessSafeText(p, m))
 	if full := p.MonthsUntilFull; full != nil {
 		certainty := "with 90% probability"
 		if len(p.Unknowns) > 0 { // no probability covers them
@@ -114,11 +114,20 @@ func layoutText(o, from *planfile.PlanOption) string {
 	list.addIf(o.Shards > 0 && (o.Shards != from.Shards || o.Threads > max(from.Threads, 1)), "%s", ShardCount(&o.Recommendation))
 	list.addIf(o.Copies != from.Copies, "replication factor %d", o.Copies)
 	list.addIf(o.Racks > max(from.Racks, 1), "%s", formatZones(o.Racks))
+	list.addIf(o.Witnesses > from.Witnesses, "%s", witnessText(o.Racks))
 	list.addIf(o.Servers > o.Nodes && o.Nodes > 0, "%d per site", o.Nodes)
 	if len(list) == 0 {
 		return ""
 	}
 	return " (" + strings.Join(list, ", ") + ")"
+}
+
+// witnessText names the witness of a cluster in the given number of zones.
+func witnessText(zones int) string {
+	if zones > 1 {
+		return "plus a witness in another zone"
+	}
+	return "plus a witness"
 }
 
 // partTexts names the parts that each server needs.
@@ -237,6 +246,19 @@ func clusterClientsText(p *planfile.Plan, m Medium) string {
 		offerText(&p.Options[i].Recommendation, best, " would suffice")
 }
 
+// lessSafeText names the cheaper alternatives that give up a safeguard of the recommendation.
+func lessSafeText(p *planfile.Plan, m Medium) string {
+	var list sentences
+	add := func(kind planfile.OptionKind, condition string) {
+		if o := p.Option(kind); o != nil {
+			list.addf("%s%s, %s", condition, m.flagsSuffix(display.ShellQuote(o.Flags...)),
+				offerText(&o.Recommendation, &p.Options[0], " would suffice"))
+		}
+	}
+	add(planfile.OptionWitness, "With a witness instead of a spare server")
+	return joinSentences(list...)
+}
+
 // frontierText names the cluster with the fewest servers on any cloud, unless it is recommended.
 func frontierText(p *planfile.Plan) string {
 	best, frontier := &p.Options[0], p.Frontier()
@@ -249,6 +271,9 @@ func frontierText(p *planfile.Plan) string {
 // offerText makes a claim about the servers of r, and adds their bill. It names their cloud unless it is that of best.
 func offerText(r *planfile.Recommendation, best *planfile.PlanOption, claim string) string {
 	name := serversName(r.Servers, r.Type)
+	if r.Witnesses > 0 {
+		name += " and a witness"
+	}
 	if r.Provider != best.Provider {
 		name = joinWords(name, " on ", catalog.ProviderTitle(r.Provider))
 	}

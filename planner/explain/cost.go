@@ -73,7 +73,11 @@ func formatMonthly(c *plan.Candidate, usdPerHour float64) string {
 
 // describeCluster names the servers of a candidate, their zones and the replication factor.
 func describeCluster(c *plan.Candidate) string {
-	return fmt.Sprintf("%d x %s%s, replication factor %d", c.Layout.Nodes, c.MachineType.Name, placementText(c), c.Layout.Copies)
+	text := fmt.Sprintf("%d x %s%s, replication factor %d", c.Layout.Nodes, c.MachineType.Name, placementText(c), c.Layout.Copies)
+	if c.Layout.Witnesses > 0 {
+		text += ", " + witnessText(c.Layout.Racks)
+	}
+	return text
 }
 
 // placementText returns a phrase such as " in 3 zones", or "" for a single zone.
@@ -137,6 +141,9 @@ func BillItems(pl *plan.Planner, c *plan.Candidate) []planfile.BillItem {
 
 	add("machines", "Servers", bill.Machines,
 		fmt.Sprintf("%d x %s at %s an hour%s", servers, t.MachineName(), hourly, priceTypeSuffixes[t.BilledPriceType(pl.Req.Price)]))
+	if bill.Witness > 0 {
+		add("witness", "Witness", bill.Witness, fmt.Sprintf("1 x %s at $%.4g an hour", t.Witness.Type, t.Witness.USDPerHour))
+	}
 	disk := describeFileDisk(c)
 	if t.Volume != nil {
 		disk = DescribeVolume(t.Volume)
@@ -198,6 +205,9 @@ func ExcludedCosts(pl *plan.Planner, c *plan.Candidate) []string {
 	}
 	if v, billed := c.FileVolume(); v != nil && !billed && !(c.MachineType.TotalDeviceBytes() >= v.Bytes) {
 		list = append(list, describeFileDisk(c)+" on each server")
+	}
+	if c.Layout.Witnesses > 0 && c.MachineType.Witness.Type == "" {
+		list = append(list, "the witness, whose price is unknown")
 	}
 	if pl.MedianDemand.XDRTargets >= pl.MedianDemand.Sites {
 		list = append(list, "XDR target clusters beyond redundancy.sites")

@@ -123,6 +123,7 @@ func BillChanges(from, to *planfile.Bill) []BillChange {
 	same := func(c BillChange) bool { return math.Abs(c.After-c.Before) < 0.5 } // the difference would print as $0
 	others := slices.DeleteFunc([]BillChange{
 		{Name: "network disks", Before: from.Disks, After: to.Disks},
+		{Name: "the witness", Before: from.Witness, After: to.Witness},
 		{Name: "licenses", Before: from.Licenses, After: to.Licenses},
 		{Name: "cross-zone traffic", Before: from.Replication + from.Clients, After: to.Replication + to.Clients},
 		{Name: "XDR traffic", Before: from.XDR, After: to.XDR},

@@ -10,6 +10,7 @@ import (
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
+	"headroom/planner/store"
 	"headroom/planner/topology/sharded"
 	"headroom/workloads/display"
 )
@@ -53,8 +54,7 @@ func RejectionText(pl *plan.Planner, t *catalog.MachineType, l plan.Layout, r pl
 	case planfile.RuleStore:
 		return r.Err.Error()
 	case planfile.RuleZoneQuorum:
-		return fmt.Sprintf("failover in %s needs a majority, so tolerating the loss of %s needs at least %d zones",
-			pl.Store.ID().Title(), formatZones(l.FailRacks), 2*l.FailRacks+1)
+		return zoneQuorumText(pl, l)
 	case planfile.RuleNodeReplicas:
 		return fmt.Sprintf("with replication factor %d, the simultaneous loss of %s loses data; at least %d replicas are needed",
 			l.Copies, FormatServers(l.FailNodes), l.FailNodes+1)
@@ -67,7 +67,7 @@ func RejectionText(pl *plan.Planner, t *catalog.MachineType, l plan.Layout, r pl
 			l.Copies, formatZones(l.FailRacks), l.FailRacks+1)
 	case planfile.RuleVoters:
 		return fmt.Sprintf("strong consistency has at most %d voters, so the loss of %d servers can leave no quorum",
-			plan.MaxVoters, l.FailNodes)
+			plan.MaxVoters, max(l.FailNodes, l.FailRacks))
 	case planfile.RuleEngine:
 		return fmt.Sprintf("the catalog has no price of %s for %s on this server type", cmp.Or(t.Service, "the provider"), pl.Store.ID().Title())
 	case planfile.RuleUnknownPrice:
@@ -124,6 +124,17 @@ func explainUnreachableLatency(pl *plan.Planner, r plan.InfeasibleReason) string
 	return fmt.Sprintf("the %s p99 of an idle server is %s%s, above the target of %s, so more servers do not help", op, latency, detail, target)
 }
 
+// zoneQuorumText says what a layout needs to keep a majority after its zone failures.
+func zoneQuorumText(pl *plan.Planner, l plan.Layout) string {
+	need := fmt.Sprintf("at least %d zones", 2*l.FailRacks+1)
+	l.Witnesses = 1
+	if pl.Req.Redundancy.StrongConsistency && store.KeepsZoneQuorum(pl.Store, l) {
+		need = "a witness in a further zone (" + requirements.KeyWitness + ")"
+	}
+	return fmt.Sprintf("failover in %s needs a majority, so tolerating the loss of %s needs %s",
+		pl.Store.ID().Title(), formatZones(l.FailRacks), need)
+}
+
 // WhyMinNodes explains why a layout needs its minimum number of nodes. rule is the rule that Planner.MinNodes returned.
 func WhyMinNodes(rule planfile.Rule, l plan.Layout) string {
 	switch rule {
@@ -131,6 +142,8 @@ func WhyMinNodes(rule planfile.Rule, l plan.Layout) string {
 		return "there is one replica, and no failure must be tolerated"
 	case planfile.RuleReplicaNodes:
 		return fmt.Sprintf("%d replicas each need a server after the loss of %s", l.Copies, FormatServers(l.FailNodes))
+	case planfile.RuleReplicas:
+		return "each replica needs a server"
 	case planfile.RuleSurvivor:
 		return "a server must remain after the loss of " + FormatServers(l.FailNodes)
 	case planfile.RuleShardNodes:

@@ -15,7 +15,7 @@ func StretchedDesign() planfile.MultiSiteDesign {
 
 // WitnessNode describes the node at a site that holds no records.
 func WitnessNode(site string) string {
-	return "The cluster also needs one small witness node at " + site + ", which is not in the servers or the cost."
+	return "The cluster also needs one small witness node at " + site + ", which is in the cost but not among the servers."
 }
 
 // XDRDesign returns the name and description of one cluster at each site, with XDR between them. rtt holds the round

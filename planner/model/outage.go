@@ -48,14 +48,20 @@ func (d DownProbability) countFailureDomains(nodes, racks int) int {
 const MaxVoters = 9
 
 // QuorumLossProbability returns the probability that a cluster has no quorum. That is the case if most voters are
-// down, or if half are down and one of those has the casting vote. The voters are spread evenly over the racks.
-func (d DownProbability) QuorumLossProbability(nodes, racks int) float64 {
-	voters := min(nodes, MaxVoters)
-	racks = d.countFailureDomains(voters, racks)
+// down, or if half are down and one of those has the casting vote. The voters are spread evenly over the racks,
+// and each witness is a further voter in a rack of its own.
+func (d DownProbability) QuorumLossProbability(nodes, racks, witnesses int) float64 {
+	voters := min(nodes+witnesses, MaxVoters)
+	racks = d.countFailureDomains(voters-witnesses, racks)
 	down := [MaxVoters + 1]float64{1} // the distribution of the number of voters that are down
-	for i := range racks {
+	for i := range racks + witnesses {
+		size := 1
+		if i < racks {
+			size = (voters - witnesses + i) / racks
+		}
+
 		// Add the voters of this rack one at a time, assuming that the rack is up.
-		before, size := down, (voters+i)/racks
+		before := down
 		for range size {
 			for f := voters; f > 0; f-- {
 				down[f] = down[f]*(1-d.Node) + down[f-1]*d.Node

@@ -102,7 +102,8 @@ func (d *Demand) Bill(f *trafficLoad, l Layout, k *Machine) planfile.Bill {
 	} else {
 		b.Licenses = float64(l.Nodes)*d.Sites*d.Req.License.PerNode + d.BodyBytes/1e12*d.Req.License.PerTB
 	}
-	b.USDPerMonth = b.Machines + b.Disks + b.Traffic() + b.Licenses
+	b.Witness = float64(l.Witnesses) * k.WitnessUSDPerHour * d.Sites * planfile.HoursPerMonth
+	b.USDPerMonth = b.Machines + b.Witness + b.Disks + b.Traffic() + b.Licenses
 	return b
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"headroom/planner/catalog"
 	"headroom/planner/planfile"
+	"headroom/planner/requirements"
 	"headroom/planner/store"
 )
 
@@ -51,6 +52,9 @@ func (pl *Planner) existingIn(racks int) *ExistingCluster {
 	c.Layout.Nodes = max(today.Servers/red.Sites, 1)
 	c.Layout.Shards.Count = pl.Store.Topology().ExistingLayout(c.Layout, today).Shards.Count
 	c.Layout.Shards.Independent = today.IndependentShards
+	if red.Witness != requirements.AlwaysWitness { // that the cluster needs a witness does not mean that it has one
+		c.Layout.Witnesses = 0
+	}
 	if c.Layout.Shards.Count > 0 && pl.Req.FixedShards() == 0 {
 		c.Layout.Shards.ForNodes = c.Layout.Nodes
 	}

@@ -434,6 +434,7 @@ type Machine struct {
 	deviceMigrateRecordsPerSec               float64 // records per second that a rebuild reads from a device; zero means no limit
 
 	USDPerHour, DiskUSDPerHour float64 // the price per hour of the machine and of its network disk
+	WitnessUSDPerHour          float64 // the price per hour of a witness's server
 	ZonePrice, XDRPrice        float64 // dollars per GiB of traffic
 
 	files fileDisk // zero unless the requirements demand persistence

@@ -71,10 +71,10 @@ func TestAnLRUCacheWritesOneRecordForFiveReads(t *testing.T) {
 func TestStrongConsistencyIsUnavailableWithoutAQuorum(t *testing.T) {
 	want := 3*0.01*0.01*0.99 + 0.01*0.01*0.01
 	down := model.DownProbability{Node: 0.01}
-	if got := down.QuorumLossProbability(3, 1); math.Abs(got/want-1) > 1e-6 {
+	if got := down.QuorumLossProbability(3, 1, 0); math.Abs(got/want-1) > 1e-6 {
 		t.Errorf("%g of the time, want %g", got, want)
 	}
-	if a, b := down.QuorumLossProbability(9, 1), down.QuorumLossProbability(200, 1); math.Abs(a/b-1) > 1e-9 {
+	if a, b := down.QuorumLossProbability(9, 1, 0), down.QuorumLossProbability(200, 1, 0); math.Abs(a/b-1) > 1e-9 {
 		t.Errorf("%g with nine nodes, %g with 200, of which as many vote", a, b)
 	}
 }
@@ -115,4 +115,12 @@ func smallRequirements(t *testing.T) *requirements.Requirements {
 		t.Fatal(err)
 	}
 	return r
+}
+
+func TestAWitnessIsAThirdZoneForTheQuorum(t *testing.T) {
+	// Only zones fail, and the quorum is lost if two of the three do.
+	down := model.DownProbability{Rack: 0.01}
+	for _, nodes := range []int{2, 4, 200} {
+		within(t, "probability", down.QuorumLossProbability(nodes, 2, 1), 3*0.01*0.01*0.99+0.01*0.01*0.01, 1e-9)
+	}
 }

@@ -113,6 +113,7 @@ func New(input Input) (*Planner, error) {
 	for i := range offered {
 		offered[i].AssumeMissingFacts(input.Extreme)
 	}
+	catalog.AssignWitnesses(offered)
 
 	if name := r.License.Store; name != "" {
 		if _, err := input.Open(model.StoreID{Name: name}); err != nil {

@@ -37,7 +37,8 @@ func (c *Candidate) costWithNodes(nodes int, disk float64) float64 {
 
 func (c *Candidate) billWithNodes(nodes int, disk float64) float64 {
 	files := c.files.price(nodes, c.Layout.Copies) * c.Sites
-	return float64(nodes)*(c.MachineType.USDPerHour+disk+c.licenseUSDPerHour)*c.Sites + files + c.FixedUSDPerHour
+	witness := float64(c.Layout.Witnesses) * c.MachineType.Witness.USDPerHour * c.Sites
+	return float64(nodes)*(c.MachineType.USDPerHour+disk+c.licenseUSDPerHour)*c.Sites + witness + files + c.FixedUSDPerHour
 }
 
 // monthlyCents converts dollars per hour to the unit in which bills are compared.

@@ -100,7 +100,7 @@ func (f *failureModel) outageProbability(s *Shape, d *Demand) float64 {
 	record := outage(d.topology.NodesServingRecord(&s.Layout)) - outage(s.Nodes) // without the outages of the whole cluster
 	cluster := down.AllDownRisk(s.Nodes, s.Racks).P
 	if d.Req.Redundancy.StrongConsistency {
-		cluster = down.QuorumLossProbability(s.Nodes, s.Racks)
+		cluster = down.QuorumLossProbability(s.Nodes, s.Racks, s.Witnesses)
 	} else if s.QuorumLossCutSets != nil {
 		cluster = max(cluster, down.AnyCutSetRisk(s.QuorumLossCutSets()).P)
 	}

@@ -18,6 +18,7 @@ func (pl *Planner) ToPlanCandidate(c *Candidate) planfile.Candidate {
 		Nodes:          c.Layout.Nodes,
 		Copies:         c.Layout.Copies,
 		Racks:          c.Layout.Racks,
+		Witnesses:      c.Layout.Witnesses,
 		USDPerHour:     numeric.FiniteOrNil(c.machineCost()),
 		DerivedPrice:   c.HasDerivedPrice(),
 		Feasible:       c.Feasible,
@@ -175,7 +176,7 @@ func (pl *Planner) setLatency(out *planfile.StateLoad, s *Shape, state planfile.
 func (c *Candidate) Cluster() planfile.Cluster {
 	return planfile.Cluster{Type: c.MachineType.Name, Nodes: c.Layout.Nodes, Copies: c.Layout.Copies, Racks: c.Layout.Racks,
 		USDPerHour: numeric.FiniteOrNil(c.machineCost()), USDPerMonth: numeric.FiniteOrNil(c.TotalUSDPerHour() * planfile.HoursPerMonth),
-		DerivedPrice: c.HasDerivedPrice()}
+		DerivedPrice: c.HasDerivedPrice(), Witnesses: c.Layout.Witnesses}
 }
 
 // HasDerivedPrice reports whether the price of the machines is an estimate from other prices.

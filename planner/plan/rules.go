@@ -56,9 +56,9 @@ func (pl *Planner) RejectionReason(t *catalog.MachineType, l Layout) InfeasibleR
 		return service
 	case rule != "":
 		return InfeasibleReason{Rule: rule}
-	case pl.Req.Redundancy.StrongConsistency && l.FailNodes > MaxVoters/2:
+	case pl.Req.Redundancy.StrongConsistency && max(l.FailNodes, l.FailRacks) > MaxVoters/2:
 		return InfeasibleReason{Rule: planfile.RuleVoters}
-	case pl.Req.Redundancy.StrongConsistency && 2*l.FailRacks >= max(l.Racks, 1)+pl.Req.Redundancy.Witnesses:
+	case pl.Req.Redundancy.StrongConsistency && !store.KeepsZoneQuorum(pl.Store, l):
 		return InfeasibleReason{Rule: planfile.RuleZoneQuorum}
 	case pl.MedianDemand.Budget > 0 && math.IsNaN(t.USDPerHour):
 		return InfeasibleReason{Rule: planfile.RuleUnknownPrice}
@@ -105,7 +105,11 @@ func (pl *Planner) checkDeviceLatency(t *catalog.MachineType) InfeasibleReason {
 // MinNodes returns the smallest number of nodes that redundancy allows, and the rule that sets it.
 func (pl *Planner) MinNodes(l Layout) (n int, rule planfile.Rule) {
 	n, rule = pl.Store.Topology().MinNodes(l, pl.Req)
-	if quorum := 2*l.FailNodes + 1; pl.Req.Redundancy.StrongConsistency && quorum > n {
+	if l.Witnesses > 0 && pl.Req.Targets.Rebuild == 0 {
+		// A witness takes the place of the spare server, so lost replicas return only with the failed server.
+		n, rule = l.Copies, planfile.RuleReplicas
+	}
+	if quorum := 2*l.FailNodes + 1 - l.Witnesses; pl.Req.Redundancy.StrongConsistency && quorum > n {
 		n, rule = quorum, planfile.RuleStrongQuorum
 	}
 	if l.Racks > 1 && n%l.Racks != 0 && !l.Shards.Managed {

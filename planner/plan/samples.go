@@ -120,6 +120,7 @@ func (in *Inputs) resolveType(t *catalog.MachineType, z InputSample, at valueRes
 	k.latency = latencySample{latencyModel: in.latency, errorFactor: at(&in.Errors.Latency)}
 	k.serviceIO = in.ServiceThreads(t)
 	k.ZonePrice, k.XDRPrice = trafficPrices(t, &in.Req.Traffic)
+	k.WitnessUSDPerHour = t.Witness.USDPerHour
 	if in.Req.Store.Forks() {
 		k.files = fileDiskOf(t)
 	}

@@ -34,6 +34,7 @@ func (sh *Shapes) For(s store.Store) topology.Shapes { return sh.forTopology(s.T
 // LayoutOn completes a layout for the store on a machine type.
 func (in *Inputs) LayoutOn(t *catalog.MachineType, l Layout) Layout {
 	m := topology.Machine{Processes: serverModelOf(in.Store).maxProcesses(t, in.Req), Managed: t.Managed()}
+	l.Witnesses = store.Witnesses(in.Store, in.Req, l)
 	return in.Store.Topology().CompleteLayout(l, in.Req, m)
 }
 

@@ -132,7 +132,8 @@ func (pl *Planner) Breakdown(c *Candidate, state planfile.State, r planfile.Reso
 		terms = append(traffic.terms(), Term{Name: "rebuild", Amount: c.Loads.MigrationBytesPerSec[state]})
 	case planfile.Cost:
 		b := d.Bill(&d.StatedLoad, s.Layout, &k)
-		terms = []Term{{"servers", b.Machines + b.Disks, float64(s.Nodes) * d.Sites}, {"traffic", b.Traffic(), 0}, {"licenses", b.Licenses, 0}}
+		terms = []Term{{"servers", b.Machines + b.Disks, float64(s.Nodes) * d.Sites}, {"witness", b.Witness, 0},
+			{"traffic", b.Traffic(), 0}, {"licenses", b.Licenses, 0}}
 	case planfile.Packets:
 		terms = []Term{{Name: "packets", Amount: u.Need()}}
 	case planfile.Endurance:

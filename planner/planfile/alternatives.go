@@ -6,8 +6,9 @@ type Cluster struct {
 	Nodes       int      `json:"nodes"`
 	Copies      int      `json:"rf"` // the replication factor
 	Racks       int      `json:"racks"`
-	USDPerHour  *float64 `json:"usd_per_hour"`  // the price of the machines at one site; null if unknown
-	USDPerMonth *float64 `json:"usd_per_month"` // the whole bill; null if unknown
+	Witnesses   int      `json:"witnesses,omitempty"` // as in Candidate
+	USDPerHour  *float64 `json:"usd_per_hour"`        // the price of the machines at one site; null if unknown
+	USDPerMonth *float64 `json:"usd_per_month"`       // the whole bill; null if unknown
 	// DerivedPrice reports that the price of the machines is not published, but derived from other prices.
 	DerivedPrice bool `json:"derived_price,omitempty"`
 }

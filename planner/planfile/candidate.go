@@ -13,6 +13,8 @@ type Candidate struct {
 	Copies     int      `json:"rf"`           // the replication factor
 	Racks      int      `json:"racks"`        // 1 if there are no zones
 	USDPerHour *float64 `json:"usd_per_hour"` // the price of the machines at one site
+	// Witnesses is the number of further nodes that vote but store no records. With zones, each needs a further zone.
+	Witnesses int `json:"witnesses,omitempty"`
 	// Cost is the whole bill. It is nil if the candidate is infeasible or has no price.
 	Cost *Bill `json:"cost,omitempty"`
 	// Price is the price type of the machines in Cost. It is on-demand if the type lacks the requested one.
@@ -246,6 +248,7 @@ type Bill struct {
 	Clients     float64 `json:"cross_zone_clients"` // traffic between clients and servers in different zones
 	XDR         float64 `json:"xdr"`                // traffic between clusters
 	Licenses    float64 `json:"licenses,omitempty"`
+	Witness     float64 `json:"witness,omitempty"` // the server of the witness
 	// DerivedPrice reports that the price of the machines is not published, but derived from other prices.
 	DerivedPrice bool `json:"derived_price,omitempty"`
 	// LacksTraffic reports that the bill omits traffic that has a price, because its amount is unknown.

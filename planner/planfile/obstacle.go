@@ -35,6 +35,7 @@ const (
 	OtherVersion      Change = "other_version"      // the option runs another version of the store
 	OtherServer       Change = "other_server"       // the option runs another store with the same protocol
 	OtherCompression  Change = "other_compression"  // the option switches compression on or off
+	NoSpareServer     Change = "no_spare_server"    // the option restores lost replicas only when the failed server is replaced
 )
 
 // AffectsClients reports whether the application may not work after the change.

@@ -59,6 +59,7 @@ const (
 	OptionGrowth        OptionKind = "growth"         // the best cluster that lasts 12 months
 	OptionWithMargin    OptionKind = "with_margin"    // the best cluster with all default margins, if today's is kept without them
 	OptionLikeForLike   OptionKind = "like_for_like"  // the best cluster without failover, if today's has none
+	OptionWitness       OptionKind = "witness"        // the best cluster with a witness in place of a spare server
 )
 
 // UnnamedType is the name of today's server type if the requirements state none.
@@ -162,6 +163,7 @@ func leastUsefulRow(table []PlanOption) int {
 	for i := len(table) - 1; i > 0; i-- {
 		switch o := &table[i]; {
 		case slices.Contains([]OptionKind{OptionCurrent, OptionGrowth, OptionWithMargin, OptionLikeForLike}, o.Kind):
+		case o.Kind == OptionWitness:
 		case o.Action.NeedsClusterClients() && !table[0].Action.NeedsClusterClients():
 		case firstCloud > 0 && i > firstCloud && o.Provider != "":
 			return i
@@ -175,7 +177,7 @@ func leastUsefulRow(table []PlanOption) int {
 // sameServers reports whether both options describe the same servers.
 func (o *PlanOption) sameServers(other PlanOption) bool {
 	return o.Store.Name == other.Store.Name && o.SameMachines(&other) && o.Compressed == other.Compressed &&
-		o.Servers == other.Servers && !other.Obstacle.Outcome.FallsShort()
+		o.Servers == other.Servers && o.Witnesses == other.Witnesses && !other.Obstacle.Outcome.FallsShort()
 }
 
 // Option returns the first option of a kind, or nil.

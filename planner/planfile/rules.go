@@ -40,6 +40,7 @@ const (
 const (
 	RuleOneNode       Rule = "one_node"       // one replica and no tolerated failure
 	RuleReplicaNodes  Rule = "replica_nodes"  // each replica needs a node after the failures
+	RuleReplicas      Rule = "replicas"       // each replica needs a node, and a witness keeps the quorum
 	RuleSurvivor      Rule = "survivor"       // a node must remain after the failures
 	RuleShardNodes    Rule = "shard_nodes"    // each process of a shard needs a node
 	RulePrimaryQuorum Rule = "primary_quorum" // failover needs a majority of the primaries

@@ -29,7 +29,7 @@ func NewRecommendation(c *Candidate, sites int) Recommendation {
 	}
 	rec := Recommendation{Servers: c.Nodes * sites, BusiestResource: c.BusiestResource, PFeasible: c.PFeasible, BilledPrice: c.Price}
 	rec.Offer = Offer{Provider: c.Provider, Region: c.Region, Service: c.Service}
-	rec.Cluster = Cluster{Type: c.Type, Nodes: c.Nodes, Copies: c.Copies, Racks: c.Racks, USDPerHour: c.USDPerHour}
+	rec.Cluster = Cluster{Type: c.Type, Nodes: c.Nodes, Copies: c.Copies, Racks: c.Racks, Witnesses: c.Witnesses, USDPerHour: c.USDPerHour}
 	rec.DerivedPrice = c.DerivedPrice
 	if s := c.Sharding; s != nil {
 		rec.Shards, rec.Threads = s.Shards, s.Threads

@@ -213,6 +213,7 @@ func (r *Requirements) fields() []field {
 			return parseIntList(ifElse(s == "choose", "1,2,3,4", s))
 		}),
 		choiceField("redundancy.mode", "ap", "sc", &r.Redundancy.StrongConsistency),
+		markOptional(wordField(KeyWitness, &r.Redundancy.Witness, "auto", AlwaysWitness, NeverWitness))[0],
 		intField("redundancy.fail-nodes", 0, MaxNodes, &r.Redundancy.FailNodes),
 		intField("redundancy.fail-racks", 0, MaxNodes, &r.Redundancy.FailRacks),
 		parsedField("redundancy.racks", &r.Redundancy.Racks, joinWords, parseIntList),

@@ -152,9 +152,12 @@ type Redundancy struct {
 	// ZoneRoundTrip is the time, in seconds, that a round trip between two racks or zones adds.
 	// Zero means that it is not known.
 	ZoneRoundTrip model.Estimate
-	// Witnesses is the number of further racks that vote but hold no records. It is not a key of the file.
-	Witnesses int
+	// Witness is AlwaysWitness, NeverWitness, or empty for a witness wherever the quorum needs one.
+	Witness string
 }
+
+// KeyWitness is the key of Redundancy.Witness, and AlwaysWitness and NeverWitness are its values.
+const KeyWitness, AlwaysWitness, NeverWitness = "redundancy.witness", "always", "never"
 
 // Targets are the service levels to meet. Zero means no target. Times are in seconds.
 type Targets struct {

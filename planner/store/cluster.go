@@ -79,7 +79,7 @@ const (
 // replication and strong consistency.
 func PartitionedGuarantees(r *requirements.Requirements) []string {
 	list := []string{"Replication is synchronous: a server failure loses no acknowledged write, but a network partition can.",
-		"The remaining servers restore lost replicas automatically."}
+		"Lost replicas are restored automatically, as soon as enough servers run."}
 	if r.Redundancy.StrongConsistency {
 		list[0] = "Replication is synchronous and strongly consistent: a failover loses no acknowledged write."
 	} else if slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return !n.CommitAll }) {

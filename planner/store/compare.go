@@ -40,9 +40,10 @@ func MachineFailoverTime(s Store, afterCrash float64) float64 {
 func SurvivesZoneFailures(s Store, r *requirements.Requirements, machine *catalog.MachineType) bool {
 	required, rules := &r.Redundancy, s.Topology()
 	zones := slices.Max(required.Racks)
-	if required.StrongConsistency && zones <= 2*required.FailRacks { // no majority would remain
+	layout := topology.Layout{Copies: min(slices.Max(required.Copies), rules.MaxCopies()), Racks: zones, FailRacks: required.FailRacks}
+	layout.Witnesses = Witnesses(s, r, layout)
+	if required.StrongConsistency && !KeepsZoneQuorum(s, layout) {
 		return false
 	}
-	layout := topology.Layout{Copies: min(slices.Max(required.Copies), rules.MaxCopies()), Racks: zones, FailRacks: required.FailRacks}
 	return rules.RejectingRule(rules.CompleteLayout(layout, r, topology.Machine{Managed: machine.Managed()})) == ""
 }

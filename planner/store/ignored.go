@@ -20,6 +20,8 @@ func IgnoresKey(s Store, key string) bool {
 		return !Replicates(s)
 	case is("redundancy.migrate-fill-delay"):
 		return !t.Replication.FillDelay
+	case is("redundancy.witness"):
+		return !t.Replication.Witness
 	case is("cache.full"):
 		return !t.Storage.Eviction
 	case is("dictionary-ratio"):

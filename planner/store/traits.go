@@ -67,6 +67,7 @@ type Replication struct {
 	Sync      bool // a write can wait for its replicas
 	Strong    bool // a namespace can be strongly consistent
 	StrongXDR bool // a strong-consistency namespace can be shipped to other clusters
+	Witness   bool // a node can vote without storing records, and at most model.MaxVoters nodes vote
 	FillDelay bool // re-replication can be postponed
 	// QuorumReads reports that a strongly consistent read waits for a quorum, as the sites command assumes.
 	QuorumReads bool

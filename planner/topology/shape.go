@@ -11,6 +11,8 @@ import (
 type Layout struct {
 	Nodes, Copies, Racks int
 	FailNodes, FailRacks int
+	// Witnesses is the number of further nodes, each in a rack of its own, that vote but store no records.
+	Witnesses int
 
 	Shards ShardRule
 }

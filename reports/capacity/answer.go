@@ -40,6 +40,9 @@ func recommendationTable(options []planfile.PlanOption) *page.Table {
 		if o.Type == planfile.UnnamedType {
 			servers.Text = explain.FormatServers(o.Servers)
 		}
+		if o.Witnesses > 0 {
+			servers.Text += " + witness"
+		}
 
 		bill := priceCell(o.USDPerMonth, o.DerivedPrice)
 		var machines, traffic page.Cell

@@ -69,6 +69,7 @@ func billParts(b *planfile.Bill) string {
 			text += ", " + display.Dollars(usd) + " " + name
 		}
 	}
+	add(b.Witness, "witness")
 	add(b.Disks, "disks")
 	add(b.Licenses, "licenses")
 	add(b.Traffic(), "traffic")

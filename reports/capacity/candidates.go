@@ -104,7 +104,7 @@ func candidateTable(p *ReportInput, view candidateView) *page.Table {
 func feasibleCells(c *planfile.Candidate) []page.Cell {
 	var servers, disks, traffic *float64
 	if c.Cost != nil {
-		servers, disks = &c.Cost.Machines, &c.Cost.Disks
+		servers, disks = new(c.Cost.Machines+c.Cost.Witness), &c.Cost.Disks
 		if !c.Cost.LacksTraffic {
 			traffic = new(c.Cost.Traffic())
 		}

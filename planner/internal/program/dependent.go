@@ -27,6 +27,7 @@ func dependentSettings(r *requirements.Requirements) []dependentSetting {
 	return []dependentSetting{
 		{"traffic.read-from", r.Traffic.ZoneLocalReads, zones, hasZones},
 		{"traffic.read-from", r.Traffic.ZoneLocalReads, "redundancy.mode=ap", !r.Redundancy.StrongConsistency},
+		{requirements.KeyWitness, r.Redundancy.Witness != "", "redundancy.mode=sc", r.Redundancy.StrongConsistency},
 		{"traffic.cross-zone-usd-per-gb", r.Traffic.CrossZone != nil, zones, hasZones},
 		{"redundancy.zone-round-trip", r.Redundancy.ZoneRoundTrip.P90 > 0, zones, hasZones},
 		{"xdr.link", hasLink, xdr, r.UsesXDR()},

@@ -69,7 +69,8 @@ func TestZonesImplyAZoneFailureWherePossible(t *testing.T) {
 	testmark.Slow(t)
 	for args, want := range map[string]int{
 		"1": 0, "2": 1, "3 --store valkey": 1, "2 --store valkey": 0, "2 --store valkey,headroom": 1,
-		"3 --set redundancy.fail-zones=0": 0, "2 --set redundancy.mode=sc": 0,
+		"3 --set redundancy.fail-zones=0": 0, "2 --set redundancy.mode=sc": 1,
+		"2 --set redundancy.mode=sc --set redundancy.witness=never": 0, "2 --set redundancy.mode=sc --store aerospike": 0,
 		"3 --set redundancy.replication-factor=1 --set redundancy.fail-nodes=0": 0,
 	} {
 		if d := plannedRequirements(t, "--data 1GB --zones "+args).Redundancy; d.FailRacks != want || fmt.Sprint(d.Racks[0]) != args[:1] {

@@ -49,8 +49,8 @@ func New(string) store.Store {
 			RenewalsPerRead: renewalsPerRead,
 			ReadCacheBytes:  sizing.ReadCacheBytes,
 		},
-		Replication: store.Replication{Sync: true, Strong: true, QuorumReads: true, FillDelay: true, SilentFailureDelay: silentFailureDelay,
-			MinMigrateRate: sizing.MinMigrationRate},
+		Replication: store.Replication{Sync: true, Strong: true, Witness: true, QuorumReads: true, FillDelay: true,
+			SilentFailureDelay: silentFailureDelay, MinMigrateRate: sizing.MinMigrationRate},
 		API: store.API{
 			RedisGateway:           true,
 			LRUEviction:            true,
