@@ -21,6 +21,7 @@ type ObservedCluster struct {
 	Nodes       int     // the nodes that responded
 	Members     int     // the members of the smallest view that a node reports
 	Quiesced    int     // the responding nodes that are quiesced, and so take no partitions
+	Witnesses   int     // the responding nodes that are witnesses; unknown if StatusError is set
 	DeviceBytes float64 // the bytes of records on the devices of the fullest node
 	Namespaces  map[string]ObservedNamespace
 	Findings    []requirements.Finding // the problems that the nodes report
@@ -29,6 +30,9 @@ type ObservedCluster struct {
 	// StatusError is set if only metrics could be read. The findings are then unknown, and Records counts each replica.
 	StatusError error
 }
+
+// workingNodes returns the number of members that take partitions.
+func (o *ObservedCluster) workingNodes() int { return o.Members - o.Quiesced - o.Witnesses }
 
 // ObservedNamespace holds the measurements of one namespace of a running cluster.
 type ObservedNamespace struct {
@@ -59,9 +63,15 @@ func Drift(p *planfile.Plan, o ObservedCluster) ([]planfile.DriftLine, error) {
 	}
 
 	var list driftLines
-	working := o.Members - o.Quiesced
+	if o.StatusError != nil { // metrics do not identify a witness
+		o.Witnesses = best.Witnesses
+	}
+	working := o.workingNodes()
 	lacksNodes := working < best.Nodes || o.Members < o.Nodes
-	list.addLine("nodes", float64(best.Nodes), float64(working), lacksNodes, "%s", formatNodes(best.Nodes, &o))
+	list.addLine("nodes", float64(best.Nodes), float64(working), lacksNodes, "%s", formatNodes(best, &o))
+	if o.Witnesses < best.Witnesses {
+		list.addLine("witnesses", float64(best.Witnesses), float64(o.Witnesses), asDrift, "the plan's quorum needs a witness, but none runs")
+	}
 
 	var nodeBytes, plannedRecords, records float64
 	for i := range p.Requirements.Namespaces {
@@ -145,7 +155,7 @@ func (d *driftLines) addLowLimits(p *planfile.Plan, o *ObservedCluster) {
 
 		// The planned data takes the share use of the planned limit. If the cluster has more servers than planned,
 		// each needs proportionally less.
-		needed := planned * min(use, 1) * float64(best.Nodes) / float64(max(o.Members-o.Quiesced, best.Nodes))
+		needed := planned * min(use, 1) * float64(best.Nodes) / float64(max(o.workingNodes(), best.Nodes))
 		if found > 0 && exceedsPlan(needed, found) {
 			d.addLine(what, planned, found, asDrift, "%s on the smallest server; the planned data needs %s, and the plan has %s",
 				display.Bytes(found), display.Bytes(needed), display.Bytes(planned))
@@ -164,8 +174,11 @@ func (d *driftLines) addLowLimits(p *planfile.Plan, o *ObservedCluster) {
 
 func exceedsPlan(found, planned float64) bool { return found > planned*(1+driftTolerance) }
 
-func formatNodes(planned int, o *ObservedCluster) string {
-	text := fmt.Sprintf("%d planned, %d in the cluster", planned, o.Members)
+func formatNodes(planned *planfile.Candidate, o *ObservedCluster) string {
+	text := fmt.Sprintf("%d planned, %d in the cluster", planned.Nodes+planned.Witnesses, o.Members)
+	if o.Witnesses > 0 {
+		text += fmt.Sprintf(", %d of them for a witness", o.Witnesses)
+	}
 	if o.Quiesced > 0 {
 		text += fmt.Sprintf(", %d of them quiesced", o.Quiesced)
 	}

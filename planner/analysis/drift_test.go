@@ -252,3 +252,18 @@ func TestShardDriftAtEachThreshold(t *testing.T) {
 	seen.Store.EvictionPolicy = ""
 	over(all, full)
 }
+
+func TestDriftCountsAWitnessApartFromTheServers(t *testing.T) {
+	p := planRecommending(parse(t, `{version: 1, namespaces: [{name: a, records: 1M}]}`), planfile.Candidate{Nodes: 2, Copies: 2, Witnesses: 1})
+	f := func(want string, o ObservedCluster) {
+		t.Helper()
+		o.Members, o.Namespaces = o.Nodes, map[string]ObservedNamespace{"a": {}}
+		lines, _ := Drift(p, o)
+		wantSame(t, "the exceeded lines", exceededLines(lines), want)
+	}
+	f("", ObservedCluster{Nodes: 3, Witnesses: 1})
+	f("nodes", ObservedCluster{Nodes: 2, Witnesses: 1})
+	f("witnesses", ObservedCluster{Nodes: 2})
+	f("", ObservedCluster{Nodes: 3, StatusError: errors.New("404")})
+	f("nodes", ObservedCluster{Nodes: 2, StatusError: errors.New("404")})
+}

@@ -25,9 +25,9 @@ func (ProcessPerNode) MemoryCluster(*planfile.Candidate) TestCluster {
 }
 
 // FailoverCluster returns three nodes, so that a majority remains, or one node per replica if that is more. It returns
-// no more nodes than planned.
+// no more nodes than planned. An ordinary node stands in for a witness.
 func (ProcessPerNode) FailoverCluster(planned *planfile.Candidate) TestCluster {
-	return TestCluster{Nodes: min(planned.Nodes, max(planned.Copies, 3)), Copies: planned.Copies}
+	return TestCluster{Nodes: min(planned.Nodes+planned.Witnesses, max(planned.Copies, 3)), Copies: planned.Copies}
 }
 
 // FailureCluster scales the planned cluster down to the budget.

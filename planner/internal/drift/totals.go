@@ -67,7 +67,9 @@ func namespaceOf(s *status.Status, name string) *status.Namespace {
 func addNode(cluster *analysis.ObservedCluster, before, now *health.Response) {
 	node := now.Status
 	cluster.Members = min(cluster.Members, len(node.Members))
-	if node.Quiesced {
+	if headroom.IsWitness(node) {
+		cluster.Witnesses++
+	} else if node.Quiesced {
 		cluster.Quiesced++
 	}
 

@@ -117,3 +117,14 @@ func TestTheSmallestLimitsAreThoseOfNodesWithPartitions(t *testing.T) {
 	expect.Equal(t, "memory-limit", got.Namespaces["limited"].MinMemoryLimit, 5)
 	expect.Equal(t, "device size", got.MinDeviceSize, 50)
 }
+
+func TestAWitnessIsCountedOnce(t *testing.T) {
+	r := responseAt("w", 0, 3, 0, 0)
+	r.Status.Members[0] = status.Member{Node: "w", Witness: true}
+	r.Status.Quiesced = true
+	round := health.PollRound{Responses: []health.Response{r}}
+
+	got, _ := sumRounds(round, round)
+	expect.Equal(t, "witnesses", got.Witnesses, 1)
+	expect.Equal(t, "quiesced nodes", got.Quiesced, 0)
+}

@@ -47,6 +47,7 @@ type Observation struct {
 	Servers              SourcedValue // machines that the system runs on
 	Copies               SourcedValue // replication factor; zero: unknown
 	StrongConsistency    bool         // a namespace has strong consistency
+	Witness              string       // as in requirements.Redundancy
 	SinglePointOfFailure string       // why the loss of one server causes an outage; empty if it does not
 	Clients              Clients
 

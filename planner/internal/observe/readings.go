@@ -27,6 +27,7 @@ func (o *Observation) Readings() *requirements.Requirements {
 	r.Store.NodeTimeout = cmp.Or(o.Settings.NodeTimeout, defaults.Store.NodeTimeout)
 	r.Redundancy.Copies = []int{max(r.CurrentCluster.Copies, 2)}
 	r.Redundancy.StrongConsistency = o.StrongConsistency
+	r.Redundancy.Witness = o.Witness
 
 	for i := range o.Namespaces {
 		r.Namespaces = append(r.Namespaces, o.Namespaces[i].readings())

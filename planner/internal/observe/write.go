@@ -53,6 +53,9 @@ func (o *Observation) formatRequirements(at time.Time, parsed *requirements.Requ
 	if o.StrongConsistency {
 		w.writeLine("  mode: sc", "as configured")
 	}
+	if o.Witness != "" {
+		w.writeLine("  witness: "+o.Witness, "a witness runs today")
+	}
 	w.writeLine("  fail-servers: 1", "a choice: the number of servers that may fail at once")
 
 	w.writeLine("namespaces:", "")

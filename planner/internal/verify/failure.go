@@ -95,9 +95,21 @@ func (v *verifier) failureTests() (list []test) {
 		if !v.rig.ExpectedRecovery().Rebuilds {
 			t.resources = append(t.resources, resourceFailover)
 		}
+		if v.recommended.Witnesses > 0 {
+			t = untestableFailure(f)
+		}
 		list = append(list, t)
 	}
 	return list
+}
+
+// untestableFailure reports a failure of a cluster with a witness as not checked. The testbed starts no witness, and a
+// cluster without it could lose a quorum that the planned one keeps.
+func untestableFailure(f failure) test {
+	text := "the loss of " + f.description + " was not tested, because verify cannot start the plan's witness"
+	skipped := finding{resource: resourceRedundancy, name: f.name, verdict: planfile.NotChecked, text: text}
+	return test{"skipping the loss of " + f.description, []string{resourceRedundancy}, 0,
+		func(context.Context) ([]finding, error) { return []finding{skipped}, nil }}
 }
 
 // servingCores returns the cores with which a cluster of the planned machines serves clients.

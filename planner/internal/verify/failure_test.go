@@ -238,3 +238,16 @@ func TestP99BeforeTheKill(t *testing.T) {
 		t.Errorf("999 puts have a p99 of %v", *got)
 	}
 }
+
+func TestAFailureOfAClusterWithAWitnessIsNotChecked(t *testing.T) {
+	v := roundVerifier(t)
+	v.recommended.Nodes, v.recommended.Racks, v.recommended.Witnesses = 2, 2, 1
+	v.Plan.Requirements.Redundancy.FailRacks = 1
+
+	findings, err := v.failureTests()[0].run(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect.Equal(t, "verdict", findings[0].verdict, planfile.NotChecked)
+	expect.Equal(t, "nodes of the kill test", v.rig.FailoverCluster(v.recommended).Nodes, 3)
+}

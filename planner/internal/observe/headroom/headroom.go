@@ -41,7 +41,10 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, er
 	seen.CurrentCluster.Store.Name = model.DefaultStore
 	nodeAt := recordServers(seen, &first)
 	addrs := slices.Sorted(maps.Keys(nodeAt))
-	nodes := Statuses(&first)
+	nodes := slices.DeleteFunc(Statuses(&first), IsWitness)
+	if len(nodes) == 0 {
+		return nil, errors.New("only a witness responds, and it has no records: start the other nodes")
+	}
 	if err := sampleNamespaces(ctx, cfg, seen, addrs, nodes); err != nil {
 		return nil, err
 	}
@@ -82,6 +85,9 @@ func recordServers(seen *observe.Observation, round *health.PollRound) map[strin
 	seen.Servers.Source = "members of the cluster"
 	for _, r := range round.Responses {
 		switch {
+		case r.Status != nil && IsWitness(r.Status):
+			seen.Witness = requirements.AlwaysWitness
+			continue
 		case r.Status != nil:
 			nodeAt[r.Addr] = r.Node
 		case r.AnnouncedShutdown:

@@ -17,6 +17,7 @@ import (
 	"headroom/loadgen/target/headroom"
 	"headroom/node/client"
 	"headroom/node/cluster"
+	"headroom/node/health"
 	"headroom/node/record"
 	"headroom/node/server"
 	"headroom/node/status"
@@ -254,4 +255,18 @@ func TestTheObserverFindsTheCredentialsOfTheQuickStart(t *testing.T) {
 	f("there are no records") // both the poller and the sampling client have connected
 	t.Chdir(t.TempDir())
 	f("no credentials in headroom-data/certs")
+}
+
+func TestAWitnessIsNoServer(t *testing.T) {
+	members := []status.Member{{Node: "a"}, {Node: "b"}, {Node: "c", Witness: true}}
+	var round health.PollRound
+	for _, m := range members {
+		round.Responses = append(round.Responses, health.Response{Node: m.Node, Addr: m.Node, Status: &status.Status{Node: m.Node, Members: members}})
+	}
+
+	var seen observe.Observation
+	watched := recordServers(&seen, &round)
+	expect.Equal(t, "servers", seen.Servers.Value, 2)
+	expect.Equal(t, "watched nodes", len(watched), 2)
+	expect.Equal(t, "witness", seen.Readings().Redundancy.Witness, requirements.AlwaysWitness)
 }

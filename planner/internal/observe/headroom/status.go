@@ -51,6 +51,11 @@ func IsMember(round *health.PollRound, node string) bool {
 	})
 }
 
+// IsWitness reports whether a node only votes.
+func IsWitness(s *status.Status) bool {
+	return slices.ContainsFunc(s.Members, func(m status.Member) bool { return m.Node == s.Node && m.Witness })
+}
+
 // CopiesOn returns how many replicas of an average record of a namespace the nodes are assigned. That is less than the
 // replication factor if nodes are missing or have no working device. The result is positive.
 func CopiesOn(nodes []*status.Status, namespace string) float64 {
