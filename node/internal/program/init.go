@@ -22,7 +22,8 @@ run keeps the certificate authority, the passwords and the node IDs. The list of
 
   nodes:
     - {address: 10.0.0.1, zone: a, devices: [/dev/nvme1n1]}
-    - {address: 10.0.0.2, zone: b, devices: [/mnt/flash/data], device-size: 400GiB}`
+    - {address: 10.0.0.2, zone: b, devices: [/mnt/flash/data], device-size: 400GiB}
+    - {address: 10.0.0.3, zone: c, config: {witness: true}}    # only if the plan has a witness`
 
 // initCommand writes the files that deploy a plan.
 func initCommand(f *pflag.FlagSet) command.RunFunc {
@@ -73,6 +74,9 @@ func printDeployment(out io.Writer, dir string, r *deployment.Result) {
 		node := s.ID.String()
 		if s.Zone != "" {
 			node += " in zone " + s.Zone
+		}
+		if s.IsWitness {
+			node += ", the witness"
 		}
 		fmt.Fprintf(table, "  %s\t%s: %s\n", filepath.Join(dir, s.Address), node, s.Change)
 	}

@@ -650,3 +650,32 @@ func TestErrorsLeadToNoNewAuthorityIfThereIsOne(t *testing.T) {
 	f("certs client --name ada --out ada", "--ca headroom-data/certs/ca")
 	w.mustRun("certs client --name ada --out ada --ca headroom-data/certs/ca")
 }
+
+func TestInitWritesTheWitnessOfAPlan(t *testing.T) {
+	w := newWorkspace(t)
+	w.plan(map[string]any{"answer": 0, "candidates": []any{map[string]int{"nodes": 2, "racks": 2, "witnesses": 1}}})
+	const servers = `nodes:
+  - {address: 10.0.0.1, zone: a, devices: [/dev/a, /dev/b]}
+  - {address: 10.0.0.2, zone: b, devices: [/dev/a, /dev/b]}
+`
+	const witness = "  - {address: 10.0.0.3, zone: %s, config: {witness: true}}\n"
+	for _, hosts := range []string{servers, servers + fmt.Sprintf(witness, "a")} {
+		if out := w.init(hosts); !strings.Contains(out, "the plan needs a witness") {
+			t.Errorf("no warning for\n%s%s", hosts, out)
+		}
+	}
+	if out := w.init(servers + fmt.Sprintf(witness, "c")); strings.Contains(out, "warning") {
+		t.Errorf("a warning for a complete list:\n%s", out)
+	}
+
+	files := w.files()
+	config := files["shop/10.0.0.3/node.yaml"]
+	for text, want := range map[string]bool{"witness: true": true, "rack: 3": true, "name: orders": true, "device": false, "memory-limit": false} {
+		if strings.Contains(config, text) != want {
+			t.Errorf("the witness's configuration has %q: %v, want %v\n%s", text, !want, want, config)
+		}
+	}
+	if values := files["shop/values.yaml"]; !strings.Contains(values, "replicas: 2") {
+		t.Errorf("the chart would store records on the witness:\n%s", values)
+	}
+}

@@ -54,6 +54,7 @@ type Result struct {
 type Server struct {
 	Address, Zone string
 	ID            cluster.NodeID
+	IsWitness     bool
 	Change        Change
 }
 
@@ -99,7 +100,7 @@ func Write(cfg Config) (*Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.Servers = append(r.Servers, Server{Address: h.address, Zone: h.zone, ID: h.id, Change: change})
+		r.Servers = append(r.Servers, Server{Address: h.address, Zone: h.zone, ID: h.id, IsWitness: h.isWitness(), Change: change})
 	}
 	for _, client := range d.clients {
 		changed, err := client.Apply()

@@ -35,7 +35,7 @@ func (d *deployment) helmValues() string {
 	memory := d.podMemory(config.namespaces())
 
 	values := block{
-		{"replicas", strconv.Itoa(cmp.Or(len(d.hosts.hosts), d.plan.cluster.Nodes))},
+		{"replicas", strconv.Itoa(cmp.Or(len(d.hosts.dataHosts()), d.plan.cluster.Nodes))},
 		{"antiAffinity", "required"}, // the plan assumes that a server's failure takes one node
 		{"existingCASecret", name + "-ca"},
 	}
@@ -73,7 +73,11 @@ func (d *deployment) helmValues() string {
 
 	config = config.without("namespaces", "seeds", "data-dir", "client-protocol-tls")
 	values = values.with("config", append(block{{"cluster-name", d.state.ClusterName}}, config...))
-	return fmt.Sprintf(helmHeader, name) + values.with("namespaces", namespaces).String()
+	header := fmt.Sprintf(helmHeader, name)
+	if d.plan.cluster.Witnesses > 0 {
+		header += "# The plan also needs a witness, which the chart does not deploy.\n"
+	}
+	return header + values.with("namespaces", namespaces).String()
 }
 
 // helmNamespaces returns the chart's values "namespaces" and "devices".

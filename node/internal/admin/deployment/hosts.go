@@ -42,6 +42,11 @@ type host struct {
 	hostSettings
 }
 
+// isWitness reports whether the server's node only votes.
+func (h *host) isWitness() bool {
+	return slices.Contains([]string{"true", "yes", "on"}, strings.ToLower(h.config.text("witness")))
+}
+
 // hostSettings holds the keys that the list may give for one server or for all.
 type hostSettings struct {
 	listen     string                 // the IP address to listen on, if it is not the server's address
@@ -251,7 +256,7 @@ func (f *hostsFile) checkHost(h *host) error {
 	}
 
 	var seen []string
-	for _, ns := range f.plan.flashNamespaces() {
+	for _, ns := range f.plan.namespacesOnDevices(h) {
 		if len(h.devices[ns]) == 0 {
 			return fmt.Errorf("has no devices for namespace %q, which the plan stores on flash: add a key such as devices: [/dev/nvme1n1]", ns)
 		}
@@ -268,12 +273,17 @@ func (f *hostsFile) checkHost(h *host) error {
 	return nil
 }
 
-// zonesInUse returns the zones of the servers, or the key zones if the file lists no servers.
+// dataHosts returns the servers that store records.
+func (f *hostsFile) dataHosts() []*host {
+	return slices.DeleteFunc(slices.Clone(f.hosts), (*host).isWitness)
+}
+
+// zonesInUse returns the zones of the servers that store records, or the key zones if the file lists no servers.
 func (f *hostsFile) zonesInUse() (zones []string) {
 	if len(f.hosts) == 0 {
 		return f.zones
 	}
-	for _, h := range f.hosts {
+	for _, h := range f.dataHosts() {
 		if h.zone != "" && !slices.Contains(zones, h.zone) {
 			zones = append(zones, h.zone)
 		}

@@ -60,6 +60,8 @@ type plan struct {
 type planCluster struct {
 	Nodes int `json:"nodes"`
 	Racks int `json:"racks"` // 1 without zones
+	// Witnesses is the number of further nodes that only vote.
+	Witnesses int `json:"witnesses"`
 }
 
 var configFileKind = strict.FileKind{Description: "a configuration", MaxBytes: 1 << 20}
@@ -154,6 +156,14 @@ func (p *plan) flashNamespaces() (names []string) {
 		}
 	}
 	return names
+}
+
+// namespacesOnDevices returns the names of the namespaces for which a server needs devices.
+func (p *plan) namespacesOnDevices(h *host) []string {
+	if h.isWitness() {
+		return nil
+	}
+	return p.flashNamespaces()
 }
 
 // deviceBytes returns the planned device space of a namespace on each server, or zero if the plan does not say.

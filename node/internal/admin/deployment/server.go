@@ -89,7 +89,19 @@ func (d *deployment) serverConfig(h *host) block {
 	}
 
 	b = append(b, d.withRedisKeys(d.plan.serverConfig)...)
+	if h.isWitness() {
+		b = withoutStorage(b)
+	}
 	return d.withDevices(b, h).overlay(d.hosts.shared.config).overlay(h.config)
+}
+
+// withoutStorage returns a plan's configuration for a witness, which has neither the devices nor the memory of the servers.
+func withoutStorage(config block) block {
+	namespaces := config.namespaces()
+	for i, ns := range namespaces {
+		namespaces[i] = ns.without("device", "write-block-size", "commit-to-device", "stop-writes-used", "memory-limit")
+	}
+	return config.with("namespaces", namespaces)
 }
 
 // withRedisKeys returns a plan's configuration with the keys that Redis clients need, or without any if they are not served.
@@ -171,7 +183,7 @@ func (d *deployment) installScript(h *host) (string, error) {
 	earlierConfig, _ := os.ReadFile(filepath.Join(d.Dir, h.address, "node.yaml"))
 
 	var deviceFiles []string
-	for _, ns := range d.plan.flashNamespaces() {
+	for _, ns := range d.plan.namespacesOnDevices(h) {
 		for _, device := range h.devices[ns] {
 			if err := CheckServicePath(device); err != nil && !strings.Contains(string(earlierConfig), strconv.Quote(device)) {
 				return "", d.hosts.ErrorAt(h.at, "a device of %s: %v", h.address, err)

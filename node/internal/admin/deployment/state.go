@@ -134,8 +134,12 @@ func (s *state) assignNamespaces(f *hostsFile) error {
 
 // assignRacks appends the new zones to those of earlier runs.
 func (s *state) assignRacks(f *hostsFile) {
-	for _, zone := range f.zonesInUse() {
-		if !slices.Contains(s.Zones, zone) {
+	zones := slices.Clone(f.zonesInUse())
+	for _, h := range f.hosts { // adds the zone of a witness
+		zones = append(zones, h.zone)
+	}
+	for _, zone := range zones {
+		if zone != "" && !slices.Contains(s.Zones, zone) {
 			s.Zones = append(s.Zones, zone)
 		}
 	}

@@ -17,11 +17,11 @@ const minDeviceShare = 0.9
 
 // warnings describes where the list falls short of the plan, and the servers that have left the list.
 func (d *deployment) warnings() (list []string) {
-	planned, servers := d.plan.cluster, len(d.hosts.hosts)
-	if servers > 0 && servers < planned.Nodes {
+	planned, servers := d.plan.cluster, len(d.hosts.dataHosts())
+	if len(d.hosts.hosts) > 0 && servers < planned.Nodes {
 		list = append(list, fmt.Sprintf("the plan needs %d servers, but the list has %d", planned.Nodes, servers))
 	}
-	list = slices.Concat(list, d.zoneWarnings(), d.deviceWarnings())
+	list = slices.Concat(list, d.zoneWarnings(), d.witnessWarnings(), d.deviceWarnings())
 
 	own := d.hosts.shared.config
 	if d.plan.serverConfig.get("cluster-number") != nil && own.get("xdr") == nil && own.get("xdr-accept") == nil {
@@ -46,7 +46,7 @@ func (d *deployment) zoneWarnings() (list []string) {
 	}
 
 	sizes := map[string]int{}
-	for _, h := range d.hosts.hosts {
+	for _, h := range d.hosts.dataHosts() {
 		sizes[h.zone]++
 	}
 	counts := slices.Collect(maps.Values(sizes))
@@ -55,6 +55,15 @@ func (d *deployment) zoneWarnings() (list []string) {
 			slices.Min(counts), slices.Max(counts)))
 	}
 	return list
+}
+
+func (d *deployment) witnessWarnings() []string {
+	isIndependentWitness := func(h *host) bool { return h.isWitness() && !slices.Contains(d.hosts.zonesInUse(), h.zone) }
+	if d.plan.cluster.Witnesses == 0 || slices.ContainsFunc(d.hosts.hosts, isIndependentWitness) {
+		return nil
+	}
+	return []string{`the plan needs a witness, or one failure can stop the cluster: list a server with "config: {witness: true}", ` +
+		"in a zone of its own if the others have zones"}
 }
 
 func (d *deployment) deviceWarnings() (list []string) {
@@ -69,7 +78,7 @@ func (d *deployment) deviceWarnings() (list []string) {
 		list = append(list, "the plan does not state the size of its devices, so the sizes in "+valuesFile+" are a guess: plan again with this release")
 	}
 
-	for _, h := range d.hosts.hosts {
+	for _, h := range d.hosts.dataHosts() {
 		if len(flash) == 0 && len(h.devices) > 0 {
 			unused = append(unused, h.address)
 		}
