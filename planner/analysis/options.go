@@ -9,6 +9,7 @@ import (
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
+	"headroom/planner/store"
 )
 
 // newOption prices a candidate, which need not be feasible, and describes it as an option.
@@ -22,6 +23,7 @@ func newOption(pl *plan.Planner, kind planfile.OptionKind, c *plan.Candidate) pl
 		o.Kind = planfile.OptionCurrent
 	}
 	o.Recommendation = planfile.NewRecommendation(&result, pl.Req.Redundancy.Sites)
+	o.Guarantee = store.GuaranteeOf(pl.Store, pl.Req, min(c.Layout.Copies, c.Layout.Nodes))
 	o.CPUBound = c.Offer().CPUBound
 	o.Overhead = float64(o.Servers) * pl.Req.ServerOverhead
 	return o

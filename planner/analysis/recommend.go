@@ -39,7 +39,7 @@ func Recommend(ctx context.Context, input plan.Input) (*planfile.Plan, error) {
 	}
 
 	p, err := rank.makePlan(ctx, slices.Concat(rank.otherStorageOption(ctx, input), RelatedOptions(ctx, input, best),
-		rank.likeForLikeOption(ctx, input), witnessOption(ctx, input, best),
+		rank.likeForLikeOption(ctx, input), witnessOption(ctx, input, best), weakerModeOption(ctx, input, best),
 		su.otherStoreOptions(ctx, input, best), su.otherServiceOptions(ctx, input, best)))
 	if err == nil && p.Best() != nil {
 		AddDecisiveInputs(ctx, input, p)
@@ -80,6 +80,15 @@ func witnessOption(ctx context.Context, input plan.Input, best *planfile.PlanOpt
 	}
 	v := onSameCloud(input, best).withSetting(requirements.KeyWitness + "=" + requirements.AlwaysWitness)
 	return v.cheaperOptions(ctx, planfile.OptionWitness, best, planfile.NoSpareServer)
+}
+
+// weakerModeOption returns the best cluster without strong consistency if it is cheaper, as a list of at most one option.
+func weakerModeOption(ctx context.Context, input plan.Input, best *planfile.PlanOption) []planfile.PlanOption {
+	if best.Guarantee != planfile.StronglyConsistent {
+		return nil
+	}
+	v := onSameCloud(input, best).withSetting("redundancy.mode=ap")
+	return v.cheaperOptions(ctx, planfile.OptionWeakerMode, best, planfile.WeakerGuarantee)
 }
 
 // otherStorageOption returns the option that keeps all records on flash or, if some are there already, in memory.

@@ -3,10 +3,12 @@ package analysis_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"headroom/planner/analysis"
 	"headroom/planner/catalog"
+	"headroom/planner/explain"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
 )
@@ -106,4 +108,47 @@ func TestTodaysClusterHasAWitnessOnlyIfThatIsStated(t *testing.T) {
 	if p := recommend(t, strongInput(t, append(today, "redundancy.witness=always")...)); !p.KeepsCurrent() {
 		t.Errorf("a cluster with a witness is not kept: %s", p.Summary())
 	}
+}
+
+func TestTheWeakerModeIsListedOnlyIfItIsCheaper(t *testing.T) {
+	twoZones := []string{"redundancy.zones=2", "redundancy.fail-zones=1", "targets.rebuild=1h"}
+	p := recommend(t, strongInput(t, twoZones...))
+	weaker := p.Option(planfile.OptionWeakerMode)
+	if got, want := describeOption(weaker), "4+0 in 2 zones for $2920"; got != want {
+		t.Fatalf("the weaker mode is %s, want %s", got, want)
+	}
+	if weaker.Guarantee != planfile.Synchronous {
+		t.Errorf("the weaker mode guarantees %q", weaker.Guarantee)
+	}
+	if do := explain.NewAnswer(p, explain.Terminal).Do; !strings.Contains(do, "(--set redundancy.mode=ap), 4 x box would suffice, for $2,920") {
+		t.Errorf("the answer omits the weaker mode: %s", do)
+	}
+
+	if o := recommend(t, strongInput(t)).Option(planfile.OptionWeakerMode); o != nil {
+		t.Errorf("the weaker mode is listed for the same bill: %s", describeOption(o))
+	}
+}
+
+func TestEveryOptionStatesItsGuarantee(t *testing.T) {
+	f := func(want planfile.Guarantee, store string, sets ...string) {
+		t.Helper()
+		p := recommend(t, roundInput(t, store, []catalog.MachineType{holding("box", 60e6, 1)}, sets...))
+		if got := p.Options[0].Guarantee; got != want {
+			t.Errorf("%s %v: %q, want %q", store, sets, got, want)
+		}
+		if explain.NewAnswer(p, explain.Terminal).Safety == "" {
+			t.Errorf("%s %v: the answer has no guarantee", store, sets)
+		}
+		if slices.ContainsFunc(p.Options, func(o planfile.PlanOption) bool { return o.Guarantee == "" }) {
+			t.Errorf("%s %v: an option has no guarantee", store, sets)
+		}
+	}
+	for _, store := range []string{"headroom", "aerospike"} {
+		f(planfile.StronglyConsistent, store, "redundancy.mode=sc")
+		f(planfile.Synchronous, store, "redundancy.mode=ap")
+		f(planfile.Asynchronous, store, "redundancy.mode=ap", "commit=master")
+		f(planfile.Unreplicated, store, "redundancy.replication-factor=1", "redundancy.fail-servers=0")
+	}
+	f(planfile.Asynchronous, "valkey", "redundancy.mode=ap")
+	f(planfile.Unreplicated, "memcached", "redundancy.mode=ap", "redundancy.replication-factor=1")
 }

@@ -256,6 +256,7 @@ func lessSafeText(p *planfile.Plan, m Medium) string {
 		}
 	}
 	add(planfile.OptionWitness, "With a witness instead of a spare server")
+	add(planfile.OptionWeakerMode, "If a network partition may lose writes")
 	return joinSentences(list...)
 }
 

@@ -8,6 +8,7 @@ import (
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
+	"headroom/planner/store"
 	"headroom/workloads/display"
 )
 
@@ -16,6 +17,7 @@ type Answer struct {
 	Do      string // the recommended action, with its servers and its price
 	Because string // the figure that decided, beside its limit
 	Today   string // the verdict on the running cluster; empty if there is none
+	Safety  string // the guarantee of the recommended cluster
 	Unsure  string // the estimates and unknown inputs that could change the action
 
 	Risks []string // at most MaxRisks, the most important first
@@ -54,6 +56,7 @@ func NewAnswer(p *planfile.Plan, m Medium) Answer {
 		a = Answer{Do: "Run plan again.", Because: "This plan keeps today's cluster without a check of its capacity.", Today: todayText(p)}
 	default:
 		a = Answer{Do: doText(p, m), Because: becauseText(p), Today: todayText(p), Unsure: unsureText(p, m), Details: detailTexts(p, m)}
+		a.Safety = store.GuaranteeText(p.Options[0].Guarantee)
 	}
 
 	risks := riskTexts(p, m)
@@ -63,10 +66,11 @@ func NewAnswer(p *planfile.Plan, m Medium) Answer {
 	return a
 }
 
-// Lines returns those of the four lines that have a text, with their labels.
+// Lines returns the lines that have a text, with their labels.
 func (a Answer) Lines() []LabeledResult {
 	lines := []LabeledResult{
-		{Label: "Do", Text: a.Do}, {Label: "Because", Text: a.Because}, {Label: "Today", Text: a.Today}, {Label: "Unsure", Text: a.Unsure},
+		{Label: "Do", Text: a.Do}, {Label: "Because", Text: a.Because}, {Label: "Today", Text: a.Today},
+		{Label: "Safety", Text: a.Safety}, {Label: "Unsure", Text: a.Unsure},
 	}
 	return slices.DeleteFunc(lines, func(l LabeledResult) bool { return l.Text == "" })
 }

@@ -20,8 +20,8 @@ var storageNames = map[planfile.Storage]string{
 var kindLabels = map[planfile.OptionKind]string{
 	planfile.OptionLowestCost: "lowest bill", planfile.OptionFewestServers: "fewest servers",
 	planfile.OptionWithMargin: "with margin", planfile.OptionLikeForLike: "like for like",
-	planfile.OptionWitness: "with a witness",
-	planfile.OptionGrowth:  fmt.Sprintf("lasts %d months", planfile.GrowthMonths),
+	planfile.OptionWitness: "with a witness", planfile.OptionWeakerMode: "AP mode",
+	planfile.OptionGrowth: fmt.Sprintf("lasts %d months", planfile.GrowthMonths),
 }
 
 // OptionLabel names an option in a few words. An alternative is named by its differences from best, the recommended one.
@@ -182,6 +182,8 @@ func outcomeNote(o *planfile.PlanOption) string {
 		return "risk: " + display.Probability(o.PFeasible) + " likely to suffice"
 	case o.Obstacle.Change == planfile.NoSpareServer:
 		return "risk: no spare server"
+	case o.Obstacle.Change == planfile.WeakerGuarantee:
+		return "risk: can lose writes"
 	case o.Obstacle.Change == planfile.OtherStore && o.NeedsLicense && o.Cost != nil && o.Cost.Licenses == 0:
 		return "license not included"
 	}

@@ -19,6 +19,8 @@ type PlanOption struct {
 	DeviceName string `json:"device_name,omitempty"`
 	// Compressed reports that records are compressed with a dictionary.
 	Compressed bool `json:"compressed,omitempty"`
+	// Guarantee says which failures can lose an acknowledged write. It is absent if the store is unknown, and in old plans.
+	Guarantee Guarantee `json:"guarantee,omitempty"`
 	Recommendation
 	Standing
 	Cost         *Bill `json:"cost"`               // the whole bill; null if the price is unknown
@@ -60,6 +62,18 @@ const (
 	OptionWithMargin    OptionKind = "with_margin"    // the best cluster with all default margins, if today's is kept without them
 	OptionLikeForLike   OptionKind = "like_for_like"  // the best cluster without failover, if today's has none
 	OptionWitness       OptionKind = "witness"        // the best cluster with a witness in place of a spare server
+	OptionWeakerMode    OptionKind = "weaker_mode"    // the best cluster without strong consistency
+)
+
+// Guarantee is what a cluster promises for an acknowledged write. That of several namespaces is the weakest of theirs.
+type Guarantee string
+
+// The values of Guarantee.
+const (
+	StronglyConsistent Guarantee = "strong"       // neither a failover nor a network partition loses it
+	Synchronous        Guarantee = "synchronous"  // it has reached the replicas, but a network partition can lose it
+	Asynchronous       Guarantee = "asynchronous" // a failover can lose it
+	Unreplicated       Guarantee = "unreplicated" // only one server has it
 )
 
 // UnnamedType is the name of today's server type if the requirements state none.
@@ -163,7 +177,7 @@ func leastUsefulRow(table []PlanOption) int {
 	for i := len(table) - 1; i > 0; i-- {
 		switch o := &table[i]; {
 		case slices.Contains([]OptionKind{OptionCurrent, OptionGrowth, OptionWithMargin, OptionLikeForLike}, o.Kind):
-		case o.Kind == OptionWitness:
+		case o.Kind == OptionWitness, o.Kind == OptionWeakerMode:
 		case o.Action.NeedsClusterClients() && !table[0].Action.NeedsClusterClients():
 		case firstCloud > 0 && i > firstCloud && o.Provider != "":
 			return i
@@ -177,7 +191,7 @@ func leastUsefulRow(table []PlanOption) int {
 // sameServers reports whether both options describe the same servers.
 func (o *PlanOption) sameServers(other PlanOption) bool {
 	return o.Store.Name == other.Store.Name && o.SameMachines(&other) && o.Compressed == other.Compressed &&
-		o.Servers == other.Servers && o.Witnesses == other.Witnesses && !other.Obstacle.Outcome.FallsShort()
+		o.Servers == other.Servers && o.Witnesses == other.Witnesses && o.Guarantee == other.Guarantee && !other.Obstacle.Outcome.FallsShort()
 }
 
 // Option returns the first option of a kind, or nil.

@@ -75,16 +75,42 @@ const (
 	MemoryGuarantee = "Records in memory are lost if all their replicas stop at once."
 )
 
+// GuaranteeOf returns the guarantee of a store's cluster with a replication factor.
+func GuaranteeOf(s Store, r *requirements.Requirements, copies int) planfile.Guarantee {
+	switch {
+	case copies < 2:
+		return planfile.Unreplicated
+	case !s.Traits().Replication.Sync:
+		return planfile.Asynchronous
+	}
+	return requiredGuarantee(r)
+}
+
+// requiredGuarantee returns the guarantee of a store that has replicas and supports every mode.
+func requiredGuarantee(r *requirements.Requirements) planfile.Guarantee {
+	switch {
+	case r.Redundancy.StrongConsistency:
+		return planfile.StronglyConsistent
+	case slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return !n.CommitAll }):
+		return planfile.Asynchronous
+	}
+	return planfile.Synchronous
+}
+
+// GuaranteeText states a guarantee in one line. It is empty for an unknown one.
+func GuaranteeText(g planfile.Guarantee) string {
+	return map[planfile.Guarantee]string{
+		planfile.StronglyConsistent: "Replication is strongly consistent: no failover or partition loses an acknowledged write.",
+		planfile.Synchronous:        "Replication is synchronous, but a network partition can lose acknowledged writes.",
+		planfile.Asynchronous:       AsyncGuarantee,
+		planfile.Unreplicated:       "There are no replicas: the failure of a server can lose acknowledged writes.",
+	}[g]
+}
+
 // PartitionedGuarantees returns the guarantees of a partitioned store that supports synchronous
 // replication and strong consistency.
 func PartitionedGuarantees(r *requirements.Requirements) []string {
-	list := []string{"Replication is synchronous: a server failure loses no acknowledged write, but a network partition can.",
-		"Lost replicas are restored automatically, as soon as enough servers run."}
-	if r.Redundancy.StrongConsistency {
-		list[0] = "Replication is synchronous and strongly consistent: a failover loses no acknowledged write."
-	} else if slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return !n.CommitAll }) {
-		list[0] = AsyncGuarantee
-	}
+	list := []string{GuaranteeText(requiredGuarantee(r)), "Lost replicas are restored automatically, as soon as enough servers run."}
 	if slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return !n.Flash }) {
 		list = append(list, MemoryGuarantee)
 	}

@@ -200,7 +200,7 @@ func formatDataSize(bytes float64) string {
 	return display.Quantity(bytes, units[0])
 }
 
-// addRecommendation starts d with the short answer of a plan: the four lines, the table and the risks. The notes follow the
+// addRecommendation starts d with the short answer of a plan: the labeled lines, the table and the risks. The notes follow the
 // table. It returns the answer, whose details are for --verbose.
 func addRecommendation(d *page.Document, p *ReportInput, notes ...string) explain.Answer {
 	answer := explain.NewAnswer(p.Plan, explain.Terminal)

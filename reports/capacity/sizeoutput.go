@@ -15,7 +15,7 @@ import (
 // maxSizingLines limits the default output of a comparison of stores. Three more lines name the files that were written.
 const maxSizingLines = 36
 
-// SizingOutput returns the output of `headroom-planner size`: the four lines of a plan, what was verified, the results
+// SizingOutput returns the output of `headroom-planner size`: the first lines of a plan, what was verified, the results
 // of each device type, and the caveats that could change the decision. detail.Verbose adds the other levels of
 // redundancy, the test conditions, all clusters and the evidence of the verification.
 func SizingOutput(p *planfile.Plan, detail OptionalSections) *page.Document {

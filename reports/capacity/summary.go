@@ -17,7 +17,7 @@ import (
 	"headroom/workloads/display"
 )
 
-// answerLines returns the four lines that start every output of a plan.
+// answerLines returns the labeled lines that start every output of a plan.
 func answerLines(a explain.Answer) (lines page.Answer) {
 	for _, l := range a.Lines() {
 		lines = append(lines, page.AnswerLine{Label: l.Label, Text: l.Text})

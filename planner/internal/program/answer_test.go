@@ -69,7 +69,7 @@ func TestTheShortAnswerAgreesWithThePlanFileAndTheReport(t *testing.T) {
 // checkAgreement checks the first table of both outputs, their deadline and the saving against the plan.
 func checkAgreement(t *testing.T, p *planfile.Plan, terminal, report string) {
 	t.Helper()
-	checkFourLines(t, p, terminal)
+	checkFirstLines(t, p, terminal)
 	checkReportStartsWithAnswer(t, p, report)
 
 	// In both, the rows start on the third line: after a heading and a header, or after a header and its rule.
@@ -100,13 +100,13 @@ func checkAgreement(t *testing.T, p *planfile.Plan, terminal, report string) {
 	}
 }
 
-// checkFourLines checks the labels of the first lines, that Do names the servers, and the number of risks.
-func checkFourLines(t *testing.T, p *planfile.Plan, terminal string) {
+// checkFirstLines checks the labels of the first lines, that Do names the servers, and the number of risks.
+func checkFirstLines(t *testing.T, p *planfile.Plan, terminal string) {
 	t.Helper()
 	start, _, _ := strings.Cut(terminal, "\n\n")
-	want := "[Do: Because: Unsure:]"
+	want := "[Do: Because: Safety: Unsure:]"
 	if p.Requirements.CurrentCluster.Servers > 0 {
-		want = "[Do: Because: Today: Unsure:]"
+		want = "[Do: Because: Today: Safety: Unsure:]"
 	}
 	if got := fmt.Sprint(regexp.MustCompile(`(?m)^\S+`).FindAllString(start, -1)); got != want {
 		t.Errorf("the output starts with %s, want %s:\n%s", got, want, terminal)
