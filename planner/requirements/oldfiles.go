@@ -8,6 +8,9 @@ const oldSeedKey = "seed"
 // convertOldPlan converts the requirements in a plan file. Old plans may combine strong consistency with commit: master,
 // although such a write waits for all replicas.
 func (r *Requirements) convertOldPlan() {
+	if r.IsAssumed(nil, "redundancy.mode") { // a plan without a mode is AP, whatever the default is
+		r.Redundancy.StrongConsistency = false
+	}
 	for i := range r.Namespaces {
 		if r.Redundancy.StrongConsistency {
 			r.Namespaces[i].CommitAll = true

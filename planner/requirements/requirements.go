@@ -225,7 +225,7 @@ const maxNamespaces, maxNameLength = 32, 255
 // Defaults are the requirements that every file starts from.
 func Defaults() Requirements {
 	return Requirements{
-		Redundancy: Redundancy{Copies: []int{2}, FailNodes: 1, Racks: []int{1}, Sites: 1,
+		Redundancy: Redundancy{Copies: []int{2}, StrongConsistency: false, FailNodes: 1, Racks: []int{1}, Sites: 1,
 			NodeMTTF: model.Exact(4 * 8766 * 3600), Downtime: model.Exact(3600)},
 		Limits: Limits{
 			// These conservative defaults leave 30 to 40 % of each resource for the bursts that averages hide.

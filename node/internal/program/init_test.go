@@ -222,8 +222,8 @@ func TestInitWritesHelmValuesWithoutAList(t *testing.T) {
 	yaml.Unmarshal([]byte(`{replicas: 3, antiAffinity: required, existingCASecret: my-shop-ca, zones: [a, b, "1"],
   resources: {limits: {memory: 2048Mi}, requests: {cpu: 1500m}}, persistence: {size: 10Gi}, devices: {flash0: {size: 100Gi}, flash1: {size: 100Gi}},
   config: {cluster-name: My_Shop, fail-servers: 2, fail-zones: 1, migrate-rate: 1102KiB},
-  namespaces: {default: null, "no": {replication-factor: 3, memory-limit: 1GiB},
-    orders: {replication-factor: 3, device: [/devices/flash0, /devices/flash1], defrag-lwm: 42, memory-limit: 512MiB}}}`), &want)
+  namespaces: {default: null, "no": {replication-factor: 3, memory-limit: 1GiB, consistency: available},
+    orders: {replication-factor: 3, device: [/devices/flash0, /devices/flash1], defrag-lwm: 42, memory-limit: 512MiB, consistency: available}}}`), &want)
 	if want == nil || !reflect.DeepEqual(got, want) || !strings.Contains(string(text), `"no":`) {
 		t.Errorf("got\n%s\nwant %v", text, want)
 	}
@@ -677,5 +677,18 @@ func TestInitWritesTheWitnessOfAPlan(t *testing.T) {
 	}
 	if values := files["shop/values.yaml"]; !strings.Contains(values, "replicas: 2") {
 		t.Errorf("the chart would store records on the witness:\n%s", values)
+	}
+}
+
+func TestInitKeepsTheModeOfAPlan(t *testing.T) {
+	for stated, want := range map[string]string{"": "consistency: available", "    consistency: strong\n": "consistency: strong"} {
+		w := newWorkspace(t)
+		w.plan(map[string]any{"node_config": "namespaces:\n  - name: a\n" + stated, "kubernetes": nil})
+		w.init(threeHosts)
+		for _, name := range []string{"shop/10.0.0.1/node.yaml", "shop/values.yaml"} {
+			if text := w.files()[name]; !strings.Contains(text, want) {
+				t.Errorf("%s lacks %q:\n%s", name, want, text)
+			}
+		}
 	}
 }

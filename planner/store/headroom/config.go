@@ -68,9 +68,9 @@ func writeNamespace(b *strings.Builder, c *store.Cluster, n *requirements.Namesp
 	if !n.CommitAll {
 		b.WriteString("    commit: master\n")
 	}
-	if r.Redundancy.StrongConsistency {
-		b.WriteString("    consistency: strong\n")
-	} else if r.UsesXDR() || n.TombstoneRetention.P50 > 0 {
+	fmt.Fprintf(b, "    consistency: %s\n", consistencySetting(r.Redundancy.StrongConsistency))
+	keepsDeletesLonger := r.UsesXDR() || n.TombstoneRetention.P50 > 0
+	if keepsDeletesLonger && !r.Redundancy.StrongConsistency {
 		fmt.Fprintf(b, "    keep-deletes: %s\n", requirements.FormatDuration(tombstoneRetention(r, n)))
 	}
 
@@ -92,6 +92,15 @@ func writeNamespace(b *strings.Builder, c *store.Cluster, n *requirements.Namesp
 	if r.NeedsLRUEviction() {
 		b.WriteString("    evict-policy: lru\n")
 	}
+}
+
+// consistencySetting returns the value of the node's key consistency. Plans always state it, so that they do not depend on
+// the node's default.
+func consistencySetting(isStrong bool) string {
+	if isStrong {
+		return "strong"
+	}
+	return "available"
 }
 
 // evictionThreshold returns the evict-used setting in percent, which is just below the stop-writes threshold.

@@ -36,9 +36,11 @@ func TestConfigHasOnlyTheKeysThatThePlanNeeds(t *testing.T) {
 	check(`namespaces:
   - name: hot
     replication-factor: 2
+    consistency: available
     memory-limit: 14GiB
   - name: cold
     replication-factor: 2
+    consistency: available
     device: DEVICE
     memory-limit: 2GiB
 `)
@@ -56,12 +58,14 @@ namespaces:
   - name: "null"
     replication-factor: 3
     commit: master
+    consistency: available
     keep-deletes: 72h
     default-ttl: 45s
     evict-used: 85
     memory-limit: 14GiB
   - name: cold
     replication-factor: 3
+    consistency: available
     keep-deletes: 168h
     device: DEVICE
     write-block-size: 8MiB
@@ -97,7 +101,7 @@ func TestConfigAtItsLimits(t *testing.T) {
 	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].TombstoneRetention = model.Exact(3 * 86400) }, "keep-deletes: 72h\n")
 	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].Name = "a: b" }, `name: "a: b"`)
 	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].TTL = model.Exact(50 * 8766 * 3600) }, "default-ttl: 438300h")
-	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].TTL = model.Exact(50*8766*3600 + 1) }, "factor: 2\n    memory-limit: 14GiB")
+	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].TTL = model.Exact(50*8766*3600 + 1) }, "available\n    memory-limit: 14GiB")
 
 	// The fixed rate is a comment if only latency has a target.
 	for _, targets := range []requirements.Targets{{ReadP99: 1}, {ReadP99: 1, Rebuild: 9}, {ReadP99: 1, Durability: 9},

@@ -55,11 +55,11 @@ func (testServer) CommitSettings(r *requirements.Requirements, onDevice bool) ma
 
 func (t testServer) PlannedSettings(p *planfile.Plan, planned *planfile.Candidate, copies int) map[string]string {
 	settings := map[string]string{}
-	if !p.Requirements.Redundancy.StrongConsistency {
+	isStrong := p.Requirements.Redundancy.StrongConsistency
+	if !isStrong {
 		settings = t.CommitSettings(p.Requirements, false)
-	} else if copies == planned.Copies {
-		settings["consistency"] = "strong"
 	}
+	settings["consistency"] = consistencySetting(isStrong && copies == planned.Copies)
 	if rate := p.MigrateRate(); rate > 0 {
 		settings["migrate-rate"] = fmt.Sprintf("%.0fB", rate)
 	}

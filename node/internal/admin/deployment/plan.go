@@ -130,6 +130,12 @@ func (p *plan) readConfig(name, config string) (block, error) {
 		err = fmt.Errorf("%s lists no namespace", name)
 	}
 
+	// A namespace without a mode is from a release in which it was AP, and stays so whatever the node's default is.
+	namespaces := b.namespaces()
+	for i, ns := range namespaces {
+		namespaces[i] = ns.with("consistency", cmp.Or(ns.text("consistency"), "available"))
+	}
+
 	var failures block
 	if n := p.Requirements.Redundancy.FailNodes; n != "" {
 		failures = failures.with("fail-servers", n.String())
@@ -137,7 +143,7 @@ func (p *plan) readConfig(name, config string) (block, error) {
 	if n := p.Requirements.Redundancy.FailRacks; n != "" {
 		failures = failures.with("fail-zones", n.String())
 	}
-	return failures.overlay(b.without("namespaces", "rack", "redis-protocol")).with("namespaces", b.namespaces()), err
+	return failures.overlay(b.without("namespaces", "rack", "redis-protocol")).with("namespaces", namespaces), err
 }
 
 // namespaceNames returns the names of all namespaces.
