@@ -334,10 +334,9 @@ func (cn *conn) takeExpiredCalls(now cluster.Instant, out []*Call) []*Call {
 func (cn *conn) sweepHeldCalls(now cluster.Instant, backlog route.Backlog, out []*Call) []*Call {
 	cn.mu.Lock()
 	defer cn.mu.Unlock()
-	if !cn.window.NeedsSweep(now) {
-		return out
+	if cn.window.NeedsSweep(now) {
+		cn.client.requestTimerTicks()
 	}
-	cn.client.requestTimerTicks()
 	cn.startHeldCallsLocked(now)
 	out = cn.window.Sweep(now, backlog, out)
 	cn.startHeldCallsLocked(now)

@@ -206,8 +206,12 @@ func (w *Window[T]) NeedsSweep(now cluster.Instant) bool {
 	return len(w.held) > 0 || w.rejectedAt != 0 && now.Sub(w.rejectedAt) < overBudgetBackoffMax
 }
 
-// Sweep appends the held calls that must fail as overloaded to out. Call it every few milliseconds while NeedsSweep.
+// Sweep appends the held calls that must fail as overloaded to out. Call it every few milliseconds while any
+// Window of the client NeedsSweep.
 func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
+	if b.IsRefusing {
+		w.limit.LimitIfLate(now)
+	}
 	if !w.NeedsSweep(now) {
 		return out
 	}

@@ -33,6 +33,7 @@ type Client struct {
 	unfinishedOps   int // operations, batches and scans that have started but not ended
 	deadlines       []callDeadline
 	expiryScheduled bool // expireOverdueCalls is scheduled
+	sweepScheduled  bool // a call of sweepWindows is pending
 	hasNoWindow     bool // the client has neither a window nor a retry budget, like the SDK of release 0.10
 	// Failed counts operations that ended neither OK nor not found.
 	Failed int

@@ -2,7 +2,9 @@ package sim
 
 import (
 	"errors"
+	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"headroom/node/client/route"
@@ -37,11 +39,10 @@ type clientLink struct {
 	unreadFrames     int      // the frames that have arrived at the node, and wait for its CPU
 	key              *testKey // the key of the single-record request that the node is handling
 
-	nextID         uint64
-	calls          map[uint64]*call
-	callOrder      []uint64 // the IDs of calls, ascending; removeCallsIf removes those that have finished
-	window         route.Window[*call]
-	sweepScheduled bool
+	nextID    uint64
+	calls     map[uint64]*call
+	callOrder []uint64 // the IDs of calls, ascending; removeCallsIf removes those that have finished
+	window    route.Window[*call]
 }
 
 // sweepInterval is the interval at which a client sweeps its held calls, as in package client.
@@ -175,29 +176,34 @@ func (l *clientLink) admit(x *call) {
 	}
 }
 
-// scheduleSweep keeps sweeping the window while it needs that.
+// scheduleSweep keeps sweeping the client's windows while that of l needs it.
 func (l *clientLink) scheduleSweep() {
-	if l.sweepScheduled || !l.window.NeedsSweep(l.c.d.World.now) {
-		return
+	if c := l.c; !c.sweepScheduled && l.window.NeedsSweep(c.d.World.now) {
+		c.sweepScheduled = true
+		c.d.World.After(sweepInterval, c.sweepWindows)
 	}
-	l.sweepScheduled = true
-	l.c.d.World.After(sweepInterval, func() {
-		now := l.c.d.World.now
-		backlog := route.Backlog{Calls: len(l.c.awaitingRetry)}
-		for _, r := range l.c.nodes { // the random iteration order cannot affect the result
-			if r.link != nil {
-				r.link.window.AddTo(&backlog, now, len(r.link.calls))
-			}
-		}
+}
 
+func (c *Client) sweepWindows() {
+	now := c.d.World.now
+	var links []*clientLink
+	backlog := route.Backlog{Calls: len(c.awaitingRetry)}
+	for _, id := range slices.Sorted(maps.Keys(c.nodes)) {
+		if l := c.nodes[id].link; l != nil {
+			links = append(links, l)
+			l.window.AddTo(&backlog, now, len(l.calls))
+		}
+	}
+
+	c.sweepScheduled = false
+	for _, l := range links {
 		l.sendHeldCalls()
 		for _, x := range l.window.Sweep(now, backlog, nil) {
-			l.c.failUnsent(x, wire.StatusBusy)
+			c.failUnsent(x, wire.StatusBusy)
 		}
 		l.sendHeldCalls()
-		l.sweepScheduled = false
 		l.scheduleSweep()
-	})
+	}
 }
 
 func (l *clientLink) sendHeldCalls() {

@@ -185,6 +185,18 @@ func (l *Limit) Update(now cluster.Instant, s Sample) {
 	l.previous, l.current, l.beganAt = l.current, Sample{}, now
 }
 
+// LimitIfLate sets a limit if the queue is late, even if it does not grow. Call it while a queue with the same bottleneck has a
+// limit. That queue would otherwise give its share to this one, whose delay would stay long but steady.
+func (l *Limit) LimitIfLate(now cluster.Instant) {
+	s := &l.previous
+	isCurrent := s.Done > 0 && now.Sub(l.beganAt) < adjustInterval
+	if l.limit == 0 && isCurrent && s.Waiting >= MinQueueLength && l.meanDelay(s) > l.target() {
+		l.limit, l.reachedAt = l.targetLength(l.recentRate), now
+	}
+}
+
+func (l *Limit) meanDelay(s *Sample) time.Duration { return s.meanLatency() - l.Normal() - l.tolerance }
+
 func (l *Limit) target() time.Duration {
 	target := Target
 	if l.IsClient {
@@ -239,7 +251,7 @@ func (l *Limit) targetLength(rate float64) int {
 // adjust sets the limit for the next interval.
 func (l *Limit) adjust(rate float64) {
 	s := &l.current
-	delay := s.meanLatency() - l.Normal() - l.tolerance
+	delay := l.meanDelay(s)
 	if delay < l.target() {
 		spare := 1 - float64(max(delay, 0))/float64(l.target())
 		needed := 2*s.Waiting + MinQueueLength
