@@ -403,6 +403,15 @@ func TestSeedsThatOnceFailed(t *testing.T) {
 			t.Errorf("seed %d (%s): %v", seed, scenarioOf(seed).name, err)
 		}
 	}
+	for _, seed := range []uint64{
+		567, 1945, // the parked requests of a burst delayed the heartbeats
+		671,  // requests that waited for a record or a query kept the links full
+		1564, // strong consistency compared every partition after a restart
+	} {
+		if _, err := overloadScenario.run(seed, nil); err != nil {
+			t.Errorf("seed %d (overload): %v", seed, err)
+		}
+	}
 	// With 128 partitions, nodes without a replica start first after a power cut in the first second.
 	if _, _, err := disks(28, nil); err != nil {
 		t.Errorf("seed 28 (disks): %v", err)

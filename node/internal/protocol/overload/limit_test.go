@@ -213,3 +213,25 @@ func TestASteadyQueueGetsALimitOnlyIfMostRequestsExpire(t *testing.T) {
 		}
 	}
 }
+
+func TestASteadyQueueIsLimitedOnRequestOnlyIfItIsLate(t *testing.T) {
+	f := func(delay time.Duration, wantLimit bool) {
+		t.Helper()
+		l, now := Limit{IsClient: true}, cluster.Instant(time.Hour)
+		l.Update(now, One(time.Millisecond, 0))
+		for range 1000 {
+			now = now.Add(time.Millisecond)
+			l.Update(now, One(time.Millisecond+delay, 300))
+		}
+		if l.Max() > 0 {
+			t.Fatalf("delay %v: a steady queue has a limit without a request", delay)
+		}
+
+		l.LimitIfLate(now)
+		if got := l.Max() > 0; got != wantLimit {
+			t.Errorf("delay %v: the limit is %d, want a limit: %v", delay, l.Max(), wantLimit)
+		}
+	}
+	f(Target/4, false)
+	f(3*Target, true)
+}

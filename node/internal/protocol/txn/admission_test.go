@@ -257,3 +257,28 @@ func TestAHotKeyRejectsTheExcessOfAnOpenLoop(t *testing.T) {
 		w.wantNoQueuedBytes()
 	}
 }
+
+func TestEveryRequestThatWaitsForAReplicaMustBeAdmitted(t *testing.T) {
+	for _, strong := range []bool{false, true} {
+		w, admission := newAdmissionWorld(t, 2)
+		c := w.nodes[1].core
+		c.cfg.Strong = strong
+		w.request(1, wire.KindPut, 7, body(1)) // stays in flight
+		unreconciled := digest(8)
+		c.stateOfPartition(unreconciled.Partition()).ReplicasToCompare = []cluster.NodeID{2}
+
+		admission.full = wire.QueueReplica
+		w.wantOverloaded(w.request(1, wire.KindPut, 7, body(2)), wire.QueueReplica)
+		w.wantOverloaded(w.request(1, wire.KindGet, 8, nil), wire.QueueReplica)
+
+		admission.full = wire.QueueNone
+		get := w.request(1, wire.KindGet, 8, nil)
+		w.deliver()
+		if got := w.status(get); got != wire.StatusNotFound {
+			t.Errorf("strong %v: the admitted read ends with %v, want not found", strong, got)
+		}
+		if got := len(admission.ackLatencies); got != 2 {
+			t.Errorf("strong %v: %d responses are recorded, want those to the write and the query", strong, got)
+		}
+	}
+}
