@@ -28,7 +28,7 @@ const timeoutSamples = 16
 // the newest go first, so that the calls that succeed are still in time. The others wait, because the overload may be a
 // hiccup. They fail once the backlog has grown for Window.patience, or would take that long to send. The Window then refuses the
 // excess at once, until that has not been necessary for a second, or the refusalPeriod ends. Calls fail early only while the
-// demand is excessive, and otherwise stay in order until one expires.
+// demand is excessive, and otherwise stay in order until one expires. While there is a limit, calls leave in batches.
 type Window[T any] struct {
 	limit   overload.Limit
 	retries overload.Budget
