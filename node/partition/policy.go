@@ -9,7 +9,7 @@ type Policy struct {
 	RF              int    // replication factor; 0 if no member has the namespace
 	Revive          bool   // accept the data loss in partitions that have no Full replica left
 	ReviveRequested bool   // an operator has requested Revive
-	Strong          bool   // some member has consistency: strong
+	Strong          bool   // the View has strong consistency; package viewplan decides that, not PolicyOf
 	MaxRecordBytes  uint32 // the size of the largest record that all members can store; zero if unknown
 	ShippedByXDR    bool   // some member replicates the namespace to another cluster (XDR)
 }
@@ -30,7 +30,6 @@ func PolicyOf(members []*MemberReport, name string) (p Policy) {
 		}
 		allAutoRevive = allAutoRevive && n.AutoRevive
 		p.ReviveRequested = p.ReviveRequested || n.Revive
-		p.Strong = p.Strong || n.VoterState != nil
 		p.ShippedByXDR = p.ShippedByXDR || n.ShippedByXDR
 
 		isLowestLimit := p.MaxRecordBytes == 0 || n.MaxRecordBytes < p.MaxRecordBytes

@@ -37,7 +37,7 @@ type NamespaceReport struct {
 	RF         int    // configured replication factor, 1 to cluster.MaxMembers
 	AutoRevive bool   // configured to revive partitions without a Full replica automatically
 	Revive     bool   // an operator has requested one revival
-	// VoterState is the member's voting state (see package roster), or nil unless the namespace has strong consistency.
+	// VoterState is the member's voting state (see package roster), or nil for an AP member and for a Candidate.
 	// RosterRequest is an operator's pending command to change the roster, or nil.
 	VoterState    *roster.VoterState
 	RosterRequest *roster.ChangeRequest
@@ -68,6 +68,16 @@ type NamespaceReport struct {
 	DefaultTTL  uint32
 	// Accesses describes the requests that the member of a cache has served.
 	Accesses lineage.Accesses
+	// Candidate is set instead of VoterState if the member wants strong consistency, but knows no roster. Release 0.10
+	// ignores it, and so takes the member for an AP node.
+	Candidate *Candidate
+}
+
+// Candidate describes a member that can serve a namespace with either consistency.
+type Candidate struct {
+	DataDirID   uint64 // see roster.VoterState
+	HasServedAP bool   // the member's replicas follow the rules of an AP namespace
+	SafeMS      int64  // a Unix time in milliseconds that has certainly passed
 }
 
 // Append appends the encoding of r to b and returns the extended slice. A nil Report is

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"time"
 
 	"headroom/node/lineage"
@@ -86,7 +87,8 @@ func (r *MemberReport) readSettings(in *wire.Reader) {
 }
 
 // appendNamespaceSettings appends MaxRecordBytes u32, ShippedByXDR u8, Cutoffs bytes, AnnouncesStored u8, Provenance bytes,
-// Origin bytes, Stalled, 1 u8, EvictsLRU u8, NeverEvicts u8, DefaultTTL u32, Accesses and CommitsToDevice u8.
+// Origin bytes, Stalled, 1 u8, EvictsLRU u8, NeverEvicts u8, DefaultTTL u32, Accesses and CommitsToDevice u8. The Candidate
+// follows as DataDirID u64, which is zero if there is none, HasServedAP u8 and SafeMS u64.
 // New fields go at the end.
 func appendNamespaceSettings(b []byte, n *NamespaceReport) []byte {
 	b = wire.AppendU32(b, n.MaxRecordBytes)
@@ -101,7 +103,12 @@ func appendNamespaceSettings(b []byte, n *NamespaceReport) []byte {
 	b = wire.AppendBool(b, n.NeverEvicts)
 	b = wire.AppendU32(b, n.DefaultTTL)
 	b = n.Accesses.Append(b)
-	return wire.AppendBool(b, n.CommitsToDevice)
+	b = wire.AppendBool(b, n.CommitsToDevice)
+
+	c := cmp.Or(n.Candidate, &Candidate{})
+	b = wire.AppendU64(b, c.DataDirID)
+	b = wire.AppendBool(b, c.HasServedAP)
+	return wire.AppendU64(b, uint64(c.SafeMS))
 }
 
 func readNamespaceSettings(in *wire.Reader, n *NamespaceReport) {
@@ -123,6 +130,13 @@ func readNamespaceSettings(in *wire.Reader, n *NamespaceReport) {
 	n.DefaultTTL = in.U32()
 	n.Accesses = lineage.ReadAccesses(in)
 	n.CommitsToDevice = in.Len() > 0 && in.Bool()
+	if in.Len() == 0 {
+		return
+	}
+
+	if c := (Candidate{DataDirID: in.U64(), HasServedAP: in.Bool(), SafeMS: int64(in.U64())}); c.DataDirID != 0 {
+		n.Candidate = &c
+	}
 }
 
 // Append appends the encoding of s to b.

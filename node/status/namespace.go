@@ -11,6 +11,8 @@ type Namespace struct {
 	RF     int     `json:"rf"`   // the replication factor
 	Mode   string  `json:"mode"` // "ap" or "strong"
 	Strong *Strong `json:"strong,omitempty"`
+	// AwaitsStrong says why the namespace is still AP, although a member is configured for strong consistency.
+	AwaitsStrong string `json:"awaits_strong,omitempty"`
 	// Commit says which replicas have a write before it is acknowledged: "all" or "master".
 	Commit      string         `json:"commit"`
 	Masters     map[string]int `json:"masters"` // the number of partitions that each member masters, by node ID

@@ -144,7 +144,7 @@ func (n *Node) handleAdminChange(command, argument string) any {
 		return n.newOutcome(n.Quiesce(command == AdminQuiesce))
 	case AdminRevive:
 		i := slices.IndexFunc(n.namespaces, func(ns *namespace) bool { return ns.cfg.Name == argument })
-		if i >= 0 && n.namespaces[i].cfg.Strong {
+		if i >= 0 && n.namespaces[i].IsStrong() {
 			return n.newOutcome("", fmt.Errorf("namespace %s uses strong consistency: run `headroom-node revive` "+
 				"to see the data loss, and add --accept-loss to confirm it", argument))
 		}

@@ -290,7 +290,7 @@ func (g *gatewayNode) Cluster() *aerospike.Cluster {
 		c.Namespaces[i] = aerospike.Namespace{
 			Name:             ns.cfg.Name,
 			DefaultTTL:       ns.cfg.DefaultTTL,
-			Strong:           ns.cfg.Strong,
+			Strong:           ns.IsStrong(),
 			PartitionBitmaps: g.ownedPartitionBitmaps(i, ns),
 		}
 	}

@@ -74,7 +74,7 @@ func (ns *namespace) isFilledByDeadRecords() bool {
 // tombstonePressure returns the highest storage.Engine.TombstonePressure of the tombstones that a purge would free.
 func (l namespaceList) tombstonePressure() (highest float64) {
 	for _, ns := range l {
-		if st := ns.store.Stats(); !ns.cfg.Strong {
+		if st := ns.store.Stats(); !ns.IsStrong() {
 			highest = max(highest, ns.store.TombstonePressure(st.Tombstones-st.Obsolete))
 		}
 	}
@@ -93,7 +93,7 @@ func (ns *namespace) tombstoneSpaceMessage(level fullness) string {
 	switch {
 	case 2*st.Obsolete > count:
 		why = "they are freed by a pass over the devices"
-	case ns.cfg.Strong || why == "":
+	case ns.IsStrong() || why == "":
 		why = "they are purged within a few minutes"
 	}
 	return fmt.Sprintf("%d tombstones of deleted or expired records take the space; %s", count, why)
@@ -109,7 +109,7 @@ func (c *Config) reapableWatermark(ns *NamespaceConfig, dir *disk.DirGuard, newe
 	}
 
 	stampAt := func(t time.Time) hlc.Stamp { return hlc.FromMillis(max(t.UnixMilli(), 0)) }
-	if ns.Strong { // an expired record stays until its master deletes it
+	if c.hasVotes(ns.Name) { // with strong consistency, an expired record stays until its master deletes it
 		return storage.ReapWatermark{Tombstones: stampAt(at.Add(-retention.MinStrongTombstoneAge))}
 	}
 

@@ -98,7 +98,7 @@ func (r *redisNode) CountWrite(database uint8) { r.namespace.RedisWrites[databas
 
 func (r *redisNode) NowMS() int64 { return r.node.core.Now().WallMS }
 
-func (r *redisNode) IsStrong() bool { return r.namespace.cfg.Strong }
+func (r *redisNode) IsStrong() bool { return r.namespace.IsStrong() }
 
 func (r *redisNode) Cluster() *redis.Cluster {
 	c := &redis.Cluster{Self: r.node.id}

@@ -304,6 +304,7 @@ func (ns *namespace) status() status.Namespace {
 		if committed.Policy.RF != s.RF {
 			s.EffectiveRF = committed.Policy.RF
 		}
+		s.AwaitsStrong = committed.WhyNotStrong
 		s.Balance = balanceOf(committed.View, committed.Table)
 		s.Awaited, s.Lacking = nodeNames(ns.AwaitedNodes()), nodeNames(committed.MembersWithoutNamespace)
 		s.OfflineReplicas = ns.MigrationProgress().Offline

@@ -36,21 +36,19 @@ func (n *NamespaceConfig) validateStrong() error {
 // consistent.
 func votesFileName(namespace string) string { return namespace + ".votes" }
 
-// checkConsistency rejects a consistency mode that differs from that of the stored data.
+// hasVotes reports whether data-dir has the votes file of a namespace.
+func (c *Config) hasVotes(namespace string) bool {
+	_, err := os.Stat(filepath.Join(c.DataDir, votesFileName(namespace)))
+	return c.DataDir != "" && err == nil
+}
+
+// checkConsistency rejects a change from strong consistency to AP.
 func (c *Config) checkConsistency() error {
-	if c.DataDir == "" {
-		return nil
-	}
 	for i := range c.Namespaces {
-		ns := &c.Namespaces[i]
-		votes := filepath.Join(c.DataDir, votesFileName(ns.Name))
-		_, err := os.Stat(votes)
-		switch wasStrong := err == nil; {
-		case wasStrong && !ns.Strong:
-			return fmt.Errorf("namespace %q was created with strong consistency, but the configuration says available: set consistency: strong. The mode cannot be changed: copy the records to another namespace with `headroom-node backup` and `restore`, or, to discard them, remove %s",
-				ns.Name, votes)
-		case !wasStrong && ns.Strong && c.hasDeviceState(ns.Name):
-			return fmt.Errorf("namespace %q has records that were written with consistency: available, but the configuration says strong. The mode cannot be changed: create a namespace with another name and other devices, and copy the records with `headroom-node backup` and `restore`", ns.Name)
+		if ns := &c.Namespaces[i]; !ns.Strong && c.hasVotes(ns.Name) {
+			return fmt.Errorf("namespace %q has strong consistency, but the configuration says available: set consistency: strong. "+
+				"It cannot go back: copy the records to another namespace with `headroom-node backup` and `restore`, or, to discard them, remove %s",
+				ns.Name, filepath.Join(c.DataDir, votesFileName(ns.Name)))
 		}
 	}
 	return nil

@@ -64,6 +64,10 @@ func (n *Node) admitView(c *wire.Commit) bool {
 
 	for _, ns := range n.namespaces {
 		admitted = ns.checkSuccessorsHaveNamespace(plans) && admitted
+		if ns.wantsStrong() && plans.Namespaces[ns.cfg.Name].LacksVoterStates {
+			ns.votes.ReportVoterState()
+			admitted = false
+		}
 	}
 	return admitted && !plans.HasForeignMembers()
 }

@@ -135,14 +135,14 @@ func (rh *requestHandler) receiveBatch(c framing.Conn, s *Session, h wire.Header
 		s.req.From.ID = uint64(i)
 		s.req.From.StageTimes = rh.responder.itemStageTimes(stages)
 
-		if kind == wire.KindGet && h.Flags&wire.FlagReplica != 0 && !ns.isStrong() {
+		if kind == wire.KindGet && h.Flags&wire.FlagReplica != 0 && !ns.IsStrong() {
 			allowReplicaRead(&s.req)
 			if r, ok := ns.tryLockFreeRead(s, &s.req); ok {
 				reply.setItemReply(i, &r, s.req.From.StageTimes)
 				continue
 			}
 		}
-		if kind == wire.KindGet && ns.readsFromDevice && !ns.isStrong() && ns.store.NeedsDeviceRead(&item.Digest) {
+		if kind == wire.KindGet && ns.readsFromDevice && !ns.IsStrong() && ns.store.NeedsDeviceRead(&item.Digest) {
 			ns.submitDeviceGet(&s.req) // does not wait, so that the devices read many items at once
 			continue
 		}
@@ -172,7 +172,7 @@ func (ns *Namespace) tryFastBatchGet(c framing.Conn, s *Session, id uint64, stag
 	began := ns.n.Now()
 	sec := uint32(ns.expiryTimeMS(began.WallMS) / 1000)
 	var term uint64
-	if ns.isStrong() {
+	if ns.IsStrong() {
 		term = ns.votes.Barrier.Term()
 	}
 
@@ -204,7 +204,7 @@ func (ns *Namespace) tryFastBatchGet(c framing.Conn, s *Session, id uint64, stag
 	}
 	items := len(s.digests)
 	ns.Stats.FastReads.Add(s.CounterStripe, uint64(items))
-	if !ns.isStrong() {
+	if !ns.IsStrong() {
 		c.Reply(ns.n.prependStages(wire.Header{Kind: wire.KindBatchReply, ID: id}, stages, (*framing.Encoded)(&s.batchReplyBuf)))
 		return true
 	}

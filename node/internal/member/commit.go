@@ -82,7 +82,7 @@ func (ns *Namespace) commitView(now cluster.Instant, committed *viewplan.Namespa
 	ns.demoteOutdatedLocked(committed)
 	ns.migration.core.Commit(now, committed.View, committed.Plan)
 
-	if !ns.isStrong() { // a strong-consistency namespace installs the View later, in strongNamespace.Open
+	if !ns.IsStrong() { // a strong-consistency namespace installs the View later, in strongNamespace.Open
 		ns.installViewLocked(committed, uint16(self))
 	}
 	ns.unlockMigration()

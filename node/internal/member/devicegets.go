@@ -30,7 +30,7 @@ var deviceGetPool = sync.Pool{New: func() any { return new(DeviceGet) }}
 // needsDeviceGet reports whether the get q must go to submitDeviceGet. With strong consistency, the transaction core loads
 // the record instead.
 func (ns *Namespace) needsDeviceGet(q *txn.Request) bool {
-	return ns.readsFromDevice && !ns.isStrong() && !q.IsIndexRead(ns.Truncation) && ns.store.NeedsDeviceRead(&q.Digest)
+	return ns.readsFromDevice && !ns.IsStrong() && !q.IsIndexRead(ns.Truncation) && ns.store.NeedsDeviceRead(&q.Digest)
 }
 
 // submitDeviceGet submits a get to the device's readers, so that the connection's other requests do not

@@ -96,7 +96,7 @@ func (ns *Namespace) applyDeviceChangesLocked() {
 // stalledReplicas returns the value for partition.NamespaceReport.Stalled.
 // The namespaces share the report's limit on sets equally, and each keeps the sets of its newest views.
 func (ns *Namespace) stalledReplicas() (sets []partition.StalledSet) {
-	if ns.isStrong() { // the votes already reveal every view that has served
+	if ns.IsStrong() { // the votes already reveal every view that has served
 		return nil
 	}
 	ns.WithReplicaStates(func(r *partition.Report) {

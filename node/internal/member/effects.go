@@ -204,7 +204,7 @@ func (ns *Namespace) applyShardEffectsOnceLocked(index int) (again bool) {
 		case r.RevealsState && leaseLost:
 			r.Reply = wire.Reply{Status: wire.StatusUnavailable} // the client retries
 			ns.reply(r.To, &r.Reply)
-		case r.RevealsState && ns.isStrong():
+		case r.RevealsState && ns.IsStrong():
 			ns.replyWhenViewConfirmed(r.To, &r.Reply) // a lease relies on clocks, whereas a majority's confirmation does not
 		default:
 			ns.reply(r.To, &r.Reply)

@@ -118,7 +118,14 @@ func (n *Node) receiveClientFrame(c framing.Conn, s *Session, h wire.Header, pay
 
 	// A client that resends an in-doubt write could apply it twice, which would break linearizability.
 	if !atMostOnce && n.isStrongWrite(h.Kind, payload) {
-		c.ReplyBuffered(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: wire.StatusStrong})
+		status := wire.StatusStrong
+
+		// StatusStrong makes a client forget that an earlier attempt is in doubt. During a conversion, that attempt may
+		// have been applied, so the client must get the status only if its next attempt can succeed.
+		if !n.namespaces[payload[0]].votes.IsOpen() {
+			status = wire.StatusUnavailable
+		}
+		c.ReplyBuffered(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: status})
 		return true
 	}
 
@@ -218,7 +225,7 @@ func (n *Node) receiveConfirmVote(c framing.Conn, from cluster.NodeID, h wire.He
 	r := wire.NewReader(payload)
 	confirmed := r.Bool()
 	nsIndex := int(uint8(h.ID))
-	if err := r.Done(); err != nil || nsIndex >= len(n.namespaces) || !n.namespaces[nsIndex].isStrong() {
+	if err := r.Done(); err != nil || nsIndex >= len(n.namespaces) || !n.namespaces[nsIndex].wantsStrong() {
 		c.Close(framing.BadFrameError(err))
 		return
 	}

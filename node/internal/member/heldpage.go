@@ -39,7 +39,7 @@ func (s *scanner) holdPage() {
 		})
 	}
 
-	if !s.namespace.isStrong() {
+	if !s.namespace.IsStrong() {
 		h.endWait()
 		return
 	}

@@ -22,7 +22,9 @@ func (sr originSource) IncludeMarks(o *origin.Origin) {
 	}
 }
 
-func (sr originSource) HasRoster() bool { return sr.s.isStrong() && sr.s.votes.HasRoster() }
+func (sr originSource) HasRoster() bool { return sr.s.IsStrong() && sr.s.votes.HasRoster() }
+
+func (sr originSource) HasSealedView() bool { return sr.s.IsStrong() && sr.s.votes.HasSealedView() }
 
 // RecordRevocation records that an operator has changed the revocation list. It may be called from any
 // goroutine, and does not block.
@@ -79,7 +81,7 @@ func (ns *Namespace) AwaitsCluster() bool {
 // acceptsLossAfterRestart reports whether this node was in a cluster, and is configured to continue without the replicas of
 // absent nodes. last is the last View of the previous process.
 func (n *Node) acceptsLossAfterRestart(last *cluster.View) bool {
-	wouldWait := func(ns *Namespace) bool { return !ns.cfg.AutoRevive && !ns.store.OnDevices() && !ns.isStrong() }
+	wouldWait := func(ns *Namespace) bool { return !ns.cfg.AutoRevive && !ns.store.OnDevices() && !ns.IsStrong() }
 	startsFresh := func(ns *Namespace) bool { return ns.cfg.AutoRevive }
 	return len(last.Members) > 1 && slices.ContainsFunc(n.namespaces, startsFresh) && !slices.ContainsFunc(n.namespaces, wouldWait)
 }

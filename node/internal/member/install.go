@@ -51,6 +51,11 @@ func (n *Node) beginInstall(in *installation) {
 	truncationErrs := make([]error, len(n.namespaces))
 	if len(n.namespaces) > 0 {
 		plans := n.planForCommit(in.effects.Commit)
+		for _, ns := range n.namespaces {
+			if ns.wantsStrong() && !plans.Namespaces[ns.cfg.Name].Policy.Strong {
+				writes = append(writes, ns.votes.WritesForAP()...)
+			}
+		}
 		n.Identity.Commit(plans)
 		writes = append(writes, n.Identity.PendingWrites()...)
 

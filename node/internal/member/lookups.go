@@ -29,7 +29,7 @@ func (rh *requestHandler) Lookup(nsIndex int, d *record.Digest, dst []byte, isUs
 }
 
 func (ns *Namespace) beginLookup(d *record.Digest) (r optimisticRead, serves bool) {
-	if ns.isStrong() { // a majority has to confirm the View first
+	if ns.IsStrong() { // a majority has to confirm the View first
 		return r, false
 	}
 	return ns.beginRead(d)

@@ -25,6 +25,7 @@ func (n *Node) maintainView(now cluster.Instant) {
 		n.updateRequests(now)
 		n.storeRecords()
 		n.requestViewForRecords(now)
+		n.requestViewForConversion(now)
 	}
 
 	for _, ns := range n.namespaces {

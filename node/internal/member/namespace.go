@@ -47,7 +47,8 @@ type NamespaceConfig struct {
 	// Dir holds the replica state file. It is nil if the records are only in memory.
 	Dir            disk.Dir
 	CommitToDevice bool // acknowledge when the write survives a crash
-	// VotesDir holds the votes file of a strong-consistency namespace. It is nil for other namespaces.
+	// VotesDir holds the votes file if the node wants strong consistency, and is nil otherwise. The namespace may still
+	// be AP; see Namespace.IsStrong.
 	VotesDir disk.Dir
 	// LeaseReads lets a strong-consistency namespace serve reads without confirmation by a majority. They may be
 	// stale if clocks run at different rates.
@@ -130,7 +131,9 @@ type Namespace struct {
 	Eviction       *reclaim.Evictor
 	RedisWrites    [record.RedisDatabases]WriteCounter // see wire.ChangeCounts
 
-	votes          *quorum.Votes      // nil if the namespace is not strong
+	votes          *quorum.Votes // nil unless the node wants strong consistency
+	strong         atomic.Bool   // see IsStrong
+	conversion     conversionState
 	shippers       []*xdrlink.Shipper // one per link; immutable after Join
 	origin         *identity.Namespace
 	provenance     statefile.Provenance
@@ -171,28 +174,25 @@ func (n *Node) OpenNamespace(c NamespaceConfig) (*Namespace, error) {
 
 	s.initReclaimers()
 	s.Truncation = truncation.New(truncation.Config{Name: c.Name, Dir: c.Dir, Store: s.store, Namespace: &truncationAdapter{Namespace: s}})
-	s.origin = identity.NewNamespace(c.Name, c.VotesDir != nil, originSource{s})
+	s.origin = identity.NewNamespace(c.Name, originSource{s})
 	s.initCores()
 	s.Routes.Init()
-	if c.VotesDir != nil {
-		s.votes = s.newVotes()
-	}
 
+	established, err := s.loadVotes()
+	if err != nil {
+		return nil, err
+	}
 	if err := s.loadReplicaStates(); err != nil {
 		return nil, err
 	}
 	if err := s.Truncation.Load(); err != nil {
 		return nil, err
 	}
-	if err := s.loadVotes(); err != nil {
-		return nil, err
-	}
-
 	if err := n.Identity.AddNamespace(s.origin, s.store); err != nil {
 		return nil, err
 	}
-	if s.isStrong() {
-		n.control.sealer.Add(s.votes)
+	if err := s.startVoting(established); err != nil {
+		return nil, err
 	}
 	n.namespaces = append(n.namespaces, s)
 	return s, nil
@@ -213,7 +213,6 @@ func (ns *Namespace) initCores() {
 		WindowBytes:        c.MigrationWindowBytes,
 		MaxConcurrentReads: c.MaxMigrationReads,
 		Persistent:         c.Dir != nil,
-		Strong:             c.VotesDir != nil,
 		OnDiscard:          ns.discardCallback(lineage.CauseMerge),
 		Fullness:           c.Store.Fullness,
 		StandInLimit:       ns.Eviction.StandInLimit,
@@ -230,7 +229,6 @@ func (ns *Namespace) initCores() {
 			DefaultTTL:      c.DefaultTTL,
 			DefaultTimeout:  n.cfg.DefaultTimeout,
 			Buffers:         &ns.largeBuffers,
-			Strong:          c.VotesDir != nil,
 			OnDiscard:       ns.discardCallback(lineage.CauseAccess),
 			ClusterNumber:   n.cfg.ClusterNumber,
 			OnWriteInFlight: ns.trackWriteInFlight,

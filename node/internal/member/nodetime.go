@@ -65,7 +65,7 @@ func (ns *Namespace) hasFullReplicaUpToView(counter uint64) (found bool) {
 			found = found || o.Replica.Key.Counter <= counter
 		}
 	})
-	return found && !ns.isStrong()
+	return found && !ns.IsStrong()
 }
 
 // hasUnstoredDemotions reports whether a crash would bring back Full replicas that this node has given up.
@@ -77,7 +77,7 @@ func (ns *Namespace) hasUnstoredDemotions() (found bool) {
 // hasUnmergedReplica reports whether this node has a non-empty, outdated replica of an available partition.
 func (ns *Namespace) hasUnmergedReplica() (found bool) {
 	committed := ns.CommittedPlan()
-	if committed == nil || ns.isStrong() {
+	if committed == nil || ns.IsStrong() {
 		return false
 	}
 
@@ -111,7 +111,7 @@ func (at *absenceTracker) storeTimesFile(now cluster.Instant) {
 	if at.cfg.Dir == nil || v == nil {
 		return
 	}
-	isStoredAP := func(ns *Namespace) bool { return ns.cfg.Dir != nil && !ns.isStrong() }
+	isStoredAP := func(ns *Namespace) bool { return ns.cfg.Dir != nil && !ns.IsStrong() }
 	if at.absences.IsFileStale(now, v.Key) && slices.ContainsFunc(at.namespaces, isStoredAP) {
 		at.control.membership.WantView(now)
 	}
@@ -126,7 +126,7 @@ func (at *absenceTracker) loadTimesFile(st *membership.State) {
 	}
 
 	lostWrites := func(ns *Namespace) bool {
-		return ns.files.previousProcessCrashed && !ns.isStrong() && !ns.cfg.CommitToDevice
+		return ns.files.previousProcessCrashed && !ns.IsStrong() && !ns.cfg.CommitToDevice
 	}
 	if slices.ContainsFunc(at.namespaces, lostWrites) {
 		at.absences.Core.RecordLostWrites()

@@ -70,7 +70,7 @@ func hasOnlyReadOps(payload []byte) bool {
 // isStrongWrite reports whether a frame is a write to a strong-consistency namespace. Clients may retry writes in
 // other namespaces, but here a retry could apply the write again after a later one.
 func (ac *accessControl) isStrongWrite(k wire.Kind, payload []byte) bool {
-	if len(payload) == 0 || int(payload[0]) >= len(ac.namespaces) || !ac.namespaces[payload[0]].isStrong() {
+	if len(payload) == 0 || int(payload[0]) >= len(ac.namespaces) || !ac.namespaces[payload[0]].IsStrong() {
 		return false
 	}
 	switch k {

@@ -100,7 +100,7 @@ func (tp *tombstonePurger) finishTombstonePurge() {
 // awaitsStoredView reports whether an AP namespace has a member that may not have stored the current view yet, and
 // so could restart in an earlier one after a crash.
 func (ns *Namespace) awaitsStoredView() (awaits bool) {
-	ns.WithReplicaStates(func(*partition.Report) { awaits = !ns.isStrong() && !ns.migration.core.IsEstablished() })
+	ns.WithReplicaStates(func(*partition.Report) { awaits = !ns.IsStrong() && !ns.migration.core.IsEstablished() })
 	return awaits
 }
 

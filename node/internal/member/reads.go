@@ -60,11 +60,11 @@ func (r *optimisticRead) reply(now txn.ClockReading, withBins bool) wire.Reply {
 	return out
 }
 
-// expiryTimeMS returns the time against which a read checks expiry. It is zero in a strong-consistency namespace,
-// where an expired record exists until its master has deleted it.
+// expiryTimeMS returns the time against which a read checks expiry. In a strong-consistency namespace,
+// an expired record exists until its master has deleted it.
 func (ns *Namespace) expiryTimeMS(wallMS int64) int64 {
-	if ns.isStrong() && !planted.Is(planted.ExpiredByOwnClock) {
-		return 0
+	if ns.IsStrong() && !planted.Is(planted.ExpiredByOwnClock) {
+		return txn.StrongExpiryTime * 1000
 	}
 	return wallMS
 }

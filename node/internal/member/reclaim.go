@@ -24,7 +24,6 @@ func (ns *Namespace) initReclaimers() {
 	ns.Reaper = reclaim.NewReaper(reclaim.Config{
 		Self:       ns.n.id,
 		Name:       ns.cfg.Name,
-		Strong:     ns.cfg.VotesDir != nil,
 		Store:      ns.store,
 		Routes:     &ns.Routes,
 		Provenance: &ns.provenance,
@@ -62,6 +61,9 @@ func (r reclaimAdapter) Renew(d record.Digest, caller framing.LocalCaller, deadl
 // aside also keeps its tombstones, for a later merge.
 func (r reclaimAdapter) KeepsTombstones(pid int) bool {
 	a, c := r.n.absences, r.CommittedPlan()
+	if c != nil && c.Policy.Strong { // an interrupted conversion may end with a merge
+		return !c.RosterDecision.MayServe
+	}
 	if c == nil || a.InGracePeriod() {
 		return true
 	}

@@ -103,7 +103,7 @@ func (ns *Namespace) recoveredReplica(stored statefile.Replicas, pid int, clean 
 	// With strong consistency, only acknowledged writes matter. A process replaces Clean in the file before it
 	// acknowledges any, so a start that failed has lost none.
 	synced := stored.Shutdown == statefile.Running && ns.cfg.CommitToDevice
-	hasAcknowledged := ns.isStrong() && (synced || stored.Shutdown == statefile.Clean)
+	hasAcknowledged := ns.IsStrong() && (synced || stored.Shutdown == statefile.Clean)
 
 	replica := stored.Online.Replicas[pid]
 	if replica.State == lineage.Full && !clean && !hasAcknowledged {

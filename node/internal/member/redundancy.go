@@ -54,7 +54,7 @@ func (n *Node) Copies() copies.Answer {
 // describeReplicas returns the facts about this node's replicas of the namespace.
 func (ns *Namespace) describeReplicas() copies.Namespace {
 	facts := copies.Namespace{Name: ns.cfg.Name, Plan: ns.CommittedPlan(), WithoutDevice: ns.IsWithoutDevice(), Awaited: ns.AwaitedNodes()}
-	if ns.isStrong() && facts.Plan != nil {
+	if ns.IsStrong() && facts.Plan != nil {
 		facts.VoteNeeded = ns.votes.WhyVoteNeeded()
 	}
 
@@ -98,7 +98,7 @@ func (n *Node) WhyNotRedundant() string {
 		return why
 	}
 	for _, ns := range n.namespaces {
-		if ns.isStrong() && ns.votes.LostVote() {
+		if ns.IsStrong() && ns.votes.LostVote() {
 			return fmt.Sprintf("this node is on the roster of namespace %s but has no vote; see headroom-node roster", ns.cfg.Name)
 		}
 	}

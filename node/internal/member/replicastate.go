@@ -129,7 +129,7 @@ func (ns *Namespace) Shutdown() error {
 func (ns *Namespace) replicaStatesLocked(clean bool) (r statefile.Replicas, changeCount uint64) {
 	if clean {
 		r.Shutdown = statefile.Clean
-	} else if ns.isStrong() && !ns.cfg.CommitToDevice {
+	} else if ns.IsStrong() && !ns.cfg.CommitToDevice {
 		r.Shutdown = statefile.Unsynced
 	}
 
@@ -178,7 +178,7 @@ func (ns *Namespace) markHandedOverAsSpare(r *partition.Report) {
 
 // storeProvenance writes the provenance file if it has changed. A strong-consistency namespace has none.
 func (ns *Namespace) storeProvenance() error {
-	if ns.isStrong() {
+	if ns.IsStrong() {
 		return nil
 	}
 	return ns.provenance.Store(ns.cfg.Dir, ns.cfg.Name)

@@ -65,7 +65,7 @@ func (rh *requestHandler) receiveRequest(c framing.Conn, s *Session, h wire.Head
 			allowReplicaRead(q)
 		}
 		switch {
-		case ns.isStrong():
+		case ns.IsStrong():
 			if ns.tryStrongGet(c, s, q, h.Flags&wire.FlagUnconfirmed != 0) {
 				return
 			}

@@ -63,7 +63,7 @@ func (ns *Namespace) revive() (string, error) {
 
 // checkRevivable returns the reason why a strong-consistency namespace cannot be revived now, or nil.
 func (ns *Namespace) checkRevivable() error {
-	if !ns.isStrong() {
+	if !ns.IsStrong() {
 		return nil
 	}
 	switch t := ns.QuorumStatus(); {

@@ -116,7 +116,7 @@ func (s *scanner) Read() {
 	s.pageFull = false
 	s.lastCursor = endCursor
 
-	if s.namespace.isStrong() {
+	if s.namespace.IsStrong() {
 		s.barrierTerm = s.namespace.votes.Barrier.Term()
 	}
 	s.routeVersion = s.namespace.Routes.RouteVersion(s.Partition())
@@ -234,7 +234,7 @@ func (s *scanner) Done() {
 	}
 
 	r := s.validReply()
-	mustWait := len(s.unsettled) > 0 || s.namespace.isStrong()
+	mustWait := len(s.unsettled) > 0 || s.namespace.IsStrong()
 	if r.Status == wire.StatusOK && mustWait {
 		s.holdPage()
 		return

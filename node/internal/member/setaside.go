@@ -57,7 +57,7 @@ func (ns *Namespace) whyReplicasAreTooOld(committed *viewplan.Namespace) string 
 // planOldReplicaDisposal decides what happens to this node's replicas that a new view finds too old to
 // merge. Call it before the view is installed.
 func (ns *Namespace) planOldReplicaDisposal(committed *viewplan.Namespace) (list []oldReplicaDecision) {
-	if ns.isStrong() {
+	if ns.IsStrong() {
 		return nil
 	}
 	ns.provenance.Commit(committed)

@@ -81,7 +81,7 @@ func (ho *handover) IsHandoverComplete() bool {
 // isQuiescedIn reports whether this node is quiesced in the current View v, and the rosters have been adapted to that.
 func (ho *handover) isQuiescedIn(v *cluster.View) bool {
 	i := v.Index(ho.id)
-	isChangingRoster := func(ns *Namespace) bool { return ns.isStrong() && ns.votes.IsRosterChanging(v.Key) }
+	isChangingRoster := func(ns *Namespace) bool { return ns.IsStrong() && ns.votes.IsRosterChanging(v.Key) }
 	return i >= 0 && v.Members[i].Quiesced && !ho.frozen.Load() && !slices.ContainsFunc(ho.namespaces, isChangingRoster)
 }
 
@@ -170,7 +170,7 @@ func (ho *handover) whyQuiesceIncomplete(v *cluster.View) string {
 // replica could leave a partition unavailable until an operator revives it.
 func (ns *Namespace) mayStopBeforeFills() bool {
 	committed := ns.CommittedPlan()
-	return ns.store.OnDevices() && (!ns.isStrong() || committed != nil && committed.AllCommitToDevice)
+	return ns.store.OnDevices() && (!ns.IsStrong() || committed != nil && committed.AllCommitToDevice)
 }
 
 // holdsNeededReplica reports whether this node must keep running for any of its replicas.
@@ -179,7 +179,7 @@ func (ns *Namespace) holdsNeededReplica() bool {
 	defer ns.migration.mu.Unlock()
 
 	// Until the new masters have stored the View, a crash can make them depend on this node again.
-	if !ns.isStrong() && !ns.migration.core.IsEstablished() {
+	if !ns.IsStrong() && !ns.migration.core.IsEstablished() {
 		return true
 	}
 

@@ -14,19 +14,19 @@ import (
 // replicaStateWrites requests that the replica states of a view that was just committed are stored. It returns the write
 // instead if the installation must wait for it, which is so in three cases:
 //   - With commit-to-device, because a crash must not drop the writes that a new replica has acknowledged.
-//   - In a strong-consistency namespace's first view of this process, because statefile.Unsynced must be stored before the
+//   - In this process's first view with strong consistency, because statefile.Unsynced must be stored before the
 //     first write.
 //   - In the first view of a node without a state file, because it has no earlier view to fall back on.
 func (ns *Namespace) replicaStateWrites() []func() bool {
-	first := !ns.files.written.Load()
+	first := !ns.files.written.Load() || ns.conversion.hasModeChanged
 	switch {
 	case ns.cfg.Dir == nil:
-	case ns.cfg.CommitToDevice, first && (ns.isStrong() || !ns.files.hadStateFile):
+	case ns.cfg.CommitToDevice, first && (ns.IsStrong() || !ns.files.hadStateFile):
 		return []func() bool{func() bool {
 			ns.n.host.StoreReplicaStatesNow(ns)
 			return true
 		}}
-	case !ns.isStrong():
+	case !ns.IsStrong():
 		ns.n.host.StoreReplicaStatesSoon(ns)
 	}
 	return nil

@@ -6,11 +6,25 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/internal/member/quorum"
 	"headroom/node/internal/protocol/migrate"
+	"headroom/node/internal/protocol/txn"
 	"headroom/node/internal/protocol/viewplan"
+	"headroom/node/partition"
 )
 
-// isStrong reports whether the namespace has strong consistency. Only then is ns.votes set.
-func (ns *Namespace) isStrong() bool { return ns.votes != nil }
+// IsStrong reports whether the namespace has strong consistency in the current View. Package viewplan decides that.
+func (ns *Namespace) IsStrong() bool { return ns.strong.Load() }
+
+// wantsStrong reports whether this node is configured for strong consistency. Only then is ns.votes set.
+func (ns *Namespace) wantsStrong() bool { return ns.votes != nil }
+
+// setStrong changes the mode of the cores, which must not be serving.
+func (ns *Namespace) setStrong(strong bool) {
+	ns.migration.mu.Lock()
+	defer ns.migration.mu.Unlock()
+	ns.migration.core.SetStrong(strong)
+	ns.eachShard(func(core *txn.Core) { core.SetStrong(strong) })
+	ns.strong.Store(strong)
+}
 
 // strongNamespace implements quorum.Namespace.
 type strongNamespace struct{ *Namespace }
@@ -59,36 +73,52 @@ func (ns *Namespace) newVotes() *quorum.Votes {
 	return quorum.New(c)
 }
 
-// loadVotes reads the votes file of a strong-consistency namespace. Without the file, the replicas are not trusted.
-func (ns *Namespace) loadVotes() error {
-	if !ns.isStrong() {
+// loadVotes reads the votes file, if the node wants strong consistency. It returns the result of quorum.Votes.Load.
+func (ns *Namespace) loadVotes() (established *partition.Report, err error) {
+	if ns.cfg.VotesDir == nil {
+		return nil, nil
+	}
+	ns.votes = ns.newVotes()
+	established, err = ns.votes.Load()
+	ns.setStrong(established != nil)
+	return established, err
+}
+
+// startVoting continues after loadVotes, once the replica states and the origin are loaded. Without a votes file, the
+// namespace has either served as AP, or has no replicas that can be trusted.
+func (ns *Namespace) startVoting(established *partition.Report) error {
+	if !ns.wantsStrong() {
 		return nil
 	}
-	established, err := ns.votes.Load()
-	if err != nil {
-		return err
-	}
-	if established == nil {
+	ns.n.control.sealer.Add(ns.votes)
+
+	hasServed := ns.files.hadStateFile || !ns.origin.IsNew()
+	switch {
+	case established != nil:
+		ns.migration.core.LoadEstablished(established)
+		if ns.files.previousProcessCrashed {
+			ns.votes.RecordServedUntil(ns.store.NextStamp().Millis() - 1) // the write time of the newest record
+		}
+	case hasServed && !ns.origin.WasStrong():
+		ns.votes.CommitAP()
+	default:
+		ns.setStrong(true)
 		ns.migration.core.DistrustReplicas()
 		return ns.votes.Create()
-	}
-	ns.migration.core.LoadEstablished(established)
-	if ns.files.previousProcessCrashed {
-		ns.votes.RecordServedUntil(ns.store.NextStamp().Millis() - 1) // the write time of the newest record
 	}
 	return nil
 }
 
 // QuorumStatus returns the status of a strong-consistency namespace, or nil for an AP namespace.
 func (ns *Namespace) QuorumStatus() *quorum.Status {
-	if !ns.isStrong() {
+	if !ns.IsStrong() {
 		return nil
 	}
 	return ns.votes.Status(ns.CommittedPlan)
 }
 
 // hasNoRoster reports whether the namespace is strong and waits for its first roster.
-func (ns *Namespace) hasNoRoster() bool { return ns.isStrong() && ns.votes.AwaitsFirstRoster() }
+func (ns *Namespace) hasNoRoster() bool { return ns.IsStrong() && ns.votes.AwaitsFirstRoster() }
 
 // setRoster implements Node.SetRoster.
 func (ns *Namespace) setRoster(c quorum.RosterChange) (string, error) {
@@ -104,7 +134,7 @@ func (ns *Namespace) setRoster(c quorum.RosterChange) (string, error) {
 func (ns *Namespace) strongPlanOnPrincipal() (*viewplan.Namespace, error) {
 	plan := ns.CommittedPlan()
 	switch {
-	case !ns.isStrong():
+	case !ns.IsStrong():
 		return nil, fmt.Errorf("namespace %s has no roster, because it does not use strong consistency", ns.cfg.Name)
 	case plan == nil:
 		return nil, fmt.Errorf("this node has not joined a cluster yet: %w", quorum.ErrViewChanging)

@@ -64,7 +64,7 @@ func (ns *Namespace) reportOutdatedAsSubsetLocked(r *partition.Report, members [
 	}
 
 	// After a long downtime, the nodes that this node still awaits may have newer records of any partition.
-	if absences := &ns.n.absences.Core; !ns.isStrong() && absences.LacksAwaited(members) {
+	if absences := &ns.n.absences.Core; !ns.IsStrong() && absences.LacksAwaited(members) {
 		counter, _ := absences.AwaitedView()
 		for pid, replica := range r.Replicas {
 			if replica.State == lineage.Full && replica.Key.Counter <= counter {
@@ -88,7 +88,7 @@ func (ns *Namespace) checkSuccessorsHaveNamespace(plans *viewplan.Cluster) bool 
 
 	v := plans.Namespaces[ns.cfg.Name].View
 	without := slices.DeleteFunc(slices.Clone(plans.View.Members), func(x cluster.Member) bool { return v.Index(x.Node) >= 0 })
-	if ns.isStrong() || len(without) == 0 {
+	if ns.IsStrong() || len(without) == 0 {
 		return !m.reportIsInvalid
 	}
 
@@ -165,7 +165,7 @@ func (ns *Namespace) currentSuccessors(stopping bool) map[int]absence.Successors
 	committed := ns.CommittedPlan()
 	all := map[int]absence.Successors{}
 	maps.Copy(all, ns.migration.successors)
-	if committed == nil || ns.isStrong() {
+	if committed == nil || ns.IsStrong() {
 		return all
 	}
 	if !ns.n.leaving.Load() && !ns.n.IsQuiesced() {

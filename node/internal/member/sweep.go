@@ -15,7 +15,7 @@ func (n *Node) SweepRequests() (busy bool) {
 	for _, ns := range n.namespaces {
 		busy = ns.tickShards(ns.gates.measure) || busy
 		busy = ns.gates.update(n.host.Now()) || busy
-		if ns.isStrong() && ns.votes.Barrier.Tick() {
+		if ns.IsStrong() && ns.votes.Barrier.Tick() {
 			busy = true
 		}
 	}

@@ -63,8 +63,8 @@ func (ns *Namespace) freezeAndReport(members []cluster.Member) partition.Namespa
 	if ns.cfg.EvictLRU {
 		report.Accesses = ns.Eviction.Accesses.Report()
 	}
-	if ns.isStrong() {
-		ns.votes.AddToReport(&report)
+	if ns.wantsStrong() {
+		ns.votes.AddToReport(&report, ns.n.Clock.SafeMS())
 	}
 	report.Truncation = ns.reportTruncation()
 	report.Cutoffs = ns.Eviction.Report()
@@ -142,7 +142,7 @@ func (n *Node) commitNamespaces(plans *viewplan.Cluster, truncationErrs []error)
 func (n *Node) beginSealing(v *cluster.View) {
 	// A sealed view outdates the stored replicas of earlier views, so a node must seal only a view that it has stored.
 	// It may have failed to if its devices have just changed. That change causes another view.
-	strongDevicesChanged := slices.ContainsFunc(n.namespaces, func(ns *Namespace) bool { return ns.isStrong() && ns.WantsRepair() })
+	strongDevicesChanged := slices.ContainsFunc(n.namespaces, func(ns *Namespace) bool { return ns.IsStrong() && ns.WantsRepair() })
 	if !strongDevicesChanged {
 		n.control.sealer.Begin(v.Key)
 	}
@@ -151,6 +151,7 @@ func (n *Node) beginSealing(v *cluster.View) {
 // applyPlan puts the namespace's part of a committed View into effect.
 func (ns *Namespace) applyPlan(committed *viewplan.Namespace) {
 	n := ns.n
+	ns.commitConsistency(committed)
 	droppedBefore := ns.MigrationProgress().DroppedAsTooOld
 	if r := committed.RosterDecision; r != nil && r.StartsAnew(n.id) {
 		ns.withMigrationCore((*migrate.Core).DistrustReplicas)
@@ -164,7 +165,7 @@ func (ns *Namespace) applyPlan(committed *viewplan.Namespace) {
 	old := ns.planOldReplicaDisposal(committed)
 	ns.commitView(n.host.Now(), committed)
 	ns.finishOldReplicas(committed, old, whyTooOld)
-	if ns.isStrong() {
+	if ns.IsStrong() {
 		ns.votes.Commit(committed)
 	}
 

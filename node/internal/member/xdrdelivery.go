@@ -16,7 +16,7 @@ import (
 // hasXDRLinks reports whether the namespace ships to another cluster or accepts records from one.
 func (ns *Namespace) hasXDRLinks() bool {
 	accepts := func(rule XDRAcceptRule) bool { return rule.includesNamespace(ns.cfg.Name) }
-	return len(ns.shippers) > 0 || (!ns.isStrong() && slices.ContainsFunc(ns.n.cfg.XDRAcceptRules, accepts))
+	return len(ns.shippers) > 0 || (!ns.wantsStrong() && slices.ContainsFunc(ns.n.cfg.XDRAcceptRules, accepts))
 }
 
 // linksCaughtUp reports whether this node has links, and they have delivered all but the latest

@@ -73,7 +73,7 @@ func (xr *xdrReceiver) receiveLinkHello(c framing.Conn, s *Session, h wire.Heade
 		welcome.Status = wire.StatusOK
 		s.acceptsShipments = make([]bool, len(xr.namespaces))
 		for j, ns := range xr.namespaces {
-			if !ns.isStrong() && xr.cfg.XDRAcceptRules[rule].includesNamespace(ns.cfg.Name) {
+			if !ns.wantsStrong() && xr.cfg.XDRAcceptRules[rule].includesNamespace(ns.cfg.Name) {
 				s.acceptsShipments[j] = true
 				welcome.Namespaces = append(welcome.Namespaces, ns.cfg.Name)
 			}

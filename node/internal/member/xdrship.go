@@ -15,7 +15,7 @@ import (
 func (n *Node) OpenLink(c xdrlink.Config) *xdrlink.Link {
 	l := xdrlink.New(c, xdrlink.Node{Cluster: n.cfg.Cluster, ClusterNumber: n.cfg.ClusterNumber, Mono: n.host.Now, Now: n.Now})
 	for _, ns := range n.namespaces {
-		if ns.isStrong() {
+		if ns.wantsStrong() {
 			continue
 		}
 		x := l.AddNamespace(xdrlink.Namespace{

@@ -130,7 +130,7 @@ func namespaceSettings(n *daemon.NamespaceConfig) settings {
 		{"missing-copies", "unavailable|fresh", choiceSetter("unavailable", "fresh", &n.MissingFresh),
 			"a partition without a complete replica is unavailable until one returns, or restarts fresh from the remaining data (default unavailable)"},
 		{"consistency", "available|strong", choiceSetter("available", "strong", &n.Strong),
-			"available (AP): all sides of a network partition serve; strong (CP): linearizable, needs a quorum; cannot be changed later (default available)"},
+			"available (AP): all sides of a network partition serve; strong (CP): linearizable, needs a quorum; cannot go back to available (default available)"},
 		{"reads", "linearizable|leased", choiceSetter("linearizable", "leased", &n.Leased),
 			"read mode under strong consistency: leased saves a round trip, but can be stale if clocks run at different rates (default linearizable)"},
 		{"default-ttl", "DURATION", valueSetter(parseTTL, &n.DefaultTTL),

@@ -305,6 +305,9 @@ func printNamespace(w io.Writer, s *status.Status, n *status.Namespace) {
 	if n.Strong != nil {
 		fmt.Fprintln(w, "  strong:", strongStatusText(n))
 	}
+	if n.AwaitsStrong != "" {
+		fmt.Fprintln(w, "  waiting to become strong:", n.AwaitsStrong)
+	}
 	for _, m := range s.Members {
 		fmt.Fprintf(w, "  %-18s master of %4d, replica of %4d of 4096 partitions\n", m.Node, n.Masters[m.Node], n.Copies[m.Node])
 	}

@@ -23,6 +23,7 @@ type originState struct {
 	// current origin also covers the records and truncations that have been added since.
 	baseOrigin     origin.Origin
 	storedContents string // the contents of the file
+	wasStrong      bool   // Source.HasSealedView, which the file of a namespace has in the place of HasRoster
 }
 
 func (t *Tracker) readOrigin(name string, into *originState) error {
@@ -40,6 +41,7 @@ func (t *Tracker) readOrigin(name string, into *originState) error {
 	if err != nil {
 		return fmt.Errorf("%w: replace it with a copy from another node of the cluster", err)
 	}
+	into.wasStrong, o.HasRoster = o.HasRoster, false
 	into.baseOrigin, into.storedContents = *o, string(b)
 	return nil
 }
@@ -48,7 +50,7 @@ func (t *Tracker) readOrigin(name string, into *originState) error {
 // that the file changes only a few times in the life of a cluster.
 func (s *originState) encode() []byte {
 	o := origin.Origin{IDs: s.baseOrigin.IDs, Legacy: s.baseOrigin.Legacy, HadDurableMember: s.baseOrigin.HadDurableMember,
-		MultiNodeSinceMS: min(s.baseOrigin.MultiNodeSinceMS, 1), RevokedMS: min(s.baseOrigin.RevokedMS, 1)}
+		MultiNodeSinceMS: min(s.baseOrigin.MultiNodeSinceMS, 1), RevokedMS: min(s.baseOrigin.RevokedMS, 1), HasRoster: s.wasStrong}
 	return o.Append(nil)
 }
 
@@ -79,6 +81,7 @@ func (t *Tracker) PendingWrites() (writes []func() bool) {
 		add(&t.originState, nodeOriginFile)
 	}
 	for _, ns := range t.namespaces {
+		ns.wasStrong = ns.source.HasSealedView()
 		add(&ns.originState, ns.name+namespaceOriginSuffix)
 	}
 	return writes

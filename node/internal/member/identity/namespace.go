@@ -14,6 +14,8 @@ type Source interface {
 	IncludeMarks(o *origin.Origin)
 	// HasRoster reports whether the namespace is strong, and has a roster or is getting one.
 	HasRoster() bool
+	// HasSealedView reports whether the namespace is strong, and may have served so.
+	HasSealedView() bool
 }
 
 // Store is the part of *storage.Engine from which AddNamespace learns the ages of the stored records.
@@ -25,7 +27,6 @@ type Store interface {
 type Namespace struct {
 	originState
 	name   string
-	strong bool
 	source Source
 	// oldestWriteMS and earliestExpiry are the earliest write time and expiry that this process has stored or loaded.
 	// They are in milliseconds and seconds since the Unix epoch. Zero means unset, so a write time is at least 1.
@@ -33,9 +34,16 @@ type Namespace struct {
 }
 
 // NewNamespace returns the origin of a namespace without records. Pass it to Tracker.AddNamespace.
-func NewNamespace(name string, strong bool, source Source) *Namespace {
-	return &Namespace{name: name, strong: strong, source: source}
+func NewNamespace(name string, source Source) *Namespace {
+	return &Namespace{name: name, source: source}
 }
+
+// IsNew reports whether the namespace has no records, and has never been in a view.
+func (ns *Namespace) IsNew() bool { return ns.baseOrigin.IsNew() }
+
+// WasStrong reports whether an earlier process has served the namespace with strong consistency. That tells a lost votes
+// file from an AP past. Call it before the first view.
+func (ns *Namespace) WasStrong() bool { return ns.wasStrong }
 
 // TrackVersion updates the oldest write time and the earliest expiry with a record version that is about to be stored.
 // It may be called from any goroutine.

@@ -16,6 +16,7 @@ import (
 type search struct {
 	found           bool                     // this process has committed a view whose members were not searching
 	blocksService   bool                     // a namespace of the current view awaits the cluster
+	blocksStrong    bool                     // a namespace cannot become strong until the search ends
 	reportedMissing bool                     // the last report had origin.Origin.MissesNodes
 	unreached       atomic.Pointer[[]string] // the addresses that were missing at the last check
 	staleSeeds      atomic.Pointer[[]string] // see Tracker.StaleSeeds
@@ -29,6 +30,9 @@ func (t *Tracker) commitSearch(plans *viewplan.Cluster) {
 	t.search.found = !plans.Searching
 	t.search.blocksService = slices.ContainsFunc(t.namespaces, func(ns *Namespace) bool { return plans.Namespaces[ns.name].AwaitsCluster })
 	t.heartbeat.SetSearching(t.search.blocksService)
+
+	awaitsStrong := func(ns *Namespace) bool { return plans.Namespaces[ns.name].WhyNotStrong != "" }
+	t.search.blocksStrong = plans.Searching && slices.ContainsFunc(t.namespaces, awaitsStrong)
 }
 
 // missesNodes reports whether a node outside members may hold the cluster's records.
@@ -50,7 +54,8 @@ func (t *Tracker) missesNodes(members []cluster.Member) bool {
 // SearchNeedsView reports whether a new view of the same members could end the search. That is the case if this
 // node's last report said that nodes were missing, and none is missing any more.
 func (t *Tracker) SearchNeedsView() bool {
-	return t.search.blocksService && t.search.reportedMissing && !t.cfg.Node.IsFrozen() && !t.missesNodes(t.cfg.Node.View().Members)
+	isAwaited := t.search.blocksService || t.search.blocksStrong
+	return isAwaited && t.search.reportedMissing && !t.cfg.Node.IsFrozen() && !t.missesNodes(t.cfg.Node.View().Members)
 }
 
 // UnreachedAddrs returns the seeds and former members that the search waits for. It may be called from any goroutine.

@@ -145,7 +145,7 @@ func (t *Tracker) Commit(plans *viewplan.Cluster) {
 		if d := plans.Namespaces[ns.name].RosterDecision; d != nil && isUnused && (!d.MayServe || len(d.OutdatedMembers) > 0) {
 			ns.baseOrigin.OldestWriteMS = 0
 		}
-		if !ns.strong && plans.Namespaces[ns.name].Plan.CountUnavailable() > 0 {
+		if c := plans.Namespaces[ns.name]; !c.Policy.Strong && c.Plan.CountUnavailable() > 0 {
 			base.MayLackPartitions = true
 		}
 	}

@@ -14,7 +14,7 @@ import (
 func (v *Votes) fileName() string { return v.cfg.Name + ".votes" }
 
 // Load reads the votes file, and returns the replica states in it, of which only EstablishedViews is set.
-// If there is no file, Load returns nil, and the caller must call Create.
+// If there is no file, Load returns nil, and the caller must call Create or CommitAP.
 func (v *Votes) Load() (*partition.Report, error) {
 	b, err := disk.ReadFile(v.cfg.Dir, v.fileName(), roster.MaxFileSize)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -39,6 +39,24 @@ func (v *Votes) Load() (*partition.Report, error) {
 func (v *Votes) Create() error {
 	v.voterState.DataDirID = v.newRandomID()
 	return v.store(v.encode())
+}
+
+// WritesForAP returns the blocking operations that must succeed before this node adopts the origin of an AP View. They remove
+// the votes file, with which the next process would take the AP replicas for strong ones.
+func (v *Votes) WritesForAP() []func() bool {
+	if v.hasServedAP {
+		return nil
+	}
+	return []func() bool{func() bool {
+		err := v.cfg.Dir.Remove(v.fileName())
+		if err == nil || errors.Is(err, fs.ErrNotExist) {
+			err = v.cfg.Dir.Sync()
+		}
+		if err != nil {
+			v.cfg.Log.Error("cannot remove the votes file, so this node cannot join; repair data-dir and restart it", "err", err)
+		}
+		return err == nil
+	}}
 }
 
 // RecordServedUntil records that the last process served at least until the given Unix time in milliseconds.

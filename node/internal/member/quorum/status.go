@@ -127,6 +127,12 @@ func (v *Votes) Status(committed func() *viewplan.Namespace) *Status {
 	return status
 }
 
+// IsOpen reports whether the namespace serves with strong consistency.
+func (v *Votes) IsOpen() bool {
+	state := v.snapshot.Load()
+	return state != nil && state.open
+}
+
 // AwaitsFirstRoster reports whether a strong-consistency namespace has no roster yet. It cannot have accepted writes, so
 // it never makes a node unsafe to stop, even during the rolling restart that adds it.
 func (v *Votes) AwaitsFirstRoster() bool {

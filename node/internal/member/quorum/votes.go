@@ -77,6 +77,9 @@ type Votes struct {
 	currentPlan    *viewplan.Namespace
 	lastOpenedView cluster.ViewKey // the last View that was opened on this node
 	snapshot       atomic.Pointer[snapshot]
+
+	hasServedAP       bool // see partition.Candidate; there is no votes file meanwhile
+	reportsVoterState bool // see ReportVoterState
 }
 
 // New returns the Votes of a namespace. Call Load before the node joins.
@@ -88,12 +91,20 @@ func New(cfg Config) *Votes {
 }
 
 // HasRoster reports whether this node knows a roster, in force or proposed.
-func (v *Votes) HasRoster() bool {
-	return v.voterState.Roster.Exists() || v.voterState.NextRoster.Exists()
-}
+func (v *Votes) HasRoster() bool { return v.voterState.HasRoster() }
 
-// AddToReport adds this node's votes to its report.
-func (v *Votes) AddToReport(r *partition.NamespaceReport) {
+// HasSealedView reports whether this node has sealed a View.
+func (v *Votes) HasSealedView() bool { return !v.voterState.SealedView.IsZero() }
+
+// ReportVoterState makes the next reports carry a VoterState even without a roster; see viewplan.Namespace.LacksVoterStates.
+func (v *Votes) ReportVoterState() { v.reportsVoterState = !v.hasServedAP }
+
+// AddToReport adds this node's votes to its report. safeMS is for partition.Candidate.
+func (v *Votes) AddToReport(r *partition.NamespaceReport, safeMS int64) {
+	if !v.HasRoster() && v.pendingChange == nil && !v.reportsVoterState {
+		r.Candidate = &partition.Candidate{DataDirID: v.voterState.DataDirID, HasServedAP: v.hasServedAP, SafeMS: safeMS}
+		return
+	}
 	st := v.voterState
 	st.ServedView = v.lastOpenedView
 	r.VoterState, r.RosterRequest = &st, v.pendingChange
@@ -104,11 +115,22 @@ func (v *Votes) isServing() bool {
 	return v.currentPlan != nil && v.lastOpenedView == v.currentPlan.View.Key
 }
 
-// Commit applies a View that was just committed to the votes.
+// CommitAP forgets all votes, because the namespace is AP. The writes of WritesForAP must have succeeded.
+func (v *Votes) CommitAP() {
+	v.voterState = roster.VoterState{DataDirID: v.newRandomID()}
+	v.pendingChange, v.currentPlan = nil, nil
+	v.hasServedAP, v.reportsVoterState = true, false
+	v.snapshot.Store(nil)
+}
+
+// Commit applies a strong View that was just committed to the votes.
 func (v *Votes) Commit(committed *viewplan.Namespace) {
 	decision := committed.RosterDecision
 	v.currentPlan = committed
 	v.voterState.Commit(committed.View.Key, committed.VoterReports, decision)
+	if decision.MayServe || decision.StartsAnew(v.cfg.Self) {
+		v.hasServedAP = false
+	}
 
 	isRosterForced := decision.NextRoster.Exists() && len(decision.NextRoster.AbandonedEpochs) > len(decision.Roster.AbandonedEpochs)
 	if isRosterForced || committed.Plan.Loss.Revived {

@@ -134,7 +134,7 @@ func (e *Evictor) ExpectsSpace(now cluster.Instant) bool {
 func (e *Evictor) Step() time.Duration {
 	now := e.cfg.Node.Now()
 	committed := e.replicas.CommittedPlan()
-	if e.cfg.Strong {
+	if e.cfg.Namespace.IsStrong() {
 		return evict.IdleDelay
 	}
 	if committed == nil || e.cfg.Node.IsFrozen() {
@@ -343,9 +343,6 @@ func (e *Evictor) Report() []byte {
 
 // Commit puts the cutoffs of all members in force. Call it before the namespace serves in the View.
 func (e *Evictor) Commit(committed *viewplan.Namespace) {
-	if e.cfg.Strong {
-		return
-	}
 	e.renewer.viewChangedAt.Store(int64(e.cfg.Host.Now()))
 	e.commitAbsenceWait(committed)
 	e.beginAccesses(committed)

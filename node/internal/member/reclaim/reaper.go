@@ -16,25 +16,19 @@ import (
 // Reaper removes the dead entries of a namespace. Its methods may be called from any goroutine.
 type Reaper struct {
 	cfg                 Config
-	hasTTLsOrTombstones atomic.Bool                        // a record with a TTL or a tombstone may have been stored
-	isLRU               atomic.Bool                        // the LRU policy is in force
-	lastEstimate        atomic.Pointer[deadRecordEstimate] // the latest result of estimateDeadFraction, or nil
-	lastReapedStamps    [cluster.Partitions]atomic.Uint64  // by partition, the greatest stamp that was removed
-	reapLocks           [cluster.Partitions]sync.Mutex     // by partition, held during Reap
-	checkpoints         []versionCheckpoint                // by partition, for reapStrong; only with strong consistency
+	hasTTLsOrTombstones atomic.Bool                           // a record with a TTL or a tombstone may have been stored
+	isLRU               atomic.Bool                           // the LRU policy is in force
+	lastEstimate        atomic.Pointer[deadRecordEstimate]    // the latest result of estimateDeadFraction, or nil
+	lastReapedStamps    [cluster.Partitions]atomic.Uint64     // by partition, the greatest stamp that was removed
+	reapLocks           [cluster.Partitions]sync.Mutex        // by partition, held during Reap
+	checkpoints         [cluster.Partitions]versionCheckpoint // by partition, for reapStrong
 
 	evictedRecords   atomic.Uint64 // records evicted while this node was their master
 	reclaimedEntries atomic.Uint64 // index entries that eviction has removed or reduced to a tombstone
 }
 
 // NewReaper returns the Reaper of a namespace.
-func NewReaper(cfg Config) *Reaper {
-	r := &Reaper{cfg: cfg}
-	if cfg.Strong {
-		r.checkpoints = make([]versionCheckpoint, cluster.Partitions)
-	}
-	return r
-}
+func NewReaper(cfg Config) *Reaper { return &Reaper{cfg: cfg} }
 
 // HasTTLsOrTombstones reports whether a record with a TTL or a tombstone was ever stored. Only then
 // is there anything to Reap.
@@ -59,7 +53,7 @@ func (r *Reaper) reap(pid int, wallMS int64, horizon time.Duration, evictsExpire
 	r.reapLocks[pid].Lock()
 	defer r.reapLocks[pid].Unlock()
 
-	if r.cfg.Strong {
+	if r.cfg.Namespace.IsStrong() {
 		return r.reapStrong(pid, wallMS, horizon)
 	}
 	if planted.Is(planted.TombstoneReapedEarly) {

@@ -55,6 +55,8 @@ type Node interface {
 
 // Namespace provides the state and the operations of the namespace that a Reaper needs.
 type Namespace interface {
+	// IsStrong reports whether the namespace has strong consistency, and therefore proposes no eviction.
+	IsStrong() bool
 	// Deliveries returns the delivery progress of the namespace's XDR links, or nil if it has no links.
 	Deliveries() *xdr.Deliveries
 	// KeepsTombstones reports whether a partition must keep its tombstones whatever their age.
@@ -76,7 +78,6 @@ type Namespace interface {
 type Config struct {
 	Self       cluster.NodeID
 	Name       string // the namespace's name
-	Strong     bool   // the namespace has strong consistency, and therefore evicts nothing
 	Store      Store
 	Routes     *routing.Table
 	Provenance *statefile.Provenance

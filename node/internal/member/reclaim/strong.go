@@ -28,9 +28,11 @@ func (r *Reaper) reapStrong(pid int, wallMS int64, horizon time.Duration) (remov
 	now := r.cfg.Host.Now()
 	checkpoint := &r.checkpoints[pid]
 	checkpointIsOld := checkpoint.at != 0 && now.Sub(checkpoint.at) >= min(horizon, retention.MinStrongTombstoneAge)
+	checkpointIsOld = checkpointIsOld && !r.cfg.Namespace.KeepsTombstones(pid)
 	limit := checkpoint.newestVersion
 
 	sec := uint32(wallMS / 1000)
+	removed, tombstoned = r.reapEvicted(pid, sec, nil) // the records that had expired or were evicted while the namespace was AP
 	serves := r.cfg.Routes.Serves(pid)
 	mayBeDue := func(b *storage.Bounds) bool {
 		hasRecordToDelete := serves && b.Expiry <= sec

@@ -26,6 +26,9 @@ import (
 // master therefore rewrites its own state of such a record to all replicas, with a version of this
 // View.
 
+// SetStrong changes Config.Strong. Call it before Commit.
+func (c *Core) SetStrong(strong bool) { c.cfg.Strong = strong }
+
 // LoadEstablished restores the values of partition.Report.EstablishedViews that an earlier process persisted. Call it
 // before the first Freeze. Where LoadReplicaStates has restored a newer View, that View is kept, because a crash can occur between
 // the writes of the replica state file and the votes file.

@@ -15,6 +15,7 @@ type Member struct {
 	Rack       cluster.RackID
 	MayLeave   bool           // the member is stopping or quiesced; never set for a witness, whose stop is not announced
 	IsUnused   bool           // the member knows of no write to the namespace
+	IsStillAP  bool           // the member has served as AP, and has missed the conversion of the namespace
 	VoterState *VoterState    // nil if the member does not support strong consistency for the namespace
 	Request    *ChangeRequest // the operator's pending request on this member, or nil
 }
@@ -50,7 +51,7 @@ type Decision struct {
 	DecidedRequestID uint64 // the ID of the ChangeRequest that this View has evaluated, or zero
 	RejectionReason  string // the reason if that ChangeRequest was rejected
 
-	unusedMembers []cluster.NodeID // the members of other histories that have had no write
+	unusedMembers []cluster.NodeID // the members of other histories that have had no write, and those with Member.IsStillAP
 }
 
 // EffectiveRoster returns the roster that applies once the View is sealed.
@@ -72,7 +73,7 @@ func (d *Decision) ChangesMajorities() bool {
 func (d *Decision) IsOutdated(n cluster.NodeID) bool { return slices.Contains(d.OutdatedMembers, n) }
 
 // StartsAnew reports whether n must give up its vote and its replicas in this View. Without a quorum, only a member of
-// a history without writes does, which must not serve that history again.
+// a history without writes or of the namespace's AP past does, which must not serve that history again.
 func (d *Decision) StartsAnew(n cluster.NodeID) bool {
 	return d.IsOutdated(n) && (d.MayServe || slices.Contains(d.unusedMembers, n))
 }
@@ -138,6 +139,12 @@ func (d *Decision) evaluateQuorum(members []Member) {
 	// An outdated data directory has forgotten Views, so it cannot be the voter that two majorities share.
 	d.findOutdatedMembers(members)
 
+	// An absent node that has not stored the first roster of a conversion still serves as AP, even without a majority.
+	if !d.Roster.Exists() && d.NextRoster.RequestID == conversionID {
+		d.ClosedReason = "the conversion to strong consistency was interrupted, and needs all nodes: " + d.Membership.WhyIncomplete
+		return
+	}
+
 	// A pending roster may already be in force on absent nodes, or may be unknown to them. Only a majority
 	// of both rosters shares a voter with their Views in either case.
 	changePending := d.NextRoster.Exists()
@@ -195,6 +202,9 @@ func (d *Decision) createFirstRoster(members []Member) {
 		}
 		d.NextRoster = next
 		d.NextRoster.Epoch = d.Membership.NewEpoch
+		if d.Membership.Converts {
+			d.NextRoster.RequestID = conversionID
+		}
 	}
 
 	d.MayServe = true
@@ -293,13 +303,16 @@ func findMember(members []Member, n cluster.NodeID) *Member {
 }
 
 // findOutdatedMembers adds to d.OutdatedMembers the members that report an older sealed View than another member has
-// seen them seal. Their data directories are outdated copies.
+// seen them seal. Their data directories are outdated copies, like those that have missed a conversion.
 func (d *Decision) findOutdatedMembers(members []Member) {
 	for _, m := range members {
 		voter := Voter{m.Node, m.VoterState.DataDirID}
 		isLater := func(x SealedByVoter) bool { return x.Voter == voter && m.VoterState.SealedView.Less(x.SealedView) }
 		outdated := slices.ContainsFunc(members, func(o Member) bool { return slices.ContainsFunc(o.VoterState.SealedByVoters, isLater) })
-		if outdated && !planted.Is(planted.OldDirectoryVotes) && !d.IsOutdated(m.Node) {
+		if m.IsStillAP {
+			d.OutdatedMembers = append(d.OutdatedMembers, m.Node)
+			d.unusedMembers = append(d.unusedMembers, m.Node)
+		} else if outdated && !planted.Is(planted.OldDirectoryVotes) && !d.IsOutdated(m.Node) {
 			d.OutdatedMembers = append(d.OutdatedMembers, m.Node)
 		}
 	}

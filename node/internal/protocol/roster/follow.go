@@ -32,6 +32,8 @@ type Membership struct {
 	WhyIncomplete string
 	// NewEpoch is the epoch of a first roster that the View creates. It must be unique.
 	NewEpoch uint64
+	// Converts means that the namespace was AP until this View.
+	Converts bool
 }
 
 // IsFixed reports whether an operator has chosen the voters.

@@ -33,6 +33,17 @@ type SealedByVoter struct {
 	SealedView cluster.ViewKey
 }
 
+// HasRoster reports whether s has a roster, in force or pending.
+func (s *VoterState) HasRoster() bool { return s.Roster.Exists() || s.NextRoster.Exists() }
+
+// conversionID is the Roster.RequestID of the first roster of a namespace that was AP. It does not fix the voters.
+const conversionID = 1
+
+// IsConverting reports whether the namespace was AP, and its first roster is not known to be in force.
+func (s *VoterState) IsConverting() bool {
+	return !s.Roster.Exists() && s.NextRoster.RequestID == conversionID
+}
+
 // Commit records that View k was committed with the decision d. The caller must persist the VoterState
 // before it notifies other nodes.
 func (s *VoterState) Commit(k cluster.ViewKey, members []Member, d *Decision) {

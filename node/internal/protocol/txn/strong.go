@@ -25,6 +25,13 @@ import (
 //
 // Stamps only order the versions within one View, so they increase regardless of the clocks.
 
+// SetStrong changes Config.Strong. Call it between Freeze and Commit.
+func (c *Core) SetStrong(strong bool) { c.cfg.Strong = strong }
+
+// StrongExpiryTime is the Unix time against which a strong-consistency namespace checks expiry. Only the records that
+// an eviction cutoff covers have expired by then. Those had expired or were evicted while the namespace was AP.
+const StrongExpiryTime = 1
+
 // maxReconciledRecords limits the records that a partition remembers as reconciled. At the limit, the set is
 // cleared, and its records are compared again.
 const maxReconciledRecords = 4096
@@ -126,6 +133,8 @@ func (c *Core) rewriteReplicas(now ClockReading, p *partitionState, o *op) {
 		return
 	case !r.Found:
 		r.Meta = record.Meta{Generation: 1, Tombstone: true}
+	case r.Meta.Expired(StrongExpiryTime): // no cutoff would cover the new version, so no reaper would remove it
+		r.Meta.Tombstone, r.Meta.Expiry, r.Body = true, noExpiry, nil
 	}
 
 	// With a version of this View, the record also wins against an unacknowledged write on an absent node.
@@ -197,7 +206,7 @@ func (c *Core) rerunStrongOp(now ClockReading, o *op) bool {
 // isLive reports whether a record is visible to reads.
 func (c *Core) isLive(now ClockReading, m *record.Meta) bool {
 	if c.cfg.Strong && !planted.Is(planted.ExpiredByOwnClock) {
-		return !m.Tombstone
+		return m.Live(StrongExpiryTime)
 	}
 	return m.Live(now.UnixSeconds())
 }

@@ -13,7 +13,6 @@ import (
 	"headroom/node/lineage"
 	"headroom/node/partition"
 	"headroom/node/storage"
-	"headroom/node/wire"
 )
 
 // Namespace is the immutable state that a View determines for one namespace.
@@ -47,6 +46,11 @@ type Namespace struct {
 	// reports, and RosterDecision says whether the View may serve, and with which roster.
 	RosterDecision *roster.Decision
 	VoterReports   []roster.Member
+	// WhyNotStrong says what an AP namespace waits for if a member wants strong consistency. Otherwise it is empty.
+	WhyNotStrong string
+	// LacksVoterStates means that a strong member of release 0.10 takes a partition.Candidate for an AP node. The View must
+	// not be installed, and all members must report a VoterState for the next one.
+	LacksVoterStates bool
 
 	Truncation truncate.Outcome
 	Eviction   evict.ReportedCutoffs
@@ -62,6 +66,8 @@ type Namespace struct {
 
 	rolledBackNodes []cluster.NodeID // the members whose files of unavailable partitions were rolled back
 	restartsLost    bool             // see Cluster.decideRestart
+	stances         []stance         // for each member of View
+	converts        bool             // the namespace was AP until this View
 }
 
 // RolledBackNodes lists the members whose replicas of unavailable partitions cannot serve because their files were rolled
@@ -90,10 +96,14 @@ func (cl *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name
 	c.Table = cfg.NewTable(placementView(c), c.Policy.RF)
 	c.Policy.Revive = c.Policy.Revive && c.Table.RF() > 0 // otherwise no member could hold a revived replica
 	cl.decideRestart(c, members, name)
+
+	cl.decideConsistency(c, members, name)
+	if !c.Policy.Strong {
+		c.planAP(cfg, members, reports, name)
+		cl.convert(c, members, name)
+	}
 	if c.Policy.Strong {
 		c.planStrong(cl, members, reports, name)
-	} else {
-		c.planAP(cfg, members, reports, name)
 	}
 
 	// Members that still search for their cluster must not start the namespace empty; see AwaitsCluster. A
@@ -170,6 +180,7 @@ func (ns *Namespace) planAP(cfg Config, members []*partition.MemberReport, repor
 	ages := partition.AgesOf(ns.View, members, partition.AgeLimits{MaxAbsence: cfg.MaxAbsence, RollbackMargin: margin})
 	ages.DemoteRolledBack(reports)
 	partition.AwaitStalled(members, name, reports)
+	ns.markAbortedConversion(reports)
 
 	apart := partition.SeparationsInView(ns.View, members, cfg.MaxAbsence).WithAges(ages)
 	evictions := partition.Evictions{Before: ns.Eviction.All.MinUnevictedStamp(storage.AllRecords), IsCache: ns.IsCache()}
@@ -205,8 +216,7 @@ func (ns *Namespace) planAP(cfg Config, members []*partition.MemberReport, repor
 
 // membershipOf describes the nodes of the cluster to the roster of a namespace.
 func (cl *Cluster) membershipOf(ns *Namespace, name string) roster.Membership {
-	nodes := roster.Membership{NewEpoch: newOriginID(cl.View.Key, name)}
-	nodes.IsFollowed = !slices.ContainsFunc(ns.Settings, func(s *partition.Settings) bool { return s.Release < wire.FollowingRelease })
+	nodes := roster.Membership{NewEpoch: newOriginID(cl.View.Key, name), IsFollowed: !ns.hasOldRelease(), Converts: ns.converts}
 	for _, m := range cl.Records.Select(func(r registry.Record) bool { return r.IsDraining() || !r.IsIntended() }) {
 		nodes.Retired = append(nodes.Retired, m.Node)
 	}
@@ -237,6 +247,9 @@ func (ns *Namespace) planStrong(cl *Cluster, members []*partition.MemberReport, 
 		list[i].VoterState, list[i].Request = r.VoterState, r.RosterRequest
 		if r.VoterState != nil {
 			served[i] = r.VoterState.ServedUntilMS
+		} else if r.Candidate != nil {
+			list[i].VoterState = &roster.VoterState{DataDirID: r.Candidate.DataDirID}
+			list[i].IsStillAP = r.Candidate.HasServedAP && slices.Contains(ns.stances, needsStrong)
 		}
 	}
 

@@ -7,7 +7,7 @@
 // Invariant: the result depends only on the commit and the Config, so all members compute the same
 // one. It is immutable, and may be shared between goroutines and between the nodes of a simulation.
 //
-// Start reading at Compute, then namespace.go and conflict.go.
+// Start reading at Compute, then namespace.go, consistency.go and conflict.go.
 package viewplan
 
 import (
@@ -58,7 +58,7 @@ type Member struct {
 	partition.Settings
 	NamespaceNames []string // the member's namespaces, indexed by their ID on that member
 
-	isStrongNamespace []bool // whether each namespace is strongly consistent
+	isStrongNamespace []bool // whether the member would serve each namespace with strong consistency
 	reportErr         error  // why the report could not be parsed
 	lastViewCounter   uint64 // the counter of the last View that the member committed
 }
@@ -118,10 +118,9 @@ func memberOf(r *partition.MemberReport) Member {
 	}
 
 	for i := range r.Namespaces {
-		ns := &r.Namespaces[i]
-		c.NamespaceNames = append(c.NamespaceNames, ns.Name)
-		c.isStrongNamespace = append(c.isStrongNamespace, ns.VoterState != nil)
+		c.NamespaceNames = append(c.NamespaceNames, r.Namespaces[i].Name)
 	}
+	c.isStrongNamespace = make([]bool, len(r.Namespaces))
 
 	for _, k := range r.History {
 		c.lastViewCounter = max(c.lastViewCounter, k.Counter)

@@ -1,0 +1,57 @@
+package member
+
+import (
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/viewplan"
+)
+
+// Package viewplan decides when an AP namespace becomes strong (consistency.go). This file applies its decisions, and requests
+// the View in which it can convert.
+
+// The pause before a View for a conversion lets all members learn that the current View is established. It doubles with
+// each attempt, because every View change stalls the requests briefly.
+const (
+	minConversionPause = time.Second
+	maxConversionPause = time.Minute
+)
+
+// conversionState is the progress of a namespace's conversion. Only the control plane uses it.
+type conversionState struct {
+	hasModeChanged bool            // the current View has changed Namespace.IsStrong
+	committedAt    cluster.Instant // when the current View was committed
+	extraPause     time.Duration   // what the failed attempts add to minConversionPause
+}
+
+// commitConsistency adopts the consistency of a committed View, before its plan is applied.
+func (ns *Namespace) commitConsistency(committed *viewplan.Namespace) {
+	strong := committed.Policy.Strong
+	ns.conversion.hasModeChanged = strong != ns.IsStrong()
+	ns.conversion.committedAt = ns.n.host.Now()
+
+	if ns.conversion.hasModeChanged {
+		ns.setStrong(strong)
+		ns.n.log.Info("consistency changed", "namespace", ns.cfg.Name, "strong", strong)
+	}
+	if ns.wantsStrong() && !strong {
+		ns.votes.CommitAP()
+	}
+}
+
+// requestViewForConversion makes the principal request a View once the migrations that have delayed a conversion are done.
+func (n *Node) requestViewForConversion(now cluster.Instant) {
+	for _, ns := range n.namespaces {
+		committed, c := ns.CommittedPlan(), &ns.conversion
+		isWaiting := committed != nil && committed.WhyNotStrong == viewplan.WhyUnsettled && committed.View.Principal() == n.id
+		pause := min(minConversionPause+c.extraPause, maxConversionPause)
+		if !isWaiting || n.frozen.Load() || now.Sub(c.committedAt) < pause {
+			continue
+		}
+
+		if sum, allReported := n.reportedProgress(n.view.Load()); allReported && !sum.Migrating && !ns.awaitsStoredView() {
+			c.extraPause += pause
+			n.control.membership.WantView(now)
+		}
+	}
+}
