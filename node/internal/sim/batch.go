@@ -111,6 +111,9 @@ func (b *batch) handleReply(c *route.Chunk, r *wire.Reply) {
 			b.operations[i].inDoubtAttempts++
 		}
 		b.RequeueChunk(c, wire.StatusUnavailable, true)
+	case r.Status == wire.StatusStrong && b.c.d.converts:
+		b.c.d.cfg.Namespaces[b.keys[0].namespaceIndex].Strong = true
+		b.RequeueChunk(c, r.Status, false)
 	case r.Status == wire.StatusBusy:
 		b.FinishChunk(c, r.Status, b.recordItem)
 	case isRetryableOrTimeout(r.Status): // the node does not have the namespace, or the chunk was not sent

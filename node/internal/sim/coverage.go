@@ -29,6 +29,7 @@ package sim
 //   - No temporary storage fault destroys the last copy of a record.
 //   - Destroying a node that is safe to stop loses nothing.
 //   - Removing nodes loses nothing, and a removed node serves nothing.
+//   - An AP namespace becomes strong without a failed call. Its histories stay linearizable if a fault interrupts that.
 //   - Nothing irreversible follows from a short absence or a minority's setting.
 //   - Migrations finish and all replicas converge, also between clusters that XDR links.
 //   - After a network partition the later write survives, and the discarded writes are counted.

@@ -78,7 +78,7 @@ var records = porcupine.NondeterministicModel{
 			}
 			next, ok := old.after(i)
 			for more := 0; ok && more <= i.again; more++ {
-				if next == old && (live || !i.neverRetried) { // a record that has expired on one node may be live on another
+				if next == old && (live || !i.ignoresClock) { // a record that has expired on one node may be live on another
 					next = m.recordState
 				}
 				out = append(out, m.with(next, i).state())
@@ -127,14 +127,14 @@ func (m modelState) with(c recordState, i input) modelState {
 }
 
 func (s recordState) mayLive(i input) bool {
-	if i.neverRetried {
+	if i.ignoresClock {
 		return s.live // until its master deletes it, whenever that is
 	}
 	return s.live && (s.hi == 0 || i.from-i.lead < int64(s.hi)*1000)
 }
 
 func (s recordState) mayBeDead(i input) bool {
-	if i.neverRetried {
+	if i.ignoresClock {
 		return !s.live || s.hi != 0
 	}
 	return !s.live || s.hi != 0 && i.to+i.lead >= int64(s.lo)*1000
@@ -178,7 +178,7 @@ func (s recordState) after(i input) (recordState, bool) {
 	if i.kind == opAdd && (i.observed.counter != s.n || i.observed.log != s.log) || i.observed.gen != s.gen {
 		return s, false
 	}
-	return s.narrowed(i.observed.expiry, !i.neverRetried)
+	return s.narrowed(i.observed.expiry, !i.ignoresClock)
 }
 
 // seen is like after, for a read.
@@ -190,7 +190,7 @@ func (s recordState) seen(i input) (recordState, bool) {
 	if !s.live || !whole || i.observed.gen != s.gen {
 		return s, false
 	}
-	return s.narrowed(i.observed.expiry, !i.neverRetried)
+	return s.narrowed(i.observed.expiry, !i.ignoresClock)
 }
 
 func (s recordState) next() uint16 {

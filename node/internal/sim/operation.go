@@ -52,6 +52,7 @@ type operation struct {
 	start, end      cluster.Instant
 	inDoubtAttempts int  // how many unacknowledged attempts may have taken effect
 	neverRetried    bool // the namespace has strong consistency, so an in-doubt attempt is never retried
+	ignoresClock    bool // a record may outlive its TTL, but never returns, as with strong consistency
 	outcome         opOutcome
 	observed        observation
 	mayBeLost       bool // a master crash under "commit: master" may have lost the acknowledged write
@@ -88,6 +89,7 @@ var opFrameKinds = [...]wire.Kind{
 func (d *DataPlane) newOperation(k *testKey, v opKind) *operation {
 	d.lastOpID++
 	a := &operation{id: d.lastOpID, kind: v, start: d.World.now, end: cluster.Never, ttl: wire.TTLNever, neverRetried: d.isStrong(k)}
+	a.ignoresClock = a.neverRetried || d.converts
 	k.operations = append(k.operations, a)
 	return a
 }

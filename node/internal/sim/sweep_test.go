@@ -79,7 +79,8 @@ var scenarios = slices.Concat([]scenario{
 	lruInUseScenario,
 	overloadScenario,
 }, linkedScenarios, crowdedScenarios, operatorScenarios, replicaScenarios, stripedScenarios, narrowScenarios, compressedScenarios,
-	purgingScenarios, denseScenarios, redisScenarios, memberScenarios, []scenario{randomOperatorScenario, votersScenario}, livenessScenarios)
+	purgingScenarios, denseScenarios, redisScenarios, memberScenarios, []scenario{randomOperatorScenario, votersScenario}, livenessScenarios,
+	conversionScenarios)
 
 // strong and linkedScenarios are not in rounds: seeds run them in addition.
 var (
@@ -355,6 +356,9 @@ func historiesOf(seed uint64, i int) (list []history) {
 	}
 	if i%8 == 6 {
 		list = append(list, history{seed, memberScenarios[i/8%len(memberScenarios)]}, history{seed, randomOperatorScenario}, history{seed, votersScenario})
+	}
+	if i%4 == 3 {
+		list = append(list, history{seed, conversionScenarios[i/4%len(conversionScenarios)]})
 	}
 	if i%16 == 4 {
 		list = append(list, history{seed, narrowScenarios[i/16%len(narrowScenarios)]})
