@@ -365,6 +365,7 @@ func (p *process) reap() {
 			removed, buried := s.Reaper.Reap(pid, p.core.Clock.SafeMS(), p.d.cfg.TombstoneRetention)
 			p.d.Stats.Reaped += removed
 			p.d.Stats.Tombstoned += buried
+			p.scheduleSweep(s.IsStrong() && buried > 0) // those deletes are writes, whose messages may be lost
 		}
 		s.sweepTruncated()
 	}
