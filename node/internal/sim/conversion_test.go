@@ -8,10 +8,8 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/disk/faulty"
 	"headroom/node/internal/member"
 	"headroom/node/internal/member/quorum"
-	"headroom/node/internal/protocol/membership"
 	"headroom/node/internal/protocol/roster"
 	"headroom/node/wire"
 )
@@ -323,6 +321,45 @@ func TestAnInterruptedConversionKeepsTheWritesOfANodeThatMissedIt(t *testing.T) 
 	x.finish()
 }
 
+func TestAnAbortedConversionComparesTheReplicas(t *testing.T) {
+	ns := durableStrong
+	ns.Strong = false
+	x := startConversionRun(t, 3, ns)
+	x.restartAsStrong(1, 2, 3)
+	x.must(x.Await("redundancy", 20*time.Second, x.IsConverged))
+
+	// Only the masters store these writes, and no node seals the conversion.
+	var writesBeganAt cluster.Instant
+	x.World.Net.Drop = func(_, _ cluster.NodeID, kind wire.Kind, _ []byte) bool {
+		if kind == wire.KindPrepare && writesBeganAt == 0 {
+			writesBeganAt = x.World.now
+		}
+		isEarlyBallot := kind == wire.KindPrepare && x.World.now.Sub(writesBeganAt) < 20*time.Millisecond
+		return isEarlyBallot || kind == wire.KindReplicate || kind == wire.KindSeal
+	}
+	x.World.RunUntil(x.World.now.Add(time.Minute), func() bool { return writesBeganAt != 0 })
+	for _, k := range x.keys {
+		x.Clients[0].Do(wire.KindPut, k, nil)
+	}
+	x.must(x.World.Run(time.Second))
+	if x.op.countStrong() != 3 {
+		t.Fatal("proves nothing: the conversion has not begun")
+	}
+	x.Clients[1].Batch(wire.KindBatchPut, x.keys[1:2], func() {})
+	x.must(x.World.Run(opTimeout))
+	if x.cfg.Namespaces[0].Strong {
+		t.Error("a client was told that the namespace is strong")
+	}
+
+	x.World.Net.Drop = nil
+	x.powerCut(x.op.r)
+	if x.op.countStrong() != 0 {
+		t.Fatal("proves nothing: the conversion was not aborted")
+	}
+	x.must(x.CheckReplicas())
+	x.finish()
+}
+
 func TestAForcedRosterEndsAnInterruptedConversion(t *testing.T) {
 	x := startConversionRun(t, 3, apOnADevice)
 	x.cutOffAtConversion()
@@ -343,13 +380,8 @@ func TestAForcedRosterEndsAnInterruptedConversion(t *testing.T) {
 func TestANodeFromBeforeTheConversionRestoresNoDeletedRecord(t *testing.T) {
 	x := startConversionRun(t, 3, NamespaceConfig{RF: 3, DeviceConfig: onOneDevice})
 	n, nodeFiles := x.World.Node(1), nodeNamespace{1, nodeFilesNamespaceIndex}
-	x.stop(10*time.Second, 1)
-	snapshot := struct {
-		disk  diskImage
-		files *faulty.Dir
-		state membership.State
-	}{x.save(n), x.stateDirs[nodeFiles].CloneAfterCrash(nil), n.Disk}
-	x.start(1)
+	x.must(x.World.Run(5 * time.Second)) // the records reach the devices
+	oldDisk, oldFiles, oldState := x.save(n), x.stateDirs[nodeFiles].CloneAfterCrash(nil), n.Disk
 
 	x.restartAsStrong(1, 2, 3)
 	x.finish()
@@ -368,12 +400,19 @@ func TestANodeFromBeforeTheConversionRestoresNoDeletedRecord(t *testing.T) {
 	// On its own, the node serves as AP, and its Views seem to be the newest.
 	n.Crash(true)
 	x.unplug(n)
-	x.putDisk(n, &snapshot.disk)
-	x.stateDirs[nodeFiles], n.Disk, n.newestCommitted = snapshot.files, snapshot.state, cluster.ViewKey{}
+	x.putDisk(n, &oldDisk)
+	x.stateDirs[nodeFiles], n.Disk, n.newestCommitted = oldFiles, oldState, cluster.ViewKey{}
 	x.groups([]cluster.NodeID{2, 3}, nil, []cluster.NodeID{1})
 	x.AllowSplitBrain = true
 	n.Start()
 	x.must(x.World.Run(15 * time.Second))
+	for n.View().Key.Counter <= x.World.Node(2).View().Key.Counter {
+		n.Membership.WantView(n.Now())
+		x.must(x.World.Run(time.Second))
+	}
+	if !n.proc.namespaces[0].Routes.Serves(x.usedPartitions[0]) {
+		t.Fatal("proves nothing: node1 does not serve its old records")
+	}
 	x.World.Net.HealAll()
 	x.finish()
 	if slices.ContainsFunc(x.World.Nodes, func(n *Node) bool { return n.proc.namespaces[0].store.Stats().Records > 0 }) {
