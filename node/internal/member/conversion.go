@@ -32,10 +32,14 @@ func (ns *Namespace) commitConsistency(committed *viewplan.Namespace) {
 
 	if ns.conversion.hasModeChanged {
 		ns.setStrong(strong)
-		ns.n.log.Info("consistency changed", "namespace", ns.cfg.Name, "strong", strong)
 	}
-	if ns.wantsStrong() && !strong {
+
+	switch {
+	case strong && ns.conversion.hasModeChanged:
+		ns.n.log.Info("namespace is becoming strong", "namespace", ns.cfg.Name)
+	case !strong && ns.wantsStrong():
 		ns.votes.CommitAP()
+		ns.n.log.Info("namespace is AP, and waits to become strong", "namespace", ns.cfg.Name, "why", committed.WhyNotStrong)
 	}
 }
 
