@@ -153,7 +153,6 @@ func (c converter) interrupt() {
 		_ = w.Run(last)
 		n.Resume()
 	default:
-		c.AllowSplitBrain = true // both sides respond, although at most one may serve
 		c.split()
 		_ = w.Run(last)
 		w.Net.HealAll()

@@ -292,7 +292,9 @@ func (l *clientLink) reportIfDrained() {
 // ReplyBuffered implements framing.Conn. The node calls it to reply from its own replica, so it asserts that the
 // replica is not stale.
 func (l *clientLink) ReplyBuffered(h wire.Header, m framing.Message) {
-	if l.alive() && l.key != nil && h.Flags&wire.FlagUnconfirmed == 0 && h.Kind != wire.KindVoters {
+	r, isReply := m.(*wire.Reply)
+	isRejection := isReply && (r.Status == wire.StatusStrong || r.Status == wire.StatusUnavailable) // no replica was read
+	if l.alive() && !isRejection && h.Flags&wire.FlagUnconfirmed == 0 && h.Kind != wire.KindVoters {
 		l.c.d.checkNotStale(l.to.proc.namespaces[l.key.namespaceIndex], l.key.pid())
 	}
 	l.reply(h, m)
