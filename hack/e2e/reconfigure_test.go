@@ -160,9 +160,15 @@ func (r *region) checkJoinRejected(t *testing.T, n int, why string) {
 
 func TestANodeWithConflictingSettingsRefusesToJoin(t *testing.T) {
 	r := twoNodes(t, program("node"))
+	for n := range r.addrs { // a node may join an AP namespace with either consistency
+		r.edit(t, n, "{name: orders,", "{name: orders, consistency: strong,", ", namespaces: [orders]", "")
+		r.replace(t, n, program("node"))
+	}
+	r.await(t, 0, outputContains("strong: available"), "status")
+
 	r.stop(t, 1)
-	r.edit(t, 1, "{name: orders, device: orders2.dev, device-size: 16MiB, write-block-size: 128KiB}", "{name: orders, consistency: strong}", ", namespaces: [orders]", "", "data2", "other2")
-	r.checkJoinRejected(t, 1, `namespace "orders" has consistency strong here and available on node1`)
+	r.edit(t, 1, ", consistency: strong, device: orders2.dev, device-size: 16MiB, write-block-size: 128KiB", "", "data2", "other2")
+	r.checkJoinRejected(t, 1, `namespace "orders" has consistency available here and strong on node1`)
 	r.await(t, 0, outputContains(`"balance":100`), "get", "1", "--namespace", "orders")
 }
 

@@ -133,7 +133,7 @@ type NamespaceConfig struct {
 	// returns.
 	MissingFresh bool
 	// Strong makes single-record operations linearizable, and requires a quorum of the voters.
-	// It cannot be changed once the namespace has data.
+	// An AP namespace becomes strong once all nodes have this setting, and cannot go back.
 	Strong bool
 	// Leased lets a strong-consistency namespace serve reads under its lease, without
 	// confirmation by a quorum. Reads can then be stale if clocks run at different rates.
