@@ -174,3 +174,23 @@ func TestAStrongWriteDoesNotWaitLongForANodeThatLeft(t *testing.T) {
 		})
 	}
 }
+
+func TestAWriteStaysInDoubtIfItsNamespaceBecomesStrong(t *testing.T) {
+	inWorld(t, 2, func(t *testing.T, w *world, c *Client) {
+		var attempts atomic.Int32
+		w.take(2, func(l *fakeLink, h wire.Header, _ []byte) bool {
+			if h.Kind != wire.KindPut {
+				return false
+			}
+			status := wire.StatusStrong
+			if attempts.Add(1) == 1 { // the namespace is still AP
+				status = wire.StatusInDoubt
+			}
+			l.reply(h.ID, wire.Reply{Status: status})
+			return true
+		})
+		if err := c.Put(t.Context(), w.keyOn(t, 2), bins(1)); !errors.Is(err, ErrInDoubt) || attempts.Load() != 2 {
+			t.Errorf("Put = %v after %d attempts, want in doubt after 2", err, attempts.Load())
+		}
+	})
+}

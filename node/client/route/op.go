@@ -107,14 +107,6 @@ func (o *Op) Flags() uint8 {
 	return 0
 }
 
-// MarkStrong records that a write's namespace uses strong consistency, after a node has rejected the write for that
-// reason. No earlier attempt can have been applied, because those also lacked wire.FlagAtMostOnce.
-func (o *Op) MarkStrong() {
-	o.Strong = true
-	o.idempotent = false
-	o.InDoubt = false
-}
-
 // IsReadOnly reports whether the operation changes nothing.
 func (o *Op) IsReadOnly() bool { return o.readOnly }
 
@@ -131,7 +123,10 @@ const (
 // HandleReply returns the next step after a node has responded with s. master is the current master.
 func (o *Op) HandleReply(s wire.Status, master cluster.NodeID) Step {
 	if s == wire.StatusStrong && !o.Strong && !o.CallerRetries {
-		o.MarkStrong()
+		o.Strong, o.idempotent = true, false
+		if o.InDoubt { // the namespace may have been AP during that attempt
+			return End
+		}
 		return Resend
 	}
 
