@@ -440,6 +440,10 @@ func TestSeedsThatOnceFailed(t *testing.T) {
 	if _, err := powerCuts.run(189, nil); err != nil {
 		t.Errorf("seed 189 (power-cuts): %v", err)
 	}
+	// With 128 partitions, a leaving master has nothing to compare, and its fills are delayed.
+	if _, _, err := crowdedStrong(17, nil); err != nil {
+		t.Errorf("seed 17 (crowded-strong): %v", err)
+	}
 	// With 128 partitions, a crash tears the reuse of a block, which is scanned again after a clean shutdown.
 	if _, _, err := crowdedStrong(385, nil); err != nil {
 		t.Errorf("seed 385 (crowded-strong): %v", err)

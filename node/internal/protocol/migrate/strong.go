@@ -85,6 +85,9 @@ func (c *Core) Open(now cluster.Instant) {
 		if c.plan.Partitions[pid].StartsEmpty && c.replicaStates.Replicas[pid].State == lineage.None {
 			c.store.DropPartition(pid)
 		}
+		if j := c.jobs[pid]; j != nil && j.yieldsMastership {
+			c.effects.Drain = append(c.effects.Drain, j.pid)
+		}
 	}
 }
 
