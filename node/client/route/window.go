@@ -233,6 +233,11 @@ func (w *Window[T]) Sweep(now cluster.Instant, b Backlog, out []T) []T {
 
 	isLasting := b.IsRefusing && len(w.held) > 0
 	if hasGrown {
+		// A chance peak long after a burst does not make that burst a lasting one.
+		if !hasExpired && now.Sub(w.growth.last) > overload.Memory/2 {
+			w.growth = streak{}
+		}
+
 		// The rate is up to date only once calls have waited for a while.
 		hasWaited := len(w.held) > 0 && now.Sub(w.held[0].since) > max(overload.Target, w.minWait())
 		isTooLong := hasWaited && float64(len(w.held)) > w.limit.Rate()*w.patience().Seconds()
