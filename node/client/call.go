@@ -63,7 +63,7 @@ var (
 
 // Submit sends call, or queues it while its partition has no reachable master. It does not
 // block. If it returns an error (ErrClosed, ErrBusy, ErrNoNamespace, ErrTTL or ErrBadRequest),
-// the call was not accepted and Done is not called.
+// the call was not accepted and Done is not called. Unfinished calls may take effect in any order.
 func (c *Client) Submit(call *Call) error {
 	if call.Done == nil || call.Kind < wire.KindGet || call.Kind > wire.KindOperate {
 		return ErrBadRequest

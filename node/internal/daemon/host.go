@@ -119,9 +119,10 @@ func (h *memberHost) StoreReplicaStatesNow(s *member.Namespace) {
 	})
 }
 
-// RunInBackground implements member.Host.
+// RunSoon implements member.Host.
 func (h *memberHost) RunSoon(f func()) { h.wg.Go(f) }
 
+// RunInBackground implements member.Host.
 func (h *memberHost) RunInBackground(f func()) { h.wg.Go(f) }
 
 func (h *memberHost) StoreInBackground(f func()) { h.wg.Go(f) }

@@ -610,3 +610,25 @@ func TestReadsThatWaitMoveToTheNewMaster(t *testing.T) {
 			n.waitingReadCount, len(n.ops), w.nodes[1].core.Stats().Reads)
 	}
 }
+
+func TestARewriteThatAViewChangeEndsIsNotReportedAsRepeated(t *testing.T) {
+	w := newWorld(t, 2)
+	for _, n := range w.nodes {
+		n.core.cfg.Strong = true
+	}
+	w.commit(1, 1, 1, 2)
+	w.request(1, wire.KindPut, 7, body(1))
+	w.deliver()
+	w.commit(2, 1, 1, 2)
+
+	d, master := digest(7), w.nodes[1]
+	master.core.Rewrite(w.now, &d)
+	w.collect(master)
+	w.dropMessages()
+	master.core.Freeze()
+	var repeated []bool
+	master.core.EachWriteInFlight(func(_ int, isRepeated bool) { repeated = append(repeated, isRepeated) })
+	if want := []bool{false}; !slices.Equal(repeated, want) {
+		t.Errorf("the writes in flight are repeated: %v, want %v", repeated, want)
+	}
+}

@@ -18,7 +18,7 @@ func (c *Core) Freeze() { c.frozen = true }
 func (c *Core) EachWriteInFlight(f func(pid int, isRepeated bool)) {
 	for _, o := range c.opsByAge {
 		if o.applied && o.phase != phaseEnded && !planted.Is(planted.InFlightWritesUnreported) {
-			f(o.req.Digest.Partition(), !o.req.isRenewal())
+			f(o.req.Digest.Partition(), !o.req.isRenewal() && !o.reconciling)
 		}
 	}
 }
