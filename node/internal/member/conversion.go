@@ -1,6 +1,7 @@
 package member
 
 import (
+	"sync/atomic"
 	"time"
 
 	"headroom/node/cluster"
@@ -17,8 +18,9 @@ const (
 	maxConversionPause = time.Minute
 )
 
-// conversionState is the progress of a namespace's conversion. Only the control plane uses it.
+// conversionState is the progress of a namespace's conversion. Only the control plane changes it.
 type conversionState struct {
+	isPossible     atomic.Bool     // this AP member has reported for a View that it has not committed yet
 	hasModeChanged bool            // the current View has changed Namespace.IsStrong
 	committedAt    cluster.Instant // when the current View was committed
 	extraPause     time.Duration   // what the failed attempts add to minConversionPause
@@ -33,6 +35,7 @@ func (ns *Namespace) commitConsistency(committed *viewplan.Namespace) {
 	if ns.conversion.hasModeChanged {
 		ns.setStrong(strong)
 	}
+	ns.conversion.isPossible.Store(false)
 
 	switch {
 	case strong && ns.conversion.hasModeChanged:

@@ -56,6 +56,8 @@ func (r reclaimAdapter) Renew(d record.Digest, caller framing.LocalCaller, deadl
 	r.runRequest(&q)
 }
 
+func (r reclaimAdapter) MayBeConverting() bool { return r.conversion.isPossible.Load() }
+
 // KeepsTombstones reports whether a partition must keep its tombstones whatever their age. It must while a replica
 // that may have missed the deletes is being merged, or would be merged if its node returned. A replica that is set
 // aside also keeps its tombstones, for a later merge.

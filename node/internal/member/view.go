@@ -64,6 +64,7 @@ func (ns *Namespace) freezeAndReport(members []cluster.Member) partition.Namespa
 		report.Accesses = ns.Eviction.Accesses.Report()
 	}
 	if ns.wantsStrong() {
+		ns.conversion.isPossible.Store(!ns.IsStrong())
 		ns.votes.AddToReport(&report, ns.n.Clock.SafeMS())
 	}
 	report.Truncation = ns.reportTruncation()

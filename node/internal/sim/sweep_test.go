@@ -444,6 +444,10 @@ func TestSeedsThatOnceFailed(t *testing.T) {
 	if _, _, err := crowdedStrong(17, nil); err != nil {
 		t.Errorf("seed 17 (crowded-strong): %v", err)
 	}
+	// With 128 partitions, a node resumes after a pause, and reaps an expired record before it learns of the conversion.
+	if _, err := conversionScenarios[0].run(452, nil); err != nil {
+		t.Errorf("seed 452 (conversion-faults): %v", err)
+	}
 	// With 128 partitions, a crash tears the reuse of a block, which is scanned again after a clean shutdown.
 	if _, _, err := crowdedStrong(385, nil); err != nil {
 		t.Errorf("seed 385 (crowded-strong): %v", err)

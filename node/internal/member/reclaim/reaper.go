@@ -53,6 +53,9 @@ func (r *Reaper) reap(pid int, wallMS int64, horizon time.Duration, evictsExpire
 	r.reapLocks[pid].Lock()
 	defer r.reapLocks[pid].Unlock()
 
+	if r.cfg.Namespace.MayBeConverting() {
+		return 0, 0
+	}
 	if r.cfg.Namespace.IsStrong() {
 		return r.reapStrong(pid, wallMS, horizon)
 	}

@@ -57,6 +57,9 @@ type Node interface {
 type Namespace interface {
 	// IsStrong reports whether the namespace has strong consistency, and therefore proposes no eviction.
 	IsStrong() bool
+	// MayBeConverting reports whether the namespace is AP, but may be strong in a View that is being agreed. The other
+	// replicas would keep a record that this one expires meanwhile.
+	MayBeConverting() bool
 	// Deliveries returns the delivery progress of the namespace's XDR links, or nil if it has no links.
 	Deliveries() *xdr.Deliveries
 	// KeepsTombstones reports whether a partition must keep its tombstones whatever their age.
