@@ -27,6 +27,7 @@ const (
 	nodeQuota      = 10 * time.Millisecond // a node's CPU time in every 100 ms; one core can then offer ten times the capacity
 	valkeyPipeline = 1000                  // on each of 8 connections; together about two periods of work, so that Valkey is never idle
 	maxOfferLagUS  = 50_000                // the limit for the p99 of the generator's lag, which is half a period of the quota
+	overloadRounds = 3                     // each takes two minutes
 )
 
 // offeredLoads are the multiples of the capacity that measureOverload offers.
@@ -45,7 +46,7 @@ func measureOverload(b *bench) {
 	sdk := c.openTarget(strings.Join(r.Cluster.Addrs(), ","), r.Cluster.CredentialsDir())
 	ours := c.newGoodputCurve(headroomName, refusingTarget{sdk, drive.MaxInFlight})
 	theirs := c.newGoodputCurve("Valkey", refusingTarget{c.openTarget("redis://"+valkey.addr, ""), valkeyPipeline})
-	b.interleave(minRounds, ours.measureRound, theirs.measureRound)
+	b.interleave(overloadRounds, ours.measureRound, theirs.measureRound)
 
 	printHeader(os.Stdout, "server", "times the capacity", "rounds", "goodput, % of the capacity", "p99 of successes, ms")
 	ours.printRows()
