@@ -50,7 +50,7 @@ var Faults = map[string]func(t *testing.T, observe Observer){
 	"unreachable seeds":         inCluster(3, nil, (*bubble).replaceNode1Apart),
 	"lossy link":                inCluster(2, nil, (*bubble).losePackets),
 	"lost replicas":             inCluster(3, nil, (*bubble).restartTwoEmpty),
-	"rejected node":             inCluster(3, nil, (*bubble).misconfigureNode3),
+	"rejected node":             inCluster(3, strongly, (*bubble).misconfigureNode3),
 	"duplicate ID":              inCluster(3, nil, (*bubble).duplicateNode3),
 	"revoked node":              revokedNode,
 	"XDR link down":             xdrLinkDown,
@@ -165,10 +165,10 @@ func (b *bubble) restartTwoEmpty() {
 	b.start(3, 13, 3)
 }
 
-// misconfigureNode3 restarts node 3 with another consistency mode. It exits as the program would.
+// misconfigureNode3 restarts node 3 of a strong cluster as an AP node. It exits as the program would.
 func (b *bubble) misconfigureNode3() {
 	b.crash(3)
-	b.with = strongly(b.t)
+	b.with = nil
 	b.start(3, 13, 3)
 	<-b.nodes[3].Failed()
 	b.crash(3)
