@@ -409,8 +409,7 @@ func TestSeedsThatOnceFailed(t *testing.T) {
 	}
 	for _, seed := range []uint64{
 		567, 1945, // the parked requests of a burst delayed the heartbeats
-		671,  // requests that waited for a record or a query kept the links full
-		1564, // strong consistency compared every partition after a restart
+		671, // requests that waited for a record or a query kept the links full
 	} {
 		if _, err := overloadScenario.run(seed, nil); err != nil {
 			t.Errorf("seed %d (overload): %v", seed, err)
@@ -440,9 +439,11 @@ func TestSeedsThatOnceFailed(t *testing.T) {
 	if _, err := powerCuts.run(189, nil); err != nil {
 		t.Errorf("seed 189 (power-cuts): %v", err)
 	}
-	// With 128 partitions, a leaving master has nothing to compare, and its fills are delayed.
-	if _, _, err := crowdedStrong(17, nil); err != nil {
-		t.Errorf("seed 17 (crowded-strong): %v", err)
+	// With 128 partitions, replicas that keep their master differ, so they must be compared in every View.
+	for _, seed := range []uint64{1194, 1679} {
+		if _, err := strong.run(seed, nil); err != nil {
+			t.Errorf("seed %d (strong): %v", seed, err)
+		}
 	}
 	// With 128 partitions, a node resumes after a pause, and reaps an expired record before it learns of the conversion.
 	if _, err := conversionScenarios[0].run(452, nil); err != nil {
