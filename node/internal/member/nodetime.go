@@ -131,7 +131,12 @@ func (at *absenceTracker) loadTimesFile(st *membership.State) {
 	if slices.ContainsFunc(at.namespaces, lostWrites) {
 		at.absences.Core.RecordLostWrites()
 	}
-	at.clock.Start(storedMS, at.absences.Core.ClusterSize(), at.IsEmpty())
+
+	// An absent node may have stored records whose tombstones this node has removed. The stored time is the evidence of
+	// that, so a node needs it even if it has no records left.
+	isStored := func(ns *Namespace) bool { return ns.cfg.Dir != nil }
+	mayGetOldRecords := len(at.absences.Core.Departures()) > 0 && slices.ContainsFunc(at.namespaces, isStored)
+	at.clock.Start(storedMS, at.absences.Core.ClusterSize(), at.IsEmpty() && !mayGetOldRecords)
 }
 
 // Departures returns how long ago each former member left. It may be called from any goroutine.

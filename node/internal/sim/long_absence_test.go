@@ -70,6 +70,24 @@ func TestDeletedRecordsStayDeletedAfterALongAbsence(t *testing.T) {
 	}
 }
 
+func TestNodesThatRestartWithoutRecordsRememberThatTheyRemovedTombstones(t *testing.T) {
+	onTimeline(t, 3, func(l *timeline, n []*Node) {
+		records := l.insert(durableNamespace, 200, 0)
+		l.settle()
+		l.stop(n[2], true)
+		l.settle()
+		l.delete(records)
+		l.idle(3 * day)
+		l.raid()
+		l.restart(0, n[:2]...)
+		l.settle()
+		if !n[0].proc.core.IsEmpty() || !n[1].proc.core.IsEmpty() {
+			l.World.fail("proves nothing: the nodes have records")
+		}
+		n[2].Start()
+	})
+}
+
 func TestNodesThatLeftTogetherCanReturnSeparately(t *testing.T) {
 	onTimeline(t, 5, func(l *timeline, n []*Node) {
 		records := l.insert(durableNamespace, 200, 0)

@@ -55,7 +55,7 @@ func NewClock(host Host, log *slog.Logger, tolerance time.Duration) *Clock {
 }
 
 // Start begins to check the clock. storedMS is the time that the previous process stored, and nodes is the size of
-// the cluster when the node last ran. empty is true if the node holds no records.
+// the cluster when the node last ran. empty is wallclock.Config.StartsEmpty.
 func (cl *Clock) Start(storedMS int64, nodes int, empty bool) {
 	cl.core.Start(wallclock.Config{StoredFloorMS: storedMS, LastClusterSize: nodes, StartsEmpty: empty, Tolerance: cl.tolerance})
 	cl.publishTimes()
