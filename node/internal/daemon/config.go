@@ -132,9 +132,12 @@ type NamespaceConfig struct {
 	// complete one that remains. Otherwise the partition is unavailable until a complete replica
 	// returns.
 	MissingFresh bool
-	// Strong makes single-record operations linearizable, and requires a quorum of the voters.
-	// An AP namespace becomes strong once all nodes have this setting, and cannot go back.
+	// Strong makes single-record operations linearizable, and requires a quorum of the voters. It is the default, unless
+	// eviction, XDR, CommitMaster, MissingFresh or the lack of a DataDir implies Available. An AP namespace becomes strong
+	// once it is so on all nodes, and cannot go back.
 	Strong bool
+	// Available selects AP mode: every side of a network partition serves, and conflicting writes are lost.
+	Available bool
 	// Leased lets a strong-consistency namespace serve reads under its lease, without
 	// confirmation by a quorum. Reads can then be stale if clocks run at different rates.
 	Leased bool
@@ -202,6 +205,7 @@ func (c Config) withDefaults() Config {
 		if c.Number != 0 {
 			ns.KeepDeletes = cmp.Or(ns.KeepDeletes, retention.XDRKeepDeletes)
 		}
+		ns.Strong = ns.Strong || c.whyAvailable(ns) == ""
 	}
 	slices.SortFunc(c.Namespaces, func(a, b NamespaceConfig) int { return strings.Compare(a.Name, b.Name) })
 

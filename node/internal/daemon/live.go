@@ -10,9 +10,6 @@ import (
 // lists the overrides that are not in the node's configuration file, for Status.Set.
 func (n *Node) Apply(cfg Config, set map[string]string) error {
 	cfg = cfg.withDefaults()
-	if err := cfg.Validate(); err != nil {
-		return err
-	}
 
 	// Check every namespace first, so that a rejected configuration changes nothing.
 	next := map[string]*NamespaceConfig{}
@@ -20,9 +17,14 @@ func (n *Node) Apply(cfg Config, set map[string]string) error {
 		next[cfg.Namespaces[i].Name] = &cfg.Namespaces[i]
 	}
 	for _, ns := range n.namespaces {
-		if next[ns.cfg.Name] == nil {
+		c := next[ns.cfg.Name]
+		if c == nil {
 			return fmt.Errorf("namespace %q is missing from the configuration: removing a namespace requires a restart", ns.cfg.Name)
 		}
+		c.Strong, c.Available = ns.cfg.Strong, ns.cfg.Available // a new setting must fit the mode in which the namespace runs
+	}
+	if err := cfg.Validate(); err != nil {
+		return err
 	}
 
 	n.governor.fixedRate.Store(cfg.MigrateRate)

@@ -62,7 +62,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n.startLoops()
 	n.addRoutes()
 	n.limits.warnIfMemoryShort()
-	n.cfg.warnIfStrongNotDurable(n.log)
+	n.cfg.logImpliedAP(n.log)
 	n.log.Info("node started", "addr", n.addr, "incarnation",
 		uint64(n.incarnation), "cluster", n.cfg.ClusterName, "http", n.HTTPAddr(), "insecure", cfg.Insecure)
 	return n, nil

@@ -2,32 +2,61 @@ package daemon
 
 import (
 	"fmt"
-	"headroom/node/status"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
+
+	"headroom/node/status"
 )
+
+// lossySetting is a setting that can lose an acknowledged write, which strong consistency rules out.
+type lossySetting struct{ name, problem string }
+
+// lossySetting returns the namespace's first such setting, or the zero value.
+func (n *NamespaceConfig) lossySetting() lossySetting {
+	const evicts = "removes acknowledged writes: remove it, and give records a TTL instead"
+	switch {
+	case n.CommitMaster:
+		return lossySetting{"commit: master", "acknowledges writes that only one node has: remove it"}
+	case n.MissingFresh:
+		return lossySetting{"missing-copies: fresh", "accepts data loss automatically: remove it, and use `headroom-node revive` when needed"}
+	case n.EvictLRU:
+		return lossySetting{"evict-policy lru", evicts}
+	case n.EvictUsed != 0:
+		return lossySetting{"evict-used", evicts}
+	}
+	return lossySetting{}
+}
+
+// whyAvailable names the setting that selects or implies AP mode for a namespace. If there is none, it returns "", and the
+// namespace has strong consistency.
+func (c *Config) whyAvailable(n *NamespaceConfig) string {
+	includes := func(names []string) bool { return len(names) == 0 || slices.Contains(names, n.Name) }
+	isShipped := slices.ContainsFunc(c.Links, func(l LinkConfig) bool { return includes(l.Namespaces) })
+	isAccepted := slices.ContainsFunc(c.Accepts, func(a AcceptConfig) bool { return includes(a.Namespaces) })
+	switch {
+	case n.Available:
+		return "consistency: available"
+	case isShipped:
+		return "xdr"
+	case isAccepted:
+		return "xdr-accept"
+	case c.DataDir == "":
+		return "a node without a data-dir"
+	}
+	return n.lossySetting().name
+}
 
 // validateStrong rejects settings that would break the guarantees of strong consistency.
 func (n *NamespaceConfig) validateStrong() error {
-	if !n.Strong {
-		if n.Leased {
-			return fmt.Errorf("namespace %q: reads: leased requires consistency: strong; remove it", n.Name)
-		}
-		return nil
-	}
-	conflict := func(what string) error {
-		return fmt.Errorf("namespace %q: consistency: strong is incompatible with %s", n.Name, what)
-	}
-	switch {
-	case n.CommitMaster:
-		return conflict("commit: master, which acknowledges writes that only one node has: remove it")
-	case n.MissingFresh:
-		return conflict("missing-copies: fresh, which accepts data loss automatically: remove it, and use `headroom-node revive` when needed")
-	case n.EvictLRU:
-		return conflict("evict-policy lru, which removes acknowledged writes: remove it, and give records a TTL instead")
-	case n.EvictUsed != 0:
-		return conflict("evict-used, which removes acknowledged writes: remove it, and give records a TTL instead")
+	switch lossy := n.lossySetting(); {
+	case n.Strong && n.Available:
+		return fmt.Errorf("namespace %q: Strong and Available exclude each other", n.Name)
+	case n.Strong && lossy.name != "":
+		return fmt.Errorf("namespace %q: consistency: strong is incompatible with %s, which %s", n.Name, lossy.name, lossy.problem)
+	case !n.Strong && n.Leased:
+		return fmt.Errorf("namespace %q: reads: leased requires consistency: strong; remove it", n.Name)
 	}
 	return nil
 }
@@ -46,9 +75,9 @@ func (c *Config) hasVotes(namespace string) bool {
 func (c *Config) checkConsistency() error {
 	for i := range c.Namespaces {
 		if ns := &c.Namespaces[i]; !ns.Strong && c.hasVotes(ns.Name) {
-			return fmt.Errorf("namespace %q has strong consistency, but the configuration says available: set consistency: strong. "+
-				"It cannot go back: copy the records to another namespace with `headroom-node backup` and `restore`, or, to discard them, remove %s",
-				ns.Name, filepath.Join(c.DataDir, votesFileName(ns.Name)))
+			return fmt.Errorf("namespace %q has strong consistency, but %s needs AP mode: change that setting. "+
+				"The namespace cannot go back: copy the records to another namespace with `headroom-node backup` and `restore`, or, to discard them, remove %s",
+				ns.Name, c.whyAvailable(ns), filepath.Join(c.DataDir, votesFileName(ns.Name)))
 		}
 	}
 	return nil
@@ -89,13 +118,12 @@ func (ns *namespace) statusStrong() *status.Strong {
 	return s
 }
 
-// warnIfStrongNotDurable warns if a strong-consistency namespace is configured so that a crash can lose
-// writes.
-func (c *Config) warnIfStrongNotDurable(log *slog.Logger) {
+// logImpliedAP names each namespace that is AP although its consistency is not set.
+func (c *Config) logImpliedAP(log *slog.Logger) {
 	for i := range c.Namespaces {
-		if ns := &c.Namespaces[i]; ns.Strong && !ns.CommitToDevice {
-			log.Warn("this strong-consistency namespace loses acknowledged writes if all replicas crash at once; commit-to-device: true prevents that",
-				"namespace", ns.Name)
+		if ns := &c.Namespaces[i]; !ns.Strong && !ns.Available {
+			log.Info("a setting implies consistency: available, so a network partition can lose acknowledged writes",
+				"namespace", ns.Name, "setting", c.whyAvailable(ns))
 		}
 	}
 }

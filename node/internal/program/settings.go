@@ -129,8 +129,11 @@ func namespaceSettings(n *daemon.NamespaceConfig) settings {
 			"acknowledge a write when all replicas have it, or when only the master has it (default all)"},
 		{"missing-copies", "unavailable|fresh", choiceSetter("unavailable", "fresh", &n.MissingFresh),
 			"a partition without a complete replica is unavailable until one returns, or restarts fresh from the remaining data (default unavailable)"},
-		{"consistency", "available|strong", choiceSetter("available", "strong", &n.Strong),
-			"available (AP): all sides of a network partition serve; strong (CP): linearizable, needs a quorum; cannot go back to available (default available)"},
+		{"consistency", "strong|available", func(v string) error {
+			n.Available = v == "available"
+			return choiceSetter("available", "strong", &n.Strong)(v)
+		}, "strong (CP): linearizable, needs a majority, and cannot go back; available (AP): all sides of a network partition serve (default strong; " +
+			"available with eviction, XDR, commit: master or missing-copies: fresh)"},
 		{"reads", "linearizable|leased", choiceSetter("linearizable", "leased", &n.Leased),
 			"read mode under strong consistency: leased saves a round trip, but can be stale if clocks run at different rates (default linearizable)"},
 		{"default-ttl", "DURATION", valueSetter(parseTTL, &n.DefaultTTL),
