@@ -116,7 +116,7 @@ func runRoster(t *testing.T) {
 		"start_node 1 --config node.yaml", "await headroom-node status --addr 10.77.0.1:4300",
 		pageCommands(t, "node/docs/strong-consistency.md", "roster", "bank", "bank --addr 10.77.0.1:4300 --timeout 1m >roster.txt"),
 		"grep '1 of 1 votes present' roster.txt",
-		pageCommands(t, "node/docs/failures.md", "resolve", "10.0.0.2:4300", "10.77.0.1:4300 --timeout 1m >>resolve.txt"),
+		pageCommands(t, "node/docs/ap-mode.md", "resolve", "10.0.0.2:4300", "10.77.0.1:4300 --timeout 1m >>resolve.txt"),
 		"[ $(grep -c 'has set aside no replicas of orders' resolve.txt) = 2 ]")
 }
 

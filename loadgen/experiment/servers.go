@@ -30,7 +30,7 @@ func (sp *Spec) machineLimits() serverstats.Limits {
 // so the run would report a read policy that had no effect.
 func (sp *Spec) checkReadFrom(consistency string) error {
 	if sp.ReadFrom != (headroom.ReadFrom{}) && consistency == "strong" {
-		return errors.New("--read-from: only masters serve the reads of a strong-consistency namespace; remove the flag or use an AP namespace")
+		return errors.New("--read-from: only masters serve the reads of a strong-consistency namespace; remove the flag, or use a namespace with consistency: available")
 	}
 	return nil
 }

@@ -83,7 +83,8 @@ func (t *Trial) writeSites(report *drive.Report) []result.Verdict {
 func (t *Trial) downgradePartitionReads(list []result.Verdict) {
 	a := &t.Summary.Audit
 	onlyInPartition := t.partitionReadAnomalies > 0 && t.partitionReadAnomalies >= a.StaleReads+a.FalseNotFound
-	if !onlyInPartition || a.Lost+a.ReadBackFailed+a.Corrupt > 0 || t.Spec.NodeFlags["consistency"] == "strong" {
+	isAP := a.Linear != nil && !a.Linear.Promised
+	if !onlyInPartition || !isAP || a.Lost+a.ReadBackFailed+a.Corrupt > 0 {
 		return
 	}
 	for i := range list {

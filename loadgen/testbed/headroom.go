@@ -266,11 +266,29 @@ func (headroom) commands(c *Cluster, n *node) []host.Command {
 }
 
 func (headroom) formCluster(ctx context.Context, c *Cluster) error {
-	if err := c.pollUntilReady(ctx, c.checkSingleView); err != nil || c.cfg.Flags["consistency"] != "strong" {
+	if err := c.pollUntilReady(ctx, c.checkSingleView); err != nil {
 		return err
 	}
-	if out, err := c.setRoster(ctx); err != nil {
-		return fmt.Errorf("set the roster: %w: %s", err, bytes.TrimSpace(out))
+	if c.cfg.Flags["consistency"] == "strong" { // nodes of 0.10 choose no voters by themselves
+		if out, err := c.setRoster(ctx); err != nil {
+			return fmt.Errorf("set the roster: %w: %s", err, bytes.TrimSpace(out))
+		}
+	}
+	return c.pollUntilReady(ctx, c.checkAvailable)
+}
+
+// checkAvailable returns nil when all Headroom nodes can serve every partition, and otherwise the reason.
+func (c *Cluster) checkAvailable(ctx context.Context) error {
+	for _, n := range c.nodes {
+		s, err := n.status(ctx)
+		if err != nil {
+			return fmt.Errorf("%s: %w", n.name, err)
+		}
+		for _, ns := range s.Namespaces {
+			if ns.Unavailable > 0 {
+				return fmt.Errorf("%s: %d partitions of namespace %s are unavailable", n.name, ns.Unavailable, ns.Name)
+			}
+		}
 	}
 	return nil
 }

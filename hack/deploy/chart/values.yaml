@@ -9,7 +9,8 @@ image:
 imagePullSecrets: []
 
 # Headroom namespaces by name, with the keys of the node's configuration file. A namespace with a
-# device-size keeps its records in the file /data/NAME.dev; one without keeps them in memory.
+# device-size keeps its records in the file /data/NAME.dev; one without keeps them in memory
+# and in a log in /data.
 namespaces:
   default:
     replication-factor: 2
@@ -28,8 +29,8 @@ redis:
   # Required: a Secret whose key `users` has NAME:PASSWORD lines. `headroom-node reload --all` applies changes.
   usersSecret: ""
 
-# Each node's volume. It must hold the devices of all namespaces, and the index that a stopping
-# node saves: up to three quarters of limits.memory. To change it after the
+# Each node's volume. It must hold the devices and logs of all namespaces, and the index that a
+# stopping node saves: up to three quarters of limits.memory. To change it after the
 # installation, follow the steps that `helm upgrade` prints.
 persistence:
   size: 10Gi
@@ -53,8 +54,9 @@ resources:
 # allows the pods to read the machines' labels.
 zones: []
 
-# preferred lets nodes share a machine if there are too few; required leaves such pods Pending.
-antiAffinity: preferred
+# required gives each node a machine of its own, and leaves pods Pending if there are too few. With
+# preferred, nodes may share a machine, whose loss can then take all replicas of a record.
+antiAffinity: required
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
