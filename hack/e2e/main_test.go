@@ -42,6 +42,7 @@ var longestTests = []string{
 	"TestVerifyKillsAWholeRack",
 	"TestNamespacesChangeByRollingRestart",
 	"TestARollingUpgradeAndRollbackOfTwoRegionsLoseNoWrite",
+	"TestARollingUpgradeWithDefaultSettingsEndsStrongAndDurable",
 	"TestARollingUpgradeAndRollbackInMemoryFailNoOperation",
 	"TestARollingUpgradeAndRollbackOnDevicesFailNoOperation",
 	"TestARollingUpgradeAndRollbackOfAStrongNamespaceAreLinearizable",

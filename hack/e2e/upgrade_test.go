@@ -132,16 +132,58 @@ func (u *upgradeTest) checkNothingFailed(t *testing.T) {
 	}
 }
 
+func TestARollingUpgradeWithDefaultSettingsEndsStrongAndDurable(t *testing.T) {
+	for name, device := range map[string]*string{"in memory": nil, "on devices": new(string)} {
+		t.Run(name, func(t *testing.T) {
+			if device != nil {
+				testmark.Exhaustive(t)
+			}
+			asLargeMachines(t)
+			u := startUpgradeTest(t, rig.Config{Device: device})
+			u.replace(t, "node1", u.new)
+			u.replace(t, "node1", u.old) // an unfinished upgrade can be rolled back
+			u.upgrade(t)
+			u.awaitStrong(t)
+			wait(t, 2*time.Second)
+			u.checkNothingFailed(t)
+
+			injectFault(t, u.Rig, testbed.Kill, "all")
+			injectFault(t, u.Rig, testbed.Restart, "all")
+			u.awaitStrong(t)
+			if err := u.Driver.ReadBack(t.Context(), time.Minute, nil); err != nil {
+				t.Fatal(err)
+			}
+			checkAuditClean(t, u.Driver.Audit())
+		})
+	}
+}
+
+// awaitStrong waits until all nodes serve their namespace with strong consistency.
+func (u *upgradeTest) awaitStrong(t *testing.T) {
+	t.Helper()
+	for _, name := range u.Cluster.Names() {
+		pollUntil(t, u.Rig, name+" serves with strong consistency", func() bool {
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			s, err := testbed.FetchStatus(ctx, u.Cluster.HTTPAddr(name))
+			return err == nil && s.Namespaces[0].Strong != nil && s.Namespaces[0].Strong.Open && s.Namespaces[0].Unavailable == 0
+		})
+	}
+}
+
+// staysAP returns the setting that keeps the way back to the previous release open.
+func staysAP() map[string]string { return map[string]string{"consistency": "available"} }
+
 func TestARollingUpgradeAndRollbackInMemoryFailNoOperation(t *testing.T) {
 	testmark.Exhaustive(t)
 	asLargeMachines(t)
-	u := startUpgradeTest(t, rig.Config{})
+	u := startUpgradeTest(t, rig.Config{Flags: staysAP()})
 	u.upgradeAndRollBack(t)
 	u.checkNothingFailed(t)
 }
 
 func TestARollingUpgradeAndRollbackOnDevicesFailNoOperation(t *testing.T) {
-	u := startUpgradeTest(t, rig.Config{Device: new(string)})
+	u := startUpgradeTest(t, rig.Config{Device: new(string), Flags: staysAP()})
 	u.upgradeAndRollBack(t)
 	u.checkNothingFailed(t)
 }
@@ -158,7 +200,7 @@ func TestARollingUpgradeAndRollbackOfAStrongNamespaceAreLinearizable(t *testing.
 func TestARollingUpgradeAndRollbackLoseNoRedisWrite(t *testing.T) {
 	testmark.Exhaustive(t)
 	addrs := []string{freeAddr(t), freeAddr(t), freeAddr(t), freeAddr(t)}
-	u := startUpgradeTest(t, rig.Config{Device: new(string), RedisAddrs: addrs})
+	u := startUpgradeTest(t, rig.Config{Device: new(string), RedisAddrs: addrs, Flags: staysAP()})
 	u.upgradeAndRollBack(t)
 	finishLoad(t, u.Rig, u.faults)
 }

@@ -42,6 +42,8 @@ func (c *Config) whyAvailable(n *NamespaceConfig) string {
 		return "xdr"
 	case isAccepted:
 		return "xdr-accept"
+	case c.Number != 0 && len(c.Links)+len(c.Accepts) == 0: // XDR is being set up, or its last link was removed for a while
+		return "cluster-number"
 	case c.DataDir == "":
 		return "a node without a data-dir"
 	}

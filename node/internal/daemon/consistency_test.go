@@ -1,0 +1,54 @@
+package daemon
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+)
+
+func TestANamespaceIsStrongUnlessASettingImpliesAP(t *testing.T) {
+	f := func(wantSetting string, change func(c *Config, ns *NamespaceConfig)) {
+		t.Helper()
+		c := Config{DataDir: "data", Namespaces: []NamespaceConfig{{Name: "orders"}}}
+		change(&c, &c.Namespaces[0])
+		c = c.withDefaults().withDefaults()
+
+		var log strings.Builder
+		c.logImpliedAP(slog.New(slog.NewJSONHandler(&log, nil)))
+		if isStrong := c.Namespaces[0].Strong; isStrong != (wantSetting == "") {
+			t.Errorf("with %q: strong = %v", wantSetting, isStrong)
+		}
+		isImplied := wantSetting != "" && !c.Namespaces[0].Available
+		if isLogged := strings.Contains(log.String(), `"setting":"`+wantSetting+`"`); isLogged != isImplied {
+			t.Errorf("with %q, the log says %q", wantSetting, log.String())
+		}
+	}
+	type ns = NamespaceConfig
+	f("", func(*Config, *ns) {})
+	f("", func(c *Config, _ *ns) { c.Witness = true })
+	f("", func(c *Config, _ *ns) { c.Number, c.Links = 1, []LinkConfig{{Namespaces: []string{"other"}}} })
+	f("", func(c *Config, n *ns) { c.Number, c.Links, n.Strong = 1, []LinkConfig{{}}, true })
+	f("consistency: available", func(_ *Config, n *ns) { n.Available = true })
+	f("commit: master", func(_ *Config, n *ns) { n.CommitMaster = true })
+	f("missing-copies: fresh", func(_ *Config, n *ns) { n.MissingFresh = true })
+	f("evict-used", func(_ *Config, n *ns) { n.EvictUsed = 50 })
+	f("evict-policy lru", func(_ *Config, n *ns) { n.EvictLRU = true })
+	f("xdr", func(c *Config, _ *ns) { c.Number, c.Links = 1, []LinkConfig{{}} })
+	f("xdr-accept", func(c *Config, _ *ns) { c.Number, c.Accepts = 1, []AcceptConfig{{Namespaces: []string{"orders"}}} })
+	f("cluster-number", func(c *Config, _ *ns) { c.Number = 1 })
+	f("a node without a data-dir", func(c *Config, _ *ns) { c.DataDir = "" })
+}
+
+func TestARunningStrongNamespaceRejectsEviction(t *testing.T) {
+	cfg := Config{DataDir: t.TempDir(), Insecure: true, HTTP: "off", Listen: "127.0.0.1:0"}
+	n, err := Start(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+
+	cfg.Namespaces = []NamespaceConfig{{Name: "default", EvictUsed: 50}}
+	if err := n.Apply(cfg, nil); err == nil || !strings.Contains(err.Error(), "incompatible with evict-used") {
+		t.Errorf("Apply = %v, want a conflict with strong consistency", err)
+	}
+}
