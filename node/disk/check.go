@@ -14,6 +14,7 @@ import (
 // Check implements PresenceChecker. It verifies that the path still refers to the open file and that the file or block device
 // has not shrunk. A deleted file would accept writes, and lose them at the next start.
 func (d *osDevice) Check() error {
+	size := d.Size() // before Stat, because the file may be growing
 	st, err := d.f.Stat()
 	if err != nil {
 		return translateClosedError(err)
@@ -27,8 +28,8 @@ func (d *osDevice) Check() error {
 		return fmt.Errorf("%s was removed or renamed: %w", d.info.Path, ErrGone)
 	case err == nil && !os.SameFile(st, atPath):
 		return fmt.Errorf("%s was replaced by another file: %w", d.info.Path, ErrGone)
-	case st.Size() < d.size:
-		return fmt.Errorf("%s was truncated from %d to %d bytes: %w", d.info.Path, d.size, st.Size(), ErrGone)
+	case st.Size() < size:
+		return fmt.Errorf("%s was truncated from %d to %d bytes: %w", d.info.Path, size, st.Size(), ErrGone)
 	}
 	return nil // other errors of Stat will show at reads and writes
 }
@@ -47,9 +48,9 @@ func (d *osDevice) checkBlockDevice() error {
 	}
 
 	detached := ioctlErr == unix.ENXIO || ioctlErr == unix.ENODEV
-	shrank := ioctlErr == nil && int64(size) < d.size
+	shrank := ioctlErr == nil && int64(size) < d.Size()
 	if detached || shrank {
-		return fmt.Errorf("%s was detached, or shrank from %d to %d bytes: %w", d.info.Path, d.size, size, ErrGone)
+		return fmt.Errorf("%s was detached, or shrank from %d to %d bytes: %w", d.info.Path, d.Size(), size, ErrGone)
 	}
 	return nil
 }

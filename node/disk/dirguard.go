@@ -22,7 +22,12 @@ const maxUnsyncedBytes = 32 << 20
 // later one. Its caller keeps waiting, and continues when the file system responds. Only a caller
 // that is shutting down stops waiting: see AbandonWhen.
 type DirGuard struct {
-	dir      Dir
+	dir Dir
+	*dirWatch
+}
+
+// dirWatch is the state that a DirGuard shares with its siblings.
+type dirWatch struct {
 	timeout  time.Duration
 	onChange func(overdue []string)
 	running  sync.WaitGroup // the operations in progress, including abandoned ones
@@ -36,8 +41,11 @@ type DirGuard struct {
 // NewDirGuard returns a DirGuard for dir. It calls changed with the names of all overdue operations whenever that list
 // changes. changed must not use the DirGuard or keep the slice.
 func NewDirGuard(dir Dir, limit time.Duration, changed func(overdue []string)) *DirGuard {
-	return &DirGuard{dir: dir, timeout: limit, onChange: changed}
+	return &DirGuard{dir, &dirWatch{timeout: limit, onChange: changed}}
 }
+
+// Sibling returns a DirGuard for another directory, whose operations count as those of g.
+func (g *DirGuard) Sibling(dir Dir) *DirGuard { return &DirGuard{dir, g.dirWatch} }
 
 // AbandonWhen sets the stop channel for the operations that begin after this call. Once stop is closed, an overdue
 // operation fails with ErrAbandoned, and so do all later operations.

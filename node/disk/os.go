@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -38,7 +39,7 @@ type osDevice struct {
 	f         *os.File
 	ring      *ring.Ring // nil if io_uring is not used; requests then block threads
 	info      Info
-	size      int64
+	size      atomic.Int64
 	blockSize int
 	onTmpfs   bool      // the CPU copies the data; see copyPieceSize
 	owner     *osDevice // the device whose file this queue shares, or nil; see NewQueue
@@ -95,7 +96,8 @@ func NewQueue(d Device, blocking bool) Device {
 	if !ok || !owner.addRef() {
 		return nil
 	}
-	q := &osDevice{f: owner.f, info: owner.info, size: owner.size, blockSize: owner.blockSize, onTmpfs: owner.onTmpfs, owner: owner}
+	q := &osDevice{f: owner.f, info: owner.info, blockSize: owner.blockSize, onTmpfs: owner.onTmpfs, owner: owner}
+	q.size.Store(owner.Size())
 	if !blocking {
 		q.ring, _ = ring.New(int(q.f.Fd()), 0) // nil after an error
 	}
@@ -167,18 +169,24 @@ func (d *osDevice) prepare(o Options) error {
 
 func (d *osDevice) setFileSize(have, want int64) error {
 	want -= want % int64(d.blockSize)
-	if want == 0 {
-		d.size = have - have%int64(d.blockSize)
-		return nil
-	}
-	d.size = want
 	if have >= want {
-		d.size = have - have%int64(d.blockSize) // the file is never shrunk, because its end may hold records
+		d.size.Store(have - have%int64(d.blockSize)) // the file is never shrunk, because its end may hold records
 		return nil
 	}
+	if err := d.allocate(have, want); err != nil {
+		return err
+	}
+	return d.f.Sync()
+}
+
+// allocate extends a file from have to want bytes.
+func (d *osDevice) allocate(have, want int64) error {
 	err := linux.Fallocate(int(d.f.Fd()), 0, want)
 	if errors.Is(err, unix.EOPNOTSUPP) {
 		err = d.growWithZeros(have, want)
+	}
+	if err != nil {
+		err = errors.Join(err, d.f.Truncate(have)) // gives back the part that was allocated
 	}
 	if errors.Is(err, unix.ENOSPC) {
 		return fmt.Errorf("the file system has no space for %d bytes: free some, or configure a smaller size (%w)", want, err)
@@ -186,7 +194,8 @@ func (d *osDevice) setFileSize(have, want int64) error {
 	if err != nil {
 		return fmt.Errorf("allocate %d bytes: %w", want, err)
 	}
-	return d.f.Sync()
+	d.size.Store(want)
+	return nil
 }
 
 // growWithZeros extends a file from have to want bytes by writing zeros, for file systems without fallocate. A full
@@ -200,10 +209,7 @@ func (d *osDevice) growWithZeros(have, want int64) error {
 	for ; err == nil && at < want; at += int64(len(b)) {
 		_, err = d.f.WriteAt(b[:min(int64(len(b)), want-at)], at)
 	}
-	if err != nil {
-		return errors.Join(err, d.f.Truncate(have))
-	}
-	return nil
+	return err
 }
 
 func (d *osDevice) setBlockDeviceSize(want int64) error {
@@ -217,7 +223,7 @@ func (d *osDevice) setBlockDeviceSize(want int64) error {
 	if want > 0 {
 		n = want
 	}
-	d.size = n - n%int64(d.blockSize)
+	d.size.Store(n - n%int64(d.blockSize))
 	return nil
 }
 
@@ -349,7 +355,7 @@ func (d *osDevice) free() error {
 	return errors.Join(err, d.f.Close())
 }
 
-func (d *osDevice) Size() int64 { return d.size }
+func (d *osDevice) Size() int64 { return d.size.Load() }
 
 func (d *osDevice) BlockSize() int { return d.blockSize }
 

@@ -41,6 +41,11 @@ type Namespace struct {
 
 	ConflictsDiscarded uint64    `json:"conflicts_discarded"` // the sum of the counts in Conflicts
 	Conflicts          Conflicts `json:"conflicts"`           // the discarded writes by cause
+	// RestartLoses says what a restart of all nodes would lose, if they have this node's settings: LosesNothing,
+	// LosesLastWrites or LosesAllRecords. Releases up to 0.10 leave it empty.
+	RestartLoses string `json:"restart_loses,omitempty"`
+	// Log describes the log in the data-dir, if the namespace has one. Its size grows with the records.
+	Log *Device `json:"log,omitempty"`
 	// StopWrites reports that the namespace is too full on this node to accept writes.
 	StopWrites bool `json:"stop_writes"`
 
@@ -95,6 +100,13 @@ type Namespace struct {
 
 	ReadCache *ReadCache `json:"read_cache,omitempty"` // nil if the namespace has no read cache
 }
+
+// The values of Namespace.RestartLoses.
+const (
+	LosesNothing    = "nothing"
+	LosesLastWrites = "last-writes" // those of the last two seconds, and only after a crash
+	LosesAllRecords = "all-records"
+)
 
 // ReadCache describes the cache of frequently read records of a namespace on devices.
 type ReadCache struct {

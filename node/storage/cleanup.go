@@ -28,7 +28,10 @@ func (e *Engine) CleanIndex(rest func() bool) bool {
 		return false
 	}
 	for _, v := range e.volumes() {
-		for n := range v.blocks {
+		v.mu.Lock()
+		blocks := len(v.blocks) // blocks that are added later get no older versions
+		v.mu.Unlock()
+		for n := range blocks {
 			if !e.unmarkEntriesWithOlderVersion(v, uint32(n)) || !rest() {
 				return false
 			}
@@ -187,5 +190,5 @@ func (e *Engine) overwriteBlock(v *volume, n uint32, seq uint64) bool {
 		v.closeBufferLocked(v.beginBufferLocked(purposeDefrag), purposeDefrag)
 		v.openBuffers[purposeDefrag] = open
 	}
-	return b.seq != seq
+	return v.blocks[n].seq != seq
 }

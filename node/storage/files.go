@@ -6,6 +6,7 @@ package storage
 //
 //	a device           format.go                 two superblocks, each with a crashList, then write blocks
 //	NAME.volume        log.go                    the state of the devices, and each partition's device
+//	NAME.blocks        grow.go                   the size of a log that grows
 //	NAME.absent        absent.go                 the devices that were missing at a start
 //	NAME.index         snapshot.go               the index at a clean shutdown
 //	NAME.dead          dead.go                   the bounds of removed records, and the eviction cutoffs
@@ -18,6 +19,7 @@ package storage
 //	NAME.successors    absence/successors.go     the nodes that must be back before a replica serves
 //	NAME.origin        identity/files.go         the origin of the namespace
 //	NAME.raid                                    the time of the last index cleanup, as plain text
+//	NAME.records/      daemon/recordlog.go       without devices: the log, and the files above that describe it
 //	node.cluster       identity/files.go         the origin of the cluster
 //	node.meta          server/nodemeta.go        the node's ID, incarnation and committed views
 //	node.times         nodetime/file.go          the safe time, absences and times of service; written every 10 s

@@ -293,13 +293,13 @@ func (l *log) shouldStopWrites(p int) bool {
 
 func (v *volume) writesStoppedLocked() bool {
 	totalBytes := int64(len(v.blocks)) * int64(v.blockCapacity())
-	return v.fileSystemFull || v.usedLocked()*100 > totalBytes*int64(v.log.cfg.StopWritesPct)
+	return v.fileSystemFull || (!v.canGrowLocked() && v.usedLocked()*100 > totalBytes*int64(v.log.cfg.StopWritesPct))
 }
 
 // outOfBlocksLocked reports whether only the reserved blocks are free, and defragmentation cannot free more. On a
 // small device, that can happen before the usage reaches StopWritesPct.
 func (v *volume) outOfBlocksLocked() bool {
-	return len(v.freeBlocks)+len(v.pendingFree) <= reservedBlocks && !v.canDefragLocked()
+	return len(v.freeBlocks)+len(v.pendingFree) <= reservedBlocks && !v.canDefragLocked() && !v.canGrowLocked()
 }
 
 // DeviceStats describes one device.

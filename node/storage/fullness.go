@@ -21,6 +21,9 @@ func (e *Engine) Fullness(p, extra int) (f float64) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if v.canGrowLocked() && !v.fileSystemFull {
+		return f
+	}
 	return max(f, float64(v.usedLocked()+int64(extra))/v.capacityLocked())
 }
 

@@ -19,7 +19,7 @@ import (
 // Errors that only an engine with devices returns.
 var (
 	ErrOverload   error = overloadError{}
-	ErrDeviceFull       = errors.New("storage: stop writes: the device is full; delete records, add nodes, or use larger devices")
+	ErrDeviceFull       = errors.New("storage: stop writes: the device is full; delete records, add nodes, use larger devices, or free space in data-dir")
 	errCorrupt          = errors.New("storage: record is corrupt")
 	errStateFile        = errors.New("storage: state file")
 )
@@ -34,6 +34,7 @@ type LogConfig struct {
 	WriteBlock    int  // bytes; a multiple of every device's block size up to 8 MiB; zero: 1 MiB
 	StopWritesPct int  // percent of live bytes above which writes stop; zero: 70
 	InMemory      bool // bodies are also kept in memory, and clients' reads never use the devices
+	Grows         bool // the only device is a disk.Grower, and grows with the records; requires InMemory
 	SerialIO      bool // device requests are issued one at a time, for simulations
 	EagerDefrag   bool // half-empty blocks are defragmented without need, so that short simulations move records
 	// Replicated means that other nodes can repair records, so a scan may skip unreadable sectors.

@@ -123,6 +123,11 @@ func (e *Engine) openLog(cfg LogConfig) error {
 
 	// Blocks are numbered from the new epoch, so no seq repeats, not even one of a block that the crash lost.
 	l.seq.Store((l.epoch + 1) << epochShift)
+	if cfg.Grows { // an empty file may have replaced a larger one
+		if err := l.saveBlockCount(len(l.volumes[0].blocks)); err != nil {
+			return err
+		}
+	}
 	if err := l.beginEpoch(found.census); err != nil {
 		return err
 	}
@@ -197,6 +202,8 @@ func (l *log) checkConfig() error {
 		return fmt.Errorf("storage: %d devices: must be 1 to %d", len(c.Devices), maxDeviceSlots)
 	case c.Dir == nil || c.NewID == nil || c.Name == "" || len(c.Name) > record.MaxNamespace:
 		return errors.New("storage: a log needs a name, a directory and a source of ids")
+	case c.Grows && (!c.InMemory || len(c.Devices) > 1):
+		return errors.New("storage: a log that grows needs one device, and its bodies in memory")
 	case c.StopWritesPct < 0 || c.StopWritesPct > 100:
 		return errors.New("storage: the stop-writes mark must be 1 to 100 percent")
 	}
@@ -234,6 +241,12 @@ func (l *log) loadSuperblocks(st *stateFile) ([]*superblock, error) {
 		s, unread, err := readSuperblock(d.Info().Path, d.BlockSize(), d.ReadAt)
 		if err != nil {
 			return nil, err
+		}
+
+		if s != nil && l.cfg.Grows {
+			if err := l.loadBlockCount(s); err != nil {
+				return nil, err
+			}
 		}
 
 		// If the last epoch's superblock is unreadable, the device cannot be distinguished from an outdated copy of it.

@@ -28,7 +28,7 @@ func (u Usage) Share() float64 {
 	return float64(u.Used) / float64(u.Capacity)
 }
 
-// Usages returns the usage of the memory limit, if there is one, and of the fullest working device.
+// Usages returns the usage of the memory limit, if there is one, and of the fullest working device that cannot grow.
 func (e *Engine) Usages() (list []Usage) {
 	if limit := e.memory.Limit.Load(); limit > 0 {
 		index := e.usedIndexBytes()
@@ -46,10 +46,10 @@ func (e *Engine) Usages() (list []Usage) {
 		v.mu.Lock()
 		used := v.usedLocked()
 		capacity := v.nominalCapacity()
-		works := v.failure == nil
+		isLimit := v.failure == nil && !v.canGrowLocked()
 		v.mu.Unlock()
 
-		if works && float64(used)/capacity >= float64(fullest.Used)/float64(max(fullest.Capacity, 1)) {
+		if isLimit && float64(used)/capacity >= float64(fullest.Used)/float64(max(fullest.Capacity, 1)) {
 			fullest.Used = used
 			fullest.Capacity = int64(capacity)
 			fullest.StopPct = e.log.cfg.StopWritesPct

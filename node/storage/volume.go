@@ -160,12 +160,14 @@ type volume struct {
 	syncing         bool          // a flush is syncing
 	syncWaiters     int           // number of syncing flushes that wait for their turn
 	fileSystemFull  bool          // the underlying file system has no free space
+	growthFailed    bool          // the last attempt to grow the device has failed; see grow.go
 	failure         error         // why the device was marked failed; nil if it works
 	detached        bool          // see Engine.DetachFailedDevices
 	flushCond       *sync.Cond    // broadcast when writing, syncing or failure changes
 	writeDue        chan struct{} // capacity 1: there may be something to write
 	syncDue         chan struct{} // capacity 1: there may be something to sync
 	defragDue       chan struct{} // capacity 1: there may be something to defragment
+	growDue         chan struct{} // capacity 1: the device may have to grow
 
 	stats VolumeStats
 }
@@ -192,6 +194,7 @@ func newVolume(l *log, slot int, dev disk.Device, writeBlock int) *volume {
 		writeDue:        make(chan struct{}, 1),
 		syncDue:         make(chan struct{}, 1),
 		defragDue:       make(chan struct{}, 1),
+		growDue:         make(chan struct{}, 1),
 	}
 	v.flushCond = sync.NewCond(&v.mu)
 	v.unflushed.init()
@@ -225,6 +228,7 @@ func (v *volume) rotateBufferLocked(why appendPurpose, tombstone bool) (*buffer,
 		slack = v.slackBlocks()
 	}
 
+	signal(v.growDue)
 	free := len(v.freeBlocks)
 	if free <= reserve+v.slackBlocks()*3/2 { // defragmentation is falling behind
 		timer.SuspendYield()
@@ -237,8 +241,9 @@ func (v *volume) rotateBufferLocked(why appendPurpose, tombstone bool) (*buffer,
 	case addsData && v.fileSystemFull:
 		return nil, ErrDeviceFull
 	case free <= reserve && free+len(v.pendingFree) > reserve,
+		free <= reserve && v.canGrowLocked(),
 		free <= reserve+slack && v.canDefragLocked():
-		v.stats.Overloads++ // flushing and defragmentation will free blocks
+		v.stats.Overloads++ // flushing, growth or defragmentation will free blocks
 		v.wakeWorkers()
 		return nil, ErrOverload
 	case free <= reserve:

@@ -41,6 +41,9 @@ func (e *Engine) runVolume(ctx context.Context, v *volume, commit bool) {
 	for range numDefragWorkers {
 		wg.Go(func() { e.runDefrag(ctx, v) })
 	}
+	if e.log.cfg.Grows {
+		wg.Go(func() { v.runGrowth(ctx) })
+	}
 	if !commit {
 		wg.Go(func() { e.runWrites(ctx, v) })
 	}

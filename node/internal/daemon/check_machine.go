@@ -22,7 +22,7 @@ import (
 var ErrMachine = errors.New("cannot start on this machine")
 
 func (c *Config) checkMachine() error {
-	err := errors.Join(c.checkAddresses(), c.checkDeviceSpace())
+	err := errors.Join(c.checkAddresses(), c.checkDeviceSpace(), c.checkLogSpace())
 	if err == nil && c.DataDir != "" {
 		err = c.checkDataDirPath()
 	}

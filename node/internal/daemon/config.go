@@ -142,16 +142,24 @@ type NamespaceConfig struct {
 	// confirmation by a quorum. Reads can then be stale if clocks run at different rates.
 	Leased bool
 
+	// MemoryOnly keeps the records only in memory, so a restart of all nodes loses them. Otherwise a namespace without
+	// Devices also has a log in DataDir, unless it evicts.
+	MemoryOnly bool
+	// CommitToDevice acknowledges a write only when it is durable. It is the default with devices or a log, unless the
+	// namespace evicts.
+	CommitToDevice bool
+	// Buffered acknowledges a write before it is durable, so a crash can lose the last two seconds of writes.
+	Buffered bool
+
 	// Devices are the files, raw block devices or emulated devices
 	// (emulated:PROFILE[@DILATION]:PATH) that store the records, in any order. Without devices, records are
 	// kept in memory. The remaining fields apply only to devices.
 	Devices        []string
 	DeviceSize     int64  // minimum size of each file in bytes; zero: 1 GiB for a new file
 	WriteBlock     int    // size of a write block in bytes; zero: 1 MiB
-	CommitToDevice bool   // acknowledge a write only when it is durable
 	StopWritesUsed int    // percent of a device in use above which writes stop; zero: 70
 	InMemory       bool   // also keep the records in memory; the devices are read only at startup
-	OpenDevice     Opener // nil: emulate.OpenPath
+	OpenDevice     Opener // also opens the log; nil: emulate.OpenPath
 	// ReadCacheSize is the bytes of memory for frequently read records, in addition to MemoryLimit. Zero turns the
 	// cache off. Nil means 64 MiB, or less on a small machine.
 	ReadCacheSize *int64
@@ -162,6 +170,7 @@ type NamespaceConfig struct {
 	// file system or with the records of a node is still rejected.
 	ClaimDevices bool
 
+	hasLog    bool              // set by withDefaults; see recordlog.go
 	inspected []inspectedDevice // set by prepare; empty with OpenDevice
 }
 
@@ -206,6 +215,7 @@ func (c Config) withDefaults() Config {
 			ns.KeepDeletes = cmp.Or(ns.KeepDeletes, retention.XDRKeepDeletes)
 		}
 		ns.Strong = ns.Strong || c.whyAvailable(ns) == ""
+		c.resolveDurability(ns)
 	}
 	slices.SortFunc(c.Namespaces, func(a, b NamespaceConfig) int { return strings.Compare(a.Name, b.Name) })
 
@@ -364,7 +374,7 @@ func (c *Config) validateAdvertise() error {
 const minMemoryLimit = record.MaxSize
 
 func (n *NamespaceConfig) validate() error {
-	hasDeviceSettings := n.DeviceSize != 0 || n.WriteBlock != 0 || n.CommitToDevice || n.StopWritesUsed != 0 || n.InMemory
+	hasDeviceSettings := n.DeviceSize != 0 || n.WriteBlock != 0 || n.StopWritesUsed != 0 || n.InMemory
 	validWriteBlock := n.WriteBlock >= 128<<10 && n.WriteBlock <= 8<<20 && n.WriteBlock&(n.WriteBlock-1) == 0
 	validKeepDeletes := n.KeepDeletes >= partition.MaxAbsence && n.KeepDeletes <= retention.MaxKeepDeletes
 	validDeviceTimeout := n.DeviceTimeout >= minDeviceTimeout && n.DeviceTimeout <= maxDeviceTimeout
@@ -375,7 +385,7 @@ func (n *NamespaceConfig) validate() error {
 	case n.ReplicationFactor < 1 || n.ReplicationFactor > maxRF:
 		return fmt.Errorf("namespace %q: replication-factor %d: must be 1 to %d", n.Name, n.ReplicationFactor, maxRF)
 	case len(n.Devices) == 0 && hasDeviceSettings:
-		return fmt.Errorf("namespace %q: device-size, write-block-size, commit-to-device, stop-writes-used "+
+		return fmt.Errorf("namespace %q: device-size, write-block-size, stop-writes-used "+
 			"and data-in-memory need a device: add device: PATH", n.Name)
 	case n.StopWritesUsed < 0 || n.StopWritesUsed > 95:
 		return fmt.Errorf("namespace %q: stop-writes-used must be 1 to 95 percent", n.Name)
@@ -394,6 +404,9 @@ func (n *NamespaceConfig) validate() error {
 		return fmt.Errorf("namespace %q: default-ttl: %w", n.Name, err)
 	}
 	if err := n.validateStrong(); err != nil {
+		return err
+	}
+	if err := n.validateDurability(); err != nil {
 		return err
 	}
 	if err := n.validateReadCache(); err != nil {

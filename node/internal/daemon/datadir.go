@@ -65,11 +65,15 @@ func (d *dataDir) startGuard() {
 	if d.cfg.DataDir == "" {
 		return
 	}
-	var dir disk.Dir = disk.OSDir(d.cfg.DataDir)
+	d.guard = disk.NewDirGuard(d.open(d.cfg.DataDir), d.cfg.dataDirTimeout(), d.publishOverdueFiles)
+}
+
+// open returns the data-dir or a directory in it, without a guard.
+func (d *dataDir) open(path string) disk.Dir {
 	if d.cfg.wrapDir != nil {
-		dir = d.cfg.wrapDir(dir)
+		return d.cfg.wrapDir(disk.OSDir(path))
 	}
-	d.guard = disk.NewDirGuard(dir, d.cfg.dataDirTimeout(), d.publishOverdueFiles)
+	return disk.OSDir(path)
 }
 
 // publishOverdueFiles publishes and logs the overdue operations.

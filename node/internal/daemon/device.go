@@ -22,7 +22,7 @@ const defaultDeviceTimeout = 10 * time.Second
 
 // logConfig returns the settings of the namespace's engine, without devices and callbacks.
 func (c *NamespaceConfig) logConfig(dir disk.Dir) *storage.LogConfig {
-	return &storage.LogConfig{
+	cfg := &storage.LogConfig{
 		Name:          c.Name,
 		Dir:           dir,
 		WriteBlock:    c.WriteBlock,
@@ -31,6 +31,12 @@ func (c *NamespaceConfig) logConfig(dir disk.Dir) *storage.LogConfig {
 		InMemory:      c.InMemory,
 		NewID:         rand.Uint64,
 	}
+	if c.hasLog {
+		cfg.WriteBlock = storage.GrowingWriteBlock
+		cfg.InMemory = true
+		cfg.Grows = true
+	}
+	return cfg
 }
 
 // guardDevices wraps each device in a disk.Guard. A device that hangs or disappears is then marked failed,
@@ -45,6 +51,17 @@ func (ns *namespace) guardDevices(devices []disk.Device) []disk.Device {
 		}
 	}
 	return guarded
+}
+
+// openStorage opens the devices or the log of a namespace.
+func (n *Node) openStorage(ns *namespace) ([]disk.Device, error) {
+	if !ns.cfg.hasLog {
+		ns.paths = ns.cfg.Devices
+		return ns.openDevices()
+	}
+	ns.paths = []string{n.cfg.logPath(&ns.cfg)}
+	d, err := disk.RunGuarded(n.dir.guard, ".", func() (disk.Device, error) { return n.cfg.openLog(&ns.cfg) })
+	return []disk.Device{d}, err
 }
 
 // openDevices opens the devices of a namespace. A device that cannot be opened stays nil and counts as missing. The

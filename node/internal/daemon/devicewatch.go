@@ -25,7 +25,7 @@ const maxRebalanceInterval = 10 * time.Minute
 // onDeviceFailed is called when the engine marks a device as failed.
 func (ns *namespace) onDeviceFailed(slot int, err error) {
 	ns.log.Error("device failed: its records are kept until other replicas have taken over",
-		"namespace", ns.cfg.Name, "path", ns.cfg.Devices[slot], "err", err, "next", member.DeviceAdvice)
+		"namespace", ns.cfg.Name, "path", ns.paths[slot], "err", err, "next", member.DeviceAdvice)
 	signal(ns.deviceFailed[slot])
 	signal(ns.devicesChanged)
 }
@@ -73,7 +73,7 @@ func (ns *namespace) watchDevice(ctx context.Context, slot int) {
 		if guard.Hangs().Unsteady { // partitions were unavailable without it, as when all nodes share the storage that hangs
 			neededAt = resumedAt
 		}
-		ns.log.Info("device responds again", "namespace", ns.cfg.Name, "path", ns.cfg.Devices[slot])
+		ns.log.Info("device responds again", "namespace", ns.cfg.Name, "path", ns.paths[slot])
 		signal(ns.devicesChanged)
 		signal(ns.deviceResumed)
 	}

@@ -84,7 +84,7 @@ func (ns *namespace) runEviction(ctx context.Context) {
 		if time.Since(checkedAt) < capacityCheckInterval {
 			continue
 		}
-		pct := usedPct(ns.currentConfig(), ns.store.Stats(), ns.store.Devices())
+		pct := usedPct(ns.currentConfig(), ns.store.Stats(), ns.configuredDevices())
 		was := state
 		state = ns.evictionState(pct)
 		checkedAt = time.Now()

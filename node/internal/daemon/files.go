@@ -24,6 +24,9 @@ func (c *Config) checkFileLimit() error {
 	need := uint64(descriptorsPerNode + transport.ExtraFileDescriptors(c.Cores, c.NodeTransport))
 	for i := range c.Namespaces {
 		need += descriptorsPerDevice * uint64(len(c.Namespaces[i].Devices))
+		if c.Namespaces[i].hasLog {
+			need += descriptorsPerDevice
+		}
 	}
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil || limit.Max >= need {

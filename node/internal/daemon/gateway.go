@@ -338,7 +338,7 @@ func (g *gatewayNode) NamespaceStats(nsIndex int) gateway.NamespaceStats {
 		Evicted:               s.Evicted,
 		PartitionsToMigrate:   s.Migrations.PartitionsLeft,
 		StopWrites:            s.StopWrites,
-		OnDevices:             ns.dir != nil,
+		OnDevices:             len(ns.cfg.Devices) > 0,
 		ReplicationFactor:     ns.cfg.ReplicationFactor,
 	}
 	for pid := range cluster.Partitions {
@@ -346,7 +346,7 @@ func (g *gatewayNode) NamespaceStats(nsIndex int) gateway.NamespaceStats {
 			result.MasterRecords += uint64(ns.store.Partition(pid).Records)
 		}
 	}
-	if ns.dir != nil {
+	if result.OnDevices {
 		result.UsedBytes, result.LimitBytes = 0, 0
 		for _, d := range ns.store.Devices() {
 			result.UsedBytes += d.UsedBytes

@@ -21,7 +21,8 @@ type namespace struct {
 	store         *storage.Engine
 	wakeMigration chan struct{} // capacity 1: wakes the migration loop
 
-	dir             disk.Dir                      // the data-dir; nil if the namespace has no devices
+	dir             disk.Dir                      // holds the state files; nil without devices or a log
+	paths           []string                      // the path of each device, or of the log
 	devices         []disk.Device                 // the devices without their guards; the engine closes them
 	guards          []*disk.Guard                 // one per device; nil for a device that could not be opened
 	deviceClasses   []atomic.Pointer[deviceClass] // one per device; nil until classifyDevices has detected it

@@ -159,7 +159,11 @@ func (n *Node) loadIdentity() error {
 		}
 	}
 
-	m.Inc = nextIncarnation(m.Inc)
+	last := m.Inc
+	m.Inc = nextIncarnation(last)
+	if err := n.dir.guard.Do(".", func() error { return n.cfg.prepareLogs(last, m.Inc) }); err != nil {
+		return fmt.Errorf("data-dir: %w", err)
+	}
 	n.id = m.Node
 	n.incarnation = m.Inc
 	n.dir.meta = *m
@@ -251,16 +255,16 @@ func (n *Node) openNamespace(c NamespaceConfig) error {
 	return n.addNamespace(ns)
 }
 
-// openStore opens a namespace's engine, with its devices if it has any.
+// openStore opens a namespace's engine, with its devices or its log.
 func (n *Node) openStore(ns *namespace) error {
 	c := &ns.cfg
 	cfg := storage.Config{MemoryLimit: c.MemoryLimit, Compression: c.Compression}
-	if len(c.Devices) > 0 {
+	if c.isPersistent() {
 		// This limit applies during the startup scan. deriveMemoryLimits sets the final one.
 		cfg.MemoryLimit = cmp.Or(c.MemoryLimit, memoryForRecords(n.usableResources.Memory))
 		cfg.ReadCacheBytes = c.readCacheBytes(n.usableResources.Memory)
 
-		logCfg := c.logConfig(n.dir.guard)
+		logCfg := c.logConfig(n.dir.stateDir(c))
 		logCfg.Node = uint64(n.id)
 		logCfg.Now = n.monotonicNow
 		logCfg.OnScanProgress = n.progress.scan.add
@@ -270,7 +274,7 @@ func (n *Node) openStore(ns *namespace) error {
 		logCfg.OnDeviceFailed = ns.onDeviceFailed
 		logCfg.OnRecordCorrupt = func(d record.Digest) { ns.onRecordCorrupt(d, &n.control) }
 
-		devices, err := ns.openDevices()
+		devices, err := n.openStorage(ns)
 		if err != nil {
 			return err
 		}
@@ -310,9 +314,11 @@ func (n *Node) addNamespace(ns *namespace) error {
 	if c.Strong {
 		votes = n.dir.guard
 	}
+	if c.isPersistent() {
+		ns.dir = n.dir.stateDir(c)
+	}
 	maxRecord := 0
 	if len(c.Devices) > 0 {
-		ns.dir = n.dir.guard
 		maxRecord = storage.MaxBody(cmp.Or(c.WriteBlock, storage.DefaultWriteBlock))
 	}
 

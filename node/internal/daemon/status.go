@@ -46,12 +46,20 @@ func (ns *namespace) deviceLoad(slot int) *status.DeviceLoad {
 	return s
 }
 
-// statusDevices describes a namespace's devices. An in-memory namespace has one device of class dram.
-func (ns *namespace) statusDevices() []status.Device {
+// configuredDevices is like storage.Engine.Devices, but leaves out the log, whose size is no limit.
+func (ns *namespace) configuredDevices() []storage.DeviceStats {
+	if ns.cfg.hasLog {
+		return nil
+	}
+	return ns.store.Devices()
+}
+
+// statusVolumes describes a namespace's devices or its log.
+func (ns *namespace) statusVolumes() []status.Device {
 	var list []status.Device
 	for _, d := range ns.store.Devices() {
 		s := status.Device{
-			Path:         ns.cfg.Devices[d.Slot],
+			Path:         ns.paths[d.Slot],
 			Namespace:    ns.cfg.Name,
 			Class:        "unknown",
 			ClassWhy:     "not measured yet",
@@ -93,13 +101,20 @@ func (ns *namespace) statusDevices() []status.Device {
 		}
 		list = append(list, s)
 	}
-	if list != nil {
-		return list
+	return list
+}
+
+// statusDevices describes a namespace's devices. An in-memory namespace has one device of class dram, which also
+// reports the faults of its log.
+func (ns *namespace) statusDevices() []status.Device {
+	volumes := ns.statusVolumes()
+	if len(ns.cfg.Devices) > 0 {
+		return volumes
 	}
 
 	st := ns.store.Stats()
 	limit := ns.currentConfig().MemoryLimit
-	return []status.Device{{
+	memory := status.Device{
 		Path:        "memory:" + ns.cfg.Name,
 		Namespace:   ns.cfg.Name,
 		Class:       "dram",
@@ -107,7 +122,13 @@ func (ns *namespace) statusDevices() []status.Device {
 		UsedBytes:   st.IndexBytes + st.DataBytes,
 		SizeBytes:   limit,
 		SizeDerived: limit > 0 && ns.memoryLimit.Load() == 0,
-	}}
+	}
+	for _, log := range volumes {
+		memory.State, memory.Error = log.State, log.Error
+		memory.Hangs, memory.RecentHangs = log.Hangs, log.RecentHangs
+		memory.Corrupt = log.Corrupt
+	}
+	return []status.Device{memory}
 }
 
 // Status returns the state of the cluster as this node sees it. It holds locks only briefly, to
@@ -265,7 +286,13 @@ func (ns *namespace) status() status.Namespace {
 		MemoryBytes: st.IndexBytes + st.DataBytes,
 	}
 
-	devices := ns.store.Devices()
+	s.RestartLoses = ns.cfg.restartLoss()
+	if ns.cfg.hasLog {
+		s.Log = &ns.statusVolumes()[0]
+		s.Log.ClassWhy = "the class of a log is not detected"
+	}
+
+	devices := ns.configuredDevices()
 	fullest := fullestResource(st, ns.store.Usages())
 	level := ns.fullnessAt(st, fullest)
 	s.Capacity, s.TombstoneCause = level.String(), ns.tombstoneSpaceMessage(level)

@@ -175,6 +175,11 @@ func checkConfigCommand(f *pflag.FlagSet) command.RunFunc {
 		if warning := daemon.IndexSpaceWarning(cfg); warning != "" {
 			fmt.Fprintln(c.Err, "warning:", warning)
 		}
+		if text, isShort := daemon.LogSpace(cfg); isShort {
+			fmt.Fprintln(c.Err, "warning:", text)
+		} else if text != "" {
+			fmt.Fprintln(c.Err, "note:", text)
+		}
 		_, err = fmt.Fprintln(c.Out, "the configuration is valid")
 		return err
 	}

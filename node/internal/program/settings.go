@@ -141,7 +141,7 @@ func namespaceSettings(n *daemon.NamespaceConfig) settings {
 		{"keep-deletes", "DURATION", valueSetter(units.ParseDuration, &n.KeepDeletes),
 			"how long tombstones (about 32 bytes each) are kept; an XDR link that is down for longer can resurrect deleted records (default 24h, with cluster-number 7d)"},
 		{"device", "PATH,…", func(v string) error { return addDevices(n, v) },
-			"files, block devices or emulated:PROFILE:PATH that store the records, separated by commas; the flag adds to the file's devices (default: memory)"},
+			"files, block devices or emulated:PROFILE:PATH that store the records, separated by commas; the flag adds to the file's devices (default: memory, with a log in data-dir)"},
 		{"device-size", "SIZE", byteSizeSetter(units.ParseBytes, &n.DeviceSize),
 			"size of each device file (default 1GiB for a new file)"},
 		{"claim-devices", "true|false", valueSetter(parseBool, &n.ClaimDevices),
@@ -150,8 +150,14 @@ func namespaceSettings(n *daemon.NamespaceConfig) settings {
 			"mark a device as failed, or data-dir as hung, when a request takes longer than this (default 10s)"},
 		{"write-block-size", "SIZE", byteSizeSetter(units.ParseBytes, &n.WriteBlock),
 			"unit of writing and defragmentation; each record must fit in one block (default 1MiB)"},
-		{"commit-to-device", "true|false", valueSetter(parseBool, &n.CommitToDevice),
-			"acknowledge a write only when it is durable on the devices of its replicas (default false: a crash can lose two seconds of writes)"},
+		{"commit-to-device", "true|false", func(v string) (err error) {
+			n.CommitToDevice, err = parseBool(v)
+			n.Buffered = !n.CommitToDevice
+			return err
+		}, "acknowledge a write only when it is durable on all its replicas; with false, a crash can lose two seconds of writes " +
+			"(default true; false with eviction)"},
+		{"memory-only", "true|false", valueSetter(parseBool, &n.MemoryOnly),
+			"keep no log in data-dir, so that a restart of all nodes loses all records (default false; true with eviction and no device)"},
 		{"stop-writes-used", "PERCENT", valueSetter(parsePercentage, &n.StopWritesUsed),
 			"stop writes when live data exceeds this percentage of a device (default 70)"},
 		{"evict-used", "PERCENT", valueSetter(parsePercentage, &n.EvictUsed),

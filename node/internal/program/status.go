@@ -19,6 +19,7 @@ import (
 	"headroom/node/status"
 	"headroom/node/wire"
 	"headroom/workloads/command"
+	"headroom/workloads/units"
 )
 
 // adminFlags holds the flags of the subcommands that send admin commands to a running node.
@@ -273,12 +274,36 @@ func compressionText(n *status.Namespace) string {
 	return text
 }
 
+// printDurability says what a restart of all nodes would lose, and describes the log.
+func printDurability(w io.Writer, n *status.Namespace) {
+	loss := map[string]string{
+		status.LosesNothing:    "nothing",
+		status.LosesLastWrites: "the last two seconds of writes after a crash, and otherwise nothing",
+		status.LosesAllRecords: "ALL RECORDS",
+	}[n.RestartLoses]
+	if loss == "" {
+		return
+	}
+	fmt.Fprintln(w, "  a restart of all nodes loses", loss)
+	if n.Strong != nil && n.RestartLoses != status.LosesNothing {
+		fmt.Fprintf(w, "  after such a loss, it serves again only after: headroom-node revive --namespace %s --accept-loss\n", n.Name)
+	}
+
+	if n.Log != nil {
+		fmt.Fprintf(w, "  log: %s, %s\n", n.Log.Path, units.Bytes(n.Log.SizeBytes).Human())
+	}
+	if n.Log != nil && n.Log.State == "stop-writes" {
+		fmt.Fprintln(w, "  WRITES ARE STOPPED, because the log cannot grow: free space in data-dir, or delete records")
+	}
+}
+
 func printNamespace(w io.Writer, s *status.Status, n *status.Namespace) {
 	fmt.Fprintf(w, "\nnamespace %s: replication factor %d, commit %s, %d records and %d tombstones on this node\n",
 		n.Name, n.RF, n.Commit, n.Records-n.DeadRecords, n.Tombstones)
 	if n.DeadRecords > 0 {
 		fmt.Fprintf(w, "  %d more records have expired or are evicted, and still take space\n", n.DeadRecords)
 	}
+	printDurability(w, n)
 	compressedAndIntact := n.Compression && n.Damaged == 0
 	if compressedAndIntact || n.Dictionaries > 0 {
 		fmt.Fprintln(w, "  compression:", compressionText(n))
