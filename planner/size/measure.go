@@ -271,7 +271,8 @@ func (j *job) pipelineDepth() int {
 }
 
 func (j *job) trialSpec(t trial) (*experiment.Spec, error) {
-	c := rig.Cluster{TestCluster: j.trialCluster(&t), Settings: j.rig.CostSettings(), Threads: j.coresPerNode(t.nodes)}
+	c := rig.Cluster{TestCluster: j.trialCluster(&t), Threads: j.coresPerNode(t.nodes)}
+	c.Settings = j.rig.CostSettings(t.storage != nil && t.storage.onDevice())
 	if t.storage != nil {
 		c.Storage = &t.storage.Storage
 	}

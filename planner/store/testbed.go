@@ -75,7 +75,7 @@ type Testbed interface {
 	// Traits returns the facts that do not depend on a plan.
 	Traits() TestbedTraits
 	// CostSettings returns the settings under which unit costs are measured before there is a plan.
-	CostSettings() map[string]string
+	CostSettings(onDevice bool) map[string]string
 	// CommitSettings returns the settings for the strictest commit level of the requirements.
 	CommitSettings(r *requirements.Requirements, onDevice bool) map[string]string
 	// PlannedSettings returns the settings of a plan's cluster for a test with the given replication factor.

@@ -222,8 +222,9 @@ func TestInitWritesHelmValuesWithoutAList(t *testing.T) {
 	yaml.Unmarshal([]byte(`{replicas: 3, antiAffinity: required, existingCASecret: my-shop-ca, zones: [a, b, "1"],
   resources: {limits: {memory: 2048Mi}, requests: {cpu: 1500m}}, persistence: {size: 10Gi}, devices: {flash0: {size: 100Gi}, flash1: {size: 100Gi}},
   config: {cluster-name: My_Shop, fail-servers: 2, fail-zones: 1, migrate-rate: 1102KiB},
-  namespaces: {default: null, "no": {replication-factor: 3, memory-limit: 1GiB, consistency: available},
-    orders: {replication-factor: 3, device: [/devices/flash0, /devices/flash1], defrag-lwm: 42, memory-limit: 512MiB, consistency: available}}}`), &want)
+  namespaces: {default: null, "no": {replication-factor: 3, memory-limit: 1GiB, consistency: available, memory-only: true},
+    orders: {replication-factor: 3, device: [/devices/flash0, /devices/flash1], defrag-lwm: 42, memory-limit: 512MiB, consistency: available,
+      commit-to-device: false}}}`), &want)
 	if want == nil || !reflect.DeepEqual(got, want) || !strings.Contains(string(text), `"no":`) {
 		t.Errorf("got\n%s\nwant %v", text, want)
 	}
@@ -681,7 +682,8 @@ func TestInitWritesTheWitnessOfAPlan(t *testing.T) {
 }
 
 func TestInitKeepsTheModeOfAPlan(t *testing.T) {
-	for stated, want := range map[string]string{"": "consistency: available", "    consistency: strong\n": "consistency: strong"} {
+	const durable = "    consistency: strong\n    commit-to-device: true\n"
+	for stated, want := range map[string]string{"": "    consistency: available\n    memory-only: true\n", durable: durable} {
 		w := newWorkspace(t)
 		w.plan(map[string]any{"node_config": "namespaces:\n  - name: a\n" + stated, "kubernetes": nil})
 		w.init(threeHosts)

@@ -103,6 +103,7 @@ func (v *verifier) newSpec(s testSetup) (*experiment.Spec, error) {
 		return nil, err
 	}
 	if s.onDevice {
+		delete(spec.NodeFlags, "memory-only")
 		maps.Copy(spec.NodeFlags, v.deviceSettings(s.data))
 	}
 	spec.Warmup = warmupDuration

@@ -46,7 +46,7 @@ func TestLoadTestOffersThePlannedLoadPerCore(t *testing.T) {
 	v := roundVerifier(t)
 	// 21 clients with pipelines of 3 keep about 32 requests in flight for each node.
 	// 64 MiB hold 62,601 records of 1,072 bytes.
-	wantText(t, f(v, 40000, 12000).setup, "2 map[consistency:available replication-factor:2]", " 21 63 3 62601 ", "[75 25 ")
+	wantText(t, f(v, 40000, 12000).setup, "2 map[consistency:available memory-only:true replication-factor:2]", " 21 63 3 62601 ", "[75 25 ")
 	f(v, 12000, 0.9*12000)
 	f(v, 11996, 0) // the planned load is out of reach, so no open loop runs
 	v.pinnedCores, v.evaluator.Demand.Clients = 1, model.Clients{Connections: 1000, PipelineDepth: 100}

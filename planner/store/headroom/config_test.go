@@ -37,11 +37,13 @@ func TestConfigHasOnlyTheKeysThatThePlanNeeds(t *testing.T) {
   - name: hot
     replication-factor: 2
     consistency: available
+    memory-only: true
     memory-limit: 14GiB
   - name: cold
     replication-factor: 2
     consistency: available
     device: DEVICE
+    commit-to-device: false
     memory-limit: 2GiB
 `)
 	r := c.Requirements
@@ -61,6 +63,7 @@ namespaces:
     consistency: available
     keep-deletes: 72h
     default-ttl: 45s
+    memory-only: true
     evict-used: 85
     memory-limit: 14GiB
   - name: cold
@@ -89,11 +92,11 @@ func TestConfigAtItsLimits(t *testing.T) {
 	evicting := func(fill float64) func(*store.Cluster) {
 		return func(c *store.Cluster) { c.DeviceFill, c.Requirements.Store.EvictionPolicy = fill, "volatile-ttl" }
 	}
-	f(evicting(0.3), "device-size\n    evict-used: 67\n")
+	f(evicting(0.3), "commit-to-device: false\n    evict-used: 67\n")
 	f(evicting(0.6), "stop-writes-used: 71\n    evict-used: 68\n")
 	f(evicting(0.9), "stop-writes-used: 95\n    evict-used: 85\n")
 	f(func(c *store.Cluster) { c.Racks = 3 }, "1 to 3, 2 servers each")
-	f(func(c *store.Cluster) { c.UsableMemory = 4 << 20 }, "device-size\n    memory-limit: 1MiB\n")
+	f(func(c *store.Cluster) { c.UsableMemory = 4 << 20 }, "commit-to-device: false\n    memory-limit: 1MiB\n")
 	f(func(c *store.Cluster) { c.Type.Devices = 2 }, "the server's 2 devices")
 	f(func(c *store.Cluster) {}, "the server's device,")
 	f(func(c *store.Cluster) { c.Volume = "gp3" }, "a volume: gp3")
@@ -101,7 +104,7 @@ func TestConfigAtItsLimits(t *testing.T) {
 	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].TombstoneRetention = model.Exact(3 * 86400) }, "keep-deletes: 72h\n")
 	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].Name = "a: b" }, `name: "a: b"`)
 	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].TTL = model.Exact(50 * 8766 * 3600) }, "default-ttl: 438300h")
-	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].TTL = model.Exact(50*8766*3600 + 1) }, "available\n    memory-limit: 14GiB")
+	f(func(c *store.Cluster) { c.Requirements.Namespaces[0].TTL = model.Exact(50*8766*3600 + 1) }, "available\n    memory-only: true\n    memory-limit: 14GiB")
 
 	// The fixed rate is a comment if only latency has a target.
 	for _, targets := range []requirements.Targets{{ReadP99: 1}, {ReadP99: 1, Rebuild: 9}, {ReadP99: 1, Durability: 9},

@@ -40,7 +40,12 @@ func (testServer) Traits() store.TestbedTraits {
 	return store.TestbedTraits{SharedConnections: true, CompressionSetting: "compression"}
 }
 
-func (testServer) CostSettings() map[string]string { return nil }
+func (testServer) CostSettings(onDevice bool) map[string]string {
+	if onDevice {
+		return map[string]string{"consistency": consistencySetting(false), "commit-to-device": "false"}
+	}
+	return map[string]string{"consistency": consistencySetting(false), "memory-only": "true"}
+}
 
 func (testServer) CommitSettings(r *requirements.Requirements, onDevice bool) map[string]string {
 	settings := map[string]string{}
@@ -59,6 +64,7 @@ func (t testServer) PlannedSettings(p *planfile.Plan, planned *planfile.Candidat
 	if !isStrong {
 		settings = t.CommitSettings(p.Requirements, false)
 	}
+	settings["memory-only"] = "true" // verify replaces it for a test on a device
 	settings["consistency"] = consistencySetting(isStrong && copies == planned.Copies)
 	if rate := p.MigrateRate(); rate > 0 {
 		settings["migrate-rate"] = fmt.Sprintf("%.0fB", rate)

@@ -79,7 +79,7 @@ func (testServer) Traits() store.TestbedTraits {
 }
 
 // CostSettings turns snapshots off, so that no fork disturbs a measurement.
-func (testServer) CostSettings() map[string]string { return map[string]string{"save": ""} }
+func (testServer) CostSettings(bool) map[string]string { return map[string]string{"save": ""} }
 
 // CommitSettings returns nil, because replication is always asynchronous.
 func (testServer) CommitSettings(*requirements.Requirements, bool) map[string]string { return nil }

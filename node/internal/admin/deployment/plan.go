@@ -130,10 +130,9 @@ func (p *plan) readConfig(name, config string) (block, error) {
 		err = fmt.Errorf("%s lists no namespace", name)
 	}
 
-	// A namespace without a mode is from a release in which it was AP, and stays so whatever the node's default is.
 	namespaces := b.namespaces()
 	for i, ns := range namespaces {
-		namespaces[i] = ns.with("consistency", cmp.Or(ns.text("consistency"), "available"))
+		namespaces[i] = withPlannedModes(ns)
 	}
 
 	var failures block
@@ -144,6 +143,19 @@ func (p *plan) readConfig(name, config string) (block, error) {
 		failures = failures.with("fail-zones", n.String())
 	}
 	return failures.overlay(b.without("namespaces", "rack", "redis-protocol")).with("namespaces", namespaces), err
+}
+
+// withPlannedModes returns a plan's namespace with the modes that it does not state. Such a plan is from a release in
+// which a namespace was AP, buffered its writes, and had no log. It stays so whatever the node's defaults are.
+func withPlannedModes(ns block) block {
+	ns = ns.with("consistency", cmp.Or(ns.text("consistency"), "available"))
+	switch {
+	case ns.get("commit-to-device") != nil:
+		return ns
+	case ns.get("device") != nil:
+		return ns.with("commit-to-device", "false")
+	}
+	return ns.with("memory-only", "true")
 }
 
 // namespaceNames returns the names of all namespaces.
