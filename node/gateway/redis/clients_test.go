@@ -15,7 +15,7 @@ import (
 
 func TestACommandBeyondALimitHasNoEffect(t *testing.T) {
 	t.Parallel()
-	c := dial(t, startCluster(t, 1, nil)[0].RedisAddr())
+	c := dial(t, startCluster(t, 1, func(c *daemon.Config) { c.Namespaces[0].Available = true })[0].RedisAddr())
 	large := strings.Repeat("x", 1_000_000)
 	c.expect(
 		"multi -> +OK", "set a 1 -> +QUEUED", "set b 1 -> -UNSUPPORTED Headroom cannot run MULTI…", "exec -> -EXECABORT…",

@@ -183,6 +183,7 @@ func TestANewNodeDeclinesCommandsUntilItHasFoundItsCluster(t *testing.T) {
 
 	start := func(cfg daemon.Config) *daemon.Node {
 		cfg.HTTP, cfg.Insecure, cfg.HeartbeatInterval = "off", true, 300*time.Millisecond
+		cfg.DataDir = t.TempDir()
 		n, err := daemon.Start(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 
 func TestReplicasThatReturnADayAfterAReviveWaitForTheOperator(t *testing.T) {
 	testmark.Slow(t)
-	inBubbleWith(t, 2, oneReplicaOnDevices(t), func(b *bubble) {
+	inBubbleWith(t, 2, asAP(oneReplicaOnDevices(t)), func(b *bubble) {
 		const keys = 40
 		b.fill(keys)
 		only := b.nodes[2].Status().Namespaces[0].Records

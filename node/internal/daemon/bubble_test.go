@@ -85,6 +85,33 @@ func inBubbleWith(t *testing.T, n int, with func(id byte, c *Config), f func(b *
 	inBubbleOn(t, newNetwork(), n, with, f)
 }
 
+// asAP returns a configuration like with's, in which all namespaces have consistency: available.
+func asAP(with func(id byte, c *Config)) func(id byte, c *Config) {
+	return withEachNamespace(with, func(ns *NamespaceConfig) { ns.Available = true })
+}
+
+// buffered returns a configuration like with's, in which all namespaces have commit-to-device: false.
+func buffered(with func(id byte, c *Config)) func(id byte, c *Config) {
+	return withEachNamespace(with, func(ns *NamespaceConfig) { ns.Buffered = true })
+}
+
+// memoryOnly returns a configuration like with's, in which no namespace has a log.
+func memoryOnly(with func(id byte, c *Config)) func(id byte, c *Config) {
+	return withEachNamespace(with, func(ns *NamespaceConfig) { ns.MemoryOnly = true })
+}
+
+func withEachNamespace(with func(id byte, c *Config), change func(*NamespaceConfig)) func(id byte, c *Config) {
+	return func(id byte, c *Config) {
+		with(id, c)
+		if len(c.Namespaces) == 0 {
+			c.Namespaces = []NamespaceConfig{{Name: "default"}}
+		}
+		for i := range c.Namespaces {
+			change(&c.Namespaces[i])
+		}
+	}
+}
+
 // inBubbleOn is inBubbleWith on a network that has no hosts yet.
 func inBubbleOn(t *testing.T, on *network, n int, with func(id byte, c *Config), f func(b *bubble)) {
 	virtualtime.Test(t, func(t *testing.T) {

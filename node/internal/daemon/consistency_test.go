@@ -1,9 +1,14 @@
 package daemon
 
 import (
+	"errors"
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
+
+	"headroom/node/client"
+	"headroom/node/record"
 )
 
 func TestANamespaceIsStrongUnlessASettingImpliesAP(t *testing.T) {
@@ -50,5 +55,42 @@ func TestARunningStrongNamespaceRejectsEviction(t *testing.T) {
 	cfg.Namespaces = []NamespaceConfig{{Name: "default", EvictUsed: 50}}
 	if err := n.Apply(cfg, nil); err == nil || !strings.Contains(err.Error(), "incompatible with evict-used") {
 		t.Errorf("Apply = %v, want a conflict with strong consistency", err)
+	}
+}
+
+func TestAnExpiredRecordIsGoneAtOnceInBothModes(t *testing.T) {
+	bins := []record.Bin{{Name: "v", Value: record.Int(1)}}
+	add := []record.Op{{Kind: record.OpAdd, Bin: "v", Value: record.Int(1)}}
+	leased := withEachNamespace(smallDevices(t), func(ns *NamespaceConfig) { ns.Leased = true })
+	modes := map[string]func(byte, *Config){"log": withDataDirs(t), "devices": smallDevices(t), "leased": leased, "AP": asAP(withDataDirs(t))}
+	for name, with := range modes {
+		inBubbleWith(t, 2, with, func(b *bubble) {
+			ctx := b.t.Context()
+			for k := range 5 {
+				if err := b.c.Put(ctx, intKey(k), bins, client.WithTTL(time.Second)); err != nil {
+					b.t.Fatal(err)
+				}
+			}
+			time.Sleep(2 * time.Second) // of the bubble
+
+			if err := b.c.Scan(ctx, "", func(client.Record) error { return errors.New("found a record") }); err != nil {
+				b.t.Errorf("%s: scan: %v", name, err)
+			}
+			_, getErr := b.c.Get(ctx, intKey(0))
+			batch, err := b.c.BatchGet(ctx, []client.Key{intKey(1)})
+			if err != nil {
+				b.t.Fatal(err)
+			}
+			for i, err := range []error{getErr, batch[0].Err, b.c.Touch(ctx, intKey(2), time.Hour)} {
+				if !errors.Is(err, client.ErrNotFound) {
+					b.t.Errorf("%s: call %d: %v, want not found", name, i, err)
+				}
+			}
+
+			_, err = b.c.Operate(ctx, intKey(3), add)
+			if got, getErr := b.get(3); got != 1 || errors.Join(err, getErr) != nil {
+				b.t.Errorf("%s: the counter is %d, want a new one: %v, %v", name, got, err, getErr)
+			}
+		})
 	}
 }

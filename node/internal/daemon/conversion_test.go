@@ -62,7 +62,7 @@ func TestARollingRestartMakesANamespaceStrong(t *testing.T) {
 			var strong []byte
 			inBubbleWith(t, 3, func(id byte, c *Config) {
 				with(id, c)
-				c.Namespaces[0].Strong = slices.Contains(strong, id)
+				c.Namespaces[0].Available = !slices.Contains(strong, id)
 			}, func(b *bubble) {
 				const kept, deleted, expired = 100, 100, 101 // keys below kept stay
 				b.fill(kept + 1)
@@ -108,7 +108,7 @@ func TestASingleNodeBecomesStrongForGood(t *testing.T) {
 	dir := t.TempDir()
 	available := on(dir, 32*mib, filepath.Join(dir, "a.dev"))
 	strong := on(dir, 32*mib, filepath.Join(dir, "a.dev"))
-	strong.Namespaces[0].Strong = true
+	available.Namespaces[0].Available = true
 
 	n := startWith(t, available)
 	if err := dialInsecure(t, n).Put(t.Context(), intKey(1), []record.Bin{{Name: "v", Value: record.Int(1)}}); err != nil {

@@ -13,7 +13,7 @@ import (
 
 func TestMetricsFollowChangedLimits(t *testing.T) {
 	dir := t.TempDir()
-	n, err := Start(t.Context(), Config{Listen: "127.0.0.1:0", DataDir: dir})
+	n, err := Start(t.Context(), Config{Listen: "127.0.0.1:0", DataDir: dir, Namespaces: []NamespaceConfig{{Name: "default", Available: true}}})
 	if err != nil {
 		t.Fatal(err)
 	}

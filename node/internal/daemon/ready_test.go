@@ -139,7 +139,7 @@ func withSeed(with func(id byte, c *Config), seed string) func(id byte, c *Confi
 
 func TestARestartedNodeWithoutRecordsWaitsForItsFormerMembers(t *testing.T) {
 	testmark.Slow(t)
-	inBubbleWith(t, 3, slowHandover(t), func(b *bubble) {
+	inBubbleWith(t, 3, asAP(memoryOnly(slowHandover(t))), func(b *bubble) {
 		b.fill(100)
 		b.nodes[3].Close()
 		b.cutOff(func(a, _ byte) bool { return a == 13 })
@@ -151,7 +151,7 @@ func TestARestartedNodeWithoutRecordsWaitsForItsFormerMembers(t *testing.T) {
 }
 
 func TestReviveMakesARestartedNodeReadyWithoutItsFormerMembers(t *testing.T) {
-	inBubbleWith(t, 2, slowHandover(t), func(b *bubble) {
+	inBubbleWith(t, 2, asAP(memoryOnly(slowHandover(t))), func(b *bubble) {
 		b.fill(10)
 		b.restartAll(1)
 		b.wantAwaitingCluster(1, "it waits for 10.0.0.2:4300")
@@ -267,7 +267,7 @@ func TestNodesThatStartTogetherAreReadyWhileTheyMigrate(t *testing.T) {
 }
 
 func TestANodeWhoseRecordsAreAllUnavailableIsNotReady(t *testing.T) {
-	inBubbleWith(t, 3, withDataDirs(t), func(b *bubble) {
+	inBubbleWith(t, 3, asAP(withDataDirs(t)), func(b *bubble) {
 		for k := 0; b.sumOver(func(ns *status.Namespace) int { return int(ns.Records) }) == 0; k++ {
 			if err := b.put(k, k); err != nil {
 				t.Fatal(err)

@@ -256,7 +256,7 @@ func TestSettingsThatBreakAStrongNamespaceAreRefused(t *testing.T) {
 	says(t, "commit", strong(func(n *NamespaceConfig) { n.CommitMaster = true }), "commit: master", "commit: master")
 	says(t, "missing copies", strong(func(n *NamespaceConfig) { n.MissingFresh = true }), "missing-copies: fresh", "revive")
 	says(t, "eviction", strong(func(n *NamespaceConfig) { n.EvictUsed, n.MemoryLimit = 50, 1<<30 }), "evict-used", "TTL")
-	says(t, "leased reads", strong(func(n *NamespaceConfig) { n.Strong, n.Leased = false, true }), "reads: leased", "consistency: strong")
+	says(t, "leased reads", strong(func(n *NamespaceConfig) { n.Strong, n.Available, n.Leased = false, true, true }), "reads: leased", "consistency: strong")
 	accepted(t, "device", strong(func(n *NamespaceConfig) { n.Devices = []string{filepath.Join(dir, "a")} }))
 	homeless := strong(func(*NamespaceConfig) {})
 	homeless.DataDir = ""
@@ -271,7 +271,8 @@ func TestSettingsThatBreakAStrongNamespaceAreRefused(t *testing.T) {
 		t.Errorf("a strong namespace is revived unasked: %+v", o)
 	}
 	n.Close()
-	says(t, "available again", strong(func(n *NamespaceConfig) { n.Strong = false }), "consistency: strong", "bank.votes")
+	says(t, "available again", strong(func(n *NamespaceConfig) { n.Strong, n.Available = false, true }), "consistency: available", "bank.votes")
+	says(t, "implied AP", strong(func(n *NamespaceConfig) { n.Strong, n.EvictLRU = false, true }), "evict-policy lru", "bank.votes")
 	used, device := used(t, 32*mib)
 	was := on(used, 0, device)
 	was.Namespaces[0].Strong = true

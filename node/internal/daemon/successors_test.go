@@ -45,7 +45,7 @@ func (f *crampedFile) Write(p []byte) (int, error) {
 func TestANodeThatStopsOnAFullDiskWaitsForTheNodesThatContinued(t *testing.T) {
 	var full atomic.Bool
 	var created sync.Map
-	devices := onMemoryDevices(t, 4<<20)
+	devices := asAP(onMemoryDevices(t, 4<<20))
 	inBubbleWith(t, 2, func(id byte, c *Config) {
 		devices(id, c)
 		if filepath.Base(c.DataDir) == "node1" {

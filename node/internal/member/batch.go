@@ -146,6 +146,7 @@ func (rh *requestHandler) receiveBatch(c framing.Conn, s *Session, h wire.Header
 			ns.submitDeviceGet(&s.req) // does not wait, so that the devices read many items at once
 			continue
 		}
+		ns.deleteIfExpired(&s.req)
 		ns.withPartitionCore(item.Digest.Partition(), func(core *txn.Core) { core.HandleRequest(now, &s.req) })
 	}
 }
@@ -169,17 +170,17 @@ func (ns *Namespace) tryFastBatchGet(c framing.Conn, s *Session, id uint64, stag
 		return false
 	}
 
-	began := ns.n.Now()
-	sec := uint32(ns.expiryTimeMS(began.WallMS) / 1000)
+	sec := ns.n.Now().UnixSeconds()
 	var term uint64
 	if ns.IsStrong() {
 		term = ns.votes.Barrier.Term()
 	}
 
 	out := s.batchReplyBuf[:0]
-	full := false
+	var full, needsDelete bool
 	ns.store.GetMany(s.digests, func(i int, m record.Meta, body []byte, ok bool) bool {
 		ns.Eviction.RecordRead(&s.digests[i], ok && m.Live(sec))
+		needsDelete = needsDelete || ok && ns.needsDelete(&m, sec)
 		full = full || len(out) > maxBatchReplyBytes
 		if !full {
 			out = appendBatchItemReply(out, &m, body, ok && !ns.Truncation.Truncated(m.Version, body), sec)
@@ -194,7 +195,7 @@ func (ns *Namespace) tryFastBatchGet(c framing.Conn, s *Session, id uint64, stag
 	// The lease and the routes are checked after the reads, because this node may have lost a partition meanwhile.
 	now := ns.n.Now()
 	tooLarge := full || len(out)+wire.StagesSize > wire.MaxPayload
-	if tooLarge || !now.HasLease() || !s.routesStillValid(ns) {
+	if tooLarge || needsDelete || !now.HasLease() || !s.routesStillValid(ns) {
 		return false
 	}
 

@@ -32,6 +32,9 @@ func (ns *Namespace) beginRead(d *record.Digest) (r optimisticRead, serves bool)
 // isReadValid reports whether the result of a read may be returned at now.
 func (ns *Namespace) isReadValid(r *optimisticRead, d *record.Digest, now txn.ClockReading) bool {
 	ns.Eviction.RecordRead(d, r.found && r.meta.Live(now.UnixSeconds())) // before the checks, so that a freeze finds it
+	if r.found && ns.needsDelete(&r.meta, now.UnixSeconds()) {
+		return false
+	}
 	return (now.HasLease() || planted.Is(planted.LeaseBeforeRead)) && r.ticket.Valid() && ns.Routes.IsReplicated(d)
 }
 
@@ -60,13 +63,35 @@ func (r *optimisticRead) reply(now txn.ClockReading, withBins bool) wire.Reply {
 	return out
 }
 
-// expiryTimeMS returns the time against which a read checks expiry. In a strong-consistency namespace,
-// an expired record exists until its master has deleted it.
+// expiresByDelete reports whether an expired record exists until its master has deleted it. With strong consistency it
+// does, because a later master with a slower clock would otherwise return it again.
+func (ns *Namespace) expiresByDelete() bool {
+	return ns.IsStrong() && !planted.Is(planted.ExpiredByOwnClock)
+}
+
+// expiryTimeMS returns the time by which a stored record has ceased to exist.
 func (ns *Namespace) expiryTimeMS(wallMS int64) int64 {
-	if ns.IsStrong() && !planted.Is(planted.ExpiredByOwnClock) {
+	if ns.expiresByDelete() {
 		return txn.StrongExpiryTime * 1000
 	}
 	return wallMS
+}
+
+// needsDelete reports whether a record has expired at the Unix time sec, but exists until it is deleted.
+func (ns *Namespace) needsDelete(m *record.Meta, sec uint32) bool {
+	return m.Expired(sec) && ns.expiresByDelete()
+}
+
+// deleteIfExpired does the reaper's work for the record of a request, which then waits for that delete. So no client has
+// to wait for the reaper's pass until a record is gone. A Redis key has an expiry of its own.
+func (ns *Namespace) deleteIfExpired(q *txn.Request) {
+	isExempt := q.Kind == wire.KindRedis || q.ExpectedVersion != (record.Version{})
+	if !ns.expiresByDelete() || isExempt || !ns.Routes.Serves(q.Digest.Partition()) {
+		return
+	}
+	if m, ok := ns.store.Meta(&q.Digest); ok && m.Expiry != 0 && m.Expired(uint32(ns.n.Clock.SafeMS()/1000)) {
+		ns.deleteVersion(record.DigestVersion{Digest: q.Digest, Version: m.Version}, 0, nil, q.Deadline)
+	}
 }
 
 // runRequest runs a single-record request whose deadline is set.
@@ -75,6 +100,7 @@ func (ns *Namespace) runRequest(q *txn.Request) {
 		ns.queryKeys(q)
 		return
 	}
+	ns.deleteIfExpired(q)
 	ns.withPartitionCore(q.Digest.Partition(), func(core *txn.Core) { core.HandleRequest(ns.n.Now(), q) })
 }
 

@@ -129,6 +129,5 @@ func (ns *Namespace) tryLockFreeRead(s *Session, q *txn.Request) (r wire.Reply, 
 	if q.IsUse(q.Kind) {
 		read.markUsed(&q.Digest)
 	}
-	now.WallMS = ns.expiryTimeMS(now.WallMS)
 	return read.reply(now, q.Kind == wire.KindGet), true
 }

@@ -115,8 +115,11 @@ func (n *Node) probeDisks() {
 	c.dataDir.start(n.host, nil, func() bool { return n.host.Persist(stored) })
 
 	for _, ns := range n.namespaces {
-		if ns.readsFromDevice || ns.cfg.CommitToDevice {
-			n.host.Fetch(ns, &deviceProbe{Namespace: ns}) // if the queue is full, a later probe follows
+		switch p := (&deviceProbe{Namespace: ns}); {
+		case ns.readsFromDevice:
+			n.host.Fetch(ns, p) // if the queue is full, a later probe follows
+		case ns.cfg.CommitToDevice: // with its records in memory, the namespace has no readers
+			n.host.RunInBackground(func() { p.Read(); p.Done() })
 		}
 	}
 }

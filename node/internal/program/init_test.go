@@ -174,8 +174,9 @@ nodes:
 		RedisProtocol: "0.0.0.0:6379", RedisNamespace: "orders", ClientProtocol: "0.0.0.0:3000",
 		ClientProtocolTLS: "true", ClientProtocolUsers: "/etc/headroom/users", PlannedFailures: &status.PlannedFailures{Servers: 2, Zones: 1},
 		Namespaces: []daemon.NamespaceConfig{
-			{Name: "orders", ReplicationFactor: 3, Devices: []string{"/mnt/a", "/mnt/b"}, DeviceSize: 100 << 30, MemoryLimit: 2 << 30},
-			{Name: "no", ReplicationFactor: 3, MemoryLimit: 1 << 30, DefaultTTL: 3600},
+			{Name: "orders", ReplicationFactor: 3, Devices: []string{"/mnt/a", "/mnt/b"}, DeviceSize: 100 << 30, MemoryLimit: 2 << 30,
+				Available: true, Buffered: true},
+			{Name: "no", ReplicationFactor: 3, MemoryLimit: 1 << 30, DefaultTTL: 3600, Available: true, MemoryOnly: true},
 		},
 	}
 	if got := w.config("db2.example"); !reflect.DeepEqual(got, want) {

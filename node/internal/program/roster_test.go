@@ -18,7 +18,7 @@ func TestARosterIsShownAndChanged(t *testing.T) {
 	testmark.Slow(t)
 	dir := t.TempDir()
 	n, err := daemon.Start(context.Background(), daemon.Config{Node: 3, Listen: "127.0.0.1:0", HTTP: "off", DataDir: dir,
-		Namespaces: []daemon.NamespaceConfig{{Name: "bank", Strong: true}, {Name: "other"}}})
+		Namespaces: []daemon.NamespaceConfig{{Name: "bank", Strong: true}, {Name: "other", Available: true}}})
 	if err != nil {
 		t.Fatal(err)
 	}

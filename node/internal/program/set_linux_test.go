@@ -16,7 +16,7 @@ import (
 )
 
 func TestOverridesAreListedUntilTheFileHasThem(t *testing.T) {
-	config := "listen: 127.0.0.1:0\nhttp: off\ninsecure: true\ndata-dir: " + t.TempDir() + "\nnamespaces:\n- name: a.b\n  memory-limit: 1GiB\n"
+	config := "listen: 127.0.0.1:0\nhttp: off\ninsecure: true\ndata-dir: " + t.TempDir() + "\nnamespaces:\n- name: a.b\n  consistency: available\n  memory-limit: 1GiB\n"
 	path := write(t, config)
 	n := startNode(t, path)
 	f := func(want map[string]string, args ...string) {
@@ -78,7 +78,7 @@ func openTerminal(t *testing.T, typed string) *os.File {
 }
 
 func TestSetAsksOnATerminalBeforeItLowersALimitBelowTheUsage(t *testing.T) {
-	const config = "listen: 127.0.0.1:0\nhttp: off\ninsecure: true\nnamespaces:\n- name: default\n  memory-limit: 20MiB\ndata-dir: "
+	const config = "listen: 127.0.0.1:0\nhttp: off\ninsecure: true\nnamespaces:\n- name: default\n  consistency: available\n  memory-limit: 20MiB\ndata-dir: "
 	n := startNode(t, write(t, config+t.TempDir()))
 	cfg := client.Config{Seeds: []string{n.Addr()}, Insecure: true, Timeout: time.Minute, DialTimeout: time.Minute}
 	c, err := client.Dial(t.Context(), cfg)
