@@ -19,7 +19,8 @@ http: 127.0.0.1:9300                  # the console, /metrics, /readyz
 #redis-namespace: default
 
 # Configure the same namespaces on all nodes. Without a device, records are kept in
-# memory. The service can access block devices, and files under /var/lib/headroom or /mnt.
+# memory, and in a log in data-dir that grows to about twice their size.
+# The service can access block devices, and files under /var/lib/headroom or /mnt.
 #namespaces:
 #  - name: default
 #    replication-factor: 2

@@ -75,6 +75,11 @@ func findFullNamespaces(before, now *PollRound) []Finding {
 				Remedy:        "add a node, raise memory-limit with `headroom-node set`, or raise device-size and restart",
 			}
 
+			if ns.Log != nil && ns.Log.CannotGrow {
+				f.Evidence = fmt.Sprintf("usage is %.0f %% of the stop-writes threshold", ns.FilledPct)
+				f.Remedy = "free space in the file system of " + ns.Log.Path + ", which cannot grow; or delete records, or add a node"
+			}
+
 			stopped := ns.StopWrites || ns.Capacity == "stopped"
 			if ns.Eviction == "stalled" || ns.EvictionHeldBack {
 				list = append(list, asStalledEviction(f, ns, stopped))

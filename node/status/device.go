@@ -28,6 +28,8 @@ type Device struct {
 	Load         *DeviceLoad `json:"load,omitempty"` // nil for memory, or if the device could not be opened
 	// UnflushedMS is the age of the oldest write that is not durable on the device. It is normally below 2000.
 	UnflushedMS int64 `json:"unflushed_ms"`
+	// CannotGrow reports that a log in the data-dir has to grow, and that its file system has no space.
+	CannotGrow bool `json:"cannot_grow,omitempty"`
 	// Hangs counts the periods since startup in which a request took more than half of device-timeout, but did not time out.
 	Hangs uint64 `json:"hangs"`
 	// RecentHangs counts those within 30 times device-timeout, up to three.

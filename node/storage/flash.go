@@ -308,6 +308,7 @@ type DeviceStats struct {
 	Slot         int
 	Err          error // why the device was marked failed; nil if it works
 	StopWrites   bool
+	CannotGrow   bool  // the log has to grow, and its file system has no space
 	UsedBytes    int64 // bytes of live records, and of blocks that large records leave partly empty
 	SizeBytes    int64
 	FreeBlocks   int // blocks that are free, or will be after the next sync
@@ -334,6 +335,7 @@ func (e *Engine) Devices() []DeviceStats {
 			Slot:         i,
 			Err:          v.failure,
 			StopWrites:   v.writesStoppedLocked() || v.outOfBlocksLocked(),
+			CannotGrow:   v.growthFailed,
 			UsedBytes:    v.usedLocked(),
 			SizeBytes:    v.dev.Size(),
 			FreeBlocks:   len(v.freeBlocks) + len(v.pendingFree),

@@ -93,7 +93,7 @@ func (m *memoryLimits) watchCapacity(ctx context.Context) {
 func (ns *namespace) logFullness(was, is fullness, cause string) {
 	log := ns.log.With("namespace", ns.cfg.Name)
 	advice := "delete records, raise the limit, or add nodes"
-	if ns.cfg.hasLog && fullestResource(ns.store.Stats(), ns.store.Usages()).IsDevice {
+	if ns.cfg.hasLog && ns.store.Devices()[0].CannotGrow {
 		advice, log = "the log cannot grow: free space in data-dir, or delete records", log.With("path", ns.paths[0])
 	} else if cause != "" {
 		advice, log = "wait, raise the limit, or add nodes", log.With("cause", cause)

@@ -74,6 +74,7 @@ func (ns *namespace) statusVolumes() []status.Device {
 			Overloads:    d.Overloads,
 			FreeBlocks:   d.FreeBlocks,
 			Blocks:       d.Blocks,
+			CannotGrow:   d.CannotGrow,
 			UnflushedMS:  d.Unflushed.Milliseconds(),
 		}
 

@@ -292,8 +292,8 @@ func printDurability(w io.Writer, n *status.Namespace) {
 	if n.Log != nil {
 		fmt.Fprintf(w, "  log: %s, %s\n", n.Log.Path, units.Bytes(n.Log.SizeBytes).Human())
 	}
-	if n.Log != nil && n.Log.State == "stop-writes" {
-		fmt.Fprintln(w, "  WRITES ARE STOPPED, because the log cannot grow: free space in data-dir, or delete records")
+	if n.Log != nil && n.Log.CannotGrow {
+		fmt.Fprintln(w, "  THE LOG CANNOT GROW, and writes stop when it is full: free space in data-dir, or delete records")
 	}
 }
 
