@@ -222,7 +222,9 @@ func TestCallersOfARingThatHangsGoOn(t *testing.T) {
 		if err != nil {
 			t.Skip(err)
 		}
-		g := NewGuard(&osDevice{f: from, ring: r, info: Info{Path: "p", Kind: "file"}, size: 1 << 20, blockSize: 4096}, 80*time.Millisecond)
+		d := &osDevice{f: from, ring: r, info: Info{Path: "p", Kind: "file"}, blockSize: 4096}
+		d.size.Store(1 << 20)
+		g := NewGuard(d, 80*time.Millisecond)
 		errs := make(chan error)
 		const callers = 3 * ring.Depth
 		for range callers {
