@@ -73,7 +73,7 @@ func (b *bubble) restartAndFind(records uint64) {
 func TestServiceResumesAfterAStallOfAllDevices(t *testing.T) {
 	testmark.Slow(t)
 	s := newSharedStorage(t, false)
-	inBubbleWith(t, 2, s.configure, func(b *bubble) {
+	inBubbleWith(t, 2, buffered(s.configure), func(b *bubble) {
 		defer s.thaw()
 		for _, keys := range []int{10, 20} {
 			s.freeze()

@@ -145,7 +145,7 @@ func TestClustersWithRecordsMergeOnlyIfOneIsLookingForTheOther(t *testing.T) {
 		{"remembered address", withDataDirs, []byte{1}, []byte{3}, false},
 		{"remembered address without data-dir", nil, []byte{1}, []byte{3}, false},
 		{"outdated seed", withDataDirs, []byte{1, 3}, []byte{3, 4}, false},
-		{"wiped nodes", withDataDirs, []byte{1, 3}, []byte{1, 3}, true},
+		{"wiped nodes", func(t *testing.T) func(byte, *Config) { return asAP(withDataDirs(t)) }, []byte{1, 3}, []byte{1, 3}, true},
 		{"restarted nodes without data-dir", nil, []byte{1, 3}, []byte{1, 3}, true},
 		{"restarted seed without data-dir", nil, []byte{3}, []byte{3}, true},
 	} {

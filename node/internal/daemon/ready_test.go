@@ -368,7 +368,7 @@ func TestMigrationsThatCannotEndDoNotKeepANodeUnready(t *testing.T) {
 func TestANodeThatRestartsBesideAFailedDeviceBecomesReady(t *testing.T) {
 	testmark.Slow(t)
 	var f freezer
-	inBubbleWith(t, 2, breakable(t, &f, 2, false), func(b *bubble) {
+	inBubbleWith(t, 2, asAP(breakable(t, &f, 2, false)), func(b *bubble) {
 		b.fill(50)
 		f.freeze()
 		b.awaitDeviceFailure()
@@ -434,7 +434,8 @@ func TestANamespaceThatWaitsDoesNotMakeTheNodeUnready(t *testing.T) {
 	devices := onMemoryDevices(t, 4<<20)
 	with := func(id byte, c *Config) {
 		devices(id, c)
-		c.Namespaces = append(c.Namespaces, NamespaceConfig{Name: "sessions"}, NamespaceConfig{Name: "thumbnails", MissingFresh: true})
+		c.Namespaces = append(c.Namespaces, NamespaceConfig{Name: "sessions", Available: true, MemoryOnly: true},
+			NamespaceConfig{Name: "thumbnails", MissingFresh: true, MemoryOnly: true})
 	}
 	inBubbleWith(t, 3, with, func(b *bubble) {
 		b.fill(20)

@@ -80,13 +80,13 @@ func TestASlowNodeCostsNoMoreThanADeadOne(t *testing.T) {
 	for _, c := range slowCases {
 		var ap, strong slowResult
 		t.Run(c.name+"/AP", func(t *testing.T) {
-			if !c.isQuick {
-				testmark.Exhaustive(t)
-			}
+			testmark.Exhaustive(t)
 			ap = runSlowCase(t, &c, false)
 		})
 		t.Run(c.name+"/strong", func(t *testing.T) {
-			testmark.Exhaustive(t)
+			if !c.isQuick {
+				testmark.Exhaustive(t)
+			}
 			strong = runSlowCase(t, &c, true)
 		})
 
@@ -126,7 +126,7 @@ func runSlowCase(t *testing.T, c *slowCase, strong bool) slowResult {
 	configure := func(id byte, cfg *Config) {
 		cfg.DataDir = filepath.Join(dir, cfg.Node.String())
 		cfg.wrapDir = func(d disk.Dir) disk.Dir { return slowDir{d, s.sleeper(id, c.syncTime)} }
-		ns := NamespaceConfig{Name: "default", MemoryLimit: 64 << 20, Strong: strong}
+		ns := NamespaceConfig{Name: "default", MemoryLimit: 64 << 20, Strong: strong, Available: !strong}
 		if c.deviceTime > 0 {
 			device := slowDevice{disk.NewMemory("device", 8<<20, 4096), s.sleeper(id, c.deviceTime)}
 			ns.Devices, ns.WriteBlock, ns.CommitToDevice = []string{"device"}, 128<<10, true

@@ -109,7 +109,7 @@ func TestWritesAreDeclinedWhileNoReplicaFlushes(t *testing.T) {
 		"commit master": {CommitMaster: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c.DeviceTimeout = time.Minute
+			c.DeviceTimeout, c.Buffered = time.Minute, true
 			onStallingDevices(t, 2, 1, c, func(b *bubble, s *stallingCluster) {
 				b.fillFor(2*time.Second, 10)
 				s.freeze()
@@ -137,7 +137,7 @@ func TestWritesAreDeclinedWhileNoReplicaFlushes(t *testing.T) {
 
 func TestOneStalledReplicaDoesNotStopWrites(t *testing.T) {
 	testmark.Slow(t)
-	onStallingDevices(t, 2, 2, NamespaceConfig{DeviceTimeout: time.Minute}, func(b *bubble, s *stallingCluster) {
+	onStallingDevices(t, 2, 2, NamespaceConfig{DeviceTimeout: time.Minute, Buffered: true}, func(b *bubble, s *stallingCluster) {
 		b.fillFor(2*time.Second, 20)
 
 		// Both nodes have a stalled device, but each partition has a replica on one that works.
@@ -181,7 +181,7 @@ func TestAStopDuringAStallSavesAcknowledgedWrites(t *testing.T) {
 		"with the data-dir":  {stopAfter: 3 * testDeviceTimeout, dataDir: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onStallingDevices(t, 2, 1, NamespaceConfig{DeviceTimeout: testDeviceTimeout}, func(b *bubble, s *stallingCluster) {
+			onStallingDevices(t, 2, 1, NamespaceConfig{DeviceTimeout: testDeviceTimeout, Buffered: true}, func(b *bubble, s *stallingCluster) {
 				b.fillFor(2*time.Second, 5)
 				s.freeze()
 				if c.dataDir {
@@ -202,7 +202,7 @@ func TestAStopDuringAStallSavesAcknowledgedWrites(t *testing.T) {
 }
 
 func TestAStopThatGivesUpSaysWhatWasNotSaved(t *testing.T) {
-	onStallingDevices(t, 1, 1, NamespaceConfig{}, func(b *bubble, s *stallingCluster) {
+	onStallingDevices(t, 1, 1, NamespaceConfig{Buffered: true}, func(b *bubble, s *stallingCluster) {
 		b.fillFor(2*time.Second, 5)
 		time.Sleep(member.MaxUnflushedAge)
 		s.freeze()
@@ -305,7 +305,7 @@ func TestADeviceThatHangsRepeatedlyStaysInUseIfItIsNeeded(t *testing.T) {
 
 func TestAResumedDeviceTakesItsShareBack(t *testing.T) {
 	testmark.Slow(t)
-	onStallingDevices(t, 2, 2, NamespaceConfig{DeviceTimeout: testDeviceTimeout}, func(b *bubble, s *stallingCluster) {
+	onStallingDevices(t, 2, 2, NamespaceConfig{DeviceTimeout: testDeviceTimeout, Buffered: true}, func(b *bubble, s *stallingCluster) {
 		const keys = 100
 		used := func(slot int) int64 { return b.nodes[1].Status().Devices[slot].UsedBytes }
 		b.fillFor(time.Second, keys)

@@ -235,14 +235,18 @@ func TestSafeToStopCountsVotes(t *testing.T) {
 		b.await("yes with three of three votes", isSafe)
 		b.lose("3")
 		b.await("full redundancy", b.settled)
-		b.await("no with two of three votes", func() bool {
+		b.await("yes, because a stop hands the quorum over", isSafe)
+		b.leave(1)
+		b.await("service by the last node", func() bool { return b.agreed(1) && b.open("default") })
+	})
+
+	inBubbleWith(t, 3, strongly(t), func(b *bubble) {
+		b.vote(3)
+		b.lose("3")
+		b.await("no with two of three fixed votes", func() bool {
 			_, why := b.nodes[1].SafeToStop()
-			return strings.Contains(why, "would lose its quorum") && strings.Contains(why, "quiesce")
+			return strings.Contains(why, "would lose its quorum")
 		})
-		if _, err := b.nodes[1].core.Quiesce(true); err != nil {
-			t.Fatal(err)
-		}
-		b.await("yes once the node has handed the quorum over", isSafe)
 	})
 }
 

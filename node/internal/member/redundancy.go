@@ -55,7 +55,7 @@ func (n *Node) Copies() copies.Answer {
 func (ns *Namespace) describeReplicas() copies.Namespace {
 	facts := copies.Namespace{Name: ns.cfg.Name, Plan: ns.CommittedPlan(), WithoutDevice: ns.IsWithoutDevice(), Awaited: ns.AwaitedNodes()}
 	if ns.IsStrong() && facts.Plan != nil {
-		facts.VoteNeeded = ns.votes.WhyVoteNeeded()
+		facts.VoteNeeded = ns.votes.WhyVoteNeeded(ns.n.IsQuiesced())
 	}
 
 	stored := ns.membersThatStored(facts.Plan)

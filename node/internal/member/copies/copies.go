@@ -129,7 +129,7 @@ func (f *Facts) shortfall() Shortfall {
 	switch {
 	case f.Unconfirmed != "":
 		return Unconfirmed
-	case p.Unavailable > 0:
+	case p.Unavailable > 0, !f.any(isInCluster):
 		return Unavailable
 	case p.Migrating && f.any(lackedReplicasAtCommit), f.any(awaitsRefill):
 		return Copying
@@ -155,8 +155,7 @@ func (f *Facts) safeToStop(shortfall Shortfall, whyNotRedundant string) (bool, s
 
 	trustsOthers := planted.Is(planted.LastCopySafeToStop)
 	holdsReplicas := f.any(hasReplicas)
-	isInCluster := f.any(func(ns *Namespace) bool { return ns.Plan != nil && !ns.Plan.AwaitsCluster })
-	if !isInCluster && (!holdsReplicas || trustsOthers) {
+	if !f.any(isInCluster) && (!holdsReplicas || trustsOthers) {
 		return true, "this node is not a member of a cluster, and holds no replicas"
 	}
 
@@ -252,6 +251,7 @@ func (f *Facts) any(holds func(ns *Namespace) bool) bool {
 	return slices.ContainsFunc(f.Namespaces, func(ns Namespace) bool { return holds(&ns) })
 }
 
+func isInCluster(ns *Namespace) bool            { return ns.Plan != nil && !ns.Plan.AwaitsCluster }
 func hasReplicas(ns *Namespace) bool            { return ns.Working+ns.Stalled > 0 }
 func hasSetAside(ns *Namespace) bool            { return ns.SetAside > 0 }
 func hasMemberWithoutDevice(ns *Namespace) bool { return len(ns.Plan.MembersWithoutDevice) > 0 }

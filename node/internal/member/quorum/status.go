@@ -141,8 +141,8 @@ func (v *Votes) AwaitsFirstRoster() bool {
 }
 
 // WhyVoteNeeded returns a reason if an open strong-consistency namespace would lose its quorum without this node,
-// and "" otherwise. It does not count on a handover, because the node may be killed.
-func (v *Votes) WhyVoteNeeded() string {
+// and "" otherwise. It counts on the handover that a stop begins. Once the node is quiesced, that must have finished.
+func (v *Votes) WhyVoteNeeded(isQuiesced bool) string {
 	state := v.snapshot.Load()
 	if state == nil || !state.decision.MayServe {
 		return ""
@@ -158,11 +158,11 @@ func (v *Votes) WhyVoteNeeded() string {
 		return ""
 	}
 
-	why := fmt.Sprintf("namespace %s would lose its quorum without this node", v.cfg.Name)
-	if state.predict(v.cfg.Self, func(self *roster.Member) { self.MayLeave = !self.Rack.Witness() }).NextRoster.Exists() {
-		why += "; run `headroom-node quiesce --wait 5m` to hand the quorum over first"
+	afterStop := state.predict(v.cfg.Self, func(self *roster.Member) { self.MayLeave = !self.Rack.Witness() })
+	if !isQuiesced && afterStop.NextRoster.Exists() {
+		return ""
 	}
-	return why
+	return fmt.Sprintf("namespace %s would lose its quorum without this node", v.cfg.Name)
 }
 
 // LostVote reports whether the roster of a strong-consistency namespace lists this node, but its
