@@ -128,7 +128,7 @@ func TestRemovedRecordsFreeAFullNamespace(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inBubbleWith(t, c.nodes, smallIndex(t, c.flash), func(b *bubble) {
+			inBubbleWith(t, c.nodes, asAP(smallIndex(t, c.flash)), func(b *bubble) {
 				count := b.fillSet("s")
 				c.remove(b, count)
 				b.awaitSpaceFor(count)
@@ -139,11 +139,21 @@ func TestRemovedRecordsFreeAFullNamespace(t *testing.T) {
 }
 
 // Locks are created and deleted. The counters of rate limiters get their TTL in a second write. Both leave tombstones.
+func TestDeletesFreeAFullStrongNamespaceWithinThreeMinutes(t *testing.T) {
+	testmark.Slow(t)
+	inBubbleWith(t, 1, smallIndex(t, true), func(b *bubble) {
+		count := b.fillSet("s")
+		b.deleteSet("s", count)
+		time.Sleep(3 * time.Minute) // of the bubble
+		b.awaitSpaceFor(count)
+	})
+}
+
 func TestLocksAndRateLimitersKeepWorkingAfterANodeIsLost(t *testing.T) {
 	testmark.Slow(t)
 	for name, flash := range map[string]bool{"in memory": false, "on flash": true} {
 		t.Run(name, func(t *testing.T) {
-			inBubbleWith(t, 2, smallIndex(t, flash), func(b *bubble) {
+			inBubbleWith(t, 2, asAP(smallIndex(t, flash)), func(b *bubble) {
 				b.storeBallast(0.93)
 				time.Sleep(5 * time.Minute) // of the bubble; the nodes trust their clocks
 				b.crash(2)
