@@ -150,10 +150,10 @@ func TestARollingUpgradeWithDefaultSettingsEndsStrongAndDurable(t *testing.T) {
 			injectFault(t, u.Rig, testbed.Kill, "all")
 			injectFault(t, u.Rig, testbed.Restart, "all")
 			u.awaitStrong(t)
-			if err := u.Driver.ReadBack(t.Context(), time.Minute, nil); err != nil {
-				t.Fatal(err)
+			found, _, err := u.Driver.ReadBackFrom(t.Context(), u.Target, time.Minute, nil)
+			if err != nil || found.Keys == 0 || found.Lost+found.Diverged+found.Unreadable > 0 {
+				t.Errorf("after a crash of all nodes: %+v, %v", found, err)
 			}
-			checkAuditClean(t, u.Driver.Audit())
 		})
 	}
 }

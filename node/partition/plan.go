@@ -106,6 +106,9 @@ type PartitionPlan struct {
 	MayDiffer bool
 	// Uncompared means that MayDiffer has a cause other than writes in flight, which their sender completes itself.
 	Uncompared bool
+	// HasSuspectReplica takes the place of MayDiffer with strong consistency: a member has reported a corrupt record, or a
+	// write that the acting master does not repeat.
+	HasSuspectReplica bool
 
 	// revivedReplica is the best replica of a revived strong-consistency partition. Replicas with the same state and
 	// View counter count as complete, because the loss of the missing writes is accepted.

@@ -75,6 +75,7 @@ func NewStrongPlan(v *cluster.View, t *Table, reports []*Report, in StrongPlanIn
 
 		summary.normalizeReports(reports, pid)
 		pl.planPartition(pid, &p.Partitions[pid])
+		p.Partitions[pid].HasSuspectReplica = hasSuspectReplica(reports, pid, p.Partitions[pid].Master)
 		if summary.revived {
 			p.Partitions[pid].revivedReplica = summary.bestReplica
 		}
@@ -83,6 +84,20 @@ func NewStrongPlan(v *cluster.View, t *Table, reports []*Report, in StrongPlanIn
 		}
 	}
 	return p
+}
+
+// hasSuspectReplica returns PartitionPlan.HasSuspectReplica.
+func hasSuspectReplica(reports []*Report, pid int, master uint16) bool {
+	for m, r := range reports {
+		if r == nil {
+			continue
+		}
+		isRepeated := m == int(master) && r.MayDiffer[pid] == lineage.WritesInFlight
+		if r.MayDiffer[pid] != 0 && !isRepeated {
+			return true
+		}
+	}
+	return false
 }
 
 // LacksCompleteReplica reports whether the View serves, but leaves a partition unavailable.

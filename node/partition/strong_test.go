@@ -77,3 +77,27 @@ func TestTheStartOfALossIsUnknownIfItIsForAnyPartition(t *testing.T) {
 	f([]int64{100, 0, 300}, 0)
 	f([]int64{100, 300, 0}, 0)
 }
+
+func TestAStrongPlanPassesOnThatAReplicaMayDiffer(t *testing.T) {
+	f := func(onMaster, onReplica lineage.DivergenceReasons, want bool) {
+		t.Helper()
+		v := newView(2, nil)
+		v.Key = key(9)
+		table := NewTable(v, 2)
+		reports := []*Report{{}, {}}
+		for i, reasons := range []lineage.DivergenceReasons{onMaster, onReplica} {
+			r := reports[table.Replicas(0)[i]]
+			r.Replicas[0], r.EstablishedViews[0], r.MayDiffer[0] = full(8), key(8), reasons
+		}
+
+		p := NewStrongPlan(v, table, reports, StrongPlanInput{MayServe: true, IsMajority: func(func(int) bool) bool { return true }})
+		if got := p.Partitions[0].HasSuspectReplica; got != want {
+			t.Errorf("the master reports %v, and the replica %v: suspect = %v", onMaster, onReplica, got)
+		}
+	}
+	f(0, 0, false)
+	f(lineage.WritesInFlight, 0, false)
+	f(lineage.Uncompared, 0, true)
+	f(0, lineage.Uncompared, true)
+	f(lineage.WritesInFlight, lineage.WritesInFlight, true)
+}

@@ -32,6 +32,7 @@ func (c *Core) markMayDiffer(v *cluster.View, plan *partition.Plan) {
 		next := &plan.Partitions[pid]
 		reported := next.MayDiffer && next.InSync(c.replicaStates.Replicas[pid])
 		c.replicaMayDiffer[pid] = c.replicaMayDiffer[pid] || reported || lost(pid)
+		c.knownIdentical[pid] = c.staysIdentical(pid, v, next)
 	}
 }
 
@@ -87,7 +88,8 @@ func (c *Core) ReplicasToCompare(pid int) []uint16 {
 
 // membersToCompare returns the in-sync members whose replicas may differ from this node's; see ReplicasToCompare.
 func (c *Core) membersToCompare(pid int) []uint16 {
-	if !c.replicaMayDiffer[pid] && !c.cfg.Strong {
+	isUnproven := c.cfg.Strong && !c.knownIdentical[pid]
+	if !c.replicaMayDiffer[pid] && !isUnproven {
 		return nil
 	}
 	return inSyncMembers(&c.plan.Partitions[pid])

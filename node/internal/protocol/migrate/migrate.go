@@ -167,11 +167,12 @@ type Send struct {
 // and each does a bounded amount of work. While Busy returns true, the owner calls Tick again after other
 // work.
 type Core struct {
-	cfg     Config
-	store   Store
-	now     cluster.Instant
-	effects Effects
-	frozen  bool // migration is stopped: from Freeze until Commit or, with strong consistency, until Open
+	cfg        Config
+	store      Store
+	now        cluster.Instant
+	effects    Effects
+	openedView cluster.ViewKey // the View of the last call of Open
+	frozen     bool            // migration is stopped: from Freeze until Commit or, with strong consistency, until Open
 
 	wasFilled [cluster.Partitions]bool // the master has finished filling the local replica in this View
 
@@ -184,6 +185,7 @@ type Core struct {
 	selfIndex        uint16 // index in view.Members; partition.NoMember before the first commit
 
 	replicaMayDiffer [cluster.Partitions]bool   // the local replica is Full, but may differ from others with the same state
+	knownIdentical   [cluster.Partitions]bool   // the result of staysIdentical for the current View
 	actingMasters    [cluster.Partitions]uint16 // the acting master, as far as this node knows
 	appliedSeq       [cluster.Partitions]uint32 // the number of StepRecords messages applied in the incoming fill
 	jobs             [cluster.Partitions]*job   // the jobs that this node drives

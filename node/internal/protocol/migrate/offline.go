@@ -72,7 +72,7 @@ func (c *Core) BringOnline(pid int, inc cluster.Incarnation) {
 	delete(c.offline, pid)
 
 	// The writes that were in flight may have reached only some replicas. A unique key makes the next master compare
-	// them. With strong consistency, it always does.
+	// them. A strong master does so anyway, or repeats the writes; see staysIdentical.
 	replica := o.Replica
 	if replica.State == lineage.Full && !c.cfg.Strong {
 		replica.Key = lineage.RecoveredKey(replica.Key, c.cfg.Self, inc)

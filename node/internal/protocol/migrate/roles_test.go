@@ -7,6 +7,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/lineage"
+	"headroom/node/partition"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -273,4 +274,38 @@ func TestRecordsThatAreReadTogetherFitIntoAFrame(t *testing.T) {
 		}
 		r.Digests, sizes = r.Digests[got.DigestsTried:], sizes[got.DigestsTried:]
 	}
+}
+
+func TestAStrongMasterComparesItsReplicasUnlessItKnowsThemToBeIdentical(t *testing.T) {
+	w := newWorld(t, 24, 2)
+	w.commit(1, 2)
+	w.load([]int{1, 2}, 64, 5, 10)
+	w.commit(1, 2)
+	w.settle(time.Minute)
+	c := w.nodes[0].core
+	pid := slices.IndexFunc(c.plan.Partitions[:], func(p partition.PartitionPlan) bool { return p.Master == c.selfIndex })
+	other := 1 - c.selfIndex
+
+	f := func(change string, wantCompared bool, edit func(c *Core, v *cluster.View, next *partition.PartitionPlan)) {
+		t.Helper()
+		core, view, plan := *c, *c.view, *c.plan
+		view.Members = slices.Clone(view.Members)
+		core.cfg.Strong, core.openedView = true, view.Key
+		view.Key.Counter++
+		edit(&core, &view, &plan.Partitions[pid])
+
+		core.markMayDiffer(&view, &plan)
+		if got := len(core.membersToCompare(pid)) > 0; got != wantCompared {
+			t.Errorf("%s: compared = %v, want %v", change, got, wantCompared)
+		}
+	}
+	type part = partition.PartitionPlan
+	f("nothing", false, func(*Core, *cluster.View, *part) {})
+	f("the last View was not opened", true, func(c *Core, _ *cluster.View, _ *part) { c.openedView = cluster.ViewKey{} })
+	f("another node was the master", true, func(c *Core, _ *cluster.View, _ *part) { c.actingMasters[pid] = other })
+	f("a migration is unfinished", true, func(c *Core, _ *cluster.View, _ *part) { c.jobs[pid] = new(job) })
+	f("the replica has restarted", true, func(_ *Core, v *cluster.View, _ *part) { v.Members[other].Inc++ })
+	f("the replica is another node", true, func(_ *Core, v *cluster.View, _ *part) { v.Members[other].Node = 9 })
+	f("a member reports a difference", true, func(_ *Core, _ *cluster.View, next *part) { next.HasSuspectReplica = true })
+	f("this node has missed a View", true, func(_ *Core, v *cluster.View, _ *part) { v.Key.Counter++ })
 }

@@ -17,8 +17,8 @@ import (
 // Nothing migrates at the commit of a View. Migration starts once all members have committed the View (Seal) and have
 // persisted that fact (Open).
 //
-// In every View, the in-sync replicas are compared before any client sees the records of just one
-// of them. A failed master may have left a write on only some replicas.
+// A failed master may have left a write on only some replicas. The in-sync replicas are therefore compared before any
+// client sees the records of just one of them, unless their master knows that they are identical; see staysIdentical.
 //
 // An incomplete replica is overwritten with the master's records, never merged. If it has a newer
 // version or an extra record, that write reached no complete replica. The storage engine cannot go
@@ -78,13 +78,36 @@ func (c *Core) Seal() {
 func (c *Core) Open(now cluster.Instant) {
 	c.now = max(c.now, now)
 	c.frozen = false
+	c.openedView = c.view.Key
 	c.hasReadyWork = true
 
 	for pid := range c.plan.Partitions {
 		if c.plan.Partitions[pid].StartsEmpty && c.replicaStates.Replicas[pid].State == lineage.None {
 			c.store.DropPartition(pid)
 		}
+		if j := c.jobs[pid]; j != nil && j.yieldsMastership {
+			c.effects.Drain = append(c.effects.Drain, j.pid)
+		}
 	}
+}
+
+// staysIdentical reports whether this node knows that the in-sync replicas of a partition are identical in the View v, whose
+// plan for it is next. That is so if it stays the master, has had no migration left, and has replicated to the same
+// processes: they have all its acknowledged writes, and it repeats the others. Call it before the View is replaced.
+func (c *Core) staysIdentical(pid int, v *cluster.View, next *partition.PartitionPlan) bool {
+	// In a View that this node has missed, a replica may have reported a corrupt record, which it does only once.
+	if c.selfIndex == partition.NoMember || c.openedView != c.view.Key || v.Key.Counter != c.view.Key.Counter+1 {
+		return false
+	}
+
+	last := &c.plan.Partitions[pid]
+	wasMaster := last.Available && c.actingMasters[pid] == c.selfIndex && c.jobs[pid] == nil
+	staysMaster := next.Available && v.Members[next.Master].Node == c.cfg.Self
+	isNew := func(m uint16) bool {
+		i := c.view.Index(v.Members[m].Node)
+		return i < 0 || c.view.Members[i].Inc != v.Members[m].Inc || !slices.Contains(last.Replicas, uint16(i))
+	}
+	return wasMaster && staysMaster && !next.HasSuspectReplica && !slices.ContainsFunc(inSyncMembers(next), isNew)
 }
 
 // resolvingStage returns the stage after which the master can serve without querying other replicas.

@@ -59,7 +59,9 @@ func (c *Core) hasActiveReplica(part *partition.PartitionPlan, incomplete []uint
 func (c *Core) suspendJob(j *job) {
 	if c.view.Members[c.selfIndex].Quiesced && c.hasActiveReplica(j.plan, j.targetMembers) {
 		j.yieldsMastership = true
-		c.effects.Drain = append(c.effects.Drain, j.pid)
+		if !c.cfg.Strong || c.openedView == c.view.Key { // otherwise Open drains the partition
+			c.effects.Drain = append(c.effects.Drain, j.pid)
+		}
 	}
 	c.freeSlot(j)
 	c.setBytesLeft(j, 0)
