@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"headroom/hack/rig"
+	"headroom/loadgen/testbed"
 )
 
 // waitTimeout limits each wait for a server, a cluster or a client.
@@ -99,14 +100,19 @@ func (b *bench) interleave(defaultRounds int, sides ...func()) {
 }
 
 // startCluster starts nodes that run until the current scope ends. By default, they run the program under test with
-// replication factor 2, or 1 for a single node.
+// replication factor 2, or 1 for a single node, and with the guarantees of the compared servers: they wait for neither a
+// quorum nor a device.
 func (b *bench) startCluster(cfg rig.Config) *rig.Rig {
 	cfg.Binary = cmp.Or(cfg.Binary, b.programPath("node"))
 	cfg.Seed = b.seed
 	flags := map[string]string{"replication-factor": strconv.Itoa(min(cfg.Nodes, 2))}
+	flags["consistency"], flags["commit-to-device"] = "available", "false"
 	maps.Copy(flags, cfg.Flags)
-	if flags["device-size"] != "" {
+	switch {
+	case flags["device-size"] != "":
 		cfg.Device = new(string) // the empty string selects a plain file
+	case cfg.Device == nil && slices.Contains(must(must(testbed.StoreNamed("")).SettingKeys(cfg.Binary)), "memory-only"):
+		flags["memory-only"] = "true" // an older release has no log
 	}
 	cfg.Flags = flags
 	r := must(rig.Start(b.ctx, cfg))

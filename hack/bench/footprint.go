@@ -62,7 +62,7 @@ func measureXDR(b *bench) {
 // measureShipping fills a cluster while its XDR link is cut, and measures the cost of catching up.
 // It subtracts the cost of idle clusters over the same time.
 func (b *bench) measureShipping(size units.Bytes, records int) {
-	cfg := testbed.Config{Binary: b.programPath("node"), Nodes: 1, Flags: map[string]string{"replication-factor": "1"}}
+	cfg := testbed.Config{Binary: b.programPath("node"), Nodes: 1, Flags: map[string]string{"replication-factor": "1", "memory-only": "true"}}
 	p := must(testbed.StartPair(b.ctx, cfg))
 	b.cleanup(p.Close)
 

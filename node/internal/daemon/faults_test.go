@@ -68,7 +68,7 @@ func inCluster(size int, s setup, inject func(b *bubble)) func(*testing.T, Obser
 		}
 		inBubbleWith(t, size, with, func(b *bubble) {
 			if b.nodes[1].namespaces[0].cfg.Strong {
-				b.vote(0)
+				b.await("a quorum", func() bool { return b.open("default") })
 			}
 			b.fill(50)
 			inject(b)
@@ -209,7 +209,7 @@ func (b *bubble) changeView() {
 func hungDataDir(needed bool) func(*testing.T, Observer) {
 	return func(t *testing.T, observe Observer) {
 		var f freezer
-		inBubbleWith(t, 3, f.on(3, withDataDirs(t)), func(b *bubble) {
+		inBubbleWith(t, 3, f.on(3, memoryOnly(withDataDirs(t))), func(b *bubble) {
 			b.fill(50)
 			f.freeze()
 			defer f.thaw()
