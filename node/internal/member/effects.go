@@ -202,12 +202,11 @@ func (ns *Namespace) applyShardEffectsOnceLocked(index int) (again bool) {
 		case r.Reply.Queue() != wire.QueueNone:
 			ns.n.reply(r.To, ns.n.overloaded(r.Reply.Queue()))
 		case r.RevealsState && leaseLost:
-			r.Reply = wire.Reply{Status: wire.StatusUnavailable} // the client retries
-			ns.reply(r.To, &r.Reply)
+			ns.n.reply(r.To, &wire.Reply{Status: wire.StatusUnavailable}) // the client retries
 		case r.RevealsState && ns.IsStrong():
 			ns.replyWhenViewConfirmed(r.To, &r.Reply) // a lease relies on clocks, whereas a majority's confirmation does not
 		default:
-			ns.reply(r.To, &r.Reply)
+			ns.replyWhenDurable(r)
 		}
 	}
 

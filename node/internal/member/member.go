@@ -43,7 +43,7 @@
 //	replica  receiveReplicaRequest (frames.go)   passes the record to the core, which stores it
 //	replica  respondToPeer (replies.go)          acknowledges it; with CommitToDevice, once it is durable
 //	master   receiveReplicaResponse (frames.go)  passes each acknowledgement to the core
-//	master   Namespace.reply (replies.go)        responds to the client; with CommitToDevice, once it is durable
+//	master   replyWhenDurable (replies.go)       responds to the client; with CommitToDevice, once it is durable
 //
 // # Layout
 //

@@ -238,6 +238,7 @@ func (ns *Namespace) initCores() {
 			MayDropSetOrKey: ns.mayDropSetOrKey,
 			MaxReapedStamp:  ns.Reaper.MaxReapedStamp,
 			SafeMS:          n.Clock.SafeMS,
+			LogPosition:     ns.logPositionOf,
 			Admission:       &ns.gates,
 		})
 	}

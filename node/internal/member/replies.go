@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"slices"
 
 	"headroom/node/internal/member/framing"
@@ -40,9 +41,20 @@ func (rs *responder) reply(to txn.RequestSource, r *wire.Reply) {
 	rs.reserveResponseBytes(to.Conn, -to.ReservedBytes)
 }
 
-// reply sends the response to a request. With CommitToDevice it waits until the write is durable.
-func (ns *Namespace) reply(to txn.RequestSource, r *wire.Reply) {
-	if !ns.cfg.CommitToDevice || r.Status != wire.StatusOK {
+// logPositionOf implements txn.Config.LogPosition.
+func (ns *Namespace) logPositionOf(int) uint64 {
+	if !ns.cfg.CommitToDevice {
+		return 0
+	}
+	return ns.store.LogPosition()
+}
+
+// replyWhenDurable sends a transaction core's response. With CommitToDevice, one that reports a success or a record's state
+// waits until that is durable.
+func (ns *Namespace) replyWhenDurable(response *txn.Reply) {
+	to, r := response.To, &response.Reply
+	dependsOnRecord := r.Status == wire.StatusOK || response.RevealsState
+	if !ns.cfg.CommitToDevice || !dependsOnRecord {
 		ns.n.reply(to, r)
 		return
 	}
@@ -51,7 +63,8 @@ func (ns *Namespace) reply(to txn.RequestSource, r *wire.Reply) {
 	kept := *r
 	kept.Bins = slices.Clone(r.Bins)
 	heldAt, syncs := ns.n.host.Now(), &ns.gates.syncs
-	held, full := ns.DurabilityGate.Hold(func(ok bool) {
+	position := cmp.Or(response.LogPosition, ns.store.LogPosition())
+	held, full := ns.DurabilityGate.HoldUntil(position, func(ok bool) {
 		now := ns.n.host.Now()
 		syncs.leave(now.Sub(heldAt))
 		if !ok {

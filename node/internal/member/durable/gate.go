@@ -4,6 +4,7 @@ package durable
 
 import (
 	"slices"
+	"sort"
 	"time"
 
 	"headroom/node/cluster"
@@ -20,14 +21,13 @@ type LogPositions interface {
 	DurablePosition() uint64
 }
 
-// Gate delays the acknowledgements of writes until they are durable. Each response records the engine's current write
-// position (LogPositions.LogPosition), and waits until LogPositions.DurablePosition reaches that position. Responses are
-// therefore sent in order of arrival. A Gate is safe for concurrent use.
+// Gate delays the acknowledgements of writes until they are durable. Each response has a position in the engine's log
+// (LogPositions.LogPosition), and waits until LogPositions.DurablePosition reaches that position. A Gate is safe for concurrent use.
 type Gate struct {
 	store LogPositions
 
-	mu      contention.Mutex // guards the fields below
-	waiting []waitingResponse
+	mu      contention.Mutex  // guards the fields below
+	waiting []waitingResponse // in order of position, and then of arrival
 	// StalledFor last saw progress at progressAt, when the durable position was lastDurable.
 	progressAt  cluster.Instant
 	lastDurable uint64
@@ -44,16 +44,22 @@ type waitingResponse struct {
 // Hold queues send, to be called when all writes so far are durable. If the writes are already durable or the
 // queue is full, Hold returns held as false, and send is never called.
 func (g *Gate) Hold(send func(durable bool)) (held, full bool) {
+	return g.HoldUntil(g.store.LogPosition(), send)
+}
+
+// HoldUntil is like Hold, but waits only for the writes up to an earlier position.
+func (g *Gate) HoldUntil(position uint64, send func(durable bool)) (held, full bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	mark := g.store.LogPosition()
-	if mark <= g.store.DurablePosition() {
+	if position <= g.store.DurablePosition() {
 		return false, false
 	}
 	if len(g.waiting) >= maxWaitingResponses {
 		return false, true
 	}
-	g.waiting = append(g.waiting, waitingResponse{mark, send})
+
+	i := sort.Search(len(g.waiting), func(i int) bool { return g.waiting[i].position > position })
+	g.waiting = slices.Insert(g.waiting, i, waitingResponse{position, send})
 	return true, false
 }
 

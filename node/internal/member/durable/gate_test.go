@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -36,4 +37,21 @@ func TestADeviceIsStalledOnlyWhileResponsesWaitWithoutProgress(t *testing.T) {
 	store.durable = 10
 	g.Release()
 	check("the response is sent", 0)
+}
+
+func TestAResponseDoesNotWaitForLaterWrites(t *testing.T) {
+	store := &positions{log: 10, durable: 2}
+	g := NewGate(store)
+	var sent []uint64
+	for _, position := range []uint64{10, 2, 7, 3} {
+		if held, _ := g.HoldUntil(position, func(bool) { sent = append(sent, position) }); held != (position > 2) {
+			t.Errorf("position %d: held is %v", position, held)
+		}
+	}
+
+	store.durable = 7
+	g.Release()
+	if want := []uint64{3, 7}; !slices.Equal(sent, want) {
+		t.Errorf("sent %v, want %v", sent, want)
+	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/planted"
+	"headroom/node/record"
 	"headroom/node/wire"
 )
 
@@ -25,6 +26,14 @@ type Flushes interface {
 	IsOverdueOn(n cluster.NodeID, pid int) bool
 	// IsFull reports whether this node has no space for the partition's writes, which may be why it cannot flush.
 	IsFull(pid int) bool
+}
+
+// logPositionOf returns the value for Reply.LogPosition that covers the stored version of a record.
+func (c *Core) logPositionOf(d *record.Digest) uint64 {
+	if c.cfg.LogPosition == nil {
+		return 0
+	}
+	return c.cfg.LogPosition(d.Partition())
 }
 
 func (c *Core) isFlushOverdue(now ClockReading, p *partitionState) bool {

@@ -165,6 +165,9 @@ type Config struct {
 	// SafeMS returns a Unix time in milliseconds that has certainly passed, even if the node's clock is ahead. If
 	// SafeMS is nil, ClockReading.WallMS is trusted instead.
 	SafeMS func() int64
+	// LogPosition, if not nil, returns a position in the store's log that covers all stored records of a partition. See
+	// Reply.LogPosition.
+	LogPosition func(pid int) uint64
 	// Admission protects the replicas and the devices from overload. If it is nil, they admit every write.
 	Admission Admission
 }
@@ -243,6 +246,9 @@ type Reply struct {
 	// RevealsState means that the reply reveals the state of the store. The caller must check the lease again
 	// before sending it. In a strong-consistency namespace, it must first confirm the View.
 	RevealsState bool
+	// LogPosition, if not zero, covers the version that the reply depends on. The reply need not wait for the sync of
+	// later writes.
+	LogPosition uint64
 }
 
 // Send is a message to another node. Kind determines which of the message fields is set. Its byte
