@@ -104,9 +104,17 @@ func (s trackingStore) trackWrite(m *record.Meta, body record.Body) {
 	s.namespace.Reaper.RecordTTLOrTombstone()
 }
 
+// MaxBody implements txn.Store. It returns the size of the largest record that every member can store.
+func (s trackingStore) MaxBody() int {
+	if c := s.namespace.plan.Load(); c != nil && c.Policy.MaxRecordBytes != 0 {
+		return min(s.Store.MaxBody(), int(c.Policy.MaxRecordBytes))
+	}
+	return s.Store.MaxBody()
+}
+
 // Put implements txn.Store. It rejects a record that another member could not store.
 func (s trackingStore) Put(d *record.Digest, m record.Meta, body []byte) error {
-	if c := s.namespace.plan.Load(); c != nil && c.Policy.MaxRecordBytes != 0 && len(body) > int(c.Policy.MaxRecordBytes) {
+	if len(body) > s.MaxBody() {
 		return record.ErrTooBig
 	}
 	if !m.Version.Stamp.IsRenewal() {

@@ -147,6 +147,7 @@ const (
 	ProbationNotGrowing
 	ExtraLeaseNotReported
 	RepeatedInTransit
+	FailedGroupAcknowledged
 	BugLimit // one more than the highest Bug
 )
 
@@ -284,4 +285,5 @@ var ViolatedRules = [BugLimit]string{
 	ProbationNotGrowing:       "the time before an excluded node returns grows with each relapse",
 	ExtraLeaseNotReported:     "a commit waits for the longer lease of a slow member",
 	RepeatedInTransit:         "a write is sent again only after a lost connection or a rejection",
+	FailedGroupAcknowledged:   "the writes of a group succeed only if the group does",
 }

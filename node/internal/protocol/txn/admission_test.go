@@ -177,9 +177,10 @@ func (w *world) wantNoQueuedBytes() {
 func TestTheQueueOfARecordKeepsItsOrderAndCountsItsBytes(t *testing.T) {
 	w, _ := newAdmissionWorld(t, 2)
 	core, d := w.nodes[1].core, digest(7)
+	core.maxGroupWrites = 2 // so that the queue grows
 	var ids []uint64
 	for i := range 200 {
-		if i%7 < 3 { // consecutive puts are coalesced
+		if i%7 < 3 {
 			ids = append(ids, w.request(1, wire.KindPut, 7, body(i)))
 		} else {
 			ids = append(ids, w.request(1, wire.KindOperate, 7, add(1)))
@@ -187,8 +188,8 @@ func TestTheQueueOfARecordKeepsItsOrderAndCountsItsBytes(t *testing.T) {
 		if i%3 == 2 {
 			w.completeRoundTrip(0)
 		}
-		if o := core.writesInFlight[d]; o != nil && core.queuedBytes != requestBytes(o.queuedRequests) {
-			t.Fatalf("after %d writes, %d bytes count as queued, want %d", i+1, core.queuedBytes, requestBytes(o.queuedRequests))
+		if o := core.writesInFlight[d]; o != nil && o.queue != nil && core.queuedBytes != requestBytes(o.queue.requests) {
+			t.Fatalf("after %d writes, %d bytes count as queued, want %d", i+1, core.queuedBytes, requestBytes(o.queue.requests))
 		}
 	}
 	w.deliver()
@@ -204,6 +205,7 @@ func TestTheQueueOfARecordKeepsItsOrderAndCountsItsBytes(t *testing.T) {
 func TestAHotKeyAdmitsAClosedLoop(t *testing.T) {
 	const writers, rounds = 500, 5000
 	w, _ := newAdmissionWorld(t, 2)
+	w.nodes[1].core.maxGroupWrites = 2 // so that most writers wait for many round trips
 	for range rounds {
 		for range writers - (int(w.nextID) - len(w.replies)) {
 			w.request(1, wire.KindOperate, 7, add(1))
@@ -219,16 +221,17 @@ func TestAHotKeyAdmitsAClosedLoop(t *testing.T) {
 }
 
 func TestAHotKeyRejectsTheExcessOfAnOpenLoop(t *testing.T) {
-	const roundTrip, rounds = 2 * time.Millisecond, 4000
+	const roundTrip, rounds, groupSize = 2 * time.Millisecond, 4000, 3
 	for _, load := range []int{2, 10} {
 		w, _ := newAdmissionWorld(t, 2)
+		w.nodes[1].core.maxGroupWrites = groupSize
 		for range rounds {
-			for range load {
+			for range load * groupSize {
 				w.request(1, wire.KindOperate, 7, add(1))
 			}
 			w.completeRoundTrip(roundTrip)
 		}
-		if wait := time.Duration(int(w.nextID)-len(w.replies)) * roundTrip; wait >= 250*time.Millisecond {
+		if wait := time.Duration(int(w.nextID)-len(w.replies)) * roundTrip / groupSize; wait >= 250*time.Millisecond {
 			t.Errorf("load %d: the last increment waits for %v, want less than 250 ms", load, wait)
 		}
 		other := w.request(1, wire.KindPut, 8, body(1))
@@ -248,7 +251,7 @@ func TestAHotKeyRejectsTheExcessOfAnOpenLoop(t *testing.T) {
 		if len(failed) > 0 {
 			t.Errorf("load %d: increments fail with %v, want only rejections by the record's queue", load, failed)
 		}
-		if applied < rounds*9/10 {
+		if applied < groupSize*rounds*9/10 {
 			t.Errorf("load %d: %d increments succeed in %d round trips", load, applied, rounds)
 		}
 		if got := w.stored(2, 7); got != applied {

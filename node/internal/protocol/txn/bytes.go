@@ -23,6 +23,9 @@ func (c *Core) updateOpSize(o *op) {
 	if o.loadedRecord != nil {
 		size += len(o.loadedRecord.Body)
 	}
+	for i := range o.group {
+		size += requestOverheadBytes + len(o.group[i].reply.Bins)
+	}
 	c.opBytes += size - o.sizeBytes
 	o.sizeBytes = size
 }

@@ -41,8 +41,11 @@ type Core struct {
 	writesInFlight map[record.Digest]*op
 	// waitingReadCount is the total length of op.waitingReads over all ops. It is at most MaxWaitingReads.
 	waitingReadCount int
-	// putsToCoalesce holds the puts that the request being executed replaces. It is nil outside runQueue.
-	putsToCoalesce []*Request
+	// runningQueue is the queue from which runQueue has taken the request being executed, and otherwise nil. No request
+	// for another record runs meanwhile.
+	runningQueue *recordQueue
+	// maxGroupWrites limits the writes that share one op, including its own.
+	maxGroupWrites int
 
 	// stopWritesNodes lists the members that have announced stop-writes. See SetStopWritesNodes.
 	stopWritesNodes []cluster.NodeID
@@ -94,6 +97,7 @@ func New(cfg Config) *Core {
 	return &Core{
 		cfg:              cfg,
 		frozen:           true,
+		maxGroupWrites:   defaultMaxGroupWrites,
 		redis:            redis.Executor{Buffers: cfg.Buffers},
 		partitions:       make([]partitionState, 1+cluster.Partitions/cfg.Shards),
 		writesInFlight:   map[record.Digest]*op{},
@@ -493,7 +497,7 @@ func (c *Core) computeWrite(now ClockReading, q *Request, r Record) (m record.Me
 
 	// A record that is not live passes on neither its generation nor its bins.
 	if live {
-		m = record.Meta{Generation: generationAfter(old.Generation, 1), Expiry: c.computeExpiry(now, q, old.Expiry)}
+		m = record.Meta{Generation: nextGeneration(old.Generation), Expiry: c.computeExpiry(now, q, old.Expiry)}
 	} else {
 		m = record.Meta{Generation: 1, Expiry: c.computeExpiry(now, q, noExpiry)}
 		oldBody = nil
@@ -561,6 +565,9 @@ func (c *Core) computeWrite(now ClockReading, q *Request, r Record) (m record.Me
 	}
 	return m, body, bins, true, s
 }
+
+// nextGeneration returns the generation that follows g. Generations skip zero when they wrap around.
+func nextGeneration(g uint16) uint16 { return max(g+1, 1) }
 
 // matchesVersion reports whether the stored record has the version and the generation that req requires, if any.
 func (req *Request) matchesVersion(old *record.Meta, live bool) bool {

@@ -71,12 +71,7 @@ func (c *Core) executeWrite(now ClockReading, p *partitionState, o *op) {
 	c.markExecuted(now, &o.req)
 	c.recordRead(now, &o.req, &before)
 
-	// Compute the record and the reply. Each coalesced put uses up a generation, as if it had been stored.
 	m, body, bins, changed, status := c.computeWrite(now, &o.req, before)
-	firstGeneration := m.Generation
-	if changed && c.putsToCoalesce != nil {
-		m.Generation = generationAfter(firstGeneration, len(c.putsToCoalesce))
-	}
 	if o.req.Kind == wire.KindRedis {
 		bins = append(o.shortReplyBins[:0], bins...) // the op outlives the executor's buffer
 	}
@@ -93,7 +88,8 @@ func (c *Core) executeWrite(now ClockReading, p *partitionState, o *op) {
 
 	// Lock-free readers see the record as soon as it is stored, so reads must be blocked first.
 	c.blockReads(o)
-	if err := c.cfg.Store.Put(&o.req.Digest, m, body); err != nil {
+	stored, err := c.storeGroup(now, p, o, Record{m, body, true})
+	if err != nil {
 		o.reply = wire.Reply{Status: writeErrorStatus(err)}
 		if c.parkIfStoreIsBehind(now, &o.req, err) {
 			c.endOp(now, o)
@@ -103,11 +99,10 @@ func (c *Core) executeWrite(now ClockReading, p *partitionState, o *op) {
 		return
 	}
 
-	c.coalesce(now, o, firstGeneration)
 	if len(p.WriteSet) == 0 {
-		body = nil // the op ends at once, so it needs no copy
+		stored.Body = nil // the op ends at once, so it needs no copy
 	}
-	o.keepRecord(m, body)
+	o.keepRecord(stored.Meta, stored.Body)
 	c.replicate(now, p, o)
 }
 

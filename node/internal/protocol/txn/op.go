@@ -6,7 +6,6 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/planted"
-	"headroom/node/internal/protocol/overload"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -35,7 +34,7 @@ const (
 // Invariants:
 //   - Core.ops[id] is the op, and its partition's opsInFlight counts it, until it ends.
 //   - At most one write per record runs at a time, and Core.writesInFlight maps the record's digest to it.
-//     Only that op has waitingReads, queuedRequests or waitingAdoptedWrites. A read is never in Core.writesInFlight.
+//     Only that op has waitingReads, a queue or waitingAdoptedWrites. A read is never in Core.writesInFlight.
 //   - The request gets exactly one response. Once a write is applied, the op goes on after that
 //     response until the whole write set has the write, or until it is reported as a MissedWrite.
 type op struct {
@@ -118,20 +117,17 @@ type op struct {
 	// when the op ends.
 	waitingReads []*Request
 	// waitingAdoptedWrites are the record's writes that the previous master has handed over, and that wait for this
-	// op. They run after waitingReads and before queuedRequests, because the previous master has already applied them.
+	// op. They run after waitingReads and before the queue, because the previous master has already applied them.
 	waitingAdoptedWrites []*op
-	// queuedRequests holds the later requests for the record, in order of arrival. It has at most MaxQueuedPerRecord elements.
-	queuedRequests []*Request
-	// queueLimit limits queuedRequests. It passes from op to op with them, and is nil if there are none.
-	queueLimit *overload.Limit
-	// coalescedPuts lists the earlier puts that this op's put has replaced before they were stored.
-	// They share its outcome. See coalesce.go.
-	coalescedPuts []coalescedPut
+	// queue holds the later requests for the record. It is nil if none has arrived.
+	queue *recordQueue
+	// group lists the later writes whose effects meta and body include. They share the op's outcome; see group.go.
+	group []groupedWrite
 }
 
 // isSafeToRetry reports whether a client may send the write again without knowing whether it took effect.
-func (o *op) isSafeToRetry() bool {
-	return !o.req.CheckGen && o.req.Kind != wire.KindOperate && o.req.Kind != wire.KindRedis
+func (req *Request) isSafeToRetry() bool {
+	return !req.CheckGen && req.Kind != wire.KindOperate && req.Kind != wire.KindRedis
 }
 
 // isSupersededBy reports whether stored comes from a newer write than the op's. A newer version alone does not
@@ -282,7 +278,7 @@ func (c *Core) notifyWriteInFlight(d *record.Digest, by int32, origin uint8) {
 // supersededReply returns the response to an applied write that a newer version of the record has since replaced.
 // The client is told to retry if that is safe. Otherwise the write is in doubt.
 func (o *op) supersededReply() wire.Reply {
-	if o.isSafeToRetry() {
+	if o.req.isSafeToRetry() {
 		return wire.Superseded()
 	}
 	return wire.Reply{Status: wire.StatusInDoubt}
@@ -331,7 +327,7 @@ func (c *Core) finishOp(now ClockReading, o *op) {
 }
 
 // respond sends the op's response: to the previous master if that master has handed the write over, and otherwise to
-// the client and to the clients of the coalesced puts. It must be called at most once.
+// the client and to the clients of its group. It must be called at most once.
 func (c *Core) respond(o *op) {
 	o.replied = true
 	if o.fromPreviousMaster {
@@ -340,13 +336,13 @@ func (c *Core) respond(o *op) {
 		return
 	}
 
-	c.respondCoalesced(o)
 	o.reply.Bins = c.retainUntilReset(o.reply.Bins)
 
 	// A write that stored nothing, such as one that failed its generation check, has in effect read the record. No
 	// replica took part, so strong consistency requires the same confirmation of the View as for a read.
 	revealsState := c.cfg.Strong && !o.applied
 	c.effects.Replies = append(c.effects.Replies, Reply{To: o.req.From, Reply: o.reply, RevealsState: revealsState, LogPosition: o.logPosition})
+	c.respondToGroup(o)
 }
 
 // endOp removes an op from the Core without responding, and starts the requests that waited for it.
@@ -373,10 +369,10 @@ func (c *Core) endOp(now ClockReading, o *op) {
 	delete(c.writesInFlight, o.req.Digest)
 
 	readers := o.waitingReads
-	queue, limit := o.queuedRequests, o.queueLimit
+	queue := o.queue
 	adopted := o.waitingAdoptedWrites
 	o.waitingReads = nil
-	o.queuedRequests = nil
+	o.queue = nil
 	o.waitingAdoptedWrites = nil
 	c.waitingReadCount -= len(readers)
 
@@ -386,7 +382,7 @@ func (c *Core) endOp(now ClockReading, o *op) {
 	for _, a := range adopted {
 		c.startAdoptedWrite(now, a)
 	}
-	c.runQueue(now, queue, limit)
+	c.runQueue(now, queue)
 }
 
 // runWaitingRequests executes requests that have waited, and rejects those whose deadline has passed.
@@ -411,9 +407,12 @@ func (c *Core) rejectIfOverdue(now ClockReading, q *Request) bool {
 // expireWaitingRequests rejects the reads and writes that wait for o and whose deadline has passed.
 func (c *Core) expireWaitingRequests(now ClockReading, o *op) {
 	late := func(q *Request) bool { return c.rejectIfOverdue(now, q) }
-	c.queuedBytes -= requestBytes(o.queuedRequests)
-	o.queuedRequests = slices.DeleteFunc(o.queuedRequests, late)
-	c.queuedBytes += requestBytes(o.queuedRequests)
+	if o.queue != nil {
+		c.queuedBytes -= requestBytes(o.queue.requests)
+		o.queue.requests = slices.DeleteFunc(o.queue.requests, late)
+		c.queuedBytes += requestBytes(o.queue.requests)
+	}
+
 	before := len(o.waitingReads)
 	o.waitingReads = slices.DeleteFunc(o.waitingReads, late)
 	c.waitingReadCount -= before - len(o.waitingReads)

@@ -48,7 +48,7 @@ func (c *Core) checkShippedVersion(now ClockReading, q *Request) (in record.Meta
 	regime := uint32(c.view.Key.Counter)
 	if found {
 		if in.Generation <= old.Generation { // a generation check must not miss the change
-			in.Generation = generationAfter(old.Generation, 1)
+			in.Generation = nextGeneration(old.Generation)
 		}
 		regime = max(regime, old.Version.Regime)
 		inheritMeta(&in, old)

@@ -59,6 +59,7 @@
 //	HandleRequest      core.go     decides whether this node may execute the request now
 //	runOp              op.go       queries the replicas that may have a newer version
 //	execute            execute.go  computes the new record, and stores it on the master
+//	storeGroup         group.go    includes the writes that wait for the same record
 //	replicate          op.go       sends the record to the write set
 //	Receive            receive.go  stores the record on a replica
 //	ReceiveReplicated  receive.go  collects the acknowledgements, and responds to the client
@@ -128,6 +129,8 @@ type Store interface {
 	Meta(d *record.Digest) (record.Meta, bool)
 	Put(d *record.Digest, m record.Meta, body []byte) error
 	PutNewer(d *record.Digest, m record.Meta, body []byte) (applied bool, old record.Meta, existed bool, err error)
+	// MaxBody returns the size of the largest body that Put accepts.
+	MaxBody() int
 }
 
 // Config holds the parameters of New. Self, Namespace and Store are required.
@@ -302,6 +305,7 @@ type Stats struct {
 	Reads, Writes, ReplicaWrites uint64
 	BackgroundWrites             uint64 // the Writes made by restores and by the node's own cleanup
 	Updates, Deletes             uint64 // the Writes that are partial updates, and those that are deletes
+	GroupedWrites                uint64 // the Writes that shared the op of an earlier write; see group.go
 	Parked                       uint64
 	InDoubt                      uint64
 	StopWritesRejections         uint64 // writes rejected because a replica has stopped writes
