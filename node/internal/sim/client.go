@@ -120,9 +120,13 @@ func (c *Client) runWorker() {
 	if to == 0 {
 		to = len(c.d.keys)
 	}
-	k := c.d.keys[c.Workload.FirstKey+c.rand.IntN(to-c.Workload.FirstKey)]
+	c.runOnKey(c.d.keys[c.Workload.FirstKey+c.rand.IntN(to-c.Workload.FirstKey)], pause)
+}
+
+// runOnKey runs one operation of the client's workload, and calls done when it has ended.
+func (c *Client) runOnKey(k *testKey, done func()) {
 	if c.Workload.Mix != nil {
-		c.runMixed(k, pause)
+		c.runMixed(k, done)
 		return
 	}
 
@@ -134,11 +138,11 @@ func (c *Client) runWorker() {
 
 	switch x := c.rand.Float64(); {
 	case k.deletable && x < deletes:
-		c.Do(wire.KindDelete, k, pause)
+		c.Do(wire.KindDelete, k, done)
 	case x < c.Workload.Deletes+c.Workload.Writes:
-		c.Do(wire.KindPut, k, pause)
+		c.Do(wire.KindPut, k, done)
 	default:
-		c.Do(wire.KindGet, k, pause)
+		c.Do(wire.KindGet, k, done)
 	}
 }
 

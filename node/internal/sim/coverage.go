@@ -14,7 +14,7 @@ package sim
 //   - Links: one-way failures, network partitions, flapping, congestion, hung connections, and links that drop only
 //     large packets.
 //   - Packets: loss, duplication, reordering and delay.
-//   - Load: bursts of up to ten times the capacity.
+//   - Load: bursts of up to ten times the capacity, and concurrent writes to one key.
 //
 // # Checks
 //

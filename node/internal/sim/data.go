@@ -134,6 +134,7 @@ type DataStats struct {
 	Discarded, CountedConflicts               uint64             // puts that merges discarded; puts counted as conflicts
 	StopWritesRejections                      int                // writes rejected for lack of space
 	ByKind                                    [opMasterCrash]int // finished operations by opKind; all requests precede opMasterCrash
+	GroupedWrites                             uint64             // writes that shared a round trip; counted only with hot keys
 	ReplicaReads                              int                // reads that a replica served
 	Batches, Scans                            int                // batches and scans with a result for every record
 }

@@ -72,6 +72,9 @@ func (d *DataPlane) startSeedVariants(seed uint64) {
 	if seed&redisSeed != 0 {
 		d.startRedisLoad(rand.New(rand.NewPCG(seed, 44)))
 	}
+	if seed&hotSeed != 0 {
+		d.startBursts(rand.New(rand.NewPCG(seed, 45)))
+	}
 }
 
 // drawNetwork returns random network conditions.

@@ -34,7 +34,7 @@ type writeGraph struct {
 	executedPuts    []executedPut
 }
 
-// executedPut says when a master stored a put. A put that its client resends may be executed several times.
+// executedPut says when a master stored a put or a delete. A put that its client resends may be executed several times.
 type executedPut struct {
 	write *writeNode
 	view  cluster.ViewKey
@@ -93,7 +93,7 @@ func (l *conflictLedger) recordStoredVersion(s *namespace, d *record.Digest, isO
 	if !v.meta.Tombstone {
 		p.puts[writeID(v.body)] = x
 	}
-	if isOriginal && x.isPut {
+	if isOriginal {
 		p.executedPuts = append(p.executedPuts, executedPut{x, s.CommittedPlan().View.Key, l.d.World.now})
 	}
 	if was := p.versions[versionIDOf(old.meta.Version)]; isOriginal && old.exists && was != x {
@@ -172,22 +172,22 @@ func (l *conflictLedger) discardedWrites(k *testKey, p *writeGraph) []*write {
 }
 
 // checkCoalesced reports whether the acknowledged put w never reached a store. Such a put must have been
-// coalesced with a concurrent put that was stored; otherwise checkCoalesced fails the run.
+// coalesced with a concurrent delete, or with a concurrent put that was stored; otherwise checkCoalesced fails the run.
 func (l *conflictLedger) checkCoalesced(k *testKey, p *writeGraph, w *write) bool {
 	if p.puts[w.id] != nil {
 		return false
 	}
 	replaces := func(o *write) bool {
 		o = cmp.Or(o.beforeMerge, o)
-		return p.puts[o.id] != nil && o.start <= w.end && !o.precedes(w)
+		return (o.removesRecord || p.puts[o.id] != nil) && o.start <= w.end && !o.precedes(w)
 	}
 	if !slices.ContainsFunc(k.writes, replaces) {
-		l.d.World.fail("key %d of partition %d: %v was never stored, and no concurrent put replaced it", k.index, k.pid(), w)
+		l.d.World.fail("key %d of partition %d: %v was never stored, and no concurrent write replaced it", k.index, k.pid(), w)
 	}
 	return true
 }
 
-// linkCoalescedRetry records which put has replaced w, if the acknowledged attempt of w was coalesced with that put. No
+// linkCoalescedRetry records which write has replaced w, if the acknowledged attempt of w was coalesced with that write. No
 // store shows this: only an earlier attempt of w was stored, by a master that was cut off and never acknowledged it.
 func (g *writeGraph) linkCoalescedRetry(w *write) {
 	own := g.puts[w.id]

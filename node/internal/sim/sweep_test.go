@@ -80,7 +80,7 @@ var scenarios = slices.Concat([]scenario{
 	overloadScenario,
 }, linkedScenarios, crowdedScenarios, operatorScenarios, replicaScenarios, stripedScenarios, narrowScenarios, compressedScenarios,
 	purgingScenarios, denseScenarios, redisScenarios, memberScenarios, []scenario{randomOperatorScenario, votersScenario}, livenessScenarios,
-	conversionScenarios)
+	conversionScenarios, hotScenarios)
 
 // strong and linkedScenarios are not in rounds: seeds run them in addition.
 var (
@@ -157,6 +157,7 @@ type tally struct {
 	events   int
 	virtual  time.Duration
 	ops      int
+	grouped  uint64 // see hotScenarios
 	fired    map[string]int
 	counted  [2]uint64 // discarded and counted versions of one-split
 	failures []string
@@ -186,6 +187,7 @@ func (t *tally) one(h history) {
 	}
 	if r.d != nil {
 		t.ops += r.d.Stats.Acked + r.d.Stats.Reads
+		t.grouped += r.d.Stats.GroupedWrites
 		t.counted[0] += r.d.Stats.Discarded
 		t.counted[1] += r.d.Stats.CountedConflicts
 	}
@@ -297,6 +299,7 @@ func TestSeeds(t *testing.T) {
 		sum.seeds, sum.virtual.Seconds(), sum.ops, sum.events, time.Since(began).Round(time.Millisecond),
 		sum.virtual.Seconds()/cpu.Seconds())
 	t.Logf("faults: %s", describeFired(sum.fired))
+	t.Logf("%d writes of hot keys grouped", sum.grouped)
 	t.Logf("%d versions discarded by merges, %d counted", sum.counted[0], sum.counted[1])
 	if *seedCount >= 200 && *strongCount != 0 && *scenarioFlag == "" && !*firstFailure {
 		for _, k := range faultKinds {
@@ -350,6 +353,9 @@ func historiesOf(seed uint64, i int) (list []history) {
 	}
 	if i%4 == 0 {
 		list = append(list, history{seed, redisScenarios[i/4%len(redisScenarios)]})
+	}
+	if i%4 == 2 {
+		list = append(list, history{seed, hotScenarios[i/4%len(hotScenarios)]})
 	}
 	if i%16 == 5 {
 		list = append(list, history{seed, lruScenario}, history{seed, lruInUseScenario})
