@@ -29,6 +29,9 @@ const (
 
 	maxWaitingResponses = 1 << 16 // the most responses that may be held; further ones are rejected
 	maxRoundsInFlight   = 4       // the most confirmation rounds that may await their votes
+	// A round costs as much CPU time as tens of reads. So it overlaps the last one only if that began roundSpacing ago, as with
+	// distant voters. Otherwise it starts when the last one ends, and covers all reads that have arrived meanwhile.
+	roundSpacing = 2 * time.Millisecond
 	// One round in roundsPerBroadcast goes to all voters. The following rounds go to those that responded
 	// first.
 	roundsPerBroadcast = 64
@@ -43,7 +46,7 @@ type Config struct {
 	// Seq is the initial value of the round counter. It is random, so that replies to an earlier process
 	// match no round.
 	Seq uint64
-	// Clock is read only when a round starts, ends or is checked.
+	// Clock times the rounds.
 	Clock interface{ Now() cluster.Instant }
 }
 
@@ -160,11 +163,11 @@ func (c *Core) Receive(from cluster.NodeID, seq uint64, ok bool) (ready []Respon
 		ready = c.removeRounds(i + 1) // a later round also covers the requests of earlier ones
 	}
 
-	// Responses may have been waiting for a round to end; see maxRoundsInFlight.
+	// Responses may have been waiting for a round to end; see startRound.
 	return ready, c.startRound()
 }
 
-// Tick returns the overdue rounds, which the caller sends again on a reliable connection. busy is set
+// Tick returns the overdue rounds, and a new one if that is due. The caller sends them on a reliable connection. busy is set
 // if any round is in flight.
 func (c *Core) Tick() (resend []Query, busy bool) {
 	for i := range c.rounds {
@@ -174,6 +177,10 @@ func (c *Core) Tick() (resend []Query, busy bool) {
 			r.sentAt = now
 			resend = append(resend, Query{To: slices.Clone(c.otherVoters), Seq: r.seq, View: c.view})
 		}
+	}
+
+	if q := c.startRound(); len(q.To) > 0 {
+		resend = append(resend, q)
 	}
 	return resend, len(c.rounds) > 0
 }
@@ -192,13 +199,17 @@ func (c *Core) Quorum() (cluster.ViewKey, []cluster.NodeID) {
 	return cluster.ViewKey{}, nil
 }
 
-// startRound starts a round for the responses in c.nextRoundResponses, unless too many rounds are in flight.
+// startRound starts a round for the responses in c.nextRoundResponses, unless they have to wait for the rounds in flight.
 func (c *Core) startRound() Query {
 	if len(c.nextRoundResponses) == 0 || len(c.rounds) >= maxRoundsInFlight {
 		return Query{}
 	}
 
 	now := c.cfg.Clock.Now()
+	if n := len(c.rounds); n > 0 && now.Sub(c.rounds[n-1].startedAt) < roundSpacing {
+		return Query{}
+	}
+
 	c.lastRoundSeq++
 	c.rounds = append(c.rounds, round{seq: c.lastRoundSeq, startedAt: now, sentAt: now, responses: c.nextRoundResponses})
 	c.nextRoundResponses = nil

@@ -59,6 +59,7 @@ func TestRoundReleasesOnlyResponsesHeldBeforeItStarted(t *testing.T) {
 	h, c := open()
 	var done []int
 	for i := range maxRoundsInFlight + 2 {
+		h.now = h.now.Add(roundSpacing)
 		h.hold(func(ok bool) {
 			if !ok {
 				t.Errorf("answer %d was refused", i)
@@ -73,6 +74,7 @@ func TestRoundReleasesOnlyResponsesHeldBeforeItStarted(t *testing.T) {
 	if len(done) > 0 {
 		t.Fatalf("answers %v left without a confirmation", done)
 	}
+	h.now = h.now.Add(roundSpacing)
 	h.receive(2, h.ids[1], true)
 	if want := []int{0, 1}; !slices.Equal(done, want) {
 		t.Errorf("answers %v left, want %v", done, want)
@@ -83,6 +85,34 @@ func TestRoundReleasesOnlyResponsesHeldBeforeItStarted(t *testing.T) {
 	h.receive(2, h.ids[maxRoundsInFlight], true)
 	if len(done) != maxRoundsInFlight+2 || c.waitingCount != 0 {
 		t.Errorf("answers %v left and %d wait, want all and none", done, c.waitingCount)
+	}
+}
+
+func TestReadsThatArriveDuringARoundShareTheNext(t *testing.T) {
+	h, c := open()
+	sent := 0
+	for range 50 {
+		h.hold(func(bool) { sent++ })
+	}
+	if len(h.ids) != 1 {
+		t.Fatalf("%d rounds have started, want one for the first read", len(h.ids))
+	}
+	h.receive(2, h.ids[0], true)
+	if sent != 1 || len(h.ids) != 2 {
+		t.Fatalf("%d responses are sent after %d rounds have started, want 1 and 2", sent, len(h.ids))
+	}
+
+	// The second round is slow, so a further read does not wait for its end.
+	h.hold(func(bool) { sent++ })
+	h.now = h.now.Add(roundSpacing)
+	queries, _ := c.Tick()
+	h.send(queries...)
+	if len(h.ids) != 3 {
+		t.Fatalf("%d rounds have started, want 3", len(h.ids))
+	}
+	h.receive(2, h.ids[1], true)
+	if sent != 50 {
+		t.Errorf("%d responses are sent after two rounds, want 50", sent)
 	}
 }
 
