@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"headroom/node/internal/member/framing"
+	"headroom/node/internal/member/quorum"
 	"headroom/node/internal/member/routing"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
@@ -212,7 +213,11 @@ func (ns *Namespace) tryFastBatchGet(c framing.Conn, s *Session, id uint64, stag
 	// With strong consistency, the reply waits for the read barrier. It needs a copy, because the session reuses its buffer.
 	kept := framing.Encoded(slices.Clone(out))
 	ns.n.reserveResponseBytes(c, len(kept))
-	ns.votes.Barrier.WhenConfirmed(term, items, len(kept), func(ok bool) {
+	held := quorum.Responses{Term: term, Count: items, Bytes: len(kept)}
+	for i := range s.digests {
+		held.LogPosition = max(held.LogPosition, ns.logPositionOf(s.digests[i].Partition()))
+	}
+	ns.votes.Barrier.WhenConfirmed(held, func(ok bool) {
 		defer ns.n.reserveResponseBytes(c, -len(kept))
 		if ok {
 			c.Reply(ns.n.prependStages(wire.Header{Kind: wire.KindBatchReply, ID: id}, stages, &kept))

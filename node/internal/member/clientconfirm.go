@@ -43,17 +43,11 @@ func (ns *Namespace) serveUnconfirmedGet(c framing.Conn, s *Session, q *txn.Requ
 	r := &s.reply
 	var ok bool
 	*r, ok = ns.tryLockFreeRead(s, q)
-	if !ok || term != ns.votes.Barrier.Term() || !ns.allWritesDurable() {
+	if !ok || term != ns.votes.Barrier.Term() || !ns.isDurable(&q.Digest) {
 		return false
 	}
 	h, m := ns.n.replyFrame(q.From.ID, q.From.StageTimes, r.Status, r)
 	h.Flags |= wire.FlagUnconfirmed
 	c.ReplyBuffered(h, m)
 	return true
-}
-
-// allWritesDurable reports whether everything that a read could have seen survives a crash. It is always
-// true without CommitToDevice.
-func (ns *Namespace) allWritesDurable() bool {
-	return !ns.cfg.CommitToDevice || ns.store.LogPosition() <= ns.store.DurablePosition()
 }

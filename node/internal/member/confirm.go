@@ -1,9 +1,11 @@
 package member
 
 import (
+	"cmp"
 	"slices"
 
 	"headroom/node/internal/member/framing"
+	"headroom/node/internal/member/quorum"
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/wire"
@@ -27,11 +29,14 @@ func (vs *viewState) respondToConfirmQuery(c framing.Conn, h wire.Header, payloa
 	c.ReplyOrDrop(wire.Header{Kind: wire.KindConfirmed, ID: h.ID}, &confirmed)
 }
 
-// replyWhenViewConfirmed sends a reply once the View is confirmed. The caller holds the shard's lock.
-func (ns *Namespace) replyWhenViewConfirmed(to txn.RequestSource, r *wire.Reply) {
-	kept := *r
-	kept.Bins = slices.Clone(r.Bins)
-	ns.votes.Barrier.WhenConfirmed(ns.votes.Barrier.Term(), 1, len(kept.Bins), func(ok bool) {
+// replyWhenViewConfirmed sends a reply once the View is confirmed and the record is durable. The record was read in the
+// given term of the read barrier.
+func (ns *Namespace) replyWhenViewConfirmed(term uint64, r *txn.Reply) {
+	to, kept := r.To, r.Reply
+	kept.Bins = slices.Clone(kept.Bins)
+
+	held := quorum.Responses{Term: term, LogPosition: cmp.Or(r.LogPosition, ns.store.LogPosition()), Count: 1, Bytes: len(kept.Bins)}
+	ns.votes.Barrier.WhenConfirmed(held, func(ok bool) {
 		if !ok {
 			kept = wire.Reply{Status: wire.StatusUnavailable} // nothing was applied, so the client retries
 		}

@@ -204,7 +204,8 @@ func (ns *Namespace) applyShardEffectsOnceLocked(index int) (again bool) {
 		case r.RevealsState && leaseLost:
 			ns.n.reply(r.To, &wire.Reply{Status: wire.StatusUnavailable}) // the client retries
 		case r.RevealsState && ns.IsStrong():
-			ns.replyWhenViewConfirmed(r.To, &r.Reply) // a lease relies on clocks, whereas a majority's confirmation does not
+			// A lease relies on clocks, whereas a majority's confirmation does not.
+			ns.replyWhenViewConfirmed(ns.votes.Barrier.Term(), r)
 		default:
 			ns.replyWhenDurable(r)
 		}

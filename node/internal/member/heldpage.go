@@ -3,6 +3,7 @@ package member
 import (
 	"sync/atomic"
 
+	"headroom/node/internal/member/quorum"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/wire"
 )
@@ -43,7 +44,8 @@ func (s *scanner) holdPage() {
 		h.endWait()
 		return
 	}
-	s.namespace.votes.Barrier.WhenConfirmed(s.barrierTerm, 1, s.pageBytes, func(ok bool) {
+	held := quorum.Responses{Term: s.barrierTerm, LogPosition: s.namespace.store.LogPosition(), Count: 1, Bytes: s.pageBytes}
+	s.namespace.votes.Barrier.WhenConfirmed(held, func(ok bool) {
 		if !ok {
 			h.failure.Store(uint32(wire.StatusNotMaster))
 		}

@@ -126,6 +126,7 @@ type Namespace struct {
 	// The Host calls or reads these components.
 	Stats          *stats.Requests
 	DurabilityGate *durable.Gate
+	logPositions   durable.PartitionPositions // maintained only with CommitToDevice
 	Truncation     *truncation.State
 	Reaper         *reclaim.Reaper
 	Eviction       *reclaim.Evictor

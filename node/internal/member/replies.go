@@ -6,6 +6,7 @@ import (
 
 	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
+	"headroom/node/record"
 	"headroom/node/wire"
 )
 
@@ -42,11 +43,16 @@ func (rs *responder) reply(to txn.RequestSource, r *wire.Reply) {
 }
 
 // logPositionOf implements txn.Config.LogPosition.
-func (ns *Namespace) logPositionOf(int) uint64 {
+func (ns *Namespace) logPositionOf(pid int) uint64 {
 	if !ns.cfg.CommitToDevice {
 		return 0
 	}
-	return ns.store.LogPosition()
+	return ns.logPositions.Of(pid, ns.store)
+}
+
+// isDurable reports whether a record that was read before the call survives a crash. It is always true without CommitToDevice.
+func (ns *Namespace) isDurable(d *record.Digest) bool {
+	return ns.DurabilityGate.IsDurable(ns.logPositionOf(d.Partition()))
 }
 
 // replyWhenDurable sends a transaction core's response. With CommitToDevice, one that reports a success or a record's state

@@ -123,6 +123,11 @@ func (s trackingStore) Put(d *record.Digest, m record.Meta, body []byte) error {
 		s.namespace.Eviction.Accesses.RecordRenewal(old.Version)
 	}
 	s.trackWrite(&m, body)
+
+	if s.namespace.cfg.CommitToDevice {
+		s.namespace.logPositions.BeginWrite(d.Partition())
+		defer s.namespace.logPositions.EndWrite(d.Partition(), s.Store)
+	}
 	return s.Store.Put(d, m, body)
 }
 
@@ -131,6 +136,11 @@ func (s trackingStore) PutNewer(d *record.Digest, m record.Meta, body []byte) (b
 	s.trackWrite(&m, body)
 	if !m.Tombstone && s.namespace.Truncation.Truncated(m.Version, body) && s.namespace.marksReplaceTombstones() {
 		return false, record.Meta{}, false, nil // ignore a truncated record, such as one sent by a node that was absent
+	}
+
+	if s.namespace.cfg.CommitToDevice {
+		s.namespace.logPositions.BeginWrite(d.Partition())
+		defer s.namespace.logPositions.EndWrite(d.Partition(), s.Store)
 	}
 	applied, old, existed, err := s.Store.PutNewer(d, m, body)
 	if applied && !m.Tombstone && s.namespace.Truncation.Truncated(m.Version, body) {

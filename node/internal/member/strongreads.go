@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"headroom/node/internal/member/framing"
+	"headroom/node/internal/member/quorum"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/wire"
 )
@@ -25,6 +26,7 @@ const (
 type heldBatch struct {
 	namespace   *Namespace
 	barrierTerm uint64 // quorum.Barrier.Term from before the first record was read
+	logPosition uint64 // covers the records that were read
 	conn        framing.Conn
 	replies     []heldReply
 	replyBuf    []byte // the encoded replies
@@ -72,14 +74,15 @@ func (s *Session) flushHeldBatch() {
 		return
 	}
 	h.namespace.n.reserveResponseBytes(h.conn, len(h.replyBuf))
-	h.namespace.votes.Barrier.WhenConfirmed(h.barrierTerm, len(h.replies), len(h.replyBuf), h.send)
+	held := quorum.Responses{Term: h.barrierTerm, LogPosition: h.logPosition, Count: len(h.replies), Bytes: len(h.replyBuf)}
+	h.namespace.votes.Barrier.WhenConfirmed(held, h.send)
 }
 
 // tryStrongGet serves a get in a strong-consistency namespace if this node is the partition's master and the
 // record is in memory. It reports whether it did. unconfirmed means that the client can confirm the
 // View with the voters itself.
 func (ns *Namespace) tryStrongGet(c framing.Conn, s *Session, q *txn.Request, unconfirmed bool) bool {
-	if unconfirmed && ns.allWritesDurable() {
+	if unconfirmed && ns.isDurable(&q.Digest) {
 		if term, canConfirm := ns.sendVoters(c, s); canConfirm {
 			return ns.serveUnconfirmedGet(c, s, q, term)
 		}
@@ -89,6 +92,7 @@ func (ns *Namespace) tryStrongGet(c framing.Conn, s *Session, q *txn.Request, un
 	if !ok {
 		return false
 	}
+	h.logPosition = max(h.logPosition, ns.logPositionOf(q.Digest.Partition()))
 	h.replyBuf = r.Append(h.replyBuf)
 	h.replies = append(h.replies, heldReply{q.From.ID, q.From.StageTimes, r.Status, len(h.replyBuf)})
 	if len(h.replyBuf) >= maxHeldBatchBytes {

@@ -5,6 +5,7 @@ package durable
 import (
 	"slices"
 	"sort"
+	"sync/atomic"
 	"time"
 
 	"headroom/node/cluster"
@@ -24,7 +25,8 @@ type LogPositions interface {
 // Gate delays the acknowledgements of writes until they are durable. Each response has a position in the engine's log
 // (LogPositions.LogPosition), and waits until LogPositions.DurablePosition reaches that position. A Gate is safe for concurrent use.
 type Gate struct {
-	store LogPositions
+	store        LogPositions
+	knownDurable atomic.Uint64 // a position that has been durable; it saves the locks of DurablePosition
 
 	mu      contention.Mutex  // guards the fields below
 	waiting []waitingResponse // in order of position, and then of arrival
@@ -61,6 +63,14 @@ func (g *Gate) HoldUntil(position uint64, send func(durable bool)) (held, full b
 	i := sort.Search(len(g.waiting), func(i int) bool { return g.waiting[i].position > position })
 	g.waiting = slices.Insert(g.waiting, i, waitingResponse{position, send})
 	return true, false
+}
+
+// IsDurable reports whether the writes up to position are durable.
+func (g *Gate) IsDurable(position uint64) bool {
+	if position > g.knownDurable.Load() {
+		raise(&g.knownDurable, g.store.DurablePosition())
+	}
+	return position <= g.knownDurable.Load()
 }
 
 // Release sends the responses to the writes that have become durable.

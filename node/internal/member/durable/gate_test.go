@@ -55,3 +55,25 @@ func TestAResponseDoesNotWaitForLaterWrites(t *testing.T) {
 		t.Errorf("sent %v, want %v", sent, want)
 	}
 }
+
+func TestAReadDependsOnlyOnTheWritesOfItsPartition(t *testing.T) {
+	store := &positions{}
+	g, p := NewGate(store), new(PartitionPositions)
+	check := func(state string, pid int, want bool) {
+		t.Helper()
+		if got := g.IsDurable(p.Of(pid, store)); got != want {
+			t.Errorf("%s: partition %d is durable: %v, want %v", state, pid, got, want)
+		}
+	}
+
+	p.BeginWrite(1)
+	store.log++
+	check("the record is visible, but its write has not ended", 1, false)
+	p.EndWrite(1, store)
+	check("the write has ended", 1, false)
+	check("the write has ended", 2, true)
+
+	store.durable = store.log
+	store.log++
+	check("only a later write is not durable", 1, true)
+}

@@ -119,15 +119,21 @@ func (b *Barrier) sendQuery(class framing.TrafficClass, q barrier.Query) {
 	}
 }
 
+// Responses describes responses that reveal records.
+type Responses struct {
+	Term         uint64 // Barrier.Term from before the first record was read
+	LogPosition  uint64 // a position in the store's log that covers the records
+	Count, Bytes int
+}
+
 // WhenConfirmed calls send(true) when the View is confirmed and the records read are durable, or
-// send(false) if either is impossible. The call covers the given number of responses, of size bytes
-// in total.
-func (b *Barrier) WhenConfirmed(term uint64, responses, size int, send func(ok bool)) {
-	fits := b.heldBytes.Add(int64(size)) <= maxHeldBytes
+// send(false) if either is impossible.
+func (b *Barrier) WhenConfirmed(r Responses, send func(ok bool)) {
+	fits := b.heldBytes.Add(int64(r.Bytes)) <= maxHeldBytes
 	finish := func(ok bool) {
-		b.heldBytes.Add(-int64(size))
+		b.heldBytes.Add(-int64(r.Bytes))
 		if !ok {
-			b.rejectedResponses.Add(uint64(responses))
+			b.rejectedResponses.Add(uint64(r.Count))
 		}
 		send(ok)
 	}
@@ -136,10 +142,10 @@ func (b *Barrier) WhenConfirmed(term uint64, responses, size int, send func(ok b
 		return
 	}
 
-	b.holdUntilConfirmed(term, func(ok bool) {
+	b.holdUntilConfirmed(r.Term, func(ok bool) {
 		// The record may come from a write that is not on the device yet, and that a crash could roll back.
-		if ok && b.gate != nil {
-			waits, full := b.gate.Hold(finish)
+		if ok && b.gate != nil && !b.gate.IsDurable(r.LogPosition) {
+			waits, full := b.gate.HoldUntil(r.LogPosition, finish)
 			if waits {
 				return
 			}

@@ -74,7 +74,7 @@ func TestHeldResponsesAreBoundedInBytes(t *testing.T) {
 	const each = 1 << 20
 	sent, refused := 0, 0
 	read := func() {
-		c.WhenConfirmed(c.term.Load(), 1, each, func(ok bool) {
+		c.WhenConfirmed(Responses{Term: c.term.Load(), Count: 1, Bytes: each}, func(ok bool) {
 			if ok {
 				sent++
 			} else {

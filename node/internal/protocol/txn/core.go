@@ -432,16 +432,16 @@ func (c *Core) replyToRead(now ClockReading, q *Request, r Record) {
 		c.reply(q.From, wire.StatusUnavailable)
 		return
 	}
-	if !r.Found || !c.isLive(now, m) {
-		c.effects.Replies = append(c.effects.Replies, Reply{To: q.From, Reply: wire.Reply{Status: wire.StatusNotFound}, RevealsState: true})
-		return
+
+	reply := wire.Reply{Status: wire.StatusNotFound}
+	if r.Found && c.isLive(now, m) {
+		c.markUsed(q, &r)
+		reply = wire.Reply{Generation: m.Generation, Expiry: m.Expiry}
+		if q.Kind == wire.KindGet {
+			reply.Bins = c.retainUntilReset(record.Body(r.Body).RawBins())
+		}
 	}
-	c.markUsed(q, &r)
-	reply := wire.Reply{Generation: m.Generation, Expiry: m.Expiry}
-	if q.Kind == wire.KindGet {
-		reply.Bins = c.retainUntilReset(record.Body(r.Body).RawBins())
-	}
-	c.effects.Replies = append(c.effects.Replies, Reply{To: q.From, Reply: reply, RevealsState: true})
+	c.effects.Replies = append(c.effects.Replies, Reply{To: q.From, Reply: reply, RevealsState: true, LogPosition: c.logPositionOf(&q.Digest)})
 }
 
 // retainUntilReset returns a copy of b that stays valid until Reset.
