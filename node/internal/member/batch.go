@@ -143,7 +143,7 @@ func (rh *requestHandler) receiveBatch(c framing.Conn, s *Session, h wire.Header
 				continue
 			}
 		}
-		if kind == wire.KindGet && ns.readsFromDevice && !ns.IsStrong() && ns.store.NeedsDeviceRead(&item.Digest) {
+		if kind == wire.KindGet && ns.readsFromDevice && ns.store.NeedsDeviceRead(&item.Digest) {
 			ns.submitDeviceGet(&s.req) // does not wait, so that the devices read many items at once
 			continue
 		}

@@ -37,9 +37,9 @@ func (ns *Namespace) sendVoters(c framing.Conn, s *Session) (term uint64, canCon
 	return sent.barrierTerm, sent.clientCanConfirm
 }
 
-// serveUnconfirmedGet responds to a strong get immediately, and leaves the confirmation of the View to the
-// client. The client must have received the voters for the given term. It reports whether it responded.
-func (ns *Namespace) serveUnconfirmedGet(c framing.Conn, s *Session, q *txn.Request, term uint64) bool {
+// serveGetAtOnce responds to a strong get without a confirmation round, and reports whether it did. In the given term, either this
+// node is its own majority, or the client has received the voters and flags is wire.FlagUnconfirmed.
+func (ns *Namespace) serveGetAtOnce(c framing.Conn, s *Session, q *txn.Request, term uint64, flags uint8) bool {
 	r := &s.reply
 	var ok bool
 	*r, ok = ns.tryLockFreeRead(s, q)
@@ -47,7 +47,7 @@ func (ns *Namespace) serveUnconfirmedGet(c framing.Conn, s *Session, q *txn.Requ
 		return false
 	}
 	h, m := ns.n.replyFrame(q.From.ID, q.From.StageTimes, r.Status, r)
-	h.Flags |= wire.FlagUnconfirmed
+	h.Flags |= flags
 	c.ReplyBuffered(h, m)
 	return true
 }

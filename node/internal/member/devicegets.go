@@ -27,10 +27,9 @@ type DeviceGet struct {
 // deviceGetPool is the pool to which DoneBuffered returns DeviceGets.
 var deviceGetPool = sync.Pool{New: func() any { return new(DeviceGet) }}
 
-// needsDeviceGet reports whether the get q must go to submitDeviceGet. With strong consistency, the transaction core loads
-// the record instead.
+// needsDeviceGet reports whether the get q must go to submitDeviceGet.
 func (ns *Namespace) needsDeviceGet(q *txn.Request) bool {
-	return ns.readsFromDevice && !ns.IsStrong() && !q.IsIndexRead(ns.Truncation) && ns.store.NeedsDeviceRead(&q.Digest)
+	return ns.readsFromDevice && !q.IsIndexRead(ns.Truncation) && ns.store.NeedsDeviceRead(&q.Digest)
 }
 
 // submitDeviceGet submits a get to the device's readers, so that the connection's other requests do not
@@ -81,6 +80,7 @@ func (g *DeviceGet) Begin() bool {
 	}
 
 	g.read, g.readStarted = g.namespace.beginGet(&g.request)
+	g.read.recordBarrierTerm()
 	if !g.readStarted {
 		g.gate.waiting.Add(-1)
 		g.namespace.runRequest(&g.request)
@@ -130,7 +130,7 @@ func (g *DeviceGet) DoneBuffered() (c framing.Conn) {
 	return c
 }
 
-// result returns the response to the get, unless the get was served already or has to start over.
+// result returns the response to the get, unless the get was served already, has to start over, or waits for the read barrier.
 func (g *DeviceGet) result() (r wire.Reply, ok bool) {
 	if !g.readStarted {
 		return r, false
@@ -151,5 +151,11 @@ func (g *DeviceGet) result() (r wire.Reply, ok bool) {
 	if g.request.IsUse(g.request.Kind) {
 		g.read.markUsed(&g.request.Digest)
 	}
-	return g.read.reply(now, g.request.Kind == wire.KindGet), true
+
+	r = g.read.reply(now, g.request.Kind == wire.KindGet)
+	if g.read.mustWait(&g.request.Digest) {
+		ns.replyWhenViewConfirmed(g.read.barrierTerm, &txn.Reply{To: g.request.From, Reply: r, LogPosition: ns.logPositionOf(g.Partition())})
+		return r, false
+	}
+	return r, true
 }

@@ -9,7 +9,7 @@ import (
 // maxLookupBytes ends a group of Lookups. The in-flight budget does not count a group's records, so it has to be small.
 const maxLookupBytes = 16 << 10
 
-// Lookup serves a get immediately if this node is the record's master and the record is in memory.
+// Lookup serves a get immediately if this node is the record's master, has it in memory, and needs no other voter.
 // Otherwise it returns false, and the caller must use Submit. It appends the record to dst, and r.Bins
 // aliases that memory. For isUse, see wire.Request.IsUse.
 //
@@ -29,15 +29,14 @@ func (rh *requestHandler) Lookup(nsIndex int, d *record.Digest, dst []byte, isUs
 }
 
 func (ns *Namespace) beginLookup(d *record.Digest) (r optimisticRead, serves bool) {
-	if ns.IsStrong() { // a majority has to confirm the View first
-		return r, false
-	}
-	return ns.beginRead(d)
+	r, serves = ns.beginRead(d)
+	r.recordBarrierTerm()
+	return r, serves && !r.mustWait(d)
 }
 
 // finishLookup returns the response, if the read is valid. now must be later than the read.
 func (r *optimisticRead) finishLookup(d *record.Digest, isUse bool, now txn.ClockReading) (wire.Reply, bool) {
-	if !r.namespace.isReadValid(r, d, now) {
+	if !r.namespace.isReadValid(r, d, now) || r.mustWait(d) {
 		return wire.Reply{}, false
 	}
 	r.namespace.Stats.FastReads.Add(uint32(d.Partition()), 1)

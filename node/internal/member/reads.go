@@ -17,9 +17,12 @@ import (
 type optimisticRead struct {
 	namespace *Namespace
 	ticket    routing.ReadTicket
-	meta      record.Meta
-	body      []byte
-	found     bool
+	// barrierTerm is quorum.Barrier.Term from before the record was read, if isStrong is set.
+	barrierTerm uint64
+	isStrong    bool
+	meta        record.Meta
+	body        []byte
+	found       bool
 }
 
 // beginRead starts a read if this node serves the partition. The caller then reads the record.
@@ -33,6 +36,21 @@ func (ns *Namespace) beginRead(d *record.Digest) (r optimisticRead, serves bool)
 func (ns *Namespace) isReadValid(r *optimisticRead, d *record.Digest, now txn.ClockReading) bool {
 	ns.Eviction.RecordRead(d, r.found && r.meta.Live(now.UnixSeconds())) // before the checks, so that a freeze finds it
 	return (now.HasLease() || planted.Is(planted.LeaseBeforeRead)) && r.ticket.Valid() && ns.Routes.IsReplicated(d)
+}
+
+// recordBarrierTerm prepares the read for mustWait. Call it before reading the record, but after the read has begun: the
+// ticket then shows that the namespace's consistency has not changed.
+func (r *optimisticRead) recordBarrierTerm() {
+	r.isStrong = r.namespace.IsStrong()
+	if r.isStrong {
+		r.barrierTerm = r.namespace.votes.Barrier.Term()
+	}
+}
+
+// mustWait reports whether the response has to wait for other voters, or for the sync of the record d.
+func (r *optimisticRead) mustWait(d *record.Digest) bool {
+	ns := r.namespace
+	return r.isStrong && !(ns.votes.Barrier.IsOwnMajority(r.barrierTerm) && ns.isDurable(d))
 }
 
 // markUsed reports to the eviction policy that a client has used the record d, which the read has returned.
@@ -50,6 +68,7 @@ func (r *optimisticRead) reply(now txn.ClockReading, withBins bool) wire.Reply {
 	if r.found && r.meta.Unreadable {
 		return wire.Reply{Status: wire.StatusUnavailable}
 	}
+	now.WallMS = r.namespace.expiryTimeMS(now.WallMS)
 	if !r.found || !r.meta.Live(now.UnixSeconds()) {
 		return wire.Reply{Status: wire.StatusNotFound}
 	}

@@ -65,14 +65,14 @@ func (rh *requestHandler) receiveRequest(c framing.Conn, s *Session, h wire.Head
 			allowReplicaRead(q)
 		}
 		switch {
-		case ns.IsStrong():
-			if ns.tryStrongGet(c, s, q, h.Flags&wire.FlagUnconfirmed != 0) {
-				return
-			}
 		case ns.needsDeviceGet(q):
 			ns.reserveRecordBytes(q)
 			ns.submitDeviceGet(q)
 			return
+		case ns.IsStrong():
+			if ns.tryStrongGet(c, s, q, h.Flags&wire.FlagUnconfirmed != 0) {
+				return
+			}
 		case ns.tryFastGet(c, s, q):
 			return
 		}
@@ -129,6 +129,5 @@ func (ns *Namespace) tryLockFreeRead(s *Session, q *txn.Request) (r wire.Reply, 
 	if q.IsUse(q.Kind) {
 		read.markUsed(&q.Digest)
 	}
-	now.WallMS = ns.expiryTimeMS(now.WallMS)
 	return read.reply(now, q.Kind == wire.KindGet), true
 }

@@ -82,11 +82,16 @@ func (s *Session) flushHeldBatch() {
 // record is in memory. It reports whether it did. unconfirmed means that the client can confirm the
 // View with the voters itself.
 func (ns *Namespace) tryStrongGet(c framing.Conn, s *Session, q *txn.Request, unconfirmed bool) bool {
-	if unconfirmed && ns.isDurable(&q.Digest) {
+	isDurable := ns.isDurable(&q.Digest)
+	if term := ns.votes.Barrier.Term(); isDurable && ns.votes.Barrier.IsOwnMajority(term) {
+		return ns.serveGetAtOnce(c, s, q, term, 0)
+	}
+	if isDurable && unconfirmed {
 		if term, canConfirm := ns.sendVoters(c, s); canConfirm {
-			return ns.serveUnconfirmedGet(c, s, q, term)
+			return ns.serveGetAtOnce(c, s, q, term, wire.FlagUnconfirmed)
 		}
 	}
+
 	h := s.heldBatchFor(c, ns)
 	r, ok := ns.tryLockFreeRead(s, q)
 	if !ok {

@@ -23,6 +23,7 @@ type Barrier struct {
 	gate              *durable.Gate // nil without commit-to-device
 	namespaceID       uint8
 	term              atomic.Uint64 // changes when a View opens and when it closes
+	ownMajorityTerm   atomic.Uint64 // the last term in which this node alone was a majority, or zero
 	rejectedResponses atomic.Uint64 // counts the rejected responses
 	heldBytes         atomic.Int64  // the size of the responses that WhenConfirmed is holding
 
@@ -44,8 +45,17 @@ func (b *Barrier) stats() ConfirmStats {
 func (b *Barrier) Open(v cluster.ViewKey, r *roster.Roster, voters []cluster.NodeID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.term.Add(1)
+	term := b.term.Add(1)
 	b.core.Open(v, r, voters)
+	if b.core.IsOwnMajority() {
+		b.ownMajorityTerm.Store(term)
+	}
+}
+
+// IsOwnMajority reports whether term has not ended, and this node alone confirms its View, as a single node does. A durable
+// record that was read in that term may then be returned at once.
+func (b *Barrier) IsOwnMajority(term uint64) bool {
+	return term != 0 && term == b.ownMajorityTerm.Load() && term == b.term.Load()
 }
 
 // Close rejects all waiting responses, because the View may end.

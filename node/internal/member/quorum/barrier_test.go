@@ -49,6 +49,26 @@ func TestLaterViewCannotConfirmAnEarlierRead(t *testing.T) {
 	}
 }
 
+func TestANodeIsItsOwnMajorityOnlyInSuchATerm(t *testing.T) {
+	_, b := openBarrier()
+	check := func(state string, term uint64, want bool) {
+		t.Helper()
+		if got := b.IsOwnMajority(term); got != want {
+			t.Errorf("%s: IsOwnMajority() = %v, want %v", state, got, want)
+		}
+	}
+	check("one of three voters", b.Term(), false)
+
+	b.Close()
+	b.Open(cluster.ViewKey{Counter: 8, Proposer: 1}, &roster.Roster{Number: 2, Voters: []roster.Voter{{Node: 1}}, TieBreaker: 1}, []cluster.NodeID{1})
+	alone := b.Term()
+	check("the only voter", alone, true)
+
+	b.Close()
+	check("the term has ended", alone, false)
+	check("no view is open", b.Term(), false)
+}
+
 func TestOverdueRoundIsResentAndVotersExpireWithTheTerm(t *testing.T) {
 	h, c := openBarrier()
 	term := c.term.Load()

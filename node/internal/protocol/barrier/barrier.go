@@ -104,6 +104,9 @@ func (c *Core) Open(v cluster.ViewKey, r *roster.Roster, voters []cluster.NodeID
 	c.otherVoters = slices.DeleteFunc(slices.Clone(voters), func(n cluster.NodeID) bool { return n == c.cfg.Self })
 }
 
+// IsOwnMajority reports whether this node's vote is enough to confirm the open View.
+func (c *Core) IsOwnMajority() bool { return c.isMajority(nil) }
+
 // Close stops confirming, because the View may end. The caller rejects the returned responses.
 func (c *Core) Close() []RespondFunc {
 	c.view = cluster.ViewKey{}
@@ -128,7 +131,7 @@ func (c *Core) Hold(r RespondFunc) (HoldResult, Query) {
 	switch {
 	case c.view.IsZero() || c.waitingCount >= maxWaitingResponses:
 		return Rejected, Query{}
-	case c.isMajority(nil), c.cfg.HasLease != nil && c.cfg.HasLease():
+	case c.IsOwnMajority(), c.cfg.HasLease != nil && c.cfg.HasLease():
 		return Confirmed, Query{}
 	case planted.Is(planted.StaleConfirmationUsed) && len(c.rounds) == 0 && c.isMajority(c.lastVotes):
 		return Confirmed, Query{}

@@ -296,7 +296,7 @@ func (c *Core) startRequest(now ClockReading, p *partitionState, q *Request) {
 	}
 
 	// A write that waits for neither a peer nor a device finishes within this call, so it needs no op.
-	unreplicated := len(p.WriteSet) == 0 && !p.needsResolving() && !c.cfg.Strong
+	unreplicated := len(p.WriteSet) == 0 && !p.needsResolving()
 	if unreplicated && c.isBlindWrite(now, q) && !c.isFlushOverdue(now, p) {
 		if q.IsShipped() {
 			c.executeShippedUnreplicated(now, p, q)

@@ -145,7 +145,7 @@ func (c *Core) executeUnreplicated(now ClockReading, q *Request) {
 			if c.parkIfStoreIsBehind(now, q, err) {
 				return
 			}
-			m, status = record.Meta{}, writeErrorStatus(err)
+			m, changed, status = record.Meta{}, false, writeErrorStatus(err)
 		}
 		c.notifyWriteInFlight(&q.Digest, WriteWithoutReplicas, localOrigin)
 	}
@@ -154,7 +154,8 @@ func (c *Core) executeUnreplicated(now ClockReading, q *Request) {
 		c.stats.FinishedWrites++
 	}
 	q.markFinished(now)
-	c.effects.Replies = append(c.effects.Replies, Reply{To: q.From, Reply: q.replyFor(status, &m, c.retainUntilReset(bins))})
+	reply := q.replyFor(status, &m, c.retainUntilReset(bins))
+	c.effects.Replies = append(c.effects.Replies, Reply{To: q.From, Reply: reply, RevealsState: c.cfg.Strong && !changed}) // see respond
 }
 
 // executeAdoptedWrite applies a write that the previous master had applied but not acknowledged. The write gets a
