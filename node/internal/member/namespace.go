@@ -126,6 +126,7 @@ type Namespace struct {
 	// The Host calls or reads these components.
 	Stats          *stats.Requests
 	DurabilityGate *durable.Gate
+	logPositions   durable.PartitionPositions // maintained only with CommitToDevice
 	Truncation     *truncation.State
 	Reaper         *reclaim.Reaper
 	Eviction       *reclaim.Evictor
@@ -238,6 +239,7 @@ func (ns *Namespace) initCores() {
 			MayDropSetOrKey: ns.mayDropSetOrKey,
 			MaxReapedStamp:  ns.Reaper.MaxReapedStamp,
 			SafeMS:          n.Clock.SafeMS,
+			LogPosition:     ns.logPositionOf,
 			Admission:       &ns.gates,
 		})
 	}

@@ -1,10 +1,12 @@
 package member
 
 import (
+	"cmp"
 	"slices"
 
 	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
+	"headroom/node/record"
 	"headroom/node/wire"
 )
 
@@ -40,9 +42,25 @@ func (rs *responder) reply(to txn.RequestSource, r *wire.Reply) {
 	rs.reserveResponseBytes(to.Conn, -to.ReservedBytes)
 }
 
-// reply sends the response to a request. With CommitToDevice it waits until the write is durable.
-func (ns *Namespace) reply(to txn.RequestSource, r *wire.Reply) {
-	if !ns.cfg.CommitToDevice || r.Status != wire.StatusOK {
+// logPositionOf implements txn.Config.LogPosition.
+func (ns *Namespace) logPositionOf(pid int) uint64 {
+	if !ns.cfg.CommitToDevice {
+		return 0
+	}
+	return ns.logPositions.Of(pid, ns.store)
+}
+
+// isDurable reports whether a record that was read before the call survives a crash. It is always true without CommitToDevice.
+func (ns *Namespace) isDurable(d *record.Digest) bool {
+	return ns.DurabilityGate.IsDurable(ns.logPositionOf(d.Partition()))
+}
+
+// replyWhenDurable sends a transaction core's response. With CommitToDevice, one that reports a success or a record's state
+// waits until that is durable.
+func (ns *Namespace) replyWhenDurable(response *txn.Reply) {
+	to, r := response.To, &response.Reply
+	dependsOnRecord := r.Status == wire.StatusOK || response.RevealsState
+	if !ns.cfg.CommitToDevice || !dependsOnRecord {
 		ns.n.reply(to, r)
 		return
 	}
@@ -51,7 +69,8 @@ func (ns *Namespace) reply(to txn.RequestSource, r *wire.Reply) {
 	kept := *r
 	kept.Bins = slices.Clone(r.Bins)
 	heldAt, syncs := ns.n.host.Now(), &ns.gates.syncs
-	held, full := ns.DurabilityGate.Hold(func(ok bool) {
+	position := cmp.Or(response.LogPosition, ns.store.LogPosition())
+	held, full := ns.DurabilityGate.HoldUntil(position, func(ok bool) {
 		now := ns.n.host.Now()
 		syncs.leave(now.Sub(heldAt))
 		if !ok {

@@ -65,14 +65,14 @@ func (rh *requestHandler) receiveRequest(c framing.Conn, s *Session, h wire.Head
 			allowReplicaRead(q)
 		}
 		switch {
-		case ns.IsStrong():
-			if ns.tryStrongGet(c, s, q, h.Flags&wire.FlagUnconfirmed != 0) {
-				return
-			}
 		case ns.needsDeviceGet(q):
 			ns.reserveRecordBytes(q)
 			ns.submitDeviceGet(q)
 			return
+		case ns.IsStrong():
+			if ns.tryStrongGet(c, s, q, h.Flags&wire.FlagUnconfirmed != 0) {
+				return
+			}
 		case ns.tryFastGet(c, s, q):
 			return
 		}

@@ -104,9 +104,17 @@ func (s trackingStore) trackWrite(m *record.Meta, body record.Body) {
 	s.namespace.Reaper.RecordTTLOrTombstone()
 }
 
+// MaxBody implements txn.Store. It returns the size of the largest record that every member can store.
+func (s trackingStore) MaxBody() int {
+	if c := s.namespace.plan.Load(); c != nil && c.Policy.MaxRecordBytes != 0 {
+		return min(s.Store.MaxBody(), int(c.Policy.MaxRecordBytes))
+	}
+	return s.Store.MaxBody()
+}
+
 // Put implements txn.Store. It rejects a record that another member could not store.
 func (s trackingStore) Put(d *record.Digest, m record.Meta, body []byte) error {
-	if c := s.namespace.plan.Load(); c != nil && c.Policy.MaxRecordBytes != 0 && len(body) > int(c.Policy.MaxRecordBytes) {
+	if len(body) > s.MaxBody() {
 		return record.ErrTooBig
 	}
 	if !m.Version.Stamp.IsRenewal() {
@@ -115,6 +123,11 @@ func (s trackingStore) Put(d *record.Digest, m record.Meta, body []byte) error {
 		s.namespace.Eviction.Accesses.RecordRenewal(old.Version)
 	}
 	s.trackWrite(&m, body)
+
+	if s.namespace.cfg.CommitToDevice {
+		s.namespace.logPositions.BeginWrite(d.Partition())
+		defer s.namespace.logPositions.EndWrite(d.Partition(), s.Store)
+	}
 	return s.Store.Put(d, m, body)
 }
 
@@ -123,6 +136,11 @@ func (s trackingStore) PutNewer(d *record.Digest, m record.Meta, body []byte) (b
 	s.trackWrite(&m, body)
 	if !m.Tombstone && s.namespace.Truncation.Truncated(m.Version, body) && s.namespace.marksReplaceTombstones() {
 		return false, record.Meta{}, false, nil // ignore a truncated record, such as one sent by a node that was absent
+	}
+
+	if s.namespace.cfg.CommitToDevice {
+		s.namespace.logPositions.BeginWrite(d.Partition())
+		defer s.namespace.logPositions.EndWrite(d.Partition(), s.Store)
 	}
 	applied, old, existed, err := s.Store.PutNewer(d, m, body)
 	if applied && !m.Tombstone && s.namespace.Truncation.Truncated(m.Version, body) {

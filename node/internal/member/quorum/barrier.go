@@ -23,6 +23,7 @@ type Barrier struct {
 	gate              *durable.Gate // nil without commit-to-device
 	namespaceID       uint8
 	term              atomic.Uint64 // changes when a View opens and when it closes
+	ownMajorityTerm   atomic.Uint64 // the last term in which this node alone was a majority, or zero
 	rejectedResponses atomic.Uint64 // counts the rejected responses
 	heldBytes         atomic.Int64  // the size of the responses that WhenConfirmed is holding
 
@@ -44,8 +45,17 @@ func (b *Barrier) stats() ConfirmStats {
 func (b *Barrier) Open(v cluster.ViewKey, r *roster.Roster, voters []cluster.NodeID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.term.Add(1)
+	term := b.term.Add(1)
 	b.core.Open(v, r, voters)
+	if b.core.IsOwnMajority() {
+		b.ownMajorityTerm.Store(term)
+	}
+}
+
+// IsOwnMajority reports whether term has not ended, and this node alone confirms its View, as a single node does. A durable
+// record that was read in that term may then be returned at once.
+func (b *Barrier) IsOwnMajority(term uint64) bool {
+	return term != 0 && term == b.ownMajorityTerm.Load() && term == b.term.Load()
 }
 
 // Close rejects all waiting responses, because the View may end.
@@ -119,15 +129,21 @@ func (b *Barrier) sendQuery(class framing.TrafficClass, q barrier.Query) {
 	}
 }
 
+// Responses describes responses that reveal records.
+type Responses struct {
+	Term         uint64 // Barrier.Term from before the first record was read
+	LogPosition  uint64 // a position in the store's log that covers the records
+	Count, Bytes int
+}
+
 // WhenConfirmed calls send(true) when the View is confirmed and the records read are durable, or
-// send(false) if either is impossible. The call covers the given number of responses, of size bytes
-// in total.
-func (b *Barrier) WhenConfirmed(term uint64, responses, size int, send func(ok bool)) {
-	fits := b.heldBytes.Add(int64(size)) <= maxHeldBytes
+// send(false) if either is impossible.
+func (b *Barrier) WhenConfirmed(r Responses, send func(ok bool)) {
+	fits := b.heldBytes.Add(int64(r.Bytes)) <= maxHeldBytes
 	finish := func(ok bool) {
-		b.heldBytes.Add(-int64(size))
+		b.heldBytes.Add(-int64(r.Bytes))
 		if !ok {
-			b.rejectedResponses.Add(uint64(responses))
+			b.rejectedResponses.Add(uint64(r.Count))
 		}
 		send(ok)
 	}
@@ -136,10 +152,10 @@ func (b *Barrier) WhenConfirmed(term uint64, responses, size int, send func(ok b
 		return
 	}
 
-	b.holdUntilConfirmed(term, func(ok bool) {
+	b.holdUntilConfirmed(r.Term, func(ok bool) {
 		// The record may come from a write that is not on the device yet, and that a crash could roll back.
-		if ok && b.gate != nil {
-			waits, full := b.gate.Hold(finish)
+		if ok && b.gate != nil && !b.gate.IsDurable(r.LogPosition) {
+			waits, full := b.gate.HoldUntil(r.LogPosition, finish)
 			if waits {
 				return
 			}
