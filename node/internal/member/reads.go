@@ -71,7 +71,6 @@ func (r *optimisticRead) reply(now txn.ClockReading, withBins bool) wire.Reply {
 	if r.found && r.meta.Unreadable {
 		return wire.Reply{Status: wire.StatusUnavailable}
 	}
-	now.WallMS = r.namespace.expiryTimeMS(now.WallMS)
 	if !r.found || !r.meta.Live(now.UnixSeconds()) {
 		return wire.Reply{Status: wire.StatusNotFound}
 	}
