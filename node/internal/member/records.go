@@ -81,7 +81,7 @@ func (mr *memberRecords) WhyNoMajority() string {
 		return ""
 	case votes.IsMajority():
 		return fmt.Sprintf("%v reaches only %d of the %d members that are not draining", mr.id,
-			votes.StayingPresent, votes.StayingPresent+votes.StayingAbsent)
+			votes.Staying.Present, votes.Staying.Present+votes.Staying.Absent)
 	default:
 		return fmt.Sprintf("%v reaches only %d of the %d voting members", mr.id, votes.Present, votes.Present+votes.Absent)
 	}

@@ -141,7 +141,7 @@ func (mq *memberRequests) checkRemoval(ids []cluster.NodeID, force bool) error {
 	}
 	if votes := after.CountVotes(v); !votes.CanDecide() {
 		return fmt.Errorf("only %d of the %d members that would stay are present: start or remove the absent nodes first",
-			votes.StayingPresent, votes.StayingPresent+votes.StayingAbsent)
+			votes.Staying.Present, votes.Staying.Present+votes.Staying.Absent)
 	}
 	return nil
 }

@@ -119,7 +119,7 @@ func (re *revisionExchange) acceptsOwnRevision(now cluster.Instant, p *wire.Hear
 	directory := records[re.id].Directory
 
 	// An unknown sender may have joined the minority later. A new node knows no sender either, but has outvoted nobody.
-	hasOutvotedSender := sender.Outvoted || !isKnown && records.HasOutvoted()
+	hasOutvotedSender := sender.Outvoted || !isKnown && records.Any(func(r registry.Record) bool { return r.Outvoted })
 	wentOnWithoutSender := hasOutvotedSender && sender.Forced == 0 && !re.records.IsRemoved()
 	switch {
 	case s.ToForced == 0: // a majority has decided, which counts even if this side has removed the sender by force

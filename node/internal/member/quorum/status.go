@@ -106,7 +106,7 @@ func (v *Votes) Status(committed func() *viewplan.Namespace) *Status {
 		Reason:           state.reason,
 		OpenChangedAtMS:  state.openChangedAtMS,
 		Roster:           *r,
-		Votes:            state.decision.CountVotes(state.members, r),
+		Votes:            state.decision.Tally(state.members, r).Present,
 		VotesNeeded:      r.VotesNeeded(),
 		InvalidVoters:    state.decision.InvalidVoters(state.members),
 		FollowsMembers:   state.decision.FollowsMembers(),

@@ -7,6 +7,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/planted"
+	"headroom/node/internal/protocol/roster"
 	"headroom/node/wire"
 )
 
@@ -92,13 +93,14 @@ type Report struct {
 	Requests *Requests
 }
 
-// Votes counts the members that are in a view, and those that are not.
+// Votes counts the members that are in a view, and those that are not. They vote as a roster without a tie-breaker.
 type Votes struct {
-	Present, Absent               int
-	StayingPresent, StayingAbsent int // the same, without the draining members
+	roster.Tally
+	Staying roster.Tally // without the draining members
 }
 
-func (r Record) isVoter() bool { return r.IsIntended() && !r.Provisional }
+func (r Record) isVoter() bool     { return r.IsIntended() && !r.Provisional }
+func (r Record) isReplacing() bool { return r.Replacing }
 
 // CountVotes counts the votes of v with and without the new ones, and returns the worst result.
 func (rs Records) CountVotes(v *cluster.View) Votes {
@@ -114,20 +116,12 @@ func (rs Records) CountVotes(v *cluster.View) Votes {
 		}
 	}
 
-	oldest, adverse := Records{}, Records{}
-	for id, r := range rs {
-		r.Replacing = r.Replacing || r.NewVote == Inherited
-		without := r
-		without.Provisional = r.Provisional || r.NewVote == Added
+	isOldVoter := func(r Record) bool { return r.isVoter() && r.NewVote != Added }
+	isAdverseVoter := func(r Record) bool { return r.isVoter() && (r.NewVote != Added || lead[r.AddedIn] <= 0) }
+	isSuccessor := func(r Record) bool { return r.Replacing || r.NewVote == Inherited }
 
-		oldest[id], adverse[id] = without, without
-		if lead[r.AddedIn] <= 0 {
-			adverse[id] = r
-		}
-	}
-
-	worst := rs.countVotes(v)
-	for _, votes := range []Votes{oldest.countVotes(v), adverse.countVotes(v)} {
+	worst := rs.countVotes(v, Record.isVoter, Record.isReplacing)
+	for _, votes := range []Votes{rs.countVotes(v, isOldVoter, isSuccessor), rs.countVotes(v, isAdverseVoter, isSuccessor)} {
 		if worst.IsMajority() && !votes.IsMajority() || worst.CanDecide() && !votes.CanDecide() {
 			worst = votes
 		}
@@ -135,32 +129,30 @@ func (rs Records) CountVotes(v *cluster.View) Votes {
 	return worst
 }
 
-// countVotes counts a node that is Replacing as absent. The exception is a view of all members whose predecessors
+// countVotes counts a successor as absent. The exception is a view of all members whose predecessors
 // are no majority. Without it, one of two servers could never be replaced.
-func (rs Records) countVotes(v *cluster.View) (votes Votes) {
-	voters := rs.Select(Record.isVoter)
-	successors := rs.Select(func(r Record) bool { return r.isVoter() && r.Replacing })
-	hasAll := !slices.ContainsFunc(voters, func(m cluster.Member) bool { return v.Index(m.Node) < 0 })
-	successorsVote := hasAll && 2*len(successors) <= len(voters)
-
-	for _, m := range voters {
-		r := rs[m.Node]
-		all, staying := &votes.Absent, &votes.StayingAbsent
-		if v.Index(m.Node) >= 0 && (!r.Replacing || successorsVote) {
-			all, staying = &votes.Present, &votes.StayingPresent
-		}
-
-		*all++
-		if !r.IsDraining() {
-			*staying++
-		}
+func (rs Records) countVotes(v *cluster.View, isVoter, isSuccessor func(Record) bool) Votes {
+	if t := rs.tally(v, isVoter, isSuccessor); t.Absent <= t.Present && rs.tally(v, isVoter, nil).Absent == 0 {
+		isSuccessor = nil
 	}
-	return votes
+	stays := func(r Record) bool { return isVoter(r) && !r.IsDraining() }
+	return Votes{rs.tally(v, isVoter, isSuccessor), rs.tally(v, stays, isSuccessor)}
+}
+
+// tally counts the voters in v. Those that match countsAsAbsent, which may be nil, count as absent.
+func (rs Records) tally(v *cluster.View, isVoter, countsAsAbsent func(Record) bool) roster.Tally {
+	var voters roster.Roster
+	for _, m := range rs.Select(isVoter) {
+		voters.Voters = append(voters.Voters, roster.Voter{Node: m.Node})
+	}
+	return voters.Count(func(x roster.Voter) bool {
+		return v.Index(x.Node) >= 0 && (countsAsAbsent == nil || !countsAsAbsent(rs[x.Node]))
+	})
 }
 
 // ConfirmVotes returns the records once all members of v are known to have committed it, or nil if that changes nothing.
 func (rs Records) ConfirmVotes(v *cluster.View) Records {
-	if len(rs.Select(func(r Record) bool { return r.NewVote != Confirmed })) == 0 || !rs.CountVotes(v).IsMajority() {
+	if !rs.Any(func(r Record) bool { return r.NewVote != Confirmed }) || !rs.CountVotes(v).IsMajority() {
 		return nil
 	}
 
@@ -191,12 +183,12 @@ func (rs Records) shareConfirmations() {
 
 // IsMajority reports whether the view has more than half of the members. A new cluster has none yet.
 func (v Votes) IsMajority() bool {
-	return v.Absent == 0 || v.Present > v.Absent || planted.Is(planted.MinorityRemovesMembers)
+	return v.Absent == 0 || v.Tally.IsMajority() || planted.Is(planted.MinorityRemovesMembers)
 }
 
 // CanDecide reports whether the view may change the members.
 func (v Votes) CanDecide() bool {
-	return v.IsMajority() && (v.Absent == 0 || v.StayingPresent > v.StayingAbsent) || planted.Is(planted.MinorityRemovesMembers)
+	return v.IsMajority() && (v.Absent == 0 || v.Staying.IsMajority()) || planted.Is(planted.MinorityRemovesMembers)
 }
 
 // Decide returns the records after a commit of v, and the members whose side of a network partition a majority has
@@ -337,27 +329,9 @@ func (rs Records) markForced(v *cluster.View) {
 	}
 }
 
-// HasOutvoted reports whether a majority has gone on without any of the nodes.
-func (rs Records) HasOutvoted() bool {
-	for _, r := range rs {
-		if r.Outvoted {
-			return true
-		}
-	}
-	return false
-}
-
 // IsOverruled reports whether a forced decision is void.
 func (rs Records) IsOverruled(decision uint64) bool {
-	if decision == 0 {
-		return false
-	}
-	for _, r := range rs {
-		if r.Overruled == decision {
-			return true
-		}
-	}
-	return false
+	return decision != 0 && rs.Any(func(r Record) bool { return r.Overruled == decision })
 }
 
 // Undo undoes a forced decision, and reports whether the records had it. The marks remain until a view has set the

@@ -220,6 +220,16 @@ func (rs Records) Select(matches func(Record) bool) (list []cluster.Member) {
 	return list
 }
 
+// Any reports whether any record matches.
+func (rs Records) Any(matches func(Record) bool) bool {
+	for _, r := range rs {
+		if matches(r) {
+			return true
+		}
+	}
+	return false
+}
+
 // Report encodes the records of the node self for a proposed view of members. current is its view, or nil. Report leaves out
 // the records that the other members report themselves, so that the size of a commit does not grow with the square of the members.
 func (rs Records) Report(self cluster.NodeID, current *cluster.View, members []cluster.Member) []byte {

@@ -332,7 +332,7 @@ func (d *Decision) IsMajority(members []Member, isSelected func(member int) bool
 // hasMajority reports whether the members include a majority of the voters of roster x. It returns true if x is the
 // zero Roster.
 func (d *Decision) hasMajority(members []Member, x *Roster) bool {
-	return !x.Exists() || x.HasMajority(func(v Voter) bool { return d.canVote(members, v) })
+	return !x.Exists() || d.Tally(members, x).IsMajority()
 }
 
 // canVote reports whether v is present with the data directory that was admitted, and is not in OutdatedMembers.
@@ -341,14 +341,9 @@ func (d *Decision) canVote(members []Member, v Voter) bool {
 	return m != nil && (m.VoterState.DataDirID == v.DataDirID || planted.Is(planted.VotesByID)) && !d.IsOutdated(v.Node)
 }
 
-// CountVotes returns the number of voters of x that are present and can vote.
-func (d *Decision) CountVotes(members []Member, x *Roster) (have int) {
-	for _, v := range x.Voters {
-		if d.canVote(members, v) {
-			have++
-		}
-	}
-	return have
+// Tally counts the voters of x that are present and can vote.
+func (d *Decision) Tally(members []Member, x *Roster) Tally {
+	return x.Count(func(v Voter) bool { return d.canVote(members, v) })
 }
 
 // MembersAfterSeal returns a copy of members, with the VoterStates that they will have once View k is sealed.
@@ -393,7 +388,7 @@ func (d *Decision) describeMissingVotes(members []Member) string {
 	var list []string
 	for _, x := range []*Roster{&d.Roster, &d.NextRoster} {
 		if !d.hasMajority(members, x) {
-			list = append(list, fmt.Sprintf("no majority: %d of %d", d.CountVotes(members, x), len(x.Voters)))
+			list = append(list, fmt.Sprintf("no majority: %d of %d", d.Tally(members, x).Present, len(x.Voters)))
 		}
 	}
 	return strings.Join(list, "; ")

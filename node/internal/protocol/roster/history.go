@@ -48,7 +48,7 @@ func (d *Decision) chooseHistory(members []Member) (why string) {
 
 	best := histories[0]
 	for _, h := range histories {
-		h.presentVoters = d.CountVotes(members, &h.Roster)
+		h.presentVoters = d.Tally(members, &h.Roster).Present
 		winsTie := h.presentVoters == best.presentVoters && h.Epoch > best.Epoch
 		if h.presentVoters > best.presentVoters || winsTie {
 			best = h

@@ -117,24 +117,32 @@ func (r *Roster) hasSameVotes(o *Roster) bool {
 	return slices.Equal(r.Voters, o.Voters) && r.TieBreaker == o.TieBreaker
 }
 
-// HasMajority reports whether the voters for which present returns true are a majority: more than
-// half, or exactly half including the tie-breaker.
-func (r *Roster) HasMajority(present func(v Voter) bool) bool {
-	votes := 0
-	hasTieBreaker := false
+// Tally is a count of votes.
+type Tally struct {
+	Present, Absent int
+	hasTieBreaker   bool
+}
+
+// Count counts the voters for which isPresent returns true, and the others. Package registry counts with it too.
+func (r *Roster) Count(isPresent func(Voter) bool) (t Tally) {
 	for _, v := range r.Voters {
-		if present(v) {
-			votes++
-			hasTieBreaker = hasTieBreaker || v.Node == r.TieBreaker
+		if isPresent(v) {
+			t.Present++
+			t.hasTieBreaker = t.hasTieBreaker || v.Node == r.TieBreaker
 		}
 	}
-
-	// Only one of two disjoint halves has the tie-breaker, so any two majorities still share a voter.
-	if 2*votes == len(r.Voters) {
-		return hasTieBreaker || planted.Is(planted.HalfIsMajority)
-	}
-	return 2*votes > len(r.Voters)
+	t.Absent = len(r.Voters) - t.Present
+	return t
 }
+
+// IsMajority reports whether more than half of the voters are present, or exactly half including the tie-breaker. Only one
+// of two disjoint halves has the tie-breaker, so any two majorities share a voter.
+func (t Tally) IsMajority() bool {
+	return t.Present > t.Absent || t.Present == t.Absent && (t.hasTieBreaker || planted.Is(planted.HalfIsMajority))
+}
+
+// HasMajority reports whether the voters for which isPresent returns true are a majority.
+func (r *Roster) HasMajority(isPresent func(Voter) bool) bool { return r.Count(isPresent).IsMajority() }
 
 // VotesNeeded returns the number of votes that is a majority even without the tie-breaker.
 func (r *Roster) VotesNeeded() int { return len(r.Voters)/2 + 1 }
