@@ -55,8 +55,11 @@ import (
 // the larger one prevails, or either of two equal ones. The other side's replicas are set aside when an operator adds
 // its nodes.
 //
-// A node with the ID of an absent member and another data directory does not count toward a majority. Nodes without a
-// data directory cannot be told apart from their successors.
+// As in a roster, a vote belongs to a data directory, or else to a process. A successor has forgotten what its
+// predecessor has decided, so it gets the vote only from a majority without it, or from a view of all members. Taking
+// the address of an absent member gives no majority either, because that member may have moved.
+//
+// Release 0.10 has weaker rules for successors and addresses. A view with such a member applies those (is010).
 
 // maxFormerDirectories limits Standing.FormerDirectories.
 const maxFormerDirectories = 4
@@ -88,6 +91,7 @@ type Requests struct {
 
 // Report is the part of a member's report that determines the records.
 type Report struct {
+	Release  wire.Release
 	Records  Records
 	Settings map[string]Settings
 	Requests *Requests
@@ -99,8 +103,9 @@ type Votes struct {
 	Staying roster.Tally // without the draining members
 }
 
-func (r Record) isVoter() bool     { return r.IsIntended() && !r.Provisional }
-func (r Record) isReplacing() bool { return r.Replacing }
+func (r Record) isVoter() bool       { return r.IsIntended() && !r.Provisional }
+func (r Record) isReplacing() bool   { return r.Replacing }
+func (r Record) isUnconfirmed() bool { return r.NewVote != Confirmed }
 
 // CountVotes counts the votes of v with and without the new ones, and returns the worst result.
 func (rs Records) CountVotes(v *cluster.View) Votes {
@@ -152,7 +157,7 @@ func (rs Records) tally(v *cluster.View, isVoter, countsAsAbsent func(Record) bo
 
 // ConfirmVotes returns the records once all members of v are known to have committed it, or nil if that changes nothing.
 func (rs Records) ConfirmVotes(v *cluster.View) Records {
-	if !rs.Any(func(r Record) bool { return r.NewVote != Confirmed }) || !rs.CountVotes(v).IsMajority() {
+	if !rs.Any(Record.isUnconfirmed) || rs.tally(v, Record.isVoter, Record.isReplacing).Absent > 0 && !rs.CountVotes(v).IsMajority() {
 		return nil
 	}
 
@@ -166,10 +171,10 @@ func (rs Records) ConfirmVotes(v *cluster.View) Records {
 
 // shareConfirmations confirms all votes that a view has added if one of them is confirmed. Each member reports only its own
 // record, and may not have heard all others yet. A mixture would count voters that no node has ever counted together.
-func (rs Records) shareConfirmations() {
+func (rs Records) shareConfirmations(is010 bool) {
 	isConfirmed := map[uint64]bool{} // by Standing.AddedIn
 	for _, r := range rs {
-		if r.NewVote != Added && !r.Provisional {
+		if !r.Provisional && (r.NewVote == Confirmed || is010 && r.NewVote == Inherited) {
 			isConfirmed[r.AddedIn] = true
 		}
 	}
@@ -197,46 +202,78 @@ func Decide(v *cluster.View, reports []Report) (next Records, overruled []cluste
 	overruled = undoOverruledRemovals(v, reports)
 
 	var all []Records
-	var settings []map[string]Settings
 	for _, r := range reports {
 		all = append(all, r.Records)
-		settings = append(settings, r.Settings)
 	}
-	merged := Merge(all...)
-	next = merged.InView(v, settings)
+	next = Merge(all...)
+	is010 := slices.ContainsFunc(reports, func(r Report) bool { return r.Release < wire.FollowingRelease })
+	next.shareConfirmations(is010)
 
+	for id, r := range next {
+		r.Presence = max(r.Presence, Absent)
+		next[id] = r
+	}
 	for i, m := range v.Members {
-		r := next[m.Node]
-		r.Provisional = r.Provisional || merged[m.Node].LastView == 0
-		r.Overruled = cmp.Or(reports[i].Records[m.Node].Overruled, r.Overruled)
-		r.Directory = reports[i].Records[m.Node].Directory
-		r.FormerDirectories = otherDirectories(m.Node, r.Directory, reports)
-		r.Replacing = !r.Provisional && isReplacing(m, reports[i].Records[m.Node], reports)
+		r, own := next[m.Node], reports[i].Records[m.Node]
+		r.Provisional = r.Provisional || r.LastView == 0
+		r.LastView, r.Presence, r.Addr, r.Settings = v.Key.Counter, Present, m.Addr, reports[i].Settings
+		r.Outvoted, r.Forced, r.Overruled = false, 0, cmp.Or(own.Overruled, r.Overruled)
+		r.Directory, r.FormerDirectories = own.Directory, otherDirectories(m.Node, own.Directory, reports)
+
+		// An unconfirmed vote may be confirmed on the side of the predecessor, so it must count as that node's.
+		isElsewhere, wasHere := findPredecessor(m, own, reports, is010)
+		r.Replacing = isElsewhere && !r.Provisional
+		if !is010 && !r.Provisional && (wasHere || isElsewhere && r.NewVote == Added) {
+			r.NewVote = Inherited
+		}
 		next[m.Node] = r
 	}
-	next.shareConfirmations()
+
+	next.releaseAddresses(v, is010)
 	next.recordMajority(v)
 	next.applyRequests(v, reports)
 	next.recordMajority(v) // a forced removal may have made v a majority
 	return next, overruled
 }
 
-// isReplacing reports whether the vote of m may belong to another data directory. own is the record in its own report.
-func isReplacing(m cluster.Member, own Record, reports []Report) bool {
-	return own.Replacing || slices.ContainsFunc(reports, func(report Report) bool {
+// findPredecessor reports whether the vote of m may belong to another data directory or process. That may be running
+// elsewhere, or has had m's address, and so has ended. own is the record in m's own report.
+func findPredecessor(m cluster.Member, own Record, reports []Report, is010 bool) (isElsewhere, wasHere bool) {
+	isElsewhere = own.Replacing
+	isNewProcess := own.Directory == 0 && own.LastView == 0 && !is010
+	for _, report := range reports {
 		switch known := report.Records[m.Node]; {
 		case known.LastView == 0:
-			return false
-		case known.Directory == own.Directory: // m may have missed a commit
-			return known.Replacing && known.LastView > own.LastView
+		case known.Directory == own.Directory && !isNewProcess: // m may have missed a commit
+			isElsewhere = isElsewhere || known.Replacing && known.LastView > own.LastView
 		case slices.Contains(own.FormerDirectories, known.Directory): // an earlier view has decided that
-			return false
 		case known.Replacing: // a predecessor that returns still has its vote
-			return !slices.Contains(known.FormerDirectories, own.Directory)
-		default: // a predecessor at the same address cannot be running
-			return known.Addr != m.Addr
+			isElsewhere = isElsewhere || isNewProcess || !slices.Contains(known.FormerDirectories, own.Directory)
+		case known.Addr != m.Addr:
+			isElsewhere = true
+		default:
+			wasHere = true
 		}
-	})
+	}
+	return isElsewhere, wasHere
+}
+
+// releaseAddresses lets the new members of v replace the absent nodes whose addresses they have. A node with a data directory
+// may have moved. It loses its vote only if no other is in doubt, because majorities still overlap after one such change.
+func (rs Records) releaseAddresses(v *cluster.View, is010 bool) {
+	isInDoubt := func(r Record) bool { return r.Replacing || r.isUnconfirmed() }
+	missesOneVote := rs.tally(v, Record.isVoter, isInDoubt).Absent == 1
+	for id, r := range rs {
+		i := slices.IndexFunc(v.Members, func(m cluster.Member) bool { return m.Addr == r.Addr })
+		switch {
+		case i < 0 || v.Index(id) >= 0:
+		case is010 || !r.isVoter():
+			r.Addr = ""
+		case rs[v.Members[i].Node].Provisional && (r.Directory == 0 || missesOneVote):
+			r.Addr, r.Provisional = "", true
+		}
+		rs[id] = r
+	}
 }
 
 // otherDirectories returns the newest data directories that the members know for a node, other than current.

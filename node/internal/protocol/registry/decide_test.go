@@ -2,20 +2,24 @@ package registry
 
 import (
 	"fmt"
+	"hash/fnv"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
 
 	"headroom/node/cluster"
+	"headroom/node/wire"
 )
 
 // world is the records of each node, which only commits change.
 type world struct {
-	records map[cluster.NodeID]Records
-	counter uint64
-	moved   map[cluster.NodeID]bool // the nodes that run at a second address
-	deaf    map[cluster.NodeID]bool // the nodes that get commits, but do not hear that the other members have them
+	records       map[cluster.NodeID]Records
+	counter       uint64
+	moved         map[cluster.NodeID]bool           // the nodes that run at a second address
+	deaf          map[cluster.NodeID]bool           // the nodes that get commits, but do not hear that the other members have them
+	takes         map[cluster.NodeID]cluster.NodeID // for a node that runs at the first address of another, that other node
+	hasOldRelease bool                              // one member of each view runs release 0.10
 }
 
 func newWorld(nodes int) (*world, []cluster.NodeID) {
@@ -27,6 +31,23 @@ func newWorld(nodes int) (*world, []cluster.NodeID) {
 	}
 	w.commit(ids, ids, nil)
 	return w, ids
+}
+
+// newDurableWorld is like newWorld, but the nodes have data directories.
+func newDurableWorld(nodes int) (w *world, ids []cluster.NodeID) {
+	w = &world{records: map[cluster.NodeID]Records{}, moved: map[cluster.NodeID]bool{}}
+	for id := range cluster.NodeID(nodes) {
+		ids = append(ids, id+1)
+		w.replace(id+1, 1)
+	}
+	w.commit(ids, ids, nil)
+	return w, ids
+}
+
+// hasMajority reports whether a side can form a view with a majority, once its members have heard each other in it.
+func (w *world) hasMajority(side ...cluster.NodeID) bool {
+	w.commit(side, side, nil)
+	return w.records[side[0]].CountVotes(viewOf(0, side)).IsMajority()
 }
 
 func viewOf(counter uint64, ids []cluster.NodeID) *cluster.View {
@@ -47,8 +68,14 @@ func (w *world) commit(members, learners []cluster.NodeID, list []Request) Recor
 		if w.moved[m.Node] {
 			v.Members[i].Addr += " moved"
 		}
+		if other := w.takes[m.Node]; other != 0 {
+			v.Members[i].Addr = fmt.Sprint(other)
+		}
 		requests := DecodeRequests((&Requests{List: list, HasStored: true}).Encode())
-		reports = append(reports, Report{Records: maps.Clone(w.records[m.Node]), Requests: requests})
+		reports = append(reports, Report{Release: wire.CurrentRelease, Records: maps.Clone(w.records[m.Node]), Requests: requests})
+	}
+	if w.hasOldRelease {
+		reports[int(w.counter)%len(reports)].Release = wire.OldestRelease
 	}
 
 	next, _ := Decide(v, reports)
@@ -153,13 +180,10 @@ func TestNodesThatAreAddedAgainGiveAMinorityNoMajority(t *testing.T) {
 		remove(w, staying, ids[3:])
 		w.commit(staying, staying, []Request{{Node: 4, To: 3}, {Node: 5, To: 3}})
 
-		hasMajority := func(side ...cluster.NodeID) bool {
-			return w.commit(side, nil, nil).CountVotes(viewOf(0, side)).IsMajority()
-		}
-		if !hasMajority(2, 3) {
+		if !w.hasMajority(2, 3) {
 			t.Errorf("%s: two of the three voters have no majority", name)
 		}
-		if hasMajority(1, 4, 5) {
+		if w.hasMajority(1, 4, 5) {
 			t.Errorf("%s: one of the three voters has a majority", name)
 		}
 		if votes := w.commit(ids, ids, nil).CountVotes(viewOf(0, ids)); votes.Present != 5 {
@@ -366,5 +390,136 @@ func TestTheAdmissionOfASuccessorKeepsItsPredecessorOut(t *testing.T) {
 
 		w.replace(id, directory+1)
 		w.commit(ids, ids, nil)
+	}
+}
+
+// Nodes 2 and 3 remove node 1 while it is away. Node 2 then forgets that, and meets only node 1.
+func TestANodeThatHasForgottenItsVoteGivesAMinorityNoMajority(t *testing.T) {
+	f := func(name string, directory, newDirectory uint64, moved bool) {
+		t.Helper()
+		w, ids := newWorld(3)
+		if directory != 0 {
+			w, _ = newDurableWorld(3)
+		}
+		for range 2 {
+			w.commit(ids[1:], ids[1:], []Request{{Node: 1, To: Revision(Removed)}})
+		}
+
+		w.replace(2, newDirectory)
+		w.moved[2] = moved
+		for range 2 {
+			if w.hasMajority(1, 2) {
+				t.Errorf("%s: a removed node has a majority", name)
+			}
+		}
+	}
+	f("wiped at the same address", 1, 7, false)
+	f("restarted without its data directory", 1, 0, false)
+	f("restarted, and never had a data directory", 0, 0, false)
+	f("a second process without a data directory", 0, 0, true)
+}
+
+func TestNodesThatAreWipedAtTheirAddressesVoteOnceAllHaveReturned(t *testing.T) {
+	w, ids := newDurableWorld(5)
+	for present := 2; present <= len(ids); present++ {
+		w.replace(ids[present-1], 7)
+		if got := w.hasMajority(ids[:present]...); got != (present == len(ids)) {
+			t.Errorf("%d of 5 nodes, all but one wiped, have a majority: %v", present, got)
+		}
+	}
+	if !w.hasMajority(3, 4, 5) {
+		t.Error("the wiped nodes have not got their votes")
+	}
+}
+
+// Nodes 4 and 5 have moved, and are cut off with node 3.
+func TestTakingTheAddressesOfAbsentMembersGivesAMinorityNoMajority(t *testing.T) {
+	f := func(takes map[cluster.NodeID]cluster.NodeID, side ...cluster.NodeID) {
+		t.Helper()
+		w, _ := newDurableWorld(5)
+		w.moved[4], w.moved[5], w.takes = true, true, takes
+		if w.hasMajority(side...) {
+			t.Errorf("%v have a majority at the addresses %v", side, takes)
+		}
+		if !w.hasMajority(3, 4, 5) {
+			t.Error("three of five members have no majority")
+		}
+	}
+	f(map[cluster.NodeID]cluster.NodeID{1: 4, 2: 5}, 1, 2)
+	f(map[cluster.NodeID]cluster.NodeID{6: 4, 7: 5}, 1, 2, 6, 7)
+}
+
+func TestWhichNodesAreReplacedAtTheirAddresses(t *testing.T) {
+	f := func(name string, create func(int) (*world, []cluster.NodeID), want bool, side ...cluster.NodeID) {
+		t.Helper()
+		w, _ := create(3)
+		w.takes = map[cluster.NodeID]cluster.NodeID{side[len(side)-1]: 3}
+		for range 2 {
+			if got := w.commit(side, side, nil)[3]; got.IsIntended() == want || got.Provisional != want {
+				t.Errorf("%s: the record is %+v, want replaced: %v", name, got, want)
+			}
+		}
+	}
+	f("the only absent member, by a new node", newDurableWorld, true, 1, 2, 4)
+	f("one of two absent members, by a new node", newDurableWorld, false, 1, 4)
+	f("one of two without data directories, by a new node", newWorld, true, 1, 4)
+	f("by a member", newDurableWorld, false, 1, 2)
+}
+
+// Only node 3 hears that all members know of the votes of 4 and 5. It is then cut off with node 4, and later with node 5 too.
+func TestASuccessorDoesNotShareAnUnconfirmedVote(t *testing.T) {
+	w, _ := newDurableWorld(3)
+	all := []cluster.NodeID{1, 2, 3, 4, 5}
+	w.deaf = map[cluster.NodeID]bool{1: true, 2: true, 4: true, 5: true}
+	w.commit(all, all, nil)
+
+	predecessor := w.records[4]
+	w.replace(4, 7)
+	w.moved[4] = true
+	w.commit([]cluster.NodeID{1, 2, 4, 5}, []cluster.NodeID{1, 2, 4}, nil)
+	if w.hasMajority(1, 2, 4) {
+		t.Error("the successor's side has a majority")
+	}
+
+	w.records[4], w.moved[4] = predecessor, false
+	if !w.hasMajority(3, 4, 5) {
+		t.Error("proves nothing: the predecessor's side has no majority")
+	}
+}
+
+// All members of a view must compute the same records. The hash is that of release 0.10 for the same histories.
+func TestAViewWithAnOldReleaseDecidesAsThatReleaseDoes(t *testing.T) {
+	const want = 0x2a86595ae1e9988
+
+	decisions := fnv.New64a()
+	for seed := range uint64(400) {
+		r := rand.New(rand.NewPCG(seed, 5))
+		w, ids := newDurableWorld(1 + r.IntN(5))
+		w.hasOldRelease, w.takes = true, map[cluster.NodeID]cluster.NodeID{}
+		ids = append(ids, 6, 7)
+		anyNode := func() cluster.NodeID { return ids[r.IntN(len(ids))] }
+
+		for step := range uint64(12) {
+			var list []Request
+			switch id := anyNode(); r.IntN(6) {
+			case 0:
+				w.replace(id, step%3*step)
+			case 1:
+				w.replace(id, step+2)
+				w.moved[id] = !w.moved[id]
+			case 2:
+				w.takes[id] = anyNode()
+			case 3, 4:
+				list = []Request{{Node: id, To: Revision(r.IntN(4)), Force: r.IntN(4) == 0, ForSuccessor: r.IntN(4) == 0}}
+			}
+
+			r.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
+			members := ids[:min(1+r.IntN(10), len(ids))]
+			w.deaf = map[cluster.NodeID]bool{anyNode(): true, anyNode(): true}
+			decisions.Write(w.commit(members, members[r.IntN(2):], list).Encode())
+		}
+	}
+	if got := decisions.Sum64(); got != want {
+		t.Errorf("the decisions have the hash %#x, want %#x", got, uint64(want))
 	}
 }

@@ -101,7 +101,7 @@ type NewVote uint8
 const (
 	Confirmed NewVote = iota
 	Added             // the node was Provisional
-	Inherited         // the node was Replacing
+	Inherited         // the node was Replacing, or has its predecessor's address
 )
 
 // IsDraining reports whether the node's removal has begun, and is not complete.
@@ -187,26 +187,6 @@ func OfView(v *cluster.View) Records {
 		rs[m.Node] = Record{LastView: v.Key.Counter, Addr: m.Addr}
 	}
 	return rs
-}
-
-// InView returns the records after a commit of v. settings has an element for each member.
-func (rs Records) InView(v *cluster.View, settings []map[string]Settings) Records {
-	next := Records{}
-	for id, r := range rs {
-		r.Presence = max(r.Presence, Absent)
-		if slices.ContainsFunc(v.Members, func(m cluster.Member) bool { return m.Addr == r.Addr }) {
-			r.Addr = ""
-		}
-		next[id] = r
-	}
-
-	for i, m := range v.Members {
-		r := rs[m.Node]
-		r.LastView, r.Presence, r.Addr, r.Settings = v.Key.Counter, Present, m.Addr, settings[i]
-		r.Outvoted, r.Forced = false, 0
-		next[m.Node] = r
-	}
-	return next
 }
 
 // Select returns the IDs and addresses of the nodes whose records match, in the order of a view's members.

@@ -68,14 +68,6 @@ func TestARemovalOutlastsAnyNumberOfAbsentNodes(t *testing.T) {
 	}
 }
 
-func TestANodeAtTheAddressOfAnAbsentOneReplacesIt(t *testing.T) {
-	v := &cluster.View{Members: []cluster.Member{{Node: 3, Addr: "a"}}}
-	got := Records{1: {Addr: "a"}, 2: {Addr: "b"}}.InView(v, make([]map[string]Settings, 1)).Select(Record.IsIntended)
-	if diff := cmp.Diff([]cluster.Member{{Node: 3, Addr: "a"}, {Node: 2, Addr: "b"}}, got); diff != "" {
-		t.Error(diff)
-	}
-}
-
 func TestWhichAbsentNodesPreventLRU(t *testing.T) {
 	f := func(name string, present cluster.NodeID, absent Record, longGone, want bool) {
 		t.Helper()

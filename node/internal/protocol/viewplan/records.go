@@ -14,7 +14,7 @@ func decideRecords(v *cluster.View, reports []*partition.MemberReport) (registry
 	list := make([]registry.Report, len(reports))
 	for i, r := range reports {
 		records, _ := registry.Decode(r.Settings.Records)
-		list[i] = registry.Report{Records: records, Settings: map[string]registry.Settings{}}
+		list[i] = registry.Report{Release: r.Settings.Release, Records: records, Settings: map[string]registry.Settings{}}
 		list[i].Requests = registry.DecodeRequests(r.Settings.MemberRequests)
 
 		for _, n := range r.Namespaces {
