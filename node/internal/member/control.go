@@ -25,9 +25,9 @@ type controlPlane struct {
 	membership      *membership.Core
 	self            cluster.Member
 	sealer          *quorum.Sealer
-	plan            *viewplan.Cluster // the plan computed from the last commit received
-	departedMembers []cluster.NodeID  // members that announced their exit in the current View
-	saidGoodbye     bool              // this node has announced its exit
+	plan            *viewplan.Cluster                  // the plan computed from the last commit received
+	goodbyes        map[cluster.NodeID]cluster.ViewKey // the View in which a peer has announced its exit; it may not be installed yet
+	saidGoodbye     bool                               // this node has announced its exit
 	knownNamespaces statefile.Namespaces
 	nextLinkCheck   cluster.Instant // when publishBrokenLinks is next due
 
@@ -69,6 +69,7 @@ func (n *Node) Join(j JoinConfig) {
 	if n.cfg.Witness {
 		rack = rack.OfWitness()
 	}
+	n.control.goodbyes = map[cluster.NodeID]cluster.ViewKey{}
 	n.control.self = cluster.Member{Node: n.id, Inc: n.cfg.Inc, Rack: rack, Addr: j.Addr}
 
 	n.absentees.RestoreLastView(&j.State.View)
@@ -335,8 +336,8 @@ func (n *Node) applyHeartbeatEffects(e *heartbeat.Effects) {
 	for i := range e.Events {
 		ev := &e.Events[i]
 		n.host.OnHeartbeatEvent(ev)
-		if v := n.view.Load(); ev.Kind == heartbeat.PeerLeft && v != nil && ev.View == v.Key {
-			n.control.departedMembers = append(n.control.departedMembers, ev.Node)
+		if ev.Kind == heartbeat.PeerLeft {
+			n.control.goodbyes[ev.Node] = ev.View
 		}
 		switch ev.Kind {
 		case heartbeat.PeerSilent, heartbeat.PeerPortClosed, heartbeat.PeerLeft, heartbeat.PeerRestarted:

@@ -184,7 +184,7 @@ func (ns *Namespace) currentSuccessors(stopping bool) map[int]absence.Successors
 		successors := absence.Successors{ViewCounter: committed.View.Key.Counter, Nodes: writeSetWithout(committed, pid, ns.n.id)}
 		if m, ok := ns.Routes.Master(pid); ok && stopping {
 			successors.Nodes = slices.DeleteFunc(successors.Nodes, func(id cluster.NodeID) bool {
-				return slices.Contains(ns.n.control.departedMembers, id)
+				return ns.n.control.goodbyes[id] == committed.View.Key
 			})
 
 			master := committed.View.Members[m]

@@ -3,6 +3,7 @@ package member
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -81,7 +82,7 @@ func (n *Node) commitView(c *wire.Commit, truncationErrs []error) {
 
 	// This step needs the previous View.
 	stopped := n.stoppedMembers()
-	n.control.departedMembers = nil
+	maps.DeleteFunc(n.control.goodbyes, func(_ cluster.NodeID, k cluster.ViewKey) bool { return k.Less(v.Key) })
 
 	n.view.Store(&v)
 	n.absentees.Commit(began, &v)
@@ -115,12 +116,14 @@ func (n *Node) commitView(c *wire.Commit, truncationErrs []error) {
 }
 
 // stoppedMembers returns the members of the current View that have handed their partitions over and exited.
-func (n *Node) stoppedMembers() []cluster.NodeID {
+func (n *Node) stoppedMembers() (stopped []cluster.NodeID) {
 	v := n.view.Load()
-	return slices.DeleteFunc(slices.Clone(n.control.departedMembers), func(id cluster.NodeID) bool {
-		i := v.Index(id)
-		return i < 0 || !v.Members[i].Quiesced
-	})
+	for id, k := range n.control.goodbyes {
+		if v != nil && k == v.Key && v.Index(id) >= 0 && v.Members[v.Index(id)].Quiesced {
+			stopped = append(stopped, id)
+		}
+	}
+	return stopped
 }
 
 func (n *Node) commitNamespaces(plans *viewplan.Cluster, truncationErrs []error) {

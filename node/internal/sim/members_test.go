@@ -11,6 +11,8 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
 	"headroom/node/internal/member/quorum"
+	"headroom/node/internal/protocol/heartbeat"
+	"headroom/node/internal/protocol/registry"
 	"headroom/node/wire"
 )
 
@@ -366,5 +368,63 @@ func TestADrainingNodeDoesNotBecomeAVoter(t *testing.T) {
 	}
 	if result, err := setRoster(); err != nil || strings.Contains(result, "node1") {
 		t.Errorf("the roster of all members %s, %v", result, err)
+	}
+}
+
+// A node whose goodbye is forgotten counts as failed, so that its return is delayed.
+func TestAGoodbyeCountsIfItPrecedesItsView(t *testing.T) {
+	x := startOperatorRun(t, 2, durableStrong)
+	w, staying, leaving := x.World, x.World.Node(1), x.World.Node(2)
+	x.must(w.Run(time.Second))
+
+	before := staying.View()
+	staying.SetSlowness(Slowness{SyncTime: 100 * time.Millisecond})
+	leaving.proc.core.BeginLeaving()
+	leaving.runControlTurn()
+	leaving.scheduleTick()
+	w.RunUntil(w.now.Add(5*time.Second), func() bool { return leaving.View() != before && leaving.View().Members[0].Quiesced })
+	x.must(w.Run(20 * time.Millisecond))
+	x.Leave(leaving, 0)
+	w.RunUntil(w.now.Add(time.Second), func() bool { return staying.DetectorEvents[heartbeat.PeerLeft] > 0 })
+	if staying.View() != before {
+		t.Fatal("proves nothing: the view has preceded the goodbye")
+	}
+
+	x.must(w.Run(3 * time.Second))
+	if got := staying.proc.core.Records()[leaving.ID].Presence; got != registry.Stopped {
+		t.Errorf("the node has the presence %d, want that of a stopped one", got)
+	}
+}
+
+func TestRemovingANodeThatIsCutOffLosesNoAcknowledgedWrite(t *testing.T) {
+	x := startLoadedStrongRun(t, 3)
+	n := x.World.Nodes
+	x.groups([]cluster.NodeID{1, 2}, []cluster.NodeID{3})
+	x.must(x.World.Run(5 * time.Second))
+	x.remove(n[0], n[2])
+	x.awaitRemoval(n[:2], n[2:])
+
+	x.World.Net.HealAll()
+	x.stop(time.Second, 3)
+	x.sendKeepalives()
+	x.must(x.World.Run(3 * time.Second))
+	x.must(x.stopAndCheck())
+	x.must(x.checkLinear())
+}
+
+// The other nodes are most of the members, but have handed the quorum over.
+func TestTheOnlyVoterIsNotRemovedWhileItIsCutOff(t *testing.T) {
+	x := startLoadedStrongRun(t, 3)
+	n := x.World.Nodes
+	x.stop(10*time.Second, 1)
+	x.must(x.Await("redundancy", 20*time.Second, x.IsConverged))
+	x.stop(10*time.Second, 2)
+
+	x.groups([]cluster.NodeID{1, 2}, []cluster.NodeID{3})
+	n[0].Start()
+	n[1].Start()
+	x.must(x.World.Run(15 * time.Second))
+	if err := x.changeMembers(n[0], removeUnforced, n[2]); err == nil || !strings.Contains(err.Error(), "only replica") {
+		t.Errorf("got %v, want a rejection because partitions are unavailable", err)
 	}
 }
