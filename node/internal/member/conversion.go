@@ -50,9 +50,13 @@ func (ns *Namespace) commitConsistency(committed *viewplan.Namespace) {
 func (n *Node) requestViewForConversion(now cluster.Instant) {
 	for _, ns := range n.namespaces {
 		committed, c := ns.CommittedPlan(), &ns.conversion
-		isWaiting := committed != nil && committed.WhyNotStrong == viewplan.WhyUnsettled && committed.View.Principal() == n.id
+		if committed == nil || committed.View.Principal() != n.id {
+			continue
+		}
+
+		isWaiting := committed.WhyNotStrong == viewplan.WhyUnsettled || committed.ConversionWait > 0
 		pause := min(minConversionPause+c.extraPause, maxConversionPause)
-		if !isWaiting || n.frozen.Load() || now.Sub(c.committedAt) < pause {
+		if !isWaiting || n.frozen.Load() || now.Sub(c.committedAt) < pause+committed.ConversionWait {
 			continue
 		}
 

@@ -25,7 +25,12 @@ func (cl *Cluster) Conflict(i, j int) string {
 		return fmt.Sprintf("redis-namespace is %q here and %q on %v: it must be the same on all nodes", a.RedisNamespace, b.RedisNamespace, other)
 	}
 	for x, name := range a.NamespaceNames {
-		if y := slices.Index(b.NamespaceNames, name); y >= 0 && a.isStrongNamespace[x] != b.isStrongNamespace[y] {
+		switch y := slices.Index(b.NamespaceNames, name); {
+		case y < 0 || a.isStrongNamespace[x] == b.isStrongNamespace[y]:
+		case !slices.Contains(cl.Namespaces[name].stances, needsAP) && !cl.Namespaces[name].hasOldRelease():
+			return fmt.Sprintf("namespace %q is %s here and %s on %v, and their records cannot be merged: back up and wipe one side",
+				name, consistencyName(a.isStrongNamespace[x]), consistencyName(b.isStrongNamespace[y]), other)
+		default:
 			return fmt.Sprintf("namespace %q has consistency %s here and %s on %v: it must be the same on all nodes",
 				name, consistencyName(a.isStrongNamespace[x]), consistencyName(b.isStrongNamespace[y]), other)
 		}

@@ -2,6 +2,7 @@ package viewplan
 
 import (
 	"slices"
+	"time"
 
 	"headroom/node/hlc"
 	"headroom/node/internal/protocol/origin"
@@ -25,7 +26,8 @@ import (
 //	some have it pending, one absent   unavailable, because the absent node may be in either mode
 //
 // A member that still has AP data when a roster is in force was removed or restored from a backup. Its replicas are
-// overwritten, like those of any outdated data directory.
+// overwritten, like those of any outdated data directory. The exception is a majority that was removed by force, which
+// keeps its records and stays apart.
 
 // WhyUnsettled is Namespace.WhyNotStrong if a View of the same members can convert the namespace once migration has ended.
 const WhyUnsettled = "replicas are being merged or migrated"
@@ -95,12 +97,13 @@ func (cl *Cluster) decideConsistency(ns *Namespace, members []*partition.MemberR
 }
 
 // mayJoinStrong reports whether the AP replicas of member i may be overwritten by those of the strong members. They must
-// be empty, or stem from the same namespace.
+// be empty, or stem from the same namespace, which a minority has not converted on its own.
 func (cl *Cluster) mayJoinStrong(ns *Namespace, i int, name string) bool {
 	origins := cl.origins.namespaces[name].members
 	own := &origins[ns.ClusterIndex[i]].Origin
 	for j, at := range ns.ClusterIndex {
-		if ns.stances[j] == needsStrong && own.OldestWriteMS != 0 && !origin.Related(own, &origins[at].Origin) {
+		hasDiverged := !origin.Related(own, &origins[at].Origin) || slices.Contains(cl.overruled, ns.View.Members[j].Node)
+		if ns.stances[j] == needsStrong && own.OldestWriteMS != 0 && hasDiverged {
 			return false
 		}
 	}
@@ -108,12 +111,21 @@ func (cl *Cluster) mayJoinStrong(ns *Namespace, i int, name string) bool {
 }
 
 // convert makes a namespace with an AP plan strong, or says in ns.WhyNotStrong what it waits for.
-func (cl *Cluster) convert(ns *Namespace, members []*partition.MemberReport, name string) {
+func (cl *Cluster) convert(ns *Namespace, members []*partition.MemberReport, name string, maxAbsence time.Duration) {
 	if !slices.ContainsFunc(ns.stances, func(s stance) bool { return s != needsAP }) {
 		return
 	}
 	if ns.WhyNotStrong = cl.whyCannotConvert(ns, name); ns.WhyNotStrong != "" {
 		return
+	}
+
+	// The data directories of releases up to 0.8 have no records of absent members, which may be serving.
+	for _, d := range cl.sharedAbsences().Departed {
+		wait := maxAbsence - time.Duration(d.AgeSeconds)*time.Second
+		if _, hasRecord := cl.Records[d.Node]; !hasRecord && wait > 0 {
+			ns.WhyNotStrong, ns.ConversionWait = d.Node.String()+" is absent, and can merge for another "+wait.String(), wait
+			return
+		}
 	}
 
 	var nowMS int64

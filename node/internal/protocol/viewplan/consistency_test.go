@@ -1,8 +1,10 @@
 package viewplan
 
 import (
+	"strings"
 	"testing"
 
+	"headroom/node/internal/protocol/registry"
 	"headroom/node/internal/protocol/roster"
 	"headroom/node/partition"
 	"headroom/node/wire"
@@ -36,6 +38,13 @@ func TestTheMembersDecideTheConsistency(t *testing.T) {
 	f("new and AP", isNew, reportOf(current, "bank"), outcome{whyNotStrong: "node1 has consistency: available"})
 	f("new and old AP", isNew, reportOf(old, "bank"), outcome{whyNotStrong: "node1 runs release 0.10"})
 	f("new and waiting", isNew, waits, outcome{whyNotStrong: WhyUnsettled})
+
+	// Both other members are successors at new addresses, so the originals may be serving as a majority.
+	knows := candidate(true)
+	knows.Settings.Records = registry.Records{1: {LastView: 1, Addr: "a"}, 2: {LastView: 1, Addr: "b"}, 3: {LastView: 1}}.Encode()
+	if got := planAt([]string{"c", "d", "e"}, knows, isNew, isNew).Namespaces["bank"].WhyNotStrong; !strings.Contains(got, "has no vote") {
+		t.Errorf("successors without votes wait for %q", got)
+	}
 
 	f("new and strong", isNew, voter, outcome{isStrong: true})
 	f("new and old strong", isNew, reportOf(old, "bank!"), outcome{isStrong: true, lacksVoterStates: true})

@@ -48,6 +48,8 @@ type Namespace struct {
 	VoterReports   []roster.Member
 	// WhyNotStrong says what an AP namespace waits for if a member wants strong consistency. Otherwise it is empty.
 	WhyNotStrong string
+	// ConversionWait is how much longer the conversion waits for a node that has no member record, or zero.
+	ConversionWait time.Duration
 	// LacksVoterStates means that a strong member of release 0.10 takes a partition.Candidate for an AP node. The View must
 	// not be installed, and all members must report a VoterState for the next one.
 	LacksVoterStates bool
@@ -100,7 +102,7 @@ func (cl *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name
 	cl.decideConsistency(c, members, name)
 	if !c.Policy.Strong {
 		c.planAP(cfg, members, reports, name)
-		cl.convert(c, members, name)
+		cl.convert(c, members, name, cfg.MaxAbsence)
 	}
 	if c.Policy.Strong {
 		c.planStrong(cl, members, reports, name)
@@ -222,11 +224,14 @@ func (cl *Cluster) membershipOf(ns *Namespace, name string) roster.Membership {
 	}
 
 	absent := cl.Records.Select(func(r registry.Record) bool { return r.IsIntended() && r.Presence != registry.Present })
+	successors := cl.Records.Select(func(r registry.Record) bool { return r.IsIntended() && r.Replacing })
 	switch {
-	case cl.Searching:
-		nodes.WhyIncomplete = "the nodes have not found their cluster"
 	case len(absent) > 0:
 		nodes.WhyIncomplete = absent[0].Node.String() + " is absent"
+	case len(successors) > 0: // their predecessors may be running
+		nodes.WhyIncomplete = successors[0].Node.String() + " has replaced a server, and has no vote yet"
+	case cl.Searching:
+		nodes.WhyIncomplete = "the nodes have not found their cluster, or a seed does not respond"
 	case len(ns.MembersWithoutNamespace) > 0:
 		nodes.WhyIncomplete = ns.MembersWithoutNamespace[0].String() + " does not have the namespace"
 	}

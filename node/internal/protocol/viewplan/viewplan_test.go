@@ -34,9 +34,14 @@ func reportOf(s *partition.Settings, names ...string) *partition.MemberReport {
 
 // planFor commits a View of members with these reports. The first is the principal.
 func planFor(reports ...*partition.MemberReport) *Cluster {
+	return planAt(make([]string, len(reports)), reports...)
+}
+
+// planAt is like planFor, for members with addresses.
+func planAt(addrs []string, reports ...*partition.MemberReport) *Cluster {
 	c := &wire.Commit{View: cluster.View{Key: cluster.ViewKey{Counter: 9, Proposer: 1, Inc: 1}}}
 	for i, r := range reports {
-		c.View.Members = append(c.View.Members, cluster.Member{Node: cluster.NodeID(len(reports) - i), Inc: 1})
+		c.View.Members = append(c.View.Members, cluster.Member{Node: cluster.NodeID(len(reports) - i), Inc: 1, Addr: addrs[i]})
 		c.Payloads = append(c.Payloads, r.Append(nil))
 	}
 	return Compute(c, Config{MaxAbsence: partition.MaxAbsence, ClockTolerance: wallclock.DefaultTolerance, NewTable: partition.NewTable})
