@@ -15,7 +15,8 @@ import (
 // without tombstones. It returns how many keys any node holds after node 1 has returned, and how many
 // replicas node 1 has dropped as too old.
 func cutOff(t *testing.T, away time.Duration) (held, forgotten int) {
-	d := NewDataPlane(Config{Nodes: 3, Seed: 1}, DataConfig{MaxAbsence: 5 * time.Second})
+	d := NewDataPlane(Config{Nodes: 3, Seed: 1},
+		DataConfig{Namespaces: availableInMemory(), MaxAbsence: 5 * time.Second})
 	defer d.Close()
 	if err := d.Start(); err != nil {
 		t.Fatal(err)
@@ -85,7 +86,7 @@ func absences(seed uint64, log func(string)) (*DataPlane, int, error) {
 	const most = 6 * time.Second
 	r := rand.New(rand.NewPCG(seed, 11))
 	d := NewDataPlane(Config{Nodes: 3 + r.IntN(3), Seed: seed, Log: log, Net: NetConfig{ReportClosedPorts: true}},
-		DataConfig{Namespaces: []NamespaceConfig{{RF: 2 + r.IntN(2)}},
+		DataConfig{Namespaces: []NamespaceConfig{{RF: 2 + r.IntN(2), Available: true}},
 			Keys: 400, UsedPartitions: 8, DeletableKeys: 400, MaxClockSkew: 200 * time.Millisecond,
 			MaxAbsence: most, TombstoneRetention: most + 2*time.Second,
 			ReapEvery: 300 * time.Millisecond})

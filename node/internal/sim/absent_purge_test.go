@@ -22,7 +22,7 @@ var absentPurges = scenario{"absent-purges", onData(runAbsentPurges)}
 // nodes, and may interrupt the merge. No deleted record may return, no write may be lost, and no operator may be needed.
 func runAbsentPurges(seed uint64, log func(string)) (*DataPlane, int, error) {
 	r := rand.New(rand.NewPCG(seed, 0x70b))
-	nsConfig := NamespaceConfig{RF: 2 + r.IntN(2)}
+	nsConfig := NamespaceConfig{RF: 2 + r.IntN(2), Available: true}
 	if r.IntN(4) > 0 {
 		nsConfig.DeviceConfig = timelineDevices
 	}
@@ -432,7 +432,7 @@ func TestPurgedDeletesSurviveThreeSides(t *testing.T) {
 // runThreeSides cuts off node 1. The other two then share records that it has never had, and part too. The three sides
 // delete and purge, and meet all at once or one at a time. Each 12 consecutive seeds cover all orders.
 func runThreeSides(seed uint64) error {
-	l := startTimeline(Config{Nodes: 3, Seed: seed}, []NamespaceConfig{{RF: 3, DeviceConfig: timelineDevices}})
+	l := startTimeline(Config{Nodes: 3, Seed: seed}, []NamespaceConfig{{RF: 3, Available: true, DeviceConfig: timelineDevices}})
 	defer l.Close()
 	n := l.World.Nodes
 	old := l.insert(durableNamespace, 90, 0)
@@ -482,7 +482,7 @@ func runThreeSides(seed uint64) error {
 // new version in a view of its own. If it was paused instead, they are set aside.
 func TestUnreplicatedWritesOfACutOffNodeSurviveAPurge(t *testing.T) {
 	for _, paused := range []bool{false, true} {
-		l := startTimeline(Config{Nodes: 2, Seed: 1}, []NamespaceConfig{{RF: 2, CommitMaster: true}})
+		l := startTimeline(Config{Nodes: 2, Seed: 1}, []NamespaceConfig{{RF: 2, Available: true, CommitMaster: true}})
 		defer l.Close()
 		n := l.World.Nodes
 		old := l.insert(durableNamespace, 50, 0)
@@ -525,7 +525,7 @@ func TestANodeThatHasLostWritesPurgesNothingAlone(t *testing.T) {
 	for _, revives := range []bool{false, true} {
 		devices := timelineDevices
 		devices.CommitToDevice = false
-		l := startTimeline(Config{Nodes: 2, Seed: 1}, []NamespaceConfig{{RF: 2, DeviceConfig: devices}})
+		l := startTimeline(Config{Nodes: 2, Seed: 1}, []NamespaceConfig{{RF: 2, Available: true, DeviceConfig: devices}})
 		defer l.Close()
 		n := l.World.Nodes
 		old := l.insert(durableNamespace, 50, 0)

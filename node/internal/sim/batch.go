@@ -16,7 +16,7 @@ func (c *Client) submitTo(r *remoteNode, kind wire.Kind, payload []byte, deadlin
 	if !l.servesNamespace(int(payload[0])) {
 		return false
 	}
-	nature := route.OpTraits{Kind: kind, Strong: c.d.cfg.Namespaces[payload[0]].Strong}
+	nature := route.OpTraits{Kind: kind, Strong: !c.d.cfg.Namespaces[payload[0]].Available}
 	x := &call{Op: route.NewOp(nature, deadline), kind: kind, chunk: &requestChunk{done}, body: payload, start: c.d.World.now}
 	x.CallerRetries = true
 	c.scheduleTimeout(deadline, x)
@@ -112,7 +112,7 @@ func (b *batch) handleReply(c *route.Chunk, r *wire.Reply) {
 		}
 		b.RequeueChunk(c, wire.StatusUnavailable, true)
 	case r.Status == wire.StatusStrong && b.c.d.converts:
-		b.c.d.cfg.Namespaces[b.keys[0].namespaceIndex].Strong = true
+		b.c.d.cfg.Namespaces[b.keys[0].namespaceIndex].Available = false
 		b.RequeueChunk(c, r.Status, false)
 	case r.Status == wire.StatusBusy:
 		b.FinishChunk(c, r.Status, b.recordItem)

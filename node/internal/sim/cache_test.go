@@ -227,7 +227,7 @@ func TestACacheRestartsLostPartitionsWithoutRevive(t *testing.T) {
 // The stale node misses the deletes of its sessions, and the others then lose some of the tombstones.
 func TestNoOldValueReturnsToARestartedPartition(t *testing.T) {
 	for _, returnsFirst := range []bool{false, true} {
-		c := newLRUCache(Config{Nodes: 4, Seed: 1}, NamespaceConfig{RF: 2, MemoryLimit: 3 * cacheMemory}, 1000)
+		c := newLRUCache(Config{Nodes: 4, Seed: 1}, NamespaceConfig{RF: 2, Available: true, MemoryLimit: 3 * cacheMemory}, 1000)
 		defer c.Close()
 		c.logIn()
 		stale := c.World.Node(4)

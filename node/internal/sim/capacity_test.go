@@ -40,7 +40,7 @@ const (
 // build returns the cluster, whose nodes are down.
 func (s smallCluster) build(seed uint64, log func(string)) *DataPlane {
 	cfg := Config{Nodes: s.nodes, Seed: seed, Net: NetConfig{Latency: s.latency, ReportClosedPorts: true}, Log: log}
-	dc := DataConfig{Namespaces: []NamespaceConfig{{RF: 2, Strong: s.strong}}, Keys: 384, UsedPartitions: 96, Shards: 2,
+	dc := DataConfig{Namespaces: []NamespaceConfig{{RF: 2, Available: !s.strong}}, Keys: 384, UsedPartitions: 96, Shards: 2,
 		MaxActiveMigrations: 1}
 	switch s.bottleneck {
 	case limitedByCPU:

@@ -257,7 +257,7 @@ func TestANodeWhoseIncarnationDecreasedRejoins(t *testing.T) {
 // drift, and corrects it a few seconds later.
 func wrongClocks(seed uint64, strong bool) (d *DataPlane, withdrawn int, err error) {
 	r := rand.New(rand.NewPCG(seed, 0xc10c))
-	nsConfig := NamespaceConfig{RF: 2, Strong: strong, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10,
+	nsConfig := NamespaceConfig{RF: 2, Available: !strong, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10,
 		CommitToDevice: true, Latency: 200 * time.Microsecond}}
 	d = NewDataPlane(Config{Nodes: 3 + r.IntN(2), Seed: seed, Net: NetConfig{ReportClosedPorts: true}},
 		DataConfig{Namespaces: []NamespaceConfig{nsConfig}, Keys: 64, UsedPartitions: 8, DeletableKeys: 20})

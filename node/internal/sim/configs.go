@@ -14,7 +14,7 @@ type configChanges struct {
 	rfOverrides       map[nodeNamespace]int  // replication factors that differ from NamespaceConfig.RF
 	// editNamespace, if set, changes the settings of a namespace whenever a node starts.
 	editNamespace func(n *Node, c *member.NamespaceConfig)
-	// converts means that the AP namespaces become strong during the run. NamespaceConfig.Strong is set once the clients know it.
+	// converts means that the AP namespaces become strong during the run. NamespaceConfig.Available is cleared once the clients know it.
 	converts bool
 }
 

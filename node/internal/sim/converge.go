@@ -183,7 +183,7 @@ func (d *DataPlane) checkReplicas(index, pid int) {
 // versionsHash returns a hash of all versions in a replica. It omits tombstones if each replica removes them
 // independently: with strong consistency, and after a purge.
 func (d *DataPlane) versionsHash(s *namespace, pid int) (sum uint64) {
-	if !d.cfg.Namespaces[s.id].Strong && !d.cfg.PurgeTombstones {
+	if d.cfg.Namespaces[s.id].Available && !d.cfg.PurgeTombstones {
 		return s.store.Partition(pid).ContentHash
 	}
 	for _, k := range d.keys {

@@ -79,7 +79,7 @@ func beginConversion(seed uint64, log func(string)) converter {
 	r := rand.New(rand.NewPCG(seed, 0xc0de))
 	dc := DataConfig{Keys: 48, UsedPartitions: 8, Shards: 1 + r.IntN(4), InterruptedReads: 0.05, TombstoneRetention: 20 * time.Second}
 	for range 1 + r.IntN(2) {
-		ns := NamespaceConfig{RF: 2 + r.IntN(2)}
+		ns := NamespaceConfig{RF: 2 + r.IntN(2), Available: true}
 		if r.IntN(3) > 0 {
 			ns.DeviceConfig = DeviceConfig{Devices: 1, Blocks: 96, WriteBlock: 8 << 10, CommitToDevice: r.IntN(3) > 0, InMemory: r.IntN(3) == 0,
 				Latency: time.Duration(float64(20*time.Microsecond) * approxPow10(r.Float64()*2))}
@@ -162,7 +162,7 @@ func (c converter) interrupt() {
 // endConversion checks that the converted namespaces survive faults as strong ones, and that the histories are linearizable.
 func (c converter) endConversion() error {
 	for i := range c.cfg.Namespaces {
-		c.cfg.Namespaces[i].Strong = true
+		c.cfg.Namespaces[i].Available = false
 	}
 	for end := max(c.World.now.Add(5*time.Second), cluster.Instant(minRunTime)); c.World.now < end && c.World.Err == nil; {
 		c.interrupt()
@@ -212,13 +212,13 @@ func (x conversionRun) wantWaiting(id cluster.NodeID, why string) {
 func (x conversionRun) finish() {
 	x.t.Helper()
 	x.must(x.op.awaitStrong())
-	x.cfg.Namespaces[0].Strong = true
+	x.cfg.Namespaces[0].Available = false
 	x.sendKeepalives()
 	x.must(x.World.Run(3 * time.Second))
 	x.must(x.stopAndCheck())
 }
 
-var apOnADevice = NamespaceConfig{RF: 2, DeviceConfig: onOneDevice}
+var apOnADevice = NamespaceConfig{RF: 2, Available: true, DeviceConfig: onOneDevice}
 
 func TestAConversionWaitsForEveryNode(t *testing.T) {
 	x := startConversionRun(t, 4, apOnADevice)
@@ -269,7 +269,7 @@ func TestExpiredRecordsStayGoneAfterAConversion(t *testing.T) {
 	}
 	x.restartAsStrong(1, 2, 3)
 	x.must(x.op.awaitStrong())
-	x.cfg.Namespaces[0].Strong = true
+	x.cfg.Namespaces[0].Available = false
 
 	x.must(x.ReadAllRecorded(x.Clients[0]))
 	if x.Stats.NotFound != len(x.keys) {
@@ -300,7 +300,7 @@ func (x conversionRun) cutOffAtConversion() {
 }
 
 func TestAnInterruptedConversionKeepsTheWritesOfANodeThatMissedIt(t *testing.T) {
-	x := startConversionRun(t, 3, NamespaceConfig{RF: 3, DeviceConfig: onOneDevice})
+	x := startConversionRun(t, 3, NamespaceConfig{RF: 3, Available: true, DeviceConfig: onOneDevice})
 	x.cutOffAtConversion()
 	x.must(x.WriteAllKeys(x.Clients[0]))
 
@@ -322,7 +322,7 @@ func TestAnInterruptedConversionKeepsTheWritesOfANodeThatMissedIt(t *testing.T) 
 
 func TestAnAbortedConversionComparesTheReplicas(t *testing.T) {
 	ns := durableStrong
-	ns.Strong = false
+	ns.Available = true
 	x := startConversionRun(t, 3, ns)
 	x.restartAsStrong(1, 2, 3)
 	x.must(x.Await("redundancy", 20*time.Second, x.IsConverged))
@@ -346,7 +346,7 @@ func TestAnAbortedConversionComparesTheReplicas(t *testing.T) {
 	}
 	x.Clients[1].Batch(wire.KindBatchPut, x.keys[1:2], func() {})
 	x.must(x.World.Run(opTimeout))
-	if x.cfg.Namespaces[0].Strong {
+	if !x.cfg.Namespaces[0].Available {
 		t.Error("a client was told that the namespace is strong")
 	}
 
@@ -377,7 +377,7 @@ func TestAForcedRosterEndsAnInterruptedConversion(t *testing.T) {
 }
 
 func TestANodeFromBeforeTheConversionRestoresNoDeletedRecord(t *testing.T) {
-	x := startConversionRun(t, 3, NamespaceConfig{RF: 3, DeviceConfig: onOneDevice})
+	x := startConversionRun(t, 3, NamespaceConfig{RF: 3, Available: true, DeviceConfig: onOneDevice})
 	n, nodeFiles := x.World.Node(1), nodeNamespace{1, nodeFilesNamespaceIndex}
 	x.must(x.World.Run(5 * time.Second)) // the records reach the devices
 	oldDisk, oldFiles, oldState := x.save(n), x.stateDirs[nodeFiles].CloneAfterCrash(nil), n.Disk
@@ -436,7 +436,8 @@ func TestANodeWithoutItsVotesFileDoesNotServeAsAP(t *testing.T) {
 }
 
 func TestAWipedSeedLeavesItsStrongNamespaceForItsAPCluster(t *testing.T) {
-	d := NewDataPlane(Config{Nodes: 3, Seeds: 1, Seed: 1}, DataConfig{Keys: 16, UsedPartitions: 8})
+	d := NewDataPlane(Config{Nodes: 3, Seeds: 1, Seed: 1},
+		DataConfig{Namespaces: availableInMemory(), Keys: 16, UsedPartitions: 8})
 	x := conversionRun{operatorRun{d, t}, newConverter(d, rand.New(rand.NewPCG(1, 1)))}
 	t.Cleanup(x.Close)
 	x.must(x.startTwoClients())

@@ -20,10 +20,10 @@ var safeToStopScenario = scenario{"safe-to-stop", onData(runSafeToStop)}
 // served without an operator.
 func runSafeToStop(seed uint64, log func(string)) (*DataPlane, int, error) {
 	r := rand.New(rand.NewPCG(seed, 0x5afe))
-	nsConfig := NamespaceConfig{RF: []int{1, 2, 2, 2, 3}[r.IntN(5)], DeviceConfig: timelineDevices}
+	nsConfig := NamespaceConfig{RF: []int{1, 2, 2, 2, 3}[r.IntN(5)], Available: true, DeviceConfig: timelineDevices}
 	nsConfig.Devices = 1 + r.IntN(2)
 	nsConfig.CommitToDevice = r.IntN(2) == 0
-	nsConfig.Strong = nsConfig.CommitToDevice && r.IntN(3) == 0
+	nsConfig.Available = !nsConfig.CommitToDevice || r.IntN(3) != 0
 	x := &doomedCluster{sharedFaults: newSharedFaults(Config{Nodes: 2 + r.IntN(3), Seed: seed, Log: log}, nsConfig)}
 
 	faults := []func(*Node){x.beginStall, x.beginStall, x.beginStall, x.stopOrCrash, (*Node).Quiesce}

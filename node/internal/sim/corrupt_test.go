@@ -105,7 +105,7 @@ func (d *DataPlane) checkScansReportCorrupt(damaged []*testKey) {
 // newestVersionsCorrupt runs corruptNewestVersions once on a cluster of three nodes.
 func newestVersionsCorrupt(seed uint64) error {
 	r := rand.New(rand.NewPCG(seed, 5))
-	nsConfig := NamespaceConfig{RF: 2,
+	nsConfig := NamespaceConfig{RF: 2, Available: true,
 		DeviceConfig: DeviceConfig{Devices: 1, Blocks: 32, WriteBlock: 4096, Latency: 100 * time.Microsecond}}
 	d := NewDataPlane(Config{Nodes: 3, Seed: seed},
 		DataConfig{Keys: 64, UsedPartitions: 8, AllowDeviceFaults: true, Namespaces: []NamespaceConfig{nsConfig}})

@@ -30,7 +30,7 @@ const (
 // stop-writes limit.
 func crowdedWorld(seed uint64, log func(string), strong, ledger bool) (*DataPlane, *rand.Rand, error) {
 	r := rand.New(rand.NewPCG(seed, 0xf111))
-	s := NamespaceConfig{RF: 2 + r.IntN(2), Strong: strong}
+	s := NamespaceConfig{RF: 2 + r.IntN(2), Available: !strong}
 	if r.IntN(3) == 0 {
 		s.DeviceConfig = DeviceConfig{Devices: 1, Blocks: 128, WriteBlock: 64 << 10, InMemory: true,
 			CommitToDevice: r.IntN(2) == 0, Latency: 200 * time.Microsecond}
@@ -212,8 +212,9 @@ func TestAFullNodeKeepsWritesThatOnlyItHas(t *testing.T) {
 }
 
 func returnFullNode(t *testing.T, seed uint64) {
-	d := NewDataPlane(Config{Nodes: 3, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3}}, Keys: 256, UsedPartitions: 8,
-		PaddingBytes: 15 << 10, MigrationRate: 2000, MaxActiveMigrations: 1})
+	d := NewDataPlane(Config{Nodes: 3, Seed: seed},
+		DataConfig{Namespaces: []NamespaceConfig{{RF: 3, Available: true}}, Keys: 256, UsedPartitions: 8,
+			PaddingBytes: 15 << 10, MigrationRate: 2000, MaxActiveMigrations: 1})
 	defer d.Close()
 	d.ledger, d.AllowSplitBrain = newConflictLedger(d), true
 	must := func(err error) {

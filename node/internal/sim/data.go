@@ -22,15 +22,22 @@ type NamespaceConfig struct {
 	RF           int
 	CommitMaster bool
 	MemoryLimit  int64 // bytes; zero means none
-	Strong       bool
+	Available    bool  // consistency: available; otherwise the namespace is strong
 	EvictLRU     bool
 	DeviceConfig
 }
 
+// durableStrong has the product's defaults: strong consistency, two replicas and commit-to-device.
+var durableStrong = NamespaceConfig{RF: 2,
+	DeviceConfig: DeviceConfig{Devices: 1, Blocks: 96, WriteBlock: 8 << 10, CommitToDevice: true, Latency: 100 * time.Microsecond}}
+
+// availableInMemory returns one AP namespace without devices.
+func availableInMemory() []NamespaceConfig { return []NamespaceConfig{{RF: 2, Available: true}} }
+
 // DataConfig describes the data plane of a World: the namespaces of every node, and their keys. Zero fields
 // mean the default in brackets.
 type DataConfig struct {
-	Namespaces           []NamespaceConfig // the namespaces [one with RF 2]
+	Namespaces           []NamespaceConfig // the namespaces [durableStrong]
 	Shards               int               // the number of transaction cores per node and namespace [4]
 	UsedPartitions       int               // the number of partitions that have keys; the others stay empty [16]
 	Keys                 int               // the number of keys, spread evenly over UsedPartitions [160]
@@ -81,7 +88,7 @@ func (c DataConfig) withDefaults() DataConfig {
 	c.UsedPartitions = cmp.Or(c.UsedPartitions, 16)
 	c.Keys = cmp.Or(c.Keys, 160)
 	if len(c.Namespaces) == 0 {
-		c.Namespaces = []NamespaceConfig{{RF: 2}}
+		c.Namespaces = []NamespaceConfig{durableStrong}
 	}
 	return c
 }

@@ -15,7 +15,8 @@ import (
 // TestDataScripts runs testdata/data/*.txt, in the format of TestScripts, on clusters with the data
 // plane and two clients. The output contains no times, so it changes only when behavior does.
 //
-//	data N [rf=R] [seed=S] [rate=RECORDS/s] [racks=R,R…]   start of every script; all nodes start and all keys are written
+//	data N [rf=R] [seed=S] [rate=RECORDS/s] [racks=R,R…] [consistency=available]
+//	                                      start of every script; all nodes start and all keys are written; AP is in memory
 //	load WRITES PAUSE                     share of puts, mean pause of each of 16 workers
 //	start|crash|pause|resume|leave ID…    leave waits until the node is down
 //	split A,B C,D, heal all, slow DELAY ID…
@@ -88,11 +89,16 @@ type dataScript struct {
 
 func newDataScript(t *testing.T, args []string, log func(string, ...any)) *dataScript {
 	cfg, dc := Config{Nodes: int(number(t, args[0])), Seed: 1, Net: NetConfig{ReportClosedPorts: true}}, DataConfig{}
+	ns, rf := durableStrong, durableStrong.RF
 	for _, a := range args[1:] {
 		name, v, _ := strings.Cut(a, "=")
 		switch name {
 		case "rf":
-			dc.Namespaces = []NamespaceConfig{{RF: int(number(t, v))}}
+			rf = int(number(t, v))
+		case "consistency":
+			if v == "available" {
+				ns = NamespaceConfig{Available: true}
+			}
 		case "seed":
 			cfg.Seed = number(t, v)
 		case "missing-copies":
@@ -105,6 +111,9 @@ func newDataScript(t *testing.T, args []string, log func(string, ...any)) *dataS
 			t.Fatalf("unknown option %q", a)
 		}
 	}
+	ns.RF = rf
+	dc.Namespaces = []NamespaceConfig{ns}
+
 	s := &dataScript{t: t, d: NewDataPlane(cfg, dc), log: log}
 	if err := s.d.Start(); err != nil {
 		t.Fatal(err)

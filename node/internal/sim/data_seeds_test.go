@@ -15,11 +15,11 @@ func dataWorldOn(seed uint64, log func(string), more func(r *rand.Rand, s *Names
 	r := rand.New(rand.NewPCG(seed, 3))
 	net := drawNetwork(r)
 	dc := DataConfig{
-		Namespaces: []NamespaceConfig{{RF: 2 + r.IntN(2)}}, InterruptedReads: 0.05,
+		Namespaces: []NamespaceConfig{{RF: 2 + r.IntN(2), Available: true}}, InterruptedReads: 0.05,
 		Keys: 64, UsedPartitions: 8, DeletableKeys: 20, Shards: 1 + r.IntN(4),
 	}
 	if r.IntN(4) == 0 {
-		dc.Namespaces = append(dc.Namespaces, NamespaceConfig{RF: 2})
+		dc.Namespaces = append(dc.Namespaces, NamespaceConfig{RF: 2, Available: true})
 	}
 	if r.IntN(4) == 0 {
 		dc.MigrationWindowBytes = 1 << (8 + r.IntN(10))

@@ -54,7 +54,7 @@ func (d *DataPlane) masters(n *Node, k *testKey) bool {
 // formerMasterLost moves a partition away from a master whose write in flight has reached only one of
 // two replicas. That node then crashes before it has passed the write to the new master.
 func formerMasterLost(seed uint64) error {
-	d := directedData(Config{Nodes: 5, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3}}})
+	d := directedData(Config{Nodes: 5, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3, Available: true}}})
 	defer d.Close()
 	k := d.keys[0]
 	m := d.master(k)
@@ -74,7 +74,7 @@ func formerMasterLost(seed uint64) error {
 // other. This second crash exceeds the redundancy, so the unacknowledged write may be rolled back, which
 // takenBack reports. The remaining replicas must still be identical.
 func lostWhileComparing(seed uint64) (takenBack bool, err error) {
-	d := directedData(Config{Nodes: 5, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3}}})
+	d := directedData(Config{Nodes: 5, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3, Available: true}}})
 	defer d.Close()
 	k := d.keys[0]
 	m, writer, reader := d.master(k), d.Clients[0], d.NewClient(0)
@@ -127,7 +127,7 @@ func (d *DataPlane) twoSided() {
 // partition that has the older view. In the merge with the other side, the replica without the write
 // represents both, and the node with the write is assigned a replica.
 func representedWrite(seed uint64) error {
-	d := NewDataPlane(Config{Nodes: 6, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3}}})
+	d := NewDataPlane(Config{Nodes: 6, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3, Available: true}}})
 	defer d.Close()
 	d.twoSided()
 	d.splitInto(d.World.Nodes[:3], d.World.Nodes[3:])
@@ -205,7 +205,7 @@ func (d *DataPlane) representable(side []*Node) (k *testKey, m *Node, standsFor 
 // with a third node instead, which has written the same record in isolation. The discarded write must be
 // counted.
 func interruptedMerge(seed uint64) error {
-	d := NewDataPlane(Config{Nodes: 3, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3}}})
+	d := NewDataPlane(Config{Nodes: 3, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3, Available: true}}})
 	defer d.Close()
 	_ = d.Start() // errors are in World.Err
 	two, three, four := d.World.Node(1), d.World.Node(2), d.World.Node(3)
@@ -243,7 +243,7 @@ func interruptedMerge(seed uint64) error {
 // awayForManyViews pauses or isolates a node for more views than any history or lineage remembers, while
 // the others overwrite and delete its records.
 func awayForManyViews(seed uint64) error {
-	d := directedData(Config{Nodes: 4, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3}}, DeletableKeys: 160})
+	d := directedData(Config{Nodes: 4, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3, Available: true}}, DeletableKeys: 160})
 	defer d.Close()
 	outer := d.NewClient(0)
 	_ = d.World.Run(200 * time.Millisecond) // errors are in World.Err

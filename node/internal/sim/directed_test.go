@@ -283,8 +283,11 @@ func firewall(seed uint64) error {
 	return w.Err
 }
 
-// directedData starts a cluster whose keys are all written.
+// directedData starts a cluster whose keys are all written. Unless dc has namespaces, it is AP.
 func directedData(cfg Config, dc DataConfig) *DataPlane {
+	if dc.Namespaces == nil {
+		dc.Namespaces = availableInMemory()
+	}
 	d := NewDataPlane(cfg, dc)
 	_ = d.Start() // errors are in World.Err
 	d.NewClient(0)
@@ -529,7 +532,7 @@ func crashBeforeReplica(seed uint64) error {
 // crashBetweenReplicas crashes a master when only one of its two replicas has a write. The client does
 // not retry.
 func crashBetweenReplicas(seed uint64) error {
-	d := directedData(Config{Nodes: 5, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3}}})
+	d := directedData(Config{Nodes: 5, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 3, Available: true}}})
 	defer d.Close()
 	k := d.keys[0]
 	m := d.master(k)
@@ -554,7 +557,8 @@ func crashBetweenReplicas(seed uint64) error {
 // crashWhileFilling crashes a node while a new node is being filled. One of the two original replicas of
 // each partition survives.
 func crashWhileFilling(seed uint64) error {
-	d := NewDataPlane(Config{Nodes: 4, Seed: seed, Seeds: 3}, DataConfig{MigrationRate: 10})
+	d := NewDataPlane(Config{Nodes: 4, Seed: seed, Seeds: 3},
+		DataConfig{Namespaces: availableInMemory(), MigrationRate: 10})
 	defer d.Close()
 	d.World.startAll(d.World.Nodes[:3]...)
 	d.NewClient(0)
@@ -570,7 +574,7 @@ func crashWhileFilling(seed uint64) error {
 // receiverPowerCut cuts the power of a node as soon as the sender of a migration to it has dropped the
 // only other replica.
 func receiverPowerCut(seed uint64) error {
-	d := NewDataPlane(Config{Nodes: 3, Seed: seed, Seeds: 2}, DataConfig{Namespaces: []NamespaceConfig{{RF: 1,
+	d := NewDataPlane(Config{Nodes: 3, Seed: seed, Seeds: 2}, DataConfig{Namespaces: []NamespaceConfig{{RF: 1, Available: true,
 		DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10, Latency: time.Millisecond}}}})
 	defer d.Close()
 	d.World.startAll(d.World.Nodes[:2]...)
@@ -597,7 +601,7 @@ func receiverPowerCut(seed uint64) error {
 // leaverPowerCut cuts the power of all nodes soon after one has dropped a full replica. If recovery
 // finds that replica again, it lacks the later writes, and the node must not serve it alone.
 func leaverPowerCut(seed uint64) error {
-	d := directedData(Config{Nodes: 3, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 2,
+	d := directedData(Config{Nodes: 3, Seed: seed}, DataConfig{Namespaces: []NamespaceConfig{{RF: 2, Available: true,
 		DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10, Latency: time.Millisecond, CommitToDevice: true}}}})
 	defer d.Close()
 	d.World.Node(1).Crash(true)
@@ -652,7 +656,8 @@ func oldReplicaReturns(seed uint64) error {
 // clockBehind writes a record on a node whose clock is far ahead, and then on one whose clock is
 // correct. The second write must get the later stamp.
 func clockBehind(seed uint64) error {
-	d := NewDataPlane(Config{Nodes: 3, Seed: seed}, DataConfig{IgnoreClockSkew: true})
+	d := NewDataPlane(Config{Nodes: 3, Seed: seed},
+		DataConfig{Namespaces: availableInMemory(), IgnoreClockSkew: true})
 	defer d.Close()
 	m := d.World.Node(1)
 	m.WallOffset = 24 * time.Hour
@@ -679,7 +684,8 @@ func clockBehind(seed uint64) error {
 // counted as discarded.
 func meetingWithoutAReplica(seed uint64) error {
 	slow := 1.0 // so that z is not filled
-	d := NewDataPlane(Config{Nodes: 3, Seed: seed}, DataConfig{MigrationRate: slow, IgnoreClockSkew: true})
+	d := NewDataPlane(Config{Nodes: 3, Seed: seed},
+		DataConfig{Namespaces: availableInMemory(), MigrationRate: slow, IgnoreClockSkew: true})
 	defer d.Close()
 	x := d.World.Node(1) // of two views with the same counter, the one with the higher proposer is newer
 	x.WallOffset = time.Hour

@@ -18,7 +18,7 @@ func slowCluster(t *testing.T, seed, nodes int, commitToDevice bool) (*outage, *
 	t.Helper()
 	devices := DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 4096, CommitToDevice: commitToDevice, Latency: time.Millisecond}
 	d := NewDataPlane(Config{Nodes: nodes, Seed: uint64(seed), Net: NetConfig{ReportClosedPorts: true}},
-		DataConfig{Namespaces: []NamespaceConfig{{RF: 2, DeviceConfig: devices}}, Keys: 32,
+		DataConfig{Namespaces: []NamespaceConfig{{RF: 2, Available: true, DeviceConfig: devices}}, Keys: 32,
 			UsedPartitions: 8, MigrationRate: 20, MaxActiveMigrations: 1})
 	r := rand.New(rand.NewPCG(uint64(seed), 1))
 	if err := beginLoad(d, r); err != nil {
@@ -155,7 +155,7 @@ func (c failoverCrash) runAt(t *testing.T, step int) bool {
 func TestABlockThatMayBeTornOnEveryReplicaNeedsNoOperator(t *testing.T) {
 	for _, strong := range []bool{false, true} {
 		devices := DeviceConfig{Devices: 1, Blocks: 256, WriteBlock: 4096, CommitToDevice: true, Latency: time.Millisecond}
-		nsConfig := NamespaceConfig{RF: 2, Strong: strong, DeviceConfig: devices}
+		nsConfig := NamespaceConfig{RF: 2, Available: !strong, DeviceConfig: devices}
 		d := NewDataPlane(Config{Nodes: 2, Seed: 1, Net: NetConfig{ReportClosedPorts: true}},
 			DataConfig{Namespaces: []NamespaceConfig{nsConfig}, Keys: 8})
 		r := rand.New(rand.NewPCG(1, 1))

@@ -178,10 +178,11 @@ var cacheMedia = []struct {
 	pad  int
 	NamespaceConfig
 }{
-	{"memory", 8, NamespaceConfig{RF: 2, MemoryLimit: cacheMemory}},
-	{"index", 8, NamespaceConfig{RF: 2, MemoryLimit: cacheMemory * 9 / 16,
+	{"memory", 8, NamespaceConfig{RF: 2, Available: true, MemoryLimit: cacheMemory}},
+	{"index", 8, NamespaceConfig{RF: 2, Available: true, MemoryLimit: cacheMemory * 9 / 16,
 		DeviceConfig: DeviceConfig{Devices: 1, Blocks: 256, WriteBlock: 16 << 10, Latency: time.Millisecond}}},
-	{"device", 160, NamespaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 48, WriteBlock: 16 << 10, Latency: time.Millisecond}}},
+	{"device", 160, NamespaceConfig{RF: 2, Available: true,
+		DeviceConfig: DeviceConfig{Devices: 1, Blocks: 48, WriteBlock: 16 << 10, Latency: time.Millisecond}}},
 }
 
 func TestAFullCacheKeepsItsSize(t *testing.T) {
@@ -305,7 +306,7 @@ func TestEvictedRecordsDoNotReturnWithAnAbsentNode(t *testing.T) {
 
 // At this threshold, a node is too full to accept the replicas of another.
 func TestAFullCacheFreesSpaceForReReplication(t *testing.T) {
-	r := newCacheRun(t, 3, NamespaceConfig{RF: 2, MemoryLimit: 8 * cacheMemory}, 85, 400)
+	r := newCacheRun(t, 3, NamespaceConfig{RF: 2, Available: true, MemoryLimit: 8 * cacheMemory}, 85, 400)
 	r.insert(0, 7000, func(key int) { r.put(key, cacheDay) })
 	r.d.World.Node(3).Crash(false)
 	if err := r.d.World.Run(evict.AbsenceWait); err != nil {
@@ -359,7 +360,7 @@ func TestEvictionThatCannotHelpStops(t *testing.T) {
 
 // Evicting small records frees slots that large ones can use only after compaction.
 func TestEvictionFreesSpaceForRecordsOfAnotherSize(t *testing.T) {
-	r, rnd := newCacheRun(t, 1, NamespaceConfig{RF: 1, MemoryLimit: 8 * cacheMemory}, 80, 200), rand.New(rand.NewPCG(1, 2))
+	r, rnd := newCacheRun(t, 1, NamespaceConfig{RF: 1, Available: true, MemoryLimit: 8 * cacheMemory}, 80, 200), rand.New(rand.NewPCG(1, 2))
 	r.insert(0, 8000, func(key int) { r.put(key, cacheDay+rnd.Uint32N(cacheDay)) })
 	r.pad = 900
 	r.insert(8000, 15000, func(key int) { r.put(key, 3*cacheDay) })

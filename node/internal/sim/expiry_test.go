@@ -55,7 +55,8 @@ func (d *DataPlane) doBy(c *Client, k *testKey, v opKind, ttl uint32) {
 // and is not its master.
 func expiring(seed uint64, first uint32, dev DeviceConfig) (d *DataPlane, k *testKey, away *Node) {
 	d = NewDataPlane(Config{Nodes: 3, Seed: seed}, DataConfig{Keys: 8, UsedPartitions: 2, ReapEvery: time.Second,
-		MaxAbsence: 30 * time.Second, TombstoneRetention: 32 * time.Second, Namespaces: []NamespaceConfig{{RF: 2, DeviceConfig: dev}}})
+		MaxAbsence: 30 * time.Second, TombstoneRetention: 32 * time.Second,
+		Namespaces: []NamespaceConfig{{RF: 2, Available: true, DeviceConfig: dev}}})
 	_ = d.Start() // errors are in World.Err
 	d.NewClient(0)
 	_ = d.World.Run(200 * time.Millisecond)
@@ -194,7 +195,7 @@ func TestADelayedFillDoesNotRestoreAnExpiredRecord(t *testing.T) {
 func expireConflictWinner(seed uint64, taken, read bool) error {
 	d := NewDataPlane(Config{Nodes: 4, Seed: seed},
 		DataConfig{Keys: 8, UsedPartitions: 2, ReapEvery: time.Second, MaxAbsence: 30 * time.Second,
-			TombstoneRetention: 32 * time.Second, Namespaces: []NamespaceConfig{{RF: 4}}})
+			TombstoneRetention: 32 * time.Second, Namespaces: []NamespaceConfig{{RF: 4, Available: true}}})
 	defer d.Close()
 	_ = d.Start() // errors are in World.Err
 	d.NewClient(0)

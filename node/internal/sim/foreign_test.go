@@ -143,8 +143,8 @@ func newTwoClusters(seed uint64, log func(string), e encounter) *twoClusters {
 		media = DeviceConfig{Devices: 1, Blocks: timelineBlocks, WriteBlock: timelineBlock, CommitToDevice: true,
 			Latency: 200 * time.Microsecond}
 	}
-	namespaces := []NamespaceConfig{{RF: 2, DeviceConfig: media}, {RF: 2, Strong: true, DeviceConfig: media},
-		{RF: 2, MemoryLimit: weeksCacheLimit, DeviceConfig: media}}
+	namespaces := []NamespaceConfig{{RF: 2, Available: true, DeviceConfig: media}, {RF: 2, DeviceConfig: media},
+		{RF: 2, Available: true, MemoryLimit: weeksCacheLimit, DeviceConfig: media}}
 	homes := 2 + r.IntN(2)
 	d := NewDataPlane(Config{Nodes: homes + cmp.Or(e.aways, 1+r.IntN(3)), Seed: seed, Log: log, Multicast: r.IntN(4) == 0 && !e.unicast,
 		Net: NetConfig{ReportClosedPorts: true}},

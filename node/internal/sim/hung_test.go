@@ -9,7 +9,8 @@ import (
 // both nodes must continue once the connections are replaced. If a firewall blocks new connections, one
 // of the two nodes leaves the view until the fault ends.
 func hungConnections(seed uint64, how pathFault) error {
-	d := NewDataPlane(Config{Nodes: 4, Seed: seed}, DataConfig{Keys: 64, UsedPartitions: 16, Namespaces: []NamespaceConfig{{RF: 2}}})
+	d := NewDataPlane(Config{Nodes: 4, Seed: seed},
+		DataConfig{Keys: 64, UsedPartitions: 16, Namespaces: []NamespaceConfig{{RF: 2, Available: true}}})
 	defer d.Close()
 	if err := errors.Join(d.startTwoClients(), d.WriteAllKeysRecorded(d.Clients[0]),
 		d.Await("redundancy", 5*time.Second, d.IsConverged)); err != nil {

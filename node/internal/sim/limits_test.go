@@ -14,7 +14,7 @@ const (
 
 // newHalfFullCache returns a cache of three nodes that is below its threshold.
 func newHalfFullCache(t *testing.T) *cacheRun {
-	r := newCacheRun(t, 3, NamespaceConfig{RF: 2, MemoryLimit: roomyLimit}, 80, 400)
+	r := newCacheRun(t, 3, NamespaceConfig{RF: 2, Available: true, MemoryLimit: roomyLimit}, 80, 400)
 	r.insert(0, limitsRecords, func(key int) { r.put(key, cacheDay) })
 	return r
 }
@@ -90,7 +90,7 @@ func TestALimitThatIsLoweredEverywhereTakesEffect(t *testing.T) {
 }
 
 func TestTheSmallestNodeLimitsAGrowingCache(t *testing.T) {
-	r := newCacheRun(t, 3, NamespaceConfig{RF: 2, MemoryLimit: 4 * roomyLimit}, 50, 400)
+	r := newCacheRun(t, 3, NamespaceConfig{RF: 2, Available: true, MemoryLimit: 4 * roomyLimit}, 50, 400)
 	r.namespaceOf(2).store.SetMemoryLimit(roomyLimit / 2)
 	r.insert(0, 3000, func(key int) { r.put(key, cacheDay) })
 	if n := len(r.live()); n < 1650 || n > 2350 || len(r.failed) > 0 { // node 2 holds 56 % of them, at about 465 bytes each

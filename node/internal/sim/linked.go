@@ -53,6 +53,10 @@ type linkedCluster struct {
 
 // NewClusters returns clusters that are down. cfg and dc describe each of them.
 func NewClusters(n int, cfg Config, dc DataConfig) *Clusters {
+	if dc.Namespaces == nil { // XDR implies AP mode
+		dc.Namespaces = availableInMemory()
+	}
+
 	s := &Clusters{
 		rand:     rand.New(rand.NewPCG(cfg.Seed, 0x517e)),
 		Delay:    5 * time.Millisecond,

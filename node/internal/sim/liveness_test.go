@@ -91,7 +91,7 @@ func (s livenessSetup) newRand() *rand.Rand {
 
 // start starts a healthy cluster under load. It has devices if the fault needs them, and in a third of the other runs.
 func (s livenessSetup) start(r *rand.Rand, nodes, rf int, f slowFault) *liveness {
-	ns := NamespaceConfig{RF: rf, Strong: s.strong}
+	ns := NamespaceConfig{RF: rf, Available: !s.strong}
 	if f.DeviceLatency > 0 || r.IntN(3) == 0 {
 		ns.DeviceConfig = someDevices(r)
 	}
@@ -467,7 +467,8 @@ func TestADeadMinorityMeetsTheLivenessTargets(t *testing.T) {
 func TestASlowNodeStaysIfAnotherRestartsBeforeItsExclusion(t *testing.T) {
 	tried := 0
 	for delay := 500 * time.Millisecond; delay <= 1200*time.Millisecond; delay += 100 * time.Millisecond {
-		d := NewDataPlane(Config{Nodes: 4, Seed: 1, Net: NetConfig{ReportClosedPorts: true}}, DataConfig{Keys: 64, UsedPartitions: 32})
+		d := NewDataPlane(Config{Nodes: 4, Seed: 1, Net: NetConfig{ReportClosedPorts: true}},
+			DataConfig{Namespaces: availableInMemory(), Keys: 64, UsedPartitions: 32})
 		defer d.Close()
 		if err := errors.Join(d.startTwoClients(), d.WriteAllKeys(d.Clients[0])); err != nil {
 			t.Fatal(err)

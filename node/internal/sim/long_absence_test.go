@@ -169,7 +169,7 @@ func TestANodeWaitsAfterALongAbsenceThatItCannotMeasureAtItsStart(t *testing.T) 
 
 func TestAClusterThatShrankJustBeforeALongShutdownServesAgain(t *testing.T) {
 	f := func(nodes, remaining int, removes bool) {
-		l := startTimeline(Config{Nodes: nodes, Seed: 1}, []NamespaceConfig{{RF: 2, DeviceConfig: timelineDevices}})
+		l := startTimeline(Config{Nodes: nodes, Seed: 1}, []NamespaceConfig{{RF: 2, Available: true, DeviceConfig: timelineDevices}})
 		defer l.Close()
 		n := l.World.Nodes
 		l.insert(durableNamespace, 100, 0)

@@ -20,7 +20,7 @@ func (d *DataPlane) setRate(records float64) {
 // slow that only requests copy records. The first node is the master of the returned key.
 func discardWorld(seed uint64, commitMaster bool) (*DataPlane, *testKey) {
 	d := NewDataPlane(Config{Nodes: 4, Seed: seed},
-		DataConfig{Namespaces: []NamespaceConfig{{RF: 4, CommitMaster: commitMaster}}, MigrationRate: 1})
+		DataConfig{Namespaces: []NamespaceConfig{{RF: 4, Available: true, CommitMaster: commitMaster}}, MigrationRate: 1})
 	d.ledger = newConflictLedger(d)
 	d.twoSided()
 	d.splitInto(d.World.Nodes[:2], d.World.Nodes[2:])

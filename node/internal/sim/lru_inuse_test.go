@@ -22,9 +22,9 @@ var lruInUseScenario = scenario{"lru-in-use", runLRUInUse}
 // write them, while other records turn the cache over. The next fault starts only when the cluster has converged.
 func runLRUInUse(seed uint64, log func(string)) (result, error) {
 	devices := DeviceConfig{Devices: 1, Blocks: 96, WriteBlock: 16 << 10, Latency: time.Millisecond, CommitToDevice: seed%3 > 0}
-	ns := NamespaceConfig{RF: 2, DeviceConfig: devices}
+	ns := NamespaceConfig{RF: 2, Available: true, DeviceConfig: devices}
 	if seed%3 == 0 {
-		ns = NamespaceConfig{RF: 2, MemoryLimit: 6 * cacheMemory}
+		ns = NamespaceConfig{RF: 2, Available: true, MemoryLimit: 6 * cacheMemory}
 	}
 	c := newLRUCache(Config{Nodes: 3 + int(seed%2), Seed: seed, Hardware: RandomHardware(seed), Log: log}, ns, 1000)
 	c.AllowSplitBrain = true
@@ -478,7 +478,7 @@ func TestWritesDoNotFailWhileEvictionWaitsForMarks(t *testing.T) {
 
 // The steps are a second apart, and each finds more expired records than it can remove.
 func TestRecordsThatKeepExpiringDoNotStopEviction(t *testing.T) {
-	c := startLRUWith(t, NamespaceConfig{RF: 3, MemoryLimit: 32 * cacheMemory})
+	c := startLRUWith(t, NamespaceConfig{RF: 3, Available: true, MemoryLimit: 32 * cacheMemory})
 	ns := c.World.Node(1).proc.namespaces[0]
 	c.pad = 8000
 	for range 600 { // just above the threshold

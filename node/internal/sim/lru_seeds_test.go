@@ -208,7 +208,7 @@ func runLRU(seed uint64, log func(string)) (result, error) {
 	nodes := 3 + int(seed%2)
 	devices := DeviceConfig{Devices: 1, Blocks: 48, WriteBlock: 16 << 10, Latency: time.Millisecond, CommitToDevice: true}
 	devices.InMemory = seed%3 == 0
-	c := newLRUCache(Config{Nodes: nodes, Seed: seed, Log: log}, NamespaceConfig{RF: 2, DeviceConfig: devices}, 1000)
+	c := newLRUCache(Config{Nodes: nodes, Seed: seed, Log: log}, NamespaceConfig{RF: 2, Available: true, DeviceConfig: devices}, 1000)
 	c.AllowSplitBrain = true
 
 	load := func() {

@@ -15,7 +15,7 @@ const strandedKey = 1
 
 func startDurableLRU(t *testing.T, replicas int) *lruCache {
 	devices := DeviceConfig{Devices: 1, Blocks: 48, WriteBlock: 16 << 10, Latency: time.Millisecond, CommitToDevice: true}
-	c := startLRUWith(t, NamespaceConfig{RF: replicas, DeviceConfig: devices})
+	c := startLRUWith(t, NamespaceConfig{RF: replicas, Available: true, DeviceConfig: devices})
 	c.AllowSplitBrain = true
 	return c
 }
@@ -305,7 +305,7 @@ func TestARenewalDoesNotUndoADurableDeleteOfACrashedNode(t *testing.T) {
 	f := func(commitToDevice, restartsApart bool) {
 		t.Run(fmt.Sprintf("commit=%v/apart=%v", commitToDevice, restartsApart), func(t *testing.T) {
 			devices := DeviceConfig{Devices: 1, Blocks: 48, WriteBlock: 16 << 10, Latency: time.Millisecond, CommitToDevice: commitToDevice}
-			c := newLRUCache(Config{Nodes: 2, Seed: 1}, NamespaceConfig{RF: 2, DeviceConfig: devices}, 1000)
+			c := newLRUCache(Config{Nodes: 2, Seed: 1}, NamespaceConfig{RF: 2, Available: true, DeviceConfig: devices}, 1000)
 			defer c.Close()
 			c.AllowSplitBrain = true
 
@@ -350,7 +350,7 @@ func TestARenewalDoesNotUndoADurableDeleteOfACrashedNode(t *testing.T) {
 func TestTheLatestChangeOfThreeSidesWins(t *testing.T) {
 	f := func(seed uint64, last wire.Kind, isInterrupted bool) {
 		t.Run(fmt.Sprintf("seed=%d/delete=%v/interrupted=%v", seed, last == wire.KindDelete, isInterrupted), func(t *testing.T) {
-			c := newLRUCache(Config{Nodes: 3, Seed: seed}, NamespaceConfig{RF: 3, MemoryLimit: 3 * cacheMemory}, 10)
+			c := newLRUCache(Config{Nodes: 3, Seed: seed}, NamespaceConfig{RF: 3, Available: true, MemoryLimit: 3 * cacheMemory}, 10)
 			defer c.Close()
 			c.AllowSplitBrain = true
 

@@ -27,9 +27,10 @@ var lruTraceFlag = flag.String("lru-trace", "", "a trace for BenchmarkLRU, such 
 // startLRU returns a cache of three nodes that holds about 400 records, in memory or on devices.
 func startLRU(t testing.TB, onDevices bool) *lruCache {
 	t.Helper()
-	ns := NamespaceConfig{RF: 2, MemoryLimit: 3 * cacheMemory}
+	ns := NamespaceConfig{RF: 2, Available: true, MemoryLimit: 3 * cacheMemory}
 	if onDevices {
-		ns = NamespaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 48, WriteBlock: 16 << 10, Latency: time.Millisecond}}
+		ns = NamespaceConfig{RF: 2, Available: true,
+			DeviceConfig: DeviceConfig{Devices: 1, Blocks: 48, WriteBlock: 16 << 10, Latency: time.Millisecond}}
 	}
 	return startLRUWith(t, ns)
 }
@@ -384,7 +385,7 @@ type lruReplay struct {
 
 // replayLRU replays a trace on three nodes with two replicas and the given memory limit, at 2,000 reads a second.
 func replayLRU(t testing.TB, trace []uint32, memoryLimit int64) (r lruReplay) {
-	c := newLRUCache(Config{Nodes: 3, Seed: 1}, NamespaceConfig{RF: 2, MemoryLimit: memoryLimit}, 400)
+	c := newLRUCache(Config{Nodes: 3, Seed: 1}, NamespaceConfig{RF: 2, Available: true, MemoryLimit: memoryLimit}, 400)
 	defer c.Close()
 
 	var hits int

@@ -25,7 +25,7 @@ type memberOperator struct {
 }
 
 func newMemberOperator(cfg Config, rf int) *memberOperator {
-	x := newSharedFaults(cfg, NamespaceConfig{RF: rf, DeviceConfig: timelineDevices})
+	x := newSharedFaults(cfg, NamespaceConfig{RF: rf, Available: true, DeviceConfig: timelineDevices})
 	return &memberOperator{sharedFaults: x, givenUp: map[*Node]bool{}, removals: map[*Node]registry.Revision{}}
 }
 

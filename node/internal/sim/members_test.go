@@ -89,7 +89,7 @@ func (d *DataPlane) awaitRemoval(staying, leaving []*Node) {
 // no deleted record may return.
 func runRemovals(seed uint64, log func(string)) (*DataPlane, int, error) {
 	r := rand.New(rand.NewPCG(seed, 0x7e30))
-	nsConfig := NamespaceConfig{RF: 2, DeviceConfig: timelineDevices}
+	nsConfig := NamespaceConfig{RF: 2, Available: true, DeviceConfig: timelineDevices}
 	x := newSharedFaults(Config{Nodes: 3 + r.IntN(3), Seed: seed, Log: log}, nsConfig)
 
 	rounds := 0
@@ -165,7 +165,8 @@ func (f *sharedFaults) checkRemovedStayOut(staying, leaving []*Node) {
 // a setting that destroys records, and is repeatedly cut off, restarted or left alone.
 func runMinoritySetting(seed uint64, log func(string)) (*DataPlane, int, error) {
 	r := rand.New(rand.NewPCG(seed, 0x3140))
-	x := newSharedFaults(Config{Nodes: 3 + r.IntN(3), Seed: seed, Log: log}, NamespaceConfig{RF: 2, DeviceConfig: timelineDevices})
+	x := newSharedFaults(Config{Nodes: 3 + r.IntN(3), Seed: seed, Log: log},
+		NamespaceConfig{RF: 2, Available: true, DeviceConfig: timelineDevices})
 	nodes := x.shuffled(x.World.Nodes)
 	minority, majority := nodes[:(len(nodes)-1)/2], nodes[(len(nodes)-1)/2:]
 
@@ -253,7 +254,7 @@ func TestNothingIrreversibleFollowsFromAMinoritysSetting(t *testing.T) {
 }
 
 func TestDrainingNodesStayUntilTheirReplicasAreCopied(t *testing.T) {
-	x := startOperatorRun(t, 5, NamespaceConfig{RF: 2})
+	x := startOperatorRun(t, 5, NamespaceConfig{RF: 2, Available: true})
 	n := x.World.Nodes
 	for _, node := range n {
 		node.proc.core.SetFillDelay(time.Hour)
@@ -290,13 +291,13 @@ func TestRemovalsThatCouldLoseRecordsAreRejected(t *testing.T) {
 			t.Errorf("the rejected command has changed a record to %+v", r)
 		}
 	}
-	f(NamespaceConfig{RF: 2}, 0, "only 1 would stay")
-	f(NamespaceConfig{RF: 1}, 1, "may hold their only replica")
-	f(NamespaceConfig{RF: 3}, 2, "only 1 of the 3 voting members")
+	f(NamespaceConfig{RF: 2, Available: true}, 0, "only 1 would stay")
+	f(NamespaceConfig{RF: 1, Available: true}, 1, "may hold their only replica")
+	f(NamespaceConfig{RF: 3, Available: true}, 2, "only 1 of the 3 voting members")
 }
 
 func TestARestartedClusterInMemoryDoesNotWaitForARemovedSeed(t *testing.T) {
-	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2})
+	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, Available: true})
 	n := x.World.Nodes
 	x.stop(time.Second, 3)
 	x.remove(n[0], n[2])
@@ -310,7 +311,7 @@ func TestARestartedClusterInMemoryDoesNotWaitForARemovedSeed(t *testing.T) {
 }
 
 func TestAMemberThatMissedAnAdditionAcceptsTheNode(t *testing.T) {
-	x := startOperatorRun(t, 4, NamespaceConfig{RF: 2, DeviceConfig: onOneDevice})
+	x := startOperatorRun(t, 4, NamespaceConfig{RF: 2, Available: true, DeviceConfig: onOneDevice})
 	n := x.World.Nodes
 	x.remove(n[0], n[3])
 	x.awaitRemoval(n[:3], n[3:])
@@ -323,7 +324,7 @@ func TestAMemberThatMissedAnAdditionAcceptsTheNode(t *testing.T) {
 }
 
 func TestNoNodeCountsOnAQuiescedOne(t *testing.T) {
-	x := startOperatorRun(t, 2, NamespaceConfig{RF: 2})
+	x := startOperatorRun(t, 2, NamespaceConfig{RF: 2, Available: true})
 	x.World.Node(2).Quiesce()
 	x.must(x.World.Run(3 * time.Second))
 
@@ -335,7 +336,7 @@ func TestNoNodeCountsOnAQuiescedOne(t *testing.T) {
 }
 
 func TestTheClusterFinishesTheDrainOfANodeThatDies(t *testing.T) {
-	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2})
+	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, Available: true})
 	n := x.World.Nodes
 	x.World.Net.Drop = func(_, _ cluster.NodeID, kind wire.Kind, _ []byte) bool { return kind == wire.KindMigrate }
 	x.remove(n[0], n[2])
@@ -351,7 +352,7 @@ func TestTheClusterFinishesTheDrainOfANodeThatDies(t *testing.T) {
 }
 
 func TestADrainingNodeDoesNotBecomeAVoter(t *testing.T) {
-	x := startOperatorRun(t, 4, NamespaceConfig{RF: 2, Strong: true})
+	x := startOperatorRun(t, 4, NamespaceConfig{RF: 2})
 	n := x.World.Nodes
 	setRoster := func(ids ...cluster.NodeID) (string, error) {
 		defer func() { x.must(x.World.Run(time.Second)) }()

@@ -53,9 +53,9 @@ func (d *DataPlane) openNamespaces(p *process) {
 		if s.volume != nil {
 			c.Dir = s.volume.metadataDir()
 		}
-		if cfg.Strong && s.volume != nil {
+		if !cfg.Available && s.volume != nil {
 			c.VotesDir = c.Dir
-		} else if cfg.Strong {
+		} else if !cfg.Available {
 			c.VotesDir = d.reopenStateDir(p.n, i)
 		}
 		if d.editNamespace != nil {

@@ -64,7 +64,8 @@ func (d *DataPlane) widenPaths() {
 
 // failoverOnFaultyPaths starts a fault on all links of an idle cluster, and then crashes a node.
 func failoverOnFaultyPaths(seed uint64, f pathFault) error {
-	d := NewDataPlane(Config{Nodes: 3, Seed: seed}, DataConfig{Keys: 64, UsedPartitions: 16, Namespaces: []NamespaceConfig{{RF: 2}}})
+	d := NewDataPlane(Config{Nodes: 3, Seed: seed},
+		DataConfig{Keys: 64, UsedPartitions: 16, Namespaces: []NamespaceConfig{{RF: 2, Available: true}}})
 	defer d.Close()
 	if err := errors.Join(d.startTwoClients(), d.WriteAllKeysRecorded(d.Clients[0]),
 		d.Await("redundancy", 5*time.Second, d.IsConverged)); err != nil {

@@ -20,7 +20,7 @@ var noDeviceScenario = scenario{"no-device", onData(noDevice)}
 func noDevice(seed uint64, log func(string)) (*DataPlane, int, error) {
 	strong := seed%3 == 0
 	d, r := dataWorldOn(seed|smallSeed, log, func(r *rand.Rand, s *NamespaceConfig) {
-		s.Strong = strong
+		s.Available = !strong
 		s.DeviceConfig = DeviceConfig{Devices: 1 + r.IntN(2), Blocks: 64 + r.IntN(32), WriteBlock: 4096 << r.IntN(2),
 			CommitToDevice: r.IntN(2) == 0, InMemory: r.IntN(3) == 0, Latency: 200 * time.Microsecond}
 	})

@@ -45,8 +45,8 @@ func rollingChanges(seed uint64, log func(string)) (*DataPlane, int, error) {
 	d, r := operatorWorld(seed, log, 3, func(r *rand.Rand) []NamespaceConfig {
 		list := make([]NamespaceConfig, 3)
 		for i := range list {
-			list[i] = NamespaceConfig{RF: 2 + r.IntN(2), Strong: r.IntN(4) == 0}
-			if r.IntN(2) == 0 || list[i].Strong && i != keptNamespace {
+			list[i] = NamespaceConfig{RF: 2 + r.IntN(2), Available: r.IntN(4) != 0}
+			if r.IntN(2) == 0 || !list[i].Available && i != keptNamespace {
 				list[i].DeviceConfig = someDevices(r)
 			}
 		}
@@ -78,7 +78,7 @@ func (rl *roller) begin() error {
 		k.namespaceIndex = i * len(rl.cfg.Namespaces) / len(rl.keys)
 	}
 	for _, nsIndex := range []int{0, 2} {
-		absent := !rl.cfg.Namespaces[nsIndex].Strong && rl.r.IntN(2) == 0
+		absent := rl.cfg.Namespaces[nsIndex].Available && rl.r.IntN(2) == 0
 		for _, n := range rl.World.Nodes {
 			rl.SetHasNamespace(n, nsIndex, !absent)
 		}
@@ -122,7 +122,7 @@ func (rl *roller) roll(nsIndex int) {
 		rl.SetRF(n, keptNamespace, rf)
 		n.Interval = interval
 		rl.restart(n)
-		if rl.r.IntN(3) == 0 && rl.holders(nsIndex) != 1 && !rl.cfg.Namespaces[nsIndex].Strong && rl.World.Err == nil {
+		if rl.r.IntN(3) == 0 && rl.holders(nsIndex) != 1 && rl.cfg.Namespaces[nsIndex].Available && rl.World.Err == nil {
 			rl.fault()
 		}
 	}
@@ -158,7 +158,7 @@ func (rl *roller) restart(n *Node) {
 	// A write that reaches the node after its goodbye is in doubt if the network delays it or its reply.
 	// Clients retry it, except in a strong-consistency namespace.
 	net := &rl.World.Net.cfg
-	mayDoubt := rl.cfg.Namespaces[keptNamespace].Strong && net.SlowFrame+net.Spike > 0
+	mayDoubt := !rl.cfg.Namespaces[keptNamespace].Available && net.SlowFrame+net.Spike > 0
 	if rl.Await("redundancy after the restart", 20*time.Second, rl.IsConverged) == nil && !mayDoubt && rl.Clients[keptNamespace].Failed != failed {
 		rl.World.fail("%d operations failed because node%d was restarted", rl.Clients[keptNamespace].Failed-failed, n.ID)
 	}
@@ -193,7 +193,7 @@ func (rl *roller) fault() {
 // everything must be served without `revive`.
 func restartOrder(seed uint64, log func(string)) (*DataPlane, int, error) {
 	d, r := operatorWorld(seed, log, 2, func(r *rand.Rand) []NamespaceConfig {
-		return []NamespaceConfig{{RF: 1 + r.IntN(3), Strong: r.IntN(5) == 0, DeviceConfig: someDevices(r)}}
+		return []NamespaceConfig{{RF: 1 + r.IntN(3), Available: r.IntN(5) != 0, DeviceConfig: someDevices(r)}}
 	})
 	if err := beginLoad(d, r); err != nil {
 		return d, 0, err

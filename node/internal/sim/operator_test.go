@@ -82,7 +82,7 @@ func TestARestartedNodeWaitsForNodesThatStoppedAfterIt(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, DeviceConfig: onOneDevice})
+			x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, Available: true, DeviceConfig: onOneDevice})
 			x.stop(10*time.Second, 1)
 			leave(x)
 			x.must(x.WriteAllKeys(x.Clients[0]))
@@ -109,7 +109,7 @@ func TestARestartedNodeWaitsForNodesThatStoppedAfterIt(t *testing.T) {
 func TestARestartedNodeWaitsForASuccessorThatLacksTheNamespace(t *testing.T) {
 	for _, ids := range [][2]cluster.NodeID{{1, 2}, {2, 1}} { // either may be the principal
 		first, last := ids[0], ids[1]
-		onDevice := NamespaceConfig{RF: 2, DeviceConfig: onOneDevice}
+		onDevice := NamespaceConfig{RF: 2, Available: true, DeviceConfig: onOneDevice}
 		x := startOperatorRun(t, 2, onDevice, onDevice)
 		x.stop(0, first)
 		x.must(x.WriteAllKeys(x.Clients[0]))
@@ -130,7 +130,7 @@ func TestARestartedNodeWaitsForASuccessorThatLacksTheNamespace(t *testing.T) {
 }
 
 func TestTheNodeThatLeftLastServesAlone(t *testing.T) {
-	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, DeviceConfig: onOneDevice})
+	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, Available: true, DeviceConfig: onOneDevice})
 	for id := range cluster.NodeID(3) {
 		x.stop(10*time.Second, id+1)
 	}
@@ -140,14 +140,14 @@ func TestTheNodeThatLeftLastServesAlone(t *testing.T) {
 
 // Nodes that hear each other's goodbyes know that none has newer records.
 func TestNodesThatStoppedTogetherServeAlthoughOneStaysDown(t *testing.T) {
-	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, DeviceConfig: onOneDevice})
+	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, Available: true, DeviceConfig: onOneDevice})
 	x.stop(time.Second, 1, 2, 3)
 	x.start(1, 2)
 	x.must(x.stopAndCheck())
 }
 
 func TestReviveEndsTheWaitForANodeThatIsGone(t *testing.T) {
-	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, DeviceConfig: onOneDevice})
+	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, Available: true, DeviceConfig: onOneDevice})
 	x.stop(10*time.Second, 1)
 	x.must(x.WriteAllKeys(x.Clients[0])) // node 2 has these writes, and node 1 does not
 	x.stop(10*time.Second, 2)
@@ -163,7 +163,7 @@ func TestReviveEndsTheWaitForANodeThatIsGone(t *testing.T) {
 
 // The run fails if a node holds a lease while another has committed a later view.
 func TestAViewChangeWaitsForTheLeaseOfANodeWithSlowerHeartbeats(t *testing.T) {
-	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2})
+	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, Available: true})
 	slow := x.World.Node(1)
 	x.stop(10*time.Second, 1)
 	slow.Interval = time.Second
@@ -181,7 +181,7 @@ func TestAViewChangeWaitsForTheLeaseOfANodeWithSlowerHeartbeats(t *testing.T) {
 // A replica that may have lost writes in a crash does not become complete because the next process uses
 // commit-to-device.
 func TestCommitToDeviceDoesNotApplyToThePreviousProcess(t *testing.T) {
-	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, Strong: true, DeviceConfig: onOneDevice})
+	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, DeviceConfig: onOneDevice})
 	x.must(x.World.Run(3 * time.Second))
 	x.must(x.WriteAllKeys(x.Clients[0]))
 	for _, n := range x.World.Nodes {

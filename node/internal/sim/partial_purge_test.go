@@ -19,7 +19,7 @@ import (
 func newBufferedTimeline(cfg Config, rf int) *timeline {
 	devices := timelineDevices
 	devices.CommitToDevice = false
-	return startTimeline(cfg, []NamespaceConfig{{RF: rf, DeviceConfig: devices}})
+	return startTimeline(cfg, []NamespaceConfig{{RF: rf, Available: true, DeviceConfig: devices}})
 }
 
 // purgeUnnoticed lets only the node n of a side finish a purge, and cuts n off. It reports whether that has happened.
@@ -171,7 +171,7 @@ func TestAPurgeWaitsForANodeWhoseWritesCameThroughAnother(t *testing.T) {
 
 // Node 3 overwrites records, and the other side deletes them later. Only node 1 has removed the tombstones when they meet.
 func TestReplicasAgreeIfOnlySomeHaveRemovedTheirTombstones(t *testing.T) {
-	l := startTimeline(Config{Nodes: 3, Seed: 1}, []NamespaceConfig{{RF: 3}})
+	l := startTimeline(Config{Nodes: 3, Seed: 1}, []NamespaceConfig{{RF: 3, Available: true}})
 	defer l.Close()
 	n := l.World.Nodes
 	records := l.insert(durableNamespace, 160, 0)[:40] // the others keep the replicas from becoming empty

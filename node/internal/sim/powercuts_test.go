@@ -17,8 +17,8 @@ func runPowerCuts(seed uint64, log func(string)) (*DataPlane, int, error) {
 	cfg.Nodes, dc.MaxClockSkew, dc.MigrationRate, dc.DeletableKeys = 2+r.IntN(4), 0, 8*dc.MigrationRate, 0
 	dc.Namespaces = dc.Namespaces[:0]
 	for range 1 + r.IntN(4)/3 {
-		s := NamespaceConfig{RF: []int{1, 2, 2, 2, 3}[r.IntN(5)], DeviceConfig: someDevices(r)}
-		s.Strong = s.CommitToDevice && r.IntN(3) == 0
+		s := NamespaceConfig{RF: []int{1, 2, 2, 2, 3}[r.IntN(5)], Available: true, DeviceConfig: someDevices(r)}
+		s.Available = !s.CommitToDevice || r.IntN(3) != 0
 		dc.Namespaces = append(dc.Namespaces, s)
 	}
 	if r.IntN(8) == 0 { // a crash tears most records of this size

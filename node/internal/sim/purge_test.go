@@ -136,7 +136,7 @@ func TestAViewWithAnUnmergedReplicaPurgesNoTombstones(t *testing.T) {
 func TestTombstonesStayUntilAllMembersHaveStoredTheDeletes(t *testing.T) {
 	devices := timelineDevices
 	devices.CommitToDevice = false
-	l := startTimeline(Config{Nodes: 2, Seed: 1}, []NamespaceConfig{{RF: 2, DeviceConfig: devices}})
+	l := startTimeline(Config{Nodes: 2, Seed: 1}, []NamespaceConfig{{RF: 2, Available: true, DeviceConfig: devices}})
 	defer l.Close()
 	n := l.World.Nodes
 	l.insert(durableNamespace, 100, 0)

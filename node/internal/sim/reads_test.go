@@ -11,7 +11,7 @@ import (
 // A touch reads its record from the device. Before the read completes, the record is replaced, as in a
 // merge, and the new version is again only on the device.
 func TestADelayedDeviceReadIsRevalidated(t *testing.T) {
-	d := NewDataPlane(Config{Nodes: 1, Seed: 1}, DataConfig{Namespaces: []NamespaceConfig{{RF: 1,
+	d := NewDataPlane(Config{Nodes: 1, Seed: 1}, DataConfig{Namespaces: []NamespaceConfig{{RF: 1, Available: true,
 		DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 4096, Latency: 5 * time.Millisecond}}}})
 	defer d.Close()
 	if err := d.Start(); err != nil {

@@ -159,7 +159,7 @@ func (c *redisCall) handleReply(s wire.Status, bins []byte, nowMS int64) {
 func (c *redisCall) read(stored redis.Stored, nowMS int64) {
 	var e redis.Executor
 	expired := e.Load(stored, nowMS)
-	if expired && c.c.d.cfg.Namespaces[c.key.namespaceIndex].Strong {
+	if expired && !c.c.d.cfg.Namespaces[c.key.namespaceIndex].Available {
 		c.onMaster = true
 		c.retry()
 		return

@@ -111,7 +111,7 @@ func (d *DataPlane) randomRedisCommand(r *rand.Rand, k *redisKey) *redisCommand 
 	}
 
 	// In an AP namespace, expiry is only as consistent as the clocks.
-	if !k.isCounter() && d.cfg.Namespaces[k.namespaceIndex].Strong {
+	if !k.isCounter() && !d.cfg.Namespaces[k.namespaceIndex].Available {
 		choices = append(choices, []string{"set", number, "nx", "px", strconv.Itoa(1 + r.IntN(500))})
 	}
 	return redisCommandOf(choices[r.IntN(len(choices))]...)

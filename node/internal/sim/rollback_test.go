@@ -76,7 +76,8 @@ func onAPTimeline(t *testing.T, nodes int, f func(l *timeline, n []*Node)) {
 
 // newAPTimeline is newTimeline with only durableNamespace.
 func newAPTimeline(nodes int, seed uint64, log func(string)) *timeline {
-	return startTimeline(Config{Nodes: nodes, Seed: seed, Log: log}, []NamespaceConfig{{RF: 2, DeviceConfig: timelineDevices}})
+	return startTimeline(Config{Nodes: nodes, Seed: seed, Log: log},
+		[]NamespaceConfig{{RF: 2, Available: true, DeviceConfig: timelineDevices}})
 }
 
 // settleAndAudit fails unless the cluster settles with no replica set aside, and all records are as

@@ -48,7 +48,7 @@ func (w *World) addrsOf(ids ...cluster.NodeID) []string {
 // Nodes 1 and 2 keep running with the records. The others start again, with the given seeds.
 func TestNodesWithoutRecordsServeOnlyOnceTheyHaveFoundTheirCluster(t *testing.T) {
 	type seeds map[cluster.NodeID][]cluster.NodeID
-	inMemory, onDevices := NamespaceConfig{RF: 3}, NamespaceConfig{RF: 3, DeviceConfig: onOneDevice}
+	inMemory, onDevices := NamespaceConfig{RF: 3, Available: true}, NamespaceConfig{RF: 3, Available: true, DeviceConfig: onOneDevice}
 	for name, c := range map[string]struct {
 		seeds      seeds
 		namespaces []NamespaceConfig
@@ -111,9 +111,13 @@ func TestNodesWithoutRecordsServeOnlyOnceTheyHaveFoundTheirCluster(t *testing.T)
 }
 
 func TestANewClusterFormsInAnyOrderWithAnySeedsThatConnectIt(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range uint64(24) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		d := NewDataPlane(Config{Nodes: 1 + r.IntN(4), Seed: seed, Multicast: seed%4 == 0}, DataConfig{})
+		var dc DataConfig
+		if seed < 12 {
+			dc.Namespaces = availableInMemory()
+		}
+		d := NewDataPlane(Config{Nodes: 1 + r.IntN(4), Seed: seed, Multicast: seed%4 == 0}, dc)
 		w := d.World
 		for i, n := range w.Nodes {
 			next := w.Nodes[(i+1)%len(w.Nodes)].ID
@@ -137,7 +141,7 @@ func TestARestartedClusterInMemoryWaitsForItsFormerMembers(t *testing.T) {
 		"missing-copies: fresh": {hostDown: true, fresh: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			x := startOperatorRun(t, 3, NamespaceConfig{RF: 2})
+			x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, Available: true})
 			x.cfg.AutoRevive = c.fresh
 			for _, n := range x.World.Nodes {
 				n.Crash(c.hostDown)
@@ -154,7 +158,7 @@ func TestARestartedClusterInMemoryWaitsForItsFormerMembers(t *testing.T) {
 }
 
 func TestARevivedClusterInMemoryStopsWaitingForGood(t *testing.T) {
-	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2})
+	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, Available: true})
 	for _, n := range x.World.Nodes {
 		n.Seeds = x.World.addrsOf(2, 3)
 		n.Crash(true)

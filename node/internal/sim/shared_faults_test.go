@@ -23,7 +23,7 @@ var sharedFaultsScenario = scenario{"shared-faults", onData(runSharedFaults)}
 // records must be served without an operator.
 func runSharedFaults(seed uint64, log func(string)) (*DataPlane, int, error) {
 	r := rand.New(rand.NewPCG(seed, 0x1a57))
-	nsConfig := NamespaceConfig{RF: []int{1, 2, 2, 2, 3}[r.IntN(5)], Strong: r.IntN(3) == 0, DeviceConfig: timelineDevices}
+	nsConfig := NamespaceConfig{RF: []int{1, 2, 2, 2, 3}[r.IntN(5)], Available: r.IntN(3) != 0, DeviceConfig: timelineDevices}
 	nsConfig.Devices = 1 + r.IntN(2)
 	nsConfig.CommitToDevice = r.IntN(2) == 0
 	nsConfig.InMemory = r.IntN(4) == 0
@@ -188,7 +188,7 @@ func (f *sharedFaults) failWithErrors(nodes []*Node) {
 	}
 
 	// Strong consistency does not let the cluster accept the loss of those writes by itself.
-	if f.nsConfig.Strong && !f.nsConfig.CommitToDevice {
+	if !f.nsConfig.Available && !f.nsConfig.CommitToDevice {
 		f.revive()
 	}
 }
@@ -207,7 +207,7 @@ func (f *sharedFaults) revive() {
 // stopTogether stops the nodes, and lets the caller change their disks.
 func (f *sharedFaults) stopTogether(nodes []*Node) {
 	f.run(2 * maxFlushDelay)
-	crash := f.r.IntN(2) == 0 && (!f.nsConfig.Strong || f.nsConfig.CommitToDevice)
+	crash := f.r.IntN(2) == 0 && (f.nsConfig.Available || f.nsConfig.CommitToDevice)
 	for _, n := range nodes {
 		if crash {
 			n.Crash(false)
@@ -398,7 +398,7 @@ func (f *sharedFaults) checkRecovered() {
 // onSharedFaults runs f on a cluster with an AP namespace, and checks the records afterwards.
 func onSharedFaults(t *testing.T, nodes int, f func(x *sharedFaults, n []*Node)) {
 	t.Helper()
-	x := newSharedFaults(Config{Nodes: nodes, Seed: 1}, NamespaceConfig{RF: 2, DeviceConfig: timelineDevices})
+	x := newSharedFaults(Config{Nodes: nodes, Seed: 1}, NamespaceConfig{RF: 2, Available: true, DeviceConfig: timelineDevices})
 	defer x.Close()
 	f(x, x.World.Nodes)
 	x.checkRecovered()
@@ -419,10 +419,10 @@ func TestAResumedDeviceReceivesOnlyWhatItMissed(t *testing.T) {
 }
 
 func TestEachDeviceIsUsedAgainAfterItsStall(t *testing.T) {
-	for name, nsConfig := range map[string]NamespaceConfig{"AP": {RF: 2}, "strong": {RF: 2, Strong: true}} {
+	for name, nsConfig := range map[string]NamespaceConfig{"AP": {RF: 2, Available: true}, "strong": {RF: 2}} {
 		t.Run(name, func(t *testing.T) {
 			nsConfig.DeviceConfig = timelineDevices
-			nsConfig.Devices, nsConfig.CommitToDevice = 3, nsConfig.Strong
+			nsConfig.Devices, nsConfig.CommitToDevice = 3, !nsConfig.Available
 			x := newSharedFaults(Config{Nodes: 2, Seed: 1}, nsConfig)
 			defer x.Close()
 

@@ -21,7 +21,7 @@ func TestAllNodesBlameTheCPUForPauses(t *testing.T) {
 		{2, 400 * time.Millisecond, livenesscore.SlowMember{AllAreSlow: true}},
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
-			l := startTimeline(Config{Nodes: 3, Seed: 1}, []NamespaceConfig{{RF: c.rf}})
+			l := startTimeline(Config{Nodes: 3, Seed: 1}, []NamespaceConfig{{RF: c.rf, Available: true}})
 			defer l.Close()
 			l.insert(durableNamespace, 20, 0)
 			l.settle()

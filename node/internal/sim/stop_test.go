@@ -54,7 +54,7 @@ func TestARollingRestartOnDevicesWaitsForNoCopyAndFailsNoOperation(t *testing.T)
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			rf := 2 + r.IntN(2)
-			x := startLargeCluster(t, seed, rf+1+r.IntN(2), NamespaceConfig{RF: rf, DeviceConfig: someDevices(r)})
+			x := startLargeCluster(t, seed, rf+1+r.IntN(2), NamespaceConfig{RF: rf, Available: true, DeviceConfig: someDevices(r)})
 			for _, c := range x.Clients {
 				c.Workload = Workload{Writes: 0.7, ThinkTime: 5 * time.Millisecond}
 			}
@@ -78,7 +78,9 @@ func TestARollingRestartOnDevicesWaitsForNoCopyAndFailsNoOperation(t *testing.T)
 }
 
 func TestAStoppingNodeCopiesTheDataThatIsAtRisk(t *testing.T) {
-	onDevices := func(rf int) NamespaceConfig { return NamespaceConfig{RF: rf, DeviceConfig: onOneDevice} }
+	onDevices := func(rf int) NamespaceConfig {
+		return NamespaceConfig{RF: rf, Available: true, DeviceConfig: onOneDevice}
+	}
 	stopAnother := func(x operatorRun) {
 		if !x.stopsQuickly(2) {
 			x.t.Fatal("the first node did not stop")
@@ -89,8 +91,8 @@ func TestAStoppingNodeCopiesTheDataThatIsAtRisk(t *testing.T) {
 		before   func(x operatorRun)
 	}{
 		"the only replica":              {nsConfig: onDevices(1)},
-		"in memory":                     {nsConfig: NamespaceConfig{RF: 2}},
-		"strong consistency":            {nsConfig: NamespaceConfig{RF: 2, Strong: true, DeviceConfig: onOneDevice}},
+		"in memory":                     {nsConfig: NamespaceConfig{RF: 2, Available: true}},
+		"strong consistency":            {nsConfig: NamespaceConfig{RF: 2, DeviceConfig: onOneDevice}},
 		"quiesced":                      {onDevices(2), func(x operatorRun) { x.World.Node(1).Quiesce() }},
 		"after another node":            {onDevices(2), stopAnother},
 		"after another node, with RF 3": {onDevices(3), stopAnother},
@@ -118,7 +120,8 @@ func TestAStoppingNodeCopiesTheDataThatIsAtRisk(t *testing.T) {
 }
 
 func TestAStoppingNodeWaitsOnlyForItsNamespaceInMemory(t *testing.T) {
-	x := startLargeCluster(t, 1, 3, NamespaceConfig{RF: 2}, NamespaceConfig{RF: 2, DeviceConfig: onOneDevice})
+	x := startLargeCluster(t, 1, 3,
+		NamespaceConfig{RF: 2, Available: true}, NamespaceConfig{RF: 2, Available: true, DeviceConfig: onOneDevice})
 	if x.stopsQuickly(1) {
 		t.Fatal("the node stopped before the records in memory were copied")
 	}

@@ -38,8 +38,9 @@ func putAll(t *testing.T, d *DataPlane, kind wire.Kind, keys []*testKey) (refuse
 // resume after records are deleted.
 func TestMastersRejectWritesWhileAReplicaIsFull(t *testing.T) {
 	const small = cluster.NodeID(1)
-	d := NewDataPlane(Config{Nodes: 3, Seed: 5}, DataConfig{Keys: 4500, DeletableKeys: 4500, PaddingBytes: 4000,
-		MemoryLimits: map[cluster.NodeID]int64{small: 8 << 20}})
+	d := NewDataPlane(Config{Nodes: 3, Seed: 5},
+		DataConfig{Namespaces: availableInMemory(), Keys: 4500, DeletableKeys: 4500, PaddingBytes: 4000,
+			MemoryLimits: map[cluster.NodeID]int64{small: 8 << 20}})
 	defer d.Close()
 	if err := d.Start(); err != nil {
 		t.Fatal(err)

@@ -295,7 +295,7 @@ func (d *DataPlane) eachNamespace(f func(s *namespace)) {
 func fullWorld(seed uint64, log func(string)) (d *DataPlane, r *rand.Rand, pad int) {
 	r = rand.New(rand.NewPCG(seed, 4))
 	nodes := 3 + r.IntN(4)
-	s := NamespaceConfig{RF: 2}
+	s := NamespaceConfig{RF: 2, Available: true}
 	dc := DataConfig{Keys: 300, UsedPartitions: 32, Shards: 1 + r.IntN(4), InterruptedReads: 0.05, MaxClockSkew: 2 * time.Second}
 	pad = 8 << 10
 	s.MemoryLimit = int64(dc.Keys * pad * s.RF / nodes * 2 / 3)

@@ -53,7 +53,8 @@ func (w *World) loseStripes(r *rand.Rand) {
 
 // The writes on the other stripes are acknowledged all the while, and must not hide the hung one.
 func TestOneHungStripeIsReplacedWithoutAViewChange(t *testing.T) {
-	d := NewDataPlane(Config{Nodes: 2, Seed: 1, Net: NetConfig{Stripes: 4}}, DataConfig{Keys: 256, UsedPartitions: 16})
+	d := NewDataPlane(Config{Nodes: 2, Seed: 1, Net: NetConfig{Stripes: 4}},
+		DataConfig{Namespaces: availableInMemory(), Keys: 256, UsedPartitions: 16})
 	defer d.Close()
 	w := d.World
 	if err := errors.Join(d.startTwoClients(), d.WriteAllKeys(d.Clients[0]), d.Await("redundancy", 5*time.Second, d.IsConverged)); err != nil {

@@ -15,7 +15,7 @@ import (
 // strongWorld starts five nodes with a strong-consistency namespace under load.
 func strongWorld(seed uint64, rf, parts int) (*DataPlane, error) {
 	d := NewDataPlane(Config{Nodes: 5, Seed: seed, SkipInvariants: true},
-		DataConfig{Namespaces: []NamespaceConfig{{RF: rf, Strong: true}}, Keys: 2 * parts, UsedPartitions: parts})
+		DataConfig{Namespaces: []NamespaceConfig{{RF: rf}}, Keys: 2 * parts, UsedPartitions: parts})
 	if err := d.startTwoClients(); err != nil {
 		return d, err
 	}
@@ -230,7 +230,7 @@ func readOfPartialWrite(seed uint64) error {
 // crashBeforeSync crashes all nodes with acknowledged writes that are not synced. The incomplete
 // replicas must not serve.
 func crashBeforeSync(seed uint64) error {
-	d := NewDataPlane(Config{Nodes: 3, Seed: seed, SkipInvariants: true}, DataConfig{Namespaces: []NamespaceConfig{{RF: 2, Strong: true,
+	d := NewDataPlane(Config{Nodes: 3, Seed: seed, SkipInvariants: true}, DataConfig{Namespaces: []NamespaceConfig{{RF: 2,
 		DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10, Latency: time.Millisecond}}}})
 	defer d.Close()
 	if err := d.startTwoClients(); err != nil {

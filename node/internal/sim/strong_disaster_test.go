@@ -72,7 +72,6 @@ func (d *DataPlane) readable(t *testing.T) int {
 
 func disasterWorld(t *testing.T, nsConfig NamespaceConfig, beside ...NamespaceConfig) *DataPlane {
 	t.Helper()
-	nsConfig.Strong = true
 	d := NewDataPlane(Config{Nodes: 5, Seed: 3, SkipInvariants: true},
 		DataConfig{Namespaces: append([]NamespaceConfig{nsConfig}, beside...)})
 	t.Cleanup(d.Close)
@@ -171,7 +170,7 @@ func TestAForcedRosterServesWithoutTheMajority(t *testing.T) {
 }
 
 func TestNodesOfAForcedRosterLeaveWhenTheyMeetTheMajority(t *testing.T) {
-	d := disasterWorld(t, NamespaceConfig{RF: 3}, NamespaceConfig{RF: 4})
+	d := disasterWorld(t, NamespaceConfig{RF: 3}, NamespaceConfig{RF: 4, Available: true})
 	d.World.rostersConflict = true
 	d.groups([]cluster.NodeID{1, 2}, []cluster.NodeID{3, 4, 5})
 	if err := d.awaitGroup(3, 4, 5); err != nil {

@@ -15,7 +15,7 @@ import (
 // history of each record must be linearizable.
 func strongFaults(seed uint64, log func(string)) (*DataPlane, int, error) {
 	d, r := dataWorldOn(seed, log, func(r *rand.Rand, s *NamespaceConfig) {
-		s.Strong = true
+		s.Available = false
 		if r.IntN(2) == 0 {
 			s.DeviceConfig = DeviceConfig{Devices: 1 + r.IntN(2), Blocks: 48 + r.IntN(64), WriteBlock: 4096 << r.IntN(2),
 				CommitToDevice: r.IntN(3) > 0,

@@ -18,7 +18,7 @@ func TestTheLossOfASiteCostsNoAcknowledgedWrite(t *testing.T) {
 				cfg.Racks = append(cfg.Racks, cluster.RackAtSite(cluster.SiteID(i+1), 0))
 			}
 		}
-		d := NewDataPlane(cfg, DataConfig{Namespaces: []NamespaceConfig{{RF: 2, Strong: true}}})
+		d := NewDataPlane(cfg, DataConfig{Namespaces: []NamespaceConfig{{RF: 2}}})
 		if err := d.startTwoClients(); err != nil {
 			t.Fatal(err)
 		}

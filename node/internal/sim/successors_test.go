@@ -13,7 +13,8 @@ func fullyReplicated(t *testing.T, nodes int, commitToDevice bool, maxAbsence ti
 	t.Helper()
 	devices := DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 4096, CommitToDevice: commitToDevice, Latency: time.Millisecond}
 	d := NewDataPlane(Config{Nodes: nodes, Seed: 1, Net: NetConfig{ReportClosedPorts: true}},
-		DataConfig{Namespaces: []NamespaceConfig{{RF: nodes, DeviceConfig: devices}}, Keys: 32, UsedPartitions: 8, MaxAbsence: maxAbsence})
+		DataConfig{Namespaces: []NamespaceConfig{{RF: nodes, Available: true, DeviceConfig: devices}},
+			Keys: 32, UsedPartitions: 8, MaxAbsence: maxAbsence})
 	t.Cleanup(d.Close)
 	d.lateReadsDisabled = true
 

@@ -21,10 +21,10 @@ import (
 var (
 	seedFlag     = flag.Uint64("seed", 0, "run only this seed, and print its events")
 	seedCount    = flag.Int("seeds", 8, "how many seeds TestSeeds runs")
-	strongCount  = flag.Int("strong", -1, "how many of them run in the scenario strong, too; -1: an eighth")
+	strongCount  = flag.Int("strong", -1, "how many of them run in the scenarios strong and voters-operator in turn, too; -1: an eighth")
 	linkedCount  = flag.Int("linked", -1, "how many of them run as linked clusters, too; -1: a third")
 	seedFirst    = flag.Uint64("first", 1, "the first seed of TestSeeds")
-	scenarioFlag = flag.String("scenario", "", "run every seed in the scenarios whose names have this prefix, or in all, instead of the scenario that its number selects")
+	scenarioFlag = flag.String("scenario", "", "run every seed in the scenarios whose names have this prefix, or in all, instead of the default ones")
 	twiceFlag    = flag.Int("twice", 2, "how many seeds are run twice and must give the same trace")
 	firstFailure = flag.Bool("first-failure", false, "stop at the first seed that fails")
 	soakFile     = flag.String("soak", "", "run seeds until interrupted, and append the failures to this file")
@@ -118,12 +118,8 @@ func onClusters(run func(seed uint64, log func(string)) (*Clusters, error)) func
 	}
 }
 
-func scenarioOf(seed uint64) scenario {
-	if chosen := chosenScenarios(); len(chosen) > 0 {
-		return chosen[0]
-	}
-	return rounds[seed%uint64(len(rounds))]
-}
+// apScenarioOf returns the scenario that a sweep runs for a seed, besides those of historiesOf.
+func apScenarioOf(seed uint64) scenario { return rounds[seed%uint64(len(rounds))] }
 
 // chosenScenarios returns the scenarios that -scenario selects, or nil without that flag.
 func chosenScenarios() (list []scenario) {
@@ -135,7 +131,7 @@ func chosenScenarios() (list []scenario) {
 	return list
 }
 
-// rounds is the cycle of scenarios from which a seed's number selects one: the first six scenarios three
+// rounds is the cycle of AP scenarios from which a seed's number selects one: the first six scenarios three
 // times, followed by others.
 var rounds = slices.Concat(usual, others)
 
@@ -317,7 +313,9 @@ func historiesOf(seed uint64, i int) (list []history) {
 		return list
 	}
 	among := func(count, share int) bool { return i < count || count < 0 && i%share == 0 }
-	if among(*strongCount, 8) {
+	if i < *strongCount && i%2 == 1 {
+		list = append(list, history{seed, votersScenario})
+	} else if among(*strongCount, 8) {
 		list = append(list, history{seed, strong})
 	}
 	if i%5 == 0 {
@@ -381,12 +379,13 @@ func historiesOf(seed uint64, i int) (list []history) {
 	if i%4 == 1 {
 		list = append(list, history{seed, operatorScenarios[i/4%len(operatorScenarios)]})
 	}
-	return append(list, history{seed, scenarioOf(seed)})
+	return append(list, history{seed, apScenarioOf(seed)})
 }
 
 func replay(t *testing.T, seed uint64) {
-	r, err := scenarioOf(seed).run(seed, func(l string) { fmt.Println(l) })
-	t.Logf("%s: %d faults (%s), %d events, trace %x", scenarioOf(seed).name, r.faults, describeFired(r.w.FaultCounts), r.w.Events, r.w.TraceHash())
+	s := append(chosenScenarios(), votersScenario)[0]
+	r, err := s.run(seed, func(l string) { fmt.Println(l) })
+	t.Logf("%s: %d faults (%s), %d events, trace %x", s.name, r.faults, describeFired(r.w.FaultCounts), r.w.Events, r.w.TraceHash())
 	if r.d != nil {
 		t.Logf("%+v, %d conflicts", r.d.Stats, r.d.Conflicts())
 	}
@@ -403,8 +402,8 @@ func TestSeedsThatOnceFailed(t *testing.T) {
 		1778, // pauses: a read of a write that was then lost
 		1787, // disks: a crash before any header was written was reported as corruption
 	} {
-		if _, err := scenarioOf(seed).run(seed, nil); err != nil {
-			t.Errorf("seed %d (%s): %v", seed, scenarioOf(seed).name, err)
+		if _, err := apScenarioOf(seed).run(seed, nil); err != nil {
+			t.Errorf("seed %d (%s): %v", seed, apScenarioOf(seed).name, err)
 		}
 	}
 	for _, seed := range []uint64{
@@ -518,7 +517,7 @@ func BenchmarkFiveNodesUnderLoad(b *testing.B) {
 }
 
 func fiveNodes(b *testing.B, load Workload) {
-	d := NewDataPlane(Config{Nodes: 5, Seed: 1}, DataConfig{})
+	d := NewDataPlane(Config{Nodes: 5, Seed: 1}, DataConfig{Namespaces: availableInMemory()})
 	defer d.Close()
 	if err := d.Start(); err != nil {
 		b.Fatal(err)

@@ -80,9 +80,9 @@ var timelineDevices = DeviceConfig{Devices: 1, Blocks: timelineBlocks, WriteBloc
 // newTimeline starts a cluster whose namespaces are on devices and lose nothing in a crash.
 func newTimeline(nodes int, seed uint64, log func(string), cacheLimit int64) *timeline {
 	devices := timelineDevices
-	namespaces := []NamespaceConfig{{RF: 2, DeviceConfig: devices}, {RF: 2, Strong: true, DeviceConfig: devices}}
+	namespaces := []NamespaceConfig{{RF: 2, Available: true, DeviceConfig: devices}, {RF: 2, DeviceConfig: devices}}
 	if cacheLimit > 0 {
-		namespaces = append(namespaces, NamespaceConfig{RF: 2, MemoryLimit: cacheLimit, DeviceConfig: devices})
+		namespaces = append(namespaces, NamespaceConfig{RF: 2, Available: true, MemoryLimit: cacheLimit, DeviceConfig: devices})
 	}
 	return startTimeline(Config{Nodes: nodes, Seed: seed, Log: log}, namespaces)
 }

@@ -191,7 +191,7 @@ func (c *counterLoad) truncate(set string, acked func(n *Node)) {
 // acknowledged it may crash immediately, and with commit-to-device all nodes may.
 func runTruncation(seed uint64, log func(string)) (*Clusters, error) {
 	r := rand.New(rand.NewPCG(seed, 80))
-	nsConfig := NamespaceConfig{RF: 2, Strong: r.IntN(3) == 0}
+	nsConfig := NamespaceConfig{RF: 2, Available: r.IntN(3) != 0}
 	if r.IntN(2) == 0 {
 		nsConfig.DeviceConfig = DeviceConfig{Devices: 1, Blocks: 96, WriteBlock: 4096, CommitToDevice: r.IntN(3) > 0,
 			Latency: 200 * time.Microsecond}
@@ -204,7 +204,7 @@ func runTruncation(seed uint64, log func(string)) (*Clusters, error) {
 	}
 	x := s.clusters[0]
 	c := newCounterLoad(x)
-	healthy := func() bool { return x.isHealthy() && (!nsConfig.Strong || x.settledWithAllVotes()) }
+	healthy := func() bool { return x.isHealthy() && (nsConfig.Available || x.settledWithAllVotes()) }
 	if err := s.Run(time.Second); err != nil { // a strong namespace gets its roster
 		return s, err
 	}
@@ -253,8 +253,9 @@ func runTruncation(seed uint64, log func(string)) (*Clusters, error) {
 // TestATruncateCoversTheLastWritesOfAFailedNode crashes the node with the fastest clock while it stores increments, and
 // truncates before the other clocks have reached their stamps.
 func TestATruncateCoversTheLastWritesOfAFailedNode(t *testing.T) {
-	nsConfig := NamespaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 96, WriteBlock: 4096, CommitToDevice: true,
-		Latency: 200 * time.Microsecond}}
+	nsConfig := NamespaceConfig{RF: 2, Available: true,
+		DeviceConfig: DeviceConfig{Devices: 1, Blocks: 96, WriteBlock: 4096, CommitToDevice: true,
+			Latency: 200 * time.Microsecond}}
 	for seed := range uint64(8) {
 		s := NewClusters(1, Config{Nodes: 3, Seed: seed, Net: NetConfig{ReportClosedPorts: true}},
 			DataConfig{Namespaces: []NamespaceConfig{nsConfig}, UsedPartitions: 6, Keys: 24})

@@ -58,8 +58,8 @@ func TestHungSyncsLimitTheAgeOfUnflushedWrites(t *testing.T) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0xa9e))
-			nsConfig := NamespaceConfig{RF: 1 + int(seed%3), DeviceConfig: timelineDevices}
-			nsConfig.Strong, nsConfig.CommitMaster = seed == 4, seed == 5
+			nsConfig := NamespaceConfig{RF: 1 + int(seed%3), Available: true, DeviceConfig: timelineDevices}
+			nsConfig.Available, nsConfig.CommitMaster = seed != 4, seed == 5
 			nsConfig.CommitToDevice, nsConfig.Devices = false, 1+r.IntN(2)
 			x := newSharedFaults(Config{Nodes: 3, Seed: seed}, nsConfig)
 			defer x.Close()

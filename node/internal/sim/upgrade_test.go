@@ -66,7 +66,7 @@ func TestRecordsBecomeDurableInTheSameUpgrade(t *testing.T) {
 	}
 	f := func(name string, nodes int, old DeviceConfig, upgrade func(conversionRun, []cluster.NodeID)) {
 		t.Run(name, func(t *testing.T) {
-			x := startConversionRunWith(t, Config{Nodes: nodes}, NamespaceConfig{RF: 3, DeviceConfig: old})
+			x := startConversionRunWith(t, Config{Nodes: nodes}, NamespaceConfig{RF: 3, Available: true, DeviceConfig: old})
 			x.must(x.WriteAllKeys(x.Clients[0]))
 
 			durable := onOneDevice
@@ -95,7 +95,7 @@ func TestRecordsBecomeDurableInTheSameUpgrade(t *testing.T) {
 
 func TestAClusterInMemoryConvertsAfterAFullStop(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
-		x := startConversionRunWith(t, Config{Nodes: nodes}, NamespaceConfig{RF: 2})
+		x := startConversionRunWith(t, Config{Nodes: nodes}, NamespaceConfig{RF: 2, Available: true})
 		x.stop(time.Second, idsOfNodes(x.World.Nodes)...)
 		x.cfg.Namespaces[0].DeviceConfig = durableStrong.DeviceConfig
 		x.startAsStrong(idsOfNodes(x.World.Nodes)...)
@@ -115,7 +115,7 @@ func TestAConversionFollowsTheRemovalOfAMemberThatIsGone(t *testing.T) {
 
 		x.must(x.changeMembers(staying[0], remove, gone))
 		x.must(x.Await("strong", time.Minute, func() bool { return x.op.countStrong() == len(staying) && x.IsConverged() }))
-		x.cfg.Namespaces[0].Strong = true
+		x.cfg.Namespaces[0].Available = false
 		x.must(x.stopAndCheck())
 	}
 }
@@ -137,7 +137,7 @@ func TestANodeThatIsConfiguredAsAPCannotUndoAConversion(t *testing.T) {
 	x.finish()
 
 	n := x.World.Node(3)
-	x.op.wantsStrong[n.ID], x.cfg.Namespaces[0].Strong = false, false
+	x.op.wantsStrong[n.ID], x.cfg.Namespaces[0].Available = false, true
 	x.op.wipe(n)
 	_ = x.World.Run(10 * time.Second)
 	if err := x.World.Err; err == nil || !strings.Contains(err.Error(), "consistency available here") {
@@ -151,7 +151,7 @@ func TestANodeThatIsConfiguredAsAPCannotUndoAConversion(t *testing.T) {
 // startWithoutMemberRecords upgrades a cluster of release 0.8 that was stopped during a network partition. That release stores
 // no member records, so node 1 remembers only a view of itself. The other nodes have newer writes.
 func startWithoutMemberRecords(t *testing.T, maxAbsence time.Duration) conversionRun {
-	x := startConversionRunWith(t, Config{Nodes: 3, Seeds: 1}, NamespaceConfig{RF: 3, DeviceConfig: onOneDevice})
+	x := startConversionRunWith(t, Config{Nodes: 3, Seeds: 1}, NamespaceConfig{RF: 3, Available: true, DeviceConfig: onOneDevice})
 	x.AllowSplitBrain = true
 	x.groups([]cluster.NodeID{2, 3}, []cluster.NodeID{1})
 	x.must(x.World.Run(15 * time.Second))
@@ -188,7 +188,7 @@ func TestAConversionWaitsForAMemberWithoutARecordOnlyWhileItCanMerge(t *testing.
 }
 
 func TestAMinorityThatHasForcedItsConversionOverwritesNoMajority(t *testing.T) {
-	x := startConversionRunWith(t, Config{Nodes: 3}, NamespaceConfig{RF: 3, DeviceConfig: onOneDevice})
+	x := startConversionRunWith(t, Config{Nodes: 3}, NamespaceConfig{RF: 3, Available: true, DeviceConfig: onOneDevice})
 	minority, majority := x.World.Node(1), x.World.Nodes[1:]
 	x.stop(time.Second, 1, 2, 3)
 	x.AllowSplitBrain = true

@@ -15,11 +15,8 @@ import (
 	"headroom/node/wire"
 )
 
+// votersScenario has the defaults of the product, and is what a seed runs unless -scenario is given.
 var votersScenario = scenario{"voters-operator", onData(runVotersOperator)}
-
-// durableStrong is a strong-consistency namespace that loses nothing in a crash.
-var durableStrong = NamespaceConfig{RF: 2, Strong: true,
-	DeviceConfig: DeviceConfig{Devices: 1, Blocks: 96, WriteBlock: 8 << 10, CommitToDevice: true, Latency: 100 * time.Microsecond}}
 
 // runVotersOperator founds a cluster during network partitions, and then stops, kills, wipes, removes and adds its nodes
 // during further ones. It never sets a roster. Every history must be linearizable, and all members must vote afterwards.
@@ -27,7 +24,7 @@ func runVotersOperator(seed uint64, log func(string)) (*DataPlane, int, error) {
 	r := rand.New(rand.NewPCG(seed, 0x707e))
 	nodes := []int{2, 3, 3, 4, 5, 6, roster.MaxVoters + 2}[r.IntN(7)]
 	d := NewDataPlane(Config{Nodes: nodes, Seeds: 2, Seed: seed, SkipInvariants: true, Log: log, Net: NetConfig{ReportClosedPorts: true}},
-		DataConfig{Namespaces: []NamespaceConfig{durableStrong}, Keys: 32, UsedPartitions: 8})
+		DataConfig{Keys: 32, UsedPartitions: 8})
 	d.lateReadsDisabled = true
 	o := votersOperator{d, r}
 
@@ -300,7 +297,7 @@ func TestAPendingRosterWaitsWhilePartitionsAreUnavailable(t *testing.T) {
 func TestAWipedSeedYieldsToItsCluster(t *testing.T) {
 	for seed := range uint64(6) {
 		d := NewDataPlane(Config{Nodes: 3, Seeds: 1, Seed: seed, SkipInvariants: true},
-			DataConfig{Namespaces: []NamespaceConfig{durableStrong}, Keys: 16, UsedPartitions: 8})
+			DataConfig{Keys: 16, UsedPartitions: 8})
 		x, n := operatorRun{d, t}, d.World.Nodes
 		t.Cleanup(x.Close)
 		x.lateReadsDisabled = true

@@ -29,7 +29,7 @@ func (d *DataPlane) reopenStateDir(n *Node, nsIndex int) disk.Dir {
 // isStrong reports whether a key's namespace has strong consistency. It returns false if k is nil, as in a
 // batch or scan.
 func (d *DataPlane) isStrong(k *testKey) bool {
-	return k != nil && d.cfg.Namespaces[k.namespaceIndex].Strong
+	return k != nil && !d.cfg.Namespaces[k.namespaceIndex].Available
 }
 
 func voterIDs(voters []roster.Voter) (list []cluster.NodeID) {
