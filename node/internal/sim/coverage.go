@@ -26,6 +26,7 @@ package sim
 //     gateway. Even across a network partition, no command takes effect twice or after its rejection.
 //   - Writes succeed while one replica is healthy and the nodes have space.
 //   - When all nodes are back with intact disks, every partition is served without an operator.
+//   - With the defaults, a partition is served whenever a majority and one of its replicas are connected.
 //   - No temporary storage fault destroys the last copy of a record.
 //   - Destroying a node that is safe to stop loses nothing.
 //   - Removing nodes loses nothing, and a removed node serves nothing.

@@ -56,6 +56,8 @@ type DataConfig struct {
 	// the lease and the mastership; see coroutines.go.
 	InterruptedReads float64
 	AutoRevive       bool // revive partitions without a Full replica automatically
+	// SpareNodes is the number of nodes, with the highest IDs, that Start leaves down.
+	SpareNodes int
 	// SkipSearch lets new nodes serve before they have found their cluster.
 	SkipSearch bool
 	// AllowDeviceFaults allows failed devices and corrupt records.
@@ -211,9 +213,9 @@ func (d *DataPlane) clockTolerance() time.Duration {
 	return wallclock.DefaultTolerance + 2*d.cfg.MaxClockSkew
 }
 
-// Start starts all nodes and waits until they serve.
+// Start starts all nodes but the spare ones, and waits until they serve.
 func (d *DataPlane) Start() error {
-	for _, n := range d.World.Nodes {
+	for _, n := range d.World.Nodes[:len(d.World.Nodes)-d.cfg.SpareNodes] {
 		n.Start()
 	}
 	return d.Await("all nodes serve", 10*time.Second, d.IsConverged)

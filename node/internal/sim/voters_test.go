@@ -18,19 +18,22 @@ import (
 // votersScenario has the defaults of the product, and is what a seed runs unless -scenario is given.
 var votersScenario = scenario{"voters-operator", onData(runVotersOperator)}
 
-// runVotersOperator founds a cluster during network partitions, and then stops, kills, wipes, removes and adds its nodes
-// during further ones. It never sets a roster. Every history must be linearizable, and all members must vote afterwards.
+// runVotersOperator founds a cluster during network partitions, and then starts, stops, kills, wipes, removes and adds old and new
+// nodes during further ones. It never sets a roster, forces or revives. Every history must be linearizable, each side must serve
+// the partitions for which it has a majority and a replica, and all members must vote afterwards.
 func runVotersOperator(seed uint64, log func(string)) (*DataPlane, int, error) {
+	const seeds = 2
 	r := rand.New(rand.NewPCG(seed, 0x707e))
 	nodes := []int{2, 3, 3, 4, 5, 6, roster.MaxVoters + 2}[r.IntN(7)]
-	d := NewDataPlane(Config{Nodes: nodes, Seeds: 2, Seed: seed, SkipInvariants: true, Log: log, Net: NetConfig{ReportClosedPorts: true}},
-		DataConfig{Keys: 32, UsedPartitions: 8})
+	spares := r.IntN(2) * r.IntN(nodes-seeds+1)
+	d := NewDataPlane(Config{Nodes: nodes, Seeds: seeds, Seed: seed, SkipInvariants: true, Log: log, Net: NetConfig{ReportClosedPorts: true}},
+		DataConfig{Keys: 32, UsedPartitions: 8, SpareNodes: spares})
 	d.lateReadsDisabled = true
 	o := votersOperator{d, r}
 
 	for range 3 {
 		o.split()
-		o.anyNode().Start()
+		d.World.Nodes[r.IntN(nodes-spares)].Start()
 		o.pause()
 	}
 	d.World.Net.HealAll()
@@ -38,19 +41,29 @@ func runVotersOperator(seed uint64, log func(string)) (*DataPlane, int, error) {
 		return d, 0, err
 	}
 
-	faults := 0
+	service, faults := newServiceOracle(d), 0
 	for end := d.World.now.Add(minRunTime); d.World.now < end && d.World.Err == nil; {
-		if nodes > 2 && r.IntN(2) == 0 { // of two nodes, the tie-breaker cannot be replaced without force
+		hasWipedSeed := false // without both seeds, wiped nodes could not tell that they are no new cluster
+		if r.IntN(2) == 0 {
 			o.split()
-			o.wipe(o.anyNode())
-			o.pause()
 		}
 		for range 4 + r.IntN(8) {
-			o.act()
+			n := o.anyNode()
+			if isSeed := n.ID <= seeds; r.IntN(4) == 0 && !(isSeed && hasWipedSeed) && service.canLose(n) {
+				hasWipedSeed = hasWipedSeed || isSeed
+				service.recordWipe(n)
+				o.wipe(n)
+			} else {
+				o.act()
+			}
 			o.pause()
+			if r.IntN(3) == 0 {
+				service.check()
+			}
 			faults++
 		}
 		o.recover()
+		service.recordRedundancy()
 	}
 	return d, faults, d.stopAndCheckOperations()
 }
