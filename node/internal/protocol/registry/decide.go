@@ -110,19 +110,16 @@ func (r Record) isUnconfirmed() bool { return r.NewVote != Confirmed }
 // CountVotes counts the votes of v with and without the new ones, and returns the worst result.
 func (rs Records) CountVotes(v *cluster.View) Votes {
 	// Other nodes may have confirmed the votes of some views only. At worst, those are the views whose new voters give v no lead.
-	lead := map[uint64]int{} // by Standing.AddedIn
-	for id, r := range rs {
-		switch {
-		case r.NewVote != Added || !r.isVoter():
-		case v.Index(id) >= 0 && !r.Replacing:
-			lead[r.AddedIn]++
-		default:
-			lead[r.AddedIn]--
+	hasLead := map[uint64]bool{} // by Standing.AddedIn
+	for _, r := range rs {
+		if _, isCounted := hasLead[r.AddedIn]; r.NewVote == Added && !isCounted {
+			isOfSameView := func(o Record) bool { return o.isVoter() && o.NewVote == Added && o.AddedIn == r.AddedIn }
+			hasLead[r.AddedIn] = rs.tally(v, isOfSameView, Record.isReplacing).IsMajority()
 		}
 	}
 
 	isOldVoter := func(r Record) bool { return r.isVoter() && r.NewVote != Added }
-	isAdverseVoter := func(r Record) bool { return r.isVoter() && (r.NewVote != Added || lead[r.AddedIn] <= 0) }
+	isAdverseVoter := func(r Record) bool { return r.isVoter() && (r.NewVote != Added || !hasLead[r.AddedIn]) }
 	isSuccessor := func(r Record) bool { return r.Replacing || r.NewVote == Inherited }
 
 	worst := rs.countVotes(v, Record.isVoter, Record.isReplacing)
@@ -157,7 +154,8 @@ func (rs Records) tally(v *cluster.View, isVoter, countsAsAbsent func(Record) bo
 
 // ConfirmVotes returns the records once all members of v are known to have committed it, or nil if that changes nothing.
 func (rs Records) ConfirmVotes(v *cluster.View) Records {
-	if !rs.Any(Record.isUnconfirmed) || rs.tally(v, Record.isVoter, Record.isReplacing).Absent > 0 && !rs.CountVotes(v).IsMajority() {
+	hasAllVoters := func() bool { return rs.tally(v, Record.isVoter, Record.isReplacing).Absent == 0 }
+	if !rs.Any(Record.isUnconfirmed) || !(hasAllVoters() || rs.CountVotes(v).IsMajority()) {
 		return nil
 	}
 
@@ -172,14 +170,11 @@ func (rs Records) ConfirmVotes(v *cluster.View) Records {
 // shareConfirmations confirms all votes that a view has added if one of them is confirmed. Each member reports only its own
 // record, and may not have heard all others yet. A mixture would count voters that no node has ever counted together.
 func (rs Records) shareConfirmations(is010 bool) {
-	isConfirmed := map[uint64]bool{} // by Standing.AddedIn
-	for _, r := range rs {
-		if !r.Provisional && (r.NewVote == Confirmed || is010 && r.NewVote == Inherited) {
-			isConfirmed[r.AddedIn] = true
-		}
+	isConfirmed := func(r Record) bool {
+		return !r.Provisional && (r.NewVote == Confirmed || is010 && r.NewVote == Inherited)
 	}
 	for id, r := range rs {
-		if r.NewVote == Added && isConfirmed[r.AddedIn] {
+		if r.NewVote == Added && rs.Any(func(o Record) bool { return o.AddedIn == r.AddedIn && isConfirmed(o) }) {
 			r.NewVote = Confirmed
 			rs[id] = r
 		}
