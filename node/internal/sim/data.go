@@ -22,15 +22,22 @@ type NamespaceConfig struct {
 	RF           int
 	CommitMaster bool
 	MemoryLimit  int64 // bytes; zero means none
-	Strong       bool
+	Available    bool  // consistency: available; otherwise the namespace is strong
 	EvictLRU     bool
 	DeviceConfig
 }
 
+// durableStrong has the product's defaults: strong consistency, two replicas and commit-to-device.
+var durableStrong = NamespaceConfig{RF: 2,
+	DeviceConfig: DeviceConfig{Devices: 1, Blocks: 96, WriteBlock: 8 << 10, CommitToDevice: true, Latency: 100 * time.Microsecond}}
+
+// availableInMemory returns one AP namespace without devices.
+func availableInMemory() []NamespaceConfig { return []NamespaceConfig{{RF: 2, Available: true}} }
+
 // DataConfig describes the data plane of a World: the namespaces of every node, and their keys. Zero fields
 // mean the default in brackets.
 type DataConfig struct {
-	Namespaces           []NamespaceConfig // the namespaces [one with RF 2]
+	Namespaces           []NamespaceConfig // the namespaces [durableStrong]
 	Shards               int               // the number of transaction cores per node and namespace [4]
 	UsedPartitions       int               // the number of partitions that have keys; the others stay empty [16]
 	Keys                 int               // the number of keys, spread evenly over UsedPartitions [160]
@@ -49,6 +56,8 @@ type DataConfig struct {
 	// the lease and the mastership; see coroutines.go.
 	InterruptedReads float64
 	AutoRevive       bool // revive partitions without a Full replica automatically
+	// SpareNodes is the number of nodes, with the highest IDs, that Start leaves down.
+	SpareNodes int
 	// SkipSearch lets new nodes serve before they have found their cluster.
 	SkipSearch bool
 	// AllowDeviceFaults allows failed devices and corrupt records.
@@ -81,7 +90,7 @@ func (c DataConfig) withDefaults() DataConfig {
 	c.UsedPartitions = cmp.Or(c.UsedPartitions, 16)
 	c.Keys = cmp.Or(c.Keys, 160)
 	if len(c.Namespaces) == 0 {
-		c.Namespaces = []NamespaceConfig{{RF: 2}}
+		c.Namespaces = []NamespaceConfig{durableStrong}
 	}
 	return c
 }
@@ -205,9 +214,9 @@ func (d *DataPlane) clockTolerance() time.Duration {
 	return wallclock.DefaultTolerance + 2*d.cfg.MaxClockSkew
 }
 
-// Start starts all nodes and waits until they serve.
+// Start starts all nodes but the spare ones, and waits until they serve.
 func (d *DataPlane) Start() error {
-	for _, n := range d.World.Nodes {
+	for _, n := range d.World.Nodes[:len(d.World.Nodes)-d.cfg.SpareNodes] {
 		n.Start()
 	}
 	return d.Await("all nodes serve", 10*time.Second, d.IsConverged)

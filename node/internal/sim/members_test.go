@@ -11,6 +11,8 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
 	"headroom/node/internal/member/quorum"
+	"headroom/node/internal/protocol/heartbeat"
+	"headroom/node/internal/protocol/registry"
 	"headroom/node/wire"
 )
 
@@ -87,7 +89,7 @@ func (d *DataPlane) awaitRemoval(staying, leaving []*Node) {
 // no deleted record may return.
 func runRemovals(seed uint64, log func(string)) (*DataPlane, int, error) {
 	r := rand.New(rand.NewPCG(seed, 0x7e30))
-	nsConfig := NamespaceConfig{RF: 2, DeviceConfig: timelineDevices}
+	nsConfig := NamespaceConfig{RF: 2, Available: true, DeviceConfig: timelineDevices}
 	x := newSharedFaults(Config{Nodes: 3 + r.IntN(3), Seed: seed, Log: log}, nsConfig)
 
 	rounds := 0
@@ -163,7 +165,8 @@ func (f *sharedFaults) checkRemovedStayOut(staying, leaving []*Node) {
 // a setting that destroys records, and is repeatedly cut off, restarted or left alone.
 func runMinoritySetting(seed uint64, log func(string)) (*DataPlane, int, error) {
 	r := rand.New(rand.NewPCG(seed, 0x3140))
-	x := newSharedFaults(Config{Nodes: 3 + r.IntN(3), Seed: seed, Log: log}, NamespaceConfig{RF: 2, DeviceConfig: timelineDevices})
+	x := newSharedFaults(Config{Nodes: 3 + r.IntN(3), Seed: seed, Log: log},
+		NamespaceConfig{RF: 2, Available: true, DeviceConfig: timelineDevices})
 	nodes := x.shuffled(x.World.Nodes)
 	minority, majority := nodes[:(len(nodes)-1)/2], nodes[(len(nodes)-1)/2:]
 
@@ -251,7 +254,7 @@ func TestNothingIrreversibleFollowsFromAMinoritysSetting(t *testing.T) {
 }
 
 func TestDrainingNodesStayUntilTheirReplicasAreCopied(t *testing.T) {
-	x := startOperatorRun(t, 5, NamespaceConfig{RF: 2})
+	x := startOperatorRun(t, 5, NamespaceConfig{RF: 2, Available: true})
 	n := x.World.Nodes
 	for _, node := range n {
 		node.proc.core.SetFillDelay(time.Hour)
@@ -288,13 +291,13 @@ func TestRemovalsThatCouldLoseRecordsAreRejected(t *testing.T) {
 			t.Errorf("the rejected command has changed a record to %+v", r)
 		}
 	}
-	f(NamespaceConfig{RF: 2}, 0, "only 1 would stay")
-	f(NamespaceConfig{RF: 1}, 1, "may hold their only replica")
-	f(NamespaceConfig{RF: 3}, 2, "only 1 of the 3 voting members")
+	f(NamespaceConfig{RF: 2, Available: true}, 0, "only 1 would stay")
+	f(NamespaceConfig{RF: 1, Available: true}, 1, "may hold their only replica")
+	f(NamespaceConfig{RF: 3, Available: true}, 2, "only 1 of the 3 voting members")
 }
 
 func TestARestartedClusterInMemoryDoesNotWaitForARemovedSeed(t *testing.T) {
-	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2})
+	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, Available: true})
 	n := x.World.Nodes
 	x.stop(time.Second, 3)
 	x.remove(n[0], n[2])
@@ -308,7 +311,7 @@ func TestARestartedClusterInMemoryDoesNotWaitForARemovedSeed(t *testing.T) {
 }
 
 func TestAMemberThatMissedAnAdditionAcceptsTheNode(t *testing.T) {
-	x := startOperatorRun(t, 4, NamespaceConfig{RF: 2, DeviceConfig: onOneDevice})
+	x := startOperatorRun(t, 4, NamespaceConfig{RF: 2, Available: true, DeviceConfig: onOneDevice})
 	n := x.World.Nodes
 	x.remove(n[0], n[3])
 	x.awaitRemoval(n[:3], n[3:])
@@ -321,7 +324,7 @@ func TestAMemberThatMissedAnAdditionAcceptsTheNode(t *testing.T) {
 }
 
 func TestNoNodeCountsOnAQuiescedOne(t *testing.T) {
-	x := startOperatorRun(t, 2, NamespaceConfig{RF: 2})
+	x := startOperatorRun(t, 2, NamespaceConfig{RF: 2, Available: true})
 	x.World.Node(2).Quiesce()
 	x.must(x.World.Run(3 * time.Second))
 
@@ -333,7 +336,7 @@ func TestNoNodeCountsOnAQuiescedOne(t *testing.T) {
 }
 
 func TestTheClusterFinishesTheDrainOfANodeThatDies(t *testing.T) {
-	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2})
+	x := startOperatorRun(t, 3, NamespaceConfig{RF: 2, Available: true})
 	n := x.World.Nodes
 	x.World.Net.Drop = func(_, _ cluster.NodeID, kind wire.Kind, _ []byte) bool { return kind == wire.KindMigrate }
 	x.remove(n[0], n[2])
@@ -349,7 +352,7 @@ func TestTheClusterFinishesTheDrainOfANodeThatDies(t *testing.T) {
 }
 
 func TestADrainingNodeDoesNotBecomeAVoter(t *testing.T) {
-	x := startOperatorRun(t, 4, NamespaceConfig{RF: 2, Strong: true})
+	x := startOperatorRun(t, 4, NamespaceConfig{RF: 2})
 	n := x.World.Nodes
 	setRoster := func(ids ...cluster.NodeID) (string, error) {
 		defer func() { x.must(x.World.Run(time.Second)) }()
@@ -366,5 +369,63 @@ func TestADrainingNodeDoesNotBecomeAVoter(t *testing.T) {
 	}
 	if result, err := setRoster(); err != nil || strings.Contains(result, "node1") {
 		t.Errorf("the roster of all members %s, %v", result, err)
+	}
+}
+
+// A node whose goodbye is forgotten counts as failed, so that its return is delayed.
+func TestAGoodbyeCountsIfItPrecedesItsView(t *testing.T) {
+	x := startOperatorRun(t, 2, durableStrong)
+	w, staying, leaving := x.World, x.World.Node(1), x.World.Node(2)
+	x.must(w.Run(time.Second))
+
+	before := staying.View()
+	staying.SetSlowness(Slowness{SyncTime: 100 * time.Millisecond})
+	leaving.proc.core.BeginLeaving()
+	leaving.runControlTurn()
+	leaving.scheduleTick()
+	w.RunUntil(w.now.Add(5*time.Second), func() bool { return leaving.View() != before && leaving.View().Members[0].Quiesced })
+	x.must(w.Run(20 * time.Millisecond))
+	x.Leave(leaving, 0)
+	w.RunUntil(w.now.Add(time.Second), func() bool { return staying.DetectorEvents[heartbeat.PeerLeft] > 0 })
+	if staying.View() != before {
+		t.Fatal("proves nothing: the view has preceded the goodbye")
+	}
+
+	x.must(w.Run(3 * time.Second))
+	if got := staying.proc.core.Records()[leaving.ID].Presence; got != registry.Stopped {
+		t.Errorf("the node has the presence %d, want that of a stopped one", got)
+	}
+}
+
+func TestRemovingANodeThatIsCutOffLosesNoAcknowledgedWrite(t *testing.T) {
+	x := startLoadedStrongRun(t, 3)
+	n := x.World.Nodes
+	x.groups([]cluster.NodeID{1, 2}, []cluster.NodeID{3})
+	x.must(x.World.Run(5 * time.Second))
+	x.remove(n[0], n[2])
+	x.awaitRemoval(n[:2], n[2:])
+
+	x.World.Net.HealAll()
+	x.stop(time.Second, 3)
+	x.sendKeepalives()
+	x.must(x.World.Run(3 * time.Second))
+	x.must(x.stopAndCheck())
+	x.must(x.checkLinear())
+}
+
+// The other nodes are most of the members, but have handed the quorum over.
+func TestTheOnlyVoterIsNotRemovedWhileItIsCutOff(t *testing.T) {
+	x := startLoadedStrongRun(t, 3)
+	n := x.World.Nodes
+	x.stop(10*time.Second, 1)
+	x.must(x.Await("redundancy", 20*time.Second, x.IsConverged))
+	x.stop(10*time.Second, 2)
+
+	x.groups([]cluster.NodeID{1, 2}, []cluster.NodeID{3})
+	n[0].Start()
+	n[1].Start()
+	x.must(x.World.Run(15 * time.Second))
+	if err := x.changeMembers(n[0], removeUnforced, n[2]); err == nil || !strings.Contains(err.Error(), "only replica") {
+		t.Errorf("got %v, want a rejection because partitions are unavailable", err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/planted"
+	"headroom/node/internal/protocol/roster"
 	"headroom/node/wire"
 )
 
@@ -54,8 +55,11 @@ import (
 // the larger one prevails, or either of two equal ones. The other side's replicas are set aside when an operator adds
 // its nodes.
 //
-// A node with the ID of an absent member and another data directory does not count toward a majority. Nodes without a
-// data directory cannot be told apart from their successors.
+// As in a roster, a vote belongs to a data directory, or else to a process. A successor has forgotten what its
+// predecessor has decided, so it gets the vote only from a majority without it, or from a view of all members. Taking
+// the address of an absent member gives no majority either, because that member may have moved.
+//
+// Release 0.10 has weaker rules for successors and addresses. A view with such a member applies those (is010).
 
 // maxFormerDirectories limits Standing.FormerDirectories.
 const maxFormerDirectories = 4
@@ -87,47 +91,39 @@ type Requests struct {
 
 // Report is the part of a member's report that determines the records.
 type Report struct {
+	Release  wire.Release
 	Records  Records
 	Settings map[string]Settings
 	Requests *Requests
 }
 
-// Votes counts the members that are in a view, and those that are not.
+// Votes counts the members that are in a view, and those that are not. They vote as a roster without a tie-breaker.
 type Votes struct {
-	Present, Absent               int
-	StayingPresent, StayingAbsent int // the same, without the draining members
+	roster.Tally
+	Staying roster.Tally // without the draining members
 }
 
-func (r Record) isVoter() bool { return r.IsIntended() && !r.Provisional }
+func (r Record) isVoter() bool       { return r.IsIntended() && !r.Provisional }
+func (r Record) isReplacing() bool   { return r.Replacing }
+func (r Record) isUnconfirmed() bool { return r.NewVote != Confirmed }
 
 // CountVotes counts the votes of v with and without the new ones, and returns the worst result.
 func (rs Records) CountVotes(v *cluster.View) Votes {
 	// Other nodes may have confirmed the votes of some views only. At worst, those are the views whose new voters give v no lead.
-	lead := map[uint64]int{} // by Standing.AddedIn
-	for id, r := range rs {
-		switch {
-		case r.NewVote != Added || !r.isVoter():
-		case v.Index(id) >= 0 && !r.Replacing:
-			lead[r.AddedIn]++
-		default:
-			lead[r.AddedIn]--
+	hasLead := map[uint64]bool{} // by Standing.AddedIn
+	for _, r := range rs {
+		if _, isCounted := hasLead[r.AddedIn]; r.NewVote == Added && !isCounted {
+			isOfSameView := func(o Record) bool { return o.isVoter() && o.NewVote == Added && o.AddedIn == r.AddedIn }
+			hasLead[r.AddedIn] = rs.tally(v, isOfSameView, Record.isReplacing).IsMajority()
 		}
 	}
 
-	oldest, adverse := Records{}, Records{}
-	for id, r := range rs {
-		r.Replacing = r.Replacing || r.NewVote == Inherited
-		without := r
-		without.Provisional = r.Provisional || r.NewVote == Added
+	isOldVoter := func(r Record) bool { return r.isVoter() && r.NewVote != Added }
+	isAdverseVoter := func(r Record) bool { return r.isVoter() && (r.NewVote != Added || !hasLead[r.AddedIn]) }
+	isSuccessor := func(r Record) bool { return r.Replacing || r.NewVote == Inherited }
 
-		oldest[id], adverse[id] = without, without
-		if lead[r.AddedIn] <= 0 {
-			adverse[id] = r
-		}
-	}
-
-	worst := rs.countVotes(v)
-	for _, votes := range []Votes{oldest.countVotes(v), adverse.countVotes(v)} {
+	worst := rs.countVotes(v, Record.isVoter, Record.isReplacing)
+	for _, votes := range []Votes{rs.countVotes(v, isOldVoter, isSuccessor), rs.countVotes(v, isAdverseVoter, isSuccessor)} {
 		if worst.IsMajority() && !votes.IsMajority() || worst.CanDecide() && !votes.CanDecide() {
 			worst = votes
 		}
@@ -135,32 +131,31 @@ func (rs Records) CountVotes(v *cluster.View) Votes {
 	return worst
 }
 
-// countVotes counts a node that is Replacing as absent. The exception is a view of all members whose predecessors
+// countVotes counts a successor as absent. The exception is a view of all members whose predecessors
 // are no majority. Without it, one of two servers could never be replaced.
-func (rs Records) countVotes(v *cluster.View) (votes Votes) {
-	voters := rs.Select(Record.isVoter)
-	successors := rs.Select(func(r Record) bool { return r.isVoter() && r.Replacing })
-	hasAll := !slices.ContainsFunc(voters, func(m cluster.Member) bool { return v.Index(m.Node) < 0 })
-	successorsVote := hasAll && 2*len(successors) <= len(voters)
-
-	for _, m := range voters {
-		r := rs[m.Node]
-		all, staying := &votes.Absent, &votes.StayingAbsent
-		if v.Index(m.Node) >= 0 && (!r.Replacing || successorsVote) {
-			all, staying = &votes.Present, &votes.StayingPresent
-		}
-
-		*all++
-		if !r.IsDraining() {
-			*staying++
-		}
+func (rs Records) countVotes(v *cluster.View, isVoter, isSuccessor func(Record) bool) Votes {
+	if t := rs.tally(v, isVoter, isSuccessor); t.Absent <= t.Present && rs.tally(v, isVoter, nil).Absent == 0 {
+		isSuccessor = nil
 	}
-	return votes
+	stays := func(r Record) bool { return isVoter(r) && !r.IsDraining() }
+	return Votes{rs.tally(v, isVoter, isSuccessor), rs.tally(v, stays, isSuccessor)}
+}
+
+// tally counts the voters in v. Those that match countsAsAbsent, which may be nil, count as absent.
+func (rs Records) tally(v *cluster.View, isVoter, countsAsAbsent func(Record) bool) roster.Tally {
+	var voters roster.Roster
+	for _, m := range rs.Select(isVoter) {
+		voters.Voters = append(voters.Voters, roster.Voter{Node: m.Node})
+	}
+	return voters.Count(func(x roster.Voter) bool {
+		return v.Index(x.Node) >= 0 && (countsAsAbsent == nil || !countsAsAbsent(rs[x.Node]))
+	})
 }
 
 // ConfirmVotes returns the records once all members of v are known to have committed it, or nil if that changes nothing.
 func (rs Records) ConfirmVotes(v *cluster.View) Records {
-	if len(rs.Select(func(r Record) bool { return r.NewVote != Confirmed })) == 0 || !rs.CountVotes(v).IsMajority() {
+	hasAllVoters := func() bool { return rs.tally(v, Record.isVoter, Record.isReplacing).Absent == 0 }
+	if !rs.Any(Record.isUnconfirmed) || !(hasAllVoters() || rs.CountVotes(v).IsMajority()) {
 		return nil
 	}
 
@@ -174,15 +169,12 @@ func (rs Records) ConfirmVotes(v *cluster.View) Records {
 
 // shareConfirmations confirms all votes that a view has added if one of them is confirmed. Each member reports only its own
 // record, and may not have heard all others yet. A mixture would count voters that no node has ever counted together.
-func (rs Records) shareConfirmations() {
-	isConfirmed := map[uint64]bool{} // by Standing.AddedIn
-	for _, r := range rs {
-		if r.NewVote != Added && !r.Provisional {
-			isConfirmed[r.AddedIn] = true
-		}
+func (rs Records) shareConfirmations(is010 bool) {
+	isConfirmed := func(r Record) bool {
+		return !r.Provisional && (r.NewVote == Confirmed || is010 && r.NewVote == Inherited)
 	}
 	for id, r := range rs {
-		if r.NewVote == Added && isConfirmed[r.AddedIn] {
+		if r.NewVote == Added && rs.Any(func(o Record) bool { return o.AddedIn == r.AddedIn && isConfirmed(o) }) {
 			r.NewVote = Confirmed
 			rs[id] = r
 		}
@@ -191,12 +183,12 @@ func (rs Records) shareConfirmations() {
 
 // IsMajority reports whether the view has more than half of the members. A new cluster has none yet.
 func (v Votes) IsMajority() bool {
-	return v.Absent == 0 || v.Present > v.Absent || planted.Is(planted.MinorityRemovesMembers)
+	return v.Absent == 0 || v.Tally.IsMajority() || planted.Is(planted.MinorityRemovesMembers)
 }
 
 // CanDecide reports whether the view may change the members.
 func (v Votes) CanDecide() bool {
-	return v.IsMajority() && (v.Absent == 0 || v.StayingPresent > v.StayingAbsent) || planted.Is(planted.MinorityRemovesMembers)
+	return v.IsMajority() && (v.Absent == 0 || v.Staying.IsMajority()) || planted.Is(planted.MinorityRemovesMembers)
 }
 
 // Decide returns the records after a commit of v, and the members whose side of a network partition a majority has
@@ -205,46 +197,78 @@ func Decide(v *cluster.View, reports []Report) (next Records, overruled []cluste
 	overruled = undoOverruledRemovals(v, reports)
 
 	var all []Records
-	var settings []map[string]Settings
 	for _, r := range reports {
 		all = append(all, r.Records)
-		settings = append(settings, r.Settings)
 	}
-	merged := Merge(all...)
-	next = merged.InView(v, settings)
+	next = Merge(all...)
+	is010 := slices.ContainsFunc(reports, func(r Report) bool { return r.Release < wire.FollowingRelease })
+	next.shareConfirmations(is010)
 
+	for id, r := range next {
+		r.Presence = max(r.Presence, Absent)
+		next[id] = r
+	}
 	for i, m := range v.Members {
-		r := next[m.Node]
-		r.Provisional = r.Provisional || merged[m.Node].LastView == 0
-		r.Overruled = cmp.Or(reports[i].Records[m.Node].Overruled, r.Overruled)
-		r.Directory = reports[i].Records[m.Node].Directory
-		r.FormerDirectories = otherDirectories(m.Node, r.Directory, reports)
-		r.Replacing = !r.Provisional && isReplacing(m, reports[i].Records[m.Node], reports)
+		r, own := next[m.Node], reports[i].Records[m.Node]
+		r.Provisional = r.Provisional || r.LastView == 0
+		r.LastView, r.Presence, r.Addr, r.Settings = v.Key.Counter, Present, m.Addr, reports[i].Settings
+		r.Outvoted, r.Forced, r.Overruled = false, 0, cmp.Or(own.Overruled, r.Overruled)
+		r.Directory, r.FormerDirectories = own.Directory, otherDirectories(m.Node, own.Directory, reports)
+
+		// An unconfirmed vote may be confirmed on the side of the predecessor, so it must count as that node's.
+		isElsewhere, wasHere := findPredecessor(m, own, reports, is010)
+		r.Replacing = isElsewhere && !r.Provisional
+		if !is010 && !r.Provisional && (wasHere || isElsewhere && r.NewVote == Added) {
+			r.NewVote = Inherited
+		}
 		next[m.Node] = r
 	}
-	next.shareConfirmations()
+
+	next.releaseAddresses(v, is010)
 	next.recordMajority(v)
 	next.applyRequests(v, reports)
 	next.recordMajority(v) // a forced removal may have made v a majority
 	return next, overruled
 }
 
-// isReplacing reports whether the vote of m may belong to another data directory. own is the record in its own report.
-func isReplacing(m cluster.Member, own Record, reports []Report) bool {
-	return own.Replacing || slices.ContainsFunc(reports, func(report Report) bool {
+// findPredecessor reports whether the vote of m may belong to another data directory or process. That may be running
+// elsewhere, or has had m's address, and so has ended. own is the record in m's own report.
+func findPredecessor(m cluster.Member, own Record, reports []Report, is010 bool) (isElsewhere, wasHere bool) {
+	isElsewhere = own.Replacing
+	isNewProcess := own.Directory == 0 && own.LastView == 0 && !is010
+	for _, report := range reports {
 		switch known := report.Records[m.Node]; {
 		case known.LastView == 0:
-			return false
-		case known.Directory == own.Directory: // m may have missed a commit
-			return known.Replacing && known.LastView > own.LastView
+		case known.Directory == own.Directory && !isNewProcess: // m may have missed a commit
+			isElsewhere = isElsewhere || known.Replacing && known.LastView > own.LastView
 		case slices.Contains(own.FormerDirectories, known.Directory): // an earlier view has decided that
-			return false
 		case known.Replacing: // a predecessor that returns still has its vote
-			return !slices.Contains(known.FormerDirectories, own.Directory)
-		default: // a predecessor at the same address cannot be running
-			return known.Addr != m.Addr
+			isElsewhere = isElsewhere || isNewProcess || !slices.Contains(known.FormerDirectories, own.Directory)
+		case known.Addr != m.Addr:
+			isElsewhere = true
+		default:
+			wasHere = true
 		}
-	})
+	}
+	return isElsewhere, wasHere
+}
+
+// releaseAddresses lets the new members of v replace the absent nodes whose addresses they have. A node with a data directory
+// may have moved. It loses its vote only if no other is in doubt, because majorities still overlap after one such change.
+func (rs Records) releaseAddresses(v *cluster.View, is010 bool) {
+	isInDoubt := func(r Record) bool { return r.Replacing || r.isUnconfirmed() }
+	missesOneVote := rs.tally(v, Record.isVoter, isInDoubt).Absent == 1
+	for id, r := range rs {
+		i := slices.IndexFunc(v.Members, func(m cluster.Member) bool { return m.Addr == r.Addr })
+		switch {
+		case i < 0 || v.Index(id) >= 0:
+		case is010 || !r.isVoter():
+			r.Addr = ""
+		case rs[v.Members[i].Node].Provisional && (r.Directory == 0 || missesOneVote):
+			r.Addr, r.Provisional = "", true
+		}
+		rs[id] = r
+	}
 }
 
 // otherDirectories returns the newest data directories that the members know for a node, other than current.
@@ -337,27 +361,9 @@ func (rs Records) markForced(v *cluster.View) {
 	}
 }
 
-// HasOutvoted reports whether a majority has gone on without any of the nodes.
-func (rs Records) HasOutvoted() bool {
-	for _, r := range rs {
-		if r.Outvoted {
-			return true
-		}
-	}
-	return false
-}
-
 // IsOverruled reports whether a forced decision is void.
 func (rs Records) IsOverruled(decision uint64) bool {
-	if decision == 0 {
-		return false
-	}
-	for _, r := range rs {
-		if r.Overruled == decision {
-			return true
-		}
-	}
-	return false
+	return decision != 0 && rs.Any(func(r Record) bool { return r.Overruled == decision })
 }
 
 // Undo undoes a forced decision, and reports whether the records had it. The marks remain until a view has set the
