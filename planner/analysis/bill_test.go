@@ -81,8 +81,8 @@ func TestTrafficCostDependsOnTheProviderAndClusterLayout(t *testing.T) {
 	}
 	f(2*10_461, 22_194, 0, "redundancy.replication-factor=3")
 	f(10_461, 22_194*3/4., 0, "redundancy.zones=2")
-	f(10_461, 22_194*2/3., 0, "traffic.read-from=zone") // two thirds are reads, and half of those that left their zone stay
-	f(2*10_461, 22_194/3., 0, "traffic.read-from=zone", "redundancy.replication-factor=3")
+	f(10_461, 22_194*2/3., 0, "redundancy.mode=ap", "traffic.read-from=zone") // two thirds are reads, and half of those that left their zone stay
+	f(2*10_461, 22_194/3., 0, "redundancy.mode=ap", "traffic.read-from=zone", "redundancy.replication-factor=3")
 	f(2*10_461, 22_194, 0, "traffic.read-from=zone", "redundancy.replication-factor=3", "redundancy.mode=sc")
 	f(10_461, 22_194, 0, "peak-factor=2") // traffic is billed on the average
 	f(10_461/2., 22_194/2., 0, "catalog.types=z3-highmem-16-highlssd")
@@ -167,13 +167,13 @@ func TestAHyperthreadDoesLessThanACore(t *testing.T) {
 	f := func(measured string, want ...float64) {
 		t.Helper()
 		mo := model.Priors()
-		mo.Host.Type = measured
+		mo.Host.Type, mo.StrongReadCPU = measured, 2
 		pl, err := plan.New(plan.Input{Requirements: parse(t, smallRequirements), Model: mo, Types: []catalog.MachineType{cores, threads}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		for i := range pl.Types {
-			if got := pl.MedianMachine(&pl.Types[i]).ReadCPU * 1e6 / mo.ReadCPU.P50; math.Abs(got-want[i]) > 1e-9 {
+			if got := pl.MedianMachine(&pl.Types[i]).ReadCPU * 1e6 / (mo.ReadCPU.P50 + mo.StrongReadCPU); math.Abs(got-want[i]) > 1e-9 {
 				t.Errorf("measured on %q: a read on %s takes %g times as long, want %g", measured, pl.Types[i].Name, got, want[i])
 			}
 		}

@@ -62,7 +62,8 @@ func TestCompressionIsChosenIfItLowersTheBill(t *testing.T) {
 
 func TestCompressionIsNotChosenIfCPUIsTheBottleneck(t *testing.T) {
 	testmark.Slow(t)
-	busy := []string{"records=1M", "value-size=4kB", "reads=500k/s", "writes=500k/s", "catalog.types=m7g.large", "dictionary-ratio=2"}
+	busy := []string{"records=1M", "value-size=4kB", "reads=500k/s", "writes=500k/s", "catalog.types=m7g.large", "dictionary-ratio=2",
+		"memory-only=true"} // otherwise the log would be the bottleneck
 	p, forced := recommendWith(t, busy...), recommendWith(t, append(busy, "compression=dictionary")...)
 	if isCompressed(p) || otherCompression(p) != nil || forced.Best().Nodes <= p.Best().Nodes {
 		t.Errorf("%d nodes, and %d with compression: %+v", p.Best().Nodes, forced.Best().Nodes, p.Options)

@@ -44,6 +44,8 @@ type ObservedNamespace struct {
 	UnavailablePartitions float64 // the number of unavailable partitions
 	MigratingPartitions   float64 // the number of partitions that remain to be migrated
 	RejectingNodes        int     // the nodes that reject its writes
+	// IsAP, IsBuffered and IsMemoryOnly report that a node runs the namespace in that mode. Metrics do not show them.
+	IsAP, IsBuffered, IsMemoryOnly bool
 }
 
 // driftTolerance is the share by which a measurement may exceed the plan. The nodes of a small
@@ -90,6 +92,7 @@ func Drift(p *planfile.Plan, o ObservedCluster) ([]planfile.DriftLine, error) {
 		list.addComparison(n.Name+" reads", d.Reads, seen.ReadsPerSec, "reads a second at the peak")
 		list.addComparison(n.Name+" writes", d.Writes, seen.WritesPerSec, "writes a second at the peak")
 		list.addNamespaceFaults(n.Name, &seen)
+		list.addWeakerModes(p.Requirements, n, &seen)
 
 		nodeBytes += seen.MaxNodeBytes
 		plannedRecords += d.Records
@@ -126,6 +129,18 @@ func Drift(p *planfile.Plan, o ObservedCluster) ([]planfile.DriftLine, error) {
 // addComparison adds a line that compares a measurement with the planned value.
 func (d *driftLines) addComparison(name string, planned, found float64, unit string) {
 	d.addLine(name, planned, found, exceedsPlan(found, planned), "%s", describeShare(found, planned, unit))
+}
+
+// addWeakerModes adds a line for each mode in which a namespace can lose writes that the plan keeps.
+func (d *driftLines) addWeakerModes(r *requirements.Requirements, n *requirements.Namespace, seen *ObservedNamespace) {
+	add := func(isWeaker bool, key, value string) {
+		if isWeaker {
+			d.addFinding(n.Name+" "+key, asDrift, "the cluster runs with %s: %s, which can lose writes that the plan keeps", key, value)
+		}
+	}
+	add(seen.IsAP && r.Redundancy.StrongConsistency, "consistency", "available")
+	add(seen.IsBuffered && n.SyncWrite, requirements.KeyCommitToDevice, "false")
+	add(seen.IsMemoryOnly && n.IsPersistent(), requirements.KeyMemoryOnly, "true")
 }
 
 // addNamespaceFaults adds lines for unavailable partitions, rejected writes and migrations, if the namespace has any.

@@ -41,11 +41,11 @@ func TestZonesAddRoundTrips(t *testing.T) {
 		within(t, "read p50 in three zones", *b.P50, *a.P50+read, 0.02)
 		within(t, "write p50 in three zones", *b.WriteP50, *a.WriteP50+write, 0.02)
 	}
-	f(1, 2)
-	f(0.3, 0.6, "redundancy.zone-round-trip=300us")
+	f(2, 2)
+	f(0.6, 0.6, "redundancy.zone-round-trip=300us")
 	f(1, 1, "commit=master")
-	f(2, 2, "redundancy.mode=sc")
-	f(0, 2, "traffic.read-from=zone", "redundancy.replication-factor=3")
+	f(1, 2, "redundancy.mode=ap")
+	f(0, 2, "redundancy.mode=ap", "traffic.read-from=zone", "redundancy.replication-factor=3")
 }
 
 func TestATargetIsEvaluatedWithTheAssumedRoundTrip(t *testing.T) {
@@ -71,16 +71,17 @@ func TestStatedRoundTripsRuleOutATargetWithoutAModel(t *testing.T) {
 			t.Errorf("%v: %q, %v: %s", sets, why, err, p.Summary())
 		}
 	}
-	f(false, "targets.read-p99=5ms")
-	f(true, "targets.read-p99=6ms")
-	f(false, "targets.read-p99=6ms", "redundancy.mode=sc")
-	f(false, "targets.read-p99=6ms", "redundancy.zone-round-trip=4ms,5ms,8ms")
+	f(false, "targets.read-p99=10ms")
+	f(true, "targets.read-p99=11ms")
+	f(false, "targets.read-p99=5ms", "redundancy.mode=ap")
+	f(true, "targets.read-p99=6ms", "redundancy.mode=ap")
+	f(false, "targets.read-p99=11ms", "redundancy.zone-round-trip=4ms,5ms,8ms")
 	f(false, "targets.degraded-write-p99=9ms")
 	f(true, "targets.write-p99=9ms", "commit=master")
 	f(true, "targets.read-p99=1ms", "redundancy.zones=1,3")
 	f(true, "targets.read-p99=500us", "redundancy.zone-round-trip=0s")
-	f(false, "targets.read-p99=1ms", "traffic.read-from=zone", "redundancy.replication-factor=3")
-	f(true, "targets.read-p99=1ms", "traffic.read-from=zone", "redundancy.replication-factor=3", "targets.degraded-read-p99=6ms")
+	f(false, "targets.read-p99=1ms", "redundancy.mode=ap", "traffic.read-from=zone", "redundancy.replication-factor=3")
+	f(true, "targets.read-p99=1ms", "redundancy.mode=ap", "traffic.read-from=zone", "redundancy.replication-factor=3", "targets.degraded-read-p99=6ms")
 }
 
 func TestTheProbabilityIncludesTheModelsError(t *testing.T) {

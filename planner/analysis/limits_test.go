@@ -38,7 +38,7 @@ func singlePrimaryRate(t *testing.T, name, machine, settings string) float64 {
 
 func TestOneFlowPerPeerLimitsTheWritesOfLargeNodes(t *testing.T) {
 	t.Parallel()
-	p := planOn(t, "headroom", "c7g.16xlarge", "value-size=1KiB", "reads=0/s", "writes=800k/s", "pipeline=32")
+	p := planOn(t, "headroom", "c7g.16xlarge", "value-size=1KiB", "reads=0/s", "writes=800k/s", "pipeline=32", "memory-only=true") // a log would be the limit
 	best := p.Best()
 	// Two remaining nodes would send each other 470 MB/s, and the limit is 60% of 625.
 	if best == nil || best.Nodes != 4 || best.WhyNotFewer.Resource != planfile.SerialSection.Key() {
@@ -62,7 +62,7 @@ func TestTheBusiestPairOfNodesLimitsLargeWrites(t *testing.T) {
 			t.Errorf("%d nodes, %s: %s allows %.0f writes per second, want a little less than %.0f", nodes, settings, bottleneck, ratio*rate, want)
 		}
 	}
-	f(8, 1, "hot-key-share=100%")
+	f(8, 1, "hot-key-share=100% commit=master") // otherwise the round trips would be the limit
 	// The node that is alone in its rack has a replica of everything. It gets two thirds of the writes
 	// from the two masters in the other rack.
 	f(4, 1.0/3, "redundancy.racks=2 redundancy.fail-nodes=1")

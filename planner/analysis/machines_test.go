@@ -303,11 +303,11 @@ func TestLicensesAreBilledAndChangeTheChoice(t *testing.T) {
 	}
 	free, perNode := with(), with("license.usd-per-node-month=$5000")
 	if b := perNode.Best(); b.Nodes >= free.Best().Nodes || b.Cost.Licenses != 5000*float64(b.Nodes) ||
-		b.Cost.USDPerMonth != b.Cost.Machines+b.Cost.Licenses {
+		b.Cost.USDPerMonth != b.Cost.Machines+b.Cost.Disks+b.Cost.Licenses {
 		t.Errorf("%d nodes with a bill of %+v, and %d without a license", b.Nodes, b.Cost, free.Best().Nodes)
 	}
 	perTB := with("license.usd-per-tb-month=1000")
-	if usd := perTB.Best().Cost.Licenses; usd < 100 || usd > 150 || perTB.CostItems[1].USDPerMonth != usd {
+	if usd := perTB.Best().Cost.Licenses; usd < 100 || usd > 150 || perTB.CostItems[2].USDPerMonth != usd {
 		t.Errorf("$%g for 0.1 TB of values at $1000", usd)
 	}
 	if other := with("license.usd-per-node-month=5000", "license.store=aerospike").Best().Cost; *other != *free.Best().Cost {

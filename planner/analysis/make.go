@@ -355,7 +355,11 @@ func InputFromPlan(p *planfile.Plan, dir string) (in plan.Input, err error) {
 	}
 
 	in = plan.Input{Requirements: p.Requirements.Clone(), Store: p.Store}
-	in.Requirements.PrepareForReplanning(maps.Clone(p.Sources))
+	s, err := in.Open(p.Store)
+	if err != nil {
+		return plan.Input{}, err
+	}
+	in.Requirements.PrepareForReplanning(maps.Clone(p.Sources), s.Traits().SafeByDefault)
 	if len(p.Options) > 0 && p.Options[0].Obstacle.Outcome != "" { // the plan kept today's cluster without some margins
 		verdict.RestoreDefaultMargins(in.Requirements)
 	}

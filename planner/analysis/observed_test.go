@@ -80,7 +80,8 @@ func TestAChangedGuaranteeIsReported(t *testing.T) {
 	f("redis", "min-replicas-to-write 1", true, "store.min-replicas-to-write=2")
 	f("redis", "", true, "today.store=aerospike", "today.shards=0", "today.servers=3", "today.replication-factor=2")
 	f("headroom", "commit-to-device: true", false, "store.aof=always", "storage=flash", "commit-to-device=true")
-	f("headroom", "", true, "store.snapshots=true")
+	f("headroom", "memory-only: false", false, "store.snapshots=true")
+	f("headroom", "", true, "store.snapshots=true", "memory-only=true")
 	f("headroom", "evict-used: ", false, "store.maxmemory-policy=volatile-ttl")
 	f("aerospike", "evict-used-pct ", true, "store.maxmemory-policy=allkeys-lfu")
 }

@@ -24,6 +24,7 @@ func newOption(pl *plan.Planner, kind planfile.OptionKind, c *plan.Candidate) pl
 	}
 	o.Recommendation = planfile.NewRecommendation(&result, pl.Req.Redundancy.Sites)
 	o.Guarantee = store.GuaranteeOf(pl.Store, pl.Req, min(c.Layout.Copies, c.Layout.Nodes))
+	o.Persistence = store.PersistenceOf(pl.Store, pl.Req)
 	o.CPUBound = c.Offer().CPUBound
 	o.Overhead = float64(o.Servers) * pl.Req.ServerOverhead
 	return o

@@ -82,7 +82,8 @@ func TestTheSummaryNamesTargetsThatWereNotEvaluated(t *testing.T) {
 	f(nil, "targets.read-p99=1ms", true)
 	f(nil, "targets.degraded-write-p99=5ms", true)
 	f(noDevice, "targets.read-p99=50ms", true)
-	f(noDevice, "targets.write-p99=50ms", false)
+	f(noDevice, "targets.write-p99=50ms", true) // a write waits for the device
+	f(measuredModel(), "targets.write-p99=50ms", false)
 	f(measuredModel(), "targets.read-p99=50ms", false)
 }
 

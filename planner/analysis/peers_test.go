@@ -83,6 +83,9 @@ func TestPlansAreCloseToThoseOfOtherPlanners(t *testing.T) {
 	documented := documentedPeerAnswers(t)
 	for i, p := range peerCases {
 		r := parse(t, "version: 1\nnamespaces:\n  - {name: a, "+strings.TrimPrefix(p.load, "{")+"\ncatalog: {price: reserved-3y, files: [aws]}\n")
+		if err := r.Set("redundancy.mode=ap", "commit-to-device=false", "memory-only=true"); err != nil { // the peers' default modes
+			t.Fatal(err)
+		}
 		in := plan.Input{Requirements: r, Shapes: sharedShapes}
 		if strings.Contains(p.types, ",") {
 			r.Price = catalog.OnDemand

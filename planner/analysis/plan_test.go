@@ -502,7 +502,7 @@ func TestThePlanFixesTheMigrationRateWhateverItsTargets(t *testing.T) {
 
 func TestXDRNeedsNodeAndLinkBandwidth(t *testing.T) {
 	testmark.Slow(t)
-	busy := []string{"writes=500k/s", "value-size=2KiB"}
+	busy := []string{"writes=500k/s", "value-size=2KiB", "memory-only=true"} // otherwise the log would be the bottleneck
 	a, b := cachedPlan(t, smallRequirements, busy...), cachedPlan(t, smallRequirements, append(busy, "xdr.targets=3")...)
 	if x, y := fewestNodesOf(a, "cores"), fewestNodesOf(b, "cores"); y <= x || y == math.MaxInt {
 		t.Errorf("%d nodes, with three clusters to ship to %d: want more, their network binds", x, y)

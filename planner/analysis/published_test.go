@@ -45,6 +45,10 @@ func (b benchmark) replay(t *testing.T, m margins) (ratio float64, bottleneck st
 func (b benchmark) replayOn(t *testing.T, kind catalog.MachineType, m margins) (ratio float64, bottleneck string) {
 	t.Helper()
 	r := parse(t, "{version: 1, namespaces: [{name: a, records: 1, key-bytes: 16}], redundancy: {replication-factor: 1, fail-nodes: 0}, draws: 200}")
+	r.ApplyDefaultModes(false) // the modes in which the benchmarks ran
+	for _, key := range []string{"redundancy.mode", "a.commit-to-device", "a.memory-only"} {
+		r.MarkStated(key)
+	}
 	id, err := registry.Parse(b.store)
 	cluster := []string{"catalog.types=" + b.machine, fmt.Sprintf("reads=%.0f/s", b.ops*(1-b.writes)), fmt.Sprintf("writes=%.0f/s", b.ops*b.writes)}
 	if m == noMargins {

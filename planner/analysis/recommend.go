@@ -39,7 +39,7 @@ func Recommend(ctx context.Context, input plan.Input) (*planfile.Plan, error) {
 	}
 
 	p, err := rank.makePlan(ctx, slices.Concat(rank.otherStorageOption(ctx, input), RelatedOptions(ctx, input, best),
-		rank.likeForLikeOption(ctx, input), witnessOption(ctx, input, best), weakerModeOption(ctx, input, best),
+		rank.likeForLikeOption(ctx, input), witnessOption(ctx, input, best), rank.weakerModeOptions(ctx, input),
 		su.otherStoreOptions(ctx, input, best), su.otherServiceOptions(ctx, input, best)))
 	if err == nil && p.Best() != nil {
 		AddDecisiveInputs(ctx, input, p)
@@ -74,7 +74,7 @@ func (rank *ranking) likeForLikeOption(ctx context.Context, input plan.Input) []
 // It must be cheaper than best, and is only an alternative because it cannot restore lost replicas.
 func witnessOption(ctx context.Context, input plan.Input, best *planfile.PlanOption) []planfile.PlanOption {
 	required := &input.Requirements.Redundancy
-	isOpen := required.StrongConsistency && required.Witness == "" && best.Witnesses == 0
+	isOpen := best.Guarantee == planfile.StronglyConsistent && required.Witness == "" && best.Witnesses == 0
 	if !isOpen || best.Nodes != 2*required.FailNodes+1 {
 		return nil
 	}
@@ -82,13 +82,26 @@ func witnessOption(ctx context.Context, input plan.Input, best *planfile.PlanOpt
 	return v.cheaperOptions(ctx, planfile.OptionWitness, best, planfile.NoSpareServer)
 }
 
-// weakerModeOption returns the best cluster without strong consistency if it is cheaper, as a list of at most one option.
-func weakerModeOption(ctx context.Context, input plan.Input, best *planfile.PlanOption) []planfile.PlanOption {
-	if best.Guarantee != planfile.StronglyConsistent {
-		return nil
+// weakerModeOptions returns the best cluster for each safeguard of the recommendation whose omission lowers the bill.
+func (rank *ranking) weakerModeOptions(ctx context.Context, input plan.Input) (list []planfile.PlanOption) {
+	best, planned := &rank.best().PlanOption, rank.best().planner.Req
+	base := onSameCloud(input, best)
+	add := func(v variant, kind planfile.OptionKind) {
+		list = append(list, v.cheaperOptions(ctx, kind, best, planfile.WeakerGuarantee)...)
 	}
-	v := onSameCloud(input, best).withSetting("redundancy.mode=ap")
-	return v.cheaperOptions(ctx, planfile.OptionWeakerMode, best, planfile.WeakerGuarantee)
+
+	if best.Guarantee == planfile.StronglyConsistent {
+		add(base.withSetting("redundancy.mode=ap"), planfile.OptionWeakerMode)
+	}
+
+	all := func(*requirements.Namespace) bool { return true }
+	switch {
+	case planned.HasLog():
+		add(base.withEach("memory-only=true", all), planfile.OptionMemoryOnly)
+	case planned.CommitsToDevice():
+		add(base.withEach("commit-to-device=false", all), planfile.OptionBuffered)
+	}
+	return list
 }
 
 // otherStorageOption returns the option that keeps all records on flash or, if some are there already, in memory.

@@ -25,11 +25,11 @@ func TestTombstonesLastAsLongAsTheEmittedConfigurationKeepsThem(t *testing.T) {
 			t.Errorf("%v: %d nodes of %.0f bytes; want %q in\n%s", sets, best.Nodes, best.BytesPerNode, config, p.NodeConfig)
 		}
 	}
-	f(25, "name: s")
+	f(25, "name: s", "redundancy.mode=ap")
 	f(169, "keep-deletes: 168h", "xdr.targets=1")
 	f(169, "cluster-number: 1", "redundancy.sites=2")
 	f(49, "keep-deletes: 48h", "xdr.targets=1", "keep-deletes=2d")
-	f(0.025, "consistency: strong", "redundancy.mode=sc")
+	f(0.025, "consistency: strong")
 }
 
 func TestDeadRecordsOnLargeDevicesAreCountedAndNamed(t *testing.T) {

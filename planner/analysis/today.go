@@ -73,7 +73,7 @@ func (su *setup) evaluateToday(pl *plan.Planner, h *planfile.Headroom) *todayOpt
 	o := newOption(own, planfile.OptionCurrent, &v.Cluster.Candidate)
 	o.Store = own.CurrentCluster.Store
 	if own.CurrentStore == nil {
-		o.Guarantee = ""
+		o.Guarantee, o.Persistence = "", ""
 	}
 	o.Servers, o.Shards = own.CurrentCluster.Servers, v.Cluster.Layout.Shards.Count
 	if own.Req.CurrentCluster.USDPerHour > 0 { // the price is not from a catalog

@@ -7,7 +7,8 @@ namespaces:
   - name: store                # as in the node's configuration; up to 32 namespaces
     storage: flash             # or dram: records in memory; without this key, plan may choose the cheaper
     commit: all                # or master: a write does not wait for the replicas; not with mode sc
-    commit-to-device: false    # flash: a write waits for its device
+    commit-to-device: true     # a write waits for its device or log; the default is false with eviction, and for other stores
+    memory-only: false         # dram: true omits the log, so a restart of all servers loses the records; eviction implies true
     index: dram                # Aerospike: or flash, for the primary index on local devices
     compression: auto          # dictionary if that costs less; or none, dictionary (Headroom), or lz4, snappy or zstd (Aerospike)
     dictionary-ratio: 0        # * Headroom: original size divided by stored size, such as 2; 0: not known
@@ -42,7 +43,7 @@ multiplexing: false            # true: a client sends on a connection while earl
 
 redundancy:
   replication-factor: 2        # or [2, 3], or choose: 1 to 4
-  mode: ap                     # or sc: strong consistency
+  mode: sc                     # strong consistency; or ap, the default with eviction, XDR or commit: master, and for other stores
   witness: auto                # with sc, a node that only votes, if the quorum needs it; never; or always, also in today's cluster
   fail-servers: 1              # simultaneous failures to tolerate, with all targets met
   fail-zones: 0                # the same for whole zones

@@ -257,6 +257,8 @@ func lessSafeText(p *planfile.Plan, m Medium) string {
 	}
 	add(planfile.OptionWitness, "With a witness instead of a spare server")
 	add(planfile.OptionWeakerMode, "If a network partition may lose writes")
+	add(planfile.OptionBuffered, "If a crash may lose writes")
+	add(planfile.OptionMemoryOnly, "If a restart may lose all records")
 	return joinSentences(list...)
 }
 

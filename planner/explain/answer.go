@@ -56,7 +56,7 @@ func NewAnswer(p *planfile.Plan, m Medium) Answer {
 		a = Answer{Do: "Run plan again.", Because: "This plan keeps today's cluster without a check of its capacity.", Today: todayText(p)}
 	default:
 		a = Answer{Do: doText(p, m), Because: becauseText(p), Today: todayText(p), Unsure: unsureText(p, m), Details: detailTexts(p, m)}
-		a.Safety = store.GuaranteeText(p.Options[0].Guarantee)
+		a.Safety = joinWords(store.GuaranteeText(p.Options[0].Guarantee), " ", store.PersistenceText(p.Options[0].Persistence))
 	}
 
 	risks := riskTexts(p, m)
@@ -164,7 +164,8 @@ func detailTexts(p *planfile.Plan, m Medium) []string {
 		list.addf("%s enforces the default margin.", display.ShellQuote(o.Flags...))
 	}
 	byBill := func(a, b planfile.PlanOption) int { return cmp.Compare(planfile.BillDifference(&a, &b), 0) }
-	if r := p.Requirements; r != nil && (p.Options[0].ExtraUSDPerMonth > 0 || !slices.IsSortedFunc(p.Options, byBill)) {
+	ranked := slices.DeleteFunc(slices.Clone(p.Options), func(o planfile.PlanOption) bool { return o.Kind.GivesUpSafeguard() })
+	if r := p.Requirements; r != nil && (p.Options[0].ExtraUSDPerMonth > 0 || !slices.IsSortedFunc(ranked, byBill)) {
 		list.addf("Actions rank by their disruption, and then by their bill plus %s a month for running each server%s.",
 			display.Dollars(r.ServerOverhead), m.flagsSuffix(requirements.KeyServerOverhead))
 	}

@@ -124,7 +124,10 @@ func Assumptions(pl *plan.Planner, candidates []plan.Candidate, priced []planfil
 	}
 	if pl.Req.Redundancy.StrongConsistency {
 		add(estimated, "strong consistency: a partition needs a quorum and a complete replica, and a read costs %.2g us more CPU time",
-			plan.StrongReadCPUSeconds*1e6)
+			cmp.Or(mo.StrongReadCPU, model.DefaultStrongReadCPU))
+	}
+	if pl.Req.CommitsToDevice() && pl.Store.Traits().Storage.GroupCommit {
+		add(estimated, "waiting writes share a sync, which costs %.0f us of CPU time", cmp.Or(mo.SyncCPU, model.DefaultSyncCPU))
 	}
 	if mo.ScalabilityMaxNodes == 0 {
 		add(estimated, "throughput grows linearly with the number of servers")

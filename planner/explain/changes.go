@@ -30,7 +30,7 @@ const (
 
 // safeguards holds the facts beyond an option that decide its risks.
 type safeguards struct {
-	writesFiles          bool    // the servers write snapshots or an append-only file
+	writesFiles          bool    // the servers write snapshots, an append-only file or a log
 	isCache              bool    // the application expects records to vanish
 	vCPU, productionVCPU float64 // the vCPUs of a server and the vendor's minimum; zero if unknown
 }
@@ -43,6 +43,7 @@ func describeChanges(kinds []planfile.Change, from, to *planfile.PlanOption, s s
 		(to.Storage != planfile.OnFlash || from.Storage != planfile.OnNetworkDisks)
 	leavesDevices := slices.Contains(to.Changes, planfile.OtherStorage) && !from.IsTiered()
 	isVolatile := (to.Storage == planfile.InMemory || to.IsTiered()) && !s.writesFiles
+	keepsNothing := cmp.Or(to.Persistence, planfile.Volatile) == planfile.Volatile
 	needsRecords := !s.isCache || leavesDevices && !to.IsTiered()
 
 	volatility := remark
@@ -79,7 +80,7 @@ func describeChanges(kinds []planfile.Change, from, to *planfile.PlanOption, s s
 		{planfile.OtherHosting, to.Service != "" && from.Service != "", "another service", ""},
 		{planfile.OtherHosting, to.Service != "" && from.Service == "", "managed service", ""},
 		{planfile.OtherStorage, from.IsTiered(), "no data tiering", ""},
-		{planfile.OtherStorage, to.Storage == planfile.InMemory && !from.IsTiered(), "not persistent", ""},
+		{planfile.OtherStorage, to.Storage == planfile.InMemory && !from.IsTiered() && keepsNothing, "not persistent", ""},
 		{volatility, isVolatile && needsRecords && to.Copies > 1, "", "Without persistence, the records are lost if all their replicas stop."},
 		{risk, to.Copies == 1 && !to.LacksMargin, "", "Without replicas, the records of a failed server are lost or unavailable."},
 		{planfile.OtherStorage, to.IsTiered(), "higher read latency", ""},
@@ -133,7 +134,7 @@ func changeWarnings(p *planfile.Plan, kinds []planfile.Change) (list []string) {
 	var s safeguards
 	if r := p.Requirements; r != nil {
 		today.Store = planfile.StoreOn(registry.CurrentStoreID(&r.CurrentCluster), today.Type, today.Service)
-		s.writesFiles = best.Shards > 0 && r.Store.Forks()
+		s.writesFiles = best.Shards > 0 && r.Store.Forks() || r.HasLog()
 		s.isCache = r.Cache.Full || r.Targets.HitRatio > 0
 	}
 	if planned, err := registry.Open(best.Store); err == nil && p.VerificationBasis != nil {

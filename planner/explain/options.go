@@ -21,6 +21,7 @@ var kindLabels = map[planfile.OptionKind]string{
 	planfile.OptionLowestCost: "lowest bill", planfile.OptionFewestServers: "fewest servers",
 	planfile.OptionWithMargin: "with margin", planfile.OptionLikeForLike: "like for like",
 	planfile.OptionWitness: "with a witness", planfile.OptionWeakerMode: "AP mode",
+	planfile.OptionBuffered: "buffered writes", planfile.OptionMemoryOnly: "memory only",
 	planfile.OptionGrowth: fmt.Sprintf("lasts %d months", planfile.GrowthMonths),
 }
 

@@ -66,7 +66,7 @@ func RejectionText(pl *plan.Planner, t *catalog.MachineType, l plan.Layout, r pl
 		return fmt.Sprintf("with replication factor %d, the loss of %s loses data; at least %d replicas are needed",
 			l.Copies, formatZones(l.FailRacks), l.FailRacks+1)
 	case planfile.RuleVoters:
-		return fmt.Sprintf("strong consistency has at most %d voters, so the loss of %d servers can leave no quorum",
+		return fmt.Sprintf("strong consistency has at most %d voters, so the loss of %d servers can leave no quorum; set redundancy.mode=ap",
 			plan.MaxVoters, max(l.FailNodes, l.FailRacks))
 	case planfile.RuleEngine:
 		return fmt.Sprintf("the catalog has no price of %s for %s on this server type", cmp.Or(t.Service, "the provider"), pl.Store.ID().Title())
@@ -130,6 +130,9 @@ func zoneQuorumText(pl *plan.Planner, l plan.Layout) string {
 	l.Witnesses = 1
 	if pl.Req.Redundancy.StrongConsistency && store.KeepsZoneQuorum(pl.Store, l) {
 		need = "a witness in a further zone (" + requirements.KeyWitness + ")"
+	}
+	if pl.Req.Redundancy.StrongConsistency && pl.Req.IsAssumed(nil, requirements.KeyMode) {
+		need += ", or redundancy.mode=ap"
 	}
 	return fmt.Sprintf("failover in %s needs a majority, so tolerating the loss of %s needs %s",
 		pl.Store.ID().Title(), formatZones(l.FailRacks), need)

@@ -126,6 +126,8 @@ var termNames = map[string]string{
 	"buffers":           "synchronization buffers",
 	"reserve":           "covered by the service's reserve",
 	"thread":            "the busiest thread of the busiest shard",
+	"syncs":             "syncs a second",
+	"log":               "the log and its compaction",
 	"fsync":             "its wait for fsync",
 	"vcpu":              "all processes, per vCPU",
 	"aof":               "append-only files and their rewrites",

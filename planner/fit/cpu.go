@@ -26,8 +26,10 @@ const (
 	deviceReadTerm
 	deviceWriteTerm
 	deviceWakeTerm
-	switchTerm // a context switch between nodes that share a core
-	idleTerm   // the CPU time of an idle node per second
+	strongReadTerm // the confirmation of a strongly consistent read
+	syncTerm       // a group commit
+	switchTerm     // a context switch between nodes that share a core
+	idleTerm       // the CPU time of an idle node per second
 	numTerms
 )
 
@@ -71,6 +73,8 @@ func cpuPriors(runs []*observation) [numTerms]model.Estimate {
 		deviceReadTerm:  {P10: 2, P50: 12, P90: 50},
 		deviceWriteTerm: {P10: 0.5, P50: 3, P90: 30},
 		deviceWakeTerm:  {P10: 5, P50: 30, P90: 100},
+		strongReadTerm:  model.Estimate{P10: 0.3, P50: 2, P90: 10}.Times(model.DefaultStrongReadCPU),
+		syncTerm:        model.Estimate{P10: 0.3, P50: 1, P90: 4}.Times(model.DefaultSyncCPU),
 		switchTerm:      {P10: 5, P50: 20, P90: 60},
 		idleTerm:        model.Exact(p.IdleCPU).Widen(0.5),
 	}
@@ -98,7 +102,11 @@ func (o *observation) workPerTerm() [numTerms]float64 {
 		replicaTerm:    replicas,
 		perKiBTerm:     (o.readRate + o.writeRate + replicas) * kib,
 		replicaKiBTerm: replicas * kib,
+		syncTerm:       o.syncRate,
 		idleTerm:       float64(o.nodes),
+	}
+	if o.isStrong && o.nodes > 1 {
+		work[strongReadTerm] = o.readRate
 	}
 	if o.device != nil {
 		work[deviceReadTerm], work[deviceWriteTerm] = o.readRate*min(o.readsPerGet, 1), o.writeRate+replicas
@@ -145,6 +153,7 @@ func (o *observation) useMean(means map[string]Mean) {
 	o.readRate *= scale
 	o.writeRate *= scale
 	o.compressionCores *= scale
+	o.syncRate *= scale
 	o.clientRate = mean.OpsPerSec
 
 	o.busiestNodeCores *= cores / o.usedCores
@@ -268,7 +277,7 @@ func regressNonNegative(runs []*observation, sd func(*observation) float64) *reg
 
 // batchTerms are the costs per batch. Separating them from the other terms requires runs with different
 // clients and loads.
-var batchTerms = []int{batchTerm, replicaBatchTerm, wakeTerm, replicaWakeTerm, deviceWakeTerm, switchTerm}
+var batchTerms = []int{batchTerm, replicaBatchTerm, wakeTerm, replicaWakeTerm, deviceWakeTerm, switchTerm, strongReadTerm, syncTerm}
 
 // identifiedTerms reports for each term whether the runs determine it. That depends on how their mixes, value sizes,
 // replication factors and clients differ, and not on their noise. A cost per operation counts as determined if the runs
@@ -321,6 +330,13 @@ func (f *fitter) fitCPU() {
 			mean, spread := f.cpuFit.mean[i], model.NormalQuantile90*f.cpuFit.stdDev[i]
 			*cost = model.Estimate{P10: max(mean-spread, minShareOfPrior*mean), P50: mean, P90: mean + spread}
 			f.model.IdleCPU = f.cpuFit.mean[idleTerm]
+		}
+	}
+
+	// The modes have costs of their own, so that a plan pays for each exactly once, and only if it has that mode.
+	for term, cost := range map[int]*float64{strongReadTerm: &f.model.StrongReadCPU, syncTerm: &f.model.SyncCPU} {
+		if anyKnown && slices.ContainsFunc(f.cpuRuns, func(o *observation) bool { return o.workPerTerm()[term] > 0 }) {
+			*cost = f.cpuFit.mean[term]
 		}
 	}
 

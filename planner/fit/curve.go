@@ -21,7 +21,7 @@ const (
 // differsOnlyInLoad reports whether two runs had the same cluster, device, clients and workload.
 func (o *observation) differsOnlyInLoad(b *observation) bool {
 	readShare := func(o *observation) float64 { return o.readRate / (o.readRate + o.writeRate) }
-	sameCluster := o.nodes == b.nodes && o.copies == b.copies && o.nodeCores == b.nodeCores
+	sameCluster := o.nodes == b.nodes && o.copies == b.copies && o.nodeCores == b.nodeCores && o.isStrong == b.isStrong
 	sameDevice := o.deviceName() == b.deviceName() && o.commitsToDevice == b.commitsToDevice && o.isTimeDilated() == b.isTimeDilated()
 	sameWorkload := o.valueBytes == b.valueBytes && math.Abs(readShare(o)-readShare(b)) <= sameMixDelta
 	return sameCluster && sameDevice && sameWorkload && o.clients.Connections == b.clients.Connections
@@ -75,6 +75,7 @@ func (f *fitter) utilizationAt(o *observation, multiple float64) float64 {
 	scaled.readRate *= multiple
 	scaled.writeRate *= multiple
 	scaled.compressionCores *= multiple
+	scaled.syncRate *= min(multiple, 1)    // a higher rate makes larger groups
 	scaled.clients.KeepsThreadsBusy = true // near the maximum, no thread sleeps
 
 	cpuGrowth := f.cpuFit.predict(&scaled) / f.cpuFit.predict(o)

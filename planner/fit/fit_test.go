@@ -25,6 +25,9 @@ var truth = struct{ read, write, replica, kib, replicaKiB, idle, batch, replicaB
 // The CPU time that a device adds to a synthetic read, and to one that finds its core idle.
 const deviceReadUS, deviceWakeUS = 20, 55
 
+// The CPU time that strong consistency adds to a synthetic read, and that of a sync.
+const strongReadUS, syncUS = 4, 60
+
 // synthetic is a run of nodes that cost what truth says.
 type synthetic struct {
 	id           string
@@ -68,6 +71,12 @@ func (s *synthetic) cores() float64 {
 	work := t.Reads*truth.read + t.Writes*(truth.write+extra*(truth.replica+kib*truth.replicaKiB)) +
 		(t.Reads+t.Writes*(1+extra))*kib*truth.kib +
 		truth.idle + b.Client*truth.batch + b.Replica*truth.replicaBatch + t.DeviceReads*deviceReadUS
+	if s.flags["consistency"] == "strong" {
+		work += extra * t.Reads * strongReadUS
+	}
+	if writes := t.Writes * (1 + extra); s.flags["commit-to-device"] == "true" {
+		work += writes / (1 + writes*155e-6) * syncUS // a sync on local flash takes 155 us with its CPU time
+	}
 	return n * model.BusyCores(work*1e-6, (b.Wakes*truth.wake+b.ReplicaWakes*truth.replicaWake+b.DeviceWakes*deviceWakeUS)*1e-6, 1)
 }
 
@@ -184,6 +193,20 @@ func TestADeviceReadCostsMoreAtLightLoad(t *testing.T) {
 	if d := m.Devices["file"]; math.Abs(d.ReadCPU/deviceReadUS-1) > 0.1 || math.Abs(d.WakeCPU/deviceWakeUS-1) > 0.1 {
 		t.Errorf("a device read costs %.1f us and its wake-up %.1f us, want %d and %d", d.ReadCPU, d.WakeCPU, deviceReadUS, deviceWakeUS)
 	}
+}
+
+func TestTheCostsOfTheSafeModesAreKeptApart(t *testing.T) {
+	m, _ := made(t, fit.Config{Runs: []string{campaignWithFlags(t, 0, map[string]string{"consistency": "strong", "commit-to-device": "true"})}})
+	f := func(name string, got, want float64) {
+		t.Helper()
+		if math.Abs(got/want-1) > 0.35 { // as in TestKnownCostsAreRecovered
+			t.Errorf("%s costs %.3g us by the fit, %g in truth", name, got, want)
+		}
+	}
+	f("read", m.ReadCPU.P50, truth.read)
+	f("strong read", m.StrongReadCPU, strongReadUS)
+	f("write", m.WriteCPU.P50, truth.write)
+	f("sync", m.SyncCPU, syncUS)
 }
 
 func TestKnownCostsAreRecovered(t *testing.T) {
@@ -309,7 +332,6 @@ func TestRunsThatSayNothingAreNamed(t *testing.T) {
 		s.Faults = []result.Fault{{AtSec: 2, Action: "kill"}}
 	}})
 	f("merge the shards first", synthetic{id: "shard", reads: 100, change: func(s *result.Summary) { s.Shard = &result.Shard{Index: 1, NumShards: 2} }})
-	f("measure an AP namespace", synthetic{id: "strong", reads: 100, flags: map[string]string{"consistency": "strong"}})
 	f("use quic://", synthetic{id: "gateway", reads: 100, change: func(s *result.Summary) {
 		s.Servers = []result.Server{{Product: result.ProductHeadroom, Settings: map[string]string{result.GatewaySetting: "redis"}}}
 	}})

@@ -26,7 +26,9 @@ func (f *fitter) fitIdleLatency() {
 		return
 	}
 	f.idleRun, f.model.IdleReadLatency = selectMedianIdleRun(quiet, readKind)
-	_, f.model.IdleWriteLatency = selectMedianIdleRun(quiet, writeKind)
+	writeRun, writeLatency := selectMedianIdleRun(quiet, writeKind)
+	f.model.IdleWriteLatency = writeLatency
+	f.model.IdleCommitToDevice = writeRun != nil && writeRun.commitsToDevice
 	switch {
 	case f.model.IdleReadLatency.IsZero() && f.model.IdleWriteLatency.IsZero():
 		f.markUnmeasured(fmt.Sprintf("idle latency is not measured: "+

@@ -50,7 +50,9 @@ type observation struct {
 	sharedHost          bool    // nodes and generator share one host
 	isLowerBound        bool    // the test rig limited or disturbed the run, so the nodes may be faster
 	isSpeedUnknown      bool    // other runs were converted to one speed of the machine, but this one was not
-	commitsToDevice     bool    // writes waited for the device
+	commitsToDevice     bool    // writes waited for the device or the log
+	isStrong            bool    // the namespace had strong consistency
+	syncRate            float64 // the group commits per second of all nodes
 	clients             model.Clients
 	load                float64 // the rate as a share of the maximum throughput; see fitter.loadOf
 
@@ -166,10 +168,6 @@ func readObservation(dir string) (*observation, error) {
 			return nil, fmt.Errorf("its verdict is %s: %s", result.RuleName(v.Rule), v.Text)
 		}
 	}
-	if r.NodeSetting("consistency") == "strong" {
-		return nil, errors.New("it used a strongly consistent namespace; " +
-			"measure an AP namespace, because plans add the cost of strong consistency")
-	}
 	if gateway := r.NodeSetting(result.GatewaySetting); gateway != "" {
 		return nil, fmt.Errorf("it reached Headroom through %s://, which hides the other nodes and their work; use quic://", gateway)
 	}
@@ -199,8 +197,9 @@ func readObservation(dir string) (*observation, error) {
 		return nil, err
 	}
 	o.observeTarget(r)
+	o.isStrong = r.IsStrong()
+	o.commitsToDevice = r.CommitsToDevice()
 	if o.device != nil {
-		o.commitsToDevice = r.NodeSetting("commit-to-device") == "true"
 		o.deviceIO = r.DeviceIO(from, to)
 		o.readsPerGet = *cmp.Or(result.DeviceReadsPerGet(r.Devices, s), new(0.0))
 	}
@@ -212,6 +211,9 @@ func readObservation(dir string) (*observation, error) {
 		return nil, err
 	}
 
+	if o.store.Traits().Storage.GroupCommit {
+		o.syncRate = r.CommitRate(from, to, o.writeRate*float64(o.copies))
+	}
 	o.observeUsage(r, from, to)
 	o.observeCompression(r)
 	o.observeStoreMetrics(r, w, from, to)

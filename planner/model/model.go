@@ -59,6 +59,10 @@ type Model struct {
 	SwitchCPU float64 `json:"switch_cpu_us,omitempty"`
 	// FlashReadCPU is the estimated CPU time that a read from a device adds, unless Device.ReadCPU was measured.
 	FlashReadCPU float64 `json:"flash_read_cpu_us,omitempty"`
+	// StrongReadCPU is the CPU time that strong consistency adds to a read, and SyncCPU that of a group commit. The other
+	// costs include neither. Zero means that no run had that mode, and a default applies.
+	StrongReadCPU float64 `json:"strong_read_cpu_us,omitempty"`
+	SyncCPU       float64 `json:"sync_cpu_us,omitempty"`
 	// CPUScalingError multiplies CPU times on a type that was not measured, after they were scaled by the
 	// speeds of the two processors.
 	CPUScalingError Estimate `json:"transfer"`
@@ -87,6 +91,8 @@ type Model struct {
 	// or device time. Plans use them only where Curves has no points. They are zero if they were not measured.
 	IdleReadLatency  Dist `json:"read_us"`
 	IdleWriteLatency Dist `json:"write_us"`
+	// IdleCommitToDevice reports that IdleWriteLatency includes a sync.
+	IdleCommitToDevice bool `json:"write_commit_to_device,omitempty"`
 	// Curves holds the measured latency against load, by the name of the device or InMemoryCurveKey.
 	Curves map[string]LatencyCurve `json:"latency_curves,omitempty"`
 
@@ -176,6 +182,8 @@ func (m *Model) ScaleCPU(k float64) *Model {
 	c.IdleCPU *= k
 	c.SwitchCPU *= k
 	c.FlashReadCPU *= k
+	c.StrongReadCPU = k * cmp.Or(m.StrongReadCPU, DefaultStrongReadCPU)
+	c.SyncCPU = k * cmp.Or(m.SyncCPU, DefaultSyncCPU)
 	c.Devices = maps.Clone(m.Devices)
 	for name, d := range c.Devices {
 		d.ReadCPU *= k
@@ -276,7 +284,8 @@ func (m *Model) Validate() error {
 	if m.MemoryFactor < 0 || m.DeviceFactor < 0 {
 		return fmt.Errorf("memory_factor %g, device_factor %g: want at least 0", m.MemoryFactor, m.DeviceFactor)
 	}
-	if err := cmp.Or(checkNonNegative("switch_cpu_us", m.SwitchCPU), checkNonNegative("idle_cpu_us", m.IdleCPU)); err != nil {
+	if err := cmp.Or(checkNonNegative("switch_cpu_us", m.SwitchCPU), checkNonNegative("idle_cpu_us", m.IdleCPU),
+		checkNonNegative("strong_read_cpu_us", m.StrongReadCPU), checkNonNegative("sync_cpu_us", m.SyncCPU)); err != nil {
 		return err
 	}
 	if s := m.Scalability; !(s.Alpha >= 0) || !(s.Beta >= 0) || math.IsInf(s.Alpha+s.Beta, 0) {

@@ -32,6 +32,7 @@ func (b *batchCosts) wakeCores(r *model.BatchRates) float64 {
 type CPUUse struct {
 	Reads, Writes, Replicas float64
 	Data                    float64 // the costs per byte and per device write
+	Syncs                   float64 // group commits
 	XDR                     float64 // shipping writes to other clusters
 	Forwarding              float64 // the extra cost of requests that arrive at another node than their master
 	Batches                 float64
@@ -41,7 +42,7 @@ type CPUUse struct {
 
 // Total returns the sum of all purposes.
 func (c *CPUUse) Total() float64 {
-	return c.Reads + c.Writes + c.Replicas + c.Data + c.XDR + c.Forwarding + c.Batches + c.WakeAndIdle
+	return c.Reads + c.Writes + c.Replicas + c.Data + c.Syncs + c.XDR + c.Forwarding + c.Batches + c.WakeAndIdle
 }
 
 // NodeCPU returns the CPU use of a multi-threaded node under the demand. opShare is the node's share of all operations,
@@ -76,6 +77,7 @@ func (c *CPUUse) compute(d *Demand, l *Layout, liveNodes int, opShare, writeShar
 	c.Replicas = replica * d.Writes * k.ReplicaCPU
 	c.Data = (d.ReadBytes*opShare+d.WriteBytes*writeShare)*k.perByteCPU + writeShare*d.flashWrites*d.deviceWriteCPU(l, k) +
 		replica*d.WriteBytes*k.replicaByteCPU + d.storageOptionCores(opShare, writeShare, k)
+	c.Syncs = d.groupCommits(writeShare, k) * k.syncCPU
 	c.XDR = opShare * d.xdrCores(k)
 	c.Batches = c.BatchRates.Client*k.Batch.Client + c.BatchRates.Replica*k.Batch.Replica
 
@@ -166,6 +168,7 @@ type TestLoad struct {
 	Threads       float64 // the threads of one node; zero means one
 	Cores         int     // the cores to which all nodes together are pinned; zero if they are not
 	Reads, Writes float64 // operations per second in the whole cluster
+	Syncs         float64 // the measured syncs per second in the whole cluster
 	RecordBytes   float64 // encoded size of a record
 	OnDevice      bool
 	// Hashes applies the observed costs of commands on collections, which the requirements contain.
@@ -179,6 +182,9 @@ func (e *Evaluator) PredictedCores(t TestLoad) float64 {
 	k := e.machine
 	if e.testsOnMeasuredMachine {
 		k = e.measuredMachine
+	}
+	if t.Nodes == 1 && e.demand.Req.Redundancy.StrongConsistency { // no other node confirms a read
+		k.ReadCPU -= k.strongReadCPU
 	}
 	d := Demand{
 		clients:    t.Clients,
@@ -199,7 +205,7 @@ func (e *Evaluator) PredictedCores(t TestLoad) float64 {
 	if t.OnDevice {
 		d.FlashReads, d.flashWrites = t.Reads, t.Writes
 	}
-	return e.demand.server.testClusterCores(t, &d, k)
+	return e.demand.server.testClusterCores(t, &d, k) + t.Syncs*k.syncCPU
 }
 
 // AllowedCores returns the cores that a node may use in a state, within limits.cpu and after the losses of scaling.

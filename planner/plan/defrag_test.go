@@ -25,7 +25,7 @@ func TestOnDemandDefragmentationFollowsTheFill(t *testing.T) {
 
 	const fullestMark, healthyMark = 0.55 * 78 / 400, 0.55 * 63 / 400
 	equal(t, "mark", l.LowWaterMark, fullestMark)
-	equal(t, "wear", l.DriveWritesPerDay, 0.62*80e6/(1-healthyMark)*86400/400e9)
+	equal(t, "wear", l.DriveWritesPerDay, (0.62*80e6/(1-healthyMark)+0.62*40e3*4096)*86400/400e9) // each write pads a page
 
 	// The page that each write syncs is read again, like the blocks.
 	const written = 0.62*80e6/(1-fullestMark) + 0.62*40e3*4096

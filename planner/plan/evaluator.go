@@ -101,6 +101,7 @@ func NewEvaluator(p *planfile.Plan, m *model.Model) (*Evaluator, error) {
 		e.calibrateToPlan(best)
 	} else { // t lacks the disk for snapshots and append-only files
 		e.machine.files = fileDisk{bandwidth: basis.FileBandwidth, baseline: basis.SnapshotBandwidth, fsync: basis.FsyncSec}
+		e.machine.syncSeconds = cmp.Or(basis.DeviceSyncSec, e.machine.syncSeconds)
 	}
 	e.setCostsAndDemand(t)
 
@@ -270,13 +271,13 @@ func (c Correction) Apply(d *Demand, k *Machine) {
 	scale(c.CPU, &k.ReadCPU, &k.WriteCPU, &k.ReplicaCPU, &k.perByteCPU, &k.DeviceCPU, &k.deviceWriteCPU, &k.replicaByteCPU,
 		&d.commandReadCores, &d.commandWriteCores, &d.compressCores, &d.decompressCores,
 		&k.Batch.Client, &k.Batch.Replica, &k.Batch.wake, &k.Batch.replicaWake,
-		&k.Batch.deviceWake, &k.Batch.idleCores, &k.Batch.correctionFactor)
+		&k.strongReadCPU, &k.syncCPU, &k.Batch.deviceWake, &k.Batch.idleCores, &k.Batch.correctionFactor)
 	scale(c.MigrateCPU, &migrated, &d.recompressTime)
 	k.migrateCPU = migrated - k.perByteCPU*body
 
 	scale(1/c.CPU, &k.MaxOps)
 	scale(1/c.Network, &k.NetworkBytesPerSec)
-	scale(c.Memory, &d.IndexBytes, &d.MemoryBytes, &d.tableScale)
+	scale(c.Memory, &d.IndexBytes, &d.MemoryBytes, &d.loggedMemoryBytes, &d.tableScale)
 	scale(c.BaseMemory, &k.BaseMemoryBytes)
 	scale(c.DeviceBytes, &d.FlashStoredBytes)
 	scale(1/c.DeviceRead, &k.ReadIOPS, &k.ReadBytesPerSec)

@@ -29,7 +29,8 @@ var testShapes = testCache.forTopology(partitioned.Topology{})
 func newFixture(t *testing.T, store string, sets ...string) *fixture {
 	t.Helper()
 	f := &fixture{t: t, Input: Input{Requirements: smallRequirements(t), Types: []catalog.MachineType{roundType("box")}, Shapes: testCache}}
-	f.Requirements.Sources = nil // no value is a guess
+	f.Requirements.ApplyDefaultModes(false) // all stores have these modes; commit_test.go has the costs of the others
+	f.Requirements.Sources = nil            // no value is a guess
 	f.Model = &model.Model{
 		Format: model.Format, Store: store, CPUScalingError: model.Exact(1),
 		ReadCPU: model.Exact(2), WriteCPU: model.Exact(3), ReplicaCPU: model.Exact(5), MigrateCPU: model.Exact(7),

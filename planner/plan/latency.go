@@ -26,6 +26,7 @@ type opLatency struct {
 	*model.ResponseTimeCurve
 	source       LatencySource
 	pipeline     float64    // the pipeline depth of the measured clients; zero means one
+	committed    bool       // the measured writes waited for a sync
 	unreplicated bool       // the measured operations had no replica to wait for
 	deviceTime   model.Dist // the device latency, in microseconds, that the measured latency omits
 	// errorExponent reduces the sampled latency error for this operation. Reads and writes share one sampled error,
@@ -57,7 +58,7 @@ func newLatencyModel(r *requirements.Requirements, m *model.Model) *latencyModel
 	}
 	if m.HasLatency() && !m.IdleReadLatency.IsZero() {
 		curves[IdleLatency] = model.LatencyCurve{Reads: []model.LatencyPoint{m.IdleReadLatency.Point(0)},
-			Writes: []model.LatencyPoint{m.IdleWriteLatency.Point(0)}}
+			Writes: []model.LatencyPoint{m.IdleWriteLatency.Point(0)}, CommitToDevice: m.IdleCommitToDevice}
 	}
 
 	// The device curve applies only to operations that use the device as the measured ones did.
@@ -80,7 +81,7 @@ func newLatencyModel(r *requirements.Requirements, m *model.Model) *latencyModel
 		}
 		if len(c.Writes) > 0 {
 			latency.write = opLatency{ResponseTimeCurve: model.NewResponseTimeCurve(c.Writes),
-				source: LatencySource(source), unreplicated: c.Copies == 1, pipeline: c.PipelineDepth}
+				source: LatencySource(source), unreplicated: c.Copies == 1, committed: c.CommitToDevice, pipeline: c.PipelineDepth}
 		}
 	}
 
@@ -205,7 +206,15 @@ func (d *Demand) sampledLatency(
 		queued = longest * (model.Slowdown(load.cpu) - 1)
 	}
 	readSync, writeSync := d.fsyncDelays(s, k)
-	return read + readCPU + queued + readSync, write + writeCPU + queued + writeSync + d.commitWait(&s.States[state], k)
+	write += writeCPU + queued + writeSync + d.commitWait(&s.States[state], k)
+
+	// A measured sync must not count twice, but the planned disk may be slower than that of the test.
+	if wait := d.logWait(&s.States[state], k); t.write.committed {
+		write = max(write, wait)
+	} else {
+		write += wait
+	}
+	return read + readCPU + queued + readSync, write
 }
 
 // unmeasuredCPU returns the CPU time that a planned read and write need beyond the requests whose latency was measured.

@@ -57,6 +57,7 @@ type Demand struct {
 	Budget      float64 // dollars per hour; zero means no limit
 
 	flashDemand
+	logDemand
 	storageOptionDemand
 	shardDemand
 	failureRates
@@ -74,7 +75,8 @@ type flashDemand struct {
 	flashWrites           float64 // records that one replica writes to devices per second
 	FlashWriteBytesPerSec float64 // bytes that one replica writes to devices per second
 	averageFlashWrites    float64 // FlashWriteBytesPerSec at the average rate, which determines wear
-	SyncWrites            float64 // flushes per second
+	SyncWrites            float64 // writes per second that wait for a device
+	averageSyncWrites     float64 // SyncWrites at the average rate
 
 	readCaches       float64 // the number of namespaces with a read cache
 	cachesHottestKey bool    // the most popular record is a stated hot key, in a namespace with a read cache
@@ -327,6 +329,9 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at valueResolver, month
 		d.MemoryBytes += stored * memory
 		d.LargestMemoryBytes = max(d.LargestMemoryBytes, stored*memory)
 	}
+	if n.HasLog() {
+		d.addLogLoad(n, memory, flash, dead.TombstoneBytes, load)
+	}
 	return (reads + puts + deletes) * peak, max(hottestKeyOpsShare(at(&n.Zipf), records), n.Observed.HotShardShare, n.HotKeyShare)
 }
 
@@ -376,6 +381,7 @@ func (d *Demand) addFlashLoad(n *requirements.Namespace, size store.RecordSize, 
 	d.averageFlashWrites += (l.puts*size.Flash + l.deletes*tomb) * l.growth
 	if n.SyncWrite {
 		d.SyncWrites += (l.puts + l.deletes) * l.peak
+		d.averageSyncWrites += (l.puts + l.deletes) * l.growth
 	}
 }
 
@@ -449,6 +455,7 @@ type cpuCosts struct {
 	perByteCPU, replicaByteCPU    float64 // the time for each byte, and the extra time for each replicated byte
 	DeviceCPU, deviceWriteCPU     float64 // the extra time of a device read and of a device write
 	migrateCPU                    float64 // the time for each migrated record
+	strongReadCPU, syncCPU        float64 // the extra time of a strongly consistent read, and the time of a group commit
 	Batch                         batchCosts
 
 	// relativeCPUTime is the machine's CPU time as a multiple of the reference machine's.
@@ -471,6 +478,7 @@ type deviceCapacity struct {
 	unprovisioned                     bool    // the network disk is not provisioned yet
 
 	readSeconds [model.NumPercentiles]float64 // the latency of a described drive, or zero
+	syncSeconds float64                       // the time of a sync
 }
 
 // unratedSpread multiplies the interference of a device without a rating. Its p90 corresponds to the drive of an m5d.
@@ -539,6 +547,10 @@ func resolveMachine(t *catalog.MachineType, m *model.Model, at valueResolver, z 
 		idleCores:        m.IdleCPU * kernel,
 		correctionFactor: 1,
 	}
+	k.strongReadCPU = cmp.Or(m.StrongReadCPU*cpu, model.DefaultStrongReadCPU*1e-6*relativeTime)
+	k.syncCPU = cmp.Or(m.SyncCPU*kernel, model.DefaultSyncCPU*1e-6*relativeTime)
+	k.syncSeconds = syncSeconds(t, m)
+
 	flashRead, _ := m.FlashReadCost()
 	k.DeviceCPU = flashRead * kernel
 	if name, d := m.PlanDevice(); name != "" {

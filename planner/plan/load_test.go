@@ -89,7 +89,7 @@ func TestAStrongReadCostsMore(t *testing.T) {
 		k := in.MedianMachine(&testType)
 		return k.ReadCPU
 	}
-	if more := use("sc") - use("ap"); math.Abs(more-StrongReadCPUSeconds) > 1e-12 {
+	if more := use("sc") - use("ap"); math.Abs(more-model.DefaultStrongReadCPU*1e-6) > 1e-12 {
 		t.Errorf("%g s more", more)
 	}
 }

@@ -65,7 +65,8 @@ func (processPerNode) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
 			mark = d.lowWaterMarkOn(k, d.FullestNodeShare(s, planfile.Healthy))
 		}
 		bytesPerSec := healthy.WriteShare * (d.averageFlashWrites + d.averageIndexedWrites*IOUnit)
-		l.DriveWritesPerDay = bytesPerSec * model.WriteAmplification(mark) * 86400 / k.DeviceBytes
+		padding := d.syncPadding(d.deviceSyncs(healthy.WriteShare*d.averageSyncWrites, k), bytesPerSec) // defragmentation moves none
+		l.DriveWritesPerDay = (bytesPerSec*model.WriteAmplification(mark) + padding) * 86400 / k.DeviceBytes
 		l.Utilization[planfile.Healthy][planfile.Endurance] = shareOfTarget(l.DriveWritesPerDay, d.Limits.AllowedWear(k))
 	}
 }
@@ -204,6 +205,9 @@ func evaluateState(s *Shape, state planfile.State, d *Demand, k *Machine, c *cli
 		use[planfile.DeviceBytes] = deviceFill(stored, d, k)
 		use[planfile.DeviceIOPS] = c.deviceByClients[0] + rate*c.devicePerMigratedByte[0]
 		use[planfile.DeviceBandwidth] = c.deviceByClients[1] + rate*c.devicePerMigratedByte[1]
+	}
+	if d.logBytesPerSec > 0 {
+		use[planfile.DeviceBandwidth] = max(use[planfile.DeviceBandwidth], shareOfTarget(d.FileWrites(sp, k)))
 	}
 }
 

@@ -5,11 +5,12 @@ import (
 	"math"
 
 	"headroom/planner/catalog"
+	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/workloads/numeric"
 )
 
-// This file sizes the snapshots and append-only files of a store that keeps its data in memory.
+// This file sizes the snapshots and append-only files of a store that keeps its data in memory, and the disk for a log.
 
 const (
 	// snapshotSpace and appendOnlySpace are the disk space of the files, as multiples of the data size. The old file
@@ -19,9 +20,6 @@ const (
 	appendAmplification = 2
 	// defaultFileFill is the share of a disk that the files may take if limits.device is not set.
 	defaultFileFill = 0.8
-	// localFsync and networkFsync are the seconds that an fsync takes. They are the median times of a write and a
-	// flush in the device profiles nvme and cloud-network.
-	localFsync, networkFsync = 35e-6, 1.4e-3
 )
 
 // fileDisk is the disk on which a machine keeps its snapshots and append-only files.
@@ -29,7 +27,7 @@ type fileDisk struct {
 	network   *catalog.Disk // nil if the disk is not billed separately
 	bandwidth float64       // the maximum write rate in bytes per second; zero if unknown
 	baseline  float64       // the write rate without provisioned throughput; zero if unknown
-	fsync     float64       // the seconds of an fsync; zero means localFsync
+	fsync     float64       // the seconds of an fsync; zero means model.LocalSync
 }
 
 // fileDiskOf returns the local devices of a type if they are large enough for the files when the machine's memory is
@@ -49,7 +47,7 @@ func fileDiskOf(t *catalog.MachineType) fileDisk {
 
 	// If the machine's limit for network disks is unknown, its network bandwidth takes the place of that limit.
 	bandwidth := min(disk.MaxBytesPerSec, cmp.Or(ZeroIfNaN(t.DiskBytesPerSec), ZeroIfNaN(t.BaselineBandwidth), disk.MaxBytesPerSec))
-	return fileDisk{network: disk, bandwidth: bandwidth, baseline: min(disk.IncludedBytesPerSec, bandwidth), fsync: networkFsync}
+	return fileDisk{network: disk, bandwidth: bandwidth, baseline: min(disk.IncludedBytesPerSec, bandwidth), fsync: model.NetworkSync}
 }
 
 // snapshotSeconds returns the time that the processes of the fullest machine need to write their data to its disk
@@ -79,13 +77,15 @@ func (pl *Planner) baseDemand() Demand {
 	return base
 }
 
-// keepsFiles reports whether the processes write snapshots or append-only files.
-func (d *Demand) keepsFiles() bool { return d.traits.Storage.Snapshots && d.Req.Store.Forks() }
+// keepsFiles reports whether the processes write snapshots, append-only files or a log.
+func (d *Demand) keepsFiles() bool {
+	return d.traits.Storage.Snapshots && d.Req.Store.Forks() || d.logStoredBytes > 0
+}
 
 // appendedBytes returns the bytes per second that one replica of all shards appends to its files.
 func (d *Demand) appendedBytes() float64 {
 	if d.process.AOFCost.Write == 0 {
-		return 0
+		return d.logBytesPerSec
 	}
 	return d.WriteBytes + d.Writes*commandOverheadBytes
 }
@@ -95,7 +95,7 @@ func (d *Demand) FsyncTime(k *Machine) float64 {
 	if d.process.AOFCost.Flush == 0 || d.Writes == 0 {
 		return 0
 	}
-	return cmp.Or(d.Req.Store.FsyncTime, k.files.fsync, localFsync)
+	return cmp.Or(d.Req.Store.FsyncTime, k.files.fsync, model.LocalSync)
 }
 
 // FsyncUtilization returns the share of time that a shard's main thread spends in fsync, if the shard has the given share of
@@ -135,6 +135,7 @@ func (d *Demand) FileWrites(sp *Spread, k *Machine) (bytes, limit float64) {
 // files. It includes the spare capacity that the utilization limits require.
 type fileRequirement struct {
 	volumeRequirement
+	logBytes    float64       // the space for a log on each machine, however many there are
 	maxNodeIOPS float64       // the IOPS of a machine on which every process is always in fsync
 	hotShare    float64       // the share of the writes that go to the hottest key
 	network     *catalog.Disk // nil if no disk is billed
@@ -146,14 +147,19 @@ func (d *Demand) fileRequirement(k *Machine) fileRequirement {
 	}
 	f := fileRequirement{network: k.files.network, hotShare: d.hottestKeyShare}
 	data := d.BodyBytes * (1 + d.fileSpaceMargin) / cmp.Or(d.Limits.Device, defaultFileFill)
+	f.bandwidth = d.appendedBytes() * (1 + d.fileWriteMargin) * appendAmplification / d.Limits.Bandwidth
+	if d.logStoredBytes > 0 {
+		f.logBytes = d.logBytes(k)
+		f.iops, f.maxNodeIOPS = d.LogSyncWrites/d.Limits.IOPS, 1/k.logSyncSeconds()/d.Limits.IOPS
+		return f
+	}
+
 	if d.Req.Store.Snapshots {
 		f.bytes += snapshotSpace * data
 	}
 	if d.Req.Store.AOF != "" {
 		f.bytes += appendOnlySpace * data
 	}
-
-	f.bandwidth = d.appendedBytes() * (1 + d.fileWriteMargin) * appendAmplification / d.Limits.Bandwidth
 	if wait := d.FsyncTime(k); wait > 0 {
 		f.iops, f.maxNodeIOPS = d.Writes*(1+d.fileWriteMargin)/d.Limits.IOPS, max(ZeroIfNaN(k.VCPU), 1)/wait
 	}
@@ -166,9 +172,9 @@ func (f *fileRequirement) volume(nodes, copies int) catalog.Volume {
 	share := min(float64(copies)/float64(nodes), 1)
 	writes := share*(1-f.hotShare) + f.hotShare
 	if f.network == nil {
-		return catalog.Volume{Bytes: f.bytes * share, BytesPerSec: f.bandwidth * writes}
+		return catalog.Volume{Bytes: f.bytes*share + f.logBytes, BytesPerSec: f.bandwidth * writes}
 	}
-	need := catalog.Volume{Disk: *f.network, Bytes: f.bytes * share, IOPS: min(f.iops*writes, f.maxNodeIOPS),
+	need := catalog.Volume{Disk: *f.network, Bytes: f.bytes*share + f.logBytes, IOPS: min(f.iops*writes, f.maxNodeIOPS),
 		BytesPerSec: f.bandwidth * writes}
 	return need.RoundUpToOrderable(math.Inf(1), math.Inf(1))
 }
@@ -185,7 +191,7 @@ func (f *fileRequirement) price(nodes, copies int) float64 {
 // FileVolume returns the disk that an average node needs for snapshots and append-only files, or nil if it needs none.
 // billed reports whether the disk is a network disk, which the provider bills separately.
 func (c *Candidate) FileVolume() (v *catalog.Volume, billed bool) {
-	if c.files.bytes == 0 || c.Layout.Nodes == 0 {
+	if c.files.bytes+c.files.logBytes == 0 || c.Layout.Nodes == 0 {
 		return nil, false
 	}
 	return new(c.files.volume(c.Layout.Nodes, c.Layout.Copies)), c.files.network != nil

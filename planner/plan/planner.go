@@ -153,6 +153,8 @@ func New(input Input) (*Planner, error) {
 	pl.applyStatedUse()
 	pl.relaxDefaultMargins(input.Requirements)
 	pl.chooseEvictionPolicy()
+	pl.Req.ApplyDefaultModes(s.Traits().SafeByDefault) // eviction implies the weaker modes
+	pl.latency = newLatencyModel(pl.Req, pl.Model)
 	pl.kept = pl.capacityToKeep()
 
 	pl.Samples = pl.monteCarloSamples()

@@ -50,7 +50,9 @@ func TestRejectingCandidatesEarlyDoesNotChangeWhichAreFeasible(t *testing.T) {
 func TestAFailedSearchReportsAnExactProbability(t *testing.T) {
 	testmark.Slow(t)
 	t.Parallel()
-	pl := examplePlanner(t, "fraud", "draws=150", "catalog.types=r6gd.large", "max-nodes=44")
+	pl := examplePlanner(t, "fraud", "draws=150", "catalog.types=r6gd.large", "max-nodes=44",
+		"redundancy.mode=ap", "scores.commit-to-device=false", "history.commit-to-device=false",
+		"scores.memory-only=true") // in these modes, 44 nodes are a near miss
 	c := pl.Candidates()[0]
 	pl.SetLowerBound(c)
 	pl.FindFewestNodes(c, 1)

@@ -12,9 +12,9 @@ func TestOnlyAStatedHotKeyGetsCreditForTheReadCache(t *testing.T) {
 		fx := newFixture(t, store, "records=50M", "value-size=1952", "storage=flash", "writes=0/s").set(sets...)
 		m := fx.machineType()
 		m.Devices, m.DeviceBytes, m.ReadIOPS, m.WriteIOPS, m.ReadBytesPerSec, m.WriteBytesPerSec = 2, 200e9, 400e3, 200e3, 2e9, 1e9
-		d, _ := fx.medians()
+		d, k := fx.medians()
 		opShare, _ := d.BusiestNodeShares(&Spread{MasterShare: 0.25})
-		return d.clientDeviceWork(opShare, 0, 0.5).reads / d.FlashReads
+		return d.clientDeviceWork(opShare, 0, k, 0.5).reads / d.FlashReads
 	}
 
 	equal(t, "a stated hot key", iops("headroom", "hot-key-share=0.2"), 0.25)

@@ -1,13 +1,14 @@
 package plan
 
 import (
+	"headroom/node/sizing"
 	"headroom/planner/planfile"
 	"headroom/workloads/numeric"
 )
 
 // Restart times scale measured CPU times to the fullest server. A clean restart writes and reads the index at the
 // rates of the devices, and a restart after a crash reads the whole devices. In a rolling upgrade, each server also
-// receives the writes that it missed and all its records in memory, at the rate of one server in a rebuild. The saved
+// receives the writes that it missed and its memory-only records, at the rate of one server in a rebuild. The saved
 // index is in data-dir, whose disk is not in the cost.
 
 // Restart returns the restart times of a cluster's fullest node. It returns nil if the store's restarts are not
@@ -21,7 +22,7 @@ func (pl *Planner) Restart(c *Candidate) *planfile.Restart {
 	}
 
 	r := &planfile.Restart{CleanSec: costs.FixedSec, CrashSec: costs.FixedSec}
-	if d.MemoryBytes > 0 || d.Req.Redundancy.StrongConsistency {
+	if d.MemoryBytes > d.loggedMemoryBytes || d.Req.Redundancy.StrongConsistency {
 		r.CleanSec += min(c.Loads.RebuildSec[planfile.RollingRestart], costs.MaxHandoverSec)
 	}
 
@@ -39,6 +40,13 @@ func (pl *Planner) Restart(c *Candidate) *planfile.Restart {
 		r.CrashSec += max(scaledEntries*costs.ScanCPU/k.VCPU, k.DeviceBytes/k.ReadBytesPerSec)
 	}
 
+	if logged := healthy.StoredShare * d.logStoredBytes; logged > 0 { // every start reads the whole log
+		records := healthy.StoredShare * (d.Records - d.flashEntries)
+		load := max(records*k.relativeCPUTime*costs.ScanCPU/k.VCPU, shareOfTarget(sizing.LogGrowthFactor*logged, k.files.baseline))
+		r.CleanSec += load
+		r.CrashSec += load
+	}
+
 	if s.Copies > 1 {
 		catchUp := d.shareMissingAfter(r.CleanSec) * refillSeconds(s, &k, &c.Loads)
 		r.RollingSec = float64(s.Nodes) * (r.CleanSec + catchUp)
@@ -51,10 +59,10 @@ func (pl *Planner) Restart(c *Candidate) *planfile.Restart {
 }
 
 // shareMissingAfter returns the share of its data that a node lacks after a restart of the given seconds at the peak
-// load: all records in memory, and those on devices that were written meanwhile.
+// load: the records that are only in memory, and the others that were written meanwhile.
 func (d *Demand) shareMissingAfter(seconds float64) float64 {
-	written := min(d.FlashWriteBytesPerSec*seconds, d.FlashStoredBytes)
-	return (d.MemoryBytes + written) / (d.MemoryBytes + d.FlashStoredBytes)
+	written := min(d.FlashWriteBytesPerSec*seconds, d.FlashStoredBytes) + min(d.logBytesPerSec*seconds, d.loggedMemoryBytes)
+	return (d.MemoryBytes - d.loggedMemoryBytes + written) / (d.MemoryBytes + d.FlashStoredBytes)
 }
 
 // refillSeconds returns the time to fill one empty node, at the rate of the busiest node in a rebuild.

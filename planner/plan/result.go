@@ -206,6 +206,7 @@ func (pl *Planner) VerificationBasis(t *catalog.MachineType) *planfile.Verificat
 		NetworkBytesPerSec: k.NetworkBytesPerSec,
 		FileBandwidth:      k.files.bandwidth,
 		SnapshotBandwidth:  k.files.baseline,
+		DeviceSyncSec:      k.syncSeconds,
 		FsyncSec:           k.files.fsync,
 		Speed:              t.VCPUSpeed(),
 		KernelTimeFactor:   KernelScalingFactor(pl.Model, t),

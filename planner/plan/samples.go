@@ -89,13 +89,9 @@ func (d *Demand) applyMemoryError(factor float64) {
 	}
 	d.IndexBytes *= factor
 	d.MemoryBytes *= factor
+	d.loggedMemoryBytes *= factor
 	d.tableScale *= factor
 }
-
-// StrongReadCPUSeconds is the additional CPU time of a strongly consistent read, in seconds, summed over all
-// nodes. The benchmark strong-gets measured 0.8 to 1.2 us with 256 reads in flight, which share their
-// confirmations. The cost is higher on idle nodes, where it does not matter.
-const StrongReadCPUSeconds = 1e-6
 
 // P50 picks the median of an uncertain number.
 func P50(t *model.Estimate) float64 { return t.P50 }
@@ -121,11 +117,11 @@ func (in *Inputs) resolveType(t *catalog.MachineType, z InputSample, at valueRes
 	k.serviceIO = in.ServiceThreads(t)
 	k.ZonePrice, k.XDRPrice = trafficPrices(t, &in.Req.Traffic)
 	k.WitnessUSDPerHour = t.Witness.USDPerHour
-	if in.Req.Store.Forks() {
+	if in.Req.Store.Forks() || in.Req.HasLog() {
 		k.files = fileDiskOf(t)
 	}
 	if in.Req.Redundancy.StrongConsistency {
-		k.ReadCPU += StrongReadCPUSeconds * k.relativeCPUTime
+		k.ReadCPU += k.strongReadCPU
 	}
 	return k
 }

@@ -15,7 +15,7 @@ func (d Demand) Scaled(data, rates float64) Demand {
 	for _, v := range []*float64{
 		&d.deadRecordScale, &d.Records, &d.IndexBytes, &d.MemoryBytes, &d.FlashStoredBytes, &d.BodyBytes, &d.flashRecords, &d.flashPages,
 		&d.tableKeys, &d.expiringKeys, &d.FlashIndex, &d.recompressTime, &d.compressedBody,
-		&d.LargestRecords, &d.LargestMemoryBytes, &d.flashEntries,
+		&d.LargestRecords, &d.LargestMemoryBytes, &d.flashEntries, &d.loggedMemoryBytes, &d.logStoredBytes,
 	} {
 		*v *= data
 	}
@@ -24,6 +24,7 @@ func (d Demand) Scaled(data, rates float64) Demand {
 		&d.Reads, &d.Writes, &d.ReadBytes, &d.WriteBytes, &d.FlashReads, &d.flashWrites, &d.FlashReadPagesPerSec,
 		&d.FlashWriteBytesPerSec, &d.averageFlashWrites, &d.SyncWrites, &d.XDRCost.SendCPU, &d.XDRCost.ReceiveCPU, &d.XDRCost.Bytes,
 		&d.commandReadCores, &d.commandWriteCores, &d.extraReads, &d.extraWrites, &d.Renewals,
+		&d.averageSyncWrites, &d.logBytesPerSec, &d.LogSyncWrites,
 	} {
 		*v *= rates
 	}

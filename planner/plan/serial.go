@@ -6,8 +6,8 @@ import "headroom/planner/store"
 // cannot speed up.
 type SerialSectionLoad struct {
 	*store.SerialSection
-	// Need and Capacity are in cores, or in bytes per second for store.ReplicaBytes. Capacity is the total of all
-	// instances of the section, reduced to the limit in the requirements.
+	// Need and Capacity are in cores, in bytes per second for store.ReplicaBytes, or in writes per second for
+	// store.HotKeyWrites. Capacity is the total of all instances of the section, reduced to the limit in the requirements.
 	Need, Capacity, Count float64
 	Utilization           float64
 }
@@ -46,6 +46,9 @@ func (d *Demand) BusiestSerialSection(s *Shape, sp *Spread, cpu *CPUUse, k *Mach
 			need = writeShare * d.flashWrites * perMicrosecond
 		case store.Writes:
 			need = writeShare * d.Writes * perMicrosecond
+		case store.HotKeyWrites:
+			need = d.hottestKeyShare * d.Writes
+			limit = shareOfTarget(limit, d.hotKeyCycle(&s.Layout, k)) // zero, which is no limit, if a write waits for nothing
 		case store.ReplicaBytes:
 			if replicas > 0 { // each replica of the hottest record gets all of its writes
 				need = (peerShare*(1-d.hottestKeyShare) + d.hottestKeyShare) * (d.WriteBytes + d.Writes*k.MessageOverheadBytes)

@@ -262,25 +262,27 @@ func (d *Demand) usesDevices(k *Machine) bool { return d.FlashStoredBytes != 0 &
 // ClientDeviceUse returns the utilization of a node's device IOPS and bandwidth by client requests. opShare and writeShare
 // are the results of BusiestNodeShares, and mark is the low-water mark.
 func (d *Demand) ClientDeviceUse(opShare, writeShare float64, k *Machine, mark float64) [2]float64 {
-	return d.deviceUtilization(d.clientDeviceWork(opShare, writeShare, mark), k, mark)
+	return d.deviceUtilization(d.clientDeviceWork(opShare, writeShare, k, mark), k, mark)
 }
 
-func (d *Demand) clientDeviceWork(opShare, writeShare, mark float64) deviceWork {
+func (d *Demand) clientDeviceWork(opShare, writeShare float64, k *Machine, mark float64) deviceWork {
 	reads, writes := d.IndexPages(opShare, writeShare, mark)
 	readShare := d.deviceReadShare(opShare)
-	return deviceWork{readShare*d.FlashReads + reads, readShare*d.FlashReadPagesPerSec + reads,
-		writeShare * d.FlashWriteBytesPerSec, writeShare*d.SyncWrites + writes}
+	bytes, syncs := writeShare*d.FlashWriteBytesPerSec, d.deviceSyncs(writeShare*d.SyncWrites, k)
+	return deviceWork{reads: readShare*d.FlashReads + reads, pages: readShare*d.FlashReadPagesPerSec + reads,
+		bytes: bytes, syncs: syncs + writes, syncBytes: d.syncPadding(syncs, bytes) + writes*IOUnit}
 }
 
 // MigrationDeviceUse is like ClientDeviceUse, for one migrated byte per second.
 func (d *Demand) MigrationDeviceUse(k *Machine, mark float64) [2]float64 {
 	index := d.FlashIndex / IOUnit / d.BodyBytes // a rebuild reads and writes each page of an index once
-	w := deviceWork{d.flashRecords/d.BodyBytes + index, d.flashPages/d.BodyBytes + index, d.FlashStoredBytes / d.BodyBytes, index}
+	w := deviceWork{d.flashRecords/d.BodyBytes + index, d.flashPages/d.BodyBytes + index, d.FlashStoredBytes / d.BodyBytes, index, index * IOUnit}
 	return d.deviceUtilization(w, k, mark)
 }
 
-// deviceWork counts reads, the pages that they touch, bytes written in blocks and writes of single pages, per second.
-type deviceWork struct{ reads, pages, bytes, syncs float64 }
+// deviceWork counts reads, the pages that they touch, bytes written in blocks, and small writes with the bytes that they
+// add, per second.
+type deviceWork struct{ reads, pages, bytes, syncs, syncBytes float64 }
 
 // deviceUtilization returns the utilization of the IOPS and of the bandwidth. Reading a record is one request for the
 // pages that it touches. Writes go in large blocks, and defragmentation reads one whole block for each that is written.
@@ -294,9 +296,9 @@ func (d *Demand) deviceUtilization(w deviceWork, k *Machine, mark float64) (use 
 	iops := profile.MixedIOUtilization((w.reads+blocks)/k.ReadIOPS, (blocks+w.syncs)/k.WriteIOPS, k.ReadWriteContention)
 
 	readBytes := w.pages*IOUnit + written
-	writeBytes := written + w.syncs*IOUnit
+	writeBytes := written + w.syncBytes
 	if d.traits.Limits.DefragsOnDemand { // the padding of a sync is read with its block
-		readBytes += w.syncs * IOUnit
+		readBytes += w.syncBytes
 	}
 	bandwidth := profile.MixedIOUtilization(readBytes/k.ReadBytesPerSec, writeBytes/k.WriteBytesPerSec, k.ReadWriteContention)
 	return [2]float64{iops / d.Limits.IOPS, bandwidth / d.Limits.Bandwidth}

@@ -172,10 +172,17 @@ func (processPerNode) terms(s *Shape, d *Demand, k *Machine, l *Loads, u *Usage)
 		return []Term{{"records", stored * d.FlashStoredBytes, stored * d.flashEntries},
 			{"flash_index", stored * d.FlashIndex * u.Limit, 0}}
 	case planfile.DeviceIOPS, planfile.DeviceBandwidth:
+		bytes, allowed := d.FileWrites(sp, k)
+		if u.Resource == planfile.DeviceBandwidth && bytes > 0 && shareOfTarget(bytes, allowed) == l.Utilization[u.State][u.Resource] {
+			u.Unit, u.Capacity = BytesPerSec, allowed/u.Limit
+			return []Term{{"log", bytes, 0}}
+		}
+
 		i := u.Resource - planfile.DeviceIOPS // the index in a result of deviceUtilization
 		share := func(w deviceWork) float64 { return d.deviceUtilization(w, k, l.LowWaterMark)[i] * u.Limit }
-		work := d.clientDeviceWork(opShare, writeShare, l.LowWaterMark)
-		reads, writes := share(deviceWork{reads: work.reads, pages: work.pages}), share(deviceWork{bytes: work.bytes, syncs: work.syncs})
+		work := d.clientDeviceWork(opShare, writeShare, k, l.LowWaterMark)
+		reads := share(deviceWork{reads: work.reads, pages: work.pages})
+		writes := share(deviceWork{bytes: work.bytes, syncs: work.syncs, syncBytes: work.syncBytes})
 		return []Term{{"reads", reads, work.reads}, {"device_writes", writes, writeShare * d.flashWrites},
 			{"contention", share(work) - reads - writes, 0},
 			{"rebuild", rebuildRate * d.MigrationDeviceUse(k, l.LowWaterMark)[i] * u.Limit, 0}}
@@ -184,6 +191,7 @@ func (processPerNode) terms(s *Shape, d *Demand, k *Machine, l *Loads, u *Usage)
 		return []Term{{"reads", cpu.Reads, opShare * d.Reads}, {"writes", cpu.Writes, opShare * d.Writes},
 			{"replica_writes", cpu.Replicas, (writeShare - opShare) * d.Writes},
 			{"batches", cpu.Batches, cpu.BatchRates.Client + cpu.BatchRates.Replica},
+			{"syncs", cpu.Syncs, d.groupCommits(writeShare, k)},
 			{"data", cpu.Data, 0}, {"XDR", cpu.XDR, 0}, {"forwarding", cpu.Forwarding, 0},
 			{"idle", cpu.WakeAndIdle, 0}, {"rebuild", rebuildRate * CPUPerMigratedByte(d, k), 0}}
 	case planfile.SerialSection:
@@ -194,6 +202,8 @@ func (processPerNode) terms(s *Shape, d *Demand, k *Machine, l *Loads, u *Usage)
 		u.Unit, u.Capacity, u.Limit = Cores, section.Capacity, 1
 		if section.Path == store.ReplicaBytes {
 			u.Unit = BytesPerSec
+		} else if section.Path == store.HotKeyWrites {
+			u.Unit = Count
 		}
 		return []Term{{section.Name, section.Need, 0}}
 	case planfile.NamespaceSize:

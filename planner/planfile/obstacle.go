@@ -36,7 +36,7 @@ const (
 	OtherServer       Change = "other_server"       // the option runs another store with the same protocol
 	OtherCompression  Change = "other_compression"  // the option switches compression on or off
 	NoSpareServer     Change = "no_spare_server"    // the option restores lost replicas only when the failed server is replaced
-	WeakerGuarantee   Change = "weaker_guarantee"   // the option gives up strong consistency
+	WeakerGuarantee   Change = "weaker_guarantee"   // the option gives up strong consistency or durable writes
 )
 
 // AffectsClients reports whether the application may not work after the change.

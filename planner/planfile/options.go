@@ -21,6 +21,8 @@ type PlanOption struct {
 	Compressed bool `json:"compressed,omitempty"`
 	// Guarantee says which failures can lose an acknowledged write. It is absent if the store is unknown, and in old plans.
 	Guarantee Guarantee `json:"guarantee,omitempty"`
+	// Persistence says what is lost if all replicas stop at once. It is absent whenever Guarantee is, and in old plans.
+	Persistence Persistence `json:"persistence,omitempty"`
 	Recommendation
 	Standing
 	Cost         *Bill `json:"cost"`               // the whole bill; null if the price is unknown
@@ -63,7 +65,14 @@ const (
 	OptionLikeForLike   OptionKind = "like_for_like"  // the best cluster without failover, if today's has none
 	OptionWitness       OptionKind = "witness"        // the best cluster with a witness in place of a spare server
 	OptionWeakerMode    OptionKind = "weaker_mode"    // the best cluster without strong consistency
+	OptionBuffered      OptionKind = "buffered"       // the best cluster without commit-to-device
+	OptionMemoryOnly    OptionKind = "memory_only"    // the best cluster without a log
 )
+
+// GivesUpSafeguard reports whether options of the kind are cheaper because they lack a safeguard of the recommendation.
+func (k OptionKind) GivesUpSafeguard() bool {
+	return slices.Contains([]OptionKind{OptionWitness, OptionWeakerMode, OptionBuffered, OptionMemoryOnly}, k)
+}
 
 // Guarantee is what a cluster promises for an acknowledged write. That of several namespaces is the weakest of theirs.
 type Guarantee string
@@ -74,6 +83,16 @@ const (
 	Synchronous        Guarantee = "synchronous"  // it has reached the replicas, but a network partition can lose it
 	Asynchronous       Guarantee = "asynchronous" // a failover can lose it
 	Unreplicated       Guarantee = "unreplicated" // only one server has it
+)
+
+// Persistence is what a cluster keeps if all replicas stop at once. That of several namespaces is the weakest of theirs.
+type Persistence string
+
+// The values of Persistence.
+const (
+	Synced   Persistence = "synced"      // every acknowledged write
+	Buffered Persistence = "buffered"    // all but the latest writes
+	Volatile Persistence = "memory_only" // nothing
 )
 
 // UnnamedType is the name of today's server type if the requirements state none.
@@ -177,7 +196,7 @@ func leastUsefulRow(table []PlanOption) int {
 	for i := len(table) - 1; i > 0; i-- {
 		switch o := &table[i]; {
 		case slices.Contains([]OptionKind{OptionCurrent, OptionGrowth, OptionWithMargin, OptionLikeForLike}, o.Kind):
-		case o.Kind == OptionWitness, o.Kind == OptionWeakerMode:
+		case o.Kind.GivesUpSafeguard():
 		case o.Action.NeedsClusterClients() && !table[0].Action.NeedsClusterClients():
 		case firstCloud > 0 && i > firstCloud && o.Provider != "":
 			return i
@@ -191,7 +210,8 @@ func leastUsefulRow(table []PlanOption) int {
 // sameServers reports whether both options describe the same servers.
 func (o *PlanOption) sameServers(other PlanOption) bool {
 	return o.Store.Name == other.Store.Name && o.SameMachines(&other) && o.Compressed == other.Compressed &&
-		o.Servers == other.Servers && o.Witnesses == other.Witnesses && o.Guarantee == other.Guarantee && !other.Obstacle.Outcome.FallsShort()
+		o.Servers == other.Servers && o.Witnesses == other.Witnesses && o.Guarantee == other.Guarantee && o.Persistence == other.Persistence &&
+		!other.Obstacle.Outcome.FallsShort()
 }
 
 // Option returns the first option of a kind, or nil.

@@ -175,10 +175,12 @@ type VerificationBasis struct {
 	Service        string  `json:"service,omitempty"`
 	ReservedMemory float64 `json:"reserved_memory_share,omitempty"`
 
-	// FileBandwidth, SnapshotBandwidth and FsyncSec describe the disk for snapshots and append-only files.
+	// FileBandwidth, SnapshotBandwidth and FsyncSec describe the disk for snapshots, append-only files or a log.
 	FileBandwidth     float64 `json:"file_bytes_per_s,omitempty"`
 	SnapshotBandwidth float64 `json:"snapshot_bytes_per_s,omitempty"`
 	FsyncSec          float64 `json:"fsync_s,omitempty"`
+	// DeviceSyncSec is the time of a sync on the devices.
+	DeviceSyncSec float64 `json:"device_sync_s,omitempty"`
 }
 
 // Best returns the recommended candidate, or nil.

@@ -181,7 +181,8 @@ func (n *Namespace) fields() []field {
 	return slices.Concat([]field{
 		choiceField("storage", "dram", "flash", &n.Flash),
 		choiceField("commit", "master", "all", &n.CommitAll),
-		choiceField("commit-to-device", "false", "true", &n.SyncWrite),
+		boolField("commit-to-device", &n.SyncWrite),
+		boolField("memory-only", &n.MemoryOnly),
 		numericField("records", kindCount, 0, 1e13, &n.Records),
 		numericField("insert-rate", kindRate, 0, 1e9, &n.InsertRate),
 		numericField("ttl", kindSeconds, 0, 100*secondsPerYear, &n.TTL),

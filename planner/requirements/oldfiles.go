@@ -8,12 +8,11 @@ const oldSeedKey = "seed"
 // convertOldPlan converts the requirements in a plan file. Old plans may combine strong consistency with commit: master,
 // although such a write waits for all replicas.
 func (r *Requirements) convertOldPlan() {
-	if r.IsAssumed(nil, "redundancy.mode") { // a plan without a mode is AP, whatever the default is
-		r.Redundancy.StrongConsistency = false
-	}
+	r.ApplyDefaultModes(false) // a plan that lacks a mode is AP, buffered or memory-only
 	for i := range r.Namespaces {
 		if r.Redundancy.StrongConsistency {
 			r.Namespaces[i].CommitAll = true
 		}
 	}
+	r.keepModes(true)
 }

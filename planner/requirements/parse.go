@@ -36,7 +36,7 @@ func Load(name string) (*Requirements, error) {
 
 // Parse parses and validates a requirements file. name appears in error messages. An error in a key is an *Error.
 func Parse(name string, b []byte) (*Requirements, error) {
-	return parseAndConvert(name, b, func(*Requirements) {})
+	return parseAndConvert(name, b, func(r *Requirements) { r.ApplyDefaultModes(true) })
 }
 
 func parseAndConvert(name string, b []byte, convert func(*Requirements)) (*Requirements, error) {

@@ -102,7 +102,9 @@ type Namespace struct {
 	Name      string
 	Flash     bool // records are on devices instead of in memory
 	CommitAll bool // a write waits for all replicas
-	SyncWrite bool // a write waits for the device (commit-to-device)
+	SyncWrite bool // a write waits for the device or the log (commit-to-device)
+	// MemoryOnly reports that records in memory have no log. It has no effect on flash.
+	MemoryOnly bool
 	StorageOptions
 
 	Records        model.Estimate
@@ -225,7 +227,7 @@ const maxNamespaces, maxNameLength = 32, 255
 // Defaults are the requirements that every file starts from.
 func Defaults() Requirements {
 	return Requirements{
-		Redundancy: Redundancy{Copies: []int{2}, StrongConsistency: false, FailNodes: 1, Racks: []int{1}, Sites: 1,
+		Redundancy: Redundancy{Copies: []int{2}, StrongConsistency: true, FailNodes: 1, Racks: []int{1}, Sites: 1,
 			NodeMTTF: model.Exact(4 * 8766 * 3600), Downtime: model.Exact(3600)},
 		Limits: Limits{
 			// These conservative defaults leave 30 to 40 % of each resource for the bursts that averages hide.
@@ -246,6 +248,7 @@ func Defaults() Requirements {
 func NamespaceDefaults() Namespace {
 	return Namespace{
 		CommitAll:    true,
+		SyncWrite:    true,
 		ValueBytes:   model.Exact(100),
 		Bins:         model.Exact(1),
 		BinNameBytes: model.Exact(2),
@@ -272,7 +275,10 @@ func (r *Requirements) Validate() error {
 		if slices.ContainsFunc(r.Namespaces[:i], func(o Namespace) bool { return o.Name == n.Name }) {
 			return fmt.Errorf("namespace %q is listed twice", n.Name)
 		}
-		if !n.CommitAll && r.Redundancy.StrongConsistency {
+		if n.SyncWrite && !n.IsPersistent() && !r.IsAssumed(n, KeyCommitToDevice) {
+			return fmt.Errorf("namespace %q: commit-to-device: there is no log with memory-only or with eviction; set storage: flash", n.Name)
+		}
+		if !n.CommitAll && r.Redundancy.StrongConsistency && !r.IsAssumed(nil, KeyMode) {
 			return fmt.Errorf("namespace %q: commit: master is incompatible with redundancy.mode: sc, in which a write waits for all replicas; set commit: all",
 				n.Name)
 		}
@@ -343,8 +349,6 @@ func (n *Namespace) validate() error {
 		return errors.New("insert-rate: want a ttl as well; without one the number of records has no limit")
 	case n.Records.P90 <= 0 && n.InsertRate.P90 <= 0:
 		return errors.New("records: missing, want a number of records, or insert-rate and ttl")
-	case n.SyncWrite && !n.Flash:
-		return errors.New("commit-to-device: the namespace is in memory; set storage: flash")
 	case n.TombstoneRetention.Uncertain(),
 		n.TombstoneRetention.P50 != 0 && n.TombstoneRetention.P50 < retention.DefaultKeepDeletes.Seconds():
 		return errors.New("keep-deletes: want one duration of 24h to 90d, as in the node's configuration")
@@ -463,6 +467,7 @@ func (r *Requirements) setFromFlags(list []string, flags map[string]string) erro
 		}
 		typed = append(typed, flag)
 	}
+	r.ApplyDefaultModes(true)
 	if err := r.Validate(); err != nil {
 		return fmt.Errorf("%s: %w", strings.Join(slices.Compact(typed), " "), err)
 	}

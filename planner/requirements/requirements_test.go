@@ -134,7 +134,7 @@ func TestFaultsNamePlaceAndRemedy(t *testing.T) {
 	f(strings.Replace(smallRequirements, "records: 1M", "insert-rate: 1k/s", 1), "ttl")
 	f(strings.Replace(smallRequirements, "    records: 1M\n", "", 1), "records: missing")
 	f(smallRequirements+"    peak-factor: 0.5\n", "peak-factor")
-	f(smallRequirements+"    commit-to-device: true\n", "storage: flash")
+	f(smallRequirements+"    commit-to-device: true\n    memory-only: true\n", "storage: flash")
 	f(smallRequirements+"    index: flash\n", "storage: flash")
 	f(smallRequirements+"    compression: lz4\n", "compression-ratio")
 	f(smallRequirements+"    compression: dictionary\n    compression-ratio: 0.5\n", "dictionary-ratio")

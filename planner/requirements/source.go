@@ -108,9 +108,11 @@ func (r *Requirements) SpreadAssumedSizes() {
 }
 
 // PrepareForReplanning prepares the requirements of a stored plan for planning again. It resets the keys that the planner chose, which
-// are those missing from sources. If the plan has no sources, it keeps all choices.
-func (r *Requirements) PrepareForReplanning(sources map[string]Source) {
+// are those missing from sources. If the plan has no sources, it keeps all choices. It always keeps the modes; safeByDefault
+// describes the plan's store, as in ApplyDefaultModes.
+func (r *Requirements) PrepareForReplanning(sources map[string]Source, safeByDefault bool) {
 	r.Sources = sources
+	r.keepModes(safeByDefault)
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]
 		n.Flash = n.Flash && !r.IsAssumed(n, "storage")

@@ -157,7 +157,7 @@ func (j *job) requirementsOn(device *deviceType, rf int) *requirements.Requireme
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]
 		movesToDevice := device.onDevice() && (n.Flash || !someOnFlash)
-		n.Flash = n.SyncWrite || movesToDevice
+		n.Flash = movesToDevice || needsDevice(r, n)
 		r.MarkStated(n.Name + ".storage")
 	}
 	return r
@@ -231,7 +231,13 @@ func (p *devicePlan) hasMeasuredDeviceKind() bool {
 
 // lacksDevice reports whether a namespace must commit its writes to a device, but the device type is memory.
 func (j *job) lacksDevice(device *deviceType) bool {
-	return !device.onDevice() && j.Requirements.CommitsToDevice()
+	r := j.Requirements
+	return !device.onDevice() && slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return needsDevice(r, &n) })
+}
+
+// needsDevice reports whether a namespace must commit its writes, but cannot have a log.
+func needsDevice(r *requirements.Requirements, n *requirements.Namespace) bool {
+	return n.SyncWrite && n.MemoryOnly && !r.IsAssumed(n, requirements.KeyCommitToDevice)
 }
 
 // restrictToType returns the input with only one machine type.

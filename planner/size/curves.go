@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"math"
 	"os"
 	"path/filepath"
@@ -61,20 +60,12 @@ func (j *job) newCurvesStep(contenders []benchmarkCase) step {
 	budget := j.effort.probeBudget + time.Duration(len(j.comparedDevices()))*j.effort.deviceBudget
 	inputs := fmt.Sprint(loadShares)
 	for _, k := range contenders {
-		inputs += fmt.Sprint(j.describeTrial(&k.trial), j.commitSettings(&k))
+		inputs += j.describeTrial(&k.trial)
 	}
 	return step{name: curvesStepName, description: "throughput, latency and CPU time in alternating slices", inputs: inputs, duration: budget,
 		run: func(ctx context.Context, dir string) (result.Interference, error) {
 			return "", j.runRounds(ctx, dir, contenders, budget) // each series records its own disturbance
 		}}
-}
-
-// commitSettings returns the node settings that make a device type commit writes as the requirements ask.
-func (j *job) commitSettings(k *benchmarkCase) map[string]string {
-	if k.role != rounds.RoleCompared && !k.addsReplication {
-		return nil
-	}
-	return j.rig.CommitSettings(j.Requirements, k.storage != nil && k.storage.onDevice())
 }
 
 // runRounds measures the rounds and writes their samples to dir.
@@ -87,7 +78,6 @@ func (j *job) runRounds(ctx context.Context, dir string, contenders []benchmarkC
 		}
 		spec.Dir = filepath.Join(dir, contender.dir)
 		spec.Warmup, spec.Duration = sliceWarmup, sliceDuration
-		maps.Copy(spec.NodeFlags, j.commitSettings(&contender))
 		if contender.probe == nil {
 			spec.Burst = j.pipelineDepth()
 		}
@@ -194,7 +184,7 @@ func (j *job) latencyCurve(s *deviceType) model.LatencyCurve {
 		Writes:         latencyPoints(s.curve, func(p *result.CurvePoint) *result.Latency { return p.Writes }),
 		PipelineDepth:  float64(j.pipelineDepth()),
 		Copies:         j.replicationFactor(),
-		CommitToDevice: s.onDevice() && j.Requirements.CommitsToDevice(),
+		CommitToDevice: j.modesOn(s).CommitsToDevice(),
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"headroom/planner/internal/rig"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
+	"headroom/planner/requirements"
 	"headroom/planner/store"
 	"headroom/planner/topology"
 	"headroom/workloads"
@@ -226,7 +227,7 @@ func (j *job) describeTrial(t *trial) string {
 		label += fmt.Sprint(" rf ", t.copies)
 	}
 	clients, inFlight, rate := j.trialLoad(t)
-	return fmt.Sprint(t.workload.SHA256(), t.nodes, label, t.dataBytes, clients, inFlight, rate)
+	return fmt.Sprint(t.workload.SHA256(), t.nodes, label, t.dataBytes, clients, inFlight, rate, j.costSettings(t.storage))
 }
 
 // coresPerNode returns the cores that each of n test nodes may use.
@@ -270,9 +271,20 @@ func (j *job) pipelineDepth() int {
 	return min(int(math.Round(j.Requirements.PipelineDepth.P50)), maxPipelineDepth)
 }
 
+// costSettings returns the settings with which nodes run in the planned modes. device is nil for memory.
+func (j *job) costSettings(device *deviceType) map[string]string {
+	device = cmp.Or(device, &deviceType{})
+	return j.rig.CostSettings(j.modesOn(device), device.onDevice())
+}
+
+// modesOn returns the requirements with the modes that a plan for a device type has.
+func (j *job) modesOn(device *deviceType) *requirements.Requirements {
+	return store.AdaptRequirements(j.store, j.requirementsOn(device, 1))
+}
+
 func (j *job) trialSpec(t trial) (*experiment.Spec, error) {
 	c := rig.Cluster{TestCluster: j.trialCluster(&t), Threads: j.coresPerNode(t.nodes)}
-	c.Settings = j.rig.CostSettings(t.storage != nil && t.storage.onDevice())
+	c.Settings = j.costSettings(t.storage)
 	if t.storage != nil {
 		c.Storage = &t.storage.Storage
 	}

@@ -157,12 +157,12 @@ func TestSettingsOfTheFailoverRun(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		expect.Equal(t, "replicas and times", fmt.Sprintln(o.NodeFlags, o.Warmup, o.Duration), "map[replication-factor:3] 500ms 5s\n")
+		expect.Equal(t, "replicas and times", fmt.Sprintln(o.NodeFlags, o.Warmup, o.Duration), "map[commit-to-device:true consistency:strong replication-factor:3] 500ms 5s\n")
 		o.Workload.Records = 1000
 		j.addNodeKill(o)
 		expect.Equal(t, "settings", fmt.Sprintln(o.NodeFlags, o.Workload.Records, o.Closed, o.Duration, o.Faults[0].Node,
 			o.Faults[0].At),
-			"map[migrate-rate:1GiB replication-factor:2] 1500 0 9s node3 4.5s\n")
+			"map[commit-to-device:true consistency:strong migrate-rate:1GiB replication-factor:2] 1500 0 9s node3 4.5s\n")
 		expect.Equal(t, "load", fmt.Sprint(o.Profile), fmt.Sprint(pace.ConstantProfile(units.Rate(wantRate))))
 	}
 }
@@ -238,7 +238,7 @@ func TestAnEmulatedDeviceAddsItsCPUTimeForEachReplica(t *testing.T) {
 
 func TestTheModelGetsTheMeasuredLatencies(t *testing.T) {
 	j, m := roundJob(t, "headroom", 4), &model.Model{}
-	j.devices, j.Requirements.Namespaces[0].SyncWrite = []*deviceType{{label: "dram"}, onDevice("file", "")}, true
+	j.devices = []*deviceType{{label: "dram"}, onDevice("file", "")}
 	j.summarizeCurves([]rounds.Series{steadySeries(j.devices[0], ""), steadySeries(j.devices[1], "")}, m)
 	const restart = 1.1 // the spread of equal slices
 	at := func(p50, p99 float64) []model.LatencyPoint {
@@ -246,7 +246,7 @@ func TestTheModelGetsTheMeasuredLatencies(t *testing.T) {
 			P99: model.Interval{Value: p99, Low: p99 / restart, High: p99 * restart}}}
 	}
 	expect.DeepEqual(t, "curves", m.Curves, map[string]model.LatencyCurve{
-		model.InMemoryCurveKey: {Reads: at(90, 300), Writes: at(200, 700), PipelineDepth: 1, Copies: 2},
+		model.InMemoryCurveKey: {Reads: at(90, 300), Writes: at(200, 700), PipelineDepth: 1, Copies: 2, CommitToDevice: true},
 		"file":                 {Reads: at(90, 300), Writes: at(200, 700), PipelineDepth: 1, Copies: 2, CommitToDevice: true}})
 }
 
@@ -379,11 +379,8 @@ func TestWhichNamespacesMoveToADevice(t *testing.T) {
 	f(onDevice("file", ""), "storage: dram", "true true")
 	f(onDevice("file", ""), "storage: flash", "false true")
 	f(&deviceType{}, "storage: flash", "false false")
-	f(&deviceType{}, "storage: flash, commit-to-device: true", "false true")
-	j.Requirements.Namespaces[0].CommitAll, j.Requirements.Namespaces[1].CommitAll = false, false
-	expect.Equal(t, "flags", fmt.Sprint(j.rig.CommitSettings(j.Requirements, true)), "map[commit:master commit-to-device:true]")
-	j.Requirements.Namespaces[0].CommitAll = true
-	expect.Equal(t, "flags in memory", len(j.rig.CommitSettings(j.Requirements, false)), 0)
+	f(&deviceType{}, "storage: flash, commit-to-device: true", "false false")
+	f(&deviceType{}, "storage: flash, commit-to-device: true, memory-only: true", "false true")
 
 	n := &j.Requirements.Namespaces[1]
 	n.InsertRate, n.TTL, n.Reads = model.NewEstimate(20, 30, 40), model.NewEstimate(5, 6, 7), model.Exact(9)
@@ -457,4 +454,17 @@ func TestADescribedServerIsTheMeasuredMachineOnlyWithItsVCPUs(t *testing.T) {
 	}
 	f("rack: 8c/16t, 32GB", "rack")
 	f("rack: 64 cores, 32GB", "")
+}
+
+func TestMeasurementsRunInThePlannedModes(t *testing.T) {
+	j := roundJob(t, "headroom", 4)
+	f := func(s *deviceType, keys, want string) {
+		t.Helper()
+		j.Requirements = parse(t, "- {name: a, records: 1M, "+keys+"}")
+		expect.Equal(t, "flags with "+keys, fmt.Sprint(j.costSettings(s)), "map["+want+"]")
+	}
+	f(nil, "storage: dram", "commit-to-device:true consistency:strong")
+	f(nil, "memory-only: true", "consistency:strong memory-only:true")
+	f(onDevice("file", ""), "memory-only: true", "commit-to-device:true consistency:strong")
+	f(onDevice("file", ""), "commit: master, commit-to-device: false", "commit:master commit-to-device:false consistency:available")
 }

@@ -91,11 +91,11 @@ func checkApplicationFeatures(s Store, r *requirements.Requirements) error {
 // partitioned store does not keep. If the store evicts, it follows plannedPolicy, which is requirements.TTLPolicy or
 // requirements.LRUPolicy.
 func PartitionedGuaranteeGaps(r *requirements.Requirements, plannedPolicy string) (list []string) {
-	if r.Store.Forks() && !r.OnFlash() {
+	if r.Store.Forks() && !r.OnFlash() && !r.HasLog() {
 		list = append(list, "today's servers write their data to disk, but the planned records are only in memory; "+
 			"set storage: flash to keep them when all servers restart")
 	}
-	buffered := slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return n.Flash && !n.SyncWrite })
+	buffered := slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return n.IsPersistent() && !n.SyncWrite })
 	if r.Store.AOF == "always" && buffered && r.CurrentCluster.Shards > 0 {
 		list = append(list, "today a write waits for the disk, but a planned write does not; set commit-to-device: true")
 	}

@@ -107,12 +107,40 @@ func GuaranteeText(g planfile.Guarantee) string {
 	}[g]
 }
 
+// PersistenceOf returns what a cluster keeps if all replicas stop at once. r must be the result of AdaptRequirements for its store.
+func PersistenceOf(s Store, r *requirements.Requirements) planfile.Persistence {
+	hasFiles := s.Traits().Storage.Snapshots && r.Store.Forks()
+	switch {
+	case hasFiles && r.Store.AOF == "always":
+		return planfile.Synced
+	case hasFiles:
+		return planfile.Buffered
+	}
+	return requiredPersistence(r)
+}
+
+func requiredPersistence(r *requirements.Requirements) planfile.Persistence {
+	switch {
+	case slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return !n.IsPersistent() }):
+		return planfile.Volatile
+	case slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return !n.SyncWrite }):
+		return planfile.Buffered
+	}
+	return planfile.Synced
+}
+
+// PersistenceText states a persistence in one line. It is empty for an unknown one.
+func PersistenceText(d planfile.Persistence) string {
+	return map[planfile.Persistence]string{
+		planfile.Synced:   "Writes are synced to disk.",
+		planfile.Buffered: "The latest writes are lost if all their replicas crash at once.",
+		planfile.Volatile: MemoryGuarantee,
+	}[d]
+}
+
 // PartitionedGuarantees returns the guarantees of a partitioned store that supports synchronous
 // replication and strong consistency.
 func PartitionedGuarantees(r *requirements.Requirements) []string {
-	list := []string{GuaranteeText(requiredGuarantee(r)), "Lost replicas are restored automatically, as soon as enough servers run."}
-	if slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return !n.Flash }) {
-		list = append(list, MemoryGuarantee)
-	}
-	return list
+	return []string{GuaranteeText(requiredGuarantee(r)), "Lost replicas are restored automatically, as soon as enough servers run.",
+		PersistenceText(requiredPersistence(r))}
 }

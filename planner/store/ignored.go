@@ -16,6 +16,8 @@ func IgnoresKey(s Store, key string) bool {
 	switch {
 	case is("commit"):
 		return !t.Replication.Sync
+	case is("memory-only"):
+		return !t.Storage.Log
 	case is("targets.rebuild", "traffic.read-from"):
 		return !Replicates(s)
 	case is("redundancy.migrate-fill-delay"):

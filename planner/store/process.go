@@ -57,4 +57,7 @@ const (
 	ReplicaBytes
 	// Writes is the path of all writes. SerialSection.Cost has the unit of DeviceWrites.
 	Writes
+	// HotKeyWrites is the path of the writes to the most popular key. Each instance is a write that shares a round trip
+	// and a sync with the others. SerialSection.Cost is a share of those writes.
+	HotKeyWrites
 )

@@ -200,6 +200,7 @@ func AdaptRequirements(s Store, r *requirements.Requirements) *requirements.Requ
 	r = r.Clone()
 	supports, title := s.Traits().Storage, s.ID().Title()
 	r.SpreadAssumedSizes()
+	r.ApplyDefaultModes(s.Traits().SafeByDefault)
 	if r.IsAssumed(nil, requirements.KeyCopies) && !Replicates(s) {
 		r.Redundancy.Copies = []int{1}
 	}
@@ -214,6 +215,11 @@ func AdaptRequirements(s Store, r *requirements.Requirements) *requirements.Requ
 		r.Warnings = append(r.Warnings, adaptStorageOptions(s, n)...)
 		if r.PlannerChoices.DictionaryCompression && n.MayChooseDictionary() { // the ratio was cleared above if the store has no dictionary
 			n.Compression = requirements.DictionaryCompression
+		}
+		n.MemoryOnly = n.MemoryOnly || !supports.Log
+		if n.SyncWrite && !n.IsPersistent() {
+			r.Warnings = append(r.Warnings, fmt.Sprintf("%s: commit-to-device has no effect on %s without storage: flash", n.Name, title))
+			n.SyncWrite = false
 		}
 		if !n.Flash || supports.Flash || !supports.Snapshots {
 			continue

@@ -86,7 +86,7 @@ func TestAdaptKeepsFlashDataDurable(t *testing.T) {
 func TestAnUnsuitableStoreHasAReason(t *testing.T) {
 	f := func(s store.Store, want string, sets ...string) {
 		t.Helper()
-		if err := store.CheckSuitability(s, requirementsWith(t, sets...)); (err == nil) != (want == "") ||
+		if err := store.CheckSuitability(s, store.AdaptRequirements(s, requirementsWith(t, sets...))); (err == nil) != (want == "") ||
 			!strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s, %v: %v, want %q", s.ID(), sets, err, want)
 		}
@@ -124,16 +124,18 @@ func TestGuaranteesOfAPartitionedStore(t *testing.T) {
 			t.Errorf("%v: %q, want %q", sets, got, want)
 		}
 	}
-	f(store.PartitionedGuarantees, []string{"a network partition can", "restore", store.MemoryGuarantee})
-	f(store.PartitionedGuarantees, []string{"strongly consistent", "restore"}, "redundancy.mode=sc", "storage=flash")
-	f(store.PartitionedGuarantees, []string{store.AsyncGuarantee, "restore"}, "commit=master", "storage=flash")
+	f(store.PartitionedGuarantees, []string{"a network partition can", "restore", store.MemoryGuarantee},
+		"redundancy.mode=ap", "memory-only=true")
+	f(store.PartitionedGuarantees, []string{"strongly consistent", "restore", "synced"})
+	f(store.PartitionedGuarantees, []string{store.AsyncGuarantee, "restore", "latest writes"}, "commit=master", "commit-to-device=false")
 
 	changes := func(r *requirements.Requirements) []string {
 		return store.PartitionedGuaranteeGaps(r, requirements.TTLPolicy)
 	}
 	f(changes, nil)
-	f(changes, []string{"only in memory"}, "store.aof=always", "today.shards=1")
-	f(changes, []string{"set commit-to-device"}, "store.aof=always", "today.shards=1", "storage=flash")
+	f(changes, nil, "store.aof=always", "today.shards=1")
+	f(changes, []string{"only in memory"}, "store.aof=always", "today.shards=1", "memory-only=true")
+	f(changes, []string{"set commit-to-device"}, "store.aof=always", "today.shards=1", "commit-to-device=false")
 	f(changes, nil, "store.aof=always", "today.shards=1", "storage=flash", "commit-to-device=true")
 	f(changes, nil, "store.aof=always", "storage=flash")
 	f(changes, nil, "store.aof=everysec", "today.shards=1", "storage=flash", "store.maxmemory-policy=volatile-ttl")

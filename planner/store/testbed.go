@@ -74,12 +74,11 @@ type RunServers struct {
 type Testbed interface {
 	// Traits returns the facts that do not depend on a plan.
 	Traits() TestbedTraits
-	// CostSettings returns the settings under which unit costs are measured before there is a plan.
-	CostSettings(onDevice bool) map[string]string
-	// CommitSettings returns the settings for the strictest commit level of the requirements.
-	CommitSettings(r *requirements.Requirements, onDevice bool) map[string]string
-	// PlannedSettings returns the settings of a plan's cluster for a test with the given replication factor.
-	PlannedSettings(p *planfile.Plan, planned *planfile.Candidate, copies int) map[string]string
+	// CostSettings returns the settings under which unit costs are measured before there is a plan. r must be the result
+	// of AdaptRequirements, and onDevice says whether the test keeps its records on a device.
+	CostSettings(r *requirements.Requirements, onDevice bool) map[string]string
+	// PlannedSettings returns the settings for a test of a plan's cluster.
+	PlannedSettings(p *planfile.Plan, planned *planfile.Candidate, onDevice bool) map[string]string
 	// FailoverWait returns the seconds that a test must allow for a slow failover, or zero if a
 	// failover takes less than a second.
 	FailoverWait(*requirements.Requirements) float64

@@ -11,6 +11,8 @@ type Traits struct {
 	API         API
 	Limits      Limits
 	Restart     *RestartCosts // nil if restarts are not modeled
+	// SafeByDefault reports that the store has strong consistency and durable writes, unless the requirements say otherwise.
+	SafeByDefault bool
 	// IgnoredKeys lists keys of the requirements that have no effect on the store. It omits the keys that IgnoresKey
 	// derives from the other traits.
 	IgnoredKeys []string
@@ -53,6 +55,8 @@ type Storage struct {
 	Snapshots  bool // a forked process writes the records in memory to a disk
 	Eviction   bool // a full process can evict the least recently used keys
 	StoredKeys bool // every record contains its key
+	// Log reports that records in memory can also be written to a log, and GroupCommit that waiting writes share a sync.
+	Log, GroupCommit bool
 	// RenewalsPerRead is the number of records that a cache rewrites for each read, to evict the least recently used keys.
 	RenewalsPerRead float64
 	// ReadCacheBytes returns the size of the cache that keeps the hottest records of a namespace off its devices, on a

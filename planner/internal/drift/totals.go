@@ -103,6 +103,11 @@ func addNode(cluster *analysis.ObservedCluster, before, now *health.Response) {
 		if ns.StopWrites || headroom.RejectsRequests(node, ns) {
 			total.RejectingNodes++
 		}
+		if !headroom.IsWitness(node) {
+			total.IsAP = total.IsAP || ns.Mode == "ap"
+			total.IsBuffered = total.IsBuffered || ns.RestartLoses == status.LosesLastWrites
+			total.IsMemoryOnly = total.IsMemoryOnly || ns.RestartLoses == status.LosesAllRecords
+		}
 		cluster.Namespaces[ns.Name] = total
 	}
 }

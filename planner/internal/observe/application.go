@@ -71,6 +71,15 @@ func (o *Observation) AddDependencies(used Counts) {
 	}
 }
 
+// AddMode records the mode of a namespace. The requirements have one mode, which is strong if that of any namespace is.
+func (o *Observation) AddMode(isStrong bool) {
+	if isStrong {
+		o.Mode = "sc"
+	} else if o.Mode == "" {
+		o.Mode = "ap"
+	}
+}
+
 // SetDurable records that today's writes are persisted, synchronously if sync is set. A store that keeps its data in
 // memory needs an append-only file for that.
 func (o *Observation) SetDurable(sync bool) {

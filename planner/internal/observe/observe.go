@@ -46,7 +46,7 @@ type Observation struct {
 	Name                 string       // the name of the resulting requirements
 	Servers              SourcedValue // machines that the system runs on
 	Copies               SourcedValue // replication factor; zero: unknown
-	StrongConsistency    bool         // a namespace has strong consistency
+	Mode                 string       // "sc" if a namespace has strong consistency, or "ap"; empty if the store has no such setting
 	Witness              string       // as in requirements.Redundancy
 	SinglePointOfFailure string       // why the loss of one server causes an outage; empty if it does not
 	Clients              Clients
@@ -117,13 +117,15 @@ type SourcedValue struct {
 
 // Namespace is a part of the data that is planned as a namespace.
 type Namespace struct {
-	Name        string
-	Flash       bool // the records are on devices
-	SyncWrite   bool // a write waits for the device
-	Storage     requirements.StorageOptions
-	Records     SourcedValue
-	Sizes       []requirements.SizeShare // the distribution of value sizes; empty if unknown
-	SizesSource string                   // the source of Sizes
+	Name      string
+	Flash     bool // the records are on devices
+	SyncWrite bool // a write waits for the device or the log
+	// Buffered and MemoryOnly report that a store which is safe by default runs in these weaker modes.
+	Buffered, MemoryOnly bool
+	Storage              requirements.StorageOptions
+	Records              SourcedValue
+	Sizes                []requirements.SizeShare // the distribution of value sizes; empty if unknown
+	SizesSource          string                   // the source of Sizes
 	// These are means per record, or zero if unknown.
 	Bins, BinNameBytes, SetBytes, KeyBytes SourcedValue
 	TTL                                    SourcedValue // seconds; zero: unknown, or not all records expire

@@ -11,7 +11,7 @@ import (
 func (o *Observation) Readings() *requirements.Requirements {
 	defaults := requirements.Defaults()
 	r := defaults.Clone()
-	r.Sources = map[string]requirements.Source{} // the user has stated nothing
+	r.Sources = map[string]requirements.Source{} // only the observed modes count as stated
 	r.Name = o.Name
 	r.Application = o.Application
 	setIfMeasured(&r.Connections, o.Clients.Connections.Value)
@@ -26,12 +26,22 @@ func (o *Observation) Readings() *requirements.Requirements {
 	r.Store.MaxShardSize = defaults.Store.MaxShardSize
 	r.Store.NodeTimeout = cmp.Or(o.Settings.NodeTimeout, defaults.Store.NodeTimeout)
 	r.Redundancy.Copies = []int{max(r.CurrentCluster.Copies, 2)}
-	r.Redundancy.StrongConsistency = o.StrongConsistency
+	r.Redundancy.StrongConsistency = o.Mode == "sc"
 	r.Redundancy.Witness = o.Witness
 
-	for i := range o.Namespaces {
-		r.Namespaces = append(r.Namespaces, o.Namespaces[i].readings())
+	markStated := func(isObserved bool, key string) {
+		if isObserved {
+			r.MarkStated(key)
+		}
 	}
+	for i := range o.Namespaces {
+		ns := &o.Namespaces[i]
+		r.Namespaces = append(r.Namespaces, ns.readings())
+		markStated(ns.SyncWrite || ns.Buffered, ns.Name+"."+requirements.KeyCommitToDevice)
+		markStated(ns.MemoryOnly, ns.Name+"."+requirements.KeyMemoryOnly)
+	}
+	markStated(o.Mode != "", requirements.KeyMode)
+	r.ApplyDefaultModes(true)
 	return r
 }
 
@@ -41,6 +51,7 @@ func (ns *Namespace) readings() requirements.Namespace {
 	n.Name = ns.Name
 	n.Flash = ns.Flash
 	n.SyncWrite = ns.SyncWrite
+	n.MemoryOnly = ns.MemoryOnly
 	n.StorageOptions = ns.Storage
 	n.DictionaryRatio = model.Exact(ns.CompressionRatio.Value)
 

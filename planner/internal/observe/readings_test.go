@@ -40,7 +40,7 @@ func TestTheReadingsAndTheFileDescribeTheSameSystem(t *testing.T) {
 			*share /= 100
 		}
 
-		s := Observation{Name: "test", Namespaces: []Namespace{n}, StrongConsistency: n.Flash, SinglePointOfFailure: "one host",
+		s := Observation{Name: "test", Namespaces: []Namespace{n}, Mode: []string{"sc", "ap"}[seed%2], SinglePointOfFailure: "one host",
 			Servers: SourcedValue{Value: 6}, Copies: SourcedValue{Value: float64(1 + seed%3)},
 			CurrentCluster: requirements.CurrentCluster{Store: StoreID("redis", "7.2"), Shards: 3},
 			Settings:       requirements.Store{AOF: "always", EvictionPolicy: "allkeys-lru", NodeTimeout: float64(seed % 2)}}

@@ -50,8 +50,8 @@ func (o *Observation) formatRequirements(at time.Time, parsed *requirements.Requ
 	default:
 		w.writeNumber("  replication-factor", o.Copies, "")
 	}
-	if o.StrongConsistency {
-		w.writeLine("  mode: sc", "as configured")
+	if o.Mode != "" {
+		w.writeLine("  mode: "+o.Mode, "as configured")
 	}
 	if o.Witness != "" {
 		w.writeLine("  witness: "+o.Witness, "a witness runs today")
@@ -143,6 +143,11 @@ func (w *requirementsWriter) writeNamespace(ns *Namespace) {
 	}
 	if ns.SyncWrite {
 		w.writeLine("    commit-to-device: true", "a write waits for the device")
+	} else if ns.Buffered {
+		w.writeLine("    commit-to-device: false", "as configured")
+	}
+	if ns.MemoryOnly {
+		w.writeLine("    memory-only: true", "as configured")
 	}
 
 	w.writeNumber("    records", ns.Records, "")

@@ -20,6 +20,7 @@ func dependentSettings(r *requirements.Requirements) []dependentSetting {
 	hasZones := slices.Max(r.Redundancy.Racks) > 1
 	hasLink := r.XDR.LinkBandwidth.P90 > 0
 	hasOutage := r.XDR.Outage.P90 > 0
+	keepsDeletes := slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return n.TombstoneRetention.P50 > 0 })
 	hasObservedStrings := slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool {
 		return n.Observed.MemoryPerKey > 0 && n.Observed.CollectionShare == 0
 	})
@@ -27,6 +28,7 @@ func dependentSettings(r *requirements.Requirements) []dependentSetting {
 	return []dependentSetting{
 		{"traffic.read-from", r.Traffic.ZoneLocalReads, zones, hasZones},
 		{"traffic.read-from", r.Traffic.ZoneLocalReads, "redundancy.mode=ap", !r.Redundancy.StrongConsistency},
+		{"keep-deletes", keepsDeletes, "redundancy.mode=ap", !r.Redundancy.StrongConsistency},
 		{requirements.KeyWitness, r.Redundancy.Witness != "", "redundancy.mode=sc", r.Redundancy.StrongConsistency},
 		{"traffic.cross-zone-usd-per-gb", r.Traffic.CrossZone != nil, zones, hasZones},
 		{"redundancy.zone-round-trip", r.Redundancy.ZoneRoundTrip.P90 > 0, zones, hasZones},

@@ -52,7 +52,9 @@ func (o *options) warnUnusedSettings(stores []store.Store, needs ...*requirement
 	// With whatif, an effect before or after the change suffices.
 	var all []dependentSetting
 	for _, r := range needs {
-		all = append(all, dependentSettings(r)...)
+		for _, s := range stores { // the default modes depend on the store
+			all = append(all, dependentSettings(store.AdaptRequirements(s, r))...)
+		}
 	}
 	for _, s := range all {
 		effective := s

@@ -74,7 +74,8 @@ func TestASettingWithoutEffectIsReported(t *testing.T) {
 			t.Errorf("%s with %v: %s", setting, more, warnings)
 		}
 	}
-	f("traffic.read-from=zone", "--set", "redundancy.zones=3")
+	f("traffic.read-from=zone", "--set", "redundancy.zones=3", "--set", "redundancy.mode=ap")
+	f("keep-deletes=48h", "--set", "redundancy.mode=ap")
 	f("redundancy.zone-round-trip=2ms", "--set", "redundancy.zones=3", "--set", "store.reads=2k/s")
 	f("xdr.link=1Gbps", "--set", "redundancy.sites=2")
 	f("observed-memory-per-key=300B", "--store", "valkey", "--set", "today.store=valkey")

@@ -94,7 +94,7 @@ func (v *verifier) newSpec(s testSetup) (*experiment.Spec, error) {
 	}
 	w.DictionaryRatio = v.plannedCompressionRatio()
 
-	c := rig.Cluster{TestCluster: s.TestCluster, Settings: v.rig.PlannedSettings(v.Plan, v.recommended, s.Copies), Threads: s.threads}
+	c := rig.Cluster{TestCluster: s.TestCluster, Settings: v.rig.PlannedSettings(v.Plan, v.recommended, s.onDevice), Threads: s.threads}
 	if s.onDevice {
 		c.Storage = &v.storage
 	}
@@ -103,7 +103,6 @@ func (v *verifier) newSpec(s testSetup) (*experiment.Spec, error) {
 		return nil, err
 	}
 	if s.onDevice {
-		delete(spec.NodeFlags, "memory-only")
 		maps.Copy(spec.NodeFlags, v.deviceSettings(s.data))
 	}
 	spec.Warmup = warmupDuration
@@ -118,7 +117,6 @@ func (v *verifier) deviceSettings(d dataset) map[string]string {
 	return map[string]string{
 		"device-size":      strconv.FormatInt(size, 10),
 		"write-block-size": strconv.FormatInt(block, 10),
-		"commit-to-device": strconv.FormatBool(v.evaluator.Demand.SyncWrites),
 	}
 }
 

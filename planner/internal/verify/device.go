@@ -268,7 +268,7 @@ func (v *verifier) runDeviceWrites(ctx context.Context) ([]finding, error) {
 	planned := float64(size.Device) * size.BlockFactor * amplification
 	syncs := 0.0
 	if v.evaluator.Demand.SyncWrites {
-		planned += model.PageBytes
+		planned += min(model.SyncPadding(r.Syncs/r.Operations, float64(size.Device)), model.PageBytes)
 		syncs = r.Syncs
 	}
 

@@ -103,7 +103,7 @@ func TestSurvivalVerdictAtEachThreshold(t *testing.T) {
 		wantText(t, got.text, says)
 		return got
 	}
-	commitMaster := func(v *verifier) { v.Plan.Requirements.Namespaces[0].CommitAll = false }
+	commitMaster := func(v *verifier) { setNamespaces(t, v, "records: 8M, commit: master") }
 	f(planfile.Confirmed, "0 of 70 checked", func(_ *verifier, m *rig.Run) {
 		m.Series[1].Failed,
 			m.Series[2].InDoubt = 3, 1

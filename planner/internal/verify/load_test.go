@@ -16,9 +16,9 @@ import (
 	"headroom/workloads/expect"
 )
 
-// plannedUS is the CPU time of roundVerifier's mean operation. Three quarters are reads of 10 us,
+// plannedUS is the CPU time of roundVerifier's mean operation. Three quarters are reads of 10 us and 1 us for their confirmation,
 // and a quarter are writes of 20 us with a replica write of 30 us. Each moves 1,006 bytes at 1 ns.
-const plannedUS = 0.75*(10+1.006) + 0.25*(20+30+2*1.006)
+const plannedUS = 0.75*(10+1+1.006) + 0.25*(20+30+2*1.006)
 
 // loadRun returns a run of two nodes with the planned mix and a multiple of the planned CPU time.
 func loadRun(opsPerSec int64, cpuRatio float64) *rig.Run {
@@ -46,7 +46,7 @@ func TestLoadTestOffersThePlannedLoadPerCore(t *testing.T) {
 	v := roundVerifier(t)
 	// 21 clients with pipelines of 3 keep about 32 requests in flight for each node.
 	// 64 MiB hold 62,601 records of 1,072 bytes.
-	wantText(t, f(v, 40000, 12000).setup, "2 map[consistency:available memory-only:true replication-factor:2]", " 21 63 3 62601 ", "[75 25 ")
+	wantText(t, f(v, 40000, 12000).setup, "2 map[commit-to-device:true consistency:strong replication-factor:2]", " 21 63 3 62601 ", "[75 25 ")
 	f(v, 12000, 0.9*12000)
 	f(v, 11996, 0) // the planned load is out of reach, so no open loop runs
 	v.pinnedCores, v.evaluator.Demand.Clients = 1, model.Clients{Connections: 1000, PipelineDepth: 100}
@@ -73,7 +73,7 @@ func TestCPUTimePerOperationIsComparedWithThePlan(t *testing.T) {
 	// Half of the reads and a quarter of the writes move one of four fields.
 	runs := roundRuns(loadRun(8000, 1), nil)
 	runs.data = dataset{bodyBytes: 1000, hashShape: hashShape{4, 0.5, 0.25}}
-	wantNear(t, "planned time with fields", v.cpuCost(runs, runs.closedLoop).planned, 0.75*10+0.25*50+1.25*(0.75*0.625+0.25*0.8125))
+	wantNear(t, "planned time with fields", v.cpuCost(runs, runs.closedLoop).planned, 0.75*11+0.25*50+1.25*(0.75*0.625+0.25*0.8125))
 }
 
 func TestCPUTestSaysWhyItDidNotShowThePlannedLoad(t *testing.T) {
@@ -111,7 +111,7 @@ func TestAHighCPUTimeRefutesOnlyIfNothingExplainsIt(t *testing.T) {
 		wantText(t, got.text, says)
 	}
 	f(roundRuns(loadRun(40000, 50), loadRun(12000, 60)), planfile.Refuted, "")
-	f(roundRuns(loadRun(40000, 1), loadRun(12000, 60)), planfile.NotChecked, "the cost at saturation, 21.3 us, does not refute")
+	f(roundRuns(loadRun(40000, 1), loadRun(12000, 60)), planfile.NotChecked, "the cost at saturation, 22 us, does not refute")
 	for busyPct, want := range map[float64]planfile.Verdict{75: planfile.Refuted, 76: planfile.NotChecked} {
 		r := roundRuns(loadRun(4000, 90), nil) // reads from a device raise the planned cost by half
 		r.onDevice, r.closedLoop.Devices = true, map[string][]result.DeviceSample{"node1": {{TSec: 4, OverSec: 2, BusyPct: busyPct}}}

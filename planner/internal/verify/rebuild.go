@@ -39,7 +39,7 @@ func (v *verifier) rebuildTests() []test {
 
 func (v *verifier) runRebuildTest(ctx context.Context) ([]finding, error) {
 	set := testSetup{TestCluster: v.rig.ReplicationGroup(v.recommended.Copies+1, v.recommended.Copies), readShare: v.readShare()}
-	set.onDevice = v.onRealDevice() && !v.evaluator.Demand.SyncWrites
+	set.onDevice = v.onRealDevice()
 	bytes := fullOrQuick[int64](v, 384<<20, 256<<20)
 	if set.onDevice {
 		bytes = v.maxDeviceDataBytes()

@@ -191,13 +191,14 @@ func TestNodesGetThePlannedSettings(t *testing.T) {
 		expect.Equal(t, "flags", fmt.Sprint(spec.NodeFlags), "map["+want+"]")
 	}
 	v := flashVerifier(t)
-	f(v, testSetup{TestCluster: topology.TestCluster{Copies: 2}, onDevice: true}, fmt.Sprint("commit-to-device:false consistency:available device-size:", (4*32+96)<<20,
+	f(v, testSetup{TestCluster: topology.TestCluster{Copies: 2}, onDevice: true}, fmt.Sprint("commit-to-device:true consistency:strong device-size:", (4*32+96)<<20,
 		" replication-factor:2 write-block-size:1048576"))
-	v.Plan.Requirements.Namespaces[0].CommitAll, v.Plan.NodeConfig = false, planfile.MigrateRateKey+" 5MB\n"
-	f(v, testSetup{TestCluster: topology.TestCluster{Copies: 2}}, "commit:master consistency:available memory-only:true migrate-rate:5000000B replication-factor:2")
-	v.Plan.Requirements.Redundancy.StrongConsistency, v.Plan.NodeConfig = true, ""
-	f(v, testSetup{TestCluster: topology.TestCluster{Copies: 2}}, "consistency:strong memory-only:true replication-factor:2")
-	f(v, testSetup{TestCluster: topology.TestCluster{Copies: 1}}, "consistency:available memory-only:true replication-factor:1")
+	f(v, testSetup{TestCluster: topology.TestCluster{Copies: 1}}, "commit-to-device:true consistency:strong replication-factor:1")
+
+	setNamespaces(t, v, "records: 8M, commit: master, memory-only: true")
+	v.Plan.NodeConfig = planfile.MigrateRateKey + " 5MB\n"
+	f(v, testSetup{TestCluster: topology.TestCluster{Copies: 2}},
+		"commit:master consistency:available memory-only:true migrate-rate:5000000B replication-factor:2")
 
 	expect.Equal(t, "block for two records of 600 kB", v.blockBytes(dataset{bodyBytes: 600e3}), 2<<20)
 	expect.Equal(t, "device in whole blocks, with 64 for the queue", deviceSize(11<<20, 8<<20), (5+64)*8<<20)

@@ -17,6 +17,7 @@ import (
 // first need five eighths of the memory.
 func twoNamespaces() *store.Cluster {
 	r := requirements.Defaults()
+	r.Redundancy.StrongConsistency = false // as in Aerospike's defaults
 	r.Namespaces = []requirements.Namespace{{Name: "hot", CommitAll: true}, {Name: "cold", CommitAll: true, Flash: true}}
 	return &store.Cluster{Requirements: &r, Model: &model.Model{BaseMemoryBytes: 1 << 30}, Type: &catalog.MachineType{DeviceBytes: 2 << 40},
 		Nodes: 8, Copies: 2, Racks: 1, UsableMemory: 17<<30 + 1000, DeviceFill: 0.6, LowWaterMark: 0.512,

@@ -85,7 +85,10 @@ func writeNamespace(b *strings.Builder, c *store.Cluster, n *requirements.Namesp
 	if n.Flash {
 		writeDevice(b, c, n)
 	} else {
-		b.WriteString("    memory-only: true\n")
+		fmt.Fprintf(b, "    memory-only: %t\n", n.MemoryOnly)
+	}
+	if n.IsPersistent() {
+		fmt.Fprintf(b, "    commit-to-device: %t\n", n.SyncWrite)
 	}
 
 	if r.Store.EvictionPolicy != "" {
@@ -133,7 +136,6 @@ func writeDevice(b *strings.Builder, c *store.Cluster, n *requirements.Namespace
 	if body, _ := n.LargestRecord().BodyBytes(); !fitsWriteBlock(body) { // Check has accepted the record
 		fmt.Fprintf(b, "    write-block-size: %v\n", units.Bytes(largeWriteBlockBytes))
 	}
-	fmt.Fprintf(b, "    commit-to-device: %t\n", n.SyncWrite)
 	if stop := math.Ceil(c.DeviceFill * 100 / maxShareOfStopWrites); stop > sizing.DefaultStopWritesPct {
 		fmt.Fprintf(b, "    stop-writes-used: %.0f\n", min(stop, 95))
 	}

@@ -15,7 +15,8 @@ import (
 // an eighth of the memory.
 func twoNamespaces() *store.Cluster {
 	r := requirements.Defaults()
-	r.Namespaces = []requirements.Namespace{{Name: "hot", CommitAll: true}, {Name: "cold", CommitAll: true, Flash: true}}
+	r.Redundancy.StrongConsistency = false
+	r.Namespaces = []requirements.Namespace{{Name: "hot", CommitAll: true, MemoryOnly: true}, {Name: "cold", CommitAll: true, Flash: true}}
 	return &store.Cluster{Requirements: &r, Type: &catalog.MachineType{Devices: 1}, Nodes: 6, Copies: 2,
 		Racks: 1, UsableMemory: 16<<30 + 1000,
 		Namespaces: []store.Usage{{Index: 2e9, Memory: 5e9}, {Index: 1e9, Flash: 90e9}},
@@ -49,7 +50,7 @@ func TestConfigHasOnlyTheKeysThatThePlanNeeds(t *testing.T) {
 	r := c.Requirements
 	c.Racks, c.Copies, c.MigrateRate, c.DeviceFill = 2, 3, 1001*1024, 0.64
 	r.Redundancy.FillDelay, r.XDR.Targets, r.Store.EvictionPolicy = 90, 1, "volatile-ttl"
-	r.Namespaces[0] = requirements.Namespace{Name: "null", TTL: model.Exact(45), TombstoneRetention: model.Exact(3 * 86400)}
+	r.Namespaces[0] = requirements.Namespace{Name: "null", MemoryOnly: true, TTL: model.Exact(45), TombstoneRetention: model.Exact(3 * 86400)}
 	r.Namespaces[1].SyncWrite, r.Namespaces[1].ValueBytes = true, model.Exact(1<<20-100)
 	// The migration rate has a margin of 10%. The fill of 64% is 85% of 75.3%, and eviction starts 3 points earlier.
 	check(`rack: 1
@@ -72,8 +73,8 @@ namespaces:
     keep-deletes: 168h
     device: DEVICE
     write-block-size: 8MiB
-    commit-to-device: true
     stop-writes-used: 76
+    commit-to-device: true
     evict-used: 73
     memory-limit: 2GiB
 `)
@@ -93,8 +94,8 @@ func TestConfigAtItsLimits(t *testing.T) {
 		return func(c *store.Cluster) { c.DeviceFill, c.Requirements.Store.EvictionPolicy = fill, "volatile-ttl" }
 	}
 	f(evicting(0.3), "commit-to-device: false\n    evict-used: 67\n")
-	f(evicting(0.6), "stop-writes-used: 71\n    evict-used: 68\n")
-	f(evicting(0.9), "stop-writes-used: 95\n    evict-used: 85\n")
+	f(evicting(0.6), "stop-writes-used: 71\n    commit-to-device: false\n    evict-used: 68\n")
+	f(evicting(0.9), "stop-writes-used: 95\n    commit-to-device: false\n    evict-used: 85\n")
 	f(func(c *store.Cluster) { c.Racks = 3 }, "1 to 3, 2 servers each")
 	f(func(c *store.Cluster) { c.UsableMemory = 4 << 20 }, "commit-to-device: false\n    memory-limit: 1MiB\n")
 	f(func(c *store.Cluster) { c.Type.Devices = 2 }, "the server's 2 devices")

@@ -34,7 +34,8 @@ const silentFailureDelay = 0.62 - 0.09
 // New returns the store. All its versions have the same formulas.
 func New(string) store.Store {
 	return &headroomStore{traits: store.Traits{
-		IgnoredKeys: []string{"application.largest-key", "today.max-item-size"},
+		IgnoredKeys:   []string{"application.largest-key", "today.max-item-size"},
+		SafeByDefault: true,
 
 		Product: store.Product{
 			Description: "this toolkit's own key-value store",
@@ -45,6 +46,8 @@ func New(string) store.Store {
 		},
 		Storage: store.Storage{
 			Flash:           true,
+			Log:             true,
+			GroupCommit:     true,
 			Compression:     []string{requirements.DictionaryCompression},
 			RenewalsPerRead: renewalsPerRead,
 			ReadCacheBytes:  sizing.ReadCacheBytes,

@@ -138,6 +138,7 @@ func TestSerialSections(t *testing.T) {
 		{store.AllRequests, 0.08, false, [3]float64{1, 12, 32}},
 		{store.DeviceReads, 0.92, false, [3]float64{2 * 2, 4 * 6, 3 * 8}},
 		{store.DeviceWrites, 1.45, false, [3]float64{2, 4, 3}},
+		{store.HotKeyWrites, 1, false, [3]float64{20, 20, 20}},
 	}
 	var got []row
 	for _, s := range New("").Traits().Limits.SerialSections {

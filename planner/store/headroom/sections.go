@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"headroom/node/sizing"
+	"headroom/planner/model"
 	"headroom/planner/store"
 )
 
@@ -17,6 +18,7 @@ import (
 //   - readers of the UDP port: 8% of the CPU time of all requests.
 //   - device readers: 92% of the CPU time that the device adds to a read.
 //   - write lock of each device: 1.45 µs per write.
+//   - writes of the hottest key: one group for each round trip and sync.
 func serialSections() []store.SerialSection {
 	stripes := func(n store.Node) float64 {
 		return float64(sizing.ReplicationConnections(int(math.Ceil(n.VCPUs)), int(n.Peers)))
@@ -43,6 +45,12 @@ func serialSections() []store.SerialSection {
 			Path:      store.DeviceWrites,
 			Cost:      1.45,
 			Instances: func(n store.Node) float64 { return n.Devices },
+		},
+		{
+			Name:      "the writes a second to the hottest key",
+			Path:      store.HotKeyWrites,
+			Cost:      1,
+			Instances: func(store.Node) float64 { return model.HotKeyGroup },
 		},
 	}
 }

@@ -2,6 +2,8 @@ package headroom
 
 import (
 	"fmt"
+	"slices"
+	"strconv"
 
 	"headroom/loadgen/result"
 	"headroom/planner/model"
@@ -40,32 +42,24 @@ func (testServer) Traits() store.TestbedTraits {
 	return store.TestbedTraits{SharedConnections: true, CompressionSetting: "compression"}
 }
 
-func (testServer) CostSettings(onDevice bool) map[string]string {
-	if onDevice {
-		return map[string]string{"consistency": consistencySetting(false), "commit-to-device": "false"}
-	}
-	return map[string]string{"consistency": consistencySetting(false), "memory-only": "true"}
-}
-
-func (testServer) CommitSettings(r *requirements.Requirements, onDevice bool) map[string]string {
-	settings := map[string]string{}
+// CostSettings states every mode, so that a test does not depend on the node's defaults. A test has one namespace, which
+// gets the strictest mode of any.
+func (testServer) CostSettings(r *requirements.Requirements, onDevice bool) map[string]string {
+	settings := map[string]string{"consistency": consistencySetting(r.Redundancy.StrongConsistency)}
 	if !r.WaitsForAllReplicas() {
 		settings["commit"] = "master"
 	}
-	if onDevice && r.CommitsToDevice() {
-		settings["commit-to-device"] = "true"
+
+	if !onDevice && !slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return !n.MemoryOnly }) {
+		settings["memory-only"] = "true"
+	} else {
+		settings["commit-to-device"] = strconv.FormatBool(r.CommitsToDevice())
 	}
 	return settings
 }
 
-func (t testServer) PlannedSettings(p *planfile.Plan, planned *planfile.Candidate, copies int) map[string]string {
-	settings := map[string]string{}
-	isStrong := p.Requirements.Redundancy.StrongConsistency
-	if !isStrong {
-		settings = t.CommitSettings(p.Requirements, false)
-	}
-	settings["memory-only"] = "true" // verify replaces it for a test on a device
-	settings["consistency"] = consistencySetting(isStrong && copies == planned.Copies)
+func (t testServer) PlannedSettings(p *planfile.Plan, _ *planfile.Candidate, onDevice bool) map[string]string {
+	settings := t.CostSettings(p.Requirements, onDevice)
 	if rate := p.MigrateRate(); rate > 0 {
 		settings["migrate-rate"] = fmt.Sprintf("%.0fB", rate)
 	}

@@ -46,7 +46,7 @@ func TestTestServersGetTheWholeSnapshotSchedule(t *testing.T) {
 			c.Type.Service = "ElastiCache"
 		}
 		c.Sharding.Settings = NewRedis("6.2").Deploy(c).Settings
-		got := testServer{}.PlannedSettings(&planfile.Plan{Requirements: c.Requirements}, &planfile.Candidate{Sharding: c.Sharding}, 0)
+		got := testServer{}.PlannedSettings(&planfile.Plan{Requirements: c.Requirements}, &planfile.Candidate{Sharding: c.Sharding}, false)
 		if got["save"] != "3600 1 300 100 60 10000" {
 			t.Errorf("managed %v: save %q", managed, got["save"])
 		}

@@ -79,10 +79,9 @@ func (testServer) Traits() store.TestbedTraits {
 }
 
 // CostSettings turns snapshots off, so that no fork disturbs a measurement.
-func (testServer) CostSettings(bool) map[string]string { return map[string]string{"save": ""} }
-
-// CommitSettings returns nil, because replication is always asynchronous.
-func (testServer) CommitSettings(*requirements.Requirements, bool) map[string]string { return nil }
+func (testServer) CostSettings(*requirements.Requirements, bool) map[string]string {
+	return map[string]string{"save": ""}
+}
 
 // testedSettings are the planned settings that test servers get. The remaining settings are omitted, because they
 // depend on the size of the machine.
@@ -91,7 +90,7 @@ var testedSettings = []string{
 	"cluster-migration-barrier", "hash-max-listpack-entries", "hash-max-listpack-value", "hash-max-ziplist-entries", "hash-max-ziplist-value",
 }
 
-func (testServer) PlannedSettings(p *planfile.Plan, planned *planfile.Candidate, _ int) map[string]string {
+func (testServer) PlannedSettings(p *planfile.Plan, planned *planfile.Candidate, _ bool) map[string]string {
 	timeout := strconv.FormatFloat(math.Ceil(1000*p.Requirements.Store.NodeTimeout), 'f', 0, 64)
 	settings := map[string]string{"cluster-node-timeout": timeout, "down-after-milliseconds": timeout}
 	lines := planned.Sharding.Settings

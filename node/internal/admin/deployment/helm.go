@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"headroom/node/sizing"
 	"headroom/workloads/units"
 )
 
@@ -56,9 +57,10 @@ func (d *deployment) helmValues() string {
 	}
 	values = values.with("resources", resources)
 
+	if volume := podVolume(config.namespaces(), memory); volume > 0 {
+		values = values.with("persistence", block{{"size", fmt.Sprintf("%dGi", max(volume+gib, minVolumeBytes)/gib)}})
+	}
 	if len(devices) > 0 {
-		// The volume holds the saved index, which is smaller than the memory.
-		values = values.with("persistence", block{{"size", fmt.Sprintf("%dGi", max(memory+gib, minVolumeBytes)/gib)}})
 		values = values.with("devices", devices)
 	}
 	if port := d.hosts.ports["redis"]; port != "" {
@@ -119,6 +121,18 @@ func (d *deployment) podMemory(namespaces []block) units.Bytes {
 		allowance = units.Bytes(request) - planned
 	}
 	return totalMemoryLimit(namespaces) + allowance
+}
+
+// podVolume returns the space that the namespaces need in data-dir: for their logs when the memory is full, and for
+// the saved index of those on devices, which is smaller than the pod's memory.
+func podVolume(namespaces []block, memory units.Bytes) (size units.Bytes) {
+	onDevices := func(ns block) bool { return ns.get("device") != nil }
+	if slices.ContainsFunc(namespaces, onDevices) {
+		size = memory
+	}
+
+	lacksLog := func(ns block) bool { return onDevices(ns) || ns.text("memory-only") == "true" }
+	return size + sizing.LogGrowthFactor*totalMemoryLimit(slices.DeleteFunc(slices.Clone(namespaces), lacksLog))
 }
 
 func totalMemoryLimit(namespaces []block) (total units.Bytes) {

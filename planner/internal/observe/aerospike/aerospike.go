@@ -65,7 +65,7 @@ func (a *aerospikeNamespace) observe(ctx context.Context, cfg *observe.Config) (
 	copies := cmp.Or(first.Sum("replication-factor"), first.Sum("effective_replication_factor"))
 	seen.Servers = observe.SourcedValue{Value: max(first.Sum("ns_cluster_size"), responding), Source: "nodes of the cluster"}
 	seen.Copies = observe.SourcedValue{Value: copies, Source: "as configured"}
-	seen.StrongConsistency = first["strong-consistency"] == "true"
+	seen.AddMode(first["strong-consistency"] == "true")
 
 	// A node that does not respond is assumed to have as many records as the others.
 	records := a.sumOverNodes("master_objects") * seen.Servers.Value / responding

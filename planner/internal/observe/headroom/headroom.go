@@ -149,8 +149,8 @@ func recordNodes(seen *observe.Observation, nodes []*status.Status) *observe.Nam
 			if ns.FilledPct > highestFillPct {
 				fullest, highestFillPct = &seen.Namespaces[i], ns.FilledPct
 			}
-			if seen.Namespaces[i].Flash {
-				seen.SetDurable(false)
+			if !IsWitness(node) {
+				recordPersistence(seen, &seen.Namespaces[i], ns.RestartLoses)
 			}
 			if ns.Limits.EvictUsedPct > 0 {
 				seen.Settings.EvictionPolicy = requirements.TTLPolicy
@@ -163,10 +163,21 @@ func recordNodes(seen *observe.Observation, nodes []*status.Status) *observe.Nam
 	if allLRU && seen.Settings.EvictionPolicy != "" {
 		seen.Settings.EvictionPolicy = requirements.LRUPolicy
 	}
-	if seen.Settings.AOF != "" {
-		seen.Note("The nodes do not report commit-to-device. Set it in each namespace that uses it.")
+	if slices.ContainsFunc(seen.Namespaces, func(n observe.Namespace) bool { return n.Flash && !n.SyncWrite && !n.Buffered }) {
+		seen.Note("The nodes do not report commit-to-device. Set it to false in each namespace that does not use it.")
 	}
 	return fullest
+}
+
+// recordPersistence records what a restart of a node loses. If the nodes differ, the weakest mode counts. Releases up to
+// 0.10 do not report that, and have no log.
+func recordPersistence(seen *observe.Observation, ns *observe.Namespace, loses string) {
+	ns.MemoryOnly = ns.MemoryOnly || !ns.Flash && cmp.Or(loses, status.LosesAllRecords) == status.LosesAllRecords
+	ns.Buffered = ns.Buffered || loses == status.LosesLastWrites
+	ns.SyncWrite = loses == status.LosesNothing && !ns.Buffered && !ns.MemoryOnly
+	if !ns.MemoryOnly {
+		seen.SetDurable(ns.SyncWrite)
+	}
 }
 
 // addHeadroomNamespace samples a namespace, unless it is empty.
@@ -220,7 +231,7 @@ func addHeadroomNamespace(seen *observe.Observation, ctx context.Context, c *cli
 	}
 
 	seen.Copies = observe.SourcedValue{Value: max(seen.Copies.Value, float64(ns.RF)), Source: "as configured"}
-	seen.StrongConsistency = seen.StrongConsistency || ns.Mode == "strong"
+	seen.AddMode(ns.Mode == "strong")
 	seen.Namespaces = append(seen.Namespaces, observed)
 }
 
