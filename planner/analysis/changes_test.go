@@ -304,7 +304,8 @@ func TestAPlanNamesTheRisksOfItsServers(t *testing.T) {
 	f("headroom", true, true, "storage=flash", "catalog.types=i4i.xlarge", "records=1G")
 	f("aerospike", true, false, "storage=flash", "catalog.types=L8s_v4", "records=1G")
 	f("headroom", false, false, "storage=flash", "catalog.types=r7g.xlarge+gp3")
-	f("headroom", false, false, "storage=dram", "catalog.types=i4i.xlarge")
+	f("headroom", true, false, "storage=dram", "catalog.types=i4i.xlarge") // the log is on local flash
+	f("headroom", false, false, "storage=dram", "memory-only=true", "catalog.types=i4i.xlarge")
 	f("valkey", true, false, "store.aof=everysec", "catalog.types=i4i.xlarge")
 	f("valkey", false, false, "store.aof=everysec", "catalog.types=r7g.xlarge")
 	f("valkey", false, false, "catalog.types=i4i.xlarge")

@@ -90,6 +90,9 @@ func TestTodaysCPUUseCountsForwardingOnce(t *testing.T) {
 	if err := plan.FitUtilization(in.Requirements); err != nil {
 		t.Fatal(err)
 	}
+	if err := in.Requirements.Set("redundancy.mode=ap", "memory-only=true"); err != nil { // forwarding repeats no confirmation or sync
+		t.Fatal(err)
+	}
 	su, err := newSetup(in)
 	if err != nil {
 		t.Fatal(err)

@@ -128,8 +128,10 @@ func TestTheOrderOfOptionsAgreesWithTheRecommendation(t *testing.T) {
 func checkOrderRemark(t *testing.T, p *planfile.Plan) {
 	t.Helper()
 	isSorted := p.Options[0].ExtraUSDPerMonth == 0
-	for i := 1; i < len(p.Options); i++ {
-		isSorted = isSorted && !(planfile.BillDifference(&p.Options[i-1], &p.Options[i]) > 0)
+	// An option that gives up a safeguard states its own reason.
+	ranked := slices.DeleteFunc(slices.Clone(p.Options), func(o planfile.PlanOption) bool { return o.Kind.GivesUpSafeguard() })
+	for i := 1; i < len(ranked); i++ {
+		isSorted = isSorted && !(planfile.BillDifference(&ranked[i-1], &ranked[i]) > 0)
 	}
 
 	details := fmt.Sprint(explain.NewAnswer(p, explain.Terminal).Details)

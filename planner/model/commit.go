@@ -1,5 +1,7 @@
 package model
 
+import "cmp"
+
 // The default costs of strong consistency and of group commit. A fitted Model replaces the two CPU times.
 const (
 	// DefaultStrongReadCPU is the microseconds of CPU time that strong consistency adds to a read, on all nodes together.
@@ -17,6 +19,12 @@ const (
 	// the device profiles nvme and cloud-network.
 	LocalSync, NetworkSync = 35e-6, 1.4e-3
 )
+
+// ModeCosts returns StrongReadCPU and SyncCPU. A cost that was not measured is the default, at the speed of the model's machine.
+func (m *Model) ModeCosts() (strongRead, sync float64) {
+	speed := cmp.Or(m.Host.Speed.VCPU, 1)
+	return cmp.Or(m.StrongReadCPU, DefaultStrongReadCPU/speed), cmp.Or(m.SyncCPU, DefaultSyncCPU/speed)
+}
 
 // GroupCommits returns the syncs per second for writes that are spread over devices. The writes that arrive during a
 // sync of the given seconds share the next one. A lone write has a sync to itself, but a device never needs more than

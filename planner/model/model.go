@@ -182,8 +182,8 @@ func (m *Model) ScaleCPU(k float64) *Model {
 	c.IdleCPU *= k
 	c.SwitchCPU *= k
 	c.FlashReadCPU *= k
-	c.StrongReadCPU = k * cmp.Or(m.StrongReadCPU, DefaultStrongReadCPU)
-	c.SyncCPU = k * cmp.Or(m.SyncCPU, DefaultSyncCPU)
+	strongRead, sync := m.ModeCosts()
+	c.StrongReadCPU, c.SyncCPU = k*strongRead, k*sync
 	c.Devices = maps.Clone(m.Devices)
 	for name, d := range c.Devices {
 		d.ReadCPU *= k

@@ -547,8 +547,8 @@ func resolveMachine(t *catalog.MachineType, m *model.Model, at valueResolver, z 
 		idleCores:        m.IdleCPU * kernel,
 		correctionFactor: 1,
 	}
-	k.strongReadCPU = cmp.Or(m.StrongReadCPU*cpu, model.DefaultStrongReadCPU*1e-6*relativeTime)
-	k.syncCPU = cmp.Or(m.SyncCPU*kernel, model.DefaultSyncCPU*1e-6*relativeTime)
+	strongRead, sync := m.ModeCosts()
+	k.strongReadCPU, k.syncCPU = strongRead*cpu, sync*kernel
 	k.syncSeconds = syncSeconds(t, m)
 
 	flashRead, _ := m.FlashReadCost()

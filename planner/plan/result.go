@@ -195,6 +195,7 @@ func (pl *Planner) VerificationBasis(t *catalog.MachineType) *planfile.Verificat
 
 	// Host.Speed is not stored in files, so the speed of the measured machine is folded into the scaling factor.
 	m := *cmp.Or(pl.unscaledModel, pl.Model) // a test cannot check the costs that follow from a stated CPU use
+	m.StrongReadCPU, m.SyncCPU = m.ModeCosts()
 	m.CPUScalingError, m.Host.Speed = m.CPUScalingError.Times(cmp.Or(m.Host.Speed.VCPU, 1)), model.Speed{}
 
 	b := &planfile.VerificationBasis{
