@@ -27,6 +27,9 @@ func HeadroomServer(statusJSON []byte, namespace string, limits Limits) (result.
 		if ns.Name == namespace {
 			r.Server.Settings["replication-factor"], r.Server.Settings["commit"] = strconv.Itoa(ns.RF), ns.Commit
 			r.Server.Settings["consistency"] = strings.Replace(ns.Mode, "ap", "available", 1)
+			if ns.RestartLoses != "" { // release 0.10 does not report it
+				r.Server.Settings["commit-to-device"] = strconv.FormatBool(ns.RestartLoses == status.LosesNothing)
+			}
 		}
 	}
 

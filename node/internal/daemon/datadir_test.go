@@ -147,7 +147,7 @@ func TestAHungDataDirDoesNotBlockAQuorum(t *testing.T) {
 func TestAClusterInMemorySurvivesAStallOfSharedStorage(t *testing.T) {
 	testmark.Slow(t)
 	var f freezer
-	inBubbleWith(t, 2, f.on(1, f.on(2, memoryOnly(withDataDirs(t)))), func(b *bubble) {
+	inBubbleWith(t, 2, f.on(1, f.on(2, asAP(memoryOnly(withDataDirs(t))))), func(b *bubble) {
 		b.fill(30)
 		f.freeze()
 		b.await("the report of the hang", func() bool {

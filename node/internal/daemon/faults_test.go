@@ -209,7 +209,11 @@ func (b *bubble) changeView() {
 func hungDataDir(needed bool) func(*testing.T, Observer) {
 	return func(t *testing.T, observe Observer) {
 		var f freezer
-		inBubbleWith(t, 3, f.on(3, memoryOnly(withDataDirs(t))), func(b *bubble) {
+		with := withDataDirs(t)
+		if !needed {
+			with = asAP(memoryOnly(with))
+		}
+		inBubbleWith(t, 3, f.on(3, with), func(b *bubble) {
 			b.fill(50)
 			f.freeze()
 			defer f.thaw()

@@ -45,7 +45,8 @@ type slowCase struct {
 	syncTime          time.Duration // of the data directory
 	deviceTime        time.Duration // of each request to the device
 
-	isQuick bool // the case runs even if exhaustive tests are skipped
+	isMemoryOnly bool
+	isQuick      bool // the case runs even if exhaustive tests are skipped
 }
 
 var slowCases = []slowCase{
@@ -58,7 +59,7 @@ var slowCases = []slowCase{
 	{name: "one needs 400 ms for each fsync of its `data-dir`", node: 2, syncTime: 400 * time.Millisecond, isQuick: true},
 	{name: "the principal needs 5 s for each fsync", node: slowClusterSize, syncTime: 5 * time.Second},
 	{name: "one needs 1.5 s for each request to its device", node: 2, deviceTime: 1500 * time.Millisecond},
-	{name: "all need 400 ms for each fsync", syncTime: 400 * time.Millisecond, isQuick: true},
+	{name: "all need 400 ms for each fsync, memory-only", syncTime: 400 * time.Millisecond, isMemoryOnly: true, isQuick: true},
 	{name: "all send their packets 250 ms late", delayOut: 250 * time.Millisecond},
 }
 
@@ -126,7 +127,7 @@ func runSlowCase(t *testing.T, c *slowCase, strong bool) slowResult {
 	configure := func(id byte, cfg *Config) {
 		cfg.DataDir = filepath.Join(dir, cfg.Node.String())
 		cfg.wrapDir = func(d disk.Dir) disk.Dir { return slowDir{d, s.sleeper(id, c.syncTime)} }
-		ns := NamespaceConfig{Name: "default", MemoryLimit: 64 << 20, Strong: strong, Available: !strong}
+		ns := NamespaceConfig{Name: "default", MemoryLimit: 64 << 20, Strong: strong, Available: !strong, MemoryOnly: c.isMemoryOnly}
 		if c.deviceTime > 0 {
 			device := slowDevice{disk.NewMemory("device", 8<<20, 4096), s.sleeper(id, c.deviceTime)}
 			ns.Devices, ns.WriteBlock, ns.CommitToDevice = []string{"device"}, 128<<10, true

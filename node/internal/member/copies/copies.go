@@ -178,7 +178,7 @@ func (f *Facts) safeToStop(shortfall Shortfall, whyNotRedundant string) (bool, s
 
 	for i := range f.Namespaces {
 		ns := &f.Namespaces[i]
-		switch why := cmp.Or(ns.VoteNeeded, f.whyLastCopy(ns)); {
+		switch why := cmp.Or(f.whyLastCopy(ns), ns.VoteNeeded); {
 		case why == "":
 		case ns.Plan.BeingRemoved && !hasSetAside(ns):
 			whySafe += "; except in namespace " + ns.Name + ", which is being removed and becomes unavailable"

@@ -17,7 +17,7 @@ package liveness
 //	one needs 400 ms for each fsync of its data-dir  2 ms / 2 ms
 //	the principal needs 5 s for each fsync           2 ms / 2 ms
 //	one needs 1.5 s for each request to its device   2 ms / 2 ms
-//	all need 400 ms for each fsync                   2 ms / 438 ms
+//	all need 400 ms for each fsync, memory-only      2 ms / 438 ms
 //	all send their packets 250 ms late               752 ms / 1053 ms
 //
 // A node that is just fast enough can become too slow at any later time, and that costs one failover.
