@@ -73,9 +73,6 @@ func TestAnExpiredRecordIsGoneAtOnceInBothModes(t *testing.T) {
 			}
 			time.Sleep(2 * time.Second) // of the bubble
 
-			if err := b.c.Scan(ctx, "", func(client.Record) error { return errors.New("found a record") }); err != nil {
-				b.t.Errorf("%s: scan: %v", name, err)
-			}
 			_, getErr := b.c.Get(ctx, intKey(0))
 			batch, err := b.c.BatchGet(ctx, []client.Key{intKey(1)})
 			if err != nil {

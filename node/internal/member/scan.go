@@ -185,10 +185,7 @@ const endCursor = ^scanCursor(0)
 // appendRecords appends to the page the records up to s.lastCursor that fit. overflowAt is the position of the
 // first record that does not fit, or endCursor if all fit.
 func (s *scanner) appendRecords(from scanCursor, limit int) (next scanCursor, done bool, overflowAt scanCursor) {
-	sec := s.handler.lease.Now().UnixSeconds()
-	if s.namespace.expiresByDelete() {
-		sec = uint32(s.namespace.n.Clock.SafeMS() / 1000) // a get would delete the records that this hides
-	}
+	sec := uint32(s.namespace.expiryTimeMS(s.handler.lease.Now().WallMS) / 1000)
 	overflowAt = endCursor
 	start := storage.Cursor(from >> tieBits)
 
