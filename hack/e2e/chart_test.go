@@ -130,6 +130,8 @@ func TestTheChartWarnsOfVolumesWithoutSpaceForTheIndex(t *testing.T) {
 		"replicas=3":                          "",
 		"namespaces.default.device-size=9GiB": "persistence.size=11Gi", // and 1.5 GiB of memory
 		"resources.limits.memory=64Gi":        "persistence.size=12Gi", // half of the device
+
+		"resources.limits.memory=64Gi,namespaces.default.device-size=null": "persistence.size=96Gi", // the log
 	} {
 		out, code := runCommand(t, time.Minute, "helm", "install", "db", chartDir, "--dry-run=client", "--set", values)
 		if got := regexp.MustCompile(`persistence.size=\w+`).FindString(out); code != 0 || got != want {

@@ -69,7 +69,8 @@ func (n *Node) Status() *status.Status { return n.node.Status() }
 // Another node may then be restarted. It fails only if ctx ends.
 func (n *Node) AwaitJoined(ctx context.Context) error { return n.node.AwaitJoined(ctx) }
 
-// SafeToStop reports whether every partition has a complete replica on another node, and gives the reason.
+// SafeToStop reports whether every partition has a complete replica on another node, and gives the reason. Stop the node with
+// Leave, because the others may need its vote until it has handed that over.
 func (n *Node) SafeToStop() (safe bool, reason string) { return n.node.SafeToStop() }
 
 // SetRoster changes the voters of a strong-consistency namespace. Only the principal can do this; other nodes return the

@@ -73,7 +73,7 @@ podSecurityContext:
 # restore the replicas of a dead pod.
 recoverySeconds: 3600
 # How long the pod may then take to hand its partitions over. If all namespaces are on devices
-# and none has strong consistency, this replaces config.drain-timeout.
+# and none states `consistency: strong`, this replaces config.drain-timeout.
 handoverSeconds: 120
 # How long the node may take to respond to its first probe.
 startupSeconds: 600

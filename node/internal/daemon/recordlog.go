@@ -108,7 +108,7 @@ func (c *Config) prepareLogs(last, next cluster.Incarnation) error {
 	var current []string
 	for _, e := range entries {
 		dir := filepath.Join(c.DataDir, e.Name())
-		if !strings.HasSuffix(dir, logDirSuffix) {
+		if e.Type().IsRegular() || !strings.HasSuffix(dir, logDirSuffix) {
 			continue
 		}
 		isCurrent, err := isLogCurrent(dir, last)

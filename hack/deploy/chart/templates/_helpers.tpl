@@ -132,7 +132,7 @@ client-protocol-users: /users/users
 
 {{/*
 Not empty if config.drain-timeout limits the handover instead of handoverSeconds. That needs a
-namespace that is in memory or has strong consistency.
+namespace that is in memory or states `consistency: strong`.
 */}}
 {{- define "headroom.keepsDrainTimeout" -}}
 {{- if hasKey .Values.config "drain-timeout" }}

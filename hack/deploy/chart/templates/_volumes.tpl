@@ -18,6 +18,18 @@ more than the three quarters of its memory that it uses for records.
 {{- min (div (include "headroom.deviceBytes" .) 2) (div (mul $memory 3) 4) }}
 {{- end }}
 
+{{/* The most bytes that the logs need: twice the three quarters of the memory that a node uses for records. */}}
+{{- define "headroom.logBytes" -}}
+{{- $bytes := 0 }}
+{{- range (include "headroom.config" . | fromYaml).namespaces }}
+{{- $evicts := or (index . "evict-used") (eq (toString (index . "evict-policy")) "lru") }}
+{{- if not (or .device $evicts (eq (toString (index . "memory-only")) "true")) }}
+{{- $bytes = div (mul (include "headroom.bytes" $.Values.resources.limits.memory) 3) 2 }}
+{{- end }}
+{{- end }}
+{{- $bytes }}
+{{- end }}
+
 {{/* The entries of devices with a volumeMode, as YAML. It takes a list of the context and the mode. */}}
 {{- define "headroom.devices" -}}
 {{- range $device, $volume := (first .).Values.devices }}
