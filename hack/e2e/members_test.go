@@ -71,7 +71,10 @@ func TestServersThatAreGoneAreRemovedByForceAndReplaced(t *testing.T) {
 	kill3()
 	awaitMemberStates(t, node, addrs[0], all(status.MemberAbsent))
 	wantFailure("only 1 of the 3", "remove", "node2", "node3", "--addr", addrs[0])
+	wantFailure("roster set", "remove", "--force", "node2", "node3", "--addr", addrs[0])
+	wantSuccessWith(t, "1 of 1 votes", node, "roster", "set", "--nodes", "1", "--force", "--insecure", "--addr", addrs[0])
 	wantSuccessWith(t, "node3 is removed", node, "remove", "--force", "node2", "node3", "--insecure", "--addr", addrs[0])
+	wantSuccessWith(t, "1 of 1 votes", node, "roster", "set", "--nodes", "all", "--insecure", "--addr", addrs[0])
 
 	start(1)
 	awaitMemberStates(t, node, addrs[1], map[string]string{"node2": status.MemberRemoved})
