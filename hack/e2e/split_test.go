@@ -314,6 +314,7 @@ func (m *machines) mergedInTwoViews() bool {
 func runSplitTest(t *testing.T, a *splitTest) {
 	t.Helper()
 	m := newMachines(t, splitTestNodes)
+	m.flags = []string{"--consistency", "available"}
 	m.startNodes(t)
 	m.await(t, time.Minute)
 	a.sides = [2]*side{newSide(t, m, "A", m.clientA(), 1, 2), newSide(t, m, "B", m.clientB(), 3, 4)}

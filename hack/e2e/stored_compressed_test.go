@@ -98,8 +98,9 @@ func checkStoredCompressed(t *testing.T, dir string, want compressionStatus) {
 	}
 	stored := identity()
 	// Compression is off, so the node trains no dictionary. The second start opens what the first has written.
+	// A conversion to strong consistency would be recorded in the origin.
 	for range 2 {
-		n := startSingleNode(t, program("node"), dir)
+		n := startSingleNode(t, program("node"), dir, "--consistency", "available")
 		n.checkOrders(t)
 		list := storedRecords()
 		for i := range storedVisits {

@@ -55,7 +55,7 @@ func TestStoredLRUCachesKeepTheirRenewalsAndEvictions(t *testing.T) {
 		for name, wantWarm := range map[string]bool{"killed": false, "ended": true} {
 			t.Run(name, func(t *testing.T) {
 				// The first start evicts nothing, so only the stored cutoff hides the evicted records on the device.
-				log := checkStoredLRU(t, startSingleNode(t, program("node"), filepath.Join(dir, name)), want)
+				log := checkStoredLRU(t, startSingleNode(t, program("node"), filepath.Join(dir, name), "--consistency", "available"), want)
 				wantTexts(t, log, fmt.Sprint("warm=", wantWarm))
 
 				checkStoredLRU(t, startLRUNode(t, program("node"), filepath.Join(dir, name)), want)

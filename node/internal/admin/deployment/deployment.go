@@ -118,10 +118,14 @@ func (d *deployment) readInputs() (err error) {
 	if d.plan, err = readPlan(d.PlanPath); err != nil {
 		return err
 	}
-	if d.hosts, err = readHosts(d.HostsPath, d.plan, d.CheckKeys); err != nil {
+	if d.state, err = readState(d.Dir); err != nil {
 		return err
 	}
-	if d.state, err = readState(d.Dir); err != nil {
+	d.state.StatesModes = d.state.StatesModes || d.state.isNew()
+	if d.state.StatesModes {
+		d.plan.stateModes()
+	}
+	if d.hosts, err = readHosts(d.HostsPath, d.plan, d.CheckKeys); err != nil {
 		return err
 	}
 	if len(d.hosts.hosts) == 0 && len(d.state.NodeIDs) > 0 {

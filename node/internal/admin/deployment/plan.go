@@ -130,11 +130,6 @@ func (p *plan) readConfig(name, config string) (block, error) {
 		err = fmt.Errorf("%s lists no namespace", name)
 	}
 
-	namespaces := b.namespaces()
-	for i, ns := range namespaces {
-		namespaces[i] = withPlannedModes(ns)
-	}
-
 	var failures block
 	if n := p.Requirements.Redundancy.FailNodes; n != "" {
 		failures = failures.with("fail-servers", n.String())
@@ -142,7 +137,18 @@ func (p *plan) readConfig(name, config string) (block, error) {
 	if n := p.Requirements.Redundancy.FailRacks; n != "" {
 		failures = failures.with("fail-zones", n.String())
 	}
-	return failures.overlay(b.without("namespaces", "rack", "redis-protocol")).with("namespaces", namespaces), err
+	return failures.overlay(b.without("namespaces", "rack", "redis-protocol")).with("namespaces", b.namespaces()), err
+}
+
+// stateModes makes both configurations state the modes of all namespaces.
+func (p *plan) stateModes() {
+	for _, config := range []*block{&p.serverConfig, &p.podConfig} {
+		namespaces := config.namespaces()
+		for i, ns := range namespaces {
+			namespaces[i] = withPlannedModes(ns)
+		}
+		*config = config.with("namespaces", namespaces)
+	}
 }
 
 // withPlannedModes returns a plan's namespace with the modes that it does not state. Such a plan is from a release in

@@ -36,6 +36,9 @@ type state struct {
 	Zones []string `json:"zones,omitempty"`
 	// Namespaces lists the namespaces of the last plan.
 	Namespaces []string `json:"namespaces,omitempty"`
+	// StatesModes means that the nodes' files state the modes of the plan, even if the plan does not. The nodes of an older
+	// deployment follow the defaults instead, and may have become strong, which cannot be undone.
+	StatesModes bool `json:"states_modes,omitempty"`
 	// Checksums holds the checksum of each file as it was generated, by its path in the directory.
 	Checksums map[string]string `json:"checksums"`
 }
