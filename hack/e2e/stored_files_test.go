@@ -30,6 +30,7 @@ func TestStoredRunsModelsAndPlansAreRead(t *testing.T) {
 }
 
 func checkStoredFiles(t *testing.T, dir string) {
+	const measuredMode = "redundancy.mode=ap" // of the archived runs
 	file := func(name string) string { return filepath.Join(dir, name) }
 	run, err := result.Open(file("run"))
 	if err != nil {
@@ -51,9 +52,9 @@ func checkStoredFiles(t *testing.T, dir string) {
 	}
 	wantSuccessWith(t, "", program("planner"), "fit", file("run"), "--device", file("profile.yaml"), "-o", file("new-model.json"))
 	wantSuccessWith(t, "", program("planner"), "plan", "profiles", "--model", file("model.json"), "--set", "catalog.types=i4i.32xlarge",
-		"--set", "draws=200", "--set", anyLatency, "-o", file("new-plan.json"))
+		"--set", "draws=200", "--set", anyLatency, "--set", measuredMode, "-o", file("new-plan.json"))
 	wantSuccessWith(t, "", program("planner"), "whatif", "profiles", "--model", file("model.json"), "--provider", "aws",
-		"--set", "draws=200", "--set", anyLatency, "--set", "redundancy.fail-nodes=2")
+		"--set", "draws=200", "--set", anyLatency, "--set", measuredMode, "--set", "redundancy.fail-nodes=2")
 	wantSuccessWith(t, "", program("planner"), "diff", file("plan.json"), file("new-plan.json"))
 	wantSuccessWith(t, "", program("reports"), "show", file("plan.json"), "-o", file("plan.html"))
 	checkModelAndPlan(t, dir, run.Summary.ID)

@@ -284,6 +284,6 @@ func TestARollbackKeepsRemovalsAndAbsences(t *testing.T) {
 	old, dir, addr := previousProgram(t, "node"), t.TempDir(), freeAddr(t)
 	writeMembersWith(t, program("node"), dir)
 
-	startMemoryNode(t, old, filepath.Join(dir, "node1"), "--node-id", "1", "--listen", addr)
+	startMemoryNode(t, old, filepath.Join(dir, "node1"), "--node-id", "1", "--listen", addr, "--consistency", "strong")
 	awaitMemberStates(t, old, addr, map[string]string{"node2": status.MemberAbsent, "node3": status.MemberRemoved})
 }

@@ -31,11 +31,12 @@ func TestTheRelayWarningNamesTheWorstSitePair(t *testing.T) {
 }
 
 func TestStaleReadsAreAllowedOnlyInANetworkPartitionOfAnAPNamespace(t *testing.T) {
-	flags := map[string]string{}
+	linear := &result.LinearizabilityCheck{}
 	f := func(want result.Level, split int64, a result.Audit) {
 		t.Helper()
-		s := &Trial{Session: &Session{Spec: &Spec{NodeFlags: flags}}, partitionReadAnomalies: split}
+		s := &Trial{partitionReadAnomalies: split}
 		s.Summary.Audit = a
+		s.Summary.Audit.Linear = linear
 		list := []result.Verdict{{Rule: "AUDIT", Level: result.Fail}}
 		s.downgradePartitionReads(list)
 		if list[0].Level != want {
@@ -47,6 +48,8 @@ func TestStaleReadsAreAllowedOnlyInANetworkPartitionOfAnAPNamespace(t *testing.T
 	f(result.Fail, 0, result.Audit{StaleReads: 8})
 	f(result.Fail, 8, result.Audit{StaleReads: 8, Lost: 1})
 	f(result.Fail, 8, result.Audit{StaleReads: 8, Corrupt: 1})
-	flags["consistency"] = "strong"
+	linear.Promised = true
+	f(result.Fail, 8, result.Audit{StaleReads: 8})
+	linear = nil // the mode is unknown
 	f(result.Fail, 8, result.Audit{StaleReads: 8})
 }
