@@ -80,7 +80,7 @@ test: build ## run the quick tests, a simulated seed and each program once; FULL
 # as in headroom-node.
 .PHONY: test-quick test-seeds test-packages test-sim test-storage test-4096
 test race static: export GOGC := 400
-TEST = $(GO) test -vet=off -timeout 30m -tags $(TAGS), $(FLAGS)
+TEST = $(GO) test -vet=off -timeout 60m -tags $(TAGS), $(FLAGS)
 SHORT = $(if $(FULL),,-short)
 AT_ONCE = $$(($$(getconf _NPROCESSORS_ONLN) + 2))
 

@@ -72,10 +72,10 @@ func runLRUInUse(seed uint64, log func(string)) (result, error) {
 
 // findCutOffSessions adds the sessions that a second fault has hit: half of the nodes or more have excluded a node other than the
 // isolated one, and have no replica themselves. An outdated replica of an unavailable partition cannot be renewed, so it does
-// not count.
+// not count. Nor does that of the isolated node, whose renewals are dropped if it merges while the other replica is absent.
 func (c *lruCache) findCutOffSessions(found map[int]bool) {
 	holds := func(n *Node, key int) bool {
-		if !n.Up {
+		if !n.Up || n == c.isolated {
 			return false
 		}
 		d := c.digest(key)
