@@ -91,3 +91,16 @@ func TestAnExpiredRecordIsGoneAtOnceInBothModes(t *testing.T) {
 		})
 	}
 }
+
+func TestNoNodeOfThreeAnswersAStrongReadWithoutAConfirmation(t *testing.T) {
+	inBubbleWith(t, 3, withDataDirs(t), func(b *bubble) {
+		b.fill(1)
+		time.Sleep(time.Second) // of the bubble
+		d, _ := intKey(0).Digest()
+		for id, n := range b.nodes {
+			if _, _, ok := (*gatewayNode)(&n.environment).Lookup(0, &d, nil); ok {
+				b.t.Errorf("node%d has answered before a majority had confirmed the View", id)
+			}
+		}
+	})
+}

@@ -421,8 +421,8 @@ func TestTheOtherProtocolOnAStrongNamespace(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, ok := (*gatewayNode)(&n.environment).Lookup(0, &d, nil); ok {
-		t.Error("a read was answered before a majority had confirmed the View")
+	if _, _, ok := (*gatewayNode)(&n.environment).Lookup(0, &d, nil); !ok {
+		t.Error("a read waits for a confirmation, although the node is its own majority")
 	}
 	if there, err := other.Delete(nil, key); err != nil || !there {
 		t.Errorf("delete: %v, %v", there, err)
