@@ -101,6 +101,8 @@ func TestScaleCPUChangesOnlyTheCostsOfRequests(t *testing.T) {
 	d.ReadCPU, d.WriteCPU, d.WakeCPU = 15, 18, 21
 	want.Devices["d"], want.IdleCPU = d, 3*m.IdleCPU
 	want.FlashReadCPU *= 3
+	strongRead, sync := m.ModeCosts()
+	want.StrongReadCPU, want.SyncCPU = 3*strongRead, 3*sync
 	if got := m.ScaleCPU(3); !reflect.DeepEqual(got, want) || !reflect.DeepEqual(m, was) {
 		t.Errorf("scaled %+v, want %+v; the original is %+v", got, want, m)
 	}

@@ -110,7 +110,7 @@ func TestADeviceIsDisturbedByItsOwnSlicesOnly(t *testing.T) {
 
 func TestAnImpreciseCPUTimeIsNamedOnlyIfItAddsServers(t *testing.T) {
 	testmark.Slow(t)
-	const boundByCPU, boundByMemory = "records: 1M, reads: 300k/s", "records: 40M, value-size: 1KiB, reads: 1k/s"
+	const boundByCPU, boundByMemory = "records: 1M, reads: 330k/s", "records: 40M, value-size: 1KiB, reads: 1k/s"
 	f := func(namespace string, spread float64, disturbed timingSet, want bool) {
 		t.Helper()
 		cfg, m := config(t), fitted(t)

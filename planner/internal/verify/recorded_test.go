@@ -30,6 +30,7 @@ const fakeNode = "testdata/node.sh"
 // replay verifies plans for one small machine type against the run folders in testdata/scenario. The
 // tests take the true costs from the same folders, so they do not depend on the recorded speed.
 type replay struct {
+	modes []string // settings for every plan
 	*testing.T
 	scenario    string
 	model       *model.Model
@@ -75,7 +76,7 @@ func (r *replay) plan(sets ...string) *planfile.Plan {
 	r.Helper()
 	needs, err := requirements.Parse("needs.yaml", []byte("version: 1\ndraws: 100\nmax-nodes: 64\nnamespaces:\n  - {name: a, records: 1M, value-size: 100B, reads: 100/s}\n"))
 	if err == nil {
-		err = needs.Set(sets...)
+		err = needs.Set(append(sets, r.modes...)...)
 	}
 	if err != nil {
 		r.Fatal(err)

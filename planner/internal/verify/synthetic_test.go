@@ -34,6 +34,7 @@ func roundVerifier(t *testing.T) *verifier {
 		}
 		r.model.ReadCPU, r.model.WriteCPU, r.model.ReplicaCPU = model.Exact(10), model.Exact(20), model.Exact(30)
 		r.model.PerKiBCPU = model.Exact(1.024) // 1 us for 1,000 bytes
+		r.model.StrongReadCPU = 1
 		r.machineType.VCPU, r.machineType.Cores, r.model.Host.Cores = 4, 4, 4
 		roundOriginal = newTestVerifier(t, Config{Plan: r.plan("a.reads=10k/s"), NodeBinary: fakeNode})
 	}

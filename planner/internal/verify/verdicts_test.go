@@ -74,6 +74,7 @@ func TestAFalseReadCostIsRefuted(t *testing.T) {
 func TestFalseWriteAndReplicaCostsAreRefuted(t *testing.T) {
 	testmark.Slow(t)
 	r := newReplay(t, "writes")
+	r.modes = []string{"redundancy.mode=ap", "a.memory-only=true"} // as in the recorded runs
 	const flood, threeCopies, noReads = "a.writes=50M/s", "redundancy.replication-factor=3", "a.reads=0/s"
 	alone := r.measure(r.plan(singleReplicaSettings(flood, noReads)...), resourceCPU, cpuFindingName)
 	r.model.WriteCPU, r.change = model.Exact(alone), sameCostAtAnyLoad(alone)
