@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"headroom/planner/catalog"
 	"headroom/planner/model"
@@ -197,6 +198,9 @@ func plannerForType(ctx context.Context, input plan.Input, name string) (*plan.P
 	if err != nil {
 		if chosen, err = ChooseStorage(ctx, input); err != nil {
 			return nil, err
+		}
+		if hasNetworkDisk := strings.Contains(name, "+"); hasNetworkDisk { // only records on flash use such a type
+			chosen.CloneRequirements().PlannerChoices.Flash = true
 		}
 	}
 	input.CloneRequirements().PlannerChoices = chosen.Requirements.PlannerChoices
