@@ -53,7 +53,7 @@ func checkStoredFiles(t *testing.T, dir string) {
 	wantSuccessWith(t, "", program("planner"), "fit", file("run"), "--device", file("profile.yaml"), "-o", file("new-model.json"))
 	wantSuccessWith(t, "", program("planner"), "plan", "profiles", "--model", file("model.json"), "--set", "catalog.types=i4i.32xlarge",
 		"--set", "draws=200", "--set", anyLatency, "--set", measuredMode, "-o", file("new-plan.json"))
-	wantSuccessWith(t, "", program("planner"), "whatif", "profiles", "--model", file("model.json"), "--provider", "aws",
+	wantSuccessWith(t, "", program("planner"), "whatif", "local", "--model", file("model.json"), "--provider", "aws",
 		"--set", "draws=200", "--set", anyLatency, "--set", measuredMode, "--set", "redundancy.fail-nodes=2")
 	wantSuccessWith(t, "", program("planner"), "diff", file("plan.json"), file("new-plan.json"))
 	wantSuccessWith(t, "", program("reports"), "show", file("plan.json"), "-o", file("plan.html"))
