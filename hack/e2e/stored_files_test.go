@@ -54,7 +54,7 @@ func checkStoredFiles(t *testing.T, dir string) {
 	wantSuccessWith(t, "", program("planner"), "plan", "profiles", "--model", file("model.json"), "--set", "catalog.types=i4i.32xlarge",
 		"--set", "draws=200", "--set", anyLatency, "--set", measuredMode, "-o", file("new-plan.json"))
 	wantSuccessWith(t, "", program("planner"), "whatif", "local", "--model", file("model.json"), "--provider", "aws",
-		"--set", "draws=200", "--set", anyLatency, "--set", measuredMode, "--set", "redundancy.fail-nodes=2")
+		"--set", "draws=200", "--set", anyLatency, "--set", measuredMode, "--set", "redundancy.replication-factor=3")
 	wantSuccessWith(t, "", program("planner"), "diff", file("plan.json"), file("new-plan.json"))
 	wantSuccessWith(t, "", program("reports"), "show", file("plan.json"), "-o", file("plan.html"))
 	checkModelAndPlan(t, dir, run.Summary.ID)
