@@ -22,8 +22,10 @@ func TestANodeThatIsGoneForLongIsForgotten(t *testing.T) {
 	}
 	p := New(d, n.Addr(), 0)
 	defer p.Close()
-	if r := p.PollAll(t.Context()); len(r.Responses) != 1 {
-		t.Fatalf("%+v", r)
+	for end := time.Now().Add(time.Minute); len(p.PollAll(t.Context()).Responses) != 1; { // a round waits only briefly
+		if time.Now().After(end) {
+			t.Fatal("the node does not respond")
+		}
 	}
 	// Another node has the address of the one that is gone, so that one is silent.
 	gone := func(name string, ago time.Duration) {
