@@ -212,7 +212,7 @@ func (n *kubeNamespace) runNodeCommand(t *testing.T, ordinal int, args ...string
 func (n *kubeNamespace) install(t *testing.T, replicas int, zone string) {
 	t.Helper()
 	colon := strings.LastIndexByte(n.image, ':')
-	n.mustRun(t, "helm", "upgrade", "--install", "headroom", "../deploy/chart", "--wait", "--timeout", "19m", "--set", fmt.Sprint("replicas=", replicas),
+	n.mustRun(t, "helm", "upgrade", "--install", "headroom", "../deploy/chart", "--wait", "--timeout", "19m", "--set", fmt.Sprint("antiAffinity=preferred,replicas=", replicas),
 		"--set", "image.repository="+n.image[:colon], "--set-string", "image.tag="+n.image[colon+1:], "--set", "zones={elsewhere,"+zone+"}", "--set", "handoverSeconds=600",
 		"--set", "resources.limits.memory=512Mi", "--set", "namespaces.default.device-size=64MiB", "--set", "config."+slowHeartbeat)
 	n.await(t, fmt.Sprint("a cluster of ", replicas), func() bool {
