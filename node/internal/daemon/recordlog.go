@@ -166,7 +166,7 @@ func (c *Config) openLog(n *NamespaceConfig) (disk.Device, error) {
 		return n.OpenDevice(path, minLogSize)
 	}
 
-	// A simulated clock stands still while a goroutine waits for io_uring.
+	// A simulated clock stalls while a goroutine waits for io_uring.
 	options := disk.Options{Size: minLogSize, BlockingIO: c.PacketConn != nil}
 	wasUsed := fileSize(path) > 0 && fileSize(filepath.Join(c.logDir(n), storage.StateFileName(n.Name))) > 0
 	if wasUsed { // extending it would hide a truncation

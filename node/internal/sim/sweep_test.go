@@ -444,7 +444,7 @@ func TestSeedsThatOnceFailed(t *testing.T) {
 	if _, err := powerCuts.run(189, nil); err != nil {
 		t.Errorf("seed 189 (power-cuts): %v", err)
 	}
-	// With 128 partitions, replicas that keep their master differ, so they must be compared in every View.
+	// With 128 partitions, a replica of a strong namespace is corrupt.
 	for _, seed := range []uint64{1194, 1679} {
 		if _, err := strong.run(seed, nil); err != nil {
 			t.Errorf("seed %d (strong): %v", seed, err)
