@@ -58,6 +58,19 @@ type Document struct {
 	Verdicts    []result.Verdict `json:"verdicts"`
 }
 
+// Study returns the part of the document that all studies share. Its verdicts give the document's Outcome.
+func (d *Document) Study() result.Study {
+	s := result.Study{ID: d.ID, Command: d.Command, Started: d.Started, Interrupted: d.Cause == Interrupted, Incomplete: d.Incomplete}
+	for _, v := range d.Verdicts {
+		v.Undecided = v.Level == result.Fail && d.Outcome == Inconclusive
+		s.Verdicts = append(s.Verdicts, v)
+	}
+	if d.Outcome != Passed { // a test in progress has no verdicts yet
+		s.AtBest(result.Verdict{Rule: result.RuleLimits, Level: result.Fail, Undecided: d.Outcome == Inconclusive, Text: d.Reason})
+	}
+	return s
+}
+
 // Load describes the requests of the final run.
 type Load struct {
 	Pattern        string  `json:"pattern"`          // act or engine; empty if the load had no syncs

@@ -1,6 +1,7 @@
 package result
 
 import (
+	"cmp"
 	"math"
 	"slices"
 )
@@ -48,6 +49,24 @@ func (k *Knee) ResultProbe() *Probe {
 		}
 	}
 	return nil
+}
+
+// IsRepresentative reports whether the probe shows the target's normal latency at its rate. The probes of the hysteresis
+// test do not, nor do those that were repeated or that the generator limited.
+func (p *Probe) IsRepresentative() bool {
+	return p.Phase != PhaseOverload && p.Phase != PhaseRecovery && !p.RepeatedByNext && p.Outcome != GeneratorLimited
+}
+
+// BottleneckProbe returns the probe whose utilization shows the bottleneck: the one at the lowest rate that failed, or
+// else the ResultProbe.
+func (k *Knee) BottleneckProbe() (lowest *Probe) {
+	for i := range k.Probes {
+		p := &k.Probes[i]
+		if p.Outcome == SLOMissed && p.IsRepresentative() && (lowest == nil || p.RateOpsPerSec < lowest.RateOpsPerSec) {
+			lowest = p
+		}
+	}
+	return cmp.Or(lowest, k.ResultProbe())
 }
 
 // HighestUndecidedProbe returns the undecided probe with the highest rate above KneeOpsPerSec and below every failed

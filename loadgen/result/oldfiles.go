@@ -33,7 +33,8 @@ func (s *Summary) convertOld() {
 // oldUndecidedLimit matches the verdict on an undecided latency limit in the wording of releases 0.1 to 0.6.
 var oldUndecidedLimit = regexp.MustCompile(`<= \S+ ms (not tested|is undecided)`)
 
-// convertOldStudy converts the study that document points to.
+// convertOldStudy converts the study that document points to. Releases up to 0.10 did not mark a study as incomplete, and
+// gave no verdict for some results that cannot pass.
 func convertOldStudy(document any) {
 	switch d := document.(type) {
 	case *Knee:
@@ -44,10 +45,22 @@ func convertOldStudy(document any) {
 			d.LowOpsPerSec = new(p.RateOpsPerSec)
 			d.Response = p.Response
 		}
+		if d.KneeOpsPerSec == nil {
+			d.AtBest(RuleUnconfirmed.Undecidedf("no run has confirmed a result"))
+		}
+	case *Overload:
+		if !d.OverloadReached || d.RecoverSec == nil {
+			d.AtBest(RuleRecovery.Undecidedf("no recovery from an overload was measured"))
+		}
+	case *Matrix:
+		for _, c := range d.Cells {
+			if v, ok := c.StateVerdict(); ok {
+				d.AtBest(v)
+			}
+		}
 	case *Comparison:
-		// Release 0.7 has no verdict that says why the gate is undecided.
-		if _, check := d.Conclude(); check == nil && d.Gate == GateUndecided && d.Reason != "" {
-			d.Verdicts = append(d.Verdicts, RuleGate.Undecidedf("%s", d.Reason))
+		if d.Gate != GatePass {
+			d.AtBest(Verdict{Rule: RuleGate, Level: Fail, Undecided: d.Gate != GateFail, Text: d.Reason})
 		}
 	}
 }

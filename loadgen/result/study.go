@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"headroom/loadgen/address"
@@ -45,8 +46,38 @@ type Study struct {
 	SpentSec float64               `json:"spent_s"`           // the duration of the whole study
 	Clients  *Clients              `json:"clients,omitempty"` // the clients of the last run
 	// Interrupted is true if the study was stopped early. The document then holds the results so far.
-	Interrupted bool      `json:"interrupted"`
-	Verdicts    []Verdict `json:"verdicts"`
+	Interrupted bool `json:"interrupted"`
+	// Incomplete is true while the study lasts, and stays true if its process is killed.
+	Incomplete bool      `json:"incomplete,omitempty"`
+	Verdicts   []Verdict `json:"verdicts"`
+}
+
+// Conclude returns the outcome of a study of any kind, and the verdict that decides it, which is nil for a pass.
+func (s *Study) Conclude() (Decision, *Verdict) { return Conclude(s.Checks()) }
+
+// Checks returns the verdicts of the study. One that has not run to its end has a verdict that keeps it from passing.
+func (s *Study) Checks() []Verdict {
+	var end Verdict
+	switch {
+	case s.Interrupted:
+		end = RuleInterrupted.Undecidedf("stopped after %.0f s", s.SpentSec)
+	case s.Incomplete:
+		end = RuleIncomplete.Undecidedf("the test is still running, or was killed")
+	default:
+		return s.Verdicts
+	}
+
+	if slices.ContainsFunc(s.Verdicts, func(v Verdict) bool { return v.Rule == end.Rule && v.Level == Fail }) {
+		return s.Verdicts
+	}
+	return append(slices.Clip(s.Verdicts), end)
+}
+
+// AtBest makes the study no better than v, a verdict of level Fail. It adds v unless the study is already as bad.
+func (s *Study) AtBest(v Verdict) {
+	if decision, _ := s.Conclude(); decision == GatePass || (decision == GateUndecided && !v.Undecided) {
+		s.Verdicts = append(s.Verdicts, v)
+	}
 }
 
 // Limit is one term of an SLO: a percentile of an operation's latency must not exceed LatencyUS. Failed
@@ -271,6 +302,14 @@ type Cell struct {
 	// Curve holds the cell's runs, converted to real time.
 	Curve             []CurvePoint `json:"curve,omitempty"`
 	DeviceReadsPerGet *float64     `json:"device_reads_per_get,omitempty"`
+}
+
+// StateVerdict returns the verdict on a cell that should have a result but has none. ok is false for other cells.
+func (c *Cell) StateVerdict() (v Verdict, ok bool) {
+	if c.State == CellFailed {
+		return RuleCells.Verdictf(Fail, "cell %d failed: %s", c.N, c.Error), true
+	}
+	return RuleIncomplete.Undecidedf("cell %d has not run", c.N), c.State == CellPending
 }
 
 // Dilation returns the time dilation of the cell's devices; 1 is real time.

@@ -26,15 +26,6 @@ func (s *Summary) Conclude() (Decision, *Verdict) {
 	return Conclude(list)
 }
 
-// Conclude returns the outcome of the study. An interrupted study does not pass, whatever its verdicts are.
-func (s *Study) Conclude() (Decision, *Verdict) {
-	decision, reason := Conclude(s.Verdicts)
-	if s.Interrupted && decision == GatePass {
-		return GateUndecided, new(RuleInterrupted.Undecidedf("stopped after %.0f s", s.SpentSec))
-	}
-	return decision, reason
-}
-
 // InvalidatingVerdict returns the first verdict that makes the run's results unusable, or nil. A missed SLO
 // or device limit is a valid result about the target, and so is the measured part of an interrupted run.
 func (s *Summary) InvalidatingVerdict() *Verdict {

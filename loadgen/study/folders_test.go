@@ -91,7 +91,7 @@ func TestAMatrixCellHasTheResultsOfItsKnee(t *testing.T) {
 		k := result.Knee{KneeOpsPerSec: new(300.0), Bottleneck: result.Bottleneck{Resource: "network"},
 			Response: result.Percentiles{P50: new(20.0), P99: new(80.0)}}
 		k.Format, k.Verdicts = result.KneeFormat, []result.Verdict{{Rule: "R13", Level: result.Info}, {Rule: "R8", Level: result.Warn}}
-		for i, p := range []result.Probe{{Outcome: result.SLOMet, AchievedOpsPerSec: 290},
+		for i, p := range []result.Probe{{Outcome: result.SLOMet, RateOpsPerSec: 300, AchievedOpsPerSec: 290},
 			{Outcome: result.SLOMissed, AchievedOpsPerSec: 250},
 			{Phase: result.PhaseOverload}, {Phase: result.PhaseRecovery, Outcome: result.SLOMet}} {
 			p.Dir, p.OfferedOpsPerSec = fmt.Sprint(i), p.AchievedOpsPerSec+5

@@ -64,20 +64,17 @@ func (k *KneeSpec) Check(o *experiment.Spec) error {
 // kneeSearch holds the state of one search for the knee.
 type kneeSearch struct {
 	*experiment.Session
-	observer    experiment.Observer
-	kneeSpec    *KneeSpec
-	dir         string
-	start       time.Time
-	doc         result.Knee
-	search      *ratesearch.Search
-	probeNumber int // the number of the current probe, starting at 1
-	// lowestFailedProbe is the probe with the lowest rate that failed, and resultProbe is the last probe that
-	// passed at the rate that the search reports.
-	lowestFailedProbe, resultProbe *result.Probe
-	firstTopologyChange            string                     // the first topology change that no drill caused
-	trials                         []*experiment.TrialOutcome // one for each of doc.Probes
-	isRejected                     bool                       // a kind of operation has never succeeded, which ends the search
-	replays                        map[int]*result.Replay     // the replay result of each probe, by probe number
+	observer            experiment.Observer
+	kneeSpec            *KneeSpec
+	dir                 string
+	start               time.Time
+	doc                 result.Knee
+	search              *ratesearch.Search
+	probeNumber         int                        // the number of the current probe, starting at 1
+	firstTopologyChange string                     // the first topology change that no drill caused
+	trials              []*experiment.TrialOutcome // one for each of doc.Probes
+	isRejected          bool                       // a kind of operation has never succeeded, which ends the search
+	replays             map[int]*result.Replay     // the replay result of each probe, by probe number
 }
 
 // FindKnee searches for the highest rate at which o's target meets o.SLO. It writes knee.json
@@ -143,7 +140,6 @@ func (k *kneeSearch) run(ctx context.Context) error {
 		if err := k.runProbe(ctx, step); err != nil {
 			k.doc.Interrupted = ctx.Err() != nil
 			k.doc.Audit = k.Audit()
-			k.doc.SpentSec = time.Since(k.start).Seconds()
 			k.updateDocument()
 			if k.doc.Interrupted && k.probeNumber > 0 && !errors.Is(err, result.ErrWrite) {
 				return nil
@@ -240,7 +236,7 @@ func (k *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) error {
 	}
 
 	_, likelyOutcome := evaluator.finish(report, &probe)
-	k.fillProbe(&probe, trial, report)
+	fillProbe(&probe, &trial.Summary)
 	k.recordTopologyChange(&trial.Summary)
 	k.trials = append(k.trials, trial.Outcome)
 	// Once a probe has passed, an overload may be the cause of rejections.
@@ -303,7 +299,6 @@ func (k *kneeSearch) addProbe(p result.Probe, likelyOutcome result.Outcome) {
 		return
 	}
 
-	k.recordProbe(&p)
 	k.search.RecordOutcome(p.Outcome, likelyOutcome)
 	k.search.RecordDuration(time.Duration(p.DurationSec * float64(time.Second)))
 }
@@ -321,12 +316,11 @@ func (k *kneeSearch) isGeneratorLimited(r *drive.Report) bool {
 }
 
 // fillProbe copies the rates, latencies, utilization and faults of a probe's run into p.
-func (k *kneeSearch) fillProbe(p *result.Probe, t *experiment.Trial, r *drive.Report) {
-	m := &t.Summary
+func fillProbe(p *result.Probe, m *result.Summary) {
 	p.DurationSec = m.DurationSec
 	p.OfferedOpsPerSec = m.OfferedOpsPerSec
 	p.AchievedOpsPerSec = m.AchievedOpsPerSec
-	p.Response = r.All.Response
+	p.Response = m.All.Response
 	p.SchedulingLagP99US = m.Generator.SchedulingLag.P99
 	p.ResourceUse = m.ResourceUse
 	p.Faults = m.Faults
@@ -334,47 +328,6 @@ func (k *kneeSearch) fillProbe(p *result.Probe, t *experiment.Trial, r *drive.Re
 	for _, f := range m.Faults {
 		if f.MaxResponseMS != nil && (p.FaultMaxResponseMS == nil || *f.MaxResponseMS > *p.FaultMaxResponseMS) {
 			p.FaultMaxResponseMS = f.MaxResponseMS
-		}
-	}
-}
-
-// recordProbe passes a probe of the hysteresis test to recordHysteresis. Of the other probes, it remembers the failed
-// probe with the lowest rate, whose utilization shows the bottleneck.
-func (k *kneeSearch) recordProbe(p *result.Probe) {
-	if p.Phase == result.PhaseOverload || p.Phase == result.PhaseRecovery {
-		k.recordHysteresis(p)
-		return
-	}
-	if p.Outcome == result.SLOMissed && (k.lowestFailedProbe == nil || p.RateOpsPerSec < k.lowestFailedProbe.RateOpsPerSec) {
-		k.lowestFailedProbe = new(*p)
-	}
-}
-
-// recordHysteresis records a probe of the hysteresis test. It compares the p99 after the overload with the p99 of the
-// earlier passing probe whose rate is closest.
-func (k *kneeSearch) recordHysteresis(p *result.Probe) {
-	if k.doc.Hysteresis == nil {
-		k.doc.Hysteresis = &result.Hysteresis{}
-	}
-	h := k.doc.Hysteresis
-	if p.Phase == result.PhaseOverload {
-		h.OverloadOpsPerSec = p.RateOpsPerSec
-		return
-	}
-
-	h.RecoveryOpsPerSec = p.RateOpsPerSec
-	h.Recovered = p.Outcome == result.SLOMet
-	if p.Response.P99 != nil {
-		h.P99AfterUS = *p.Response.P99
-	}
-
-	nearest := math.Inf(1)
-	for _, other := range k.doc.Probes {
-		distance := math.Abs(other.RateOpsPerSec - p.RateOpsPerSec)
-		passedEarlier := other.N < p.N && other.Outcome == result.SLOMet
-		if passedEarlier && distance < nearest && other.Response.P99 != nil {
-			nearest = distance
-			h.P99BeforeUS = *other.Response.P99
 		}
 	}
 }

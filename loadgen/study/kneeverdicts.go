@@ -17,46 +17,34 @@ func (k *kneeSearch) updateDocument() {
 	doc := &k.doc
 
 	// A later probe may have withdrawn the earlier result.
-	doc.Verdicts = []result.Verdict{}
-	doc.KneeOpsPerSec = nil
-	doc.LowOpsPerSec = nil
-	doc.HighOpsPerSec = nil
 	doc.Response = result.Percentiles{}
 	doc.AchievedOverOffered = nil
 	doc.MaxSendRateRatio = nil
-	if k.search == nil {
-		return
-	}
-
-	doc.Confirmed = k.search.Confirmed
-	if best := k.search.BestRate(); best > 0 {
-		doc.KneeOpsPerSec = new(best)
-	}
-	k.resultProbe = doc.ResultProbe()
-	if k.kneeSpec.DuringFault != "" {
-		doc.ConfirmSec = 0
-		if k.resultProbe != nil && doc.Confirmed {
-			doc.ConfirmSec = k.resultProbe.DurationSec
-		}
-	}
 
 	low, high := k.search.KneeBounds()
-	if low > 0 {
-		doc.LowOpsPerSec = new(low)
-	}
-	if high > 0 {
-		doc.HighOpsPerSec = new(high)
+	doc.KneeOpsPerSec = positiveOrNil(low)
+	doc.LowOpsPerSec = positiveOrNil(low)
+	doc.HighOpsPerSec = positiveOrNil(high)
+	doc.Confirmed = k.search.Confirmed
+	doc.Hysteresis = hysteresisOf(doc.Probes)
+
+	best := doc.ResultProbe()
+	if k.kneeSpec.DuringFault != "" {
+		doc.ConfirmSec = 0
+		if best != nil && doc.Confirmed {
+			doc.ConfirmSec = best.DurationSec
+		}
 	}
 
 	if r := k.Spec.Replay; r != nil {
 		doc.Replay = &result.Replay{Trace: r.Trace.Info}
 	}
-	if k.resultProbe != nil {
-		doc.Response = k.resultProbe.Response
-		doc.Replay = k.replays[k.resultProbe.N]
-		if k.resultProbe.OfferedOpsPerSec > 0 {
-			doc.AchievedOverOffered = new(k.resultProbe.AchievedOpsPerSec / k.resultProbe.OfferedOpsPerSec)
-			doc.MaxSendRateRatio = new(float64(k.MaxSendRate) / k.resultProbe.OfferedOpsPerSec)
+	if best != nil {
+		doc.Response = best.Response
+		doc.Replay = k.replays[best.N]
+		if best.OfferedOpsPerSec > 0 {
+			doc.AchievedOverOffered = new(best.AchievedOpsPerSec / best.OfferedOpsPerSec)
+			doc.MaxSendRateRatio = new(float64(k.MaxSendRate) / best.OfferedOpsPerSec)
 		}
 	}
 
@@ -64,9 +52,44 @@ func (k *kneeSearch) updateDocument() {
 	k.addVerdicts()
 }
 
+func positiveOrNil(rate float64) *float64 {
+	if rate <= 0 {
+		return nil
+	}
+	return &rate
+}
+
+// hysteresisOf returns the result of the hysteresis test, or nil if it has not begun. It compares the p99 after the
+// overload with the p99 of the earlier passing probe whose rate is closest.
+func hysteresisOf(probes []result.Probe) *result.Hysteresis {
+	overload := slices.IndexFunc(probes, func(p result.Probe) bool { return p.Phase == result.PhaseOverload })
+	if overload < 0 {
+		return nil
+	}
+	h := &result.Hysteresis{OverloadOpsPerSec: probes[overload].RateOpsPerSec}
+	after := probes[len(probes)-1]
+	if after.Phase != result.PhaseRecovery || after.RepeatedByNext {
+		return h
+	}
+
+	h.RecoveryOpsPerSec = after.RateOpsPerSec
+	h.Recovered = after.Outcome == result.SLOMet
+	h.P99AfterUS = *cmp.Or(after.Response.P99, new(0.0))
+
+	nearest := math.Inf(1)
+	for _, p := range probes[:overload] {
+		distance := math.Abs(p.RateOpsPerSec - after.RateOpsPerSec)
+		if p.Outcome == result.SLOMet && distance < nearest && p.Response.P99 != nil {
+			nearest = distance
+			h.P99BeforeUS = *p.Response.P99
+		}
+	}
+	return h
+}
+
 // bottleneck returns the bottleneck at the lowest rate that failed, or at the reported rate if none failed.
 func (k *kneeSearch) bottleneck() result.Bottleneck {
-	if len(k.doc.Probes) > 0 && k.search.ReachedCeiling() && k.lowestFailedProbe == nil {
+	if k.search.ReachedCeiling() && k.doc.HighOpsPerSec == nil {
 		for _, p := range k.doc.Probes {
 			if p.Outcome == result.GeneratorLimited {
 				return result.Bottleneck{Resource: "generator", Text: "the generator ended the search, not the target: " + p.Reason}
@@ -75,7 +98,7 @@ func (k *kneeSearch) bottleneck() result.Bottleneck {
 		return result.Bottleneck{Resource: "unknown", Text: "nothing limited it up to --max"}
 	}
 
-	p := cmp.Or(k.lowestFailedProbe, k.resultProbe)
+	p := k.doc.BottleneckProbe()
 	if p == nil || len(p.ResourceUse) == 0 {
 		return result.Bottleneck{Resource: "unknown", Text: "no resource of the target was measured"}
 	}
@@ -137,7 +160,7 @@ func (k *kneeSearch) trialVerdicts() []result.Verdict {
 		p := &k.doc.Probes[i]
 		isVoid := p.RepeatedByNext || p.Outcome == result.GeneratorLimited
 		t.ExpectFailure(isVoid || p.RateOpsPerSec > math.Round(k.search.BestRate()))
-		if p == k.resultProbe && isConfirmed {
+		if p == k.doc.ResultProbe() && isConfirmed {
 			confirming = append(confirming, t)
 		}
 	}
@@ -205,7 +228,7 @@ func DescribePassedRates(k *result.Knee) string {
 func (k *kneeSearch) replayVerdicts() []result.Verdict {
 	const minOffered = 0.9
 	list := k.Spec.ReplayVerdicts()
-	if p := k.resultProbe; k.Spec.Replay != nil && p != nil && p.OfferedOpsPerSec < minOffered*p.RateOpsPerSec {
+	if p := k.doc.ResultProbe(); k.Spec.Replay != nil && p != nil && p.OfferedOpsPerSec < minOffered*p.RateOpsPerSec {
 		list = append(list, result.RuleReplay.Verdictf(result.Warn,
 			"the replayed part of the trace offered only %v, although the whole trace averages %v at this speed; lengthen --confirm, or cut the trace to its busiest part",
 			units.RoundDownRate(p.OfferedOpsPerSec), units.RoundDownRate(p.RateOpsPerSec)))

@@ -233,13 +233,13 @@ func (m *matrixStudy) run(ctx context.Context, obs experiment.Observer) error {
 	began := time.Now()
 	save := func() error {
 		m.doc.SpentSec = before + time.Since(began).Seconds()
+		m.setVerdicts()
 		return errors.Join(result.WriteStudy(m.Dir, result.MatrixFile, &m.doc), m.writeCSV())
 	}
 	if err := save(); err != nil {
 		return err
 	}
 
-	m.doc.Interrupted = false
 	for i := range m.doc.Cells {
 		c := &m.doc.Cells[i]
 		if c.State != result.CellPending {
@@ -257,24 +257,17 @@ func (m *matrixStudy) run(ctx context.Context, obs experiment.Observer) error {
 		}
 
 		c.State = result.CellDone
-		if err != nil {
-			c.State, c.Error = result.CellFailed, firstLine(err)
-		}
-		if err := m.readCellResults(c); err != nil && c.State == result.CellDone {
-			c.State, c.Error = result.CellFailed, firstLine(err)
+		if err := cmp.Or(err, m.readCellResults(c)); err != nil {
+			c.State = result.CellFailed
+			c.Error, _, _ = strings.Cut(err.Error(), "\n")
 		}
 		if err := save(); err != nil {
 			return err
 		}
 	}
 
-	m.setVerdicts()
+	m.doc.Incomplete = false
 	return save()
-}
-
-func firstLine(err error) string {
-	line, _, _ := strings.Cut(err.Error(), "\n")
-	return line
 }
 
 // readCellResults reads a cell's results from its folder.
@@ -294,7 +287,7 @@ func (m *matrixStudy) readCellResults(c *result.Cell) error {
 		c.IsBound = knee.HighOpsPerSec == nil ||
 			slices.ContainsFunc(knee.Verdicts, func(v result.Verdict) bool { return v.Rule == result.RuleUnconfirmed })
 		c.LostWrites = knee.Audit.Lost
-		c.Verdict, c.Undecided = worstVerdict(knee.Verdicts)
+		c.Verdict, c.Undecided = worstVerdict(knee.Checks())
 		c.LossUnchecked = isLossUnknown(&knee.Audit)
 		m.doc.Clients = knee.Clients
 		return fillCurve(c, dir, &knee)
@@ -335,9 +328,10 @@ func isLossUnknown(a *result.Audit) bool {
 
 // fillCurve adds the probes of a cell's knee search to the cell.
 func fillCurve(c *result.Cell, dir string, k *result.Knee) error {
+	best := k.ResultProbe()
 	for _, probe := range k.Probes {
-		if probe.Phase == result.PhaseOverload || probe.Phase == result.PhaseRecovery || probe.RepeatedByNext {
-			continue // these test the recovery from overload, or another probe replaces them
+		if !probe.IsRepresentative() {
+			continue
 		}
 		r, err := result.Open(filepath.Join(dir, probe.Dir))
 		if err != nil {
@@ -347,7 +341,7 @@ func fillCurve(c *result.Cell, dir string, k *result.Knee) error {
 		p := result.Timescale{Dilation: c.Dilation()}.Point(&r.Summary)
 		p.Dir, p.MeetsLimits = filepath.Join(c.Dir, probe.Dir), probe.Outcome == result.SLOMet
 		c.Curve = append(c.Curve, p)
-		if p.MeetsLimits && k.KneeOpsPerSec != nil {
+		if best != nil && probe.Dir == best.Dir {
 			c.OfferedOpsPerSec, c.AchievedOpsPerSec = probe.OfferedOpsPerSec, probe.AchievedOpsPerSec
 			c.DeviceReadsPerGet = p.DeviceReadsPerGet
 			setNodeUsage(c, r)
@@ -430,6 +424,9 @@ func (m *matrixStudy) setVerdicts() {
 	}
 
 	for _, c := range m.doc.Cells {
+		if v, ok := c.StateVerdict(); ok && c.State == result.CellFailed { // a pending cell leaves the study incomplete
+			m.doc.Verdicts = append(m.doc.Verdicts, v)
+		}
 		if level, rule, _ := strings.Cut(c.Verdict, " "); result.Level(level) == result.Fail {
 			m.doc.Verdicts = append(m.doc.Verdicts, result.Verdict{Rule: result.Rule(rule), Level: result.Fail, Undecided: c.Undecided,
 				Text: fmt.Sprintf("cell %d failed this check; see %s", c.N, c.Dir)})
@@ -446,6 +443,7 @@ func (m *matrixStudy) setVerdicts() {
 			Text: "emulated devices marked xN ran N times slower than real time. Their maximum rates are multiplied and their latencies divided by N, " +
 				"so they show the device's limit; a real node may run out of CPU earlier"})
 	}
+	m.doc.Verdicts = m.doc.Checks()
 }
 
 var matrixHeader = []string{

@@ -56,13 +56,14 @@ func newStudy(o *experiment.Spec, format, name string) result.Study {
 	env := testbed.DescribeMachine()
 	env.Flags = o.NodeFlags
 	s := result.Study{
-		Format:   format,
-		ID:       result.NewID(name, now),
-		Command:  o.Command,
-		Started:  now,
-		Target:   address.MaskedAddress(o.Address.String()),
-		Machine:  env,
-		Verdicts: []result.Verdict{},
+		Format:     format,
+		ID:         result.NewID(name, now),
+		Command:    o.Command,
+		Started:    now,
+		Target:     address.MaskedAddress(o.Address.String()),
+		Machine:    env,
+		Verdicts:   []result.Verdict{},
+		Incomplete: true,
 	}
 	if o.Workload != nil {
 		s.Workload = result.Workload{Name: o.Workload.Name, SHA256: o.Workload.SHA256()}
@@ -74,10 +75,9 @@ func newStudy(o *experiment.Spec, format, name string) result.Study {
 func finishStudy(ctx context.Context, doc *result.Study, err error) {
 	doc.SpentSec = time.Since(doc.Started).Seconds()
 	doc.Interrupted = ctx.Err() != nil
-	switch {
-	case doc.Interrupted:
-		doc.Verdicts = append(doc.Verdicts, result.RuleInterrupted.Undecidedf("stopped after %.0f s", doc.SpentSec))
-	case err != nil:
+	doc.Incomplete = false
+	if err != nil && !doc.Interrupted {
 		doc.Verdicts = append(doc.Verdicts, result.RuleIncomplete.Undecidedf("an error ended the study after %.0f s", doc.SpentSec))
 	}
+	doc.Verdicts = doc.Checks() // a script reads only the verdicts
 }

@@ -111,7 +111,6 @@ func (k *kneeSearch) concludeAfter(outcomes ...result.Outcome) *result.Knee {
 			ResourceUse: []result.ResourceUse{{Resource: "device", Utilisation: float64(91+i) / 100, Text: "busy"}}}
 		k.doc.Probes = append(k.doc.Probes, p)
 		k.trials = append(k.trials, new(experiment.TrialOutcome))
-		k.recordProbe(&p)
 		k.search.RecordOutcome(outcome, result.SLOMet)
 	}
 	k.updateDocument()
@@ -187,8 +186,8 @@ func TestAProbeHasTheResultsOfItsRun(t *testing.T) {
 		Faults: []result.Fault{{MaxResponseMS: new(20.0)}, {MaxResponseMS: new(50.0)}, {}, {MaxResponseMS: new(30.0)}}}
 	s.Generator.SchedulingLag.P99 = new(40.0)
 	var p result.Probe
-	newKnee(KneeSpec{}).fillProbe(&p, &experiment.Trial{Summary: s},
-		&drive.Report{All: result.Operation{Response: result.Percentiles{Samples: 5}}})
+	s.All.Response.Samples = 5
+	fillProbe(&p, &s)
 	expect.DeepEqual(t, "probe", p, result.Probe{DurationSec: 7, OfferedOpsPerSec: 900, AchievedOpsPerSec: 800,
 		ResourceUse: s.ResourceUse, Faults: s.Faults,
 		FaultMaxResponseMS: new(50.0), SchedulingLagP99US: new(40.0), Response: result.Percentiles{Samples: 5}})

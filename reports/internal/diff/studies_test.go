@@ -96,7 +96,8 @@ func TestOverloadsAreComparedByTheirRuns(t *testing.T) {
 	overload := func(us float64) string {
 		dir := t.TempDir()
 		writeSteadyRun(t, filepath.Join(dir, "run"), 10, 1000, us)
-		return writeStudy(t, dir, result.OverloadFile, result.Overload{Study: result.Study{Format: result.OverloadFormat}, Dir: "run"})
+		return writeStudy(t, dir, result.OverloadFile, result.Overload{Study: result.Study{Format: result.OverloadFormat}, Dir: "run",
+			OverloadReached: true, RecoverSec: new(1.0)})
 	}
 	checkStudies(t, overload(200), overload(200), Pass, "p50 is worse by no more")
 	checkStudies(t, overload(200), overload(300), Fail, "p50 changed by +50%")

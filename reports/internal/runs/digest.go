@@ -31,7 +31,7 @@ func fillDigest(g *page.Digest, f *stats.RunStats) {
 	} else if n := f.Total.NotFound; n > 0 && s.Target != "null" {
 		g.AddFact("Not found", fmt.Sprintf("%d operations, whose replies were empty", n))
 	}
-	if n := countDiscarded(f); n > 0 {
+	if n := countDiscarded(f.Run.Summary.Conflicts); n > 0 {
 		g.AddFact("Discarded", display.Plural(n, "acknowledged version")+" after a network partition")
 	}
 	for _, x := range s.Faults {

@@ -59,7 +59,7 @@ func Document(f *stats.RunStats) *page.Document {
 	addLatencyBreakdown(d, f)
 
 	addAvailability(d, f)
-	d.Add("audit", "Audit", page.Text(auditSentence(f)), auditTable(f), conflictTable(f))
+	d.Add("audit", "Audit", page.Text(auditSentence(f)), AuditTable(f.Run.Summary.Audit, f.Run.Summary.Conflicts...), conflictTable(f))
 	if t := siteTables(f); t != nil {
 		d.Add("sites", "Sites", t...)
 	}

@@ -330,7 +330,7 @@ func operationChart(f *stats.RunStats) *page.Figure {
 	worstOp := ""
 	for _, op := range ops {
 		p := f.Run.Summary.Operations[op].Response
-		row := chart.Row{Label: op, Text: percentileCell(p, "p99").Text}
+		row := chart.Row{Label: op, Text: PercentileCell(p, "p99").Text}
 		if p.P50 != nil && p.P99 != nil {
 			to := *p.P99
 			if p.P999 != nil {

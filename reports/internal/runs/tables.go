@@ -27,8 +27,8 @@ func faultTable(f *stats.RunStats) *page.Table {
 	return t
 }
 
-func auditTable(f *stats.RunStats) *page.Table {
-	a := f.Run.Summary.Audit
+// AuditTable lists the counts of an audit, and the versions that conflicts discarded. It returns nil without an audit.
+func AuditTable(a result.Audit, conflicts ...result.Conflict) *page.Table {
 	if !a.Enabled {
 		return nil
 	}
@@ -65,8 +65,8 @@ func auditTable(f *stats.RunStats) *page.Table {
 	add("Keys written", a.KeysWritten, neutral, "")
 	add("Keys read back at the end", a.ReadBack, neutral, "")
 	add("Keys that could not be read back", a.ReadBackFailed, problem, "not checked")
-	if len(f.Run.Summary.Conflicts) > 0 {
-		add("Versions discarded", countDiscarded(f), problem, "acknowledged, then discarded by last-write-wins after a network partition")
+	if len(conflicts) > 0 {
+		add("Versions discarded", countDiscarded(conflicts), problem, "acknowledged, then discarded by last-write-wins after a network partition")
 	}
 
 	if l := a.Linear; l != nil {
@@ -104,8 +104,8 @@ func sloTable(f *stats.RunStats) *page.Table {
 }
 
 // countDiscarded counts the acknowledged versions that were discarded after a network partition.
-func countDiscarded(f *stats.RunStats) (n int64) {
-	for _, x := range f.Run.Summary.Conflicts {
+func countDiscarded(conflicts []result.Conflict) (n int64) {
+	for _, x := range conflicts {
 		n += x.Discarded
 	}
 	return n
@@ -114,7 +114,7 @@ func countDiscarded(f *stats.RunStats) (n int64) {
 // conflictTable lists discarded acknowledged versions.
 func conflictTable(f *stats.RunStats) *page.Table {
 	list := f.Run.Summary.Conflicts
-	if countDiscarded(f) == 0 {
+	if countDiscarded(f.Run.Summary.Conflicts) == 0 {
 		return nil // the audit table already shows the zero
 	}
 	t := &page.Table{
@@ -203,7 +203,7 @@ func operationTable(f *stats.RunStats) *page.Table {
 			tabular.CountCell(o.NotFound),
 		}
 		for _, name := range result.PercentileNames {
-			row = append(row, percentileCell(o.Response, name))
+			row = append(row, PercentileCell(o.Response, name))
 		}
 		if hasRates {
 			row = append(row, tabular.NumberCell(o.OpsPerSec, display.Rate))
@@ -233,7 +233,7 @@ func periodTable(f *stats.RunStats) *page.Table {
 			tabular.NumberCell(*p.OfferedOpsPerSec, display.Rate), tabular.NumberCell(*p.AchievedOpsPerSec, display.Rate),
 			tabular.ProblemCountCell(p.Failed), tabular.ProblemCountCell(p.InDoubt))
 		for _, name := range result.PercentileNames {
-			row = append(row, percentileCell(p.Response, name))
+			row = append(row, PercentileCell(p.Response, name))
 		}
 		t.Rows = append(t.Rows, row)
 	}
@@ -258,14 +258,15 @@ func latencyKindTable(f *stats.RunStats) *page.Table {
 		}
 		row := page.TextCells(string(c.Kind))
 		for _, name := range result.PercentileNames {
-			row = append(row, percentileCell(c.Percentiles, name))
+			row = append(row, PercentileCell(c.Percentiles, name))
 		}
 		t.Rows = append(t.Rows, row)
 	}
 	return t.OrNil()
 }
 
-func percentileCell(p result.Percentiles, name string) page.Cell {
+// PercentileCell formats a percentile with its confidence interval, or the reason why there is none.
+func PercentileCell(p result.Percentiles, name string) page.Cell {
 	text, why := percentileParts(p, name)
 	c := page.Cell{Text: text}
 	if v := p.At(name); v != nil {

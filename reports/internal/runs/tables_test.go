@@ -97,7 +97,7 @@ func TestAuditTableHasEachCountInItsRow(t *testing.T) {
 			Evicted: 6, EvictedReads: 7, InDoubtWrites: 8, KeysWritten: 90, ReadBack: 81, ReadBackFailed: 9,
 			Linear: &result.LinearizabilityCheck{Promised: true, Keys: 10, Windows: 40, Violations: 11, Undecided: 12}}})
 	got := map[string]string{}
-	for _, row := range auditTable(f).Rows {
+	for _, row := range AuditTable(f.Run.Summary.Audit, f.Run.Summary.Conflicts...).Rows {
 		got[row[0].Text] = reporttest.TableLines(&page.Table{Rows: [][]page.Cell{row[1:]}})[1]
 	}
 	reporttest.Equal(t, "counts", got,
@@ -107,7 +107,7 @@ func TestAuditTableHasEachCountInItsRow(t *testing.T) {
 			"Keys read back at the end": "81", "Keys that could not be read back": "9 !", "Versions discarded": "21 !",
 			"Not linearizable":          "11 !",
 			"Linearizability undecided": "12"})
-	reporttest.Contains(t, strings.Join(reporttest.TableLines(auditTable(f)), "\n"), "oldest by 170 ms",
+	reporttest.Contains(t, strings.Join(reporttest.TableLines(AuditTable(f.Run.Summary.Audit, f.Run.Summary.Conflicts...)), "\n"), "oldest by 170 ms",
 		"of 40 history segments from 10 sampled keys")
 	reporttest.EqualLines(t, "conflicts", reporttest.TableLines(conflictTable(f)), "Namespace | found | discarded", "a | on merge | 20 !",
 		"b | on access | 1 !")

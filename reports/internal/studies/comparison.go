@@ -1,11 +1,11 @@
 package studies
 
 import (
+	"cmp"
 	"fmt"
 
 	"headroom/loadgen/result"
 	"headroom/reports/internal/chart"
-	"headroom/reports/internal/runs"
 	"headroom/reports/page"
 	"headroom/reports/tabular"
 	"headroom/workloads/display"
@@ -14,32 +14,42 @@ import (
 // failedLatencyUS is the latency, in microseconds, above which a comparison's result stands for failed operations.
 const failedLatencyUS = 30e6
 
-// comparisonDocument returns the report of a comparison of two live targets.
-func comparisonDocument(c *result.Comparison) *page.Document {
-	status, lead := comparisonVerdict(c)
-	d := beginDocument("Live comparison", lead, status, c.Study)
+// comparisonStudy converts a comparison of two live targets. Its slices are too many to list, so it has no steps.
+func comparisonStudy(c *result.Comparison) *Study {
+	s := &Study{Kind: Kind{Title: "Live comparison"}, Study: c.Study, Lead: comparisonLead(c), MeetsLimit: true}
+	s.facts.AddFact("Baseline", string(c.Target))
+	s.facts.AddFact("Candidate", c.Candidate)
+	s.facts.AddFact("Measured", display.Plural(c.Pairs, "pair")+" of slices in "+display.MeasuredSeconds(c.SpentSec))
 
-	changes := changeTable(c)
-	d.Digest.Table = changes
-	d.Digest.AddFact("Baseline", string(c.Target))
-	d.Digest.AddFact("Candidate", c.Candidate)
-	d.Digest.AddFact("Measured", display.Plural(c.Pairs, "pair")+" of slices in "+display.MeasuredSeconds(c.SpentSec))
-
-	var values page.KeyNumbers
+	bars := chart.RowChart{Unit: "change from the baseline", X: chart.UnitFraction, Alt: "Each change with its 99% confidence interval."}
 	for _, x := range c.Rows {
-		if hasRelativeChange(x) {
-			values = append(values, page.KeyNumber{Label: "Change in " + x.Name(), Text: display.Change(x.Change),
-				Note: metricCell(x, x.Baseline).Text + " to " + metricCell(x, x.Candidate).Text,
-				Bad:  x.Decision == result.GateFail, Caution: x.Decision == result.GateUndecided})
+		if !hasRelativeChange(x) {
+			continue
 		}
+		s.KeyNumbers = append(s.KeyNumbers, page.KeyNumber{Label: "Change in " + x.Name(), Text: display.Change(x.Change),
+			Note: metricCell(x, x.Baseline).Text + " to " + metricCell(x, x.Candidate).Text,
+			Bad:  x.Decision == result.GateFail, Caution: x.Decision == result.GateUndecided})
+
+		ink := cmp.Or(decisionColors[x.Decision], chart.Grey)
+		bars.Rows = append(bars.Rows, chart.Row{Label: x.Name(), Text: display.Change(x.Change),
+			Spans: []chart.Span{{From: min(x.Low, display.MaxChange), To: min(x.High, display.MaxChange), Color: ink}},
+			Dots:  []chart.Dot{{At: min(x.Change, display.MaxChange), Color: ink}}})
 	}
-	d.AddWithLayout(page.NoCard, "figures", "Key numbers", values)
-	d.Add("changes", "Changes", page.List(d.Digest.Facts), changeChart(c), changes)
-	return endDocument(d, c.Study)
+
+	s.addSections = func(d *page.Document, _ *page.Table) error {
+		d.Digest.Table = changeTable(c)
+		d.Add("changes", "Changes", page.List(s.facts.Facts), drawRows("changes", bars), d.Digest.Table)
+		return nil
+	}
+	return s
 }
 
-// comparisonVerdict returns the result of the gate, and a sentence that names the deciding metrics.
-func comparisonVerdict(c *result.Comparison) (runs.Status, string) {
+var decisionColors = map[result.Decision]chart.ThemeColor{
+	result.GatePass: chart.Green, result.GateFail: chart.Red, result.GateUndecided: chart.Amber,
+}
+
+// comparisonLead names the metrics that decided the gate.
+func comparisonLead(c *result.Comparison) string {
 	var names []string
 	for _, x := range c.Rows {
 		if x.Decision == c.Gate {
@@ -50,16 +60,15 @@ func comparisonVerdict(c *result.Comparison) (runs.Status, string) {
 
 	switch {
 	case c.Gate == result.GateFail && len(names) > 0:
-		return runs.Failed, fmt.Sprintf("The candidate is more than %s worse in %s", threshold, display.List(names, "and"))
+		return fmt.Sprintf("The candidate is more than %s worse in %s", threshold, display.List(names, "and"))
 	case c.Gate == result.GateFail:
-		return runs.Failed, "The candidate cannot pass, whatever its speed"
+		return "The candidate cannot pass, whatever its speed"
 	case c.Interrupted || len(names) == 0:
-		return runs.Undecided, "The candidate was not shown to be within " + threshold + " of the baseline"
+		return "The candidate was not shown to be within " + threshold + " of the baseline"
 	case c.Gate == result.GatePass:
-		return runs.Passed, "The candidate is not worse than the baseline by more than " + threshold
+		return "The candidate is not worse than the baseline by more than " + threshold
 	}
-
-	return runs.Undecided, fmt.Sprintf("A regression of more than %s in %s was neither shown nor ruled out", threshold, display.List(names, "or"))
+	return fmt.Sprintf("A regression of more than %s in %s was neither shown nor ruled out", threshold, display.List(names, "or"))
 }
 
 func isShare(x result.Change) bool {
@@ -76,7 +85,7 @@ func hasRelativeChange(x result.Change) bool {
 func metricCell(x result.Change, v float64) page.Cell {
 	switch {
 	case x.Metric == result.GateThroughput:
-		return rateValueCell(v)
+		return rateCell(v)
 	case isShare(x):
 		return tabular.NumberCell(v, func(share float64) string { return fmt.Sprintf("%.3g%%", 100*share) })
 	case x.Metric == result.GateOutages:
@@ -110,24 +119,4 @@ func changeTable(c *result.Comparison) *page.Table {
 			page.Cell{Text: string(x.Decision), Bad: x.Decision == result.GateFail})
 	}
 	return t.OrNil()
-}
-
-// changeChart draws each change with its interval. It returns nil if there is none.
-func changeChart(c *result.Comparison) *page.Figure {
-	colors := map[result.Decision]chart.ThemeColor{
-		result.GatePass: chart.Green, result.GateFail: chart.Red, result.GateUndecided: chart.Amber, "": chart.Grey,
-	}
-	r := chart.RowChart{Unit: "change from the baseline", X: chart.UnitFraction, Alt: "Each change with its 99% confidence interval."}
-	for _, x := range c.Rows {
-		if ink, ok := colors[x.Decision]; ok && hasRelativeChange(x) {
-			r.Rows = append(r.Rows, chart.Row{Label: x.Name(), Text: display.Change(x.Change),
-				Spans: []chart.Span{{From: min(x.Low, display.MaxChange), To: min(x.High, display.MaxChange), Color: ink}},
-				Dots:  []chart.Dot{{At: min(x.Change, display.MaxChange), Color: ink}}})
-		}
-	}
-
-	if len(r.Rows) == 0 {
-		return nil
-	}
-	return page.Draw("changes", r.Alt, r, chart.WideWidth)
 }

@@ -11,7 +11,8 @@ import (
 )
 
 func TestAComparisonNamesTheMetricsThatDecided(t *testing.T) {
-	d := comparisonDocument(&result.Comparison{Threshold: 0.05, Gate: result.GateFail, Rows: []result.Change{
+	verdicts := []result.Verdict{result.RuleGate.Verdictf(result.Fail, "worse")}
+	d := pageOf(t, &result.Comparison{Study: result.Study{Verdicts: verdicts}, Threshold: 0.05, Gate: result.GateFail, Rows: []result.Change{
 		{Metric: "throughput", Baseline: 2000, Candidate: 1000, Change: -0.5, Low: -0.6, High: -0.4, Decision: result.GateFail},
 		{Metric: "tails", Baseline: 300, Candidate: 60e6, Change: 2e5, Decision: result.GateFail},
 		{Metric: "errors", Candidate: 0.02, Decision: result.GateUndecided},
@@ -26,7 +27,7 @@ func TestAMaximumThatTheRigLimitedIsALowerBound(t *testing.T) {
 	f := func(resource string, by result.Interference, want string) {
 		t.Helper()
 		s := &result.Survey{Rows: []result.SurveyRow{{OpsPerSec: 500}}, Bottleneck: result.Bottleneck{Resource: resource}, LimitedBy: by}
-		reporttest.Contains(t, surveyDocument(t.TempDir(), s).Lead, want)
+		reporttest.Contains(t, pageOf(t, s).Lead, want)
 	}
 	f("node-cpu", "", "up to 500 ops/s")
 	f("unknown", result.ByConcurrency, "at least 500 ops/s; the number of requests in flight")

@@ -23,24 +23,24 @@ func TestASetOfDevicesHasAVerdictForEach(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	set := deviceResult{Format: devicefile.Format, Outcome: devicefile.Failed, Reason: "/dev/b is slow", Rate: 6000, ACTMultiple: new(2.0),
+	set := devicefile.Document{Format: devicefile.Format, Outcome: devicefile.Failed, Reason: "/dev/b is slow", Rate: 6000, ACTMultiple: new(2.0),
 		Devices: []string{"device1", "device2", "device3"}}
-	wantText(t, document(t, dir, devicefile.FileName, set), "syncs fell behind", "The set of 3 devices does not pass at 6.00k ops/s each (2x of ACT)")
-	values, err := verdictValues(dir, &set)
+	wantText(t, document(t, dir, devicefile.FileName, set), "/dev/b is slow", "The set of 3 devices does not pass at 6.00k ops/s each (2x of ACT)")
+	s, err := New(dir, &set)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var lines []string
-	for _, v := range values {
+	for _, v := range s.KeyNumbers[:3] {
 		lines = append(lines, v.Label+" | "+v.Text+" | "+v.Note)
 	}
 	reporttest.EqualLines(t, "verdicts", lines,
-		"Verdict | failed | /dev/b is slow", "device1 | passed | /dev/a; every stream kept up for 30.0 s",
+		"device1 | passed | /dev/a",
 		"device2 | failed | /dev/b; syncs fell behind", "device3 | inconclusive | /dev/c; the test is still running, or was killed")
 }
 
 func TestARatingIsShownAmongThePublishedOnes(t *testing.T) {
-	v := deviceResult{Path: "/dev/a", Rate: 90_000, ACTMultiple: new(30.0), Outcome: devicefile.Passed, MeasuredSec: 60}
+	v := devicefile.Document{Path: "/dev/a", Rate: 90_000, ACTMultiple: new(30.0), Outcome: devicefile.Passed, MeasuredSec: 60}
 	if ratingTable(&v) != nil {
 		t.Error("an old folder, whose load had no flushes, has a rating")
 	}

@@ -26,7 +26,7 @@ var actLimits = []string{"5%>1ms", "1%>8ms", "0.1%>64ms"}
 
 // ratingTable ranks the measured device among the published ACT ratings in the catalog, the highest first. It returns
 // nil unless the device passed ACT's standard test.
-func ratingTable(v *deviceResult) *page.Table {
+func ratingTable(v *devicefile.Document) *page.Table {
 	if v.ACTMultiple == nil || v.Load.Pattern == "" || v.Outcome != devicefile.Passed {
 		return nil
 	}
@@ -35,7 +35,7 @@ func ratingTable(v *deviceResult) *page.Table {
 		drive, origin string
 		rate          float64
 	}
-	own := rating{v.name(), "measured", v.Rate}
+	own := rating{deviceName(v), "measured", v.Rate}
 	if v.Emulation != nil {
 		own.origin = "emulated"
 	}
@@ -57,13 +57,13 @@ func ratingTable(v *deviceResult) *page.Table {
 		TextColumns: map[int]bool{3: true}}
 	for _, r := range list {
 		t.Rows = append(t.Rows, []page.Cell{{Text: r.drive}, {Text: fmt.Sprintf("%.3gx", r.rate/actUnit)},
-			rateValueCell(r.rate), {Text: r.origin}})
+			rateCell(r.rate), {Text: r.origin}})
 	}
 	return t
 }
 
 // ratingText says how the test differs from those behind the published ratings.
-func ratingText(v *deviceResult) string {
+func ratingText(v *devicefile.Document) string {
 	text := "The catalog scales the published rating of a family to its smaller drives."
 	if !slices.Equal(v.Limits, actLimits) {
 		text += " This test had other latency limits than ACT, so its rating is not comparable."

@@ -2,7 +2,6 @@ package studies
 
 import (
 	"encoding/json"
-	"math"
 	"slices"
 	"testing"
 
@@ -10,7 +9,6 @@ import (
 	"headroom/loadgen/result"
 	"headroom/reports/internal/chart"
 	"headroom/reports/internal/reporttest"
-	"headroom/reports/internal/stats"
 	"headroom/reports/page"
 )
 
@@ -42,26 +40,25 @@ func search() *result.Knee {
 		{Limit: writeLimit, OverLimit: 40, Samples: 500}}
 	last := &k.Probes[3]
 	last.Phase, last.Tests = result.PhaseConfirm, []result.LimitTest{{Samples: 800}}
-	last.Response.BootstrapCI95 = map[string][2]*float64{"p99": {new(190.0), new(220.0)}}
-	last.Response.CI99 = map[string][2]*float64{"p50": {new(200.0), new(202.0)}, "p99": {new(202.0), new(204.0)}}
+	last.Response.CI99 = map[string][2]*float64{"p50": {new(200.0), new(202.0)}, "p99": {new(190.0), new(220.0)}}
 	k.Response = last.Response
 	return k
 }
 
 func TestRateSearchShowsEachProbeAndTheConfirmedResult(t *testing.T) {
-	d := kneeDocument("", search())
+	d := pageOf(t, search())
 	reporttest.Equal(t, "lead", d.Lead, "2.00k ops/s meets the SLO of p99 of get within 250 µs, p99 of put within 750 µs.")
 	reporttest.EqualLines(t, "key numbers", reporttest.KeyNumbers(d),
 		"Highest rate within the SLO: 2.00k ops/s (confirmed by a run of 30.0 s)",
-		"The knee lies between: 2.00k and 3.00k ops/s (the resulting rate and the lowest failing rate)",
-		"p99 at that rate: 203 µs (95% interval 190 to 220 µs)", "Bottleneck: cpu (a)",
+		"Lowest failing rate: 3.00k ops/s (the knee lies below it)",
+		"p99 at the highest rate: 203 µs (190 to 220 µs)", "Bottleneck: cpu (a)",
 		"Generator capacity: 1.2 times (its rate against a null target, relative to this load)")
 	table := reporttest.NamedTableLines(t, d, "probes")
 	reporttest.EqualLines(t, "probes", append(table[:1], table[3:]...),
-		"Probe | phase | offered | achieved | p50 | p99 | beyond the SLO | verdict | why | folder",
-		"3 | probe | 3.01k ops/s =3010 | 2.90k ops/s =2900 | 301 µs =301 | 303 µs =303 | 40 (of 500) | fails ! |  | ",
+		"Probe | phase | offered [ops/s] | achieved [ops/s] | p50 [us] | p99 [us] | beyond the SLO | verdict",
+		"3 | probe | 3.01k ops/s =3010 | 2.90k ops/s =2900 | 301 µs =301 | 303 µs =303 | 40 (of 500) | fails !",
 		"2 | confirm | 2.01k ops/s =2010 | 1.90k ops/s =1900 | 201 µs (200 to 202 µs) =201 | "+
-			"203 µs (190 to 220 µs) =203 | 0 (of 800) | holds |  | ")
+			"203 µs (190 to 220 µs) =203 | 0 (of 800) | holds")
 	curve := reporttest.Figure(t, d, "knee")
 	reporttest.EqualLines(t, "curve", reporttest.ChartLines(curve), ": (1010, 103) (2010, 203) (3010, 303) (4010, 403)",
 		"holds: (1010, 103) (2010, 203), bar 190 to 220 at 2010", "fails: (3010, 303) (4010, 403)")
@@ -69,16 +66,15 @@ func TestRateSearchShowsEachProbeAndTheConfirmedResult(t *testing.T) {
 	reporttest.Equal(t, "bands", []float64{b[0].From, b[0].To, b[1].From, b[1].To}, []float64{2000, 3000, 2000, 2000})
 	reporttest.EqualLines(t, "utilization at the lowest failing rate", reporttest.ChartLines(reporttest.Figure(t, d, "resources")),
 		"cpu a: 37.5%, bar 0 to 0.375")
-	reporttest.EqualLines(t, "audit", reporttest.NamedTableLines(t, d, "audit")[1:],
-		"Acknowledged writes | 90", "Lost | 1 (of 60 checked) !", "Stale reads | 2 !", "Corrupt values | 3 !",
-		"False not-found responses | 4 !")
+	reporttest.EqualLines(t, "audit", reporttest.NamedTableLines(t, d, "audit")[1:3],
+		"Acknowledged writes | 90", "Lost (missing at the final read-back) | 1 !")
 }
 
 func TestRateSearchWithoutAnAuditSaysSo(t *testing.T) {
 	k := search()
 	k.Audit = result.Audit{Why: "switched off"}
-	texts := reporttest.Blocks[page.Text](kneeDocument("", k))
-	if want := page.Text("Lost writes were not looked for (no audit: switched off)."); !slices.Contains(texts, want) {
+	texts := reporttest.Blocks[page.Placeholder](pageOf(t, k))
+	if want := page.Placeholder("Lost writes were not looked for (no audit: switched off)."); !slices.Contains(texts, want) {
 		t.Errorf("the report has the texts %q, want %q among them", texts, want)
 	}
 }
@@ -92,16 +88,7 @@ func TestRateSearchDrawsThePercentileOfItsTarget(t *testing.T) {
 	}
 }
 
-func TestRateSearchReportsDoubtsBeyondFivePercent(t *testing.T) {
-	check := func(outcome result.Outcome, rate float64, want string) {
-		t.Helper()
-		reporttest.Equal(t, "doubts", probeCaveats(&result.Knee{KneeOpsPerSec: new(200.0),
-			Probes: []result.Probe{{Outcome: outcome, OfferedOpsPerSec: rate}}}), want)
-	}
-	check(result.SLOMet, 209, "")
-	check(result.SLOMet, 211, "; a probe at 211 ops/s also passed")
-	check(result.Undecided, 191, "; its probe was inconclusive")
-	check(result.Undecided, 189, "")
+func TestRateSearchReportsItsDoubts(t *testing.T) {
 	k := search()
 	k.MaxSendRateRatio, k.Probes = new(1.19), []result.Probe{k.Probes[0], k.Probes[3]}
 	reporttest.Equal(t, "too little generator capacity", kneeValues(k)[4].Bad, true)
@@ -122,16 +109,15 @@ const deviceJSON = `{"path": "dev", "class": "ssd", "size_bytes": 1073741824, "r
 		{"kind": "read", "response_us": {"p50": 130, "p99": 140}}, {"kind": "write", "response_us": {"p50": 530, "infinite": ["p99"]}}]}]}`
 
 func TestDeviceSlicesKeepReadsAndWritesApart(t *testing.T) {
-	var v deviceResult
-	if err := json.Unmarshal([]byte(deviceJSON), (*devicefile.Document)(&v)); err != nil {
+	var v devicefile.Document
+	if err := json.Unmarshal([]byte(deviceJSON), &v); err != nil {
 		t.Fatal(err)
 	}
 	reporttest.EqualLines(t, "table", reporttest.TableLines(sliceTable(&v)), "Slice | verdict | largest share over a limit | read p99 | write p99",
 		"0 to 10 s | passed | 0% | 120 µs =120 | 520 µs =520",
-		"10 to 15 s (the worst) | failed ! | 6.25% | 140 µs =140 | ∞ (failed operations) !")
-	reporttest.EqualLines(t, "chart", reporttest.ChartLines(timeSliceChart(&v)), "read: (5, 120) (12.5, 140)", "write: (5, 520) (12.5, +Inf)")
-	reporttest.EqualLines(t, "search", reporttest.TableLines(searchTable(&v))[1:], "3.00k ops/s =3000 | passed | ",
-		"6.00k ops/s =6000 | failed ! | slow")
+		"10 to 15 s (the worst) | failed ! | 6.25% | 140 µs =140 | ∞ (failed operations) =inf !")
+	reporttest.EqualLines(t, "search", reporttest.NamedTableLines(t, pageOf(t, &v), "searched")[1:], "1 | 3.00k ops/s =3000 | passed | ",
+		"2 | 6.00k ops/s =6000 | failed ! | slow")
 	reporttest.EqualLines(t, "key numbers", reporttest.ValueLines(deviceValues(&v)...)[1:],
 		"Load: 3.00k ops/s (2.00k reads and 24 blocks of 128 KiB a second)",
 		"Size: 1.00 GiB", "Dilation: 20 (driven at 150 ops/s: latencies and limits here are 20 times those of the device itself) bad")
@@ -142,35 +128,32 @@ func TestOverloadShowsEachPhase(t *testing.T) {
 	o := &result.Overload{RateOpsPerSec: 1000, OverloadShare: 1.2, NormalShare: 0.8, BeforeSec: 2, OverloadSec: 3, AfterSec: 40,
 		BaselineP99US: new(300.0),
 		OverloadP99US: new(9000.0), ThresholdUS: 600, StableSec: 5, RecoverSec: new(0.5), OverloadReached: true, InFlightPeak: 77}
-	reporttest.Equal(t, "title", overloadTitle(o), "After 3.00 s at 120% of 1.00k ops/s the latency recovered within 500 ms")
-	reporttest.EqualLines(t, "key numbers", reporttest.ValueLines(overloadValues(o)...),
+	d := pageOf(t, o)
+	reporttest.Equal(t, "lead", d.Lead, "After 3.00 s at 120% of 1.00k ops/s the latency recovered within 500 ms.")
+	reporttest.EqualLines(t, "key numbers", reporttest.KeyNumbers(d),
 		"Recovered after: 500 ms (until p99 stayed at or below 600 µs for 5.00 s)",
 		"p99 before: 300 µs (median of the seconds at 80% of the rate)",
-		"p99 during the overload: 9.00 ms (median of its seconds)", "Peak operations in flight: 77")
-	f := &stats.RunStats{Bins: []stats.Bin{{T: 0, Offered: 5, P99: math.NaN()}, {T: 1, Offered: 800, P99: 310},
-		{T: 2, Offered: 1200, P99: 8000},
-		{T: 4, Offered: 1190, P99: 9500}, {T: 5, Offered: 810, P99: 700}}}
-	// Each phase begins at the end of the previous one. The axis has a margin of 5 % of its range.
-	reporttest.EqualLines(t, "chart", reporttest.ChartLines(hysteresisLoopChart(f, o)), "before: (800, 310)",
-		"overload: (800, 310) (1200, 8000) (1190, 9500)",
-		"after: (1190, 9500) (810, 700)", "threshold: (780, 600) (1220, 600)")
+		"p99 during the overload: 9.00 ms (median of the seconds at 120% of the rate)", "Peak operations in flight: 77")
+	reporttest.EqualLines(t, "phases", reporttest.NamedTableLines(t, d, "phases")[1:],
+		"before | 800 ops/s =800 | 300 µs =300", "overload | 1.20k ops/s =1200 | 9.00 ms =9000")
 
-	o.RecoverSec, o.OverloadP99US = nil, new(600.0)
-	reporttest.Contains(t, overloadTitle(o), "did not recover within 40.0 s at 80%")
-	values := reporttest.ValueLines(overloadValues(o)...)
-	reporttest.Contains(t, values[0]+values[2], "never (within the 40.0 s watched) bad", "a mild overload")
+	o.RecoverSec = nil
+	d = pageOf(t, o)
+	reporttest.Contains(t, d.Lead, "did not recover within 40.0 s at 80%")
+	reporttest.Contains(t, reporttest.KeyNumbers(d)[0], "never (within the 40.0 s watched) bad")
 }
 
 func TestCalibrationHasEachValueInItsColumn(t *testing.T) {
-	d := calibrationDocument(&result.Calibration{ClockNS: 25, NSPerOp: 400, AllocsPerOp: 0.5, NullOpsPerSec: 2e6, Lanes: 3,
+	d := pageOf(t, &result.Calibration{ClockNS: 25, NSPerOp: 400, AllocsPerOp: 0.5, NullOpsPerSec: 2e6, Lanes: 3,
 		Rows: []result.CalibrationRow{{WaitMethod: "timer", RateOpsPerSec: 1000, AchievedOpsPerSec: 990,
 			SchedulingLag: ascending(100), CPUPct: 7}}})
 	reporttest.EqualLines(t, "key numbers", reporttest.KeyNumbers(d), "Highest rate into a null target: 2.00M ops/s (3 workers)",
 		"Cost of an operation: 400 ns (0.50 allocations)", "One reading of the clock: 25 ns")
-	reporttest.EqualLines(t, "table", reporttest.NamedTableLines(t, d, "lateness"), "Waiting | rate | achieved | p50 | p99 | max | CPU",
+	reporttest.EqualLines(t, "table", reporttest.NamedTableLines(t, d, "lateness"), 
+		"Waiting | offered [ops/s] | achieved [ops/s] | p50 [us] | p99 [us] | max [us] | CPU",
 		"timer | 1.00k ops/s =1000 | 990 ops/s =990 | 101 µs =101 | 103 µs =103 | 105 µs =105 | 7% =7")
-	reporttest.EqualLines(t, "chart", reporttest.ChartLines(reporttest.Figure(t, d, "lateness")),
-		"timer at 1.00k/s: 103 µs, bar 101 to 103, dot 103")
+	reporttest.EqualLines(t, "chart", reporttest.ChartLines(reporttest.Figure(t, d, "latency")),
+		"timer at 990 ops/s: 103 µs, bar 101 to 103, dot 103")
 }
 
 // threeDevices has a knee, a rate within 1 % of it, and a device that ran ten times slower than real time.
@@ -190,19 +173,18 @@ func threeDevices() *result.Matrix {
 
 func TestMatrixRanksByRateAndTiesByP99(t *testing.T) {
 	m := threeDevices()
-	d := matrixDocument(m)
+	d := pageOf(t, m)
 	reporttest.EqualLines(t, "key numbers", reporttest.KeyNumbers(d), "Highest throughput: 1.00k ops/s (reached by 2 combinations)",
 		"Lowest p99: 320 µs (nvme, at 990 ops/s)",
-		"Latency target: 950 µs (p99 of all operations within 950 µs, p50 of all operations within 650 µs)",
 		"Combinations completed: 3 of 4 caution")
+	reporttest.Contains(t, d.Digest.Facts[0], "p99 of all operations within 950 µs, p50 of all operations within 650 µs")
 	reporttest.EqualLines(t, "ranking", reporttest.NamedTableLines(t, d, "cells"),
-		"Rank | Device type | Throughput | Latency p50 | Latency p99 | Failed operations | Lost writes | Busiest resource",
-		"1 | nvme | 990 ops/s =990 | 120 µs | 320 µs | 0 | 0 | ", "2 | dram | 1.00k ops/s =1000 | 110 µs | 330 µs | 0 | 0 | ",
-		"3 | hdd | 200 ops/s (converted to real time from an emulation 10 times slower) =200 ! | 500 µs | 800 µs | 6 ! | 7 ! | ",
-		"– | tape | failed ! |  |  |  |  | ")
-	reporttest.EqualLines(t, "by device", reporttest.NamedTableLines(t, d, "by-device")[1:4], "hdd | 200 ops/s (7 acknowledged writes lost) =200 !",
-		"dram | 1.00k ops/s (p99 330 µs) =1000", "nvme | 990 ops/s (p99 320 µs) =990")
-	reporttest.Contains(t, reporttest.TableLines(runTable(m).(page.Details).Blocks[0].(*page.Table))[2], "dram | 85% =85 | 3.00 MiB")
+		"Combination | achieved [ops/s] | p50 [us] | p99 [us] | rank | errors | lost writes | node CPU | node memory",
+		"nvme | 990 ops/s =990 | 120 µs =120 | 320 µs =320 | 1 | 0 | 0 | not recorded | 0 B =0",
+		"dram | 1.00k ops/s =1000 | 110 µs =110 | 330 µs =330 | 2 | 0 | 0 | 85% =85 | 3.00 MiB =3145728",
+		"hdd | 200 ops/s (converted to real time from an emulation 10 times slower) =200 | 500 µs =500 | 800 µs =800 | 3 | 6 ! | 7 ! | "+
+			"not recorded | 0 B =0",
+		"tape | failed ! |  |  |  |  |  |  | ")
 	reporttest.EqualLines(t, "curves", reporttest.ChartLines(reporttest.Figure(t, d, "curves")), "nvme: (990, 320)", "dram: (1000, 330)",
 		"hdd: (200, 800)",
 		"target 950 µs: (0, 950) (1000, 950)")
@@ -211,10 +193,11 @@ func TestMatrixRanksByRateAndTiesByP99(t *testing.T) {
 		"hdd: 200 ops/s, bar 0 to 200")
 
 	m.Cells = m.Cells[1:3]
-	reporttest.EqualLines(t, "equal rates", reporttest.ChartLines(cellChart(m)), "nvme: 320 µs, bar 120 to 320, dot 320",
-		"dram: 330 µs, bar 110 to 330, dot 330")
+	reporttest.EqualLines(t, "equal rates", reporttest.ChartLines(reporttest.Figure(t, pageOf(t, m), "latency")),
+		"nvme at 990 ops/s: 320 µs, bar 120 to 320, dot 320",
+		"dram at 1.00k ops/s: 330 µs, bar 110 to 330, dot 330")
 	m.Cells[1].KneeOpsPerSec = new(989.0)
-	reporttest.Equal(t, "no tie", matrixTitle(m), "2 of 2 combinations completed; the highest throughput is 1.00k ops/s, with dram")
+	reporttest.Equal(t, "no tie", pageOf(t, m).Lead, "2 of 2 combinations completed; the highest throughput is 1.00k ops/s, with dram.")
 }
 
 func TestMatrixRanksOnlyAMeasuredMaximum(t *testing.T) {
@@ -224,12 +207,12 @@ func TestMatrixRanksOnlyAMeasuredMaximum(t *testing.T) {
 	for i := range m.Cells {
 		m.Cells[i].KneeOpsPerSec, m.Cells[i].AchievedOpsPerSec = nil, 1000
 	}
-	reporttest.Equal(t, "at a rate", matrixTitle(m), "2 of 2 combinations completed; no maximum throughput was measured, so none is ranked")
-	for _, row := range reporttest.NamedTableLines(t, matrixDocument(m), "cells")[1:] {
-		reporttest.Contains(t, row, "– | ", "1.00k ops/s (not a maximum)")
+	reporttest.Equal(t, "at a rate", pageOf(t, m).Lead, "2 of 2 combinations completed; no maximum throughput was measured, so none is ranked.")
+	for _, row := range reporttest.NamedTableLines(t, pageOf(t, m), "cells")[1:] {
+		reporttest.Contains(t, row, "1.00k ops/s (not a maximum)")
 	}
 
 	m.Cells[0].KneeOpsPerSec, m.Cells[0].IsBound = new(1000.0), true
 	m.Cells[1].Loop = "closed"
-	reporttest.Equal(t, "a search that ended at --max", matrixTitle(m), "2 of 2 combinations completed; the highest throughput is 1.00k ops/s, with dram")
+	reporttest.Equal(t, "a search that ended at --max", pageOf(t, m).Lead, "2 of 2 combinations completed; the highest throughput is 1.00k ops/s, with dram.")
 }

@@ -1,38 +1,73 @@
-// Package studies builds the reports of studies that consist of several runs: the survey, the live comparison,
-// the rate search, the matrix of device types and workloads, the overload test, the device qualification and the
-// calibration of a generator. It computes no statistics beyond those in the study's document.
+// Package studies builds the report of a study, which consists of several runs: a survey, a live comparison, a rate
+// search, a matrix, an overload test, a device qualification or the calibration of a generator.
 //
-// Each rate is shown with its bottleneck and its uncertainty. If a study found no result, the
-// first sentence of its report says so.
+// Each kind has its own file format, which this package converts to one type, Study, with one page. A conversion
+// copies the figures and the verdicts of the file, and derives none. If a study found no result, the first sentence
+// of its report says so.
+//
+// Start reading at Study, then Study.Page.
 package studies
 
 import (
 	"fmt"
 	"io/fs"
-	"math"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"headroom/loadgen/devicefile"
 	"headroom/loadgen/result"
-	"headroom/reports/internal/chart"
-	"headroom/reports/internal/runs"
 	"headroom/reports/page"
-	"headroom/workloads/display"
-	"headroom/workloads/numeric"
 )
 
-// studyKind describes the document of one kind of study.
-type studyKind struct {
-	file, format string
+// Study is a study of any kind.
+type Study struct {
+	Kind         Kind
+	Steps        []Step
+	result.Study // the verdicts, and the conditions of the study
+
+	Lead       string // the result in one sentence, without a full stop
+	KeyNumbers page.KeyNumbers
+	MeetsLimit bool        // the result rests on a limit that the target could have missed
+	facts      page.Digest // only its Facts are set
+	footnote   string      // follows the table of the steps on the page
+
+	// addSections adds the charts and texts of the kind, around the table of the steps. It may be nil.
+	addSections func(d *page.Document, steps *page.Table) error
+}
+
+// Kind describes how the page names a kind of study and its steps.
+type Kind struct {
+	Title        string
+	table, label string   // the name and the label of the table of the steps
+	names        []string // the headers of Step.Names
+	percentiles  []string // the percentiles of Step.Latency that the table shows
+	details      []string // the headers of Step.Details
+	notInDigest  []string // the headers of the details that the first screen omits
+	// digestSteps limits the first screen to the last steps, which are the closest to the result. Zero shows all.
+	digestSteps int
+}
+
+// Step is one load of a study.
+type Step struct {
+	Names             []page.Cell // the cells that identify the step
+	Offered, Achieved page.Cell
+	Latency           *result.Percentiles // nil if the step has no meaningful latency
+	Details           []page.Cell
+	Outcome           page.Cell
+	Reason            string // the reason for the outcome
+	Dir               string // the run folder, relative to the study's
+}
+
+// studyFile describes the file of one kind of study.
+type studyFile struct {
+	name, format string
 	document     any // points to an empty document
 }
 
-// studyKinds returns the kinds of study, in the order in which their files are looked for.
-func studyKinds() []studyKind {
-	return []studyKind{
+// findStudy returns the path and the description of the file of the study at path, which is a folder or that file.
+func findStudy(path string) (file string, _ studyFile, found bool) {
+	format := result.FormatOf(path)
+	for _, f := range []studyFile{
 		{devicefile.FileName, devicefile.Format, &devicefile.Document{}},
 		{result.KneeFile, result.KneeFormat, &result.Knee{}},
 		{result.OverloadFile, result.OverloadFormat, &result.Overload{}},
@@ -40,26 +75,20 @@ func studyKinds() []studyKind {
 		{result.CalibrateFile, result.CalibrateFormat, &result.Calibration{}},
 		{result.SurveyFile, result.SurveyFormat, &result.Survey{}},
 		{result.ComparisonFile, result.ComparisonFormat, &result.Comparison{}},
-	}
-}
-
-// findStudy returns the file and the kind of the study at path, which is a folder or a JSON document.
-func findStudy(path string) (file string, kind studyKind, found bool) {
-	format := result.FormatOf(path)
-	for _, k := range studyKinds() {
-		if k.format == format {
-			return path, k, true
+	} {
+		if f.format == format {
+			return path, f, true
 		}
 
-		file := filepath.Join(path, k.file)
-		if k.file == result.ComparisonFile && result.FormatOf(file) == "" {
+		file := filepath.Join(path, f.name)
+		if f.name == result.ComparisonFile && result.FormatOf(file) == "" {
 			continue // the planner writes a file of the same name
 		}
 		if _, err := os.Stat(file); err == nil {
-			return file, k, true
+			return file, f, true
 		}
 	}
-	return "", studyKind{}, false
+	return "", studyFile{}, false
 }
 
 // IsStudy reports whether path is the folder or the JSON document of a study.
@@ -70,12 +99,33 @@ func IsStudy(path string) bool {
 
 // Read returns the folder of the study at path, and a pointer to its document. The error is fs.ErrNotExist if there is none.
 func Read(path string) (dir string, document any, _ error) {
-	file, k, found := findStudy(path)
+	file, f, found := findStudy(path)
 	if !found {
 		return "", nil, fmt.Errorf("%s holds no study: %w", path, fs.ErrNotExist)
 	}
 	dir = filepath.Dir(file)
-	return dir, k.document, result.ReadStudy(dir, filepath.Base(file), k.format, k.document)
+	return dir, f.document, result.ReadStudy(dir, filepath.Base(file), f.format, f.document)
+}
+
+// New converts the document of a study whose runs are in dir. document is a pointer, such as a *result.Knee.
+func New(dir string, document any) (*Study, error) {
+	switch d := document.(type) {
+	case *devicefile.Document:
+		return deviceStudy(dir, d)
+	case *result.Knee:
+		return kneeStudy(d), nil
+	case *result.Overload:
+		return overloadStudy(dir, d), nil
+	case *result.Matrix:
+		return matrixStudy(d), nil
+	case *result.Calibration:
+		return calibrationStudy(d), nil
+	case *result.Survey:
+		return surveyStudy(dir, d), nil
+	case *result.Comparison:
+		return comparisonStudy(d), nil
+	}
+	return nil, fmt.Errorf("%T is not the document of a study", document)
 }
 
 // Document reads the study at path and returns its report.
@@ -87,152 +137,20 @@ func Document(path string) (*page.Document, error) {
 	return Build(dir, document)
 }
 
-// Build returns the report of a study whose runs are in dir. study points to its document, such as a result.Knee.
-func Build(dir string, study any) (*page.Document, error) {
-	switch s := study.(type) {
-	case *devicefile.Document:
-		return deviceDocument(dir, (*deviceResult)(s))
-	case *result.Knee:
-		return kneeDocument(dir, s), nil
-	case *result.Overload:
-		return overloadDocument(dir, s), nil
-	case *result.Matrix:
-		return matrixDocument(s), nil
-	case *result.Calibration:
-		return calibrationDocument(s), nil
-	case *result.Survey:
-		return surveyDocument(dir, s), nil
-	case *result.Comparison:
-		return comparisonDocument(s), nil
+// Build returns the report of a study's document; see New.
+func Build(dir string, document any) (*page.Document, error) {
+	s, err := New(dir, document)
+	if err != nil {
+		return nil, err
 	}
-	return nil, fmt.Errorf("%T is not the document of a study", study)
+	return s.Page()
 }
 
-// beginDocument starts the report of a study with its title, its result and its verdict. status is the study's own
-// finding, which an interruption or a failed check overrides.
-func beginDocument(title, lead string, status runs.Status, s result.Study) *page.Document {
-	d := &page.Document{
-		Kind:   "Headroom study report",
-		Title:  title,
-		Lead:   lead + ".",
-		Footer: "Study " + s.ID + ". The tables name the folders of its runs.",
+// runFolder joins dir with sub, a path from the study's document. The document is not trusted, so a path that leaves
+// dir is ignored.
+func runFolder(dir, sub string) string {
+	if !filepath.IsLocal(sub) {
+		return dir
 	}
-	var parts []string
-	if s.Workload.Name != "" {
-		d.Title += ": " + s.Workload.Name
-	}
-	if !s.Started.IsZero() {
-		parts = append(parts, s.Started.UTC().Format("2 January 2006 15:04 UTC"))
-	}
-	if s.SpentSec > 0 {
-		parts = append(parts, "took "+display.MeasuredSeconds(s.SpentSec))
-	}
-	if s.Clients != nil {
-		parts = append(parts, s.Clients.DescribeSettings())
-	}
-	d.Meta = strings.Join(parts, " · ")
-
-	switch decision, _ := s.Conclude(); {
-	case s.Interrupted:
-		status = runs.Interrupted
-	case decision == result.GateFail:
-		status = runs.Failed
-	case decision == result.GateUndecided && status != runs.Failed:
-		status = runs.Undecided
-	}
-	runs.Conclude(d, status, studyVerdicts(s))
-	return d
-}
-
-// studyVerdicts returns the verdicts of a study, the most severe first.
-func studyVerdicts(s result.Study) []result.Verdict {
-	list := slices.Clone(s.Verdicts)
-	if s.Interrupted && !runs.HasRule(list, result.RuleInterrupted) {
-		list = append(list, result.Verdict{
-			Rule:  result.RuleInterrupted,
-			Level: result.Warn,
-			Text:  "the study was stopped early, so its results are partial",
-		})
-	}
-	return result.SortedBySeverity(list)
-}
-
-// endDocument appends the checks, the environment and the command.
-func endDocument(d *page.Document, s result.Study) *page.Document {
-	if s.Clients != nil {
-		d.Digest.AddFact("Clients", s.Clients.DescribeSettings())
-	}
-	d.Add("verdicts", "Checks", append(page.VerdictBlocks(runs.Checks(studyVerdicts(s))), runs.MethodNote)...)
-	d.Add("environment", "Environment", environmentBlock(s.Machine))
-	d.Add("commands", "Commands", commandBlock(s.Command))
-	return d
-}
-
-func environmentBlock(e result.Environment) page.Block {
-	if t := runs.EnvironmentTable(e); t != nil {
-		return t
-	}
-	return page.Placeholder("The environment was not recorded.")
-}
-
-func commandBlock(words []string) page.Block {
-	if len(words) == 0 {
-		return page.Placeholder("The command was not recorded.")
-	}
-	return page.Code(page.FormatCommand(words))
-}
-
-// formatSLO prints an SLO: p99 of all operations within 2 ms.
-func formatSLO(list []result.Limit) string {
-	var out []string
-	for _, l := range list {
-		out = append(out, runs.DescribeTarget(l))
-	}
-	return strings.Join(out, ", ")
-}
-
-// confidenceInterval returns the confidence interval of a percentile and its level, or an empty level if there is
-// none. It prefers the bootstrap interval, which allows for autocorrelation, to the one from order statistics.
-func confidenceInterval(p result.Percentiles, name string) (lo, hi float64, confidence string) {
-	for _, x := range []struct {
-		of string
-		m  map[string][2]*float64
-	}{{"95%", p.BootstrapCI95}, {"99%", p.CI99}} {
-		if ci, has := x.m[name]; has && ci[0] != nil {
-			if ci[1] == nil {
-				return *ci[0], math.Inf(1), x.of
-			}
-			return *ci[0], *ci[1], x.of
-		}
-	}
-	return 0, 0, ""
-}
-
-func formatRate(v float64) string { return display.Rate(v) + " ops/s" }
-
-// formatCSVNumber prints a number for CSV.
-func formatCSVNumber(v float64) string {
-	if !numeric.IsFinite(v) {
-		return ""
-	}
-	return fmt.Sprintf("%g", math.Round(v*1000)/1000)
-}
-
-// joinWithinDir joins dir with sub, a path from the study's document. The document is not trusted, so a
-// path that leaves dir is rejected.
-func joinWithinDir(dir, sub string) (string, bool) {
-	if sub == "" || !filepath.IsLocal(sub) {
-		return "", false
-	}
-	return filepath.Join(dir, sub), true
-}
-
-func rateValueCell(v float64) page.Cell {
-	return page.Cell{Text: formatRate(v), Raw: formatCSVNumber(v)}
-}
-
-// latencyRow returns a bar from p50 to p99, with a dot at p99.
-func latencyRow(label string, p50, p99 float64) chart.Row {
-	return chart.Row{Label: label, Text: display.Micros(p99),
-		Bars: []chart.Bar{{From: p50, To: p99, Color: chart.BlueTint}}, Dots: []chart.Dot{{At: p99, Color: chart.Blue}}}
+	return filepath.Join(dir, sub)
 }

@@ -54,6 +54,57 @@ func document(t *testing.T, dir, name string, v any) string {
 	return md.String()
 }
 
+// pageOf returns the report of a study without runs.
+func pageOf(t *testing.T, document any) *page.Document {
+	t.Helper()
+	d, err := Build(t.TempDir(), document)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
+// A killed study has no verdict on its end. The releases up to 0.10 did not mark it as incomplete either.
+func TestAStoredStudyWithoutAResultDoesNotPass(t *testing.T) {
+	f := func(name, format string, fields map[string]any, want result.Decision) {
+		t.Helper()
+		dir := t.TempDir()
+		fields["format"] = format
+		if err := result.WriteStudy(dir, name, fields); err != nil {
+			t.Fatal(err)
+		}
+		_, document, err := Read(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, err := New(dir, document)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, _ := s.Conclude(); got != want {
+			t.Errorf("%s with %v: %s, want %s", name, fields, got, want)
+		}
+	}
+	type fields = map[string]any
+	cells := func(state string) fields { return fields{"cells": []fields{{"state": "done"}, {"state": state}}} }
+
+	f(result.KneeFile, result.KneeFormat, fields{"answer_ops_per_s": 100}, result.GatePass)
+	f(result.KneeFile, result.KneeFormat, fields{"answer_ops_per_s": 100, "incomplete": true}, result.GateUndecided)
+	f(result.KneeFile, result.KneeFormat, fields{}, result.GateUndecided)
+	f(result.OverloadFile, result.OverloadFormat, fields{"overloaded": true, "recover_s": 1}, result.GatePass)
+	f(result.OverloadFile, result.OverloadFormat, fields{}, result.GateUndecided)
+	f(result.MatrixFile, result.MatrixFormat, cells("skipped"), result.GatePass)
+	f(result.MatrixFile, result.MatrixFormat, cells("pending"), result.GateUndecided)
+	f(result.MatrixFile, result.MatrixFormat, cells("failed"), result.GateFail)
+	for _, gate := range []result.Decision{result.GatePass, result.GateUndecided, result.GateFail} {
+		f(result.ComparisonFile, result.ComparisonFormat, fields{"candidate": "b", "gate": gate}, gate)
+	}
+	busy := []result.Verdict{result.RuleGeneratorLimited.Verdictf(result.Fail, "busy")}
+	f(devicefile.FileName, devicefile.Format, fields{"outcome": "passed"}, result.GatePass)
+	f(devicefile.FileName, devicefile.Format, fields{"outcome": "inconclusive", "verdicts": busy}, result.GateUndecided)
+	f(devicefile.FileName, devicefile.Format, fields{"outcome": "failed", "incomplete": true}, result.GateFail)
+}
+
 // TestEveryFigureOfAStudyHasLabelsApart draws each kind once more; document
 // looks at the labels.
 func TestEveryFigureOfAStudyHasLabelsApart(t *testing.T) {
@@ -112,7 +163,7 @@ func TestEveryFigureOfAStudyHasLabelsApart(t *testing.T) {
 		})
 	}
 	document(t, t.TempDir(), result.CalibrateFile, c)
-	for _, want := range []string{"knee", "resources", "hysteresis", "throughput", "latency", "heat", "rates", "lateness"} {
+	for _, want := range []string{"knee", "resources", "throughput", "latency", "heat", "rates"} {
 		if !seenFigures[want] {
 			t.Errorf("no figure %s: nothing is tested of it", want)
 		}
@@ -142,7 +193,7 @@ func knee() *result.Knee {
 				P50:           ptr(p99 / 3),
 				P99:           ptr(p99),
 				Samples:       9000,
-				BootstrapCI95: map[string][2]*float64{"p99": {ptr(p99 * 0.9), ptr(p99 * 1.2)}},
+				CI99: map[string][2]*float64{"p99": {ptr(p99 * 0.9), ptr(p99 * 1.2)}},
 			},
 			Tests:       []result.LimitTest{{Samples: 9000, OverLimit: 12}},
 			ResourceUse: []result.ResourceUse{{Resource: "node-cpu", Node: "node2", Utilisation: 0.96}},
@@ -166,25 +217,25 @@ func knee() *result.Knee {
 
 func TestAKneeIsSaidWithItsIntervalAndItsLimit(t *testing.T) {
 	wantText(t, document(t, t.TempDir(), result.KneeFile, knee()),
-		"20.0k ops/s meets the SLO of p99 of all operations within 2.00 ms", "20.0k and 22.0k ops/s", "confirmed by a run of 60.0 s", "The CPU of node2 is at 96%.",
+		"20.0k ops/s meets the SLO of p99 of all operations within 2.00 ms", "Lowest failing rate: **22.0k ops/s**", "confirmed by a run of 60.0 s", "The CPU of node2 is at 96%.",
 		"the cluster recovers by itself", "generator-limited", "| 3 | bisect | 22.0k ops/s")
 	k := knee()
 	k.KneeOpsPerSec, k.LowOpsPerSec, k.Probes, k.Hysteresis, k.DuringFault = nil, nil, nil, nil, "kill"
-	wantText(t, document(t, t.TempDir(), result.KneeFile, k), "No rate met the SLO of p99 of all operations within 2.00 ms while a node is killed and restarted", "Nothing to draw: no probe measured a latency", "below 22.0k ops/s")
+	wantText(t, document(t, t.TempDir(), result.KneeFile, k), "No rate was shown to meet the SLO of p99 of all operations within 2.00 ms while a node is killed and restarted", "Nothing to draw: no probe measured a latency", "22.0k ops/s")
 	k = knee()
 	k.Confirmed, k.Probes[1].Outcome, k.Probes[3].Outcome = false, result.Undecided, result.SLOMet
-	wantText(t, document(t, t.TempDir(), result.KneeFile, k), "within 2.00 ms, not confirmed by a longer run.", "its probe was inconclusive", "a probe at 60.0k ops/s also passed", "with the 95% interval of its p99")
+	wantText(t, document(t, t.TempDir(), result.KneeFile, k), "within 2.00 ms, not confirmed by a longer run.", "the probes contradict each other", "with the 99% interval of its p99")
 	k = knee() // a probe held, and not when its rate was confirmed
 	k.KneeOpsPerSec, k.LowOpsPerSec, k.Confirmed = nil, nil, false
 	text := document(t, t.TempDir(), result.KneeFile, k)
-	wantText(t, text, "No rate was confirmed to meet the SLO of p99 of all operations within 2.00 ms", "20.0k ops/s passed one probe but failed the confirmation", "no rate passed twice")
+	wantText(t, text, "**Undecided**", "No rate was shown to meet the SLO of p99 of all operations within 2.00 ms")
 	if strings.Contains(text, "at the answer") || strings.Contains(text, "every rate tried failed") {
 		t.Errorf("a search without an answer speaks of one:\n%.1500s", text)
 	}
 	k = knee()
 	k.HighOpsPerSec = nil
 	wantText(t, document(t, t.TempDir(), result.KneeFile, k), "At least 20.0k ops/s meets")
-	wantText(t, document(t, t.TempDir(), result.KneeFile, &result.Knee{Study: result.Study{Format: result.KneeFormat}}), "No rate met")
+	wantText(t, document(t, t.TempDir(), result.KneeFile, &result.Knee{Study: result.Study{Format: result.KneeFormat}}), "No rate was shown")
 }
 
 func TestAnOverloadSaysWhetherTheTargetRecovers(t *testing.T) {
@@ -208,9 +259,9 @@ func TestAnOverloadSaysWhetherTheTargetRecovers(t *testing.T) {
 		Dir:             "run",
 	}
 	o.Format = result.OverloadFormat
-	wantText(t, document(t, dir, result.OverloadFile, o), "After 10.0 s at 120% of 900 ops/s the latency recovered within 4.00 s", "If the loop does not close", "Throughput")
+	wantText(t, document(t, dir, result.OverloadFile, o), "After 10.0 s at 120% of 900 ops/s the latency recovered within 4.00 s", "Throughput")
 	o.RecoverSec, o.OverloadP99US = ptr(0), ptr(2900)
-	wantText(t, document(t, dir, result.OverloadFile, o), "the latency recovered in the first second.", "at once", "mostly below the threshold of 3.00 ms: a mild overload")
+	wantText(t, document(t, dir, result.OverloadFile, o), "the latency recovered in the first second.", "at once", "at or below 3.00 ms", "2.90 ms")
 	o.RecoverSec = nil
 	wantText(t, document(t, dir, result.OverloadFile, o), "did not recover within 10.0 s at 80%", "**never**")
 	o.OverloadReached = false
@@ -248,8 +299,8 @@ func TestAMatrixComparesDeviceTypes(t *testing.T) {
 			m.Cells = append(m.Cells, c)
 		}
 	}
-	wantText(t, document(t, t.TempDir(), result.MatrixFile, m), "4 of 6 combinations completed; the highest throughput is 20.0k ops/s, reached by 2 combinations", "| device | 2 nodes | 3 nodes |", "| file | 20.0k ops/s (p99 800 µs)", "**failed** (no such device)")
-	wantText(t, document(t, t.TempDir(), result.MatrixFile, &result.Matrix{Study: result.Study{Format: result.MatrixFormat}}), "None of 0 combinations completed", "The matrix has no combinations")
+	wantText(t, document(t, t.TempDir(), result.MatrixFile, m), "4 of 6 combinations completed; the highest throughput is 20.0k ops/s, reached by 2 combinations", "| file, 3-node | 20.0k ops/s |", "**Failed**", "cell 5 failed: no such device")
+	wantText(t, document(t, t.TempDir(), result.MatrixFile, &result.Matrix{Study: result.Study{Format: result.MatrixFormat}}), "0 of 0 combinations completed", "The matrix has no combinations")
 }
 
 func TestDilatedCellsAreRankedInRealTime(t *testing.T) {
@@ -260,7 +311,7 @@ func TestDilatedCellsAreRankedInRealTime(t *testing.T) {
 			Loop: "closed", AchievedOpsPerSec: 500 * float64(i+1), P99US: ptr(4000), Device: &d, Bottleneck: "device", BottleneckText: "node1's busiest device was used to 97%"})
 	}
 	text := document(t, t.TempDir(), result.MatrixFile, m)
-	wantText(t, text, "the highest throughput is 10.0k ops/s, with emulated:nvme", "10.0k ops/s (p99 200 µs; limited by device; converted to real time from an emulation 20 times slower)", "hdd")
+	wantText(t, text, "the highest throughput is 10.0k ops/s, with emulated:nvme", "10.0k ops/s (converted to real time from an emulation 20 times slower)", "| 200 µs |", "hdd")
 	m.Cells[0].Device.Dilation = 1
 	for i := range m.Cells[1:] { // each took what was offered: nothing to rank
 		m.Cells[i].AchievedOpsPerSec, m.Cells[i].OfferedOpsPerSec, m.Cells[i].P50US = 1500, 1500, ptr(900)
@@ -272,8 +323,8 @@ func TestDilatedCellsAreRankedInRealTime(t *testing.T) {
 	}
 	clear(seenFigures)
 	same := document(t, t.TempDir(), result.MatrixFile, m)
-	wantText(t, same, "3 of 3 combinations completed; no maximum throughput was measured", "busiest: device")
-	if strings.Contains(same, "limited by") || !seenFigures["latencies"] || seenFigures["rates"] {
+	wantText(t, same, "3 of 3 combinations completed; no maximum throughput was measured", "(not a maximum)")
+	if !seenFigures["latency"] || seenFigures["rates"] {
 		t.Errorf("cells at the rate that was offered: figures %v\n%s", seenFigures, same)
 	}
 	m.Cells[2].Loop = "closed"
@@ -330,15 +381,15 @@ func TestADeviceIsQualifiedWithItsDilation(t *testing.T) {
 		"limits": []string{"5% over 1 ms"}, "passed": true, "slices": []map[string]any{{"t_s": 0, "seconds": 5, "kinds": kinds, "over": []float64{0.013}, "passed": true}},
 		"searched": []map[string]any{{"rate_ops_per_s": 6000, "passed": false, "why": "too slow"}}, "emulation": map[string]any{"profile": "nvme-x", "dilation": 20}}),
 		"The emulated device nvme-x passes at 3.00k ops/s (1x of ACT), with other limits than ACT's (5% over 1 ms), time-dilated 20 times", "driven at 150 ops/s: latencies and limits here are 20 times", "| 0 to 5 s (the worst) | passed | 1.3% | 700 µs |", "Limits: 5% over 1 ms.",
-		"| 6.00k ops/s | **failed** | too slow |")
+		"| 1 | 6.00k ops/s | **failed** | too slow |")
 }
 
 func TestAKneeReportsTheConfirmedRateAndContradictions(t *testing.T) {
 	k := knee() // its answer of 20,000 passed only a short probe
 	k.Probes[0].Phase, k.Probes[2].Phase, k.Probes[2].RateOpsPerSec = result.PhaseConfirm, result.PhaseConfirm, 15_000
-	wantText(t, document(t, t.TempDir(), result.KneeFile, k), "10.0k ops/s meets the SLO", "a probe at 20.0k ops/s also passed", "the probes contradict each other")
+	wantText(t, document(t, t.TempDir(), result.KneeFile, k), "10.0k ops/s meets the SLO", "the probes contradict each other")
 	k = knee()
 	k.KneeOpsPerSec, k.LowOpsPerSec, k.HighOpsPerSec, k.Confirmed, k.Probes = nil, nil, nil, false, k.Probes[:1]
 	k.Probes[0].Outcome = result.Undecided
-	wantText(t, document(t, t.TempDir(), result.KneeFile, k), "No rate was shown to meet", "the probe at 10.0k ops/s was undecided")
+	wantText(t, document(t, t.TempDir(), result.KneeFile, k), "No rate was shown to meet", "| undecided |")
 }
