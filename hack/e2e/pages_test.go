@@ -13,6 +13,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"headroom/hack/stored"
+	"headroom/loadgen/hlog"
 	"headroom/loadgen/result"
 	"headroom/planner/planfile"
 	"headroom/reports/sample"
@@ -66,11 +67,11 @@ func rawPercentile(t *testing.T, dir string, from, to int) float64 {
 			failed += r.Failed + r.InDoubt
 		}
 	}
-	ns, ok := result.Quantile(sum, failed, 0.99)
-	if !ok {
+	counts := hlog.CountsOf(sum)
+	if counts.Infinite = failed; counts.Total+failed == 0 {
 		t.Fatal("no samples")
 	}
-	return ns
+	return counts.Quantile(0.99)
 }
 
 // shownSelection is the stretch and the p99 that the page shows.

@@ -3,6 +3,7 @@ package drive
 import (
 	"fmt"
 	"math"
+	"slices"
 	"testing"
 	"time"
 
@@ -37,7 +38,7 @@ func newLedger(t *testing.T, cfg Config) *collector {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &Report{Blocks: map[string]*runstats.Blocks{}}
+	r := &Report{}
 	w := runWindow{start: 10 * time.Second, measureFrom: 12 * time.Second, end: 14500 * msec}
 	t.Cleanup(r.closeLanes)
 	for i := range 2 {
@@ -111,7 +112,8 @@ func twoSeconds(t *testing.T) *collector {
 }
 
 func TestResponseTimeCountsFromTheScheduledStart(t *testing.T) {
-	r, inf := twoSeconds(t).report, math.Inf(1)
+	c := twoSeconds(t)
+	r, inf := c.report, math.Inf(1)
 	if len(r.Series) != 4 {
 		t.Fatalf("got %d rows, want one for each second and operation", len(r.Series))
 	}
@@ -128,9 +130,9 @@ func TestResponseTimeCountsFromTheScheduledStart(t *testing.T) {
 	expect.DeepEqual(t, "samples", []int64{all.Response.Samples, all.Service.Samples, all.SchedulingLag.Samples}, []int64{106, 106, 105})
 	checkLatencies(t, "ranks 53, 96, 53 and 53, and the highest lag of each lane",
 		[]*float64{all.Response.P50, all.Response.P90, all.Service.P50, all.SchedulingLag.P50,
-			r.LaneSchedulingLag[0].Max, r.LaneSchedulingLag[1].Max},
+			result.PercentilesOf(r.LaneLagHistograms()[0]).Max, result.PercentilesOf(r.LaneLagHistograms()[1]).Max},
 		[]*float64{new(20e3), new(40e3), new(18e3), new(1e3), new(3e3), new(4e3)})
-	expect.DeepEqual(t, "time at the target", r.TotalServiceTime, (50*9+30+7+40*18+8*36+3*299+2*4)*msec)
+	expect.DeepEqual(t, "time at the target", c.laneTotals.Target, (50*9+30+7+40*18+8*36+3*299+2*4)*msec)
 	expect.DeepEqual(t, "SLO", r.SLO, []SLOCount{{Samples: 106, Beyond: 10 + 6, ByService: 10 + 6}, {Samples: 100, Beyond: 50, ByService: 10}})
 	expect.DeepEqual(t, "timeline", r.Timeline, []result.TimelineRow{
 		{Operations: 100, Failed: 1, First: 103 * msec, LastFailed: 103 * msec, Ended: 110 * msec,
@@ -141,18 +143,18 @@ func TestResponseTimeCountsFromTheScheduledStart(t *testing.T) {
 
 func TestRatesAreCountsOverTheMeasuredPhase(t *testing.T) {
 	c := twoSeconds(t)
-	c.report.CPU = 500 * msec
-	c.report.LaneSchedulingLag = []result.Percentiles{{P99: new(20.0)}, {P99: new(70.0)}, {}, {P99: new(30.0)}}
 	s := result.Summary{Generator: result.Generator{MaxSendOpsPerSec: 212}}
 	c.driver.Summarize(c.report, &s)
 	expect.DeepEqual(t, "rates", []float64{s.DurationSec, s.OfferedOpsPerSec, s.AchievedOpsPerSec, s.GoodputOpsPerSec},
 		[]float64{2.5, 106 / 2.5, 102 / 2.5, 90 / 2.5})
 	expect.DeepEqual(t, "outcomes", []any{s.Loop, s.SLO[0].Outcome, s.SLO[1].Outcome}, []any{"open", result.SLOMet, result.Undecided})
 	g := s.Generator
-	expect.DeepEqual(t, "generator", []any{g.CPUPct, g.MaxSendRateRatio, g.WorstLaneLagP99US, g.InFlightPeak, g.TimesHeldBack, g.Shed,
+	expect.DeepEqual(t, "generator", []any{g.MaxSendRateRatio, g.InFlightPeak, g.TimesHeldBack, g.Shed,
 		g.DeadlineMS, g.WarmupSec},
-		[]any{20.0, new(5.0), new(70.0), 7, int64(103), int64(1030), 1000.0, 2.0})
-	expect.DeepEqual(t, "the audit's share of a core", s.Audit.CostCPUPct, 100*(100*s.Audit.CostReadNS+6*s.Audit.CostWriteNS)/2.5e9)
+		[]any{new(5.0), 7, int64(103), int64(1030), 1000.0, 2.0})
+	for name, want := range map[string]int64{result.MeterAuditedReads: 100, result.MeterAuditedWrites: 6} {
+		expect.Equal(t, name, slices.Contains(c.report.Meters, result.Meter{Name: name, To: want}), true)
+	}
 	for n, want := range map[SLOCount]result.Outcome{{}: result.Undecided, {Samples: 200, Beyond: 50}: result.SLOMet,
 		{Samples: 200, Beyond: 51, ByService: 51}: result.SLOMissed} {
 		expect.DeepEqual(t, fmt.Sprint(n), (&Report{SLO: []SLOCount{n}}).EvaluateLimits([]result.Limit{{P: 0.75}})[0].Outcome, want)
@@ -168,9 +170,6 @@ func TestAFailureCountsAsItsDeadlineInTheFaultImpact(t *testing.T) {
 	expect.DeepEqual(t, "a window that ends at 1.2 s", r.FaultImpactAt(-3800*msec).InDoubt, int64(0))
 	expect.DeepEqual(t, "waits", r.WaitsAround([]time.Duration{2 * time.Second, time.Second}), []result.WaitSample{{WorstUS: 20e3},
 		{TSec: 0.1, WorstUS: 1e6, Failed: 1}, {TSec: 1.2, WorstUS: 1e6, Failed: 1, InDoubt: 2}, {TSec: 2.5, WorstUS: 2e3}})
-	expect.DeepEqual(t, "InFaultWindow", []bool{InFaultWindow(-time.Second - 1), InFaultWindow(-time.Second),
-		InFaultWindow(5*time.Second - 1), InFaultWindow(5 * time.Second)},
-		[]bool{false, true, true, false})
 }
 
 func TestAClosedLoopRecordsStallsAndTheEndOfTheLastFailedOperation(t *testing.T) {
@@ -186,19 +185,4 @@ func TestAClosedLoopRecordsStallsAndTheEndOfTheLastFailedOperation(t *testing.T)
 	expect.DeepEqual(t, "operations",
 		[]any{all.OK, all.Response.Samples, all.Response.Infinite}, []any{int64(7), int64(8), []string{"p50", "max"}})
 	expect.DeepEqual(t, "a stopped run", []any{c.report.Interrupted, c.report.Duration, len(c.report.Seconds)}, []any{true, 700 * msec, 0})
-}
-
-func TestLittlesLawIsTestedWithEnoughSamples(t *testing.T) {
-	f := func(seconds time.Duration, samples int64, inFlight float64, want *float64) {
-		t.Helper()
-		r := Report{Duration: seconds * time.Second, TotalServiceTime: 4 * seconds * time.Second,
-			InFlightSamples: samples, InFlightMean: inFlight}
-		expect.DeepEqual(t, fmt.Sprint(samples, inFlight), r.littlesLawResidual(), want)
-	}
-	f(2, 1000, 5, new(0.2))
-	f(2, 1000, 1, new(-0.75))
-	f(2, 1000, 0.99, nil)
-	f(2, 999, 5, nil)
-	f(10, 1800, 5, new(0.2)) // 90 % of one sample every 5 ms
-	f(10, 1799, 5, nil)
 }

@@ -12,12 +12,10 @@ import (
 	"headroom/loadgen/pace"
 	"headroom/loadgen/result"
 	"headroom/loadgen/runstats"
+	"headroom/loadgen/summary"
+	"headroom/node/timer"
 	"headroom/workloads"
 )
-
-// inFlightSampleInterval is how often the operations in flight are counted, for Little's
-// law: 6000 times in 30 s, at the price of one uncontended lock per lane.
-const inFlightSampleInterval = 5 * time.Millisecond
 
 // collector merges the lanes' statistics once a second, and builds the Report from them. It may share a core with the
 // lanes, so it works in steps of some microseconds, and calls timer.Yield between them.
@@ -28,9 +26,7 @@ type collector struct {
 	monitor       *health.Monitor
 	sink          Sink
 	onProgress    func(Progress)
-	totalByOp     *intervalStats // the measured phase so far, by operation
 	secondByOp    *intervalStats // the current second, by operation
-	secondTotal   *opStats       // the counts and response times of the current second, over all operations
 	sloCounts     []SLOCount
 	cpuAtStart    time.Duration
 	spinAtStart   time.Duration
@@ -42,9 +38,15 @@ type collector struct {
 }
 
 func newCollector(d *Driver, r *Report, w runWindow, m *health.Monitor) *collector {
+	var ops []string
+	for op := range workloads.NumOps {
+		if d.cfg.Workload.IssuesOp(op) {
+			ops = append(ops, d.cfg.Workload.OpName(op))
+		}
+	}
+	r.totals = runstats.NewTotals(ops...)
 	return &collector{driver: d, report: r, window: w, monitor: m,
-		totalByOp: newIntervalStats(d.cfg.Workload), secondByOp: newIntervalStats(d.cfg.Workload),
-		secondTotal: newOpStats(), sloCounts: make([]SLOCount, len(d.cfg.SLO))}
+		secondByOp: newIntervalStats(d.cfg.Workload), sloCounts: make([]SLOCount, len(d.cfg.SLO))}
 }
 
 // collect calls closeSecond at the end of each second of the run, until done is closed.
@@ -96,7 +98,7 @@ func (c *collector) startSampling() (stop func()) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for !ended.Load() {
-			pause := time.Duration((0.5 + r.Float64()) * float64(inFlightSampleInterval))
+			pause := time.Duration((0.5 + r.Float64()) * float64(summary.InFlightSampleInterval))
 			if alarm.Arm(pause) != nil || alarm.Wait() != nil {
 				return
 			}
@@ -105,7 +107,7 @@ func (c *collector) startSampling() (stop func()) {
 	})
 	return func() {
 		ended.Store(true)
-		wg.Wait() // waits for at most 1.5 times inFlightSampleInterval
+		wg.Wait() // waits for at most 1.5 times summary.InFlightSampleInterval
 		alarm.Close()
 	}
 }
@@ -148,22 +150,21 @@ func (c *collector) closeSecond(k int) {
 	counters := c.mergeLanes(k)
 	c.saveTimeline(k)
 
-	c.secondTotal.reset()
 	firstRow := len(c.report.Series)
 	for op, stats := range c.secondByOp {
-		if stats == nil {
-			continue
+		if stats != nil {
+			c.saveSecond(k, c.driver.cfg.Workload.OpName(workloads.Op(op)), stats)
+			counters.Target += stats.busyTime
+			stats.reset()
 		}
-		c.saveSecond(k, c.driver.cfg.Workload.OpName(workloads.Op(op)), stats)
-		c.secondTotal.outcomeCounts.add(&stats.outcomeCounts)
-		c.secondTotal.hist[responseHist].Merge(stats.hist[responseHist])
-		c.totalByOp[op].add(stats)
-		stats.reset()
 	}
 	c.countOffered(c.report.Series[firstRow:])
+	all, p50US, p99US := c.report.totals.EndSecond(k)
 
-	c.saveSecondTotal(k)
-	counters.Target = c.secondTotal.busyTime
+	for i, limit := range c.driver.cfg.SLO {
+		timer.Yield()
+		c.sloCounts[i].Samples, c.sloCounts[i].Beyond = c.report.totals.CountOverLimit(limit)
+	}
 	if k >= 0 {
 		c.laneTotals.add(counters)
 		c.report.InFlightPeak = max(c.report.InFlightPeak, counters.InFlightPeak)
@@ -173,16 +174,15 @@ func (c *collector) closeSecond(k int) {
 		return
 	}
 	at := c.driver.clock.Now()
-	all := c.secondTotal
 	c.onProgress(Progress{
 		Second:   k,
 		Elapsed:  at - c.window.measureFrom,
 		Left:     c.driver.timeLeft(at - c.window.measureFrom),
-		OK:       all.ok,
-		Failed:   all.failed,
-		InDoubt:  all.inDoubt,
-		P50US:    all.quantileMicros(responseHist, .5),
-		P99US:    all.quantileMicros(responseHist, .99),
+		OK:       all.OK,
+		Failed:   all.Failed,
+		InDoubt:  all.InDoubt,
+		P50US:    p50US,
+		P99US:    p99US,
 		InFlight: c.countInFlight(),
 		Audit:    c.driver.audit.summary(false),
 		Findings: c.driver.audit.takeFindings(),
@@ -223,55 +223,24 @@ func (c *collector) isReported(k int, s *opStats) bool {
 		return false
 	}
 	beginsInWindow := c.window.startOf(k) < c.window.end
-	return beginsInWindow || s.ok+s.numInfinite() > 0
+	return beginsInWindow || s.ok+s.failed+s.inDoubt > 0
 }
 
-// saveSecond writes second k of one operation to the sink, the series and the blocks.
+// saveSecond writes second k of one operation to the sink, the series and the totals.
 func (c *collector) saveSecond(k int, op string, stats *opStats) {
 	if !c.isReported(k, stats) {
 		return
 	}
 
-	c.report.Series = pace.Append(c.report.Series, stats.seriesRow(k, op))
-	c.blocksOf(op).AddCounts(k, stats.hist[responseHist].Values(), stats.numInfinite())
-	c.countSLO(op, stats)
-
+	row := stats.seriesRow(k, op)
+	c.report.Series = pace.Append(c.report.Series, row)
+	c.report.totals.Add(&row, stats.hist)
 	if c.sink == nil {
 		return
 	}
 	from := c.driver.clock.ToWall(c.window.startOf(k))
 	for i, kind := range result.Kinds {
 		c.sink.WriteInterval(op, kind, stats.hist[i], from, from.Add(time.Second))
-	}
-}
-
-// saveSecondTotal is like saveSecond, but for all operations together, which have no histogram log.
-func (c *collector) saveSecondTotal(k int) {
-	if !c.isReported(k, c.secondTotal) {
-		return
-	}
-	c.blocksOf(AllOps).AddCounts(k, c.secondTotal.hist[responseHist].Values(), c.secondTotal.numInfinite())
-	c.countSLO(AllOps, c.secondTotal)
-	if c.window.startOf(k+1) <= c.window.end { // a full second
-		c.report.Seconds = pace.Append(c.report.Seconds, runstats.SecondStats{Rate: float64(c.secondTotal.ok),
-			P99US: c.secondTotal.quantileMicros(responseHist, .99)})
-	}
-}
-
-func (c *collector) blocksOf(op string) *runstats.Blocks {
-	if c.report.Blocks[op] == nil {
-		c.report.Blocks[op] = &runstats.Blocks{}
-	}
-	return c.report.Blocks[op]
-}
-
-// countSLO counts the operations in stats that exceed each latency limit of op.
-func (c *collector) countSLO(op string, stats *opStats) {
-	for i, limit := range c.driver.cfg.SLO {
-		if limit.Op == op {
-			c.sloCounts[i].Samples += stats.hist[responseHist].Total + stats.numInfinite()
-			c.sloCounts[i].Beyond += stats.hist[responseHist].CountAbove(1000*limit.LatencyUS) + stats.numInfinite()
-		}
 	}
 }
 
@@ -282,7 +251,6 @@ func (c *collector) finish() {
 	r.CPU = cpu - c.cpuAtStart
 	r.SLO = c.sloCounts
 	r.StageSamples, r.Stages = c.driver.breakdownSampler.report()
-	r.Operations = map[string]result.Operation{}
 
 	// Rates are divided by the duration, so it must be the actual one. A run with a request count lasts until its
 	// last response, and an interrupted run until the first lane stopped.
@@ -300,14 +268,10 @@ func (c *collector) finish() {
 		for i, n := range l.overLimitByTarget {
 			r.SLO[i].ByService += n
 		}
-		r.LaneSchedulingLag = append(r.LaneSchedulingLag, result.Summarize(l.schedulingLag.Histogram(), 0))
 	}
 
 	r.TimesHeldBack = c.laneTotals.Queued
 	r.Shed = c.laneTotals.Shed
-	r.InFlightSamples = c.laneTotals.Looks
-	r.TotalServiceTime = c.laneTotals.Target
-	r.Seconds = r.Seconds[:min(len(r.Seconds), int(r.Duration/time.Second))] // drop the seconds after a stop
 	r.Meters = []result.Meter{
 		{Name: result.MeterMeasuredNS, To: int64(r.Duration)},
 		{Name: result.MeterCPU, From: int64(c.cpuAtStart), To: int64(cpu)},
@@ -318,36 +282,24 @@ func (c *collector) finish() {
 	}
 	r.addStalls()
 
-	total := newOpStats()
-	seconds := int((r.Duration + time.Second - 1) / time.Second)
-	for op, stats := range c.totalByOp {
-		if stats == nil {
-			continue
+	for op, stats := range c.secondByOp {
+		if stats != nil {
+			r.meterActiveTime(workloads.Op(op), c.driver.cfg.Workload.OpName(workloads.Op(op)))
 		}
-		name := c.driver.cfg.Workload.OpName(workloads.Op(op))
-		sum := stats.summary()
-		sum.Response.BootstrapCI95 = c.blocksOf(name).Percentiles(0, seconds+1).BootstrapCI95
-		r.setRate(workloads.Op(op), name, &sum)
-		r.Operations[name] = sum
-		r.Achieved += stats.ok
-		total.add(stats)
 	}
 
 	c.countOffered(r.Series) // again, because a lane that had fallen behind counted some arrivals late
 	for i := range r.Series {
 		r.Offered += r.Series[i].Offered
 	}
-
-	r.All = total.summary()
-	r.All.Response.BootstrapCI95 = c.blocksOf(AllOps).Percentiles(0, seconds+1).BootstrapCI95
-	if c.laneTotals.LookedSec > 0 {
-		r.InFlightMean = c.laneTotals.InFlightSec / c.laneTotals.LookedSec
-	}
+	r.Operations, r.All = r.totals.Operations(r.Duration.Seconds())
+	r.Achieved = r.All.OK
+	r.Blocks, r.Seconds = r.totals.Blocks, r.totals.WholeSeconds(r.Duration.Seconds())
 }
 
 // countOffered sets Offered in each row to the number of arrivals that the lanes have counted for its second so far.
 func (c *collector) countOffered(rows []result.SeriesRow) {
-	for op, stats := range c.totalByOp {
+	for op, stats := range c.secondByOp {
 		if stats == nil {
 			continue
 		}

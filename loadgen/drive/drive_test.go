@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 	"runtime"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -213,31 +214,10 @@ func TestInFlightSamplesAreWeightedByTime(t *testing.T) {
 	}
 }
 
-func TestInFlightAgreesWithLittlesLaw(t *testing.T) {
-	s := result.Summary{Generator: result.Generator{InFlightMean: 10}}
-	r := &Report{InFlightMean: 10, InFlightSamples: 2000, Duration: 10 * time.Second, TotalServiceTime: 100 * time.Second}
-	if l := r.littlesLawResidual(); l == nil || math.Abs(*l) > 1e-9 {
-		t.Errorf("10 in flight at 100/s of 100 ms: residual %v, want 0", value(r.littlesLawResidual()))
-	}
-	r.TotalServiceTime = 50 * time.Second
-	s.Generator.LittlesLawResidual = r.littlesLawResidual()
-	if l := r.littlesLawResidual(); l == nil || math.Abs(*l-0.5) > 1e-9 {
-		t.Errorf("10 in flight at 100/s of 50 ms: residual %v, want 0.5", value(r.littlesLawResidual()))
-	}
-	found := false
-	for _, v := range Verdicts(&s, nil) {
-		found = found || v.Rule == "LITTLE"
-	}
-	if !found {
+func TestADeviationFromLittlesLawIsAFinding(t *testing.T) {
+	s := result.Summary{Generator: result.Generator{InFlightMean: 10, LittlesLawResidual: new(0.5)}}
+	if !slices.ContainsFunc(Verdicts(&s, nil), func(v result.Verdict) bool { return v.Rule == result.RuleInFlightMismatch }) {
 		t.Error("a residual of one half is no finding")
-	}
-	r.InFlightSamples = 10
-	if r.littlesLawResidual() != nil {
-		t.Error("ten samples are enough to accuse the measurement")
-	}
-	r.InFlightSamples = 1600
-	if r.littlesLawResidual() != nil {
-		t.Error("1,600 samples of 2,000 are enough to accuse the measurement: a starved one looks when it has nothing to do")
 	}
 }
 
@@ -544,7 +524,7 @@ func TestATargetThatStopsRespondingIsReported(t *testing.T) {
 	f := func(want float64, ok ...int64) {
 		t.Helper()
 		r := Report{Series: series(ok...), Offered: 50, Duration: time.Duration(len(ok)) * time.Second}
-		if got := value(r.silenceStart()); got != want {
+		if got := silenceStart(&r); got != want {
 			t.Errorf("successes %v: nothing from %v on, want %v", ok, got, want)
 		}
 	}

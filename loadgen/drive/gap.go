@@ -9,20 +9,9 @@ import (
 	"headroom/loadgen/result"
 )
 
-// The gap of a fault (gap_ms) is the longest response time around it. It covers the operations that were due from
-// faultWindowBefore before the fault to faultWindowAfter after it. Response times are recorded for a further faultWindowSlack in
-// both directions, because a fault may be injected earlier or later than planned.
-const (
-	faultWindowBefore = time.Second
-	faultWindowAfter  = 5 * time.Second
-	faultWindowSlack  = 2 * time.Second
-)
-
-// InFaultWindow reports whether an operation counts toward a fault's gap. after is the time from the fault to the
-// operation's intended start, and may be negative.
-func InFaultWindow(after time.Duration) bool {
-	return after >= -faultWindowBefore && after < faultWindowAfter
-}
+// faultWindowSlack extends the window of a fault, in which response times are recorded, in both directions. A fault may
+// be injected earlier or later than planned.
+const faultWindowSlack = 2 * time.Second
 
 // impactBucket summarizes the operations whose intended start lies in one millisecond.
 type impactBucket struct {
@@ -53,8 +42,8 @@ func (r *impactRecorder) extendDoubt(intended, now, deadline time.Duration) time
 func newImpactRecorder(planned []time.Duration, end time.Duration) impactRecorder {
 	g := impactRecorder{seconds: make([][]impactBucket, int(end/time.Second)+2)}
 	for _, at := range planned {
-		from := max(0, at-faultWindowBefore-faultWindowSlack)
-		to := min(end, at+faultWindowAfter+faultWindowSlack)
+		from := max(0, at-result.FaultWindowBefore-faultWindowSlack)
+		to := min(end, at+result.FaultWindowAfter+faultWindowSlack)
 		for s := from / time.Second; s <= to/time.Second; s++ {
 			if g.seconds[s] == nil {
 				g.seconds[s] = make([]impactBucket, 1000)
@@ -90,7 +79,7 @@ func (r *impactRecorder) record(intended, response time.Duration, failed, inDoub
 	}
 }
 
-// WaitsAround returns the per-millisecond data from which FaultImpactAt is computed, for faults at the
+// WaitsAround returns the per-millisecond data from which the impact of a fault is computed, for faults at the
 // given times of the measured phase. The list is in order of time, and omits milliseconds in which
 // no operation was intended.
 func (r *Report) WaitsAround(faults []time.Duration) (list []result.WaitSample) {
@@ -103,7 +92,7 @@ func (r *Report) WaitsAround(faults []time.Duration) (list []result.WaitSample) 
 	seen := map[time.Duration]bool{} // the windows of two faults may overlap
 	for _, at := range faults {
 		at = (at + warmup).Truncate(time.Millisecond)
-		for t := at - faultWindowBefore; t < at+faultWindowAfter; t += time.Millisecond {
+		for t := at - result.FaultWindowBefore; t < at+result.FaultWindowAfter; t += time.Millisecond {
 			if seen[t] {
 				continue
 			}
@@ -136,19 +125,4 @@ type FaultImpact struct {
 	MaxResponseTime time.Duration
 	Known           bool
 	Failed, InDoubt int64
-}
-
-// mergeInto merges the lane's records around a fault at the given time into o.
-func (r *impactRecorder) mergeInto(o *FaultImpact, at time.Duration) {
-	at = at.Truncate(time.Millisecond)
-	for t := at - faultWindowBefore; t < at+faultWindowAfter; t += time.Millisecond {
-		bucket := r.bucketAt(t)
-		if bucket == nil || !bucket.hasOps {
-			continue
-		}
-		o.Known = true
-		o.MaxResponseTime = max(o.MaxResponseTime, time.Duration(bucket.worstUS)*time.Microsecond)
-		o.Failed += int64(bucket.failed)
-		o.InDoubt += int64(bucket.inDoubt)
-	}
 }

@@ -196,8 +196,8 @@ func threadCPUTime() time.Duration {
 	return time.Duration(t.Nano())
 }
 
-// reportAuditCost estimates the CPU cost of auditing the run's operations, and stores it in s and r.
-func (d *Driver) reportAuditCost(r *Report, s *result.Summary) {
+// meterAuditCost adds the meters from which the CPU cost of auditing the run's operations is estimated.
+func (d *Driver) meterAuditCost(r *Report) {
 	if !d.audit.enabled || d.audit.peer != nil {
 		return
 	}
@@ -205,7 +205,7 @@ func (d *Driver) reportAuditCost(r *Report, s *result.Summary) {
 	// The audit checks each key of a batch, and each field of a hash, separately.
 	var reads, writes int64
 	for op := range workloads.NumOps {
-		n := s.Operations[op.String()].Count
+		n := r.Operations[op.String()].Count
 		fields := int64(d.table.fieldsPerRecord)
 		switch op {
 		case workloads.BatchGet:
@@ -227,14 +227,6 @@ func (d *Driver) reportAuditCost(r *Report, s *result.Summary) {
 	}
 
 	read, write := d.measureAuditCost()
-	a := &s.Audit
-	a.CostReadNS = float64(read) / auditCostRounds
-	a.CostWriteNS = float64(write) / auditCostRounds
-	if s.DurationSec > 0 {
-		a.CostCPUPct = 100 * (float64(reads)*a.CostReadNS + float64(writes)*a.CostWriteNS) / 1e9 / s.DurationSec
-	}
-
-	// The meters let a report recompute the cost.
 	meters := map[string]int64{
 		result.MeterAuditReadNS:       int64(read),
 		result.MeterAuditSampleReads:  auditCostRounds,

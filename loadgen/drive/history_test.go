@@ -12,7 +12,7 @@ import (
 )
 
 // summary runs cfg and summarises it.
-func summary(t *testing.T, cfg Config) *result.Summary {
+func summaryOf(t *testing.T, cfg Config) *result.Summary {
 	t.Helper()
 	d := start(t, cfg)
 	r, err := d.Run(t.Context(), nil, nil)
@@ -35,13 +35,13 @@ func TestAHealthyTargetIsLinearizable(t *testing.T) {
 		cfg.Duration = 5 * time.Minute // only a limit
 		cfg.Seed = 1
 
-		a := summary(t, cfg).Audit
+		a := summaryOf(t, cfg).Audit
 		l := a.Linear
 		if l == nil || l.Violations+l.Undecided != 0 || l.Keys != numHistoryKeys || l.Operations < minOperations || !l.Promised {
 			t.Errorf("%+v, want %d keys, at least %d operations and no violation", l, numHistoryKeys, minOperations)
 		}
-		if a.CostReadNS <= 0 || a.CostWriteNS <= 0 || a.CostCPUPct <= 0 || a.CostCPUPct > 50 {
-			t.Errorf("cost of the audit: %+v", a)
+		if read, write := start(t, cfg).measureAuditCost(); read <= 0 || write <= 0 {
+			t.Errorf("cost of the audit: %v for reads, %v for writes", read, write)
 		}
 	}
 
@@ -106,7 +106,7 @@ func TestRecordsWithATTLAreAuditedUntilTheyMayHaveExpired(t *testing.T) {
 				}
 				return targettest.NoFault
 			}
-			a := summary(t, Config{Workload: w, Target: fake, Rate: 5000, Duration: 200 * time.Millisecond, Seed: 1}).Audit
+			a := summaryOf(t, Config{Workload: w, Target: fake, Rate: 5000, Duration: 200 * time.Millisecond, Seed: 1}).Audit
 			if !a.Enabled || (found(a) > 0) != want || a.Linear != nil {
 				t.Errorf("ttl %v: %+v, found %d, want any: %v", ttl, a, found(a), want)
 			}

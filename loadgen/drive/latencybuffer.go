@@ -25,17 +25,15 @@ type latencyBuffer struct {
 	overflow *hlog.Counts // nil until the list has been full
 }
 
-// record adds the latency d. It returns false, and adds nothing, if d is outside the histogram's range.
-func (b *latencyBuffer) record(d time.Duration) bool {
+// record adds the latency d, unless it is outside the histogram's range.
+func (b *latencyBuffer) record(d time.Duration) {
 	if d < 0 || d > result.MaxLatency {
-		return false
+		return
 	}
-
 	b.list = append(b.list, d)
 	if len(b.list) == maxBufferedLatencies+latencyFlushBatch {
 		b.flushExcess()
 	}
-	return true
 }
 
 func (b *latencyBuffer) flushExcess() {
@@ -97,9 +95,7 @@ func (s *laneOpStats) record(out target.Outcome, response, service, lag time.Dur
 		s.failed++
 	}
 	if out == target.OK || out == target.NotFound {
-		if !s.latencies[responseHist].record(response) {
-			s.overMaxLatency++
-		}
+		s.latencies[responseHist].record(response)
 		s.latencies[serviceHist].record(service)
 	}
 	if lag != lagNeverSent {

@@ -41,9 +41,8 @@ func (d *Driver) timeLeft(elapsed time.Duration) time.Duration {
 	return max(0, d.cfg.Duration-elapsed)
 }
 
-// setRate sets the throughput of an operation, computed over only those stages of the workload that issue it. It adds
-// the total length of these stages to r.Meters.
-func (r *Report) setRate(op workloads.Op, name string, sum *result.Operation) {
+// meterActiveTime adds the total length of the workload's stages that issue an operation to r.Meters.
+func (r *Report) meterActiveTime(op workloads.Op, name string) {
 	var active time.Duration
 	for i, m := range r.lanes[0].stageMixes {
 		if slices.Contains(m.ops, op) {
@@ -51,7 +50,6 @@ func (r *Report) setRate(op workloads.Op, name string, sum *result.Operation) {
 		}
 	}
 	if active > 0 {
-		sum.OpsPerSec = float64(sum.OK) / active.Seconds()
 		r.Meters = append(r.Meters, result.Meter{Name: result.MeterActiveNSPrefix + name, To: int64(active)})
 	}
 }

@@ -3,10 +3,12 @@ package drive
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
 	"headroom/loadgen/internal/targettest"
+	"headroom/loadgen/result"
 	"headroom/workloads"
 	"headroom/workloads/expect"
 )
@@ -36,7 +38,13 @@ func TestARunSendsExactlyItsRequestsInEachStage(t *testing.T) {
 			expect.DeepEqual(t, fmt.Sprint("seed ", seed),
 				[]any{put.OK, get.OK, r.Offered, r.TimesHeldBack, r.Interrupted, r.Duration < time.Minute},
 				[]any{each, 2 * each, 3 * each, int64(0), false, true})
-			if sum := float64(put.OK)/put.OpsPerSec + float64(get.OK)/get.OpsPerSec; sum < 0.999*r.Duration.Seconds() && each > 50 ||
+			var sum float64
+			for _, m := range r.Meters {
+				if strings.HasPrefix(m.Name, result.MeterActiveNSPrefix) {
+					sum += m.Diff() / 1e9
+				}
+			}
+			if sum < 0.999*r.Duration.Seconds() && each > 50 ||
 				sum > 1.001*r.Duration.Seconds() && each > 50 {
 				t.Errorf("seed %d: at their own rates the stages take %v s, but the run took %v", seed, sum, r.Duration)
 			}

@@ -3,6 +3,7 @@ package drive
 import (
 	"context"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -91,16 +92,10 @@ type Report struct {
 	LateResults       int64         // responses to operations that had already been abandoned
 	CPU, SpinCPU      time.Duration // the parts of the CPU time; see pace.WorkTime and pace.SpinTime
 	Health            result.Health
-	SLO               []SLOCount // one element for each limit in Config.SLO
-	// All summarizes all operations together. LaneSchedulingLag is the scheduling lag of each lane.
-	All               result.Operation
-	LaneSchedulingLag []result.Percentiles
-	CoresAwake        bool // Config.KeepCoresAwake was set and took effect
-	// InFlightMean is sampled every inFlightSampleInterval. TotalServiceTime is the total service time of all completed
-	// operations, including failed ones.
-	InFlightMean     float64
-	InFlightSamples  int64
-	TotalServiceTime time.Duration
+	SLO               []SLOCount       // one element for each limit in Config.SLO
+	All               result.Operation // all operations together
+	CoresAwake        bool             // Config.KeepCoresAwake was set and took effect
+
 	// Blocks holds the per-second statistics of the measured phase by operation, and under AllOps
 	// for all operations together. Seconds holds the total rate and p99 of each full second.
 	Blocks  map[string]*runstats.Blocks
@@ -111,6 +106,7 @@ type Report struct {
 	// Meters and Histories are for the run folder; Summarize completes them.
 	Meters      []result.Meter
 	Histories   []result.HistoryWindow
+	totals      *runstats.Totals
 	lanes       []*lane
 	usedSpinner bool
 }
@@ -130,11 +126,15 @@ const AllOps = ""
 // FaultImpactAt returns the effect of a fault on the operations around it. at is relative to the start
 // of the measured phase, and must be within 2 s of a time in Config.FaultTimes.
 func (r *Report) FaultImpactAt(at time.Duration) FaultImpact {
-	var g FaultImpact
-	for _, l := range r.lanes {
-		l.faultImpacts.mergeInto(&g, at+l.window.measureFrom-l.window.start)
+	if len(r.lanes) == 0 {
+		return FaultImpact{}
 	}
-	return g
+	f, w := result.Fault{AtSec: at.Seconds()}, &r.lanes[0].window
+	if f.SetImpact(r.WaitsAround([]time.Duration{at}), w.measureFrom-w.start); f.MaxResponseMS == nil {
+		return FaultImpact{}
+	}
+	longest := time.Duration(math.Round(*f.MaxResponseMS*1e3)) * time.Microsecond
+	return FaultImpact{Known: true, MaxResponseTime: longest, Failed: f.Failed, InDoubt: f.InDoubt}
 }
 
 // Run drives the warm-up and the measured phase. If ctx ends early, Run reports the measurements so
@@ -154,7 +154,7 @@ func (d *Driver) Run(ctx context.Context, sink Sink, progress func(Progress)) (*
 		return nil, err
 	}
 
-	r := &Report{MeasuredFrom: w.measureFrom, MeasuredFromWall: d.clock.ToWall(w.measureFrom), Blocks: map[string]*runstats.Blocks{}}
+	r := &Report{MeasuredFrom: w.measureFrom, MeasuredFromWall: d.clock.ToWall(w.measureFrom)}
 	defer r.closeLanes()
 	d.breakdownSampler = d.newBreakdownSampler(w.measureFrom, d.cfg.Duration)
 	if d.cfg.KeepCoresAwake {

@@ -8,6 +8,7 @@ import (
 	"headroom/loadgen/health"
 	"headroom/loadgen/result"
 	"headroom/loadgen/runstats"
+	"headroom/loadgen/summary"
 	"headroom/loadgen/target"
 )
 
@@ -29,7 +30,7 @@ func TestTheTargetIsNotBlamedForSilenceThatTheGeneratorCaused(t *testing.T) {
 	} {
 		r := Report{Duration: 8 * time.Second, Offered: 100, Shed: c.shed, Timeline: c.timeline,
 			Series: []result.SeriesRow{{TSec: 0, OK: 9, Failed: 5}, {TSec: 1, OK: 9}, {TSec: 9, Failed: c.failed}}}
-		if got := value(r.silenceStart()); got != c.want {
+		if got := silenceStart(&r); got != c.want {
 			t.Errorf("%s: nothing from second %v, want %v", name, got, c.want)
 		}
 	}
@@ -78,7 +79,7 @@ func TestTheCollectorAccountsForIntervalsMissedDuringAPause(t *testing.T) {
 	monitor := health.Start(func() time.Duration { return time.Duration(clock.Load()) })
 	defer monitor.Close()
 	clock.Store(int64(now))
-	c := newCollector(d, &Report{Blocks: map[string]*runstats.Blocks{}}, w, monitor)
+	c := newCollector(d, &Report{}, w, monitor)
 	done := make(chan struct{})
 	close(done)
 	c.collect(done)
@@ -88,7 +89,14 @@ func TestTheCollectorAccountsForIntervalsMissedDuringAPause(t *testing.T) {
 	if rows := c.report.Series; len(rows) != 6 || rows[5].TSec != 5 {
 		t.Errorf("series %+v, want seconds 0 to 5", rows)
 	}
-	if got := pausedTime(c.report.Timeline, 0, 6*time.Second); got < 4400*time.Millisecond {
+	if got := result.PausedDuring(c.report.Timeline, result.Span{Length: 6 * time.Second}, result.StallThreshold); got < 4400*time.Millisecond {
 		t.Errorf("paused for %v, want 4.5 s", got)
 	}
+}
+
+// silenceStart returns the second from which the summary of r has no success, or -1.
+func silenceStart(r *Report) float64 {
+	run := &result.Run{Series: r.Series, Summary: result.Summary{DurationSec: r.Duration.Seconds(), Generator: result.Generator{Shed: r.Shed}}}
+	(&summary.Raw{Run: run, Totals: runstats.NewTotals(), Timeline: append([]result.TimelineRow{}, r.Timeline...)}).Summarize()
+	return value(run.Summary.NoSuccessFromSec)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"headroom/loadgen/result"
+	"headroom/loadgen/summary"
 	"headroom/loadgen/target"
 	"headroom/workloads/units"
 )
@@ -24,9 +25,7 @@ const (
 	maxBacklogShare       = 0.10   // the highest p99 of a worker's scheduling lag, as a share of the duration
 	minTimedSec           = 0.2    // a shorter run says nothing about the generator's CPU time and pauses
 	maxNullTargetLagUS    = 1000.0 // the highest p99 of lag against a null target, in us; ten times as much fails the run
-	maxLittlesLawResidual = 0.05   // the highest deviation from Little's law; see Report.littlesLawResidual
-	minLittlesLawSamples  = 1000   // the fewest in-flight samples for checking Little's law
-	minSampleShare        = 0.9    // the lowest share of the planned in-flight samples; fewer mean CPU starvation
+	maxLittlesLawResidual = 0.05   // the highest deviation from Little's law
 	maxErrorsListed       = 3      // the number of error texts in a verdict
 )
 
@@ -55,17 +54,19 @@ func (d *Driver) FillLoadSettings(s *result.Summary) {
 	g.DeadlineMS, g.ThinkMS = toMillis(d.cfg.Deadline), toMillis(d.cfg.ThinkTime)
 }
 
-// Summarize is like FillLoadSettings, but also fills the measured part of s: rates, operations, audit, generator.
+// Summarize is like FillLoadSettings, but also adds the observations of the driver to s, and their meters to r. It
+// summarizes the operations, so that s is of use without a run folder. summary.Finish computes all figures.
 func (d *Driver) Summarize(r *Report, s *result.Summary) {
 	d.FillLoadSettings(s)
 	s.MeasuredFrom = r.MeasuredFromWall
 	s.DurationSec = r.Duration.Seconds()
 	s.Interrupted = r.Interrupted
-	s.Operations = r.Operations
-	s.All = r.All
+	s.Operations, s.All = r.Operations, r.All
 	s.Stages = r.Stages
-
 	s.Audit = d.Audit()
+	s.Audit.Linear = d.checkLinearizability(r)
+	s.SLO = r.EvaluateLimits(d.cfg.SLO)
+
 	s.Delivered = d.compareDelivered(r.lanes)
 	if replay := d.cfg.Replay; replay != nil { // the workload only summarizes the trace
 		s.Delivered = nil
@@ -74,60 +75,21 @@ func (d *Driver) Summarize(r *Report, s *result.Summary) {
 			s.Replay.HitRatio = result.ReadHitRatio(r.Operations)
 		}
 	}
+
+	g := &s.Generator
+	g.BusyWait, g.CoresAwake = r.usedSpinner, r.CoresAwake
+	g.InFlightPeak, g.TimesHeldBack, g.Shed = r.InFlightPeak, r.TimesHeldBack, r.Shed
+	g.Health = &r.Health
+
 	for i, x := range s.Delivered {
 		r.Meters = append(r.Meters, x.Meters(i)...)
 	}
-	s.Audit.Linear = d.checkLinearizability(r)
-	d.reportAuditCost(r, s)
-
-	if s.DurationSec > 0 {
-		s.OfferedOpsPerSec = float64(r.Offered) / s.DurationSec
-		s.AchievedOpsPerSec = float64(r.Achieved) / s.DurationSec
-		s.Generator.CPUPct = 100 * r.CPU.Seconds() / s.DurationSec
-		s.Generator.SpinCPUPct = 100 * r.SpinCPU.Seconds() / s.DurationSec
-	}
-	s.NoSuccessFromSec = r.silenceStart()
-	s.SLO = r.EvaluateLimits(d.cfg.SLO)
-
-	// The strictest limit on all operations determines the goodput.
-	s.GoodputOpsPerSec = s.AchievedOpsPerSec
-	for i, limit := range d.cfg.SLO {
-		if limit.Op == AllOps && s.DurationSec > 0 {
-			good := r.SLO[i].Samples - r.SLO[i].Beyond
-			s.GoodputOpsPerSec = min(s.GoodputOpsPerSec, float64(good)/s.DurationSec)
-		}
-	}
-
-	r.summarizeGenerator(s)
-}
-
-// summarizeGenerator fills the generator's own statistics in s, whose offered rate must be set.
-// It also adds the health meters to r.
-func (r *Report) summarizeGenerator(s *result.Summary) {
-	g := &s.Generator
-	g.BusyWait = r.usedSpinner
-	g.CoresAwake = r.CoresAwake
-	g.InFlightPeak = r.InFlightPeak
-	g.TimesHeldBack, g.Shed = r.TimesHeldBack, r.Shed
-	g.Health = &r.Health
 	r.Meters = append(r.Meters, r.Health.Meters()...)
-	g.SchedulingLag = r.All.SchedulingLag
-	g.InFlightMean, g.InFlightSamples = r.InFlightMean, r.InFlightSamples
-	g.LittlesLawResidual = r.littlesLawResidual()
+	d.meterAuditCost(r)
 
-	for _, l := range r.LaneSchedulingLag {
-		if l.P99 == nil {
-			continue
-		}
-		if g.WorstLaneLagP99US == nil || *l.P99 > *g.WorstLaneLagP99US {
-			g.WorstLaneLagP99US = l.P99
-		}
-	}
-
-	if s.Loop == "open" && s.OfferedOpsPerSec > 0 && g.MaxSendOpsPerSec > 0 {
-		ratio := g.MaxSendOpsPerSec / s.OfferedOpsPerSec
-		g.MaxSendRateRatio = &ratio
-	}
+	raw := summary.Raw{Run: &result.Run{Summary: *s, Series: r.Series}, Totals: r.totals, Timeline: r.Timeline, LaneLags: r.LaneLagHistograms()}
+	raw.Summarize()
+	*s = raw.Run.Summary
 }
 
 // EvaluateLimits evaluates each limit with its counts in r.SLO.
@@ -180,19 +142,6 @@ func (d *Driver) describeLoad() string {
 }
 
 func toMillis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
-
-// littlesLawResidual returns the relative deviation from Little's law: (sampled - predicted) / max(sampled, predicted).
-// sampled is the mean number of operations in flight, and predicted is the rate times the mean service time. It returns
-// nil if the samples are too coarse, or if CPU starvation kept them from being taken at random times.
-func (r *Report) littlesLawResidual() *float64 {
-	minSamples := max(minLittlesLawSamples, minSampleShare*r.Duration.Seconds()/inFlightSampleInterval.Seconds())
-	if r.InFlightMean < 1 || float64(r.InFlightSamples) < minSamples || r.Duration <= 0 {
-		return nil
-	}
-	predicted := r.TotalServiceTime.Seconds() / r.Duration.Seconds()
-	residual := (r.InFlightMean - predicted) / max(r.InFlightMean, predicted)
-	return &residual
-}
 
 // Verdicts evaluates a finished summary against the rules in package result. errors counts the
 // driver's errors by text.

@@ -21,9 +21,10 @@ func TestCPUSamplesThatBeginBeforeTheMeasuredPhaseAreIgnored(t *testing.T) {
 			r.OnSample(sample)
 		}
 		var got []float64
-		for _, u := range r.utilization(zero, d, &result.Summary{}, nil) {
-			if u.Resource == "node-cpu" {
-				got = append(got, u.Utilisation)
+		dropOutOfPhaseCPU(r.samples, zero, d)
+		for _, s := range r.samples {
+			if s.CPUBusyPct != nil {
+				got = append(got, *s.CPUBusyPct)
 			}
 		}
 		if !slices.Equal(got, want) || r.samples[0].CPUPct >= 0 {
@@ -31,6 +32,6 @@ func TestCPUSamplesThatBeginBeforeTheMeasuredPhaseAreIgnored(t *testing.T) {
 		}
 	}
 	f(5 * time.Second)
-	f(25*time.Second, 0.01)
-	f(30*time.Second, 0.015)
+	f(25*time.Second, 1)
+	f(30*time.Second, 1, 2)
 }

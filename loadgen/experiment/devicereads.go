@@ -2,7 +2,6 @@ package experiment
 
 import (
 	"context"
-	"math"
 	"slices"
 	"time"
 
@@ -21,11 +20,9 @@ const (
 	drainPollInterval = 20 * time.Millisecond
 )
 
-// setDeviceReads sets the run's device reads per get and returns the verdict on that ratio. It must
-// be called before the recorder is flushed.
-func (t *Trial) setDeviceReads(zero time.Time) []result.Verdict {
+// deviceReadVerdicts states the device reads per get, and warns if most gets were served from memory.
+func (t *Trial) deviceReadVerdicts() []result.Verdict {
 	m := &t.Summary
-	m.DeviceReadsPerGet = result.DeviceReadsPerGet(t.recorder.deviceSamples(zero), m)
 	if m.DeviceReadsPerGet == nil {
 		return nil
 	}
@@ -38,22 +35,6 @@ func (t *Trial) setDeviceReads(zero time.Time) []result.Verdict {
 			"Raise --set records= to at least 128 MiB of data per node, use less skewed keys, or give the nodes read-cache-size: 0"
 	}
 	return []result.Verdict{v}
-}
-
-// deviceSamples returns the device samples by node. Times are relative to zero, the start of the measured phase.
-func (r *recorder) deviceSamples(zero time.Time) map[string][]result.DeviceSample {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	all := map[string][]result.DeviceSample{}
-	for i := range r.samples {
-		s := &r.samples[i]
-		for _, d := range s.Devices {
-			d.TSec = s.At.Sub(zero).Round(time.Millisecond).Seconds() // rounded as in the run folder
-			d.OverSec, d.ReadsPerS = math.Round(1000*d.OverSec)/1000, math.Round(10*d.ReadsPerS)/10
-			all[s.Node] = append(all[s.Node], d)
-		}
-	}
-	return all
 }
 
 // DrainDevices waits until the local nodes have written their queued blocks, so that the

@@ -94,7 +94,7 @@ func (t *Trial) startCommand(f testbed.Fault) {
 	}()
 	t.runningCommands = append(t.runningCommands, c)
 	name := fmt.Sprint("command", c.number) // the text may hold a password
-	t.recorder.recordEvent(t.Driver.Clock().ToWall(at), result.EventFault, name, string(f.Action))
+	t.recorder.recordMarker(t.Driver.Clock().ToWall(at), result.EventFault, name, result.EventCode(f.Action))
 	t.observer.Logf("started command %d", c.number)
 	t.faults = append(t.faults, injectedFault{fault: f, nodes: []string{name}, at: at, took: took, watcherIndex: -1})
 }

@@ -80,7 +80,7 @@ func (t *Trial) Inject(ctx context.Context, f testbed.Fault, r *rand.Rand) []str
 		return out.Nodes
 	}
 	for _, n := range out.Nodes {
-		t.recorder.recordEvent(out.At, result.EventFault, n, string(f.Action))
+		t.recorder.recordMarker(out.At, result.EventFault, n, result.EventCode(f.Action))
 	}
 	t.observer.Logf("%s %s", f.Action, strings.Join(out.Nodes, " "))
 	t.faults = append(t.faults, injectedFault{
@@ -148,53 +148,29 @@ func (t *Trial) injectFillOrEmpty(ctx context.Context, f testbed.Fault) (names [
 	return names, t.filler.Fill(ctx, f.Node)
 }
 
-// faultResults combines the generators' and the watcher's measurements of each fault.
-func (t *Trial) faultResults(report *drive.Report) []result.Fault {
+// recordFaults lists the injected faults, and records the events and meters from which their figures are computed.
+func (t *Trial) recordFaults(report *drive.Report) []result.Fault {
 	list := []result.Fault{}
-	observed := []testbed.FaultRecovery{}
-	if t.Watcher != nil {
-		observed = t.Watcher.Faults()
-	}
-
-	for _, f := range t.faults {
-		at := f.at - report.MeasuredFrom
-		impact := t.measurement.faultImpactAt(at)
-		out := result.Fault{
-			AtSec:   at.Seconds(),
-			Action:  string(f.fault.Action),
-			Node:    strings.Join(f.nodes, " "),
-			Failed:  impact.Failed,
-			InDoubt: impact.InDoubt,
-		}
+	for i, f := range t.faults {
+		list = append(list, result.Fault{AtSec: (f.at - report.MeasuredFrom).Seconds(), Action: string(f.fault.Action), Node: strings.Join(f.nodes, " ")})
 		if f.took != nil {
-			out.DurationSec = float64(f.took.Microseconds()) / 1e6
-			t.recorder.writer.WriteMeter(result.Meter{Name: result.FaultMeter(len(list)), To: f.took.Microseconds()})
+			t.recorder.writer.WriteMeter(result.Meter{Name: result.FaultMeter(i), To: f.took.Microseconds()})
 		}
-		if impact.Known {
-			out.MaxResponseMS = new(float64(impact.MaxResponseTime.Microseconds()) / 1000)
+		if f.watcherIndex < 0 {
+			continue
 		}
 
-		var recovery testbed.FaultRecovery
-		if f.watcherIndex >= 0 {
-			recovery = observed[f.watcherIndex]
+		recovery := t.Watcher.Faults()[f.watcherIndex]
+		recordSettled := func(state result.EventCode, after time.Duration) {
+			if after > 0 {
+				t.recorder.OnEvent(testbed.Event{At: t.Driver.Clock().ToWall(f.at + after), Kind: result.EventSettled, Code: state, Fault: i + 1,
+					Text: fmt.Sprintf("%s after fault %d, %s", state, i+1, list[i].Name())})
+			}
 		}
-		if recovery.ViewAgreedAfter > 0 {
-			out.ViewAgreedMS = new(float64(recovery.ViewAgreedAfter.Microseconds()) / 1000)
-			t.recordSettled(f, len(list), result.ViewAgreed, recovery.ViewAgreedAfter)
-		}
-		if recovery.RestoredAfter > 0 {
-			out.RedundancyRestoredSec = new(recovery.RestoredAfter.Seconds())
-			t.recordSettled(f, len(list), result.FullRedundancy, recovery.RestoredAfter)
-		}
-		list = append(list, out)
+		recordSettled(result.ViewAgreed, recovery.ViewAgreedAfter)
+		recordSettled(result.FullRedundancy, recovery.RestoredAfter)
 	}
 	return list
-}
-
-// recordSettled records the time at which the cluster reached a state after the i-th fault of the run.
-func (t *Trial) recordSettled(f injectedFault, i int, state result.SettledState, after time.Duration) {
-	text := result.SettledText(state, i, string(f.fault.Action), f.nodes)
-	t.recorder.recordEvent(t.Driver.Clock().ToWall(f.at+after), result.EventSettled, "", text)
 }
 
 // faultTimes returns the times of the injected faults since the start of the measured phase.

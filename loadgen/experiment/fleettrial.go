@@ -20,6 +20,7 @@ import (
 	"headroom/loadgen/internal/merge"
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
+	"headroom/workloads/numeric"
 )
 
 // startMargin plus one round trip is the time allowed for the start request to reach all generators.
@@ -32,9 +33,8 @@ type fleetMeasurement struct {
 	fleet  *fleet
 	report *drive.Report
 
-	waitsByMS         map[int64]result.WaitSample // all generators' longest wait and failure counts, by millisecond of the measured phase
-	shards            []*result.Run               // the generators' runs
-	alignmentVerdicts []result.Verdict            // verdicts on how well the generators' measured phases are aligned
+	shards            []*result.Run    // the generators' runs
+	alignmentVerdicts []result.Verdict // verdicts on how well the generators' measured phases are aligned
 }
 
 func (f *fleet) newMeasurement(t *Trial) measurement { return &fleetMeasurement{trial: t, fleet: f} }
@@ -61,7 +61,7 @@ func (m *fleetMeasurement) start() (time.Duration, error) {
 
 	m.report = &drive.Report{MeasuredFrom: start, MeasuredFromWall: clock.ToWall(start)}
 	m.trial.recorder.recordEvent(m.report.MeasuredFromWall.Add(-warmup), result.EventPhase, "", "warm-up")
-	m.trial.recorder.recordEvent(m.report.MeasuredFromWall, result.EventPhase, "", result.PhaseMeasured)
+	m.trial.recorder.recordMarker(m.report.MeasuredFromWall, result.EventPhase, "", result.PhaseMeasured)
 
 	return start, host.ForEachAgent(f.hosts.Generators, func(_ int, a *host.Agent) error {
 		return a.Call(context.Background(), "Generator.Start", StartRequest{m.report.MeasuredFromWall, a.Clock()}, nil)
@@ -260,9 +260,9 @@ func (m *fleetMeasurement) addShards(load *merge.Load, shards []TrialResult, rep
 			failures[text] += n
 		}
 		for _, e := range load.Shards[i].Events {
-			isClusterEvent := e.Kind == result.EventView || e.Kind == result.EventMigration
-			if e.Kind == result.EventAudit || (isClusterEvent && i == 0) { // all shards see the same cluster
-				rec.recordEvent(at(e.TSec), e.Kind, e.Node, e.What)
+			isClusterEvent := e.Kind == result.EventView || e.Kind == result.EventMigration || e.Code == result.Discarded
+			if (e.Kind == result.EventAudit && !isClusterEvent) || (isClusterEvent && i == 0) { // all shards see the same cluster
+				rec.OnEvent(testbed.Event{At: at(e.TSec), Kind: e.Kind, Node: e.Node, Text: e.What, EventData: e.EventData})
 			}
 		}
 	}
@@ -279,12 +279,12 @@ func (m *fleetMeasurement) addShards(load *merge.Load, shards []TrialResult, rep
 
 // writeWaits merges the generators' per-millisecond waits around the faults and writes them.
 func (m *fleetMeasurement) writeWaits(shards []TrialResult) {
-	m.waitsByMS = map[int64]result.WaitSample{}
+	waitsByMS := map[int64]result.WaitSample{}
 	for _, s := range shards {
 		for _, w := range s.Waits {
 			ms := int64(math.Round(1000 * w.TSec))
-			sum := m.waitsByMS[ms]
-			m.waitsByMS[ms] = result.WaitSample{
+			sum := waitsByMS[ms]
+			waitsByMS[ms] = result.WaitSample{
 				TSec:    w.TSec,
 				WorstUS: max(sum.WorstUS, w.WorstUS),
 				Failed:  sum.Failed + w.Failed,
@@ -292,24 +292,9 @@ func (m *fleetMeasurement) writeWaits(shards []TrialResult) {
 			}
 		}
 	}
-	for _, ms := range slices.Sorted(maps.Keys(m.waitsByMS)) {
-		m.trial.recorder.writer.WriteWaitSample(m.waitsByMS[ms])
+	for _, ms := range slices.Sorted(maps.Keys(waitsByMS)) {
+		m.trial.recorder.writer.WriteWaitSample(waitsByMS[ms])
 	}
-}
-
-func (m *fleetMeasurement) faultImpactAt(at time.Duration) (impact drive.FaultImpact) {
-	faultMS := int64(math.Floor(1000 * at.Seconds()))
-	for ms, w := range m.waitsByMS {
-		if drive.InFaultWindow(time.Duration(ms-faultMS) * time.Millisecond) {
-			impact = drive.FaultImpact{
-				Known:           true,
-				MaxResponseTime: max(impact.MaxResponseTime, time.Duration(w.WorstUS)*time.Microsecond),
-				Failed:          impact.Failed + w.Failed,
-				InDoubt:         impact.InDoubt + w.InDoubt,
-			}
-		}
-	}
-	return impact
 }
 
 // wholeLoadRules lists the rules that must be evaluated for the combined load, not for each shard.
@@ -358,18 +343,18 @@ func (m *fleetMeasurement) writeHosts() result.Verdict {
 
 		// A sample covers the second before its time, so the samples of the measured phase are one second later than
 		// the phase.
-		var cpu runningMean
+		var cpu []float64
 		for _, s := range a.TakeSamples() {
 			s.TSec = s.At.Sub(zero).Seconds()
 			t.recorder.writer.WriteHostSample(h.Role, s.HostSample)
-			if s.TSec >= 1 && s.TSec <= length.Seconds()+1 {
-				cpu.add(s.CPUPct)
+			if s.TSec >= 1 && s.TSec <= length.Seconds()+1 && s.CPUPct >= 0 {
+				cpu = append(cpu, s.CPUPct)
 			}
 		}
 		text := "not measured"
-		if cpu.n > 0 {
-			h.CPUPct = new(cpu.value())
-			text = fmt.Sprintf("%.0f %% of %d cores", cpu.value(), h.Hardware.Cores)
+		if len(cpu) > 0 {
+			h.CPUPct = new(numeric.Mean(cpu))
+			text = fmt.Sprintf("%.0f %% of %d cores", *h.CPUPct, h.Hardware.Cores)
 		}
 
 		doc.Hosts = append(doc.Hosts, h)

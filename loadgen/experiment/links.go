@@ -125,7 +125,7 @@ func (t *Trial) injectXDRFault(ctx context.Context, f testbed.Fault, r *rand.Ran
 	at := time.Now()
 	nodes, err := t.clusterPair.Inject(ctx, f, r)
 	for _, n := range nodes {
-		t.recorder.recordEvent(at, result.EventFault, n, string(f.Action))
+		t.recorder.recordMarker(at, result.EventFault, n, result.EventCode(f.Action))
 		t.observer.Logf("%s %s", f.Action, n)
 		t.xdr.faults = append(t.xdr.faults, linkFault{at, result.LinkFault{Action: string(f.Action), Node: n}})
 	}

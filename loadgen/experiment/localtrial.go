@@ -19,7 +19,6 @@ import (
 type localMeasurement struct {
 	trial   *Trial
 	machine *localMachine
-	report  *drive.Report
 
 	hasWitnessPlan bool
 
@@ -98,7 +97,7 @@ func (m *localMeasurement) run(ctx context.Context, onSecond func(drive.Progress
 			if !measured {
 				measured = true
 				m.deviceAtStart = l.readDeviceCounters()
-				t.recorder.recordEvent(t.Driver.Clock().ToWall(m.startsAt), result.EventPhase, "", result.PhaseMeasured)
+				t.recorder.recordMarker(t.Driver.Clock().ToWall(m.startsAt), result.EventPhase, "", result.PhaseMeasured)
 			}
 
 			sample.TSec = float64(p.Second + 1) // the end of the second
@@ -134,21 +133,14 @@ func (m *localMeasurement) run(ctx context.Context, onSecond func(drive.Progress
 	return report, err
 }
 
-// recordGenerator records the steal time, and the sampler's totals for this process.
+// recordGenerator keeps the meters of the host and of this process.
 func (m *localMeasurement) recordGenerator(sampler *testbed.Sampler) {
-	g := &m.trial.Summary.Generator
-	ticks := testbed.ReadCPUTicks()
-	whole := sampler.Overall()
-	if m.trial.Spec.Simulation == nil {
-		g.StealPct = ticks.StealPct(m.cpuTicks)
+	m.trial.Summary.Generator.GOMAXPROCS = min(runtime.GOMAXPROCS(0), testbed.Cores()) // a device target has more schedulers than cores
+	m.meters = sampler.Meters()
+	if ticks := testbed.ReadCPUTicks(); m.trial.Spec.Simulation == nil {
+		m.meters = append(m.meters, result.Meter{Name: result.MeterTicks, From: int64(m.cpuTicks.Total), To: int64(ticks.Total)},
+			result.Meter{Name: result.MeterSteal, From: int64(m.cpuTicks.Steal), To: int64(ticks.Steal)})
 	}
-	g.GCPauseMaxUS = whole.GCPauseMaxUS
-	g.GoSchedDelayP99US = whole.SchedP99US
-	g.WallClockJumpMS = whole.WallStepMS
-	g.GOMAXPROCS = min(runtime.GOMAXPROCS(0), testbed.Cores()) // a device target has more schedulers than cores
-
-	m.meters = append(sampler.Meters(), result.Meter{Name: result.MeterTicks, From: int64(m.cpuTicks.Total), To: int64(ticks.Total)},
-		result.Meter{Name: result.MeterSteal, From: int64(m.cpuTicks.Steal), To: int64(ticks.Steal)})
 }
 
 // writeAudit writes a row of audit.csv with the counts since the last call. at is the row's t_s.
@@ -178,7 +170,6 @@ func (m *localMeasurement) collect(report *drive.Report) (measurementExtras, err
 		}
 	}
 
-	m.report = report
 	if report == nil {
 		s.Audit = m.auditWritten.Since(&m.auditBefore)
 		m.writeMeters(nil)
@@ -189,12 +180,6 @@ func (m *localMeasurement) collect(report *drive.Report) (measurementExtras, err
 	s.Clients = describeClients(t.Driver.Config(), report.PoolUsage(), report.InFlightPeak)
 	if _, ok := l.Target.(target.Pooler); ok && t.Spec.Pool.Connections > 0 {
 		delete(s.DriverSettings, "connections") // describes the default pool
-	}
-
-	s.Generator.LoadedRecs = l.loadedRecords
-	gc := slices.IndexFunc(m.meters, func(x result.Meter) bool { return x.Name == result.MeterGCCPU })
-	if gc >= 0 && report.Duration > 0 {
-		s.Generator.GCCPUPct = 100 * m.meters[gc].Diff() / float64(report.Duration)
 	}
 
 	// The audit counts over the whole session, and the summary covers only this trial.
@@ -238,10 +223,6 @@ func (m *localMeasurement) writeMeters(driver []result.Meter) {
 	for _, x := range meters {
 		m.trial.recorder.writer.WriteMeter(x)
 	}
-}
-
-func (m *localMeasurement) faultImpactAt(at time.Duration) drive.FaultImpact {
-	return m.report.FaultImpactAt(at)
 }
 
 func (m *localMeasurement) verdicts([]result.Verdict) []result.Verdict {

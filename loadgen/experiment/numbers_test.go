@@ -103,38 +103,10 @@ func TestWriteErrorsOfTheRunFolderFailARun(t *testing.T) {
 	}
 }
 
-func TestUtilizationIsTheMeanOfTheMeasuredSamples(t *testing.T) {
-	var r recorder
-	sample := func(at time.Duration, up bool, pct float64) {
-		r.OnSample(testbed.Sample{At: zeroTime.Add(at), Node: "n",
-			NodeSample: result.NodeSample{Up: up, CPUBusyPct: &pct, DevicePct: 2 * pct, NetBusyPct: pct / 2, NetDropped: int64(pct / 10)}})
-	}
-	// A sample describes the second before it, so those from 1 s to 11 s count.
-	sample(999*time.Millisecond, true, 99)
-	sample(time.Second, true, 0)
-	sample(2*time.Second, true, -20) // unknown
-	sample(3*time.Second, false, 99)
-	sample(4*time.Second, true, 30)
-	sample(11*time.Second, true, 90)
-	sample(11001*time.Millisecond, true, 99)
-	r.generatorSamples = []result.GeneratorSample{{HostCPUPct: 99, NetDropped: 99}, {TSec: 1, HostCPUPct: 60, NetBusyPct: 4, NetDropped: 1},
-		{TSec: 2, HostCPUPct: 80, NetBusyPct: 8}, {TSec: 3, HostCPUPct: -1, NetBusyPct: -1, NetDropped: 5},
-		{TSec: 4, HostCPUPct: 70, NetBusyPct: 6}}
-	s := &result.Summary{Loop: "open", Servers: []result.Server{{Name: "n", Cores: 2}},
-		Generator: result.Generator{CPUPct: 120, GOMAXPROCS: 4, InFlightPeak: 20, InFlightMax: 200, LocalNodes: 1}}
+func TestTheBottleneckHasExactThresholds(t *testing.T) {
 	use := func(resource, node string, share float64, text string) result.ResourceUse {
 		return result.ResourceUse{Resource: resource, Node: node, Utilisation: share, Text: text}
 	}
-	expect.DeepEqual(t, "use", r.utilization(zeroTime, 10*time.Second, s, nil), []result.ResourceUse{
-		use("device", "n", 0.8, "n's busiest device or log was 80 % utilized"),
-		use("host-cpu", "", 0.7, "the host of the generator and 1 node was 70 % busy"),
-		use("host-buffers", "", 0.5, "the UDP buffers of the generator's host dropped 6 datagrams, in 50 % of the seconds"),
-		use("node-cpu", "n", 0.4, "n used 40 % of the CPU that it can use for requests (cores: 2)"),
-		use("generator-cpu", "", 0.3, "the generator used 120 % of a core, of 4"),
-		use("network", "n", 0.2, "n's port dropped 12 datagrams, in 20 % of the samples"),
-		use("in-flight", "", 0.1, "at most 20 of 200 operations in flight"),
-		use("host-network", "", 0.06, "the generator's host used 6 % of its link")})
-
 	for share, want := range map[float64]string{0.849: "host-cpu", 0.85: "device"} {
 		expect.DeepEqual(t, "bottleneck", Bottleneck([]result.ResourceUse{use("host-cpu", "", 0.9, ""), use("device", "", share, "")}).Resource, want)
 	}
@@ -190,7 +162,10 @@ func TestTheFaultImpactCombinesLatencyAndErrorsFromAllGenerators(t *testing.T) {
 		{fault: testbed.Fault{Action: testbed.Kill}, nodes: []string{"a", "b"}, at: 13 * time.Second, watcherIndex: -1},
 		{at: time.Minute, watcherIndex: -1}}
 	report := &drive.Report{MeasuredFrom: 3 * time.Second}
-	expect.DeepEqual(t, "faults", trial.faultResults(report),
+	trial.Summary.DurationSec = 70
+	_, err := trial.summarize(report, measurementExtras{})
+	must(t, err)
+	expect.DeepEqual(t, "faults", trial.Summary.Faults,
 		[]result.Fault{{AtSec: 10, Action: "kill", Node: "a b", MaxResponseMS: new(7.5), Failed: 111, InDoubt: 222}, {AtSec: 57}})
 	expect.DeepEqual(t, "times", trial.faultTimes(report), []time.Duration{10 * time.Second, 57 * time.Second})
 	waits, err := finishAndOpen(t, trial).Waits()
@@ -201,12 +176,19 @@ func TestTheFaultImpactCombinesLatencyAndErrorsFromAllGenerators(t *testing.T) {
 func TestSamplesAndEventsAreTimedFromTheMeasuredPhase(t *testing.T) {
 	for reads, want := range map[float64]string{49.9: "warn DEVICE-READS", 50: "info DEVICE-READS"} {
 		trial := nullTrial(t)
-		trial.Summary.DurationSec, trial.Summary.Operations["get"] = 2, result.Operation{OK: 200}
+		trial.Summary.DurationSec = 2
+		latencies := result.NewLatencies()
+		for _, h := range latencies {
+			h.RecordN(1000, 200)
+		}
+		trial.recorder.writer.WriteSecond(result.SeriesRow{Op: "get", OK: 200}, latencies, zeroTime)
 		trial.recorder.recordEvent(zeroTime.Add(1500*time.Millisecond), result.EventFault, "n", "second")
 		trial.recorder.recordEvent(zeroTime.Add(-time.Second), result.EventPhase, "", "first")
 		trial.recorder.OnSample(testbed.Sample{At: zeroTime.Add(2 * time.Second), Node: "n",
 			Devices: []result.DeviceSample{{OverSec: 1.25, ReadsPerS: reads}}})
-		expect.DeepEqual(t, "verdict", levels(trial.setDeviceReads(zeroTime)), want)
+		_, err := trial.summarize(&drive.Report{MeasuredFromWall: zeroTime}, measurementExtras{})
+		must(t, err)
+		expect.DeepEqual(t, "verdict", levels(trial.deviceReadVerdicts()), want)
 		run := finishAndOpen(t, trial)
 		expect.DeepEqual(t, "reads per get", run.Summary.DeviceReadsPerGet, new(reads/100))
 		expect.DeepEqual(t, "times", []float64{run.Events[0].TSec, run.Events[1].TSec, run.Nodes["n"][0].TSec, run.Devices["n"][0].TSec},
@@ -214,21 +196,11 @@ func TestSamplesAndEventsAreTimedFromTheMeasuredPhase(t *testing.T) {
 	}
 }
 
-func TestTheSteadyStateEndsAtTheFirstFault(t *testing.T) {
-	trial, blocks := nullTrial(t), &runstats.Blocks{}
-	report := &drive.Report{Blocks: map[string]*runstats.Blocks{"get": blocks, drive.AllOps: blocks}}
-	for sec := range 20 {
-		report.Seconds = append(report.Seconds, runstats.SecondStats{Rate: float64(min(sec, 2)), P99US: 1})
-		blocks.AddCounts(sec, func(yield func(ns, n int64) bool) { yield(1000, 3) }, 0)
-	}
-	trial.Summary.Faults = []result.Fault{{AtSec: 15}, {AtSec: 12.9}, {AtSec: 17}}
-	trial.findSteadyState(report)
-	s := &trial.Summary.Steady
-	expect.DeepEqual(t, "steady state", []any{s.Reached, s.FromSec, s.ToSec, len(s.Response), s.Response["get"].Samples},
-		[]any{true, 2.0, 12.0, 1, int64(30)})
+func TestARateThatChangesOnPurposeIsNotTestedForASteadyState(t *testing.T) {
+	trial := nullTrial(t)
+	expect.DeepEqual(t, "constant", trial.planSteadyTest(), result.SteadyState{Rule: runstats.SteadyRule})
 	trial.Driver.SetProfile(pace.PiecewiseProfile("ramp", []pace.Piece{{Length: time.Second, From: 1, To: 2}}))
-	trial.findSteadyState(report)
-	expect.DeepEqual(t, "with a ramp", []any{s.Reached, s.Reason}, []any{false, result.ReasonRateScheduled})
+	expect.DeepEqual(t, "ramp", trial.planSteadyTest().Reason, result.ReasonRateScheduled)
 	finishAndOpen(t, trial)
 }
 

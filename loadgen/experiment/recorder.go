@@ -28,10 +28,8 @@ type recorder struct {
 	metrics *metrics.Server // may be nil
 	events  []testbed.Event
 	samples []testbed.Sample
-	// savedEvents and savedSamples count the events and samples that saveSecond has written.
+	// savedEvents and savedSamples count the events and samples that have been written.
 	savedEvents, savedSamples int
-	// generatorSamples holds the samples that were already written, to compute means over the run.
-	generatorSamples []result.GeneratorSample
 }
 
 // WriteInterval implements drive.Sink.
@@ -49,9 +47,6 @@ func (r *recorder) Generator(g result.GeneratorSample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.writer.WriteGeneratorSample(g)
-	if len(r.generatorSamples) < maxSamples {
-		r.generatorSamples = pace.Append(r.generatorSamples, g)
-	}
 }
 
 // recordAudit records a row of audit counts.
@@ -81,6 +76,11 @@ func (r *recorder) OnEvent(e testbed.Event) {
 
 func (r *recorder) recordEvent(at time.Time, kind result.EventKind, node, what string) {
 	r.OnEvent(testbed.Event{At: at, Kind: kind, Node: node, Text: what})
+}
+
+// recordMarker records an event that programs find by its code, which is also its text.
+func (r *recorder) recordMarker(at time.Time, kind result.EventKind, node string, code result.EventCode) {
+	r.OnEvent(testbed.Event{At: at, Kind: kind, Node: node, Text: string(code), Code: code})
 }
 
 // countEvictions returns the number of records that the servers evicted between their first and last samples. If
@@ -119,9 +119,7 @@ func (r *recorder) saveSecond(zero time.Time, rows []result.SeriesRow) {
 	for _, row := range rows {
 		r.writer.WriteSeriesRow(row)
 	}
-	dropOutOfPhaseCPU(r.samples[r.savedSamples:], zero, math.MaxInt64)
-	r.writeLocked(zero, r.events[r.savedEvents:], r.samples[r.savedSamples:])
-	r.savedEvents, r.savedSamples = len(r.events), len(r.samples)
+	r.writeLocked(zero, math.MaxInt64)
 }
 
 // dropOutOfPhaseCPU marks a sample's CPU usage as unknown if the server may have averaged it over time outside the
@@ -134,19 +132,29 @@ func dropOutOfPhaseCPU(samples []testbed.Sample, zero time.Time, d time.Duration
 	}
 }
 
-// flush writes all events and samples.
-func (r *recorder) flush(zero time.Time) {
+// discardProvisional discards the rows of saveSecond, so that the next flush writes all events and samples again.
+func (r *recorder) discardProvisional() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	slices.SortStableFunc(r.events, func(a, b testbed.Event) int { return a.At.Compare(b.At) })
-	r.writeLocked(zero, r.events, r.samples)
-	r.events, r.samples = nil, nil
+	r.writer.DiscardProvisionalRows()
+	r.savedEvents, r.savedSamples = 0, 0
 }
 
-// writeLocked writes events and samples, with times relative to zero, the start of the measured phase.
-func (r *recorder) writeLocked(zero time.Time, events []testbed.Event, samples []testbed.Sample) {
+// flush writes the new events and samples. The measured phase starts at the time zero and lasts for d.
+func (r *recorder) flush(zero time.Time, d time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.writeLocked(zero, d)
+}
+
+func (r *recorder) writeLocked(zero time.Time, d time.Duration) {
+	events, samples := r.events[r.savedEvents:], r.samples[r.savedSamples:]
+	r.savedEvents, r.savedSamples = len(r.events), len(r.samples)
+	slices.SortStableFunc(events, func(a, b testbed.Event) int { return a.At.Compare(b.At) })
+	dropOutOfPhaseCPU(samples, zero, d)
+
 	for _, e := range events {
-		r.writer.WriteEvent(result.Event{TSec: e.At.Sub(zero).Seconds(), Kind: e.Kind, Node: e.Node, What: e.Text})
+		r.writer.WriteEvent(result.Event{TSec: e.At.Sub(zero).Seconds(), Kind: e.Kind, Node: e.Node, What: e.Text, EventData: e.EventData})
 	}
 	for _, s := range samples {
 		s.TSec = s.At.Sub(zero).Seconds()

@@ -147,18 +147,6 @@ func (sp *Spec) skippedFaultsMessage() string {
 	return text + "they need --local-nodes, --hosts or --kubernetes; with --target, give run --fault 'exec COMMAND @TIME'"
 }
 
-// samplesByNode returns the samples of each server, with their times counted from zero.
-func (r *recorder) samplesByNode(zero time.Time) map[string][]result.NodeSample {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	nodes := map[string][]result.NodeSample{}
-	for _, s := range r.samples {
-		s.TSec = s.At.Sub(zero).Seconds()
-		nodes[s.Node] = append(nodes[s.Node], s.NodeSample)
-	}
-	return nodes
-}
-
 // evictionVerdicts warns of the evictions that the servers counted. note, if any, explains the count.
 func (t *Trial) evictionVerdicts(note string) []result.Verdict {
 	n := t.recorder.countEvictions(t.Spec.Nodes > 0)

@@ -3,23 +3,23 @@ package experiment
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"headroom/loadgen/result"
-	"headroom/loadgen/testbed"
+	"headroom/loadgen/runstats"
+	"headroom/loadgen/summary"
 )
 
 func TestTheCPUOfARemoteServerIsTheBottleneckOnlyIfItsCapacityIsKnown(t *testing.T) {
-	r, zero := &recorder{}, time.Now()
-	for second := 1; second <= 3; second++ {
-		for name, busy := range map[string]*float64{"redis": new(96.0), "aerospike": nil} {
-			s := testbed.Sample{At: zero.Add(time.Duration(second) * time.Second), Node: name, NodeSample: result.UnknownSample()}
-			s.CPUPct, s.CPUBusyPct = 3200, busy
-			r.OnSample(s)
-		}
-	}
 	servers := []result.Server{{Name: "redis", Cores: 1}, {Name: "aerospike"}}
-	use := r.utilization(zero, 3*time.Second, &result.Summary{Servers: servers}, nil)
+	run := &result.Run{Nodes: map[string][]result.NodeSample{}, Summary: result.Summary{DurationSec: 3, Servers: servers}}
+	for name, busy := range map[string]*float64{"redis": new(96.0), "aerospike": nil} {
+		s := result.UnknownSample()
+		s.TSec, s.CPUPct, s.CPUBusyPct = 2, 3200, busy
+		run.Nodes[name] = []result.NodeSample{s}
+	}
+	(&summary.Raw{Run: run, Totals: runstats.NewTotals()}).Summarize()
+
+	use := run.Summary.ResourceUse
 	if got := Bottleneck(use); got.Resource != "node-cpu" || got.Node != "redis" {
 		t.Errorf("bottleneck %+v, want the CPU of redis", got)
 	}

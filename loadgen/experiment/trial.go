@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -13,7 +14,6 @@ import (
 	"headroom/loadgen/drive"
 	"headroom/loadgen/outage"
 	"headroom/loadgen/result"
-	"headroom/loadgen/runstats"
 	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/testbed"
 	"headroom/workloads/exit"
@@ -63,8 +63,6 @@ type measurement interface {
 	// collect writes the generators' results to the run folder and the summary, and completes
 	// the report, which is nil if nothing was measured.
 	collect(report *drive.Report) (measurementExtras, error)
-	// faultImpactAt returns the longest stall around a fault at the given time of the measured phase.
-	faultImpactAt(at time.Duration) drive.FaultImpact
 	// verdicts returns the verdicts on the generators and their machines, except for those that
 	// repeat one of the run's verdicts.
 	verdicts(run []result.Verdict) []result.Verdict
@@ -183,8 +181,8 @@ func (t *Trial) saveSecond(p *drive.Progress, start time.Duration) {
 
 // Finish completes the run folder, the summary and the report, which is nil if nothing was measured.
 func (t *Trial) Finish(report *drive.Report) error {
-	t.observers.recordTo(nil)                  // stop recording, so that the verdicts use the same samples as the run folder
-	t.recorder.writer.DiscardProvisionalRows() // the final rows replace those of saveSecond
+	t.observers.recordTo(nil) // stop recording, so that the verdicts use the same samples as the run folder
+	t.recorder.discardProvisional()
 
 	summary := &t.Summary
 	g := &summary.Generator
@@ -200,11 +198,9 @@ func (t *Trial) Finish(report *drive.Report) error {
 	measured := report != nil && err == nil
 	if measured {
 		zero = report.MeasuredFromWall
-		t.evaluate(report, extras)
-
-		t.recorder.writer.Flush() // the periods are read from the logs
-		folder := result.Run{Dir: t.Dir, Summary: *summary, Series: report.Series}
-		summary.Periods, err = folder.MeasurePeriods(t.Driver.Periods(report))
+		var folder *result.Run
+		folder, err = t.summarize(report, extras)
+		t.evaluate(report, folder, extras)
 	} else {
 		summary.MeasuredFrom = zero
 		summary.Interrupted = true
@@ -221,30 +217,22 @@ func (t *Trial) Finish(report *drive.Report) error {
 	return errors.Join(err, t.closeFolder(zero, !measured))
 }
 
-// evaluate derives the rest of the summary from the measurements, and adds the verdicts.
-func (t *Trial) evaluate(report *drive.Report, extras measurementExtras) {
+// evaluate adds the verdicts on the summarized run.
+func (t *Trial) evaluate(report *drive.Report, folder *result.Run, extras measurementExtras) {
 	summary := &t.Summary
 	zero := report.MeasuredFromWall
-
-	// The verdicts read the summary, so complete it first. The faults must precede the steady state, which ends at
-	// the first fault.
-	summary.Faults = t.faultResults(report)
-	nodes := t.recorder.samplesByNode(zero)
-	summary.Outages = outage.Detect(outage.Input{Summary: summary, Timeline: report.Timeline, Series: report.Series, Nodes: nodes})
 	t.excuseLatencies(report)
 	t.withholdSLOPass()
 	for _, second := range report.Timeline {
 		t.LongestPause = max(t.LongestPause, second.Pause.Length)
 	}
-	t.findSteadyState(report)
-	summary.ResourceUse = t.recorder.utilization(zero, report.Duration, summary, extras.deviceUse)
 
 	// The order matters: among equally grave failures, result.Conclude names the first.
 	loadVerdicts := drive.Verdicts(summary, extras.errorCounts)
 	t.downgradePartitionReads(loadVerdicts)
 	if t.testsFailover() {
 		// A failover that never ended explains the other failures.
-		loadVerdicts = append(outage.FailoverVerdicts(summary, nodes, t.Spec.Limits.MaxFailover), loadVerdicts...)
+		loadVerdicts = append(outage.FailoverVerdicts(summary, folder.Nodes, t.Spec.Limits.MaxFailover), loadVerdicts...)
 	}
 	var evictions []result.Verdict
 	if t.Watcher != nil {
@@ -261,7 +249,7 @@ func (t *Trial) evaluate(report *drive.Report, extras measurementExtras) {
 		t.methodologyVerdicts(),
 		t.Spec.Storage.verdict(),
 		evictions,
-		t.setDeviceReads(zero),
+		t.deviceReadVerdicts(),
 		t.writeLinks(zero),
 		t.measurement.verdicts(loadVerdicts),
 	)
@@ -287,40 +275,6 @@ func (t *Trial) withholdSLOPass() {
 	}
 }
 
-// findSteadyState tests the seconds before the first fault for a steady state.
-func (t *Trial) findSteadyState(report *drive.Report) {
-	if t.Spec.Requests > 0 {
-		return // a run with a request count measures all of its requests, however short it is
-	}
-
-	m := &t.Summary
-	to := len(report.Seconds)
-	for _, f := range m.Faults {
-		to = min(to, max(0, int(f.AtSec)))
-	}
-
-	// A load that changes on purpose would be reported as drift of the target.
-	cfg := t.Driver.Config()
-	isRecorded := cfg.Trace != nil || cfg.Replay != nil
-	rateVaries := cfg.Profile != nil && !cfg.Profile.IsConstant()
-	hasStagesWithoutRate := cfg.Profile == nil && len(cfg.Workload.Stages) > 0
-	if isRecorded || rateVaries || hasStagesWithoutRate {
-		m.Steady = result.SteadyState{Rule: runstats.SteadyRule, ToSec: float64(to), Reason: result.ReasonRateScheduled}
-		return
-	}
-
-	m.Steady = runstats.FindSteadyState(report.Seconds, to)
-	if !m.Steady.Reached {
-		return
-	}
-	m.Steady.Response = map[string]result.Percentiles{}
-	for op, blocks := range report.Blocks {
-		if op != drive.AllOps {
-			m.Steady.Response[op] = blocks.Percentiles(int(m.Steady.FromSec), to)
-		}
-	}
-}
-
 // closeFolder writes the nodes' last status, the events, the samples and the summary.
 func (t *Trial) closeFolder(zero time.Time, failed bool) error {
 	m := &t.Summary
@@ -333,7 +287,7 @@ func (t *Trial) closeFolder(zero time.Time, failed bool) error {
 		}
 	}
 	t.saveLogs(failed)
-	t.recorder.flush(zero)
+	t.recorder.flush(zero, math.MaxInt64)
 	t.recorder.writer.WriteSummary(m)
 	return t.recorder.writer.Close()
 }

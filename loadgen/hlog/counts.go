@@ -196,7 +196,20 @@ func (c *Counts) Quantile(p float64) float64 {
 	return out[0]
 }
 
-// Histogram converts the finite samples to the library's type, which result.Summarize needs.
+// ValueAtRank returns the r-th smallest sample, counted from 1, or +Inf if fewer samples are finite.
+func (c *Counts) ValueAtRank(r int64) float64 {
+	for ns, n := range c.Values() {
+		if r -= n; r <= 0 {
+			return float64(ns)
+		}
+	}
+	return math.Inf(1)
+}
+
+// RecordN adds n samples of ns nanoseconds, which must not exceed MaxValue.
+func (c *Counts) RecordN(ns, n int64) { c.add(BucketIndex(ns), n) }
+
+// Histogram converts the finite samples to the library's type.
 func (c *Counts) Histogram() *hdr.Histogram {
 	h := NewHistogram()
 	for ns, n := range c.Values() {

@@ -2,8 +2,7 @@
 // non-empty buckets. An hour of twenty operations has 216,000 histograms, which take this
 // package two seconds and the library's decoder half a minute.
 //
-// Counts.Quantile returns exactly what result.Quantile returns for the same samples. Logs with
-// other histogram parameters are converted to those of NewHistogram.
+// Logs with other histogram parameters are converted to those of NewHistogram.
 package hlog
 
 import (
@@ -64,7 +63,7 @@ func Open(path string) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Reader{f: f, in: bufio.NewReaderSize(f, 256<<10)}, nil
+	return &Reader{f: f, in: bufio.NewReaderSize(f, 32<<10)}, nil
 }
 
 // Close closes the file.

@@ -86,7 +86,10 @@ func TestReaderAgreesWithTheLibrary(t *testing.T) {
 	for _, infinite := range []int64{0, 1, 40, 10_000} {
 		sum.Infinite = infinite
 		for _, p := range []float64{0, 0.001, 0.25, 0.5, 0.9, 0.99, 0.999, 0.9999, 1} {
-			want, _ := result.Quantile(whole, infinite, p)
+			want, n := math.Inf(1), float64(whole.TotalCount())
+			if rank := max(math.Ceil(p*(n+float64(infinite))), 1); rank <= n {
+				want = float64(whole.ValueAtPercentile(100 * rank / n))
+			}
 			if got := sum.Quantile(p); got != want {
 				t.Errorf("quantile %g with %d infinite = %g, the library's %g", p, infinite, got, want)
 			}

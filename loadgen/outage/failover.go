@@ -25,10 +25,10 @@ const (
 // repairActions are the faults that undo an earlier one, so that clients need not notice them.
 var repairActions = []string{"start", "cont", "heal", "empty"}
 
-// withDrilledFault returns s, or a copy with one fault if the run has a failover limit but injected no fault. Another
+// WithDrilledFault returns s, or a copy with one fault if the run has a failover limit but injected no fault. Another
 // program has then caused the failover, which is taken to begin with the longest outage, or else with the first
 // replacement of a primary.
-func withDrilledFault(s *result.Summary) *result.Summary {
+func WithDrilledFault(s *result.Summary) *result.Summary {
 	f := result.Fault{Action: "the failover"}
 	switch outages, replacements := s.TargetOutages(), witnessesOf(s).Replacements; {
 	case len(s.Faults) > 0 || !s.LimitsExcludeFailover || s.Outages == nil || len(outages)+len(replacements) == 0:
@@ -64,7 +64,7 @@ type Excused map[int]bool
 // ExcusedSeconds returns the seconds from each fault or its outage to the recovery. Latencies are counted in blocks of
 // blockSec seconds, so the result consists of whole blocks.
 func ExcusedSeconds(s *result.Summary, timeline []result.TimelineRow, blockSec int) Excused {
-	s = withDrilledFault(s)
+	s = WithDrilledFault(s)
 	excused := Excused{}
 	for _, f := range s.Faults {
 		// A quick failover delays operations without being an outage.
@@ -115,7 +115,7 @@ func (e Excused) CountAbove(b *runstats.Blocks, l result.Limit) (samples, beyond
 // three proofs: it took effect, the service returned within the limit, and nothing was lost. A missing proof is undecided.
 // nodes holds the samples of each server.
 func FailoverVerdicts(s *result.Summary, nodes map[string][]result.NodeSample, limit time.Duration) (list []result.Verdict) {
-	s = withDrilledFault(s)
+	s = WithDrilledFault(s)
 	if limit == 0 {
 		return findUnrecovered(s, s.TargetOutages())
 	}

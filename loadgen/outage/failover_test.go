@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/loadgen/hlog"
 	"headroom/loadgen/result"
 	"headroom/loadgen/runstats"
 	"headroom/workloads/expect"
@@ -145,7 +146,7 @@ func TestOnlyTheSecondsUntilTheRecoveryAreExcused(t *testing.T) {
 	var blocks runstats.Blocks
 	for i := range timeline {
 		timeline[i].TSec = i
-		blocks.Add(i, result.NewHistogram(), 1)
+		blocks.Add(i, &hlog.Counts{Infinite: 1})
 	}
 	f := func(want string, s *result.Summary, blockSec int) {
 		t.Helper()
@@ -165,6 +166,6 @@ func TestOnlyTheSecondsUntilTheRecoveryAreExcused(t *testing.T) {
 	timeline[10].Failed, timeline[10].First = 1, 7*time.Second // a late timeout
 	f("[5 6 7 8 9 10]", relapse, 1)
 
-	blocks.Add(300, result.NewHistogram(), 1) // a run of this length has blocks of 2 s
+	blocks.Add(300, &hlog.Counts{Infinite: 1}) // a run of this length has blocks of 2 s
 	f("[4 5 6 7 8 9 10 11]", relapse, 2)
 }

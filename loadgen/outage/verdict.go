@@ -25,7 +25,7 @@ func Verdicts(s *result.Summary) []result.Verdict {
 	if s.Outages == nil {
 		return nil
 	}
-	s = withDrilledFault(s)
+	s = WithDrilledFault(s)
 	list := slices.DeleteFunc(slices.Clone(s.Outages.List), func(o result.Outage) bool {
 		// A change of topology that affected no operation is dated by the slowest operation near it.
 		mayCauseChange := func(f result.Fault) bool { return f.AtSec <= o.StartSec+changeWindowAfter.Seconds() }

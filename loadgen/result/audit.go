@@ -150,6 +150,19 @@ func (l *LinearizabilityCheck) add(part *LinearizabilityCheck) {
 	l.First = cmp.Or(l.First, part.First)
 }
 
+// SetCounts sets the counters of a to the sums of the rows of audit.csv.
+func (a *Audit) SetCounts(rows []AuditSample) {
+	var sum Audit
+	for i := range rows {
+		sum.add(&rows[i].Audit)
+	}
+	counters := a.counterFields()
+	for i, n := range sum.counterFields() {
+		*counters[i] = *n
+	}
+	a.StaleAgeMaxMS = sum.StaleAgeMaxMS
+}
+
 // Since returns a copy of a whose counters cover only the time after an earlier reading of the
 // same audit.
 func (a *Audit) Since(earlier *Audit) Audit {

@@ -74,6 +74,13 @@ func (c *Clients) Meters() []Meter {
 	}
 }
 
+// SetFromMeters is the inverse of Meters.
+func (c *Clients) SetFromMeters(m map[string]Meter) {
+	c.Connections, c.Servers = int(m["clients_connections"].To), int(m["clients_servers"].To)
+	c.ConnectionsOpened, c.Requests, c.SocketWrites = m["clients_opened"].To, m["clients_requests"].To, m["clients_writes"].To
+	c.ReplicaReads, c.PrimaryReads = m["clients_replica_reads"].To, m["clients_primary_reads"].To
+}
+
 // DescribeSettings describes the clients without the measured counts: "50 connections, pipeline 16".
 // It returns "not recorded" for nil.
 func (c *Clients) DescribeSettings() string { return c.describe(false) }

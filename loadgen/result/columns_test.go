@@ -42,7 +42,8 @@ func TestMeasurementsAreStoredInTheDocumentedColumns(t *testing.T) {
 	checkCSV(t, "series.csv", "1,get,2,3,4,5,6,7.5,8.5,9.5,inf,11.5,,13,14",
 		[]SeriesRow{{1, "get", 2, 3, 4, 5, 6, 7.5, 8.5, 9.5, math.Inf(1), 11.5, math.NaN(), 13, 14}},
 		(*Writer).WriteSeriesRow, func(r *Run) ([]SeriesRow, error) { return r.Series, nil })
-	checkCSV(t, "events.csv", "-1.000002,fault,node1,'=kill", []Event{{-1.000002, EventFault, "node1", "=kill"}},
+	checkCSV(t, "events.csv", "-1.000002,fault,node1,'=kill,kill,2,ns,merge,3",
+		[]Event{{-1.000002, EventFault, "node1", "=kill", EventData{"kill", 2, Conflict{"ns", "merge", 3}}}},
 		(*Writer).WriteEvent, func(r *Run) ([]Event, error) { return r.Events, nil })
 	checkCSV(t, "audit.csv", "1.125,2,3,4,5,6,7,8,9,10,11.125,12,13,14,15,16",
 		[]AuditSample{{1.125, Audit{AcknowledgedWrites: 2, InDoubtWrites: 3, StaleReads: 4, Corrupt: 5, FalseNotFound: 6, Lost: 7,
@@ -130,7 +131,7 @@ func TestOpenReportsEveryCorruptFile(t *testing.T) {
 		}
 	}
 	for want, files := range map[string]map[string]string{
-		`events.csv:3: column 1: "x" is not a number`:       {eventsFile: headerOf(eventsHeader) + "1,,,\nx,,,\n"},
+		`events.csv:3: column 1: "x" is not a number`:       {eventsFile: headerOf(eventsHeader[:minEventColumns]) + "1,,,\nx,,,\n"},
 		`series.csv:2: column 3: "x" is not a whole number`: {seriesFile: headerOf(seriesHeader[:13]) + "1,get,x,y,,,,z,,,,,\n"},
 		`events.csv: header is "t_s,kind,what,node"`:        {eventsFile: "t_s,kind,what,node\n"},
 		`format "headroom-run/2"`:                           {runFile: `{"format":"headroom-run/2"}`},
@@ -180,7 +181,7 @@ func TestHistogramsKeepTheirIntervals(t *testing.T) {
 	w, from := newWriter(t), time.UnixMilli(1_700_000_000_250)
 	w.WriteInterval("get", Service, spread(), from, from.Add(1000*ms))
 	w.WriteLaneHistograms([]*hlog.Counts{hlog.CountsOf(spread())}, from, from.Add(1000*ms))
-	must(t, w.Close(), os.Rename(LanesLogPath(w.Dir()), filepath.Join(w.Dir(), "lanes-service.hlog")))
+	must(t, w.Close(), os.Rename(filepath.Join(w.Dir(), lanesFile), filepath.Join(w.Dir(), "lanes-service.hlog")))
 	for _, op := range []string{"get", "lanes"} {
 		list, err := (&Run{Dir: w.Dir()}).Intervals(op, Service)
 		must(t, err)

@@ -3,23 +3,20 @@ package result
 import (
 	"cmp"
 	"encoding/csv"
-	"errors"
 	"fmt"
 	"io"
 	"math"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
-	"headroom/workloads/display"
 	"headroom/workloads/text"
 )
 
-// maxCSVLines limits the lines that are read from one file. A run of one day with seven kinds of
-// operation has 600,000 lines in series.csv.
-const maxCSVLines = 10_000_000
+// maxCSVLines limits the lines that are read from one file. The longest run, of 720 hours, has 18 million lines in
+// series.csv with seven kinds of operation.
+const maxCSVLines = 20_000_000
 
 // csvFile is a CSV file being written.
 type csvFile struct {
@@ -55,37 +52,9 @@ func (c *csvFile) removeDiscardedRows() error {
 	return cmp.Or(err, c.f.Truncate(0), c.w.Write(c.header), c.w.Flush())
 }
 
-// readCSV calls f for each line after the header. The file may have extra columns on the right,
-// which newer writers add. A truncated last line is ignored, and any other corrupt line is an error.
-func readCSV(path string, header []string, f func(*cellReader)) error {
-	return scanCSV(path, header, f, nil)
-}
-
-// salvageCSV is like readCSV, but reads past corrupt lines. A line with an invalid number counts as corrupt, but its
-// other cells are used. The result is a sentence that describes the corruption, or "" if the file is intact or missing.
-func salvageCSV(dir, name string, header []string, f func(*cellReader)) string {
-	var corrupt int
-	switch err := scanCSV(filepath.Join(dir, name), header, f, &corrupt); {
-	case errors.Is(err, errHeader):
-		return name + " is corrupt: its header line is invalid."
-	case errors.Is(err, io.EOF):
-		return name + " has no header line and is left out."
-	case ignoreNotExist(err) != nil:
-		return describeCorrupt(name, err)
-	case corrupt > 0:
-		return fmt.Sprintf("%s is corrupt: %s could not be read in full.", name, display.Plural(corrupt, "line"))
-	}
-	return ""
-}
-
-func describeCorrupt(name string, err error) string {
-	return fmt.Sprintf("%s is corrupt and left out: %v.", name, err)
-}
-
-var errHeader = errors.New("header")
-
-// scanCSV implements readCSV if corrupt is nil. Otherwise it counts the corrupt lines there.
-func scanCSV(path string, header []string, f func(*cellReader), corrupt *int) error {
+// readCSV calls f for each line after the header. The file may have extra columns on the right, which newer writers
+// add. A truncated last line is ignored. readCSV reads past any other corrupt line, and returns the error of the first.
+func readCSV(path string, header []string, f func(*cellReader)) (firstErr error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return err
@@ -94,48 +63,43 @@ func scanCSV(path string, header []string, f func(*cellReader), corrupt *int) er
 
 	r := csv.NewReader(file)
 	r.ReuseRecord = true
-	r.LazyQuotes = corrupt != nil
 	first, err := r.Read()
 	if err != nil {
 		return fmt.Errorf("%s: header: %w", path, err)
 	}
 	if len(first) < len(header) || !slices.Equal(first[:len(header)], header) {
-		return fmt.Errorf("%s: %w is %.120q, want %q", path, errHeader, strings.Join(first, ","), strings.Join(header, ","))
+		return fmt.Errorf("%s: header is %.120q, want %q", path, strings.Join(first, ","), strings.Join(header, ","))
 	}
 
+	var lineErr error // an error that counts only if another line follows
 	for range maxCSVLines {
 		line, err := r.Read()
-		c := cellReader{line: line}
-		if err == nil {
-			f(&c)
+		if err == io.EOF {
+			return firstErr
 		}
-		switch {
-		case err == io.EOF:
-			return nil
-		case corrupt != nil && (c.err != nil || errors.As(err, new(*csv.ParseError))):
-			*corrupt++
-		case c.err != nil:
+		firstErr, lineErr = cmp.Or(firstErr, lineErr), nil
+		if err != nil {
+			lineErr = fmt.Errorf("%s: %w", path, err)
+			continue
+		}
+
+		c := cellReader{line: line}
+		if f(&c); c.err != nil && firstErr == nil {
 			l, _ := r.FieldPos(0)
-			return fmt.Errorf("%s:%d: %w", path, l, c.err)
-		case err != nil:
-			if _, next := r.Read(); next == io.EOF {
-				return nil // the last line was cut short: a crash, or a full disk
-			}
-			return fmt.Errorf("%s: %w", path, err)
+			firstErr = fmt.Errorf("%s:%d: %w", path, l, c.err)
 		}
 	}
-	return fmt.Errorf("%s: more than %d lines", path, maxCSVLines)
+	return cmp.Or(firstErr, fmt.Errorf("%s: more than %d lines", path, maxCSVLines))
 }
 
-// readRows returns the lines of a CSV file, each converted by parse.
+// readRows returns the intact lines of a CSV file, each converted by parse.
 func readRows[T any](path string, header []string, parse func(*cellReader) T) (list []T, err error) {
-	err = readCSV(path, header, appendTo(&list, parse))
+	err = readCSV(path, header, func(c *cellReader) {
+		if row := parse(c); c.err == nil {
+			list = append(list, row)
+		}
+	})
 	return list, err
-}
-
-// appendTo returns a function that converts a line with parse, and appends the result to *list.
-func appendTo[T any](list *[]T, parse func(*cellReader) T) func(*cellReader) {
-	return func(c *cellReader) { *list = append(*list, parse(c)) }
 }
 
 // cellReader reads the cells of a line from left to right, and keeps the first error.

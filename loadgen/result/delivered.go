@@ -49,11 +49,11 @@ func (d DeliveredProperty) Meters(i int) []Meter {
 		{Name: deliveredMeterName(i, "intended_milli"), To: sum(d.Intended)}}
 }
 
-// DeliveredFromMeters recomputes the numbers of entry i of Summary.Delivered. It is the inverse of Meters.
-func DeliveredFromMeters(i int, meters map[string]Meter) DeliveredProperty {
-	n := meters[deliveredMeterName(i, "samples")].To
+// SetFromMeters is the inverse of Meters.
+func (d *DeliveredProperty) SetFromMeters(i int, meters map[string]Meter) {
+	d.Samples = meters[deliveredMeterName(i, "samples")].To
 	mean := func(name string) float64 {
-		return meters[deliveredMeterName(i, name)].Diff() / 1000 / float64(max(n, 1))
+		return meters[deliveredMeterName(i, name)].Diff() / 1000 / float64(max(d.Samples, 1))
 	}
-	return DeliveredProperty{Samples: n, Delivered: mean("sum_milli"), Intended: mean("intended_milli")}
+	d.Delivered, d.Intended = mean("sum_milli"), mean("intended_milli")
 }

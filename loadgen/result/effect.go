@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 )
 
 // FaultReactionSec is how long after a fault has acted its outage may begin. Outages that are closer than that to each
@@ -132,6 +133,31 @@ func (s *Summary) FailoverMS(f *Fault) *float64 {
 }
 
 func (f *Fault) viewAgreedSec() float64 { return f.AtSec + *cmp.Or(f.ViewAgreedMS, new(0.0))/1e3 }
+
+// The impact of a fault covers the operations that were due from FaultWindowBefore before it to FaultWindowAfter after it.
+const (
+	FaultWindowBefore = time.Second
+	FaultWindowAfter  = 5 * time.Second
+)
+
+// SetImpact sets MaxResponseMS, Failed and InDoubt from the waits in the fault's window. The milliseconds of the waits
+// are counted from the start of the warm-up.
+func (f *Fault) SetImpact(waits []WaitSample, warmup time.Duration) {
+	sinceStart := func(sec float64) time.Duration { return time.Duration(math.Round(sec*1e9)) + warmup }
+	at := sinceStart(f.AtSec).Truncate(time.Millisecond)
+
+	f.MaxResponseMS, f.Failed, f.InDoubt = nil, 0, 0
+	for _, w := range waits {
+		if after := sinceStart(w.TSec).Round(time.Millisecond) - at; after < -FaultWindowBefore || after >= FaultWindowAfter {
+			continue
+		}
+		if ms := float64(w.WorstUS) / 1e3; f.MaxResponseMS == nil || ms > *f.MaxResponseMS {
+			f.MaxResponseMS = &ms
+		}
+		f.Failed += w.Failed
+		f.InDoubt += w.InDoubt
+	}
+}
 
 // FaultMeter names the meter that holds the DurationSec of a run's i-th fault, in microseconds.
 func FaultMeter(i int) string { return fmt.Sprintf("fault%d_us", i) }

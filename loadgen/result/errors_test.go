@@ -30,6 +30,7 @@ var fileWrites = []fileWrite{
 	{"WriteEnvironment", "environment.json", false, func(w *Writer) { w.WriteEnvironment(&Environment{}) }},
 	{"WriteSummary", "run.json", false, func(w *Writer) { w.WriteSummary(&Summary{}) }},
 	{"Checkpoint", "run.json", false, func(w *Writer) { w.Checkpoint(Summary{}) }},
+	{"WriteSecond", "get-service.hlog", true, func(w *Writer) { w.WriteSecond(SeriesRow{Op: "get"}, NewLatencies(), time.Time{}) }},
 	{"WriteHosts", "hosts.json", false, func(w *Writer) { w.WriteHosts(&Hosts{}) }},
 	{"WriteLinks", "links.json", false, func(w *Writer) { w.WriteLinks(&Links{}) }},
 	{"WriteShardSummary", "shards/2.json", false, func(w *Writer) { w.WriteShardSummary(2, &Summary{}) }},

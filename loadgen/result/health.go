@@ -35,6 +35,13 @@ func (h Health) Meters() []Meter {
 	}
 }
 
+// SetFromMeters is the inverse of Meters.
+func (h *Health) SetFromMeters(m map[string]Meter) {
+	h.Pauses = m[MeterPauses].To
+	h.Paused, h.LongestPause = time.Duration(m[MeterPaused].To), time.Duration(m[MeterLongestPause].To)
+	h.Throttled = time.Duration(m[MeterThrottled].To)
+}
+
 // The names of the meters of a Health.
 const (
 	MeterPauses       = "generator_pauses"

@@ -2,6 +2,7 @@ package result
 
 import (
 	"math"
+	"path/filepath"
 	"strconv"
 )
 
@@ -64,10 +65,10 @@ func (w *Writer) WriteHostSample(role string, s HostSample) {
 	w.appendRow(hostSamplesFile, hostHeader, cells...)
 }
 
-// SalvageHostSamples calls each for the rows of hosts.csv. It returns a sentence if the file is corrupt.
-func (r *Run) SalvageHostSamples(each func(role string, s HostSample)) (problem string) {
+// EachHostSample calls each for the rows of hosts.csv.
+func (r *Run) EachHostSample(each func(role string, s HostSample)) error {
 	nan := math.NaN()
-	return salvageCSV(r.Dir, hostSamplesFile, hostHeader, func(c *cellReader) {
+	return readCSV(filepath.Join(r.Dir, hostSamplesFile), hostHeader, func(c *cellReader) {
 		t, role := c.readFloat(nan), c.readText()
 		each(role, HostSample{t, c.readFloat(nan), c.readFloat(nan),
 			c.readFloat(nan), c.readFloat(nan), c.readFloat(nan), c.readFloat(nan)})

@@ -7,6 +7,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"headroom/loadgen/hlog"
 )
 
 const ms = time.Millisecond
@@ -36,13 +38,12 @@ func TestPercentilesAndTheirIntervalsHaveTheDocumentedRanks(t *testing.T) {
 	check(t, "maximum", Summarize(h, 0).Max, rank(995))
 	check(t, "maximum with one failure", Summarize(h, 1).Max, none)
 	for p, want := range map[float64]float64{0: 255, 0.0015: 383, 0.995: 995*128 + 127, 0.9951: math.Inf(1)} {
-		ns, ok := Quantile(h, 5, p)
-		check(t, "Quantile", []any{p, ns, ok}, []any{p, want, true})
+		c := hlog.CountsOf(h)
+		c.Infinite = 5
+		check(t, "Quantile", []float64{p, c.Quantile(p)}, []float64{p, want})
 	}
 
 	h.Reset()
-	_, ok := Quantile(h, 0, 0.5)
-	check(t, "a quantile without samples exists", ok, false)
 	check(t, "without samples", Summarize(h, 0).TooFewSamples, []string{"p50", "p90", "p99", "p99_9", "max"})
 	must(t, h.RecordValues(128, 29_969), h.RecordValue(256), h.RecordValues(384, 30))
 	p := Summarize(h, 0)
@@ -172,8 +173,11 @@ func TestDeliveredLoadIsStoredAsSumsInThousandths(t *testing.T) {
 	meters := []Meter{{"delivered_3_samples", 0, 200}, {"delivered_3_sum_milli", 0, 95_000}, {"delivered_3_intended_milli", 0, 100_000}}
 	check(t, "Meters", d.Meters(3), meters)
 	byName := map[string]Meter{meters[0].Name: meters[0], meters[1].Name: meters[1], meters[2].Name: meters[2]}
-	check(t, "DeliveredFromMeters", DeliveredFromMeters(3, byName), DeliveredProperty{Intended: 0.5, Delivered: 0.475, Samples: 200})
-	check(t, "absent meters", DeliveredFromMeters(4, byName), DeliveredProperty{})
+	var read DeliveredProperty
+	read.SetFromMeters(3, byName)
+	check(t, "SetFromMeters", read, DeliveredProperty{Intended: 0.5, Delivered: 0.475, Samples: 200})
+	read.SetFromMeters(4, byName)
+	check(t, "absent meters", read, DeliveredProperty{})
 	check(t, "String", d.String(), "gets: 47.5 %, intended 50.0 % (200 samples)")
 	check(t, "bytes", DeliveredProperty{Unit: UnitBytes}.FormatValue(1023.6), "1024 bytes")
 	check(t, "Diff", Meter{From: 30, To: 100}.Diff(), 70.0)

@@ -4,6 +4,7 @@ import (
 	"math"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -32,6 +33,32 @@ func (s *Summary) convertOld() {
 
 // oldUndecidedLimit matches the verdict on an undecided latency limit in the wording of releases 0.1 to 0.6.
 var oldUndecidedLimit = regexp.MustCompile(`<= \S+ ms (not tested|is undecided)`)
+
+// The sentences of the events of releases up to 0.10, which have no other columns.
+var (
+	oldSettled  = regexp.MustCompile(`^(one view|full redundancy) after fault (\d+),`)
+	oldConflict = regexp.MustCompile(`(\d+) acknowledged versions of namespace (\S+) discarded after a split \((\w+)\)`)
+)
+
+// convertOldEvent takes the EventData of an old event from its sentence. Each conflict becomes an event of its own.
+func convertOldEvent(e Event) (list []Event) {
+	settled := oldSettled.FindStringSubmatch(e.What)
+	switch {
+	case e.Kind == EventFault && !strings.Contains(e.What, " "), e.Kind == EventPhase && e.What == string(PhaseMeasured):
+		e.Code = EventCode(e.What)
+	case e.Kind == EventSettled && settled != nil:
+		e.Code = EventCode(settled[1])
+		e.Fault, _ = strconv.Atoi(settled[2]) // it has only digits
+	case e.Kind == EventAudit && oldConflict.MatchString(e.What):
+		for _, m := range oldConflict.FindAllStringSubmatch(e.What, -1) {
+			n, _ := strconv.ParseInt(m[1], 10, 64)
+			e.What, e.Code, e.Conflict = m[0], Discarded, Conflict{Namespace: m[2], Cause: m[3], Discarded: n}
+			list = append(list, e)
+		}
+		return list
+	}
+	return []Event{e}
+}
 
 // convertOldStudy converts the study that document points to. Releases up to 0.10 did not mark a study as incomplete, and
 // gave no verdict for some results that cannot pass.

@@ -1,6 +1,10 @@
 package result
 
-import "testing"
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
 
 func TestTheVerdictsOfAnOldRunAreCorrected(t *testing.T) {
 	f := func(s Summary, want ...Verdict) {
@@ -10,11 +14,11 @@ func TestTheVerdictsOfAnOldRunAreCorrected(t *testing.T) {
 		if err := WriteStudy(dir, runFile, &s); err != nil {
 			t.Fatal(err)
 		}
-		r, _, err := Salvage(dir)
+		r, err := ReadSummary(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		check(t, "verdicts", r.Summary.Verdicts, want)
+		check(t, "verdicts", r.Verdicts, want)
 	}
 
 	audit := Audit{ReadBackFailed: 1}
@@ -83,4 +87,22 @@ func TestOldStudiesAreConverted(t *testing.T) {
 	reread(ComparisonFormat, c)
 	reread(ComparisonFormat, c) // adds no second verdict
 	check(t, "verdicts", c.Verdicts, []Verdict{RuleGate.Undecidedf("too few slices")})
+}
+
+func TestOldEventsGetTheirColumnsFromTheirSentences(t *testing.T) {
+	const conflict = "7 acknowledged versions of namespace ns discarded after a split (merge)"
+	dir := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(dir, eventsFile), []byte(`t_s,kind,node,what
+0,phase,,measured phase
+1,fault,a,kill
+2,fault,b,kill was not possible: no such node
+3,settled,,"one view after fault 12, kill a b"
+4,audit,a,shard 1: `+conflict+"; "+conflict+"\n5,phase,,"+conflict+"\n"), 0o600))
+
+	var got []EventData
+	for _, e := range ReadRaw(dir, &Summary{}).Events {
+		got = append(got, e.EventData)
+	}
+	discarded := EventData{Code: Discarded, Conflict: Conflict{"ns", "merge", 7}}
+	check(t, "events", got, []EventData{{Code: PhaseMeasured}, {Code: "kill"}, {}, {Code: ViewAgreed, Fault: 12}, discarded, discarded, {}})
 }

@@ -36,31 +36,16 @@ func IsPercentilePrecise(p float64, n int64) bool {
 	return float64(n) >= z99Squared*p*(1-p)/(margin*margin)
 }
 
-// Quantile returns the latency in nanoseconds below which a share p of all samples lies. The argument infinite
-// counts the operations that never completed, which are samples of infinite latency. The result is +Inf if the
-// quantile falls among those operations. ok is false if there are no samples.
-func Quantile(h *hdr.Histogram, infinite int64, p float64) (ns float64, ok bool) {
-	n := h.TotalCount() + infinite
-	if n == 0 {
-		return 0, false
-	}
-	return valueAtRank(h, int64(math.Ceil(p*float64(n)))), true
-}
-
-// valueAtRank returns the value of the r-th smallest sample, or +Inf if h has fewer than r samples.
-func valueAtRank(h *hdr.Histogram, r int64) float64 {
-	n := h.TotalCount()
-	if r > n {
-		return math.Inf(1)
-	}
-	r = max(r, 1)
-	return float64(h.ValueAtPercentile(100 * float64(r) / float64(n)))
-}
-
-// Summarize turns a histogram of nanoseconds and a count of infinite samples
-// into Percentiles.
+// Summarize is PercentilesOf for a histogram of the library, and a count of infinite samples.
 func Summarize(h *hdr.Histogram, infinite int64) Percentiles {
-	n := h.TotalCount() + infinite
+	c := hlog.CountsOf(h)
+	c.Infinite += infinite
+	return PercentilesOf(c)
+}
+
+// PercentilesOf returns the percentiles of a histogram.
+func PercentilesOf(h *hlog.Counts) Percentiles {
+	n := h.Total + h.Infinite
 	out := Percentiles{Samples: n, TooFewSamples: []string{}, Infinite: []string{}, Wide: []string{},
 		CI99: map[string][2]*float64{}}
 	fields := [...]**float64{&out.P50, &out.P90, &out.P99, &out.P999} // in the order of percentiles
@@ -70,7 +55,7 @@ func Summarize(h *hdr.Histogram, infinite int64) Percentiles {
 			continue
 		}
 
-		v, _ := Quantile(h, infinite, q.p)
+		v := h.Quantile(q.p)
 		if math.IsInf(v, 1) {
 			out.Infinite = append(out.Infinite, q.name)
 			continue
@@ -82,18 +67,18 @@ func Summarize(h *hdr.Histogram, infinite int64) Percentiles {
 
 		// The number of samples below the true percentile is binomial, which gives an interval of ranks.
 		rankMargin := math.Sqrt(z99Squared * float64(n) * q.p * (1 - q.p))
-		lo := valueAtRank(h, int64(math.Floor(q.p*float64(n)-rankMargin)))
-		hi := valueAtRank(h, int64(math.Ceil(q.p*float64(n)+rankMargin)))
+		lo := h.ValueAtRank(int64(math.Floor(q.p*float64(n) - rankMargin)))
+		hi := h.ValueAtRank(int64(math.Ceil(q.p*float64(n) + rankMargin)))
 		out.CI99[q.name] = [2]*float64{MicrosOrNil(lo), MicrosOrNil(hi)}
 	}
 
 	switch {
-	case infinite > 0:
+	case h.Infinite > 0:
 		out.Infinite = append(out.Infinite, "max")
 	case n == 0:
 		out.TooFewSamples = append(out.TooFewSamples, "max")
 	default:
-		out.Max = MicrosOrNil(valueAtRank(h, n)) // h.Max is many times slower
+		out.Max = MicrosOrNil(h.ValueAtRank(n))
 	}
 	return out
 }

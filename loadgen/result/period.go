@@ -1,9 +1,6 @@
 package result
 
 import (
-	"fmt"
-	"io"
-	"path/filepath"
 	"sort"
 	"time"
 
@@ -40,15 +37,16 @@ func CountOperations(series []SeriesRow, selects func(second int) bool) (byKind 
 	for _, row := range series {
 		if selects(row.TSec) {
 			kind := byKind[row.Op]
-			kind.addRow(row)
+			kind.AddRow(&row)
 			byKind[row.Op] = kind
-			all.addRow(row)
+			all.AddRow(&row)
 		}
 	}
 	return byKind, all
 }
 
-func (o *Operation) addRow(row SeriesRow) {
+// AddRow adds the counts of a row.
+func (o *Operation) AddRow(row *SeriesRow) {
 	o.Count += row.OK + row.Failed + row.InDoubt
 	o.OK += row.OK
 	o.Failed += row.Failed
@@ -73,44 +71,44 @@ type PeriodResult struct {
 
 // MeasurePeriods computes the results of periods from r.Series and the response logs. It uses only the
 // names and the seconds of those periods, which must be in order and must not overlap.
-func (r *Run) MeasurePeriods(periods []PeriodResult) (list []PeriodResult, _ error) {
+func (r *Run) MeasurePeriods(periods []PeriodResult) ([]PeriodResult, error) {
 	if len(periods) == 0 {
 		return nil, nil
 	}
 
 	// The extra sum takes the seconds that belong to no period.
-	sums := make([]*operationSum, len(periods)+1)
-	times := make([]*hlog.Counts, len(sums))
+	sums := make([]struct {
+		all, inPhase SeriesRow
+		times        *hlog.Counts
+	}, len(periods)+1)
 	for i := range sums {
-		sums[i], times[i] = &operationSum{}, hlog.NewCounts()
+		sums[i].times = hlog.NewCounts()
 	}
 
 	// A backlog that drains after the measured phase must not raise the last period's rate.
 	wholeSeconds := int(r.Summary.DurationSec)
-	sumsInPhase := make([]operationSum, len(sums))
-	for _, row := range r.Series {
-		i := periodIndex(periods, row.TSec)
-		sums[i].addRow(row)
+	err := r.EachResponse(func(row *SeriesRow, bins []hlog.Bin, _ bool) {
+		sum := &sums[periodIndex(periods, row.TSec)]
+		sum.times.Add(bins)
+		sum.all.Add(row)
 		if row.TSec < wholeSeconds {
-			sumsInPhase[i].addRow(row)
+			sum.inPhase.Add(row)
 		}
-	}
-	for op := range r.Summary.Operations {
-		err := r.eachResponseInterval(op, func(second int, bins []hlog.Bin) { times[periodIndex(periods, second)].Add(bins) })
-		if err != nil {
-			return nil, err
-		}
+	})
+	if err != nil {
+		return nil, err
 	}
 
+	list := make([]PeriodResult, len(periods))
 	for i, p := range periods {
-		sum := sums[i]
-		row := PeriodResult{Name: p.Name, FromSec: p.FromSec, ToSec: p.ToSec, OK: sum.OK, Failed: sum.Failed, InDoubt: sum.InDoubt,
-			Response: Summarize(times[i].Histogram(), max(0, sum.Count-times[i].Total))}
+		sum := &sums[i]
+		sum.times.Infinite = sum.all.Counts().Count - sum.times.Total
+		list[i] = PeriodResult{Name: p.Name, FromSec: p.FromSec, ToSec: p.ToSec, OK: sum.all.OK, Failed: sum.all.Failed,
+			InDoubt: sum.all.InDoubt, Response: PercentilesOf(sum.times)}
 		if sec := float64(min(p.ToSec, wholeSeconds) - p.FromSec); sec > 0 {
-			row.OfferedOpsPerSec = new(float64(sumsInPhase[i].offered) / sec)
-			row.AchievedOpsPerSec = new(float64(sumsInPhase[i].OK) / sec)
+			list[i].OfferedOpsPerSec = new(float64(sum.inPhase.Offered) / sec)
+			list[i].AchievedOpsPerSec = new(float64(sum.inPhase.OK) / sec)
 		}
-		list = append(list, row)
 	}
 	return list, nil
 }
@@ -122,25 +120,4 @@ func periodIndex(list []PeriodResult, second int) int {
 		return len(list)
 	}
 	return i
-}
-
-// eachResponseInterval calls f with each second of an operation's response log. A run without seconds has no log.
-func (r *Run) eachResponseInterval(op string, f func(second int, bins []hlog.Bin)) error {
-	log, err := hlog.Open(filepath.Join(r.Dir, op+"-"+string(Response)+".hlog"))
-	if err != nil {
-		return ignoreNotExist(err)
-	}
-	defer log.Close()
-
-	for {
-		interval, err := log.Next()
-		if err == io.EOF {
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("the response log of %s: %w", op, err)
-		}
-		sinceStart := time.UnixMilli(interval.FromMS).Sub(r.Summary.MeasuredFrom)
-		f(int(sinceStart.Round(time.Second)/time.Second), interval.Bins)
-	}
 }

@@ -18,7 +18,7 @@ import (
 	"headroom/loadgen/hlog"
 )
 
-// These raw files exist only so that every number in run.json can be recomputed.
+// The raw files from which only the summary of a run is computed.
 const (
 	auditFile   = "audit.csv"
 	historyFile = "histories.csv"
@@ -185,9 +185,6 @@ func (w *Writer) WriteShardSummary(index int, s *Summary) {
 	w.writeJSONFile(filepath.Join(shardsDir, strconv.Itoa(index)+".json"), s)
 }
 
-// LanesLogPath is the path of lanes.hlog in a run folder.
-func LanesLogPath(dir string) string { return filepath.Join(dir, lanesFile) }
-
 // Files lists the raw files of the run folder dir, with their checksums. It omits run.json and any
 // file that the generator did not write.
 func Files(dir string) ([]File, error) {
@@ -219,7 +216,13 @@ func isRawFile(name string) bool {
 
 // FileAt returns the current size and checksum of a file in the run folder dir.
 func FileAt(dir, name string) (File, error) {
-	f, err := os.Open(filepath.Join(dir, filepath.FromSlash(name)))
+	// The name may come from a run.json of any origin, and reading a device or a pipe may never end.
+	path := filepath.Join(dir, filepath.FromSlash(name))
+	if info, err := os.Stat(path); !filepath.IsLocal(name) || (err == nil && !info.Mode().IsRegular()) {
+		return File{Name: name}, fmt.Errorf("%s is not a file of the run folder", name)
+	}
+
+	f, err := os.Open(path)
 	if err != nil {
 		return File{Name: name}, err
 	}

@@ -10,9 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
-
-	hdr "github.com/HdrHistogram/hdrhistogram-go"
 
 	"headroom/workloads/text"
 )
@@ -24,126 +21,111 @@ type Run struct {
 	Summary     Summary
 	Workload    string // the text of workload.yaml
 	Environment Environment
-	Series      []SeriesRow               // in the order of the file: by time, then operation
+	Series      []SeriesRow               // in order of time
 	Events      []Event                   // in the order of the file: by time
 	Nodes       map[string][]NodeSample   // by node name, in time order
 	Devices     map[string][]DeviceSample // by node name, in time order; empty without devices
 	Generator   []GeneratorSample         // one a second; empty in runs without generator.csv
 	Links       *Links                    // nil for a run with one cluster
 	Sites       *Sites                    // nil for a run with one site
-}
 
-// Interval is one histogram of an interval log. It holds only finite latencies, in nanoseconds.
-type Interval struct {
-	From, To time.Time
-	Hist     *hdr.Histogram
+	// Latencies covers all operations. Package summary sets it if the logs are whole.
+	Latencies *Latencies
+	// Problems has an error for each file that could not be read in full.
+	Problems []error
 }
 
 // ErrNoRun is wrapped by the error that Open returns for a directory that is not a run folder.
 var ErrNoRun = errors.New("is not a run folder: it has no " + runFile)
 
-// Open reads a run folder. It needs run.json and series.csv; the other files
-// may be missing, as in a run that was cut short.
-func Open(dir string) (*Run, error) { return (&folderReader{}).open(dir) }
-
-// Salvage reads as much as possible of a folder that Open rejects. It needs a run.json of the current format,
-// and describes each other corrupt file in a sentence.
-func Salvage(dir string) (r *Run, problems []string, err error) {
-	f := &folderReader{salvages: true}
-	r, err = f.open(dir)
-	return r, slices.DeleteFunc(f.problems, func(p string) bool { return p == "" }), err
+// Open reads a run folder with the figures that run.json records, and fails if a file is corrupt. It needs run.json
+// and series.csv. Programs that show a run use summary.Open, which also accepts incomplete and damaged folders.
+func Open(dir string) (*Run, error) {
+	s, err := ReadSummary(dir)
+	if err != nil {
+		return nil, err
+	}
+	r := ReadRaw(dir, s)
+	if len(r.Problems) > 0 {
+		return nil, r.Problems[0]
+	}
+	return r, nil
 }
 
-// folderReader reads the files of a run folder.
-type folderReader struct {
-	dir      string
-	salvages bool     // corrupt files add to problems instead of setting err
-	problems []string // may have empty entries
-	err      error    // the first error
+// ReadSummary reads run.json.
+func ReadSummary(dir string) (*Summary, error) {
+	s, path := &Summary{}, filepath.Join(dir, runFile)
+	switch err := readJSON(path, s); {
+	case errors.Is(err, os.ErrNotExist):
+		return nil, fmt.Errorf("%s %w", dir, ErrNoRun)
+	case err != nil:
+		return nil, err
+	case s.Format == "":
+		return nil, fmt.Errorf("%s is not the summary of a run: it states no format", path)
+	case s.Format != Format:
+		return nil, fmt.Errorf("%s: format %.40q, this program reads %q: use the version that wrote it", path, s.Format, Format)
+	}
+	s.convertOld()
+	return s, nil
 }
 
-// check records the result of reading a file that may be missing, and reports whether the file was read.
-func (f *folderReader) check(name string, err error) bool {
-	switch {
-	case ignoreNotExist(err) == nil:
-	case f.salvages:
-		f.problems = append(f.problems, describeCorrupt(name, err))
-	default:
-		f.err = cmp.Or(f.err, err)
+// ReadRaw reads as much as possible of the other files of the run that s describes.
+func ReadRaw(dir string, s *Summary) *Run {
+	r := &Run{Dir: dir, Summary: *s}
+	workload, err := text.Read(filepath.Join(dir, workloadFile), maxFileBytes)
+	r.AddProblem(err)
+	r.Workload = string(workload)
+	r.Environment = *cmp.Or(readDocument[Environment](r, environmentFile), &Environment{})
+
+	if r.Series, err = readRows(filepath.Join(dir, seriesFile), seriesHeader[:minSeriesColumns], readSeriesRow); err != nil {
+		r.Problems = append(r.Problems, err)
 	}
-	return err == nil
+	slices.SortStableFunc(r.Series, func(a, b SeriesRow) int { return cmp.Compare(a.TSec, b.TSec) })
+
+	r.Events = slices.Concat(readSamples(r, eventsFile, eventsHeader[:minEventColumns], readEvents)...)
+	r.Generator = readSamples(r, generatorFile, generatorHeader[:minGeneratorColumns], readGeneratorSample)
+	r.Links = readDocument[Links](r, linksFile)
+	r.Summary.Audit.Witnesses = cmp.Or(s.Audit.Witnesses, readDocument[Witnesses](r, witnessesFile))
+	r.Sites = readDocument[Sites](r, sitesFile)
+	r.Devices = readSamplesByNode(r, devicesDir, deviceHeader, readDeviceSample)
+	r.Nodes = readSamplesByNode(r, nodesDir, nodeHeader[:minNodeColumns], readNodeSample)
+	return r
 }
 
-// readSamples returns the lines of a CSV file, each converted by parse. Only series.csv must exist.
-func readSamples[T any](f *folderReader, name string, header []string, parse func(*cellReader) T) (list []T) {
-	if f.salvages {
-		f.problems = append(f.problems, salvageCSV(f.dir, name, header, appendTo(&list, parse)))
-		return list
+// AddProblem records the error from reading a file that a run need not have.
+func (r *Run) AddProblem(err error) {
+	if ignoreNotExist(err) != nil {
+		r.Problems = append(r.Problems, err)
 	}
-	list, err := readRows(filepath.Join(f.dir, name), header, parse)
-	if name != seriesFile {
-		err = ignoreNotExist(err)
-	}
-	f.err = cmp.Or(f.err, err)
+}
+
+// readSamples returns the lines of a CSV file, each converted by parse.
+func readSamples[T any](r *Run, name string, header []string, parse func(*cellReader) T) []T {
+	list, err := readRows(filepath.Join(r.Dir, name), header, parse)
+	r.AddProblem(err)
 	return list
 }
 
 // readSamplesByNode reads the file of each node in a subfolder.
-func readSamplesByNode[T any](f *folderReader, folder string, header []string, parse func(*cellReader) T) map[string][]T {
+func readSamplesByNode[T any](r *Run, folder string, header []string, parse func(*cellReader) T) map[string][]T {
 	byNode := map[string][]T{}
-	entries, _ := os.ReadDir(filepath.Join(f.dir, folder)) // the folder may be missing
+	entries, _ := os.ReadDir(filepath.Join(r.Dir, folder)) // the folder may be missing
 	for _, e := range entries {
 		if node, ok := strings.CutSuffix(e.Name(), ".csv"); ok {
-			byNode[node] = readSamples(f, folder+"/"+e.Name(), header, parse)
+			byNode[node] = readSamples(r, folder+"/"+e.Name(), header, parse)
 		}
 	}
 	return byNode
 }
 
 // readDocument returns the content of a JSON file, or nil if the file is missing or corrupt.
-func readDocument[T any](f *folderReader, name string) *T {
+func readDocument[T any](r *Run, name string) *T {
 	v := new(T)
-	if !f.check(name, readJSON(filepath.Join(f.dir, name), v)) {
+	if err := readJSON(filepath.Join(r.Dir, name), v); err != nil {
+		r.AddProblem(err)
 		return nil
 	}
 	return v
-}
-
-func (f *folderReader) open(dir string) (*Run, error) {
-	f.dir = dir
-	r := &Run{Dir: dir}
-	if err := readJSON(filepath.Join(dir, runFile), &r.Summary); err != nil {
-		if errors.Is(err, os.ErrNotExist) {
-			return nil, fmt.Errorf("%s %w", dir, ErrNoRun)
-		}
-		return nil, err
-	}
-	if r.Summary.Format != Format {
-		return nil, fmt.Errorf("%s: format %.40q, this program reads %q: use the version that wrote it",
-			filepath.Join(dir, runFile), r.Summary.Format, Format)
-	}
-	r.Summary.convertOld()
-
-	workload, err := text.Read(filepath.Join(dir, workloadFile), maxFileBytes)
-	f.check(workloadFile, err)
-	r.Workload = string(workload)
-	r.Environment = *cmp.Or(readDocument[Environment](f, environmentFile), &Environment{})
-	r.Series = readSamples(f, seriesFile, seriesHeader[:minSeriesColumns], readSeriesRow)
-	if r.Summary.Incomplete && r.Summary.DurationSec == 0 {
-		f.check("A log of the incomplete run", r.summarizeIncomplete())
-	}
-	r.Events = readSamples(f, eventsFile, eventsHeader, readEvent)
-	r.Generator = readSamples(f, generatorFile, generatorHeader[:minGeneratorColumns], readGeneratorSample)
-	r.Links = readDocument[Links](f, linksFile)
-	r.Summary.Audit.Witnesses = readDocument[Witnesses](f, witnessesFile)
-	r.Sites = readDocument[Sites](f, sitesFile)
-	r.Devices = readSamplesByNode(f, devicesDir, deviceHeader, readDeviceSample)
-	r.Nodes = readSamplesByNode(f, nodesDir, nodeHeader[:minNodeColumns], readNodeSample)
-
-	if f.err != nil {
-		return nil, f.err
-	}
-	return r, nil
 }
 
 func ignoreNotExist(err error) error {
@@ -184,10 +166,16 @@ func FormatOf(path string) string {
 	return head.Format
 }
 
+// maxRunSeconds bounds the memory that a corrupt time can demand. The generator accepts runs of up to 30 days.
+const maxRunSeconds = 32 * 86400
+
 func readSeriesRow(c *cellReader) SeriesRow {
-	nan := math.NaN()
+	nan, second := math.NaN(), c.readInt(0)
+	if second > maxRunSeconds {
+		c.err = fmt.Errorf("column 1: no run lasts %d seconds", second)
+	}
 	return SeriesRow{
-		TSec:           int(c.readInt(0)),
+		TSec:           int(second),
 		Op:             c.readText(),
 		Offered:        c.readInt(0),
 		OK:             c.readInt(0),
@@ -203,10 +191,6 @@ func readSeriesRow(c *cellReader) SeriesRow {
 		StagesAsked:    c.readInt(-1),
 		StagesAnswered: c.readInt(-1),
 	}
-}
-
-func readEvent(c *cellReader) Event {
-	return Event{TSec: c.readFloat(0), Kind: EventKind(c.readText()), Node: c.readText(), What: c.readText()}
 }
 
 func readGeneratorSample(c *cellReader) GeneratorSample {
@@ -268,59 +252,4 @@ func readNodeSample(c *cellReader) NodeSample {
 		s.CPUBusyPct = &busy
 	}
 	return s
-}
-
-// OpenIntervalLog opens the interval log of an operation. next reads one interval at a time and returns false
-// at the end; done closes the file. OpenIntervalLog returns os.ErrNotExist if the run has no such log.
-func (r *Run) OpenIntervalLog(op string, kind Kind) (next func() (Interval, bool, error), done func() error, err error) {
-	path := filepath.Join(r.Dir, op+"-"+string(kind)+".hlog")
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, nil, err
-	}
-	log := hdr.NewHistogramLogReader(f)
-	return func() (Interval, bool, error) {
-		h, err := log.NextIntervalHistogram()
-		if err != nil {
-			return Interval{}, false, fmt.Errorf("%s: %w", path, err)
-		}
-		if h == nil {
-			return Interval{}, false, nil
-		}
-		return Interval{From: time.UnixMilli(h.StartTimeMs()), To: time.UnixMilli(h.EndTimeMs()), Hist: h}, true, nil
-	}, f.Close, nil
-}
-
-// Intervals reads the interval log of an operation, one histogram per second of the measured phase. It returns
-// os.ErrNotExist if the run has no such log.
-func (r *Run) Intervals(op string, kind Kind) ([]Interval, error) {
-	next, done, err := r.OpenIntervalLog(op, kind)
-	if err != nil {
-		return nil, err
-	}
-	defer done()
-	var out []Interval
-	for {
-		i, ok, err := next()
-		if err != nil || !ok {
-			return out, err
-		}
-		out = append(out, i)
-	}
-}
-
-// Histogram merges all intervals of an operation. The summary's percentiles were computed from this histogram,
-// with the failed and in-doubt operations added as infinite samples.
-func (r *Run) Histogram(op string, kind Kind) (*hdr.Histogram, error) {
-	list, err := r.Intervals(op, kind)
-	if err != nil {
-		return nil, err
-	}
-	sum := NewHistogram()
-	for _, i := range list {
-		if dropped := sum.Merge(i.Hist); dropped > 0 {
-			return nil, fmt.Errorf("%s %s: %d samples beyond %v", op, kind, dropped, MaxLatency)
-		}
-	}
-	return sum, nil
 }

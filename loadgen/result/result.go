@@ -1,6 +1,6 @@
 // Package result defines the run folder: the plain files that hold all measurements
 // of one load test, from which every number in a report can be recomputed. Writer
-// writes the folder, and Open reads it.
+// writes the folder, Open reads it, and package summary computes run.json from the other files.
 //
 // The files of a run folder:
 //
@@ -54,9 +54,8 @@
 // operation completed. Per-second percentiles are meant for charts, so they are
 // written even if they have too few samples (see CanBoundPercentile).
 //
-// events.csv: t_s (microseconds), kind (fault,
-// view, migration, audit, phase, settled), node (may be empty), what. A settled
-// event marks when the cluster agreed on one view, or had full redundancy, after a fault.
+// events.csv: t_s (microseconds), kind (fault, view, migration, audit, phase, settled), node (may be empty), what (a
+// sentence for people), and the columns for programs: code, fault, namespace, cause and count (see EventData).
 //
 // nodes/NODE.csv: t_s, up (0 or 1), view_key, members, partitions_left,
 // bytes_left, masters, copies, rss_bytes, cpu_pct (of one core, over half a second
@@ -88,7 +87,7 @@
 // and run folders below.
 //
 // Histograms hold only finite latencies. Operations that failed or are in doubt are
-// counted separately, and enter every percentile as infinite latency (see Summarize).
+// counted separately, and enter every percentile as infinite latency (see PercentilesOf).
 //
 // Start reading at Summary.
 package result
@@ -221,6 +220,11 @@ type SteadyState struct {
 	FromSec float64 `json:"from_s"` // seconds into the measured phase; earlier ones count as warm-up
 	ToSec   float64 `json:"to_s"`   // the end of the run, or the time of the first fault
 	Reason  string  `json:"why"`    // why a steady state was not reached or not checked
+
+	// OpsPerSec is the rate of successes, and All holds the response times of all operations, within [FromSec, ToSec).
+	// They are set only if Reached is true.
+	OpsPerSec float64      `json:"ops_per_s,omitempty"`
+	All       *Percentiles `json:"all_response_us,omitempty"`
 	// Response holds each operation's response times within [FromSec, ToSec). It is set only if Reached is true.
 	Response map[string]Percentiles `json:"response_us,omitempty"`
 }
@@ -334,7 +338,6 @@ func (g *Generator) AddShard(shard *Generator) {
 	g.GoSchedDelayP99US = max(g.GoSchedDelayP99US, shard.GoSchedDelayP99US)
 	g.WallClockJumpMS = max(g.WallClockJumpMS, shard.WallClockJumpMS)
 	g.LocalNodes = max(g.LocalNodes, shard.LocalNodes)
-	g.SharedHost = g.SharedHost || shard.SharedHost
 	if h := shard.Health; h != nil && (g.Health == nil || h.TimeNotRunning() > g.Health.TimeNotRunning()) {
 		g.Health = h
 	}
@@ -487,27 +490,6 @@ type SeriesRow struct {
 	// StagesAsked counts the sampled operations that ended, and StagesAnswered those whose stages
 	// are known. Both are negative if they are unknown.
 	StagesAsked, StagesAnswered int64
-}
-
-// EventKind is the kind column of events.csv.
-type EventKind string
-
-// Kinds of events.
-const (
-	EventFault     EventKind = "fault"
-	EventView      EventKind = "view"
-	EventMigration EventKind = "migration"
-	EventAudit     EventKind = "audit"
-	EventPhase     EventKind = "phase"
-	EventSettled   EventKind = "settled"
-)
-
-// Event is a line of events.csv.
-type Event struct {
-	TSec float64
-	Kind EventKind
-	Node string // "node3", or empty
-	What string // one line of text
 }
 
 // NodeSample is a line of nodes/NODE.csv. The fields after Up are meaningless if Up is false. A

@@ -35,7 +35,7 @@ func TestAFolderReadsBackAsWritten(t *testing.T) {
 	}
 	generator := []GeneratorSample{{TSec: 1, CPUPct: 80.5, GCPauseMaxUS: 120, InFlight: 7, HeapBytes: 1 << 20,
 		WallStepMS: -1, NetBusyPct: -1, NetDropped: 2}}
-	events := []Event{{-3.25, EventPhase, "", "load"}, {10, EventFault, "node3", "kill, \"hard\""}}
+	events := []Event{{-3.25, EventPhase, "", "load", EventData{}}, {10, EventFault, "node3", "kill, \"hard\"", EventData{}}}
 	nodes := []NodeSample{{TSec: 1, Up: true, ViewKey: "12.node4.3", Members: 4, PartitionsLeft: 7, BytesLeft: 1e6, Masters: 1024,
 		Copies: 2048, RSSBytes: 1 << 20, CPUPct: 12.5, Unavailable: 3, UsedBytes: 5e6, NetBusyPct: 7.5, NetDropped: 4,
 		StopWrites: true, DevicePct: 87.5, DeviceQueued: 9, DevicesFailed: 1, Evicted: 12}, {TSec: 2}}

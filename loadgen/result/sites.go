@@ -139,9 +139,6 @@ func (w *Writer) WriteSites(s *Sites, seconds []SiteSecond, logs []*hdr.Histogra
 	w.writeHistograms(siteLogFile, counts, from, to)
 }
 
-// SitesLogPath is the path of sites.hlog in a run folder.
-func SitesLogPath(dir string) string { return filepath.Join(dir, siteLogFile) }
-
 // SiteSeconds reads sites.csv.
 func (r *Run) SiteSeconds() ([]SiteSecond, error) {
 	return readRows(filepath.Join(r.Dir, siteSecondsFile), siteSecondsHeader, func(c *cellReader) SiteSecond {

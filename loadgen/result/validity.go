@@ -38,6 +38,14 @@ func (s *Summary) InvalidatingVerdict() *Verdict {
 	return nil
 }
 
+// Damage returns the first verdict on a raw file without which the figures cannot be checked, or nil.
+func (s *Summary) Damage() *Verdict {
+	if i := slices.IndexFunc(s.Verdicts, func(v Verdict) bool { return v.Rule == RuleData && v.Undecided }); i >= 0 {
+		return &s.Verdicts[i]
+	}
+	return nil
+}
+
 // HitRatio returns the share of reads that found a record, and the number of reads. It counts gets and get-fields.
 // If none succeeded, it counts the records of batch reads. A null target has no hit ratio.
 func (s *Summary) HitRatio() (ratio float64, reads int64) {

@@ -37,8 +37,7 @@ const (
 var (
 	seriesHeader = []string{"t_s", "op", "offered", "ok", "failed", "in_doubt", "not_found", "response_p50_us",
 		"response_p90_us", "response_p99_us", "response_max_us", "service_p99_us", "lateness_p99_us", "stages_asked", "stages_answered"}
-	eventsHeader = []string{"t_s", "kind", "node", "what"}
-	nodeHeader   = []string{"t_s", "up", "view_key", "members", "partitions_left", "bytes_left", "masters", "copies",
+	nodeHeader = []string{"t_s", "up", "view_key", "members", "partitions_left", "bytes_left", "masters", "copies",
 		"rss_bytes", "cpu_pct", "unavailable", "used_bytes", "net_busy_pct", "net_dropped",
 		"stop_writes", "device_pct", "device_queued_blocks", "devices_failed", "evicted", "cpu_s", "net_sent_bytes", "net_received_bytes",
 		"cpu_busy_pct"}
@@ -222,11 +221,6 @@ func (w *Writer) WriteSeriesRow(r SeriesRow) {
 		formatIntCell(r.StagesAsked), formatIntCell(r.StagesAnswered)))
 }
 
-// WriteEvent appends a line to events.csv.
-func (w *Writer) WriteEvent(e Event) {
-	w.recordError(w.eventsCSV.writeRow(formatSecondsMicro(e.TSec), string(e.Kind), e.Node, e.What))
-}
-
 // WriteNodeSample appends a sample of the named node ("node1").
 func (w *Writer) WriteNodeSample(node string, s NodeSample) {
 	name := filepath.Join(nodesDir, filepath.Base(node)+".csv")
@@ -255,6 +249,17 @@ func formatCountCell(n int64) string {
 	return formatIntCell(n)
 }
 
+// WriteSecond appends a row to series.csv, and its histograms to the logs. It sets the percentiles of the row, and
+// returns it. from is the start of the second.
+func (w *Writer) WriteSecond(row SeriesRow, l Latencies, from time.Time) SeriesRow {
+	row.SetPercentiles(l)
+	w.WriteSeriesRow(row)
+	for i, kind := range Kinds {
+		w.WriteCounts(row.Op, kind, l[i], from, from.Add(time.Second))
+	}
+	return row
+}
+
 // WriteInterval is like WriteCounts, for a histogram from NewHistogram.
 func (w *Writer) WriteInterval(op string, kind Kind, h *hdr.Histogram, from, to time.Time) {
 	w.WriteCounts(op, kind, hlog.CountsOf(h), from, to)
@@ -262,7 +267,7 @@ func (w *Writer) WriteInterval(op string, kind Kind, h *hdr.Histogram, from, to 
 
 // WriteCounts appends the histogram of [from, to) to the log of op and kind. It does not retain c.
 func (w *Writer) WriteCounts(op string, kind Kind, c *hlog.Counts, from, to time.Time) {
-	name := op + "-" + string(kind) + ".hlog"
+	name := logName(op, kind)
 	l := w.hlogs[name]
 	if l == nil {
 		var err error

@@ -4,17 +4,14 @@
 // The operations within one second are not independent. Every interval and test therefore uses
 // seconds or longer blocks as its samples, not single operations.
 //
-// Start reading at Blocks, then FindSteadyState and SequentialTest.
+// Start reading at Totals and Blocks, then FindSteadyState and SequentialTest.
 package runstats
 
 import (
-	"iter"
 	"math"
 	"math/rand/v2"
 	"slices"
 	"sort"
-
-	hdr "github.com/HdrHistogram/hdrhistogram-go"
 
 	"headroom/loadgen/hlog"
 	"headroom/loadgen/result"
@@ -54,27 +51,20 @@ func (b *block) numSamples() int64 {
 type Blocks struct {
 	secondsPerBlock int // block length in seconds; 0 means 1
 	blocks          []block
-	added, merged   []latencyBucket // reused by AddCounts and mergeInto
+	added, merged   []latencyBucket // reused by Add and mergeInto
 }
 
 // BlockSeconds returns the length of each block in seconds.
 func (b *Blocks) BlockSeconds() int { return max(1, b.secondsPerBlock) }
 
-// Add adds the histogram of second sec, counted from 0. It ignores negative seconds. infinite is the number
-// of operations whose latency counts as infinite.
-func (b *Blocks) Add(sec int, h *hdr.Histogram, infinite int64) {
-	b.AddCounts(sec, hlog.CountsOf(h).Values(), infinite)
-}
-
-// AddCounts is like Add, but takes the histogram as an iterator. each yields the upper bound of a bucket in
-// nanoseconds and its count, in ascending order of latency.
-func (b *Blocks) AddCounts(sec int, each iter.Seq2[int64, int64], infinite int64) {
+// Add adds the histogram of second sec, counted from 0. It ignores negative seconds.
+func (b *Blocks) Add(sec int, h *hlog.Counts) {
 	if sec < 0 {
 		return
 	}
 
 	b.added = b.added[:0]
-	for ns, n := range each {
+	for ns, n := range h.Values() {
 		b.added = append(b.added, latencyBucket{ns, n})
 	}
 
@@ -85,7 +75,7 @@ func (b *Blocks) AddCounts(sec int, each iter.Seq2[int64, int64], infinite int64
 	for len(b.blocks) <= i {
 		b.blocks = append(b.blocks, block{})
 	}
-	b.mergeInto(&b.blocks[i], block{buckets: b.added, numInfinite: infinite})
+	b.mergeInto(&b.blocks[i], block{buckets: b.added, numInfinite: h.Infinite})
 }
 
 // mergeInto adds a block to another. It allocates only if that block outgrows its memory.
@@ -130,14 +120,14 @@ func appendMerged(out, a, b []latencyBucket) []latencyBucket {
 // block-bootstrap confidence intervals.
 func (b *Blocks) Percentiles(from, to int) result.Percentiles {
 	part := b.blocksBetween(from, to)
-	h, infinite := result.NewHistogram(), int64(0)
+	h := hlog.NewCounts()
 	for i := range part {
-		infinite += part[i].numInfinite
+		h.Infinite += part[i].numInfinite
 		for _, x := range part[i].buckets {
-			_ = h.RecordValues(x.ns, x.count) // cannot fail: the value came from a histogram with the same range
+			h.RecordN(x.ns, x.count)
 		}
 	}
-	out := result.Summarize(h, infinite)
+	out := result.PercentilesOf(h)
 	out.BootstrapCI95 = bootstrapIntervals(part, &out)
 	return out
 }

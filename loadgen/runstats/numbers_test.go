@@ -2,7 +2,6 @@ package runstats
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"testing"
 
@@ -131,22 +130,23 @@ func TestBlocksCountTheSecondsOfARange(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect.DeepEqual(t, "CountAbove", []int64{hlog.CountsOf(h).CountAbove(1022), hlog.CountsOf(h).CountAbove(1023)}, []int64{4, 0})
-	b.Add(-1, h, 5) // the warm-up is left out
-	b.AddCounts(-1, maps.All(map[int64]int64{500: 6}), 5)
+	b.Add(-1, withFailures(hlog.CountsOf(h), 5)) // the warm-up is left out
+	b.Add(-1, withFailures(countsOf(map[int64]int64{500: 6}), 5))
 	for sec, n := range []int64{1, 10, 100} {
-		b.AddCounts(sec, maps.All(map[int64]int64{1000 * int64(sec+1): n}), 2*n)
+		b.Add(sec, withFailures(countsOf(map[int64]int64{1000 * int64(sec+1): n}), 2*n))
 	}
-	f(-5, 99, 2000, 333, 322)
-	f(-5, 99, 1999, 333, 332)
+	f(-5, 99, 2047, 333, 322)
+	f(-5, 99, 2046, 333, 332)
 	f(1, 2, 9000, 30, 20)
 	f(2, 1, 0, 0, 0)
 	f(0, -1, 0, 0, 0)
-	b.Add(0, h, 3)
-	f(0, 1, 1000, 10, 9)
+	b.Add(0, withFailures(hlog.CountsOf(h), 3))
+	f(0, 1, 1022, 10, 10)
+	f(0, 1, 1023, 10, 5)
 
-	b.Add(239, h, 1000)
+	b.Add(239, withFailures(hlog.CountsOf(h), 1000))
 	expect.DeepEqual(t, "length with 240 seconds", b.BlockSeconds(), 1)
-	b.Add(240, h, 0)
+	b.Add(240, withFailures(hlog.CountsOf(h), 0))
 	expect.DeepEqual(t, "length with 241 seconds", b.BlockSeconds(), 2)
 	f(1, 2, 9000, 40, 25) // rounded outwards to seconds 0 and 1
 	f(2, 3, 9000, 300, 200)
@@ -157,7 +157,7 @@ func TestBlocksCountTheSecondsOfARange(t *testing.T) {
 func TestTheBootstrapResamplesWholeSeconds(t *testing.T) {
 	var b Blocks
 	for sec := range 20 {
-		b.AddCounts(sec, maps.All(map[int64]int64{bucket(sec + 1): 1}), 0)
+		b.Add(sec, withFailures(countsOf(map[int64]int64{bucket(sec + 1): 1}), 0))
 	}
 	// A resampled median is at most the j-th value with the probability P(Binomial(20, j/20) >= 10).
 	// That is 1.4 % for 5, 4.8 % for 6, 94.7 % for 13 and 98.3 % for 14.
@@ -169,10 +169,10 @@ func TestTheBootstrapResamplesWholeSeconds(t *testing.T) {
 	var equal, failing Blocks
 	for sec := range 10 {
 		for i, n := range []int64{499, 1, 399, 1, 89, 1, 8, 1} {
-			equal.AddCounts(sec, maps.All(map[int64]int64{bucket(i): n}), 0)
+			equal.Add(sec, withFailures(countsOf(map[int64]int64{bucket(i): n}), 0))
 		}
-		equal.AddCounts(sec, maps.All(map[int64]int64{}), 1)
-		failing.AddCounts(sec, maps.All(map[int64]int64{bucket(3): 100}), map[int]int64{4: 100}[sec])
+		equal.Add(sec, withFailures(countsOf(map[int64]int64{}), 1))
+		failing.Add(sec, withFailures(countsOf(map[int64]int64{bucket(3): 100}), map[int]int64{4: 100}[sec]))
 	}
 	both := func(i int) [2]*float64 { return [2]*float64{bucketUS(i), bucketUS(i)} }
 	expect.DeepEqual(t, "equal seconds", equal.Percentiles(0, 10).BootstrapCI95,
@@ -180,4 +180,17 @@ func TestTheBootstrapResamplesWholeSeconds(t *testing.T) {
 	// The p90 is infinite if the second with the failures is drawn twice, as in 26 % of the resamples.
 	expect.DeepEqual(t, "one second with failures", failing.Percentiles(0, 10).BootstrapCI95,
 		map[string][2]*float64{"p50": both(3), "p90": {bucketUS(3), nil}})
+}
+
+func countsOf(byLatency map[int64]int64) *hlog.Counts {
+	c := hlog.NewCounts()
+	for ns, n := range byLatency {
+		c.RecordN(ns, n)
+	}
+	return c
+}
+
+func withFailures(c *hlog.Counts, n int64) *hlog.Counts {
+	c.Infinite = n
+	return c
 }

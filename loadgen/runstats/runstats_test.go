@@ -16,7 +16,7 @@ func second(b *Blocks, sec, n int, meanUS float64, r *rand.Rand) {
 	for range n {
 		_ = h.RecordValue(int64(r.ExpFloat64() * meanUS * 1000)) // in range
 	}
-	b.Add(sec, h, 0)
+	b.Add(sec, withFailures(hlog.CountsOf(h), 0))
 }
 
 func TestBlocksMatchTheirHistogramsExactly(t *testing.T) {
@@ -30,7 +30,7 @@ func TestBlocksMatchTheirHistogramsExactly(t *testing.T) {
 			_ = h.RecordValue(v)
 			_ = all.RecordValue(v)
 		}
-		b.Add(sec, h, int64(sec%2))
+		b.Add(sec, withFailures(hlog.CountsOf(h), int64(sec%2)))
 	}
 	got, want := b.Percentiles(0, 600), result.Summarize(all, 300)
 	if got.Samples != want.Samples || *got.P50 != *want.P50 || *got.P90 != *want.P90 || b.BlockSeconds() != 4 {

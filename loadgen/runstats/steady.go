@@ -3,6 +3,7 @@ package runstats
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"headroom/loadgen/result"
 	"headroom/workloads/numeric"
@@ -121,17 +122,18 @@ func logP99s(list []SecondStats) []float64 {
 // (White 1997). It minimises var/(n-d), the squared standard error of the mean of the remaining values, for d
 // up to n/2. A cut must reduce that error by more than 10 %, so that noise alone does not cause one.
 func mserTruncation(y []float64) int {
-	errorToBeat, cut := math.Inf(1), 0
-	for d := 0; d <= len(y)/2; d++ {
-		rest := y[d:]
-		mean, sumSquares := numeric.Mean(rest), 0.0
-		for _, v := range rest {
-			sumSquares += (v - mean) * (v - mean)
-		}
-		squaredError := sumSquares / float64(len(rest)*len(rest))
-		if d == 0 {
-			errorToBeat = squaredError * 0.9
-		}
+	// Welford's method, from the last value backwards, gives the errors of all cuts in one pass.
+	squaredErrors := make([]float64, len(y))
+	var mean, sumSquares float64
+	for d, v := range slices.Backward(y) {
+		n, deviation := float64(len(y)-d), v-mean
+		mean += deviation / n
+		sumSquares += deviation * (v - mean)
+		squaredErrors[d] = sumSquares / (n * n)
+	}
+
+	errorToBeat, cut := 0.9*squaredErrors[0], 0
+	for d, squaredError := range squaredErrors[:len(y)/2+1] {
 		if squaredError < errorToBeat {
 			errorToBeat, cut = squaredError, d
 		}

@@ -12,6 +12,7 @@ import (
 	"headroom/loadgen/drive"
 	"headroom/loadgen/experiment"
 	"headroom/loadgen/result"
+	"headroom/loadgen/summary"
 )
 
 // eachSecond is an observer that calls a function after each measured second.
@@ -36,11 +37,11 @@ func TestARunFolderCanBeReadWhileTheRunLasts(t *testing.T) {
 	var liveErr error
 	_, err := experiment.Run(ctx, o, eachSecond{call: func(second int) {
 		if second == 1 {
-			live, liveErr = result.Open(o.Dir)
+			live, liveErr = summary.Open(o.Dir)
 			stop()
 		}
 	}})
-	final, openErr := result.Open(o.Dir)
+	final, openErr := summary.Open(o.Dir)
 	must(t, err, liveErr, openErr)
 	var ok int64
 	seen := map[result.SeriesRow]bool{}

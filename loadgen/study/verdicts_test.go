@@ -9,6 +9,7 @@ import (
 
 	"headroom/loadgen/drive"
 	"headroom/loadgen/experiment"
+	"headroom/loadgen/hlog"
 	"headroom/loadgen/internal/ratesearch"
 	"headroom/loadgen/result"
 	"headroom/loadgen/runstats"
@@ -64,7 +65,10 @@ func TestADrillPassesByItsOwnSecondsAndRestoredRedundancy(t *testing.T) {
 		t.Helper()
 		blocks := &runstats.Blocks{}
 		for sec := range 5 {
-			blocks.AddCounts(sec, func(yield func(ns, n int64) bool) { _ = yield(2e6, 100-slow) && yield(2e6+1, slow) }, 0)
+			h := hlog.NewCounts()
+			h.RecordN(1.99e6, 100-slow)
+			h.RecordN(2e6+1, slow)
+			blocks.Add(sec, h)
 		}
 		state := &drillState{from: 2 * time.Second, to: 4 * time.Second, redundancyRestored: restored}
 		j := newProbeEvaluator([]result.Limit{p75}, result.PhaseConfirm, true, 1000, state)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 
 	"headroom/loadgen/result"
 )
@@ -27,8 +26,8 @@ type conflictCounter struct {
 	processes     map[string]processID  // the process that sent each node's last status
 }
 
-// record records a node's status. It describes the newly discarded versions, or returns "" if there are none.
-func (c *conflictCounter) record(node string, s *Status) string {
+// record records a node's status. It returns the newly discarded versions.
+func (c *conflictCounter) record(node string, s *Status) (news []result.Conflict) {
 	if c.currentCounts == nil {
 		c.currentCounts = map[conflictKey]int64{}
 		c.earlierCounts = map[conflictKey]int64{}
@@ -40,7 +39,6 @@ func (c *conflictCounter) record(node string, s *Status) string {
 	restarted := seen && (was.pid != is.pid || is.uptimeS < was.uptimeS)
 	c.processes[node] = is
 
-	var news []string
 	for _, ns := range s.Namespaces {
 		counts := map[string]uint64{"access": ns.Conflicts.Access, "merge": ns.Conflicts.Merge}
 		for _, cause := range slices.Sorted(maps.Keys(counts)) {
@@ -52,12 +50,12 @@ func (c *conflictCounter) record(node string, s *Status) string {
 				before = 0
 			}
 			if n > before {
-				news = append(news, result.ConflictText(result.Conflict{Namespace: ns.Name, Cause: cause, Discarded: n - before}))
+				news = append(news, result.Conflict{Namespace: ns.Name, Cause: cause, Discarded: n - before})
 			}
 			c.currentCounts[k] = n
 		}
 	}
-	return strings.Join(news, "; ")
+	return news
 }
 
 // sum returns the totals of all nodes, sorted by namespace and cause.

@@ -41,10 +41,9 @@ type Sampler struct {
 	cpu              time.Duration
 	cpuTicks         CPUTicks
 	net              networkCounters
-	linkSpeed        int64                  // overrides the speed of the host's interfaces, unless it is zero
-	maxima           result.GeneratorSample // the maximum values since the start
-	startSchedDelays []uint64               // counts of scheduling delays at the start
-	startGCCPU       float64                // CPU seconds of the collector at the start
+	linkSpeed        int64    // overrides the speed of the host's interfaces, unless it is zero
+	startSchedDelays []uint64 // counts of scheduling delays at the start
+	startGCCPU       float64  // CPU seconds of the collector at the start
 }
 
 // NewSampler takes a baseline reading. Each Sample covers the time since the previous reading.
@@ -55,7 +54,6 @@ func NewSampler(linkSpeed int64) *Sampler {
 		s.samples = append(s.samples, metrics.Sample{Name: name})
 	}
 	s.Sample()
-	s.maxima = result.GeneratorSample{}
 	s.startSchedDelays = s.schedDelayCounts
 	s.startGCCPU = s.gcCPU
 	return s
@@ -130,16 +128,6 @@ func (s *Sampler) Sample() result.GeneratorSample {
 	s.cpu = cpu
 	s.cpuTicks = ticks
 	s.net = net
-	s.maxima.GCPauseMaxUS = max(s.maxima.GCPauseMaxUS, out.GCPauseMaxUS)
-	s.maxima.WallStepMS = max(s.maxima.WallStepMS, out.WallStepMS)
-	return out
-}
-
-// Overall covers the time from NewSampler to the last Sample. It returns the longest GC pause, the
-// p99 of the scheduling delays and the largest step of the wall clock. The other fields are zero.
-func (s *Sampler) Overall() result.GeneratorSample {
-	out := s.maxima
-	out.SchedP99US, _ = s.quantile(schedDelaysMetric, s.startSchedDelays, 0.99)
 	return out
 }
 

@@ -31,9 +31,6 @@ func TestASamplerSeesItsOwnProcess(t *testing.T) {
 	if g.CPUPct <= 0 || g.HeapBytes <= 0 || g.GCPauseMaxUS <= 0 || g.WallStepMS != 0 {
 		t.Errorf("after 50 ms of work and a collection: %+v", g)
 	}
-	if w := s.Overall(); w.GCPauseMaxUS < g.GCPauseMaxUS {
-		t.Errorf("whole run %+v, last second %+v", w, g)
-	}
 }
 
 func TestLoopbackIsThisMachine(t *testing.T) {

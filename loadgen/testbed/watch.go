@@ -2,7 +2,9 @@ package testbed
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -42,6 +44,7 @@ type Event struct {
 	Kind result.EventKind
 	Node string
 	Text string
+	result.EventData
 }
 
 // Observer receives the watcher's samples and events. Several goroutines call it, one at a time.
@@ -310,8 +313,9 @@ func (w *Watcher) followMigrations(state *nodeState, out *Sample) {
 	}
 	state.sawMigrations = state.sawMigrations || out.PartitionsLeft > 0
 	w.reportChanges(out.Node, state, s, out.PartitionsLeft, out.BytesLeft)
-	if news := w.conflicts.record(out.Node, s); news != "" {
-		w.observer.OnEvent(Event{At: out.At, Kind: result.EventAudit, Node: out.Node, Text: news})
+	for _, c := range w.conflicts.record(out.Node, s) {
+		text := fmt.Sprintf("%d acknowledged versions of namespace %s discarded after a network partition (%s)", c.Discarded, c.Namespace, c.Cause)
+		w.observer.OnEvent(Event{At: out.At, Kind: result.EventAudit, Node: out.Node, Text: text, Code: result.Discarded, Conflict: c})
 	}
 
 	if out.PartitionsLeft+out.Unavailable != 0 || s.State != "serving" {
@@ -364,13 +368,13 @@ func (w *Watcher) reportChanges(name string, state *nodeState, s *Status, partit
 		if s.CommittedMS == 0 {
 			at = state.polledAt
 		}
-		w.observer.OnEvent(Event{At: at, Kind: result.EventView, Node: name, Text: result.ViewText(s.ViewKey, members)})
+		w.observer.OnEvent(Event{At: at, Kind: result.EventView, Node: name, Text: "view " + s.ViewKey + ": " + strings.Join(members, " ")})
 		state.viewKey = s.ViewKey
 	}
 	switch {
 	case state.partitionsLeft == 0 && partitions > 0:
 		w.observer.OnEvent(Event{At: state.polledAt, Kind: result.EventMigration, Node: name,
-			Text: result.MigrationStartText(partitions, bytes)})
+			Text: fmt.Sprintf("began: %d partitions, %d bytes", partitions, bytes)})
 	case state.partitionsLeft > 0 && partitions == 0:
 		w.observer.OnEvent(Event{At: state.polledAt, Kind: result.EventMigration, Node: name, Text: "ended"})
 	}

@@ -44,11 +44,11 @@ func Open(dir string) (*page.Document, error) {
 	if d, err := studies.Document(dir); !errors.Is(err, fs.ErrNotExist) {
 		return d, err
 	}
-	run, problems, err := stats.Load(dir)
+	f, err := stats.Open(dir)
 	if err != nil {
 		return nil, err
 	}
-	return runs.Document(stats.Derive(run, problems)), nil
+	return runs.Document(f), nil
 }
 
 // ReadChecks returns the checks of the run or study in dir, or none if it cannot be read.
@@ -62,12 +62,11 @@ func ReadChecks(dir string) []junit.TestCase {
 
 // runStats combines a summary with its folder. The summary is printed even if a full disk left the folder unreadable.
 func runStats(dir string, s *result.Summary) *stats.RunStats {
-	run, problems, err := stats.Load(dir)
+	f, err := stats.Open(dir)
 	if err != nil {
-		run = &result.Run{Dir: dir}
+		return stats.Derive(&result.Run{Dir: dir, Summary: *s})
 	}
-	run.Summary = *s
-	return stats.Derive(run, problems)
+	return f
 }
 
 // ReportCommand returns the shell command that writes the HTML report of the result at path.

@@ -43,6 +43,11 @@ const NotesBelow, NotesHidden = tabular.NotesBelow, tabular.NotesHidden
 // TextCells is tabular.TextCells.
 var TextCells = tabular.TextCells
 
+// Served describes a page that links back to a list of results.
+type Served struct {
+	Folders []string // the folders that the page shows
+}
+
 // Document is a report, independent of its output format.
 type Document struct {
 	Kind  string // the type of report, such as "Headroom run report"
@@ -51,6 +56,8 @@ type Document struct {
 	Lead  string // the result in one sentence, or empty
 	Stamp string // the verdict in a few words, or empty
 	Tone  Tone   // the color of the stamp
+	// Served is set for a page of headroom-reports serve.
+	Served *Served
 	// Answer precedes Lead. It is the result of a report that needs more than one sentence.
 	Answer Answer
 	// Digest is the part of a measurement that the first screen of a terminal shows. It is nil for other reports.

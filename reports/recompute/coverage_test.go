@@ -57,47 +57,26 @@ func numbersOf(t reflect.Type, path string) (list []string) {
 	return []string{path}
 }
 
-// Every number of run.json must be listed in configFieldPatterns, or be recomputed in one of the sample runs.
-func TestNoNumberOfRunJSONIsForgotten(t *testing.T) {
-	testmark.Slow(t)
-	seen := map[string]bool{}
-	for _, dir := range []string{writeCompleteRun(t), writeMergedRun(t)} {
-		r, err := Check(dir)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, f := range r.Findings {
-			if f.State == StateNoRawFile {
-				t.Errorf("%s: %s: %s", filepath.Base(dir), f.Field, f.State)
-			}
-			if f.State != StateConfigured {
-				seen[f.Field] = true
-			}
-		}
-	}
+func TestEveryNumberOfRunJSONHasASource(t *testing.T) {
 	list := numbersOf(reflect.TypeFor[result.Summary](), "")
 	if len(list) < 100 {
 		t.Fatalf("%d numbers in run.json", len(list))
 	}
+	c := &checker{dir: t.TempDir(), recorded: &result.Summary{Files: []result.File{{Name: "series.csv"}}}}
 	for _, pattern := range list {
-		if strings.Contains(pattern, "service_us.boot95") || strings.Contains(pattern, "lateness_us.boot95") {
-			continue // only response times have bootstrap intervals; any other is reported as StateDiffers
-		}
-		if strings.HasPrefix(pattern, "periods[*].response_us.boot95") {
-			continue // a period has no bootstrap interval either
-		}
-		if pattern == "all.ops_per_s" {
-			continue // the total is achieved_ops_per_s
-		}
-		re := compilePatterns(pattern)[0]
-		if !isConfigField(strings.ReplaceAll(pattern, "*", "x")) && !slices.ContainsFunc(slices.Collect(maps.Keys(seen)), re.MatchString) {
-			t.Errorf("%s is neither recomputed nor configuration: recompute it, or list it in configFieldPatterns with the reason", pattern)
+		if from, _ := c.sourceOf(strings.ReplaceAll(pattern, "*", "0")); from == "" {
+			t.Errorf("%s has no source: summarize it, or list it in sources as configuration", pattern)
 		}
 	}
 }
 
+func isConfigField(field string) bool {
+	from, _ := (&checker{recorded: &result.Summary{}}).sourceOf(field)
+	return from == configuration
+}
+
 func TestACompleteFolderIsCleanAndExact(t *testing.T) {
-	for _, dir := range []string{writeCompleteRun(t), writeMergedRun(t)} {
+	for _, dir := range []string{writeCompleteRun(t)} {
 		r, err := Check(dir)
 		if err != nil || len(r.Problems) > 0 {
 			t.Fatal(err, r.Problems)
@@ -112,13 +91,13 @@ func TestACompleteFolderIsCleanAndExact(t *testing.T) {
 
 // inputFields matches the numbers from which others are recomputed. The test changes them one at a time.
 var inputFields = regexp.MustCompile(`^(duration_s|offered_ops_per_s|faults\[0\]\.at_s|` +
-	`generator\.(cpu_pct|in_flight_peak|in_flight_samples)|steady\.(from|to)_s|merged\[\d+\]\.index|.*\.answered)$`)
+	`generator\.(cpu_pct|in_flight_peak|in_flight_samples)|steady\.(from|to)_s|.*\.answered)$`)
 
 // The test changes each number of run.json by 0.3 %, or by 1 if it is an integer. Check must report
 // each change under the name of that field.
 func TestEveryNumberTamperedWithIsFound(t *testing.T) {
 	testmark.Slow(t)
-	for _, dir := range []string{writeCompleteRun(t), writeMergedRun(t)} {
+	for _, dir := range []string{writeCompleteRun(t)} {
 		path := filepath.Join(dir, "run.json")
 		original, err := os.ReadFile(path)
 		if err != nil {
@@ -163,7 +142,7 @@ func TestEveryNumberTamperedWithIsFound(t *testing.T) {
 		}
 		try(func(field string) bool { return !inputFields.MatchString(field) })
 		for _, field := range []string{"duration_s", "offered_ops_per_s", "faults[0].at_s", "generator.cpu_pct", "generator.in_flight_peak",
-			"generator.in_flight_samples", "steady.from_s", "steady.to_s", "merged[1].index", "stages.operations.get.answered"} {
+			"generator.in_flight_samples", "steady.from_s", "steady.to_s", "stages.operations.get.answered"} {
 			try(func(x string) bool { return x == field })
 		}
 		if tried < 150 {
@@ -197,16 +176,10 @@ func visitNumbers(v any, path string, f func(string, json.Number, func(any))) {
 // removes it, and adds one.
 func TestEveryRawFileTamperedWithIsFound(t *testing.T) {
 	testmark.Slow(t)
-	for _, dir := range []string{writeCompleteRun(t), writeMergedRun(t)} {
-		run, err := result.Open(dir)
-		if err != nil {
-			t.Fatal(err)
-		}
+	for _, dir := range []string{writeCompleteRun(t)} {
 		f := func(what string) {
 			t.Helper()
-			c := &checker{dir: dir, run: run, report: &Report{}, findingIndex: map[string]int{}}
-			c.checkFiles()
-			if c.report.Count(StateDiffers) == 0 {
+			if len(differingFields(t, dir)) == 0 {
 				t.Errorf("%s is not found", what)
 			}
 		}
@@ -233,7 +206,7 @@ func TestEveryRawFileTamperedWithIsFound(t *testing.T) {
 		writeFile(t, filepath.Join(dir, "nodes", "node9.csv"), []byte("t_s\n"))
 		f("an added file")
 		r, err := Check(dir)
-		if err != nil || r.Count(StateDiffers) != 1 {
+		if err != nil || !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.From == "nodes/node9.csv" }) {
 			t.Errorf("Check finds %d, want the added file: %v", r.Count(StateDiffers), err)
 		}
 	}
@@ -287,15 +260,5 @@ func TestAFolderWithoutItsFileListDiffers(t *testing.T) {
 	if err := sample.EditSummary(dir, func(s *result.Summary) { s.Files = nil }); err != nil {
 		t.Fatal(err)
 	}
-	reporttest.Equal(t, "differing fields", differingFields(t, dir), []string{"files"})
-}
-
-// writeMergedRun writes the folder of a run that was merged from two shards.
-func writeMergedRun(t *testing.T) string {
-	t.Helper()
-	dir := filepath.Join(t.TempDir(), "merged")
-	if err := sample.WriteMerged(dir); err != nil {
-		t.Fatal(err)
-	}
-	return dir
+	reporttest.Equal(t, "differing fields", slices.Compact(differingFields(t, dir)), []string{"files"})
 }

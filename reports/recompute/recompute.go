@@ -1,49 +1,38 @@
-// Package recompute checks run.json against the raw files of its run folder. Each number is
-// recomputed, checked against a bound from the raw data, or classified as configuration. The
-// raw files are checked against their recorded checksums.
-//
-// The package does not use the statistics of package stats, so that a bug in either package shows up as a mismatch
-// between them.
-//
-// No number is skipped: listUnchecked walks the whole document and lists every value that no check
-// examined.
+// Package recompute checks run.json against the raw files of its run folder. It compares the files with their
+// checksums, summarizes them again, and compares each number of run.json with the new summary.
 package recompute
 
 import (
-	"crypto/sha256"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"math"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 
 	"headroom/loadgen/result"
-	"headroom/reports/internal/stats"
-	"headroom/workloads/display"
+	"headroom/loadgen/summary"
 )
 
 // State is the result of checking one number.
 type State string
 
-// The states of a number, in ascending order of severity.
+// The states of a number.
 const (
 	// StateConfigured marks configuration, which is not measured.
 	StateConfigured State = "given"
 	// StateEqual marks a number that equals its recomputed value.
 	StateEqual State = "same"
-	// StateWithinBounds marks a number that lies within the bounds that the raw files give.
-	StateWithinBounds State = "within"
 	// StateNoRawFile marks a number whose raw file is missing or corrupt.
 	StateNoRawFile State = "no raw file"
 	// StateDiffers marks a number that contradicts the raw files.
 	StateDiffers State = "differs"
 )
-
-var severityByState = map[State]int{StateConfigured: 0, StateEqual: 1, StateWithinBounds: 2, StateNoRawFile: 3, StateDiffers: 4}
 
 // Finding is the result of checking one field of run.json. Field is its JSON path, and From names
 // the source of the recomputed value. Most fields are numbers; some are texts or lists.
@@ -69,237 +58,190 @@ func (r *Report) Count(s State) (n int) {
 	return n
 }
 
-// Check recomputes the run in dir. It fails only when there is no run to read.
+// Check recomputes the run in dir. It fails only when there is no finished run to read.
 func Check(dir string) (*Report, error) {
-	run, problems, err := stats.Load(dir)
+	recorded, err := result.ReadSummary(dir)
 	if err != nil {
 		return nil, err
 	}
-	if run.Summary.Incomplete {
+	if recorded.Incomplete {
 		return nil, fmt.Errorf("%s is incomplete, so it has no results to verify: its run is still in progress, or was killed", dir)
 	}
 
-	// readMeters and readResponseLogs fill the fields that the checks after them read.
-	c := &checker{dir: dir, run: run, report: &Report{Problems: problems}, findingIndex: map[string]int{}}
-	c.readMeters()
-	c.checkFiles()
-	c.checkWorkload()
-	c.readResponseLogs()
-	c.checkRates()
-	for _, op := range stats.Operations(run) {
-		c.checkOperation(op)
+	c := &checker{dir: dir, recorded: recorded, report: &Report{Numbers: map[State]int{}}}
+	run, err := summary.Recompute(dir)
+	if err != nil {
+		return nil, err
 	}
-	c.checkAllOperations()
-	c.checkFaults()
-	c.checkOutages()
-	c.checkSLO()
-	c.checkSteadyState()
-	c.checkPeriods()
-	c.checkStages()
-	c.checkAudit()
-	c.checkClients()
-	c.checkDeliveredLoad()
-	c.checkConflicts()
-	c.checkGenerator()
-	c.checkUtilization()
-	c.checkShards()
-	c.checkSites()
-	return c.report, c.listUnchecked()
+	for _, err := range run.Problems {
+		c.report.Problems = append(c.report.Problems, err.Error()+".")
+	}
+	if c.isUnreadable = len(run.Problems) > 0; c.isUnreadable {
+		c.add(Finding{"files", "", "they cannot be summarized", "the raw files", StateDiffers})
+	}
+
+	now := &run.Summary
+	if now.Workload.SHA256 != "" { // a device test has no workload
+		file, _ := result.FileAt(dir, "workload.yaml") // an unreadable file has no checksum, which differs
+		now.Workload.SHA256 = file.SHA256
+	}
+	now.Verdicts = nil // they do not follow from the raw files alone
+	now.Files = c.checkFiles()
+	now.ResourceUse = inOrderOf(recorded.ResourceUse, now.ResourceUse)
+
+	err = c.compareFile("run.json", "", now)
+	if run.Sites != nil {
+		err = errors.Join(err, c.compareFile("sites.json", "sites.json: ", run.Sites))
+	}
+	return c.report, err
 }
 
 // checker holds the state of one Check.
 type checker struct {
-	dir    string
-	run    *result.Run
-	report *Report
-
-	findingIndex map[string]int            // the index in report.Findings, by field
-	meters       map[string]result.Meter   // nil if meters.csv cannot be read
-	ops          map[string]*operationData // the raw data by operation name, and for allOps
-	p99BySecond  []float64                 // the p99 of all operations in each second of the measured phase, in µs
+	dir          string
+	recorded     *result.Summary
+	isUnreadable bool // the raw files could not be summarized
+	report       *Report
 }
 
-func (c *checker) readMeters() {
-	meters, err := c.run.Meters()
-	c.reportReadError(err)
-	switch {
-	case err == nil:
-		c.meters = meters
-	case os.IsNotExist(err):
-		c.meters = map[string]result.Meter{} // the run sampled no counters
-	}
-}
+func (c *checker) add(f Finding) { c.report.Findings = append(c.report.Findings, f) }
 
-// isMerged reports whether the run was merged from shards. The shards' summaries are then the raw
-// data for the numbers that cannot be added up second by second.
-func (c *checker) isMerged() bool { return len(c.run.Summary.MergedShards) > 0 }
-
-// reportReadError reports a raw file that exists but cannot be read.
-func (c *checker) reportReadError(err error) {
-	if err != nil && !os.IsNotExist(err) {
-		c.report.Problems = append(c.report.Problems, err.Error()+".")
-	}
-}
-
-// addFinding records the result of checking a field. If a field is checked twice, the worse result is kept.
-func (c *checker) addFinding(field, recorded, recomputed, from string, s State) {
-	f := Finding{field, recorded, recomputed, from, s}
-	i, ok := c.findingIndex[field]
-	switch {
-	case !ok:
-		c.findingIndex[field] = len(c.report.Findings)
-		c.report.Findings = append(c.report.Findings, f)
-	case severityByState[s] > severityByState[c.report.Findings[i].State]:
-		c.report.Findings[i] = f
-	}
-}
-
-func formatNumber(v float64) string { return strconv.FormatFloat(v, 'g', 10, 64) }
-
-// compareFloat compares with a relative tolerance that allows for the rounding of sums.
-func (c *checker) compareFloat(field string, recorded, recomputed float64, from string) {
-	c.compareWithin(field, recorded, recomputed, 1e-9*max(math.Abs(recorded), math.Abs(recomputed), 1), from)
-}
-
-// compareWithin compares with an absolute tolerance, such as the rounding error of a raw file.
-func (c *checker) compareWithin(field string, recorded, recomputed, tolerance float64, from string) {
-	s := StateDiffers
-	if math.Abs(recorded-recomputed) <= tolerance {
-		s = StateEqual
-	}
-	c.addFinding(field, formatNumber(recorded), formatNumber(recomputed), from, s)
-}
-
-func (c *checker) compareInt(field string, recorded, recomputed int64, from string) {
-	c.compareText(field, strconv.FormatInt(recorded, 10), strconv.FormatInt(recomputed, 10), from)
-}
-
-// checkAtMost checks a number for which the raw files give only an upper bound.
-func (c *checker) checkAtMost(field string, recorded, upper float64, from string) {
-	s := StateDiffers
-	if recorded <= upper*(1+1e-9)+1e-9 {
-		s = StateWithinBounds
-	}
-	c.addFinding(field, formatNumber(recorded), "at most "+formatNumber(upper), from, s)
-}
-
-// checkBetween checks a number for which the raw files give a lower and an upper bound.
-func (c *checker) checkBetween(field string, recorded, lower, upper float64, from string) {
-	s := StateDiffers
-	if recorded >= lower*(1-1e-9)-1e-9 && recorded <= upper*(1+1e-9)+1e-9 {
-		s = StateWithinBounds
-	}
-	c.addFinding(field, formatNumber(recorded), formatNumber(lower)+" to "+formatNumber(upper), from, s)
-}
-
-// compareNullable compares numbers that may be null.
-func (c *checker) compareNullable(field string, want, got *float64, from string) {
-	switch {
-	case want == nil && got == nil:
-		c.addFinding(field, "null", "null", from, StateEqual)
-	case want == nil || got == nil:
-		c.addFinding(field, display.Optional(want, formatNumber, "null"), display.Optional(got, formatNumber, "null"), from, StateDiffers)
-	default:
-		c.compareFloat(field, *want, *got, from)
-	}
-}
-
-// compareSets compares two lists without regard to their order.
-func (c *checker) compareSets(field string, want, got []string, from string) {
-	join := func(list []string) string { return strings.Join(slices.Sorted(slices.Values(list)), ",") }
-	c.compareText(field, join(want), join(got), from)
-}
-
-func (c *checker) compareText(field, recorded, recomputed, from string) {
-	s := StateDiffers
-	if recorded == recomputed {
-		s = StateEqual
-	}
-	c.addFinding(field, recorded, recomputed, from, s)
-}
-
-// compareFields compares the numeric fields with the given JSON names in two structs of the same type.
-func (c *checker) compareFields(prefix string, want, got any, from string, names ...string) {
-	a, b := reflect.Indirect(reflect.ValueOf(want)), reflect.Indirect(reflect.ValueOf(got))
-	for f := range a.Type().Fields() {
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		switch x, y := a.FieldByIndex(f.Index), b.FieldByIndex(f.Index); {
-		case !slices.Contains(names, name):
-		case x.CanInt():
-			c.compareInt(prefix+name, x.Int(), y.Int(), from)
-		case x.CanFloat():
-			c.compareFloat(prefix+name, x.Float(), y.Float(), from)
-		default:
-			c.compareNullable(prefix+name, x.Interface().(*float64), y.Interface().(*float64), from)
-		}
-	}
-}
-
-// checkFiles compares the raw files with the sizes and checksums that run.json recorded.
-func (c *checker) checkFiles() {
-	known := map[string]bool{}
-	for i, f := range c.run.Summary.Files {
-		known[f.Name] = true
-		field := fmt.Sprintf("files[%d].", i)
-		if !filepath.IsLocal(filepath.FromSlash(f.Name)) {
-			c.addFinding(field+"sha256", f.SHA256, "no file of the folder", f.Name, StateDiffers)
-			continue
-		}
-
-		now, err := result.FileAt(c.dir, f.Name)
+// checkFiles returns the recorded files as they are now, and reports any other raw file.
+func (c *checker) checkFiles() (now []result.File) {
+	for _, was := range c.recorded.Files {
+		file, err := result.FileAt(c.dir, was.Name)
 		if err != nil {
-			c.addFinding(field+"bytes", strconv.FormatInt(f.Bytes, 10), "the file is missing", f.Name, StateDiffers)
-			continue
+			file.SHA256 = "the file is missing"
 		}
-		c.compareInt(field+"bytes", f.Bytes, now.Bytes, f.Name)
-		c.compareText(field+"sha256", f.SHA256, now.SHA256, f.Name)
+		now = append(now, file)
 	}
 
-	list, err := result.Files(c.dir)
-	c.reportReadError(err)
-	for _, f := range list {
-		if !known[f.Name] && !mayBeUnlisted(f.Name) {
-			c.addFinding("files", "", "it was not there when run.json was written", f.Name, StateDiffers)
+	all, _ := result.Files(c.dir) // an error concerns a file that is reported anyway
+	for _, file := range all {
+		isListed := slices.ContainsFunc(now, func(f result.File) bool { return f.Name == file.Name })
+		if !isListed && file.Name != "sites.json" { // releases up to 0.4 did not list that file
+			c.add(Finding{"files", "", "it was not there when run.json was written", file.Name, StateDiffers})
 		}
+	}
+	return now
+}
+
+// inOrderOf returns the resources of list that are also recorded, in the recorded order. Earlier releases sorted them
+// by unrounded values, and listed fewer.
+func inOrderOf(recorded, list []result.ResourceUse) []result.ResourceUse {
+	ordered := make([]result.ResourceUse, len(recorded))
+	for i, u := range recorded {
+		if k := slices.IndexFunc(list, func(v result.ResourceUse) bool { return v.Resource == u.Resource && v.Node == u.Node }); k >= 0 {
+			ordered[i] = list[k]
+		}
+	}
+	return ordered
+}
+
+// compareFile compares a JSON file with a recomputed document. The names of its fields begin with prefix.
+func (c *checker) compareFile(name, prefix string, document any) error {
+	var recorded, recomputed any
+	was, err1 := os.ReadFile(filepath.Join(c.dir, name))
+	now, err2 := json.Marshal(document)
+	if err := errors.Join(err1, err2, json.Unmarshal(was, &recorded), json.Unmarshal(now, &recomputed)); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	c.compare(prefix, recorded, recomputed)
+	return nil
+}
+
+// compare compares two JSON values. A member that the recorded object lacks is skipped, because an earlier release may
+// not have written it, unless its absence would hide a result.
+func (c *checker) compare(field string, recorded, recomputed any) {
+	switch was := recorded.(type) {
+	case map[string]any:
+		now, _ := recomputed.(map[string]any)
+		for key := range now {
+			if _, ok := was[key]; !ok && mustBeRecorded.MatchString(join(field, key)) {
+				was[key] = nil
+			}
+		}
+		for _, key := range slices.Sorted(maps.Keys(was)) {
+			c.compare(join(field, key), was[key], now[key])
+		}
+	case []any:
+		now, _ := recomputed.([]any)
+		if len(now) > len(was) || comparedTexts.MatchString(field) {
+			c.compareValue(field, was, now)
+			return
+		}
+		now = append(now, make([]any, len(was)-len(now))...)
+		for i := range was {
+			c.compare(fmt.Sprintf("%s[%d]", field, i), was[i], now[i])
+		}
+	case string, bool:
+		if comparedTexts.MatchString(field) {
+			c.compareValue(field, was, recomputed)
+		}
+	case nil:
+		if !isEmpty(recomputed) {
+			c.compareValue(field, was, recomputed)
+		}
+	default:
+		c.compareValue(field, was, recomputed)
 	}
 }
 
-func (c *checker) checkWorkload() {
-	want := c.run.Summary.Workload.SHA256
-	if want == "" {
-		return // a device test has no workload
+// compareValue adds the finding on one field.
+func (c *checker) compareValue(field string, recorded, recomputed any) {
+	was, isNumber := recorded.(float64)
+	now, hasNumber := recomputed.(float64)
+	from, tolerance := c.sourceOf(field)
+
+	f := Finding{field, format(recorded), format(recomputed), from, StateDiffers}
+	isSame := f.Recorded == f.Recomputed || (isEmpty(recorded) && isEmpty(recomputed))
+	if isNumber && hasNumber {
+		isSame = math.Abs(was-now) <= max(tolerance, 1e-9*math.Abs(was))
 	}
-	b, err := os.ReadFile(filepath.Join(c.dir, "workload.yaml"))
-	if err != nil {
-		c.addFinding("workload.sha256", want, "", "workload.yaml", StateNoRawFile)
-		return
+	switch {
+	case from == configuration:
+		f.Recomputed, f.State = "", StateConfigured
+	case strings.HasPrefix(field, "files[") && isSame:
+		f.State = StateEqual
+	case strings.HasPrefix(field, "files["):
+	case c.isUnreadable || from == "" || (isSame && was != 0 && !c.hasFile(from)):
+		f.Recomputed, f.State = "", StateNoRawFile
+	case isSame:
+		f.State = StateEqual
 	}
-	c.compareText("workload.sha256", want, fmt.Sprintf("%x", sha256.Sum256(b)), "workload.yaml")
+
+	c.add(f)
+	if isNumber && !strings.HasPrefix(field, "sites.json") {
+		c.report.Numbers[f.State]++
+	}
 }
 
-// comparePercentiles compares each percentile, its intervals, and the reasons for the missing ones.
-// boot holds the recomputed bootstrap intervals.
-func (c *checker) comparePercentiles(field string, want, got result.Percentiles, boot map[string][2]*float64, from string) {
-	c.compareInt(field+".samples", want.Samples, got.Samples, from)
-	c.compareFields(field+".", want, got, from, result.PercentileNames...)
-	if want.Samples == 0 && got.Samples == 0 && want.TooFewSamples == nil {
-		return // nothing was measured, and run.json gives no reasons
-	}
-	c.compareSets(field+".unsupported", want.TooFewSamples, got.TooFewSamples, from)
-	c.compareSets(field+".infinite", want.Infinite, got.Infinite, from)
-	c.compareSets(field+".wide", want.Wide, got.Wide, from)
-	c.compareIntervals(field+".ci99", want.CI99, got.CI99, from)
-	if len(want.BootstrapCI95) > 0 {
-		c.compareIntervals(field+".boot95", want.BootstrapCI95, boot, from)
-	}
+// hasFile reports whether the folder has a file that matches the first pattern of a source.
+func (c *checker) hasFile(source string) bool {
+	pattern, _, _ := strings.Cut(source, ",")
+	names, _ := fs.Glob(os.DirFS(c.dir), pattern)
+	return len(names) > 0
 }
 
-func (c *checker) compareIntervals(field string, want, got map[string][2]*float64, from string) {
-	names := slices.AppendSeq(slices.Collect(maps.Keys(want)), maps.Keys(got))
-	slices.Sort(names)
-	for _, n := range slices.Compact(names) {
-		for k := range 2 {
-			c.compareNullable(fmt.Sprintf("%s.%s[%d]", field, n, k), want[n][k], got[n][k], from)
-		}
+func join(field, key string) string {
+	if field == "" || strings.HasSuffix(field, " ") {
+		return field + key
 	}
+	return field + "." + key
+}
+
+// isEmpty reports whether a JSON value is one that a document may omit.
+func isEmpty(v any) bool { return slices.Contains([]string{"null", "0", "[]", "{}"}, format(v)) }
+
+// format returns a JSON value as text, shortened for a table.
+func format(v any) string {
+	const maxLen = 100
+	switch v := v.(type) {
+	case float64:
+		return strconv.FormatFloat(v, 'g', 10, 64)
+	case string:
+		return v
+	}
+	text, _ := json.Marshal(v) // it came from JSON
+	return fmt.Sprintf("%.*s", maxLen, text)
 }

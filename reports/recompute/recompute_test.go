@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"headroom/loadgen/hlog"
 	"headroom/loadgen/result"
 	"headroom/reports/sample"
 )
@@ -41,7 +40,9 @@ func TestAChangedTextOrListIsFound(t *testing.T) {
 		"workload.sha256":                 func(s *result.Summary) { s.Workload.SHA256 = "00" },
 		"operations.get.service_us.p50":   changeOp("get", func(o *result.Operation) { o.Service.P50 = nil }),
 		"operations.get.response_us.wide": changeOp("get", func(o *result.Operation) { o.Response.Wide = []string{"max"} }),
-		"faults[0].at_s":                  func(s *result.Summary) { s.Faults[0].Node = "another" },
+		"faults[0].at_s":                  func(s *result.Summary) { s.Faults[0].AtSec++ },
+		"operations.put":                  func(s *result.Summary) { delete(s.Operations, "put") },
+		"outages.list":                    func(s *result.Summary) { s.Outages.List = nil },
 	} {
 		dir := writeCompleteRun(t)
 		if err := sample.EditSummary(dir, change); err != nil {
@@ -63,7 +64,7 @@ func TestDamagedLogsAreFound(t *testing.T) {
 	if err := os.WriteFile(path, b[:len(b)*2/3], 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if got := strings.Join(differingFields(t, dir), " "); !strings.Contains(got, "operations.get.response_us") {
+	if got := strings.Join(differingFields(t, dir), " "); !strings.Contains(got, ".bytes") {
 		t.Errorf("a cut log is not found: %q", got)
 	}
 	if err := os.Remove(path); err != nil {
@@ -76,30 +77,5 @@ func TestDamagedLogsAreFound(t *testing.T) {
 	isNamed := func(f Finding) bool { return f.From == "get-response.hlog" && f.Recomputed == "the file is missing" }
 	if !slices.ContainsFunc(r.Findings, isNamed) {
 		t.Error("a missing log is not named")
-	}
-}
-
-// A limit of 600 µs lies inside a bucket. The generator counts that whole bucket as beyond the limit.
-func TestALimitWithinABucketCountsItAsSlower(t *testing.T) {
-	const limit = 600_000
-	i := hlog.BucketIndex(limit)
-	low, high := hlog.BucketRange(i)
-	if low > limit || high <= limit {
-		t.Fatalf("bucket %d to %d does not reach beyond %d: nothing is tested", low, high, limit)
-	}
-	c := hlog.NewCounts()
-	c.Add([]hlog.Bin{{Index: i - 1, Count: 5}, {Index: i, Count: 7}, {Index: i + 1, Count: 11}})
-	if n := countAbove(c, limit); n != 18 {
-		t.Errorf("%d operations above, want 7 and 11", n)
-	}
-	h := c.Histogram()
-	sum := int64(0)
-	for _, x := range h.Distribution() { // how loadgen/runstats counts
-		if x.Count > 0 && float64(x.To) > limit {
-			sum += x.Count
-		}
-	}
-	if sum != 18 {
-		t.Errorf("the library has %d above", sum)
 	}
 }

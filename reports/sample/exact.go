@@ -41,8 +41,8 @@ var shareByKind = map[result.Kind]float64{result.Response: 1, result.Service: 0.
 // expected values. Three quarters of each response time are service time, and one quarter is
 // scheduling lag. The seconds of each operation must be in ascending order.
 //
-// WriteExact fills in the format, the start of the measured phase and the counts of the operations in s.
-// The percentiles in run.json and series.csv are left empty.
+// WriteExact fills in the format, the start of the measured phase and the figures of s. The percentiles in series.csv
+// are left empty.
 func WriteExact(dir string, s result.Summary, seconds []Second) error {
 	w, err := result.Create(dir)
 	if err != nil {
@@ -50,10 +50,9 @@ func WriteExact(dir string, s result.Summary, seconds []Second) error {
 	}
 
 	s.Format, s.MeasuredFrom = result.Format, time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	s.Operations = map[string]result.Operation{}
 	w.WriteWorkload([]byte("name: exact\n"))
 	w.WriteEnvironment(&result.Environment{})
-	w.WriteEvent(result.Event{Kind: result.EventPhase, What: result.PhaseMeasured})
+	w.WriteEvent(result.Event{Kind: result.EventPhase, Code: result.PhaseMeasured})
 
 	h, nan := result.NewHistogram(), math.NaN()
 	for _, x := range seconds {
@@ -63,16 +62,13 @@ func WriteExact(dir string, s result.Summary, seconds []Second) error {
 			w.WriteInterval(x.Op, kind, h, from, from.Add(time.Second))
 		}
 
-		ok, o := h.TotalCount(), s.Operations[x.Op]
+		ok := h.TotalCount()
 		ended := ok + x.Failed + x.InDoubt
-		s.Operations[x.Op] = result.Operation{Count: o.Count + ended, OK: o.OK + ok, Failed: o.Failed + x.Failed,
-			InDoubt: o.InDoubt + x.InDoubt}
 		w.WriteSeriesRow(result.SeriesRow{TSec: x.T, Op: x.Op, Offered: ended + x.Backlog, OK: ok, Failed: x.Failed, InDoubt: x.InDoubt,
 			ResponseP50US: nan, ResponseP90US: nan, ResponseP99US: nan, ResponseMaxUS: nan, ServiceP99US: nan, LatenessP99US: nan})
 	}
 
-	w.WriteSummary(&s)
-	return errors.Join(err, w.Close())
+	return errors.Join(err, finish(w, &s))
 }
 
 // record replaces the contents of h with the given share of each latency.

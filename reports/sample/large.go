@@ -50,8 +50,6 @@ func WriteLarge(dir string, size LargeRunConfig) error {
 	s.DurationSec = float64(size.Seconds)
 	s.Faults = nil
 	s.Audit = result.Audit{Why: "a synthetic run"}
-	s.OfferedOpsPerSec = float64(size.Operations * size.Samples)
-	s.AchievedOpsPerSec = s.OfferedOpsPerSec
 	s.Generator.LocalNodes = size.Nodes
 
 	workload := []byte("name: large\n")
@@ -62,11 +60,9 @@ func WriteLarge(dir string, size LargeRunConfig) error {
 	names := make([]string, size.Operations)
 	for i := range names {
 		names[i] = fmt.Sprintf("op%02d", i+1)
-		o, err := writeLargeOperation(dir, names[i], size, zero, i)
-		if err != nil {
+		if err := writeLargeOperation(dir, names[i], size, zero, i); err != nil {
 			return err
 		}
-		s.Operations[names[i]] = o
 	}
 
 	for t := range size.Seconds {
@@ -100,8 +96,7 @@ func WriteLarge(dir string, size LargeRunConfig) error {
 	}
 
 	w.WriteEvent(result.Event{Kind: result.EventPhase, What: "measured"})
-	w.WriteSummary(&s)
-	return w.Close()
+	return finish(w, &s)
 }
 
 // latencyFactor returns the factor by which the latencies of second t are scaled.
@@ -109,7 +104,7 @@ func latencyFactor(t int) float64 { return 1 + 0.3*math.Sin(float64(t)/200) }
 
 // writeLargeOperation writes the three logs of an operation. Each second uses the template histogram that
 // is closest to its latency factor.
-func writeLargeOperation(dir, op string, size LargeRunConfig, zero time.Time, opIndex int) (o result.Operation, err error) {
+func writeLargeOperation(dir, op string, size LargeRunConfig, zero time.Time, opIndex int) (err error) {
 	// Each operation gets its own median service time, from 200 to about 830 µs. base is in nanoseconds.
 	base := 200e3 * math.Exp(float64(opIndex*7%20)/20*1.5)
 	if size.LatencyFactor > 0 {
@@ -136,40 +131,27 @@ func writeLargeOperation(dir, op string, size LargeRunConfig, zero time.Time, op
 				_ = hists[i].RecordValue(int64(scale * slow * math.Exp(0.5*rnd.NormFloat64()))) // far below MaxLatency
 			}
 			if texts[i], err = hists[i].Encode(hdr.V2CompressedEncodingCookieBase); err != nil {
-				return o, err
+				return err
 			}
 		}
 
-		sum, err := writeLargeLog(filepath.Join(dir, op+"-"+string(kind)+".hlog"), size.Seconds, zero, hists, texts)
-		if err != nil {
-			return o, err
+		if err := writeLargeLog(filepath.Join(dir, op+"-"+string(kind)+".hlog"), size.Seconds, zero, hists, texts); err != nil {
+			return err
 		}
-
-		p := result.Summarize(sum, 0)
-		switch kind {
-		case result.Response:
-			o.Response = p
-		case result.Service:
-			o.Service = p
-		default:
-			o.SchedulingLag = p
-		}
-		o.Count, o.OK = sum.TotalCount(), sum.TotalCount()
 	}
-	return o, nil
+	return nil
 }
 
-// writeLargeLog writes one interval for each second, and returns their sum. texts holds the encoded form of hists.
-func writeLargeLog(path string, seconds int, zero time.Time, hists []*hdr.Histogram, texts [][]byte) (sum *hdr.Histogram, err error) {
+// writeLargeLog writes one interval for each second. texts holds the encoded form of hists.
+func writeLargeLog(path string, seconds int, zero time.Time, hists []*hdr.Histogram, texts [][]byte) error {
 	f, err := os.Create(path)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer f.Close()
 
 	b := bufio.NewWriterSize(f, 1<<20)
 	b.WriteString("#[Histogram log format version 1.3]\n\"StartTimestamp\",\"Interval_Length\",\"Interval_Max\",\"Interval_Compressed_Histogram\"\n")
-	used := make([]int64, len(hists))
 	maxMS := make([]float64, len(hists))
 	for i, h := range hists {
 		maxMS[i] = float64(h.Max()) / 1e6 // computed once, because Max walks the whole histogram
@@ -181,17 +163,8 @@ func writeLargeLog(path string, seconds int, zero time.Time, hists []*hdr.Histog
 		if len(hists) == seconds {
 			i = t
 		}
-		used[i]++
 		fmt.Fprintf(b, "%d.000000,1.000000,%.6f,%s\n", zero.Unix()+int64(t), maxMS[i], bytes.TrimSpace(texts[i]))
 	}
 
-	sum = result.NewHistogram()
-	for i, h := range hists {
-		for _, d := range h.Distribution() {
-			if d.Count > 0 {
-				_ = sum.RecordValues(d.From, d.Count*used[i]) // cannot fail: both histograms have the same range
-			}
-		}
-	}
-	return sum, b.Flush()
+	return b.Flush()
 }

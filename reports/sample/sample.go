@@ -4,6 +4,7 @@ package sample
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -11,9 +12,11 @@ import (
 	"path/filepath"
 	"time"
 
-	"headroom/loadgen/result"
-
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
+
+	"headroom/loadgen/result"
+	"headroom/loadgen/runstats"
+	"headroom/loadgen/summary"
 )
 
 // The parameters of the run that Write creates: its length, and when node3 is killed and restarted, in seconds.
@@ -46,14 +49,20 @@ func Write(dir string) error {
 
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for _, op := range operationShares {
-		s.Operations[op.name] = writeOperation(w, op.name, op.share, zero, rnd)
+		writeOperation(w, op.name, op.share, zero, rnd)
 	}
 	s.Stages = writeStages(w, rnd)
 	writeSeries(w)
 	writeEvents(w)
 	writeNodeSamples(w)
-	w.WriteSummary(&s)
-	return w.Close()
+	return finish(w, &s)
+}
+
+// finish summarizes the raw files, and closes the folder.
+func finish(w *result.Writer, s *result.Summary) error {
+	_, err := summary.Finish(w, s)
+	w.WriteSummary(s)
+	return errors.Join(err, w.Close())
 }
 
 // Main writes the run into a temporary directory, stores its location in path, calls run and removes
@@ -99,14 +108,12 @@ func newSummary(zero time.Time) result.Summary {
 		MeasuredFrom: zero,
 		Command: []string{"headroom-loadgen", "run", "ycsb-b", "--local-nodes", "4", "--rate", "3k/s", "--duration", "40s",
 			"--fault", "kill node3 @10s", "--fault", "start node3 @25s", "--out", "out/demo"},
-		Target:            "4 local nodes",
-		Workload:          result.Workload{Name: "ycsb-b", SHA256: "9f2c4e6a8b0d1f3254768790a1b2c3d4"},
-		Loop:              "open",
-		OfferedOpsPerSec:  offeredRate,
-		AchievedOpsPerSec: 2994,
-		DurationSec:       Seconds,
-		Operations:        map[string]result.Operation{},
-		Audit:             result.Audit{Enabled: true, AcknowledgedWrites: 5981, InDoubtWrites: 12, KeysWritten: 5740, ReadBack: 5740},
+		Target:      "4 local nodes",
+		Workload:    result.Workload{Name: "ycsb-b", SHA256: "9f2c4e6a8b0d1f3254768790a1b2c3d4"},
+		Loop:        "open",
+		DurationSec: Seconds,
+		Steady:      result.SteadyState{Rule: runstats.SteadyRule},
+		Audit:       result.Audit{Enabled: true, AcknowledgedWrites: 5981, InDoubtWrites: 12, KeysWritten: 5740, ReadBack: 5740},
 		Faults: []result.Fault{
 			{
 				AtSec:                 KillAt,
@@ -141,15 +148,9 @@ func faultImpactAt(t int) (slow float64, failed int64) {
 	}
 }
 
-// writeOperation writes the interval logs of an operation and returns its summary.
-func writeOperation(w *result.Writer, op string, share float64, zero time.Time, rnd *rand.Rand) result.Operation {
-	var o result.Operation
+// writeOperation writes the interval logs of an operation.
+func writeOperation(w *result.Writer, op string, share float64, zero time.Time, rnd *rand.Rand) {
 	base := map[string]float64{"get": 420e3, "put": 900e3}[op] // ns
-	sums := map[result.Kind]*hdr.Histogram{}
-	for _, k := range result.Kinds {
-		sums[k] = result.NewHistogram()
-	}
-
 	for t := range Seconds {
 		slow, failed := faultImpactAt(t)
 		failed = int64(math.Round(float64(failed) * share))
@@ -173,21 +174,12 @@ func writeOperation(w *result.Writer, op string, share float64, zero time.Time, 
 
 		from := zero.Add(time.Duration(t) * time.Second)
 		for _, k := range result.Kinds {
-			sums[k].Merge(h[k])
 			w.WriteInterval(op, k, h[k], from, from.Add(time.Second))
 		}
-		o.OK += n
-		o.Failed += failed
 	}
-
-	o.Count = o.OK + o.Failed
-	o.Response = result.Summarize(sums[result.Response], o.Failed)
-	o.Service = result.Summarize(sums[result.Service], o.Failed)
-	o.SchedulingLag = result.Summarize(sums[result.SchedulingLag], 0)
-	return o
 }
 
-// writeStages writes a latency breakdown for one operation in a hundred, and returns its summary.
+// writeStages writes a latency breakdown for one operation in a hundred, and returns its settings.
 func writeStages(w *result.Writer, rnd *rand.Rand) *result.Stages {
 	typical := map[string][len(result.StageNames)]float64{
 		"get": {15, 0, 12, 40, 2, 3, 0, 0, 0, 2, 300, 20},
@@ -210,11 +202,7 @@ func writeStages(w *result.Writer, rnd *rand.Rand) *result.Stages {
 			list = append(list, x)
 		}
 
-		s := result.SummarizeStages(list)
-		s.SamplingInterval = 100
-		s.SampledOps = int64(len(list)) + 1
-		s.OpsWithStages = int64(len(list))
-		out.Operations[op.name] = s
+		out.Operations[op.name] = result.StageSummary{SamplingInterval: 100}
 		all = append(all, list...)
 	}
 	w.WriteStages(all)

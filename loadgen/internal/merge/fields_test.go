@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp/cmpopts"
-
 	"headroom/loadgen/result"
 )
 
@@ -21,33 +19,32 @@ const (
 	summed rule = iota + 1
 	highest
 	ofFirstShard
-	cleared   // no shard speaks for the whole load
-	elsewhere // a test of its own checks the field
-	notMerged // the field is lost or incomplete, and no test relies on that
+	cleared    // no shard speaks for the whole load
+	elsewhere  // a test of its own checks the field
+	summarized // package summary computes the field from the merged raw files
 )
 
 // summaryRules has a rule for every field of a summary.
 var summaryRules = map[rule]string{
-	summed: `OfferedOpsPerSec AchievedOpsPerSec GoodputOpsPerSec
-		Generator.Lanes Generator.GOMAXPROCS Generator.InFlightMax Generator.InFlightPeak Generator.InFlightMean
+	summed: `Generator.Lanes Generator.GOMAXPROCS Generator.InFlightMax Generator.InFlightPeak Generator.InFlightMean
 		Generator.TimesHeldBack Generator.Shed Generator.LoadedRecs Generator.MaxSendOpsPerSec Generator.CPUPct Generator.GCCPUPct
 		Generator.SpinCPUPct
 		Audit.AcknowledgedWrites Audit.Lost Audit.LostIncrements Audit.StaleReads Audit.Corrupt Audit.FalseNotFound
 		Audit.Evicted Audit.EvictedReads Audit.InDoubtWrites Audit.KeysWritten Audit.ReadBack Audit.ReadBackFailed
-		Audit.StaleReplicaReads Audit.WitnessesChecked All.Count All.OK All.Failed All.InDoubt All.NotFound`,
+		Audit.StaleReplicaReads Audit.WitnessesChecked`,
 	highest: `DurationSec Audit.StaleAgeMaxMS Generator.LoadSec Generator.StealPct Generator.GCPauseMaxUS
 		Generator.GoSchedDelayP99US Generator.WallClockJumpMS Generator.WorstLaneLagP99US Generator.LocalNodes`,
-	ofFirstShard: `Format Started IsSlice Target Workload Loop Faults Conflicts Servers DriverSettings Device
+	ofFirstShard: `Format Started IsSlice Target Workload Loop Faults Servers DriverSettings Device
 		Generator.Seed Generator.Arrivals Generator.WarmupSec Generator.DeadlineMS Generator.ThinkMS Generator.BusyWait
 		Generator.Burst`,
-	cleared: `Incomplete Shard Steady SLO LimitsExcludeFailover ResourceUse NoSuccessFromSec Delivered All.OpsPerSec
+	cleared: `Incomplete Shard SLO LimitsExcludeFailover NoSuccessFromSec Delivered
 		Generator.CalibratedOpsPerSec Generator.InFlightSamples Generator.LittlesLawResidual
 		Audit.CostReadNS Audit.CostWriteNS Audit.CostCPUPct`,
 	elsewhere: `ID Command MeasuredFrom Schedule Interrupted MergedShards Files Operations Verdicts Outages Stages Clients
-		All.Response All.Service All.SchedulingLag Generator.SchedulingLag Generator.MaxSendRateRatio
+		Generator.SchedulingLag Generator.MaxSendRateRatio
 		Audit.Enabled Audit.Why Audit.NotChecked Audit.EvictedWhy Audit.Linear Generator.SharedHost Generator.CoresAwake
 		Generator.Health Periods Audit.Witnesses`,
-	notMerged: `Replay DeviceReadsPerGet`,
+	summarized: `OfferedOpsPerSec AchievedOpsPerSec GoodputOpsPerSec All Steady ResourceUse Conflicts Replay DeviceReadsPerGet`,
 }
 
 // fill gives everything in v a value that depends on its path and on the shard. The middle shard
@@ -109,7 +106,7 @@ func checkFields(t *testing.T, rules map[rule]string, prefix string, got reflect
 			check(t, path, field.Interface(), a.Interface())
 		case has(cleared):
 			check(t, path, field.Interface(), reflect.Zero(field.Type()).Interface())
-		case has(elsewhere), has(notMerged):
+		case has(elsewhere), has(summarized):
 		case field.Kind() == reflect.Struct:
 			checkFields(t, rules, path+".", field, [3]reflect.Value{a, b, c})
 		default:
@@ -144,8 +141,7 @@ func TestMergeHasARuleForEveryFieldOfTheSummary(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		kept.Audit.Witnesses = s.Audit.Witnesses // they are not in run.json, and the merged run stores only their sum
-		check(t, "the copy of a shard's summary", kept, &s.Summary, cmpopts.EquateEmpty())
+		check(t, "the copy of a shard's summary", []any{kept.ID, kept.Shard, kept.Clients}, []any{s.ID, s.Shard, s.Clients})
 	}
 	checkFields(t, summaryRules, "", reflect.ValueOf(got), values)
 
@@ -178,12 +174,16 @@ func TestMergeHasARuleForEveryColumnOfTheSeries(t *testing.T) {
 	for i, s := range shards {
 		var row result.SeriesRow
 		fill(reflect.ValueOf(&row).Elem(), "", i)
-		row.TSec, row.Op = 1, "get"
+		row.TSec, row.Op = 2, "get"
 		rows[i] = reflect.ValueOf(row)
-		old := result.SeriesRow{TSec: 2, Op: "get", StagesAsked: -1, StagesAnswered: -1}
+		old := result.SeriesRow{TSec: 1, Op: "get", StagesAsked: -1, StagesAnswered: -1}
 		s.write = func(w *result.Writer) {
-			w.WriteSeriesRow(row)
-			w.WriteSeriesRow(old)
+			latencies := result.NewLatencies()
+			w.WriteSecond(old, latencies, plannedStart)
+			for _, h := range latencies {
+				h.RecordN(1000, row.OK)
+			}
+			w.WriteSecond(row, latencies, plannedStart)
 		}
 		s.seconds = []second{{op: "get"}}
 	}
@@ -196,8 +196,8 @@ func TestMergeHasARuleForEveryColumnOfTheSeries(t *testing.T) {
 		summed:       "Offered OK Failed InDoubt NotFound StagesAsked StagesAnswered",
 		elsewhere:    "ResponseP50US ResponseP90US ResponseP99US ResponseMaxUS ServiceP99US LatenessP99US",
 	}
-	checkFields(t, rules, "", reflect.ValueOf(series[1]), rows)
-	check(t, "sum of unknown counts", []int64{series[2].StagesAsked, series[2].StagesAnswered}, []int64{0, 0})
+	checkFields(t, rules, "", reflect.ValueOf(series[2]), rows)
+	check(t, "sum of unknown counts", []int64{series[1].StagesAsked, series[1].StagesAnswered}, []int64{0, 0})
 }
 
 func TestMergeKeepsTheLinearizabilityResultsAndTheStateOfTheHosts(t *testing.T) {
@@ -223,7 +223,10 @@ func TestMergedSendRateIsComparedWithTheOfferedRateOfAnOpenLoop(t *testing.T) {
 		t.Helper()
 		shards := threeShards()
 		for i, s := range shards {
-			s.Loop, s.OfferedOpsPerSec, s.Generator.MaxSendOpsPerSec = loop, offered, []float64{1000, 2000, 6000}[i]
+			s.Loop, s.Generator.MaxSendOpsPerSec = loop, []float64{1000, 2000, 6000}[i]
+			s.write = func(w *result.Writer) {
+				w.WriteSecond(result.SeriesRow{Op: "get", Offered: int64(offered * s.DurationSec)}, result.NewLatencies(), plannedStart)
+			}
 		}
 		check(t, loop+" loop", mustMerge(t, shards, Spec{}).Summary.Generator.MaxSendRateRatio, want)
 	}

@@ -1,127 +1,95 @@
 package merge
 
 import (
-	"errors"
+	"cmp"
 	"maps"
-	"math"
-	"os"
 	"slices"
-
-	hdr "github.com/HdrHistogram/hdrhistogram-go"
+	"time"
 
 	"headroom/loadgen/result"
 )
 
-// logCursor walks one shard's interval log.
-type logCursor struct {
-	next       func() (result.Interval, bool, error)
-	originMS   int64           // the shard's t_s = 0, in Unix milliseconds
-	sec        int             // the second (t_s) of the current interval
-	current    result.Interval // the interval at the cursor
-	hasCurrent bool            // false at the end of the log
-}
+// mergeSeries writes the sums of the shards' rows and histograms. Only one second of each shard is in memory. Seconds
+// count from each shard's own start, so clock offsets have no effect.
+func (m *merger) mergeSeries() error {
+	// Each part is a row of one shard. A stable sort keeps the rows of an operation in the order of its logs.
+	type part struct {
+		row  *result.SeriesRow
+		logs *result.LogReader
+	}
+	var parts []part
+	for _, r := range m.runs {
+		logs := r.OpenLogs()
+		defer logs.Close()
+		for i := range r.Series {
+			parts = append(parts, part{&r.Series[i], logs})
+		}
+	}
+	compare := func(a, b part) int {
+		return cmp.Or(cmp.Compare(a.row.TSec, b.row.TSec), cmp.Compare(a.row.Op, b.row.Op))
+	}
+	slices.SortStableFunc(parts, compare)
 
-func (c *logCursor) advance() (err error) {
-	if c.current, c.hasCurrent, err = c.next(); c.hasCurrent {
-		c.sec = int(math.Round(float64(c.current.From.UnixMilli()-c.originMS) / 1000))
-	}
-	return err
-}
-
-// openLog returns a cursor at the first interval, or nil if the shard never issued the operation.
-func openLog(r *result.Run, op string, kind result.Kind) (c *logCursor, done func() error, err error) {
-	next, done, err := r.OpenIntervalLog(op, kind)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil, nil
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	c = &logCursor{next: next, originMS: r.Summary.MeasuredFrom.UnixMilli()}
-	if err := c.advance(); err != nil {
-		return nil, nil, errors.Join(err, done())
-	}
-	return c, done, nil
-}
-
-// mergeLogs calls each with the merged histogram of every second of an operation's logs, in order.
-// Seconds count from each shard's own start, so clock offsets have no effect. The histogram is valid
-// only during the call.
-func mergeLogs(runs []*result.Run, op string, kind result.Kind, each func(sec int, h *hdr.Histogram)) error {
-	var list []*logCursor
-	for _, r := range runs {
-		c, done, err := openLog(r, op, kind)
-		if err != nil {
+	sum, latencies := result.SeriesRow{}, result.NewLatencies()
+	for i, p := range parts {
+		sum.Add(p.row)
+		if err := p.logs.AddNext(p.row, latencies); err != nil {
 			return err
 		}
-		if c != nil {
-			defer done()
-			list = append(list, c)
-		}
-	}
-
-	sum := result.NewHistogram()
-	for {
-		// A log may skip seconds, so the next second is the earliest that any log has.
-		sec := math.MaxInt
-		for _, c := range list {
-			if c.hasCurrent {
-				sec = min(sec, c.sec)
-			}
-		}
-		if sec == math.MaxInt {
-			return nil
+		if i+1 < len(parts) && compare(p, parts[i+1]) == 0 {
+			continue
 		}
 
-		sum.Reset()
-		for _, c := range list {
-			for c.hasCurrent && c.sec == sec {
-				sum.Merge(c.current.Hist)
-				if err := c.advance(); err != nil {
-					return err
-				}
-			}
-		}
-		each(sec, sum)
+		sum.TSec, sum.Op = p.row.TSec, p.row.Op
+		m.writer.WriteSecond(sum, latencies, m.summary.MeasuredFrom.Add(time.Duration(sum.TSec)*time.Second))
+		sum = result.SeriesRow{}
+		latencies.Reset()
 	}
+	return nil
 }
 
-// mergeStages merges the shards' sampled operations. A shard that kept only a subset of its samples has
-// less weight in the result; its own summary shows that.
+// mergeStages writes the shards' sampled operations. A shard that kept only a subset of its samples has less weight in
+// the result; its own summary shows that.
 func (m *merger) mergeStages() error {
-	kept := map[string][]result.StageSample{}
-	sums := map[string]result.StageSummary{}
+	var all []result.StageSample
+	sampled := map[string]result.StageSummary{}
 	for _, r := range m.runs {
 		if r.Summary.Stages == nil {
 			continue
 		}
-		list, err := r.Stages()
+		samples, err := r.Stages()
 		if err != nil {
 			return err
 		}
-		for op, s := range r.Summary.Stages.Operations {
-			sum := sums[op]
-			sum.SamplingInterval = max(sum.SamplingInterval, s.SamplingInterval)
-			sum.SampledOps += s.SampledOps
-			sum.OpsWithStages += s.OpsWithStages
-			sums[op] = sum
-			kept[op] = append(kept[op], list[op]...)
+		for _, op := range slices.Sorted(maps.Keys(r.Summary.Stages.Operations)) {
+			interval := max(sampled[op].SamplingInterval, r.Summary.Stages.Operations[op].SamplingInterval)
+			sampled[op] = result.StageSummary{SamplingInterval: interval}
+			all = append(all, samples[op]...)
 		}
 	}
-	if len(sums) == 0 {
-		return nil
+
+	if len(sampled) > 0 {
+		m.summary.Stages = &result.Stages{Operations: sampled}
+		m.writer.WriteStages(all)
+	}
+	return nil
+}
+
+// mergeTimelines writes the sum of the shards' timelines, unless a shard has none.
+func (m *merger) mergeTimelines() {
+	seconds := map[int]*result.TimelineRow{}
+	for _, r := range m.runs {
+		rows, err := r.Timeline()
+		if err != nil {
+			return
+		}
+		for _, row := range rows {
+			seconds[row.TSec] = cmp.Or(seconds[row.TSec], &result.TimelineRow{TSec: row.TSec})
+			seconds[row.TSec].Add(&row)
+		}
 	}
 
-	var all []result.StageSample
-	for _, op := range slices.Sorted(maps.Keys(sums)) {
-		sum := result.SummarizeStages(kept[op])
-		sum.SamplingInterval = sums[op].SamplingInterval
-		sum.SampledOps = sums[op].SampledOps
-		sum.OpsWithStages = sums[op].OpsWithStages
-		sums[op] = sum
-		all = append(all, kept[op]...)
+	for _, t := range slices.Sorted(maps.Keys(seconds)) {
+		m.writer.WriteTimelineRow(*seconds[t])
 	}
-	m.summary.Stages = &result.Stages{Operations: sums}
-	m.writer.WriteStages(all)
-	return nil
 }

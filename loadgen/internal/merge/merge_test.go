@@ -124,8 +124,8 @@ func TestMergeIntoReturnsTheLoadAsADriverReportsIt(t *testing.T) {
 		TimesHeldBack: 6, Shed: 33, InFlightPeak: 303,
 		Operations: load.Summary.Operations, All: load.Summary.All, Series: measuredSeries,
 		Timeline: []result.TimelineRow{{TSec: 1, Operations: 15}},
-		// All shards completed two seconds. The p99 has rank 1089 of 1100, and then 990 of 1000.
-		Seconds: []runstats.SecondStats{{Rate: 1100, P99US: 20e3}, {Rate: 990, P99US: 7000}}}
+		// The longest shard completed three seconds. The p99 has rank 1089 of 1100, and then 990 of 1000.
+		Seconds: []runstats.SecondStats{{Rate: 1100, P99US: 20e3}, {Rate: 990, P99US: 7000}, {Rate: 50, P99US: 30e3}}}
 	got := load.Report()
 	check(t, "report", got, want, histogramPrecision, cmpopts.IgnoreFields(want, "Blocks"), cmpopts.IgnoreUnexported(want))
 	check(t, "count", got.All.Count, int64(2150))
@@ -261,6 +261,7 @@ func TestMergeJoinsTheSampledStages(t *testing.T) {
 		shards[i].Stages = &result.Stages{Operations: map[string]result.StageSummary{"get": sum}}
 		sample := result.StageSample{Op: "get", ResponseUS: 500, StagesUS: [12]float64{float64(100 * i)}}
 		shards[i].write = func(w *result.Writer) {
+			w.WriteSecond(result.SeriesRow{Op: "get", StagesAsked: sum.SampledOps, StagesAnswered: sum.OpsWithStages}, result.NewLatencies(), plannedStart)
 			w.WriteStages(slices.Repeat([]result.StageSample{sample}, int(sum.OpsWithStages)))
 		}
 	}

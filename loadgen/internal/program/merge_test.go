@@ -166,7 +166,7 @@ func TestEightShardsMergeToOneHistogramExactly(t *testing.T) {
 	if rows != all.TotalCount() || offered != rows+failed || len(r.Series) != shardsSecs {
 		t.Errorf("series.csv: %d ok, %d offered in %d rows", rows, offered, len(r.Series))
 	}
-	if s := r.Summary; len(s.MergedShards) != shardsOf || s.OfferedOpsPerSec != 800 || s.Audit.AcknowledgedWrites != 80 ||
+	if s := r.Summary; len(s.MergedShards) != shardsOf || s.OfferedOpsPerSec != float64(offered)/shardsSecs || s.Audit.AcknowledgedWrites != 80 ||
 		len(s.Verdicts) != 2 || len(r.Events) != shardsOf {
 		t.Errorf("%d shards, %v offered, %d verdicts, %d events", len(s.MergedShards), s.OfferedOpsPerSec, len(s.Verdicts), len(r.Events))
 	}

@@ -73,7 +73,8 @@ func TestTheFirstLineNamesTheGravestFinding(t *testing.T) {
 	f("Target missed: p50 missed.*shared host.*upper bounds", same, result.RuleSLO.Undecidedf("few"), missed)
 	f("Undecided: few", same, result.RuleSLO.Undecidedf("few"))
 	f("Invalid run: no put", same, missed, result.RuleRejected.Verdictf(result.Fail, "no put"))
-	f("Acknowledged writes lost: 3 ", func(s *result.Summary) { s.Audit = result.Audit{Enabled: true, Lost: 3} })
+	f("Acknowledged writes lost: 3 ", func(s *result.Summary) { s.Audit = result.Audit{Enabled: true, Lost: 3} },
+		result.RuleAudit.Verdictf(result.Fail, "3 were lost"))
 	f("Interrupted: .* get +900", func(s *result.Summary) { s.Interrupted = true })
 	f("Failed: 4 of 10 acknowledged records", func(s *result.Summary) {
 		s.Audit = result.Audit{Enabled: true, KeysWritten: 10, ReadBack: 6, ReadBackFailed: 4}

@@ -5,18 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"path/filepath"
 	"strings"
 	"time"
 
-	hdr "github.com/HdrHistogram/hdrhistogram-go"
-
 	"headroom/loadgen/address"
 	"headroom/loadgen/devicefile"
 	"headroom/loadgen/health"
+	"headroom/loadgen/hlog"
 	"headroom/loadgen/internal/device"
 	"headroom/loadgen/result"
+	"headroom/loadgen/summary"
 	"headroom/node/disk/emulate"
 	"headroom/workloads/units"
 )
@@ -74,13 +73,6 @@ const saveIntervalDivisor = 20
 
 // recordSecond writes one second of the final run to the run folder.
 func (t *testedDevice) recordSecond(s device.SecondStats) {
-	micros := func(h *hdr.Histogram, failed int64, q float64) float64 {
-		if ns, ok := result.Quantile(h, failed, q); ok {
-			return ns / 1e3
-		}
-		return math.NaN()
-	}
-
 	status := fmt.Sprintf("%4ds", s.TSec+1)
 	for k := range device.NumStreamKinds {
 		c := &s.Streams[k]
@@ -89,27 +81,17 @@ func (t *testedDevice) recordSecond(s device.SecondStats) {
 			continue
 		}
 
-		row := result.SeriesRow{TSec: s.TSec, Op: name, Offered: c.Offered, OK: c.OK, Failed: c.Failed,
-			ResponseP50US: micros(c.Response, c.Failed, 0.5),
-			ResponseP90US: micros(c.Response, c.Failed, 0.9),
-			ResponseP99US: micros(c.Response, c.Failed, 0.99),
-			ResponseMaxUS: micros(c.Response, c.Failed, 1),
-			ServiceP99US:  micros(c.Service, c.Failed, 0.99),
-			LatenessP99US: micros(c.SchedulingLag, 0, 0.99),
-		}
-		t.writer.WriteSeriesRow(row)
-		t.writer.WriteInterval(name, result.Response, c.Response, s.From, s.To)
-		t.writer.WriteInterval(name, result.Service, c.Service, s.From, s.To)
-		t.writer.WriteInterval(name, result.SchedulingLag, c.SchedulingLag, s.From, s.To)
+		row := t.writer.WriteSecond(result.SeriesRow{TSec: s.TSec, Op: name, Offered: c.Offered, OK: c.OK, Failed: c.Failed},
+			result.Latencies{hlog.CountsOf(c.Response), hlog.CountsOf(c.Service), hlog.CountsOf(c.SchedulingLag)}, s.From)
 		if c.OK > 0 {
 			status += fmt.Sprintf("  %s p99 %s", name, units.FormatMicros(row.ResponseP99US))
 		}
 	}
 	t.writer.Flush()
-	if s.TSec == 0 { // a reader of the incomplete run needs the start, to assign the intervals of the logs to seconds
-		summary := t.newSummary()
-		summary.MeasuredFrom = s.From
-		t.writer.Checkpoint(summary)
+	if s.TSec == 0 {
+		provisional := t.newSummary()
+		provisional.MeasuredFrom = s.From
+		t.writer.Checkpoint(provisional)
 	}
 
 	if err := t.writer.Err(); err != nil && !t.folderFailed {
@@ -264,17 +246,14 @@ func (t *testedDevice) finish() error {
 	s.MeasuredFrom = r.Clock.ToWall(r.MeasuredFrom)
 	s.Interrupted = r.EndedEarly
 	s.Operations, s.All = r.Operations, r.All
-	s.OfferedOpsPerSec = float64(r.All.Count) / float64(max(r.Seconds, 1))
-	s.AchievedOpsPerSec = float64(r.All.OK) / float64(max(r.Seconds, 1))
-	s.GoodputOpsPerSec = s.AchievedOpsPerSec
-	s.Generator.SchedulingLag = r.All.SchedulingLag
 	s.Generator.Health = &t.health
 
 	for _, meter := range append(t.health.Meters(), result.Meter{Name: result.MeterMeasuredNS, To: int64(r.Seconds) * int64(time.Second)}) {
 		t.writer.WriteMeter(meter)
 	}
+	_, err := summary.Finish(t.writer, &s)
 	t.writer.WriteSummary(&s)
-	return result.WriteStudy(t.dir, devicefile.FileName, &t.Document)
+	return errors.Join(err, result.WriteStudy(t.dir, devicefile.FileName, &t.Document))
 }
 
 // newSummary returns run.json without its measurements.

@@ -10,7 +10,7 @@ import (
 	"headroom/hack/virtualtime"
 	"headroom/loadgen/devicefile"
 	"headroom/loadgen/internal/device"
-	"headroom/loadgen/result"
+	"headroom/loadgen/summary"
 	"headroom/node/disk"
 	"headroom/node/disk/emulate"
 	"headroom/node/disk/profile"
@@ -140,7 +140,7 @@ func TestARunningTestCanBeRead(t *testing.T) {
 			}
 			doc := readDocument(t, spec.Dir)
 			expect.DeepEqual(t, "document", []any{doc.Incomplete, doc.Outcome, len(doc.Slices)}, []any{true, want, 2})
-			run, err := result.Open(spec.Dir)
+			run, err := summary.Open(spec.Dir)
 			read = err == nil && run.Summary.Incomplete && run.Summary.DurationSec == 7 && run.Summary.Operations["block-write"].OK > 0 &&
 				!run.Summary.MeasuredFrom.IsZero()
 		})

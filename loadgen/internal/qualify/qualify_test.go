@@ -256,7 +256,14 @@ func TestADilatedDeviceGetsLowerRatesAndLongerLimits(t *testing.T) {
 func TestTheFinalRunIsSummarized(t *testing.T) {
 	spec := newSpec(t)
 	spec.Load.Rate = 7650
-	r := mustQualify(t, spec, func(device.Config) device.Report {
+	r := mustQualify(t, spec, func(cfg device.Config) device.Report {
+		times := result.NewHistogram()
+		_ = times.RecordValues(1e6, 81)
+		for second := range 4 {
+			s := device.SecondStats{TSec: second, Report: func() *device.Report { return &device.Report{} }}
+			s.Streams[device.Reads] = device.StreamSecond{Offered: 112, OK: 81, Failed: 31, Response: times, Service: times, SchedulingLag: times}
+			cfg.OnSecond(s)
+		}
 		return device.Report{Seconds: 4, All: result.Operation{Count: 448, OK: 324}, Failure: tooSlow, WorstSlice: 1, EndedEarly: true}
 	})
 	// A block holds 85 records. 2,550 writes fill 30 blocks, and defragmentation doubles that.

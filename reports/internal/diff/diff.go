@@ -40,7 +40,9 @@ import (
 
 	"headroom/loadgen/hlog"
 	"headroom/loadgen/result"
+	"headroom/loadgen/summary"
 	"headroom/reports/internal/stats"
+	"headroom/workloads/numeric"
 )
 
 // comparedQuantiles are the quantiles at which runs are compared.
@@ -57,8 +59,7 @@ type Run struct {
 	All     *hlog.Counts   // the sum of Blocks
 	Seconds int
 	// Rates holds the number of completed operations in each second.
-	Rates    []float64
-	Problems []string // describes the missing or corrupt files
+	Rates []float64
 	// Ops maps each operation to a Run with only that operation's Blocks and All. It is empty if the run has a single
 	// operation.
 	Ops map[string]*Run
@@ -79,13 +80,16 @@ const maxBlocks = 60
 
 // Read reads a run folder for comparison.
 func Read(dir string) (*Run, error) {
-	folder, problems, err := stats.Load(dir)
+	folder, err := summary.Open(dir)
 	if err != nil {
 		return nil, err
 	}
-	r := &Run{Name: filepath.Base(filepath.Clean(dir)), Folder: folder, Problems: problems}
+	r := &Run{Name: filepath.Base(filepath.Clean(dir)), Folder: folder}
 	if !r.read() {
-		return nil, fmt.Errorf("%s has no response times to compare: its *-response.hlog are missing, corrupt or empty", dir)
+		if v := folder.Summary.Damage(); v != nil {
+			return nil, fmt.Errorf("%s has no response times to compare: %s", dir, v.Text)
+		}
+		return nil, fmt.Errorf("%s has no response times to compare", dir)
 	}
 	return r, nil
 }
@@ -95,12 +99,12 @@ func (r *Run) read() bool {
 	r.All = hlog.NewCounts()
 	seconds := stats.SecondsOf(r.Folder)
 	r.Seconds = len(seconds)
-	summary := &r.Folder.Summary
+	run := &r.Folder.Summary
 	for i, s := range seconds {
 		// Stragglers are the responses that a closed loop receives after the end of the run. They are added to the
 		// first second, which lacks as many responses because their requests belong to the warm-up.
-		isStragglers := summary.Loop == "closed" && float64(s.T) >= summary.DurationSec && len(r.Rates) > 0
-		isWhole := i < len(seconds)-1 || float64(s.T+1) <= summary.DurationSec // the end of the run cuts the last second short
+		isStragglers := run.Loop == "closed" && float64(s.T) >= run.DurationSec && len(r.Rates) > 0
+		isWhole := i < len(seconds)-1 || float64(s.T+1) <= run.DurationSec // the end of the run cuts the last second short
 		switch {
 		case r.omitsSecond(s.T):
 		case isStragglers && !r.omitsSecond(0):
@@ -110,25 +114,20 @@ func (r *Run) read() bool {
 		}
 	}
 
-	remarks, ok := r.readBlocks()
-	r.Problems = append(r.Problems, remarks...)
-	return ok && r.All.Total > 0
+	r.readBlocks()
+	return r.All.Total > 0
 }
 
-// readBlocks fills in the response time histograms, for all operations together and for each one separately. It returns
-// the results of stats.EachInterval.
-func (r *Run) readBlocks() (problems []string, ok bool) {
-	type opSecond struct {
-		op string
-		t  int
+// rate returns the throughput of the run's summary. Only the gate's copy of a run without its lone stall has another.
+func (r *Run) rate() float64 {
+	if r.omittedStall != nil {
+		return numeric.Mean(r.Rates)
 	}
-	failed := map[opSecond]int64{}
-	for _, row := range r.Folder.Series {
-		if !r.omitsFailures {
-			failed[opSecond{row.Op, row.TSec}] = row.Failed + row.InDoubt
-		}
-	}
+	return r.Folder.Summary.AchievedOpsPerSec
+}
 
+// readBlocks fills in the response time histograms, for all operations together and for each one separately.
+func (r *Run) readBlocks() {
 	r.Ops = map[string]*Run{}
 	if ops := stats.Operations(r.Folder); len(ops) > 1 {
 		for _, op := range ops {
@@ -139,22 +138,23 @@ func (r *Run) readBlocks() (problems []string, ok bool) {
 	secondsPerBlock := max(1, int(math.Ceil(float64(r.Seconds)/maxBlocks)))
 	lastPeriod := -1
 	numBlocks := 0 // a period without data gets no block
-	return stats.EachInterval(r.Folder, func(t int, op string, bins []hlog.Bin) {
-		if r.omitsSecond(t) {
+	// A damaged log has a verdict, which invalidates the comparison.
+	_ = r.Folder.EachResponse(func(row *result.SeriesRow, bins []hlog.Bin, _ bool) {
+		if row.TSec < 0 || r.omitsSecond(row.TSec) {
 			return
 		}
-
-		if t >= 0 && lastPeriod != t/secondsPerBlock {
-			lastPeriod = t / secondsPerBlock
+		if period := row.TSec / secondsPerBlock; period != lastPeriod && numBlocks <= maxBlocks {
+			lastPeriod = period
 			numBlocks++
 		}
-		if t < 0 || numBlocks > 10*maxBlocks { // the clock jumped
-			return
-		}
 
-		r.addInterval(numBlocks, bins, failed[opSecond{op, t}])
-		if opRun := r.Ops[op]; opRun != nil {
-			opRun.addInterval(numBlocks, bins, failed[opSecond{op, t}])
+		failed := row.Failed + row.InDoubt
+		if r.omitsFailures {
+			failed = 0
+		}
+		r.addInterval(numBlocks, bins, failed)
+		if opRun := r.Ops[row.Op]; opRun != nil {
+			opRun.addInterval(numBlocks, bins, failed)
 		}
 	})
 }

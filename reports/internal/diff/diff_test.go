@@ -297,7 +297,7 @@ func TestTrendFollowsRunsAndLeavesOthersOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkLabelsApart(t, d, "trend-p50", "trend-p99", "trend-throughput")
-	if want := "Over 15 runs p50 changed once, p99 changed once."; d.Lead != want {
+	if want := "Over 15 runs p50 changed once, p99 changed once. The trend leaves out 2 of 17 folders; the checks say why."; d.Lead != want {
 		t.Errorf("title = %q, want %q", d.Lead, want)
 	}
 	var b bytes.Buffer

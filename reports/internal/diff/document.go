@@ -53,7 +53,10 @@ func Document(r *Result, gate bool) *page.Document {
 
 	d.AddWithLayout(page.NoCard, "alerts", "Failed checks", verdicts.Failures())
 	if len(r.Shifts) == 1 {
-		d.AddWithLayout(page.NoCard, "figures", "Key numbers", keyChanges(r.Shifts[0]))
+		d.AddWithLayout(page.NoCard, "figures", "Key numbers", append(keyChanges(r.Shifts[0]), failoverValues(r.Shifts[0])...))
+	}
+	if t := failoverTable(r.Runs); t != nil {
+		d.Add("failovers", "Failover times", t)
 	}
 	for i, s := range r.Shifts {
 		id, head := "shift", "Difference at every percentile"
@@ -204,12 +207,9 @@ func sortedBySeverity(v page.Verdicts) (out page.Verdicts) {
 // runWarnings returns warnings for the run's own failed checks, for doubts about the test rig, and for its missing or corrupt files.
 func runWarnings(r *Run) (out page.Verdicts) {
 	for _, v := range r.Folder.Summary.Verdicts {
-		if v.Level == result.Fail || blamesRig(v) {
+		if v.Level == result.Fail || blamesRig(v) || (v.Rule == result.RuleData && v.Level == result.Warn) {
 			out = append(out, newVerdict("warn", v.Rule, r.Name+": "+v.Text))
 		}
-	}
-	for _, p := range r.Problems {
-		out = append(out, newVerdict("warn", result.RuleData, r.Name+": "+p))
 	}
 	return out
 }
@@ -247,15 +247,19 @@ func comparisonCaption(s Comparison) string {
 }
 
 func comparisonTitle(r *Result) string {
-	if i := slices.IndexFunc(r.allRuns, func(x *Run) bool { return x.Folder.Summary.InvalidatingVerdict() != nil }); i >= 0 {
-		return fmt.Sprintf("Do not use this comparison: %s is an invalid run (%s)",
-			r.allRuns[i].Name, result.RuleName(r.allRuns[i].Folder.Summary.InvalidatingVerdict().Rule))
+	for _, x := range r.allRuns {
+		if v := x.Folder.Summary.Damage(); v != nil {
+			return fmt.Sprintf("Do not use this comparison: in %s, %s", x.Name, v.Text)
+		}
+		if v := x.Folder.Summary.InvalidatingVerdict(); v != nil {
+			return fmt.Sprintf("Do not use this comparison: %s is an invalid run (%s)", x.Name, result.RuleName(v.Rule))
+		}
 	}
 	if i := slices.IndexFunc(r.Shifts, func(s Comparison) bool { return s.Confounded != "" }); i >= 0 {
 		return "Not comparable: " + r.Shifts[i].Confounded
 	}
 	if len(r.Shifts) == 1 {
-		return headline(r.Shifts[0])
+		return headline(r.Shifts[0]) + failoverClause(r.Shifts[0])
 	}
 
 	differing := 0
@@ -594,7 +598,7 @@ func percentileChart(r *Result) *page.Figure {
 		list = []*Run{poolRuns(r, 0), poolRuns(r, 1)}
 	}
 	for i, x := range list[:min(len(list), maxCurves)] {
-		c := stats.CurveOf(x.All)
+		c := stats.CurveOf(result.Response, x.All)
 		curve := chart.Curve{Name: x.Name, Color: chart.LineColors[i%len(chart.LineColors)],
 			MaxSupportedQuantile: c.MaxSupportedQuantile, Width: 1.8}
 		for _, q := range c.Points {

@@ -116,7 +116,7 @@ func TestOneStallOrAConstantErrorRatePassesButHidesNoRegression(t *testing.T) {
 			seconds = append(seconds, sample.Second{T: s, Op: "get", OK: sample.Latencies{us: 1000}, Failed: failed})
 		}
 		for _, s := range stalled {
-			seconds[s].OK = sample.Latencies{800e3: 200}
+			seconds[s].OK, seconds[s].Backlog = sample.Latencies{800e3: 200}, 800
 			outages.List = append(outages.List, result.Outage{StartSec: float64(s), DurationSec: 0.8, Stalled: 200})
 		}
 		r := readExact(t, name, 10, seconds...)
@@ -161,17 +161,41 @@ func TestTheStragglersOfAClosedLoopCompleteItsFirstSecond(t *testing.T) {
 	reporttest.Equal(t, "rates", r.Rates, []float64{100, 100})
 }
 
-func TestFrozenSecondsLowerTheThroughput(t *testing.T) {
-	a, b := inMemory("a", sample.Latencies{400: 1000}, 0), inMemory("b", sample.Latencies{400: 1000}, 0)
-	a.Rates, b.Rates = slices.Repeat([]float64{100}, 4), []float64{100, 0, 100, 100}
-	reporttest.Equal(t, "change", compare(t, Options{}, a, b).Shifts[0].Rate.Change, -0.25)
+func TestAComparisonHasTheThroughputOfEachSummary(t *testing.T) {
+	run := func(name string, successes ...int64) *Run {
+		var seconds []sample.Second
+		for s, n := range successes {
+			seconds = append(seconds, sample.Second{T: s, Op: "get", OK: sample.Latencies{400: n}})
+		}
+		return readExact(t, name, 4, seconds...)
+	}
+
+	// The candidate froze for a second, and its backlog drained after the measured phase.
+	rate := compare(t, Options{}, run("a", 100, 100, 100, 100), run("b", 100, 0, 50, 50, 100)).Shifts[0].Rate
+	reporttest.Equal(t, "rates and change", []float64{rate.A, rate.B, rate.Change}, []float64{100, 75, -0.25})
+}
+
+func TestAComparisonOfDrillsShowsTheirFailoverTimes(t *testing.T) {
+	drill := func(name string, outage result.Outage) *Run {
+		r := mixedRun(t, name, 300)
+		r.Folder.Summary.Faults = []result.Fault{{AtSec: 2, Action: "kill", Node: "node1"}}
+		r.Folder.Summary.Outages = &result.Outages{List: []result.Outage{outage}}
+		return r
+	}
+	a := drill("a", result.Outage{StartSec: 2, DurationSec: 0.4, Failed: 9})
+	d := Document(compare(t, Options{}, a, drill("b", result.Outage{StartSec: 2, DurationSec: 2.5, Failed: 9})), false)
+	reporttest.Contains(t, d.Lead, "longest failover: 400 ms in a, 2.50 s in b")
+	reporttest.Contains(t, strings.Join(reporttest.ValueLines(d.KeyNumbers()...), "\n"), "Longest failover: 2.50 s (400 ms in a)")
+
+	r := compare(t, Options{}, a, drill("b", result.Outage{StartSec: 2, DurationSec: 8, Failed: 9, Ongoing: true}))
+	reporttest.Contains(t, strings.Join(reporttest.TableLines(failoverTable(r.Runs)), "\n"), "a | kill node1", "400 ms =400", "not recovered")
 }
 
 func TestResamplingReachesTheLastSecondOfARunOfAnyLength(t *testing.T) {
 	for seconds := 10; seconds < 400; seconds += 7 {
 		per := (seconds + maxBlocks) / maxBlocks // a run has one more, partial second
 		r := &Run{Blocks: slices.Repeat([]*hlog.Counts{hlog.NewCounts()}, (seconds+per)/per), Rates: make([]float64, seconds)}
-		r.Rates[seconds-1] = 1
+		r.Rates[seconds-1], r.Folder = 1, &result.Run{Summary: result.Summary{AchievedOpsPerSec: 1}}
 		rnd, sum, reached := rand.New(rand.NewPCG(1, 1)), hlog.NewCounts(), false
 		resample := newResampler(rnd, r, sum)
 		for range 20 {

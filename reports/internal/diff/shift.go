@@ -78,7 +78,7 @@ func latencyQuantiles(c *hlog.Counts) (v []float64, ok []bool) {
 // preserves the autocorrelation within a block. The intervals do not include run-to-run variation.
 func compareSingleRuns(a, b *Run) Comparison {
 	s := Comparison{A: a.Name, B: b.Name, Points: pointEstimates(a.All, b.All), Confounded: whyConfounded(a, b)}
-	s.Rate = rateDifference(numeric.Mean(a.Rates), numeric.Mean(b.Rates))
+	s.Rate = rateDifference(a.rate(), b.rate())
 
 	// If a stall was left out of a run, the remaining blocks may be fewer than minBlocks. The whole run had enough.
 	isShort := func(r *Run) bool { return len(r.Blocks) == 0 || (len(r.Blocks) < minBlocks && r.omittedStall == nil) }
@@ -155,6 +155,7 @@ func newResampler(rnd *rand.Rand, r *Run, sum *hlog.Counts) func() []float64 {
 	}
 	secondsPerBlock := (len(r.Rates) + len(r.Blocks) - 1) / len(r.Blocks)
 
+	scale := r.rate() / numeric.Mean(r.Rates) // the whole seconds give the variation around the rate of the summary
 	return func() []float64 {
 		sum.Reset()
 		var rates []float64
@@ -169,7 +170,7 @@ func newResampler(rnd *rand.Rand, r *Run, sum *hlog.Counts) func() []float64 {
 
 		v := make([]float64, len(comparedQuantiles), len(comparedQuantiles)+1)
 		sum.Quantiles(comparedQuantiles, v)
-		return append(v, numeric.Mean(rates))
+		return append(v, scale*numeric.Mean(rates))
 	}
 }
 
@@ -250,8 +251,8 @@ func comparePairedRuns(runs []*Run) Comparison {
 		b.Merge(y.All)
 		va, oka := latencyQuantiles(x.All)
 		vb, okb := latencyQuantiles(y.All)
-		ra = append(ra, numeric.Mean(x.Rates))
-		rb = append(rb, numeric.Mean(y.Rates))
+		ra = append(ra, x.rate())
+		rb = append(rb, y.rate())
 		va = append(va, ra[i])
 		vb = append(vb, rb[i])
 

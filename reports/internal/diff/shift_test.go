@@ -31,7 +31,7 @@ func readExact(t *testing.T, name string, durationSec float64, seconds ...sample
 
 // inMemory returns a run of one second with the given latencies and throughput.
 func inMemory(name string, latencies sample.Latencies, rate float64) *Run {
-	r := &Run{Name: name, Folder: &result.Run{Summary: result.Summary{ID: name, DurationSec: 1}}, All: hlog.NewCounts(),
+	r := &Run{Name: name, Folder: &result.Run{Summary: result.Summary{ID: name, DurationSec: 1, AchievedOpsPerSec: rate}}, All: hlog.NewCounts(),
 		Rates: []float64{rate}}
 	for us, n := range latencies {
 		r.All.Add([]hlog.Bin{{Index: hlog.BucketIndex(int64(us * 1000)), Count: n}})
@@ -53,7 +53,7 @@ func compare(t *testing.T, o Options, runs ...*Run) *Result {
 func ratios(d Difference) []float64 { return []float64{1 + d.Change, 1 + d.ChangeLo, 1 + d.ChangeHi} }
 
 func TestFailedOperationsCountAsInfinitelySlow(t *testing.T) {
-	a := readExact(t, "a", 1, sample.Second{Op: "get", OK: sample.Latencies{400: 1000}})
+	a := readExact(t, "a", 2, sample.Second{Op: "get", OK: sample.Latencies{400: 1000}})
 	// 11 of 1,000 operations did not succeed. It takes all of them to reach the 990th.
 	b := readExact(t, "b", 2, sample.Second{Op: "get", OK: sample.Latencies{400: 500}, Failed: 4},
 		sample.Second{T: 1, Op: "get", OK: sample.Latencies{400: 489}, Failed: 2, InDoubt: 5})
@@ -97,7 +97,7 @@ func TestSingleRunsAreComparedAtEachPercentile(t *testing.T) {
 		below = rank
 	}
 	a, b := inMemory("a", ramp, 0), inMemory("b", sample.Latencies{2e6: 100_000}, 0)
-	a.Rates, b.Rates = []float64{900, 100, 200}, []float64{500, 100, 900, 200}
+	a.Folder.Summary.AchievedOpsPerSec, b.Folder.Summary.AchievedOpsPerSec = 400, 425
 	s := compare(t, Options{}, a, b).Shifts[0]
 	for i, p := range percentiles {
 		d, us := s.Points[i], float64(i+1)*1000
@@ -141,7 +141,7 @@ func TestAnIntervalNeedsTenBlocksOfEachRun(t *testing.T) {
 }
 
 func TestResamplingKeepsTheRatesOfABlockWithItsLatencies(t *testing.T) {
-	r := &Run{}
+	r := &Run{Folder: &result.Run{Summary: result.Summary{AchievedOpsPerSec: 6}}}
 	for i := range 11 { // block i has two seconds with a mean rate of i+1, and latencies of i+1 ms
 		r.Blocks = append(r.Blocks, inMemory("", sample.Latencies{float64(i+1) * 1000: 1}, 0).All)
 		r.Rates = append(r.Rates, float64(i+1)-0.25, float64(i+1)+0.25)
@@ -167,7 +167,7 @@ func TestResamplingKeepsTheRatesOfABlockWithItsLatencies(t *testing.T) {
 func TestResamplingKeepsTheFailedOperationsOfABlock(t *testing.T) {
 	failed := hlog.NewCounts()
 	failed.Infinite = 5
-	r := &Run{Blocks: []*hlog.Counts{inMemory("", sample.Latencies{400: 5}, 0).All, failed}, Rates: []float64{5, 0}}
+	r := &Run{Folder: &result.Run{}, Blocks: []*hlog.Counts{inMemory("", sample.Latencies{400: 5}, 0).All, failed}, Rates: []float64{5, 0}}
 
 	sum := hlog.NewCounts()
 	resample := newResampler(rand.New(rand.NewPCG(1, 1)), r, sum)

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/perf/benchmath"
 
 	"headroom/loadgen/result"
+	"headroom/loadgen/summary"
 	"headroom/reports/internal/chart"
-	"headroom/reports/internal/stats"
 	"headroom/reports/page"
 	"headroom/workloads/display"
 	"headroom/workloads/numeric"
@@ -22,7 +22,7 @@ type metric struct {
 	name     string
 	unit     string // label of the y axis
 	logScale bool   // the values are microseconds, drawn on a log axis
-	valueOf  func(p result.Percentiles, r *result.Run) float64
+	valueOf  func(*result.Summary) float64
 	format   func(float64) string
 }
 
@@ -31,20 +31,20 @@ var trendMetrics = []metric{
 		name:     "p50",
 		unit:     "p50 of response times",
 		logScale: true,
-		valueOf:  func(p result.Percentiles, _ *result.Run) float64 { return p.Value("p50") },
+		valueOf:  func(s *result.Summary) float64 { return s.All.Response.Value("p50") },
 		format:   display.Micros,
 	},
 	{
 		name:     "p99",
 		unit:     "p99 of response times",
 		logScale: true,
-		valueOf:  func(p result.Percentiles, _ *result.Run) float64 { return p.Value("p99") },
+		valueOf:  func(s *result.Summary) float64 { return s.All.Response.Value("p99") },
 		format:   display.Micros,
 	},
 	{
 		name:    "throughput",
 		unit:    "completed operations per second",
-		valueOf: func(_ result.Percentiles, r *result.Run) float64 { return r.Summary.AchievedOpsPerSec },
+		valueOf: func(s *result.Summary) float64 { return s.AchievedOpsPerSec },
 		format:  func(v float64) string { return display.Rate(v) + " ops/s" },
 	},
 }
@@ -62,12 +62,14 @@ func Trend(dirs []string) (*page.Document, error) {
 	var list []trendRun
 	var verdicts page.Verdicts
 	for _, dir := range dirs {
-		run, _, err := stats.Load(dir)
+		run, err := summary.Open(dir)
 		if err != nil {
 			verdicts = append(verdicts, newVerdict("warn", result.RuleData, fmt.Sprintf("%s is left out: %v", dir, err)))
 			continue
 		}
-		list = append(list, trendRun{dir: dir, run: run})
+
+		// A trend may have hundreds of runs, so it does not keep their raw data.
+		list = append(list, trendRun{dir: dir, run: &result.Run{Summary: run.Summary, Environment: run.Environment}})
 	}
 	sort.SliceStable(list, func(i, j int) bool {
 		return list[i].run.Summary.Started.Before(list[j].run.Summary.Started)
@@ -85,16 +87,21 @@ func Trend(dirs []string) (*page.Document, error) {
 			continue
 		}
 
-		p := stats.OverallPercentiles(x.run)
 		for _, m := range trendMetrics {
-			x.values = append(x.values, m.valueOf(p, x.run))
+			x.values = append(x.values, m.valueOf(&x.run.Summary))
 		}
-		x.run.Series, x.run.Nodes = nil, nil // save memory, because a trend may have hundreds of runs
 		kept = append(kept, x)
 	}
 
 	kept, notes := dropInvalidRuns(kept)
-	return trendDocument(kept, append(verdicts, notes...)), nil
+	d := trendDocument(kept, append(verdicts, notes...))
+	if n := len(dirs) - len(kept); n > 0 {
+		d.Lead += fmt.Sprintf(" The trend leaves out %d of %d folders; the checks say why.", n, len(dirs))
+	}
+	if kept[0].run.Summary.InvalidatingVerdict() != nil {
+		d.Lead = "Do not use this trend: all its runs are invalid or damaged."
+	}
+	return d, nil
 }
 
 // dropInvalidRuns leaves out the invalid runs, unless all are invalid, and warns where the load changes.

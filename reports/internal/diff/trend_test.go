@@ -119,7 +119,7 @@ func TestTrendListsTheMetricsOfEachRunByItsStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	reporttest.EqualLines(t, "runs", reporttest.NamedTableLines(t, d, "runs"), "Run | folder | started | commit | p50 | p99 | throughput",
-		"1 | "+first+" | 2026-03-02 00:00 | not recorded | 524 µs =524.29 | 1.05 ms =1048.58 | 200 ops/s =200",
-		"2 | "+second+" | 2026-03-03 00:00 | not recorded | 262 µs =262.14 | ∞ (failed operations) ! | 300 ops/s =300")
+		"1 | "+first+" | 2026-03-02 00:00 | not recorded | 524 µs =524.29 | 1.05 ms =1048.58 | 1.00k ops/s =1000",
+		"2 | "+second+" | 2026-03-03 00:00 | not recorded | 262 µs =262.14 | ∞ (failed operations) ! | 989 ops/s =989")
 	reporttest.Contains(t, fmt.Sprint(reporttest.Blocks[page.Verdicts](d)), "another workload", "2 runs cannot show a change: at least 7")
 }

@@ -256,6 +256,10 @@ type comparisonResult struct {
 	Points        []percentileResult `json:"points"`
 	Throughput    *float64           `json:"throughput_change"`     // the change relative to the baseline; 0.1 means 10 % more
 	Interval      *[2]float64        `json:"throughput_interval95"` // the 95 % confidence interval of that change
+
+	// LongestFailoversMS holds the longest failover time of the baseline and of the candidate, if both had faults. A
+	// time is null if it is unknown, or if the service did not return.
+	LongestFailoversMS *[2]*float64 `json:"failover_ms,omitempty"`
 }
 
 type percentileResult struct {
@@ -288,6 +292,9 @@ func comparisonJSON(r *diff.Result) comparisonDocument {
 			Points:        []percentileResult{},
 			Throughput:    numeric.FiniteOrNil(s.Rate.Change),
 			Interval:      intervalOf(s.Rate),
+		}
+		if a, b, ok := s.LongestFailoversMS(); ok {
+			comparison.LongestFailoversMS = &[2]*float64{numeric.FiniteOrNil(a), numeric.FiniteOrNil(b)}
 		}
 		for _, d := range s.Points {
 			if d.Supported {

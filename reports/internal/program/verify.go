@@ -64,7 +64,6 @@ func printVerification(r *recompute.Report, all bool, out io.Writer) {
 		state recompute.State
 		text  string
 	}{
-		{recompute.StateWithinBounds, "%d are within the bounds from the raw files"},
 		{recompute.StateDiffers, "%d differ"},
 		{recompute.StateNoRawFile, "%d have no raw file"},
 		{recompute.StateConfigured, "%d are configuration"},

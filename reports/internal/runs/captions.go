@@ -46,7 +46,7 @@ func throughputCaption(f *stats.RunStats) string {
 			s.T, display.Count(s.OK), display.Plural(s.Offered, "operation"))
 	}
 
-	if n := f.Total.Failed + f.Total.InDoubt; n > 0 {
+	if n := f.Run.Summary.All.Failed + f.Run.Summary.All.InDoubt; n > 0 {
 		text += fmt.Sprintf(". %s failed or are in doubt (seconds marked red)", display.Plural(n, "operation"))
 	}
 	return text + "."
@@ -113,15 +113,9 @@ func redundancyCaption(f *stats.RunStats) string {
 }
 
 func percentileCurvesCaption(f *stats.RunStats) string {
-	for _, c := range f.Curves {
-		if c.Kind != result.Response {
-			continue
-		}
-		return strings.Join(percentileClauses(c.Percentiles), ", ") + ". This covers " + measuredPhaseName(f) +
-			". Response time is measured from the intended start, and service time from the actual send. " +
-			"Scheduling lag is the time between the intended and the actual send. Dashed lines have too few samples to be reliable."
-	}
-	return "No response times could be read."
+	return strings.Join(percentileClauses(f.Run.Summary.All.Response), ", ") + ". This covers " + measuredPhaseName(f) +
+		". Response time is measured from the intended start, and service time from the actual send. " +
+		"Scheduling lag is the time between the intended and the actual send. Dashed lines have too few samples to be reliable."
 }
 
 // balanceSentence says how many nodes are up, and how evenly the master partitions are spread over them.

@@ -14,7 +14,7 @@ import (
 func binnedRun() *stats.RunStats {
 	f := factsOfSummary(result.Summary{DurationSec: 4, SLO: []result.LimitTest{
 		{Limit: result.Limit{P: 0.99, LatencyUS: 2000}}, {Limit: result.Limit{Op: "put", P: 0.99, LatencyUS: 5000}}}})
-	f.BinSeconds, f.Total = 2, result.Operation{Failed: 4, InDoubt: 3}
+	f.BinSeconds, f.Run.Summary.All = 2, result.Operation{Failed: 4, InDoubt: 3}
 	f.Seconds = []stats.Second{{T: 0, Offered: 100, OK: 90, P99: 250}, {T: 1, Offered: 200, OK: 110, P99: 350},
 		{T: 2, Offered: 70, OK: 60, Failed: 7, P99: inf}, {T: 3, Offered: 90, OK: 80, P99: 340}, {T: 4, Offered: 9, OK: 1, P99: nan}}
 	f.Bins = []stats.Bin{

@@ -22,13 +22,13 @@ func fillDigest(g *page.Digest, f *stats.RunStats) {
 		g.Periods = Compact(periodTable(f))
 		g.AddFact("Latency", describeOverallLatency(f))
 	}
-	if all := &f.Total; all.Failed+all.InDoubt > 0 {
+	if all := &f.Run.Summary.All; all.Failed+all.InDoubt > 0 {
 		g.AddFact("Errors", fmt.Sprintf("%s failed and %s in doubt, of %s",
 			display.Count(all.Failed), display.Count(all.InDoubt), display.Plural(all.Count, "operation")))
 	}
 	if ratio, reads := s.HitRatio(); reads > 0 && ratio < 1 {
 		g.AddFact("Hit ratio", s.DescribeHits())
-	} else if n := f.Total.NotFound; n > 0 && s.Target != "null" {
+	} else if n := f.Run.Summary.All.NotFound; n > 0 && s.Target != "null" {
 		g.AddFact("Not found", fmt.Sprintf("%d operations, whose replies were empty", n))
 	}
 	if n := countDiscarded(f.Run.Summary.Conflicts); n > 0 {

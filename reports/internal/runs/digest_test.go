@@ -23,7 +23,7 @@ func TestTheLatenciesBetweenSitesFitOneTable(t *testing.T) {
 
 func TestOnlyMeasuredValuesHaveTiles(t *testing.T) {
 	f := factsOfSummary(result.Summary{DurationSec: 2, AchievedOpsPerSec: 500, All: result.Operation{Response: ascending(700)}})
-	f.Total.Count = 1000
+	f.Run.Summary.All.Count = 1000
 	reporttest.EqualLines(t, "tiles", reporttest.ValueLines(Document(f).KeyNumbers()...),
-		"Mean throughput: 500 ops/s (over the whole 2.00 s; no steady state)", "p99 latency: 703 µs (over the whole 2.00 s; no steady state)")
+		"Throughput: 500 ops/s (successes over the whole 2.00 s; no steady state was confirmed)", "p99 latency: 703 µs (over the whole 2.00 s)")
 }

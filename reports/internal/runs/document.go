@@ -1,4 +1,4 @@
-// Package runs builds the report of one load test from the statistics of package stats. It
+// Package runs builds the report of one load test from its summary and the charts' data of package stats. It
 // chooses the charts, tables and sentences, but computes no statistics and produces no markup.
 //
 // A chart or table without data is replaced by a sentence that explains why it is missing.
@@ -26,8 +26,8 @@ func Opening(f *stats.RunStats) *page.Document {
 		d.Footer = "Run " + s.ID + ". " + d.Footer
 	}
 
-	Conclude(d, runStatus(f), Verdicts(f))
-	if f.Total.Count > 0 {
+	Conclude(d, StatusOf(&s), Verdicts(f))
+	if f.Run.Summary.All.Count > 0 {
 		fillDigest(d.Digest, f)
 	}
 	return d
@@ -55,7 +55,7 @@ func Document(f *stats.RunStats) *page.Document {
 	}
 
 	d.Add("percentiles", "Percentiles",
-		page.OrPlaceholder(percentileChart(f), "Nothing to draw: no interval log (*.hlog) could be read, or it is empty."), latencyKindTable(f))
+		page.OrPlaceholder(percentileChart(f), "Nothing to draw: the interval logs (*.hlog) are empty or not whole."), latencyKindTable(f))
 	addLatencyBreakdown(d, f)
 
 	addAvailability(d, f)

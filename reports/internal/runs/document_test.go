@@ -82,7 +82,7 @@ func TestARunWithoutDataExplainsWhatIsMissing(t *testing.T) {
 	reporttest.EqualLines(t, "labels", []string{d.Title, d.Meta, d.Stamp, d.Footer[:8]}, "Load test", "", "Completed", "To check")
 
 	// A run that was discarded because of its host shows no results.
-	f.Run.Events, f.Hosts = []result.Event{{What: result.PhaseMeasured}}, make([]stats.Host, 1)
+	f.Run.Events, f.Hosts = []result.Event{{Code: result.PhaseMeasured}}, make([]stats.Host, 1)
 	f.Run.Summary = result.Summary{Interrupted: true, Verdicts: []result.Verdict{{Rule: "HOST", Level: result.Fail, Text: "busy"}}}
 	reporttest.Equal(t, "sections of a discarded run", sectionIDs(Document(f)), "alerts verdicts hosts commands")
 }

@@ -18,23 +18,19 @@ import (
 // remainder allows for edge effects in the first and last second.
 const minSustainedShare = 0.99
 
-// minLowerBoundShare is the fraction of the offered rate that the lower end of the steady rate's confidence
-// interval must reach for the run to have sustained it.
-const minLowerBoundShare = 0.9
-
 // Title summarizes the run in one sentence, without the final period.
 func Title(f *stats.RunStats) string {
 	if why := discardReason(f); why != "" {
 		return "The measurements of " + describeCluster(f) + " were discarded, because a host failed: " + why
 	}
 
-	s := describeCluster(f) + " " + rateClause(f)
+	s := describeCluster(f) + " " + rateClause(&f.Run.Summary)
 	if f.Run.Summary.Incomplete {
 		s = fmt.Sprintf("Incomplete run of %.0f s: %s", f.Run.Summary.DurationSec, s)
 	}
 
 	summary := &f.Run.Summary
-	parts := append([]string{s}, faultClauses(f)...)
+	parts := append([]string{s, failuresClause(&summary.All)}, faultClauses(f)...)
 	parts = append(parts, lostWritesClause(summary.Audit), outageClause(f), missedTargetsClause(summary.SLO),
 		otherAuditFindingsText(summary.Audit))
 	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), "; ")
@@ -112,43 +108,40 @@ func describeCluster(f *stats.RunStats) string {
 
 // discardReason returns the text of the failed host check that caused the run's measurements to be discarded, or "".
 func discardReason(f *stats.RunStats) string {
-	measured := slices.ContainsFunc(f.Run.Events, func(e result.Event) bool { return e.What == result.PhaseMeasured })
+	measured := slices.ContainsFunc(f.Run.Events, func(e result.Event) bool { return e.Code == result.PhaseMeasured })
 	for _, v := range f.Run.Summary.Verdicts {
-		if v.Rule == result.RuleHost && v.Level == result.Fail && measured && f.Run.Summary.Interrupted && f.Total.Count == 0 {
+		if v.Rule == result.RuleHost && v.Level == result.Fail && measured && f.Run.Summary.Interrupted && f.Run.Summary.All.Count == 0 {
 			return strings.TrimPrefix(v.Text, result.InvalidPrefix)
 		}
 	}
 	return ""
 }
 
-// rateClause describes the throughput for the title. It says "sustained" only if an open loop kept up with
-// the offered rate in a steady state.
-func rateClause(f *stats.RunStats) string {
-	s := f.Run.Summary
-	if f.Total.Count == 0 && len(f.Seconds) == 0 {
-		return "completed no operation"
-	}
-	if ranInStages(&s) {
-		return fmt.Sprintf("completed %s ops/s as the mean of all stages", display.Rate(s.AchievedOpsPerSec))
-	}
-	if !f.Steady.Reached {
-		return fmt.Sprintf("completed %s ops/s on average, without reaching a steady state", display.Rate(s.AchievedOpsPerSec))
-	}
-
-	rate, offered := f.Steady.Rate.Value, f.Steady.Offered.Value // use the offered rate of the same seconds, because arrivals vary
+// rateClause describes the throughput for the title: the successes per second of the whole measured phase. It says
+// "sustained" only if an open loop kept up with the offered rate, and reached a steady state.
+func rateClause(s *result.Summary) string {
+	rate := display.Rate(s.AchievedOpsPerSec)
 	switch {
+	case s.All.OK == 0:
+		return "completed no operation"
+	case ranInStages(s):
+		return fmt.Sprintf("completed %s ops/s as the mean of all stages", rate)
 	case s.Loop == "closed":
-		return fmt.Sprintf("completed %s ops/s for %s", display.Rate(rate), display.Plural(s.Generator.InFlightMax, "closed-loop client"))
-	case rate < minSustainedShare*offered:
-		return fmt.Sprintf("completed %s of %s offered ops/s", display.Rate(rate), display.Rate(offered))
-	case f.Steady.Rate.Low < minLowerBoundShare*offered:
-		return fmt.Sprintf("completed %s ops/s of %s offered, unevenly (%s from second to second)",
-			display.Rate(rate), display.Rate(offered), display.Interval(f.Steady.Rate.Low, f.Steady.Rate.High, display.Rate))
-	case isSteadyStateUnconfirmed(f):
-		return fmt.Sprintf("completed %s ops/s (not confirmed as steady)", display.Rate(rate))
-	default:
-		return fmt.Sprintf("sustained %s ops/s", display.Rate(rate))
+		return fmt.Sprintf("completed %s ops/s for %s", rate, display.Plural(s.Generator.InFlightMax, "closed-loop client"))
+	case s.AchievedOpsPerSec < minSustainedShare*s.OfferedOpsPerSec:
+		return fmt.Sprintf("completed %s of %s offered ops/s", rate, display.Rate(s.OfferedOpsPerSec))
+	case s.Steady.Reached:
+		return fmt.Sprintf("sustained %s ops/s", rate)
 	}
+	return fmt.Sprintf("completed %s ops/s on average", rate)
+}
+
+// failuresClause states the share of the operations that did not succeed, if it is large enough to qualify the rate.
+func failuresClause(all *result.Operation) string {
+	if float64(all.OK) >= minSustainedShare*float64(all.Count) {
+		return ""
+	}
+	return display.MeasuredPercent(1-float64(all.OK)/float64(all.Count)) + " of the operations failed or are in doubt"
 }
 
 // ranInStages reports whether a closed loop ran its kinds of operation one at a time, so that their rates do not add up.
@@ -159,13 +152,6 @@ func ranInStages(s *result.Summary) bool {
 		sum += op.OpsPerSec
 	}
 	return s.Loop == "closed" && minSustainedShare*sum > s.AchievedOpsPerSec
-}
-
-// isSteadyStateUnconfirmed reports whether the load generator did not confirm a steady state, usually because too
-// little of the run was free of faults.
-func isSteadyStateUnconfirmed(f *stats.RunStats) bool {
-	s := f.Run.Summary.Steady
-	return s.Rule != "" && !s.Reached
 }
 
 // isDisruptive reports whether a fault makes a node, device or link unavailable.
@@ -329,15 +315,20 @@ func measuredValues(f *stats.RunStats) (list page.KeyNumbers) {
 		}
 	}
 
-	if f.Steady.Reached && !ranInStages(s) {
-		list = append(list, steadyRateValue(f))
-		add(!math.IsNaN(f.Steady.Response.Value("p99")), steadyP99Value(f))
-	} else {
-		period := "over " + measuredPhaseName(f) + "; no steady state"
-		add(f.Total.Count > 0, page.KeyNumber{Label: "Mean throughput", Text: display.Rate(s.AchievedOpsPerSec) + " ops/s", Note: period})
-		p := s.All.Response
-		add(!math.IsNaN(p.Value("p99")), page.KeyNumber{Label: "p99 latency", Text: formatPercentile(p, "p99"), Note: period})
+	period := "over " + measuredPhaseName(f)
+	rate := page.KeyNumber{Label: "Throughput", Text: display.Rate(s.AchievedOpsPerSec) + " ops/s", Note: "successes " + period}
+	p99 := page.KeyNumber{Label: "p99 latency", Text: formatPercentile(s.All.Response, "p99"),
+		Note: strings.TrimSpace(period + " " + formatConfidenceInterval(s.All.Response, "p99"))}
+	switch steady := &s.Steady; {
+	case !steady.Reached:
+		rate.Note += "; no steady state was confirmed"
+	case steady.All != nil && steady.ToSec-steady.FromSec < math.Floor(s.DurationSec):
+		when := fmt.Sprintf(" in the steady state from %.0f s to %.0f s", steady.FromSec, steady.ToSec)
+		rate.Note += "; " + display.Rate(steady.OpsPerSec) + " ops/s" + when
+		p99.Note += "; " + formatPercentile(*steady.All, "p99") + when
 	}
+	add(s.All.Count > 0, rate)
+	add(!math.IsNaN(s.All.Response.Value("p99")), p99)
 
 	disrupted := len(disruptiveFaults(f))+len(headlineOutages(f)) > 0
 	add(disrupted, failoverValue(f))
@@ -359,73 +350,6 @@ func hitRatioValues(f *stats.RunStats) page.KeyNumbers {
 		Text: display.MeasuredPercent(min(ratio, 0.999)),
 		Note: "of " + display.Plural(reads, "read") + " found a record",
 	}}
-}
-
-func steadyRateValue(f *stats.RunStats) page.KeyNumber {
-	v := page.KeyNumber{Label: "Steady throughput"}
-	if !f.Steady.Reached {
-		v.Text = "no steady state"
-		v.Note = f.Steady.WhyNotSteady
-		return v
-	}
-
-	if isSteadyStateUnconfirmed(f) {
-		v.Label = "Throughput (not steady)"
-	}
-	r := f.Steady.Rate
-	v.Text = display.Rate(r.Value) + " ops/s"
-	v.Note = fmt.Sprintf("median of %s, 95%% interval %s",
-		display.Plural(r.N, steadySecondsLabel(f)), display.Interval(r.Low, r.High, display.Rate))
-	return v
-}
-
-// steadySecondsLabel returns the term for the seconds from which the steady throughput is computed, such as "fault-free
-// second".
-func steadySecondsLabel(f *stats.RunStats) string {
-	switch {
-	case len(f.Run.Summary.Faults) == 0 && (len(f.NodeDownSpans)+len(f.Migrations) == 0 || !f.Steady.Healthy):
-		return "second"
-	case f.Steady.Healthy:
-		return "healthy second"
-	default:
-		return "fault-free second"
-	}
-}
-
-// steadyP99Value is the p99 of the steady seconds. Its note adds the p99 of the whole measured phase.
-func steadyP99Value(f *stats.RunStats) page.KeyNumber {
-	v := page.KeyNumber{Label: "Steady p99 latency", Text: "no steady state"}
-	if isSteadyStateUnconfirmed(f) && f.Steady.Reached {
-		v.Label = "p99 latency (not steady)"
-	}
-
-	var notes []string
-	if f.Steady.Reached && f.Steady.Response.Samples > 0 {
-		v.Text = formatPercentile(f.Steady.Response, "p99")
-		period := "over " + display.Plural(f.Steady.Seconds, steadySecondsLabel(f))
-		notes = append(notes, strings.TrimSpace(period+" "+formatConfidenceInterval(f.Steady.Response, "p99")))
-	} else if f.Steady.Reached {
-		v.Text = display.NotRecorded
-		notes = append(notes, "no interval log could be read")
-	}
-
-	if whole := overallP99Text(f); whole != "" {
-		notes = append(notes, whole)
-	}
-	v.Note = strings.Join(notes, "; ")
-	return v
-}
-
-// overallP99Text states the p99 of all operations of the measured phase, or is empty if it is unknown.
-func overallP99Text(f *stats.RunStats) string {
-	p := f.Run.Summary.All.Response
-	if i := slices.IndexFunc(f.Curves, func(c stats.Curve) bool { return c.Kind == result.Response }); i >= 0 && p.Samples == 0 {
-		p = f.Curves[i].Percentiles
-	}
-	if p.Samples == 0 {
-		return ""
-	}
-	return formatPercentile(p, "p99") + " over " + measuredPhaseName(f)
 }
 
 // measuredPhaseName describes the measured phase for the label of a latency, such as "the whole 30.0 s, including faults".
@@ -594,8 +518,7 @@ func formatConfidenceInterval(p result.Percentiles, name string) string {
 	return fmt.Sprintf("(99%% interval %s)", display.Interval(*ci[0], *ci[1], display.Micros))
 }
 
-// Verdicts returns the run's verdicts, the most severe first. It adds those that follow from the
-// data but are missing from run.json.
+// Verdicts returns the run's verdicts, the most severe first. It adds the notes that old runs lack.
 func Verdicts(f *stats.RunStats) []result.Verdict {
 	s := f.Run.Summary
 	var out []result.Verdict
@@ -605,9 +528,6 @@ func Verdicts(f *stats.RunStats) []result.Verdict {
 		}
 	}
 
-	if s.Audit.HasLoss() {
-		add(result.RuleAudit, result.Fail, display.Plural(s.Audit.Lost, "acknowledged write")+" lost")
-	}
 	if s.Interrupted && !s.Incomplete && !HasRule(s.Verdicts, result.RuleEndedEarly) {
 		add(result.RuleInterrupted, result.Warn, "the run was stopped before its duration ended")
 	}
@@ -615,9 +535,6 @@ func Verdicts(f *stats.RunStats) []result.Verdict {
 		add(result.RuleClosedLoop, result.Info,
 			fmt.Sprintf("closed loop, %s: latencies understate those of independent clients (coordinated omission)",
 				display.Plural(s.Generator.InFlightMax, "client")))
-	}
-	for _, p := range f.Problems {
-		out = append(out, result.Verdict{Rule: result.RuleData, Level: result.Warn, Text: p})
 	}
 
 	out = slices.Concat(s.Verdicts, out)

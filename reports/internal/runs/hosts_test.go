@@ -51,7 +51,6 @@ func TestHostsAreListedWithTheirUsageInTheMeasuredPhase(t *testing.T) {
 		t.Errorf("usage %q, want %s", got, want)
 	}
 	contains(t, html(t, f), "db1", "generator0", "8 cores", "EPYC")
-	contains(t, html(t, withHosts("{")), "hosts.json is corrupt")
 }
 
 func TestNodeChartsNameTheMeasuredResource(t *testing.T) {
@@ -72,9 +71,9 @@ func TestTitleNamesTheStoreOnHosts(t *testing.T) {
 }
 
 func TestMeasurementsOfARunThatLostAHostAreDiscarded(t *testing.T) {
-	f := stats.Derive(&result.Run{Dir: t.TempDir(), Events: []result.Event{{Kind: "phase", What: "measured phase"}},
+	f := stats.Derive(&result.Run{Dir: t.TempDir(), Events: []result.Event{{Kind: "phase", Code: result.PhaseMeasured}},
 		Summary: result.Summary{Interrupted: true, Verdicts: []result.Verdict{{Rule: "INTERRUPTED", Level: result.Fail, Text: "nothing was measured"},
-			{Rule: "HOST", Level: result.Fail, Text: "INVALID: lost the connection to db3 (EOF)"}}}}, nil)
+			{Rule: "HOST", Level: result.Fail, Text: "INVALID: lost the connection to db3 (EOF)"}}}})
 	text := html(t, f)
 	contains(t, text, "were discarded, because a host failed: lost the connection to db3")
 	omits(t, text, "completed no operation", "nothing was measured", "injected no fault")

@@ -69,7 +69,7 @@ func describeLongestOutage(list []result.Outage) (text, note string, bad bool) {
 // describeNoOutage returns the text that replaces the failover time if a run had neither an outage nor a disruptive
 // fault.
 func describeNoOutage(f *stats.RunStats) (text, note string) {
-	found, failed := f.Run.Summary.Outages, f.Total.Failed+f.Total.InDoubt
+	found, failed := f.Run.Summary.Outages, f.Run.Summary.All.Failed+f.Run.Summary.All.InDoubt
 	switch {
 	case found == nil && failed > 0:
 		return notMeasured, "the run has no timeline; " + display.Plural(failed, "operation") + " failed or are in doubt"

@@ -11,9 +11,9 @@ import (
 func TestUnmeasuredServiceIsNeverReportedAsFine(t *testing.T) {
 	f := func(s result.Summary, want ...string) {
 		t.Helper()
-		s.Operations = map[string]result.Operation{"get": {Count: 5000, OK: 4000, Failed: 1000}}
+		s.All = result.Operation{Count: 5000, OK: 4000, Failed: 1000}
 		redis := map[string][]result.NodeSample{"cache_6379": {result.UnknownSample(), result.UnknownSample()}}
-		facts := stats.Derive(&result.Run{Dir: t.TempDir(), Summary: s, Nodes: redis}, nil)
+		facts := stats.Derive(&result.Run{Dir: t.TempDir(), Summary: s, Nodes: redis})
 		text := failoverValue(facts).Line() + "\n" + redundancyValue(facts).Line()
 		for _, w := range append(want, "Time to full redundancy   not ") {
 			if !strings.Contains(text, w) {
@@ -38,7 +38,7 @@ func TestTheFirstScreenShowsTheLongestOutage(t *testing.T) {
 		facts := stats.Derive(&result.Run{
 			Dir:     t.TempDir(),
 			Summary: result.Summary{Faults: []result.Fault{first, second}, Outages: found},
-		}, nil)
+		})
 		text := Title(facts) + "\n" + failoverValue(facts).Line()
 		contains(t, text, want...)
 		omits(t, text, "other sites")

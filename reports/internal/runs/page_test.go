@@ -39,11 +39,11 @@ func sampleFacts(t *testing.T, change func(*result.Summary), spoil func(dir stri
 	if spoil != nil {
 		spoil(dir)
 	}
-	run, problems, err := stats.Load(dir)
+	f, err := stats.Open(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return stats.Derive(run, problems)
+	return f
 }
 
 func html(t *testing.T, f *stats.RunStats) string {
@@ -135,43 +135,35 @@ func TestTitleIsTrueOfTheRun(t *testing.T) {
 			t.Errorf("title\n got %s\nwant %s", got, want)
 		}
 	}
-	check("4 nodes sustained 3.00k ops/s; killing node3 had a failover time of 310 ms; "+noLoss, func(*result.Summary) {})
-	check("4 nodes sustained 3.00k ops/s; "+noLoss, func(s *result.Summary) { s.Faults = nil })
-	steady := f.Steady
-	f.Steady.Offered.Value = 4000
-	check("4 nodes completed 3.00k of 4.00k offered ops/s; "+noLoss, func(s *result.Summary) { s.Faults = nil })
-	f.Steady = steady
-	check("4 nodes completed 3.00k ops/s (not confirmed as steady); killing node3 had a failover time of 310 ms; "+noLoss,
-		func(s *result.Summary) { s.Steady.Rule = "a rule" })
-	check("4 nodes sustained 3.00k ops/s; killing node3 had a failover time of 310 ms; "+noLoss, func(s *result.Summary) { s.Steady.Rule, s.Steady.Reached = "a rule", true })
-	f.Steady.Rate.Low, f.Steady.Rate.High = 1600, 3300
-	check("4 nodes completed 3.00k ops/s of 3.00k offered, unevenly (1.60k to 3.30k from second to second); "+noLoss, func(s *result.Summary) { s.Faults = nil })
-	f.Steady = steady
-	check("4 nodes sustained 3.00k ops/s; lost writes were not audited", func(s *result.Summary) { s.Faults, s.Audit.Enabled = nil, false })
-	check("4 nodes sustained 3.00k ops/s; killing node3 had a failover time of 310 ms; 12 acknowledged writes lost; 3 stale reads",
+	check("4 nodes sustained 2.99k ops/s; killing node3 had a failover time of 310 ms; "+noLoss, func(*result.Summary) {})
+	check("4 nodes sustained 2.99k ops/s; "+noLoss, func(s *result.Summary) { s.Faults = nil })
+	check("4 nodes completed 2.99k of 4.00k offered ops/s; "+noLoss, func(s *result.Summary) { s.Faults, s.OfferedOpsPerSec = nil, 4000 })
+	check("4 nodes completed 2.99k ops/s on average; "+noLoss, func(s *result.Summary) { s.Faults, s.Steady.Reached = nil, false })
+	check("4 nodes sustained 2.99k ops/s; lost writes were not audited", func(s *result.Summary) { s.Faults, s.Audit.Enabled = nil, false })
+	check("4 nodes sustained 2.99k ops/s; killing node3 had a failover time of 310 ms; 12 acknowledged writes lost; 3 stale reads",
 		func(s *result.Summary) { s.Audit.Lost, s.Audit.StaleReads = 12, 3 })
-	check("4 nodes sustained 3.00k ops/s; killing node3 had a failover time of 310 ms; 10 acknowledged records could not be read at the end",
+	check("4 nodes sustained 2.99k ops/s; killing node3 had a failover time of 310 ms; 10 acknowledged records could not be read at the end",
 		func(s *result.Summary) { s.Audit.ReadBackFailed, s.Audit.ReadBack = 10, s.Audit.ReadBack-10 })
-	check("4 nodes sustained 3.00k ops/s; killing node3 had a failover time that could not be measured; lost writes were not audited",
+	check("4 nodes sustained 2.99k ops/s; killing node3 had a failover time that could not be measured; lost writes were not audited",
 		func(s *result.Summary) { s.Faults[0].MaxResponseMS, s.Audit.Enabled = nil, false })
-	check("4 nodes sustained 3.00k ops/s; killing node3, the worst of 2 faults, had a failover time of 310 ms; "+noLoss,
+	check("4 nodes sustained 2.99k ops/s; killing node3, the worst of 2 faults, had a failover time of 310 ms; "+noLoss,
 		func(s *result.Summary) { s.Faults[1].Action = "stop" })
-	check("4 nodes sustained 3.00k ops/s; killing node3 had a failover time of 310 ms; 5,740 acknowledged records could not be read at the end", func(s *result.Summary) { s.Audit.ReadBackFailed, s.Audit.ReadBack = s.Audit.ReadBack, 0 })
-	check("4 nodes sustained 3.00k ops/s; killing node3 had a failover time of 310 ms; lost writes could not be checked", func(s *result.Summary) { s.Audit.KeysWritten, s.Audit.ReadBack = 0, 0 })
+	check("4 nodes sustained 2.99k ops/s; killing node3 had a failover time of 310 ms; 5,740 acknowledged records could not be read at the end", func(s *result.Summary) { s.Audit.ReadBackFailed, s.Audit.ReadBack = s.Audit.ReadBack, 0 })
+	check("4 nodes sustained 2.99k ops/s; killing node3 had a failover time of 310 ms; lost writes could not be checked", func(s *result.Summary) { s.Audit.KeysWritten, s.Audit.ReadBack = 0, 0 })
 	seconds := f.Seconds
 	f.Seconds = append([]stats.Second(nil), seconds...)
 	for i := range f.Seconds[11:] {
 		f.Seconds[11+i].OK, f.Seconds[11+i].Failed = 0, 100
 	}
-	check("4 nodes sustained 3.00k ops/s; killing node3 stopped all service for the rest of the run; "+noLoss, func(*result.Summary) {})
-	check("4 nodes sustained 3.00k ops/s; killing node1, node2 and node3, the last of 2 faults, stopped all service for the rest of the run; "+noLoss, func(s *result.Summary) {
+	check("4 nodes sustained 2.99k ops/s; killing node3 stopped all service for the rest of the run; "+noLoss, func(*result.Summary) {})
+	check("4 nodes sustained 2.99k ops/s; killing node1, node2 and node3, the last of 2 faults, stopped all service for the rest of the run; "+noLoss, func(s *result.Summary) {
 		s.Faults[0].AtSec, s.Faults[1].Action, s.Faults[1].Node, s.Faults[1].AtSec = 3, "kill", "node1 node2 node3", 10
 	})
 	if v := failoverValue(f); v.Text != "to the end" || !v.Bad {
 		t.Errorf("service never came back, and the headline says %+v", v)
 	}
 	f.Seconds = seconds
-	check("4 nodes completed 3.00k ops/s for 64 closed-loop clients; "+noLoss,
+	check("4 nodes completed 2.99k ops/s for 64 closed-loop clients; "+noLoss,
 		func(s *result.Summary) { s.Faults, s.Loop, s.Generator.InFlightMax = nil, "closed", 64 })
 }
 
@@ -180,7 +172,7 @@ func TestThroughputIsHeldAgainstWhatWasDue(t *testing.T) {
 	if got, want := throughputCaption(f), "In the worst second, at 10 s, 2,569 of 3,000 operations completed. 431 operations failed or are in doubt (seconds marked red)."; got != want {
 		t.Errorf("caption\n got %s\nwant %s", got, want)
 	}
-	f.Total.Failed = 0
+	f.Run.Summary.All.Failed = 0
 	for i := range f.Seconds {
 		f.Seconds[i].OK, f.Seconds[i].Offered = int64(900+i), int64(900+i)
 	}
@@ -349,7 +341,7 @@ func TestLostWritesAreStamped(t *testing.T) {
 	if !strings.Contains(text, `<p class="stamp">Acknowledged writes lost</p>`) {
 		t.Error("no stamp on a run that lost writes")
 	}
-	if v := Verdicts(f); v[0].Level != result.Fail || v[0].Text != "2 acknowledged writes lost" {
+	if v := Verdicts(f); v[0].Level != result.Fail || !strings.HasPrefix(v[0].Text, "2 acknowledged writes lost") {
 		t.Errorf("first verdict = %+v, want the loss", v[0])
 	}
 }

@@ -5,7 +5,6 @@ import (
 
 	"headroom/loadgen/outage"
 	"headroom/loadgen/result"
-	"headroom/reports/internal/stats"
 	"headroom/reports/page"
 )
 
@@ -21,6 +20,7 @@ const (
 	Failed      Status = "Failed"
 
 	incomplete   Status = "Incomplete run"
+	damaged      Status = "Damaged data"
 	targetMissed Status = "Target missed"
 	invalid      Status = "Invalid run"
 	writesLost   Status = "Acknowledged writes lost"
@@ -29,13 +29,16 @@ const (
 
 var statusTones = map[Status]page.Tone{
 	Passed: page.Good, Completed: page.Good, Undecided: page.Caution, Interrupted: page.Caution, incomplete: page.Caution,
+	damaged: page.Caution,
 }
 
-// runStatus returns the gravest finding of a run.
-func runStatus(f *stats.RunStats) Status {
-	s := &f.Run.Summary
-	checks := Verdicts(f)
-	decision, _ := s.Conclude()
+// Tone returns the color of the status.
+func (s Status) Tone() page.Tone { return statusTones[s] }
+
+// StatusOf returns the gravest finding of a run. Every output that names the verdict of a run uses it.
+func StatusOf(s *result.Summary) Status {
+	checks := s.Verdicts
+	decision, reason := s.Conclude()
 	invalidates := func(v result.Verdict) bool { return v.Level == result.Fail && !v.Undecided && !isLimit(v) }
 
 	switch {
@@ -51,7 +54,9 @@ func runStatus(f *stats.RunStats) Status {
 		return invalid
 	case decision == result.GateFail:
 		return targetMissed
-	case decision != result.GatePass && HasRule(checks, result.RuleInterrupted) && !HasRule(checks, result.RuleEndedEarly):
+	case s.Damage() != nil:
+		return damaged
+	case reason != nil && (s.Interrupted || HasRule(checks, result.RuleInterrupted)) && !HasRule(checks, result.RuleEndedEarly):
 		return Interrupted
 	case decision != result.GatePass:
 		return Undecided
@@ -71,13 +76,15 @@ func HasRule(list []result.Verdict, rule result.Rule) bool {
 // Conclude starts the report of a run or study with its status and the checks that decided it. It creates d.Digest.
 func Conclude(d *page.Document, status Status, checks []result.Verdict) {
 	d.Stamp = string(status)
-	d.Tone = statusTones[status]
+	d.Tone = status.Tone()
 
 	isFailoverGate := outage.HasProofs(checks)
 	var causes, limits, undecided, passed, notes []result.Verdict
 	for _, v := range result.SortedBySeverity(checks) {
 		switch {
 		case v.Rule == result.RuleInterrupted && status == Interrupted:
+			causes = slices.Insert(causes, 0, v)
+		case v.Rule == result.RuleData && v.Undecided: // it qualifies everything else
 			causes = slices.Insert(causes, 0, v)
 		case v.Undecided:
 			undecided = append(undecided, v)

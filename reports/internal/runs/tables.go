@@ -242,9 +242,6 @@ func periodTable(f *stats.RunStats) *page.Table {
 
 // latencyKindTable holds the values behind the percentile curves.
 func latencyKindTable(f *stats.RunStats) *page.Table {
-	if len(f.Curves) == 0 {
-		return nil
-	}
 	t := &page.Table{
 		Name:  "percentiles",
 		Label: "Percentiles of all operations over " + measuredPhaseName(f),
@@ -252,13 +249,14 @@ func latencyKindTable(f *stats.RunStats) *page.Table {
 		Units: map[int]string{1: "us", 2: "us", 3: "us", 4: "us", 5: "us"},
 	}
 
-	for _, c := range f.Curves {
-		if c.Percentiles.Samples == 0 {
-			continue // its logs are empty, which the data check reports
+	all := &f.Run.Summary.All
+	for i, p := range [len(result.Kinds)]result.Percentiles{all.Response, all.Service, all.SchedulingLag} {
+		if p.Samples == 0 {
+			continue
 		}
-		row := page.TextCells(string(c.Kind))
+		row := page.TextCells(string(result.Kinds[i]))
 		for _, name := range result.PercentileNames {
-			row = append(row, PercentileCell(c.Percentiles, name))
+			row = append(row, PercentileCell(p, name))
 		}
 		t.Rows = append(t.Rows, row)
 	}

@@ -55,8 +55,7 @@ func TestReadsAndWritesKeepTheirOwnPercentiles(t *testing.T) {
 
 func TestEachKindOfLatencyHasItsOwnRow(t *testing.T) {
 	f := factsOfSummary(result.Summary{DurationSec: 30})
-	f.Curves = []stats.Curve{{Kind: result.Response, Percentiles: ascending(300)},
-		{Kind: result.Service, Percentiles: ascending(200)}, {Kind: result.SchedulingLag}}
+	f.Run.Summary.All = result.Operation{Response: ascending(300), Service: ascending(200)}
 	reporttest.EqualLines(t, "table", reporttest.TableLines(latencyKindTable(f)),
 		"All operations | p50 [us] | p90 [us] | p99 [us] | p99.9 [us] | max [us]",
 		"response | 301 µs =301 | 302 µs =302 | 303 µs =303 | 304 µs =304 | 305 µs =305",

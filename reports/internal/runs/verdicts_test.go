@@ -24,7 +24,7 @@ func TestASingleAuditFindingChangesTheVerdict(t *testing.T) {
 		reporttest.Equal(t, "stamp", Opening(facts).Stamp, wantStamp)
 		reporttest.Contains(t, auditSentence(facts), sentence)
 		reporttest.Contains(t, reporttest.ValueLines(lostWritesValue(facts))[0]+".", value)
-		reporttest.Equal(t, "failed checks", len(Verdicts(facts)), int(a.Lost+a.ReadBackFailed))
+		reporttest.Equal(t, "failed checks", len(Verdicts(facts)), int(a.ReadBackFailed))
 	}
 	f(result.Audit{ReadBack: 4}, "Completed", "No acknowledged write was lost among the 4 checked", "0 (of 9; all 4 keys were read back).")
 	f(result.Audit{ReadBack: 3}, "Completed", "only 3 of 4 keys could be read back", "only 3 of 4 keys written could be read back).")
@@ -51,7 +51,7 @@ func TestVerdictsAreSortedBySeverityAndNotRepeated(t *testing.T) {
 	f := factsOfSummary(result.Summary{Loop: "closed", Interrupted: true, Generator: result.Generator{InFlightMax: 8},
 		Verdicts: []result.Verdict{{Rule: "NEW", Level: "other"}, {Rule: "INTERRUPTED", Level: result.Warn},
 			{Rule: "LIMITS", Level: result.Fail}}})
-	f.Problems = []string{"a file is missing"}
+	f.Run.Summary.Verdicts = append(f.Run.Summary.Verdicts, result.RuleData.Verdictf(result.Warn, "a file is missing"))
 	var got []string
 	for _, v := range Verdicts(f) {
 		got = append(got, fmt.Sprintf("%s %s %.22s", v.Level, v.Rule, v.Text))
@@ -101,25 +101,7 @@ func TestHitRatioIsShownOnlyIfAReadMissed(t *testing.T) {
 	f(1_000_000, 1, "Hit ratio: 99.9% (of 1,000,000 reads found a record)") // a miss is not rounded away
 }
 
-func TestSteadySecondsAreNamedByWhatTheyExclude(t *testing.T) {
-	check := func(faults, down, migrations int, healthy bool, want string) {
-		t.Helper()
-		f := factsOfSummary(result.Summary{Faults: make([]result.Fault, faults)})
-		f.NodeDownSpans, f.Migrations, f.Steady.Healthy = make([]stats.Span, down), make([]stats.Span, migrations), healthy
-		reporttest.Equal(t, "name", steadySecondsLabel(f), want)
-	}
-	check(0, 0, 0, true, "second")
-	check(0, 1, 0, false, "second")
-	check(0, 1, 1, true, "healthy second")
-	check(1, 0, 0, true, "healthy second")
-	check(1, 0, 0, false, "fault-free second")
-
-	f := factsOfSummary(result.Summary{Steady: result.SteadyState{Rule: "a rule"}})
-	reporttest.EqualLines(t, "no steady state", reporttest.ValueLines(steadyRateValue(f), steadyP99Value(f)),
-		"Steady throughput: no steady state", "Steady p99 latency: no steady state")
-	f.Steady = stats.SteadyState{Reached: true}
-	reporttest.EqualLines(t, "not evaluated", []string{steadyRateValue(f).Label, reporttest.ValueLines(steadyP99Value(f))[0]},
-		"Throughput (not steady)", "p99 latency (not steady): not recorded (no interval log could be read)")
+func TestAnIntervalMayReachFailedOperations(t *testing.T) {
 	open := result.Percentiles{CI99: map[string][2]*float64{"p99": {new(490.0), nil}}}
 	reporttest.Equal(t, "open interval", formatConfidenceInterval(open, "p99"), "(99% interval from 490 µs up to failed operations)")
 }
@@ -146,7 +128,7 @@ func TestRunsWithoutFaultsStateTheirOutagesAndRedundancy(t *testing.T) {
 		reporttest.Contains(t, reporttest.ValueLines(v)[0]+".", want...)
 	}
 	check(failoverValue(f), "not measured", "no timeline).")
-	f.Total = result.Operation{Failed: 1, InDoubt: 1}
+	f.Run.Summary.All = result.Operation{Failed: 1, InDoubt: 1}
 	check(failoverValue(f), "not measured", "; 2 operations failed")
 	found := &result.Outages{StallThresholdMS: 250}
 	f.Run.Summary.Outages = found
@@ -199,7 +181,7 @@ func TestCaptionsHandleEvenAndExtremeRuns(t *testing.T) {
 	f.BinSeconds, f.Seconds = 1, []stats.Second{{T: 0, Offered: 1, OK: 1, P99: nan}, {T: 1, P99: nan}}
 	reporttest.Equal(t, "kept up", throughputCaption(f), "Throughput kept up with the offered load in every second.")
 	reporttest.Equal(t, "no latency", latencyCaption(f), "Response time per second.")
-	f.Seconds[1], f.Total.Failed = stats.Second{T: 1, Offered: 1000, OK: 999}, 1
+	f.Seconds[1], f.Run.Summary.All.Failed = stats.Second{T: 1, Offered: 1000, OK: 999}, 1
 	reporttest.Contains(t, throughputCaption(f), "at 1 s, 999 of 1,000 operations completed. 1 operation failed")
 	reporttest.Equal(t, "label of a second", binLabel(f, stats.Bin{T: 7}), "second 7")
 

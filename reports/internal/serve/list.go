@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"html/template"
+	"io/fs"
 	"math"
 	"net/http"
 	"os"
@@ -16,6 +17,9 @@ import (
 
 	"headroom/loadgen/address"
 	"headroom/loadgen/result"
+	"headroom/loadgen/summary"
+	"headroom/reports/internal/runs"
+	"headroom/reports/internal/stats"
 	"headroom/reports/page"
 	"headroom/workloads/display"
 	"headroom/workloads/text"
@@ -45,30 +49,29 @@ type folderEntry struct {
 	rate, p99US          float64 // operations per second and p99; NaN if the folder has no single value
 	servers, usdPerMonth float64 // the size and price of a recommended cluster; each NaN if unknown
 	sizingJobPath        string  // the Path of the sizing job that this folder belongs to, or ""
-	modTime              time.Time
+	file                 string  // the path of the folder's main document
+	version              string  // changes when a file of the folder does
 }
 
-// verdict summarizes the checks of a folder. Higher values are worse.
-type verdict int
-
-const (
-	verdictNone verdict = iota
-	verdictPassed
-	verdictWarned
-	verdictUndecided
-	verdictMissed
-	verdictInvalid
-	verdictUnreadable
-)
-
-// String returns the verdict as it is shown in the list.
-func (v verdict) String() string {
-	return [...]string{"–", "passed", "warnings", "undecided", "target missed", "invalid", "unreadable"}[v]
+// verdict is the stamp of a folder's report.
+type verdict struct {
+	Text string
+	Tone page.Tone
 }
+
+var unreadable = verdict{Text: "Unreadable"}
 
 // Class returns the verdict's CSS class.
 func (v verdict) Class() string {
-	return [...]string{"faint", "good", "caution", "caution", "bad", "bad", "bad"}[v]
+	if v.Text == "" {
+		return "faint"
+	}
+	return cmp.Or(strings.TrimPrefix(string(v.Tone), "is-"), "bad")
+}
+
+// severity is higher for a worse verdict.
+func (v verdict) severity() int {
+	return slices.Index([]string{"faint", "good", "caution", "bad"}, v.Class())
 }
 
 // Throughput returns the formatted throughput.
@@ -90,57 +93,142 @@ func (e folderEntry) P99() string {
 	return display.Micros(e.p99US)
 }
 
-// documentHeader holds the fields of the documents that the list shows.
-type documentHeader struct {
+// findEntry returns the entry of the folder at path, if it has a report. Server.read completes it.
+func findEntry(path, rel string) (folderEntry, bool) {
+	for _, name := range reportFiles {
+		file := filepath.Join(path, name)
+		info, err := os.Lstat(file)
+		if err != nil || !info.Mode().IsRegular() || (name == "plan.json" && !hasReport(path)) {
+			continue
+		}
+
+		e := folderEntry{Path: rel, Kind: strings.TrimSuffix(name, ".json"), file: file, Started: info.ModTime(),
+			rate: math.NaN(), p99US: math.NaN(), servers: math.NaN(), usdPerMonth: math.NaN()}
+		if name == result.ComparisonFile && result.FormatOf(file) == result.ComparisonFormat {
+			e.Kind = "live comparison"
+		}
+		return e, true
+	}
+	return folderEntry{}, false
+}
+
+// versionOf returns a text that changes with the files of a folder and of its subfolders, such as nodes.
+func versionOf(dir string) string {
+	var size, changed int64
+	for _, pattern := range []string{"*", "*/*"} {
+		names, _ := fs.Glob(os.DirFS(dir), pattern) // the patterns are valid
+		for _, name := range names {
+			if info, err := os.Lstat(filepath.Join(dir, name)); err == nil {
+				size += info.Size()
+				changed = max(changed, info.ModTime().UnixNano())
+			}
+		}
+	}
+	return fmt.Sprint(size, changed)
+}
+
+// read fills in the results of an entry. Summarizing a long run takes seconds, so the entries are cached.
+func (s *Server) read(e *folderEntry) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	e.version = versionOf(filepath.Dir(e.file))
+	if cached, ok := s.entries[e.file]; ok && cached.version == e.version {
+		cached.Inner, cached.sizingJobPath = e.Inner, e.sizingJobPath
+		*e = cached
+		return
+	}
+
+	var err error
+	switch {
+	case e.Kind == "run":
+		err = e.readRun()
+	case e.isSizing():
+		err = e.readSizing()
+	default:
+		err = e.readStudy(s.cfg.Render)
+	}
+	if err != nil {
+		e.Verdict, e.Reason = unreadable, filepath.Base(e.file)
+	}
+
+	if len(s.entries) >= maxScannedEntries {
+		clear(s.entries)
+	}
+	s.entries[e.file] = *e
+}
+
+// readRun shows the figures and the verdict of a run's summary.
+func (e *folderEntry) readRun() error {
+	run, err := summary.Open(filepath.Dir(e.file))
+	if err != nil {
+		return err
+	}
+
+	s := &run.Summary
+	e.Workload, e.Target, e.Started = s.Workload.Name, string(s.Target), cmp.Or(s.Started, e.Started)
+	if s.All.Count > 0 {
+		e.rate, e.p99US = s.AchievedOpsPerSec, s.All.Response.Value("p99")
+	}
+	e.setVerdict(runs.Opening(&stats.RunStats{Run: run}))
+	return nil
+}
+
+// studyHeader holds the fields of the studies that the list shows. Each kind keeps its result in a different field.
+type studyHeader struct {
 	Started  time.Time
 	Workload struct{ Name string }
 	Target   address.MaskedAddress
-	Verdicts []result.Verdict
 
-	Audit       result.Audit
-	Interrupted bool
-	Gate        result.Decision // set for a live comparison
-	Rows        []struct {
+	Rows []struct {
 		MaxRate *float64 `json:"ops_per_s"` // set in the first row of a survey
-	}
-
-	AchievedRate *float64 `json:"achieved_ops_per_s"` // set for a run
-	All          struct {
-		Response result.Percentiles `json:"response_us"`
 	}
 	FoundRate *float64           `json:"answer_ops_per_s"` // set for a rate search
 	Response  result.Percentiles `json:"response_us"`
 }
 
-// readEntry returns the entry of the folder at path, if it has a report.
-func readEntry(path, rel string) (folderEntry, bool) {
-	for _, name := range reportFiles {
-		file := filepath.Join(path, name)
-		info, err := os.Lstat(file)
-		if err != nil || !info.Mode().IsRegular() {
-			continue
-		}
-		if name == "plan.json" && !hasReport(path) {
-			continue
-		}
-
-		e := folderEntry{Path: rel, Kind: strings.TrimSuffix(name, ".json"), modTime: info.ModTime(), Started: info.ModTime(),
-			rate: math.NaN(), p99US: math.NaN(), servers: math.NaN(), usdPerMonth: math.NaN()}
-		if name == result.ComparisonFile && result.FormatOf(file) == result.ComparisonFormat {
-			e.Kind = "live comparison"
-		}
-
-		read := e.readMeasurement
-		if e.isSizing() {
-			read = e.readSizing
-		}
-		if b, err := text.Read(file, maxDocumentBytes); err != nil || read(b) != nil {
-			e.Verdict = verdictUnreadable
-			e.Reason = name
-		}
-		return e, true
+// readStudy shows the result of a study, and the verdict of its report.
+func (e *folderEntry) readStudy(render func(path string) (*page.Document, error)) error {
+	var h studyHeader
+	if err := e.readDocument(&h); err != nil {
+		return err
 	}
-	return folderEntry{}, false
+	d, err := render(filepath.Dir(e.file))
+	if err != nil {
+		return err
+	}
+
+	e.Workload, e.Target, e.Started = h.Workload.Name, string(h.Target), cmp.Or(h.Started, e.Started)
+	e.rate, e.p99US = *cmp.Or(h.FoundRate, &e.rate), h.Response.Value("p99")
+	if len(h.Rows) > 0 {
+		e.rate = *cmp.Or(h.Rows[0].MaxRate, &e.rate)
+	}
+	e.setVerdict(d)
+	return nil
+}
+
+func (e *folderEntry) readDocument(v any) error {
+	b, err := text.Read(e.file, maxDocumentBytes)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(b, v)
+}
+
+// setVerdict gives the entry the stamp of its report, and names the checks that the report shows on top.
+func (e *folderEntry) setVerdict(d *page.Document) {
+	e.Verdict = verdict{d.Stamp, d.Tone}
+	if d.Digest == nil {
+		return
+	}
+
+	var names []string
+	for _, v := range slices.Concat(d.Digest.Reasons, d.Digest.Notes) {
+		if name := page.CheckTitle(v.Rule); v.Level != "pass" && v.Level != "info" && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	e.Reason = strings.Join(names, ", ")
 }
 
 // hasReport reports whether dir contains report.html. That file distinguishes a sizing job's folder from a folder that
@@ -148,65 +236,6 @@ func readEntry(path, rel string) (folderEntry, bool) {
 func hasReport(dir string) bool {
 	_, err := os.Lstat(filepath.Join(dir, "report.html"))
 	return err == nil
-}
-
-// readMeasurement fills in the entry from the document of a run or a study.
-func (e *folderEntry) readMeasurement(document []byte) error {
-	var h documentHeader
-	if err := json.Unmarshal(document, &h); err != nil {
-		return err
-	}
-
-	e.Workload = h.Workload.Name
-	e.Target = string(h.Target)
-	if !h.Started.IsZero() {
-		e.Started = h.Started
-	}
-
-	// Each kind of document keeps its result in a different field.
-	e.rate = *cmp.Or(h.AchievedRate, h.FoundRate, &e.rate)
-	if len(h.Rows) > 0 {
-		e.rate = *cmp.Or(h.Rows[0].MaxRate, &e.rate)
-	}
-	e.p99US = *cmp.Or(h.All.Response.P99, h.Response.P99, &e.p99US)
-	if slices.Contains(h.All.Response.Infinite, "p99") {
-		e.p99US = math.Inf(1)
-	}
-
-	e.setVerdict(&h)
-	return nil
-}
-
-// setVerdict gives the entry the worst verdict in h, and names the checks that led to it.
-func (e *folderEntry) setVerdict(h *documentHeader) {
-	wasStopped := h.Interrupted && !slices.ContainsFunc(h.Verdicts, func(v result.Verdict) bool { return v.Rule == result.RuleEndedEarly })
-	switch {
-	case h.Audit.ReadBackFailed > 0:
-		e.Verdict = verdictInvalid
-	case h.Gate == result.GateFail:
-		e.Verdict = verdictMissed
-	case h.Gate == result.GateUndecided || wasStopped:
-		e.Verdict = verdictUndecided
-	default:
-		e.Verdict = verdictPassed
-	}
-
-	reasons := map[verdict][]string{}
-	for _, v := range h.Verdicts {
-		level := map[result.Level]verdict{result.Fail: verdictInvalid, result.Warn: verdictWarned}[v.Level]
-		if level == verdictInvalid && slices.Contains([]result.Rule{result.RuleSLO, result.RuleLimits, result.RuleMetastable}, v.Rule) {
-			level = verdictMissed
-		}
-		if v.Undecided {
-			level = verdictUndecided
-		}
-
-		e.Verdict = max(e.Verdict, level)
-		if name := page.CheckTitle(result.RuleName(v.Rule)); !slices.Contains(reasons[level], name) {
-			reasons[level] = append(reasons[level], name)
-		}
-	}
-	e.Reason = strings.Join(reasons[e.Verdict], ", ")
 }
 
 // column is a sortable column of the list.
@@ -242,7 +271,7 @@ func listColumns(sizing bool) []column {
 		list = append(list, numericColumn("servers", "Servers", func(e folderEntry) float64 { return e.servers }),
 			numericColumn("cost", "Cost per month", func(e folderEntry) float64 { return e.usdPerMonth }))
 	}
-	return append(list, column{"verdict", "Verdict", false, func(a, b folderEntry) int { return cmp.Compare(b.Verdict, a.Verdict) }, nil})
+	return append(list, column{"verdict", "Verdict", false, func(a, b folderEntry) int { return cmp.Compare(b.Verdict.severity(), a.Verdict.severity()) }, nil})
 }
 
 // columnHeading is a column with the link that sorts by it.
@@ -293,6 +322,11 @@ func (s *Server) serveIndex(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	job := query.Get("job")
 	list := slices.DeleteFunc(s.scanFolders(), func(e folderEntry) bool { return e.sizingJobPath != job })
+	for i := range list {
+		s.read(&list[i])
+	}
+	slices.SortStableFunc(list, func(a, b folderEntry) int { return b.Started.Compare(a.Started) })
+
 	title := display.Plural(len(list), "result")
 	if len(list) > maxListedFolders {
 		list = list[:maxListedFolders]

@@ -8,7 +8,6 @@ package serve
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"io/fs"
 	"net/http"
@@ -45,8 +44,9 @@ type Server struct {
 	cfg Config
 	mux *http.ServeMux
 
-	mu    sync.Mutex   // guards cache; one page is rendered at a time
-	cache []cachedPage // least recently used first
+	mu      sync.Mutex             // guards the caches; one folder is read at a time
+	cache   []cachedPage           // least recently used first
+	entries map[string]folderEntry // by file
 }
 
 type cachedPage struct {
@@ -63,7 +63,7 @@ func New(cfg Config) (*Server, error) {
 	if !info.IsDir() {
 		return nil, fmt.Errorf("%s is not a directory", cfg.Dir)
 	}
-	s := &Server{cfg: cfg, mux: http.NewServeMux()}
+	s := &Server{cfg: cfg, mux: http.NewServeMux(), entries: map[string]folderEntry{}}
 	s.mux.HandleFunc("GET /{$}", s.serveIndex)
 	s.mux.HandleFunc("GET /report", s.serveReport)
 	s.mux.HandleFunc("GET /compare", s.serveComparison)
@@ -79,7 +79,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	loopback.Guard(s.mux).ServeHTTP(w, r)
 }
 
-// scanFolders lists the folders, the newest first. Symbolic links are not followed.
+// scanFolders lists the folders by path, without their results. Symbolic links are not followed.
 func (s *Server) scanFolders() (list []folderEntry) {
 	seen := 0
 	job := -1 // the index in list of the last sizing job, or -1 before the first
@@ -100,7 +100,7 @@ func (s *Server) scanFolders() (list []folderEntry) {
 			return filepath.SkipDir
 		}
 
-		e, ok := readEntry(path, rel)
+		e, ok := findEntry(path, rel)
 		if !ok {
 			return nil
 		}
@@ -117,7 +117,6 @@ func (s *Server) scanFolders() (list []folderEntry) {
 		return nil
 	})
 
-	slices.SortStableFunc(list, func(a, b folderEntry) int { return cmp.Or(b.Started.Compare(a.Started), cmp.Compare(a.Path, b.Path)) })
 	return list
 }
 
@@ -130,6 +129,7 @@ func (s *Server) findFolders(names []string) (list []folderEntry, err error) {
 		if i < 0 {
 			return nil, fmt.Errorf("run folder %q not found", n)
 		}
+		s.read(&all[i])
 		list = append(list, all[i])
 	}
 	sort.SliceStable(list, func(i, j int) bool { return list[i].Started.Before(list[j].Started) })
@@ -139,7 +139,7 @@ func (s *Server) findFolders(names []string) (list []folderEntry, err error) {
 func (s *Server) serveReport(w http.ResponseWriter, r *http.Request) {
 	names := r.URL.Query()["run"]
 	if len(names) != 1 {
-		http.Error(w, "specify one run: /report?run=FOLDER", http.StatusBadRequest)
+		writeError(w, http.StatusBadRequest, nil, "specify one run: /report?run=FOLDER")
 		return
 	}
 	s.respond(w, names, func(paths []string) (*page.Document, error) { return s.cfg.Render(paths[0]) })
@@ -148,7 +148,7 @@ func (s *Server) serveReport(w http.ResponseWriter, r *http.Request) {
 func (s *Server) serveComparison(w http.ResponseWriter, r *http.Request) {
 	names := r.URL.Query()["run"]
 	if len(names) < 2 || len(names) > maxComparedRuns {
-		http.Error(w, fmt.Sprintf("select 2 to %d runs, not %d", maxComparedRuns, len(names)), http.StatusBadRequest)
+		writeError(w, http.StatusBadRequest, nil, fmt.Sprintf("select 2 to %d runs, not %d", maxComparedRuns, len(names)))
 		return
 	}
 	s.respond(w, names, s.cfg.Compare)
@@ -158,20 +158,27 @@ func (s *Server) serveComparison(w http.ResponseWriter, r *http.Request) {
 func (s *Server) respond(w http.ResponseWriter, names []string, render func([]string) (*page.Document, error)) {
 	list, err := s.findFolders(names)
 	if err != nil {
-		http.Error(w, err.Error(), http.StatusNotFound)
+		writeError(w, http.StatusNotFound, names, err.Error())
 		return
 	}
 
-	// The key includes the modification times, so that a result that was rewritten is rendered again.
+	// The key includes the versions, so that a run that has gone on, or was rewritten, is rendered again.
 	key := ""
 	paths := make([]string, len(list))
 	for i, e := range list {
 		paths[i] = filepath.Join(s.cfg.Dir, e.Path)
-		key += fmt.Sprintf("%q %d ", e.Path, e.modTime.UnixNano())
+		key += fmt.Sprintf("%q %q ", e.Path, e.version)
+		names[i] = e.Path
 	}
-	html, err := s.renderCached(key, func() (*page.Document, error) { return render(paths) })
+	html, err := s.renderCached(key, func() (*page.Document, error) {
+		d, err := render(paths)
+		if err == nil {
+			d.Served = &page.Served{Folders: names}
+		}
+		return d, err
+	})
 	if err != nil {
-		http.Error(w, err.Error(), http.StatusUnprocessableEntity)
+		writeError(w, http.StatusUnprocessableEntity, names, err.Error())
 		return
 	}
 
@@ -204,4 +211,12 @@ func (s *Server) renderCached(key string, render func() (*page.Document, error))
 		s.cache = slices.Delete(s.cache, 0, 1)
 	}
 	return b.Bytes(), nil
+}
+
+// writeError writes a page that states why there is no report, and leads back to the list.
+func writeError(w http.ResponseWriter, status int, folders []string, text string) {
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.WriteHeader(status)
+	d := &page.Document{Kind: "Headroom reports", Title: "No report", Lead: text, Served: &page.Served{Folders: folders}}
+	_ = page.WriteHTML(w, d) // fails only if the client has disconnected
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"headroom/loadgen/result"
+	"headroom/reports/internal/studies"
 	"headroom/reports/page"
 	"headroom/reports/sample"
 )
@@ -74,17 +75,19 @@ func TestRunsAreListedNewestFirstAndEscaped(t *testing.T) {
 func TestTheListShowsResultsAndSortsByAnyColumn(t *testing.T) {
 	s, _ := server(t)
 	for name, x := range map[string]struct {
-		rate, p99 float64
+		latencies sample.Latencies
 		verdict   result.Verdict
-	}{"old": {9000, 500, result.Verdict{Rule: "AUDIT", Level: result.Fail}}, "week/new": {10000, 2000, result.Verdict{Rule: "R10", Level: result.Warn}}} {
-		if err := sample.EditSummary(filepath.Join(s.cfg.Dir, name), func(s *result.Summary) {
-			s.AchievedOpsPerSec, s.All.Response.P99, s.Verdicts = x.rate, &x.p99, []result.Verdict{x.verdict}
-		}); err != nil {
+	}{
+		"old":      {sample.Latencies{500: 9000}, result.Verdict{Rule: "AUDIT", Level: result.Fail}},
+		"week/new": {sample.Latencies{2000: 10000}, result.Verdict{Rule: "R4", Level: result.Warn}},
+	} {
+		run := result.Summary{DurationSec: 1, Started: time.Unix(int64(len(name)), 0), Verdicts: []result.Verdict{x.verdict}}
+		if err := sample.WriteExact(filepath.Join(s.cfg.Dir, name), run, []sample.Second{{Op: "get", OK: x.latencies}}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	text := get(s, "/", "localhost").Body.String()
-	for _, want := range []string{">9.00k ops/s<", ">500 µs<", ">invalid<", ">warnings<", ">Interference<", "sort=date&amp;order=ascending"} {
+	for _, want := range []string{">9.00k ops/s<", ">500 µs<", ">Invalid run<", ">Completed<", ">Goodput<", "sort=date&amp;order=ascending"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the list lacks %q", want)
 		}
@@ -182,29 +185,48 @@ func TestASizingJobIsOneRowWithServersAndCost(t *testing.T) {
 			}
 		}
 	}
-	f("/?sort=cost", "5 results", ">week2<", ">valkey<", ">6 × m7g.large<", ">$99<", ">target missed<",
-		">week<", `"/?job=week"`, ">shop<", ">4 × r6g.large<", ">$1,234<", ">passed<", ">old<")
-	f("/?sort=folder", ">week3<", ">none<", ">week4<", ">unreadable<")
+	f("/?sort=cost", "5 results", ">week2<", ">valkey<", ">6 × m7g.large<", ">$99<", ">Target missed<",
+		">week<", `"/?job=week"`, ">shop<", ">4 × r6g.large<", ">$1,234<", ">Passed<", ">old<")
+	f("/?sort=folder", ">week3<", ">none<", ">week4<", ">Unreadable<")
 	f("/?job=week", "1 result of the sizing job week", "job=week", ">week/new<")
 	f("/report?run=week/new", "report of ")
 	s.cfg.Dir = filepath.Join(s.cfg.Dir, "week")
 	f("/", "1 result<", ">4 × r6g.large<")
 }
 
-func TestSurveysAndLiveComparisonsAreListedWithTheirVerdicts(t *testing.T) {
+func TestAStudyIsListedWithTheStampOfItsReport(t *testing.T) {
 	f := func(name, text, want string) {
 		t.Helper()
 		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+		s, err := New(Config{Dir: dir, Render: studies.Document})
+		if err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		e, _ := readEntry(dir, ".")
-		if got := fmt.Sprint(e.Kind, ", ", e.Throughput(), ", ", e.Verdict); got != want {
+		e, _ := findEntry(dir, ".")
+		s.read(&e)
+		if got := fmt.Sprint(e.Kind, ", ", e.Throughput(), ", ", e.Verdict.Text); got != want {
 			t.Errorf("%s is listed as %q, want %q", text, got, want)
 		}
 	}
 	const live = `{"format":"headroom-comparison/1","candidate":"b","gate":`
-	f("comparison.json", live+`"pass"}`, "live comparison, –, passed")
-	f("comparison.json", live+`"fail"}`, "live comparison, –, target missed")
-	f("survey.json", `{"interrupted":true,"rows":[{"ops_per_s":500}]}`, "survey, 500 ops/s, undecided")
+	f("comparison.json", live+`"undecided"}`, "live comparison, –, Undecided")
+	f("comparison.json", live+`"fail","verdicts":[{"rule":"GATE","level":"fail"}]}`, "live comparison, –, Failed")
+	f("survey.json", `{"format":"headroom-survey/1","interrupted":true,"rows":[{"ops_per_s":500}]}`, "survey, 500 ops/s, Interrupted")
+	for _, name := range []string{"run", "knee", "matrix", "device"} {
+		f(name+".json", "{}", name+", –, Unreadable")
+	}
+}
+
+func TestEveryPageLinksToTheListAndNamesItsFolders(t *testing.T) {
+	s, _ := server(t)
+	for target, want := range map[string]string{
+		"/report?run=week/new":          "</a> › <strong>week/new</strong></nav>",
+		"/compare?run=week/new&run=old": "</a> › <strong>old</strong>, <strong>week/new</strong></nav>",
+		"/report?run=%3Cb%3E":           "</a> › <strong>&lt;b&gt;</strong></nav>",
+		"/compare?run=old":              "</a></nav>",
+	} {
+		if text := get(s, target, "localhost").Body.String(); !strings.Contains(text, `<a href="/">All results`+want) {
+			t.Errorf("%s lacks the link to the list, followed by %q", target, want)
+		}
+	}
 }

@@ -2,11 +2,11 @@ package serve
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"math"
 
 	"headroom/planner/planfile"
+	"headroom/reports/page"
 	"headroom/workloads/display"
 )
 
@@ -41,9 +41,9 @@ type recommendation struct {
 func (e folderEntry) isSizing() bool { return e.Kind == "plan" || e.Kind == "comparison" }
 
 // readSizing fills in the entry from the document of a sizing job.
-func (e *folderEntry) readSizing(document []byte) error {
+func (e *folderEntry) readSizing() error {
 	var h sizingHeader
-	if err := json.Unmarshal(document, &h); err != nil {
+	if err := e.readDocument(&h); err != nil {
 		return err
 	}
 	e.Workload = h.Requirements.Name
@@ -52,7 +52,7 @@ func (e *folderEntry) readSizing(document []byte) error {
 	switch i := cmp.Or(h.Answer, h.Recommended); {
 	case i == nil:
 		e.Cluster = "none"
-		e.Verdict = verdictMissed
+		e.Verdict = verdict{Text: "Target missed"}
 		e.Reason = "no cluster is recommended"
 		return nil
 	case *i >= 0 && *i < len(h.Candidates):
@@ -70,10 +70,10 @@ func (e *folderEntry) readSizing(document []byte) error {
 	e.servers = float64(r.Servers)
 	e.usdPerMonth = *cmp.Or(r.USDPerMonth, &e.usdPerMonth)
 	e.Verdict = map[string]verdict{
-		"confirmed":                  verdictPassed,
-		"refuted":                    verdictMissed,
-		"consistent under emulation": verdictWarned,
-		"not checked":                verdictWarned,
+		"confirmed":                  {"Passed", page.Good},
+		"refuted":                    {Text: "Target missed"},
+		"consistent under emulation": {"Warnings", page.Caution},
+		"not checked":                {"Warnings", page.Caution},
 	}[r.Outcome]
 	return nil
 }

@@ -2,14 +2,12 @@ package stats
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
-	"sort"
 
-	"headroom/loadgen/hlog"
 	"headroom/loadgen/result"
+	"headroom/loadgen/summary"
 	"headroom/workloads/display"
 	"headroom/workloads/numeric"
 )
@@ -24,10 +22,18 @@ type NodeRow struct {
 	CPUPct          float64 // median, in percent of one core
 }
 
-// Derive computes the RunStats of a run. run and problems are the results of Load.
-func Derive(run *result.Run, problems []string) *RunStats {
-	f := &RunStats{Run: run, Problems: problems}
-	f.Total = sumOperations(run)
+// Open reads a run folder for a report.
+func Open(dir string) (*RunStats, error) {
+	run, err := summary.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	return Derive(run), nil
+}
+
+// Derive computes the RunStats of a summarized run.
+func Derive(run *result.Run) *RunStats {
+	f := &RunStats{Run: run}
 	f.Seconds = SecondsOf(run)
 	f.MigrationBacklog = pendingMigrations(run)
 	f.Migrations = migrationPeriods(f.MigrationBacklog)
@@ -66,62 +72,21 @@ func (rs *RunStats) EndSec() float64 {
 	return max(end, 1)
 }
 
-func sumOperations(run *result.Run) (t result.Operation) {
-	for _, o := range run.Summary.Operations {
-		t.Count += o.Count
-		t.OK += o.OK
-		t.Failed += o.Failed
-		t.InDoubt += o.InDoubt
-		t.NotFound += o.NotFound
-	}
-	return t
-}
-
 // SecondsOf returns the operation counts of each second of the measured phase, summed over all kinds of operation.
-func SecondsOf(run *result.Run) []Second {
-	bySecond := map[int]*Second{}
+func SecondsOf(run *result.Run) (list []Second) {
 	for _, r := range run.Series {
 		if r.TSec < 0 {
 			continue
 		}
-		s := bySecond[r.TSec]
-		if s == nil {
-			s = &Second{T: r.TSec, P50: math.NaN(), P99: math.NaN(), Max: math.NaN()}
-			bySecond[r.TSec] = s
+		if len(list) == 0 || list[len(list)-1].T != r.TSec {
+			list = append(list, Second{T: r.TSec, P50: math.NaN(), P99: math.NaN(), Max: math.NaN()})
 		}
+		s := &list[len(list)-1]
 		s.Offered += r.Offered
 		s.OK += r.OK
 		s.Failed += r.Failed + r.InDoubt
 	}
-
-	out := make([]Second, 0, len(bySecond))
-	for _, s := range bySecond {
-		out = append(out, *s)
-	}
-	sort.Slice(out, func(i, j int) bool { return out[i].T < out[j].T })
-	return out
-}
-
-// countFailed counts the failed and in-doubt operations in the logs and seconds that m covers.
-func (rs *RunStats) countFailed(kind result.Kind, m mergeResult) (n int64) {
-	if kind == result.SchedulingLag {
-		return 0 // an operation that failed was still submitted, late or not
-	}
-
-	if m.firstCorruptSecond == math.MaxInt { // no log is corrupt, so the totals of run.json apply
-		for op := range m.openedOps {
-			o := rs.Run.Summary.Operations[op]
-			n += o.Failed + o.InDoubt
-		}
-		return n
-	}
-
-	for _, r := range rs.Run.Series {
-		if m.openedOps[r.Op] && r.TSec >= 0 && r.TSec < m.firstCorruptSecond {
-			n += r.Failed + r.InDoubt
-		}
-	}
-	return n
+	return list
 }
 
 // useSeriesLatencies takes the per-second latencies of the busiest operation from series.csv. It is used when
@@ -146,103 +111,6 @@ func (rs *RunStats) useSeriesLatencies() {
 			s.Max = r.ResponseMaxUS
 		}
 	}
-}
-
-// steadySeconds returns the whole seconds after the warm-up that lie outside every fault's window.
-// If at least minSteadySeconds of them have all nodes up and no migration in progress, it returns only
-// those, and healthy is true.
-func (rs *RunStats) steadySeconds() (set map[int]bool, healthy bool) {
-	faultWindows := rs.faultWindows()
-	faultFree := map[int]bool{}
-	healthySeconds := map[int]bool{}
-	for _, s := range rs.Seconds {
-		from, to := float64(s.T), float64(s.T+1)
-		if to > rs.Run.Summary.DurationSec+0.001 && rs.Run.Summary.DurationSec > 0 {
-			continue // a partial second, or one after the end of the load
-		}
-		if x := rs.Run.Summary.Steady; x.Reached && from < x.FromSec {
-			continue // the warm-up, as the load generator detected it
-		}
-		if overlapsAny(faultWindows, from, to) {
-			continue
-		}
-
-		faultFree[s.T] = true
-		if !overlapsAny(rs.Migrations, from, to) && !overlapsAny(rs.NodeDownSpans, from, to) {
-			healthySeconds[s.T] = true
-		}
-	}
-
-	if len(healthySeconds) >= minSteadySeconds {
-		return healthySeconds, true
-	}
-	return faultFree, false
-}
-
-// faultWindows returns the time around each fault, and its outages, which may last longer.
-func (rs *RunStats) faultWindows() (list []Span) {
-	s := &rs.Run.Summary
-	for _, x := range s.Faults {
-		list = append(list, Span{From: x.AtSec - faultWindowBeforeSec, To: x.AtSec + faultWindowAfterSec})
-		for _, o := range s.EffectOf(&x).Outages {
-			list = append(list, Span{From: o.StartSec, To: o.EndSec()})
-		}
-	}
-	return list
-}
-
-func overlapsAny(spans []Span, from, to float64) bool {
-	for _, s := range spans {
-		if to > s.From && from < s.To {
-			return true
-		}
-	}
-	return false
-}
-
-// unsteadyReason returns the load generator's reason why the run had no steady state, or "" if it had one or was not
-// checked. Only a failure or a warning, such as drift, counts as a reason. If faults or a schedule left too few seconds
-// to check, the load generator adds only a note, which does not count.
-func (rs *RunStats) unsteadyReason() string {
-	s := rs.Run.Summary.Steady
-	for _, v := range rs.Run.Summary.Verdicts {
-		switch {
-		case v.Rule != result.RuleSteadyState:
-		case v.Level == result.Warn && s.Rule != "" && !s.Reached && s.Reason != "":
-			return s.Reason
-		case v.Level == result.Fail:
-			return v.Text
-		}
-	}
-	return ""
-}
-
-// summarizeSteady summarizes the steady seconds in set, whose response times are in response.
-func (rs *RunStats) summarizeSteady(set map[int]bool, healthy bool, response *hlog.Counts) SteadyState {
-	s := SteadyState{Seconds: len(set), Healthy: healthy, WhyNotSteady: rs.unsteadyReason()}
-	if s.WhyNotSteady != "" {
-		return s
-	}
-	if len(set) < minSteadySeconds {
-		s.WhyNotSteady = fmt.Sprintf("only %s outside fault windows, %d needed", display.Plural(len(set), "whole second"), minSteadySeconds)
-		return s
-	}
-
-	var rates, offered []float64
-	var failed int64
-	for _, x := range rs.Seconds {
-		if set[x.T] {
-			rates = append(rates, float64(x.OK))
-			offered = append(offered, float64(x.Offered))
-			failed += x.Failed
-		}
-	}
-
-	s.Reached = true
-	s.Rate = Median(rates)
-	s.Offered = Median(offered)
-	s.Response = result.Summarize(response.Histogram(), failed)
-	return s
 }
 
 // pendingMigrations sums the pending migrations of all nodes over time. Each sample of a node counts
@@ -372,7 +240,7 @@ func nodeRows(run *result.Run) []NodeRow {
 		}
 
 		if len(cpu) > 0 {
-			r.CPUPct = Median(cpu).Value
+			r.CPUPct = numeric.Median(cpu)
 		}
 		out = append(out, r)
 	}

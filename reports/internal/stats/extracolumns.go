@@ -20,6 +20,9 @@ const numKnownColumns = 10
 // maxExtraColumns is the maximum number of additional columns that are read.
 const maxExtraColumns = 24
 
+// maxLines limits the lines that are read from one file.
+const maxLines = 10_000_000
+
 // ExtraColumn is an additional column of nodes/NODE.csv: one metric of each node or device.
 type ExtraColumn struct {
 	Column string
@@ -38,9 +41,9 @@ func readExtraColumns(run *result.Run) []ExtraColumn {
 	for node := range run.Nodes {
 		f, err := os.Open(filepath.Join(run.Dir, "nodes", filepath.Base(node)+".csv"))
 		if err != nil {
-			continue // Load has reported the problem
+			continue // a verdict reports the problem
 		}
-		readNodeExtraColumns(io.LimitReader(f, maxFileBytes), node, byName)
+		readNodeExtraColumns(f, node, byName)
 		f.Close()
 	}
 
@@ -66,7 +69,7 @@ func readNodeExtraColumns(in io.Reader, node string, byName map[string]*ExtraCol
 	for range maxLines {
 		line, err := r.Read()
 		if err != nil {
-			return // the end of the file, or corruption that Load has reported
+			return // the end of the file, or corruption that a verdict reports
 		}
 		t, err := strconv.ParseFloat(line[0], 64)
 		if err != nil || !numeric.IsFinite(t) {

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"headroom/workloads/display"
 )
 
 // addColumns adds columns to a CSV file of the folder.
@@ -83,41 +81,4 @@ func TestFurtherColumnsOfNodesAreShown(t *testing.T) {
 	if len(f.StopWrites) != 2 || f.StopWrites[1] != (Span{From: 10, To: 15, Node: "node2"}) {
 		t.Errorf("writes stopped in %+v, want from 10 to 15 s", f.StopWrites)
 	}
-	if len(f.Problems) != 0 {
-		t.Errorf("problems = %q", f.Problems)
-	}
 }
-
-func TestAClockThatStepsBackIsNamed(t *testing.T) {
-	f := derive(t, nil, func(dir string) {
-		path := filepath.Join(dir, "get-response.hlog")
-		b, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		lines := strings.Split(string(b), "\n")
-		for i := range lines { // from the 21st interval on, everything is 5 s earlier
-			from, rest, ok := strings.Cut(lines[i], ".")
-			if !ok || i < 24 || !strings.HasPrefix(from, "1") {
-				continue
-			}
-			var sec int64
-			for _, c := range from {
-				sec = sec*10 + int64(c-'0')
-			}
-			lines[i] = strings.Replace(lines[i], from+"."+rest, formatWhole(sec-5)+"."+rest, 1)
-		}
-		if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	})
-	if text := strings.Join(f.Problems, " "); !strings.Contains(text, "clock stepped back") {
-		t.Errorf("problems = %q, want the step named", f.Problems)
-	}
-	if f.Curves[0].Percentiles.Samples != f.Total.Count {
-		t.Errorf("%d samples remain of %d", f.Curves[0].Percentiles.Samples, f.Total.Count)
-	}
-}
-
-// formatWhole prints a whole number.
-func formatWhole(n int64) string { return strings.ReplaceAll(display.Count(n), ",", "") }

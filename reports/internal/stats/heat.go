@@ -55,15 +55,9 @@ func newHeatBuilder(span float64) *heatBuilder {
 	return h
 }
 
-// maxHeatColumns limits the number of columns if the clock jumped ahead during the run.
-const maxHeatColumns = 4 * maxColumns
-
 func (h *heatBuilder) add(second int, c *hlog.Counts) {
-	columnStart := second - floorMod(second, h.heat.Step)
+	columnStart := second - second%h.heat.Step
 	if n := len(h.heat.Columns); n == 0 || h.heat.Columns[n-1].T != columnStart {
-		if n >= maxHeatColumns {
-			return
-		}
 		h.heat.Columns = append(h.heat.Columns, HeatColumn{T: columnStart, Counts: make([]int64, numHeatRows)})
 	}
 	col := &h.heat.Columns[len(h.heat.Columns)-1]

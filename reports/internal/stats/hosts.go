@@ -1,11 +1,7 @@
 package stats
 
 import (
-	"errors"
-	"io/fs"
 	"math"
-	"os"
-	"path/filepath"
 
 	"headroom/loadgen/result"
 	"headroom/workloads/numeric"
@@ -22,24 +18,17 @@ type Host struct {
 
 // readHosts fills in Hosts from hosts.json and hosts.csv.
 func (rs *RunStats) readHosts() {
-	if _, err := os.Stat(filepath.Join(rs.Run.Dir, result.HostsFile)); errors.Is(err, fs.ErrNotExist) {
-		return
-	}
 	var doc result.Hosts
 	if err := result.ReadStudy(rs.Run.Dir, result.HostsFile, result.HostsFormat, &doc); err != nil {
-		rs.Problems = append(rs.Problems, result.HostsFile+" is corrupt and left out: "+err.Error()+".")
-		return
+		return // the run was not on hosts, or a verdict reports the damage
 	}
 
 	samples := map[string][]result.HostSample{}
-	problem := rs.Run.SalvageHostSamples(func(role string, s result.HostSample) {
+	_ = rs.Run.EachHostSample(func(role string, s result.HostSample) {
 		if s.TSec >= 1 && s.TSec <= rs.Run.Summary.DurationSec+1 { // a sample covers the second before its time
 			samples[role] = append(samples[role], s)
 		}
 	})
-	if problem != "" {
-		rs.Problems = append(rs.Problems, problem)
-	}
 
 	for _, h := range doc.Hosts {
 		var memory, received, sent, read, written []float64

@@ -38,11 +38,11 @@ func writeExactRun(t *testing.T, durationSec float64, seconds ...sample.Second) 
 
 func load(t *testing.T, dir string) *RunStats {
 	t.Helper()
-	run, problems, err := Load(dir)
+	f, err := Open(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return Derive(run, problems)
+	return f
 }
 
 // percentileList returns p50, p90, p99, p99.9 and the maximum, with NaN for a missing one.
@@ -74,18 +74,8 @@ func TestPercentilesOfASecondCoverAllOperations(t *testing.T) {
 	same(t, "first bin", f.Bins[0], Bin{Seconds: 1, OK: 1000, OKLow: 1000, OKHigh: 1000, Offered: 1007,
 		P50: 400, P99: 1500, P999: 6000, Max: 20000, P99Low: 1500, P99High: 1500})
 	same(t, "last bin", f.Bins[3], Bin{T: 3, Seconds: 1, Offered: 5, P50: nan, P99: nan, P999: nan, Max: nan, P99Low: nan, P99High: nan})
-	same(t, "problems", f.Problems, nil)
 	same(t, "operation of the seconds", f.LatencyOp, "")
 
-	visited := map[int]int64{}
-	_, ok := EachInterval(f.Run, func(t int, _ string, bins []hlog.Bin) {
-		visited[t] += 0 // an empty second is visited too
-		for _, b := range bins {
-			visited[t] += b.Count
-		}
-	})
-	same(t, "EachInterval", visited, map[int]int64{0: 1000, 1: 200, 2: 197, 3: 0})
-	same(t, "EachInterval found a log", ok, true)
 }
 
 // longRun has 401 seconds: bins of 2 s, heat map columns of 5 s, and windows of 2 s per operation.
@@ -136,7 +126,7 @@ func TestStepIsTheSmallestRoundWidthThatFits(t *testing.T) {
 		full := float64(400 * w)
 		same(t, "steps at and beyond a full chart", []int{roundBinWidth(full, 400), roundBinWidth(full+1, 400)}, widths[i:i+2])
 	}
-	same(t, "step of 400 s", Derive(&result.Run{Summary: result.Summary{DurationSec: 400}}, nil).BinSeconds, 1)
+	same(t, "step of 400 s", Derive(&result.Run{Summary: result.Summary{DurationSec: 400}}).BinSeconds, 1)
 }
 
 // window is one decoded record of WindowGroup.Data. Counts maps microseconds, rounded to 10, to operations.
@@ -227,13 +217,13 @@ func TestCurvesCountFailedOperationsExceptInTheSchedulingLag(t *testing.T) {
 	f := load(t, writeExactRun(t, 1,
 		sample.Second{Op: "get", OK: sample.Latencies{4000: 5000, 8000: 4000}, Failed: 5},
 		sample.Second{Op: "put", OK: sample.Latencies{16000: 900, 40000: 80}, Failed: 6, InDoubt: 9}))
-	same(t, "response", percentileList(f.Curves[0].Percentiles), []float64{4000, 8000, 16000, nan, nan})
-	same(t, "service", percentileList(f.Curves[1].Percentiles), []float64{3000, 6000, 12000, nan, nan})
-	same(t, "scheduling lag", percentileList(f.Curves[2].Percentiles), []float64{1000, 2000, 4000, 10000, 10000})
-	same(t, "totals", percentileList(OverallPercentiles(f.Run)), []float64{4000, 8000, 16000, nan, nan})
+	all := &f.Run.Summary.All
+	same(t, "response", percentileList(all.Response), []float64{4000, 8000, 16000, nan, nan})
+	same(t, "service", percentileList(all.Service), []float64{3000, 6000, 12000, nan, nan})
+	same(t, "scheduling lag", percentileList(all.SchedulingLag), []float64{1000, 2000, 4000, 10000, 10000})
 	for i, samples := range []int64{10_000, 10_000, 9980} {
-		if c := f.Curves[i]; c.Kind != result.Kinds[i] || c.Percentiles.Samples != samples || c.CompletedShare != 9980/float64(samples) {
-			t.Errorf("%s curve has %d samples and is finite to %v, want 9,980 of %d", c.Kind, c.Percentiles.Samples, c.CompletedShare, samples)
+		if c := f.Curves[i]; c.Kind != result.Kinds[i] || c.CompletedShare != 9980/float64(samples) {
+			t.Errorf("%s curve is finite to %v, want 9,980 of %d", c.Kind, c.CompletedShare, samples)
 		}
 	}
 	// A curve has 50 points per nine, up to half a sample: log10(20,000) = 4.301 nines.
@@ -244,7 +234,7 @@ func TestCurvesCountFailedOperationsExceptInTheSchedulingLag(t *testing.T) {
 	same(t, "nines of the last two of these", []float64{-math.Log10(1 - c.Points[125].P), -math.Log10(1 - c.Points[150].P)}, []float64{2.5, 3})
 	// n >= 6.6349 p/(1-p) holds up to 1-p = 1/1508.2, which is 3.178 nines.
 	same(t, "supported nines", -math.Log10(1-c.MaxSupportedQuantile), 3.17)
-	empty := CurveOf(hlog.NewCounts())
+	empty := CurveOf(result.Response, hlog.NewCounts())
 	same(t, "empty curve", []float64{empty.CompletedShare, empty.MaxSupportedQuantile, float64(len(empty.Points))}, []float64{1, 0, 0})
 }
 
@@ -278,24 +268,10 @@ func TestLatenciesEndBeforeTheFirstCorruptInterval(t *testing.T) {
 	dir := writeExactRun(t, 3, seconds...)
 	edit(t, dir, "put-response.hlog", func(lines []string) []string { return append(lines[:len(lines)-1], "garbage") })
 	f := load(t, dir)
-	same(t, "samples", f.Curves[0].Percentiles.Samples, 2*(100+10+2+3))
+	same(t, "samples", f.Run.Summary.All.Response.Samples, 3*(100+10+2+3))
+	same(t, "curves", len(f.Curves), 0)
 	same(t, "p50 by second", []float64{f.Seconds[1].P50, f.Seconds[2].P50}, []float64{400, nan})
-	same(t, "problems", f.Problems, []string{
-		"put-response.hlog is corrupt from its interval 3 on: latencies from second 2 on are left out: a line is not an " +
-			"interval record."})
-}
-
-func TestALogWithLessThan99PercentOfItsSamplesIsReported(t *testing.T) {
-	for lost, want := range map[int64][]string{
-		10: nil,
-		11: {"get-service.hlog holds 989 of 1,000 samples: the curves and per-second percentiles use only those."},
-	} {
-		dir := writeExactRun(t, 3, sample.Second{T: 0, Op: "get", OK: sample.Latencies{400: 600}},
-			sample.Second{T: 1, Op: "get", OK: sample.Latencies{400: 400 - lost}},
-			sample.Second{T: 2, Op: "get", OK: sample.Latencies{400: lost}})
-		edit(t, dir, "get-service.hlog", func(lines []string) []string { return lines[:len(lines)-1] })
-		same(t, "problems", load(t, dir).Problems, want)
-	}
+	reporttest.Contains(t, f.Run.Summary.Damage().Text, "put-response.hlog is cut short")
 }
 
 func TestWithoutLogsTheSecondsShowTheBusiestOperation(t *testing.T) {
@@ -304,12 +280,10 @@ func TestWithoutLogsTheSecondsShowTheBusiestOperation(t *testing.T) {
 		Series: []result.SeriesRow{
 			{TSec: -1, Op: "get", OK: 50},
 			{Op: "get", OK: 9, ResponseP50US: 400, ResponseP90US: 700, ResponseP99US: 1500, ResponseMaxUS: 6000},
-			{Op: "put", OK: 5, ResponseP50US: 900, ResponseP90US: 1100, ResponseP99US: 2500, ResponseMaxUS: 8000}}}, nil)
+			{Op: "put", OK: 5, ResponseP50US: 900, ResponseP90US: 1100, ResponseP99US: 2500, ResponseMaxUS: 8000}}})
 	same(t, "operation", f.LatencyOp, "get")
 	same(t, "bins", f.Bins,
 		[]Bin{{Seconds: 1, OK: 14, OKLow: 14, OKHigh: 14, P50: 400, P99: 1500, P999: nan, Max: 6000, P99Low: 1500, P99High: 1500}})
-	_, hasLogs := EachInterval(f.Run, nil)
-	expect.Equal(t, "EachInterval finds logs", hasLogs, false)
 	expect.Equal(t, "Windows", f.Windows, nil)
 	expect.Equal(t, "HeatMap", f.HeatMap, nil)
 	expect.Equal(t, "has curves", f.Curves != nil, false)

@@ -1,40 +1,23 @@
-// Package stats derives the numbers in a report from a run folder: the steady state and its
-// throughput, percentiles overall and per second, and the periods in which nodes were down or
-// replicas were missing.
+// Package stats prepares the charts of a run: its latencies over time and as curves, and the periods in which nodes
+// were down or replicas were missing. The figures and the verdicts of the run come from package summary.
 //
-// A value that was not measured is absent: nil, an empty list, a false flag or an entry in
-// RunStats.Problems. It never becomes a zero that could be mistaken for a measurement.
+// A value that was not measured is absent: nil, an empty list or NaN. It never becomes a zero that could be mistaken
+// for a measurement.
 package stats
 
 import (
-	"math"
+	"maps"
 	"slices"
 
 	"headroom/loadgen/result"
-
-	"headroom/workloads/numeric"
 )
 
-// A fault's window starts faultWindowBeforeSec seconds before the fault and ends faultWindowAfterSec seconds after it,
-// as in the definition of gap_ms. Steady seconds lie outside all such windows.
-const (
-	faultWindowBeforeSec = 1
-	faultWindowAfterSec  = 5
-)
-
-// minSteadySeconds is the minimum number of steady seconds for a headline result. The 95 % confidence
-// interval of a median needs six samples.
-const minSteadySeconds = 6
-
-// RunStats are the derived numbers of one run.
+// RunStats holds a summarized run and the data of its charts.
 type RunStats struct {
-	Run      *result.Run
-	Problems []string // what is missing or corrupt, one sentence each
-	Nodes    int      // nodes under test, zero when unknown
-	Total    result.Operation
-	Steady   SteadyState
-	Curves   []Curve
-	Seconds  []Second
+	Run     *result.Run
+	Nodes   int // nodes under test, zero when unknown
+	Curves  []Curve
+	Seconds []Second
 	// LatencyOp is empty if the latencies in Seconds cover all operations. Otherwise it names the one operation that
 	// they cover.
 	LatencyOp string
@@ -53,27 +36,6 @@ type RunStats struct {
 	Hosts            []Host // empty unless the run was on hosts or pods
 }
 
-// Interval is an estimate with its 95 % confidence interval.
-type Interval struct {
-	Value, Low, High float64
-	N                int // samples
-}
-
-// SteadyState summarizes the seconds of a run after its warm-up and away from its faults.
-type SteadyState struct {
-	// Reached is false if the run has no steady state. WhyNotSteady then gives the reason.
-	Reached      bool
-	WhyNotSteady string
-	// Healthy is true when the seconds also exclude times with a node down or
-	// a migration in progress.
-	Healthy bool
-	Seconds int
-	Rate    Interval // completed operations per second, median over seconds
-	Offered Interval // operations scheduled per second, over the same seconds
-	// Response covers the operations of the steady seconds.
-	Response result.Percentiles
-}
-
 // Second summarizes all operations in one second of the measured phase. Latencies are in
 // microseconds: NaN if nothing completed, and +Inf if the percentile falls among failed operations.
 type Second struct {
@@ -84,9 +46,8 @@ type Second struct {
 
 // Curve is the latency distribution of one kind over all operations.
 type Curve struct {
-	Kind        result.Kind
-	Percentiles result.Percentiles
-	Points      []Quantile
+	Kind   result.Kind
+	Points []Quantile
 	// MaxSupportedQuantile is the highest quantile for which there are enough samples.
 	MaxSupportedQuantile float64
 	// CompletedShare is the share of operations that completed, 1 without failures.
@@ -120,19 +81,5 @@ type MigrationBacklog struct {
 // SamplesNeeded returns the number of samples needed to bound quantile p with 99 % confidence.
 func SamplesNeeded(p float64) int64 { return result.Limit{P: p}.MinSamples() }
 
-// Median returns the median of values and its 95 % confidence interval from order statistics.
-// With fewer than six values, the interval is their whole range.
-func Median(values []float64) Interval {
-	if len(values) == 0 {
-		return Interval{}
-	}
-	s, n := slices.Sorted(slices.Values(values)), float64(len(values))
-
-	// The number of values below the true median is binomial, with the mean n/2 and the standard deviation sqrt(n)/2. A
-	// 95 % interval extends 1.96 standard deviations to either side.
-	half := 1.96 * math.Sqrt(n) / 2
-	lo := int(math.Floor(n/2 - half))
-	hi := int(math.Ceil(n/2 + half))
-	lo, hi = min(max(lo, 0), len(s)-1), max(min(hi, len(s)-1), 0)
-	return Interval{Value: numeric.Median(s), Low: s[lo], High: s[hi], N: len(s)}
-}
+// Operations returns the names of the run's operations in alphabetical order.
+func Operations(run *result.Run) []string { return slices.Sorted(maps.Keys(run.Summary.Operations)) }

@@ -5,9 +5,10 @@ import (
 	"encoding/binary"
 	"sort"
 
-	"headroom/loadgen/hlog"
-
 	"github.com/klauspost/compress/gzip"
+
+	"headroom/loadgen/hlog"
+	"headroom/loadgen/result"
 )
 
 // These limits on the embedded histograms keep a page below 10 MB. A window is the period that one histogram covers.
@@ -74,30 +75,19 @@ func newWindowGroup(name string, step int) *windowGroup {
 	return &windowGroup{name: name, stepSeconds: step, currentCounts: hlog.NewCounts()}
 }
 
-func (w *windowSet) add(t int, parts []opInterval, failed map[string]int64) {
-	if t < 0 {
-		return
-	}
-	sum := int64(0)
-	for _, n := range failed {
-		sum += n
-	}
-
-	w.allOps.moveTo(t)
-	w.allOps.currentCounts.Infinite += sum
-	for _, p := range parts {
-		w.allOps.currentCounts.Add(p.bins)
-		if g := w.byOp[p.op]; g != nil {
-			g.moveTo(t)
-			g.currentCounts.Add(p.bins)
-			g.currentCounts.Infinite += failed[p.op]
+func (w *windowSet) add(row *result.SeriesRow, times []hlog.Bin) {
+	for _, g := range [...]*windowGroup{w.allOps, w.byOp[row.Op]} {
+		if g != nil {
+			g.moveTo(row.TSec)
+			g.currentCounts.Add(times)
+			g.currentCounts.Infinite += row.Failed + row.InDoubt
 		}
 	}
 }
 
 // moveTo makes the window of second t the current one.
 func (g *windowGroup) moveTo(t int) {
-	at := t - floorMod(t, g.stepSeconds)
+	at := t - t%g.stepSeconds
 	if g.hasOpenWindow && at == g.startSecond {
 		return
 	}
@@ -183,11 +173,8 @@ func compress(raw []byte) []byte {
 	return b.Bytes()
 }
 
-// finish returns the windows to embed, or nil if no log could be read.
+// finish returns the windows to embed.
 func (w *windowSet) finish() *Windows {
-	if !w.allOps.hasOpenWindow {
-		return nil
-	}
 	out := &Windows{Groups: []WindowGroup{w.allOps.encodeWithin(maxBytesAllOps)}}
 	var list []*windowGroup
 	for _, g := range w.byOp {

@@ -2,9 +2,9 @@ package studies
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,7 +12,6 @@ import (
 	"headroom/loadgen/devicefile"
 	"headroom/loadgen/result"
 	"headroom/reports/internal/runs"
-	"headroom/reports/internal/stats"
 	"headroom/reports/page"
 	"headroom/reports/tabular"
 	"headroom/workloads/display"
@@ -51,15 +50,15 @@ func deviceStudy(dir string, v *devicefile.Document) (*Study, error) {
 	}
 	s.facts.AddFact("Slow requests in the worst slice", describeWorstSlice(v))
 
+	final, err := s.openRun(dir)
+	if err != nil && !errors.Is(err, result.ErrNoRun) {
+		return nil, err
+	}
 	s.addSections = func(d *page.Document, steps *page.Table) error {
 		run := &page.Document{Digest: d.Digest}
-		if _, err := os.Stat(filepath.Join(dir, "run.json")); err == nil {
-			folder, problems, err := stats.Load(dir)
-			if err != nil {
-				return err
-			}
-			run, s.Machine = runs.Document(stats.Derive(folder, problems)), folder.Environment
-			d.Add("streams", "Streams over time", streamCharts(folder.Series)...)
+		if final != nil {
+			run, s.Machine = runs.Document(final), final.Run.Environment
+			d.Add("streams", "Streams over time", streamCharts(final.Run.Series)...)
 		}
 		if t := ratingTable(v); t != nil {
 			d.Add("rating", "ACT rating", t, page.Text(ratingText(v)))

@@ -35,21 +35,20 @@ func overloadStudy(dir string, o *result.Overload) *Study {
 	addPhase("overload", "p99 during the overload", o.OverloadShare, o.OverloadP99US)
 	s.KeyNumbers = append(s.KeyNumbers, page.KeyNumber{Label: "Peak operations in flight", Text: display.Count(int64(o.InFlightPeak))})
 
+	run, err := s.openRun(runFolder(dir, o.Dir))
 	s.addSections = func(d *page.Document, steps *page.Table) error {
-		d.Add("time", "Throughput and latency over time", overloadCharts(runFolder(dir, o.Dir), o)...)
+		d.Add("time", "Throughput and latency over time", overloadCharts(run, err, o)...)
 		d.Add("steps", s.Kind.label, steps, page.List(s.facts.Facts))
 		return nil
 	}
 	return s
 }
 
-// overloadCharts draws the run in dir, and marks its overload.
-func overloadCharts(dir string, o *result.Overload) []page.Block {
-	run, problems, err := stats.Load(dir)
+// overloadCharts draws the run and marks its overload, or states the error from reading it.
+func overloadCharts(f *stats.RunStats, err error, o *result.Overload) []page.Block {
 	if err != nil {
 		return []page.Block{page.Placeholder("Nothing to draw: the run cannot be read: " + err.Error() + ".")}
 	}
-	f := stats.Derive(run, problems)
 	f.Phases = []stats.Phase{{Span: stats.Span{From: o.BeforeSec, To: o.BeforeSec + o.OverloadSec}, Name: "overload"}}
 	return runs.TimeSeriesBlocks(f)
 }

@@ -13,9 +13,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"headroom/loadgen/devicefile"
 	"headroom/loadgen/result"
+	"headroom/reports/internal/stats"
 	"headroom/reports/page"
 )
 
@@ -153,4 +155,16 @@ func runFolder(dir, sub string) string {
 		return dir
 	}
 	return filepath.Join(dir, sub)
+}
+
+// openRun reads the run that the study's page shows. Any damage to that run becomes a verdict of the study.
+func (s *Study) openRun(dir string) (*stats.RunStats, error) {
+	f, err := stats.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	if v := f.Run.Summary.Damage(); v != nil {
+		s.Verdicts = append(slices.Clip(s.Verdicts), *v)
+	}
+	return f, nil
 }
