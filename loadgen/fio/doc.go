@@ -15,3 +15,7 @@ package fio
 // Jobs that may have used the page cache do not count as measurements. If no job measured writes, or small random
 // reads, their rate is marked as assumed in the profile, the model and the plan. The format json+ gives exact
 // percentiles for several jobs; without it, the profile uses those of the slowest job.
+//
+// The text output shows few options, so other evidence replaces them. The disk statistics at its end show the page cache;
+// without them, all rates are upper bounds. A job whose latency and rate show a partly empty queue gives a lower bound.
+// Nothing in the text shows that the drive was preconditioned, so its writes are always upper bounds.

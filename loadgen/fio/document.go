@@ -23,6 +23,8 @@ type document struct {
 	Jobs    []job          `json:"jobs"`
 	Clients []job          `json:"client_stats"` // replaces Jobs when fio runs with --client
 	Disks   []diskCounters `json:"disk_util"`    // the devices below the files of all jobs
+
+	isText bool // the document comes from the text output, which shows only a few options
 }
 
 // diskCounters holds the requests that the kernel counted for a device.
@@ -96,6 +98,8 @@ type latencyStats struct {
 	Mean        lenientNumber            `json:"mean"`
 	Percentiles map[string]lenientNumber `json:"percentile"`
 	Bins        map[string]lenientNumber `json:"bins"`
+
+	rounding lenientNumber // the coarsest unit in which the text output gave these values
 }
 
 // groupID returns an identifier that is shared by the jobs that fio started together. If the output has no
@@ -141,15 +145,20 @@ func (d *document) usesOnlyNVMe(j *job) bool {
 	for _, disk := range d.Disks {
 		names = append(names, disk.Name)
 	}
-	names = slices.DeleteFunc(names, func(name string) bool { return containsAny([]byte(name), "dm-", "md", "mapper") }) // these lie above drives
+	names = slices.DeleteFunc(names, liesAboveDrives)
 	return len(names) > 0 && !slices.ContainsFunc(names, func(name string) bool { return !strings.Contains(name, "nvme") })
 }
+
+func liesAboveDrives(device string) bool { return containsAny([]byte(device), "dm-", "md", "mapper") }
 
 // flaw returns the Row.Flaw of a job's reads or writes. Output without options gives no evidence of a flaw.
 func (d *document) flaw(j *job, k rowKey) string {
 	engine := d.option(j, "ioengine")
 	bypassesKernel := strings.Contains(engine, "spdk") || engine == "io_uring_cmd"
 	isDirect := d.hasOption(j, "direct") || d.option(j, "buffered") == "0" || bypassesKernel
+	if d.isText { // only the kernel's counters can show the page cache; without them, the rates are upper bounds
+		isDirect = bypassesKernel || len(d.Disks) == 0 || d.whyCached(j, k.op) == ""
+	}
 	isSynced := d.hasOption(j, "sync", "fsync", "fdatasync", "end_fsync")
 
 	// A log-structured database writes sequentially, and reads large blocks, so only small reads must be random.

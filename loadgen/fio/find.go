@@ -63,11 +63,14 @@ func findDocument(text []byte) (*document, []string, error) {
 	if f.truncatedLine > 0 {
 		notes = append(notes, fmt.Sprintf("the document that begins in line %d is cut off; the one before it counts", f.truncatedLine))
 	}
-	if f.earlierRuns > 0 {
-		notes = append(notes, fmt.Sprintf("the file holds %d runs and the last counts; for another, save it as a separate file",
-			f.earlierRuns+1))
+	return f.lastDocument, append(notes, earlierRunsNotes(f.earlierRuns)...), nil
+}
+
+func earlierRunsNotes(n int) []string {
+	if n == 0 {
+		return nil
 	}
-	return f.lastDocument, notes, nil
+	return []string{fmt.Sprintf("the file holds %d runs and the last counts; for another, save it as a separate file", n+1)}
 }
 
 // parseEnclosingDocument parses the document whose versionMarker is at offset m, and returns the offset of the
@@ -153,9 +156,9 @@ func noDocumentError(text []byte, cut int) error {
 	case containsAny(text, ";fio-"):
 		return errors.New("this is fio's terse output, which lacks what a profile needs: " + advice)
 	case containsAny(text, "IOPS=", "iops=", "Run status group"):
-		return errors.New("this is fio's human-readable output, without JSON: " + advice)
+		return errors.New("this is only a part of fio's text output, without the first lines of a job: import all of it, or " + advice)
 	}
-	return errors.New("there is no JSON output of fio in it (an object with \"fio version\"): " + advice)
+	return errors.New("there is no output of fio in it: " + advice)
 }
 
 // sameRun reports whether two documents are snapshots of the same jobs.

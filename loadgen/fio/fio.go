@@ -6,7 +6,7 @@
 // range.
 //
 // Start reading at Run. The supported format is that of fio 2.1 to 3.41 with
-// --output-format=json or json+.
+// --output-format=json, json+ or normal.
 package fio
 
 import (
@@ -100,9 +100,13 @@ type rowKey struct {
 }
 
 // Parse parses fio's output, which may be surrounded by other text. If text contains several documents, as
-// with --status-interval, Parse uses the last one.
+// with --status-interval, Parse uses the last one. It prefers JSON to the text output.
 func Parse(text []byte) (*Run, error) {
-	d, notes, err := findDocument(text)
+	read := findDocument
+	if containsAny(text, textMarker) && !containsAny(text, string(versionMarker)) {
+		read = parseText
+	}
+	d, notes, err := read(text)
 	if err != nil {
 		return nil, err
 	}
@@ -130,12 +134,15 @@ func Parse(text []byte) (*Run, error) {
 	return &r.Run, nil
 }
 
+// allClients is the name of the job that sums up the others in client mode.
+const allClients = "All clients"
+
 // jobs returns the jobs to include in the results. It omits the extra job in which fio, in client mode,
 // reports the sum of all clients.
 func (d *document) jobs() ([]job, error) {
 	jobs := d.Jobs
 	if len(jobs) == 0 {
-		jobs = slices.DeleteFunc(slices.Clone(d.Clients), func(j job) bool { return len(d.Clients) > 1 && j.Name == "All clients" })
+		jobs = slices.DeleteFunc(slices.Clone(d.Clients), func(j job) bool { return len(d.Clients) > 1 && j.Name == allClients })
 	}
 	switch {
 	case len(jobs) == 0:
@@ -215,7 +222,7 @@ func (r *runBuilder) addJob(d *document, j *job, group, procs int) error {
 	if err != nil {
 		return err
 	}
-	restraint := r.restraintOf(d, j, sides)
+	restraint := r.restraintOf(d, j, sides, procs)
 	r.driveBytes = max(r.driveBytes, d.driveBytes(j, procs))
 	if d.isRandom(j) {
 		r.writtenByGroup[group] += sides[Write].bytes()
@@ -277,8 +284,11 @@ func (r *runBuilder) addJob(d *document, j *job, group, procs int) error {
 }
 
 // restraintOf returns what kept a job below the drive's limit, or "".
-func (r *runBuilder) restraintOf(d *document, j *job, sides map[string]*directionResult) (restraint string) {
+func (r *runBuilder) restraintOf(d *document, j *job, sides map[string]*directionResult, procs int) (restraint string) {
 	const saturatedCPUPercent = 90
+	if d.isText && !j.keptQueueFull(d.queueDepth(j)*int64(procs)) { // the text does not show a limit on the rate
+		restraint = "the job did not keep its queue full"
+	}
 	if j.UserCPU+j.SystemCPU > saturatedCPUPercent {
 		restraint = "the job was out of CPU"
 	}

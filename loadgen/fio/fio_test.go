@@ -110,9 +110,9 @@ func TestWhatIsNoMeasurementIsRefusedWithItsCause(t *testing.T) {
 	refused(string(failed), `job "rand-read" ended with error 22 (invalid argument)`)
 	refused(string(both), "unified_rw_reporting")
 	refused("", "the file is empty")
-	refused("hello", "no JSON output of fio")
-	refused(`{"a": {"b": 1}}`, "no JSON output of fio")
-	refused("  read: IOPS=11.4k, BW=44.7MiB/s", "human-readable output")
+	refused("hello", "no output of fio")
+	refused(`{"a": {"b": 1}}`, "no output of fio")
+	refused("  read: IOPS=11.4k, BW=44.7MiB/s", "only a part of fio's text output")
 	refused("3;fio-3.33;rand-read;0;0;95052", "terse output")
 	refused("# log\n"+string(plain[:len(plain)/2]), "begins in line 2 and does not end")
 	refused(`{"fio version": "fio-3.33", "jobs": []}`, "names no job")
@@ -122,7 +122,7 @@ func TestWhatIsNoMeasurementIsRefusedWithItsCause(t *testing.T) {
 	refused(with(`"99.000000": `, `"99.000000": 9`), "not a plausible measurement")
 	refused(with(`"50.000000": `, `"50.000000": 2`), "not a plausible measurement")
 	refused(with(`"iops": `, `"iops": "many", "x": `), "corrupt")
-	refused(strings.Repeat(`{"a":`, 9000), "no JSON output of fio")
+	refused(strings.Repeat(`{"a":`, 9000), "no output of fio")
 	refused(strings.Repeat(`{"fio version": "3", "a":`, 9000), "too many pieces")
 }
 

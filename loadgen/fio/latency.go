@@ -118,7 +118,8 @@ func (s *latencyStats) toLatencies(unit float64) (*latencies, error) {
 
 	// fio reports a percentile as the midpoint of a bin with a relative width of 1/64, rounded to whole
 	// units. It may therefore lie that far outside the observed minimum and maximum.
-	inRange := func(v float64) bool { return v >= low*0.98-1 && v <= high*1.02+1 }
+	rounding := max(float64(s.rounding), 1)
+	inRange := func(v float64) bool { return v >= low*0.98-rounding && v <= high*1.02+rounding }
 	for name, v := range s.Percentiles {
 		p, err := strconv.ParseFloat(name, 64)
 		switch {

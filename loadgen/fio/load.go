@@ -133,13 +133,13 @@ func resultFiles(path string) ([]string, error) {
 	return files, nil
 }
 
-// hasResults reports whether path is a regular file with a JSON document of fio, which may be incomplete.
+// hasResults reports whether path is a regular file with output of fio, which may be incomplete.
 func hasResults(path string) bool {
 	if !isFile(path) {
 		return false
 	}
 	output, err := text.Read(path, maxFileBytes)
-	return err == nil && containsAny(output, string(versionMarker))
+	return err == nil && containsAny(output, string(versionMarker), textMarker)
 }
 
 // DriveName returns the name of the drive whose results are at path: that of the folder, or of the file without its extension.

@@ -101,7 +101,7 @@ func (r *Run) whyFresh(row *Row) string {
 
 // driveBytes returns the size of the drive if the job wrote all of it, or else zero.
 func (d *document) driveBytes(j *job, procs int) float64 {
-	isLimited := d.hasOption(j, "runtime", "timeout", "io_size", "io_limit", "number_ios", "ss", "steadystate")
+	isLimited := d.isText || d.hasOption(j, "runtime", "timeout", "io_size", "io_limit", "number_ios", "ss", "steadystate")
 	if isLimited || d.isPartial(j) || len(d.blockDevices(j)) == 0 || j.Read.isActive() || !d.isRandom(j) {
 		return 0
 	}
@@ -117,7 +117,7 @@ func (d *document) isPartial(j *job) bool {
 func (d *document) whyCached(j *job, op string) string {
 	// The counters of a block device include every direct request.
 	usesFile := d.option(j, "filename")+d.option(j, "directory")+d.option(j, "size") != "" && len(d.blockDevices(j)) == 0
-	if !usesFile {
+	if !usesFile && !d.isText {
 		return ""
 	}
 	if len(d.Disks) == 0 {
