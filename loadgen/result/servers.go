@@ -1,9 +1,8 @@
 package result
 
 import (
-	"regexp"
-
 	"headroom/workloads/display"
+	"headroom/workloads/text"
 )
 
 // These are the values of Server.Product.
@@ -34,12 +33,8 @@ type Server struct {
 	NotMeasured []string `json:"not_measured,omitempty"`
 }
 
-var unsafeNameChars = regexp.MustCompile(`[^A-Za-z0-9.-]`)
-
 // ServerName returns the name of the server at addr. It is a valid file name: "10.0.0.1_6379".
-func ServerName(addr string) string {
-	return unsafeNameChars.ReplaceAllString(addr[:min(len(addr), 200)], "_")
-}
+func ServerName(addr string) string { return text.FileName(addr) }
 
 // Label returns the server's name for messages. That is its address, unless it has a name of its own, such as "node1".
 func (s *Server) Label() string {

@@ -128,21 +128,10 @@ func (m *matrixStudy) createCells() error {
 
 		name := strings.TrimSuffix(filepath.Base(values[AxisWorkload]), ".yaml")
 		c.Dir = fmt.Sprintf("cells/%04d-%s-%s-n%d-rf%d-%s",
-			c.N, name, safeFileName(values[AxisDevice]), nodes, rf, safeFileName(values[AxisSize]))
+			c.N, name, text.FileName(values[AxisDevice]), nodes, rf, text.FileName(values[AxisSize]))
 		m.doc.Cells = append(m.doc.Cells, c)
 	}
 	return nil
-}
-
-// safeFileName replaces the characters of s that are unsafe in a file name.
-func safeFileName(s string) string {
-	return strings.Map(func(r rune) rune {
-		isAlphanumeric := (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || (r >= '0' && r <= '9')
-		if isAlphanumeric || r == '.' || r == '-' {
-			return r
-		}
-		return '_'
-	}, s)
 }
 
 func (m *matrixStudy) cellSpec(c *result.Cell) CellSpec {

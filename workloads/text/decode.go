@@ -51,7 +51,7 @@ func Decode(b []byte) ([]byte, error) {
 	if i := bytes.IndexByte(b, 0); i >= 0 {
 		return nil, errorAt(b, i, "NUL byte: the file is binary, or mixes two encodings (PowerShell's >> does that); save it as UTF-8")
 	}
-	return stripCodeFence(normalizeWhitespace(b)), nil
+	return normalizeWhitespace(b), nil
 }
 
 // applySignature rejects the binary files that users mistake for text, and decodes a file with a byte-order mark. It
@@ -120,56 +120,14 @@ func decodeUTF16Or32(b []byte, e encoding.Encoding) ([]byte, error) {
 	return out, nil
 }
 
-// decodeWindows1252 decodes b, which is not valid UTF-8, as Windows-1252, a superset of Latin-1. Other 8-bit encodings use
-// the same bytes, so it rejects sequences that are unlikely in a Western language.
+// decodeWindows1252 decodes b, which is not valid UTF-8, as Windows-1252, a superset of Latin-1.
 func decodeWindows1252(b []byte) ([]byte, error) {
-	const advice = "; save the file as UTF-8"
-	if hasMultibyte(b) {
+	isMultibyte := func(r rune) bool { return r >= utf8.RuneSelf && r != utf8.RuneError }
+	if bytes.ContainsFunc(b, isMultibyte) {
 		i := firstInvalidOffset(b)
-		return nil, errorAt(b, i, fmt.Sprintf("byte 0x%02X is not valid UTF-8, unlike the rest of the file"+advice, b[i]))
-	}
-
-	run, letters := 0, 0 // consecutive non-ASCII bytes, and the letters among them
-	for i, c := range b {
-		if c < utf8.RuneSelf {
-			run, letters = 0, 0
-			continue
-		}
-		run++
-		if c >= 'À' && c != '×' && c != '÷' {
-			letters++
-		}
-
-		isForeignWord := letters == 3 || (run == 4 && letters > 0)
-		isInWord := i > 0 && i+1 < len(b) && isLetter(b[i-1]) && isLetter(b[i+1])
-		switch {
-		case strings.IndexByte("\x81\x8d\x8f\x90\x9d", c) >= 0:
-			return nil, errorAt(b, i, fmt.Sprintf("byte 0x%02X is neither UTF-8 nor Windows-1252"+advice, c))
-		case isForeignWord:
-			return nil, errorAt(b, i,
-				"several accented letters in a row: the file is in Cyrillic, Greek, Chinese or another encoding that cannot be detected"+advice)
-		case isInWord && strings.IndexByte("\x82\x83\x84\x86\x87\x88\x89\x8b\x93\x94\x98\x99\x9b", c) >= 0:
-			// These are punctuation and symbols in Windows-1252, but letters in DOS.
-			return nil, errorAt(b, i,
-				fmt.Sprintf(
-					"byte 0x%02X within a word: the file is in a DOS code page or another encoding that cannot be detected"+advice, c))
-		}
+		return nil, errorAt(b, i, fmt.Sprintf("byte 0x%02X is not valid UTF-8, unlike the rest of the file; save the file as UTF-8", b[i]))
 	}
 	return charmap.Windows1252.NewDecoder().Bytes(b)
-}
-
-func isLetter(c byte) bool { return c|0x20 >= 'a' && c|0x20 <= 'z' }
-
-// hasMultibyte reports whether b has a character of several bytes in UTF-8.
-func hasMultibyte(b []byte) bool {
-	for i := 0; i < len(b); {
-		_, n := utf8.DecodeRune(b[i:])
-		if n > 1 {
-			return true
-		}
-		i += n
-	}
-	return false
 }
 
 // firstInvalidOffset returns the offset of the first byte that is not valid UTF-8.
@@ -200,24 +158,8 @@ var (
 	whitespaceReplacer = strings.NewReplacer(whitespaceReplacements...)
 )
 
-// codeFence begins and ends a block of code in Markdown.
-var codeFence = []byte("```")
-
-// stripCodeFence removes a Markdown code fence around the whole text, which is often copied along from a web page. Line
-// numbers are preserved. No supported format starts with a fence.
-func stripCodeFence(b []byte) []byte {
-	whole := bytes.TrimSpace(b)
-	first, last := bytes.IndexByte(whole, '\n'), bytes.LastIndexByte(whole, '\n')
-	if first < 0 || !bytes.HasPrefix(whole, codeFence) || !bytes.Equal(bytes.TrimSpace(whole[last:]), codeFence) {
-		return b
-	}
-	above := bytes.Repeat([]byte("\n"), bytes.Count(b[:bytes.Index(b, codeFence)], []byte("\n")))
-	return append(above, whole[first:last+1]...)
-}
-
-// normalizeWhitespace applies whitespaceReplacements, and drops the Ctrl-Z that DOS commands append to a file.
+// normalizeWhitespace applies whitespaceReplacements. It copies b only if one of them applies.
 func normalizeWhitespace(b []byte) []byte {
-	b = bytes.TrimRight(b, "\x1a")
 	for i := 0; i < len(whitespaceReplacements); i += 2 {
 		if bytes.Contains(b, []byte(whitespaceReplacements[i])) {
 			return []byte(whitespaceReplacer.Replace(string(b)))

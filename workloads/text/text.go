@@ -3,8 +3,8 @@
 // UTF-8 with line feeds. It is not used for binary files or for files that the programs write
 // for themselves.
 //
-// Text is either decoded correctly or rejected with the reason. An ambiguous encoding is never
-// guessed.
+// A file that is not Unicode is read as Windows-1252. Binary files and mixed encodings are rejected
+// with the reason.
 //
 // Start reading at Read, then Decode.
 package text
@@ -188,4 +188,13 @@ func Truncate(s string, maxLen int) string {
 		return s
 	}
 	return strings.ToValidUTF8(s[:maxLen-3], "") + "..."
+}
+
+// unsafeInFileName matches the characters that FileName replaces.
+var unsafeInFileName = regexp.MustCompile(`^\.|[^\pL\pN.-]`)
+
+// FileName turns a name that a user has chosen into one element of a path, which cannot lead out of its folder.
+func FileName(name string) string {
+	const maxLen = 200 // leaves space for a suffix within the 255 bytes of most file systems
+	return unsafeInFileName.ReplaceAllString(name[:min(len(name), maxLen)], "_")
 }

@@ -64,10 +64,6 @@ func TestWhatCannotBeToldApartIsRefusedByName(t *testing.T) {
 	}
 	f("a: \u00fc\nb: \xfc\n", "line 2: byte 0xFC is not valid UTF-8, unlike the rest of the file; save the file as UTF-8")
 	f("\ufeffa: 1\n\nb: \xfc\n", "line 3: byte 0xFC is not valid UTF-8, although the file has a UTF-8 byte-order mark")
-	f("name: \xcf\xf0\xe8\xe2\xe5\xf2\n", "line 1: several accented letters in a row") // Привет in Windows-1251
-	f("name: \xb5\xfc\xb5\xa1\n", "line 1: several accented letters in a row")         // two syllables in the Korean code page
-	f("name: Gr\x81n\n", "line 1: byte 0x81 is neither UTF-8 nor Windows-1252")        // Grün in code page 850
-	f("a\nname: K\x84se\n", "line 2: byte 0x84 within a word")                         // Käse in code page 850
 	f("a: 1\nb: \x00\x002\n\x00", "line 2: NUL byte")
 	f("a: 1\r\nb\x00:\x00 \x002\x00\r\x00\n\x00", "line 2: NUL byte") // PowerShell's >> after ASCII
 	f("\xff\xfea\x00\r\x00\n\x00b=\r\n", "line 2: the file begins as UTF-16")
@@ -87,13 +83,9 @@ func TestSpacesAndEndsOfLinesArePlain(t *testing.T) {
 	f("\ufeff", "")
 	f("a:\u00a01\u202f000\n", "a: 1 000\n")
 	f("a: 1\u200b\n\ufeffb: 2\n", "a: 1\nb: 2\n")
-	f("a\r\r\nb\r\n\r\nc\rd\x1a", "a\nb\n\nc\nd")
+	f("a\r\r\nb\r\n\r\nc\rd", "a\nb\n\nc\nd")
 	f("10\xa0\xb5s", "10 µs")
 	f("名前: 5\n", "名前: 5\n")
-	f("\n```yaml\na: 1\nb: 2\n```\n\n", "\n\na: 1\nb: 2\n")
-	f("```\n```", "\n")
-	f("```\na: 1\n", "```\na: 1\n")
-	f("``````", "``````")
 }
 
 func TestFilesAreReadUpToTheirLimit(t *testing.T) {
@@ -248,4 +240,12 @@ func FuzzTable(f *testing.F) {
 			t.Errorf("%q: %v", s, rows)
 		}
 	})
+}
+
+func TestAFileNameIsOneElementOfAPath(t *testing.T) {
+	for name, want := range map[string]string{"ycsb-a": "ycsb-a", "größe 1": "größe_1", "..": "_.", "../x": "_._x", "/a\\b\x00": "_a_b_"} {
+		if got := FileName(name); got != want {
+			t.Errorf("FileName(%q) = %q, want %q", name, got, want)
+		}
+	}
 }
