@@ -45,6 +45,11 @@ func (w *Workload) HasPacedStages() bool {
 	return slices.ContainsFunc(w.Stages, func(s Stage) bool { return s.Factor != 1 || s.rampsToRate() || s.rampsToFactor() })
 }
 
+// FollowsRunRate reports whether the rate of the run has an effect. It has none if each stage states its own rate.
+func (w *Workload) FollowsRunRate() bool {
+	return len(w.Stages) == 0 || slices.ContainsFunc(w.Stages, func(s Stage) bool { return s.Factor > 0 || s.RampToFactor > 0 })
+}
+
 func (w *Workload) validateRunDefaults() error {
 	switch t := &w.Test; {
 	case t.Connections > 0 && t.TotalConnections > 0:

@@ -8,9 +8,12 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"regexp"
 	"slices"
+	"strings"
 	"sync"
 
+	"headroom/workloads/template"
 	"headroom/workloads/units"
 )
 
@@ -21,14 +24,25 @@ const (
 	// maxSizeGroups is the number of sizes by which a workload describes those of a file, besides the two extremes.
 	maxSizeGroups = 6
 	// A file for memtier_benchmark's --data-import begins with this header, and has the value in its last column.
-	memtierHeader  = "dumpflags,"
+	memtierHeader  = "dumpflags, time, exptime, nbytes, nsuffix, it_flags, clsid, nkey, key, data"
 	memtierColumns = 10
+)
+
+// ErrValueHeader rejects a table of values that does not have the columns of memtier_benchmark.
+var ErrValueHeader = errors.New("a CSV file must begin with the header of memtier_benchmark's --data-import: " + memtierHeader)
+
+var (
+	// columnNamesPattern matches a line that consists of several names, as the header of a table does.
+	columnNamesPattern = regexp.MustCompile(`^ *"?\pL[\w .-]*"?( *[,;\t] *"?\pL[\w .-]*"?)+[,;\t ]*$`)
+	// valueColumnPattern matches the usual names of the columns of keys and values.
+	valueColumnPattern = regexp.MustCompile(`(?i)(^|[,;\t]) *"?(keys?|values?|data|payload)"? *([,;\t]|$)`)
 )
 
 // ValueFile holds the values from a user's file.
 type ValueFile struct {
 	Content []byte   // the whole file
 	Values  [][]byte // at least one, and none is empty
+	IsTable bool     // the file has the format of memtier_benchmark's --data-import
 
 	sorted func() [][]byte // returns the values in ascending order
 }
@@ -38,9 +52,13 @@ type ValueFile struct {
 func (w *Workload) UseValues(content []byte) error {
 	f := &ValueFile{Content: content}
 	cutValue := cutLine
-	if bytes.HasPrefix(content, []byte(memtierHeader)) {
-		_, content, _ = cutLine(content)
+	switch header, rows, _ := cutLine(bytes.TrimLeft(content, "\r\n")); {
+	case normalizeHeader(string(header)) == normalizeHeader(memtierHeader):
+		f.IsTable = true
+		content = rows
 		cutValue = cutMemtierRecord
+	case looksLikeTable(header, rows):
+		return fmt.Errorf("%w; if each whole line is a value, remove the header", ErrValueHeader)
 	}
 
 	for len(content) > 0 {
@@ -71,6 +89,30 @@ func (w *Workload) UseValues(content []byte) error {
 	w.ValueSize = f.describeSizes()
 	w.CompressionRatio, w.DictionaryRatio = 1, 0 // they describe generated values
 	return nil
+}
+
+func normalizeHeader(line string) string {
+	return strings.NewReplacer(" ", "", `"`, "").Replace(strings.ToLower(line))
+}
+
+// looksLikeTable reports whether the start of a file is a table with a header, and not a list of values.
+func looksLikeTable(first, rest []byte) bool {
+	const maxTitleBytes = 1000 // the lines that a spreadsheet may put above the header
+	if bytes.Contains(bytes.ToLower(slices.Concat(first, rest[:min(len(rest), maxTitleBytes)])), []byte("dumpflags")) {
+		return true
+	}
+	second, _, _ := cutLine(rest)
+	secondIsRow := bytes.ContainsAny(second, ",;\t") && !columnNamesPattern.Match(second)
+	return columnNamesPattern.Match(first) && (secondIsRow || valueColumnPattern.Match(first))
+}
+
+// TakesValues reports whether the workload writes the values of a ValueFile, if it has one.
+func (w *Workload) TakesValues() bool {
+	hasValue := func(t *template.Template) bool {
+		return slices.ContainsFunc(t.Parts(), func(p template.Part) bool { return p.Kind == template.Value && p.Text == "" })
+	}
+	return w.UsesRecords() || slices.ContainsFunc(w.Commands, func(c Command) bool { return hasValue(c.Template) }) ||
+		slices.ContainsFunc(w.LoadSteps, func(s LoadStep) bool { return hasValue(s.Template) })
 }
 
 func cutLine(b []byte) (line, rest []byte, _ error) {

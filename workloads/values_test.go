@@ -1,6 +1,7 @@
 package workloads
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -74,5 +75,24 @@ func TestAWorkloadDescribesTheSizesOfItsValuesButOmitsThem(t *testing.T) {
 		if got, want := saved.ValueSize.Mean(), float64(total)/float64(len(sizes)); math.Abs(got-want) > 0.5 {
 			t.Errorf("seed %d: the mean size is %v, want %v", seed, got, want)
 		}
+	}
+}
+
+func TestATableIsNeverReadAsLines(t *testing.T) {
+	const row = "0,0,0,4,0,0,1,1,k,ab\n"
+	for content, isRejected := range map[string]bool{
+		"key,value\nk,ab\n":             true,
+		"id;name\n1;Ada\n":              true,
+		"Key\tData\nk\tab\n":            true,
+		"Export\n" + importHeader + row: true,
+		strings.Replace(importHeader, "key, data", "data, key", 1) + row: true,
+		strings.ReplaceAll(importHeader+row, ",", ";"):                   true,
+		"\n" + strings.ToUpper(importHeader) + row:                       false,
+		"Ada,Bob\nEve,Joe\n": false,
+		"{\"key\":1,\"value\":2}\n{\"key\":3,\"value\":4}\n": false,
+		"1,2,3\n4,5,6\n": false,
+	} {
+		w := defaultWorkload()
+		expect.Equal(t, fmt.Sprintf("rejection of %q", content), errors.Is(w.UseValues([]byte(content)), ErrValueHeader), isRejected)
 	}
 }

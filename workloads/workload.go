@@ -391,9 +391,6 @@ func Read(name string) (file string, b []byte, err error) {
 		b, err = shippedFiles.ReadFile(name + ".yaml")
 		return name + ".yaml", b, err
 	}
-	if filepath.Ext(name) == ".properties" {
-		return "", nil, fmt.Errorf("%s is a YCSB workload; convert it with 'headroom-loadgen convert %s -o workload.yaml'", name, name)
-	}
 	b, err = text.Read(name, int64(fileKind.MaxBytes))
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("no workload %q: it is neither a file nor one of %s%s", name, strings.Join(ShippedNames(), ", "),

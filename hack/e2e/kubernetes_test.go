@@ -18,6 +18,7 @@ import (
 
 	"headroom/loadgen/host"
 	"headroom/loadgen/result"
+	"headroom/workloads/expect"
 )
 
 var kubernetesImage = flag.String("kubernetes-image", "", "run the Kubernetes tests with this image (default: that of make image) on the cluster of $KUBECONFIG")
@@ -80,8 +81,8 @@ func (n *kubeNamespace) objects(t *testing.T) string {
 
 // args returns the command line of a light load.
 func (n *kubeNamespace) args(out string, more ...string) []string {
-	return append([]string{"run", "ycsb-a", "--kubernetes", n.name, "--image", n.image, "--out", filepath.Join(n.dir, out), "--rate", "5/s",
-		"--set", "records=50", "--deadline", "1m", "--lanes", "1", "--clients", "1", "--warmup", "1s", "--read-back", "5m"}, more...)
+	return expect.LastFlags(append([]string{"run", "ycsb-a", "--kubernetes", n.name, "--image", n.image, "--out", filepath.Join(n.dir, out), "--rate", "5/s",
+		"--set", "records=50", "--deadline", "1m", "--lanes", "1", "--clients", "1", "--warmup", "1s", "--read-back", "5m"}, more...))
 }
 
 // measure runs a load that may miss a target on a slow machine, but must not fail or lose a write.

@@ -19,6 +19,7 @@ import (
 	"headroom/loadgen/outage"
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
+	"headroom/workloads/expect"
 )
 
 // startStore starts Redis or memcached at addr and returns its process ID.
@@ -54,8 +55,8 @@ var outageLasted = regexp.MustCompile(`outages?\slasted`)
 func loadWithFault(t *testing.T, target, fault string, more ...string) *result.Run {
 	t.Helper()
 	dir := filepath.Join(scratchDir(t), "run")
-	out, code := runCommand(t, 3*time.Minute, program("loadgen"), append([]string{"run", "ycsb-a", "--target", target, "--set", "records=500", "--rate", "300/s",
-		"--warmup", "1s", "--duration", "10s", "--read-back", "0s", "--fault", "exec " + fault + " @3s", "--out", dir}, more...)...)
+	out, code := runCommand(t, 3*time.Minute, program("loadgen"), expect.LastFlags(append([]string{"run", "ycsb-a", "--target", target, "--set", "records=500", "--rate", "300/s",
+		"--warmup", "1s", "--duration", "10s", "--read-back", "0s", "--fault", "exec " + fault + " @3s", "--out", dir}, more...))...)
 	t.Log(out)
 	checkExitCode(t, code, dir, generatorLimited, result.RuleSLO) // some faults are permanent
 	run, err := result.Open(dir)

@@ -16,6 +16,7 @@ import (
 	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/planner/size"
+	"headroom/workloads/expect"
 )
 
 // labDir is the agents' directory below each home directory.
@@ -57,7 +58,8 @@ func TestHostsOverSSH(t *testing.T) {
 
 // args returns the command line of a light load.
 func (l *sshLab) args(verb, out string, more ...string) []string {
-	return append([]string{verb, "ycsb-a", "--hosts", l.path("my hosts.yaml"), "--out", l.path(out), "--set", "records=1000", "--deadline", "10s", "--lanes", "1"}, more...)
+	return expect.LastFlags(append([]string{verb, "ycsb-a", "--hosts", l.path("my hosts.yaml"), "--out", l.path(out),
+		"--set", "records=1000", "--deadline", "10s", "--lanes", "1"}, more...))
 }
 
 // measure runs a command that may be limited by its generators on a busy machine, but must not fail otherwise.

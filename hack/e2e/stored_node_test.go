@@ -18,6 +18,7 @@ import (
 	"headroom/loadgen/result"
 	"headroom/node/client"
 	"headroom/node/record"
+	"headroom/workloads/expect"
 )
 
 // capturedRequests is the number of requests in an archived capture.
@@ -33,12 +34,12 @@ type singleNode struct {
 
 // singleNodeArgs are the arguments of a singleNode, other than its addresses.
 var singleNodeArgs = []string{"run", "--node-id", "1", "--insecure", "--http", "off", "--replication-factor", "1",
-	"--data-dir", "data", "--device", "device1", "--device-size", "8MiB", "--write-block-size", "128KiB", "--commit-to-device=true"}
+	"--data-dir", "data", "--device", "device1", "--device-size", "8MiB", "--write-block-size", "128KiB", "--commit-to-device", "true"}
 
 func startSingleNode(t *testing.T, program, dir string, flags ...string) *singleNode {
 	t.Helper()
 	n := &singleNode{addr: freeAddr(t), gateway: freeAddr(t)}
-	n.process = exec.Command(program, slices.Concat(singleNodeArgs, []string{"--listen", n.addr, "--client-protocol", n.gateway}, flags)...)
+	n.process = exec.Command(program, expect.LastFlags(slices.Concat(singleNodeArgs, []string{"--listen", n.addr, "--client-protocol", n.gateway}, flags))...)
 	n.process.Dir = dir
 	n.process.Stderr = &n.log
 	err := n.process.Start()

@@ -54,7 +54,7 @@ func writeTombstones(t *testing.T, dir string) {
 	if err := os.Mkdir(killed, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	n := startSingleNode(t, old, killed, "--commit-to-device=false")
+	n := startSingleNode(t, old, killed, "--commit-to-device", "false")
 
 	// A node purges tombstones when they take a sixteenth of its free space.
 	for i := range 6000 {

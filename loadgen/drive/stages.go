@@ -3,6 +3,7 @@ package drive
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"headroom/loadgen/pace"
@@ -52,34 +53,60 @@ func (r *Report) stageStart(stage int) time.Duration {
 	return at
 }
 
-// Periods returns the names and the seconds of the workload's stages in the run r, or else those of the steps of a
-// changing rate. A second in which one period ends and the next begins belongs to neither.
-func (d *Driver) Periods(r *Report) (list []result.PeriodResult) {
-	var starts []time.Duration
-	var names []string
-	if w := d.cfg.Workload; len(w.Stages) > 0 {
-		for i, s := range w.Segments(0, d.cfg.Duration) {
-			if d.cfg.MaxRequests > 0 {
-				s.StartOffset = r.stageStart(i)
+// Stage is a part of the measured phase that has its own results.
+type Stage struct {
+	Name  string
+	Start time.Duration
+	// IsMinor marks a pause or a part of a ramp, which may have too few operations for a test of their own.
+	IsMinor bool
+	ops     []string // the operations of the stage's mix
+}
+
+// Issues reports whether the stage's mix has the named operation, which may be AllOps.
+func (s Stage) Issues(op string) bool {
+	return op == AllOps || s.ops == nil || slices.Contains(s.ops, op)
+}
+
+// Stages returns the stages of w in a measured phase of the given length, or else the steps of rate, which may be nil.
+func Stages(w *workloads.Workload, rate *pace.Profile, length time.Duration) (list []Stage) {
+	if len(w.Stages) > 0 {
+		for i, s := range w.Segments(1, length) { // any rate shows the pauses
+			stage := Stage{Name: cmp.Or(s.Name, fmt.Sprint("stage ", i+1)), Start: s.StartOffset, IsMinor: s.Rate+s.RateEnd == 0}
+			for op, share := range s.Mix {
+				if share > 0 {
+					stage.ops = append(stage.ops, w.OpName(workloads.Op(op)))
+				}
 			}
-			starts = append(starts, s.StartOffset)
-			names = append(names, cmp.Or(s.Name, fmt.Sprint("stage ", i+1)))
+			list = append(list, stage)
 		}
-	} else if d.cfg.Profile != nil {
-		starts = d.cfg.Profile.StepStarts()
-		for i := range starts {
-			names = append(names, fmt.Sprint("step ", i+1))
+	} else if rate != nil {
+		for i, s := range rate.Steps() {
+			if s.Start < length {
+				list = append(list, Stage{Name: fmt.Sprint("step ", i+1), Start: s.Start, IsMinor: !s.IsPlateau})
+			}
+		}
+	}
+	return list
+}
+
+// Periods returns the names and the seconds of the Stages that the run r has reached. A second in which one stage ends
+// and the next begins belongs to neither.
+func (d *Driver) Periods(r *Report) (list []result.PeriodResult) {
+	stages := Stages(d.cfg.Workload, d.cfg.Profile, d.cfg.Duration)
+	if d.cfg.MaxRequests > 0 {
+		for i := range stages {
+			stages[i].Start = r.stageStart(i)
 		}
 	}
 
 	roundUp := func(t time.Duration) int { return int((t + time.Second - 1) / time.Second) }
-	for i, start := range starts {
-		if start >= r.Duration { // the run ended earlier
+	for i, s := range stages {
+		if s.Start >= r.Duration { // the run ended earlier
 			break
 		}
-		p := result.PeriodResult{Name: names[i], FromSec: roundUp(start), ToSec: roundUp(r.Duration)}
-		if i+1 < len(starts) && starts[i+1] < r.Duration {
-			p.ToSec = max(p.FromSec, int(starts[i+1]/time.Second))
+		p := result.PeriodResult{Name: s.Name, FromSec: roundUp(s.Start), ToSec: roundUp(r.Duration)}
+		if i+1 < len(stages) && stages[i+1].Start < r.Duration {
+			p.ToSec = max(p.FromSec, int(stages[i+1].Start/time.Second))
 		}
 		list = append(list, p)
 	}
@@ -98,5 +125,9 @@ func StagesProfile(w *workloads.Workload, rate units.Rate, length time.Duration)
 			pieces = append(pieces, pace.Piece{Length: s.Length, From: float64(s.Rate), To: float64(s.RateEnd)})
 		}
 	}
-	return pace.PiecewiseProfile(fmt.Sprintf("%d stages of %s at %v", len(w.Stages), w.Name, rate), pieces)
+	text := fmt.Sprintf("%d stages of %s", len(w.Stages), w.Name)
+	if w.FollowsRunRate() {
+		text += fmt.Sprint(" at ", rate)
+	}
+	return pace.PiecewiseProfile(text, pieces)
 }

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// maxCommandOutput bounds the output of a failed command that its verdict quotes.
+	// maxCommandOutput bounds the output of a failed command that is shown.
 	maxCommandOutput = 500
 	// commandGracePeriod is how long a command has to exit after SIGTERM.
 	commandGracePeriod = 5 * time.Second
@@ -109,7 +109,11 @@ func (t *Trial) awaitCommands(ctx context.Context) {
 			t.observer.Statusf("waiting for command %d", c.number)
 		}
 		if err := c.wait(ctx); err != nil {
-			t.recordCommandFailure(c, strings.TrimSuffix(err.Error()+": "+t.Spec.Target.HideSecrets(c.outputTail()), ": "))
+			t.recordCommandFailure(c, err.Error())
+			// The output may repeat a password of the command, so it is shown and never saved.
+			if output := c.outputTail(); output != "" {
+				t.observer.Logf("output of command %d: %s", c.number, t.Spec.Target.HideSecrets(output))
+			}
 		}
 		c.output.Close()
 	}

@@ -63,12 +63,18 @@ func (l *Limits) Add(text string) (ok bool, err error) {
 	return true, nil
 }
 
+// errorShare returns the stated or the default limit on errors.
+func (l Limits) errorShare() float64 {
+	if l.MaxErrorShare == nil {
+		return DefaultMaxErrorShare
+	}
+	return *l.MaxErrorShare
+}
+
 // ErrorVerdicts returns a failure for each kind of operation that exceeded the limit on errors.
 func (l Limits) ErrorVerdicts(s *result.Summary) (list []result.Verdict) {
-	limit := DefaultMaxErrorShare
-	if l.MaxErrorShare != nil {
-		limit = *l.MaxErrorShare
-	} else if len(s.Faults) > 0 {
+	limit := l.errorShare()
+	if l.MaxErrorShare == nil && len(s.Faults) > 0 {
 		return nil
 	}
 	if unsent := s.Generator.Shed; l.ExcusesUnsent && unsent > 0 && unsent >= s.All.Count-s.All.OK {

@@ -230,5 +230,5 @@ func (m *localMeasurement) verdicts([]result.Verdict) []result.Verdict {
 	if m.machine.monitor != nil {
 		list = append(list, t.evictionVerdicts("")...)
 	}
-	return slices.Concat(list, t.addShardToSummary(), t.Spec.stageVerdicts(), t.Spec.ReplayVerdicts(), t.interferenceVerdicts())
+	return slices.Concat(list, t.addShardToSummary(), t.Spec.ReplayVerdicts(), t.interferenceVerdicts())
 }

@@ -58,14 +58,7 @@ func (t *Trial) evaluatePeriod(p result.Period, r *drive.Report, limits []result
 
 		v := result.RuleSLO.Verdictf(result.Fail, "%s <= %.4g ms missed: %d of %d operations were slower, %d allowed",
 			l.Percentile, l.LatencyUS/1000, slow, samples, allowed)
-
-		// slowSec expresses the excess of slow operations as seconds of load, to compare it with the pauses.
-		slowSec := float64(slow-allowed) / float64(samples) * float64(end-p.From)
-
-		// A pause can make an operation miss the limit if it lasts half as long. Its backlog may reach into the next second.
-		shortest := time.Duration(l.LatencyUS / 2 * float64(time.Microsecond))
-		paused := result.PausedDuring(r.Timeline, result.Period{From: p.From - 1, To: end}.Span(), shortest)
-		if BacklogFactor*paused.Seconds() > slowSec {
+		if pausesExplain(l, slow-allowed, samples, result.Period{From: p.From, To: end}, r.Timeline) {
 			v = result.RuleGeneratorLimited.Undecidedf("pauses of the generator can explain why %s", v.Text)
 		}
 		list = append(list, v)
@@ -75,4 +68,15 @@ func (t *Trial) evaluatePeriod(p result.Period, r *drive.Report, limits []result
 		list[i].Text = fmt.Sprintf("from second %d to %d, %s", p.From, end, list[i].Text)
 	}
 	return list, all.Count
+}
+
+// pausesExplain reports whether the generator's pauses can explain why excess of the samples of p exceeded a limit.
+func pausesExplain(l result.Limit, excess, samples int64, p result.Period, timeline []result.TimelineRow) bool {
+	// slowSec expresses the excess as seconds of load, to compare it with the pauses.
+	slowSec := float64(excess) / float64(samples) * float64(p.To-p.From)
+
+	// A pause can make an operation miss the limit if it lasts half as long. Its backlog may reach into the next second.
+	shortest := time.Duration(l.LatencyUS / 2 * float64(time.Microsecond))
+	paused := result.PausedDuring(timeline, result.Period{From: p.From - 1, To: p.To}.Span(), shortest)
+	return BacklogFactor*paused.Seconds() > slowSec
 }

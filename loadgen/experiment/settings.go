@@ -16,9 +16,15 @@ import (
 	"headroom/workloads/units"
 )
 
-// AddLimits adds limits such as "p99=2ms", "get.p99_9=10ms" and "errors=0.1%" to SLO or Limits.
+// AddLimits adds limits such as "p99=2ms", "get.p99_9=10ms", "errors=0.1%" and "peak:p99=5ms" to SLO, Limits or
+// StageLimits. The schedule must be set first.
 func (sp *Spec) AddLimits(texts []string) error {
+	var forStages [][2]string
 	for _, t := range texts {
+		if stage, limit, ok := strings.CutLast(t, ":"); ok {
+			forStages = append(forStages, [2]string{strings.TrimSpace(stage), strings.TrimSpace(limit)})
+			continue
+		}
 		if ok, err := sp.Limits.Add(t); err != nil {
 			return err
 		} else if ok {
@@ -34,6 +40,12 @@ func (sp *Spec) AddLimits(texts []string) error {
 			return fmt.Errorf("--slo %s: the workload has no operation %q; its mix is %s", t, limit.Op, sp.Workload.MixText())
 		}
 		sp.SLO = append(sp.SLO, limit)
+	}
+
+	for _, l := range forStages {
+		if err := sp.addStageLimit(l[0], l[1]); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -56,7 +68,7 @@ var quantileByName = map[string]float64{"p50": 0.5, "p90": 0.9, "p95": 0.95, "p9
 
 // ParseLimit reads a latency limit such as "p99=2ms" or "get.p99_9=10ms".
 func ParseLimit(t string) (result.Limit, error) {
-	wrong := fmt.Errorf("--slo %q: want [OPERATION.]PERCENTILE=TIME, such as p99=2ms or get.p99_9=10ms, with p50, p90, p95, p99, p99_9 or p99_99; "+
+	wrong := fmt.Errorf("--slo %q: want [STAGE:][OPERATION.]PERCENTILE=TIME, such as p99=2ms or get.p99_9=10ms, with p50, p90, p95, p99, p99_9 or p99_99; "+
 		"or errors=0.1%%, failover=5s or throughput=50k/s", t)
 	left, right, ok := strings.Cut(t, "=")
 	if !ok {

@@ -67,6 +67,9 @@ type Spec struct {
 	Settle   time.Duration // longest wait for full redundancy after the measured phase
 	ReadBack time.Duration // longest time for reading back the written keys; zero skips it
 
+	// StageLimits are the limits for single stages. Those of SLO and Limits hold in each stage too.
+	StageLimits []StageLimit
+
 	// HasDefaultConcurrency reports that the user has not stated the number of connections or clients, so that Saturate may raise them.
 	HasDefaultConcurrency bool
 
@@ -159,16 +162,6 @@ func (sp *Spec) isAutoRate() bool {
 
 // hasNullTarget reports whether the target discards operations, to measure the generator alone.
 func (sp *Spec) hasNullTarget() bool { return sp.Target.Scheme == "null" }
-
-// stageVerdicts warns if the workload's stages set rates that the load cannot follow.
-func (sp *Spec) stageVerdicts() []result.Verdict {
-	followsRate := sp.Closed == 0 && sp.Trace == nil
-	if !sp.Workload.HasPacedStages() || followsRate {
-		return nil
-	}
-	return []result.Verdict{result.RuleDelivered.Verdictf(result.Warn,
-		"the rates and pauses of the workload's stages were not applied: a closed loop or a trace sets its own pace; use --rate")}
-}
 
 // SharesHost reports whether the target, or a part of it, runs on a generator's machine.
 func (sp *Spec) SharesHost() bool {

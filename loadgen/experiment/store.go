@@ -49,10 +49,7 @@ func (sp *Spec) useStore(device string) error {
 // CheckStore rejects the options that the store does not support.
 func (sp *Spec) CheckStore() error {
 	s := sp.store()
-	switch {
-	case sp.Nodes == 0 && s.Name != testbed.Stores[0]:
-		return fmt.Errorf("--store %s chooses the servers that the generator starts: give --local-nodes or --hosts instead of --target", s.Name)
-	case (sp.Clusters > 1 || sp.Sites != nil) && !s.Supports(testbed.FeatureMultiSite):
+	if (sp.Clusters > 1 || sp.Sites != nil) && !s.Supports(testbed.FeatureMultiSite) {
 		return fmt.Errorf("--clusters and --sites need --store %s", testbed.StoresWith(testbed.FeatureMultiSite))
 	}
 	return s.Check(sp.clusterConfig())

@@ -242,6 +242,7 @@ func (t *Trial) evaluate(report *drive.Report, folder *result.Run, extras measur
 		t.faultVerdicts,
 		loadVerdicts,
 		t.errorAndRateVerdicts(report),
+		t.stageLimitVerdicts(folder, report),
 		t.missVerdicts(),
 		outage.Verdicts(summary),
 		t.SetupVerdicts(),

@@ -63,7 +63,7 @@ type KubernetesFlags struct {
 func (k *KubernetesFlags) Add(f *pflag.FlagSet) {
 	f.StringVar(&k.Namespace, "kubernetes", "", "Kubernetes `NAMESPACE` in which kubectl runs the nodes and generators as pods")
 	f.StringVar(&k.Image, "image", "", "container `IMAGE` for --kubernetes (default "+DefaultImage+")")
-	f.StringArrayVar(&k.Settings, "pods", nil, "`SETTING` for --kubernetes, such as nodes=5: "+strings.Join(PodKeys(), ", ")+"; repeatable")
+	f.StringArrayVar(&k.Settings, "pods", nil, "`KEY=VALUE` for --kubernetes, such as nodes=5: "+strings.Join(PodKeys(), ", ")+"; repeatable")
 }
 
 // PodKeys returns the keys of KubernetesFlags.Settings.

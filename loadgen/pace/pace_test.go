@@ -320,3 +320,14 @@ func TestRatesOfAProfileMayHaveSpaces(t *testing.T) {
 		}
 	}
 }
+
+func TestTheHeaderOfATraceMustNameSeconds(t *testing.T) {
+	for header, isAccepted := range map[string]bool{
+		"time": true, "start_s,op": true, `"Time (s)";op`: true, "t,key": true, "Timestamp": true,
+		"id,time": false, "key,size": false, "time_ms": false, "Time (ms),op": false, "startUs": false, "latency": false,
+	} {
+		if _, err := ReadTrace("t", strings.NewReader(header+"\n1\n2\n")); (err == nil) != isAccepted {
+			t.Errorf("header %s: error %v, want it accepted: %v", header, err, isAccepted)
+		}
+	}
+}

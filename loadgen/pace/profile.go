@@ -16,7 +16,7 @@ const (
 	sineSegments = 256
 	// maxSteps bounds the steps of a profile.
 	maxSteps = 1000
-	// stepsPerRamp is the number of steps into which StepStarts divides a ramp.
+	// stepsPerRamp is the number of steps into which Steps divides a ramp.
 	stepsPerRamp = 10
 	// minSinePeriod is the shortest period of a sine. The lanes cannot follow faster changes.
 	minSinePeriod = 100 * time.Millisecond
@@ -43,7 +43,7 @@ type segment struct {
 
 // ConstantProfile returns a profile with a constant rate, which must be positive.
 func ConstantProfile(rate units.Rate) *Profile {
-	return PiecewiseProfile(rate.String(), []Piece{{time.Second, float64(rate), float64(rate)}})
+	return &Profile{description: rate.String(), segments: []segment{{startRate: float64(rate)}}}
 }
 
 // Piece is a segment of a profile. Over Length, the rate changes linearly from From to To, in operations per
@@ -250,26 +250,38 @@ func (p *Profile) IsConstant() bool {
 	return true
 }
 
-// StepStarts returns the times at which the steps of a changing rate begin. A ramp is divided into up to stepsPerRamp
-// steps of whole seconds. A constant or repeating profile has no steps.
-func (p *Profile) StepStarts() (list []time.Duration) {
-	if p.repeats || p.IsConstant() {
+// Length returns the time in which p goes through all its rates, and whether it then starts over. The length of a
+// ConstantProfile is zero.
+func (p *Profile) Length() (_ time.Duration, repeats bool) {
+	return fromSeconds(p.lengthSeconds).Round(time.Microsecond), p.repeats
+}
+
+// Step is a part of a profile.
+type Step struct {
+	Start     time.Duration
+	IsPlateau bool // the rate is constant and not zero
+}
+
+// Steps returns the steps of a changing rate. A ramp is divided into up to stepsPerRamp steps of whole seconds. A
+// constant or repeating profile has no steps.
+func (p *Profile) Steps() (list []Step) {
+	last := len(p.segments) - 1
+	if p.repeats || last == 0 {
 		return nil
 	}
 
 	// The last segment is endless. It continues a constant step, and is a step of its own after a ramp.
-	last := len(p.segments) - 1
 	for i, seg := range p.segments[:last] {
 		length, steps := p.segments[i+1].start-seg.start, 1.0
 		if seg.slope != 0 {
 			steps = max(1, min(stepsPerRamp, math.Floor(length)))
 		}
 		for k := 0.0; k < steps; k++ {
-			list = append(list, fromSeconds(seg.start+math.Round(k*length/steps)))
+			list = append(list, Step{fromSeconds(seg.start + math.Round(k*length/steps)), seg.slope == 0 && seg.startRate > 0})
 		}
 	}
 	if p.segments[last-1].slope != 0 {
-		list = append(list, fromSeconds(p.lengthSeconds))
+		list = append(list, Step{Start: fromSeconds(p.lengthSeconds)})
 	}
 	return list
 }

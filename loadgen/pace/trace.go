@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -16,9 +17,23 @@ import (
 // MaxTraceArrivals limits the arrivals of a trace. 20 million arrivals take 160 MB.
 const MaxTraceArrivals = 20_000_000
 
+// These patterns decide whether the first column of a header holds seconds.
+var (
+	timeColumnPattern = regexp.MustCompile(`(?i)time|start|sec|arriv|offset|intended|elapsed|^"?(t|ts|at|s)(\b|_)|_s\b`)
+	otherUnitPattern  = regexp.MustCompile(`(?i)(^|[^a-z])([mun]s|[µμ]s|[mun]sec|min|minutes|hours)($|[^a-z])|milli|micro|nano|(?-i:[a-z][MUN][sS]$)`)
+)
+
+// firstName returns the name of a header's first column, which may contain spaces.
+func firstName(header string) string {
+	if i := strings.IndexAny(header, ",;\t"); i >= 0 {
+		return header[:i]
+	}
+	return header
+}
+
 // ReadTrace reads intended start times, one per line, in ascending order. Each is a decimal number of seconds
 // since the start of the trace. Only the first column is used; columns are separated by commas, semicolons or
-// white space. Empty lines, lines that begin with '#', and one header line before the first time are ignored.
+// white space. Empty lines and lines that begin with '#' are ignored. A header must name a time in its first column.
 // name is used in errors.
 func ReadTrace(name string, r io.Reader) ([]time.Duration, error) {
 	var starts []time.Duration
@@ -42,6 +57,10 @@ func ReadTrace(name string, r io.Reader) ([]time.Duration, error) {
 			mayBeHeader := len(starts) == 0 && headerErr == nil && strings.IndexByte("+-.0123456789", cell[0]) < 0
 			if !mayBeHeader {
 				return nil, err
+			}
+			if !timeColumnPattern.MatchString(firstName(line)) || otherUnitPattern.MatchString(firstName(line)) {
+				return nil, fmt.Errorf("%s:%d: the header %s does not begin with a time in seconds, such as start_s; "+
+					"--replay takes a trace of requests", name, lineNumber, text.Quote(line))
 			}
 			headerErr = err
 			continue

@@ -146,7 +146,7 @@ func (p *Program) parse(v *Subcommand, args []string) (*Invocation, RunFunc, err
 	if v.OutputFormats == FolderOrJUnit {
 		run = p.withJUnit(run)
 	}
-	err := f.Parse(args)
+	err := ParseFlags(f, args)
 	if !errors.Is(err, pflag.ErrHelp) && strings.Contains(v.OutputFormats, ".xml") {
 		if err := revokeJUnit(args); err != nil {
 			return nil, nil, err

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -181,17 +183,22 @@ func TestAnAbbreviationSelectsItsOptionOrIsRejected(t *testing.T) {
 }
 
 func TestEachAppliedOptionChangesTheRun(t *testing.T) {
+	data := filepath.Join(t.TempDir(), "data.csv")
+	err := os.WriteFile(data, []byte("dumpflags,time,exptime,nbytes,nsuffix,it_flags,clsid,nkey,key,data\n0,0,0,4,0,0,1,1,k,ab\n"), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
 	values := map[string]string{
 		"-u": "redis://h", "--ratio": "1:1", "--wait-ratio": "1:1", "--command": "PING", "--key-pattern": "S:S",
 		"--command-key-pattern": "S", "--num-slaves": "1-2", "--wait-timeout": "1-2", "--data-size-range": "1-2",
 		"--expiry-range": "1-2", "--data-size-list": "1:2", "--data-size-pattern": "S", "--rfr": "yes", "-k": "0",
-		"memtier_benchmark-P": "memcache_text", "valkey-benchmark-t": "set",
+		"memtier_benchmark-P": "memcache_text", "valkey-benchmark-t": "set", "--data-import": data,
 	}
 	prerequisites := map[string]string{
 		"--command-ratio": "--command PING", "--command-key-pattern": "--command 'GET __key__'", "--user": "-a p",
 		"--num-slaves": "--wait-ratio 1:1", "--wait-timeout": "--wait-ratio 1:1", "--data-size-pattern": "--data-size-range 1-9",
 		"--key-stddev": "--key-pattern G:G", "--key-median": "--key-pattern G:G", "--key-zipf-exp": "--key-pattern Z:Z",
-		"--sequential": "-r 9",
+		"--sequential": "-r 9", "--generate-keys": "--data-import " + data,
 	}
 	effect := func(c Conversion) []any { return []any{c.Workload.SHA256(), c.Flags, c.RandomSeed} }
 

@@ -23,14 +23,13 @@ var memtierOptions = optionTable{
 		--ratio= --multi-key-get= --command= --command-ratio= --command-key-pattern= --wait-ratio= --num-slaves= --wait-timeout=
 		-d,--data-size= --data-size-range= --data-size-list= --data-size-pattern= --data-offset= -R,--random-data --expiry-range=
 		--key-prefix= --key-minimum= --key-maximum= --key-pattern= --key-stddev= --key-median= --key-zipf-exp=
-		--distinct-client-seed --randomize`,
+		--distinct-client-seed --randomize --data-import= --generate-keys`,
 	harmless: `--hide-histogram --print-all-runs --show-config --command-stats-breakdown= -D,--debug
-		-4,--ipv4 -6,--ipv6 --reconnect-on-error --generate-keys --statsd-port= --statsd-prefix= --statsd-run-label= --graphite-port=`,
+		-4,--ipv4 -6,--ipv6 --reconnect-on-error --no-expiry --statsd-port= --statsd-prefix= --statsd-run-label= --graphite-port=`,
 	outputs: `--out-file,-o= --json-out-file= --client-stats= --hdr-file-prefix= --statsd-host= --print-percentiles=`,
 	rejected: map[string]string{
-		"a workload cannot read another file; give it to 'run --values'": `--data-import=`,
-		"a workload cannot read another file; 'run --replay' replays the output of MONITOR": `--data-verify
-			--verify-only --no-expiry --monitor-input= --monitor-pattern=`,
+		"'run --replay' replays the output of MONITOR":                 `--monitor-input= --monitor-pattern=`,
+		"the generator does not compare the server's data with a file": `--data-verify --verify-only`,
 		"all clients connect before the run; 'knee' raises the load in steps": `--clients-start= --clients-step= --step-duration=
 			--thread-conn-start-min-jitter-micros= --thread-conn-start-max-jitter-micros=`,
 		"the generator reconnects by its own rules": `--max-reconnect-attempts= --reconnect-backoff-factor= --connection-timeout=`,
@@ -44,7 +43,8 @@ var protocolPattern = regexp.MustCompile(`^(?:redis|resp2|(resp3)|memcache_(text
 
 // memtierConflicts lists the groups of options that exclude each other.
 var memtierConflicts = []string{
-	"-n --test-time", "-d --data-size-range --data-size-list", "--command --ratio", "--command --key-pattern",
+	"-n --test-time", "-d --data-size-range --data-size-list --data-import", "-R --data-import",
+	"--command --ratio", "--command --key-pattern",
 	"--data-offset --expiry-range", "--cluster-mode --wait-ratio",
 }
 
@@ -64,6 +64,7 @@ type memtier struct {
 	// numbers maps expiryMark, replicasMark and timeoutMark to their text in a template.
 	numbers map[string]string
 	memtierKeys
+	memtierImport
 }
 
 // allKeys stands for "-n allkeys", with which the key range determines the number of requests.
@@ -103,7 +104,7 @@ func (c *scriptConverter) parseMemtier(args []string) (*benchmark, error) {
 			return nil, fmt.Errorf("%s: %w", o.name, err)
 		}
 	}
-	if err := cmp.Or(c.err, m.checkCombinations()); err != nil {
+	if err := cmp.Or(c.err, m.applyImport(options), m.checkCombinations()); err != nil {
 		return nil, err
 	}
 
@@ -146,6 +147,9 @@ func (m *memtier) totalRequests() int64 {
 	perClient := m.requestsPerClient
 	if perClient == allKeys {
 		perClient = max(1, m.keyMax-m.keyMin)
+		if m.importPath != "" && !m.generatesKeys {
+			perClient = m.keyMax // each record of the file
+		}
 		if m.keyPattern == "P:P" {
 			perClient = perClient/m.clients + 1
 		}
@@ -249,6 +253,10 @@ func (m *memtier) setRequestOption(o option) error {
 		m.valueSize = c.size(o, "uniform("+strings.Replace(o.value, "-", "..", 1)+")")
 	case "--data-size-list":
 		m.valueSize = c.size(o, "histogram("+o.value+")")
+	case "--data-import":
+		m.importPath = o.value
+	case "--generate-keys":
+		m.generatesKeys = true
 	case "-R":
 		m.randomData = true
 	default:

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,6 +32,14 @@ type ycsbConverter struct {
 	usedProperties map[string]bool
 	notes          []Note
 	err            error
+}
+
+// ycsbLinePattern matches a line that sets one of YCSB's properties.
+var ycsbLinePattern = regexp.MustCompile(`(?im)^\s*(` + strings.Join(knownProperties, "|") + `)\s*=`)
+
+// IsYCSB reports whether a file looks like a workload of YCSB, whose own files have no extension.
+func IsYCSB(name string, text []byte) bool {
+	return strings.EqualFold(filepath.Ext(name), ".properties") || ycsbLinePattern.Match(text)
 }
 
 // YCSBProperties converts a workload of YCSB (CoreWorkload) or go-ycsb. YCSB's defaults apply to missing properties.

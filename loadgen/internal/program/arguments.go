@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"time"
 
 	"headroom/loadgen/target/drivers"
 	"headroom/workloads/convert"
@@ -18,8 +17,6 @@ const (
 	// defaultWorkload, with these overrides, is the workload of a command that names none. Its data fits any server.
 	defaultWorkload                  = "ycsb-b"
 	defaultRecords, defaultValueSize = "workload.records=10k", "workload.value-size=100B"
-	// maxRequestsRunDuration limits a run that ends after a number of requests.
-	maxRequestsRunDuration = 24 * time.Hour
 )
 
 // parseArguments separates the arguments into at most one workload, and targets. A command line of another tool takes
@@ -89,6 +86,8 @@ func (o *options) useCommandLine(words []string, r *rawFlags, targets []string) 
 		if f := r.flags.Lookup(name); f == nil {
 			o.notes = append(o.notes,
 				fmt.Sprintf("warning: the line implies --%s %s, but this command chooses its own", name, line.Flags[name]))
+		} else if f.Changed && name == "values" {
+			return errors.New("--values and --data-import both name the values; give one of them")
 		} else if !f.Changed {
 			if err := r.flags.Set(name, line.Flags[name]); err != nil {
 				return err
@@ -120,56 +119,7 @@ func withDialect(address, dialect string) string {
 
 // useDefaultWorkload selects the workload of a command that names none, with the given number of connections.
 func (r *rawFlags) useDefaultWorkload(connections int) string {
-	defaults := []string{defaultRecords, fmt.Sprint("workload.connections=", connections)}
-	if r.values == "" {
-		defaults = append(defaults, defaultValueSize)
-	}
-	r.overrides = append(defaults, r.overrides...)
+	r.baseSettings = []string{defaultRecords, defaultValueSize, fmt.Sprint("workload.connections=", connections)}
 	r.defaultConnections = connections
 	return defaultWorkload
-}
-
-// applyTestDefaults takes from the workload the settings for which the command line has no flag.
-func (o *options) applyTestDefaults(r *rawFlags) error {
-	defaults, given := o.Workload.Test, r.flags.Changed
-	hasOwnConcurrency := given("closed") || o.Clients != 0 || o.Target.Connections != 0 || r.sites != 0
-	if !hasOwnConcurrency {
-		o.HasDefaultConcurrency = o.Pool.Connections+defaults.TotalConnections == 0 && defaults.Connections == r.defaultConnections
-		o.SharesPool = defaults.TotalConnections > 0 && o.Pool.Connections == 0
-		o.Pool.Connections = cmp.Or(o.Pool.Connections, defaults.Connections, defaults.TotalConnections)
-		o.Pool.Pipeline = cmp.Or(o.Pool.Pipeline, defaults.Pipeline)
-	}
-
-	// The deadline must leave a blocking command the time for which it waits.
-	if deadline := o.Deadline; !given("deadline") {
-		for _, c := range o.Workload.IssuedCommands() {
-			o.Deadline = max(o.Deadline, deadline+c.Wait)
-		}
-	}
-
-	// A study chooses its own rates and durations.
-	if !r.offersSingleLoad {
-		return nil
-	}
-	o.defaultRate = cmp.Or(defaults.Rate, o.defaultRate)
-	if (defaults.Duration > 0 || defaults.Requests > 0) && !given("warmup") {
-		o.Warmup = 0
-	}
-	if o.Duration > 0 || r.trace != "" {
-		return nil
-	}
-
-	o.Duration, o.Requests = defaults.Duration, defaults.Requests
-	if o.Requests == 0 {
-		return nil
-	}
-
-	// A run that ends after a number of requests has no known length, and some features need one.
-	o.Duration = maxRequestsRunDuration
-	hasFaults := len(r.faults)+len(o.Workload.Faults) > 0
-	hasChangingRate := strings.Contains(strings.TrimSpace(r.rate), " ")
-	if o.Hosts != nil || r.shard != "" || hasFaults || hasChangingRate {
-		return errors.New("the workload ends after a number of requests, but faults, shards, hosts and a changing rate need a --duration")
-	}
-	return nil
 }

@@ -3,25 +3,22 @@ package program
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/spf13/pflag"
 
-	"headroom/loadgen/drive"
 	"headroom/loadgen/experiment"
 	"headroom/loadgen/result"
 	"headroom/loadgen/study"
-	"headroom/workloads"
 	"headroom/workloads/command"
 )
 
 func calibrateCommand(f *pflag.FlagSet) command.RunFunc {
-	o := &options{Spec: experiment.NewSpec(nil)}
+	o, r := &options{Spec: experiment.NewSpec(nil)}, &rawFlags{flags: f}
 	command.Var(f, &o.Duration, "duration", "2s", "duration of each measurement", durationParser(100*time.Millisecond))
-	command.CountVar(f, &o.Lanes, "lanes", "`N` workers that issue the load (default one per core)")
+	addLanesFlag(f, o)
 	precise := f.Bool("precise", true, "also measure workers that busy-wait (see run --precise)")
-	sets := f.StringArray("set", nil, "override `KEY=VALUE` of the workload; repeatable")
+	f.StringArrayVar(&r.overrides, "set", nil, "override `KEY=VALUE` of the workload; repeatable")
 	f.StringVarP(&o.Dir, "out", "o", "", "`DIR` for calibrate.json (default: none is written)")
 	o.folder.addFlags(f)
 	f.BoolVar(&o.json, "json", false, "print calibrate.json on stdout instead of the table")
@@ -35,9 +32,10 @@ func calibrateCommand(f *pflag.FlagSet) command.RunFunc {
 		if len(c.Args) > 0 {
 			workload = c.Args[0]
 		}
-		if err := o.prepareCalibration(workload, *sets); err != nil {
+		if err := o.prepareCalibration(workload, r); err != nil {
 			return command.Usage(err)
 		}
+		o.printNotes(c.Err)
 
 		var doc *result.Calibration
 		err := o.folder.write(o.Dir, c.Err, func() (err error) {
@@ -51,15 +49,12 @@ func calibrateCommand(f *pflag.FlagSet) command.RunFunc {
 	}
 }
 
-// prepareCalibration checks --lanes, loads the workload, and applies --set to the workload.
-func (o *options) prepareCalibration(workload string, sets []string) (err error) {
-	if o.Lanes < 0 || o.Lanes > drive.MaxLanes {
-		return fmt.Errorf("--lanes %d: want 1 to %d", o.Lanes, drive.MaxLanes)
-	}
-	if o.Workload, err = workloads.Load(workload); err != nil {
+// prepareCalibration loads the workload, and applies --set to it.
+func (o *options) prepareCalibration(workload string, r *rawFlags) error {
+	if err := cmp.Or(o.checkConflicts(r), o.loadWorkload(workload, r.overrides)); err != nil {
 		return err
 	}
-	if err := o.ApplySettings(sets); err != nil {
+	if err := o.ApplySettings(r.overrides); err != nil {
 		return err
 	}
 	return o.Workload.Validate()

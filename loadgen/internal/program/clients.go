@@ -1,6 +1,7 @@
 package program
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -29,6 +30,10 @@ func addClientFlags(f *pflag.FlagSet, o *options) {
 		"replace each connection after `N` requests (Redis, Valkey, memcached)", countParser(maxReconnectInterval))
 	f.Var(readFromFlag{o.Spec}, "read-from", "where to read: master; replica (Redis, Valkey); or, in an AP namespace of Headroom, "+
 		"the replicas in a `ZONE`: zoneN, siteN, siteN/zoneN, or local for each client's own site (run --sites)")
+}
+
+func addLanesFlag(f *pflag.FlagSet, o *options) {
+	command.Var(f, &o.Lanes, "lanes", "", "`N` workers that issue the load (default one per core)", countParser(drive.MaxLanes))
 }
 
 // countParser returns a parser that accepts the numbers from 1 to limit.
@@ -66,12 +71,29 @@ func (r readFromFlag) String() string {
 
 func (r readFromFlag) Type() string { return r.spec.ReadFrom.Type() }
 
-// completePool completes the clients' connections. As in memtier_benchmark, they form a closed loop unless the
-// command line or the workload states another load.
-func (o *options) completePool(r *rawFlags) error {
+// setClients completes the clients' connections, with the workload's defaults. As in memtier_benchmark, they form a
+// closed loop unless the command line or the workload states another load.
+func (o *options) setClients(r *rawFlags) error {
 	if r.sites > 0 && o.Pool != (target.Pool{}) {
 		return errors.New("--sites has one Headroom client at each site, so it excludes --connections, --pipeline and --read-from replica")
 	}
-	statesLoad := r.rate != "" || r.trace != "" || o.Replay != nil || o.defaultRate > 0
+
+	defaults := o.Workload.Test
+	hasOwnConcurrency := o.Closed != 0 || o.Clients != 0 || o.Target.Connections != 0 || r.sites != 0
+	if !hasOwnConcurrency {
+		o.HasDefaultConcurrency = o.Pool.Connections+defaults.TotalConnections == 0 && defaults.Connections == r.defaultConnections
+		o.SharesPool = defaults.TotalConnections > 0 && o.Pool.Connections == 0
+		o.Pool.Connections = cmp.Or(o.Pool.Connections, defaults.Connections, defaults.TotalConnections)
+		o.Pool.Pipeline = cmp.Or(o.Pool.Pipeline, defaults.Pipeline)
+	}
+
+	// The deadline must leave a blocking command the time for which it waits.
+	if deadline := o.Deadline; !r.flags.Changed("deadline") {
+		for _, c := range o.Workload.IssuedCommands() {
+			o.Deadline = max(o.Deadline, deadline+c.Wait)
+		}
+	}
+
+	statesLoad := r.rate != "" || r.trace != "" || o.Replay != nil || o.defaultRate > 0 || (r.isRun && o.Workload.HasPacedStages())
 	return o.CompletePool(!statesLoad && r.offersSingleLoad)
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"headroom/loadgen/result"
+	"headroom/workloads/expect"
 )
 
 // runCommands runs a workload briefly against addr. It returns the run, which is nil if none was measured, and the output.
@@ -20,7 +21,7 @@ func runCommands(t *testing.T, addr, workload string, flags ...string) (*result.
 	dir := filepath.Join(t.TempDir(), "run")
 	args := []string{"run", workload, "--target", "redis://" + addr, "--out", dir, "--verbose"}
 	args = append(args, strings.Fields("--rate 300/s --warmup 0s --duration 1s --deadline 60s")...)
-	_, stdout, stderr := runProgram(t.Context(), append(args, flags...)...)
+	_, stdout, stderr := runProgram(t.Context(), expect.LastFlags(append(args, flags...))...)
 	if run, err := result.Open(dir); err == nil && run.Summary.All.Count > 0 {
 		return run, stdout + stderr
 	}
@@ -114,7 +115,7 @@ func TestCommandsProtectOtherData(t *testing.T) {
 		only("PING") + `load: [{command: "LPUSH big:{key} {filler:256KiB}", times: 1000}]`,
 		only("LPUSH big:{key}" + strings.Repeat(" {filler:1000KiB}", 16)),
 	} {
-		_, output := runCommands(t, s.addr(), workload, "--duration", "80s", "--rate=", "--closed", "256")
+		_, output := runCommands(t, s.addr(), workload, "--duration", "80s", "--rate", "", "--closed", "256")
 		if !strings.Contains(output, "stopped to protect 1 other records") || !strings.Contains(s.cli("info", "stats"), "evicted_keys:0") {
 			t.Fatalf("the other data was not protected from %s:\n%s", workload, output)
 		}

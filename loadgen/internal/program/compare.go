@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -23,7 +22,7 @@ const compareHelp = "The first TARGET is the baseline, and the second the candid
 	"so that changes in the machine's speed affect both alike. A continuous run of each confirms the result.\nThe exit code is 3 unless the candidate is shown to be within the threshold."
 
 func compareCommand(f *pflag.FlagSet) command.RunFunc {
-	o, r := &options{Spec: experiment.NewSpec(nil)}, &rawFlags{flags: f, offersSingleLoad: true, device: "dram"}
+	o, r := &options{Spec: experiment.NewSpec(nil)}, &rawFlags{flags: f, offersSingleLoad: true}
 	var cfg rounds.PairConfig
 	var rate units.Rate
 	var undecided result.Decision
@@ -78,6 +77,11 @@ func (o *options) comparedSpecs(c *command.Invocation, r *rawFlags, rate *units.
 		workload = r.useDefaultWorkload(experiment.DefaultConnections)
 	}
 
+	if err := o.checkConflicts(r); err != nil {
+		return specs, err
+	}
+
+	var rules [len(specs)][]command.FlagRule
 	for i := range specs {
 		one := *o
 		one.Spec = new(*o.Spec)
@@ -91,10 +95,15 @@ func (o *options) comparedSpecs(c *command.Invocation, r *rawFlags, rate *units.
 			one.Closed = experiment.CalibrationClients
 		}
 		specs[i] = one.Spec
+		rules[i] = one.flagRules()
+		if i == 0 {
+			one.printNotes(c.Err)
+		}
 	}
 
-	for _, note := range o.notes {
-		fmt.Fprintln(c.Err, note)
+	// A flag may apply to only one of the targets.
+	for i := range rules[0] {
+		rules[0][i].HasEffect = rules[0][i].HasEffect || rules[1][i].HasEffect
 	}
-	return specs, nil
+	return specs, command.CheckFlags(r.flags, rules[0]...)
 }

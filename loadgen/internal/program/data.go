@@ -44,7 +44,7 @@ func addOverrideFlags(f *pflag.FlagSet, o *options) {
 // fallback, or else the workload of a run without one.
 func addDataFlags(f *pflag.FlagSet) (*options, func(c *command.Invocation, fallback string) error) {
 	o := &options{Spec: experiment.NewSpec(nil)}
-	r := &rawFlags{flags: f, device: "dram"}
+	r := &rawFlags{flags: f}
 	f.StringVar(&r.target, "target", "", "`TARGET`: quic://HOST:PORT,… (Headroom), redis://…, memcached://… or aerospike://HOST:PORT/NAMESPACE")
 	f.StringArrayVar(&r.overrides, "set", nil, "override `KEY=VALUE` of the workload (records, value-size, …); repeatable")
 	r.addValuesFlag(f)
@@ -65,20 +65,21 @@ func addDataFlags(f *pflag.FlagSet) (*options, func(c *command.Invocation, fallb
 		if workload == "" {
 			workload = r.useDefaultWorkload(0)
 		}
-		if err = o.loadWorkload(workload); err != nil {
+		if err = o.loadWorkload(workload, r.overrides); err != nil {
 			return err
 		}
 
+		o.printNotes(c.Err)
 		if err := o.parseTarget(r); err != nil {
 			return err
 		}
 		if o.Target.Scheme != "quic" && !o.Target.ThirdParty {
 			return fmt.Errorf("--target %s keeps no data set; give a running database", o.Address)
 		}
-		if err := errors.Join(o.UseKeySpace(r.keySpace), o.ApplySettings(r.overrides), r.applyValues(o.Workload)); err != nil {
+		if err := errors.Join(o.UseKeySpace(r.keySpace), o.applySettings(r)); err != nil {
 			return err
 		}
-		if err := o.Workload.Validate(); err != nil || r.shard == "" {
+		if err := cmp.Or(o.checkConflicts(r), command.CheckFlags(f, o.flagRules()...), o.Workload.Validate()); err != nil || r.shard == "" {
 			return err
 		}
 

@@ -45,7 +45,7 @@ func listWorkloads(stdout io.Writer) error {
 // describeWorkload prints a workload in full, with the measured skew of its keys.
 func describeWorkload(name string, stdout io.Writer) error {
 	o := &options{Spec: experiment.NewSpec(nil)}
-	if err := o.loadWorkload(name); err != nil {
+	if err := o.loadWorkload(name, nil); err != nil {
 		return command.Usage(err)
 	}
 	w := o.Workload

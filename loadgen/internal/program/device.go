@@ -54,7 +54,7 @@ func deviceCommand(f *pflag.FlagSet) command.RunFunc {
 		o.SaveProfile = o.saveProfile
 		o.stdout = c.Out
 		o.profileOut = c.Out
-		if err := errors.Join(o.parseSource(c.Args), o.parseLimits(*limits)); err != nil {
+		if err := cmp.Or(o.parseSource(c.Args), o.checkFlags(c), o.parseLimits(*limits)); err != nil {
 			return command.Usage(err)
 		}
 		if err := o.setLoad(f); err != nil {
@@ -83,6 +83,26 @@ func deviceCommand(f *pflag.FlagSet) command.RunFunc {
 	}
 }
 
+// checkFlags rejects the flags that would have no effect.
+func (o *deviceOptions) checkFlags(c *command.Invocation) error {
+	const mix = "pattern commit-to-device read-share record-size write-block low-water"
+	imports := len(o.fioFiles) + len(o.actFiles)
+	isRanking := imports > 1 && o.profile == ""
+	writesJUnit := slices.ContainsFunc(c.Line, func(word string) bool { return strings.HasSuffix(strings.ToLower(word), ".xml") })
+	return command.CheckFlags(c.Flags,
+		command.Rule(mix+" rate", o.actConfig == "", "cannot be combined with --act-config, which sets the load"),
+		command.Rule(mix, imports == 0 || (isRanking && len(o.fioFiles) > 0), "applies to a test, or to the ranking of several results of fio"),
+		command.Rule("rate duration warmup step size overwrite filled keep fit fit-time seed replace", imports == 0,
+			"applies to a test, and an import does not access a device"),
+		command.Rule("out", imports == 0 || isRanking || writesJUnit, "names a folder, which this import does not write; --profile FILE saves its profile"),
+		command.Rule("slice", len(o.fioFiles) == 0 || len(o.actFiles) > 0, "does not apply to fio's results, which have no time slices"),
+		command.Rule("limit", len(o.fioFiles) == 0 || isRanking, "applies to fio's results only if several imports are ranked"),
+		command.Rule("step", o.Load.Rate == 0 && o.actConfig == "", "applies to the search for the highest rate, which a given rate replaces"),
+		command.Rule("fit-time profile", o.MeasureProfile, "needs a profile, which --fit=false turns off"),
+		command.Rule("replace", o.Dir != "", "needs --out"),
+	)
+}
+
 // setLoad applies --pattern or --act-config.
 func (o *deviceOptions) setLoad(f *pflag.FlagSet) error {
 	if o.actConfig == "" {
@@ -91,12 +111,6 @@ func (o *deviceOptions) setLoad(f *pflag.FlagSet) error {
 			o.Load.BlockBytes = device.EngineBlockBytes
 		}
 		return nil
-	}
-
-	for _, name := range []string{"pattern", "commit-to-device", "rate", "read-share", "record-size", "write-block", "low-water"} {
-		if f.Changed(name) {
-			return fmt.Errorf("--act-config sets the load; remove --%s", name)
-		}
 	}
 
 	file, err := text.Read(o.actConfig, maxACTConfigBytes)
@@ -181,7 +195,7 @@ func (o *deviceOptions) defineFlags(f *pflag.FlagSet) (limits *[]string) {
 		"longest `TIME` for each device's profile; rates that need longer become bounds (default a quarter of --duration, at least 12.5s)",
 		wholeSecondsParser(time.Second))
 	f.StringVar(&o.profile, "profile", "", "also write the profile of the first device to `FILE`, for emulated:FILE and the planner")
-	f.StringArrayVar(&o.fioFiles, "import-fio", nil, "create a device profile from fio's output (--output-format=json+) in `FILE`, or in a folder with the results of one drive; repeatable")
+	f.StringArrayVar(&o.fioFiles, "import-fio", nil, "create a device profile from fio's JSON or text output in `FILE`, or in a folder with the results of one drive; repeatable")
 	f.StringArrayVar(&o.actFiles, "import-act", nil, "evaluate the ACT log or act_latency.py table in `FILE`, without accessing a device; repeatable")
 	f.StringVarP(&o.Dir, "out", "o", "", "`DIR` to create as the run folder (default runs/device-TIME)")
 	o.folder.addFlags(f)

@@ -25,7 +25,7 @@ const maxACTBytes = 1 << 28
 // importError turns the error for a missing import into a usage error.
 func importError(path string, err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		return command.Usagef("there is no file %s: give the output of fio (--output-format=json+) or ACT", path)
+		return command.Usagef("there is no file %s: give the output of fio or ACT", path)
 	}
 	return err
 }

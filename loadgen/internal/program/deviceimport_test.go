@@ -77,7 +77,11 @@ func TestImportsReadWhatPowerShellSaved(t *testing.T) {
 		if err := os.WriteFile(file, wide, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if code, _, stderr := runProgram(context.Background(), "device", flag, file, "--slice", "1s", "--limit", "60%>1ms"); code != command.ExitOK {
+		args := []string{"device", flag, file}
+		if flag == "--import-act" {
+			args = append(args, "--slice", "1s", "--limit", "60%>1ms")
+		}
+		if code, _, stderr := runProgram(context.Background(), args...); code != command.ExitOK {
 			t.Errorf("%s: exit %d\n%s", from, code, stderr)
 		}
 	}

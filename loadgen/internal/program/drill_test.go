@@ -35,7 +35,7 @@ func wantDrill(t *testing.T, name string, fails failsAt, wantCode int, wantText 
 		}
 		file := filepath.Join(t.TempDir(), "drill.xml")
 		args := strings.Fields("run ycsb-a " + serverURL + smallWorkload + " --rate 200/s --warmup 0s --duration 20s -o " + file)
-		code, stdout, stderr := runProgram(withServers(ctx, server, server), append(args, flags...)...)
+		code, stdout, stderr := runProgram(withServers(ctx, server, server), expect.LastFlags(append(args, flags...))...)
 		if code != wantCode || !strings.Contains(stdout, wantText) {
 			t.Errorf("exit code %d, want %d and %q:\n%s%s", code, wantCode, wantText, stdout, stderr)
 		}

@@ -22,12 +22,25 @@ func shortRun(t *testing.T, workload string, more ...string) (code int, output s
 
 func TestExecFaultsRunAndReportTheirFailure(t *testing.T) {
 	marker := filepath.Join(t.TempDir(), "a@b")
-	code, out, run := shortRun(t, "ycsb-c", "--target", "null", "--fault", "exec sleep 3; touch "+marker+" @0s", "--fault", "exec echo no such container >&2; exit 7 @1%")
+	code, out, run := shortRun(t, "ycsb-c", "--target", "null", "--fault", "exec sleep 3; touch "+marker+" @0s", "--fault", "exec echo login with sesame42 >&2; exit 7 @1%")
 	if _, err := os.Stat(marker); err != nil {
 		t.Errorf("the run did not wait for its command: %v", err)
 	}
-	if code != command.ExitTargetMissed || !strings.Contains(out, "exec command2 failed: exit status 7: no such container") || len(run.Summary.Faults) != 2 {
+	if code != command.ExitTargetMissed || !strings.Contains(out, "exec command2 failed: exit status 7") || len(run.Summary.Faults) != 2 {
 		t.Errorf("exit %d, faults %+v:\n%s", code, run.Summary.Faults, out)
+	}
+
+	if !strings.Contains(out, "output of command 2: login with sesame42") {
+		t.Errorf("the command's output is not shown:\n%s", out)
+	}
+	err := filepath.WalkDir(run.Dir, func(path string, _ os.DirEntry, err error) error {
+		if saved, _ := os.ReadFile(path); strings.Contains(string(saved), "sesame42") {
+			t.Errorf("%s holds the command's output", path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Error(err)
 	}
 }
 

@@ -57,14 +57,10 @@ func (o *options) useHosts(h *experiment.Hosts, r *rawFlags) error {
 		return fmt.Errorf("give either %s or --local-nodes", flag)
 	case o.metricsAddr != "" || o.Metrics != nil:
 		return fmt.Errorf("--metrics is not supported with %s", flag)
-	case r.target != "" && r.leaveRunning:
-		return fmt.Errorf("--keep keeps the nodes of %s, but with --target none are started", flag)
 	case r.target != "":
 		return o.UseHosts(h, 0, "")
 	case len(h.Inventory.Nodes) == 0:
 		return fmt.Errorf("%s lists no nodes: add `nodes: [HOST, …]`, or give --target", r.hosts)
-	case o.TargetCores != 0:
-		return errors.New("--target-cores describes the machines of a --target")
 	case o.Nodes == 0:
 		o.Nodes = len(h.Inventory.Nodes)
 	}

@@ -3,6 +3,7 @@ package program
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strings"
 	"time"
 
@@ -26,7 +27,12 @@ func kneeLoadCommand(k *study.KneeSpec) loadCommand {
 			addKneeFlags(f, k)
 			addReplayFlags(f, r, "start the search at `N` times the speed of the trace")
 		},
-		finishOptions: func(o *options) error { return k.Check(o.Spec) },
+		finishOptions: func(o *options) error {
+			if k.MaxRate > 0 && k.StartRate > k.MaxRate {
+				return fmt.Errorf("--start %v exceeds --max %v", k.StartRate, k.MaxRate)
+			}
+			return k.Check(o.Spec)
+		},
 		run: func(ctx context.Context, o *options, c *command.Invocation) error {
 			doc, err := study.FindKnee(ctx, o.Spec, k, newProgressPrinter(c.Err))
 			if err != nil {

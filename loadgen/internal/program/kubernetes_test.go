@@ -15,5 +15,5 @@ func TestKubernetesRejectsWhatItCannotDo(t *testing.T) {
 	f("need --kubernetes", "--local-nodes", "1", "--pods", "nodes=2")
 	f("either --hosts or --kubernetes", "--kubernetes", "bench", "--hosts", "hosts.yaml")
 	f("either --kubernetes or --local-nodes", "--kubernetes", "bench", "--target", "null:", "--local-nodes", "2")
-	f("with --target none are started", "--kubernetes", "bench", "--target", "null:", "--keep")
+	f("and no --target", "--kubernetes", "bench", "--target", "null:", "--keep")
 }

@@ -178,7 +178,7 @@ func TestUsageErrorsExplainTheCorrectUsage(t *testing.T) {
 	f("poisson or constant", null("--arrivals", "bursts")...)
 	f("720h", null("--duration", "400d")...)
 	f("720h", null("--warmup", "1000h")...)
-	f("at most", null("--in-flight", "2000000000")...)
+	f("want 1 to", null("--in-flight", "2000000000")...)
 	f("such as 100Mb/s", null("--link-speed", "fast")...)
 	f("not to local nodes", "run", "ycsb-a", "--local-nodes", "2", "--link-speed", "1Gb/s")
 	// What is never sent is counted one by one: this would take hours.
@@ -205,10 +205,13 @@ func TestWorkloadsAreListedAndDescribed(t *testing.T) {
 func parseRun(line []string) (*options, error) {
 	f := command.NewFlagSet("run")
 	o, r := runLoadCommand.defineFlags(f)
-	if err := f.Parse(line[2:]); err != nil || line[1] != "run" || f.NArg() != 1 {
+	if err := command.ParseFlags(f, line[2:]); err != nil || line[1] != "run" || f.NArg() != 1 {
 		return nil, fmt.Errorf("not a run command: %v", err)
 	}
-	return o, runLoadCommand.completeOptions(o, r, f.Arg(0))
+	if err := o.checkConflicts(r); err != nil {
+		return nil, err
+	}
+	return o, runLoadCommand.completeAndCheck(o, r, f.Arg(0))
 }
 
 func TestARunThatOutlastsTheAuditIsRejected(t *testing.T) {

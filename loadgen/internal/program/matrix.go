@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -116,24 +117,32 @@ func (cf cellFlags) spec(c study.CellSpec) (*experiment.Spec, *study.KneeSpec, e
 	r.device = c.Device
 	r.hosts = cf.hosts
 	r.kubernetes = cf.kubernetes
-	if err := f.Parse(cf.flags); err != nil {
+	if err := command.ParseFlags(f, cf.flags); err != nil {
 		return nil, nil, err
 	}
 	if f.NArg() > 0 {
 		return nil, nil, fmt.Errorf("%q after -- is not a flag", f.Arg(0))
 	}
-	if r.leaveRunning {
-		return nil, nil, errors.New("--keep: each cell needs the hosts for its own cluster")
+	err := command.CheckFlags(f,
+		command.Rule("keep", false, "is not supported, because each cell needs the hosts for its own cluster"),
+		command.Rule("local-nodes target replay verbose replace", false, "does not apply to the cells of a matrix"),
+		command.Rule("device store hosts kubernetes image pods metrics out json", false, "applies to all cells: give it before --"))
+	if err := cmp.Or(err, o.checkConflicts(r)); err != nil {
+		return nil, nil, err
 	}
-	if o.metricsAddr != "" {
-		return nil, nil, errors.New("--metrics serves all cells: give it before --")
+	for _, key := range settingKeys(r.overrides) {
+		if axis := strings.TrimPrefix(key, "node."); axis == study.AxisRF || axis == study.AxisSize {
+			return nil, nil, fmt.Errorf("--set %s would replace an axis of the matrix: give --%s before --", key, axis)
+		}
 	}
 
 	o.Command = cf.command
 	o.Dir = c.Dir
 	o.Metrics = cf.metrics
-	cellSettings := []string{fmt.Sprint("node.replication-factor=", c.ReplicationFactor), "workload.value-size=" + c.ValueSize}
-	r.overrides = append(cellSettings, r.overrides...)
+	r.overrides = append(r.overrides, fmt.Sprint("node.replication-factor=", c.ReplicationFactor), "workload.value-size="+c.ValueSize)
 	r.slo = append(r.slo, cf.slo...)
-	return o.Spec, knee, l.completeOptions(o, r, c.Workload)
+	if err = l.completeAndCheck(o, r, c.Workload); err == nil && len(o.StageLimits) > 0 {
+		err = errors.New("the limits of single stages apply only to the run command")
+	}
+	return o.Spec, knee, err
 }

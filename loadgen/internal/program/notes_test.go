@@ -17,7 +17,7 @@ func TestDefaultsOfADerivedWorkloadAreReported(t *testing.T) {
 			t.Fatal(err)
 		}
 		o := &options{Spec: experiment.NewSpec(nil)}
-		if err := o.loadWorkload(path); err != nil {
+		if err := o.loadWorkload(path, nil); err != nil {
 			t.Fatal(err)
 		}
 		if notes := strings.Join(o.notes, "\n"); strings.Contains(notes, "is a default") != reported || strings.Contains(notes, "no record gets a TTL") != reported {

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -20,16 +18,13 @@ import (
 	"headroom/loadgen/host"
 	"headroom/loadgen/internal/metrics"
 	"headroom/loadgen/login"
-	"headroom/loadgen/pace"
 	"headroom/loadgen/target/drivers"
 	"headroom/loadgen/testbed"
+	"headroom/workloads"
 	"headroom/workloads/command"
 	"headroom/workloads/text"
 	"headroom/workloads/units"
 )
-
-// rateAuto is the --rate that selects a quarter of the throughput of a short closed loop.
-const rateAuto = "auto"
 
 // options is the parsed and checked command line of a command that generates load.
 type options struct {
@@ -44,38 +39,42 @@ type options struct {
 
 // rawFlags holds the flags that can be interpreted only once the workload and the target are known.
 type rawFlags struct {
-	target, rate, device, trace, precise, shard, startAt string
-	login                                                login.Flags
-	overrides, faults, slo                               []string
-	flags                                                *pflag.FlagSet
-	linkSpeed                                            units.BitRate
-	sites                                                int
-	keySpace                                             string
-	hosts                                                string
-	kubernetes                                           host.KubernetesFlags
-	leaveRunning                                         bool
-	values                                               string
-	replay                                               string
-	speed                                                float64
-	siteLatency                                          string
-	offersSingleLoad                                     bool // the command is run or compare, which offer a single load
-	defaultConnections                                   int  // the connections of the default workload; zero with any other workload
+	target, rate, device, trace, shard, startAt string
+	login                                       login.Flags
+	overrides, faults, slo                      []string
+	baseSettings                                []string // applied before overrides, which may replace them
+	flags                                       *pflag.FlagSet
+	linkSpeed                                   units.BitRate
+	sites                                       int
+	keySpace                                    string
+	hosts                                       string
+	kubernetes                                  host.KubernetesFlags
+	leaveRunning                                bool
+	values                                      string
+	replay                                      string
+	speed                                       float64
+	siteLatency                                 string
+	offersSingleLoad                            bool // the command is run or compare, which offer a single load
+	isRun                                       bool // the command is run, which applies the workload's schedule and faults
+	defaultConnections                          int  // the connections of the default workload; zero with any other workload
 }
 
 // addRunFlags adds the flags that only `run` has, such as the load's schedule and the faults.
 func addRunFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
 	r.offersSingleLoad = true
+	r.isRun = true
 	f.StringVar(&r.rate, "rate", "", "`LOAD` of an open loop, such as 20k/s or 'ramp 1k/s 20k/s 60s'\nAlso 'steps 1k/s,5k/s 10s', 'sine 10k/s 5k/s 30s'; auto is a quarter of the throughput of a 3 s closed loop (default auto, unless the workload or --connections sets the load)")
 	f.StringVar(&r.trace, "trace", "", "start the workload's operations at the times in `FILE`, in seconds, one per line")
 	addReplayFlags(f, r, "replay the trace `N` times as fast, and shorten its TTLs accordingly")
-	command.CountVar(f, &o.Closed, "closed", "run a closed loop of `N` clients instead of --rate; each waits for its response, but they share pipelined connections unless --pipeline 1 is given")
+	command.Var(f, &o.Closed, "closed", "", "run a closed loop of `N` clients instead of --rate; each waits for its response, but they share pipelined connections unless --pipeline 1 is given",
+		countParser(drive.MaxClosedLoopClients))
 	f.BoolVar(&o.verbose, "verbose", false, verboseUsage)
 	command.Var(f, &o.Think, "think", "0s",
 		"think time of a closed-loop client between a response and its next operation", durationParser(0))
 	command.Var(f, &o.Duration, "duration", "",
-		"length of the measured phase (default 30s, or the length of the trace or the workload)", durationParser(time.Second))
+		"length of the measured phase (default 30s, or the length of the schedule or the workload)", durationParser(time.Second))
 	command.Var(f, &o.Warmup, "warmup", "5s",
-		"duration of the warm-up, which is not measured; 0s by default with --replay, and if the workload has a duration or requests", durationParser(0))
+		"duration of the warm-up, which is not measured; 0s by default with --replay or --trace, and if the workload has a duration or requests", durationParser(0))
 	f.StringArrayVar(&r.faults, "fault", nil, "inject a fault such as `'kill node3 @10s'` (or @40%); repeatable\nLocal nodes support kill, term, stop, cont, start, fail-device, corrupt-device, fill and empty of node1…, all or random; 'cut link' and 'heal link' with --clusters 2; 'cut site2' and 'heal site2' with --sites; with --hosts, kill, term, stop, cont, start, cut or heal of node1… or zone1…; with --kubernetes the same without cut and heal, and kill deletes the pod; 'exec COMMAND @20s' runs a shell command, with any target (default those of the workload)")
 	command.Var(f, &o.Clusters, "clusters", "1",
 		"`2` starts two clusters of --local-nodes each, linked by XDR; the run writes to both and compares them at the end", parseClusters)
@@ -85,7 +84,7 @@ func addRunFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
 		"after a fault, how long to wait beyond the measured phase for full redundancy", durationParser(0))
 	f.StringVar(&r.shard, "shard", "", "`I/N`: generate part I (0 to N-1) of the load, on separate records; merge combines the runs")
 	f.StringVar(&r.startAt, "start-at", "", "`TIME` at which all shards start measuring: 2026-11-22T22:00:00Z or seconds since 1970")
-	f.StringArrayVar(&r.slo, "slo", nil, "a limit such as `p99=2ms` or failover=5s; exit code 3 if it is missed\nAlso get.p99_9=10ms, errors=0.1% or throughput=50k/s; repeatable; with failover, the others apply outside the outage (default errors=1%)")
+	f.StringArrayVar(&r.slo, "slo", nil, "a limit such as `p99=2ms` or failover=5s; exit code 3 if it is missed\nAlso get.p99_9=10ms, errors=0.1% or throughput=50k/s; repeatable; latency and errors are limited in each stage too, and peak:p99=5ms limits only the stage peak; with failover, the others apply outside the outage (default errors=1%)")
 }
 
 // durationParser returns a parser that accepts durations between the given minimum and drive.MaxPhaseDuration.
@@ -122,11 +121,12 @@ func addCommonFlags(f *pflag.FlagSet, o *options, r *rawFlags) {
 		"network speed of the target's machines, such as `10Gb/s`, if they do not report it (virtual machines); needed to detect a network bottleneck", units.ParseBitRate)
 	command.CountVar(f, &o.TargetCores, "target-cores", "`N` cores of each machine of --target, for servers that do not report them (Aerospike, memcached), so that their CPU can be named as the bottleneck")
 	f.StringVar(&o.metricsAddr, "metrics", "", "serve the live rate, errors and latency histograms to Prometheus at http://`HOST:PORT`/metrics")
-	command.CountVar(f, &o.Lanes, "lanes", "`N` workers that issue the load (default one per core)")
-	command.CountVar(f, &o.Clients, "clients", "`N` separate Headroom clients, as of N application processes: more clients batch less and cost the nodes more CPU (default one per core)")
+	addLanesFlag(f, o)
+	command.Var(f, &o.Clients, "clients", "", "`N` separate Headroom clients, as of N application processes: more clients batch less and cost the nodes more CPU (default one per core)",
+		countParser(drive.MaxLanes))
 	addClientFlags(f, o)
-	command.CountVar(f, &o.InFlight, "in-flight", "at most `N` operations in flight (default 1.5 x deadline x rate)")
-	command.ChoiceVar(f, &r.precise, "precise", "auto", "on: one core busy-waits, for exact start and response times; off: workers sleep on timers; auto: on in an open loop, while the generator has a core of its own", "auto", "on", "off")
+	command.Var(f, &o.InFlight, "in-flight", "", "at most `N` operations in flight (default 1.5 x deadline x rate)", countParser(drive.MaxInFlight))
+	command.ChoiceVar(f, &o.Precise, "precise", "auto", "on: one core busy-waits, for exact start and response times; off: workers sleep on timers; auto: on in an open loop, while the generator has a core of its own", "auto", "on", "off")
 }
 
 // loadCommand is a command that puts a workload on a target.
@@ -134,11 +134,9 @@ type loadCommand struct {
 	addFlags      func(*pflag.FlagSet, *options, *rawFlags)
 	finishOptions func(*options) error // called after all other flags are read; may be nil
 	run           func(context.Context, *options, *command.Invocation) error
-	// usesWorkloadFaults injects the workload's own faults when --fault names none.
-	usesWorkloadFaults bool
 }
 
-var runLoadCommand = loadCommand{addFlags: addRunFlags, usesWorkloadFaults: true, run: runOnce}
+var runLoadCommand = loadCommand{addFlags: addRunFlags, run: runOnce}
 
 // runOnce executes the run command.
 func runOnce(ctx context.Context, o *options, c *command.Invocation) error {
@@ -173,13 +171,11 @@ func (l loadCommand) register(f *pflag.FlagSet) command.RunFunc {
 			}
 			defer o.Replay.Trace.Close()
 		}
-		if err := l.completeOptions(o, r, workload); err != nil {
+		if err := l.completeAndCheck(o, r, workload); err != nil {
 			return command.Usage(err)
 		}
 
-		for _, note := range o.notes {
-			fmt.Fprintln(c.Err, note)
-		}
+		o.printNotes(c.Err)
 		if o.Dir == "" {
 			o.Dir = defaultDir(c.Line[1], o.Workload.Name) // c.Line[1] is the subcommand
 		}
@@ -193,6 +189,12 @@ func (l loadCommand) register(f *pflag.FlagSet) command.RunFunc {
 	}
 }
 
+func (o *options) printNotes(stderr io.Writer) {
+	for _, note := range o.notes {
+		fmt.Fprintln(stderr, note)
+	}
+}
+
 // chooseWorkload reads the arguments, which may include the target, and returns the name of the workload.
 func (o *options) chooseWorkload(args []string, r *rawFlags) (string, error) {
 	workload, err := o.takeTarget(args, r)
@@ -203,7 +205,13 @@ func (o *options) chooseWorkload(args []string, r *rawFlags) (string, error) {
 		workload = r.useDefaultWorkload(surveyConnections(r.target))
 		o.isSurvey = r.offersSingleLoad && !slices.ContainsFunc(loadFlags, r.flags.Changed)
 	}
-	return workload, r.checkWorkloadOrReplay(workload)
+	switch {
+	case r.replay == "" && workload == "":
+		return "", fmt.Errorf("give a WORKLOAD (a file, or one of %s), or --replay FILE", strings.Join(workloads.ShippedNames(), ", "))
+	case r.replay != "" && workload != "":
+		return "", fmt.Errorf("--replay replaces the workload; remove %s", workload)
+	}
+	return workload, o.checkConflicts(r)
 }
 
 // serveMetrics starts the server of --metrics and prints its address.
@@ -223,13 +231,13 @@ func defaultDir(verb, workload string) string {
 	if verb != "run" {
 		workload = verb + "-" + workload
 	}
-	return fmt.Sprintf("runs/%s-%s", workload, time.Now().UTC().Format("20060102-150405"))
+	return fmt.Sprintf("runs/%s-%s", text.FileName(workload), time.Now().UTC().Format("20060102-150405"))
 }
 
 // defineFlags adds the command's flags to f. After f is parsed, the caller must call completeOptions.
 func (l loadCommand) defineFlags(f *pflag.FlagSet) (*options, *rawFlags) {
 	o, r := &options{Spec: experiment.NewSpec(nil)}, &rawFlags{flags: f}
-	o.Duration = 0 // chooseDuration sets the default later
+	o.Duration = 0 // setSchedule sets the default later
 	l.addFlags(f, o, r)
 	addCommonFlags(f, o, r)
 	for _, name := range []string{"closed", "clients", "in-flight", "lanes"} {
@@ -243,13 +251,18 @@ func (l loadCommand) defineFlags(f *pflag.FlagSet) (*options, *rawFlags) {
 	return o, r
 }
 
+// completeAndCheck calls completeOptions, and then rejects the flags that have no effect.
+func (l loadCommand) completeAndCheck(o *options, r *rawFlags, workload string) error {
+	if err := l.completeOptions(o, r, workload); err != nil {
+		return err
+	}
+	return command.CheckFlags(r.flags, o.flagRules()...)
+}
+
 // completeOptions loads the workload and checks the flags that depend on it or on each other.
 func (l loadCommand) completeOptions(o *options, r *rawFlags, workload string) (err error) {
 	if o.Workload == nil {
-		if err = r.checkWorkloadOrReplay(workload); err != nil {
-			return err
-		}
-		if err = o.loadWorkload(workload); err != nil {
+		if err = o.loadWorkload(workload, r.overrides); err != nil {
 			return err
 		}
 	}
@@ -257,16 +270,15 @@ func (l loadCommand) completeOptions(o *options, r *rawFlags, workload string) (
 	// The workload's faults need nodes that this program starts, and --fault replaces them.
 	addFaults := func() error { return o.AddUserFaults(r.faults) }
 	startsNodes := o.Nodes > 0 || (r.isRemote() && r.target == "")
-	if len(r.faults) == 0 && startsNodes && l.usesWorkloadFaults {
+	if len(r.faults) == 0 && startsNodes && r.isRun {
 		addFaults = func() error { return o.AddFaults(o.Workload.Faults) }
 	}
 
 	for _, step := range []func() error{
 		func() error { return o.parseTarget(r) },
-		func() error { return o.ApplySettings(r.overrides) },
-		func() error { return r.applyValues(o.Workload) },
-		func() error { return o.applyTestDefaults(r) },
-		func() error { return o.parseLoad(r) },
+		func() error { return o.applySettings(r) },
+		func() error { return o.setSchedule(r) },
+		func() error { return o.setClients(r) },
 		func() error { return o.parseSites(r) },
 		func() error { return o.UseKeySpace(r.keySpace) },
 		addFaults,
@@ -282,8 +294,8 @@ func (l loadCommand) completeOptions(o *options, r *rawFlags, workload string) (
 		}
 	}
 
-	if o.Limits.MaxFailover > 0 && r.flags.Lookup("fault") == nil {
-		return errors.New("--slo failover applies only to the run command")
+	if !r.isRun && (o.Limits.MaxFailover > 0 || len(o.StageLimits) > 0) {
+		return errors.New("--slo failover and the limits of single stages apply only to the run command")
 	}
 	if l.finishOptions == nil {
 		return nil
@@ -307,21 +319,13 @@ func (o *options) parseTarget(r *rawFlags) error {
 	}
 
 	switch {
-	case r.leaveRunning:
-		return errors.New("--keep needs --hosts or --kubernetes")
 	case (r.target == "") == (o.Nodes == 0):
 		return fmt.Errorf("give either --target quic://HOST:PORT,… or --local-nodes N")
-	case o.Nodes > 0 && r.linkSpeed != 0:
-		return fmt.Errorf("--link-speed applies to the machines of a --target, not to local nodes")
-	case o.TargetCores < 0, o.TargetCores > 0 && o.Nodes > 0:
-		return fmt.Errorf("--target-cores %d: want the number of cores of each machine of a --target", o.TargetCores)
 	case o.Nodes != 0:
 		if err := r.login.RejectIfSet(); err != nil {
 			return err
 		}
 		return o.UseLocalNodes(o.Nodes, r.device)
-	case r.device != "dram":
-		return fmt.Errorf("--device %s selects the storage of local nodes: it needs --local-nodes", r.device)
 	}
 
 	o.LinkSpeed = int64(r.linkSpeed)
@@ -330,102 +334,6 @@ func (o *options) parseTarget(r *rawFlags) error {
 		return fmt.Errorf("--target %w", err)
 	}
 	return r.login.Apply(&o.Target, o.Insecure)
-}
-
-// parseLoad sets and checks when requests start, for how long, and through how many connections.
-func (o *options) parseLoad(r *rawFlags) error {
-	if err := o.parseArrivals(r); err != nil {
-		return err
-	}
-	if err := o.chooseDuration(); err != nil {
-		return err
-	}
-
-	if o.Lanes < 0 || o.Lanes > drive.MaxLanes || o.InFlight < 0 || o.InFlight > drive.MaxInFlight {
-		return fmt.Errorf("--lanes %d, --in-flight %d: want at most %d and %d, 0 for the default",
-			o.Lanes, o.InFlight, drive.MaxLanes, drive.MaxInFlight)
-	}
-	isHeadroom := o.Nodes != 0 || o.Target.Scheme == "quic"
-	if o.Clients > drive.MaxLanes || (o.Clients > 0 && !isHeadroom) {
-		return fmt.Errorf("--clients %d: want at most %d, and a Headroom target; other targets take --connections",
-			o.Clients, drive.MaxLanes)
-	}
-	if err := o.completePool(r); err != nil {
-		return err
-	}
-	if o.Think > 0 && o.Closed == 0 {
-		return fmt.Errorf("--think needs --connections without --rate")
-	}
-
-	// The stages of a workload turn a constant rate into a changing one.
-	if p := o.Profile; p != nil && p.IsConstant() && len(o.Workload.Stages) > 0 {
-		o.Profile = drive.StagesProfile(o.Workload, p.Peak(), o.Duration)
-	}
-	o.Precise = experiment.Precision(r.precise)
-	return nil
-}
-
-// parseArrivals sets the source of the requests' start times: a closed loop, a trace or a rate.
-func (o *options) parseArrivals(r *rawFlags) (err error) {
-	hasRate := r.rate != ""
-	hasTrace := r.trace != ""
-	isClosed := o.Closed != 0
-	if (hasRate && hasTrace) || (isClosed && (hasRate || hasTrace)) {
-		return fmt.Errorf("--rate, --trace and --closed are mutually exclusive: give one of them")
-	}
-
-	switch {
-	case isClosed || r.flags.Changed("closed"):
-		if o.Closed < 1 || o.Closed > drive.MaxClosedLoopClients {
-			return fmt.Errorf("--closed %d: want 1 to %d", o.Closed, drive.MaxClosedLoopClients)
-		}
-	case o.Replay != nil:
-		return o.setReplayTiming(r)
-	case hasTrace:
-		o.Trace, err = readStartTimes(r.trace)
-		return err
-	case hasRate && r.rate != rateAuto:
-		if o.Profile, err = pace.ParseProfile(r.rate); err != nil {
-			return fmt.Errorf("--rate: %w, or auto", err)
-		}
-	case !hasRate && o.defaultRate > 0 && r.flags.Lookup("rate") != nil:
-		o.Profile = pace.ConstantProfile(o.defaultRate)
-	}
-	return nil
-}
-
-func readStartTimes(path string) ([]time.Duration, error) {
-	if path == text.Stdin {
-		return pace.ReadTrace(text.DisplayName(path), os.Stdin)
-	}
-	f, err := os.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("--trace: there is no file %s: give one with an intended start in seconds on each line", path)
-	} else if err != nil {
-		return nil, fmt.Errorf("--trace: %w", err)
-	}
-	defer f.Close()
-	return pace.ReadTrace(path, f)
-}
-
-// chooseDuration sets the duration of a run if none was given, and checks it.
-func (o *options) chooseDuration() error {
-	switch {
-	case o.Duration != 0:
-	case len(o.Trace) > 0:
-		o.Duration = max(time.Second, o.Trace[len(o.Trace)-1]+time.Second-o.Warmup)
-	case o.Workload.StagesDuration() > 0:
-		o.Duration = o.Workload.StagesDuration()
-	default:
-		o.Duration = experiment.DefaultDuration
-	}
-	if o.Duration < time.Second || o.Duration > drive.MaxPhaseDuration {
-		return fmt.Errorf("the load would last %v: give a --duration of %v to %v", o.Duration, time.Second, drive.MaxPhaseDuration)
-	}
-	if o.Audit && o.Replay == nil {
-		return drive.CheckAuditedLength(o.Warmup + o.Duration)
-	}
-	return nil
 }
 
 // parseWaterfall parses --waterfall, the sampling interval of the latency breakdown.

@@ -45,8 +45,7 @@ func TestEachStageAndStepHasItsOwnRow(t *testing.T) {
 		"step 1 0-2 100/s", "step 2 2-4 300/s", "step 3 4-8 200/s")
 	f("ramp", "ycsb-b", []string{"--rate", "ramp 100/s 400/s 3s", "--duration", "5s"},
 		"step 1 0-1 150/s", "step 2 1-2 250/s", "step 3 2-3 350/s", "step 4 3-5 400/s")
-	f("ramp beyond the run", "ycsb-b", []string{"--rate", "ramp 100/s 2100/s 20s", "--duration", "4s"},
-		"step 1 0-2 200/s", "step 2 2-4 400/s")
+	f("steps without a duration", "ycsb-b", []string{"--rate", "steps 100/s,200/s 16s"}, "step 1 0-16 100/s", "step 2 16-32 200/s")
 
 	stages := tempFile(t, `{version: 1, name: w, mix: {get: 100}, stages: [{name: night, duration: 2500ms},
   {name: spike, duration: 1s, factor: 4}, {duration: 2500ms, factor: 2}]}`)

@@ -119,7 +119,7 @@ headroom-loadgen device --import-fio fio.json --profile ours.yaml`, SavesOnInter
 
 func argumentKinds() map[string]command.Placeholder {
 	return map[string]command.Placeholder{
-		"WORKLOAD": {Description: "a workload file, a requirements file of the planner, or one of ", KnownValues: workloads.ShippedNames, Path: command.Files},
+		"WORKLOAD": {Description: "a workload file of Headroom or YCSB, a requirements file of the planner, or one of ", KnownValues: workloads.ShippedNames, Path: command.Files},
 		"WORD":     {Description: "the rest of another tool's command line, after --"},
 		"RUN":      {Description: "the run folder of a shard", Path: command.Dirs},
 		"DEVICE":   {Description: "a file to create, a block device, or emulated:PROFILE:PATH", Path: command.Files},

@@ -2,11 +2,9 @@ package program
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
@@ -32,37 +30,6 @@ func addReplayFlags(f *pflag.FlagSet, r *rawFlags, speedUsage string) {
 	command.Var(f, &r.speed, "speed", "1", speedUsage, command.RangeParser(func(s string) (float64, error) {
 		return units.ParseNumber(strings.TrimSuffix(s, "x"))
 	}, minReplaySpeed, maxReplaySpeed))
-}
-
-// checkWorkloadOrReplay checks that the command line names either a workload or a trace.
-func (r *rawFlags) checkWorkloadOrReplay(workload string) error {
-	switch {
-	case r.replay == "" && workload == "":
-		return fmt.Errorf("give a WORKLOAD (a file, or one of %s), or --replay FILE", strings.Join(workloads.ShippedNames(), ", "))
-	case r.replay == "" && r.flags.Changed("speed"):
-		return errors.New("--speed needs --replay")
-	case r.replay == "":
-		return nil
-	case workload != "":
-		return fmt.Errorf("--replay replaces the workload; remove %s", workload)
-	case r.flags.Changed("speed") && r.rate != "":
-		return errors.New("--speed and --rate both set the pace of the replay; give one of them")
-	}
-
-	for _, name := range []string{"closed", "trace", "arrivals", "no-load", "shard", "hosts", "kubernetes", "clusters", "values"} {
-		if r.flags.Changed(name) {
-			return fmt.Errorf("--replay cannot be combined with --%s; 'headroom-loadgen convert' summarizes the trace as a workload, which can", name)
-		}
-	}
-
-	for _, set := range r.overrides {
-		key, _, _ := strings.Cut(set, "=")
-		key = strings.TrimPrefix(strings.TrimSpace(key), "workload.")
-		if slices.Contains(workloads.SettingKeys(), key) && !slices.Contains([]string{"name", "compression-ratio", "dictionary-ratio"}, key) {
-			return fmt.Errorf("--set %s: a replay takes this from the trace; only name, compression-ratio and dictionary-ratio can be set", set)
-		}
-	}
-	return nil
 }
 
 // openTrace indexes a trace and shows the progress.
@@ -114,41 +81,6 @@ func (o *options) targetHasCollections(r *rawFlags) bool {
 	}
 	spec, err := drivers.Parse(r.target)
 	return err == nil && redis.HandlesSpec(&spec)
-}
-
-// setReplayTiming sets the speed and the phases of a replay. By default, the whole trace is measured once.
-func (o *options) setReplayTiming(r *rawFlags) error {
-	replay := o.Replay
-	isSearch := r.flags.Lookup("rate") == nil // a command without --rate chooses its own rates
-	needsTimestamps := r.flags.Changed("speed") || (!isSearch && r.rate == "")
-	switch {
-	case needsTimestamps && !replay.Trace.Timed:
-		return fmt.Errorf("%s has no timestamps, so it has no speed; give a --rate such as 10k/s (to knee, --start)", r.replay)
-	case isSearch:
-		replay.Loop = true
-		return nil
-	case r.rate != "":
-		rate, err := units.ParseRate(r.rate)
-		if err != nil {
-			return fmt.Errorf("--rate: with --replay, give the mean rate, such as 10k/s: %w", err)
-		}
-		replay.Speed = float64(rate / replay.Trace.Rate())
-	}
-
-	if !r.flags.Changed("warmup") {
-		o.Warmup = 0
-	}
-	length := replay.Scale(replay.Trace.Length())
-	switch {
-	case o.Duration > 0:
-		replay.Loop = o.Warmup+o.Duration > length
-	case o.Warmup >= length:
-		return fmt.Errorf("--warmup %v leaves nothing to measure, because the replay lasts %v; shorten it, or give a --duration to repeat the trace",
-			o.Warmup, length)
-	default:
-		o.Duration = max(time.Second, length-o.Warmup)
-	}
-	return nil
 }
 
 // summarizeTrace converts a trace to a workload. The notes say what the workload leaves out.

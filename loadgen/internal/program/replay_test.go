@@ -21,7 +21,7 @@ func TestReplayFlagsAreValidated(t *testing.T) {
 	refused("or --replay FILE")
 	refused("--speed needs --replay", "ycsb-a", "--speed", "2")
 	refused("replaces the workload", "ycsb-a", "--replay", timed)
-	refused("cannot be combined with --closed", "--replay", timed, "--closed", "2")
+	refused("--closed cannot be combined with --replay", "--replay", timed, "--closed", "2")
 	refused("takes this from the trace", "--replay", timed, "--set", "records=5")
 	refused("nothing to measure", "--replay", timed, "--warmup", "2s")
 	refused("has no timestamps", "--replay", untimed)

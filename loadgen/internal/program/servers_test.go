@@ -26,6 +26,7 @@ import (
 	"headroom/loadgen/testbed"
 	"headroom/node/linux"
 	"headroom/workloads/command"
+	"headroom/workloads/expect"
 )
 
 // patience bounds every wait for a real server. Nothing takes that long unless a test fails.
@@ -254,8 +255,8 @@ const testRecords = 200
 
 // runArgs returns the arguments of a run in which no check depends on the machine's speed.
 func runArgs(dir, to string, more ...string) []string {
-	return append([]string{"run", "ycsb-a", "--target", to, "--closed", "2", "--think", "2ms", "--lanes", "1", "--duration", "1s", "--warmup", "0s",
-		"--deadline", "30s", "--set", fmt.Sprint("records=", testRecords), "--out", dir}, more...)
+	return expect.LastFlags(append([]string{"run", "ycsb-a", "--target", to, "--closed", "2", "--think", "2ms", "--lanes", "1", "--duration", "1s", "--warmup", "0s",
+		"--deadline", "30s", "--set", fmt.Sprint("records=", testRecords), "--out", dir}, more...))
 }
 
 // everyOperation is a mix of all operations on strings.

@@ -57,9 +57,6 @@ func (o *options) parseSites(r *rawFlags) (err error) {
 // writes a key can audit it.
 func (o *options) parseShard(shard, startAt string) error {
 	if shard == "" {
-		if startAt != "" {
-			return errors.New("--start-at needs --shard")
-		}
 		return nil
 	}
 	i, n, err := parseShardIndex(shard)

@@ -102,7 +102,7 @@ func TestFilesOfValuesAreDecodedOrRejected(t *testing.T) {
 		_, _, stderr = runProgram(t.Context(), "load", "redis://"+s.addr(), "--set", "records=1", "--values", tempFile(t, content))
 		return stderr
 	}
-	for _, content := range []string{"\ufeffab\r\n", "\xff\xfea\x00b\x00\r\x00\n\x00", "\ufeffdumpflags,\n0,0,0,4,0,0,1,1,k,ab\n"} {
+	for _, content := range []string{"\ufeffab\r\n", "\xff\xfea\x00b\x00\r\x00\n\x00", "\ufeffdumpflags,time,exptime,nbytes,nsuffix,it_flags,clsid,nkey,key,data\n0,0,0,4,0,0,1,1,k,ab\n"} {
 		load(content)
 		expect.Equal(t, strconv.Quote(content), s.cli("get", "headroom:0"), "ab")
 	}

@@ -148,7 +148,7 @@ func testServer(ctx context.Context, t *testing.T, line string, b behavior) verd
 // execute runs a command line, and checks that its exit code follows from its verdicts.
 func execute(ctx context.Context, t *testing.T, line string) (d verdictDocument) {
 	t.Helper()
-	args, dir := strings.Fields(line), t.TempDir()
+	args, dir := expect.LastFlags(strings.Fields(line)), t.TempDir()
 	switch args[0] {
 	case "matrix":
 		return executeMatrix(ctx, t, args[1:])

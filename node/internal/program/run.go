@@ -197,12 +197,19 @@ func addConfigFlags(f *pflag.FlagSet) *configSource {
 	source := &configSource{flags: f}
 	f.StringVar(&source.configPath, "config", "", "YAML `FILE` with the same keys as these flags; namespaces are a list under namespaces:")
 	command.Var(f, &source.logLevel, "log-level", "info", "minimum `LEVEL` of log messages: debug, info, warn or error", parseLogLevel)
+	add := func(key, placeholder, help string) {
+		value := &unparsedFlag{placeholder: placeholder}
+		f.Var(value, key, help)
+		if value.isList() {
+			command.AllowRepeats(f, key)
+		}
+	}
 	for _, s := range nodeKeys {
-		f.Var(&unparsedFlag{placeholder: s.placeholder}, s.key, s.help)
+		add(s.key, s.placeholder, s.help)
 	}
 	f.Lookup("insecure").NoOptDefVal = "true"
 	for _, s := range namespaceKeys {
-		f.Var(&unparsedFlag{placeholder: s.placeholder}, s.key, s.help)
+		add(s.key, s.placeholder, s.help)
 	}
 	return source
 }
@@ -236,8 +243,10 @@ type unparsedFlag struct{ text, placeholder string }
 
 func (f *unparsedFlag) String() string { return f.text }
 
+func (f *unparsedFlag) isList() bool { return strings.HasSuffix(f.placeholder, "…") }
+
 func (f *unparsedFlag) Set(s string) error {
-	if f.text != "" && strings.HasSuffix(f.placeholder, "…") {
+	if f.text != "" && f.isList() {
 		s = f.text + "," + s // a list may be given in several flags
 	}
 	f.text = s

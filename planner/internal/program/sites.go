@@ -20,6 +20,7 @@ import (
 func addSitesFlags(o *options, f *pflag.FlagSet) {
 	f.Func("rtt", "round-trip times between all sites as `A-B=TIME,…`, such as paris-london=9ms, or us-east/eu-west=80ms for names with hyphens; repeatable",
 		o.parseRTT)
+	command.AllowRepeats(f, "rtt")
 	f.StringVar(&o.witness, "witness", "", "`SITE` that votes and holds no records")
 }
 
