@@ -418,7 +418,7 @@ func (m *matrixStudy) setVerdicts() {
 		}
 		if level, rule, _ := strings.Cut(c.Verdict, " "); result.Level(level) == result.Fail {
 			m.doc.Verdicts = append(m.doc.Verdicts, result.Verdict{Rule: result.Rule(rule), Level: result.Fail, Undecided: c.Undecided,
-				Text: fmt.Sprintf("cell %d failed this check; see %s", c.N, c.Dir)})
+				Text: fmt.Sprintf("cell %d did not pass its check %s; see %s", c.N, result.RuleName(result.Rule(rule)), c.Dir)})
 		}
 		if v := c.DeviceReadsPerGet; v != nil && *v < experiment.MinDeviceReadsPerGet {
 			m.doc.Verdicts = append(m.doc.Verdicts, result.RuleDeviceReads.Verdictf(result.Warn,

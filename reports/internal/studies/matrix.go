@@ -138,9 +138,9 @@ func describeRanking(cells []rankedCell, numBest int, highest float64) (lead str
 
 // cellStep returns the results of a combination, or the reason why it has none.
 func cellStep(c rankedCell, rank int) Step {
-	step := Step{Names: page.TextCells(c.name), Reason: c.Error}
+	step := Step{Names: page.TextCells(c.name)}
 	if c.State != result.CellDone {
-		step.Achieved = page.Cell{Text: string(c.State), Bad: c.State == result.CellFailed}
+		step.Achieved = page.Cell{Text: string(c.State), Note: c.Error, Bad: c.State == result.CellFailed}
 		return step
 	}
 
@@ -153,7 +153,7 @@ func cellStep(c rankedCell, rank int) Step {
 		step.Achieved.Note = "not a maximum"
 		place.Text = ""
 	} else if c.Dilation() > 1 {
-		step.Achieved.Note = fmt.Sprintf("converted to real time from an emulation %g times slower", c.Dilation())
+		step.Achieved.Note = fmt.Sprintf("in real time, from x%g", c.Dilation())
 	}
 
 	lost := tabular.ProblemCountCell(c.LostWrites)
@@ -163,7 +163,7 @@ func cellStep(c rankedCell, rank int) Step {
 	step.Latency = &result.Percentiles{P50: c.real.P50US, P99: c.real.P99US}
 	step.Details = []page.Cell{place, tabular.ProblemCountCell(c.Failed), lost, tabular.OptionalCell(c.NodeCPUPct, formatCPU),
 		tabular.NumberCell(float64(c.NodeRSSBytes), display.MeasuredBytes), {Text: c.Bottleneck}}
-	step.Outcome = page.Cell{Text: c.VerdictName()}
+	step.Outcome = page.Cell{Text: c.VerdictName(), Bad: strings.HasPrefix(c.Verdict, string(result.Fail))}
 	step.Dir = c.Dir
 	return step
 }
@@ -179,7 +179,7 @@ func latencyThroughputChart(m *result.Matrix, cells []rankedCell) *page.Figure {
 			curve.Points = []result.CurvePoint{c.real}
 		}
 		switch device := c.Values["device"]; {
-		case len(curve.Points) == 0:
+		case len(curve.Points) == 0 || c.Loop == "closed": // a closed loop understates latency
 		case isDrawn[device]:
 			others = append(others, curve)
 		default:

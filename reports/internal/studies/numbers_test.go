@@ -182,7 +182,7 @@ func TestMatrixRanksByRateAndTiesByP99(t *testing.T) {
 		"Combination | achieved [ops/s] | p50 [us] | p99 [us] | rank | errors | lost writes | node CPU | node memory",
 		"nvme | 990 ops/s =990 | 120 µs =120 | 320 µs =320 | 1 | 0 | 0 | not recorded | 0 B =0",
 		"dram | 1.00k ops/s =1000 | 110 µs =110 | 330 µs =330 | 2 | 0 | 0 | 85% =85 | 3.00 MiB =3145728",
-		"hdd | 200 ops/s (converted to real time from an emulation 10 times slower) =200 | 500 µs =500 | 800 µs =800 | 3 | 6 ! | 7 ! | "+
+		"hdd | 200 ops/s (in real time, from x10) =200 | 500 µs =500 | 800 µs =800 | 3 | 6 ! | 7 ! | "+
 			"not recorded | 0 B =0",
 		"tape | failed ! |  |  |  |  |  |  | ")
 	reporttest.EqualLines(t, "curves", reporttest.ChartLines(reporttest.Figure(t, d, "curves")), "nvme: (990, 320)", "dram: (1000, 330)",

@@ -311,7 +311,10 @@ func TestDilatedCellsAreRankedInRealTime(t *testing.T) {
 			Loop: "closed", AchievedOpsPerSec: 500 * float64(i+1), P99US: ptr(4000), Device: &d, Bottleneck: "device", BottleneckText: "node1's busiest device was used to 97%"})
 	}
 	text := document(t, t.TempDir(), result.MatrixFile, m)
-	wantText(t, text, "the highest throughput is 10.0k ops/s, with emulated:nvme", "10.0k ops/s (converted to real time from an emulation 20 times slower)", "| 200 µs |", "hdd")
+	wantText(t, text, "the highest throughput is 10.0k ops/s, with emulated:nvme", "10.0k ops/s (in real time, from x20)", "| 200 µs |", "hdd")
+	if strings.Contains(text, "Latency against throughput") {
+		t.Error("closed loops have a chart of latency against throughput, which is empty")
+	}
 	m.Cells[0].Device.Dilation = 1
 	for i := range m.Cells[1:] { // each took what was offered: nothing to rank
 		m.Cells[i].AchievedOpsPerSec, m.Cells[i].OfferedOpsPerSec, m.Cells[i].P50US = 1500, 1500, ptr(900)
