@@ -54,7 +54,7 @@ func (sp *Spec) waitMethodOn(cpus int, quota float64) pace.WaitMethod {
 }
 
 // pinCPUs moves this process to the generator's CPUs until Close, and assigns the others to the nodes.
-func (l *localMachine) pinCPUs(cfg *testbed.Config) (err error) {
+func (l *localGenerator) pinCPUs(cfg *testbed.Config) (err error) {
 	if !l.Spec.isPinned() || l.restoreAffinity != nil {
 		return nil
 	}
@@ -70,7 +70,7 @@ func (l *localMachine) pinCPUs(cfg *testbed.Config) (err error) {
 // meterCPUs measures the use of the CPUs in the measured phase that begins at start. The setup and the evaluation of a
 // short run must not count, or busy nodes would seem to have had time to spare. stop returns the result, which is nil if
 // the session is not pinned.
-func (l *localMachine) meterCPUs(start time.Duration) (stop func() *result.CPUUse) {
+func (l *localGenerator) meterCPUs(start time.Duration) (stop func() *result.CPUUse) {
 	if !l.Spec.isPinned() {
 		return func() *result.CPUUse { return nil }
 	}
@@ -95,7 +95,7 @@ func (l *localMachine) meterCPUs(start time.Duration) (stop func() *result.CPUUs
 // cpuReadings are simultaneous readings of both sets of CPUs of a pinned session.
 type cpuReadings struct{ nodes, generator testbed.CPUReading }
 
-func (l *localMachine) readCPUs() cpuReadings {
+func (l *localGenerator) readCPUs() cpuReadings {
 	cpus := l.cpus
 	if !cpus.Disjoint() {
 		all := linux.Affinity()
@@ -107,7 +107,7 @@ func (l *localMachine) readCPUs() cpuReadings {
 	}
 }
 
-func (l *localMachine) cpuUseSince(first cpuReadings) *result.CPUUse {
+func (l *localGenerator) cpuUseSince(first cpuReadings) *result.CPUUse {
 	last := l.readCPUs()
 	u := &result.CPUUse{Shared: !l.cpus.Disjoint(), Nodes: last.nodes.Since(first.nodes), Generator: last.generator.Since(first.generator)}
 	if u.Shared { // on shared CPUs, the nodes and the generator each counted the other's CPU use in Others

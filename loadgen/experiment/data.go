@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -118,7 +119,7 @@ func (s *Session) openDataSet(ctx context.Context, spec *target.Spec, t target.T
 
 // loadRecords ensures that the target holds the workload's records. If loadOnly is set, no run follows,
 // and the records of an earlier load are kept.
-func (l *localMachine) loadRecords(ctx context.Context, loadOnly bool) (err error) {
+func (l *localGenerator) loadRecords(ctx context.Context, loadOnly bool) (err error) {
 	o := l.Spec
 
 	// A shared target may hold other data, which the data set protects.
@@ -171,11 +172,15 @@ func (l *localMachine) loadRecords(ctx context.Context, loadOnly bool) (err erro
 	return nil
 }
 
-func (l *localMachine) dataVerdicts() []result.Verdict {
-	if l.dataSet == nil {
+// DataVerdicts returns verdicts that describe the data that the session leaves on a shared target.
+func (s *Session) DataVerdicts() []result.Verdict {
+	switch {
+	case s.fleet != nil:
+		return s.fleet.dataVerdicts
+	case s.generator.dataSet == nil:
 		return nil
 	}
-	return l.dataSet.Verdicts(l.Driver, l.Spec.cleanCommand())
+	return s.generator.dataSet.Verdicts(s.Driver, s.Spec.cleanCommand())
 }
 
 // LogRemainingData logs which of the generator's data remains on the target. It is for commands that print no verdicts.
@@ -189,7 +194,7 @@ func (s *Session) LogRemainingData() {
 
 // restoreManifest stores the data set's manifest again if the target lost it, so that the clean command finds
 // the session's records.
-func (l *localMachine) restoreManifest() {
+func (l *localGenerator) restoreManifest() {
 	if l.dataSet == nil {
 		return
 	}
@@ -198,25 +203,26 @@ func (l *localMachine) restoreManifest() {
 	_ = l.dataSet.RestoreManifest(ctx, l.Driver) // the target may be down; Clean also works without a manifest
 }
 
-// watch returns a context that is canceled before the load would fill a shared target.
-func (l *localMachine) watch(ctx context.Context) (_ context.Context, stop func() error) {
+// guardCapacity calls generateLoad with a context that is canceled before the load would fill a shared target.
+func (l *localGenerator) guardCapacity(ctx context.Context, generateLoad func(context.Context) error) error {
 	if l.dataSet == nil {
-		return ctx, func() error { return nil }
+		return generateLoad(ctx)
 	}
-	return l.dataSet.GuardCapacity(ctx, l.Driver)
+	ctx, stop := l.dataSet.GuardCapacity(ctx, l.Driver)
+	err := generateLoad(ctx)
+	return cmp.Or(stop(), err)
 }
 
 // Load loads the workload's records into a running database without measuring. It resumes an
 // interrupted load, and returns how many records it wrote.
 func Load(ctx context.Context, spec *Spec, obs Observer) (records int64, verdicts []result.Verdict, err error) {
 	s := NewSession(spec, obs)
-	l := &localMachine{Session: s}
-	s.machines = l // this machine writes the records
+	s.fleet = nil // this machine writes the records
 	defer s.Close()
 	if err := s.Connect(ctx); err != nil {
 		return 0, nil, err
 	}
-	if err = l.loadRecords(ctx, true); err != nil && ctx.Err() != nil {
+	if err = s.generator.loadRecords(ctx, true); err != nil && ctx.Err() != nil {
 		err = errors.New("the load was interrupted; repeat the command to resume it")
 	}
 	if err != nil {
@@ -224,7 +230,7 @@ func Load(ctx context.Context, spec *Spec, obs Observer) (records int64, verdict
 		return 0, nil, err
 	}
 	s.Driver.AssumeLoaded()
-	return l.loadedRecords, s.DataVerdicts(), nil
+	return s.generator.loadedRecords, s.DataVerdicts(), nil
 }
 
 // CleanResult describes the data that Clean removed from one key space.

@@ -84,7 +84,7 @@ func (sp *Spec) deviceSize() int64 {
 }
 
 // checkDeviceCapacity returns an error if a device target is too small for the records.
-func (l *localMachine) checkDeviceCapacity() error {
+func (l *localGenerator) checkDeviceCapacity() error {
 	d, ok := l.Target.(*rawdevice.Target)
 	if !ok || d.Capacity() >= l.Spec.Workload.Records {
 		return nil
@@ -95,7 +95,7 @@ func (l *localMachine) checkDeviceCapacity() error {
 
 // detectDeviceClass detects the class of a device target. It must follow the load, because reading
 // a block that was never written does not access the medium.
-func (l *localMachine) detectDeviceClass(ctx context.Context) {
+func (l *localGenerator) detectDeviceClass(ctx context.Context) {
 	d, ok := l.Target.(*rawdevice.Target)
 	if !ok {
 		return
@@ -125,7 +125,7 @@ type deviceReading struct {
 }
 
 // readDeviceCounters returns the zero reading unless the target is a device.
-func (l *localMachine) readDeviceCounters() deviceReading {
+func (l *localGenerator) readDeviceCounters() deviceReading {
 	if d, ok := l.Target.(*rawdevice.Target); ok {
 		return deviceReading{time.Now(), d.Usage()}
 	}
@@ -154,7 +154,7 @@ func (m *localMeasurement) deviceUse() []result.ResourceUse {
 		for resource, us := range to.usage.Busy {
 			used = max(used, time.Duration(us-from.usage.Busy[resource])*time.Microsecond)
 		}
-	case m.machine.device.Class == string(class.HDD): // a hard disk serves one request at a time
+	case m.generator.device.Class == string(class.HDD): // a hard disk serves one request at a time
 		available = to.at.Sub(from.at)
 	}
 
@@ -171,7 +171,7 @@ func (m *localMeasurement) deviceUse() []result.ResourceUse {
 }
 
 // deviceVerdicts states the conditions under which a device target was measured.
-func (l *localMachine) deviceVerdicts() []result.Verdict {
+func (l *localGenerator) deviceVerdicts() []result.Verdict {
 	d := l.device
 	if d == nil {
 		return nil

@@ -25,22 +25,21 @@ func (sp *Spec) UseWitnesses() {
 	}
 }
 
-// planWitnesses prepares the witness keys of the trial, if it has any. Only the first call has an effect.
+// planWitnesses prepares the witness keys of the trial, if it has any.
 func (m *localMeasurement) planWitnesses(ctx context.Context) error {
 	t := m.trial
-	if m.hasWitnessPlan || t.Spec.WitnessInterval == 0 || t.Spec.Target.Scheme == "device" { // a device has space only for the records
+	if t.Spec.WitnessInterval == 0 || t.Spec.Target.Scheme == "device" { // a device has space only for the records
 		return nil
 	}
-	m.hasWitnessPlan = true
 	t.Driver.UseSampledEvictions(func() int64 { return t.recorder.countEvictions(t.Spec.Nodes > 0) })
 
 	n, err := t.Driver.PlanWitnesses(t.Spec.WitnessInterval)
-	if err != nil || t.Driver.Config().NoAudit || m.machine.dataSet == nil {
+	if err != nil || t.Driver.Config().NoAudit || m.generator.dataSet == nil {
 		return err
 	}
 	t.observer.Logf("to detect lost writes, the run writes up to %d witness keys to %s and then deletes them (--audit)",
 		n, t.Spec.targetWithKeySpace().DescribeKeySpace())
-	return m.machine.dataSet.CheckWitnessSpace(ctx, n)
+	return m.generator.dataSet.CheckWitnessSpace(ctx, n)
 }
 
 // testsFailover reports whether the target must recover from an outage. A study evaluates its own faults.

@@ -30,7 +30,7 @@ func fdsNeeded(t target.Target, cfg drive.Config, nodes int) int {
 // checkFDLimit rejects a load for which this process has too few file descriptors, because
 // connections would fail during the run. The Go runtime has already raised the soft limit to the
 // hard limit.
-func (l *localMachine) checkFDLimit() error {
+func (l *localGenerator) checkFDLimit() error {
 	var limit unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) != nil {
 		return nil // the limit is unknown

@@ -1,7 +1,6 @@
 package experiment
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -20,50 +19,46 @@ import (
 	"headroom/node/transport/certs"
 	"headroom/workloads/display"
 	"headroom/workloads/keys"
-	"headroom/workloads/units"
 )
 
-// fleet implements the machines interface with the hosts of an inventory. Each generator host runs one shard of the
-// load in its own local session; see generator.
+// startMargin plus one round trip is the time allowed for the start request to reach all generators.
+const startMargin = 500 * time.Millisecond
+
+// fleet is the hosts of a session. Each generator host runs one shard of the load; see agent.
 type fleet struct {
 	*Session
 	hosts             *host.Fleet      // nil before reserve
 	rateProfile       *pace.Profile    // the rate profile that was last sent to the generators
-	audits            []result.Audit   // the last audit of each generator
 	preflightWarnings []result.Verdict // the warnings of the preflight check
 	stopRenewal       func()           // ends forwardRenewedPasswords; may be nil
 
-	targetServers      []result.Server  // the target's servers, as the first generator saw them
-	targetDataVerdicts []result.Verdict // all generators' verdicts on the target's data
+	// replies holds each generator's last reply, and the other fields their combined results.
+	replies      []Reply
+	audit        result.Audit
+	servers      []result.Server // the target's servers, as the first generator saw them
+	dataVerdicts []result.Verdict
 }
 
-func (f *fleet) audit() result.Audit            { return result.SumAudits(f.audits) }
-func (f *fleet) warnings() []result.Verdict     { return f.preflightWarnings }
-func (f *fleet) dataVerdicts() []result.Verdict { return f.targetDataVerdicts }
-
+// failure returns an error if a host was lost, which makes the session's results invalid. f may be nil.
 func (f *fleet) failure() error {
-	if f.hosts == nil {
+	if f == nil || f.hosts == nil {
 		return nil
 	}
 	return f.hosts.Err()
 }
 
-func (f *fleet) watch(ctx context.Context) (context.Context, func() error) {
-	ctx, cancel := f.hosts.CancelOnHostLoss(ctx)
-	return ctx, func() error { cancel(); return nil }
+// startDelay returns the time until all generators can begin a trial. f may be nil.
+func (f *fleet) startDelay() (delay time.Duration) {
+	if f == nil {
+		return 0
+	}
+	for _, a := range f.hosts.Generators {
+		delay = max(delay, startMargin+2*a.Clock().Error) // the error of a clock estimate is half the round trip
+	}
+	return delay
 }
 
-// callAll calls a procedure without a result on all generators. It cannot be canceled, because
-// the generators must be idle before the next call.
-func (f *fleet) callAll(procedure string, arg any) error {
-	return host.ForEachAgent(f.hosts.Generators,
-		func(_ int, a *host.Agent) error { return a.Call(context.Background(), procedure, arg, nil) })
-}
-
-// stopGenerators ends the current trial or read-back. It returns no error, because the failure method
-// reports a lost generator.
-func (f *fleet) stopGenerators() { _ = f.callAll("Generator.Stop", struct{}{}) }
-
+// reserve connects to the hosts, checks them, and assigns the nodes of cfg to them.
 func (f *fleet) reserve(ctx context.Context, cfg *testbed.Config) error {
 	o := f.Spec
 	f.observer.Statusf("connecting to the hosts of %s", o.Hosts.Inventory.Path)
@@ -84,9 +79,9 @@ func (f *fleet) reserve(ctx context.Context, cfg *testbed.Config) error {
 	return err
 }
 
-// connect creates the controller's driver, which only holds the load settings and the clock. That driver sends
-// nothing, so a small workload suffices.
-func (f *fleet) connect(context.Context) (err error) {
+// connect sends the generators their part of the Spec, and creates the controller's driver.
+func (f *fleet) connect(ctx context.Context) (err error) {
+	// That driver only holds the load settings and the clock. It sends nothing, so a small workload suffices.
 	cfg, small := f.Spec.driverConfig(target.Null{}), *f.Spec.Workload
 	small.Records = min(small.Records, 1000)
 	if small.Keys.DependsOnPlacement() {
@@ -94,13 +89,9 @@ func (f *fleet) connect(context.Context) (err error) {
 	}
 	cfg.Workload, cfg.NoAudit = &small, true
 	f.rateProfile = f.Spec.Profile
-	f.Driver, err = drive.New(cfg)
-	return err
-}
-
-func (f *fleet) load(ctx context.Context) error {
-	ctx, cancel := f.hosts.CancelOnHostLoss(ctx)
-	defer cancel()
+	if f.Driver, err = drive.New(cfg); err != nil {
+		return err
+	}
 
 	o := f.Spec
 	w := *f.Spec.Workload
@@ -111,6 +102,7 @@ func (f *fleet) load(ctx context.Context) error {
 		Of:               n,
 		Workload:         w.YAML(),
 		SharedMachine:    o.sharedMachine,
+		HasCredentials:   f.Cluster != nil || o.Credentials != "",
 		Target:           o.Address.Reveal(),
 		KeySpace:         string(o.Target.KeySpace),
 		User:             o.Target.User,
@@ -129,34 +121,13 @@ func (f *fleet) load(ctx context.Context) error {
 		f.stopRenewal = f.forwardRenewedPasswords(spec.Passwords)
 	}
 
-	f.recordPhase("load: %d records", w.Records)
-	defer f.reportBulkProgress(ctx, "load")()
-	opened := make([]OpenResult, n)
-	err := host.ForEachAgent(f.hosts.Generators, func(i int, a *host.Agent) error {
-		spec := spec
-		spec.Index = i
-		spec.Dir = a.Info.Dir
-		if spec.OwnCluster || o.Credentials != "" {
-			spec.Credentials = testbed.ClientCredentials(a)
-		}
-		if !spec.OwnCluster && o.Credentials != "" {
-			if err := putClientCredentials(ctx, a, o.Credentials); err != nil {
-				return err
-			}
-		}
-		return a.Call(ctx, "Generator.Open", spec, &opened[i])
-	})
+	if !spec.OwnCluster && o.Credentials != "" {
+		err = host.ForEachAgent(f.hosts.Generators, func(_ int, a *host.Agent) error { return putClientCredentials(ctx, a, o.Credentials) })
+	}
 	if err != nil {
 		return err
 	}
-
-	for _, r := range opened {
-		f.LoadSec = max(f.LoadSec, r.LoadSec)
-		f.MaxSendRate += r.MaxSendRate
-		f.audits = append(f.audits, r.Audit)
-	}
-	f.observer.Logf("generators ready: %d; loading the records took %.1f s", n, f.LoadSec)
-	return nil
+	return f.exchange(ctx, AgentRequest{Spec: spec, Phase: phaseConnect}, nil)
 }
 
 func (f *fleet) currentPasswords() Passwords {
@@ -196,76 +167,13 @@ func putClientCredentials(ctx context.Context, a *host.Agent, dir string) error 
 	return a.Call(ctx, "Agent.Put", files, nil)
 }
 
-// reportBulkProgress reports the generators' progress until the returned function is called.
-func (f *fleet) reportBulkProgress(ctx context.Context, step string) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	done, show := make(chan struct{}), f.observer.BulkProgressFunc(step)
-	go func() {
-		defer close(done)
-		for timer.Sleep(ctx, time.Second) {
-			var sum drive.BulkProgress
-			for _, a := range f.hosts.Generators {
-				p := new(drive.BulkProgress)
-				if a.Call(ctx, "Generator.BulkProgress", struct{}{}, p) != nil {
-					return
-				}
-				sum = drive.BulkProgress{Done: sum.Done + p.Done, Total: sum.Total + p.Total, Left: max(sum.Left, p.Left)}
-			}
-			if sum.Total > 0 {
-				show(sum)
-			}
-		}
-	}()
-	return func() { cancel(); <-done }
-}
-
-func (f *fleet) calibrate(ctx context.Context) (sum units.Rate, err error) {
-	rates := make([]units.Rate, len(f.hosts.Generators))
-	// The calls cannot be canceled: calibration is short, and must have ended before the generators are closed.
-	err = host.ForEachAgent(f.hosts.Generators, func(i int, a *host.Agent) error {
-		return a.Call(context.Background(), "Generator.Calibrate", ceilDiv(CalibrationClients, len(rates)), &rates[i])
-	})
-	for _, rate := range rates {
-		sum += rate
-	}
-	return sum, cmp.Or(err, context.Cause(ctx))
-}
-
-func (f *fleet) readBack(ctx context.Context) error {
-	defer f.reportBulkProgress(ctx, "read back")()
-	defer context.AfterFunc(ctx, f.stopGenerators)()
-	limit := f.Spec.ReadBack
-	if ctx.Err() != nil { // the generators only delete their witnesses
-		limit = 0
-	}
-	audits := make([]result.Audit, len(f.hosts.Generators))
-	err := host.ForEachAgent(f.hosts.Generators, func(i int, a *host.Agent) error {
-		return a.Call(context.Background(), "Generator.ReadBack", limit, &audits[i])
-	})
-	if err == nil {
-		f.audits = audits
-	}
-	return err
-}
-
-func (f *fleet) servers() []result.Server {
-	if f.Watcher == nil {
-		return f.targetServers
-	}
-	if list := f.Watcher.Servers(); list != nil {
-		return list
-	}
-	return f.serversFromStatus()
-}
-
 // close stops the agents, which then remove their processes and files. With Hosts.Keep, it leaves the cluster running.
 func (f *fleet) close() {
-	f.Watcher.Close()
 	if f.stopRenewal != nil {
 		f.stopRenewal()
 	}
-	if len(f.audits) > 0 && f.failure() == nil { // all generators are open and idle
-		_ = f.callAll("Generator.Close", struct{}{}) // an error is harmless, because the agents are stopped next
+	if f.replies != nil && f.failure() == nil {
+		f.callAll("Generator.Close")
 	}
 	if f.Spec.Hosts.Keep && f.Cluster != nil {
 		f.leaveRunning()

@@ -1,9 +1,7 @@
 package experiment
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"math"
@@ -12,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"headroom/loadgen/drive"
@@ -23,110 +20,18 @@ import (
 	"headroom/workloads/numeric"
 )
 
-// startMargin plus one round trip is the time allowed for the start request to reach all generators.
-const startMargin = 500 * time.Millisecond
-
 // fleetMeasurement implements the measurement interface for generators on remote hosts. Each generator runs its own
 // trial, and collect merges their run folders.
 type fleetMeasurement struct {
-	trial  *Trial
-	fleet  *fleet
-	report *drive.Report
+	trial *Trial
+	fleet *fleet
 
 	shards            []*result.Run    // the generators' runs
 	alignmentVerdicts []result.Verdict // verdicts on how well the generators' measured phases are aligned
 }
 
-func (f *fleet) newMeasurement(t *Trial) measurement { return &fleetMeasurement{trial: t, fleet: f} }
-
-func (m *fleetMeasurement) prepare(ctx context.Context) error {
-	f, cfg := m.fleet, m.fleet.Driver.Config()
-	plan := TrialPlan{Warmup: cfg.Warmup, Duration: cfg.Duration, Faults: cfg.FaultTimes, Seed: f.Driver.Seed()}
-	if cfg.Profile != f.rateProfile {
-		plan.Profile, plan.Closed = cfg.Profile, cfg.Profile == nil
-		f.rateProfile = cfg.Profile
-	}
-	return host.ForEachAgent(f.hosts.Generators, func(_ int, a *host.Agent) error { return a.Call(ctx, "Generator.Prepare", plan, nil) })
-}
-
-func (m *fleetMeasurement) start() (time.Duration, error) {
-	f := m.fleet
-	clock := m.fleet.Driver.Clock()
-	warmup := m.fleet.Driver.Config().Warmup
-	var start time.Duration
-	for _, a := range f.hosts.Generators {
-		// The error of a clock estimate is half the round trip to its host.
-		start = max(start, clock.Now()+startMargin+2*a.Clock().Error+warmup)
-	}
-
-	m.report = &drive.Report{MeasuredFrom: start, MeasuredFromWall: clock.ToWall(start)}
-	m.trial.recorder.recordEvent(m.report.MeasuredFromWall.Add(-warmup), result.EventPhase, "", "warm-up")
-	m.trial.recorder.recordMarker(m.report.MeasuredFromWall, result.EventPhase, "", result.PhaseMeasured)
-
-	return start, host.ForEachAgent(f.hosts.Generators, func(_ int, a *host.Agent) error {
-		return a.Call(context.Background(), "Generator.Start", StartRequest{m.report.MeasuredFromWall, a.Clock()}, nil)
-	})
-}
-
-func (m *fleetMeasurement) run(ctx context.Context, onSecond func(drive.Progress)) (*drive.Report, error) {
-	ctx, stop := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		<-ctx.Done()
-		m.fleet.stopGenerators()
-	})
-	err := m.reportProgress(onSecond)
-	stop()
-	wg.Wait() // a stop request that arrived later would cancel the read-back
-	if err = m.invalidRunError(err); err != nil {
-		return nil, err
-	}
-	return m.report, nil
-}
-
-// invalidRunError returns the error of a run in which a host was lost or a generator failed with err.
-func (m *fleetMeasurement) invalidRunError(err error) error {
-	if err = cmp.Or(m.fleet.failure(), err); err != nil {
-		return fmt.Errorf("the run is invalid: %w", err)
-	}
-	return nil
-}
-
-// reportProgress reports the combined progress of each second until all generators have ended.
-func (m *fleetMeasurement) reportProgress(onSecond func(drive.Progress)) error {
-	agents := m.fleet.hosts.Generators
-	last := make([]ProgressUpdate, len(agents))
-	for {
-		err := host.ForEachAgent(agents, func(i int, a *host.Agent) error {
-			if last[i].Ended {
-				return nil
-			}
-			next := new(ProgressUpdate)
-			if err := a.Call(context.Background(), "Generator.Next", struct{}{}, next); err != nil {
-				return err
-			}
-			if next.Ended { // keep the generator's last totals
-				next.Progress.SLO = last[i].Progress.SLO
-				next.Progress.Audit = last[i].Progress.Audit
-			}
-			last[i] = *next
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-
-		first := slices.IndexFunc(last, func(n ProgressUpdate) bool { return !n.Ended })
-		if first < 0 {
-			m.report.Interrupted = slices.ContainsFunc(last, func(n ProgressUpdate) bool { return n.Interrupted })
-			return nil
-		}
-		onSecond(sumProgress(last, &last[first].Progress))
-	}
-}
-
 // sumProgress adds the generators' counts. Its percentiles are the highest of any generator.
-func sumProgress(list []ProgressUpdate, first *drive.Progress) drive.Progress {
+func sumProgress(list []Reply, first *drive.Progress) drive.Progress {
 	sum := drive.Progress{Second: first.Second, Elapsed: first.Elapsed, Left: first.Left, P50US: first.P50US, P99US: first.P99US}
 	var audits []result.Audit
 	for i := range list {
@@ -225,37 +130,33 @@ func (m *fleetMeasurement) mergeFolders(report *drive.Report) (*merge.Load, []Tr
 		return nil, nil, err
 	}
 	defer os.RemoveAll(tmp)
-	agents := m.fleet.hosts.Generators
-	shards, dirs := make([]TrialResult, len(agents)), make([]string, len(agents))
-	err = host.ForEachAgent(agents, func(i int, a *host.Agent) error {
-		if err := a.Call(context.Background(), "Generator.Finish", m.trial.faultTimes(report), &shards[i]); err != nil {
-			return err
-		}
-		dirs[i] = filepath.Join(tmp, strconv.Itoa(i))
-		return host.WriteFiles(dirs[i], shards[i].Files)
-	})
-	if err = m.invalidRunError(err); err != nil {
+	if err := m.fleet.forward(context.Background(), Request{Phase: phaseFinish, Faults: m.trial.faultTimes(report)}); err != nil {
 		return nil, nil, err
+	}
+
+	var shards []TrialResult
+	var dirs []string
+	for i, r := range m.fleet.replies {
+		shards, dirs = append(shards, r.Trial), append(dirs, filepath.Join(tmp, strconv.Itoa(i)))
+		if err := host.WriteFiles(dirs[i], r.Trial.Files); err != nil {
+			return nil, nil, err
+		}
 	}
 	load, err := merge.WriteMeasurements(m.trial.recorder.writer, dirs)
 	return load, shards, err
 }
 
-// addShards collects the shards' results that merge.WriteMeasurements does not merge, such as SLO counts, audits, events and node
+// addShards collects the shards' results that merge.WriteMeasurements does not merge, such as SLO counts, events and node
 // samples. It returns how often each error text occurred over all shards.
 func (m *fleetMeasurement) addShards(load *merge.Load, shards []TrialResult, report *drive.Report) map[string]int64 {
-	f := m.fleet
 	rec := m.trial.recorder
 	failures := map[string]int64{}
 	at := func(sec float64) time.Time {
 		return report.MeasuredFromWall.Add(time.Duration(sec * float64(time.Second)))
 	}
 
-	f.targetDataVerdicts = nil
 	for i, s := range shards {
 		report.SLO = addSLO(report.SLO, s.SLO)
-		f.audits[i] = s.Audit
-		f.targetDataVerdicts = append(f.targetDataVerdicts, s.Data...)
 		for text, n := range s.Errors {
 			failures[text] += n
 		}
@@ -267,7 +168,6 @@ func (m *fleetMeasurement) addShards(load *merge.Load, shards []TrialResult, rep
 		}
 	}
 
-	_ = json.Unmarshal(shards[0].Servers, &f.targetServers) // cannot fail, because the same program encoded the data
 	// A generator samples only the nodes of a given target. The controller samples the nodes that it started.
 	for name, samples := range load.Shards[0].Nodes {
 		for _, s := range samples {
@@ -320,8 +220,8 @@ func (m *fleetMeasurement) verdicts(run []result.Verdict) []result.Verdict {
 func (m *fleetMeasurement) writeHosts() result.Verdict {
 	t := m.trial
 	hosts := m.fleet.hosts
-	zero := m.report.MeasuredFromWall
-	length := m.report.Duration
+	zero := t.report.MeasuredFromWall
+	length := t.report.Duration
 	doc := result.Hosts{Format: result.HostsFormat}
 	var usage []string
 	for i, a := range hosts.AllAgents() {

@@ -24,10 +24,10 @@ import (
 	"headroom/workloads/units"
 )
 
-// localMachine implements the machines interface on this machine alone. It runs the nodes as child processes and one
-// generator in this process. The agent on a generator host also uses it, for its shard of the load.
-type localMachine struct {
+// localGenerator is the generator in this process. It sends the whole load of a local run, and on a generator host its shard.
+type localGenerator struct {
 	*Session
+	measurement     *localMeasurement      // the generator's part of the latest trial
 	statusClient    *headroom.StatusClient // polls a Headroom target
 	monitor         *serverstats.Monitor   // polls the servers of any other target
 	cpus            testbed.CPUSplit       // zero unless the session is pinned
@@ -38,11 +38,8 @@ type localMachine struct {
 	loadedRecords   int64                  // records that the load wrote
 }
 
-func (l *localMachine) audit() result.Audit        { return l.Driver.Audit() }
-func (l *localMachine) warnings() []result.Verdict { return nil }
-func (l *localMachine) failure() error             { return nil }
-
-func (l *localMachine) reserve(ctx context.Context, cfg *testbed.Config) error {
+// reserve prepares this machine for the nodes of cfg.
+func (l *localGenerator) reserve(ctx context.Context, cfg *testbed.Config) error {
 	if warning := testbed.ServerMismatchWarning(ctx, cfg.Store, cfg.Binary); warning != "" {
 		l.observer.Logf("warning: %s", warning)
 	}
@@ -52,7 +49,7 @@ func (l *localMachine) reserve(ctx context.Context, cfg *testbed.Config) error {
 // SimulationKey is the context key of a func(*Spec) with which a test of a whole command sets Spec.Simulation.
 type SimulationKey struct{}
 
-func (l *localMachine) connect(ctx context.Context) (err error) {
+func (l *localGenerator) connect(ctx context.Context) (err error) {
 	spec := l.Spec
 	if simulate, ok := ctx.Value(SimulationKey{}).(func(*Spec)); ok {
 		simulate(spec)
@@ -125,7 +122,7 @@ func (l *localMachine) connect(ctx context.Context) (err error) {
 	return l.checkFDLimit()
 }
 
-func (l *localMachine) load(ctx context.Context) error {
+func (l *localGenerator) load(ctx context.Context) error {
 	if text := l.Spec.skippedFaultsMessage(); text != "" {
 		l.observer.Logf("%s", text)
 	}
@@ -144,7 +141,7 @@ func (l *localMachine) load(ctx context.Context) error {
 
 // checkSendRate measures MaxSendRate and rejects a load that is far beyond it. The generator
 // would spend its time on counting the arrivals that it cannot send.
-func (l *localMachine) checkSendRate() error {
+func (l *localGenerator) checkSendRate() error {
 	if l.Spec.Simulation != nil { // sending takes no virtual time
 		l.MaxSendRate = math.MaxInt32
 		return nil
@@ -180,34 +177,34 @@ func (l *localMachine) checkSendRate() error {
 
 // setMeter records that the named counter went from zero to the given value. It replaces any earlier meter of that
 // name.
-func (l *localMachine) setMeter(name string, to int64) {
+func (l *localGenerator) setMeter(name string, to int64) {
 	l.meters = slices.DeleteFunc(l.meters, func(m result.Meter) bool { return m.Name == name })
 	l.meters = append(l.meters, result.Meter{Name: name, To: to})
 }
 
-func (l *localMachine) calibrate(ctx context.Context) (units.Rate, error) {
-	c, err := l.Driver.Calibrate(ctx, CalibrationClients, calibrationDuration)
+func (l *localGenerator) calibrate(ctx context.Context, clients int) error {
+	c, err := l.Driver.Calibrate(ctx, clients, calibrationDuration)
 	if err == nil {
+		l.ClosedLoopRate = c.Rate
 		l.setMeter(result.MeterCalibrationNS, int64(c.Elapsed))
 		l.setMeter(result.MeterCalibrationOps, c.OpsSent)
 	}
-	return c.Rate, err
+	return err
 }
 
-func (l *localMachine) readBack(ctx context.Context) error {
-	l.Driver.CheckWitnesses(ctx, l.Spec.ReadBack)
+func (l *localGenerator) readBack(ctx context.Context, limit time.Duration) {
+	l.Driver.CheckWitnesses(ctx, limit)
 	var err error
-	if l.Spec.ReadBack > 0 && ctx.Err() == nil {
-		err = l.Driver.ReadBack(ctx, l.Spec.ReadBack, l.observer.BulkProgressFunc("read back"))
+	if limit > 0 && ctx.Err() == nil {
+		err = l.Driver.ReadBack(ctx, limit, l.observer.BulkProgressFunc("read back"))
 	}
 	l.recordFindings(l.Driver.TakeFindings())
 	if err != nil && ctx.Err() == nil { // the audit counts the remaining keys as unreadable, which fails the run
 		l.observer.Logf("final read-back: %v", err)
 	}
-	return nil
 }
 
-func (l *localMachine) close() {
+func (l *localGenerator) close() {
 	l.restoreManifest()
 	if l.monitor != nil {
 		l.monitor.Close()
@@ -221,14 +218,8 @@ func (l *localMachine) close() {
 			_ = os.Remove(l.Spec.createdFile) // the session created it
 		}
 	}
-	l.Watcher.Close()
 	if l.statusClient != nil {
 		l.statusClient.Close()
-	}
-	if l.clusterPair != nil {
-		l.clusterPair.Close()
-	} else if l.Cluster != nil && l.clusterOwner == nil {
-		l.Cluster.Close() // a temporary directory that remains does no harm
 	}
 	if l.restoreAffinity != nil {
 		l.restoreAffinity()

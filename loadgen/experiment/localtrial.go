@@ -15,14 +15,11 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// localMeasurement implements the measurement interface for the generator in this process.
+// localMeasurement is the part of a trial that the generator in this process measures.
 type localMeasurement struct {
-	trial   *Trial
-	machine *localMachine
+	trial     *Trial
+	generator *localGenerator
 
-	hasWitnessPlan bool
-
-	startsAt                   time.Duration    // the start of the measured phase, on the driver's clock
 	cpuTicks                   testbed.CPUTicks // read before the warm-up
 	deviceAtStart, deviceAtEnd deviceReading    // read at the start and the end of the measured phase
 	meters                     []result.Meter
@@ -32,12 +29,13 @@ type localMeasurement struct {
 	wasPartitioned bool         // whether sites were cut off when audit.csv was last written
 }
 
-func (l *localMachine) newMeasurement(t *Trial) measurement {
-	m := &localMeasurement{trial: t, machine: l}
+func (l *localGenerator) newMeasurement(t *Trial) measurement {
+	m := &localMeasurement{trial: t, generator: l}
 	if l.Driver != nil {
 		m.auditBefore = l.Driver.Audit()
 	}
 	m.auditWritten = m.auditBefore
+	l.measurement = m
 	return m
 }
 
@@ -50,31 +48,23 @@ func (m *localMeasurement) prepare(ctx context.Context) error {
 	if err := m.planWitnesses(ctx); err != nil {
 		return err
 	}
-	if err := m.machine.awaitStart(ctx); err != nil {
+	if err := m.generator.awaitStart(ctx); err != nil {
 		return err
 	}
 	if err := m.trial.Driver.ExpirePreloaded(ctx); err != nil && ctx.Err() == nil {
 		return err
 	}
+	if m.trial.Cluster != nil {
+		m.trial.Cluster.ResetRelayStats()
+	}
+	m.writeAudit(-d.Config().Warmup.Seconds(), d.Audit())
 	m.cpuTicks = testbed.ReadCPUTicks()
 	return nil
 }
 
-func (m *localMeasurement) start() (time.Duration, error) {
+func (m *localMeasurement) run(ctx context.Context, startsAt time.Duration, onSecond func(drive.Progress)) (*drive.Report, error) {
 	t := m.trial
-	t.recordPhase("warm-up")
-	if t.Cluster != nil {
-		t.Cluster.ResetRelayStats()
-	}
-	warmup := t.Driver.Config().Warmup
-	m.startsAt = t.Driver.Clock().Now() + warmup
-	m.writeAudit(-warmup.Seconds(), t.Driver.Audit())
-	return m.startsAt, nil
-}
-
-func (m *localMeasurement) run(ctx context.Context, onSecond func(drive.Progress)) (*drive.Report, error) {
-	t := m.trial
-	l := m.machine
+	l := m.generator
 
 	// A spinning generator keeps waking its other threads, which would take the cores of a target on this machine.
 	cfg := t.Driver.Config()
@@ -83,7 +73,7 @@ func (m *localMeasurement) run(ctx context.Context, onSecond func(drive.Progress
 	}
 
 	sampler := testbed.NewSampler(t.Spec.LinkSpeed)
-	stopMeter := l.meterCPUs(m.startsAt)
+	stopMeter := l.meterCPUs(startsAt)
 	measured := false
 
 	report, err := t.Driver.Run(ctx, t.recorder, func(p drive.Progress) {
@@ -97,7 +87,7 @@ func (m *localMeasurement) run(ctx context.Context, onSecond func(drive.Progress
 			if !measured {
 				measured = true
 				m.deviceAtStart = l.readDeviceCounters()
-				t.recorder.recordMarker(t.Driver.Clock().ToWall(m.startsAt), result.EventPhase, "", result.PhaseMeasured)
+				t.recorder.recordMarker(t.Driver.Clock().ToWall(startsAt), result.EventPhase, "", result.PhaseMeasured)
 			}
 
 			sample.TSec = float64(p.Second + 1) // the end of the second
@@ -158,7 +148,7 @@ func (m *localMeasurement) writeAudit(at float64, now result.Audit) {
 
 func (m *localMeasurement) collect(report *drive.Report) (measurementExtras, error) {
 	t := m.trial
-	l := m.machine
+	l := m.generator
 	s := &m.trial.Summary
 	s.Device = cmp.Or(l.device, s.Device)
 	if c, ok := l.Target.(target.SettingsReporter); ok {
@@ -214,7 +204,7 @@ func (m *localMeasurement) writeReport(report *drive.Report) {
 
 // writeMeters writes the counters of the session, of the trial and of the driver.
 func (m *localMeasurement) writeMeters(driver []result.Meter) {
-	meters := slices.Concat(m.machine.meters, m.meters, driver, m.trial.Summary.Clients.Meters())
+	meters := slices.Concat(m.generator.meters, m.meters, driver, m.trial.Summary.Clients.Meters())
 	if s := m.trial.Spec.Shard; s != nil && s.ClockOffsetMS != nil {
 		meters = append(meters, result.Meter{Name: result.MeterClockOffset, To: int64(math.Round(1e6 * *s.ClockOffsetMS))},
 			result.Meter{Name: result.MeterClockError, To: int64(math.Round(1e6 * *s.ClockErrorMS))})
@@ -226,8 +216,8 @@ func (m *localMeasurement) writeMeters(driver []result.Meter) {
 }
 
 func (m *localMeasurement) verdicts([]result.Verdict) []result.Verdict {
-	t, list := m.trial, m.machine.deviceVerdicts()
-	if m.machine.monitor != nil {
+	t, list := m.trial, m.generator.deviceVerdicts()
+	if m.generator.monitor != nil {
 		list = append(list, t.evictionVerdicts("")...)
 	}
 	return slices.Concat(list, t.addShardToSummary(), t.Spec.ReplayVerdicts(), t.interferenceVerdicts())

@@ -136,9 +136,9 @@ func TestATrialCountsOnlyItsOwnPartOfTheSession(t *testing.T) {
 }
 
 func TestPerSecondProgressIsAggregatedAcrossGenerators(t *testing.T) {
-	var list []ProgressUpdate
+	var list []Reply
 	for _, n := range []int64{1, 100, 10} {
-		list = append(list, ProgressUpdate{Progress: drive.Progress{Second: 7, Elapsed: 8, Left: 9, OK: n, Failed: 2 * n,
+		list = append(list, Reply{Progress: drive.Progress{Second: 7, Elapsed: 8, Left: 9, OK: n, Failed: 2 * n,
 			InDoubt: 3 * n, InFlight: int(4 * n),
 			P50US: float64(5 * n), P99US: float64(6 * n), Audit: result.Audit{Lost: 7 * n},
 			SLO: []drive.SLOCount{{}, {Samples: 9 * n, Beyond: 8 * n, ByService: n}}}})

@@ -29,7 +29,7 @@ var controlCommands = []string{
 var wipingCommands = []string{"FLUSHALL", "FLUSHDB", "SWAPDB"}
 
 // preload prepares the target for a replay and returns the number of records written.
-func (l *localMachine) preload(ctx context.Context) (int64, error) {
+func (l *localGenerator) preload(ctx context.Context) (int64, error) {
 	records := l.Spec.Replay.Trace.Info.PreloadedKeys + l.Spec.Workload.LoadStepsTotal()
 	if l.dataSet != nil {
 		return records, l.dataSet.Preload(ctx, l.Driver)

@@ -5,8 +5,8 @@
 // Even if a run fails or is interrupted, the folder is written with the measurements taken so far. Until then, it is
 // marked as incomplete and updated every second. A killed process leaves it in that state.
 //
-// A run is one pipeline of phases, wherever its generators and nodes are. The interfaces machines
-// and measurement hide whether that is this machine or a set of hosts.
+// A run is one pipeline of phases, wherever its generators and nodes are. A local run is a fleet of one
+// generator; see Request.
 //
 // A verdict is the result of one check of a run: a note, a warning or a failure. A shard is the part of a load that one
 // generator process sends. With remote hosts, this process is the controller, and directs an agent on each host.

@@ -49,30 +49,32 @@ func (s Saturation) SlicePhases() (warmup, duration time.Duration) {
 // or the budget is spent. If the user has stated the concurrency, Saturate measures its gain but does not raise it. It
 // does nothing for an open loop, or for generators on hosts.
 func Saturate(ctx context.Context, budget time.Duration, sessions ...*Session) (Saturation, error) {
-	var machines []*localMachine
+	var generators []*localGenerator
 	for _, s := range sessions {
-		l, isLocal := s.machines.(*localMachine)
-		if !isLocal || l.concurrency().clients == 0 {
+		if s.fleet != nil || s.generator.concurrency().clients == 0 {
 			return Saturation{}, nil
 		}
-		machines = append(machines, l)
+		generators = append(generators, s.generator)
 	}
 
 	began := time.Now()
 	for {
 		var out Saturation
 		var gains []float64
-		for _, l := range machines {
-			gain, response, err := l.measureGain(ctx)
+		for _, l := range generators {
+			err := l.guardCapacity(ctx, func(ctx context.Context) error {
+				gain, response, err := l.measureGain(ctx)
+				gains = append(gains, gain)
+				out.ResponseTime = max(out.ResponseTime, response)
+				return err
+			})
 			if err != nil {
 				return out, err
 			}
-			gains = append(gains, gain)
-			out.ResponseTime = max(out.ResponseTime, response)
 		}
 
 		out.StillRising = slices.Min(gains) >= nearLimitGain
-		if slices.Max(gains) < saturatedGain || time.Since(began) > budget || !doubleConcurrency(ctx, machines) {
+		if slices.Max(gains) < saturatedGain || time.Since(began) > budget || !doubleConcurrency(ctx, generators) {
 			return out, nil
 		}
 	}
@@ -84,12 +86,12 @@ type concurrency struct {
 	clients int
 }
 
-func (l *localMachine) concurrency() concurrency {
+func (l *localGenerator) concurrency() concurrency {
 	cfg := l.Driver.Config()
 	return concurrency{pool: cfg.Pool, clients: cfg.ClosedLoopClients}
 }
 
-func (l *localMachine) setConcurrency(c concurrency) {
+func (l *localGenerator) setConcurrency(c concurrency) {
 	if c == l.concurrency() {
 		return // keep any open connections
 	}
@@ -99,13 +101,9 @@ func (l *localMachine) setConcurrency(c concurrency) {
 }
 
 // measureGain returns the gain and the median response time of the current closed loop.
-func (l *localMachine) measureGain(ctx context.Context) (gain float64, response time.Duration, err error) {
-	ctx, stop := l.watch(ctx)
+func (l *localGenerator) measureGain(ctx context.Context) (gain float64, response time.Duration, err error) {
 	full := l.concurrency()
-	defer func() {
-		l.setConcurrency(full)
-		err = cmp.Or(stop(), err)
-	}()
+	defer l.setConcurrency(full)
 
 	// A pilot run finds the response time, which determines the length of the slices.
 	l.Driver.SetPhases(0, minSliceDuration, nil)
@@ -144,19 +142,19 @@ func (l *localMachine) measureGain(ctx context.Context) (gain float64, response 
 	return numeric.Median(gains), response, nil
 }
 
-func (l *localMachine) runClosedLoop(ctx context.Context, c concurrency) (*drive.Report, error) {
+func (l *localGenerator) runClosedLoop(ctx context.Context, c concurrency) (*drive.Report, error) {
 	l.setConcurrency(c)
 	l.Driver.SetSeed(l.Driver.Seed() + 1) // repeated keys would be served from caches
 	r, err := l.Driver.Run(ctx, nil, nil)
 	return r, cmp.Or(err, ctx.Err())
 }
 
-// doubleConcurrency doubles the concurrency of all machines, or of none, and reports whether it did.
-func doubleConcurrency(ctx context.Context, machines []*localMachine) bool {
-	if len(machines) == 0 {
+// doubleConcurrency doubles the concurrency of all generators, or of none, and reports whether it did.
+func doubleConcurrency(ctx context.Context, generators []*localGenerator) bool {
+	if len(generators) == 0 {
 		return true
 	}
-	l := machines[0]
+	l := generators[0]
 	before := l.concurrency()
 	next, ok := l.Spec.doubled(before)
 	if !ok {
@@ -167,8 +165,8 @@ func doubleConcurrency(ctx context.Context, machines []*localMachine) bool {
 	isSafe := l.dataSet == nil || l.dataSet.CheckConnections(ctx, next.pool) == nil
 	isConnected := isSafe && l.checkFDLimit() == nil && l.Driver.Connect(ctx) == nil
 
-	// If a later machine fails, each call of the recursion undoes its own change.
-	if isConnected && doubleConcurrency(ctx, machines[1:]) {
+	// If a later generator fails, each call of the recursion undoes its own change.
+	if isConnected && doubleConcurrency(ctx, generators[1:]) {
 		return true
 	}
 	l.setConcurrency(before)

@@ -36,7 +36,7 @@ func (sp *Spec) checkReadFrom(consistency string) error {
 }
 
 // checkRemote checks the release and the namespace's consistency of the first seed that responds, if one does.
-func (l *localMachine) checkRemote(ctx context.Context) error {
+func (l *localGenerator) checkRemote(ctx context.Context) error {
 	const seedTimeout = 2 * time.Second // a dead seed must not use up the time for the others
 	for _, addr := range l.Spec.Target.Addrs {
 		seedCtx, cancel := context.WithTimeout(ctx, seedTimeout)
@@ -57,7 +57,7 @@ func (l *localMachine) checkRemote(ctx context.Context) error {
 }
 
 // startPollingTarget starts to sample the servers of a target. The testbed samples its own nodes.
-func (l *localMachine) startPollingTarget(ctx context.Context, cfg headroom.Config) (err error) {
+func (l *localGenerator) startPollingTarget(ctx context.Context, cfg headroom.Config) (err error) {
 	o := l.Spec
 	if o.Nodes > 0 || o.targetIsOwnCluster {
 		return nil
@@ -76,21 +76,30 @@ func (l *localMachine) startPollingTarget(ctx context.Context, cfg headroom.Conf
 	return l.checkRemote(ctx)
 }
 
-func (l *localMachine) servers() []result.Server {
+// Servers describes the servers of the target, except for local Headroom nodes.
+func (s *Session) Servers() []result.Server {
 	switch {
-	case l.monitor != nil:
-		return l.monitor.Servers()
-	case l.Watcher == nil:
+	case s.generator.monitor != nil:
+		return s.generator.monitor.Servers()
+	case s.Watcher == nil && s.fleet != nil:
+		return s.fleet.servers
+	case s.Watcher == nil:
 		return nil
-	case l.statusClient == nil:
-		return l.Watcher.Servers()
 	}
-	if list := l.serversFromStatus(); list != nil {
-		return list
+
+	var list []result.Server
+	if s.Cluster != nil {
+		list = s.Watcher.Servers()
 	}
-	seed := l.Spec.Target.Addrs[0]
-	return []result.Server{{Name: result.ServerName(seed), Addr: seed, Product: result.ProductHeadroom,
-		NotMeasured: []string{result.NoStatisticsPrefix + "no node responded to a status request"}}}
+	if list == nil && s.Spec.NumLocalNodes() == 0 {
+		list = s.serversFromStatus()
+	}
+	if list == nil && s.Cluster == nil {
+		seed := s.Spec.Target.Addrs[0]
+		list = []result.Server{{Name: result.ServerName(seed), Addr: seed, Product: result.ProductHeadroom,
+			NotMeasured: []string{result.NoStatisticsPrefix + "no node responded to a status request"}}}
+	}
+	return list
 }
 
 // serversFromStatus describes the Headroom nodes that have responded to the watcher.
@@ -111,7 +120,9 @@ func (s *Session) SetupVerdicts() (list []result.Verdict) {
 	if text := s.Spec.skippedFaultsMessage(); text != "" {
 		list = append(list, result.Verdict{Rule: result.RuleFault, Level: result.Warn, Text: text})
 	}
-	list = append(list, s.machines.warnings()...)
+	if s.fleet != nil {
+		list = append(list, s.fleet.preflightWarnings...)
+	}
 	if missing := DescribeMissingStats(s.Servers()); missing != "" {
 		list = append(list, result.Verdict{Rule: result.RuleServer, Level: result.Info, Text: "not measured: " + missing})
 	}

@@ -1,7 +1,6 @@
 package experiment
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -37,7 +36,8 @@ type Session struct {
 	ShortSendRateTest bool
 
 	observer     Observer
-	machines     machines
+	generator    *localGenerator      // idle if fleet is set
+	fleet        *fleet               // nil unless the generators and the nodes run on hosts
 	clusterPair  *testbed.ClusterPair // nil with one cluster; Cluster is the first of the pair
 	observers    observerTee
 	clusterOwner *Session // the other session that started Cluster; nil without ShareNodesOf
@@ -46,45 +46,12 @@ type Session struct {
 	readBackStopped bool // the context ended before ReadBack was done
 }
 
-// machines run the generators and the nodes of a session. They are either this machine, with the
-// generator in this process (localMachine), or the hosts of an inventory (fleet).
-type machines interface {
-	// reserve prepares the machines and assigns the nodes of cfg to them.
-	reserve(ctx context.Context, cfg *testbed.Config) error
-	// watch returns a context that also ends when the load must stop, for example because a host
-	// was lost. stop ends the watch and returns any cause that the other methods do not return.
-	watch(ctx context.Context) (_ context.Context, stop func() error)
-	// connect creates the session's Driver, once the nodes are running.
-	connect(ctx context.Context) error
-	// load measures the generators' maximum rate and ensures that the target holds the workload's records.
-	load(ctx context.Context) error
-	// calibrate returns the throughput of a short closed loop.
-	calibrate(ctx context.Context) (units.Rate, error)
-	// newMeasurement returns the generators' part of a trial.
-	newMeasurement(t *Trial) measurement
-	// readBack reads all written keys.
-	readBack(ctx context.Context) error
-
-	// audit returns the audit of the whole session so far.
-	audit() result.Audit
-	// servers describes the servers of the target.
-	servers() []result.Server
-	// warnings returns the problems that the reserve method found on the machines.
-	warnings() []result.Verdict
-	// dataVerdicts returns verdicts that describe the data that the session leaves on a shared target.
-	dataVerdicts() []result.Verdict
-	// failure returns an error if a machine was lost, which makes the session's results invalid.
-	failure() error
-	// close ends the generators, the session's Watcher and the nodes. It may follow any other call.
-	close()
-}
-
 // NewSession returns a session that has started nothing yet. The caller must Close it.
 func NewSession(spec *Spec, obs Observer) *Session {
 	s := &Session{Spec: spec, observer: obs, observers: observerTee{observer: obs}}
-	s.machines = &localMachine{Session: s}
+	s.generator = &localGenerator{Session: s}
 	if spec.Hosts != nil {
-		s.machines = &fleet{Session: s}
+		s.fleet = &fleet{Session: s}
 	}
 	return s
 }
@@ -100,7 +67,7 @@ func (s *Session) Open(ctx context.Context) error {
 	if err := s.Connect(ctx); err != nil {
 		return err
 	}
-	if err := s.machines.load(ctx); err != nil {
+	if err := s.ask(ctx, Request{Phase: phaseLoad}); err != nil {
 		return err
 	}
 	s.awaitCompression(ctx)
@@ -122,7 +89,7 @@ func (s *Session) Connect(ctx context.Context) error {
 	if s.Cluster != nil {
 		s.Watcher = s.Cluster.Watch(&s.observers)
 	}
-	return s.machines.connect(ctx)
+	return s.ask(ctx, Request{Phase: phaseConnect})
 }
 
 // StartNodes prepares the machines and starts the nodes, unless they are running. Connect calls it.
@@ -133,7 +100,11 @@ func (s *Session) StartNodes(ctx context.Context) (err error) {
 
 	o := s.Spec
 	cfg := s.Spec.clusterConfig()
-	if err := s.machines.reserve(ctx, cfg); err != nil || o.Nodes == 0 {
+	reserve := s.generator.reserve
+	if s.fleet != nil {
+		reserve = s.fleet.reserve
+	}
+	if err := reserve(ctx, cfg); err != nil || o.Nodes == 0 {
 		return err
 	}
 	if s.clusterOwner != nil {
@@ -141,7 +112,7 @@ func (s *Session) StartNodes(ctx context.Context) (err error) {
 		return nil
 	}
 
-	ctx, stop := s.machines.watch(ctx)
+	ctx, stop := s.cancelOnHostLoss(ctx)
 	defer stop()
 	began := time.Now()
 	s.recordPhase("starting %s", drive.FormatNodeCount(o.Nodes))
@@ -163,7 +134,25 @@ func (s *Session) StartNodes(ctx context.Context) (err error) {
 }
 
 // Close ends everything that the session started.
-func (s *Session) Close() { s.machines.close() }
+func (s *Session) Close() {
+	s.Watcher.Close()
+	s.generator.close()
+	if s.fleet != nil {
+		s.fleet.close()
+	} else if s.clusterPair != nil {
+		s.clusterPair.Close()
+	} else if s.Cluster != nil && s.clusterOwner == nil {
+		s.Cluster.Close() // a temporary directory that remains does no harm
+	}
+}
+
+// cancelOnHostLoss returns a context that also ends when a host is lost.
+func (s *Session) cancelOnHostLoss(ctx context.Context) (context.Context, context.CancelFunc) {
+	if s.fleet == nil {
+		return context.WithCancel(ctx)
+	}
+	return s.fleet.hosts.CancelOnHostLoss(ctx)
+}
 
 // recordPhase records the start or end of a phase as an event of the current trial.
 func (s *Session) recordPhase(format string, args ...any) {
@@ -190,12 +179,13 @@ func (s *Session) CheckRate(rate units.Rate) error {
 func (s *Session) Calibrate(ctx context.Context) error {
 	s.recordPhase("calibration")
 	s.observer.Statusf("calibrating, %v", calibrationDuration)
-	ctx, stop := s.machines.watch(ctx)
-	rate, err := s.machines.calibrate(ctx)
-	if err = cmp.Or(stop(), err); err != nil {
+	clients := CalibrationClients
+	if s.fleet != nil {
+		clients = ceilDiv(clients, len(s.fleet.hosts.Generators))
+	}
+	if err := s.ask(ctx, Request{Phase: phaseCalibrate, Clients: clients}); err != nil {
 		return fmt.Errorf("calibration: %w", err)
 	}
-	s.ClosedLoopRate = rate
 	return nil
 }
 
@@ -206,7 +196,7 @@ func (s *Session) AwaitRedundancy(ctx context.Context, limit time.Duration) bool
 		return true
 	}
 	var shown time.Time
-	for began := time.Now(); s.Watcher.NumRecovering() > 0 && time.Since(began) < limit && s.machines.failure() == nil; {
+	for began := time.Now(); s.Watcher.NumRecovering() > 0 && time.Since(began) < limit && s.fleet.failure() == nil; {
 		if time.Since(shown) >= time.Second {
 			shown = time.Now()
 			s.observer.Statusf("waiting for full redundancy, %v", time.Since(began).Round(time.Second))
@@ -219,7 +209,12 @@ func (s *Session) AwaitRedundancy(ctx context.Context, limit time.Duration) bool
 }
 
 // Audit returns the audit of the whole session so far.
-func (s *Session) Audit() result.Audit { return s.machines.audit() }
+func (s *Session) Audit() result.Audit {
+	if s.fleet != nil {
+		return s.fleet.audit
+	}
+	return s.Driver.Audit()
+}
 
 // ReadBack reads all written keys, to find lost writes.
 func (s *Session) ReadBack(ctx context.Context) error {
@@ -233,11 +228,5 @@ func (s *Session) ReadBack(ctx context.Context) error {
 		return nil
 	}
 	s.recordPhase("read-back")
-	return s.machines.readBack(ctx)
+	return s.ask(ctx, Request{Phase: phaseReadBack, ReadBack: s.Spec.ReadBack})
 }
-
-// Servers describes the servers of the target, except for local Headroom nodes.
-func (s *Session) Servers() []result.Server { return s.machines.servers() }
-
-// DataVerdicts returns verdicts that describe the data that the session leaves on a shared target.
-func (s *Session) DataVerdicts() []result.Verdict { return s.machines.dataVerdicts() }

@@ -65,7 +65,7 @@ func (sp *Spec) reduceToShard(i, n int) {
 }
 
 // awaitStart waits until the warm-up of a shard must begin.
-func (l *localMachine) awaitStart(ctx context.Context) error {
+func (l *localGenerator) awaitStart(ctx context.Context) error {
 	s := l.Spec.Shard
 	if s == nil || s.ClockSource == clockSourceController { // a controller starts its generators itself
 		return nil
@@ -91,7 +91,7 @@ func (l *localMachine) awaitStart(ctx context.Context) error {
 
 // compareClock measures the offset between this machine's wall clock and the clock of the node with the lowest ID, so
 // that all shards use the same reference. If the measurement fails, the shard keeps the kernel's estimate of its clock.
-func (l *localMachine) compareClock(ctx context.Context) {
+func (l *localGenerator) compareClock(ctx context.Context) {
 	if l.statusClient == nil {
 		return
 	}
@@ -107,7 +107,7 @@ func (l *localMachine) compareClock(ctx context.Context) {
 	s.ClockSource, s.ClockReference = "target", c.Node
 }
 
-func (l *localMachine) queryClock(ctx context.Context) (c headroom.ClockOffset, err error) {
+func (l *localGenerator) queryClock(ctx context.Context) (c headroom.ClockOffset, err error) {
 	text, err := l.statusClient.FetchStatus(ctx, l.Spec.Target.Addrs[0])
 	if err != nil {
 		return c, err

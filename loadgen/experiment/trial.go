@@ -35,6 +35,7 @@ type Trial struct {
 	isSlice         bool
 	isWholeTest     bool // the trial is not part of a study
 	measurement     measurement
+	report          *drive.Report // the result of phaseRun
 	recorder        *recorder
 	env             result.Environment // the machine that methodologyVerdicts checks; zero to check none
 	conflictsBefore []result.Conflict  // the writes that the nodes had discarded before the trial
@@ -51,15 +52,9 @@ type Trial struct {
 	partitionReadAnomalies int64                 // stale and missing reads while sites were cut off
 }
 
-// A measurement is the generators' part of a trial. A trial calls the methods in the order below. A trial that
-// fails may skip any of them except collect.
+// A measurement brings the generators' results into the trial's folder. The generator in this process has written to
+// that folder itself, and the folders of those on hosts are merged.
 type measurement interface {
-	// prepare does the work that precedes the warm-up.
-	prepare(ctx context.Context) error
-	// start returns the time at which the measured phase will begin, on the driver's clock.
-	start() (time.Duration, error)
-	// run generates the load until its duration is over or ctx ends, and reports each second.
-	run(ctx context.Context, onSecond func(drive.Progress)) (*drive.Report, error)
 	// collect writes the generators' results to the run folder and the summary, and completes
 	// the report, which is nil if nothing was measured.
 	collect(report *drive.Report) (measurementExtras, error)
@@ -101,7 +96,11 @@ func (s *Session) NewTrial(dir string) (*Trial, error) {
 	if o.Nodes > 0 {
 		t.Summary.Device = &o.Storage.Device
 	}
-	t.measurement = s.machines.newMeasurement(t)
+	if s.fleet != nil {
+		t.measurement = &fleetMeasurement{trial: t, fleet: s.fleet}
+	} else {
+		t.measurement = s.generator.newMeasurement(t)
+	}
 	t.env.Flags = o.NodeFlags
 
 	w.WriteWorkload(o.Workload.YAML())
@@ -123,38 +122,37 @@ type FaultFunc func(ctx context.Context, t *Trial, start time.Duration)
 // hosts, only MeasuredFrom, MeasuredFromWall and Interrupted of the report are set before Finish.
 func (t *Trial) Measure(ctx context.Context, faults FaultFunc, watch func(*drive.Progress) bool) (*drive.Report, error) {
 	t.Summary.Servers = t.Servers()
-	if err := t.measurement.prepare(ctx); err != nil {
+	if err := t.ask(ctx, Request{Phase: phasePrepare}); err != nil {
 		return nil, err
 	}
 
 	// The load and the faults share one context, so that a lost host or the watch function ends both.
-	ctx, unwatch := t.machines.watch(ctx)
-	ctx, stop := context.WithCancel(ctx)
+	ctx, stop := t.cancelOnHostLoss(ctx)
 	defer stop()
-	start, err := t.measurement.start()
-	if err != nil {
-		return nil, errors.Join(err, unwatch())
-	}
+	clock := t.Driver.Clock()
+	warmupStart := clock.Now() + t.fleet.startDelay()
+	start := warmupStart + t.Driver.Config().Warmup
+	t.observers.OnEvent(testbed.Event{At: clock.ToWall(warmupStart), Kind: result.EventPhase, Text: "warm-up"})
 
 	// Replacing a file can take milliseconds, so the summary for a run that gets killed is written early in the warm-up.
 	var wg sync.WaitGroup
 	if !t.isSlice {
 		provisional := t.Summary
 		t.Driver.FillLoadSettings(&provisional)
-		provisional.MeasuredFrom = t.Driver.Clock().ToWall(start)
+		provisional.MeasuredFrom = clock.ToWall(start)
 		wg.Go(func() { t.recorder.checkpoint(provisional) })
 	}
 
 	if faults != nil {
 		wg.Go(func() { faults(ctx, t, start) })
 	}
-	report, err := t.measurement.run(ctx, func(p drive.Progress) {
+	err := t.ask(ctx, Request{Phase: phaseRun, trial: t, start: start, onSecond: func(p drive.Progress) {
 		t.saveSecond(&p, start)
 		t.observer.OnSecond(p)
 		if p.Second >= 0 && watch != nil && !watch(&p) {
 			stop()
 		}
-	})
+	}})
 
 	// The fault goroutine writes to the trial, so it must have ended before the faults are healed or evaluated.
 	stop()
@@ -162,11 +160,10 @@ func (t *Trial) Measure(ctx context.Context, faults FaultFunc, watch func(*drive
 	t.filler.Close()
 	t.recordPhase("measured phase ended")
 
-	err = errors.Join(err, unwatch())
 	if err == nil {
 		t.healPartitions()
 	}
-	return report, err
+	return t.report, err
 }
 
 // saveSecond keeps the run folder ready for a report while the run lasts. start is the start of the measured phase on
@@ -207,7 +204,7 @@ func (t *Trial) Finish(report *drive.Report) error {
 		summary.Verdicts = append(summary.Verdicts, result.RuleInterrupted.Undecidedf("nothing was measured"))
 	}
 	summary.Verdicts = append(summary.Verdicts, t.DataVerdicts()...)
-	if lost := t.machines.failure(); lost != nil && !measured {
+	if lost := t.fleet.failure(); lost != nil && !measured {
 		summary.Verdicts = append(summary.Verdicts, result.Verdict{Rule: result.RuleHost, Level: result.Fail,
 			Text: result.InvalidPrefix + lost.Error()})
 	}
