@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"headroom/loadgen/drive"
 	"headroom/loadgen/experiment"
 	"headroom/loadgen/internal/ratesearch"
 	"headroom/loadgen/result"
@@ -103,7 +102,7 @@ func TestASearchWithoutAnAnswerNamesTheCauseAndTheRange(t *testing.T) {
 func TestAConfirmationNeedsEnoughSamples(t *testing.T) {
 	for samples, want := range map[int64]result.Outcome{656: result.Undecided, 657: result.SLOMet} {
 		j := newProbeEvaluator([]result.Limit{{P: 0.99}}, result.PhaseConfirm, false, 10, nil)
-		if got, _ := j.finish(&drive.Report{SLO: []drive.SLOCount{{Samples: samples}}}, &result.Probe{}); got != want {
+		if got, _ := j.finish(&result.Summary{SLO: []result.LimitTest{{Samples: samples}}}, nil, &result.Probe{}); got != want {
 			t.Errorf("p99 with %d fast operations: %s, want %s", samples, got, want)
 		}
 	}

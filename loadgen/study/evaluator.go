@@ -90,15 +90,15 @@ func (e *probeEvaluator) decide() result.Outcome {
 	return out
 }
 
-// finish evaluates the whole probe and sets its tests. likelyOutcome is the one that the observed share
-// of slow operations suggests, even if the sequential test is undecided.
-func (e *probeEvaluator) finish(r *drive.Report, p *result.Probe) (outcome, likelyOutcome result.Outcome) {
+// finish evaluates the whole probe from the summary of its run, and sets its tests. Only a drill needs r. likelyOutcome
+// is the one that the observed share of slow operations suggests, even if the sequential test is undecided.
+func (e *probeEvaluator) finish(s *result.Summary, r *drive.Report, p *result.Probe) (outcome, likelyOutcome result.Outcome) {
 	outcome = e.decide()
 	likelyOutcome = result.SLOMet
 	var reasons []string
 	tooFewSamples := false
 	for i, limit := range e.slo {
-		test := result.LimitTest{Limit: limit, Samples: r.SLO[i].Samples, OverLimit: r.SLO[i].Beyond, Outcome: e.tests[i].Decide()}
+		test := result.LimitTest{Limit: limit, Samples: s.SLO[i].Samples, OverLimit: s.SLO[i].OverLimit, Outcome: e.tests[i].Decide()}
 		if e.drill != nil {
 			// A drill counts only the operations in its window, so the sequential test does not apply.
 			from, to := e.drill.window(r)
@@ -145,6 +145,6 @@ func (e *probeEvaluator) finish(r *drive.Report, p *result.Probe) (outcome, like
 		p.Reason += "; too few operations to test the limit"
 	}
 	p.Outcome = outcome
-	p.EndedEarly = r.Interrupted
+	p.EndedEarly = s.Interrupted
 	return outcome, likelyOutcome
 }

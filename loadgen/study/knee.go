@@ -235,7 +235,7 @@ func (k *kneeSearch) runProbe(ctx context.Context, step ratesearch.Step) error {
 		return state.err
 	}
 
-	_, likelyOutcome := evaluator.finish(report, &probe)
+	_, likelyOutcome := evaluator.finish(&trial.Summary, report, &probe)
 	fillProbe(&probe, &trial.Summary)
 	k.recordTopologyChange(&trial.Summary)
 	k.trials = append(k.trials, trial.Outcome)

@@ -36,7 +36,7 @@ func TestAProbeEndsAfterThreeSecondsBelowFourFifthsOfItsRate(t *testing.T) {
 	}
 	expect.DeepEqual(t, "running", running, []bool{true, true, true, true, true, false})
 	var p result.Probe
-	outcome, lean := j.finish(&drive.Report{Interrupted: true, SLO: []drive.SLOCount{{Samples: 9}}}, &p)
+	outcome, lean := j.finish(&result.Summary{Interrupted: true, SLO: []result.LimitTest{{Samples: 9}}}, nil, &p)
 	expect.DeepEqual(t, "result", []any{outcome, lean, p.Outcome, p.EndedEarly, p.Reason},
 		[]any{result.SLOMissed, result.SLOMissed, result.SLOMissed, true, "less than 80 % of the rate achieved for 3 s"})
 }
@@ -44,8 +44,8 @@ func TestAProbeEndsAfterThreeSecondsBelowFourFifthsOfItsRate(t *testing.T) {
 func TestAnUndecidedProbeLeansByItsShareOfSlowOperations(t *testing.T) {
 	f := func(phase string, samples, beyond int64, outcome, lean result.Outcome) (p result.Probe) {
 		t.Helper()
-		r := &drive.Report{SLO: []drive.SLOCount{{Samples: samples, Beyond: beyond}}}
-		gotOutcome, gotLean := newProbeEvaluator([]result.Limit{p75}, phase, false, 1, nil).finish(r, &p)
+		s := &result.Summary{SLO: []result.LimitTest{{Samples: samples, OverLimit: beyond}}}
+		gotOutcome, gotLean := newProbeEvaluator([]result.Limit{p75}, phase, false, 1, nil).finish(s, nil, &p)
 		expect.DeepEqual(t, fmt.Sprint(phase, beyond), []any{gotOutcome, gotLean}, []any{outcome, lean})
 		expect.DeepEqual(t, "tests", p.Tests, []result.LimitTest{{Limit: p75, Samples: samples, OverLimit: beyond, Outcome: result.Undecided}})
 		return p
@@ -77,7 +77,7 @@ func TestADrillPassesByItsOwnSecondsAndRestoredRedundancy(t *testing.T) {
 		state.ended.Store(true)
 		expect.DeepEqual(t, "the probe runs after the drill", j.addSecond(second), false)
 		var p result.Probe
-		j.finish(&drive.Report{SLO: second.SLO, Blocks: map[string]*runstats.Blocks{drive.AllOps: blocks}}, &p)
+		j.finish(&result.Summary{SLO: make([]result.LimitTest, 1)}, &drive.Report{Blocks: map[string]*runstats.Blocks{drive.AllOps: blocks}}, &p)
 		test := p.Tests[0]
 		expect.DeepEqual(t, "probe", []any{p.Outcome, test.Samples, test.OverLimit, test.Outcome == result.SLOMet, p.MigrationResponse.Samples},
 			[]any{want, int64(200), 2 * slow, slow <= 25, int64(200)})
