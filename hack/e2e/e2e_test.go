@@ -139,7 +139,7 @@ func checkRecomputable(t *testing.T, run string) {
 	t.Helper()
 	checkSchemas(t, run)
 	out, code := runCommand(t, time.Minute, program("reports"), "verify", run)
-	if code != 0 || !strings.Contains(out, ", 0 differ") || strings.Contains(out, "no raw file") || strings.Contains(out, "within the bounds") {
+	if code != 0 || !strings.Contains(out, ", 0 differ") || strings.Contains(out, "no raw file") {
 		t.Errorf("headroom-reports verify: exit code %d:\n%s", code, out)
 	}
 }

@@ -48,10 +48,11 @@ var defaultPackages = map[string][]string{
 
 	"loadgen/internal/linearizability": nil,
 	"loadgen/internal/merge":           nil,
-	"loadgen/outage":                   {"reports/recompute"},
+	"loadgen/outage":                   {"loadgen/summary", "reports/recompute"},
 	"loadgen/pace":                     nil,
-	"loadgen/runstats":                 {"reports/recompute"},
-	"loadgen/result":                   {"loadgen/internal/merge", "reports/internal/stats", "reports/recompute"},
+	"loadgen/runstats":                 {"loadgen/summary"},
+	"loadgen/summary":                  {"loadgen/internal/merge", "reports/recompute"},
+	"loadgen/result":                   {"loadgen/internal/merge", "loadgen/summary", "reports/recompute"},
 	"loadgen/rounds":                   nil,
 	"loadgen/internal/ratesearch":      nil,
 

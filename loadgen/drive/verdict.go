@@ -12,6 +12,7 @@ import (
 	"headroom/loadgen/result"
 	"headroom/loadgen/summary"
 	"headroom/loadgen/target"
+	"headroom/workloads/display"
 	"headroom/workloads/units"
 )
 
@@ -170,7 +171,7 @@ func Verdicts(s *result.Summary, errors map[string]int64) []result.Verdict {
 
 	if n := s.Generator.LocalNodes; n > 0 {
 		v.add(result.RuleInterference, result.Warn,
-			"the generator shares this host with %s: separate machines would perform at least as well", FormatNodeCount(n))
+			"the generator shares this host with %s: separate machines would perform at least as well", display.Plural(n, "node"))
 	} else if s.Generator.SharedHost {
 		v.add(result.RuleInterference, result.Warn,
 			"the generator shares this host with the target: separate machines would perform at least as well")
@@ -467,14 +468,6 @@ func (v *verdictBuilder) checkGenerator(procs int) {
 		v.add(result.RuleGeneratorLimited, v.generatorLimitedLevel(),
 			"%d arrivals were never sent, because the workers did not get enough CPU time", g.Shed)
 	}
-}
-
-// FormatNodeCount formats a number of nodes, such as "1 node" or "3 nodes".
-func FormatNodeCount(n int) string {
-	if n == 1 {
-		return "1 node"
-	}
-	return fmt.Sprintf("%d nodes", n)
 }
 
 // formatPercentiles joins the names of percentiles for display, with p99.9 for p99_9.

@@ -11,6 +11,7 @@ import (
 	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/testbed"
 	"headroom/node/timer"
+	"headroom/workloads/display"
 	"headroom/workloads/exit"
 	"headroom/workloads/units"
 )
@@ -115,8 +116,8 @@ func (s *Session) StartNodes(ctx context.Context) (err error) {
 	ctx, stop := s.cancelOnHostLoss(ctx)
 	defer stop()
 	began := time.Now()
-	s.recordPhase("starting %s", drive.FormatNodeCount(o.Nodes))
-	s.observer.Statusf("starting %s", drive.FormatNodeCount(o.Nodes))
+	s.recordPhase("starting %s", display.Plural(o.Nodes, "node"))
+	s.observer.Statusf("starting %s", display.Plural(o.Nodes, "node"))
 
 	if o.Configure != nil {
 		o.Configure(cfg)

@@ -9,6 +9,7 @@ import (
 	"headroom/loadgen/drive"
 	"headroom/loadgen/experiment"
 	"headroom/loadgen/result"
+	"headroom/workloads/display"
 	"headroom/workloads/units"
 )
 
@@ -137,7 +138,7 @@ func (k *kneeSearch) addVerdicts() {
 	}
 	if k.Spec.NumLocalNodes() > 0 {
 		add(result.RuleInterference, result.Warn, "the generator shares this host with %s: separate machines would perform at least as well",
-			drive.FormatNodeCount(k.Spec.Nodes))
+			display.Plural(k.Spec.Nodes, "node"))
 	}
 
 	if d.KneeOpsPerSec != nil {

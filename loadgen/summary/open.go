@@ -29,7 +29,7 @@ func Open(dir string) (*result.Run, error) {
 	run, s := r.Run, &r.Run.Summary
 	if decision, _ := result.Conclude(damage); decision == result.GatePass {
 		// The verdict on a changed file also explains why that file cannot be read.
-		damage = append(damage, unreadable(run.Problems)...)
+		damage = append(damage, unreadable(run)...)
 	}
 	if decision, _ := result.Conclude(damage); decision == result.GatePass || s.Incomplete {
 		r.summarizeWithPeriods()
@@ -120,10 +120,15 @@ func isDescriptive(name string) bool {
 	return name == "workload.yaml" || (path.Dir(name) == "nodes" && path.Ext(name) != ".csv")
 }
 
-// unreadable returns a verdict for each error.
-func unreadable(problems []error) (list []result.Verdict) {
-	for _, err := range problems {
-		list = append(list, result.RuleData.Undecidedf("the raw data is not whole: %v", err))
+// unreadable returns a verdict for each problem. The files of an incomplete run may end in the middle of a line, so
+// there it only warns.
+func unreadable(run *result.Run) (list []result.Verdict) {
+	for _, err := range run.Problems {
+		if run.Summary.Incomplete {
+			list = append(list, result.RuleData.Verdictf(result.Warn, "the raw data ends early: %v", err))
+		} else {
+			list = append(list, result.RuleData.Undecidedf("the raw data is not whole: %v", err))
+		}
 	}
 	return list
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/loadgen/hlog"
 	"headroom/loadgen/result"
 	"headroom/loadgen/summary"
 	"headroom/reports/sample"
@@ -204,4 +205,19 @@ func TestEachRawFileGivesItsFigures(t *testing.T) {
 	expect.DeepEqual(t, "histories", *a.Linear,
 		result.LinearizabilityCheck{Promised: true, Keys: 2, Windows: 4, Operations: 406, Violations: 1, Undecided: 1})
 	expect.DeepEqual(t, "conflicts", s.Conflicts, []result.Conflict{{Namespace: "default", Cause: "merge", Discarded: 7}})
+}
+
+func TestALogOfThirtyHoursIsReadToItsEnd(t *testing.T) {
+	const seconds = 30 * 3600
+	w := writeSeconds(t, result.Summary{Format: result.Format}, []operation{{0, "get", 1e6}}, 1)
+	defer w.Close()
+	path := filepath.Join(w.Dir(), "get-response.hlog")
+	text, err := os.ReadFile(path)
+	lines := slices.Collect(bytes.Lines(text))
+	must(t, err, os.WriteFile(path, append(text, bytes.Repeat(lines[len(lines)-1], seconds-1)...), 0o600))
+
+	run := &result.Run{Dir: w.Dir(), Series: slices.Repeat([]result.SeriesRow{{Op: "get", OK: 1}}, seconds)}
+	n := 0
+	must(t, run.EachResponse(func(_ *result.SeriesRow, bins []hlog.Bin, _ bool) { n += len(bins) }))
+	expect.Equal(t, "samples", n, seconds)
 }

@@ -1,13 +1,9 @@
 package sample
 
 import (
-	"errors"
-	"math"
 	"time"
 
 	"headroom/loadgen/result"
-
-	hdr "github.com/HdrHistogram/hdrhistogram-go"
 )
 
 // Latencies maps a response time in microseconds to the number of operations that took it.
@@ -34,15 +30,11 @@ type Second struct {
 	Backlog int64
 }
 
-// shareByKind is the part of each response time that WriteExact records for each kind of latency.
-var shareByKind = map[result.Kind]float64{result.Response: 1, result.Service: 0.75, result.SchedulingLag: 0.25}
-
 // WriteExact writes a run folder that contains exactly the given seconds, for tests that work out their
 // expected values. Three quarters of each response time are service time, and one quarter is
 // scheduling lag. The seconds of each operation must be in ascending order.
 //
-// WriteExact fills in the format, the start of the measured phase and the figures of s. The percentiles in series.csv
-// are left empty.
+// WriteExact fills in the format, the start of the measured phase and the figures of s.
 func WriteExact(dir string, s result.Summary, seconds []Second) error {
 	w, err := result.Create(dir)
 	if err != nil {
@@ -54,30 +46,16 @@ func WriteExact(dir string, s result.Summary, seconds []Second) error {
 	w.WriteEnvironment(&result.Environment{})
 	w.WriteEvent(result.Event{Kind: result.EventPhase, Code: result.PhaseMeasured})
 
-	h, nan := result.NewHistogram(), math.NaN()
 	for _, x := range seconds {
-		from := s.MeasuredFrom.Add(time.Duration(x.T) * time.Second)
-		for kind, share := range shareByKind {
-			err = errors.Join(err, x.OK.record(h, share))
-			w.WriteInterval(x.Op, kind, h, from, from.Add(time.Second))
+		row, latencies := result.SeriesRow{TSec: x.T, Op: x.Op, Failed: x.Failed, InDoubt: x.InDoubt}, result.NewLatencies()
+		for us, n := range x.OK {
+			row.OK += n
+			for kind, share := range []float64{1, 0.75, 0.25} { // in the order of result.Kinds
+				latencies[kind].RecordN(int64(us*share*1000), n)
+			}
 		}
-
-		ok := h.TotalCount()
-		ended := ok + x.Failed + x.InDoubt
-		w.WriteSeriesRow(result.SeriesRow{TSec: x.T, Op: x.Op, Offered: ended + x.Backlog, OK: ok, Failed: x.Failed, InDoubt: x.InDoubt,
-			ResponseP50US: nan, ResponseP90US: nan, ResponseP99US: nan, ResponseMaxUS: nan, ServiceP99US: nan, LatenessP99US: nan})
+		row.Offered = row.OK + x.Failed + x.InDoubt + x.Backlog
+		w.WriteSecond(row, latencies, s.MeasuredFrom.Add(time.Duration(x.T)*time.Second))
 	}
-
-	return errors.Join(err, finish(w, &s))
-}
-
-// record replaces the contents of h with the given share of each latency.
-func (l Latencies) record(h *hdr.Histogram, share float64) error {
-	h.Reset()
-	for us, n := range l {
-		if err := h.RecordValues(int64(us*share*1000), n); err != nil {
-			return err
-		}
-	}
-	return nil
+	return finish(w, &s)
 }

@@ -1,19 +1,15 @@
 package sample
 
 import (
-	"bufio"
-	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"time"
 
+	"headroom/loadgen/hlog"
 	"headroom/loadgen/result"
-
-	hdr "github.com/HdrHistogram/hdrhistogram-go"
 )
 
 // LargeRunConfig holds the parameters of WriteLarge.
@@ -25,15 +21,14 @@ type LargeRunConfig struct {
 	LatencyFactor float64
 	Seed          uint64
 	Day           int
-	// NewHistogramEachSecond samples a new histogram for every second, which takes a millisecond each.
+	// NewHistogramEachSecond samples a new histogram for every second.
 	NewHistogramEachSecond bool
 }
 
 // HourLongRun is the size of a run whose report must render within five seconds and stay below 10 MB.
 var HourLongRun = LargeRunConfig{Seconds: 3600, Operations: 20, Nodes: 8, Samples: 500}
 
-// numTemplates is the number of distinct histograms that an operation's log cycles through. Reusing them saves time:
-// encoding one takes about a millisecond, and a run may hold 200,000.
+// numTemplates is the number of distinct histograms that an operation's log cycles through, which saves time.
 const numTemplates = 12
 
 // WriteLarge writes a long run with many operations into dir. It has no faults, and its latencies vary
@@ -57,29 +52,20 @@ func WriteLarge(dir string, size LargeRunConfig) error {
 	s.Workload = result.Workload{Name: "large", SHA256: fmt.Sprintf("%x", sha256.Sum256(workload))}
 	w.WriteEnvironment(&result.Environment{Kernel: "6.18.5", Cores: 2, GoVersion: "go1.26.0", GOOS: "linux", GOARCH: "amd64"})
 
-	names := make([]string, size.Operations)
-	for i := range names {
-		names[i] = fmt.Sprintf("op%02d", i+1)
-		if err := writeLargeOperation(dir, names[i], size, zero, i); err != nil {
-			return err
-		}
+	var templates [][]result.Latencies // by operation
+	for op := range size.Operations {
+		templates = append(templates, newTemplates(size, op))
 	}
 
 	for t := range size.Seconds {
 		slow := latencyFactor(t)
-		for _, op := range names {
-			w.WriteSeriesRow(result.SeriesRow{
-				TSec:          t,
-				Op:            op,
-				Offered:       int64(size.Samples),
-				OK:            int64(size.Samples),
-				ResponseP50US: 400 * slow,
-				ResponseP90US: 800 * slow,
-				ResponseP99US: 1300 * slow,
-				ResponseMaxUS: 2400 * slow,
-				ServiceP99US:  1250 * slow,
-				LatenessP99US: 110,
-			})
+		closest := int(math.Round((slow - 0.7) / 0.6 * (numTemplates - 1)))
+		for op, list := range templates {
+			row := result.SeriesRow{TSec: t, Op: fmt.Sprintf("op%02d", op+1), Offered: int64(size.Samples), OK: int64(size.Samples)}
+			if size.NewHistogramEachSecond {
+				closest = t
+			}
+			w.WriteSecond(row, list[closest], zero.Add(time.Duration(t)*time.Second))
 		}
 		for n := range size.Nodes {
 			w.WriteNodeSample(fmt.Sprintf("node%d", n+1), result.NodeSample{
@@ -102,69 +88,25 @@ func WriteLarge(dir string, size LargeRunConfig) error {
 // latencyFactor returns the factor by which the latencies of second t are scaled.
 func latencyFactor(t int) float64 { return 1 + 0.3*math.Sin(float64(t)/200) }
 
-// writeLargeOperation writes the three logs of an operation. Each second uses the template histogram that
-// is closest to its latency factor.
-func writeLargeOperation(dir, op string, size LargeRunConfig, zero time.Time, opIndex int) (err error) {
+// newTemplates returns the histograms of an operation: one for each second, or numTemplates that span the range of
+// latencyFactor.
+func newTemplates(size LargeRunConfig, op int) []result.Latencies {
 	// Each operation gets its own median service time, from 200 to about 830 µs. base is in nanoseconds.
-	base := 200e3 * math.Exp(float64(opIndex*7%20)/20*1.5)
-	if size.LatencyFactor > 0 {
-		base *= size.LatencyFactor
+	base := 200e3 * math.Exp(float64(op*7%20)/20*1.5) * cmp.Or(size.LatencyFactor, 1)
+	rnd := rand.New(rand.NewPCG(uint64(op), 3+size.Seed))
+
+	n, factorAt := numTemplates, func(i int) float64 { return 0.7 + 0.6*float64(i)/(numTemplates-1) }
+	if size.NewHistogramEachSecond {
+		n, factorAt = size.Seconds, latencyFactor
 	}
-	rnd := rand.New(rand.NewPCG(uint64(opIndex), 3+size.Seed))
-
-	for _, kind := range result.Kinds {
-		scale := map[result.Kind]float64{result.Response: base * 1.05, result.Service: base, result.SchedulingLag: 15e3}[kind]
-		n := numTemplates
-		if size.NewHistogramEachSecond {
-			n = size.Seconds
-		}
-		hists := make([]*hdr.Histogram, n)
-		texts := make([][]byte, n)
-
-		for i := range hists {
-			hists[i] = result.NewHistogram()
-			slow := 0.7 + 0.6*float64(i)/(numTemplates-1) // the templates span the range of latencyFactor
-			if size.NewHistogramEachSecond {
-				slow = latencyFactor(i)
-			}
+	list := make([]result.Latencies, n)
+	for kind, median := range []float64{base * 1.05, base, 15e3} { // in the order of result.Kinds
+		for i := range list {
+			list[i][kind] = hlog.NewCounts()
 			for range size.Samples {
-				_ = hists[i].RecordValue(int64(scale * slow * math.Exp(0.5*rnd.NormFloat64()))) // far below MaxLatency
-			}
-			if texts[i], err = hists[i].Encode(hdr.V2CompressedEncodingCookieBase); err != nil {
-				return err
+				list[i][kind].Record(time.Duration(median * factorAt(i) * math.Exp(0.5*rnd.NormFloat64())))
 			}
 		}
-
-		if err := writeLargeLog(filepath.Join(dir, op+"-"+string(kind)+".hlog"), size.Seconds, zero, hists, texts); err != nil {
-			return err
-		}
 	}
-	return nil
-}
-
-// writeLargeLog writes one interval for each second. texts holds the encoded form of hists.
-func writeLargeLog(path string, seconds int, zero time.Time, hists []*hdr.Histogram, texts [][]byte) error {
-	f, err := os.Create(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-
-	b := bufio.NewWriterSize(f, 1<<20)
-	b.WriteString("#[Histogram log format version 1.3]\n\"StartTimestamp\",\"Interval_Length\",\"Interval_Max\",\"Interval_Compressed_Histogram\"\n")
-	maxMS := make([]float64, len(hists))
-	for i, h := range hists {
-		maxMS[i] = float64(h.Max()) / 1e6 // computed once, because Max walks the whole histogram
-	}
-
-	for t := range seconds {
-		i := int(math.Round((latencyFactor(t) - 0.7) / 0.6 * (numTemplates - 1)))
-		i = min(max(i, 0), numTemplates-1)
-		if len(hists) == seconds {
-			i = t
-		}
-		fmt.Fprintf(b, "%d.000000,1.000000,%.6f,%s\n", zero.Unix()+int64(t), maxMS[i], bytes.TrimSpace(texts[i]))
-	}
-
-	return b.Flush()
+	return list
 }

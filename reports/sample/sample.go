@@ -12,8 +12,6 @@ import (
 	"path/filepath"
 	"time"
 
-	hdr "github.com/HdrHistogram/hdrhistogram-go"
-
 	"headroom/loadgen/result"
 	"headroom/loadgen/runstats"
 	"headroom/loadgen/summary"
@@ -52,7 +50,6 @@ func Write(dir string) error {
 		writeOperation(w, op.name, op.share, zero, rnd)
 	}
 	s.Stages = writeStages(w, rnd)
-	writeSeries(w)
 	writeEvents(w)
 	writeNodeSamples(w)
 	return finish(w, &s)
@@ -148,34 +145,30 @@ func faultImpactAt(t int) (slow float64, failed int64) {
 	}
 }
 
-// writeOperation writes the interval logs of an operation.
+// writeOperation writes the series and the logs of an operation.
 func writeOperation(w *result.Writer, op string, share float64, zero time.Time, rnd *rand.Rand) {
 	base := map[string]float64{"get": 420e3, "put": 900e3}[op] // ns
 	for t := range Seconds {
 		slow, failed := faultImpactAt(t)
-		failed = int64(math.Round(float64(failed) * share))
-		h := map[result.Kind]*hdr.Histogram{}
-		for _, k := range result.Kinds {
-			h[k] = result.NewHistogram()
+		row := result.SeriesRow{TSec: t, Op: op, Offered: int64(offeredRate * share), Failed: int64(math.Round(float64(failed) * share))}
+		row.OK = row.Offered - row.Failed
+		if t == 0 {
+			row.StagesAnswered = int64(Seconds * offeredRate * share / 100)
+			row.StagesAsked = row.StagesAnswered + 1
 		}
 
-		n := int64(offeredRate*share) - failed
-		for range n {
+		latencies := result.NewLatencies()
+		for range row.OK {
 			service := base * slow * math.Exp(rnd.NormFloat64()*0.45)
 			late := 15e3 * math.Exp(rnd.NormFloat64()*0.9)
 			if slow > 4 && rnd.Float64() < 0.05 {
 				service += 300e6 * rnd.Float64()
 			}
-			for k, v := range map[result.Kind]float64{result.Response: service + late, result.Service: service,
-				result.SchedulingLag: late} {
-				_ = h[k].RecordValue(int64(v)) // far below MaxLatency
+			for kind, ns := range []float64{service + late, service, late} { // in the order of result.Kinds
+				latencies[kind].Record(time.Duration(ns))
 			}
 		}
-
-		from := zero.Add(time.Duration(t) * time.Second)
-		for _, k := range result.Kinds {
-			w.WriteInterval(op, k, h[k], from, from.Add(time.Second))
-		}
+		w.WriteSecond(row, latencies, zero.Add(time.Duration(t)*time.Second))
 	}
 }
 
@@ -207,36 +200,6 @@ func writeStages(w *result.Writer, rnd *rand.Rand) *result.Stages {
 	}
 	w.WriteStages(all)
 	return out
-}
-
-func writeSeries(w *result.Writer) {
-	for t := range Seconds {
-		for _, op := range operationShares {
-			slow, failed := faultImpactAt(t)
-			failed = int64(math.Round(float64(failed) * op.share))
-			n := int64(offeredRate * op.share)
-			asked, answered := int64(0), int64(0)
-			if t == 0 {
-				answered = int64(Seconds * offeredRate * op.share / 100)
-				asked = answered + 1
-			}
-			w.WriteSeriesRow(result.SeriesRow{
-				TSec:           t,
-				Op:             op.name,
-				StagesAsked:    asked,
-				StagesAnswered: answered,
-				Offered:        n,
-				OK:             n - failed,
-				Failed:         failed,
-				ResponseP50US:  430 * slow,
-				ResponseP90US:  800 * slow,
-				ResponseP99US:  1300 * slow,
-				ResponseMaxUS:  2400 * slow,
-				ServiceP99US:   1250 * slow,
-				LatenessP99US:  110,
-			})
-		}
-	}
 }
 
 func writeEvents(w *result.Writer) {

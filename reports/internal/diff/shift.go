@@ -109,29 +109,23 @@ func pointEstimates(a, b *hlog.Counts) []Difference {
 	va, oka := latencyQuantiles(a)
 	vb, okb := latencyQuantiles(b)
 	out := make([]Difference, len(comparedQuantiles))
-	nan := math.NaN()
 	for i, p := range comparedQuantiles {
-		out[i] = Difference{
-			P:         p,
-			A:         va[i],
-			B:         vb[i],
-			Supported: oka[i] && okb[i],
-			Change:    changeFromLogRatio(logRatio(va[i], vb[i])),
-			ChangeLo:  nan,
-			ChangeHi:  nan,
-		}
+		out[i] = newDifference(p, va[i], vb[i], oka[i] && okb[i])
 	}
 	return out
 }
 
-func rateDifference(a, b float64) Difference {
+func rateDifference(a, b float64) Difference { return newDifference(0, a, b, a > 0 && b > 0) }
+
+func newDifference(p, a, b float64, supported bool) Difference {
 	return Difference{
+		P:         p,
 		A:         a,
 		B:         b,
 		Change:    changeFromLogRatio(logRatio(a, b)),
 		ChangeLo:  math.NaN(),
 		ChangeHi:  math.NaN(),
-		Supported: a > 0 && b > 0,
+		Supported: supported,
 	}
 }
 

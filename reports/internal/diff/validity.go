@@ -20,7 +20,7 @@ const (
 // that was cut short, before its audit was complete, cannot pass it.
 func (r *Result) checkValidity() (list []Evaluation) {
 	for i, x := range r.allRuns {
-		if slices.ContainsFunc(r.allRuns[:i], func(y *Run) bool { return sameRun(x, y) }) {
+		if slices.ContainsFunc(r.allRuns[:i], func(y *Run) bool { return x.Name == y.Name }) {
 			continue
 		}
 		s := x.Folder.Summary

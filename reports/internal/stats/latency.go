@@ -1,6 +1,7 @@
 package stats
 
 import (
+	"cmp"
 	"math"
 
 	"headroom/loadgen/hlog"
@@ -105,13 +106,8 @@ func (rs *RunStats) buildBins(latency map[int]*Bin) []Bin {
 	for _, s := range rs.Seconds {
 		at := s.T - s.T%rs.BinSeconds
 		if n := len(out); n == 0 || out[n-1].T != at {
-			b := Bin{T: at, P50: nan, P99: nan, P999: nan, Max: nan, P99Low: nan, P99High: nan, OKLow: math.Inf(1)}
-			if l := latency[at]; l != nil {
-				b.P50 = l.P50
-				b.P99 = l.P99
-				b.P999 = l.P999
-				b.Max = l.Max
-			}
+			b := *cmp.Or(latency[at], &Bin{P50: nan, P99: nan, P999: nan, Max: nan})
+			b.T, b.P99Low, b.P99High, b.OKLow = at, nan, nan, math.Inf(1)
 			out = append(out, b)
 		}
 
