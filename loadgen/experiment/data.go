@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -92,7 +93,7 @@ func (sp *Spec) cleanCommand() string {
 		isBoolean := name == "--insecure" || name == "--target-tls"
 		isNeeded := isBoolean || name == "--credentials" || name == "--namespace" || name == "--values" || strings.HasPrefix(name, "--target-")
 		switch {
-		case !isNeeded:
+		case !isNeeded, name == "--target-cores", slices.Contains(words, name):
 		case isBoolean || hasValue:
 			words = append(words, word)
 		case i+1 < len(line):

@@ -38,7 +38,7 @@ func TestARosterIsShownAndChanged(t *testing.T) {
 	for n.View() == nil { // no other process takes part: at once
 		f(0, "node3", "status")
 	}
-	f(0, "written", "put", "1", "a=0", "--namespace", "bank", "--timeout", "1m")
+	f(0, "written", "put", "1", "a=0", "--namespace", "bank")
 	f(0, "roster 1: 1 of 1 votes present, 1 needed", "roster")
 	f(2, "--nodes all", "roster", "set")
 	f(2, "--nodes", "roster", "set", "--nodes", "x")

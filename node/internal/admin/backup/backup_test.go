@@ -16,6 +16,7 @@ import (
 	"headroom/node/internal/daemon"
 	"headroom/node/record"
 	"headroom/workloads/command"
+	"headroom/workloads/expect"
 )
 
 // site is a node with a client, and the commands against it.
@@ -55,7 +56,7 @@ func (s *site) call(code int, want string, args ...string) {
 	s.Helper()
 	var out, errs bytes.Buffer
 	p := command.Program{Name: "headroom-node", Subcommands: Commands()}
-	got := p.Main(context.Background(), append(append([]string{"headroom-node"}, args...), s.tail...), &out, &errs)
+	got := p.Main(context.Background(), expect.LastFlags(append(append([]string{"headroom-node"}, args...), s.tail...)), &out, &errs)
 	if text := out.String() + errs.String(); got != code || !strings.Contains(text, want) {
 		s.Fatalf("%q: exit %d, %s; want %d and %q", args, got, text, code, want)
 	}
