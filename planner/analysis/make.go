@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -94,6 +95,21 @@ func addSteps(options []planfile.PlanOption, su *setup) {
 	}
 }
 
+// withoutReplacedSettings keeps only the last --set of each key, because a command line may not repeat one.
+func withoutReplacedSettings(flags []string) (kept []string) {
+	for i := 0; i < len(flags); i++ {
+		if flags[i] == "--set" {
+			key, _, _ := strings.Cut(flags[i+1], "=")
+			if slices.ContainsFunc(flags[i+2:], func(later string) bool { return strings.HasPrefix(later, key+"=") }) {
+				i++
+				continue
+			}
+		}
+		kept = append(kept, flags[i])
+	}
+	return kept
+}
+
 // optionTable returns the table of options. today is the row of today's cluster, or nil. others and spare are not from the
 // ranking, and the spare options are listed only while the table has room.
 func (rank *ranking) optionTable(today *planfile.PlanOption, others, spare []planfile.PlanOption) []planfile.PlanOption {
@@ -105,6 +121,9 @@ func (rank *ranking) optionTable(today *planfile.PlanOption, others, spare []pla
 	}
 
 	all := slices.Concat(ranked, others, spare)
+	for i := range all {
+		all[i].Flags = withoutReplacedSettings(all[i].Flags)
+	}
 	MarkChanges(best.setup.input, all)
 
 	// A row must not look like a saving if it rests on an unknown input, and the recommendation does not.

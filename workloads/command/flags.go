@@ -26,7 +26,8 @@ func ParseFlags(f *pflag.FlagSet, args []string) error {
 		if placeholder, _ := pflag.UnquoteUsage(flag); placeholder == "KEY=VALUE" {
 			key, _, hasKey := strings.Cut(value, "=")
 			name += " " + strings.TrimSpace(key)
-			mayRepeat = !hasKey // the flag's own parser rejects it
+			// The flag's own parser rejects a value without a key. Advice to add a setting may repeat one that is there.
+			mayRepeat = !hasKey || value == given[name]
 		}
 
 		// A switch has no value to lose, unless the two contradict each other. The error omits the values, which may be secret.

@@ -13,6 +13,7 @@ func TestNoValueOfAFlagReplacesAnother(t *testing.T) {
 		"--set a=1 --set a=2":        "--set a is given twice",
 		"--json --json":              "",
 		"--set a=1 --set b=1":        "",
+		"--set a=1 --set a=1":        "",
 		"--slo a --slo a":            "",
 		"--seed a --seed b":          "",
 		"--out a -- --out b --out c": "",

@@ -13,13 +13,14 @@ import (
 	"headroom/planner/planfile"
 	"headroom/planner/store/valkey"
 	"headroom/workloads/command"
+	"headroom/workloads/expect"
 )
 
 // run calls the program and returns its exit code and output.
 func run(t *testing.T, args ...string) (int, string, string) {
 	t.Helper()
 	var out, errOut bytes.Buffer
-	code := newProgram().Main(t.Context(), append([]string{"headroom-planner"}, args...), &out, &errOut)
+	code := newProgram().Main(t.Context(), append([]string{"headroom-planner"}, expect.LastFlags(args)...), &out, &errOut)
 	return code, out.String(), errOut.String()
 }
 
