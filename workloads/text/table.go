@@ -14,6 +14,7 @@ import (
 type Row struct {
 	Line  int // the line number in the file, starting at 1
 	Cells []string
+	Err   error // a misplaced quotation mark, before which Cells ends
 }
 
 // maxTitleRows is the maximum number of rows above the header.
@@ -28,6 +29,15 @@ var cellSeparators = []rune{',', ';', '\t'}
 // are omitted. The first row returned is the header, in lower case and with "_" for spaces. The caller must check
 // that the other rows have the header's length. Errors are of type *Error, without File.
 func ParseTable(b []byte, column string) ([]Row, error) {
+	rows, err := ParseRows(b, column)
+	if i := slices.IndexFunc(rows, func(r Row) bool { return r.Err != nil }); i >= 0 {
+		return nil, &Error{Line: rows[i].Line, Text: rows[i].Err.Error()}
+	}
+	return rows, err
+}
+
+// ParseRows is like ParseTable, but leaves a fault that affects only one line below the header in Row.Err.
+func ParseRows(b []byte, column string) ([]Row, error) {
 	for _, sep := range cellSeparators {
 		rows, quoteErrors := splitCells(b, sep)
 		at := slices.IndexFunc(rows, func(r Row) bool {
@@ -38,7 +48,8 @@ func ParseTable(b []byte, column string) ([]Row, error) {
 		}
 
 		for _, e := range quoteErrors {
-			if e.StartLine >= rows[at].Line { // a title may hold any text
+			hidesRows := e.StartLine > rows[at].Line && e.Line > e.StartLine
+			if e.StartLine == rows[at].Line || hidesRows { // a title may hold any text
 				return nil, &Error{Line: e.StartLine, Text: e.Err.Error()}
 			}
 		}
@@ -61,6 +72,8 @@ func splitCells(b []byte, sep rune) (rows []Row, quoteErrors []*csv.ParseError) 
 		cells, err := in.Read()
 		if e := (*csv.ParseError)(nil); errors.As(err, &e) {
 			quoteErrors = append(quoteErrors, e)
+			rows = append(rows, Row{e.StartLine, cells, e.Err})
+			continue
 		}
 		if len(cells) == 0 {
 			return rows, quoteErrors
@@ -73,7 +86,7 @@ func splitCells(b []byte, sep rune) (rows []Row, quoteErrors []*csv.ParseError) 
 			used = used || cells[i] != ""
 		}
 		if used && !strings.HasPrefix(cells[0], "#") {
-			rows = append(rows, Row{line, cells})
+			rows = append(rows, Row{line, cells, nil})
 		}
 	}
 }
@@ -108,13 +121,21 @@ const currencyPattern = `[\s\p{Zs}]*(\p{Sc}|US\$|USD|EUR|GBP|CHF)?[\s\p{Zs}]*`
 
 var decimalCommaPattern = regexp.MustCompile(`^` + currencyPattern + `-?[0-9.]*[0-9],[0-9]+` + currencyPattern + `$`)
 
+// commaBeforeUnitPattern matches a quantity such as "1,5 GB". With three decimals, the comma might separate thousands.
+var commaBeforeUnitPattern = regexp.MustCompile(`^([0-9]+),([0-9]{1,2}\p{Zs}*[%a-zA-Z/]+)$`)
+
 // convertDecimalCommas converts numbers from a decimal comma to a decimal point, if any number has such a comma.
 // Spreadsheets separate cells with semicolons in locales that use it.
 func convertDecimalCommas(rows []Row) {
+	for _, r := range rows {
+		for i, c := range r.Cells {
+			r.Cells[i] = commaBeforeUnitPattern.ReplaceAllString(c, "$1.$2")
+		}
+	}
 	if !slices.ContainsFunc(rows, func(r Row) bool { return slices.ContainsFunc(r.Cells, decimalCommaPattern.MatchString) }) {
 		return
 	}
-	number := regexp.MustCompile(`^` + currencyPattern + `-?[0-9.]+(,[0-9]+)?` + currencyPattern + `$`)
+	number := regexp.MustCompile(`^` + currencyPattern + `-?([0-9]+|[0-9]{1,3}(\.[0-9]{3})+)(,[0-9]+)?` + currencyPattern + `$`)
 	for _, r := range rows {
 		for i, c := range r.Cells {
 			if number.MatchString(c) {
