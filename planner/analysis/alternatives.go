@@ -278,7 +278,7 @@ func reservation(d *decision) []variant {
 
 	v := d.unchanged().withSetting(planfile.KeyPrice + "=" + string(catalog.Reserved1Yr))
 	v.Requirements.Types = []string{d.best.Type}
-	return onlyIf(paysListPrice && hasDiscount, v)
+	return onlyIf(paysListPrice && hasDiscount && !pl.IsBrief, v)
 }
 
 // witness replaces the spare server of the smallest strongly consistent cluster with a witness.

@@ -278,15 +278,10 @@ func analyzeRecommendation(ctx context.Context, pl *plan.Planner, p *planfile.Pl
 	c.Probability = pl.Probability(c.Layout, c.MachineType) // recomputed, because the search stops sampling early
 	best.PFeasible = c.Probability
 
-	var slow sync.WaitGroup // all analyses only read the candidates
-	defer slow.Wait()
-	slow.Go(func() { p.Growth = planGrowth(ctx, pl, c) })
-
 	p.Unknowns = pl.Unknowns(c)
 	p.CostItems = explain.BillItems(pl, c)
 	p.CostExcluded = explain.ExcludedCosts(pl, c)
 	p.MonthsUntilFull = timeToFull(pl, c)
-	p.ProbabilityCurve = probabilityCurve(pl, c)
 	p.Origins = explain.InputOrigins(pl, c)
 	p.UnevaluatedTargets = explain.UnevaluatedTargets(pl, c)
 	p.VerificationBasis = pl.VerificationBasis(c.MachineType)
@@ -305,6 +300,14 @@ func analyzeRecommendation(ctx context.Context, pl *plan.Planner, p *planfile.Pl
 	if cluster.Sharding != nil {
 		best.Sharding.Placement, best.Sharding.Settings = cluster.Sharding.Placement, deployment.Settings
 	}
+	if pl.IsBrief {
+		return nil
+	}
+
+	var slow sync.WaitGroup // all analyses only read the candidates
+	defer slow.Wait()
+	slow.Go(func() { p.Growth = planGrowth(ctx, pl, c) })
+	p.ProbabilityCurve = probabilityCurve(pl, c)
 	return priceAssumptions(pl, c)
 }
 

@@ -39,6 +39,9 @@ var shippedTypes = sync.OnceValue(func() map[string][]MachineType {
 // billed by the hour.
 func DefaultNames() []string { return append(Providers(), "elasticache", "azure-redis", "memorystore") }
 
+// DefaultTypes returns the types of the default catalogs, which the caller must not modify.
+var DefaultTypes = sync.OnceValues(func() ([]MachineType, error) { return Load(DefaultNames()) })
+
 // Find returns the named type from the list, or else from the embedded catalogs. It accepts alternative spellings; see
 // SameName.
 func Find(list []MachineType, name string) (t MachineType, found bool) {

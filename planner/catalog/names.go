@@ -41,6 +41,20 @@ func (t *MachineType) hasTier(name string) bool {
 	return strings.Contains(normalizeName(t.Name), tierPattern.FindString(normalizeName(name)))
 }
 
+// matchPattern is path.Match without its error. Most names differ from a pattern before its first wildcard, which
+// path.Match takes much longer to find out.
+func matchPattern(pattern, name string) bool {
+	i := 0
+	for i < min(len(pattern), len(name)) && pattern[i] == name[i] {
+		i++
+	}
+	if i < len(pattern) && !strings.ContainsAny(pattern[:i+1], `*?[\`) {
+		return false
+	}
+	ok, _ := path.Match(pattern, name)
+	return ok
+}
+
 // TrimURL returns the name in a Google Cloud URL such as zones/us-east1-b/machineTypes/n2-highmem-4.
 // It returns any other name unchanged.
 func TrimURL(name string) string {
@@ -109,7 +123,7 @@ func (t *MachineType) Match(patterns []string) bool {
 		}
 
 		if t.Managed() {
-			ok, _ := path.Match(pattern, names[0])
+			ok := matchPattern(pattern, names[0])
 			matchesWithFirstWord := ok && pattern != azurePrefix+"*" && strings.HasPrefix(pattern, firstWordPattern.FindString(names[0]))
 			isShortName := shortName(pattern) == shortName(t.Name) && t.hasTier(pattern)
 			return matchesWithFirstWord || isShortName
@@ -119,7 +133,7 @@ func (t *MachineType) Match(patterns []string) bool {
 			if t.Provider == "azure" && strings.HasPrefix(pattern, azurePrefix) {
 				name = azurePrefix + strings.TrimPrefix(name, azurePrefix)
 			}
-			ok, _ := path.Match(pattern, name) // a malformed pattern matches only itself
+			ok := matchPattern(pattern, name) // a malformed pattern matches only itself
 			return ok || SameName(pattern, name)
 		})
 	})

@@ -1,6 +1,8 @@
 package catalog
 
 import (
+	"math/rand/v2"
+	"path"
 	"strings"
 	"testing"
 	"time"
@@ -92,5 +94,33 @@ func TestPricesWithASpreadsheetsDateBecomeStale(t *testing.T) {
 		if got := k.StalePrice(OnDemand, time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)); got != want {
 			t.Errorf("%s: stale %v, want %v", date, got, want)
 		}
+	}
+}
+
+func TestMatchPatternAgreesWithPathMatch(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	word := func() (s string) {
+		const letters = `aaabb*?[]\`
+		for range r.IntN(5) {
+			s += string(letters[r.IntN(len(letters))])
+		}
+		return s
+	}
+	for range 20_000 {
+		pattern, name := word(), word()
+		if want, _ := path.Match(pattern, name); matchPattern(pattern, name) != want {
+			t.Fatalf("matchPattern(%q, %q) = %v", pattern, name, !want)
+		}
+	}
+}
+
+// Requirements.ServerTypes relies on this when it takes DefaultTypes for every region.
+func TestNoDefaultCatalogOverridesAnother(t *testing.T) {
+	want := 0
+	for _, name := range DefaultNames() {
+		want += len(shippedTypes()[name])
+	}
+	if types, err := DefaultTypes(); len(types) != want {
+		t.Errorf("%d types, want %d: %v", len(types), want, err)
 	}
 }

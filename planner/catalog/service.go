@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"cmp"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -90,10 +89,7 @@ func (t *MachineType) Terms(engine, version string) (terms Terms) {
 		cores = t.Cores
 	}
 	name := normalizeName(t.Name)
-	matchesName := func(pattern string) bool {
-		ok, _ := path.Match(strings.ToLower(pattern), name) // the shipped patterns are valid
-		return ok
-	}
+	matchesName := func(pattern string) bool { return matchPattern(strings.ToLower(pattern), name) }
 
 	for _, row := range rows {
 		hasVersion := !IsOlderVersion(version, row.since) && (row.before == "" || IsOlderVersion(version, row.before))

@@ -28,6 +28,8 @@ type Input struct {
 	OnlyDevice catalog.DeviceClass
 	// Extreme fixes the facts that servers lack at the ends of their ranges.
 	Extreme catalog.Extreme
+	// IsBrief omits the analyses that only --verbose, a report and a plan file show. The answer stays the same.
+	IsBrief bool
 	relief  Relief // see Relieve
 }
 
@@ -47,6 +49,7 @@ type Planner struct {
 	CurrentType       *catalog.MachineType
 	Provider          string // the only provider that Types has; empty if it is not restricted
 	Now               time.Time
+	IsBrief           bool                  // see Input
 	relief            Relief                // see Input.Relieve
 	otherHostingTypes []catalog.MachineType // see ForOtherHosting
 	tieredTypes       []catalog.MachineType // see ForDataTiering
@@ -122,7 +125,7 @@ func New(input Input) (*Planner, error) {
 
 	input.ShareShapes()
 	pl := &Planner{Inputs: NewInputs(r, s, costModel), shapeCache: input.Shapes, CatalogTypes: offered,
-		CurrentCluster: r.CurrentCluster, Now: input.Now, relief: input.relief}
+		CurrentCluster: r.CurrentCluster, Now: input.Now, IsBrief: input.IsBrief, relief: input.relief}
 	if err := pl.resolveCurrentType(input.Extreme); err != nil {
 		return nil, err
 	}

@@ -21,10 +21,10 @@ func (pl *Planner) regionProvider() (string, error) {
 	return provider, nil
 }
 
-// searchableTypes returns types without two groups. It removes the SearchedOnlyOnRequest types, unless they are selected or in use
-// today. It also removes the types that are priced for another region, unless catalog.types selects nothing else
+// searchableAmong returns a filter for types. It rejects the SearchedOnlyOnRequest types, unless they are selected or in use
+// today. It also rejects the types that are priced for another region, unless catalog.types selects nothing else
 // of their provider.
-func (pl *Planner) searchableTypes(types []catalog.MachineType) []catalog.MachineType {
+func (pl *Planner) searchableAmong(types []catalog.MachineType) func(*catalog.MachineType) bool {
 	r := pl.Req
 	selected := func(t *catalog.MachineType) bool { return len(r.Types) > 0 && t.Match(r.Types) }
 	inRegion := map[string]bool{} // the providers that have a selected type in the region
@@ -33,7 +33,7 @@ func (pl *Planner) searchableTypes(types []catalog.MachineType) []catalog.Machin
 			inRegion[t.Provider] = true
 		}
 	}
-	return matching(types, func(t *catalog.MachineType) bool {
+	return func(t *catalog.MachineType) bool {
 		isUnpricedInRegion := t.OtherRegion && (r.Region != "" && !selected(t) || inRegion[t.Provider])
 		if isUnpricedInRegion {
 			return false
@@ -45,5 +45,5 @@ func (pl *Planner) searchableTypes(types []catalog.MachineType) []catalog.Machin
 		// A service that is being retired remains an option for its users.
 		isTodaysRetiringService := t.Service == pl.CurrentService && pl.Terms(t).RetirementDate != ""
 		return selected(t) || t.MachineName() == pl.CurrentCluster.Type || isTodaysRetiringService
-	})
+	}
 }

@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"math"
-	"slices"
 
 	"headroom/node/disk/profile"
 	"headroom/planner/catalog"
@@ -84,8 +83,10 @@ func (l *Loads) BusyShare(state planfile.State, limits *Limits) float64 {
 // Feasible reports whether every utilization is within its limit.
 func (l *Loads) Feasible() bool {
 	for s := range planfile.NumStates {
-		if slices.ContainsFunc(l.Utilization[s][:], Exceeds) {
-			return false
+		for _, use := range &l.Utilization[s] { // slices.ContainsFunc would not inline Exceeds, in the hottest loop of a search
+			if Exceeds(use) {
+				return false
+			}
 		}
 	}
 	return true

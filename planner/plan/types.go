@@ -41,7 +41,7 @@ func (pl *Planner) selectTypes() error {
 			return fmt.Errorf("catalog.types: no type matches %q%s", p, typeHint(p, catalog.Names(types)))
 		}
 	}
-	types = pl.searchableTypes(types)
+	isSearchable := pl.searchableAmong(types)
 
 	provider, err := pl.selectedProvider(pl.CatalogTypes)
 	if err != nil {
@@ -49,12 +49,13 @@ func (pl *Planner) selectTypes() error {
 	}
 	pl.Provider = provider
 
-	pl.Types, pl.otherHostingTypes = make([]catalog.MachineType, 0, len(types)), nil
+	var selected, otherHosting []*catalog.MachineType // types are large, so they are copied only once
 	comparesServices := len(r.Types) == 0 || pl.CurrentService != ""
 	for i := range types {
 		// Machines without a provider are the user's own, which compete with any cloud.
 		t := &types[i]
-		if provider != "" && t.Provider != "" && t.Provider != provider {
+		isOtherProvider := provider != "" && t.Provider != "" && t.Provider != provider
+		if isOtherProvider || !isSearchable(t) {
 			continue
 		}
 		_, runsStore := t.EnginePriceFactor(pl.Store.ID().Name)
@@ -63,11 +64,12 @@ func (pl *Planner) selectTypes() error {
 		selectedByDefault := len(r.Types) == 0 && !t.Managed() && !t.OtherRegion
 		switch {
 		case requested || selectedByDefault:
-			pl.Types = append(pl.Types, pl.priced(t))
+			selected = append(selected, t)
 		case comparesServices && t.Managed() && runsStore && !t.OtherRegion:
-			pl.otherHostingTypes = append(pl.otherHostingTypes, pl.priced(t))
+			otherHosting = append(otherHosting, t)
 		}
 	}
+	pl.Types, pl.otherHostingTypes = pl.allPriced(selected), pl.allPriced(otherHosting)
 
 	// A server below the vendor's minimum is planned only if no other is selected.
 	minVCPU := pl.Store.Traits().Limits.ProductionVCPU
@@ -264,6 +266,14 @@ func (pl *Planner) priced(listed *catalog.MachineType) catalog.MachineType {
 	t := pl.withStorePrices(*listed)
 	t.USDPerHour = t.BilledUSDPerHour(pl.Req.Price)
 	return t
+}
+
+func (pl *Planner) allPriced(listed []*catalog.MachineType) []catalog.MachineType {
+	types := make([]catalog.MachineType, len(listed))
+	for i, t := range listed {
+		types[i] = pl.priced(t)
+	}
+	return types
 }
 
 // ForOtherHosting returns a planner for the other kind of hosting: managed services if pl.Types are self-managed machines,

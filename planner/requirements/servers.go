@@ -119,14 +119,15 @@ func (r *Requirements) addServers(list string) error {
 // ServerTypes returns the listed types with the described servers, at the prices of the region. If listed is nil, it loads
 // the catalogs.
 func (r *Requirements) ServerTypes(listed []catalog.MachineType) (_ []catalog.MachineType, err error) {
-	if listed == nil {
-		files := r.Catalogs
-		if len(files) == 0 {
-			files = catalog.DefaultNames()
-		}
-		if listed, err = catalog.LoadRegion(files, r.Region); err != nil {
-			return nil, err
-		}
+	switch {
+	case listed != nil:
+	case len(r.Catalogs) > 0:
+		listed, err = catalog.LoadRegion(r.Catalogs, r.Region)
+	default: // these catalogs have each type once, so the region selects nothing
+		listed, err = catalog.DefaultTypes()
+	}
+	if err != nil {
+		return nil, err
 	}
 	listed = catalog.WithNamedSizes(listed, append([]string{r.CurrentCluster.Type}, r.Types...)...)
 	types, err := catalog.WithServers(listed, r.Servers...)
