@@ -120,7 +120,7 @@ const (
 
 // Block is one of Text, Note, List, Answer, Placeholder, Heading, Verdicts, KeyNumbers, *Figure, *Table,
 // Code, Legend, Details, SignatureBlock, TimeRangePanel, *Selector and Downloads.
-type Block interface{ TemplateName() string }
+type Block = tabular.Block
 
 // Text is a paragraph.
 type Text string

@@ -123,6 +123,8 @@ func (d *Document) needsScript() bool {
 			needed = needed || x.Hover != nil
 		case *Selector:
 			needed = true
+		case *Table:
+			needed = needed || x.Details != nil
 		}
 	})
 	return needed

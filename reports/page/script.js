@@ -1,5 +1,5 @@
-// The page's only script. It shows values under the pointer, toggles series, operates selectors,
-// and computes the percentiles of a selected time range from the embedded histograms. It inserts
+// The page's only script. It shows values under the pointer, toggles series, operates selectors, sorts
+// tables, and computes the percentiles of a selected time range from the embedded histograms. It inserts
 // text only through textContent.
 "use strict";
 
@@ -227,6 +227,37 @@ function enableSelector(form) {
   for (const table of document.querySelectorAll("details.fallback")) table.open = false;
 }
 
+// Sorting
+
+// sortRows sorts by a column of numbers or of text. Empty cells come last. Each row is followed by one with its details.
+function sortRows(body, column, isText, direction) {
+  const collator = new Intl.Collator(undefined, { numeric: true });
+  const rows = [...body.querySelectorAll(":scope > tr:not(.more)")].map(row => {
+    const cell = row.cells[column];
+    return { row, details: row.nextElementSibling, key: (isText ? cell.textContent : cell.dataset.number) ?? "" };
+  });
+  const compare = isText ? collator.compare : (a, b) => a - b;
+  rows.sort((a, b) => (a.key === "") - (b.key === "") || direction * compare(a.key, b.key));
+
+  body.replaceChildren();
+  for (const { row, details } of rows) body.append(row, details);
+}
+
+// enableSorting turns the headers of a table into buttons. A second click reverses the order.
+function enableSorting(table) {
+  const headers = [...table.tHead.rows[0].cells];
+  headers.forEach((header, column) => {
+    const button = element("button", "", header.textContent);
+    header.replaceChildren(button);
+    button.addEventListener("click", () => {
+      const isAscending = header.ariaSort !== "ascending";
+      for (const other of headers) other.ariaSort = null;
+      header.ariaSort = isAscending ? "ascending" : "descending";
+      sortRows(table.tBodies[0], column, header.classList.contains("word"), isAscending ? 1 : -1);
+    });
+  });
+}
+
 // Time ranges
 
 const rangeColumns = {
@@ -349,6 +380,7 @@ function main() {
     addReadout(data.closest("figure"), JSON.parse(data.textContent));
   }
   document.querySelectorAll("form.selector").forEach(enableSelector);
+  document.querySelectorAll("table[data-sortable]").forEach(enableSorting);
 
   const histograms = document.getElementById("windows");
   const panel = document.querySelector(".chooser");

@@ -38,7 +38,12 @@ type Table struct {
 	Notes NotePlacement
 	// Prose is the index of a column of whole sentences, which plain text output lists below the table. Zero means none.
 	Prose int
+	// Details holds the blocks to which each row opens in HTML, or is nil. The reader can also sort such a table.
+	Details [][]Block
 }
+
+// Block is a part of a page.
+type Block interface{ TemplateName() string }
 
 // NotePlacement says where plain text shows the notes of a table's cells.
 type NotePlacement int
