@@ -3,6 +3,7 @@ package hack
 import (
 	"flag"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -31,11 +32,24 @@ func TestThePlanPageShowsARealPlan(t *testing.T) {
 	checkSamplePlan(t, "planner/docs/plan.md", "headroom-planner")
 }
 
+func TestTheReadmeShowsARealTableOfSystems(t *testing.T) {
+	file, err := filepath.Abs("../planner/examples/systems.csv")
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkSampleOutput(t, "README.md", "plan", file)
+}
+
 // checkSamplePlan compares a page's sample output with the output of the page's first command.
 func checkSamplePlan(t *testing.T, path, program string) {
+	checkSampleOutput(t, path, strings.Fields(textBetween(t, readPage(t, path), "```sh run\n"+program+" ", " -o report.html"))...)
+}
+
+// checkSampleOutput compares the block of a page that names the test with the output of the planner.
+func checkSampleOutput(t *testing.T, path string, args ...string) {
 	t.Setenv("SOURCE_DATE_EPOCH", "1798243200") // fix the date so that the prices are less than a year old
 	page := readPage(t, path)
-	out, err := runProgram(t, "planner", strings.Fields(textBetween(t, page, "```sh run\n"+program+" ", " -o report.html"))...)
+	out, err := runProgram(t, "planner", args...)
 	if err != nil {
 		t.Fatal(err, out)
 	}

@@ -67,6 +67,7 @@ var jsonDocuments = []jsonDocument{
 
 	{"planner/plan", "plan", "planner/planfile", "Plan", "plan.json, from headroom-planner plan and size"},
 	{"planner/comparison", "comparison", "planner/planfile", "StoreComparison", "headroom-planner plan and size with several stores"},
+	{"planner/systems", "systems", "planner/planfile", "Systems", "headroom-planner plan with several systems"},
 	{"planner/verification", "verification", "planner/planfile", "Verification", "verification.json"},
 	{"planner/model", "model", "planner/model", "Model", "model.json"},
 	{"planner/fit", "", "planner/internal/program", `"fit"`, "headroom-planner fit --json"},

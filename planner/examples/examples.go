@@ -11,7 +11,15 @@ import (
 //go:embed *.yaml
 var files embed.FS
 
-// Names lists the examples.
+// SystemsName is the name under which the example command prints Systems.
+const SystemsName = "systems"
+
+// Systems is a CSV file of several systems. The caller must not modify it.
+//
+//go:embed systems.csv
+var Systems []byte
+
+// Names lists the example requirements.
 func Names() []string { return text.FileStems(files, "*.yaml") }
 
 // Text returns the example of that name, nil if there is none.

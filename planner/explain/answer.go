@@ -138,11 +138,20 @@ func becauseText(p *planfile.Plan) string {
 
 // busiestText quotes the highest utilization of an option. It is empty if that rests on an unknown load.
 func busiestText(p *planfile.Plan, subject string, o *planfile.PlanOption) string {
-	b := o.BusiestResource
-	if HighestUtilization(b) == nil || isUnknownUse(p, planfile.ParseResource(b.Resource)) {
+	b := knownBusiest(p, o)
+	if b == nil {
 		return ""
 	}
 	return fmt.Sprintf("%s is %s, at %s of its limit.", subject, planfile.ResourceName(b.Resource), display.Percent(*b.Utilisation))
+}
+
+// knownBusiest returns the busiest resource of an option, or nil if its utilization is unknown.
+func knownBusiest(p *planfile.Plan, o *planfile.PlanOption) *planfile.Bottleneck {
+	b := o.BusiestResource
+	if HighestUtilization(b) == nil || isUnknownUse(p, planfile.ParseResource(b.Resource)) {
+		return nil
+	}
+	return b
 }
 
 func isUnknownUse(p *planfile.Plan, r planfile.Resource) bool {

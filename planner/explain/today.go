@@ -137,7 +137,7 @@ func todayText(p *planfile.Plan) string {
 
 	text, h := "Sufficient", p.Headroom
 	switch {
-	case len(p.Unknowns) > 0 && isUnknownUse(p, planfile.CPU) && isUnknownUse(p, planfile.Memory):
+	case lacksCPUAndData(p):
 		return "Not checked: neither its CPU use nor its data size is known."
 	case len(p.Unknowns) > 0:
 		text += ", as far as its load is known"
@@ -159,6 +159,11 @@ func todayText(p *planfile.Plan) string {
 		text += ". Moving saves nothing, so keep it unless you need the change"
 	}
 	return text + "."
+}
+
+// lacksCPUAndData reports whether too little of the load is known to call any cluster sufficient.
+func lacksCPUAndData(p *planfile.Plan) bool {
+	return len(p.Unknowns) > 0 && isUnknownUse(p, planfile.CPU) && isUnknownUse(p, planfile.Memory)
 }
 
 // peakLimitText says up to which multiple of the average load today's cluster is within its limits. It is empty unless

@@ -83,7 +83,7 @@ func confidenceText(p *planfile.Plan, probability float64) string {
 
 // DifferenceOutput returns the output of `headroom-planner whatif` and `diff`: Compare for two plans, led by the change.
 func DifferenceOutput(a, b *planfile.Plan) *page.Document {
-	d := Compare([]string{"before", "after"}, []*ReportInput{newReportInput(a), newReportInput(b)})
+	d := Compare([]string{"before", "after"}, []*ReportInput{NewReportInput(a), NewReportInput(b)})
 	d.Title, d.Lead = "", "There is no difference."
 	if len(Differences(a, b)) == 0 {
 		return d
@@ -121,7 +121,7 @@ func Differences(a, b *planfile.Plan) (list []planfile.Difference) {
 			list = append(list, planfile.Difference{Subject: subject, Before: before, After: after, Kind: kind})
 		}
 	}
-	for _, row := range differingRequirements(newReportInput(a), newReportInput(b)) {
+	for _, row := range differingRequirements(NewReportInput(a), NewReportInput(b)) {
 		add(planfile.DiffInput, row[0], row[1], row[2])
 	}
 	add(planfile.DiffInput, "store", a.Store.Title(), b.Store.Title())

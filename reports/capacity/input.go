@@ -66,7 +66,7 @@ func loadComparison(path string) (*ReportInput, error) {
 		plans = append(plans, f.Plan)
 	}
 
-	in := newComparisonInput(c, plans)
+	in := NewComparisonInput(c, plans)
 	if recommended != nil {
 		in.Content, in.RawRequirements = recommended.Content, recommended.RawRequirements
 	}
@@ -81,13 +81,13 @@ func readStorePlan(comparison string, s *planfile.StoreResult) (*planfile.File, 
 	return planfile.ReadFile(path)
 }
 
-// newReportInput returns a ReportInput for a plan that was not read from a file.
-func newReportInput(p *planfile.Plan) *ReportInput {
+// NewReportInput returns a ReportInput for a plan that was not read from a file.
+func NewReportInput(p *planfile.Plan) *ReportInput {
 	return &ReportInput{File: planfile.File{Plan: p}}
 }
 
-// newComparisonInput returns the plan of the recommended store, with the options of all stores.
-func newComparisonInput(c *planfile.StoreComparison, plans []*planfile.Plan) *ReportInput {
+// NewComparisonInput returns the plan of the recommended store, with the options of all stores.
+func NewComparisonInput(c *planfile.StoreComparison, plans []*planfile.Plan) *ReportInput {
 	p := planfile.Plan{Format: c.Format, Requirements: c.Requirements, Memory: c.Memory, HitRatio: c.HitRatio}
 	if c.Recommended != nil {
 		p = *plans[*c.Recommended]
@@ -101,7 +101,7 @@ func newComparisonInput(c *planfile.StoreComparison, plans []*planfile.Plan) *Re
 		p.Date, p.PricesDate = cmp.Or(p.Date, other.Date), cmp.Or(p.PricesDate, other.PricesDate)
 	}
 
-	in := newReportInput(&p)
+	in := NewReportInput(&p)
 	in.comparison, in.storePlans = c, plans
 	return in
 }

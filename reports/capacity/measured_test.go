@@ -104,7 +104,7 @@ func TestEveryTableMarksTheResultsOfDisturbedRunsAsBounds(t *testing.T) {
 	}})[0].(*page.Table), "≤ 40 ms", "≥ 900 IOPS")
 	kill := &planfile.KillTest{ReadP99US: new(700.0), Disturbed: true}
 	c := &planfile.StoreComparison{Stores: []planfile.StoreResult{{Servers: 3, KillTest: kill}}}
-	f(tableOf(t, newComparisonInput(c, []*planfile.Plan{p.Plan}), "stores"), "≤ 700 us")
+	f(tableOf(t, NewComparisonInput(c, []*planfile.Plan{p.Plan}), "stores"), "≤ 700 us")
 }
 
 func TestAPredictedLatencyIsABoundIfALoadUpToThePlannedOneIs(t *testing.T) {

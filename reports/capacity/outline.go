@@ -220,12 +220,12 @@ func Output(in *ReportInput, detail OptionalSections) *page.Document {
 
 // PlanOutput is Output for a plan that was not read from a file.
 func PlanOutput(p *planfile.Plan, detail OptionalSections) *page.Document {
-	return Output(newReportInput(p), detail)
+	return Output(NewReportInput(p), detail)
 }
 
 // ComparisonOutput is Output for a comparison of stores. plans has the plan of each store.
 func ComparisonOutput(c *planfile.StoreComparison, plans []*planfile.Plan, detail OptionalSections) *page.Document {
-	return Output(newComparisonInput(c, plans), detail)
+	return Output(NewComparisonInput(c, plans), detail)
 }
 
 // nextStepText ends the short answer with the ways to learn more. A sizing ends with the name of its report instead.

@@ -17,7 +17,7 @@ import (
 // VerificationOutput returns the output of `headroom-planner verify` for a verified plan.
 func VerificationOutput(p *planfile.Plan) *page.Document {
 	d := &page.Document{Answer: page.Answer{{Label: "Verified", Text: explain.VerifiedText(p)}}}
-	blocks := verificationBlocks(newView(newReportInput(p), levelShort, OptionalSections{}))
+	blocks := verificationBlocks(newView(NewReportInput(p), levelShort, OptionalSections{}))
 	d.AddWithLayout(page.NoCard, "verification", "", append(blocks, page.List(fact.Texts(p.UntestedNotes)))...)
 	return d
 }

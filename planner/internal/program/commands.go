@@ -21,7 +21,7 @@ headroom-planner size needs.yaml              # measure this machine, then size 
 		RedactSecrets: address.MaskSecrets,
 		Placeholders: map[string]command.Placeholder{
 			"REQUIREMENTS": {Description: "a file, or one of ", KnownValues: examples.Names, Path: command.Files},
-			"EXAMPLE":      {KnownValues: examples.Names},
+			"EXAMPLE":      {KnownValues: exampleNames},
 			"PLAN":         {Description: "a file from plan -o FILE", Path: command.Files},
 			"RUN":          {Description: "a folder from headroom-loadgen run", Path: command.Dirs},
 			"CATALOG":      {KnownValues: catalog.EmbeddedNames, Path: command.Files},
@@ -49,15 +49,19 @@ func sizingCommands() []command.Subcommand {
 			MainFlags:        "device store hosts quick set out",
 			Example:          "headroom-planner size needs.yaml --device dram,file:/mnt/nvme,emulated:sata-ssd --out out/sizing",
 			SavesOnInterrupt: true, Setup: sizeCommand},
-		{Name: "plan", Args: "[REQUIREMENTS|TARGET]",
+		{Name: "plan", Args: "[REQUIREMENTS|TARGET…]",
 			About: "find the cheapest cluster of Headroom, Valkey, Redis, Aerospike or memcached",
 			LongHelp: "The workload flags suffice without an argument, and override the requirements with one. " +
-				"A TARGET is a running system, as for observe. Exit code 3: no cluster meets the requirements.",
+				"A TARGET is a running system, as for observe. Exit code 3: no cluster meets the requirements.\n\n" +
+				"Several files, a folder, a .csv file of systems, or a Prometheus server with several systems give one table. " +
+				"The columns of a .csv file are name, flags and keys, and the flags are the defaults of its rows; 'example systems' prints one. " +
+				"Exit code 1: a system could not be planned.",
 			MainFlags: "data used-memory value-size reads writes today cpu survive zones store set out",
 			Example: "headroom-planner plan --data 2TB --reads 160k/s --writes 20k/s --zones 3\n" +
 				"headroom-planner plan --today 6xcache.r6g.large --shards 3 --cpu 40% --used-memory 9GB --peak 3\n" +
-				"headroom-planner plan redis://10.0.0.1:6379 -o report.html\nheadroom-planner plan sessions --provider aws -o plan.json",
-			OutputFormats: ".json .html .htm .md",
+				"headroom-planner plan redis://10.0.0.1:6379 -o report.html\nheadroom-planner plan sessions --provider aws -o plan.json\n" +
+				"headroom-planner plan systems.csv -o report.html",
+			OutputFormats: ".json .html .htm .md .csv",
 			Setup: newCommand(runPlan, addPlanningFlags, addPlanFlags,
 				addWorkloadFlags, addCandidateFlags, addWatchFlags)},
 		{Name: "observe", Args: "TARGET", About: "measure a running system, without changing it, and write its requirements",

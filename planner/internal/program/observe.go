@@ -31,12 +31,12 @@ import (
 // observeConfig turns the address of a system and the flags into a configuration.
 func observeConfig(o *options, addr string) (cfg observe.Config, err error) {
 	cfg.WatchDuration = o.watchDuration
-	if strings.HasPrefix(addr, "http://") || strings.HasPrefix(addr, "https://") {
+	if isPrometheusAddress(addr) {
 		cfg.Prometheus, err = prometheusConfig(o, addr)
 		return cfg, err
 	}
-	if o.selector != "" || len(o.headers) > 0 {
-		return cfg, errors.New("--selector and --header are for the http:// address of a Prometheus server")
+	if o.selector != "" || o.groupBy != "" || len(o.headers) > 0 {
+		return cfg, errors.New("--selector, --group-by and --header are for the http:// address of a Prometheus server")
 	}
 	if cfg.Target, err = drivers.Parse(addr); err != nil {
 		return cfg, err

@@ -26,6 +26,7 @@ import (
 // options holds the arguments and flags of a command. Each command registers only the flags that it reads.
 type options struct {
 	args            []string
+	line            []string // the whole command line
 	flags           *pflag.FlagSet
 	stderr          io.Writer
 	warnings        io.Writer       // stderr, or a buffer after holdWarnings
@@ -103,6 +104,7 @@ type fitOptions struct {
 type targetOptions struct {
 	metricsURLs     []string
 	selector        string
+	groupBy         string
 	headers         []string
 	login           login.Flags
 	credentials     string
@@ -131,7 +133,7 @@ func newCommand(
 
 // bindCall stores the arguments and the standard error of a call in o.
 func (o *options) bindCall(c *command.Invocation) {
-	o.args = c.Args
+	o.args, o.line = c.Args, c.Line
 	o.stderr = c.Err
 	o.printedWarnings = map[string]bool{}
 	o.warnings = c.Err
@@ -149,6 +151,11 @@ func addCatalogFlag(o *options, f *pflag.FlagSet) {
 // addPlanningFlags adds the flags of all commands that plan from requirements.
 func addPlanningFlags(o *options, f *pflag.FlagSet) {
 	addJSONFlag(o, f)
+	addInputFlags(o, f)
+}
+
+// addInputFlags adds the flags that select the catalogs, the model and the store, and that override requirements.
+func addInputFlags(o *options, f *pflag.FlagSet) {
 	addCatalogFlag(o, f)
 	addProviderFlag(o, f)
 	f.StringArrayVar(&o.modelFiles, "model", nil,
@@ -160,7 +167,7 @@ func addPlanningFlags(o *options, f *pflag.FlagSet) {
 }
 
 func addPlanFlags(o *options, f *pflag.FlagSet) {
-	f.StringVarP(&o.output, "out", "o", "", "`FILE` to write: the plan as .json, or the report as .html or .md")
+	f.StringVarP(&o.output, "out", "o", "", "`FILE` to write: a .json plan, an .html or .md report, or a .csv of systems")
 	f.BoolVarP(&o.verbose, "verbose", "v", false,
 		"also print the alternatives, utilization, sensitivity, growth, configuration and assumptions")
 	f.BoolVar(&o.allCandidates, "all", false, "list every combination of server type, replication factor and zones")

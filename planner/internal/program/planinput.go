@@ -26,8 +26,8 @@ import (
 	"headroom/workloads/units"
 )
 
-// maxObservedWarnings is the number of an observation's warnings that plan prints without --verbose.
-const maxObservedWarnings = 3
+// maxListedWarnings is the number of warnings about an observation or a table of systems that plan prints without --verbose.
+const maxListedWarnings = 3
 
 // redisSizePattern matches a size as Redis prints it, such as 100.00G. Its unit is binary.
 var redisSizePattern = regexp.MustCompile(`(?i)^\s*(?:used_memory_human:)?([\d.]+[KMGTP])\s*$`)
@@ -193,14 +193,14 @@ func (o *options) currentClusterSettings(r *requirements.Requirements, serverTyp
 // system, or from the flags alone.
 func (o *options) planRequirements(ctx context.Context) (*requirements.Requirements, error) {
 	if len(o.args) > 0 && drivers.IsAddress(o.args[0]) {
-		r, err := o.observeForPlan(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return o.applyFlags(ctx, r, withOverrides)
+		return o.observeForPlan(ctx)
 	}
-	o.warnUnusedFlags("it applies to a running system, such as redis://HOST", strings.Fields("watch selector save-patterns "+loginFlags)...)
+	o.warnUnusedTargetFlags()
 	return o.requirementsFromFileOrFlags(ctx)
+}
+
+func (o *options) warnUnusedTargetFlags() {
+	o.warnUnusedFlags("it applies to a running system, such as redis://HOST", strings.Fields("watch selector group-by save-patterns "+loginFlags)...)
 }
 
 // requirementsFromFileOrFlags loads the requirements that the argument names. Without an argument, it builds them
@@ -219,7 +219,7 @@ func (o *options) requirementsFromFileOrFlags(ctx context.Context) (*requirement
 	return o.applyFlags(ctx, requirements.Minimal(), withOverrides)
 }
 
-// observeForPlan observes the system that the argument names, and prints the first warnings.
+// observeForPlan observes the system that the argument names, and returns its requirements.
 func (o *options) observeForPlan(ctx context.Context) (*requirements.Requirements, error) {
 	if _, err := o.storeIDs(); err != nil {
 		return nil, err
@@ -233,10 +233,15 @@ func (o *options) observeForPlan(ctx context.Context) (*requirements.Requirement
 	}
 
 	seen, err := o.observeResponding(ctx, cfg)
-	if err == nil {
-		err = seen.missingDataError() // a plan for a part of the data would be too small
-	}
 	if err != nil {
+		return nil, err
+	}
+	return o.observedRequirements(ctx, seen)
+}
+
+// observedRequirements applies the flags to the requirements of an observation, and prints its first warnings.
+func (o *options) observedRequirements(ctx context.Context, seen *observation) (*requirements.Requirements, error) {
+	if err := seen.missingDataError(); err != nil { // a plan for a part of the data would be too small
 		return nil, err
 	}
 
@@ -247,13 +252,17 @@ func (o *options) observeForPlan(ctx context.Context) (*requirements.Requirement
 		fmt.Fprintln(o.stderr, display.Wrap(text, display.TerminalWidth))
 	}
 
+	o.warnOfFirst(seen.AllWarnings())
+	return o.applyFlags(ctx, seen.requirements, withOverrides)
+}
+
+// warnOfFirst prints the first few warnings, or all with --verbose.
+func (o *options) warnOfFirst(warnings []string) {
 	// A single further warning is printed, because the hint would take a line too.
-	warnings := seen.AllWarnings()
-	if more := len(warnings) - maxObservedWarnings; more > 1 && !o.verbose {
-		warnings = append(warnings[:maxObservedWarnings], "--verbose prints "+display.Plural(more, "more warning"))
+	if more := len(warnings) - maxListedWarnings; more > 1 && !o.verbose {
+		warnings = append(warnings[:maxListedWarnings], "--verbose prints "+display.Plural(more, "more warning"))
 	}
 	o.warn(warnings...)
-	return seen.requirements, nil
 }
 
 // dropImpossibleZoneFailure removes the requirement to survive a zone failure, if --zones implied it and no store

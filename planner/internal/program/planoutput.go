@@ -29,9 +29,10 @@ func reportRenderer(path string) func(io.Writer, *page.Document) error {
 // unsupportedFormats lists the extensions of documents that a user may expect, and that JSON would not satisfy.
 var unsupportedFormats = strings.Fields(".pdf .doc .docx .xls .xlsx .ppt .pptx .csv .png .jpg .svg")
 
-// checkOutput returns an error if the --out file cannot be written.
-func (o *options) checkOutput() error {
-	if ext := strings.ToLower(filepath.Ext(o.output)); slices.Contains(unsupportedFormats, ext) {
+// checkOutput returns an error if the --out file cannot be written. Only a table of systems has a CSV form.
+func (o *options) checkOutput(mayBeTable bool) error {
+	isTable := mayBeTable && isCSV(o.output)
+	if ext := strings.ToLower(filepath.Ext(o.output)); slices.Contains(unsupportedFormats, ext) && !isTable {
 		return command.Usagef("--out: want a .html, .md or .json file, not %s; a browser prints the HTML report as PDF", ext)
 	}
 	return checkWritable(o.output)

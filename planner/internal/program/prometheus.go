@@ -20,8 +20,14 @@ const maxHeaderFileBytes = 64 << 10
 
 func addPrometheusFlags(o *options, f *pflag.FlagSet) {
 	f.StringVar(&o.selector, "selector", "", "label `MATCHERS` that pick one system in Prometheus, such as job=sessions")
+	f.StringVar(&o.groupBy, "group-by", "",
+		"`LABEL` in Prometheus whose value names the system of a server (default: group by usual labels, replication and clusters)")
 	f.StringArrayVar(&o.headers, "header", nil,
 		"`HEADER` for Prometheus, such as 'X-Scope-OrgID: team-a', or @FILE with one on each line, which keeps secrets out of the process list; repeatable")
+}
+
+func isPrometheusAddress(addr string) bool {
+	return strings.HasPrefix(addr, "http://") || strings.HasPrefix(addr, "https://")
 }
 
 func prometheusConfig(o *options, addr string) (server promql.Server, err error) {
@@ -41,7 +47,7 @@ func prometheusConfig(o *options, addr string) (server promql.Server, err error)
 	if login.TLS != nil && u.Scheme != "https" {
 		return server, errors.New("the TLS flags need an https:// address")
 	}
-	server = promql.Server{URL: u.String(), User: login.User, Password: login.Password, TLS: login.TLS}
+	server = promql.Server{URL: u.String(), User: login.User, Password: login.Password, TLS: login.TLS, GroupBy: o.groupBy}
 	if server.Selector, err = promql.ParseSelector(o.selector); err != nil {
 		return server, fmt.Errorf("--selector: %w", err)
 	}

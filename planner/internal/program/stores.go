@@ -181,11 +181,13 @@ func withSameDeviceFill(r *requirements.Requirements, inputs ...plan.Input) *req
 	return store.WithSameDeviceFill(r, stores...)
 }
 
-// compareStores plans each store and prints the comparison.
-func (o *options) compareStores(ctx context.Context, r *requirements.Requirements, out io.Writer) error {
+// planEachStore returns the comparison of the stores, with the input and the plan of each.
+func (o *options) planEachStore(
+	ctx context.Context, r *requirements.Requirements,
+) (*planfile.StoreComparison, []plan.Input, []*planfile.Plan, error) {
 	inputs, err := o.storeInputs(r)
 	if err != nil {
-		return err
+		return nil, nil, nil, err
 	}
 	r = withSameDeviceFill(r, inputs...)
 	c := &planfile.StoreComparison{Format: planfile.ComparisonFormat, Requirements: r}
@@ -194,7 +196,7 @@ func (o *options) compareStores(ctx context.Context, r *requirements.Requirement
 		in.Requirements = r
 		p, err := o.makePlan(ctx, in)
 		if err != nil {
-			return err
+			return nil, nil, nil, err
 		}
 		plans = append(plans, p)
 		c.Stores = append(c.Stores, analysis.NewStoreResult(p))
@@ -202,6 +204,15 @@ func (o *options) compareStores(ctx context.Context, r *requirements.Requirement
 
 	c.Memory, c.HitRatio = plans[0].Memory, plans[0].HitRatio
 	analysis.CompareStores(c, plans)
+	return c, inputs, plans, nil
+}
+
+// compareStores plans each store and prints the comparison.
+func (o *options) compareStores(ctx context.Context, r *requirements.Requirements, out io.Writer) error {
+	c, inputs, plans, err := o.planEachStore(ctx, r)
+	if err != nil {
+		return err
+	}
 	if err := o.writeComparison(c, inputs, plans); err != nil {
 		return err
 	}

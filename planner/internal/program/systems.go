@@ -35,7 +35,7 @@ func (o *options) listSystems(ctx context.Context, several *prometheus.SeveralSy
 		out = o.stderr
 	}
 	var rows []systemRow
-	for _, s := range several.Observe(ctx) {
+	for _, s := range several.Observe(ctx, newProgressBar(o.stderr, "observing")) {
 		rows = append(rows, checkSystem(s))
 	}
 	if ctx.Err() != nil {

@@ -67,7 +67,7 @@ func TestSeveralSystemsAreATableAndNeverAFile(t *testing.T) {
 	if code, out, _ := run(t, "observe", url, header, "-o", "-"); code != command.ExitFailed || out != "" {
 		t.Errorf("-o -: exit code %d, and the output %q", code, out)
 	}
-	exits(t)(command.ExitFailed, `--selector 'job="roomy"'`, "plan", url, header)
+	exits(t)(command.ExitFailed, `dead (--selector 'job="dead"`, "plan", url, header, fewDraws)
 	exits(t)(command.ExitFailed, "the server is down", "observe", url, header, "--selector", "job=dead")
 	exits(t)(command.ExitFailed, "a tenant needs --header", "observe", url)
 	if code, _, errOut := run(t, "observe", url, "--header", "Authorization Bearer hunter2"); code == command.ExitOK || strings.Contains(errOut, "hunter2") {

@@ -50,6 +50,7 @@ const (
 type Server struct {
 	URL      string
 	Selector Selector // picks one system
+	GroupBy  string   // the label whose value names the system of a server; may be empty
 	// User and Password are sent with basic authentication. A Password without a User is sent
 	// as a bearer token.
 	User     string

@@ -32,6 +32,8 @@ type exporter struct {
 	rateQueries, failureQueries map[observe.Counter]string
 }
 
+var exporters = []*exporter{&redisExporter, &memcachedExporter}
+
 // mastersOnlyFilter drops Redis replicas, whose keys and writes repeat those of their masters.
 const mastersOnlyFilter = ` unless on (job, instance) redis_master_link_up`
 

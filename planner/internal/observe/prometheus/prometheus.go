@@ -36,9 +36,9 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, er
 	defer client.Close()
 	var systems []*system
 	var down []System
-	for _, e := range []*exporter{&redisExporter, &memcachedExporter} {
-		found := client.findSystems(ctx, e)
-		systems, down = append(systems, found...), append(down, client.findDownServers(ctx, e, found)...)
+	for _, e := range exporters {
+		found := client.findLabeledSystems(ctx, e)
+		systems, down = append(systems, found...), append(down, serversOutside(found, client.Query(ctx, e.downQuery), ErrServerDown)...)
 	}
 	switch {
 	case client.Err != nil:
@@ -50,6 +50,8 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, er
 	case len(systems) == 0:
 		return nil, fmt.Errorf("it has no keys in redis_db_keys{%s} or memcached_current_items{%[1]s}: "+
 			"does it scrape the system's exporter?", server.Selector)
+	case server.GroupBy != "" && !slices.ContainsFunc(systems, func(s *system) bool { return s.label != "" }):
+		return nil, fmt.Errorf("no server has the label %q of --group-by", server.GroupBy)
 	case len(systems) > 1:
 		return nil, &SeveralSystemsError{client, systems, down}
 	}

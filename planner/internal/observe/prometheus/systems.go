@@ -33,6 +33,7 @@ type system struct {
 	*exporter
 	selector  promql.Selector // matches no other system
 	primaries []promql.Series // the record count of each non-empty primary
+	label     string          // its value of the label promql.Server.GroupBy, or empty
 }
 
 func (s *system) records() (total float64) {
@@ -42,18 +43,26 @@ func (s *system) records() (total float64) {
 	return total
 }
 
+// shortName returns the values of the labels that name the system. If other systems share those, it adds the first primary.
 func (s *system) shortName() string {
-	return serverName(slices.MinFunc(s.primaries, func(a, b promql.Series) int { return cmp.Compare(seriesID(a), seriesID(b)) }))
+	first := slices.MinFunc(s.primaries, func(a, b promql.Series) int { return cmp.Compare(seriesID(a), seriesID(b)) })
+	if s.label == "" && s.selector.HasLabel("instance") {
+		return serverName(first)
+	}
+	return cmp.Or(display.Printable(s.label), joinLabels(first), serverName(first))
 }
 
 // serverName returns the values of the labels that name the system of a server, and its pod or instance.
 func serverName(s promql.Series) string {
+	return joinLabels(s, cmp.Or(s.Labels["pod"], s.Labels["instance"]))
+}
+
+func joinLabels(s promql.Series, more ...string) string {
 	var words []string
 	for _, m := range systemSelector(s.Labels).Matchers {
 		words = append(words, m.Value)
 	}
-	words = append(words, cmp.Or(s.Labels["pod"], s.Labels["instance"]))
-	return display.Printable(strings.Join(slices.Compact(words), " "))
+	return display.Printable(strings.Join(slices.Compact(append(words, more...)), " "))
 }
 
 // ErrServerDown reports a server that its exporter cannot reach.
@@ -79,15 +88,24 @@ func (e *SeveralSystemsError) Error() string {
 
 // System is one of several systems that a Prometheus server scrapes.
 type System struct {
-	Name        string // the values of its labels, and its first primary
+	Name        string // see system.shortName
 	Selector    promql.Selector
 	Observation *observe.Observation // nil if Err is set
 	Err         error
 }
 
-// Observe observes each of the systems. It adds each other server that is down, with ErrServerDown.
-func (e *SeveralSystemsError) Observe(ctx context.Context) []System {
+// errNoKeys reports a primary without data, whose record size and system are unknown.
+var errNoKeys = errors.New("the server holds no keys, so it may be unused")
+
+// Observe observes each of the systems, and calls progress after each. It adds each other server that is down or empty,
+// with an error.
+func (e *SeveralSystemsError) Observe(ctx context.Context, progress func(total int)) []System {
 	defer e.client.Close()
+	others := e.down
+	for _, x := range exporters {
+		others = append(others, serversOutside(e.systems, e.client.OptionalQuery(ctx, x.bytesQuery), errNoKeys)...)
+	}
+
 	list, past := make([]System, len(e.systems)), map[*exporter]*promHistory{}
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, maxParallelSystems)
@@ -101,22 +119,26 @@ func (e *SeveralSystemsError) Observe(ctx context.Context) []System {
 			past[s.exporter] = e.client.readHistory(ctx, s.exporter)
 		}
 		history := past[s.exporter]
+		if s.label != "" { // the shared history cannot tell which past servers had the label
+			history = e.client.withSelector(s.selector).readHistory(ctx, s.exporter)
+		}
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
 			list[i].Observation, list[i].Err = history.observe(ctx, s, s.selector)
+			progress(min(len(e.systems), maxObservedSystems))
 		})
 	}
 	wg.Wait()
-	return append(list, e.down...)
+	return append(list, others...)
 }
 
-// findDownServers returns the servers that are down and that the selector of no system matches.
-func (p *promClient) findDownServers(ctx context.Context, e *exporter, systems []*system) (list []System) {
-	for _, s := range p.Query(ctx, e.downQuery) {
+// serversOutside returns the servers that the selector of no system matches, each with err.
+func serversOutside(systems []*system, servers []promql.Series, err error) (list []System) {
+	for _, s := range servers {
 		if !slices.ContainsFunc(systems, func(other *system) bool { return other.selector.Matches(s.Labels) }) {
 			sel := systemSelector(s.Labels).With(promql.InstanceMatcher([]string{s.Labels["instance"]}))
-			list = append(list, System{Name: serverName(s), Selector: sel, Err: ErrServerDown})
+			list = append(list, System{Name: serverName(s), Selector: sel, Err: err})
 		}
 	}
 	return list
@@ -144,9 +166,29 @@ func groupSeries(list []promql.Series, key func(promql.Series) string) (groups [
 	return groups
 }
 
-// findSystems groups the servers of an exporter into systems: first by their labels, and then by their Redis topology.
-func (p *promClient) findSystems(ctx context.Context, e *exporter) (list []*system) {
+// findLabeledSystems returns a system for each value of the label p.GroupBy. findSystems groups the servers that lack it.
+func (p *promClient) findLabeledSystems(ctx context.Context, e *exporter) (list []*system) {
 	primaries := p.Query(ctx, "sum without (db) ("+e.recordsQuery+") > 0")
+	if p.GroupBy == "" {
+		return p.findSystems(ctx, e, primaries)
+	}
+
+	for _, group := range groupSeries(primaries, func(s promql.Series) string { return s.Labels[p.GroupBy] }) {
+		m := promql.Matcher{Label: p.GroupBy, Op: "=", Value: group[0].Labels[p.GroupBy]}
+		if m.Value != "" {
+			list = append(list, &system{exporter: e, selector: p.Selector.Without(m.Label).With(m), primaries: group, label: m.Value})
+			continue
+		}
+		for _, s := range p.findSystems(ctx, e, group) {
+			s.selector = s.selector.Without(m.Label).With(m)
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+// findSystems groups the primaries of an exporter into systems: first by their labels, and then by their Redis topology.
+func (p *promClient) findSystems(ctx context.Context, e *exporter, primaries []promql.Series) (list []*system) {
 	var topology redisTopology
 	if e == &redisExporter && len(primaries) > 1 {
 		topology = p.readTopology(ctx)
