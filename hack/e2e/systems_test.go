@@ -16,6 +16,7 @@ func TestPlanFindsTheSystemsOfAPrometheus(t *testing.T) {
 	const prometheus = "http://127.0.0.1:9090"
 	runExample(t, "valkey-server prometheus promtool prometheus-redis-exporter jq script",
 		"for port in 7001 7002 7003 7004; do start_valkey 127.0.0.1 $port; done",
+		"valkey-cli -h 127.0.0.1 -p 7001 config set maxmemory 100mb",
 		"valkey-cli -h 127.0.0.1 -p 7002 config set repl-diskless-sync-delay 0", "valkey-cli -h 127.0.0.1 -p 7003 replicaof 127.0.0.1 7002",
 		`for port in 7005 7006 7007; do
 			serve valkey-server --bind 127.0.0.1 --port $port --save '' --cluster-enabled yes --cluster-config-file $port.conf
@@ -48,6 +49,8 @@ END`,
 		`layouts() { jq -c '[.systems[] | .error // "\(.today.servers) servers, \(.today.shards) shards"] | sort' "$1"; }`,
 		`plan --selector 'env=""' -o all.json`,
 		`[ "$(layouts all.json)" = '["1 servers, 1 shards","2 servers, 1 shards","3 servers, 3 shards"]' ]`,
+
+		`jq -e '.systems[] | select(.today.servers == 1) | .busiest_resource.resource == "data_limit"' all.json`,
 
 		// The source of a row selects its system. The figures change between scrapes, but the action does not.
 		`for i in 0 1 2; do

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/workloads/display"
 )
@@ -32,8 +33,8 @@ func SummarizeSystem(p *planfile.Plan) planfile.System {
 	return s
 }
 
-// busiestToday returns the busiest resource of today's cluster, or nil. A cluster that lacks a replica has no utilization
-// after a failure, so that of the healthy cluster takes its place.
+// busiestToday returns the busiest resource of today's cluster, or nil. If the cluster lacks a replica or a known type, it
+// was not evaluated after a failure, so its use without one takes that place.
 func busiestToday(p *planfile.Plan, today *planfile.PlanOption) (b *planfile.Bottleneck) {
 	if b = knownBusiest(p, today); b != nil && *b.Utilisation > 0 {
 		return b
@@ -41,7 +42,7 @@ func busiestToday(p *planfile.Plan, today *planfile.PlanOption) (b *planfile.Bot
 
 	b = nil
 	for _, r := range cmp.Or(p.Headroom, &planfile.Headroom{}).Resources {
-		if use := r.HealthyUtilization; use != nil && today.LacksReplica && (b == nil || *use > *b.Utilisation) {
+		if use := r.HealthyUtilization; use != nil && r.Origin != model.Default && (b == nil || *use > *b.Utilisation) {
 			b = &planfile.Bottleneck{State: planfile.Healthy.Key(), Resource: r.Resource, Utilisation: use}
 		}
 	}

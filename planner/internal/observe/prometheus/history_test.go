@@ -148,7 +148,7 @@ func TestIncidentsInAPrometheusHistory(t *testing.T) {
 	if !ok || len(several.systems) != 2 {
 		t.Fatalf("two clusters: %v", err)
 	}
-	for _, s := range several.Observe(t.Context()) {
+	for _, s := range several.Observe(t.Context(), func(int) {}) {
 		if r, _ := read(server, s.Selector.String()); s.Err != nil || s.Observation.CurrentCluster.Shards != 3 ||
 			r.CurrentCluster.Shards != 3 {
 			t.Errorf("%s: %v, %+v", s.Selector, s.Err, r.CurrentCluster)

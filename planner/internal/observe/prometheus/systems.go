@@ -194,10 +194,11 @@ func (p *promClient) findSystems(ctx context.Context, e *exporter, primaries []p
 		topology = p.readTopology(ctx)
 	}
 
-	groups := groupSeries(primaries, func(s promql.Series) string { return systemSelector(s.Labels).String() })
-	for _, group := range groups {
+	byLabels := func(s promql.Series) string { return systemSelector(s.Labels).String() }
+	withEmpty := groupSeries(slices.Concat(primaries, p.OptionalQuery(ctx, e.bytesQuery)), byLabels)
+	for _, group := range groupSeries(primaries, byLabels) {
 		sel := systemSelector(group[0].Labels)
-		for _, other := range groups { // exclude systems whose labels are a superset of these
+		for _, other := range withEmpty { // exclude systems whose labels are a superset of these
 			for _, m := range systemSelector(other[0].Labels).Matchers {
 				if !sel.HasLabel(m.Label) && sel.Matches(other[0].Labels) {
 					sel = sel.With(promql.Matcher{Label: m.Label, Op: "=", Value: ""})
