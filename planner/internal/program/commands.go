@@ -59,8 +59,7 @@ func sizingCommands() []command.Subcommand {
 			MainFlags: "data used-memory value-size reads writes today cpu survive zones store set out",
 			Example: "headroom-planner plan --data 2TB --reads 160k/s --writes 20k/s --zones 3\n" +
 				"headroom-planner plan --today 6xcache.r6g.large --shards 3 --cpu 40% --used-memory 9GB --peak 3\n" +
-				"headroom-planner plan redis://10.0.0.1:6379 -o report.html\nheadroom-planner plan sessions --provider aws -o plan.json\n" +
-				"headroom-planner plan systems.csv -o report.html",
+				"headroom-planner plan redis://10.0.0.1:6379 -o plan.json\nheadroom-planner plan systems.csv -o report.html",
 			OutputFormats: ".json .html .htm .md .csv",
 			Setup: newCommand(runPlan, addPlanningFlags, addPlanFlags,
 				addWorkloadFlags, addCandidateFlags, addWatchFlags)},

@@ -167,7 +167,7 @@ func addInputFlags(o *options, f *pflag.FlagSet) {
 }
 
 func addPlanFlags(o *options, f *pflag.FlagSet) {
-	f.StringVarP(&o.output, "out", "o", "", "`FILE` to write: a .json plan, an .html or .md report, or a .csv of systems")
+	f.StringVarP(&o.output, "out", "o", "", "`FILE` to write: .json, an .html or .md report, or a .csv of systems")
 	f.BoolVarP(&o.verbose, "verbose", "v", false,
 		"also print the alternatives, utilization, sensitivity, growth, configuration and assumptions")
 	f.BoolVar(&o.allCandidates, "all", false, "list every combination of server type, replication factor and zones")
