@@ -149,7 +149,7 @@ func TestCalibrationHasEachValueInItsColumn(t *testing.T) {
 			SchedulingLag: ascending(100), CPUPct: 7}}})
 	reporttest.EqualLines(t, "key numbers", reporttest.KeyNumbers(d), "Highest rate into a null target: 2.00M ops/s (3 workers)",
 		"Cost of an operation: 400 ns (0.50 allocations)", "One reading of the clock: 25 ns")
-	reporttest.EqualLines(t, "table", reporttest.NamedTableLines(t, d, "lateness"), 
+	reporttest.EqualLines(t, "table", reporttest.NamedTableLines(t, d, "lateness"),
 		"Waiting | offered [ops/s] | achieved [ops/s] | p50 [us] | p99 [us] | max [us] | CPU",
 		"timer | 1.00k ops/s =1000 | 990 ops/s =990 | 101 µs =101 | 103 µs =103 | 105 µs =105 | 7% =7")
 	reporttest.EqualLines(t, "chart", reporttest.ChartLines(reporttest.Figure(t, d, "latency")),
