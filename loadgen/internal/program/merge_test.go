@@ -46,6 +46,7 @@ func shardsBy(t *testing.T, root string, clock func(i int, s *result.Shard)) (di
 		r := rand.New(rand.NewPCG(uint64(i), 1))
 		from := start.Add(time.Duration(i) * 137 * time.Millisecond) // a clock that is off
 		sum, bad := int64(0), int64(0)
+		sampled, stages := shardStages(i)
 		for sec := range shardsSecs {
 			h := result.NewHistogram()
 			n := 500 + r.IntN(500)
@@ -59,11 +60,14 @@ func shardsBy(t *testing.T, root string, clock func(i int, s *result.Shard)) (di
 			for _, k := range result.Kinds {
 				w.WriteInterval("get", k, h, from.Add(time.Duration(sec)*time.Second), from.Add(time.Duration(sec+1)*time.Second))
 			}
-			w.WriteSeriesRow(result.SeriesRow{TSec: sec, Op: "get", Offered: int64(n) + 1, OK: int64(n), Failed: 1})
+			row := result.SeriesRow{TSec: sec, Op: "get", Offered: int64(n) + 1, OK: int64(n), Failed: 1}
+			if sec == 0 && stages != nil {
+				row.StagesAsked, row.StagesAnswered = stages.Operations["get"].SampledOps, int64(len(sampled))
+			}
+			w.WriteSeriesRow(row)
 		}
 		failed += bad
 		w.WriteEvent(result.Event{TSec: 0, Kind: result.EventPhase, What: "measured phase"})
-		sampled, stages := shardStages(i)
 		if stages != nil {
 			w.WriteStages(sampled)
 		}
