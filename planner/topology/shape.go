@@ -111,7 +111,10 @@ func ExactShapes(compute func(Layout) *Shape) Shapes {
 	return Shapes{Of: cached, Even: cached}
 }
 
-// Memoize returns a function that calls compute once for each key. It is safe for concurrent use,
+// maxMemoized is the number of values at which Memoize forgets all. It bounds the memory for planning many systems.
+const maxMemoized = 4096
+
+// Memoize returns a function that calls compute once for each recent key. It is safe for concurrent use,
 // and computes the values of different keys in parallel.
 func Memoize[K comparable, V any](compute func(K) V) func(K) V {
 	var mu sync.Mutex // guards values; never held while computing
@@ -120,6 +123,9 @@ func Memoize[K comparable, V any](compute func(K) V) func(K) V {
 		mu.Lock()
 		value := values[key]
 		if value == nil {
+			if len(values) == maxMemoized {
+				clear(values)
+			}
 			value = sync.OnceValue(func() V { return compute(key) })
 			values[key] = value
 		}

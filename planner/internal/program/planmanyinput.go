@@ -25,7 +25,7 @@ import (
 	"headroom/workloads/text"
 )
 
-// maxSystems and maxSystemsFileBytes keep the plan of several systems within 1 GB of memory.
+// maxSystems and maxSystemsFileBytes bound the time and the memory of one command, which keeps all rows until it ends.
 const maxSystems, maxSystemsFileBytes = 10_000, 8 << 20
 
 // systemInput is one of several systems to plan.
