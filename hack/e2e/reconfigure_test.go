@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -16,6 +17,7 @@ import (
 	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
+	"headroom/workloads/expect"
 )
 
 // edit applies pairs of old and new text to the configuration file of node n. In the new text, # is replaced
@@ -180,8 +182,9 @@ func TestTheFirstNodeBackWaitsForTheLastOneOut(t *testing.T) {
 	r.stop(t, 0)
 	r.start(t, 1, node)
 	r.await(t, 1, outputContains("node1 may have newer records"), "status")
-	if out, code := runCommand(t, redundancyTimeout, node, append([]string{"get", "1", "--namespace", "orders"}, append(r.flags(1), "--timeout", "2s")...)...); code == 0 {
-		t.Errorf("node 2 serves what it had handed over: %s", out)
+	get := expect.LastFlags(slices.Concat([]string{"get", "1", "--namespace", "orders"}, r.flags(1), []string{"--timeout", "2s"}))
+	if out, code := runCommand(t, redundancyTimeout, node, get...); code != 1 {
+		t.Errorf("exit code %d, want 1, because node 2 must not serve what it had handed over: %s", code, out)
 	}
 	r.await(t, 1, nil, "revive", "--namespace", "orders")
 	r.await(t, 1, outputContains(`"balance":100`), "get", "1", "--namespace", "orders")

@@ -15,6 +15,7 @@ import (
 
 	"headroom/node/client"
 	"headroom/node/record"
+	"headroom/workloads/expect"
 )
 
 // The archives of kind "state" hold the data directory and the devices of the first of two nodes.
@@ -166,7 +167,8 @@ func readTimes(t *testing.T, path string) nodeTimes {
 func checkRevocations(t *testing.T, r *region, path, stored string) {
 	for name, want := range map[string]string{"former": "does not accept the certificates", "pardoned": "node1 in cluster"} {
 		r.runCerts(t, program("node"), "client", "--name", name, "--out", name)
-		out, _ := runCommand(t, regionTimeout, program("node"), append(append([]string{"status"}, r.flags(0)...), "--credentials", filepath.Join(r.dir, name))...)
+		status := expect.LastFlags(slices.Concat([]string{"status"}, r.flags(0), []string{"--credentials", filepath.Join(r.dir, name)}))
+		out, _ := runCommand(t, regionTimeout, program("node"), status...)
 		if !strings.Contains(out, want) {
 			t.Errorf("the status for the client %s lacks %q:\n%s", name, want, out)
 		}
