@@ -5,9 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"time"
-
-	"headroom/loadgen/result"
 )
 
 const (
@@ -78,40 +75,17 @@ func (n *node) corruptDevice(r *rand.Rand) error {
 	return f.Sync()
 }
 
-// deviceBusyTimes holds the busy times of a node's devices at its last poll.
-type deviceBusyTimes struct {
-	busyUS map[string]uint64 // microseconds of use so far, by device and resource
-	at     time.Time
-}
-
-// fillSample adds the state of the node's devices and namespaces to out, including the utilization of
-// the busiest device resource since the last poll.
-func (t *deviceBusyTimes) fillSample(s *Status, asked time.Time, out *result.NodeSample) {
-	out.DevicePct = -1 // unknown until a resource has two readings
-	busy := map[string]uint64{}
-	since := asked.Sub(t.at)
-	for _, d := range s.Devices {
-		out.UsedBytes += d.UsedBytes
-		out.DeviceQueued += int64(d.Queued)
+// setStorageState adds the state of the node's devices and namespaces to the sample.
+func (s *Sample) setStorageState(now *Status) {
+	for _, d := range now.Devices {
+		s.UsedBytes += d.UsedBytes
+		s.DeviceQueued += int64(d.Queued)
 		if d.State == "failed" {
-			out.DevicesFailed++
+			s.DevicesFailed++
 		}
 	}
-	for name, load := range deviceLoads(s) {
-		for resource, us := range load.BusyUS {
-			key := name + "|" + resource
-			busy[key] = us
-			// A counter that decreased belongs to a restarted process.
-			if before, ok := t.busyUS[key]; ok && us >= before && since > 0 {
-				out.DevicePct = max(out.DevicePct, 100*float64(us-before)/float64(since.Microseconds()))
-			}
-		}
-	}
-	t.busyUS = busy
-	t.at = asked
-
-	for _, ns := range s.Namespaces {
-		out.StopWrites = out.StopWrites || ns.StopWrites
-		out.Evicted += int64(ns.Evicted)
+	for _, ns := range now.Namespaces {
+		s.StopWrites = s.StopWrites || ns.StopWrites
+		s.Evicted += int64(ns.Evicted)
 	}
 }

@@ -18,6 +18,7 @@ const minUseInterval = 250 * time.Millisecond
 type deviceUse struct {
 	baseline *Status
 	at       time.Time
+	busyPct  float64 // the latest utilization of the busiest device; negative if unknown
 }
 
 // fillSample adds the use of the node's devices since the baseline to out, if the baseline is from the
@@ -27,11 +28,12 @@ func (u *deviceUse) fillSample(s *Status, at time.Time, minInterval time.Duratio
 	since := at.Sub(u.at)
 	sameProcess := before != nil && before.Process.PID == s.Process.PID && s.Process.UptimeS >= before.Process.UptimeS
 	if sameProcess && since < minInterval {
+		out.DevicePct = u.busyPct
 		return
 	}
 
 	// A restart resets the counters, so the first status of a process is only a baseline.
-	u.baseline, u.at = s, at
+	*u = deviceUse{baseline: s, at: at, busyPct: -1}
 	if !sameProcess {
 		return
 	}
@@ -39,9 +41,12 @@ func (u *deviceUse) fillSample(s *Status, at time.Time, minInterval time.Duratio
 	earlier, loads := deviceLoads(before), deviceLoads(s)
 	for _, name := range slices.Sorted(maps.Keys(loads)) {
 		if earlier[name] != nil {
-			out.Devices = append(out.Devices, deviceUsage(earlier[name], loads[name], name, since))
+			use := deviceUsage(earlier[name], loads[name], name, since)
+			out.Devices = append(out.Devices, use)
+			u.busyPct = max(u.busyPct, use.BusyPct)
 		}
 	}
+	out.DevicePct = u.busyPct
 }
 
 // deviceLoads returns the I/O counters of a node's devices and logs, by their result.DeviceSample.Device.

@@ -44,16 +44,26 @@ func TestTheUseOfADeviceIsThatBetweenTwoLooks(t *testing.T) {
 	}
 }
 
+// A node counts a request's time when it ends, so a poll right after another can see more busy time than has passed.
+func TestADeviceIsNeverMoreThanFullyUtilized(t *testing.T) {
+	var use deviceUse
+	var out Sample
+	for poll := range uint64(2) {
+		load := &status.DeviceLoad{BusyUS: map[string]uint64{"writer": 20_000 * poll}}
+		s := &Status{Status: status.Status{Devices: []status.Device{{Path: "a", Load: load}}}}
+		use.fillSample(s, time.UnixMilli(int64(1000+poll)), 0, &out)
+	}
+	expect.Equal(t, "utilization", out.DevicePct, 100)
+}
+
 func TestALogIsSampledLikeADevice(t *testing.T) {
 	var use deviceUse
-	var busy deviceBusyTimes
 	var out Sample
 	for second := range uint64(2) {
 		load := &status.DeviceLoad{Reads: 10 * second, Syncs: 500 * second, BusyUS: map[string]uint64{"writer": 9e5 * second}}
 		s := &Status{Status: status.Status{Namespaces: []status.Namespace{{Name: "a", Log: &status.Device{Load: load}}}}}
 		at := time.Unix(int64(1000+second), 0)
 		use.fillSample(s, at, minUseInterval, &out)
-		busy.fillSample(s, at, &out.NodeSample)
 	}
 	if len(out.Devices) != 1 {
 		t.Fatalf("%d devices, want the log", len(out.Devices))

@@ -105,7 +105,6 @@ type nodeState struct {
 	cpuSampledAt   time.Time
 	cpuPct         float64 // the CPU use computed at cpuSampledAt; negative if unknown
 	pid            int
-	deviceBusy     deviceBusyTimes
 	deviceUse      deviceUse
 }
 
@@ -296,7 +295,7 @@ func (w *Watcher) fillSample(state *nodeState, pid int, minInterval time.Duratio
 	if pid == 0 { // there is no local process to sample
 		out.setReportedUse(previous, s)
 	}
-	state.deviceBusy.fillSample(s, out.At, &out.NodeSample)
+	out.setStorageState(s)
 	state.deviceUse.fillSample(s, out.At, minInterval, out)
 	w.sampleProcess(state, pid, minInterval, &out.NodeSample)
 	if s.shards != nil {
