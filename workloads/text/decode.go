@@ -95,6 +95,15 @@ func toUTF8(b []byte) ([]byte, error) {
 	return decodeWindows1252(b)
 }
 
+// isUnicode reports whether toUTF8 decodes b without assuming a code page.
+func isUnicode(b []byte) bool {
+	if utf8.Valid(b) || detectUTF16(b) != nil {
+		return true
+	}
+	_, hasMark, _ := applySignature(b)
+	return hasMark
+}
+
 // detectUTF16 recognizes UTF-16 without a byte-order mark by its first character. Every supported format starts with
 // an ASCII character, of which only the high byte is zero.
 func detectUTF16(b []byte) encoding.Encoding {

@@ -3,8 +3,8 @@
 // UTF-8 with line feeds. It is not used for binary files or for files that the programs write
 // for themselves.
 //
-// A file that is not Unicode is read as Windows-1252. Binary files and mixed encodings are rejected
-// with the reason.
+// A file that is not Unicode is read as Windows-1252, with a warning. Binary files and mixed encodings
+// are rejected with the reason.
 //
 // Start reading at Read, then Decode.
 package text
@@ -56,7 +56,19 @@ func DisplayName(path string) string {
 // Read returns the decoded text of the file at path, or of standard input when path is "-". It reads at
 // most limit bytes and rejects a longer file. Errors begin with the file's name; the error for a
 // missing file wraps fs.ErrNotExist.
-func Read(path string, limit int64) ([]byte, error) { return readDecoded(path, limit, Decode) }
+//
+// The bytes of a file do not show its code page, so Read warns on standard error when it assumes one. No caller can
+// then misread a file silently.
+func Read(path string, limit int64) ([]byte, error) {
+	return readDecoded(path, limit, func(raw []byte) ([]byte, error) {
+		b, err := Decode(raw)
+		if err == nil && !isUnicode(raw) {
+			fmt.Fprintf(os.Stderr, "warning: %v\n", &Error{File: DisplayName(path), Line: errorAt(raw, firstInvalidOffset(raw), "").Line,
+				Text: "this is not UTF-8, so it is read as Windows-1252; if it has another code page, save it as UTF-8"})
+		}
+		return b, err
+	})
+}
 
 // ReadVerbatim is like Read, for a file whose bytes are data. It decodes the file only if it has a byte-order mark.
 func ReadVerbatim(path string, limit int64) ([]byte, error) {

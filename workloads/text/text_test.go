@@ -249,3 +249,26 @@ func TestAFileNameIsOneElementOfAPath(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAssumedCodePageIsNamed(t *testing.T) {
+	t.Chdir(t.TempDir())
+	defer func(stderr *os.File) { os.Stderr = stderr }(os.Stderr)
+	for content, want := range map[string]string{
+		"a: 1\nname: \xcf\xf0\xe8\xe2\xe5\xf2\n": "warning: w.yaml:2: this is not UTF-8, so it is read as Windows-1252", // Привет in Windows-1251
+		"name: Привет\n":                         "",
+		"\xff\xfea\x00\xfc\x00":                  "",
+		"a\x00\xfc\x00":                          "",
+	} {
+		var createErr error
+		os.Stderr, createErr = os.Create("stderr")
+		writeErr := os.WriteFile("w.yaml", []byte(content), 0o600)
+		_, readErr := Read("w.yaml", 100)
+		warning, err := os.ReadFile("stderr")
+		if err := errors.Join(createErr, writeErr, readErr, err, os.Stderr.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if got, _, _ := strings.Cut(string(warning), ";"); got != want {
+			t.Errorf("%q: warning %q, want %q", content, got, want)
+		}
+	}
+}
