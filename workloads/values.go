@@ -35,7 +35,7 @@ var (
 	// columnNamesPattern matches a line that consists of several names, as the header of a table does.
 	columnNamesPattern = regexp.MustCompile(`^ *"?\pL[\w .-]*"?( *[,;\t] *"?\pL[\w .-]*"?)+[,;\t ]*$`)
 	// valueColumnPattern matches the usual names of the columns of keys and values.
-	valueColumnPattern = regexp.MustCompile(`(?i)(^|[,;\t]) *"?(keys?|values?|data|payload)"? *([,;\t]|$)`)
+	valueColumnPattern = regexp.MustCompile(`(?i)(^|[,;\t]) *"?(id|keys?|values?|data|payload)"? *([,;\t]|$)`)
 )
 
 // ValueFile holds the values from a user's file.

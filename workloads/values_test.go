@@ -83,6 +83,7 @@ func TestATableIsNeverReadAsLines(t *testing.T) {
 	for content, isRejected := range map[string]bool{
 		"key,value\nk,ab\n":             true,
 		"id;name\n1;Ada\n":              true,
+		"id,name\nab,Ada\n":             true,
 		"Key\tData\nk\tab\n":            true,
 		"Export\n" + importHeader + row: true,
 		strings.Replace(importHeader, "key, data", "data, key", 1) + row: true,

@@ -64,6 +64,7 @@ type textParser struct {
 func parseText(text []byte) (_ *document, notes []string, _ error) {
 	p := &textParser{doc: &document{isText: true}, headers: map[string]options{}}
 	for i, line := range strings.Split(string(text), "\n") {
+		line = strings.TrimLeft(line, "> ") // a mail or a forum quotes its lines
 		p.readLine(strings.Join(strings.Fields(line), " "))
 		if p.err != nil {
 			return nil, nil, fmt.Errorf("line %d: %w", i+1, p.err)

@@ -107,6 +107,7 @@ func TestTheTextOutputShowsOnlyWhatItProves(t *testing.T) {
 		expect.Equal(t, "a note with "+want, slices.ContainsFunc(r.Notes, func(n string) bool { return strings.Contains(n, want) }), true)
 	}
 	results := oldText[strings.Index(oldText, "a: (groupid"):]
+	hasNote(strings.ReplaceAll("\n"+oldText, "\n", "\n> "), "is rounded")
 	hasNote(oldText+oldText, "holds 2 runs")
 	hasNote(oldText+results, "is rounded") // --status-interval
 	hasNote(oldText[:strings.Index(oldText, "Run status")], "jobs may be missing")

@@ -34,8 +34,12 @@ type ycsbConverter struct {
 	err            error
 }
 
-// ycsbLinePattern matches a line that sets one of YCSB's properties.
-var ycsbLinePattern = regexp.MustCompile(`(?im)^\s*(` + strings.Join(knownProperties, "|") + `)\s*=`)
+// ErrNoRecordCount rejects a workload of YCSB that lacks only its number of records.
+var ErrNoRecordCount = errors.New("no number of records: add recordcount=N, which YCSB may have received on its command line")
+
+// ycsbLinePattern matches a line that sets one of YCSB's properties. Java also accepts a colon, as in YAML, so that
+// counts only after names which no other file has.
+var ycsbLinePattern = regexp.MustCompile(`(?im)^\s*((` + strings.Join(knownProperties, "|") + `)\s*=|(record|operation)count\s*:)`)
 
 // IsYCSB reports whether a file looks like a workload of YCSB, whose own files have no extension.
 func IsYCSB(name string, text []byte) bool {
@@ -43,6 +47,7 @@ func IsYCSB(name string, text []byte) bool {
 }
 
 // YCSBProperties converts a workload of YCSB (CoreWorkload) or go-ycsb. YCSB's defaults apply to missing properties.
+// With ErrNoRecordCount, the workload and the notes are otherwise complete.
 func YCSBProperties(name string, text []byte) (*workloads.Workload, []Note, error) {
 	list, err := parseProperties(name, text)
 	if err != nil {
@@ -74,7 +79,7 @@ func YCSBProperties(name string, text []byte) (*workloads.Workload, []Note, erro
 	}
 	y.convertRunDefaults(&w.Test)
 	if w.Records == 0 && y.err == nil {
-		y.err = fmt.Errorf("%s: no number of records: add recordcount=N, which YCSB may have received on its command line", name)
+		y.err = fmt.Errorf("%s: %w", name, ErrNoRecordCount)
 	}
 
 	// Each property that no step has read gets one note, even if the file repeats it.

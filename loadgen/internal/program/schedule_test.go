@@ -178,6 +178,9 @@ func TestRunTakesAYCSBFile(t *testing.T) {
 	}
 	f(mix+"recordcount=300\n", 300)
 	f(mix, 50, "--set", "records=50")
+	f(mix+"# recordcount is given with -p\n", 50, "--set", "records=50")
+	f(mix+"recordcount=0\n", 50, "--set", "records=50")
+	f(strings.ReplaceAll(mix+"recordcount=300\n", "=", ": "), 300)
 }
 
 func TestAMemtierLineImportsItsData(t *testing.T) {

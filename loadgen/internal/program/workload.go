@@ -1,7 +1,6 @@
 package program
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -56,14 +55,13 @@ func (o *options) loadWorkload(name string, overrides []string) error {
 
 // useYCSB converts a workload file of YCSB.
 func (o *options) useYCSB(file string, b []byte, setsRecords bool) error {
-	// YCSB often gets the number of records on its command line. --set then replaces this placeholder.
-	if setsRecords && !bytes.Contains(bytes.ToLower(b), []byte("recordcount")) {
-		b = append(b, "\nrecordcount=1000\n"...)
-	}
 	w, notes, err := convert.YCSBProperties(file, b)
 	o.Workload = w
 	for _, n := range notes {
 		o.notes = append(o.notes, file+": "+n.String())
+	}
+	if setsRecords && errors.Is(err, convert.ErrNoRecordCount) {
+		return nil // YCSB, too, often gets that number on its command line
 	}
 	return err
 }
