@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"math"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"headroom/loadgen/hlog"
+	"headroom/workloads/display"
 )
 
 // The raw files from which only the summary of a run is computed.
@@ -230,6 +232,26 @@ func FileAt(dir, name string) (File, error) {
 	h := sha256.New()
 	n, err := io.Copy(h, f)
 	return File{Name: name, Bytes: n, SHA256: hex.EncodeToString(h.Sum(nil))}, err
+}
+
+// Check returns an error that says how the file in the run folder dir differs from f, or nil.
+func (f File) Check(dir string) error {
+	switch now, err := FileAt(dir, f.Name); {
+	case now == f:
+		return nil
+	case errors.Is(err, os.ErrNotExist):
+		return fmt.Errorf("%s is missing", f.Name)
+	case err != nil:
+		return fmt.Errorf("%s cannot be read (%w)", f.Name, err)
+	case now.Bytes < f.Bytes:
+		return fmt.Errorf("%s is cut short, to %s of %s bytes", f.Name, display.Count(now.Bytes), display.Count(f.Bytes))
+	}
+	return fmt.Errorf("%s has changed since the run", f.Name)
+}
+
+// IsDescriptive reports whether no figure depends on the file.
+func (f File) IsDescriptive() bool {
+	return f.Name == workloadFile || (path.Dir(f.Name) == nodesDir && path.Ext(f.Name) != ".csv")
 }
 
 // Audits reads audit.csv. Like the methods below, it returns os.ErrNotExist if the run folder lacks the file.

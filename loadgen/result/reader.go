@@ -38,8 +38,9 @@ type Run struct {
 // ErrNoRun is wrapped by the error that Open returns for a directory that is not a run folder.
 var ErrNoRun = errors.New("is not a run folder: it has no " + runFile)
 
-// Open reads a run folder with the figures that run.json records, and fails if a file is corrupt. It needs run.json
-// and series.csv. Programs that show a run use summary.Open, which also accepts incomplete and damaged folders.
+// Open reads a run folder with the figures that run.json records. It needs run.json and series.csv, and fails if a file
+// other than an interval log is corrupt or differs from its checksum. Programs that show a run use summary.Open, which
+// also accepts incomplete and damaged folders.
 func Open(dir string) (*Run, error) {
 	s, err := ReadSummary(dir)
 	if err != nil {
@@ -48,6 +49,15 @@ func Open(dir string) (*Run, error) {
 	r := ReadRaw(dir, s)
 	if len(r.Problems) > 0 {
 		return nil, r.Problems[0]
+	}
+
+	for _, f := range s.Files {
+		if f.IsDescriptive() || filepath.Ext(f.Name) == ".hlog" {
+			continue
+		}
+		if err := f.Check(dir); err != nil {
+			return nil, fmt.Errorf("run folder %s is damaged: %w", dir, err)
+		}
 	}
 	return r, nil
 }

@@ -138,6 +138,22 @@ func TestOpenExplainsWhyAFolderIsInvalid(t *testing.T) {
 	}
 }
 
+// A file that is cut at the end of a line is still valid CSV.
+func TestOpenRejectsAFileThatLostLines(t *testing.T) {
+	w := newWriter(t)
+	w.WriteNodeSample("n", NodeSample{Up: true})
+	w.WriteNodeLog("n", []byte("a"))
+	w.WriteSummary(&Summary{Format: Format})
+	must(t, w.Close(), os.Remove(filepath.Join(w.Dir(), "nodes/n.log")))
+	_, err := Open(w.Dir())
+	must(t, err)
+
+	must(t, os.WriteFile(filepath.Join(w.Dir(), "nodes/n.csv"), []byte(strings.Join(nodeHeader, ",")+"\n"), 0o600))
+	if _, err := Open(w.Dir()); err == nil || !strings.Contains(err.Error(), "nodes/n.csv is cut short") {
+		t.Errorf("Open = %v, want an error that names the file", err)
+	}
+}
+
 func TestPercentilesCountFailedAsInfinite(t *testing.T) {
 	h := NewHistogram()
 	if err := h.RecordValues(1_000_000, 98_000); err != nil {

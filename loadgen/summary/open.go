@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"path"
 	"slices"
 
 	"headroom/loadgen/result"
@@ -91,33 +90,16 @@ func checkFiles(dir string, s *result.Summary) (list []result.Verdict) {
 		return []result.Verdict{result.RuleData.Undecidedf("run.json lists no raw files, so nothing supports its figures")}
 	}
 
-	for _, was := range s.Files {
-		var state string
-		switch now, err := result.FileAt(dir, was.Name); {
-		case now == was:
-			continue
-		case errors.Is(err, fs.ErrNotExist):
-			state = "is missing"
-		case err != nil:
-			state = fmt.Sprintf("cannot be read (%v)", err)
-		case now.Bytes < was.Bytes:
-			state = fmt.Sprintf("is cut short, to %s of %s bytes", display.Count(now.Bytes), display.Count(was.Bytes))
+	for _, f := range s.Files {
+		switch err := f.Check(dir); {
+		case err == nil:
+		case f.IsDescriptive():
+			list = append(list, result.RuleData.Verdictf(result.Warn, "%v", err))
 		default:
-			state = "has changed since the run"
-		}
-
-		if isDescriptive(was.Name) {
-			list = append(list, result.RuleData.Verdictf(result.Warn, "%s %s", was.Name, state))
-		} else {
-			list = append(list, result.RuleData.Undecidedf("%s %s, so the figures are as run.json records them, unchecked", was.Name, state))
+			list = append(list, result.RuleData.Undecidedf("%v, so the figures are as run.json records them, unchecked", err))
 		}
 	}
 	return list
-}
-
-// isDescriptive reports whether no figure depends on a file.
-func isDescriptive(name string) bool {
-	return name == "workload.yaml" || (path.Dir(name) == "nodes" && path.Ext(name) != ".csv")
 }
 
 // unreadable returns a verdict for each problem. The files of an incomplete run may end in the middle of a line, so
