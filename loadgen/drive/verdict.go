@@ -217,11 +217,11 @@ func (v *verdictBuilder) checkSLO() {
 		case result.Undecided:
 			level, outcome = result.Fail, v.explainUndecided(t)
 		}
-		v.add(result.RuleSLO, level, "%s <= %.4g ms %s: %d of %d operations were slower, %d allowed%s",
+		v.add(result.RuleSLO, level, "%s <= %.7g ms %s: %d of %d operations were slower, %d allowed%s",
 			name, t.Limit.LatencyUS/1000, outcome, t.OverLimit, t.Samples, t.Limit.AllowedOverLimit(t.Samples), v.summary.LimitScope())
 		added := &v.verdicts[len(v.verdicts)-1]
 		added.Undecided = t.Outcome == result.Undecided
-		added.Check = fmt.Sprintf("%s <= %.4g ms", name, t.Limit.LatencyUS/1000)
+		added.Check = fmt.Sprintf("%s <= %.7g ms", name, t.Limit.LatencyUS/1000)
 	}
 }
 

@@ -56,7 +56,7 @@ func (t *Trial) evaluatePeriod(p result.Period, r *drive.Report, limits []result
 			continue
 		}
 
-		v := result.RuleSLO.Verdictf(result.Fail, "%s <= %.4g ms missed: %d of %d operations were slower, %d allowed",
+		v := result.RuleSLO.Verdictf(result.Fail, "%s <= %.7g ms missed: %d of %d operations were slower, %d allowed",
 			l.Percentile, l.LatencyUS/1000, slow, samples, allowed)
 		if pausesExplain(l, slow-allowed, samples, result.Period{From: p.From, To: end}, r.Timeline) {
 			v = result.RuleGeneratorLimited.Undecidedf("pauses of the generator can explain why %s", v.Text)

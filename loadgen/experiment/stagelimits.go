@@ -49,7 +49,7 @@ func (l StageLimit) String() string {
 		return fmt.Sprintf("errors <= %.4g %%", 100*l.errors.errorShare())
 	}
 	name := strings.TrimPrefix(l.latency.Op+"."+l.latency.Percentile, ".")
-	return fmt.Sprintf("%s <= %.4g ms", name, l.latency.LatencyUS/1000)
+	return fmt.Sprintf("%s <= %.7g ms", name, l.latency.LatencyUS/1000)
 }
 
 // stages returns the parts of the measured phase that have their own results.
