@@ -2,6 +2,7 @@ package runs
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -103,9 +104,10 @@ func TestEveryFigureOfARunHasLabelsApart(t *testing.T) {
 			for i := range 30 {
 				s.Faults = append(s.Faults, result.Fault{AtSec: float64(i), Action: "kill", Node: prefix})
 			}
-			s.Operations[prefix+"op"] = s.Operations["get"]
-			s.Stages.Operations[prefix+"op"] = s.Stages.Operations["get"]
 		}, nil)
+		s := &f.Run.Summary
+		s.Operations[prefix+"op"] = s.Operations["get"]
+		s.Stages.Operations[prefix+"op"] = s.Stages.Operations["get"]
 		nodes, devices := f.Run.Nodes["node1"], f.Run.Devices["node1"]
 		row := f.NodeRows[0]
 		f.Run.Nodes, f.Run.Devices, f.NodeRows = map[string][]result.NodeSample{}, map[string][]result.DeviceSample{}, nil
@@ -245,9 +247,8 @@ func TestHeadingsAreInOrder(t *testing.T) {
 
 func TestNamesOfARunAreEscaped(t *testing.T) {
 	evil := `</style></title></text><script>alert("x")</script>'`
-	text := html(t, sampleFacts(t, func(s *result.Summary) {
+	f := sampleFacts(t, func(s *result.Summary) {
 		s.ID, s.Target, s.Workload.Name, s.Command = evil, address.MaskedAddress(evil), evil, []string{evil}
-		s.Operations[evil] = result.Operation{Count: 1}
 		for i := range s.Faults {
 			s.Faults[i].Node, s.Faults[i].Action = evil, evil
 		}
@@ -258,7 +259,10 @@ func TestNamesOfARunAreEscaped(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, "workload.yaml"), []byte(evil), 0o644); err != nil {
 			t.Fatal(err)
 		}
-	}))
+	})
+	f.Run.Summary.Operations[evil] = result.Operation{Count: 1} // opening the run replaces the operations of run.json
+
+	text := html(t, f)
 	for _, bad := range []string{"<script>alert", "</text><", `alert("x")`} {
 		if i := strings.Index(text, bad); i >= 0 {
 			t.Errorf("%q reaches the page: %s", bad, text[max(0, i-80):i+40])
@@ -288,6 +292,16 @@ func TestDamagedRunsSayWhatIsMissing(t *testing.T) {
 			}
 		}
 	}
+	// With matching checksums, only the content shows the damage.
+	writeSeries := func(text string) func(string) {
+		return func(dir string) {
+			write("series.csv", text)(dir)
+			files, err := result.Files(dir)
+			if err := errors.Join(err, sample.EditSummary(dir, func(s *result.Summary) { s.Files = files })); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
 	header := "t_s,op,offered,ok,failed,in_doubt,not_found,response_p50_us,response_p90_us,response_p99_us,response_max_us,service_p99_us,lateness_p99_us\n"
 	bare := func(s *result.Summary) {
 		*s = result.Summary{Format: result.Format}
@@ -302,11 +316,12 @@ func TestDamagedRunsSayWhatIsMissing(t *testing.T) {
 		{"no logs", nil, remove("*.hlog"), "no interval log"},
 		{"no nodes", nil, remove("nodes/*.csv"), "No node was sampled"},
 		{"log is garbage", nil, write("get-response.hlog", "not a log\nx,y,z\n"), "get-response.hlog"},
-		{"series is garbage", nil, write("series.csv", "a,b\n\"1"), "series.csv is corrupt"},
-		{"series is empty", nil, write("series.csv", ""), "series.csv has no header"},
-		{"numbers that are none", nil, write("series.csv", header+"0,get,NaN,1,x,0,0,NaN,-Inf,+Inf,nan,,\n9223372036854775807,get,1,1,1,1,1,1,1,1,1,1,1\n"), "series.csv is corrupt"},
-		{"clock steps back", nil, write("series.csv", header+"5,get,9,9,0,0,0,1,1,1,1,1,1\n3,get,9,9,0,0,0,1,1,1,1,1,1\n-7,get,9,9,0,0,0,1,1,1,1,1,1\n"), "no steady state"},
-		{"one sample", nil, write("series.csv", header+"0,get,1,1,0,0,0,250,250,250,250,240,3\n"), "no steady state"},
+		{"series is cut", nil, write("series.csv", header), "series.csv is cut short"},
+		{"series is garbage", nil, writeSeries("a,b\n\"1"), "series.csv: header is"},
+		{"series is empty", nil, writeSeries(""), "series.csv: header: EOF"},
+		{"numbers that are none", nil, writeSeries(header+"0,get,x,1,NaN,0,0,NaN,-Inf,+Inf,nan,,\n9223372036854775807,get,1,1,1,1,1,1,1,1,1,1,1\n"), "series.csv:2: column 3"},
+		{"clock steps back", nil, writeSeries(header+"5,get,9,9,0,0,0,1,1,1,1,1,1\n3,get,9,9,0,0,0,1,1,1,1,1,1\n-7,get,9,9,0,0,0,1,1,1,1,1,1\n"), "the raw data is not whole"},
+		{"one sample", nil, writeSeries(header+"0,get,1,1,0,0,0,250,250,250,250,240,3\n"), "but series.csv counts 1"},
 		{"all failed", func(s *result.Summary) {
 			inf := result.Percentiles{Samples: 50, Infinite: []string{"p50", "p90", "p99", "max"}}
 			s.Operations = map[string]result.Operation{"get": {Count: 50, Failed: 50, Response: inf, Service: inf}}

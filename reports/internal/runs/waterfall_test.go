@@ -42,8 +42,10 @@ func TestAWaterfallThatCannotBeDrawnSaysWhy(t *testing.T) {
 	testmark.Slow(t)
 	says := func(want string, change func(*result.Summary)) {
 		t.Helper()
+		f := sampleFacts(t, nil, nil)
+		change(&f.Run.Summary) // opening the run would undo a change to run.json
 		var b bytes.Buffer
-		if err := page.WriteMarkdown(&b, Document(sampleFacts(t, change, nil))); err != nil {
+		if err := page.WriteMarkdown(&b, Document(f)); err != nil {
 			t.Fatal(err)
 		}
 		if !strings.Contains(b.String(), want) {
@@ -51,7 +53,7 @@ func TestAWaterfallThatCannotBeDrawnSaysWhy(t *testing.T) {
 		}
 	}
 	says("No operation was traced", func(s *result.Summary) { s.Stages = nil })
-	says("Too few samples for a breakdown of p99", nil)
+	says("Too few samples for a breakdown of p99", func(*result.Summary) {})
 	says("Too few samples for a breakdown of the median or of p99", func(s *result.Summary) {
 		s.Stages.Operations = map[string]result.StageSummary{"get": {SamplingInterval: 1000, SampledOps: 9, OpsWithStages: 0}}
 	})
