@@ -56,6 +56,8 @@ type Document struct {
 	Lead  string // the result in one sentence, or empty
 	Stamp string // the verdict in a few words, or empty
 	Tone  Tone   // the color of the stamp
+	// Caveat says which data is missing, or is empty. A plot or a table that is exported alone must repeat it.
+	Caveat string
 	// Served is set for a page of headroom-reports serve.
 	Served *Served
 	// Answer precedes Lead. It is the result of a report that needs more than one sentence.

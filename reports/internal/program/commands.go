@@ -23,6 +23,8 @@ type options struct {
 	gateOn                  []string
 	listenAddr              string
 	plot, table             string
+
+	stderr io.Writer
 }
 
 func (o *options) newFlagSet() *pflag.FlagSet {
@@ -54,7 +56,10 @@ func makeWithFlags(run func(words []string, o options, out io.Writer) error, fla
 		for _, name := range flags {
 			f.AddFlag(all.Lookup(name))
 		}
-		return func(_ context.Context, c *command.Invocation) error { return run(c.Args, o, c.Out) }
+		return func(_ context.Context, c *command.Invocation) error {
+			o.stderr = c.Err
+			return run(c.Args, o, c.Out)
+		}
 	}
 }
 

@@ -133,6 +133,9 @@ func TestEveryOutputHasTheSameFiguresOrSaysWhatIsMissing(t *testing.T) {
 				}
 			}
 
+			if out, _ := outputOf("show", "after", "operations"); strings.HasPrefix(out, "warning: ") != (onTop != "") {
+				t.Errorf("an exported table must come with a warning only if data is missing:\n%s", out)
+			}
 			if out, code := outputOf("verify", "after"); code == 0 || !strings.Contains(strings.ToLower(out), onTop) {
 				t.Errorf("verify exits %d, and must fail and name %q:\n%s", code, onTop, out)
 			}
@@ -154,5 +157,28 @@ func TestEveryOutputHasTheSameFiguresOrSaysWhatIsMissing(t *testing.T) {
 			name, err := damage(r, "after", files)
 			return name, "Damaged data", err
 		})
+	}
+}
+
+func TestAnExportedPlotSaysWhatIsMissing(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "run")
+	plot := func() []byte {
+		out, code := outputOf("show", dir, "throughput", "-o", dir+".svg")
+		picture, err := os.ReadFile(dir + ".svg")
+		if code != 0 || err != nil {
+			t.Fatalf("exit code %d, %v: %s", code, err, out)
+		}
+		return picture
+	}
+	if err := os.CopyFS(dir, os.DirFS(writeSmallRun(t))); err != nil {
+		t.Fatal(err)
+	}
+
+	intact := plot()
+	if err := os.Remove(filepath.Join(dir, "op01-service.hlog")); err != nil { // the plot does not use it
+		t.Fatal(err)
+	}
+	if len(plot()) <= len(intact) {
+		t.Error("the plot of a damaged run has no longer caption than that of an intact one")
 	}
 }

@@ -79,6 +79,7 @@ func writeDocument(d *page.Document, output string, out io.Writer) error {
 type plotOptions struct {
 	output       string // a file or a directory
 	narrow, dark bool
+	caveat       string // precedes each caption
 }
 
 // exportPlots exports the named plots, or all plots if there are no names.
@@ -94,6 +95,8 @@ func exportPlots(d *page.Document, names []string, p plotOptions, out io.Writer)
 	if len(names) == 0 {
 		list = d.Figures()
 	}
+
+	p.caveat = d.Caveat
 
 	// --out names a file if one file can hold the plots, and otherwise a directory.
 	dir := p.output
@@ -127,7 +130,7 @@ func isDir(path string) bool {
 func (p plotOptions) write(path string, out io.Writer, figures ...*page.Figure) error {
 	var pics chart.Pictures
 	for _, f := range figures {
-		pic := chart.ExportedFigure{Figure: f.Wide, Caption: f.Caption, Dark: p.dark}
+		pic := chart.ExportedFigure{Figure: f.Wide, Caption: strings.TrimSpace(p.caveat + " " + f.Caption), Dark: p.dark}
 		if p.narrow {
 			pic.Figure = f.Narrow
 		}

@@ -10,6 +10,7 @@ import (
 	"headroom/reports/loadtest"
 	"headroom/reports/page"
 	"headroom/workloads/command"
+	"headroom/workloads/display"
 )
 
 const showHelp = "Without -o, the result is printed as text. The extension of -o selects the format:\n\n" +
@@ -32,6 +33,10 @@ func runShow(words []string, o options, out io.Writer) error {
 	d, err := loadDocument(path)
 	if err != nil {
 		return err
+	}
+
+	if len(names) > 0 && d.Caveat != "" { // a CSV file has no place for it
+		fmt.Fprintln(o.stderr, "warning: "+display.Printable(d.Caveat))
 	}
 
 	format := extension(o.output)

@@ -26,14 +26,8 @@ func runVerify(words []string, o options, out io.Writer) error {
 		printVerification(r, o.listAll, out)
 	}
 
-	bad := r.Count(recompute.StateDiffers)
-	if bad > 0 {
-		verb := "do"
-		if bad == 1 {
-			verb = "does"
-		}
-		return command.TargetMissedf("target not met: %s of run.json %s not follow from the raw files of %s",
-			display.Plural(bad, "figure"), verb, dir)
+	if r.Count(recompute.StateDiffers) > 0 {
+		return command.TargetMissedf("target not met: the results in run.json do not follow from the raw files of %s", dir)
 	}
 	return nil
 }
@@ -73,4 +67,7 @@ func printVerification(r *recompute.Report, all bool, out io.Writer) {
 		}
 	}
 	fmt.Fprintln(out, " (--all lists them)")
+	if n := r.Count(recompute.StateDiffers) - r.Numbers[recompute.StateDiffers]; n > 0 {
+		fmt.Fprintf(out, "%s in checksums, files and other fields\n", display.Plural(n, "further difference"))
+	}
 }

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"fmt"
 	"slices"
 
 	"headroom/loadgen/outage"
@@ -77,6 +78,13 @@ func HasRule(list []result.Verdict, rule result.Rule) bool {
 func Conclude(d *page.Document, status Status, checks []result.Verdict) {
 	d.Stamp = string(status)
 	d.Tone = status.Tone()
+	for _, v := range checks {
+		if v.Rule == result.RuleIncomplete {
+			d.Caveat = fmt.Sprintf("%s: %s.", incomplete, v.Text)
+		} else if v.Rule == result.RuleData && v.Undecided {
+			d.Caveat = fmt.Sprintf("%s: %s.", damaged, v.Text)
+		}
+	}
 
 	isFailoverGate := outage.HasProofs(checks)
 	var causes, limits, undecided, passed, notes []result.Verdict
