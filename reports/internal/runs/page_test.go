@@ -319,9 +319,9 @@ func TestDamagedRunsSayWhatIsMissing(t *testing.T) {
 		{"series is cut", nil, write("series.csv", header), "series.csv is cut short"},
 		{"series is garbage", nil, writeSeries("a,b\n\"1"), "series.csv: header is"},
 		{"series is empty", nil, writeSeries(""), "series.csv: header: EOF"},
-		{"numbers that are none", nil, writeSeries(header+"0,get,x,1,NaN,0,0,NaN,-Inf,+Inf,nan,,\n9223372036854775807,get,1,1,1,1,1,1,1,1,1,1,1\n"), "series.csv:2: column 3"},
-		{"clock steps back", nil, writeSeries(header+"5,get,9,9,0,0,0,1,1,1,1,1,1\n3,get,9,9,0,0,0,1,1,1,1,1,1\n-7,get,9,9,0,0,0,1,1,1,1,1,1\n"), "the raw data is not whole"},
-		{"one sample", nil, writeSeries(header+"0,get,1,1,0,0,0,250,250,250,250,240,3\n"), "but series.csv counts 1"},
+		{"numbers that are none", nil, writeSeries(header + "0,get,x,1,NaN,0,0,NaN,-Inf,+Inf,nan,,\n9223372036854775807,get,1,1,1,1,1,1,1,1,1,1,1\n"), "series.csv:2: column 3"},
+		{"clock steps back", nil, writeSeries(header + "5,get,9,9,0,0,0,1,1,1,1,1,1\n3,get,9,9,0,0,0,1,1,1,1,1,1\n-7,get,9,9,0,0,0,1,1,1,1,1,1\n"), "the raw data is not whole"},
+		{"one sample", nil, writeSeries(header + "0,get,1,1,0,0,0,250,250,250,250,240,3\n"), "but series.csv counts 1"},
 		{"all failed", func(s *result.Summary) {
 			inf := result.Percentiles{Samples: 50, Infinite: []string{"p50", "p90", "p99", "max"}}
 			s.Operations = map[string]result.Operation{"get": {Count: 50, Failed: 50, Response: inf, Service: inf}}
