@@ -24,10 +24,19 @@ const maxTitleRows = 20
 // spreadsheets put on the clipboard.
 var cellSeparators = []rune{',', ';', '\t'}
 
+// dialect is one way to read a table.
+type dialect struct {
+	sep         rune
+	hasComments bool // false for a table whose first column has a name such as "#"
+}
+
+// failedFormulaPattern matches what a spreadsheet saves for a formula that failed, such as #N/A or #REF!. It is no comment.
+var failedFormulaPattern = regexp.MustCompile(`(?m)^#(N/A|NV\b|[A-Z/0]+[!?])`)
+
 // ParseTable parses decoded text as a table that a spreadsheet saved. The header is the first row with a cell named
 // column, in any case; title rows may precede it. Empty rows, unnamed trailing columns and lines that start with "#"
-// are omitted. The first row returned is the header, in lower case and with "_" for spaces. The caller must check
-// that the other rows have the header's length. Errors are of type *Error, without File.
+// are omitted, unless the only header is such a line. The first row returned is the header, in lower case and with
+// "_" for spaces. The caller must check that the other rows have the header's length. Errors are of type *Error, without File.
 func ParseTable(b []byte, column string) ([]Row, error) {
 	rows, err := ParseRows(b, column)
 	if i := slices.IndexFunc(rows, func(r Row) bool { return r.Err != nil }); i >= 0 {
@@ -38,8 +47,16 @@ func ParseTable(b []byte, column string) ([]Row, error) {
 
 // ParseRows is like ParseTable, but leaves a fault that affects only one line below the header in Row.Err.
 func ParseRows(b []byte, column string) ([]Row, error) {
-	for _, sep := range cellSeparators {
-		rows, quoteErrors := splitCells(b, sep)
+	var dialects []dialect
+	for _, hasComments := range []bool{true, false} {
+		for _, sep := range cellSeparators {
+			dialects = append(dialects, dialect{sep, hasComments})
+		}
+	}
+
+	b = failedFormulaPattern.ReplaceAll(b, []byte(" $0")) // csv.Reader takes no indented line for a comment
+	for _, d := range dialects {
+		rows, quoteErrors := splitCells(b, d)
 		at := slices.IndexFunc(rows, func(r Row) bool {
 			return slices.ContainsFunc(r.Cells, func(c string) bool { return strings.EqualFold(c, column) })
 		})
@@ -53,7 +70,7 @@ func ParseRows(b []byte, column string) ([]Row, error) {
 				return nil, &Error{Line: e.StartLine, Text: e.Err.Error()}
 			}
 		}
-		return normalizeRows(rows[at:], sep), nil
+		return normalizeRows(rows[at:], d.sep), nil
 	}
 	message := fmt.Sprintf("no header: want a line with the names of the columns, %q among them, and commas between them", column)
 	return nil, &Error{Text: message}
@@ -61,12 +78,14 @@ func ParseRows(b []byte, column string) ([]Row, error) {
 
 // splitCells splits b into rows of trimmed cells, and leaves out empty rows and comments. A row with a misplaced
 // quotation mark ends before that cell.
-func splitCells(b []byte, sep rune) (rows []Row, quoteErrors []*csv.ParseError) {
+func splitCells(b []byte, d dialect) (rows []Row, quoteErrors []*csv.ParseError) {
 	in := csv.NewReader(bytes.NewReader(b))
-	in.Comma = sep
-	in.Comment = '#'
+	in.Comma = d.sep
 	in.FieldsPerRecord = -1
-	in.TrimLeadingSpace = sep != '\t'
+	in.TrimLeadingSpace = d.sep != '\t'
+	if d.hasComments {
+		in.Comment = '#'
+	}
 
 	for {
 		cells, err := in.Read()
@@ -85,7 +104,8 @@ func splitCells(b []byte, sep rune) (rows []Row, quoteErrors []*csv.ParseError) 
 			cells[i] = strings.TrimSpace(cells[i])
 			used = used || cells[i] != ""
 		}
-		if used && !strings.HasPrefix(cells[0], "#") {
+		isComment := d.hasComments && strings.HasPrefix(cells[0], "#") && !failedFormulaPattern.MatchString(cells[0])
+		if used && !isComment {
 			rows = append(rows, Row{line, cells, nil})
 		}
 	}

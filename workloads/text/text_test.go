@@ -175,6 +175,23 @@ func TestTablesAreTheSameHoweverASpreadsheetSavedThem(t *testing.T) {
 	f("Our machines,,,,\n,,,,\n type , ram,price,note,\na , 32,1.5,\"x, y\",\n,,,,\nb,1200,0.25,,\n\"# a, comment\",,,,\n", 4)
 }
 
+func TestOnlyCommentsAreSkippedForTheirNumberSign(t *testing.T) {
+	f := func(in, want string) {
+		t.Helper()
+		rows, err := ParseTable([]byte(in), "type")
+		var got []string
+		for _, r := range rows {
+			got = append(got, strings.Join(r.Cells, " "))
+		}
+		if strings.Join(got, "|") != want || err != nil {
+			t.Errorf("%q: %q, want %q: %v", in, got, want, err)
+		}
+	}
+	f("#,type\n#1,a\n2,b\n", "# type|#1 a|2 b")
+	f("# old,type\ntype;ram\n#a;1\nb;2\n", "type ram|b 2")
+	f("type\tram\n#N/A\t1\n\"#DIV/0!\"\t2\n#NAME?\t3\n#NVMe\t4\n", "type ram|#N/A 1|#DIV/0! 2|#NAME? 3")
+}
+
 func TestTablesWithoutAHeaderAreRefused(t *testing.T) {
 	f := func(in, want string) {
 		t.Helper()
