@@ -39,9 +39,11 @@ func (pl *Planner) ToPlanCandidate(c *Candidate) planfile.Candidate {
 		return out // a rule rejected the candidate before any evaluation
 	}
 
-	state, resource, use := pl.Busiest(c)
-	out.BusiestResource = &planfile.Bottleneck{State: state.Key(), Resource: resource.Key(), Utilisation: numeric.FiniteOrNil(use)}
-	out.BusiestResource.Limit = pl.LimitOf(t, resource)
+	// A rule may also reject a given number of nodes before their load is computed.
+	if state, resource, use := pl.Busiest(c); use != 0 || c.Feasible {
+		out.BusiestResource = &planfile.Bottleneck{State: state.Key(), Resource: resource.Key(), Utilisation: numeric.FiniteOrNil(use)}
+		out.BusiestResource.Limit = pl.LimitOf(t, resource)
+	}
 	out.DeviceBytesPerNode = c.Loads.onDeviceBytes
 	if pl.Req.KnowsData() {
 		out.BytesPerNode = c.Loads.storedBytes
