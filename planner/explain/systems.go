@@ -26,21 +26,16 @@ func SummarizeSystem(p *planfile.Plan) planfile.System {
 		s.ChangeUSD, _ = BillChange(s.Recommended, today)
 	}
 	if today != nil {
-		s.Today, s.Busiest = new(*today), busiestToday(p, today)
+		s.Today, s.Busiest = new(*today), cmp.Or(knownBusiest(p, today), busiestWhenHealthy(p))
 	} else if stated := &p.Requirements.CurrentCluster; stated.Servers > 0 {
 		s.Today = &planfile.PlanOption{Servers: stated.Servers, Type: cmp.Or(stated.Type, planfile.UnnamedType)}
 	}
 	return s
 }
 
-// busiestToday returns the busiest resource of today's cluster, or nil. If the cluster lacks a replica or a known type, it
-// was not evaluated after a failure, so its use without one takes that place.
-func busiestToday(p *planfile.Plan, today *planfile.PlanOption) (b *planfile.Bottleneck) {
-	if b = knownBusiest(p, today); b != nil && *b.Utilisation > 0 {
-		return b
-	}
-
-	b = nil
+// busiestWhenHealthy returns the busiest resource of today's cluster without a failure, or nil. No more is known of a cluster
+// that lacks a replica or a known type.
+func busiestWhenHealthy(p *planfile.Plan) (b *planfile.Bottleneck) {
 	for _, r := range cmp.Or(p.Headroom, &planfile.Headroom{}).Resources {
 		if use := r.HealthyUtilization; use != nil && r.Origin != model.Default && (b == nil || *use > *b.Utilisation) {
 			b = &planfile.Bottleneck{State: planfile.Healthy.Key(), Resource: r.Resource, Utilisation: use}
@@ -136,6 +131,8 @@ func totalsText(all *planfile.Systems) string {
 	switch numNew := t.ByStatus[planfile.SystemNew]; {
 	case t.ByStatus[planfile.SystemFailed] == len(all.Rows):
 		return "No system could be planned."
+	case t.Changed == 0 && t.ByStatus[planfile.SystemInfeasible] > 0:
+		return "No cluster meets the requirements of " + display.Plural(t.ByStatus[planfile.SystemInfeasible], "system") + "."
 	case t.Changed == 0 && numNew > 0:
 		return "Start " + display.Plural(numNew, "new system") + "."
 	case t.Changed == 0:

@@ -53,6 +53,7 @@ func (o *options) planSystems(ctx context.Context, inputs []*systemInput, out io
 		row.Name, row.Source = text.Truncate(cmp.Or(in.name, "unnamed"), maxNameLen), in.source
 		rows, details[row] = append(rows, row), in.details
 	}
+	distinguishNames(rows)
 	all := planfile.NewSystems(rows)
 
 	if err := o.writeSystems(all, details); err != nil {
@@ -91,6 +92,21 @@ func (in *systemInput) plan(ctx context.Context, defaults []flagValue) error {
 	in.row, in.details = explain.SummarizeSystem(report.Plan), capacity.OpeningBlocks(report)
 	in.row.Warnings = slices.Sorted(maps.Keys(o.printedWarnings))
 	return nil
+}
+
+// distinguishNames adds the source to each name that several systems have, and warns of it.
+func distinguishNames(rows []*planfile.System) {
+	count := map[string]int{}
+	for _, s := range rows {
+		count[s.Name]++
+	}
+
+	for _, s := range rows {
+		if count[s.Name] > 1 && s.Status != planfile.SystemFailed { // a failure is listed with its source anyway
+			s.Name += " (" + s.Source + ")"
+			s.Warnings = append(s.Warnings, "another system has the same name, and each counts in the totals")
+		}
+	}
 }
 
 // writeSystems writes the --out file, if the flag is set.

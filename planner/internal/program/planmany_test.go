@@ -122,20 +122,24 @@ func TestEachRowEqualsItsSinglePlan(t *testing.T) {
 		if diff := cmp.Diff(strings.Fields(lines), strings.Fields(strings.Join(want, " "))); diff != "" {
 			t.Errorf("seed %d, %q: the row differs from the short answer:\n%s", seed, args, diff)
 		}
-		if strings.Contains(systems[i]["store"], ",") { // a comparison has no plan file of its own
-			continue
+		if !strings.Contains(systems[i]["store"], ",") { // a comparison has no plan file of its own
+			wantEqualToSinglePlan(t, row, args)
 		}
+	}
+}
 
-		_, out, _ := run(t, append(args, "--json")...)
-		p, err := planfile.Read(writeFile(t, out))
-		if err != nil {
-			t.Fatal(err)
-		}
-		single := explain.SummarizeSystem(p)
-		single.Name, single.Source, single.Warnings = row.Name, row.Source, row.Warnings
-		if diff := cmp.Diff(asJSON(t, single), asJSON(t, row)); diff != "" {
-			t.Errorf("seed %d, %q: the row differs from the complete plan:\n%s", seed, args, diff)
-		}
+// wantEqualToSinglePlan compares a row with the complete plan that the command line args prints as JSON.
+func wantEqualToSinglePlan(t *testing.T, row *planfile.System, args []string) {
+	t.Helper()
+	_, out, _ := run(t, append(args, "--json")...)
+	p, err := planfile.Read(writeFile(t, out))
+	if err != nil {
+		t.Fatal(err)
+	}
+	single := explain.SummarizeSystem(p)
+	single.Name, single.Source, single.Warnings = row.Name, row.Source, row.Warnings
+	if diff := cmp.Diff(asJSON(t, single), asJSON(t, row)); diff != "" {
+		t.Errorf("%q: the row differs from the complete plan:\n%s", args, diff)
 	}
 }
 
@@ -189,6 +193,7 @@ func TestSystemsAreReadAsSpreadsheetsSaveThem(t *testing.T) {
 		"redis", "Redis", "valkey", "VALKEY", "cache.m6g.large", "Cache.M6G.Large").Replace(plain))
 	f("empty rows and a title", "Our caches,,,,,,\n\n"+strings.ReplaceAll(plain, "\n", "\n,,,,,,\n\n"))
 	f("Windows", "\uFEFF"+strings.ReplaceAll(plain, "\n", "\r\n"))
+	f("an ignored first column", "# Ticket,"+strings.NewReplacer("\ncaf", "\n#12,caf", "\nb", "\n,b").Replace(plain))
 	f("an ignored column", strings.Replace(strings.ReplaceAll(plain, "\n", ",ada\n"), "ada", "# Owner", 1))
 }
 
@@ -218,7 +223,8 @@ unpriced,"2 x 8 cores, 64GB",1GB,5%,
 	}
 
 	writeFiles(t, "s.csv", "name,today,used-memory\npoor,2 x cache.r6g.4xlarge,50GB\n")
-	planTable(t, command.ExitTargetMissed, "s.csv", "--set", "budget-usd-per-hour=0.01")
+	exits(t)(command.ExitTargetMissed, "Do:       No cluster meets the requirements of 1 system.",
+		"plan", "s.csv", fewDraws, "--set", "budget-usd-per-hour=0.01")
 }
 
 func TestAFaultOfTheWholeInputPlansNothing(t *testing.T) {
@@ -231,6 +237,7 @@ func TestAFaultOfTheWholeInputPlansNothing(t *testing.T) {
 	f(`s.csv:1: unknown column "peek": the nearest is "peak"`, "name,peek\na,2\n")
 	f(`unknown column "out"`, "name,out\na,b.html\n")
 	f("appears twice", "name,redundancy.fail-servers,redundancy.fail-nodes\na,1,2\n")
+	f("s.csv:1: column 3 has no name, but line 3 has a value in it", "name,data,,reads\na,1GB,,1k/s\nb,1GB,95%,1k/s\n")
 	f("no header", "system,data\na,1GB\n")
 	f("has no systems", "name,data\n")
 	f("empty has no systems", valid, "empty")
@@ -259,6 +266,30 @@ func TestAServerWithoutAReplicaShowsItsHealthyUtilization(t *testing.T) {
 	all, _ := planTable(t, command.ExitOK, "s.csv")
 	s := all.Rows[0]
 	expect.Equal(t, "row", fmt.Sprintf("%s %s %.2f", s.Status, s.Busiest.Resource, *s.Busiest.Utilisation), "below_margin cpu 0.50") // 30% / 60%
+	if b := s.Today.BusiestResource; b != nil {
+		t.Errorf("the plan did not evaluate the load after a failure, but reports %s", asJSON(t, b))
+	}
+}
+
+func TestEachSystemCountsOnceAndCanBeToldApart(t *testing.T) {
+	const needs = "version: 1\nnamespaces: [{name: a, records: 1M, value-size: 1kB, reads: 1k/s, writes: 0}]\n" +
+		"today: {store: valkey, servers: 2, type: cache.r6g.2xlarge}\n"
+	writeFiles(t, "all/dev/needs.yaml", needs, "all/prod/needs.yaml", needs, "other/x.yaml", needs,
+		"s.csv", "name,data\n# a comment,1GB\n#REF!,lots\n")
+	if err := os.Symlink("../other", "all/linked"); err != nil {
+		t.Fatal(err)
+	}
+	all, rows := planTable(t, command.ExitFailed, "all", "./all/dev/needs.yaml", "s.csv", "s.csv")
+
+	var names []string
+	for _, s := range all.Rows {
+		names = append(names, s.Name)
+	}
+	expect.Equal(t, "names", strings.Join(names, ", "), "needs (all/dev/needs.yaml), needs (all/prod/needs.yaml), linked, #REF!")
+	expect.Equal(t, "compared systems", all.Totals.Compared, 2)
+	if w := rows[names[0]].Warnings; !slices.Contains(w, "another system has the same name, and each counts in the totals") {
+		t.Errorf("warnings: %q", w)
+	}
 }
 
 func TestFilesAndFoldersAreSystems(t *testing.T) {

@@ -59,6 +59,7 @@ func isFolder(arg string) bool {
 
 // readSystems returns the systems of the CSV files, folders and requirements files that the arguments name.
 func (o *options) readSystems() (all []*systemInput, err error) {
+	isListed := map[string]bool{} // by absolute source, because a file may be named both alone and through its folder
 	for _, arg := range o.args {
 		var list []*systemInput
 		switch {
@@ -72,7 +73,14 @@ func (o *options) readSystems() (all []*systemInput, err error) {
 			list = append(list, fileInput(arg))
 		}
 
-		switch all = append(all, list...); {
+		for _, in := range list {
+			if source, _ := filepath.Abs(in.source); source == "" || !isListed[source] {
+				isListed[source] = true
+				all = append(all, in)
+			}
+		}
+
+		switch {
 		case err != nil:
 			return nil, command.Usage(err)
 		case len(list) == 0:
@@ -103,7 +111,11 @@ func readSystemsFolder(dir string) (list []*systemInput, err error) {
 			return filepath.SkipAll
 		case isHidden && entry.IsDir():
 			return filepath.SkipDir
-		case !isHidden && !entry.IsDir() && slices.Contains([]string{".yaml", ".yml"}, strings.ToLower(filepath.Ext(path))):
+		case isHidden, entry.IsDir():
+		case isFolder(path):
+			list = append(list, &systemInput{name: entry.Name(), source: path,
+				err: errors.New("a link to a folder is followed only if it is an argument")})
+		case slices.Contains([]string{".yaml", ".yml"}, strings.ToLower(filepath.Ext(path))):
 			list = append(list, fileInput(path))
 		}
 		return nil
@@ -153,6 +165,10 @@ func readSystemsCSV(path string) (list []*systemInput, err error) {
 		}
 		for i, cell := range row.Cells[:min(len(row.Cells), len(columns))] {
 			column, cell := columns[i], text.UnescapeCell(cell)
+			if rows[0].Cells[i] == "" && cell != "" {
+				return nil, &text.Error{File: path, Line: rows[0].Line,
+					Text: fmt.Sprintf("column %d has no name, but line %d has a value in it; to ignore the column, name it #", i+1, row.Line)}
+			}
 			if column.name != "" && cell != "" {
 				in.flags = append(in.flags, flagValue{column.name, column.value + cell})
 			}

@@ -10,7 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/planner/planfile"
 	"headroom/workloads/command"
+	"headroom/workloads/expect"
 )
 
 // twoSystems serves the gauges of two servers to the tenant team-a. The observe package tests the queries on a real server.
@@ -73,4 +75,14 @@ func TestSeveralSystemsAreATableAndNeverAFile(t *testing.T) {
 	if code, _, errOut := run(t, "observe", url, "--header", "Authorization Bearer hunter2"); code == command.ExitOK || strings.Contains(errOut, "hunter2") {
 		t.Errorf("an invalid header: exit code %d: %s", code, errOut)
 	}
+}
+
+func TestEachRowOfAPrometheusEqualsItsSinglePlan(t *testing.T) {
+	flags := []string{twoSystems(t), "--header=X-Scope-OrgID: team-a", "--reads=5k/s"}
+	_, rows := planTable(t, command.ExitFailed, flags...) // one server is down
+	for _, name := range []string{"roomy", "tight"} {
+		wantEqualToSinglePlan(t, rows[name], append([]string{"plan", fewDraws, "--selector=job=" + name}, flags...))
+	}
+	expect.Equal(t, "the server with full memory", rows["tight"].Status, planfile.SystemInsufficient)
+	expect.Equal(t, "the server of an unknown type", rows["roomy"].IsRight(), false)
 }
