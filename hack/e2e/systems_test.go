@@ -28,7 +28,7 @@ func TestPlanFindsTheSystemsOfAPrometheus(t *testing.T) {
 		`for port in 7001 7002 7005; do seq -f 'set key%g value' 100 | valkey-cli -c -h 127.0.0.1 -p $port >/dev/null; done`,
 
 		`cat >prometheus.yml <<END
-global: {scrape_interval: 1s}
+global: {scrape_interval: 15s, scrape_timeout: 15s} # a scrape that times out counts as a server that is down
 scrape_configs:
 - job_name: valkey
   metrics_path: /scrape
@@ -52,10 +52,11 @@ END`,
 
 		`jq -e '.systems[] | select(.today.servers == 1) | .busiest_resource.resource == "data_limit"' all.json`,
 
-		// The source of a row selects its system. The figures change between scrapes, but the action does not.
+		// The source of a row selects its system. The load changes between two commands, so only the layouts are compared here;
+		// TestEachRowOfAPrometheusEqualsItsSinglePlan compares the answers.
 		`for i in 0 1 2; do
 			eval "plan $(jq -r ".systems[$i].source" all.json) --json" >single
-			[ "$(jq -c '.options[0] | [.servers, .type, .shards]' single)" = "$(jq -c ".systems[$i].recommended | [.servers, .type, .shards]" all.json)" ]
+			[ "$(jq -c '.options[] | select(.kind == "today") | [.servers, .shards]' single)" = "$(jq -c ".systems[$i].today | [.servers, .shards]" all.json)" ]
 		done`,
 
 		`code=0; plan --group-by owner -o owners.json || code=$?; [ $code = 1 ]`,
