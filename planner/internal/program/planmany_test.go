@@ -259,6 +259,11 @@ func TestFlagsAreTheDefaultsOfTheRows(t *testing.T) {
 	}
 	f("defaults", "valkey cpu 0.75") // 10% * 3 / 40%
 	f("own", "redis cpu 0.25")       // 20% * 1 / 80%
+
+	writeFiles(t, "s.csv", "name,today,store,used-memory\nown,2 x cache.r6g.xlarge,redis,1GB\n")
+	_, rows = planTable(t, command.ExitOK, "s.csv", "--set=today.type=cache.r6g.large", "--set=today.servers=4")
+	today := rows["own"].Today
+	expect.Equal(t, "a row's own cluster", fmt.Sprint(today.Servers, " ", today.Type), "2 cache.r6g.xlarge")
 }
 
 func TestAServerWithoutAReplicaShowsItsHealthyUtilization(t *testing.T) {

@@ -220,11 +220,12 @@ func (o *options) defaultFlags() (list []flagValue) {
 	return list
 }
 
-// flagKeys holds the key that each flag stands for. --set takes precedence over these flags, but not if it is a default.
+// flagKeys holds the keys that each flag stands for. --set takes precedence over these flags, but not if it is a default.
 var flagKeys = map[string]string{
 	"keys": "records", "value-size": "value-size", "reads": "reads", "writes": "writes", "peak": "peak-factor", "growth": "growth-per-month",
 	"cpu": "today.cpu", "network": "today.network", "shards": "today.shards", "replicas": "today.replication-factor",
 	"survive": requirements.KeyFailNodes, "zones": "redundancy.zones", "provider": "catalog.provider", "type": "catalog.types",
+	"today": "today.servers today.type",
 }
 
 // newSystemOptions returns the options of a plan command with a system's own flags, and with the defaults that these do not
@@ -239,7 +240,7 @@ func newSystemOptions(defaults, own []flagValue) (*options, error) {
 	isReplaced := func(d flagValue) bool {
 		return slices.ContainsFunc(own, func(f flagValue) bool {
 			if d.name == "set" { // a later --set wins anyway
-				return flagKeys[f.name] != "" && requirements.HasSetting([]string{d.value}, flagKeys[f.name])
+				return requirements.HasSetting([]string{d.value}, strings.Fields(flagKeys[f.name])...)
 			}
 			return d.name == f.name
 		})
