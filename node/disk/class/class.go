@@ -111,6 +111,9 @@ func Classify(f *Facts) (Class, string) {
 		}
 	}
 	kernel, why := classifyByKernel(f)
+	if kernel == HDD && f.IsVirtual() && f.Probe != nil && f.Probe.IndicatesCache() {
+		kernel, why = SSD, "a virtual drive"
+	}
 	if f.Probe != nil && f.Probe.Reads > 0 {
 		return classifyByLatency(f.Probe, kernel, why)
 	}

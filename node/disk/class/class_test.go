@@ -33,6 +33,7 @@ func TestFactsDecideTheClass(t *testing.T) {
 		"instance storage":                   {Facts{Device: "nvme2n1", Model: "Amazon EC2 NVMe Instance Storage"}, NVMe},
 		"google's persistent disk":           {Facts{Device: "nvme0n1", Model: "nvme_card-pd"}, Network},
 		"a cache answers":                    {Facts{Device: "sda", Rotational: "1", Probe: read(3 * time.Microsecond)}, HDD},
+		"a hypervisor's cache answers":       {Facts{Device: "vda", SysPath: "/virtio0/", Rotational: "1", Probe: read(15 * time.Microsecond)}, SSD},
 		"nothing known":                      {Facts{}, Unknown},
 	} {
 		if got, why := Classify(&c.f); got != c.want || why == "" && got != Unknown {
