@@ -24,7 +24,7 @@ type CurveSummary struct {
 	OpsPerSecPerCore Estimate  `json:"max_ops_per_s_per_core"` // the maximum throughput per node core
 	CPUUS            *Estimate `json:"cpu_us_per_op"`          // the CPU time per operation at the maximum throughput
 	// LoadPerCore is the load at which P50US, P99US and LoadCPUUS were measured, in operations per second per node
-	// core.
+	// core. It stands for the planned load, or is a light one if there was no plan.
 	LoadPerCore float64   `json:"load_ops_per_s_per_core"`
 	P50US       *Estimate `json:"p50_us"`
 	P99US       *Estimate `json:"p99_us"`
@@ -32,7 +32,7 @@ type CurveSummary struct {
 	// EchoServerP99US is the p99 of a server that does nothing, measured in the same rounds. It is nil if it was not measured.
 	EchoServerP99US *Estimate `json:"machine_p99_us,omitempty"`
 	// ReplicationUS is set if one node without replicas was measured in place of a cluster. It is the time that replicas
-	// added to the median write at LoadPerCore. All latencies include it, but rates and CPU times are those of one node.
+	// added to the median write at a light load. All latencies include it, but rates and CPU times are those of one node.
 	ReplicationUS *Estimate `json:"replication_delay_us,omitempty"`
 	// InFlight is the number of requests in flight at the maximum throughput.
 	InFlight int `json:"in_flight,omitempty"`
@@ -54,16 +54,22 @@ type SpeedRange struct {
 	P90 float64 `json:"p90"` // a tenth of the rounds were faster
 }
 
+// ReferenceTime is the CPU time of the two parts of a fixed load, in microseconds; see testbed.TimeReferenceLoad.
+type ReferenceTime struct {
+	ComputeUS float64 `json:"compute_us"`
+	KernelUS  float64 `json:"kernel_us"`
+}
+
 // Latency holds the response times of one kind of operation. A nil percentile is infinite, and a value of zero means
 // that the workload has no such operations.
 type Latency struct {
-	P50 *Estimate `json:"p50_us"`
-	P99 *Estimate `json:"p99_us"`
+	P50        *Estimate `json:"p50_us"`
+	P99        *Estimate `json:"p99_us"`
+	Operations int64     `json:"operations,omitempty"` // the number of operations behind the percentiles
 }
 
-// Estimate is a result of several rounds, with its 95 % prediction interval: the result of a second run is expected to
-// fall between Low and High 19 times in 20. That does not hold if either result is only a bound, or for the
-// latency of a run with a longer stall.
+// Estimate is a result of several rounds. For a rate or a CPU time, the result of a second run is expected to fall between
+// Low and High 19 times in 20, unless either is only a bound. For a latency, they are its extremes in up to five periods of the run.
 type Estimate struct {
 	Value  float64 `json:"value"`
 	Low    float64 `json:"low"`
@@ -103,6 +109,7 @@ type CurvePoint struct {
 	Reads     *Latency     `json:"reads,omitempty"`           // set if the point was measured in rounds
 	Writes    *Latency     `json:"writes,omitempty"`          // set if the point was measured in rounds
 	LimitedBy Interference `json:"limited_by,omitempty"`
+	Slices    int          `json:"slices,omitempty"` // the number of slices, if the point was measured in rounds
 }
 
 // Best returns the point with the highest throughput that met the limits, or nil.
@@ -119,6 +126,24 @@ func (c *Curve) Best() *CurvePoint {
 // RatePerCoreOrNode converts the cluster's rate to a rate per core, or to a rate per node if the number of cores is unknown.
 func (c *Curve) RatePerCoreOrNode(opsPerSec float64) float64 {
 	return opsPerSec / float64(max(cmp.Or(c.Cores, c.Nodes), 1))
+}
+
+// IsSameLoad reports whether two rates are too close for a test to tell their latencies apart.
+func IsSameLoad(a, b float64) bool {
+	const tolerance = 1.15 // the error of a predicted maximum throughput
+	return max(a, b) <= tolerance*min(a, b)
+}
+
+// PointAt returns the open loop with the most slices among those at about the given rate per core, or nil.
+func (c *Curve) PointAt(perCore float64) (best *CurvePoint) {
+	for i := range c.Points {
+		p := &c.Points[i]
+		isNear := !p.ClosedLoop && IsSameLoad(perCore, c.RatePerCoreOrNode(p.OpsPerSec))
+		if isNear && (best == nil || p.Slices > best.Slices) {
+			best = p
+		}
+	}
+	return best
 }
 
 // Inconclusive reports whether Interference limited the lightest open-loop load. If so, the nodes may be able

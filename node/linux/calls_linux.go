@@ -112,6 +112,9 @@ func Monotonic() time.Duration { return readClock(unix.CLOCK_MONOTONIC) }
 // Boottime reads the clock that also counts the time for which the machine was suspended.
 func Boottime() time.Duration { return readClock(unix.CLOCK_BOOTTIME) }
 
+// ThreadCPU returns the CPU time of the calling thread.
+func ThreadCPU() time.Duration { return readClock(unix.CLOCK_THREAD_CPUTIME_ID) }
+
 // readClock returns zero if the clock is missing. It bypasses the Go scheduler, which would wake
 // its monitor thread for each heartbeat of an idle node.
 func readClock(id int32) time.Duration {

@@ -66,6 +66,9 @@ func Monotonic() time.Duration { return 0 }
 // Boottime returns zero.
 func Boottime() time.Duration { return 0 }
 
+// ThreadCPU returns 0.
+func ThreadCPU() time.Duration { return 0 }
+
 // Affinity returns nil: the CPUs are unknown.
 func Affinity() []int { return nil }
 
