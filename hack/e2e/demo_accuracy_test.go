@@ -64,6 +64,11 @@ func TestAccuracyOfTheDemo(t *testing.T) {
 		r.checkKill(t)
 		r.checkSufficesIn(t, calm)
 		r.checkConfidence(t)
+		for _, o := range r.sizing.Options {
+			if o.Extrapolated && o.Latency == planfile.NotChecked && !r.sizing.Disturbed {
+				t.Errorf("run %s neither confirms nor refutes the latency targets on %s", r.name, o.Device)
+			}
+		}
 		if r.took > maxTime {
 			t.Errorf("run %s took %v, want about three minutes", r.name, r.took)
 		}
@@ -117,8 +122,8 @@ func checkClaimedCostsOverlap(t *testing.T, runs []*demoRun) {
 	low, high := 0.0, math.Inf(1)
 	for _, r := range runs {
 		from, to := r.cost()/repeatFactor, r.cost()*repeatFactor
-		if claimed := r.sizing.RecommendationRange; r.saysDisturbed() && claimed != nil {
-			from, to = min(from, costOf(claimed.BestCase)), max(to, costOf(claimed.WorstCase))
+		if r.saysDisturbed() && r.sizing.LowCPUCase != nil {
+			from = min(from, costOf(r.sizing.LowCPUCase))
 		}
 		if r.saysItMayCostLess() {
 			from = min(from, costOf(r.sizing.LowCPUCase))
@@ -402,7 +407,7 @@ const (
 	memoryRate = "dram ops/s per core"
 )
 
-// estimates returns the results whose intervals must cover other runs, by name. The name of a latency includes its load.
+// estimates returns the results whose intervals must cover other runs, by name.
 func (r *demoRun) estimates() map[string]*result.Estimate {
 	all := map[string]*result.Estimate{}
 	for _, c := range r.sizing.Curves {
@@ -413,8 +418,6 @@ func (r *demoRun) estimates() map[string]*result.Estimate {
 			e.Value, e.Low, e.High = 100*e.Value, 100*e.Low, 100*e.High
 			all[c.Name+", % of "+s.Relative.To] = &e
 		}
-		all[fmt.Sprintf("%s p50 us at %g/s", c.Name, s.LoadPerCore)] = s.P50US
-		all[fmt.Sprintf("%s p99 us at %g/s", c.Name, s.LoadPerCore)] = s.P99US
 	}
 	return all
 }

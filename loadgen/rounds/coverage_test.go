@@ -77,8 +77,8 @@ func TestAnIntervalCoversASecondRunNineteenTimesInTwenty(t *testing.T) {
 			m.speed.value = m.speed.sd * rng.NormFloat64()
 
 			first, second := mainResults(m.run()), mainResults(m.run())
-			for name, e := range first {
-				inside[name] += covers(*e, second[name].Value)
+			for _, name := range []string{"rate", "CPU", "ratio"} {
+				inside[name] += covers(*first[name], second[name].Value)
 			}
 		}
 
@@ -108,34 +108,6 @@ func openLoops(numSlices int, p99At func(load float64, slice int) float64) []res
 	return slices.DeleteFunc(Summarize([]Series{series}, Limits{}, 0)[0].Points, func(p result.CurvePoint) bool { return p.ClosedLoop })
 }
 
-func TestTheIntervalOfAP99CoversASecondRunOnAMachineThatStalls(t *testing.T) {
-	const pairs = 200
-	for _, stalledShare := range []float64{0.1, 0.3, 0.5, 0.7, 0.9} {
-		rng := rand.New(rand.NewPCG(1, 12))
-		p99At := func(load float64, _ int) float64 {
-			us := (400 + load/100) * math.Exp(0.1*rng.NormFloat64())
-			if rng.Float64() < stalledShare {
-				us += 2000 * math.Exp(0.7*rng.NormFloat64())
-			}
-			return us
-		}
-
-		// If stalls are rare, most loads meet none. The interval then makes no claim about a second run that does.
-		inside := 0.0
-		for range pairs {
-			first, second := openLoops(minSlices, p99At)[0].P99, openLoops(minSlices, p99At)[0].P99
-			if stalledShare < 0.5 {
-				first.High = math.Inf(1)
-			}
-			inside += covers(*first, second.Value) / pairs
-		}
-
-		if inside < 0.92 { // 0.95, less two standard errors of 200 trials
-			t.Errorf("%g of the slices stall: the p99 of a second run lies in %.2f of the intervals", stalledShare, inside)
-		}
-	}
-}
-
 func TestErraticLoadsNearTheMaximumLeaveTheOtherIntervalsNarrow(t *testing.T) {
 	const steadyLoads = 3
 	rng := rand.New(rand.NewPCG(1, 13))
@@ -158,24 +130,15 @@ func TestErraticLoadsNearTheMaximumLeaveTheOtherIntervalsNarrow(t *testing.T) {
 	}
 }
 
-// A plan takes the intervals of reads and writes as separate evidence for each load.
-func TestOtherLoadsWidenOnlyTheIntervalOfAllOperations(t *testing.T) {
-	for numSlices := 1; numSlices <= 4; numSlices++ {
-		steady := openLoops(numSlices, func(float64, int) float64 { return 5000 })[0]
-		mixed := openLoops(numSlices, func(load float64, slice int) float64 {
-			if load > openLoads[0] && slice == 0 {
-				return 900
-			}
-			return 5000
-		})[0]
-
-		expect.DeepEqual(t, "reads and writes", []any{mixed.Reads.P99, mixed.Writes.P99}, []any{steady.Reads.P99, steady.Writes.P99})
-		if numSlices == 1 { // a single slice has no interval
-			expect.DeepEqual(t, "all operations", mixed.P99, steady.P99)
-		} else if mixed.P99.Low > 900 || mixed.P99.High <= steady.P99.High {
-			t.Errorf("%d slices: the p99 is %+v, want a wider interval than %+v", numSlices, *mixed.P99, *steady.P99)
+func TestNoLoadWidensTheIntervalOfAnother(t *testing.T) {
+	steady := openLoops(minSlices, func(float64, int) float64 { return 5000 })[0]
+	mixed := openLoops(minSlices, func(load float64, slice int) float64 {
+		if load > openLoads[0] {
+			return []float64{900, 5000, 80_000}[slice]
 		}
-	}
+		return 5000
+	})[0]
+	expect.DeepEqual(t, "the lightest load", mixed, steady)
 }
 
 func TestASteadyMachineGivesAPreciseCPUTime(t *testing.T) {

@@ -160,14 +160,14 @@ type TypicalSample struct {
 	Cores int
 }
 
-// TypicalSamples returns the samples that kept their run folders, each with the throughput and the CPU time of all
+// TypicalSamples returns the typical sample of each load that has run folders, with the throughput and the CPU time of all
 // slices of its load at the machine's typical speed.
 func TypicalSamples(series []Series) (list []TypicalSample) {
 	d := estimateDrift(series)
 	for i := range series {
 		c := &series[i]
 		for _, s := range c.Samples {
-			if s.Dir != "" {
+			if s.Dir != "" && s.Step == c.typicalSample(s.Load).Step {
 				s.OpsPerSec = d.ratePerCore(c, c.samplesAt(s.Load)).Value * float64(c.Cores)
 				s.CPUUS = d.cpuPerOp(c, c.samplesAt(s.Load)).Value
 				list = append(list, TypicalSample{s, c.Cores})
@@ -175,4 +175,23 @@ func TypicalSamples(series []Series) (list []TypicalSample) {
 		}
 	}
 	return list
+}
+
+// TypicalReference returns the CPU time of the reference load at the machine's typical speed, which is the speed of all
+// CPU costs. It is zero if no slice ran that load.
+func TypicalReference(series []Series) result.ReferenceTime {
+	d := estimateDrift(series)
+	var samples []Sample
+	for _, c := range series {
+		if !c.isEmulated() { // its nodes mostly sleep, and a core that has just woken up is slower
+			samples = append(samples, c.Samples...)
+		}
+	}
+
+	compute := valuesOf(samples, func(s *Sample) float64 { return s.Reference.ComputeUS / d.slowdown(s.Round, nil) })
+	kernel := valuesOf(samples, func(s *Sample) float64 { return s.Reference.KernelUS / d.slowdown(s.Round, nil) })
+	if len(compute) == 0 {
+		return result.ReferenceTime{}
+	}
+	return result.ReferenceTime{ComputeUS: robustMean(compute), KernelUS: robustMean(kernel)}
 }

@@ -71,10 +71,10 @@ func TestAllLoadsAreGivenAtOneSpeed(t *testing.T) {
 	}
 	typical := TypicalSamples(series)
 	for i, c := range series {
-		for _, s := range typical[:len(c.Samples)] {
+		for _, s := range typical[:len(c.loads())] {
 			near("the CPU time of series "+c.Name, s.CPUUS, trueCosts[i])
 		}
-		typical = typical[len(c.Samples):]
+		typical = typical[len(c.loads()):]
 	}
 
 	curves := Summarize(series, Limits{}, 0)
@@ -186,49 +186,44 @@ func TestATailStaysNearTheTimesThatTheServerTook(t *testing.T) {
 	for _, us := range []float64{400, 2000, 9000} {
 		c.Samples = append(c.Samples, Sample{All: timesOf(100, us)}, Sample{All: timesOf(100, 150e3), LimitedBy: result.ByGenerator})
 	}
-	if got := c.summarizeLoad(0, nil).all.P99; got.Low != 400 || got.Value != 9000 || got.High != 90_000 {
-		t.Errorf("p99 = %+v, want 9000, from 400 to 90,000", got)
+	if got := c.summarizeLoad(0, nil).all.P99; got.Low != 400 || got.Value != 9000 || got.High != 9000 {
+		t.Errorf("p99 = %+v, want 9000, from 400 to 9000", got)
 	}
 }
 
-// No interval can foresee a stall that is longer than all of its own run, so the output excludes those from its claim.
-func TestTheIntervalOfATailCoversOtherRunsWithoutALongerStall(t *testing.T) {
-	testmark.Slow(t)
+// The interval of a latency makes no claim about a second run, but about the machine while it was measured.
+func TestTheIntervalOfATailContainsThatOfTheTypicalPeriod(t *testing.T) {
+	const runs, opsPerSlice = 300, 200
 	for _, stallShare := range []float64{0, 0.05, 0.3} {
 		rng := rand.New(rand.NewPCG(1, 6))
-		run := func() (p99 *result.Estimate, longestStallUS float64) {
-			list := make([]Histogram, 3+rng.IntN(7))
+		var intervals []*result.Estimate
+		var ofPeriods []float64
+		for range runs {
+			list := make([]Histogram, numPeriods)
 			for i := range list {
 				speed := math.Exp(0.2 * rng.NormFloat64())
-				for range 200 {
+				for range opsPerSlice {
 					list[i] = append(list[i], Bin{200 * rng.ExpFloat64() / speed, 1})
 				}
-				if rng.Float64() < stallShare { // a request arrives every 3 ms
-					for us := 20e3 * rng.ExpFloat64(); us > 0; us -= 3000 {
-						list[i] = append(list[i], Bin{us, 1})
-						longestStallUS = max(longestStallUS, us)
-					}
+				for us := 20e3 * rng.ExpFloat64(); stallShare > 0 && us > 0 && rng.Float64() < stallShare; us -= 3000 {
+					list[i] = append(list[i], Bin{us, 1})
 				}
 				list[i] = Pool(list[i])
+				ofPeriods = append(ofPeriods, list[i].Quantile(0.99))
 			}
-			return new(Series).pooledEstimate(list, 0.99, 1), longestStallUS
+			intervals = append(intervals, pooledEstimate(list, 0.99))
 		}
 
-		var inside []float64
-		for range 300 {
-			first, stall := run()
-			if second, nextStall := run(); nextStall <= stall {
-				inside = append(inside, covers(*first, second.Value))
-			}
+		typical, inside := numeric.Median(ofPeriods), 0.0
+		for _, e := range intervals {
+			inside += covers(*e, typical) / runs
 		}
-		t.Logf("stalls in %v of the slices: %.3f of %d intervals cover another run", stallShare, numeric.Mean(inside), len(inside))
-		if numeric.Mean(inside) < 0.95 {
-			t.Error("want at least 0.95")
+		if inside < 0.91 { // 15 in 16, less two standard errors
+			t.Errorf("stalls in %v of the slices: %.3f of the intervals contain the typical p99", stallShare, inside)
 		}
 	}
 }
 
-// The speed also jumps, as when a neighbor on the same host starts or stops.
 func TestARatioCoversOtherRunsOnAMachineWithTwoSpeeds(t *testing.T) {
 	testmark.Slow(t)
 	rng, speed := rand.New(rand.NewPCG(1, 3)), 1.0

@@ -23,9 +23,8 @@ const (
 	restartSpread = 1.1
 	// One in outlierDivisor slices at each end of the range counts as an outlier.
 	outlierDivisor = 5
-	// The tails of a few short slices are far from log-normal, so their spread can reach absurd values. These factors
-	// limit how far the interval of a latency extends below the estimate, and above the slowest slice.
-	maxTailFall, maxTailRise = 2, 10
+	// minPeriodOps is the fewest operations whose p99 is not their maximum. A load with few operations has fewer periods.
+	minPeriodOps = 100
 	// infiniteUS represents an infinite latency in the statistics. No operation of a slice may take that long.
 	infiniteUS = result.InfiniteUS
 )
@@ -100,29 +99,23 @@ func split[T any](list []T, n int) (parts [][]T) {
 	return parts
 }
 
-// pooledEstimate returns a quantile of the pooled response times of slices, or nil if it is infinite. The interval has
-// the spread of the ordinary slices, but at least minSpread. A second run may meet fewer stalls, or more and longer ones,
-// so the interval includes the fastest slice and extends beyond the slowest.
-func (sr *Series) pooledEstimate(list []Histogram, q, minSpread float64) *result.Estimate {
+// pooledEstimate returns a quantile of the pooled response times of slices, or nil if it is infinite. Its interval spans
+// the quantiles of consecutive periods. The slices are in the order of their measurement.
+func pooledEstimate(list []Histogram, q float64) *result.Estimate {
 	list = slices.DeleteFunc(slices.Clone(list), func(h Histogram) bool { return len(h) == 0 })
-	value := Pool(list...).Quantile(q)
+	all := Pool(list...)
+	value := all.Quantile(q)
 	if value >= infiniteUS {
 		return nil
 	}
 
-	var ofSlices []float64
-	for _, h := range list {
-		ofSlices = append(ofSlices, h.Quantile(q))
+	e := &result.Estimate{Value: value, Low: value, High: value, Rounds: len(list)}
+	periods := min(max(int(all.count()/minPeriodOps), minSlices), numPeriods, len(list))
+	for _, period := range split(list, periods) {
+		us := Pool(period...).Quantile(q)
+		e.Low, e.High = min(e.Low, us), max(e.High, us)
 	}
-	e := sr.predict(value, ofSlices)
-	if len(list) < 2 {
-		return &e
-	}
-
-	spread, slowest := max(e.Spread(), minSpread), slices.Max(ofSlices)
-	e.Low = min(value/min(spread, maxTailFall), slices.Min(ofSlices))
-	e.High = slowest * min(spread, maxTailRise)
-	return &e
+	return e
 }
 
 // winsorizedLogs returns the logarithms of values, with the k lowest and the k highest replaced by the nearest other.
@@ -228,13 +221,14 @@ type loadPoint struct {
 	all, reads, writes   result.Latency
 	limitedBy            result.Interference
 	typical              Sample
+	slices               int
 	isDerived            bool // opsPerCore was computed from the rate in memory
 }
 
 // summarizeLoad summarizes the samples of one load, without correcting for time dilation.
 func (sr *Series) summarizeLoad(load float64, d drift) loadPoint {
 	samples := sr.usableSamples(load)
-	p := loadPoint{load: load, limitedBy: sr.LimitedBy(load), typical: sr.typicalSample(load)}
+	p := loadPoint{load: load, limitedBy: sr.LimitedBy(load), typical: sr.typicalSample(load), slices: len(samples)}
 
 	// A result is a bound if most of its slices were limited, or if it includes any that was.
 	for _, s := range samples {
@@ -258,14 +252,13 @@ func (sr *Series) summarizeLoad(load float64, d drift) loadPoint {
 		p.cpuPerOp = withLimit(&cpu)
 	}
 
-	// A load has only a few slices. The maximum throughput has one in every round, and shows more of the drift.
-	drift := predictionSpread(valuesOf(sr.usableSamples(closedLoop), func(s *Sample) float64 { return s.OpsPerSec }))
 	latency := func(kind func(s *Sample) Percentiles) result.Latency {
 		var list []Histogram
 		for i := range samples {
 			list = append(list, kind(&samples[i]).Histogram)
 		}
-		return result.Latency{P50: withLimit(sr.pooledEstimate(list, 0.5, drift)), P99: withLimit(sr.pooledEstimate(list, 0.99, drift))}
+		return result.Latency{P50: withLimit(pooledEstimate(list, 0.5)), P99: withLimit(pooledEstimate(list, 0.99)),
+			Operations: Pool(list...).count()}
 	}
 	p.all = latency(func(s *Sample) Percentiles { return s.All })
 	p.reads = latency(func(s *Sample) Percentiles { return s.Reads })

@@ -60,15 +60,18 @@ func (h Histogram) delayed(us float64) Histogram {
 	return h
 }
 
-// Quantile returns the time in microseconds within which the share q of the operations ended. It returns infiniteUS
-// if too many failed, and zero if there are none.
-func (h Histogram) Quantile(q float64) float64 {
-	var total int64
+// count returns the number of operations.
+func (h Histogram) count() (total int64) {
 	for _, b := range h {
 		total += b.Count
 	}
+	return total
+}
 
-	rank := int64(math.Ceil(q * float64(total)))
+// Quantile returns the time in microseconds within which the share q of the operations ended. It returns infiniteUS
+// if too many failed, and zero if there are none.
+func (h Histogram) Quantile(q float64) float64 {
+	rank := int64(math.Ceil(q * float64(h.count())))
 	for _, b := range h {
 		rank -= b.Count
 		if rank <= 0 {

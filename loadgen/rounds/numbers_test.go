@@ -140,7 +140,7 @@ func TestEveryDeviceTypeShowsItsOwnResultsAndTheMachinesDelay(t *testing.T) {
 		LoadPerCore: 1000, P50US: exactly(90), P99US: exactly(210), LoadCPUUS: exactly(55), EchoServerP99US: exactly(70),
 		Relative: relative(1.1)})
 	expect.DeepEqual(t, "reads and writes", []*result.Latency{curves[1].Points[0].Reads, curves[1].Points[0].Writes},
-		[]*result.Latency{{P50: exactly(90), P99: exactly(200)}, {P50: exactly(90), P99: exactly(400)}})
+		[]*result.Latency{{P50: exactly(90), P99: exactly(200), Operations: 100}, {P50: exactly(90), P99: exactly(400), Operations: 100}})
 	expect.DeepEqual(t, "curves, and the delay in memory", []any{len(curves), curves[0].Summary.EchoServerP99US}, []any{2, exactly(70)})
 }
 
@@ -150,10 +150,10 @@ func TestALatencyIsInfiniteIfMoreThanAHundredthOfItsOperationsFail(t *testing.T)
 	failing := Percentiles{Histogram: Histogram{{100, 97}, {infiniteUS, 3}}}
 	c.Samples = append(c.Samples, Sample{Step: Step{Load: 1000}, All: failing, Reads: failing, Writes: failing})
 	got := Summarize([]Series{c}, Limits{}, 0)[0]
-	p50 := &result.Estimate{Value: 100, Low: 100 / restartSpread, High: 100 * restartSpread, Rounds: 2}
+	p50 := &result.Estimate{Value: 100, Low: 100, High: 100, Rounds: 2}
 	expect.DeepEqual(t, "point", got.Points[0],
-		result.CurvePoint{OpsPerSec: 2000, P50US: new(100.0), P50: p50,
-			Reads: &result.Latency{P50: p50}, Writes: &result.Latency{P50: p50}})
+		result.CurvePoint{OpsPerSec: 2000, P50US: new(100.0), P50: p50, Slices: 2,
+			Reads: &result.Latency{P50: p50, Operations: 200}, Writes: &result.Latency{P50: p50, Operations: 200}})
 	expect.DeepEqual(t, "unknown CPU time", got.Summary.CPUUS, (*result.Estimate)(nil))
 	expect.DeepEqual(t, "limits", []any{got.Points[1].LimitedBy, got.Points[2].LimitedBy, got.Points[2].ClosedLoop},
 		[]any{result.BySteal, result.ByGenerator, true})

@@ -8,9 +8,13 @@
 // Every round measures the maximum throughput of each real device type in a closed loop. If the throughput is high,
 // its slices are half as long. They understate the maximum by several percent, but give better ratios.
 //
-// The other loads run every tenth round: five open loops up to 90% of the current maximum, a server that does
+// The other loads run every tenth round: a few open loops up to 90% of the current maximum, a server that does
 // nothing, and probes that each isolate one CPU cost. The maximum of an emulated device hardly varies, and runs every
 // fifth round.
+//
+// Those rounds suffice for a first plan and for a chart. The caller then names the loads that its plan puts on each
+// configuration, and the remaining rounds measure only these and the maxima. If the plan then has other loads, they
+// are measured too.
 //
 // # Drift and intervals
 //
@@ -27,8 +31,8 @@
 // Round 2 was 1.5 times as slow as the others. The probe therefore costs 0.8 times as much as memory, although its
 // only slice lies above the mean of memory.
 //
-// A rate or CPU time is a geometric mean, winsorized by a fifth. A latency is a percentile of the pooled histograms.
-// Each has a 95% prediction interval for a second run that follows at once:
+// A rate or CPU time is a geometric mean, winsorized by a fifth. It has a 95% prediction interval for a second run that
+// follows at once:
 //
 //   - Consecutive slices are correlated, so they are averaged in five periods. The interval is that of one more
 //     period.
@@ -36,12 +40,9 @@
 //     That covers a machine whose speed stays correlated for as long as the rounds take.
 //   - A further 10% is added in quadrature, except on emulated devices, for differences that last a whole run.
 //   - The ratio of two CPU-bound rates is taken in each round, so the drift that they share cancels.
-//   - A latency's interval is at least as wide as that of the maximum throughput. It includes the fastest slice, and
-//     extends beyond the slowest.
-//   - The few slices of one load may all meet a stall, or all miss it. The interval of the p99 of all operations
-//     therefore reaches as low as that of any higher load, and as far above its estimate as that of the median load.
 //
-// No interval foresees a slower drift, or a stall that is longer than those that most loads of its own run met.
+// A latency is a percentile of the pooled histograms. Its interval reaches from the fastest to the slowest of the five
+// periods, which contains the latency of the typical period 15 times in 16, whatever the distribution.
 //
 // # Limits of the test rig
 //
@@ -100,9 +101,12 @@ type Series struct {
 	// AddsReplication marks a RoleProbe that is the first Series with replicas, if the RoleCompared ones lack them. It is
 	// also measured at ReferenceLoad, and the time by which its writes take longer is added to theirs.
 	AddsReplication bool `json:"adds_replication,omitempty"`
-	// ReferenceLoad is the load at which latency is quoted, in operations per second and node core. It is zero for other probes.
-	ReferenceLoad float64  `json:"stated_load"`
-	Samples       []Sample `json:"samples"`
+	// ReferenceLoad is a light load, in operations per second and node core. It is zero for other probes.
+	ReferenceLoad float64 `json:"stated_load"`
+	// PlannedLoad is the load that stands for the healthy planned cluster, or zero without a plan. Latency is quoted at
+	// this load, or else at ReferenceLoad.
+	PlannedLoad float64  `json:"planned_load,omitempty"`
+	Samples     []Sample `json:"samples"`
 	// InFlight is the concurrency of the closed loop, or zero without one. Run raises that of all RoleCompared series to
 	// the highest that one of them needs.
 	InFlight int `json:"in_flight,omitempty"`
@@ -136,6 +140,8 @@ type Step struct {
 	// Share is set if Load is this share of the current maximum throughput. After the last round, Run converts such a Load
 	// to the machine's typical speed, so that it is equal in all rounds.
 	Share float64 `json:"share,omitempty"`
+	// IsPlanned marks a load of a plan. Its slices need enough reads and enough writes to decide a target for each.
+	IsPlanned bool `json:"planned,omitempty"`
 	// InFlight is the concurrency of a closed loop. Zero means that of the configuration. A MeasureFunc reaches it by
 	// the number of connections, because a deeper pipeline would lower the CPU time per operation.
 	InFlight int `json:"in_flight,omitempty"`
@@ -169,6 +175,8 @@ type Sample struct {
 	CPUUse            *result.CPUUse      `json:"cpu_use,omitempty"`
 	LimitedBy         result.Interference `json:"limited_by,omitempty"`
 	Elapsed           time.Duration       `json:"took_ns"` // includes the time to start the nodes, if the slice did that
+	// Reference is the CPU time of a fixed load on the nodes' cores during a closed loop. It is zero if it did not run.
+	Reference result.ReferenceTime `json:"reference,omitzero"`
 	// IsDeviceBusy reports that more requests would only queue at a device.
 	IsDeviceBusy bool `json:"-"`
 	// GeneratorPaused reports that a pause of the generator explains the slowest operations. Only RunPairs uses it.
@@ -193,6 +201,9 @@ type Config struct {
 	GroupRounds bool
 	// MaxInFlight is the concurrency with the most connections that the generator can open.
 	MaxInFlight int
+	// PlannedLoads makes a plan from the samples so far. It returns the loads of that plan for each RoleCompared series, with
+	// that of the healthy cluster first. It may be nil.
+	PlannedLoads func([]Series) ([][]float64, error)
 	// OnRound is called before each round or group of rounds, unless it is nil.
 	OnRound func(round int)
 }
@@ -206,9 +217,8 @@ const (
 	maxRounds = 20 * roundsPerRotation
 	// pilotSlices is the number of slices from whose highest throughput the loads are chosen. The first warms up the nodes.
 	pilotSlices = 2
-	// ReferenceLoad is the load at which latency is quoted, in operations per second and node core. It is fixed, so
-	// that the latencies of different jobs can be compared. It is lowered if it exceeds maxReferenceLoadShare of a
-	// configuration's throughput.
+	// ReferenceLoad is the lightest load, in operations per second and node core. It is lowered if it exceeds
+	// maxReferenceLoadShare of a configuration's throughput.
 	ReferenceLoad         = 2000
 	maxReferenceLoadShare = 0.5
 	// minCommonLoad is the lowest reference load that all configurations share. A very slow device, such
@@ -232,6 +242,7 @@ type roundScheduler struct {
 	maxima         [][]float64       // the throughput per core of each RoleCompared series in its closed loops so far
 	measure        MeasureFunc
 	timeSpent      time.Duration
+	roundsDone     int
 }
 
 // scheduledLoad is one load of a configuration, with the rounds in which that load is measured.
@@ -263,24 +274,43 @@ func Run(cfg Config, series []Series, measure MeasureFunc) error {
 	}
 	s.chooseLoads()
 
+	if s.PlannedLoads == nil {
+		return s.runSurvey(s.Budget)
+	}
+	if err := s.runSurvey(time.Duration(surveyShare * float64(s.Budget))); err != nil {
+		return err
+	}
+	return s.runPlannedLoads()
+}
+
+// runSurvey measures the maxima, the curves and the probes.
+func (s *roundScheduler) runSurvey(until time.Duration) error {
+	err := s.runRounds(minSlices*s.rotation(), until)
+	if err == nil {
+		s.convertShares()
+	}
+	return err
+}
+
+// runRounds runs at least minRounds rounds of the scheduled loads. It continues while a further group of rounds is
+// expected to end before the time spent reaches until.
+func (s *roundScheduler) runRounds(minRounds int, until time.Duration) error {
 	groupSize := 1
 	if s.GroupRounds {
 		groupSize = minSlices
 	}
-	for group := 0; group*groupSize < maxRounds; group++ {
+	for done := groupSize; ; done += groupSize {
 		before := s.timeSpent
-		if err := s.runGroup(group, groupSize); err != nil {
+		if err := s.runGroup(s.roundsDone/groupSize, groupSize); err != nil {
 			return err
 		}
+		s.roundsDone += groupSize
 
-		roundsDone := (group + 1) * groupSize
 		groupTime := s.timeSpent - before
-		if roundsDone >= minSlices*s.rotation() && s.timeSpent+groupTime > s.Budget {
-			break
+		if done >= maxRounds || done >= minRounds && s.timeSpent+groupTime > until {
+			return nil
 		}
 	}
-	s.convertShares()
-	return nil
 }
 
 // rotation returns the number of rounds, or of groups, in which every load runs once. A group repeats each of its slices,
@@ -385,7 +415,7 @@ func (s *roundScheduler) listTurns(group, size int) []turn {
 				l.Round = round
 				switch {
 				case l.phase != everyRound && (group+l.phase)%s.rotation() != 0: // it runs in another round
-				case l.phase == everyRound && !s.GroupRounds:
+				case l.phase == everyRound && l.Load == closedLoop && !s.GroupRounds:
 					maxima = append(maxima, turn{i, l.Step})
 				default:
 					others = append(others, turn{i, l.Step})

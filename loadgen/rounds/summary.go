@@ -2,11 +2,9 @@ package rounds
 
 import (
 	"cmp"
-	"math"
 	"slices"
 
 	"headroom/loadgen/result"
-	"headroom/workloads/numeric"
 )
 
 // Summarize returns the curve of each RoleCompared series that Run measured, converted to real time. To make the curves
@@ -34,7 +32,6 @@ func Summarize(series []Series, limits Limits, deviceCPUUS float64) []result.Cur
 		for _, load := range c.loads() {
 			list = append(list, c.summarizeLoad(load, d))
 		}
-		list.widenTails()
 
 		switch {
 		case c.Role == RoleBaseline:
@@ -82,29 +79,6 @@ func (sr *Series) relativeThroughput(c, base *result.Curve, paired []float64) *r
 // loadPoints holds the results of one configuration. Index 0 is the closed loop. The open loops follow by
 // ascending load, so index 1 is the lightest.
 type loadPoints []loadPoint
-
-// widenTails widens the interval of each open loop's p99, using those of the other loads. Without it, a few slices that
-// agree by chance would give a narrow interval on a machine that stalls.
-//
-// The separate intervals of reads and writes stay as they are. A plan combines their loads itself, and relies on each
-// being independent evidence: otherwise one fast slice could decide that a target is met at every lighter load.
-func (l loadPoints) widenTails() {
-	var tails []*result.Estimate
-	var spreads []float64
-	for _, p := range l {
-		if e := p.all.P99; p.load != closedLoop && e != nil && e.Rounds > 1 {
-			tails = append(tails, e)
-			spreads = append(spreads, e.Spread())
-		}
-	}
-
-	// A rerun may meet no stall, and then be no slower than any higher load. It may also meet as many as the other loads.
-	low := math.Inf(1)
-	for _, e := range slices.Backward(tails) {
-		low = min(low, e.Low)
-		e.Low, e.High = low, max(e.High, e.Value*numeric.Median(spreads))
-	}
-}
 
 // toRealTime converts the points of a time-dilated device to real time. A dilated run measures only the device's part
 // of each result, so the node's part is taken from the in-memory points at the same CPU utilization. If the node is the
@@ -186,8 +160,8 @@ func (l loadPoints) interpolate(load float64) loadPoint {
 // curve converts the points to their stored form.
 func (sr *Series) curve(list loadPoints, limits Limits) result.Curve {
 	out := result.Curve{Name: sr.Name, Device: sr.Device, Nodes: sr.Nodes, Cores: sr.Cores,
-		Summary: &result.CurveSummary{OpsPerSecPerCore: *list[0].opsPerCore, CPUUS: list[0].cpuPerOp, LoadPerCore: sr.ReferenceLoad,
-			InFlight: sr.InFlight}}
+		Summary: &result.CurveSummary{OpsPerSecPerCore: *list[0].opsPerCore, CPUUS: list[0].cpuPerOp,
+			LoadPerCore: cmp.Or(sr.PlannedLoad, sr.ReferenceLoad), InFlight: sr.InFlight}}
 	for _, p := range list {
 		point := result.CurvePoint{
 			Dir:               p.typical.Dir,
@@ -201,6 +175,7 @@ func (sr *Series) curve(list loadPoints, limits Limits) result.Curve {
 			MeetsLimits:       limits.metBy(valueOf(p.reads.P99), valueOf(p.writes.P99)),
 			DeviceReadsPerGet: p.typical.DeviceReadsPerGet,
 			LimitedBy:         p.limitedBy,
+			Slices:            p.slices,
 		}
 
 		if p.load == closedLoop { // a closed loop cannot show that it met a latency limit
@@ -211,7 +186,7 @@ func (sr *Series) curve(list loadPoints, limits Limits) result.Curve {
 		} else if point.P99 != nil {
 			point.LimitedBy = point.P99.LimitedBy
 		}
-		if s := out.Summary; p.load == sr.ReferenceLoad {
+		if s := out.Summary; p.load == s.LoadPerCore {
 			s.P50US = point.P50
 			s.P99US = point.P99
 			s.LoadCPUUS = p.cpuPerOp

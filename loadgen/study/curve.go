@@ -20,6 +20,7 @@ import (
 	"headroom/loadgen/result"
 	"headroom/loadgen/rounds"
 	"headroom/loadgen/target"
+	"headroom/loadgen/testbed"
 	"headroom/workloads"
 	"headroom/workloads/units"
 )
@@ -45,6 +46,8 @@ const (
 	// the slowest of fewer operations is usually below the p99.
 	targetSliceSamples, sliceSamplesFloor = 1200, 100
 	maxSliceStretch                       = 2
+	// A slice at a planned load is lengthened further, until it has plannedSliceSamples reads and as many writes.
+	plannedSliceSamples, maxPlannedStretch = 66, 4
 	// minSliceBursts is the mean number of pipelines in the shortest slice. They arrive at random, and a slice needs one.
 	minSliceBursts = 5
 	// minBusyDevicePct is the utilization from which more requests could hardly raise the throughput of a device.
@@ -207,7 +210,11 @@ func (c *curveStudy) phases(i int, step rounds.Step, rate float64) (warmup, leng
 	o := c.contenders[i].Spec
 	if step.Load > 0 {
 		forBursts := time.Duration(float64(minSliceBursts*o.Burst) / rate * float64(time.Second))
-		return o.Warmup, max(openLoopLength(o.Duration, rate), forBursts)
+		length = max(openLoopLength(o.Duration, rate), forBursts)
+		if step.IsPlanned {
+			length = max(length, min(timeForRarerKind(o.Workload, rate), maxPlannedStretch*o.Duration))
+		}
+		return o.Warmup, length
 	}
 
 	// The speed of a shared machine changes within a second, so many short slices give the best ratio of two maxima.
@@ -243,7 +250,12 @@ func (c *curveStudy) measure(ctx context.Context, i int, step rounds.Step) (roun
 	c.numSlices++
 	session.Driver.SetPhases(warmup, length, nil)
 	session.Driver.SetSeed(spec.Seed + c.numSlices)
+	stopReference := func() result.ReferenceTime { return result.ReferenceTime{} }
+	if step.Load == 0 && spec.Hosts == nil && contender.Role == rounds.RoleCompared { // it would delay an open loop
+		stopReference = testbed.TimeReferenceLoad()
+	}
 	trial, err := session.RunSlice(ctx, filepath.Join(spec.Dir, dir))
+	reference := stopReference()
 	if err != nil {
 		return rounds.Sample{}, err
 	}
@@ -254,6 +266,7 @@ func (c *curveStudy) measure(ctx context.Context, i int, step rounds.Step) (roun
 		return rounds.Sample{}, fmt.Errorf("%w; see %s", err, trial.Dir)
 	}
 	sample, err := sampleOf(trial.Dir)
+	sample.Reference = reference
 	sample.CPUUse, sample.LimitedBy = trial.CPUUse, trial.Interference()
 	if u := trial.CPUUse; u != nil && step.Load > 0 {
 		sample.LimitedBy = latencyInterference(sample.LimitedBy, u.Nodes, u.Generator)
@@ -292,6 +305,15 @@ func (c *Contender) nodeUtilization(s *rounds.Sample) float64 {
 func openLoopLength(d time.Duration, rate float64) time.Duration {
 	timeFor := func(ops float64) time.Duration { return time.Duration(ops / rate * float64(time.Second)) }
 	return max(d, timeFor(sliceSamplesFloor), min(timeFor(targetSliceSamples), maxSliceStretch*d))
+}
+
+// timeForRarerKind returns the time in which a workload has plannedSliceSamples reads and as many writes, or 0 if it has only one kind.
+func timeForRarerKind(w *workloads.Workload, rate float64) time.Duration {
+	reads := w.Mix[workloads.Get] / 100
+	if share := min(reads, 1-reads); share > 0 {
+		return time.Duration(min(plannedSliceSamples/(rate*share), time.Hour.Seconds()) * float64(time.Second))
+	}
+	return 0
 }
 
 // checkSlice returns an error if the audit found wrong data or no operation of a closed loop succeeded. If the nodes

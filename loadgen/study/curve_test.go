@@ -144,3 +144,20 @@ func TestNodesAreAsBusyAsTheirScarcestCPU(t *testing.T) {
 	f("four cores each", 8, nil, 0.15)
 	f("other processes", 1, &result.CPUUse{Nodes: result.CPUShares{Own: 0.7, Others: 0.2, Steal: 0.05}}, 0.95)
 }
+
+func TestASliceAtAPlannedLoadHasEnoughReadsAndWrites(t *testing.T) {
+	f := func(readShare, rate float64, want time.Duration) {
+		t.Helper()
+		spec := &experiment.Spec{Workload: &workloads.Workload{}}
+		spec.Duration = 300 * time.Millisecond
+		spec.Workload.SetReadShare(readShare)
+		c := curveStudy{contenders: []Contender{{Spec: spec}}}
+		_, length := c.phases(0, rounds.Step{Load: rate, IsPlanned: true}, rate)
+		expect.Equal(t, "length", length.Round(time.Millisecond), want)
+	}
+	f(0.5, 10_000, 300*time.Millisecond)
+	f(0.99, 10_000, 660*time.Millisecond)
+	f(0.01, 10_000, 660*time.Millisecond)
+	f(0.999, 10_000, 1200*time.Millisecond)
+	f(1, 10_000, 300*time.Millisecond)
+}

@@ -34,6 +34,9 @@ func DeviceClassOf(c *planfile.Candidate) catalog.DeviceClass {
 
 var deviceNames = map[catalog.DeviceClass]string{"": "memory", catalog.LocalFlash: "local flash", catalog.NetworkDisk: "network disk"}
 
+// DeviceClassName returns the name of DeviceClassOf(c), such as "local flash".
+func DeviceClassName(c *planfile.Candidate) string { return deviceNames[DeviceClassOf(c)] }
+
 // CatalogDevices returns a search for each class of device that the store can use and the selected server types have.
 // p is the plan for input, and its device type comes first.
 func CatalogDevices(input plan.Input, p *planfile.Plan) []DeviceSearch {
@@ -227,7 +230,6 @@ func addPerformance(row *planfile.DeviceRow, p *planfile.Plan, o *rankedOption) 
 	if load := pl.MedianDemand.Reads + pl.MedianDemand.Writes; load > 0 && cores > 0 {
 		row.LoadPerCore = load / cores
 		row.MaxOpsPerSecPerCore = saturatingRate(pl, cluster, row.LoadPerCore)
-		row.LoadShare = row.LoadPerCore / max(row.MaxOpsPerSecPerCore, 1)
 	}
 }
 

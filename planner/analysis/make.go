@@ -71,6 +71,7 @@ func (rank *ranking) makePlan(ctx context.Context, more []planfile.PlanOption) (
 	today := rank.describeToday(p, running)
 
 	if !best.RuledOut {
+		p.PlannedLoad = best.planner.PlannedLoad(&best.candidate)
 		searched, spare := listOptions(pl, candidates, bestOtherHosting(ctx, pl, candidates), choiceFlags(input, pl))
 		addSteps(searched, space.setup)
 		addSteps(spare, space.setup)
@@ -236,6 +237,7 @@ func buildPlan(ctx context.Context, pl *plan.Planner, candidates []plan.Candidat
 			Runs:                   mo.Runs,
 			UsesDefaultCPU:         mo.UsesDefaultCPU(),
 			UsesDefaultRebuildRate: mo.UsesDefaultRebuildRate(),
+			DisturbedBy:            mo.Host.DisturbedBy,
 		},
 	}
 	p.UnsupportedFeatures = store.UnsupportedFeatures(pl.Store, pl.Req)

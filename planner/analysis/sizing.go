@@ -39,6 +39,7 @@ func NewSizingOption(p *planfile.Plan, c *result.Curve) planfile.SizingOption {
 	best := p.Best()
 	o.PlanOption, o.Device = p.Options[0], c.Name
 	o.Extrapolated = best.CPUCostsScaled
+	o.Latency = p.PlannedLoad.LatencyVerdict(c, &p.Requirements.Targets)
 
 	if d := best.Device; d != nil && o.Origin == model.Measured {
 		o.Origin = d.Origin // the catalog's origin, if the catalog lists lower rates than the profile
@@ -50,6 +51,15 @@ func NewSizingOption(p *planfile.Plan, c *result.Curve) planfile.SizingOption {
 		o.LowerBound, o.CatalogLimits = d.LowerBound, hasOtherDrives || provisionsDisks
 	}
 	return o
+}
+
+// BestWithLoad returns the best option of the inputs with its load. It returns nil if no cluster is feasible.
+func BestWithLoad(ctx context.Context, inputs ...plan.Input) (*planfile.PlanOption, planfile.PlannedLoad) {
+	g := groupOf(inputs...)
+	if len(inputs) == 0 || evaluate(ctx, g) != nil || g.best().RuledOut {
+		return nil, planfile.PlannedLoad{}
+	}
+	return &g.best().PlanOption, g.best().planner.PlannedLoad(&g.best().candidate)
 }
 
 // SetCapacity sets o.CapacityAfterFailure, the load that each server can carry after a failure, from the option's plan p. in is the

@@ -21,6 +21,7 @@ type Answer struct {
 	Safety   string // the guarantee of the recommended cluster
 	Cheaper  string // the options that cost much less if the user can lift an assumption
 	Unsure   string // the estimates and unknown inputs that could change the action
+	Measured string // what size measured, and what that changed; empty for other plans
 	Verified string // what tests on real nodes did and did not show; empty if nothing was measured
 
 	Risks []string // at most MaxRisks, the most important first
@@ -63,7 +64,7 @@ func NewAnswer(p *planfile.Plan, m Medium) Answer {
 		a.Safety = fact.Of(store.GuaranteeFact(p.Options[0].Guarantee), store.PersistenceFact(p.Options[0].Persistence)).Join(fact.Sentences).String()
 	}
 
-	a.Verified = VerifiedText(p)
+	a.Measured, a.Verified = MeasuredText(p), VerifiedText(p)
 	risks := riskTexts(p, m)
 	a.Risks = risks[:min(len(risks), MaxRisks)]
 	a.OmittedRisks = len(risks) - len(a.Risks)
@@ -76,7 +77,7 @@ func (a Answer) Lines() []LabeledResult {
 	return withText([]LabeledResult{
 		{Label: "Do", Text: a.Do}, {Label: "Because", Text: a.Because}, {Label: "Today", Text: a.Today},
 		{Label: "Safety", Text: a.Safety}, {Label: "Cheaper", Text: a.Cheaper}, {Label: "Unsure", Text: a.Unsure},
-		{Label: "Verified", Text: a.Verified},
+		{Label: "Measured", Text: a.Measured}, {Label: "Verified", Text: a.Verified},
 	})
 }
 

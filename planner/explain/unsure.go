@@ -41,6 +41,7 @@ func evidenceText(p *planfile.Plan) string {
 	}
 
 	list := sentences{joinWords(text, "; not evaluated: ", strings.Join(unevaluated, ", ")) + "."}
+	list.addIf(p.Model.DisturbedBy != "" && p.Sizing == nil, "The margins are wider, because %s disturbed the measurements.", p.Model.DisturbedBy)
 	list.addIf(len(undecided) > 0, "The measurement is too noisy to confirm %s; this doubt adds no servers.", requirements.JoinList(undecided))
 	return joinSentences(list...)
 }
@@ -152,11 +153,11 @@ func replannedText(p *planfile.Plan) string {
 	return "The plan uses the worse of two measurements: " + CostsText(p.Verification.ReplannedWith) + "."
 }
 
-// LowCPUText says what a more precise measurement of the CPU time could save. It is empty if that is nothing, or if a test has
-// refuted the plan.
+// LowCPUText says what a more precise measurement of the CPU time could save. It is empty if that is nothing, if a test has
+// refuted the plan, or if DisturbanceText says it.
 func LowCPUText(p *planfile.Plan) string {
 	isRefuted := p.Verification != nil && p.Verification.Outcome == planfile.Refuted
-	if p.Sizing == nil || p.Sizing.LowCPUCase == nil || len(p.Options) == 0 || isRefuted {
+	if p.Sizing == nil || p.Sizing.LowCPUCase == nil || p.Sizing.DisturbanceMatters() || len(p.Options) == 0 || isRefuted {
 		return ""
 	}
 	return "With the measured CPU time at the low end of its range, " + otherAnswerText(p.Sizing.LowCPUCase, &p.Options[0]) + "."

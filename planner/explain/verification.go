@@ -75,10 +75,7 @@ func DisturbanceText(s *planfile.Sizing, m Medium) string {
 	}
 	var causes []string
 	for _, d := range s.Disturbances {
-		cause := d.Cause.Cause()
-		if d.Cause == planfile.InconsistentRuns {
-			cause = "a change in the machine's speed"
-		}
+		cause := d.CauseText()
 		if !slices.Contains(causes, cause) {
 			causes = append(causes, cause)
 		}
@@ -89,37 +86,54 @@ func DisturbanceText(s *planfile.Sizing, m Medium) string {
 	}
 	text := which + " disturbed by " + strings.Join(causes, " and ")
 	if !s.DisturbanceMatters() {
-		return text + ", but the recommendation holds in their best and their worst case."
+		return text + ", but the recommendation holds in their wider ranges."
 	}
-	advice := "Measure again on an idle machine before you buy" + m.flagsSuffix("size --replace")
-	return text + ", so " + recommendationRangeText(s.RecommendationRange) + ". " + advice + "."
+
+	effect := "the server counts may be wrong"
+	if s.LowCPUCase != nil {
+		effect = otherAnswerText(s.LowCPUCase, &cmp.Or(s.Best(), &planfile.SizingOption{}).PlanOption)
+	}
+	return text + ", so " + effect + ". Measure again on an idle machine before you buy" + m.flagsSuffix("size --replace") + "."
 }
 
-// recommendationRangeText says how the recommendation could change. r is nil if that is unknown.
-func recommendationRangeText(r *planfile.RecommendationRange) string {
-	if r == nil {
-		return "the server counts may be wrong"
+// MeasuredText says what measuring changed, and on which device types the test nodes met the latency targets. It is empty
+// unless p is a sizing.
+func MeasuredText(p *planfile.Plan) string {
+	if p.Sizing == nil {
+		return ""
 	}
-	var counts, clauses []string
-	for _, o := range r.Changes() {
-		switch {
-		case o == nil:
-			clauses = append(clauses, "the targets could be out of reach")
-		case r.Planned != nil && o.SameMachines(r.Planned) && o.Servers != r.Planned.Servers:
-			counts = append(counts, fmt.Sprint(o.Servers))
-		default:
-			clauses = append(clauses, otherAnswerText(o, r.Planned))
+
+	// The first option of a device type is its best.
+	var seen []string
+	names := map[planfile.Verdict][]string{}
+	for _, o := range p.Sizing.Options {
+		if !slices.Contains(seen, o.Device) {
+			seen = append(seen, o.Device)
+			names[o.Latency] = append(names[o.Latency], p.Sizing.DeviceName(o.Device))
 		}
 	}
-	if len(counts) > 0 {
-		clauses = slices.Insert(clauses, 0, fmt.Sprintf("the count could be %s instead of %d", strings.Join(counts, " to "), r.Planned.Servers))
+
+	var clauses []string
+	add := func(verdict planfile.Verdict, word string) {
+		if len(names[verdict]) > 0 {
+			clauses = append(clauses, word+" on "+display.List(names[verdict], "and"))
+		}
 	}
-	return strings.Join(slices.Compact(clauses), ", or ")
+	add(planfile.Confirmed, "met")
+	add(planfile.Refuted, "missed")
+	add(planfile.NotChecked, "undecided")
+
+	list := sentences{p.Sizing.Effect.String()}
+	list.addIf(len(clauses) > 0, "At the planned load, also after a failure, the latency targets were %s.", strings.Join(clauses, "; "))
+	if best := p.Best(); best != nil && best.RebuildSec != nil && *best.RebuildSec > 0 {
+		list.addf("A rebuild takes %s%s.", display.Seconds(*best.RebuildSec), defaultEstimateSuffix(p.Model.UsesDefaultRebuildRate))
+	}
+	return joinSentences(list...)
 }
 
-// otherAnswerText names a cluster that other measurements could make the recommendation. planned may be nil.
+// otherAnswerText names a cluster that other measurements could make the recommendation.
 func otherAnswerText(o, planned *planfile.PlanOption) string {
-	name := offerName(o, cmp.Or(planned, &planfile.PlanOption{}))
+	name := offerName(o, planned)
 	return "the answer could be " + joinWords(name, ", ", storageName(o)) + ", for " + monthlyBill(o.USDPerMonth, o.DerivedPrice)
 }
 

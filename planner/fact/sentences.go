@@ -551,7 +551,15 @@ var sentences = map[Code]string{
 	"sizing:defaults":     "Not measured, so left at the default: %s. `headroom-planner fit %s` gives the reasons.",
 	"sizing:disturbed_benchmark": "The benchmark of %s was disturbed, so its rates are lower bounds. Other server types use the catalog's device " +
 		"limits. A cluster that is marked \"lower bound\" rests on those rates, and may need fewer servers.",
-	"sizing:failed_fit": "The plans use default CPU costs, because the fit failed: %s.",
+	"sizing:same_as_estimate":     "The estimate holds%s.",
+	"sizing:decided_by":           ": %s decides",
+	"sizing:other_than_estimate":  "The estimate was %s; measured, it is %s, because %s.",
+	"sizing:estimate_too_low":     "the estimate's cluster would exceed its limit of %s",
+	"sizing:estimate_too_high":    "%s allows more than estimated",
+	"sizing:near_tie":             "both suffice, and the measured costs decide their near tie",
+	"sizing:machine_is_option":    "the measured machine is an option too",
+	"sizing:storage_not_measured": "the estimate's device type was not measured, or was not sufficient",
+	"sizing:failed_fit":           "The plans use default CPU costs, because the fit failed: %s.",
 	"sizing:ignored_latency": "Server counts ignore latency targets. No cluster was feasible with the measured idle latency, but that is only an " +
 		"upper bound, because the measurements were disturbed.",
 	"sizing:memory_only":     "Flash would be cheaper, but only memory was measured: %v.",

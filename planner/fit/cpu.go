@@ -66,6 +66,15 @@ func priorModel(runs []*observation) *model.Model {
 	return cmp.Or(runs[0].store.Priors(), runs[0].store.Defaults())
 }
 
+// slowness returns the factor on the priors, which are for a core of speed 1. Without it, they would pull the costs of a slow
+// machine down, and a plan would depend on the machine that it was measured on.
+func slowness(runs []*observation) float64 {
+	if len(runs) == 0 {
+		return 1
+	}
+	return 1 / cmp.Or(runs[0].hostSpeed, 1)
+}
+
 // cpuPriors returns the priors of all terms, in microseconds.
 func cpuPriors(runs []*observation) [numTerms]model.Estimate {
 	p := priorModel(runs)
@@ -86,6 +95,9 @@ func cpuPriors(runs []*observation) [numTerms]model.Estimate {
 	lightOnOneNode := Probe{Nodes: 1, Style: LightLoad}
 	if slices.ContainsFunc(runs, lightOnOneNode.matchesRun) && slices.ContainsFunc(runs, idleProbe.matchesRun) {
 		priors[idleTerm] = model.Exact(p.IdleCPU).Widen(3)
+	}
+	for i := range priors {
+		priors[i] = priors[i].Times(slowness(runs))
 	}
 	return priors
 }
@@ -308,7 +320,7 @@ func (f *fitter) fitCPU() {
 	}
 	anyKnown := slices.Contains(known[:], true)
 	if anyKnown { // use the priors, because the defaults are for tuned machines and would be too low
-		prior := priorModel(f.cpuRuns)
+		prior := priorModel(f.cpuRuns).ScaleCPU(slowness(f.cpuRuns))
 		for i, cost := range prior.CPUCosts() {
 			*f.model.CPUCosts()[i] = *cost
 		}

@@ -47,6 +47,8 @@ type Config struct {
 	// Means holds, by run folder, the mean of many repetitions of that run at one speed of the machine. If it is set, the
 	// CPU costs are fitted to these means alone, because the machine's speed in other runs is unknown.
 	Means map[string]Mean
+	// Reference is the time of the reference load at the speed of Means. It is zero if it is unknown.
+	Reference result.ReferenceTime
 }
 
 // Mean is the throughput and the CPU time per operation, on all nodes together, of the repetitions of a run.
@@ -151,6 +153,10 @@ func FitModel(cfg Config) (*model.Model, *Report, error) {
 		return nil, nil, err
 	}
 	m.Host.Type = cfg.Type
+	m.Host.ReferenceComputeUS, m.Host.ReferenceKernelUS = cfg.Reference.ComputeUS, cfg.Reference.KernelUS
+	for _, o := range seen {
+		o.hostSpeed, _ = m.Host.ReferenceSpeed()
+	}
 	if len(seen) > 0 {
 		m.Host.CPU, m.Host.Cores = seen[0].env.CPUModel, seen[0].env.Cores
 		m.Host.CPUID = seen[0].env.CPUID

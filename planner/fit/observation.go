@@ -50,6 +50,7 @@ type observation struct {
 	sharedHost          bool    // nodes and generator share one host
 	isLowerBound        bool    // the test rig limited or disturbed the run, so the nodes may be faster
 	isSpeedUnknown      bool    // other runs were converted to one speed of the machine, but this one was not
+	hostSpeed           float64 // see model.Host.ReferenceSpeed; zero if unknown
 	commitsToDevice     bool    // writes waited for the device or the log
 	isStrong            bool    // the namespace had strong consistency
 	syncRate            float64 // the group commits per second of all nodes

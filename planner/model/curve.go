@@ -90,18 +90,6 @@ func (m *Model) SetCurve(device string, c LatencyCurve) {
 
 func compareLoads(a, b LatencyPoint) int { return cmp.Compare(a.Load, b.Load) }
 
-// ScaleLatency returns a copy of the model in which every measured response time is k times as long.
-func (m *Model) ScaleLatency(k float64) *Model {
-	c := *m
-	c.IdleReadLatency = m.IdleReadLatency.Scale(k)
-	c.IdleWriteLatency = m.IdleWriteLatency.Scale(k)
-	c.Curves = maps.Clone(m.Curves)
-	for name, curve := range c.Curves {
-		c.Curves[name] = curve.mapIntervals(func(v Interval) Interval { return Interval{v.Value * k, v.Low * k, v.High * k} })
-	}
-	return &c
-}
-
 func (m *Model) validateCurves() error {
 	for name, c := range m.Curves {
 		for _, list := range [][]LatencyPoint{c.Reads, c.Writes} {

@@ -21,9 +21,6 @@ func TestSetCurveKeepsTheUsablePoints(t *testing.T) {
 	}})
 	want := map[string]LatencyCurve{"dram": {Copies: 2, Writes: []LatencyPoint{
 		{0.1, v, v, v}, {Load: 0.7, P50: Interval{50, 50, 50}, P99: Interval{200, 100, 200}}}}}
-	if got := m.ScaleLatency(2).Curves["dram"].Writes[0].P99; got != (Interval{400, 200, 800}) {
-		t.Errorf("twice the latency: %v", got)
-	}
 	path := filepath.Join(t.TempDir(), "model.json")
 	if err := m.Save(path); err != nil {
 		t.Fatal(err)

@@ -113,8 +113,30 @@ type Host struct {
 	CPU   string `json:"cpu,omitempty"`    // the processor's model name
 	CPUID string `json:"cpu_id,omitempty"` // the processor's ID, such as "AuthenticAMD-25-1" or "arm-0x41-0xd0c"
 	Cores int    `json:"cores,omitempty"`
-	// Speed is derived from Type, CPU and CPUID for each plan, so it is not part of the file.
+	// ReferenceComputeUS and ReferenceKernelUS are the CPU times of a fixed load, at the same speed of the machine as the
+	// model's costs. They are zero if that load did not run.
+	ReferenceComputeUS float64 `json:"reference_compute_us,omitempty"`
+	ReferenceKernelUS  float64 `json:"reference_kernel_us,omitempty"`
+	// Drift is the share by which CPU times were longer in the machine's slow moments. It affects no other server type.
+	Drift float64 `json:"drift,omitempty"`
+	// DisturbedBy names the interference with the measurements, if there was any. The errors of the model allow for it.
+	DisturbedBy string `json:"disturbed_by,omitempty"`
+	// Speed is derived from the other fields for each plan, so it is not part of the file.
 	Speed Speed `json:"-"`
+}
+
+// referenceComputeUS and referenceKernelUS tie the reference load to the catalog. They are its lowest times on a core of the
+// catalog's reference processor (BenchmarkReferenceLoad in loadgen/testbed, on one virtual machine). The catalog's speeds come from
+// other benchmarks, so every type gets the whole of Model.CPUScalingError, even one with the test machine's processor.
+const referenceComputeUS, referenceKernelUS = 4.2, 6.3
+
+// ReferenceSpeed returns the machine's speed in user space and its time in the kernel, both relative to the catalog's reference
+// processor. They are zero if the reference load did not run.
+func (h *Host) ReferenceSpeed() (speed, kernelTime float64) {
+	if !(h.ReferenceComputeUS > 0 && h.ReferenceKernelUS > 0) {
+		return 0, 0
+	}
+	return referenceComputeUS / h.ReferenceComputeUS, h.ReferenceKernelUS / referenceKernelUS
 }
 
 // Speed is a machine's CPU speed relative to the catalog's reference processor. The zero value is the machine that the

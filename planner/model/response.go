@@ -97,11 +97,12 @@ func (r *ResponseTimeCurve) findPlateaus() {
 
 // LowestP99Target returns the lowest p99 target, in microseconds, that counts as met at a load. A target within the
 // interval of a plateau counts as met at every load of that plateau, because a lower load would bring no measurable
-// gain. Between and above the plateaus, a target must cover the estimate times errorFactor.
+// gain. Between and above the plateaus, a target must cover the estimate times errorFactor, but at most twice the estimate:
+// a few stalls of the test machine can make that factor arbitrarily high.
 func (r *ResponseTimeCurve) LowestP99Target(load, errorFactor float64) float64 {
-	const rounding = 1 + 1e-9
+	const rounding, maxMargin = 1 + 1e-9, 2
 	estimate := r.At(P99, load)
-	target := estimate * max(errorFactor, 1)
+	target := estimate * min(max(errorFactor, 1), maxMargin)
 	if i := slices.IndexFunc(r.plateaus, func(p plateau) bool { return estimate <= p.ceiling*rounding }); i >= 0 {
 		return min(target, r.plateaus[i].low)
 	}

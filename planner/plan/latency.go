@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"headroom/planner/catalog"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
@@ -44,18 +45,56 @@ type latencyModel struct {
 	valueBytes     float64   // the largest value in the model's runs
 	p99Error       float64   // the larger relative error of the measured p99 of reads and of writes
 	awaitsReplicas bool
+	// withoutDrive is the model for the server types that lack the measured drive. It is nil if none was measured.
+	withoutDrive *latencyModel
+	omitsDrive   bool // this is the withoutDrive of another model
 }
 
 func newLatencyModel(r *requirements.Requirements, m *model.Model) *latencyModel {
+	name, dev := m.PlanDevice()
+	latency := latencyOnDevice(r, m, dev, m.Curves[name])
+	all := []*latencyModel{latency}
+	if dev.Origin == model.Measured && r.OnFlash() {
+		latency.withoutDrive = latencyOnDevice(r, m, model.Device{}, model.LatencyCurve{})
+		latency.withoutDrive.omitsDrive = true
+		all = append(all, latency.withoutDrive)
+	}
+
+	// All operations share one sampled error; see opLatency.errorExponent.
+	latency.p99Error = m.Errors.P99
+	for _, l := range all {
+		read, write := l.withoutDefaults(l.read.Error(), l.write.Error())
+		latency.p99Error = max(latency.p99Error, read, write)
+	}
+	for _, l := range all {
+		for _, op := range []*opLatency{&l.read, &l.write, &l.hop} {
+			if op.source > IdleLatency && latency.p99Error > 0 {
+				op.errorExponent = 1 - math.Log1p(max(m.Errors.P99, op.Error()))/math.Log1p(latency.p99Error)
+			}
+		}
+	}
+	return latency
+}
+
+// latencyOn returns the latency model for a server type. Types without the measured drive take only the node's own latency
+// from the measurements.
+func (in *Inputs) latencyOn(t *catalog.MachineType) *latencyModel {
+	if in.latency.withoutDrive != nil && !profileDescribes(in.Model, t) {
+		return in.latency.withoutDrive
+	}
+	return in.latency
+}
+
+// latencyOnDevice returns a latency model without errors. deviceCurve was measured on dev, and both may be zero.
+func latencyOnDevice(r *requirements.Requirements, m *model.Model, dev model.Device, deviceCurve model.LatencyCurve) *latencyModel {
 	anyNamespace := func(f func(n requirements.Namespace) bool) bool { return slices.ContainsFunc(r.Namespaces, f) }
 	deviceReads := anyNamespace(func(n requirements.Namespace) bool { return n.Flash && n.Reads.P90+n.Updates.P90 > 0 })
 	commits := anyNamespace(func(n requirements.Namespace) bool { return n.Flash && n.SyncWrite })
 
-	name, dev := m.PlanDevice()
 	curves := [DeviceCurve + 1]model.LatencyCurve{DefaultLatency: model.DefaultCurve()}
 	if m.HasLatency() {
 		curves[MemoryCurve] = m.Curves[model.InMemoryCurveKey]
-		curves[DeviceCurve] = m.Curves[name]
+		curves[DeviceCurve] = deviceCurve
 	}
 	if m.HasLatency() && !m.IdleReadLatency.IsZero() {
 		curves[IdleLatency] = model.LatencyCurve{Reads: []model.LatencyPoint{m.IdleReadLatency.Point(0)},
@@ -100,22 +139,13 @@ func newLatencyModel(r *requirements.Requirements, m *model.Model) *latencyModel
 			latency.write.deviceTime = dev.ReadLatency // a read stands in for a commit whose cost is unknown
 		}
 	}
-
-	// Reads and writes share one sampled error; see opLatency.errorExponent.
-	read, write := latency.withoutDefaults(latency.read.Error(), latency.write.Error())
-	latency.p99Error = max(m.Errors.P99, read, write)
-	for _, op := range []*opLatency{&latency.read, &latency.write, &latency.hop} {
-		if op.source > IdleLatency && latency.p99Error > 0 {
-			op.errorExponent = 1 - math.Log1p(max(m.Errors.P99, op.Error()))/math.Log1p(latency.p99Error)
-		}
-	}
 	return latency
 }
 
 // isMeasured reports whether the latency of reads or of writes was measured.
 func (m *latencyModel) isMeasured() bool { return max(m.read.source, m.write.source) > DefaultLatency }
 
-// LatencySources returns the evidence for the latency of reads and of writes.
+// LatencySources returns the strongest evidence for the latency of reads and of writes.
 func (in *Inputs) LatencySources() (read, write LatencySource) {
 	return in.latency.read.source, in.latency.write.source
 }
@@ -196,12 +226,13 @@ func (d *Demand) Latency(s *Shape, state planfile.State, percentile int, k *Mach
 func (d *Demand) sampledLatency(
 	s *Shape, state planfile.State, percentile int, k *Machine, t *latencySample, l *Loads,
 ) (read, write float64) {
-	use := &l.Utilization[state]
-	load := nodeLoad{cpu: d.server.cpuLoad(s, state, d, k, l),
-		device: max(use[planfile.DeviceIOPS]*d.Limits.IOPS, use[planfile.DeviceBandwidth]*d.Limits.Bandwidth)}
+	load := d.busiestNodeLoad(s, state, k, l)
 	read, write = d.latencyAt(s.Layout, state, s.States[state].LiveNodes, percentile, t, load)
 	if d.FlashReads > 0 && t.read.source != DeviceCurve && t.read.deviceTime.IsZero() { // the model has no device
 		read += k.readSeconds[percentile] * model.Slowdown(load.device)
+	}
+	if d.SyncWrites > 0 && t.omitsDrive {
+		write += max(k.syncSeconds, k.readSeconds[percentile]) * model.Slowdown(load.device)
 	}
 
 	readCPU, writeCPU := d.unmeasuredCPU(k)
@@ -219,6 +250,35 @@ func (d *Demand) sampledLatency(
 		write += wait
 	}
 	return read + readCPU + queued + readSync, write
+}
+
+// busiestNodeLoad returns the load of the busiest node in a state whose utilization is in l.
+func (d *Demand) busiestNodeLoad(s *Shape, state planfile.State, k *Machine, l *Loads) nodeLoad {
+	use := &l.Utilization[state]
+	return nodeLoad{cpu: d.server.cpuLoad(s, state, d, k, l),
+		device: max(use[planfile.DeviceIOPS]*d.Limits.IOPS, use[planfile.DeviceBandwidth]*d.Limits.Bandwidth)}
+}
+
+// PlannedLoad returns the load at which a test must measure the latency of a candidate.
+func (pl *Planner) PlannedLoad(c *Candidate) (out planfile.PlannedLoad) {
+	d, s, k := &pl.MedianDemand, pl.Shapes.Of(c.Layout), pl.MedianMachine(c.MachineType)
+	out.PerCore = shareOfTarget(d.Reads+d.Writes, float64(c.Layout.Nodes)*c.MachineType.VCPU)
+	out.WriteShare = shareOfTarget(d.Writes, d.Reads+d.Writes)
+	for state := range planfile.NumStates {
+		if !s.States[state].IsRequiredState {
+			continue
+		}
+		load := d.busiestNodeLoad(s, state, &k, &c.Loads)
+		if k.latency.omitsDrive { // the load of other drives says nothing about the tested one
+			load.device = 0
+		}
+
+		out.WorstShare = max(out.WorstShare, ZeroIfNaN(min(max(load.cpu, load.device), 1)))
+		if state == planfile.Healthy { // the first state
+			out.Share = out.WorstShare
+		}
+	}
+	return out
 }
 
 // unmeasuredCPU returns the CPU time that a planned read and write need beyond the requests whose latency was measured.

@@ -158,7 +158,7 @@ func (in *Inputs) rangesOf(t *catalog.MachineType) (r machineRanges) {
 		innerShards:       max(ZeroIfNaN(t.Shards), 1),
 		serviceIO:         in.ServiceThreads(t),
 		Scalability:       m.Scalability,
-		latency:           latencySample{latencyModel: in.latency},
+		latency:           latencySample{latencyModel: in.latencyOn(t)},
 		flowBandwidth:     t.FlowBytesPerSec(),
 		USDPerHour:        t.USDPerHour,
 		WitnessUSDPerHour: t.Witness.USDPerHour,
@@ -172,12 +172,17 @@ func (in *Inputs) rangesOf(t *catalog.MachineType) (r machineRanges) {
 	k.deviceCapacity = deviceCapacity{readSeconds: t.Drives.ReadSeconds, syncSeconds: in.syncSeconds(t),
 		ReadWriteContention: t.ReadWriteContention, dwpd: t.DWPD, userOwned: t.OwnsDevices}
 	k.setDevices(t)
+	if k.latency.omitsDrive {
+		k.readSeconds = cmp.Or(k.readSeconds, classReadSeconds()[t.DeviceClass()])
+	}
 
 	k.Batch = batchCosts{contextSwitch: m.SwitchCPU, idleCores: m.IdleCPU, correctionFactor: 1}
 	k.strongReadCPU, k.syncCPU = m.ModeCosts()
 	k.DeviceCPU, _ = m.FlashReadCost()
-	if name, d := m.PlanDevice(); name != "" {
-		k.Batch.deviceWake, k.deviceWriteCPU, k.deviceMigrateRecordsPerSec = d.WakeCPU, d.WriteCPU, d.MigrateRecordsPerSec
+	_, device := m.PlanDevice()
+	k.Batch.deviceWake, k.deviceWriteCPU = device.WakeCPU, device.WriteCPU
+	if profileDescribes(m, t) {
+		k.deviceMigrateRecordsPerSec = device.MigrateRecordsPerSec
 	}
 	k.dedicatedCoreFactor = 1
 	if t.MachineName() != m.Host.Type {

@@ -17,12 +17,17 @@ const (
 	unknownProcessorExponent = 1.55
 )
 
-// hostSpeed returns the speed of the machine on which the model was measured, in the catalog's units. It looks up the
-// machine's type, or else the processor's model or ID. If the type is unknown, each vCPU counts as a whole core.
+// hostSpeed returns the speed of the machine on which the model was measured, in the catalog's units. That is the speed of the
+// type that the user named, or else that of the reference load. A model without either has only the processor's model or ID,
+// and each of its vCPUs counts as a whole core.
 func hostSpeed(m *model.Model, types []catalog.MachineType, s store.Store) model.Speed {
 	t, found := catalog.Find(types, m.Host.Type)
 	if !found && m.Host.CPU == "" && m.Host.CPUID == "" && m.UsesDefault("read_cpu_us") {
 		return model.Speed{} // the model has default costs, so no machine was measured
+	}
+	if speed, kernelTime := m.Host.ReferenceSpeed(); !t.KnownSpeed() && speed > 0 {
+		kernelTime *= catalog.FindProcessor(catalog.ReferenceProcessor).KernelTimeFactor
+		return model.Speed{VCPU: speed, KernelTimeFactor: kernelTime * speed}
 	}
 	if !t.KnownSpeed() {
 		t.SetProcessor(m.Host.CPU)
@@ -43,7 +48,7 @@ func hostSpeed(m *model.Model, types []catalog.MachineType, s store.Store) model
 // uncertainty of the costs per batch; cpuScaling narrows the range for the costs per operation.
 func CPUScalingFactor(m *model.Model, t *catalog.MachineType) model.Estimate {
 	if t.MachineName() == m.Host.Type {
-		return model.Exact(1)
+		return model.Exact(1).Widen(m.Host.Drift)
 	}
 	host, e := m.Host.Speed, m.CPUScalingError
 	widen := func(power float64) model.Estimate {

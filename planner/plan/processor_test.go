@@ -3,6 +3,7 @@ package plan
 import (
 	"testing"
 
+	"headroom/planner/catalog"
 	"headroom/planner/model"
 )
 
@@ -39,4 +40,36 @@ func TestKernelFactorScalesOnlyTheCostsPerBatch(t *testing.T) {
 	check(model.Host{CPU: "Milan"}, "unlisted", 1)
 	check(model.Host{CPU: "unlisted"}, "Milan", 1.59)
 	check(model.Host{Type: "box"}, "Genoa", 1)
+}
+
+func TestTheReferenceLoadDecidesTheSpeedOfAMachineWithoutAType(t *testing.T) {
+	costs := func(host model.Host, slowdown float64) (read, batch float64) {
+		t.Helper()
+		f := aerospikeFixture(t)
+		f.Model.BatchCPU = model.Exact(10)
+		f.Model = f.Model.ScaleCPU(slowdown)
+		f.Model.Host = host
+		f.Model.Host.ReferenceComputeUS, f.Model.Host.ReferenceKernelUS = 4.2*slowdown, 6.3*slowdown
+		f.machineType().SetProcessor("Milan")
+		_, k := f.medians()
+		return k.ReadCPU, k.Batch.Client
+	}
+	for _, id := range []string{"", "AuthenticAMD-26-2", "GenuineIntel-6-79"} {
+		for _, slowdown := range []float64{0.5, 1, 3} {
+			read, batch := costs(model.Host{CPU: "a processor", CPUID: id}, slowdown)
+			equal(t, "read", read, 2e-6)
+			equal(t, "batch", batch, 10e-6)
+		}
+	}
+}
+
+func TestTheDriftOfAMachineWidensOnlyItsOwnCosts(t *testing.T) {
+	m := model.Priors()
+	m.Host = model.Host{Type: "own", Drift: 0.5}
+	equal(t, "the measured type", CPUScalingFactor(m, &catalog.MachineType{Name: "own"}).P90, 1.5)
+
+	other := &catalog.MachineType{Name: "other"}
+	drifting := CPUScalingFactor(m, other)
+	m.Host.Drift = 0
+	equal(t, "another type", drifting.P90, CPUScalingFactor(m, other).P90)
 }

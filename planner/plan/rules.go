@@ -67,7 +67,7 @@ func (pl *Planner) RejectionReason(t *catalog.MachineType, l Layout) InfeasibleR
 	}
 
 	// The rules about devices apply only to records on flash.
-	switch latencyReason := pl.checkIdleLatency(l); {
+	switch latencyReason := pl.checkIdleLatency(t, l); {
 	case latencyReason.Rule != "" || pl.MedianDemand.FlashStoredBytes == 0:
 		return latencyReason
 	case t.Devices == 0, t.Volume != nil && pl.MedianDemand.FlashIndex > 0:
@@ -78,14 +78,18 @@ func (pl *Planner) RejectionReason(t *catalog.MachineType, l Layout) InfeasibleR
 	return pl.checkDeviceLatency(t)
 }
 
-// deviceP99 holds the p99 of a read in the shipped profile of each class of device, in seconds.
-var deviceP99 = sync.OnceValue(func() map[catalog.DeviceClass]float64 {
-	p99 := map[catalog.DeviceClass]float64{}
-	for class, name := range map[catalog.DeviceClass]string{catalog.LocalFlash: "nvme", catalog.NetworkDisk: "cloud-network"} {
+// classReadSeconds holds the percentiles of a read in the shipped profile of each class of device.
+var classReadSeconds = sync.OnceValue(func() map[catalog.DeviceClass][model.NumPercentiles]float64 {
+	ofProfile := func(name string) (seconds [model.NumPercentiles]float64) {
 		p, _ := profile.Load(name) // a shipped profile is valid
-		p99[class] = p.Quantile(profile.Read, IOUnit, 0.99).Seconds()
+		for i, q := range model.Quantiles {
+			seconds[i] = p.Quantile(profile.Read, IOUnit, q).Seconds()
+		}
+		return seconds
 	}
-	return p99
+	return map[catalog.DeviceClass][model.NumPercentiles]float64{
+		catalog.LocalFlash: ofProfile("nvme"), catalog.NetworkDisk: ofProfile("cloud-network"),
+	}
 })
 
 // checkDeviceLatency returns a reason if the typical latency of a type's device class alone misses a p99 target. It is
@@ -98,7 +102,7 @@ func (pl *Planner) checkDeviceLatency(t *catalog.MachineType) InfeasibleReason {
 
 	// A target applies only to operations that use the device. An unknown rate may be small, but is not zero.
 	d, read, write := &pl.MedianDemand, 0.0, 0.0
-	p99 := cmp.Or(t.Drives.ReadSeconds[model.P99], deviceP99()[t.DeviceClass()])
+	p99 := cmp.Or(t.Drives.ReadSeconds[model.P99], classReadSeconds()[t.DeviceClass()][model.P99])
 	lacksReads, lacksWrites := pl.Req.UnknownRates()
 	if d.FlashReads > 0 || lacksReads {
 		read = p99
@@ -143,12 +147,12 @@ func (pl *Planner) XDRBandwidth() (need, link float64) {
 
 // checkIdleLatency returns a reason if even an idle cluster misses a latency target, at the median or at
 // the required probability of the model's error.
-func (pl *Planner) checkIdleLatency(l Layout) InfeasibleReason {
+func (pl *Planner) checkIdleLatency(machine *catalog.MachineType, l Layout) InfeasibleReason {
 	if r := pl.RoundTripsTooLong(l); r.Rule != "" || !pl.latency.isMeasured() {
 		return r
 	}
-	t := latencySample{latencyModel: pl.latency, errorFactor: pl.Errors.Latency.AtDeviate(max(normalQuantile(pl.Req.Probability), 0))}
-	t.end = lowestTarget
+	t := latencySample{latencyModel: pl.latencyOn(machine), end: lowestTarget}
+	t.errorFactor = pl.Errors.Latency.AtDeviate(max(normalQuantile(pl.Req.Probability), 0))
 	fewestNodes := l.Copies
 	read, write := t.withoutDefaults(pl.MedianDemand.latencyAt(l, planfile.Healthy, fewestNodes, model.P99, &t, nodeLoad{}))
 	r := InfeasibleReason{Rule: planfile.RuleIdleLatency, ModelError: t.errorFactor > 1, AcrossZones: l.Racks > 1}

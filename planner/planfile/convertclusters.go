@@ -27,6 +27,18 @@ func reshapeClusters(doc object) {
 			o["kind"] = OptionCurrent
 		}
 	}
+	// A disturbed sizing had a best and a worst case. The one that differs from the plan is its other possible answer.
+	for _, r := range doc.objects("sizing.answer_range") {
+		planned, other := r.child("planned"), "best_case"
+		if best := r.child(other); best.number("servers") == planned.number("servers") && best.text("type") == planned.text("type") {
+			other = "worst_case"
+		}
+		if sizing := doc.child("sizing"); r["moves"] == true {
+			sizing["low_cpu_case"] = r[other]
+		} else {
+			sizing["holds_despite_disturbances"] = true
+		}
+	}
 	for _, row := range doc.objects("device_types") {
 		if row["load_share"] == nil {
 			row["load_share"] = row.number("load_ops_per_s_per_core") / max(row.number("max_ops_per_s_per_core"), 1)

@@ -10,19 +10,18 @@ type DeviceRow struct {
 	// the requirements state another storage.
 	Obstacle Obstacle `json:"obstacle,omitzero"`
 
-	// The following five fields describe the healthy cluster with the required redundancy. They are absent without one.
+	// The following four fields describe the healthy cluster with the required redundancy. They are absent without one.
 
 	// LoadPerCore is the planned operations per second for each vCPU.
 	LoadPerCore float64 `json:"load_ops_per_s_per_core,omitempty"`
-	// LoadShare is the planned load as a share of the one that is predicted to saturate the CPUs or the devices.
-	LoadShare float64 `json:"load_share,omitempty"`
-	// MaxOpsPerSecPerCore is that saturating load for each vCPU. If the device type was measured, it is the measured maximum.
+	// MaxOpsPerSecPerCore is the load for each vCPU that is predicted to saturate the CPUs or the devices. If the device type
+	// was measured, it is the measured maximum.
 	MaxOpsPerSecPerCore float64 `json:"max_ops_per_s_per_core,omitempty"`
-	// ReadP99MS is the predicted p99 of reads at the planned load. It is also absent if the model lacks this latency.
-	// It is a default estimate, which no table shows, unless the device type or the latency was measured.
+	// ReadP99MS is the p99 of reads at the planned load: that of the test nodes if they ran at that load, and otherwise a
+	// prediction. It is absent if the model lacks this latency. No table shows it if it is a default estimate.
 	ReadP99MS *float64 `json:"read_p99_ms,omitempty"`
-	// ReadP99RangeMS is the range of ReadP99MS, if a latency curve was measured. It includes the failures in which
-	// targets.read-p99 must hold, and a target below its high end is undecided.
+	// ReadP99RangeMS is the range of ReadP99MS, if a latency curve was measured. That of a prediction includes the
+	// failures in which targets.read-p99 must hold, and a target below its high end is undecided.
 	ReadP99RangeMS *[2]float64 `json:"read_p99_ms_range,omitempty"`
 
 	// Clusters has the same levels of redundancy in every row of a plan.

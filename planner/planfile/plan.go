@@ -104,6 +104,8 @@ type Plan struct {
 	// Scenarios holds the recommendation for each combination of data, load, failure tolerance and price
 	// type. It is computed only for a plan that is written to a file.
 	Scenarios Scenarios `json:"what_if,omitempty"`
+	// PlannedLoad is the load of the recommended cluster.
+	PlannedLoad PlannedLoad `json:"planned_load,omitzero"`
 	// Sizing is the comparison of device types, in a plan that headroom-planner size wrote.
 	Sizing *Sizing `json:"sizing,omitempty"`
 	// Verification is the latest result of headroom-planner verify.
@@ -119,6 +121,8 @@ type ModelRef struct {
 	// even if the model was fitted.
 	UsesDefaultCPU         bool `json:"prior_cpu,omitempty"`
 	UsesDefaultRebuildRate bool `json:"prior_pace,omitempty"`
+	// DisturbedBy names the interference with the model's measurements, if there was any.
+	DisturbedBy string `json:"disturbed_by,omitempty"`
 }
 
 // Assumption is one assumption behind the results. Input is its key, if it can be changed.

@@ -25,11 +25,13 @@ type Sizing struct {
 	// Disturbed reports that some measurements were still disturbed when they were repeated.
 	Disturbed    bool          `json:"disturbed"`
 	Disturbances []Disturbance `json:"disturbances,omitempty"`
-	// RecommendationRange is the effect of the disturbances on the recommendation. It is nil if there are none, or if it is unknown.
-	RecommendationRange *RecommendationRange `json:"answer_range,omitempty"`
+	// HoldsDespiteDisturbances reports that an undisturbed machine would not have given a clearly better recommendation.
+	HoldsDespiteDisturbances bool `json:"holds_despite_disturbances,omitempty"`
 	// LowCPUCase is the recommendation with the measured CPU times at the low end of their range. It is nil unless it is clearly
-	// cheaper, and also if disturbances may have changed the recommendation.
+	// cheaper.
 	LowCPUCase *PlanOption `json:"low_cpu_case,omitempty"`
+	// Effect says how the recommendation differs from the one without measurements, and why.
+	Effect fact.Fact `json:"effect,omitzero"`
 
 	Rig    *Rig           `json:"rig,omitempty"`
 	Curves []result.Curve `json:"curves"` // one for each device type
@@ -54,47 +56,12 @@ type Disturbance struct {
 	Cause result.Interference `json:"cause"`
 }
 
-// RecommendationRange holds the recommendations for the best and the worst case of the disturbed measurements. A null option
-// means that no cluster meets the requirements.
-type RecommendationRange struct {
-	Planned         *PlanOption `json:"planned"`
-	BestCase        *PlanOption `json:"best_case"`
-	WorstCase       *PlanOption `json:"worst_case"`
-	ChangesDecision bool        `json:"moves"` // the best or the worst case would change the buying decision
-}
-
-// NewRecommendationRange returns the range of the given recommendations, each of which may be nil.
-func NewRecommendationRange(planned, bestCase, worstCase *PlanOption) *RecommendationRange {
-	r := &RecommendationRange{Planned: planned, BestCase: bestCase, WorstCase: worstCase}
-	r.ChangesDecision = r.isBestCaseCheaper() || r.needsOtherServersInWorstCase()
-	return r
-}
-
-// Changes returns the cases to show if the buying decision could change: BestCase if it is clearly cheaper or smaller
-// than Planned, and WorstCase if the planned servers are not enough. An element is nil if no cluster meets the requirements.
-func (r *RecommendationRange) Changes() (list []*PlanOption) {
-	if !r.ChangesDecision {
-		return nil
+// CauseText names the cause, such as "other processes".
+func (d Disturbance) CauseText() string {
+	if d.Cause == InconsistentRuns {
+		return "a change in the machine's speed"
 	}
-	if r.isBestCaseCheaper() || r.BestCase != nil && r.BestCase.Servers < r.Planned.Servers {
-		list = append(list, r.BestCase)
-	}
-	if r.needsOtherServersInWorstCase() {
-		list = append(list, r.WorstCase)
-	}
-	return list
-}
-
-func (r *RecommendationRange) isBestCaseCheaper() bool {
-	return r.BestCase != nil && (r.Planned == nil || r.BestCase.IsClearlyCheaperThan(r.Planned))
-}
-
-func (r *RecommendationRange) needsOtherServersInWorstCase() bool {
-	planned, worst := r.Planned, r.WorstCase
-	if planned == nil {
-		return false
-	}
-	return worst == nil || !worst.SameMachines(planned) || worst.Servers > planned.Servers || !worst.IsCloseInCost(planned)
+	return d.Cause.Cause()
 }
 
 // IsClearlyCheaperThan reports whether o saves enough to change the buying decision. Without a price, one server is enough.
@@ -111,7 +78,7 @@ func (o *PlanOption) SameMachines(other *PlanOption) bool {
 
 // DisturbanceMatters reports that disturbed measurements may have changed the recommendation. It is false for nil.
 func (s *Sizing) DisturbanceMatters() bool {
-	return s != nil && s.Disturbed && (s.RecommendationRange == nil || len(s.RecommendationRange.Changes()) > 0)
+	return s != nil && s.Disturbed && !s.HoldsDespiteDisturbances
 }
 
 // InconsistentRuns is the cause given for a Disturbance whose only evidence is that runs contradict each other.
@@ -132,6 +99,8 @@ type SizingOption struct {
 	// network disks are provisioned for the load.
 	LowerBound    bool `json:"device_lower_bound,omitempty"`
 	CatalogLimits bool `json:"catalog_device_limits,omitempty"`
+	// Latency is the verdict on the latency targets at the option's load, healthy and after a failure. It is empty without targets.
+	Latency Verdict `json:"latency_verdict,omitempty"`
 	// CapacityAfterFailure is nil if the option is not feasible or has no load.
 	CapacityAfterFailure *CapacityAfterFailure `json:"coverage,omitempty"`
 
@@ -162,8 +131,10 @@ func (s *Sizing) PlannedLoadPerCore() float64 {
 }
 
 // TooSlow reports that the option's device type missed the latency targets at every measured rate,
-// through no fault of the test rig.
-func (o *SizingOption) TooSlow() bool { return o.Measured == nil && !o.Inconclusive }
+// through no fault of the test rig. A real drive speaks only for the servers that have it.
+func (o *SizingOption) TooSlow() bool {
+	return o.Measured == nil && !o.Inconclusive && (!o.CatalogLimits || o.Origin == model.Emulated)
+}
 
 // Score is PlanOption.Score, except that an option is ruled out if it is infeasible or TooSlow.
 func (o SizingOption) Score() Score {

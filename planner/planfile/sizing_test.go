@@ -1,6 +1,7 @@
 package planfile
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"testing"
@@ -21,4 +22,18 @@ func TestAnOldSizingStartsWithItsRecommendation(t *testing.T) {
 	if want := []string{"5 memory", "9 memory", "3 flash"}; !slices.Equal(got, want) {
 		t.Errorf("the distinct clusters are %q, want %q", got, want)
 	}
+}
+
+func TestAnOldDisturbedSizingKeepsItsOtherAnswer(t *testing.T) {
+	f := func(moves bool, best, worst, wantOther int) {
+		t.Helper()
+		s := decodePlan(t, fmt.Sprintf(`{"format": "headroom-plan/1", "sizing": {"disturbed": true, "answer_range": {"moves": %v,
+			"planned": {"servers": 7}, "best_case": {"servers": %d}, "worst_case": {"servers": %d}}}}`, moves, best, worst)).Sizing
+		if other := cmp.Or(s.LowCPUCase, &PlanOption{}).Servers; s.DisturbanceMatters() != moves || other != wantOther {
+			t.Errorf("%d to %d servers: matters: %v, other answer: %d, want %v and %d", best, worst, s.DisturbanceMatters(), other, moves, wantOther)
+		}
+	}
+	f(false, 7, 7, 0)
+	f(true, 5, 9, 5)
+	f(true, 7, 9, 9)
 }

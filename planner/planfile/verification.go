@@ -75,6 +75,14 @@ func (v *Verification) Headline() string {
 	return "the tests neither confirm nor refute the plan"
 }
 
+// FailedFailureTest reports whether a cluster did not survive the loss of nodes, even if the test machine may be at fault. It is
+// false for nil.
+func (v *Verification) FailedFailureTest() bool {
+	return v != nil && slices.ContainsFunc(v.Checks, func(c Check) bool {
+		return c.Resource == Redundancy.Key() && (c.Verdict == Refuted || c.Undecided)
+	})
+}
+
 // UndecidedNames names the resources whose checks are undecided, or is empty.
 func (v *Verification) UndecidedNames() string {
 	var names []string

@@ -125,20 +125,23 @@ func (j *job) planDevices(ctx context.Context, m *model.Model) (all []*devicePla
 
 // planDevice adds the options of every replication factor to d.
 func (j *job) planDevice(ctx context.Context, m *model.Model, d *devicePlans) error {
-	onDevice, err := m.WithDevice(d.device.modelName())
-	if err != nil {
-		return err
-	}
 	d.device.inputs = nil
 	for _, rf := range j.Requirements.Redundancy.Copies {
-		input := plan.Input{Requirements: j.requirementsOn(d.device, rf), Model: onDevice, Shapes: j.shapes, Now: j.Now}
-		list, err := j.planOptions(ctx, d, input)
-		if err != nil {
+		if err := j.planOptions(ctx, m, d, rf); err != nil {
 			return fmt.Errorf("plan %s with replication factor %d: %w", d.device.label, rf, err)
 		}
-		d.options = append(d.options, list...)
 	}
 	return nil
+}
+
+// inputsOn returns the inputs of a device type and a replication factor, for the measured machine and for the catalog.
+func (j *job) inputsOn(m *model.Model, device *deviceType, rf int) (measured, listed plan.Input, err error) {
+	listed = plan.Input{Requirements: j.requirementsOn(device, rf), Shapes: j.shapes, Now: j.Now}
+	if listed.Model, err = m.WithDevice(device.modelName()); err != nil {
+		return measured, listed, err
+	}
+	measured = listed
+	return measured, listed, j.restrictToMeasured(measured.CloneRequirements(), device)
 }
 
 // describeRig returns the nodes, cores and clients with which throughput and latency were measured.
@@ -189,46 +192,45 @@ func (j *job) requirementsOn(device *deviceType, rf int) *requirements.Requireme
 	return r
 }
 
-// planOptions plans for the measured machine, and for the catalog's best type.
-func (j *job) planOptions(ctx context.Context, d *devicePlans, in plan.Input) ([]*devicePlan, error) {
+// planOptions adds the plans for the measured machine and for the catalog's best type to d.
+func (j *job) planOptions(ctx context.Context, m *model.Model, d *devicePlans, rf int) error {
 	device := d.device
-	measuredInput := in
-	measuredInput.Requirements = in.Requirements.Clone()
-	if err := j.restrictToMeasured(measuredInput.Requirements, device); err != nil {
-		return nil, err
+	measuredInput, in, err := j.inputsOn(m, device, rf)
+	if err != nil {
+		return err
 	}
 	measured, err := j.makePlan(ctx, device, measuredInput)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	list := []*devicePlan{measured}
+	d.options = append(d.options, measured)
 	if j.lacksDevice(device) {
 		measured.plan.RecommendedIndex, measured.plan.Options = nil, nil
 		measured.row.PlanOption = planfile.PlanOption{Device: device.label, Type: measured.row.Type, Copies: measured.row.Copies}
 		measured.row.Reason = fact.New("rejected:commit_needs_device")
-		return list, nil
+		return nil
 	}
 	device.inputs = append(device.inputs, measuredInput)
 
 	cheapest, err := j.makePlan(ctx, device, in)
 	if err != nil || cheapest.plan.RecommendedIndex == nil {
-		return list, err
+		return err
 	}
 
-	// Do not plan machines with local flash from the measurements of a slow disk, unless that disk is real and is the
-	// only device type.
+	// Do not plan machines with local flash from the measurements of a slow disk, unless that disk is real, and the user
+	// named no other.
 	isSlow := device.Class == string(class.Network) || device.Class == string(class.HDD)
-	if isSlow && !cheapest.hasMeasuredDeviceKind() && (device.isEmulated() || len(j.devices) > 1) {
+	if isSlow && !cheapest.hasMeasuredDeviceKind() && (device.isEmulated() || len(j.devices) > 1 && !j.choseDevices) {
 		d.lacksServerType = true
-		return list, nil
+		return nil
 	}
 	if cheapest.row.Type != measured.row.Type {
-		list = append(list, cheapest)
+		d.options = append(d.options, cheapest)
 	}
 	onSameDevice := in
 	onSameDevice.OnlyDevice = analysis.DeviceClassOf(cheapest.plan.Best())
 	device.inputs = append(device.inputs, onSameDevice)
-	return list, nil
+	return nil
 }
 
 // hasMeasuredDeviceKind reports whether the planned servers have the kind of device that was measured. A cloud's machines
@@ -272,6 +274,9 @@ func (j *job) makePlan(ctx context.Context, s *deviceType, in plan.Input) (*devi
 
 	o := &devicePlan{device: s, plan: p, input: in, row: analysis.NewSizingOption(p, s.curve)}
 	o.row.Measured = s.ratePerNode()
+	if o.row.Latency == planfile.Confirmed { // a measurement at the planned load is better evidence than a prediction
+		p.UnevaluatedTargets = slices.DeleteFunc(p.UnevaluatedTargets, func(u planfile.UnevaluatedTarget) bool { return u.Undecided })
+	}
 	if err := analysis.SetCapacity(ctx, &o.row, in, p); err != nil {
 		return nil, err
 	}

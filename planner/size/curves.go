@@ -15,7 +15,9 @@ import (
 	"headroom/loadgen/result"
 	"headroom/loadgen/rounds"
 	"headroom/loadgen/study"
+	"headroom/planner/analysis"
 	"headroom/planner/model"
+	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/planner/store"
 	"headroom/workloads"
@@ -32,8 +34,8 @@ const (
 // closedLoopLoad is the index of the closed loop among the loads of a series.
 const closedLoopLoad = 0
 
-// loadShares are the open-loop rates of a latency curve, as shares of the maximum throughput.
-var loadShares = []float64{0.1, 0.3, 0.5, 0.7, 0.9}
+// loadShares are the open-loop rates of a latency curve besides the planned ones, as shares of the maximum throughput.
+var loadShares = []float64{0.1, 0.5, 0.9}
 
 // comparedDevices returns the device types that the rounds measure, with memory first. It adds memory if any device is
 // time-dilated, because the results of such a device depend on the in-memory results.
@@ -55,8 +57,8 @@ func (j *job) latencyLimits() rounds.Limits {
 	return rounds.Limits{ReadP99US: 1e6 * t.ReadP99, WriteP99US: 1e6 * t.WriteP99}
 }
 
-// newCurvesStep returns the step that measures the contenders in rounds.
-func (j *job) newCurvesStep(contenders []benchmarkCase) step {
+// newCurvesStep returns the step that measures the contenders in rounds. It plans with the results of the earlier steps.
+func (j *job) newCurvesStep(contenders []benchmarkCase, earlier []step) step {
 	budget := j.effort.probeBudget + time.Duration(len(j.comparedDevices()))*j.effort.deviceBudget
 	inputs := fmt.Sprint(loadShares)
 	for _, k := range contenders {
@@ -64,12 +66,12 @@ func (j *job) newCurvesStep(contenders []benchmarkCase) step {
 	}
 	return step{name: curvesStepName, description: "throughput, latency and CPU time in alternating slices", inputs: inputs, duration: budget,
 		run: func(ctx context.Context, dir string) (result.Interference, error) {
-			return "", j.runRounds(ctx, dir, contenders, budget) // each series records its own disturbance
+			return "", j.runRounds(ctx, dir, contenders, budget, earlier) // each series records its own disturbance
 		}}
 }
 
 // runRounds measures the rounds and writes their samples to dir.
-func (j *job) runRounds(ctx context.Context, dir string, contenders []benchmarkCase, budget time.Duration) error {
+func (j *job) runRounds(ctx context.Context, dir string, contenders []benchmarkCase, budget time.Duration, earlier []step) error {
 	var list []study.Contender
 	for _, contender := range contenders {
 		spec, err := j.trialSpec(contender.trial)
@@ -95,7 +97,8 @@ func (j *job) runRounds(ctx context.Context, dir string, contenders []benchmarkC
 	}
 
 	series, err := study.MeasureCurves(ctx, list, rounds.Config{LoadShares: loadShares, Budget: budget,
-		OnRound: func(round int) { j.progress.reportSubstep(fmt.Sprint("round ", round)) }})
+		PlannedLoads: func(series []rounds.Series) ([][]float64, error) { return j.plannedLoads(ctx, earlier, series) },
+		OnRound:      func(round int) { j.progress.reportSubstep(fmt.Sprint("round ", round)) }})
 	if err != nil {
 		return err
 	}
@@ -114,6 +117,44 @@ func (j *job) runRounds(ctx context.Context, dir string, contenders []benchmarkC
 	return result.WriteStudy(dir, roundsFile, series)
 }
 
+// plannedLoads makes a first plan from the rounds so far. For each compared device type, it returns the loads at which the
+// test nodes stand for its best cluster; see planfile.PlannedLoad.On.
+func (j *job) plannedLoads(ctx context.Context, earlier []step, series []rounds.Series) ([][]float64, error) {
+	draft := *j // the notes and disturbances of an unfinished measurement are discarded
+	draft.notes, draft.disturbances = nil, slices.Clone(j.disturbances)
+	m, err := draft.buildModel(earlier, series)
+	if err != nil {
+		return nil, err
+	}
+
+	devices := j.comparedDevices()
+	planned := make([]planfile.PlannedLoad, len(devices))
+	plan.ForEachParallel(ctx, j.devices, func(device *deviceType) {
+		var inputs []plan.Input
+		for _, rf := range j.Requirements.Redundancy.Copies {
+			if measured, listed, err := j.inputsOn(m, device, rf); err == nil { // the final plan reports the error
+				inputs = append(inputs, measured, listed)
+			}
+		}
+
+		// Without a feasible cluster, the lightest load decides whether the device type is too slow.
+		_, planned[slices.Index(devices, device)] = analysis.BestWithLoad(ctx, inputs...)
+	})
+
+	loads := make([][]float64, len(devices))
+	for i, device := range devices {
+		healthy, worst := planned[i].On(device.curve)
+		loads[i] = []float64{planned[i].QuotedOn(device.curve), healthy, worst}
+
+		// A server with other drives takes the node's latency from the curve in memory.
+		if memory := devices[0]; device.onRealDevice() && !memory.onDevice() {
+			_, worst := planned[i].On(memory.curve)
+			loads[0] = append(loads[0], worst)
+		}
+	}
+	return loads, ctx.Err()
+}
+
 // readRounds reads the n series that runRounds wrote.
 func (j *job) readRounds(n int) (series []rounds.Series, err error) {
 	text, err := os.ReadFile(filepath.Join(j.stepDir(curvesStepName), roundsFile))
@@ -122,6 +163,11 @@ func (j *job) readRounds(n int) (series []rounds.Series, err error) {
 	}
 	for i := range series {
 		err = cmp.Or(err, series[i].Validate())
+		for n := range series[i].Samples {
+			if s := &series[i].Samples[n]; s.Dir != "" {
+				s.Dir = filepath.Join(j.Dir, s.Dir)
+			}
+		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w; use --replace to measure again", roundsFile, err)
@@ -141,10 +187,10 @@ func (j *job) summarizeCurves(series []rounds.Series, m *model.Model) {
 	}
 	curves := rounds.Summarize(series, j.latencyLimits(), deviceCPU)
 
-	// The costs are those at the machine's typical speed, but a plan must also hold while the machine is slow. The
-	// extra time at the 10th percentile of its speed is combined with the fit's error as an independent error.
+	// The costs are those at the machine's typical speed, which the reference load expresses for other machines. A plan for
+	// this machine must also hold while it is slow.
 	if speed := curves[0].Summary.MachineSpeed; speed != nil {
-		m.Errors.Throughput = min(math.Hypot(m.Errors.Throughput, 1/speed.P10-1), 1)
+		m.Host.Drift = min(max(1/speed.P10-1, 0), 1)
 	}
 
 	for i, device := range j.comparedDevices() {
@@ -155,11 +201,17 @@ func (j *job) summarizeCurves(series []rounds.Series, m *model.Model) {
 		}
 		j.recordCurveDisturbance(device, &series[i])
 	}
+
+	// The probes count together. The few slices of one may all meet the kernel's own work for its writes, which looks like
+	// another process. A virtual disk also causes steal time.
+	var probes rounds.Series
 	for _, c := range series {
-		by := c.LimitedBy(closedLoopLoad)
-		if c.Role == rounds.RoleProbe && by.IsExternal() && (by != result.BySteal || c.InMemory) {
-			j.addDisturbance(planfile.Disturbance{Step: c.Name, Cause: by}, cpuTime)
+		if c.Role == rounds.RoleProbe && c.InMemory {
+			probes.Samples = append(probes.Samples, c.Samples...)
 		}
+	}
+	if by := probes.LimitedBy(closedLoopLoad); by.IsExternal() {
+		j.addDisturbance(planfile.Disturbance{Step: "the CPU costs", Cause: by}, cpuTime)
 	}
 }
 
@@ -168,11 +220,10 @@ func (j *job) summarizeCurves(series []rounds.Series, m *model.Model) {
 func (j *job) recordCurveDisturbance(device *deviceType, own *rounds.Series) {
 	cause, timings := own.LimitedBy(closedLoopLoad), cpuTime|idleLatency
 	if !device.disturbedBy(cause) { // far less interference spoils a tail than a CPU time
-		cause, timings = own.LimitedBy(own.ReferenceLoad), idleLatency
+		cause, timings = own.LimitedBy(cmp.Or(own.PlannedLoad, own.ReferenceLoad)), idleLatency
 	}
 
 	if device.disturbedBy(cause) {
-		device.isCurveDisturbed = true
 		j.addDisturbance(planfile.Disturbance{Step: "throughput and latency on " + device.label, Cause: cause}, timings)
 	}
 }
@@ -188,10 +239,11 @@ func (j *job) latencyCurve(s *deviceType) model.LatencyCurve {
 	}
 }
 
-// latencyPoints returns the latencies of one kind of operation. A p99 that the test rig limited is only an upper
-// bound, and must not add servers to a plan. The low end of its interval is therefore lowered to that of the next
-// lighter load.
-func latencyPoints(c *result.Curve, of func(*result.CurvePoint) *result.Latency) (list []model.LatencyPoint) {
+// latencyPoints returns the latencies of one kind of operation. A p99 that the test rig limited is only an upper bound. It
+// must neither add servers nor widen the results at other loads, so it is left out, unless every load was limited. The
+// lightest then stands for all.
+func latencyPoints(c *result.Curve, of func(*result.CurvePoint) *result.Latency) []model.LatencyPoint {
+	var exact, bounds []model.LatencyPoint
 	for i := range c.Points {
 		p := &c.Points[i]
 		l := of(p)
@@ -201,16 +253,25 @@ func latencyPoints(c *result.Curve, of func(*result.CurvePoint) *result.Latency)
 
 		load := c.RatePerCoreOrNode(p.OpsPerSec) / c.Summary.OpsPerSecPerCore.Value
 		point := model.LatencyPoint{Load: load, P50: intervalOf(l.P50), P99: intervalOf(l.P99)}
-		if l.P99.LimitedBy != "" && len(list) > 0 {
-			point.P99.Low = min(point.P99.Low, list[len(list)-1].P99.Low)
+		if l.P99.LimitedBy == "" {
+			exact = append(exact, point)
+		} else {
+			bounds = append(bounds, point)
 		}
-		list = append(list, point)
 	}
-	return list
+
+	if len(exact) == 0 && len(bounds) > 0 {
+		return bounds[:1]
+	}
+	return exact
 }
 
+// intervalOf returns the range in which a plan must expect a measured latency. A later run may be slower than the slowest
+// period. With as few as three periods, the square of their ratio covers it 19 times in 20.
 func intervalOf(e *result.Estimate) model.Interval {
-	return model.Interval{Value: e.Value, Low: e.Low, High: e.High}
+	const minSpread, maxSpread = 1.25, 6
+	spread := min(max(math.Pow(e.High/max(e.Low, 1), 2), minSpread), maxSpread)
+	return model.Interval{Value: e.Value, Low: e.Low, High: e.High * spread}
 }
 
 // disturbedBy reports whether the interference with a run on t comes from outside the job. A

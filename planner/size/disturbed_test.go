@@ -1,7 +1,6 @@
 package size
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,10 +9,13 @@ import (
 	"headroom/hack/testmark"
 	"headroom/loadgen/result"
 	"headroom/loadgen/rounds"
+	"headroom/planner/analysis"
 	"headroom/planner/explain"
 	"headroom/planner/fact"
 	"headroom/planner/model"
+	"headroom/planner/plan"
 	"headroom/planner/planfile"
+	"headroom/workloads/expect"
 )
 
 func TestADisturbedLatencyDoesNotRuleOutEveryCluster(t *testing.T) {
@@ -53,8 +55,8 @@ func TestADisturbedLatencyDoesNotRuleOutEveryCluster(t *testing.T) {
 			if got := p.Sizing.AllOptionsFail(); got != c.missed {
 				t.Errorf("AllOptionsFail() = %v, want %v: %+v", got, c.missed, p.Sizing.Options)
 			}
-			if err := j.planBestAndWorstCase(t.Context()); err != nil || p.Sizing.DisturbanceMatters() != (c.ignored && !c.missed) {
-				t.Errorf("range %+v, error %v; want doubt only if the plan ignores a latency that may be real", p.Sizing.RecommendationRange, err)
+			if err := j.planLowCPUCase(t.Context()); err != nil || p.Sizing.DisturbanceMatters() != c.ignored {
+				t.Errorf("error %v; want doubt only if the plan ignores a latency that may be real: %+v", err, p.Sizing)
 			}
 			noted := slices.Contains(fact.Texts(p.Sizing.Notes), ignoredLatencyNote.String())
 			if noted != c.ignored || m.HasLatency() == c.ignored || (len(p.UnevaluatedTargets) > 0) != c.ignored {
@@ -64,26 +66,43 @@ func TestADisturbedLatencyDoesNotRuleOutEveryCluster(t *testing.T) {
 	}
 }
 
+func TestADisturbanceStaysInTheModelAndWidensItsErrors(t *testing.T) {
+	f := func(disturbed timingSet, want model.RelativeErrors) {
+		t.Helper()
+		var j job
+		m := &model.Model{Errors: model.RelativeErrors{Throughput: 0.6}}
+		j.addDisturbance(planfile.Disturbance{Cause: result.BySteal}, disturbed)
+		j.recordDisturbances(m)
+		expect.DeepEqual(t, "errors", m.Errors, want)
+		expect.Equal(t, "cause", m.Host.DisturbedBy, "CPU steal time")
+	}
+	f(cpuTime, model.RelativeErrors{Throughput: 0.65})
+	f(idleLatency|recoveryTime, model.RelativeErrors{Throughput: 0.6, P99: 0.25, Rebuild: 0.25})
+
+	m := fitted(t)
+	m.Host.DisturbedBy = "other processes"
+	p, err := analysis.MakePlan(t.Context(), plan.Input{Model: m, Requirements: parse(t, "- {name: a, records: 1M}\ncatalog: {types: [i4i.xlarge]}")})
+	if err != nil || !strings.Contains(explain.NewAnswer(p, explain.Terminal).Unsure, "other processes disturbed") {
+		t.Errorf("a later plan does not mention the disturbance; error %v", err)
+	}
+}
+
 func TestOnlyADisturbanceOfTheBottleneckMovesTheAnswer(t *testing.T) {
 	testmark.Slow(t)
-	f := func(namespace string, disturbed timingSet, moves bool) {
+	f := func(namespace string, bytesError float64, moves bool) {
 		t.Helper()
-		cfg := config(t)
-		cfg.Type, cfg.Devices = "i4i.xlarge", []string{"dram"}
-		j := plannedJob(t, cfg, fitted(t), "- {name: a, "+namespace+"}\ncatalog: {types: [i4i.xlarge]}")
-		j.addDisturbance(planfile.Disturbance{Cause: result.BySteal}, disturbed)
-		if err := j.planBestAndWorstCase(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		r := j.recommended.plan.Sizing.RecommendationRange
-		best, planned, worst := r.BestCase.Servers, r.Planned.Servers, r.WorstCase.Servers
-		if r.ChangesDecision != moves || (best < planned) != moves || (worst > planned) != moves {
-			t.Errorf("%s: %d, %d and %d servers, moves: %v, want %v", namespace, best, planned, worst, r.ChangesDecision, moves)
+		cfg, m := config(t), fitted(t)
+		cfg.Type, cfg.Devices, m.Errors.Bytes = "i4i.xlarge", []string{"dram"}, bytesError
+		j := plannedJob(t, cfg, m, "- {name: a, "+namespace+"}\ncatalog: {types: [i4i.xlarge]}")
+		s := j.recommended.plan.Sizing
+		s.Disturbed = true
+		if err := j.planLowCPUCase(t.Context()); err != nil || s.DisturbanceMatters() != moves {
+			t.Errorf("%s: the low case is %+v, error %v; want the answer to move: %v", namespace, s.LowCPUCase, err, moves)
 		}
 	}
-	f("records: 40M, value-size: 1KiB, reads: 1k/s", cpuTime|idleLatency|recoveryTime, false)
-	f("records: 1M, reads: 300k/s", cpuTime, true)
-	f("records: 1M, reads: 300k/s", idleLatency, false)
+	f("records: 40M, value-size: 1KiB, reads: 1k/s", 0, false)
+	f("records: 40M, value-size: 1KiB, reads: 1k/s", 0.3, true)
+	f("records: 1M, reads: 300k/s", 0, true)
 }
 
 func TestADeviceIsDisturbedByItsOwnSlicesOnly(t *testing.T) {
@@ -99,8 +118,8 @@ func TestADeviceIsDisturbedByItsOwnSlicesOnly(t *testing.T) {
 
 		var j job
 		j.recordCurveDisturbance(s, own)
-		if j.disturbedTimings != want || s.isCurveDisturbed != (want != 0) {
-			t.Errorf("limited by %q and %q: timings %b, disturbed %v; want %b", closed, reference, j.disturbedTimings, s.isCurveDisturbed, want)
+		if j.disturbedTimings != want {
+			t.Errorf("limited by %q and %q: timings %b, want %b", closed, reference, j.disturbedTimings, want)
 		}
 	}
 	f("", "", 0)
@@ -112,7 +131,7 @@ func TestADeviceIsDisturbedByItsOwnSlicesOnly(t *testing.T) {
 func TestAnImpreciseCPUTimeIsNamedOnlyIfItAddsServers(t *testing.T) {
 	testmark.Slow(t)
 	const boundByCPU, boundByMemory = "records: 1M, reads: 330k/s", "records: 40M, value-size: 1KiB, reads: 1k/s"
-	f := func(namespace string, spread float64, disturbed timingSet, want bool) {
+	f := func(namespace string, spread float64, want bool) {
 		t.Helper()
 		cfg, m := config(t), fitted(t)
 		cfg.Type, cfg.Devices = "i4i.xlarge", []string{"dram"}
@@ -120,11 +139,7 @@ func TestAnImpreciseCPUTimeIsNamedOnlyIfItAddsServers(t *testing.T) {
 		j := plannedJob(t, cfg, m, "- {name: a, "+namespace+"}\ncatalog: {types: [i4i.xlarge]}")
 		j.devices[0].curve.Summary.CPUUS = &result.Estimate{Value: 30, Low: 30 / spread, High: 30 * spread}
 		p := j.recommended.plan
-		if disturbed != 0 {
-			j.addDisturbance(planfile.Disturbance{Cause: result.BySteal}, disturbed)
-			p.Sizing.Disturbed = true
-		}
-		if err := cmp.Or(j.planBestAndWorstCase(t.Context()), j.planLowCPUCase(t.Context())); err != nil {
+		if err := j.planLowCPUCase(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
@@ -136,11 +151,9 @@ func TestAnImpreciseCPUTimeIsNamedOnlyIfItAddsServers(t *testing.T) {
 			t.Errorf("%d servers are planned, the low case has %d, and the answer says %q", p.Options[0].Servers, low.Servers, unsure)
 		}
 	}
-	f(boundByCPU, 1.5, 0, true)
-	f(boundByCPU, 1.01, 0, false)
-	f(boundByMemory, 1.5, 0, false)
-	f(boundByCPU, 1.5, idleLatency, true)
-	f(boundByCPU, 1.5, cpuTime, false) // the warning about the disturbance has the range
+	f(boundByCPU, 1.5, true)
+	f(boundByCPU, 1.01, false)
+	f(boundByMemory, 1.5, false)
 }
 
 func TestAClusterThatWouldJustCopeIsNotTheCheaperAnswer(t *testing.T) {
@@ -156,22 +169,5 @@ func TestAClusterThatWouldJustCopeIsNotTheCheaperAnswer(t *testing.T) {
 	p := j.recommended.plan
 	if low := p.Sizing.LowCPUCase; low == nil || low.Servers <= 3 || low.Servers >= p.Options[0].Servers {
 		t.Errorf("the low case is %+v, want between today's 3 servers and the planned %d", low, p.Options[0].Servers)
-	}
-}
-
-func TestAPoorFitOfTheBytesOnABusyMachineMovesTheAnswer(t *testing.T) {
-	testmark.Slow(t)
-	cfg, m := config(t), fitted(t)
-	cfg.Type, cfg.Devices = "i4i.xlarge", []string{"dram"}
-	m.Errors.Bytes = 0.3
-	j := plannedJob(t, cfg, m, "- {name: a, records: 40M, value-size: 1KiB, reads: 1k/s}\ncatalog: {types: [i4i.xlarge]}")
-	for cause, want := range map[result.Interference]bool{result.BySteal: false, result.ByOtherProcess: true} {
-		j.disturbances = []planfile.Disturbance{{Cause: cause}}
-		if err := j.planBestAndWorstCase(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if got := j.recommended.plan.Sizing.RecommendationRange.ChangesDecision; got != want {
-			t.Errorf("disturbed by %s: the decision changes: %v, want %v", cause, got, want)
-		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"headroom/loadgen/result"
 	"headroom/planner/analysis"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
@@ -20,6 +21,7 @@ func (j *job) addGroups(ctx context.Context) error {
 
 	var searches []analysis.DeviceSearch
 	var usable []plan.Input
+	loads := map[string]planfile.PlannedLoad{}
 	listed := map[*deviceType]bool{}
 	for _, o := range slices.Concat([]*devicePlan{j.recommended}, j.options) {
 		if listed[o.device] || j.lacksDevice(o.device) {
@@ -28,6 +30,10 @@ func (j *job) addGroups(ctx context.Context) error {
 		listed[o.device] = true
 
 		row := planfile.DeviceRow{Name: p.Sizing.DeviceName(o.device.label), Device: o.device.label}
+		if o.device.onDevice() && !o.hasMeasuredDeviceKind() { // the row is about the catalog's drives
+			row = planfile.DeviceRow{Name: analysis.DeviceClassName(o.plan.Best())}
+		}
+		loads[row.Device] = o.plan.PlannedLoad
 		if o.row.TooSlow() {
 			row.Obstacle.Outcome = planfile.Insufficient
 		}
@@ -44,10 +50,25 @@ func (j *job) addGroups(ctx context.Context) error {
 	if err := analysis.AddDeviceRows(ctx, p, searches); err != nil {
 		return err
 	}
-	for i, row := range p.DeviceRows { // every output shows the measured throughput instead of the predicted one
-		if c := p.Sizing.Curve(row.Device); c != nil && !c.Summary.OpsPerSecPerCore.FromMemory {
-			p.DeviceRows[i].MaxOpsPerSecPerCore = c.Summary.OpsPerSecPerCore.Value
+	for i, row := range p.DeviceRows {
+		if c := p.Sizing.Curve(row.Device); c != nil {
+			showMeasured(&p.DeviceRows[i], c, loads[row.Device])
 		}
 	}
 	return analysis.AddScenarios(ctx, p, usable...)
+}
+
+// showMeasured replaces the predicted throughput and latency of a row with those of its curve, so that every output shows the same.
+func showMeasured(row *planfile.DeviceRow, c *result.Curve, load planfile.PlannedLoad) {
+	if !c.Summary.OpsPerSecPerCore.FromMemory {
+		row.MaxOpsPerSecPerCore = c.Summary.OpsPerSecPerCore.Value
+	}
+
+	// A cluster with almost no load was measured at the curve's lightest one.
+	p := c.PointAt(max(load.QuotedOn(c), c.RatePerCoreOrNode(c.Points[0].OpsPerSec)))
+	if row.ReadP99MS == nil || p == nil || p.Reads == nil || p.Reads.P99 == nil || p.Reads.P99.Value == 0 {
+		return
+	}
+	row.ReadP99MS = new(p.Reads.P99.Value / 1e3)
+	row.ReadP99RangeMS = &[2]float64{p.Reads.P99.Low / 1e3, p.Reads.P99.High / 1e3}
 }

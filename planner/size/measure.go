@@ -53,7 +53,7 @@ var (
 	quickEffort = measurementEffort{
 		phaseDuration: 2 * time.Second, profileDuration: 5 * time.Second, maxDataPerNode: minDataBytes,
 		maxRepeats: 1, repeatBudget: 20 * time.Second,
-		probeBudget: 45 * time.Second, deviceBudget: 15 * time.Second,
+		probeBudget: 40 * time.Second, deviceBudget: 15 * time.Second,
 		planningTime: 2 * time.Second, verifyingTime: 40 * time.Second,
 	}
 )
@@ -118,14 +118,22 @@ func (j *job) measure(ctx context.Context, later ...time.Duration) (*model.Model
 	if err != nil {
 		return nil, err
 	}
+	return j.buildModel(steps, series)
+}
+
+// buildModel fits the model to the completed steps and to the rounds, and sets the curve of each device type.
+func (j *job) buildModel(steps []step, series []rounds.Series) (*model.Model, error) {
 	m, err := j.fitModel(steps, series)
 	if err != nil {
 		return nil, fmt.Errorf("%w\nThe runs are in %s. Stop other work on this machine and use --replace to measure again",
 			err, filepath.Join(j.Dir, runsDir))
 	}
 
+	m.Host.CPU, m.Host.Cores = j.host.CPUModel, j.host.Cores // a run on hosts records the generator's CPU instead
+	m.Host.CPUID = j.host.CPUID
 	j.describeDrives(m)
 	j.summarizeCurves(series, m)
+	j.recordDisturbances(m)
 	j.addFitNotes(m)
 	j.addCommandNote()
 	return m, nil
@@ -152,11 +160,10 @@ func (j *job) fitModel(steps []step, series []rounds.Series) (*model.Model, erro
 	}
 
 	// Of the rounds, only the typical samples are fitted.
-	cfg.Means = map[string]fit.Mean{}
+	cfg.Means, cfg.Reference = map[string]fit.Mean{}, rounds.TypicalReference(series)
 	for _, s := range rounds.TypicalSamples(series) {
-		dir := filepath.Join(j.Dir, s.Dir)
-		addRun(dir, s.LimitedBy)
-		cfg.Means[dir] = fit.Mean{OpsPerSec: s.OpsPerSec, CPUUS: s.CPUUS, Cores: s.Cores}
+		addRun(s.Dir, s.LimitedBy)
+		cfg.Means[s.Dir] = fit.Mean{OpsPerSec: s.OpsPerSec, CPUUS: s.CPUUS, Cores: s.Cores}
 	}
 
 	// An emulated device has no step that writes its profile.
@@ -201,7 +208,7 @@ func (j *job) listSteps(contenders []benchmarkCase) (list []step) {
 			list = append(list, j.profileStep(device), j.deviceRebuildStep(device))
 		}
 	}
-	return append(list, j.newCurvesStep(contenders))
+	return append(list, j.newCurvesStep(contenders, list))
 }
 
 func loadingTime(data units.Bytes) time.Duration {

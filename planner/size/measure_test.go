@@ -241,10 +241,9 @@ func TestTheModelGetsTheMeasuredLatencies(t *testing.T) {
 	j, m := roundJob(t, "headroom", 4), &model.Model{}
 	j.devices = []*deviceType{{label: "dram"}, onDevice("file", "")}
 	j.summarizeCurves([]rounds.Series{steadySeries(j.devices[0], ""), steadySeries(j.devices[1], "")}, m)
-	const restart = 1.1 // the spread of equal slices
 	at := func(p50, p99 float64) []model.LatencyPoint {
-		return []model.LatencyPoint{{Load: 0.02, P50: model.Interval{Value: p50, Low: p50 / restart, High: p50 * restart},
-			P99: model.Interval{Value: p99, Low: p99 / restart, High: p99 * restart}}}
+		return []model.LatencyPoint{{Load: 0.02, P50: model.Interval{Value: p50, Low: p50, High: 1.25 * p50},
+			P99: model.Interval{Value: p99, Low: p99, High: 1.25 * p99}}}
 	}
 	expect.DeepEqual(t, "curves", m.Curves, map[string]model.LatencyCurve{
 		model.InMemoryCurveKey: {Reads: at(90, 300), Writes: at(200, 700), PipelineDepth: 1, Copies: 2, CommitToDevice: true},
@@ -324,11 +323,11 @@ func TestPlansAllowForTheSlowRounds(t *testing.T) {
 		}
 	}
 	j.summarizeCurves([]rounds.Series{c}, m)
-	expect.DeepEqual(t, "independent errors of 30 % and 40 %", m.Errors.Throughput, 0.5)
+	expect.DeepEqual(t, "the error on other types, and the drift of this one", []float64{m.Errors.Throughput, m.Host.Drift}, []float64{0.3, 0.4})
 }
 
 func TestStealTimeDisturbsAllButRealDevices(t *testing.T) {
-	for by, want := range map[result.Interference]int{result.ByOtherProcess: 5, result.BySteal: 3, result.ByGenerator: 0} {
+	for by, want := range map[result.Interference]int{result.ByOtherProcess: 4, result.BySteal: 3, result.ByGenerator: 0} {
 		j := roundJob(t, "headroom", 4)
 		j.devices = []*deviceType{onDevice("file", ""), {label: "dram"}, onDevice("emulated:nvme", "nvme")}
 		var series []rounds.Series

@@ -151,10 +151,9 @@ func TestTodaysClusterIsOneRowAndIsKeptIfNothingBeatsIt(t *testing.T) {
 		cfg.Store = store
 		j := plannedJob(t, cfg, nil, fmt.Sprintf("- {name: a, records: 1M, reads: 1k/s, writes: 0}\ncatalog: {types: [%s]}\ntoday: {store: %s, %s}",
 			types, store, today))
-		j.addDisturbance(planfile.Disturbance{}, cpuTime)
 		p := j.recommended.plan
-		if err := j.planBestAndWorstCase(t.Context()); err != nil || p.Sizing.RecommendationRange.ChangesDecision {
-			t.Errorf("%s: range %+v, error %v", today, p.Sizing.RecommendationRange, err)
+		if err := j.planLowCPUCase(t.Context()); err != nil || p.Sizing.LowCPUCase != nil {
+			t.Errorf("%s: low case %+v, error %v", today, p.Sizing.LowCPUCase, err)
 		}
 		rows := slices.DeleteFunc(slices.Clone(p.Options), func(o planfile.PlanOption) bool { return o.Kind != planfile.OptionCurrent })
 		if len(rows) != 1 || rows[0].Recommended != keep {

@@ -28,8 +28,6 @@ type verifier interface {
 // j.recommended, and returns the model of the last plan.
 func (j *job) recommendAndVerify(ctx context.Context, m *model.Model, v verifier) (*model.Model, error) {
 	notes := slices.Clone(j.notes)
-	m.Host.CPU, m.Host.Cores = j.host.CPUModel, j.host.Cores // a run on hosts records the generator's CPU instead
-	m.Host.CPUID = j.host.CPUID
 
 	var raised []planfile.CostComparison
 	for replans := 0; ; replans++ {
@@ -40,7 +38,6 @@ func (j *job) recommendAndVerify(ctx context.Context, m *model.Model, v verifier
 
 		best, err := j.compareOptions(ctx, m)
 		if err == nil && best.plan.RecommendedIndex == nil && j.isLatencyUnreliable(m) {
-			j.modelWithLatency = m
 			m = withoutLatency(m)
 			notes = append(notes, ignoredLatencyNote)
 			j.notes = append(j.notes, ignoredLatencyNote)

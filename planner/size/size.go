@@ -14,11 +14,16 @@
 // The job derives its workload from the requirements, and scales the data down to at most 256 MiB per node (64 MiB
 // with --quick). A kill test on three nodes gives the failover time and the rebuild rate, and a device benchmark
 // gives the device's limits. Everything else is measured in rounds. There are 30 to 200 rounds, within two minutes
-// plus two per device type (45 s plus 15 s with --quick). On hosts, there are at least 9 rounds, and each open loop
+// plus two per device type (40 s plus 15 s with --quick). On hosts, there are at least 9 rounds, and each open loop
 // or probe runs in a third of them. runs/curves/rounds.json holds every slice, and each load keeps one run folder. Package
 // rounds has the schedule and the statistics. Plans take a node's capacity from the CPU time per operation and the
-// device's limits, never from a measured rate. The range of a predicted p99 follows from the intervals of its curve,
-// and includes the failures in which the target must hold.
+// device's limits, never from a measured rate.
+//
+// The last rounds measure only the loads of a first plan: for each device type, the planned rate per core, and the rates that
+// make the test nodes as busy as the planned ones, healthy and after a failure. Those slices decide the latency targets.
+//
+// A fixed reference load runs beside the nodes in the slices at their maximum. Its CPU time converts the costs to other server
+// types, unless the user names the type of this machine. The reference load does not run on hosts.
 //
 // The nodes are pinned to a third of the CPUs. The load generator gets the rest, because it needs about as much CPU
 // time per operation. With --hosts or --kubernetes, each node has its own server and nothing is pinned.
@@ -31,7 +36,7 @@
 //
 // Each device type is measured on one node for each replica. Nodes that share a core wait for each other, which
 // multiplies the p99. If their share of the CPUs has too few cores, the job therefore measures a single node. It then
-// also runs the planned workload with replicas, at the light load that its table of devices shows. It adds the
+// also runs the planned workload with replicas, at a light load. It adds the
 // difference in median write latency to every write of the single node. That omits the replica's own tail latency.
 // Rates and CPU times remain those of one node; plans take the CPU time of replication from the probes.
 //
@@ -129,6 +134,7 @@ type job struct {
 	devices          []*deviceType
 	workload         *workloads.Workload
 	shapes           *plan.Shapes // shared by all plans
+	choseDevices     bool         // the user named no device types
 	prefersFlash     bool         // the recommendation with default costs is on flash, although no storage is stated
 	driveType        string       // the server type that has the measured drives, if it is not the measured machine
 	binaryID         string       // SHA-256 of the node binary
@@ -136,8 +142,6 @@ type job struct {
 	progress         *progressTracker
 	recommended      *devicePlan   // the recommendation, once it is known
 	options          []*devicePlan // all options, in the order of Sizing.Options
-	// modelWithLatency is the fitted model if the plans ignore its idle latency, and otherwise nil.
-	modelWithLatency *model.Model
 }
 
 // Run runs the job. It checks its inputs before the first measurement, and errors of that check have exit code 2. It is
@@ -162,12 +166,10 @@ func (j *job) run(ctx context.Context) (*planfile.Plan, error) {
 	j.progress.beginStep("planning each device type and replication factor")
 	m, err = j.recommendAndVerify(ctx, m, new(verify.PlanSeries))
 	if err == nil {
-		err = j.planBestAndWorstCase(ctx)
-	}
-	if err == nil {
 		err = j.planLowCPUCase(ctx)
 	}
 	if err == nil {
+		j.compareWithEstimate(ctx)
 		err = j.addGroups(ctx)
 	}
 	if err != nil {

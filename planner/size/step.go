@@ -84,13 +84,16 @@ func (j *job) runSteps(ctx context.Context, steps []step, later []time.Duration)
 				return explainInterruption(ctx, fmt.Errorf("measure %s: %w", s.description, err))
 			}
 		}
-
-		// The cause is read from the step's folder, so that a reused measurement keeps it.
-		if cause := j.disturbanceOf(s); cause != "" {
-			j.addDisturbance(planfile.Disturbance{Step: s.description, Cause: cause}, s.fittedTimings)
-		}
+		j.recordStepDisturbance(s)
 	}
 	return nil
+}
+
+// recordStepDisturbance reads the cause from the step's folder, so that a reused measurement keeps it.
+func (j *job) recordStepDisturbance(s *step) {
+	if cause := j.disturbanceOf(s); cause != "" {
+		j.addDisturbance(planfile.Disturbance{Step: s.description, Cause: cause}, s.fittedTimings)
+	}
 }
 
 // runStep runs a step, and repeats it while it is disturbed. It subtracts the expected length of

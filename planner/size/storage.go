@@ -33,8 +33,6 @@ type deviceType struct {
 	experiment.Storage
 	capacityBytes float64       // bytes of one such device
 	curve         *result.Curve // the measured latency against throughput
-	// isCurveDisturbed reports that other work on the machine disturbed the curve's runs, even when they were repeated.
-	isCurveDisturbed bool
 	// inputs are those for the measured machine and for the catalog, with each replication factor.
 	inputs []plan.Input
 }
@@ -76,7 +74,7 @@ func (t *deviceType) slug() string {
 // checkDevices parses the device types and reports every one that cannot be measured.
 func (j *job) checkDevices(ctx context.Context) error {
 	if len(j.Devices) == 0 {
-		j.Devices = []string{"dram"}
+		j.Devices, j.choseDevices = []string{"dram"}, true
 		if j.Requirements.OnFlash() && j.store.Traits().Storage.Flash {
 			j.Devices = []string{"file"}
 		} else if j.prefersFlash {
@@ -197,6 +195,7 @@ func (j *job) describeDrives(m *model.Model) {
 		if d, ok := m.Devices[s.modelName()]; ok && s.onRealDevice() {
 			d.ServerType = j.driveType
 			d.LowerBound = j.isProfileDisturbed(s)
+			d.IsNetworkDisk = d.IsNetworkDisk && !j.choseDevices // the temporary directory must not choose the planned drives
 			m.Devices[s.modelName()] = d
 		}
 	}

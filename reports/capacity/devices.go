@@ -150,6 +150,9 @@ func performanceCells(p *planfile.Plan, row *planfile.DeviceRow) []page.Cell {
 	}
 	if c := p.Sizing.Curve(row.Device); c != nil {
 		name.Note = originCell(c).Text
+		if c.Device != nil && c.Device.IsVirtual {
+			name.Note = "virtual disk"
+		}
 		throughput = estimateCell(&c.Summary.OpsPerSecPerCore, atLeast, formatRate)
 	}
 
@@ -185,25 +188,10 @@ func predictedP99Cell(p *planfile.Plan, row *planfile.DeviceRow) page.Cell {
 	}
 
 	p99 := &result.Estimate{Value: *row.ReadP99MS, Low: ends[0], High: ends[1]}
-	if curve != nil {
-		p99.LimitedBy = readsLimitedBy(curve, row.LoadShare)
+	if curve != nil && curve.Summary.P99US != nil {
+		p99.LimitedBy = curve.Summary.P99US.LimitedBy
 	}
 	return estimateCell(p99, atMost, display.Millis)
-}
-
-// readsLimitedBy returns the interference that limited the read p99 of c at a share of its maximum throughput. That p99
-// is predicted from the points up to the first one above that load, so it is a bound if any of them is.
-func readsLimitedBy(c *result.Curve, share float64) result.Interference {
-	for _, p := range c.Points {
-		if p.ClosedLoop || p.Reads == nil || p.Reads.P99 == nil || p.Reads.P99.Value == 0 {
-			continue
-		}
-		isLast := c.RatePerCoreOrNode(p.OpsPerSec) >= share*c.Summary.OpsPerSecPerCore.Value
-		if by := p.Reads.P99.LimitedBy; by != "" || isLast {
-			return by
-		}
-	}
-	return ""
 }
 
 // deviceTableNote explains the throughput and the latency of deviceTable, if they were measured.
@@ -212,10 +200,5 @@ func deviceTableNote(v *view) string {
 		return ""
 	}
 
-	text := "Throughput is that of the test nodes, and the p99 is predicted for the planned load. " + intervalText
-	isBound := func(p result.CurvePoint) bool { return p.LimitedBy != "" }
-	if slices.ContainsFunc(v.Sizing.Curves, func(c result.Curve) bool { return slices.ContainsFunc(c.Points, isBound) }) {
-		text += " ≥ and ≤ mark runs that the test machine limited."
-	}
-	return text
+	return "The test nodes gave the throughput, and the p99 at the planned load; ≥ and ≤ mark bounds."
 }

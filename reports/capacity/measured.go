@@ -119,37 +119,14 @@ func driveName(d *result.Device) string {
 	return d.Drive
 }
 
-// minNANDReadUS is the shortest time in which a drive reads 4 KiB from NAND flash. A faster read came from a cache.
-const minNANDReadUS = 40
-
-// driveCaveats names each measured drive whose latency cannot stand for that of a planned one. It names none if the
-// recommendation is for the measured machine.
-func driveCaveats(s *planfile.Sizing) (lines []string) {
-	if s.Best() != nil && !s.Best().Extrapolated {
-		return nil
-	}
-	for _, c := range s.Curves {
-		switch d := c.Device; {
-		case d == nil || d.Drive == "":
-		case d.ReadP50US > 0 && d.ReadP50US < minNANDReadUS:
-			lines = append(lines, fmt.Sprintf("%s reads in %s, faster than NAND flash, so its latency cannot stand for the planned drive's.",
-				d.Drive, units.FormatMicros(d.ReadP50US)))
-		case d.IsVirtual:
-			lines = append(lines, d.Drive+" is a virtual disk, so its latency cannot stand for the planned drive's.")
-		}
-	}
-	return lines
-}
-
 // formatRate formats a rate with three significant digits.
 func formatRate(v float64) string {
 	unit := math.Pow(10, max(math.Floor(math.Log10(max(v, 1)))-2, 0))
 	return display.Thousands(math.Round(v/unit) * unit)
 }
 
-// intervalText states the coverage of the intervals. A run cannot tell how long a stall would last if it met none, nor
-// how fast the machine will be in an hour.
-const intervalText = "A range covers an immediate rerun 19 times in 20, unless that meets a longer stall."
+// intervalText states the meaning of the intervals. A run cannot tell how fast the machine will be in an hour.
+const intervalText = "The range of a rate covers an immediate rerun 19 times in 20, and that of a latency spans five periods of the run."
 
 // measuredNotes explains measuredTable: the test conditions, the intervals and the bounds.
 func measuredNotes(s *planfile.Sizing) []string {
@@ -184,6 +161,9 @@ func measuredNotes(s *planfile.Sizing) []string {
 	return lines
 }
 
+// minNANDReadUS is the shortest time in which a drive reads 4 KiB from NAND flash.
+const minNANDReadUS = 40
+
 // curveNotes lists what a reader must know to compare the results of c with other measurements.
 func curveNotes(s *planfile.Sizing, c *result.Curve) (lines []string) {
 	m, name := cmp.Or(c.Summary, &result.CurveSummary{}), s.DeviceName(c.Name)
@@ -195,6 +175,10 @@ func curveNotes(s *planfile.Sizing, c *result.Curve) (lines []string) {
 	}
 	if speed := m.MachineSpeed; speed != nil {
 		lines = append(lines, fmt.Sprintf("The machine ran at %.0f–%.0f%% of the typical speed shown here. Plans allow for that.", 100*speed.P10, 100*speed.P90))
+	}
+	if d := c.Device; d != nil && d.ReadP50US > 0 && d.ReadP50US < minNANDReadUS {
+		lines = append(lines, fmt.Sprintf("%s reads in %s, faster than NAND flash, so its reads came from a cache.",
+			d.Drive, units.FormatMicros(d.ReadP50US)))
 	}
 	if c.Device != nil && c.Device.Dilation > 1 {
 		lines = append(lines, fmt.Sprintf("%s was emulated %g times slower than real time. Its results combine the device's part, converted back, "+

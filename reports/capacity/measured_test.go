@@ -107,22 +107,33 @@ func TestEveryTableMarksTheResultsOfDisturbedRunsAsBounds(t *testing.T) {
 	f(tableOf(t, NewComparisonInput(c, []*planfile.Plan{p.Plan}), "stores"), "≤ 700 us")
 }
 
-func TestAPredictedLatencyIsABoundIfALoadUpToThePlannedOneIs(t *testing.T) {
-	f := func(limitedPoint int, load float64, want string) {
+func TestALatencyIsABoundOnlyIfThePlannedLoadWasLimited(t *testing.T) {
+	f := func(planned, higher result.Interference, want string) {
 		t.Helper()
-		c := result.Curve{Cores: 1, Summary: &result.CurveSummary{OpsPerSecPerCore: result.Estimate{Value: 1000}}}
-		for _, rate := range []float64{100, 400, 700} {
-			c.Points = append(c.Points, result.CurvePoint{OpsPerSec: rate, Reads: &result.Latency{P99: &result.Estimate{Value: 600}}})
-		}
-		c.Points[limitedPoint].Reads.P99.LimitedBy = result.ByGenerator
-
-		row := &planfile.DeviceRow{ReadP99MS: new(1.2), ReadP99RangeMS: &[2]float64{1, 5}, LoadShare: load / 100}
+		c := result.Curve{Summary: &result.CurveSummary{P99US: &result.Estimate{LimitedBy: planned}}, Points: []result.CurvePoint{{LimitedBy: higher}}}
+		row := &planfile.DeviceRow{ReadP99MS: new(1.2), ReadP99RangeMS: &[2]float64{1, 5}}
 		expect.Equal(t, "p99", predictedP99Cell(&planfile.Plan{Sizing: &planfile.Sizing{Curves: []result.Curve{c}}}, row).Text, want)
 	}
-	f(1, 5, "1.2 ms")
-	f(2, 30, "1.2 ms")
-	f(2, 50, "≤ 5 ms")
-	f(0, 50, "≤ 5 ms")
+	f("", result.BySteal, "1.2 ms")
+	f(result.BySteal, "", "≤ 5 ms")
+}
+
+func TestALightKillTestDoesNotHideAFailedOne(t *testing.T) {
+	f := func(check planfile.Check, wantFailed bool) {
+		t.Helper()
+		p := load(t)
+		p.Verification = &planfile.Verification{Checks: []planfile.Check{check}}
+		kill := &planfile.KillTest{FailoverMS: new(123.0), LostWrites: new(int64(0)), AcknowledgedWrites: 4567}
+		c := &planfile.StoreComparison{Stores: []planfile.StoreResult{{Servers: 3, KillTest: kill}}}
+		text := strings.Join(reporttest.TableLines(tableOf(t, NewComparisonInput(c, []*planfile.Plan{p.Plan}), "stores")), "\n")
+		for _, success := range []string{"123 ms", "4,567"} {
+			expect.Equal(t, "the table shows "+success, strings.Contains(text, success), !wantFailed)
+		}
+	}
+	f(planfile.Check{Resource: "redundancy", Verdict: planfile.Confirmed}, false)
+	f(planfile.Check{Resource: "cpu", Verdict: planfile.Refuted}, false)
+	f(planfile.Check{Resource: "redundancy", Verdict: planfile.Refuted}, true)
+	f(planfile.Check{Resource: "redundancy", Verdict: planfile.NotChecked, Undecided: true}, true)
 }
 
 func TestTheMeasuredDriveIsNamedWithTheLimitsOfItsLatency(t *testing.T) {
@@ -130,15 +141,14 @@ func TestTheMeasuredDriveIsNamedWithTheLimitsOfItsLatency(t *testing.T) {
 	f := func(d result.Device, name, caveat string) {
 		t.Helper()
 		p := sizingWithDeviceRows(t, "big")
-		p.Sizing.Curves[0].Device = &d
+		p.Sizing.Curves[0].Device, p.Sizing.Rig = &d, &planfile.Rig{}
 		_, markdown := render(t, p)
-		for _, text := range []string{oneLine(t, PlanOutput(p.Plan, OptionalSections{})), markdown} {
-			wantAll(t, text, name, caveat)
-			expect.Equal(t, name+" has a caveat", strings.Contains(text, "cannot stand for"), caveat != "")
-		}
+		wantAll(t, oneLine(t, PlanOutput(p.Plan, OptionalSections{})), strings.TrimSuffix(name, " vda"))
+		wantAll(t, markdown, name, caveat)
+		expect.Equal(t, name+" has a caveat", strings.Contains(markdown, "from a cache"), caveat != "")
 	}
 	f(result.Device{Drive: "vda", IsVirtual: true, ReadP50US: 34}, "virtual disk vda", "34 us, faster than NAND flash")
-	f(result.Device{Drive: "vda", IsVirtual: true, ReadP50US: 90}, "virtual disk vda", "vda is a virtual disk")
+	f(result.Device{Drive: "vda", IsVirtual: true, ReadP50US: 90}, "virtual disk vda", "")
 	f(result.Device{Drive: "sda", ReadP50US: 12}, "sda", "12 us, faster than NAND flash")
 	f(result.Device{Drive: "PM9A3", ReadP50US: 80}, "PM9A3", "")
 }

@@ -78,10 +78,11 @@ func rankingBlocks(v *view) []page.Block {
 	}
 
 	var table *page.Table
+	var method string
 	remarks := append(fact.Texts(v.Understood), terms)
 	if len(v.DeviceRows) > 0 {
-		table = deviceTable(v.Plan)
-		remarks = append(remarks, deviceTableNote(v), explain.CheaperOptionText(v.Plan))
+		table, method = deviceTable(v.Plan), deviceTableNote(v)
+		remarks = append(remarks, explain.CheaperOptionText(v.Plan))
 	} else if startsWithOptions(v) {
 		table = optionTable(v.Options)
 		remarks = append(remarks, deviceFillNote(v))
@@ -89,7 +90,7 @@ func rankingBlocks(v *view) []page.Block {
 
 	remarks = slices.Concat(remarks, sizingCaveats(v.Sizing), comparisonConditions(v))
 
-	blocks := slices.Concat(texts(heading), []page.Block{table}, notes(joinNonEmpty(" ", remarks...)))
+	blocks := slices.Concat(texts(heading), []page.Block{table}, notes(method, joinNonEmpty(" ", remarks...)))
 	for _, text := range v.answer.Risks {
 		blocks = append(blocks, page.Text("Risk: "+text))
 	}

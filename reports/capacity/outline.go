@@ -146,7 +146,7 @@ func newView(in *ReportInput, l level, detail OptionalSections) *view {
 		v.answer = explain.Answer{Do: "No store meets the requirements."}
 	}
 	if in.comparison != nil {
-		v.answer.Verified = "" // the table of stores has the verdict on each
+		v.answer.Measured, v.answer.Verified = "", "" // the table of stores has the verdict on each
 	}
 	v.doc.Answer = labeledLines(v.answer.Lines())
 	return v

@@ -1,8 +1,6 @@
 package capacity
 
 import (
-	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -40,45 +38,33 @@ func disturbedSizing(t *testing.T) *ReportInput {
 
 func TestADisturbanceRaisesTheAlarmOnlyIfTheAnswerMoves(t *testing.T) {
 	testmark.Slow(t)
-	p, seven := disturbedSizing(t), optionOf("big", 7)
-	f := func(planned, best, worst *planfile.PlanOption, want string) {
+	p := disturbedSizing(t)
+	f := func(holds bool, other *planfile.PlanOption, want string) {
 		t.Helper()
-		p.Sizing.RecommendationRange = planfile.NewRecommendationRange(planned, best, worst)
-		text := strings.Join(strings.Fields(plainText(t, PlanOutput(p.Plan, OptionalSections{}))), " ")
-
-		// The report is made from the plan's file.
-		stored, err := json.Marshal(p.Sizing.RecommendationRange)
-		p.Sizing.RecommendationRange = nil
-		if err := errors.Join(err, json.Unmarshal(stored, &p.Sizing.RecommendationRange)); err != nil {
-			t.Fatal(err)
-		}
+		p.Sizing.HoldsDespiteDisturbances, p.Sizing.LowCPUCase = holds, other
+		text := oneLine(t, PlanOutput(p.Plan, OptionalSections{}))
 		html, _ := render(t, p)
 
-		if alarm := want != ""; strings.Contains(text, "DISTURBED") != alarm || strings.Contains(html, "Disturbed") != alarm {
-			t.Errorf("want an alarm in the terminal and the report: %v\n%s", alarm, text)
+		if strings.Contains(text, "DISTURBED") == holds || strings.Contains(html, "Disturbed") == holds {
+			t.Errorf("want an alarm in the terminal and the report: %v\n%s", !holds, text)
 		}
 		wantAll(t, text, want)
 		wantAll(t, html, want, "disturbed by CPU steal time")
 	}
-	f(seven, seven, seven, "")
-	f(optionOf("big", 40), optionOf("big", 39), optionOf("big", 40), "")
-	f(nil, nil, nil, "")
-	f(seven, seven, optionOf("big", 9), "the count could be 9 instead of 7")
-	f(seven, optionOf("big", 5), optionOf("big", 9), "the count could be 5 to 9 instead of 7")
-	f(seven, optionOf("small", 4), seven, "the answer could be 4 x small, in memory, for $400 a month")
-	f(nil, seven, nil, "the answer could be 7 x big")
-	f(seven, seven, nil, "the targets could be out of reach")
+	f(true, nil, "")
+	f(false, nil, "the server counts may be wrong")
+	f(false, optionOf("small", 4), "the answer could be 4 x small, in memory, for $400 a month")
+}
 
-	// The overhead of the servers makes the smaller cluster cheaper, or cancels its saving.
-	priced := func(machine string, servers int, usd float64) *planfile.PlanOption {
-		o := optionOf(machine, servers)
-		o.USDPerMonth, o.Overhead = &usd, 30*float64(servers)
-		return o
+func TestSizeSaysWhatItMeasuredAndWhatThatChanged(t *testing.T) {
+	p := disturbedSizing(t)
+	p.Sizing.Effect = fact.New("sizing:other_than_estimate", "16 x small", "7 x big", fact.New("sizing:estimate_too_low", "CPU"))
+	p.Best().RebuildSec = new(1200.0)
+	for i, verdict := range []planfile.Verdict{planfile.Confirmed, planfile.Refuted, planfile.Confirmed, planfile.NotChecked, planfile.Refuted} {
+		p.Sizing.Options = append(p.Sizing.Options, planfile.SizingOption{Device: []string{"a", "b", "c", "d", "a"}[i], Latency: verdict})
 	}
-	many, few := priced("small", 16, 2004), priced("big", 9, 2029)
-	f(many, few, many, "the answer could be 9 x big")
-	f(few, priced("small", 16, 1800), few, "")
-	f(many, priced("big", 9, 2200), priced("big", 9, 2200), "so the answer could be 9 x big, in memory, for $2,200 a month. Measure")
+	wantAll(t, oneLine(t, PlanOutput(p.Plan, OptionalSections{})), "The estimate was 16 x small; measured, it is 7 x big, because",
+		"were met on a and c; missed on b; undecided on d.", "A rebuild takes 20 min")
 }
 
 func TestACheaperAnswerForALowerCPUTimeIsNamedIfItIsAnAlternative(t *testing.T) {
@@ -217,7 +203,7 @@ func TestADeviceTypeHasItsOriginAndRangesBelowIt(t *testing.T) {
 	p.Sizing.Curves = []result.Curve{c}
 
 	wantAll(t, oneLine(t, PlanOutput(p.Plan, OptionalSections{})),
-		"> local flash 30,000 1.5 ms 7, $700 8, $800 9, $900 virtual disk vda 27,000–33,000 700 µs–4 ms")
+		"> local flash 30,000 1.5 ms 7 x big, $700 8 x big, $800 9 x big, $900 virtual disk 27,000–33,000 700 µs–4 ms")
 }
 
 func TestALatencyThatIsOnlyABoundRulesOutNoDeviceType(t *testing.T) {

@@ -127,7 +127,7 @@ func sizingCaveats(s *planfile.Sizing) []string {
 		return nil
 	}
 
-	list := append(driveCaveats(s), infeasibleDevicesText(s))
+	list := []string{infeasibleDevicesText(s)}
 	for _, note := range s.Notes {
 		if note.Topic() == fact.StringsOnly {
 			list = append(list, note.String())

@@ -140,8 +140,17 @@ func (r *storeRow) measuredCells() []page.Cell {
 		lost = numberCell(new(float64(*n)), display.Thousands)
 		lost.Note, lost.Bad = "of "+display.Thousands(float64(k.AcknowledgedWrites)), *n > 0
 	}
-	return []page.Cell{duration(k.ReadP99US, units.FormatMicros), duration(k.WriteP99US, units.FormatMicros), failover,
-		numberCell(new(float64(k.Failed)), display.Thousands), lost}
+	failed := numberCell(new(float64(k.Failed)), display.Thousands)
+
+	// The verification kills servers too, at the planned load. A success under a light load must not hide its failure.
+	if r.plan.Verification.FailedFailureTest() {
+		failover = page.Cell{Text: "failed", Note: "at the planned load", Bad: true}
+		failed = failover
+		if !lost.Bad {
+			lost = failover
+		}
+	}
+	return []page.Cell{duration(k.ReadP99US, units.FormatMicros), duration(k.WriteP99US, units.FormatMicros), failover, failed, lost}
 }
 
 // predictedCells is like measuredCells, with the predictions of a plan for its healthy cluster.

@@ -18,15 +18,18 @@ import (
 )
 
 const (
-	// maxTestNodes is the largest test cluster. Beyond it the nodes of a small machine delay each other.
-	maxTestNodes      = 16
-	maxTestNodesQuick = 9
+	// maxTestNodes is the largest test cluster. The work of a view change and of a rebuild does not shrink with the load, so
+	// more than maxNodesPerCore on one core would be busy with that alone.
+	maxTestNodes    = 16
+	maxNodesPerCore = 4
 	// maxProcesses bounds the server processes of a test cluster whose nodes run several.
 	maxProcesses      = 32
 	maxProcessesQuick = 18
 	// settleTimeout and readBackTimeout bound the waits after the load. Each usually takes a second.
 	settleTimeout   = 30 * time.Second
 	readBackTimeout = 15 * time.Second
+	// maxRebuildOverrun bounds the time by which a second run is longer, so that its load outlasts the rebuild.
+	maxRebuildOverrun = 2 * time.Minute
 	// recoveryTime is how long operations may fail after a failure was detected.
 	recoveryTime = 2 * time.Second
 	// minSuccessShare is the share of the operations after the recovery window that must succeed.
@@ -51,7 +54,12 @@ func (v *verifier) failureCluster() topology.TestCluster {
 		MinNodes:     max(v.recommended.Copies+red.FailNodes, 2*red.FailNodes+1),
 		MaxProcesses: fullOrQuick(v, maxProcesses, maxProcessesQuick),
 	}
-	limits.MaxNodes = max(fullOrQuick(v, maxTestNodes, maxTestNodesQuick), limits.MinNodes, 2*red.FailRacks+1)
+	maxNodes := maxTestNodes
+	if v.rig.ExpectedRecovery().Rebuilds && v.pinnedCores > 0 {
+		forRacks := 2 * v.recommended.Racks * min(red.FailRacks, 1) // only a rack of several nodes tests the placement
+		maxNodes = min(maxNodes, max(maxNodesPerCore*v.pinnedCores, forRacks))
+	}
+	limits.MaxNodes = max(maxNodes, limits.MinNodes, 2*red.FailRacks+1)
 	if v.Hosts != nil {
 		limits.MaxNodes = max(len(v.Hosts.Inventory.Nodes), v.recommended.Copies+red.FailNodes, 2*red.FailRacks+1)
 	}
@@ -135,7 +143,7 @@ func (v *verifier) runFailureTest(ctx context.Context, f failure) ([]finding, er
 	}
 	spec.Duration = v.failureTestDuration()
 	if v.runSuffix != "" { // the second run decides whether the cluster has collapsed, or only recovers slowly
-		spec.Duration += load.sharingDelay
+		spec.Duration += max(load.sharingDelay, min(v.rebuildOverrun, maxRebuildOverrun))
 	}
 	spec.InFlight = int(min(max(load.opsPerSec, minFailureTestRate)*inFlightSeconds, drive.MaxInFlight))
 	spec.Audit = true
@@ -256,11 +264,27 @@ func (v *verifier) survivalFinding(m *rig.Run, f failure, c topology.TestCluster
 			out.verdict = planfile.Consistent
 			out.text += " (" + smaller + ")"
 		}
+		if overrun := rebuildOverrun(m); expected.Rebuilds && overrun > 0 {
+			// A rebuild is slower under load, so the second run gets twice the missing time.
+			out.verdict, out.isVoid, v.rebuildOverrun = planfile.Consistent, true, 2*overrun+v.PhaseDuration
+			out.text += ", but the load ended before the rebuild"
+		}
 	}
 
 	trial.Reason = out.text
 	v.result.FailureTests = append(v.result.FailureTests, trial)
 	return out
+}
+
+// rebuildOverrun returns the time for which the load should have continued to show a second of service after the last rebuild.
+func rebuildOverrun(m *rig.Run) (overrun time.Duration) {
+	for _, f := range m.Summary.Faults {
+		if f.RedundancyRestoredSec != nil {
+			seconds := f.AtSec + *f.RedundancyRestoredSec - m.Summary.DurationSec
+			overrun = max(overrun, time.Duration(seconds*float64(time.Second))+time.Second)
+		}
+	}
+	return overrun
 }
 
 // describeScaleDown says how a test cluster is smaller than the planned one, or returns "".

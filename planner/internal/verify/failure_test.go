@@ -18,23 +18,26 @@ import (
 func TestLayoutOfTheFailureTest(t *testing.T) {
 	for _, c := range []struct {
 		nodes, racks, copies, failNodes, failRacks int
-		quick                                      bool
+		cores                                      int
 		want                                       string
 	}{
-		{16, 3, 2, 1, 0, false, "16 3 [[16]]"},
-		{17, 1, 3, 2, 0, false, "16 1 [[16 15]]"},
-		{17, 3, 2, 1, 1, false, "15 3 [[3 6 9 12 15]]"},
-		{30, 20, 2, 0, 0, true, "9 9 []"},
-		{30, 4, 3, 3, 2, true, "8 4 [[3 4 7 8] [8 7 6]]"},
-		{30, 5, 2, 2, 0, true, "5 5 [[5 4]]"},          // just a majority after two failures
-		{30, 5, 4, 2, 0, true, "10 5 [[10 9]]"},        // four replicas must remain
-		{30, 5, 2, 3, 0, true, "10 5 [[10 9 8]]"},      // a majority must remain
-		{30, 1, 2, 5, 0, true, "11 1 [[11 10 9 8 7]]"}, // which takes more than nine nodes
-		{30, 1, 9, 1, 0, true, "10 1 [[10]]"},
-		{30, 15, 6, 0, 5, true, "11 11 [[7 8 9 10 11]]"},
+		{16, 3, 2, 1, 0, 4, "16 3 [[16]]"},
+		{17, 1, 3, 2, 0, 4, "16 1 [[16 15]]"},
+		{17, 3, 2, 1, 1, 4, "15 3 [[3 6 9 12 15]]"},
+		{30, 1, 2, 1, 0, 32, "16 1 [[16]]"},
+		{9, 1, 2, 1, 0, 1, "4 1 [[4]]"},
+		{9, 3, 2, 1, 1, 1, "6 3 [[3 6]]"},
+		{30, 20, 2, 0, 0, 2, "8 8 []"},
+		{30, 4, 3, 3, 2, 2, "8 4 [[3 4 7 8] [8 7 6]]"},
+		{30, 5, 2, 2, 0, 2, "5 5 [[5 4]]"},          // just a majority after two failures
+		{30, 5, 4, 2, 0, 2, "10 5 [[10 9]]"},        // four replicas must remain
+		{30, 5, 2, 3, 0, 2, "10 5 [[10 9 8]]"},      // a majority must remain
+		{30, 1, 2, 5, 0, 2, "11 1 [[11 10 9 8 7]]"}, // which takes more than eight nodes
+		{30, 1, 9, 1, 0, 2, "10 1 [[10]]"},
+		{30, 15, 6, 0, 5, 2, "15 15 [[11 12 13 14 15]]"},
 	} {
 		v := roundVerifier(t)
-		v.recommended.Nodes, v.recommended.Racks, v.recommended.Copies, v.Quick = c.nodes, c.racks, c.copies, c.quick
+		v.recommended.Nodes, v.recommended.Racks, v.recommended.Copies, v.pinnedCores = c.nodes, c.racks, c.copies, c.cores
 		v.Plan.Requirements.Redundancy.FailNodes, v.Plan.Requirements.Redundancy.FailRacks = c.failNodes, c.failRacks
 		victims := [][]int{}
 		for _, f := range v.plannedFailures() {
@@ -74,8 +77,9 @@ func TestLayoutOfAShardedFailureTest(t *testing.T) {
 func TestNodesAreKilledAtThePlannedUtilization(t *testing.T) {
 	f := func(planned float64, pinnedCores int, capacity *rig.Run, wantRate float64, want planfile.Verdict, says string) {
 		t.Helper()
-		v := roundVerifier(t) // six nodes, of which one is killed
+		v := roundVerifier(t) // six nodes, or four on one core, of which one is killed
 		v.plannedUse, v.pinnedCores = planned, pinnedCores
+		v.recommended.Nodes = min(v.recommended.Nodes, maxNodesPerCore*pinnedCores)
 		requests := supplyRuns(t, v, map[string]*rig.Run{"node-failure-capacity": capacity, "node-failure": survivedRun()})
 		got := runFindings(t, v.failureTests()[0])[0]
 
@@ -96,7 +100,7 @@ func TestNodesAreKilledAtThePlannedUtilization(t *testing.T) {
 
 	// Unless they used their cores, the nodes could serve more than a disturbed run shows, and their utilization is unknown.
 	f(0.6, 1, withHostCPU(steadyRun(10_000, 0, nodeUse{cores: 0.95}), 75), 6000, planfile.Confirmed, "the planned utilization of 60%")
-	f(0.6, 1, withHostCPU(serving(10_000), 50), 6000, planfile.Consistent, "30% of the planned load per core")
+	f(0.6, 1, withHostCPU(serving(10_000), 50), 6000, planfile.Consistent, "20% of the planned load per core")
 }
 
 func TestBusyNodesAreNoExcuseAtThePlannedUtilization(t *testing.T) {
@@ -124,7 +128,7 @@ func TestBusyNodesAreNoExcuseAtThePlannedUtilization(t *testing.T) {
 func TestOnlyALastingFailureRefutesNodesThatShareACore(t *testing.T) {
 	f := func(pinnedCores, failsUntilSec int, secondLength string, want planfile.Verdict) {
 		t.Helper()
-		v := roundVerifier(t) // six nodes, which may fail until second 4, or 14 if they share one core
+		v := roundVerifier(t) // six nodes, which may fail until second 4, or 10 if four of them share one core
 		v.plannedUse, v.pinnedCores = 0.5, pinnedCores
 		first, second := survivedRun(), survivedRun()
 		first.Series[2].Failed = 100
@@ -140,8 +144,8 @@ func TestOnlyALastingFailureRefutesNodesThatShareACore(t *testing.T) {
 		wantText(t, requests["node-failure"].setup, " 14s ")
 		wantText(t, requests["node-failure-repeat"].setup, " "+secondLength+" ")
 	}
-	f(1, 14, "24s", planfile.NotChecked)
-	f(1, 15, "24s", planfile.Refuted)
+	f(1, 10, "20s", planfile.NotChecked)
+	f(1, 11, "20s", planfile.Refuted)
 	f(2, 14, "18s", planfile.Refuted)
 	f(6, 14, "14s", planfile.Refuted)
 }
@@ -197,6 +201,13 @@ func TestSurvivalVerdictAtEachThreshold(t *testing.T) {
 		v.recommended.Copies,
 			m.Summary.Faults[0].RedundancyRestoredSec = 5, nil
 	})
+	restoredAt := func(secondsBeforeTheEnd float64) func(*verifier, *rig.Run) {
+		return func(_ *verifier, m *rig.Run) {
+			m.Summary.Faults[0].RedundancyRestoredSec = new(m.Summary.DurationSec - secondsBeforeTheEnd - 2)
+		}
+	}
+	expect.Equal(t, "a second run", f(planfile.Confirmed, "restored redundancy", restoredAt(1)).isVoid, false)
+	expect.Equal(t, "a second run", f(planfile.Consistent, "ended before the rebuild", restoredAt(0.9)).isVoid, true)
 	f(planfile.Confirmed, "fewer replicas", func(v *verifier, m *rig.Run) {
 		v.recommended.Copies,
 			m.Summary.Faults[0].RedundancyRestoredSec = 6, nil

@@ -38,7 +38,7 @@ type failureLoad struct {
 	// machine limited the measurement.
 	capacity float64
 	// sharingDelay is the time that sharing their cores may add to the nodes' recovery. The work of a view change and of a
-	// rebuild does not shrink with the load, so nine nodes on one core take up to nine times as long for it.
+	// rebuild does not shrink with the load, so four nodes on one core take up to four times as long for it.
 	sharingDelay time.Duration
 }
 

@@ -72,13 +72,38 @@ func (v *verifier) latencyFindings(runs latencyRuns, onDevice bool) (list []find
 		// The device test adds the latency of reads from an emulated device.
 		inDeviceTest := t.op == workloads.Get.String() && v.Device != ""
 		covered := onDevice || !t.onDevice || inDeviceTest
-		if !covered && f.verdict == planfile.Consistent {
+		if !covered && f.verdict == planfile.Consistent && v.sizedLatency() == planfile.Confirmed {
+			f.text += ", without the device; size measured with it, and also met the target"
+		} else if !covered && f.verdict == planfile.Consistent {
 			f.text += ", but without the device"
 			f.markNotChecked("name a real one with --device file:DIR")
 		}
 		list = append(list, f)
 	}
 	return list
+}
+
+// sizedLatency returns the verdict of the measurements that size made at the plan's load, or "" if there is none.
+func (v *verifier) sizedLatency() planfile.Verdict {
+	if s := v.Plan.Sizing; s != nil && s.Best() != nil {
+		return s.Best().Latency
+	}
+	return ""
+}
+
+// sizedLatencyFinding reports the verdict of sizedLatency, which must exist.
+func (v *verifier) sizedLatencyFinding() finding {
+	f := finding{resource: resourceLatency, name: "latency", verdict: planfile.Consistent,
+		text: "size measured the latency at the planned load", whyUnconfirmed: "latency was measured without the planned network"}
+	switch verdict := v.sizedLatency(); {
+	case verdict == planfile.Confirmed:
+		f.text += ", and it met the targets"
+	case verdict == planfile.Refuted && !v.Plan.Sizing.Best().CatalogLimits:
+		f.markUndecided("it missed a target that the plan expects to meet")
+	default:
+		f.markNotChecked("that did not confirm the targets")
+	}
+	return f
 }
 
 // latencyFinding checks one target, and quotes the p99 of the run nearest to the planned load. The verdict is

@@ -112,6 +112,12 @@ func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 	}
 	maxRate := runs.closedLoop.OpsPerSec()
 	withLatency := v.Plan.Requirements.Targets.HasLatencyTarget() && v.isSelected(resourceLatency)
+
+	// Nodes that share a core wait for each other, so size, which gave its node a core, has the better measurement.
+	var sized []finding
+	if withLatency && v.sizedLatency() != "" && v.Hosts == nil && v.pinnedCores < setup.Nodes {
+		withLatency, sized = false, []finding{v.sizedLatencyFinding()}
+	}
 	rate := max(min(runs.plannedRate(), maxOpenLoopShare*maxRate), minTestRate)
 	if runs.plannedRate() <= maxRate || withLatency {
 		if runs.openLoop, err = s.measureOpenLoop(ctx, "load-planned", rate); err != nil {
@@ -121,7 +127,7 @@ func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 
 	list := []finding{v.cpuFinding(&runs), v.networkFinding(runs.nearestRun(), setup)}
 	if !withLatency {
-		return list, nil
+		return append(list, sized...), nil
 	}
 	timed := latencyRuns{
 		nearestRun:        runs.openLoop,
@@ -215,7 +221,7 @@ func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) measuredCost {
 		name:               cpuFindingName,
 		unit:               "us",
 		tolerance:          cpuTolerance,
-		plannedError:       v.evaluator.Model.Errors.Throughput,
+		plannedError:       math.Hypot(v.evaluator.Model.Errors.Throughput, v.evaluator.Model.Host.Drift),
 		runDir:             m.Dir,
 		dependsOnProcessor: true,
 		opsPerSec:          rate,

@@ -263,3 +263,24 @@ func TestAMissedLatencyTargetIsRetriedAtALightLoad(t *testing.T) {
 		expect.Equal(t, fmt.Sprintf("light load for %+v", c), requests["load-light"].rate, c.light)
 	}
 }
+
+func TestNodesThatShareACoreDoNotRepeatTheLatencyTestOfASizing(t *testing.T) {
+	f := func(sized planfile.SizingOption, pinnedCores int, want planfile.Verdict, isUndecided bool, says string) {
+		t.Helper()
+		v, slow := roundVerifier(t), timedGets(t, 5*time.Millisecond, time.Millisecond, 3*time.Millisecond)
+		sized.Nodes = 6
+		v.Plan.Sizing, v.pinnedCores = &planfile.Sizing{Options: []planfile.SizingOption{sized}}, pinnedCores
+		v.Plan.Requirements.Targets.ReadP99 = 0.004
+		supplyRuns(t, v, map[string]*rig.Run{"load-saturated": loadRun(40000, 1), "load-planned": slow})
+
+		got := runFindings(t, v.loadTest())[2]
+		expect.Equal(t, got.text, got.verdict, want)
+		expect.Equal(t, "undecided", got.isUndecided, isUndecided)
+		wantText(t, got.text, says)
+	}
+	f(planfile.SizingOption{Latency: planfile.Confirmed}, 1, planfile.Consistent, false, "size measured")
+	f(planfile.SizingOption{Latency: planfile.NotChecked}, 1, planfile.NotChecked, false, "did not confirm")
+	f(planfile.SizingOption{Latency: planfile.Refuted, CatalogLimits: true}, 1, planfile.NotChecked, false, "did not confirm")
+	f(planfile.SizingOption{Latency: planfile.Refuted}, 1, planfile.NotChecked, true, "missed a target")
+	f(planfile.SizingOption{Latency: planfile.Confirmed}, 2, planfile.NotChecked, true, "read p99 is")
+}

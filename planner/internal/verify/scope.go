@@ -124,7 +124,7 @@ func (v *verifier) recordOverallScope(findings []finding) {
 		return
 	}
 	if len(result.UnconfirmedReasons) > 0 {
-		result.Outcome = weakestVerdict(result.Outcome, planfile.Consistent)
+		result.Outcome = planfile.Weakest(result.Outcome, planfile.Consistent)
 		result.Text += ". The capacity is extrapolated: " + strings.Join(result.UnconfirmedReasons, "; ")
 	}
 	if len(result.Confirmed) > 0 {

@@ -83,7 +83,7 @@ type finding struct {
 	comparedRows  []planfile.CostComparison
 	// isUndecided reports a result that misses a limit, but does not refute the plan. Its verdict is NotChecked.
 	isUndecided bool
-	// isVoid reports an undecided test that did not start from a healthy cluster. A second run takes its place.
+	// isVoid reports a test that did not start from a healthy cluster, or that ended too early. A second run takes its place.
 	isVoid bool
 	// isDiscarded reports a cost that is higher than planned, but that did not repeat or may be the test machine's
 	// fault. Such a cost is only an upper bound. It can pass a test, but no utilization or prediction error is
@@ -240,12 +240,6 @@ func (v *verifier) evaluateCost(c measuredCost) finding {
 	return f
 }
 
-// weakestVerdict returns the verdict that gives the plan the least support.
-func weakestVerdict(a, b planfile.Verdict) planfile.Verdict {
-	order := []planfile.Verdict{planfile.Refuted, planfile.NotChecked, planfile.Consistent, planfile.Confirmed}
-	return order[min(slices.Index(order, a), slices.Index(order, b))]
-}
-
 // setVerdicts fills in the verdict on each resource and the outcome.
 func (v *verifier) setVerdicts(findings []finding) {
 	result := v.result
@@ -342,7 +336,7 @@ func (v *verifier) checkResource(r resource, findings []finding, correction plan
 		check.Verdict = planfile.NotChecked
 	}
 	for _, f := range findings {
-		check.Verdict = weakestVerdict(check.Verdict, f.verdict)
+		check.Verdict = planfile.Weakest(check.Verdict, f.verdict)
 		addOnce(&check.Runs, f.runDir)
 	}
 	check.Undecided = check.Verdict != planfile.Refuted && slices.ContainsFunc(findings, func(f finding) bool { return f.isUndecided })
@@ -365,7 +359,8 @@ func (v *verifier) checkResource(r resource, findings []finding, correction plan
 	}
 
 	// One short run cannot settle a target that the longer measurements behind the plan left open.
-	isOpen := slices.ContainsFunc(v.Plan.UnevaluatedTargets, func(u planfile.UnevaluatedTarget) bool { return u.Undecided })
+	isOpen := slices.ContainsFunc(v.Plan.UnevaluatedTargets, func(u planfile.UnevaluatedTarget) bool { return u.Undecided }) ||
+		v.sizedLatency() == planfile.NotChecked || v.sizedLatency() == planfile.Refuted
 	if r.key == resourceLatency && isOpen && check.Verdict == planfile.Consistent {
 		check.Verdict, check.Reason = planfile.NotChecked, "one run met the target, but earlier measurements reach beyond it"
 		texts = append(texts, check.Reason)
@@ -435,7 +430,7 @@ func overallVerdict(checks []planfile.Check) (planfile.Verdict, string) {
 		case c.Verdict == planfile.Refuted:
 			refuted = append(refuted, c.Name+": "+c.Text)
 		case c.Bottleneck:
-			outcome = weakestVerdict(outcome, c.Verdict)
+			outcome = planfile.Weakest(outcome, c.Verdict)
 			text := c.Name + " (" + strings.TrimSuffix(c.Verdict.Label()+": "+c.Reason, ": ") + ")"
 			if c.BottleneckByUtilization {
 				busiest = ". Busiest resource: " + text

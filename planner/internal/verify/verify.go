@@ -98,6 +98,8 @@ type verifier struct {
 	failureTestRate float64 // operations per second during the planned failures; zero if chooseFailureLoad measures them
 	plannedUse      float64 // see plan.Evaluator.ThroughputUtilization
 	runSuffix       string  // appended to the names of run folders while a test is repeated
+	// rebuildOverrun is the time that a failure test lacked to outlast its rebuild.
+	rebuildOverrun time.Duration
 	// pinnedCores is the number of cores that local nodes get, or zero if they cannot be pinned.
 	pinnedCores int
 	// machineMismatch says how the machine of the runs differs from the planned type, if it does.

@@ -168,6 +168,7 @@ func TestTheInjectedFailuresAreThePromisedOnes(t *testing.T) {
 	f := func(want string, sets ...string) {
 		t.Helper()
 		v := newTestVerifier(t, Config{Plan: makePlan(t, sets...), Quick: true})
+		v.pinnedCores = 2
 		racks := v.failureCluster().Racks
 		var got []string
 		for _, f := range v.plannedFailures() {
@@ -182,10 +183,10 @@ func TestTheInjectedFailuresAreThePromisedOnes(t *testing.T) {
 		}
 	}
 	const large = "a.reads=5M/s"
-	f("1 of 9 nodes in 1", large)
-	f("1 of 3 zones (3 of 9 nodes) in 1", large, "redundancy.racks=3", "redundancy.fail-racks=1")
+	f("1 of 8 nodes in 1", large)
+	f("1 of 3 zones (2 of 6 nodes) in 1", large, "redundancy.racks=3", "redundancy.fail-racks=1")
 	f("2 of 4 zones (4 of 8 nodes) in 2", large, "redundancy.racks=4", "redundancy.fail-racks=2", "redundancy.replication-factor=3")
-	f("1 of 3 zones (3 of 9 nodes) in 1; 2 of 9 nodes in 2", large, "redundancy.racks=3", "redundancy.fail-racks=1", "redundancy.fail-nodes=2", "redundancy.replication-factor=3")
+	f("1 of 3 zones (2 of 6 nodes) in 1; 2 of 6 nodes in 2", large, "redundancy.racks=3", "redundancy.fail-racks=1", "redundancy.fail-nodes=2", "redundancy.replication-factor=3")
 	f("", large, "redundancy.fail-nodes=0")
 }
 
