@@ -53,6 +53,11 @@ func HasProofs(list []result.Verdict) bool {
 	return slices.ContainsFunc(list, func(v result.Verdict) bool { return proof(v.Check) == nothingLost })
 }
 
+// ProvesNoLoss reports whether list has the passed proof that no write was lost.
+func ProvesNoLoss(list []result.Verdict) bool {
+	return slices.ContainsFunc(list, func(v result.Verdict) bool { return proof(v.Check) == nothingLost && v.Level == result.Info })
+}
+
 // Excused is the set of seconds of the measured phase in which a failover test expects slow or failed operations.
 type Excused map[int]bool
 

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 
+	"headroom/loadgen/outage"
 	"headroom/loadgen/result"
 	"headroom/loadgen/summary"
 )
@@ -85,7 +86,10 @@ func Check(dir string) (*Report, error) {
 		file, _ := result.FileAt(dir, "workload.yaml") // an unreadable file has no checksum, which differs
 		now.Workload.SHA256 = file.SHA256
 	}
-	now.Verdicts = nil // they do not follow from the raw files alone
+	if outage.ProvesNoLoss(recorded.Verdicts) && !supportsNoLoss(&now.Audit) {
+		c.add(Finding{"verdicts", "nothing lost", "not proven", "witnesses.json, audit.csv", StateDiffers})
+	}
+	now.Verdicts = nil // the others do not follow from the raw files alone
 	now.Files = c.checkFiles()
 	now.ResourceUse = inOrderOf(recorded.ResourceUse, now.ResourceUse)
 
@@ -94,6 +98,11 @@ func Check(dir string) (*Report, error) {
 		err = errors.Join(err, c.compareFile("sites.json", "sites.json: ", run.Sites))
 	}
 	return c.report, err
+}
+
+// supportsNoLoss reports whether an audit supports the proof that a failover lost no write.
+func supportsNoLoss(a *result.Audit) bool {
+	return a.Witnesses != nil && a.Witnesses.Shards > 0 && a.LossChecked() && !a.HasLoss()
 }
 
 // checker holds the state of one Check.

@@ -42,7 +42,10 @@ func TestAChangedTextOrListIsFound(t *testing.T) {
 		"operations.get.response_us.wide": changeOp("get", func(o *result.Operation) { o.Response.Wide = []string{"max"} }),
 		"faults[0].at_s":                  func(s *result.Summary) { s.Faults[0].AtSec++ },
 		"operations.put":                  func(s *result.Summary) { delete(s.Operations, "put") },
-		"outages.list":                    func(s *result.Summary) { s.Outages.List = nil },
+		"verdicts": func(s *result.Summary) { // the run lost two writes
+			s.Verdicts = []result.Verdict{result.RuleSLO.Verdictf(result.Info, "none was lost").Named("nothing lost")}
+		},
+		"outages.list": func(s *result.Summary) { s.Outages.List = nil },
 	} {
 		dir := writeCompleteRun(t)
 		if err := sample.EditSummary(dir, change); err != nil {
