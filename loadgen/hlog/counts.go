@@ -147,8 +147,12 @@ func (c *Counts) add(i int32, n int64) {
 // Merge adds another histogram.
 func (c *Counts) Merge(o *Counts) {
 	c.include(o.lo, o.hi)
-	for i := o.lo; i < o.hi; i++ {
-		c.counts[i] += o.counts[i]
+	if o.hi > o.lo {
+		from := o.counts[o.lo:o.hi]
+		to := c.counts[o.lo:][:len(from)] // equal lengths remove the bounds checks from the loop
+		for i, n := range from {
+			to[i] += n
+		}
 	}
 	c.Total += o.Total
 	c.Infinite += o.Infinite

@@ -17,6 +17,7 @@ type Totals struct {
 	counts         map[string]*result.Operation
 	latencies      map[string]result.Latencies
 	lacksLatencies bool
+	bins           []hlog.Bin // a buffer of Add
 
 	// The sum of the rows since the last EndSecond, if hasSecond is set.
 	hasSecond      bool
@@ -44,11 +45,14 @@ func (t *Totals) include(op string) {
 // Add adds one second of one kind of operation. It does not retain l.
 func (t *Totals) Add(row *result.SeriesRow, l result.Latencies) {
 	t.include(row.Op)
-	for _, op := range [...]string{row.Op, result.AllOps} {
-		t.counts[op].AddRow(row)
-		for i, sum := range t.latencies[op] {
-			timer.Yield()
-			sum.Merge(l[i])
+	t.counts[row.Op].AddRow(row)
+	t.counts[result.AllOps].AddRow(row)
+	for i, h := range l {
+		timer.Yield()
+		t.bins = h.Sparse(t.bins) // a second fills few of its buckets
+		for _, op := range [...]string{row.Op, result.AllOps} {
+			t.latencies[op][i].Add(t.bins)
+			t.latencies[op][i].Infinite += h.Infinite
 		}
 	}
 
