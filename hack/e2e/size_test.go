@@ -112,8 +112,8 @@ func checkMeasurements(t *testing.T, p *planfile.Plan, dir string) {
 			t.Errorf("%s: throughput %+v, want three rounds and an interval", c.Name, e)
 		}
 		open := slices.DeleteFunc(slices.Clone(c.Points), func(p result.CurvePoint) bool { return p.ClosedLoop })
-		if len(open) < 4 || c.RatePerCoreOrNode(open[len(open)-1].OpsPerSec) < 0.85*c.Summary.OpsPerSecPerCore.Value {
-			t.Errorf("%s: want at least four loads up to the maximum throughput, got %+v", c.Name, c.Points)
+		if len(open) < 3 || c.RatePerCoreOrNode(open[len(open)-1].OpsPerSec) < 0.85*c.Summary.OpsPerSecPerCore.Value {
+			t.Errorf("%s: want at least three loads up to the maximum throughput, got %+v", c.Name, c.Points)
 		}
 	}
 	if p.Sizing.Effect.IsZero() {

@@ -134,12 +134,13 @@ func IsSameLoad(a, b float64) bool {
 	return max(a, b) <= tolerance*min(a, b)
 }
 
-// PointAt returns the open loop with the most slices among those at about the given rate per core, or nil.
+// PointAt returns the open loop with the most slices among those at about the given rate per core, or nil. The
+// higher load wins a tie.
 func (c *Curve) PointAt(perCore float64) (best *CurvePoint) {
 	for i := range c.Points {
 		p := &c.Points[i]
 		isNear := !p.ClosedLoop && IsSameLoad(perCore, c.RatePerCoreOrNode(p.OpsPerSec))
-		if isNear && (best == nil || p.Slices > best.Slices) {
+		if isNear && (best == nil || p.Slices >= best.Slices) {
 			best = p
 		}
 	}

@@ -345,7 +345,7 @@ func TestTheRatioOfASteadyDeviceIsAsPreciseAsTheRateInMemory(t *testing.T) {
 		disk.Samples = slices.DeleteFunc(disk.Samples, func(s Sample) bool { return s.Load == 0 && s.Round%5 != 1 })
 
 		got := Summarize(series, Limits{}, 0)[2].Summary.Relative.Ratio.Spread()
-		if math.Abs(got/memory.Spread()-1) > 1e-6 {
+		if math.Abs(got/combineSpreads(memory.Spread(), countingSpread)-1) > 1e-6 {
 			t.Errorf("seed %d: the ratio is known within a factor of %.2f, want %.2f", seed, got, memory.Spread())
 		}
 	}

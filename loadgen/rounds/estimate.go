@@ -21,6 +21,8 @@ const (
 	// restartSpread is the factor by which two runs may differ for reasons that last for a whole run, and that its slices
 	// therefore cannot show. In five undisturbed runs, the ratio of flash to memory lay between 0.63 and 0.70.
 	restartSpread = 1.1
+	// countingSpread is the precision of a rate in slices of some hundred operations, even if all have the same count.
+	countingSpread = 1.01
 	// One in outlierDivisor slices at each end of the range counts as an outlier.
 	outlierDivisor = 5
 	// minPeriodOps is the fewest operations whose p99 is not their maximum. A load with few operations has fewer periods.
@@ -87,6 +89,8 @@ func (sr *Series) predict(value float64, ofSlices []float64) result.Estimate {
 	spread := predictionSpread(ofSlices)
 	if len(ofSlices) > 1 && !sr.isEmulated() { // an emulated device is the same in every run
 		spread = combineSpreads(spread, restartSpread)
+	} else if len(ofSlices) > 1 {
+		spread = max(spread, countingSpread)
 	}
 	return result.Estimate{Value: value, Low: value / spread, High: value * spread, Rounds: len(ofSlices)}
 }

@@ -16,6 +16,7 @@ const (
 
 // runPlannedLoads spends the rest of the budget at the planned loads. It measures again while the plan moves to others.
 func (s *roundScheduler) runPlannedLoads() error {
+	defer s.convertShares() // the further maxima move the typical one
 	for range maxPlans {
 		loads, err := s.PlannedLoads(s.series)
 		if err != nil || !s.schedulePlannedLoads(loads) {
@@ -39,11 +40,12 @@ func (s *roundScheduler) schedulePlannedLoads(loads [][]float64) (isNeeded bool)
 		}
 
 		// The higher of two similar loads stands for both. A load below the reference load would have too few operations.
-		known := slices.DeleteFunc(c.loads(), c.lacksSlices)
+		measured := append(c.plannedLoads(), c.ReferenceLoad)
+		known := slices.DeleteFunc(slices.Clone(measured), c.lacksSlices)
 		c.PlannedLoad = 0
 		for _, wanted := range slices.SortedFunc(slices.Values(planned), func(a, b float64) int { return cmp.Compare(b, a) }) {
 			load := max(wanted, c.ReferenceLoad)
-			similar := slices.Concat(known, c.plannedLoads())
+			similar := slices.Concat(known, measured)
 			if at := slices.IndexFunc(similar, func(other float64) bool { return result.IsSameLoad(load, other) }); at >= 0 {
 				load = similar[at]
 			}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/workloads/display"
 )
@@ -109,7 +110,11 @@ func MeasuredText(p *planfile.Plan) string {
 	for _, o := range p.Sizing.Options {
 		if !slices.Contains(seen, o.Device) {
 			seen = append(seen, o.Device)
-			names[o.Latency] = append(names[o.Latency], p.Sizing.DeviceName(o.Device))
+			name := p.Sizing.DeviceName(o.Device)
+			if o.CatalogLimits && o.Origin != model.Emulated { // the planned servers have other drives
+				name = "the test machine's " + name
+			}
+			names[o.Latency] = append(names[o.Latency], name)
 		}
 	}
 
@@ -124,7 +129,11 @@ func MeasuredText(p *planfile.Plan) string {
 	add(planfile.NotChecked, "undecided")
 
 	list := sentences{p.Sizing.Effect.String()}
-	list.addIf(len(clauses) > 0, "At the planned load, also after a failure, the latency targets were %s.", strings.Join(clauses, "; "))
+	loads := "the planned load"
+	if p.PlannedLoad.WorstShare > p.PlannedLoad.Share {
+		loads += " and at that after a failure"
+	}
+	list.addIf(len(clauses) > 0, "At %s, the latency targets were %s.", loads, strings.Join(clauses, "; "))
 	if best := p.Best(); best != nil && best.RebuildSec != nil && *best.RebuildSec > 0 {
 		list.addf("A rebuild takes %s%s.", display.Seconds(*best.RebuildSec), defaultEstimateSuffix(p.Model.UsesDefaultRebuildRate))
 	}

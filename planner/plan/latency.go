@@ -195,6 +195,15 @@ func (s *latencySample) seconds(op *opLatency, percentile int, load nodeLoad) fl
 	return 1e-6 * (high + device*factor)
 }
 
+// beyondCurve returns the part of a predicted p99, in seconds, that the operation's curve does not explain. It is zero if that is
+// unknown, because the load saturates a resource.
+func (s *latencySample) beyondCurve(op *opLatency, p99 float64, load nodeLoad) float64 {
+	if rest := p99 - s.seconds(op, model.P99, load); !math.IsInf(rest, 0) {
+		return ZeroIfNaN(rest)
+	}
+	return 0
+}
+
 // latencyAt returns a percentile of reads and of writes in seconds, with the round trips between zones and to the master.
 func (d *Demand) latencyAt(
 	l Layout, state planfile.State, liveNodes, percentile int, t *latencySample, load nodeLoad,
@@ -269,6 +278,9 @@ func (pl *Planner) PlannedLoad(c *Candidate) (out planfile.PlannedLoad) {
 			continue
 		}
 		load := d.busiestNodeLoad(s, state, &k, &c.Loads)
+		read, write := d.Latency(s, state, model.P99, &k, &c.Loads)
+		out.AddedReadSec = max(out.AddedReadSec, k.latency.beyondCurve(&k.latency.read, read, load))
+		out.AddedWriteSec = max(out.AddedWriteSec, k.latency.beyondCurve(&k.latency.write, write, load))
 		if k.latency.omitsDrive { // the load of other drives says nothing about the tested one
 			load.device = 0
 		}

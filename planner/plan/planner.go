@@ -122,6 +122,9 @@ func New(input Input) (*Planner, error) {
 		costModel = withRebuildError(costModel)
 	}
 	costModel.Host.Speed = hostSpeed(costModel, listed, s)
+	if input.ModelFromPlan { // Planner.VerificationBasis has folded the speed into this factor
+		costModel.CPUScalingError = costModel.CPUScalingError.Times(1 / cmp.Or(costModel.Host.Speed.VCPU, 1))
+	}
 
 	input.ShareShapes()
 	pl := &Planner{Inputs: NewInputs(r, s, costModel), shapeCache: input.Shapes, CatalogTypes: offered,

@@ -73,3 +73,16 @@ func TestTheDriftOfAMachineWidensOnlyItsOwnCosts(t *testing.T) {
 	m.Host.Drift = 0
 	equal(t, "another type", drifting.P90, CPUScalingFactor(m, other).P90)
 }
+
+func TestTheModelOfAStoredPlanGivesTheSameCosts(t *testing.T) {
+	f := aerospikeFixture(t)
+	f.Model.Host = model.Host{CPU: "a slow processor", ReferenceComputeUS: 8.4, ReferenceKernelUS: 20}
+	pl := f.planner()
+	want := pl.MedianMachine(f.machineType())
+
+	again, err := New(Input{Requirements: pl.Req, Types: pl.CatalogTypes, Model: pl.VerificationBasis(f.machineType()).Model, ModelFromPlan: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	equal(t, "read", again.MedianMachine(f.machineType()).ReadCPU, want.ReadCPU)
+}

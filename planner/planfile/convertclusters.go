@@ -39,11 +39,6 @@ func reshapeClusters(doc object) {
 			sizing["holds_despite_disturbances"] = true
 		}
 	}
-	for _, row := range doc.objects("device_types") {
-		if row["load_share"] == nil {
-			row["load_share"] = row.number("load_ops_per_s_per_core") / max(row.number("max_ops_per_s_per_core"), 1)
-		}
-	}
 	for _, c := range slices.Concat(doc.objects("device_types.clusters"), doc.objects("device_types.clusters.fewest")) {
 		if usd := c.number("usd_per_month"); usd > 0 { // a cell had the caveats of its bill instead of its parts
 			traffic := usd * c.number("traffic_share")

@@ -16,38 +16,46 @@ type PlannedLoad struct {
 	// that it must survive.
 	Share      float64 `json:"share"`
 	WorstShare float64 `json:"worst_share"`
+	// AddedReadSec and AddedWriteSec are the most that the plan adds to the p99 of a test, for example for round trips between
+	// zones, or for drives that the test lacked.
+	AddedReadSec  float64 `json:"added_read_s,omitempty"`
+	AddedWriteSec float64 `json:"added_write_s,omitempty"`
 }
 
 const (
-	// maxTestShare is the highest share of its maximum throughput that an open loop can put on a test node without a growing queue.
-	maxTestShare = 0.9
 	// maxQuotedShare is the highest share at which a slower test node still shows the latency of a faster planned one.
 	maxQuotedShare = 0.5
-	// minConfirmingOps is the fewest operations that can confirm a p99. If twice as many were slow as the target allows, these
+	// minDecidingOps is the fewest operations that can decide a p99 target. If twice as many were slow as the target allows, these
 	// would include one 19 times in 20.
-	minConfirmingOps = 150
+	minDecidingOps = 150
 )
 
-// On returns the operations per second and core that make the nodes of a curve as busy as the planned ones.
+// On returns the operations per second and core that make the nodes of a curve as busy as the planned ones. If their maximum is
+// only a lower bound, a share of it may be too light a load, so they get at least the planned rate per core.
 func (l PlannedLoad) On(c *result.Curve) (healthy, worst float64) {
-	top := c.Summary.OpsPerSecPerCore.Value
-	return min(l.Share, maxTestShare) * top, min(l.WorstShare, maxTestShare) * top
+	top := &c.Summary.OpsPerSecPerCore
+	healthy, worst = l.Share*top.Value, l.WorstShare*top.Value
+	if top.LimitedBy != "" && !isEmulated(c) && 0 < healthy && healthy < l.PerCore {
+		return l.PerCore, worst * l.PerCore / healthy
+	}
+	return healthy, worst
 }
 
 // QuotedOn returns the load at which the latency of a curve is shown: the planned rate per core. If the test nodes are too slow
 // for that rate, or have one emulated device whatever their cores, it is the rate that makes them as busy as the healthy cluster.
 func (l PlannedLoad) QuotedOn(c *result.Curve) float64 {
 	healthy, _ := l.On(c)
-	isEmulated := c.Device != nil && c.Device.Profile != ""
-	if isEmulated || l.PerCore > max(healthy, maxQuotedShare*c.Summary.OpsPerSecPerCore.Value) {
+	if isEmulated(c) || l.PerCore > max(healthy, maxQuotedShare*c.Summary.OpsPerSecPerCore.Value) {
 		return healthy
 	}
 	return l.PerCore
 }
 
-// LatencyVerdict evaluates latency targets with the measurements at this load. It returns "" if there are no targets.
+func isEmulated(c *result.Curve) bool { return c.Device != nil && c.Device.Profile != "" }
+
+// LatencyVerdict evaluates latency targets with the measurements at this load. It returns "" if there is no target or no load.
 func (l PlannedLoad) LatencyVerdict(c *result.Curve, t *requirements.Targets) Verdict {
-	if !t.HasLatencyTarget() {
+	if !t.HasLatencyTarget() || l.PerCore == 0 {
 		return ""
 	}
 	if c.Summary == nil {
@@ -56,43 +64,52 @@ func (l PlannedLoad) LatencyVerdict(c *result.Curve, t *requirements.Targets) Ve
 
 	healthy, worst := l.On(c)
 	verdict := Confirmed
-	check := func(target, degradedTarget float64, of func(*result.CurvePoint) *result.Latency) {
-		verdict = Weakest(verdict, verdictAt(c, healthy, target, of), verdictAt(c, worst, cmp.Or(degradedTarget, target), of))
+	check := func(target, degradedTarget, added float64, of func(*result.CurvePoint) *result.Latency) {
+		verdict = Weakest(verdict, p99Target{healthy, target, added, of}.verdictOn(c),
+			p99Target{worst, cmp.Or(degradedTarget, target), added, of}.verdictOn(c))
 	}
 	if l.WriteShare < 1 {
-		check(t.ReadP99, t.DegradedReadP99, func(p *result.CurvePoint) *result.Latency { return p.Reads })
+		check(t.ReadP99, t.DegradedReadP99, l.AddedReadSec, func(p *result.CurvePoint) *result.Latency { return p.Reads })
 	}
 	if l.WriteShare > 0 {
-		check(t.WriteP99, t.DegradedWriteP99, func(p *result.CurvePoint) *result.Latency { return p.Writes })
+		check(t.WriteP99, t.DegradedWriteP99, l.AddedWriteSec, func(p *result.CurvePoint) *result.Latency { return p.Writes })
 	}
 	return verdict
 }
 
-// verdictAt evaluates one target, in seconds, at a load per core. Of the points at about that load, the one with the most
-// slices decides. Without such a point, the next higher load can confirm the target, and the next lower one can refute it.
-// A test machine only adds latency, so a point that it limited refutes nothing.
-func verdictAt(c *result.Curve, load, target float64, of func(*result.CurvePoint) *result.Latency) Verdict {
-	if target == 0 {
+// A p99Target is the target for one kind of operation at one load.
+type p99Target struct {
+	loadPerCore           float64
+	seconds, addedSeconds float64 // the target, or zero for none, and the time that the test lacks
+	of                    func(*result.CurvePoint) *result.Latency
+}
+
+// verdictOn lets the point at about the target's load decide. Without one, the next higher load can confirm the target, and the
+// next lower one can refute it. A test machine only adds latency, so a point that it limited refutes nothing.
+func (t p99Target) verdictOn(c *result.Curve) Verdict {
+	if t.seconds == 0 {
 		return Confirmed
 	}
 
 	var below, above *result.CurvePoint
 	for i := range c.Points {
-		p := &c.Points[i]
-		if rate := c.RatePerCoreOrNode(p.OpsPerSec); !p.ClosedLoop && rate <= load {
+		switch p := &c.Points[i]; {
+		case p.ClosedLoop:
+		case c.RatePerCoreOrNode(p.OpsPerSec) <= t.loadPerCore:
 			below = p
-		} else if !p.ClosedLoop && above == nil {
+		case above == nil:
 			above = p
 		}
 	}
-	if at := c.PointAt(load); at != nil {
+	if at := c.PointAt(t.loadPerCore); at != nil {
 		below, above = at, at
 	}
 
-	switch targetUS := 1e6 * target; {
-	case above != nil && of(above).Operations >= minConfirmingOps && of(above).P99 != nil && of(above).P99.High <= targetUS:
+	canDecide := func(p *result.CurvePoint) bool { return p != nil && t.of(p).Operations >= minDecidingOps }
+	switch {
+	case canDecide(above) && t.of(above).P99 != nil && t.of(above).P99.High <= 1e6*(t.seconds-t.addedSeconds):
 		return Confirmed
-	case below != nil && below.LimitedBy == "" && (of(below).P99 == nil || of(below).P99.Low > targetUS):
+	case canDecide(below) && below.LimitedBy == "" && (t.of(below).P99 == nil || t.of(below).P99.Low > 1e6*t.seconds):
 		return Refuted
 	}
 	return NotChecked

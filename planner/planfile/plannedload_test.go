@@ -22,7 +22,7 @@ func curveWith(tails ...tailAt) *result.Curve {
 	c := &result.Curve{Cores: 1, Summary: &result.CurveSummary{OpsPerSecPerCore: result.Estimate{Value: 10_000}}}
 	for _, t := range tails {
 		p := result.CurvePoint{OpsPerSec: t.rate, LimitedBy: t.limitedBy, Slices: t.slices,
-			Reads: &result.Latency{Operations: cmp.Or(t.operations, minConfirmingOps)}, Writes: &result.Latency{P99: &result.Estimate{Low: 30e3, High: 40e3}}}
+			Reads: &result.Latency{Operations: cmp.Or(t.operations, minDecidingOps)}, Writes: &result.Latency{Operations: minDecidingOps, P99: &result.Estimate{Low: 30e3, High: 40e3}}}
 		if t.high > 0 {
 			p.Reads.P99 = &result.Estimate{Low: 1e3 * t.low, High: 1e3 * t.high}
 		}
@@ -43,13 +43,15 @@ func TestTheLoadsOfTheTestNodes(t *testing.T) {
 	f(PlannedLoad{PerCore: 5000, Share: 0.25, WorstShare: 0.5}, 5000, 2500, 5000)
 	f(PlannedLoad{PerCore: 5001, Share: 0.25, WorstShare: 0.5}, 2500, 2500, 5000)
 	f(PlannedLoad{PerCore: 7000, Share: 0.75, WorstShare: 0.75}, 7000, 7500, 7500)
-	f(PlannedLoad{PerCore: 20_000, Share: 1, WorstShare: 1}, 9000, 9000, 9000)
+	f(PlannedLoad{PerCore: 20_000, Share: 1, WorstShare: 1}, 10_000, 10_000, 10_000)
+	c.Summary.OpsPerSecPerCore.LimitedBy = result.ByGenerator
+	f(PlannedLoad{PerCore: 4000, Share: 0.25, WorstShare: 0.5}, 4000, 4000, 8000)
 	c.Device = &result.Device{Profile: "nvme"}
 	f(PlannedLoad{PerCore: 1000, Share: 0.25, WorstShare: 0.5}, 2500, 2500, 5000)
 }
 
 func TestALatencyTargetIsConfirmedOnlyByAMeasurementAtOrAboveItsLoad(t *testing.T) {
-	load, targets := PlannedLoad{Share: 0.2, WorstShare: 0.5}, requirements.Targets{ReadP99: 0.010}
+	load, targets := PlannedLoad{PerCore: 2000, Share: 0.2, WorstShare: 0.5}, requirements.Targets{ReadP99: 0.010}
 	f := func(name string, want Verdict, tails ...tailAt) {
 		t.Helper()
 		expect.Equal(t, name, load.LatencyVerdict(curveWith(tails...), &targets), want)
@@ -65,8 +67,14 @@ func TestALatencyTargetIsConfirmedOnlyByAMeasurementAtOrAboveItsLoad(t *testing.
 	f("failed operations", Refuted, fast, tailAt{rate: 5000})
 	f("a slow test machine", NotChecked, fast, tailAt{rate: 5000, low: 11, high: 12, limitedBy: result.BySteal})
 	f("fast despite the machine", Confirmed, fast, tailAt{rate: 5000, low: 3, high: 4, limitedBy: result.BySteal})
-	f("too few operations", NotChecked, fast, tailAt{rate: 5000, low: 3, high: 4, operations: minConfirmingOps - 1})
+	f("too few operations", NotChecked, fast, tailAt{rate: 5000, low: 3, high: 4, operations: minDecidingOps - 1})
+	f("too few slow ones", NotChecked, fast, tailAt{rate: 5000, low: 30, high: 40, operations: 1})
+	f("the higher of two loads decides", Refuted, fast, tailAt{rate: 4400, low: 1, high: 2}, tailAt{rate: 5100, low: 11, high: 12})
 	f("more slices decide", Refuted, fast, tailAt{rate: 4800, low: 11, high: 12, slices: 7}, tailAt{rate: 5000, low: 1, high: 2, slices: 3})
+
+	load.AddedReadSec = 0.007
+	f("a round trip that the test lacks", NotChecked, fast, tailAt{rate: 5000, low: 3, high: 4})
+	load.AddedReadSec = 0
 
 	targets.DegradedReadP99 = 0.020
 	f("a target for failures", Confirmed, fast, tailAt{rate: 5000, low: 11, high: 12})
@@ -74,6 +82,8 @@ func TestALatencyTargetIsConfirmedOnlyByAMeasurementAtOrAboveItsLoad(t *testing.
 	f("no writes", Confirmed, fast, tailAt{rate: 5000, low: 11, high: 12})
 	load.WriteShare = 0.1
 	f("slow writes", Refuted, fast, tailAt{rate: 5000, low: 11, high: 12})
-	targets = requirements.Targets{}
+	load.PerCore = 0
+	f("no load", "", fast)
+	load.PerCore, targets = 2000, requirements.Targets{}
 	f("no target", "", fast)
 }

@@ -142,14 +142,23 @@ func (j *job) plannedLoads(ctx context.Context, earlier []step, series []rounds.
 	})
 
 	loads := make([][]float64, len(devices))
+	add := func(i int, perCore float64) {
+		loads[i] = append(loads[i], min(perCore, slices.Max(loadShares)*devices[i].curve.Summary.OpsPerSecPerCore.Value))
+	}
 	for i, device := range devices {
 		healthy, worst := planned[i].On(device.curve)
-		loads[i] = []float64{planned[i].QuotedOn(device.curve), healthy, worst}
+		add(i, planned[i].QuotedOn(device.curve))
+		add(i, healthy)
+		add(i, worst)
 
-		// A server with other drives takes the node's latency from the curve in memory.
-		if memory := devices[0]; device.onRealDevice() && !memory.onDevice() {
+		// The curve in memory supplies the node's latency for servers with other drives, and for a time-dilated device.
+		switch memory := devices[0]; {
+		case memory.onDevice():
+		case device.onRealDevice():
 			_, worst := planned[i].On(memory.curve)
-			loads[0] = append(loads[0], worst)
+			add(0, worst)
+		case device.Dilation > 1:
+			add(0, worst)
 		}
 	}
 	return loads, ctx.Err()

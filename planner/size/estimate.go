@@ -1,6 +1,7 @@
 package size
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -28,28 +29,27 @@ func (j *job) compareWithEstimate(ctx context.Context) {
 
 	// Only the options of the estimate's kind of storage have costs for its cluster.
 	i := slices.IndexFunc(j.options, func(o *devicePlan) bool { return o.row.Storage == estimate.Storage && o.row.Extrapolated })
-	why := fact.New("sizing:near_tie")
+	var why fact.Fact
 	switch {
 	case measured.Type == planfile.MeasuredType:
 		why = fact.New("sizing:machine_is_option")
 	case i < 0 && measured.Storage != estimate.Storage:
 		why = fact.New("sizing:storage_not_measured")
 	default:
-		if resource := overloadedResource(ctx, j.options[max(i, 0)].input, estimate); resource != "" {
-			why = fact.New("sizing:estimate_too_low", resource)
-		} else if resource := overloadedResource(ctx, defaults, measured); resource != "" {
-			why = fact.New("sizing:estimate_too_high", resource)
-		}
+		exceeded, err := overloadedResource(ctx, j.options[max(i, 0)].input, estimate)
+		spared, otherErr := overloadedResource(ctx, defaults, measured)
+		why = cmp.Or(fact.If(exceeded != "", "sizing:estimate_too_low", exceeded), fact.If(spared != "", "sizing:estimate_too_high", spared),
+			fact.If(err == nil && otherErr == nil, "sizing:near_tie"))
 	}
 	p.Sizing.Effect = fact.New("sizing:other_than_estimate",
 		explain.ServersName(estimate.Servers, estimate.Type), explain.ServersName(measured.Servers, measured.Type), why)
 }
 
 // overloadedResource names the resource for which the cluster of o is not enough with the costs of an input, or returns "".
-func overloadedResource(ctx context.Context, in plan.Input, o *planfile.PlanOption) string {
+func overloadedResource(ctx context.Context, in plan.Input, o *planfile.PlanOption) (string, error) {
 	list, err := analysis.MaxCapacities(ctx, in, o.Type, o.Copies, []int{o.Nodes})
 	if err != nil || planfile.OrInf(list[0].MaxCombinedFactor) >= 1 {
-		return ""
+		return "", err
 	}
-	return planfile.ResourceName(list[0].Bottleneck.Resource)
+	return planfile.ResourceName(list[0].Bottleneck.Resource), nil
 }

@@ -200,5 +200,5 @@ func deviceTableNote(v *view) string {
 		return ""
 	}
 
-	return "The test nodes gave the throughput, and the p99 at the planned load; ≥ and ≤ mark bounds."
+	return "Throughput is that of the test nodes, and the p99 is for the planned load; ≥ and ≤ mark bounds."
 }

@@ -51,7 +51,7 @@ func LatencyThroughputChart(list []result.Curve, o Options) *page.Figure {
 	}
 
 	if hasIntervals {
-		p.Alt = "p99 latency against throughput. Each dot pools the open-loop runs at one load, and has its 95 % interval."
+		p.Alt = "p99 latency against throughput. Each dot pools the open-loop runs at one load, and has its range."
 	}
 	if limited {
 		p.Alt += " The test rig limited runs of the dashed lines, so their latency is an upper bound."

@@ -24,7 +24,7 @@ func TestCurvesShowTheP99OfOpenLoopsPerCoreOrNode(t *testing.T) {
 	reporttest.Equal(t, "logarithmic, and dashed by curve", []bool{p.LogScale, p.Series[0].Dashed, p.Series[1].Dashed},
 		[]bool{true, false, true})
 	reporttest.Equal(t, "caption", f.Caption, "p99 latency against throughput. Each dot pools the open-loop runs at one load, "+
-		"and has its 95 % interval. The test rig limited runs of the dashed lines, so their latency is an upper bound.")
+		"and has its range. The test rig limited runs of the dashed lines, so their latency is an upper bound.")
 }
 
 func TestCurvesBeyondTheColorsAreOmittedAndCounted(t *testing.T) {
