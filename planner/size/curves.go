@@ -250,7 +250,7 @@ func (j *job) latencyCurve(s *deviceType) model.LatencyCurve {
 
 // latencyPoints returns the latencies of one kind of operation. A p99 that the test rig limited is only an upper bound. It
 // must neither add servers nor widen the results at other loads, so it is left out, unless every load was limited. The
-// lightest then stands for all.
+// lightest then stands for all, with a range so wide that it neither confirms nor rules out a target.
 func latencyPoints(c *result.Curve, of func(*result.CurvePoint) *result.Latency) []model.LatencyPoint {
 	var exact, bounds []model.LatencyPoint
 	for i := range c.Points {
@@ -270,16 +270,20 @@ func latencyPoints(c *result.Curve, of func(*result.CurvePoint) *result.Latency)
 	}
 
 	if len(exact) == 0 && len(bounds) > 0 {
+		p99 := &bounds[0].P99
+		p99.Low, p99.High = min(p99.Low, model.DefaultCurve().Reads[0].P99.Low), max(p99.High, maxLatencySpread*p99.Value)
 		return bounds[:1]
 	}
 	return exact
 }
 
+// The range of a latency in a plan reaches at least minLatencySpread and at most maxLatencySpread beyond its slowest period.
+const minLatencySpread, maxLatencySpread = 1.25, 6
+
 // intervalOf returns the range in which a plan must expect a measured latency. A later run may be slower than the slowest
 // period. With as few as three periods, the square of their ratio covers it 19 times in 20.
 func intervalOf(e *result.Estimate) model.Interval {
-	const minSpread, maxSpread = 1.25, 6
-	spread := min(max(math.Pow(e.High/max(e.Low, 1), 2), minSpread), maxSpread)
+	spread := min(max(math.Pow(e.High/max(e.Low, 1), 2), minLatencySpread), maxLatencySpread)
 	return model.Interval{Value: e.Value, Low: e.Low, High: e.High * spread}
 }
 

@@ -297,6 +297,15 @@ func TestALatencyThatTheRigLimitedBuysNoServers(t *testing.T) {
 	f("", 15e3)
 	f(result.BySteal, 500)
 	f(result.ByGenerator, 500)
+
+	// If every load was limited, nothing shows that a target is out of reach.
+	slow := &result.Estimate{Value: 75e3, Low: 70e3, High: 80e3, LimitedBy: result.ByOtherProcess}
+	c := &result.Curve{Summary: &result.CurveSummary{OpsPerSecPerCore: result.Estimate{Value: 1000}},
+		Points: []result.CurvePoint{{OpsPerSec: 100, Reads: &result.Latency{P50: slow, P99: slow}}}}
+	curve := model.NewResponseTimeCurve(latencyPoints(c, func(p *result.CurvePoint) *result.Latency { return p.Reads }))
+	if got := curve.LowestP99Target(0.8, 2); got > 1000 {
+		t.Errorf("an upper bound rules out targets below %g us", got)
+	}
 }
 
 func TestASpoiledTailLeavesTheCPUCostsUndisturbed(t *testing.T) {

@@ -18,7 +18,8 @@ import (
 )
 
 // Each file testdata/demo-*.tar.zst holds the folder runs of one make demo on a virtual machine with two cores, without the files
-// and the histograms that no fit reads. Those named busy ran beside a busy loop on the nodes' core.
+// and the histograms that no fit reads. Of those named busy, the first ran beside a busy loop on the nodes' core, and the second
+// beside several tests and compilers.
 
 // replayDemo returns a job that has the measurements of a recorded demo, and the model that it fits to them.
 func replayDemo(t *testing.T, file string) (*job, *model.Model) {

@@ -37,7 +37,7 @@ func (j *job) recommendAndVerify(ctx context.Context, m *model.Model, v verifier
 		}
 
 		best, err := j.compareOptions(ctx, m)
-		if err == nil && best.plan.RecommendedIndex == nil && j.isLatencyUnreliable(m) {
+		if err == nil && best.isLastResort() && j.isLatencyUnreliable(m) {
 			m = withoutLatency(m)
 			notes = append(notes, ignoredLatencyNote)
 			j.notes = append(j.notes, ignoredLatencyNote)
@@ -72,12 +72,17 @@ func (j *job) recommendAndVerify(ctx context.Context, m *model.Model, v verifier
 	}
 }
 
+// isLastResort reports that the best option is no cluster, or the measured machine for lack of any with a price.
+func (p *devicePlan) isLastResort() bool {
+	return p.plan.RecommendedIndex == nil || p.row.Type == planfile.MeasuredType && p.row.USDPerMonth == nil
+}
+
 // ignoredLatencyNote explains why a plan ignores the latency targets.
 var ignoredLatencyNote = fact.New("sizing:ignored_latency")
 
 // isLatencyUnreliable reports whether the requirements have a latency target and the idle latency in m may come from a
-// disturbed run. A disturbance only adds latency, so m cannot prove that the target is out of reach. If no cluster is
-// feasible, the caller then plans without latency. Even so, a device type that missed the target in undisturbed rounds
+// disturbed run. A disturbance only adds latency, so m cannot prove that the target is out of reach. If it leaves only
+// a last resort, the caller then plans without latency. Even so, a device type that missed the target in undisturbed rounds
 // is reported as too slow.
 func (j *job) isLatencyUnreliable(m *model.Model) bool {
 	return len(j.disturbances) > 0 && m.HasLatency() && j.Requirements.Targets.HasLatencyTarget()
