@@ -112,7 +112,7 @@ func MeasuredText(p *planfile.Plan) string {
 			seen = append(seen, o.Device)
 			name := p.Sizing.DeviceName(o.Device)
 			if o.CatalogLimits && o.Origin != model.Emulated { // the planned servers have other drives
-				name = "the test machine's " + name
+				name += " (the test drive)"
 			}
 			names[o.Latency] = append(names[o.Latency], name)
 		}

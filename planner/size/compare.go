@@ -257,13 +257,6 @@ func needsDevice(r *requirements.Requirements, n *requirements.Namespace) bool {
 	return n.SyncWrite && n.MemoryOnly && !r.IsAssumed(n, requirements.KeyCommitToDevice)
 }
 
-// restrictToType returns the input with only one machine type.
-func restrictToType(in plan.Input, name string) plan.Input {
-	in.Requirements = in.Requirements.Clone()
-	in.Requirements.Types = []string{name}
-	return in
-}
-
 // makePlan makes and saves one plan.
 func (j *job) makePlan(ctx context.Context, s *deviceType, in plan.Input) (*devicePlan, error) {
 	p, err := analysis.MakePlan(ctx, in)
