@@ -53,6 +53,7 @@ func TestAPlanThatMovesIsMeasuredAgain(t *testing.T) {
 		series, calls := runWithPlans(t, 0, plans...)
 		expect.Equal(t, "plans", calls, wantPlans)
 		expect.Equal(t, "quoted load", series[1].PlannedLoad, wantLoad)
+		expect.Equal(t, "quoted load without a plan", series[0].PlannedLoad, 0)
 		expect.Equal(t, "slices at that load", len(series[1].samplesAt(wantLoad)), numPeriods)
 	}
 	f(2, 3000, at(3000))
