@@ -161,8 +161,7 @@ func (m *fleetMeasurement) addShards(load *merge.Load, shards []TrialResult, rep
 			failures[text] += n
 		}
 		for _, e := range load.Shards[i].Events {
-			isClusterEvent := e.Kind == result.EventView || e.Kind == result.EventMigration || e.Code == result.Discarded
-			if (e.Kind == result.EventAudit && !isClusterEvent) || (isClusterEvent && i == 0) { // all shards see the same cluster
+			if (e.Kind == result.EventAudit && !e.IsOfCluster()) || (e.IsOfCluster() && i == 0) {
 				rec.OnEvent(testbed.Event{At: at(e.TSec), Kind: e.Kind, Node: e.Node, Text: e.What, EventData: e.EventData})
 			}
 		}

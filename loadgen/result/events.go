@@ -35,6 +35,11 @@ type Event struct {
 	EventData
 }
 
+// IsOfCluster reports whether e describes the cluster, so that every shard of a run records it.
+func (e Event) IsOfCluster() bool {
+	return e.Kind == EventView || e.Kind == EventMigration || e.Code == Discarded
+}
+
 // EventData holds the columns of an event that programs read. It is zero in an event that only informs.
 type EventData struct {
 	Code     EventCode

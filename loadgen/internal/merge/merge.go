@@ -206,8 +206,7 @@ func (m *merger) mergeEvents() {
 		// A shard's times count from its own start, and the merged times from the planned start.
 		shift := r.Summary.MeasuredFrom.Sub(r.Summary.Shard.StartAt).Seconds()
 		for _, e := range r.Events {
-			isClusterEvent := e.Kind == result.EventView || e.Kind == result.EventMigration || e.Code == result.Discarded
-			if isClusterEvent && hasNodes {
+			if e.IsOfCluster() && hasNodes {
 				continue
 			}
 			e.TSec += shift
