@@ -35,7 +35,7 @@ type driftingMachine struct {
 // start of the nodes has a speed of its own.
 func (m *driftingMachine) run() []Series {
 	const restartSD = 0.025
-	series := []Series{{Name: "dram", InMemory: true, Cores: 1, ReferenceLoad: 1000}, {Name: "file", Cores: 1, ReferenceLoad: 1000}}
+	series := []Series{{Name: "dram", InMemory: true, Cores: 1, LightLoad: 1000}, {Name: "file", Cores: 1, LightLoad: 1000}}
 	starts := []float64{restartSD * m.rng.NormFloat64(), restartSD * m.rng.NormFloat64()}
 
 	for round := range 2 * roundsPerRun {
@@ -96,7 +96,7 @@ var openLoads = []float64{1000, 12e3, 20e3, 28e3, 36e3}
 
 // openLoops returns the points of openLoads, each from the given number of slices.
 func openLoops(numSlices int, p99At func(load float64, slice int) float64) []result.CurvePoint {
-	series := Series{Name: "dram", InMemory: true, Cores: 1, ReferenceLoad: openLoads[0]}
+	series := Series{Name: "dram", InMemory: true, Cores: 1, LightLoad: openLoads[0]}
 	for i := range numSlices {
 		for _, load := range append([]float64{closedLoop}, openLoads...) {
 			p99 := p99At(load, i)

@@ -79,7 +79,7 @@ func relative(ratio float64) *result.RelativeThroughput {
 }
 
 func memorySeries() Series {
-	return Series{InMemory: true, Cores: 2, ReferenceLoad: 1000, Samples: []Sample{
+	return Series{InMemory: true, Cores: 2, LightLoad: 1000, Samples: []Sample{
 		sampleAt(0, 20_000, 40, [4]float64{500, 900, 800, 1000}),
 		sampleAt(3000, 6000, 50, [4]float64{140, 400, 350, 700}),
 		sampleAt(1000, 2000, 60, [4]float64{100, 200, 150, 300}),
@@ -101,7 +101,7 @@ func exactly(v float64) *result.Estimate {
 }
 
 func TestADilatedDeviceIsConvertedToRealTime(t *testing.T) {
-	dilated := Series{Name: "flash", Device: &result.Device{Dilation: 10}, Nodes: 3, Cores: 2, ReferenceLoad: 1000, Samples: []Sample{
+	dilated := Series{Name: "flash", Device: &result.Device{Dilation: 10}, Nodes: 3, Cores: 2, LightLoad: 1000, Samples: []Sample{
 		sampleAt(0, 1000, 9, [4]float64{10_100, 20_100, 100, 100}),
 		sampleAt(1000, 200, 9, [4]float64{1100, 3100, 1100, 50}),
 		sampleAt(2000, 400, 9, [4]float64{2100, 4100, 600, 50}),
@@ -129,7 +129,7 @@ func TestADilatedDeviceIsConvertedToRealTime(t *testing.T) {
 }
 
 func TestEveryDeviceTypeShowsItsOwnResultsAndTheMachinesDelay(t *testing.T) {
-	device := Series{Cores: 1, ReferenceLoad: 1000, Samples: []Sample{
+	device := Series{Cores: 1, LightLoad: 1000, Samples: []Sample{
 		sampleAt(0, 11_000, 30, [4]float64{1, 2, 1, 1}),
 		sampleAt(1000, 1000, 55, [4]float64{90, 210, 200, 400}),
 	}}
@@ -227,9 +227,9 @@ func TestTheOrderOfSlices(t *testing.T) {
 		"0/10/0 0/10/5000 0/11/0 1/11/2000 0/11/2000")
 	f(true, "0/0/0 0/0/0 0/1/0 0/1/2000 0/2/0 0/2/2000 0/3/0 0/3/2000 1/1/2000 1/2/2000 1/3/2000 1/4/2000 1/5/2000 1/6/2000 2/4/0 2/5/0 2/6/0")
 
-	for _, c := range []Series{{ReferenceLoad: 1000}, {Cores: 1}, {Cores: 1, ReferenceLoad: 5},
+	for _, c := range []Series{{LightLoad: 1000}, {Cores: 1}, {Cores: 1, LightLoad: 5},
 		{Cores: 1, Role: RoleProbe, Samples: []Sample{}},
-		{Cores: 1, ReferenceLoad: 1000, Samples: memorySeries().Samples[1:]}} {
+		{Cores: 1, LightLoad: 1000, Samples: memorySeries().Samples[1:]}} {
 		if c.Samples == nil {
 			c.Samples = memorySeries().Samples
 		}

@@ -39,12 +39,12 @@ func (s *roundScheduler) schedulePlannedLoads(loads [][]float64) (isNeeded bool)
 			s.scheduledLoads[i] = s.maximumTurns(c)
 		}
 
-		// The higher of two similar loads stands for both. A load below the reference load would have too few operations.
-		measured := append(c.plannedLoads(), c.ReferenceLoad)
+		// The higher of two similar loads stands for both. A load below the light load would have too few operations.
+		measured := append(c.plannedLoads(), c.LightLoad)
 		known := slices.DeleteFunc(slices.Clone(measured), c.lacksSlices)
 		c.PlannedLoad = 0
 		for _, wanted := range slices.SortedFunc(slices.Values(planned), func(a, b float64) int { return cmp.Compare(b, a) }) {
-			load := max(wanted, c.ReferenceLoad)
+			load := max(wanted, c.LightLoad)
 			similar := slices.Concat(known, measured)
 			if at := slices.IndexFunc(similar, func(other float64) bool { return result.IsSameLoad(load, other) }); at >= 0 {
 				load = similar[at]

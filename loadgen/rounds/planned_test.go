@@ -35,11 +35,11 @@ func TestEveryPlannedLoadIsMeasuredInEveryPeriod(t *testing.T) {
 
 		for i, c := range Summarize(series, Limits{}, 0) {
 			for _, load := range plan[i] {
-				if p := c.PointAt(max(load, series[i].ReferenceLoad)); p == nil || p.Slices < numPeriods {
+				if p := c.PointAt(max(load, series[i].LightLoad)); p == nil || p.Slices < numPeriods {
 					t.Errorf("seed %d: %s has the point %+v for the planned load %.0f", seed, c.Name, p, load)
 				}
 			}
-			if want := max(healthy[i], series[i].ReferenceLoad); !result.IsSameLoad(c.Summary.LoadPerCore, want) {
+			if want := max(healthy[i], series[i].LightLoad); !result.IsSameLoad(c.Summary.LoadPerCore, want) {
 				t.Errorf("seed %d: %s quotes its latency at %.0f, want %.0f", seed, c.Name, c.Summary.LoadPerCore, want)
 			}
 		}
@@ -69,7 +69,7 @@ func TestThePlannedLoadsGetTheRestOfTheBudget(t *testing.T) {
 	if spent > budget || spent < budget-10*time.Second {
 		t.Errorf("the slices took %v, want about %v", spent, budget)
 	}
-	if planned, light := len(series[0].samplesAt(5000)), len(series[0].samplesAt(series[0].ReferenceLoad)); planned < 2*light {
+	if planned, light := len(series[0].samplesAt(5000)), len(series[0].samplesAt(series[0].LightLoad)); planned < 2*light {
 		t.Errorf("%d slices at the planned load, and %d at the light one", planned, light)
 	}
 }

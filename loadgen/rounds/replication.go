@@ -7,14 +7,14 @@ import (
 )
 
 // replicationDelay returns the microseconds by which replicas prolong a write, or nil if the RoleCompared series have
-// their own replicas or no writes. It compares the medians at ReferenceLoad. The tails cannot be compared, because the
+// their own replicas or no writes. It compares the medians at LightLoad. The tails cannot be compared, because the
 // replicas share a core.
 func replicationDelay(series []Series) *result.Estimate {
 	i := slices.IndexFunc(series, func(c Series) bool { return c.AddsReplication })
 	if i < 0 {
 		return nil
 	}
-	medianWrite := func(c *Series) *result.Estimate { return c.summarizeLoad(c.ReferenceLoad, nil).writes.P50 }
+	medianWrite := func(c *Series) *result.Estimate { return c.summarizeLoad(c.LightLoad, nil).writes.P50 }
 
 	alone := medianWrite(&series[0])
 	if alone == nil || alone.Value == 0 {

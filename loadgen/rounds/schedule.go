@@ -41,8 +41,8 @@
 //   - A further 10% is added in quadrature, except on emulated devices, for differences that last a whole run.
 //   - The ratio of two CPU-bound rates is taken in each round, so the drift that they share cancels.
 //
-// A latency is a percentile of the pooled histograms. Its interval reaches from the fastest to the slowest of the five
-// periods, which contains the latency of the typical period 15 times in 16, whatever the distribution.
+// A latency is a percentile of the pooled histograms. Its interval reaches from the fastest to the slowest of three to five
+// periods. With five, it contains the latency of the typical period 15 times in 16, whatever the distribution.
 //
 // # Limits of the test rig
 //
@@ -86,7 +86,7 @@ type Role string
 const (
 	RoleCompared Role = ""         // measured at its maximum throughput and at several lower loads
 	RoleProbe    Role = "probe"    // measured at one load of its own, for the CPU time per operation
-	RoleBaseline Role = "baseline" // a server that does nothing, measured at the ReferenceLoad of the first Series
+	RoleBaseline Role = "baseline" // a server that does nothing, measured at the LightLoad of the first Series
 )
 
 // Series holds the samples of one configuration. The RoleCompared ones come first. If one of them has a time-dilated
@@ -99,12 +99,12 @@ type Series struct {
 	Nodes    int            `json:"nodes"`
 	Cores    int            `json:"node_cores"` // the cores of all nodes together
 	// AddsReplication marks a RoleProbe that is the first Series with replicas, if the RoleCompared ones lack them. It is
-	// also measured at ReferenceLoad, and the time by which its writes take longer is added to theirs.
+	// also measured at LightLoad, and the time by which its writes take longer is added to theirs.
 	AddsReplication bool `json:"adds_replication,omitempty"`
-	// ReferenceLoad is a light load, in operations per second and node core. It is zero for other probes.
-	ReferenceLoad float64 `json:"stated_load"`
+	// LightLoad is the lightest load measured, in operations per second and node core. It is zero for other probes.
+	LightLoad float64 `json:"stated_load"`
 	// PlannedLoad is the load that stands for the healthy planned cluster, or zero without a plan. Latency is quoted at
-	// this load, or else at ReferenceLoad.
+	// this load, or else at LightLoad.
 	PlannedLoad float64  `json:"planned_load,omitempty"`
 	Samples     []Sample `json:"samples"`
 	// InFlight is the concurrency of the closed loop, or zero without one. Run raises that of all RoleCompared series to
@@ -117,11 +117,11 @@ type Series struct {
 }
 
 // Validate returns an error if the Series is incomplete, for example without samples of the closed loop or of
-// ReferenceLoad. It is meant for a Series that was read from a file.
+// LightLoad. It is meant for a Series that was read from a file.
 func (sr *Series) Validate() error {
-	isComplete := sr.Cores >= 1 && len(sr.samplesAt(sr.ReferenceLoad)) > 0
+	isComplete := sr.Cores >= 1 && len(sr.samplesAt(sr.LightLoad)) > 0
 	if isComplete && sr.Role == RoleCompared {
-		isComplete = sr.ReferenceLoad > 0 && sr.loads()[0] == closedLoop
+		isComplete = sr.LightLoad > 0 && sr.loads()[0] == closedLoop
 	}
 	if !isComplete {
 		return fmt.Errorf("the rounds of %q are incomplete", sr.Name)
@@ -191,7 +191,7 @@ type Limits struct{ ReadP99US, WriteP99US float64 }
 
 // Config configures Run.
 type Config struct {
-	// LoadShares are the open loops to measure, as shares of a configuration's maximum throughput. ReferenceLoad takes
+	// LoadShares are the open loops to measure, as shares of a configuration's maximum throughput. LightLoad takes
 	// the place of the nearest one.
 	LoadShares []float64
 	// Budget limits the total time. A further round starts only if it is expected to end within the
@@ -217,11 +217,11 @@ const (
 	maxRounds = 20 * roundsPerRotation
 	// pilotSlices is the number of slices from whose highest throughput the loads are chosen. The first warms up the nodes.
 	pilotSlices = 2
-	// ReferenceLoad is the lightest load, in operations per second and node core. It is lowered if it exceeds
-	// maxReferenceLoadShare of a configuration's throughput.
-	ReferenceLoad         = 2000
-	maxReferenceLoadShare = 0.5
-	// minCommonLoad is the lowest reference load that all configurations share. A very slow device, such
+	// LightLoad is the lightest load, in operations per second and node core. It is lowered if it exceeds
+	// maxLightLoadShare of a configuration's throughput.
+	LightLoad         = 2000
+	maxLightLoadShare = 0.5
+	// minCommonLoad is the lowest light load that all configurations share. A very slow device, such
 	// as a hard disk, gets a lower load of its own. Otherwise it would lower the load of all
 	// configurations until their runs had too few samples.
 	minCommonLoad = 1000
@@ -460,17 +460,17 @@ func (s *roundScheduler) runGroup(group, size int) error {
 	return nil
 }
 
-// chooseLoads sets the ReferenceLoad and the turns of each configuration.
+// chooseLoads sets the LightLoad and the turns of each configuration.
 func (s *roundScheduler) chooseLoads() {
-	common := float64(ReferenceLoad)
+	common := float64(LightLoad)
 	for i := range s.maxima {
-		if load := roundLoad(s.loadAt(i, maxReferenceLoadShare)); load >= minCommonLoad {
+		if load := roundLoad(s.loadAt(i, maxLightLoadShare)); load >= minCommonLoad {
 			common = min(common, load)
 		}
 	}
-	referencePhase := s.rotation() // all series measure the reference load in the same rounds
+	lightPhase := s.rotation() // all series measure the light load in the same rounds
 	if s.GroupRounds {
-		referencePhase = everyRound // one more slice costs little compared with starting the nodes
+		lightPhase = everyRound // one more slice costs little compared with starting the nodes
 	}
 
 	phase := 0
@@ -481,16 +481,16 @@ func (s *roundScheduler) chooseLoads() {
 			phase++
 			s.scheduledLoads[i] = []scheduledLoad{{phase: phase}}
 			if c.AddsReplication {
-				c.ReferenceLoad = s.series[0].ReferenceLoad
-				s.scheduledLoads[i] = append(s.scheduledLoads[i], scheduledLoad{Step{Load: c.ReferenceLoad}, referencePhase})
+				c.LightLoad = s.series[0].LightLoad
+				s.scheduledLoads[i] = append(s.scheduledLoads[i], scheduledLoad{Step{Load: c.LightLoad}, lightPhase})
 			}
 		case RoleBaseline:
-			c.ReferenceLoad = s.series[0].ReferenceLoad
-			s.scheduledLoads[i] = []scheduledLoad{{Step{Load: c.ReferenceLoad}, referencePhase}}
+			c.LightLoad = s.series[0].LightLoad
+			s.scheduledLoads[i] = []scheduledLoad{{Step{Load: c.LightLoad}, lightPhase}}
 		default:
-			c.ReferenceLoad = min(common, roundLoad(s.loadAt(i, maxReferenceLoadShare)))
-			s.scheduledLoads[i] = append(s.maximumTurns(c), scheduledLoad{Step{Load: c.ReferenceLoad}, referencePhase})
-			for _, share := range withoutNearest(s.LoadShares, c.ReferenceLoad/s.loadAt(i, 1)) {
+			c.LightLoad = min(common, roundLoad(s.loadAt(i, maxLightLoadShare)))
+			s.scheduledLoads[i] = append(s.maximumTurns(c), scheduledLoad{Step{Load: c.LightLoad}, lightPhase})
+			for _, share := range withoutNearest(s.LoadShares, c.LightLoad/s.loadAt(i, 1)) {
 				phase++
 				s.scheduledLoads[i] = append(s.scheduledLoads[i], scheduledLoad{Step{Share: share}, phase})
 			}

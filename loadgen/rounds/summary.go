@@ -161,7 +161,7 @@ func (l loadPoints) interpolate(load float64) loadPoint {
 func (sr *Series) curve(list loadPoints, limits Limits) result.Curve {
 	out := result.Curve{Name: sr.Name, Device: sr.Device, Nodes: sr.Nodes, Cores: sr.Cores,
 		Summary: &result.CurveSummary{OpsPerSecPerCore: *list[0].opsPerCore, CPUUS: list[0].cpuPerOp,
-			LoadPerCore: cmp.Or(sr.PlannedLoad, sr.ReferenceLoad), InFlight: sr.InFlight}}
+			LoadPerCore: cmp.Or(sr.PlannedLoad, sr.LightLoad), InFlight: sr.InFlight}}
 	for _, p := range list {
 		point := result.CurvePoint{
 			Dir:               p.typical.Dir,

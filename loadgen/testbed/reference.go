@@ -14,7 +14,7 @@ import (
 )
 
 // The reference load shows the speed of a core while a node runs on it. It has a part in user space, which sorts 256 numbers,
-// and a part in the kernel, which passes a datagram of 1 KiB through loopback. Models store its times, and package plan
+// and a part in the kernel, which passes a datagram of 1 KiB through loopback. Models store its times, and package model
 // converts them to the catalog's speeds, so a change to either part needs new constants there.
 const (
 	// referenceInterval keeps the load below 1 % of a core.

@@ -31,7 +31,7 @@ func TestTheReferenceLoadHasATimeOnlyIfItRan(t *testing.T) {
 }
 
 // BenchmarkReferenceLoad reports the lowest times of the reference load, which are those of a whole core. On the catalog's
-// reference processor, they are the constants in planner/plan/processor.go.
+// reference processor, they are the constants in planner/model/model.go.
 func BenchmarkReferenceLoad(b *testing.B) {
 	var compute, kernel []float64
 	for b.Loop() {

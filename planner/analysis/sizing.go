@@ -53,13 +53,13 @@ func NewSizingOption(p *planfile.Plan, c *result.Curve) planfile.SizingOption {
 	return o
 }
 
-// BestWithLoad returns the best option of the inputs with its load. It returns nil if no cluster is feasible.
-func BestWithLoad(ctx context.Context, inputs ...plan.Input) (*planfile.PlanOption, planfile.PlannedLoad) {
+// LoadOfBest returns the load of the best option of the inputs. It is zero if no cluster is feasible.
+func LoadOfBest(ctx context.Context, inputs ...plan.Input) planfile.PlannedLoad {
 	g := groupOf(inputs...)
 	if len(inputs) == 0 || evaluate(ctx, g) != nil || g.best().RuledOut {
-		return nil, planfile.PlannedLoad{}
+		return planfile.PlannedLoad{}
 	}
-	return &g.best().PlanOption, g.best().planner.PlannedLoad(&g.best().candidate)
+	return g.best().planner.PlannedLoad(&g.best().candidate)
 }
 
 // SetCapacity sets o.CapacityAfterFailure, the load that each server can carry after a failure, from the option's plan p. in is the

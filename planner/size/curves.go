@@ -138,7 +138,7 @@ func (j *job) plannedLoads(ctx context.Context, earlier []step, series []rounds.
 		}
 
 		// Without a feasible cluster, the lightest load decides whether the device type is too slow.
-		_, planned[slices.Index(devices, device)] = analysis.BestWithLoad(ctx, inputs...)
+		planned[slices.Index(devices, device)] = analysis.LoadOfBest(ctx, inputs...)
 	})
 
 	loads := make([][]float64, len(devices))
@@ -229,7 +229,7 @@ func (j *job) summarizeCurves(series []rounds.Series, m *model.Model) {
 func (j *job) recordCurveDisturbance(device *deviceType, own *rounds.Series) {
 	cause, timings := own.LimitedBy(closedLoopLoad), cpuTime|idleLatency
 	if !device.disturbedBy(cause) { // far less interference spoils a tail than a CPU time
-		cause, timings = own.LimitedBy(cmp.Or(own.PlannedLoad, own.ReferenceLoad)), idleLatency
+		cause, timings = own.LimitedBy(cmp.Or(own.PlannedLoad, own.LightLoad)), idleLatency
 	}
 
 	if device.disturbedBy(cause) {

@@ -106,12 +106,12 @@ func TestOnlyADisturbanceOfTheBottleneckMovesTheAnswer(t *testing.T) {
 }
 
 func TestADeviceIsDisturbedByItsOwnSlicesOnly(t *testing.T) {
-	const referenceLoad = 1000
+	const lightLoad = 1000
 	f := func(closed, reference result.Interference, want timingSet) {
 		t.Helper()
-		own := &rounds.Series{ReferenceLoad: referenceLoad, Samples: []rounds.Sample{
+		own := &rounds.Series{LightLoad: lightLoad, Samples: []rounds.Sample{
 			{LimitedBy: closed},
-			{Step: rounds.Step{Load: referenceLoad}, LimitedBy: reference},
+			{Step: rounds.Step{Load: lightLoad}, LimitedBy: reference},
 		}}
 		// The p99 of a time-dilated device inherits the mark of the loads in memory that contribute to it.
 		s := &deviceType{curve: &result.Curve{Summary: &result.CurveSummary{P99US: &result.Estimate{LimitedBy: result.BySteal}}}}

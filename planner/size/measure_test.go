@@ -210,7 +210,7 @@ func TestRemainingTimeFollowsThePace(t *testing.T) {
 
 // steadySeries returns three equal rounds on one core, in which an operation takes 10 us of CPU time.
 func steadySeries(s *deviceType, by result.Interference) rounds.Series {
-	c := rounds.Series{Name: s.label, Device: &s.Device, InMemory: !s.onDevice(), Nodes: 1, Cores: 1, ReferenceLoad: 2000}
+	c := rounds.Series{Name: s.label, Device: &s.Device, InMemory: !s.onDevice(), Nodes: 1, Cores: 1, LightLoad: 2000}
 	for round := 1; round <= 3; round++ {
 		for load, ops := range map[float64]float64{0: 100e3, 2000: 2000} {
 			c.Samples = append(c.Samples, rounds.Sample{Step: rounds.Step{Round: round, Load: load}, OpsPerSec: ops,

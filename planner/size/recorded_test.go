@@ -141,7 +141,7 @@ func checkLatencyIsDecided(t *testing.T, name string, j *job, m *model.Model) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, load := analysis.BestWithLoad(t.Context(), in)
+		load := analysis.LoadOfBest(t.Context(), in)
 		// The write p99 of the network disk is about as high as its target, so some demos cannot decide it.
 		decidable := j.Requirements.Targets
 		if device.isEmulated() {

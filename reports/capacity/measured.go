@@ -126,7 +126,8 @@ func formatRate(v float64) string {
 }
 
 // intervalText states the meaning of the intervals. A run cannot tell how fast the machine will be in an hour.
-const intervalText = "The range of a rate covers an immediate rerun 19 times in 20, and that of a latency spans five periods of the run."
+const intervalText = "The range of a rate covers an immediate rerun 19 times in 20, " +
+	"and that of a latency spans the periods of the run."
 
 // measuredNotes explains measuredTable: the test conditions, the intervals and the bounds.
 func measuredNotes(s *planfile.Sizing) []string {
