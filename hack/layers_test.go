@@ -28,7 +28,7 @@ var layers = []struct{ name, patterns string }{
 	{"storage", `node/storage`},
 	{"protocol cores", `node/client/route node/lineage node/partition node/internal/protocol/...`}, // see purity_test.go
 	{"result files", `loadgen/devicefile loadgen/fio loadgen/hlog loadgen/outage loadgen/redisinfo loadgen/result loadgen/runstats
-		loadgen/summary reports/sample`},
+		loadgen/serverinfo loadgen/summary reports/sample`},
 	{"the inputs and results of a plan", `planner/catalog planner/examples planner/fact planner/model planner/planfile planner/requirements`},
 	{"planning", `planner/analysis planner/explain planner/plan planner/store/... planner/topology/... planner/verdict
 		planner/internal/observe/check`},

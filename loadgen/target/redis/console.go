@@ -76,6 +76,9 @@ func (r *Reply) Elements() (list []Reply) {
 	return list
 }
 
+// Fields returns the contents of a reply that lists names and values alternately.
+func (r *Reply) Fields() map[string]string { return respReply{elements: r.elements}.fields() }
+
 // Words returns the text of every element of an array reply, including those of nested arrays.
 func (r *Reply) Words() []string { return appendWords(nil, r.elements) }
 

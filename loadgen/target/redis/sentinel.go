@@ -36,7 +36,7 @@ func dialSentinel(ctx context.Context, cfg *target.Spec) (target.Target, error) 
 	peers := make([][]string, len(cfg.Addrs))
 	errs := stream.ForEachAddr(ctx, cfg.Addrs, func(ctx context.Context, i int) error {
 		err := c.Server(cfg.Addrs[i]).Exchange(ctx, func(rw *bufio.ReadWriter) (err error) {
-			if primaries[i], err = c.querySentinel(rw); err == nil {
+			if primaries[i], err = querySentinel(rw, c.Spec); err == nil {
 				peers[i] = c.queryPeerSentinels(rw)
 			}
 			return err
@@ -91,22 +91,22 @@ func (c *cluster) dropSentinel(addr string) bool {
 // querySentinel logs in on a new connection and returns the address of the primary. If no Sentinel
 // credentials are configured, it sends the primary's credentials, but only if the Sentinel requires
 // authentication.
-func (c *cluster) querySentinel(rw *bufio.ReadWriter) (string, error) {
-	own := c.Spec.SentinelLogin
+func querySentinel(rw *bufio.ReadWriter, spec *target.Spec) (string, error) {
+	own := spec.SentinelLogin
 	err := authenticate(rw, own.User, own.Password)
 	if err != nil {
 		return "", err
 	}
 
-	primary, err := c.queryPrimaryAddr(rw)
+	primary, err := queryPrimaryAddr(rw, spec)
 	class := errorClass(err)
 	needsLogin := class == classNoAuth || class == classNoPerm
 	if !needsLogin || own != (target.Login{}) {
 		return primary, err
 	}
 
-	if err = logIn(rw, c.Spec); err == nil {
-		primary, err = c.queryPrimaryAddr(rw)
+	if err = logIn(rw, spec); err == nil {
+		primary, err = queryPrimaryAddr(rw, spec)
 	}
 	if target.IsPermanent(err) && !errors.Is(err, errNotMonitored) {
 		err = fmt.Errorf("%w; give the Sentinel's own password with --target-sentinel-password-file", err)
@@ -117,8 +117,8 @@ func (c *cluster) querySentinel(rw *bufio.ReadWriter) (string, error) {
 var errNotMonitored = &target.PermanentError{Text: "it monitors no primary"}
 
 // queryPrimaryAddr returns the address that a Sentinel gives for the primary.
-func (c *cluster) queryPrimaryAddr(rw *bufio.ReadWriter) (string, error) {
-	r, err := query(rw, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", c.Spec.Sentinel)
+func queryPrimaryAddr(rw *bufio.ReadWriter, spec *target.Spec) (string, error) {
+	r, err := query(rw, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", spec.Sentinel)
 	if stream.IsHangUp(err) {
 		return "", stream.ErrHungUp
 	}
@@ -126,7 +126,7 @@ func (c *cluster) queryPrimaryAddr(rw *bufio.ReadWriter) (string, error) {
 		return "", err
 	}
 	if len(r.elements) != 2 {
-		return "", fmt.Errorf("%w named %q", errNotMonitored, c.Spec.Sentinel)
+		return "", fmt.Errorf("%w named %q", errNotMonitored, spec.Sentinel)
 	}
 	return net.JoinHostPort(r.elements[0].text, r.elements[1].text), nil
 }
@@ -195,7 +195,7 @@ func ReadSentinels(ctx context.Context, s *target.Spec) (views []SentinelView) {
 }
 
 func (c *cluster) querySentinelView(rw *bufio.ReadWriter) (v SentinelView, _ error) {
-	if _, err := c.querySentinel(rw); errors.Is(err, errNotMonitored) {
+	if _, err := querySentinel(rw, c.Spec); errors.Is(err, errNotMonitored) {
 		return v, nil
 	} else if err != nil {
 		return v, err
@@ -263,14 +263,14 @@ func (c *cluster) pollSentinel(addr, known string) string {
 	defer context.AfterFunc(c.ctx, func() { conn.Close() })()
 
 	rw := bufio.NewReadWriter(bufio.NewReader(conn), bufio.NewWriter(conn))
-	poll := c.querySentinel // only the first request logs in
+	poll := querySentinel // only the first request logs in
 	for round := 1; ; round++ {
 		_ = conn.SetDeadline(time.Now().Add(s.OpenTimeout())) // the request reports any error
-		primary, err := poll(rw)
+		primary, err := poll(rw, c.Spec)
 		if err != nil {
 			return known
 		}
-		poll = c.queryPrimaryAddr
+		poll = queryPrimaryAddr
 
 		if primary != known && c.switchPrimary(primary) != nil {
 			return known

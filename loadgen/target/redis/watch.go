@@ -107,7 +107,7 @@ func (w *PrimaryWatch) checkSentinels(ctx context.Context, primary string) error
 	named := make([]string, len(w.initialPrimaries))
 	errs := stream.ForEachAddr(ctx, c.sentinels, func(ctx context.Context, i int) error {
 		return c.Server(c.sentinels[i]).Exchange(ctx, func(rw *bufio.ReadWriter) (err error) {
-			named[i], err = c.querySentinel(rw)
+			named[i], err = querySentinel(rw, c.Spec)
 			return err
 		})
 	})
