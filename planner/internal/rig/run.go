@@ -24,6 +24,8 @@ type Run struct {
 	// PinnedCores is the number of cores that all nodes together had to themselves. The folder
 	// does not record it, so the caller sets it if the nodes were pinned.
 	PinnedCores int
+	// Reference is the time of the reference load during a Session's closed loop on this machine, or else zero.
+	Reference result.ReferenceTime
 }
 
 // Open reads a run folder.

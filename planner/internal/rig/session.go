@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"headroom/loadgen/experiment"
+	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
 	"headroom/node/timer"
 	"headroom/workloads/units"
@@ -43,11 +44,22 @@ func (s *Session) Measure(ctx context.Context, dir string, rate float64, length 
 	if err != nil {
 		return nil, err
 	}
+
+	stopReference := func() result.ReferenceTime { return result.ReferenceTime{} }
+	if rate == 0 && s.spec.Hosts == nil { // it would delay an open loop
+		stopReference = testbed.TimeReferenceLoad()
+	}
 	report, err := t.Measure(ctx, nil, nil)
+	reference := stopReference()
 	if err := errors.Join(err, t.Finish(report), ctx.Err()); err != nil {
 		return nil, err
 	}
-	return openRun(t.Dir, t.Interference())
+
+	r, err := openRun(t.Dir, t.Interference())
+	if err == nil {
+		r.Reference = reference
+	}
+	return r, err
 }
 
 // Close stops the nodes, if they were started.

@@ -72,6 +72,33 @@ func TestTwoRunsThatDisagreeAreUndecided(t *testing.T) {
 	}
 }
 
+func TestTwoOfThreeFailureTestsRefuteAPlan(t *testing.T) {
+	results := map[rune]finding{'p': {verdict: planfile.Consistent}, 'r': {verdict: planfile.Refuted},
+		'v': {verdict: planfile.NotChecked, isUndecided: true, isVoid: true}}
+
+	// Each letter is a run that passes, refutes the plan or is void.
+	f := func(runs string, want planfile.Verdict) {
+		t.Helper()
+		left := []rune(runs)
+		got, err := roundVerifier(t).runTest(t.Context(), test{run: func(context.Context) ([]finding, error) {
+			next := results[left[0]]
+			left, next.resource = left[1:], resourceRedundancy
+			return []finding{next}, nil
+		}}, Progress{})
+		expect.Equal(t, runs+": error", err, nil)
+		expect.Equal(t, runs+": verdict", got[0].verdict, want)
+		expect.Equal(t, runs+": unused runs", len(left), 0)
+	}
+	f("p", planfile.Consistent)
+	f("vp", planfile.Consistent)
+	f("rr", planfile.Refuted)
+	for _, tie := range []string{"rp", "rv", "vr"} {
+		f(tie+"r", planfile.Refuted)
+		f(tie+"p", planfile.NotChecked)
+		f(tie+"v", planfile.NotChecked)
+	}
+}
+
 func TestATargetThatIsTooNoisyToConfirmDoesNotPass(t *testing.T) {
 	latency := resources[slices.Index(Resources(), resourceLatency)]
 	f := func(isNoisy bool, measured, want planfile.Verdict) {

@@ -134,7 +134,8 @@ func TestOnlyALastingFailureRefutesNodesThatShareACore(t *testing.T) {
 		first.Series[2].Failed = 100
 		second.Series = []result.SeriesRow{{TSec: failsUntilSec - 1, OK: 900, Failed: 100}, {TSec: 20, OK: 1000}}
 		requests := supplyRuns(t, v, map[string]*rig.Run{"node-failure": first, "node-failure-repeat": second,
-			"node-failure-capacity": steadyRun(10_000, 0), "node-failure-capacity-repeat": steadyRun(10_000, 0)})
+			"node-failure-capacity": steadyRun(10_000, 0), "node-failure-capacity-repeat": steadyRun(10_000, 0),
+			"node-failure-repeat2": second, "node-failure-capacity-repeat2": steadyRun(10_000, 0)})
 
 		got, err := v.runTest(t.Context(), v.failureTests()[0], Progress{})
 		if err != nil {

@@ -247,7 +247,7 @@ func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) measuredCost {
 		set.data.collections.limitCPUVerdict(&cost)
 	}
 
-	cost.planned = 1e6 * cores / rate
+	cost.planned = 1e6 * cores / rate * v.slowdownIn(r.closedLoop)
 	cost.disturbance = m.Disturbance(0, m.Summary.DurationSec)
 	if cost.ratio() <= disturbedTolerance {
 		cost.whyUnreliable = cost.disturbance

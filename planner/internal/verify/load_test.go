@@ -76,6 +76,24 @@ func TestCPUTimePerOperationIsComparedWithThePlan(t *testing.T) {
 	wantNear(t, "planned time with fields", v.cpuCost(runs, runs.closedLoop).planned, 0.75*11+0.25*50+1.25*(0.75*0.625+0.25*0.8125))
 }
 
+func TestASlowMomentCountsOnlyForAPlanOfTheTestMachine(t *testing.T) {
+	f := func(measuredOn string, during result.ReferenceTime, wantFactor float64) {
+		t.Helper()
+		v := roundVerifier(t)
+		v.evaluator.Model.Host = model.Host{Type: measuredOn, CPU: recordedCPU, Cores: 4, ReferenceComputeUS: 4, ReferenceKernelUS: 6}
+		runs := roundRuns(loadRun(40000, 1), loadRun(12000, 1))
+		v.setTestMachine(runs.closedLoop.Machine())
+
+		usual := v.cpuCost(runs, runs.openLoop).planned
+		runs.closedLoop.Reference = during
+		wantNear(t, "planned time on "+measuredOn, v.cpuCost(runs, runs.openLoop).planned, wantFactor*usual)
+	}
+	f("another", result.ReferenceTime{ComputeUS: 6, KernelUS: 9}, 1.5)
+	f("another", result.ReferenceTime{ComputeUS: 1, KernelUS: 6}, 0.5)
+	f("another", result.ReferenceTime{}, 1)
+	f("small", result.ReferenceTime{ComputeUS: 6, KernelUS: 9}, 1)
+}
+
 func TestCPUTestSaysWhyItDidNotShowThePlannedLoad(t *testing.T) {
 	v := roundVerifier(t)
 	f := func(saturated, offered *rig.Run, load float64, gap string) {

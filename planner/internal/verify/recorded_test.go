@@ -114,7 +114,7 @@ func (r *replay) verify(p *planfile.Plan, resources ...string) (*planfile.Verifi
 
 // open reads a recorded run. A repeated test gets the same one.
 func (r *replay) open(key runKey, run func() (*rig.Run, error)) (*rig.Run, error) {
-	name := strings.TrimSuffix(key.name, "-repeat")
+	name, _, _ := strings.Cut(key.name, "-repeat")
 	dir := filepath.Join("testdata", r.scenario, name)
 	if _, err := os.Stat(dir); err != nil && *recordRuns {
 		m, err := run()

@@ -3,6 +3,7 @@ package verify
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -28,7 +29,19 @@ func (v *verifier) setTestMachine(m rig.Machine) {
 	host := v.evaluator.Model.Host
 	if v.machineMismatch != "" && host.Type != v.plannedType() && host.CPU != "" && host.CPU == m.CPU && host.Cores == m.Cores {
 		v.evaluator.UseMeasuredMachine()
+		v.isScaledFromHere = true
 	}
+}
+
+// slowdownIn returns the factor by which the machine was slower in a closed loop than when the model was measured on it, or 1
+// if that is unknown. A slow moment says nothing about another server type, but a plan for this one must hold in it.
+func (v *verifier) slowdownIn(m *rig.Run) float64 {
+	host := &v.evaluator.Model.Host
+	now, then := m.Reference.ComputeUS*m.Reference.KernelUS, host.ReferenceComputeUS*host.ReferenceKernelUS
+	if !v.isScaledFromHere || now == 0 || then == 0 {
+		return 1
+	}
+	return math.Sqrt(now / then)
 }
 
 // machineDifference says how the test machine differs from the planned type. It returns "" if the machine counts as

@@ -85,6 +85,8 @@ type finding struct {
 	isUndecided bool
 	// isVoid reports a test that did not start from a healthy cluster, or that ended too early. A second run takes its place.
 	isVoid bool
+	// wasRefutedOnce reports that exactly one of several runs refuted the plan.
+	wasRefutedOnce bool
 	// isDiscarded reports a cost that is higher than planned, but that did not repeat or may be the test machine's
 	// fault. Such a cost is only an upper bound. It can pass a test, but no utilization or prediction error is
 	// derived from it.

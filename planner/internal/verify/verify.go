@@ -104,6 +104,8 @@ type verifier struct {
 	pinnedCores int
 	// machineMismatch says how the machine of the runs differs from the planned type, if it does.
 	machineMismatch string
+	// isScaledFromHere reports that the plan's CPU costs were measured on the machine of the runs, and scaled to another type.
+	isScaledFromHere bool
 	// lookupOrRun returns an existing run, or else calls run.
 	lookupOrRun func(key runKey, run func() (*rig.Run, error)) (*rig.Run, error)
 }
@@ -302,7 +304,8 @@ func (v *verifier) isSelected(resource string) bool {
 }
 
 // runTest runs a test. A timing refutes the plan, or raises a cost of the model, only if a second run repeats it: a few
-// slow seconds of the machine must not add servers.
+// slow seconds of the machine must not add servers. A cluster near its limit collapses after only some failures, so a
+// failure test that refutes the plan in one of its two runs gets a third.
 func (v *verifier) runTest(ctx context.Context, t test, p Progress) ([]finding, error) {
 	run := func(suffix string) ([]finding, error) {
 		v.runSuffix = suffix
@@ -313,19 +316,26 @@ func (v *verifier) runTest(ctx context.Context, t test, p Progress) ([]finding, 
 		return slices.DeleteFunc(list, func(f finding) bool { return !v.isSelected(f.resource) }), err
 	}
 
-	first, err := run("")
-	if err != nil || !slices.ContainsFunc(first, needsRepeat) {
-		return first, err
+	list, err := run("")
+	if err != nil || !slices.ContainsFunc(list, needsRepeat) {
+		return list, err
 	}
 
 	p.Text = "repeating the test, because a result was worse than planned"
-	second, err := run("-repeat")
-	for i, f := range first {
-		if j := slices.IndexFunc(second, func(g finding) bool { return g.name == f.name }); j >= 0 {
-			first[i] = combineRuns(f, second[j])
+	repeat := func(suffix string, isOpen func(finding) bool) error {
+		next, err := run(suffix)
+		for i, f := range list {
+			if j := slices.IndexFunc(next, func(g finding) bool { return g.name == f.name }); j >= 0 && isOpen(f) {
+				list[i] = combineRuns(f, next[j])
+			}
 		}
+		return err
 	}
-	return first, err
+	isTied := func(f finding) bool { return f.wasRefutedOnce && f.resource == resourceRedundancy }
+	if err = repeat("-repeat", func(finding) bool { return true }); err == nil && slices.ContainsFunc(list, isTied) {
+		err = repeat("-repeat2", isTied)
+	}
+	return list, err
 }
 
 // needsRepeat reports whether a finding counts only if a second run agrees. An undecided one is not repeated, because
@@ -334,14 +344,14 @@ func needsRepeat(f finding) bool {
 	return !f.deterministic && (f.verdict == planfile.Refuted || f.raiseModelCost != nil || f.isVoid)
 }
 
-// combineRuns returns the finding of a test that ran twice. It passes only if no run missed a limit, and is refuted only
-// if both runs refute the plan, or one that does not depend on timing. Two results that disagree are undecided.
+// combineRuns adds another run to the finding of a test. The result passes only if no run missed a limit, and is refuted
+// only if two runs refute the plan, or one that does not depend on timing. Other results that disagree are undecided.
 func combineRuns(first, second finding) finding {
-	isRefuted := func(f finding) bool { return f.verdict == planfile.Refuted }
+	isRefuted := func(f finding) bool { return f.verdict == planfile.Refuted || f.wasRefutedOnce }
 	switch {
 	case isRefuted(second) && (isRefuted(first) || second.deterministic):
 		return second
-	case first.deterministic:
+	case first.deterministic, first.wasRefutedOnce:
 		return first
 	case first.isVoid && !isRefuted(second):
 		return second
@@ -349,7 +359,8 @@ func combineRuns(first, second finding) finding {
 
 	f := first
 	f.text += "; in a second run, " + second.text
-	if isRefuted(first) || isRefuted(second) || first.isUndecided != second.isUndecided {
+	f.wasRefutedOnce = isRefuted(first) || isRefuted(second)
+	if f.wasRefutedOnce || first.isUndecided != second.isUndecided {
 		f.markUndecided("the two runs disagree")
 	}
 	if f.raiseModelCost != nil && second.raiseModelCost == nil {
