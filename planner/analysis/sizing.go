@@ -39,7 +39,7 @@ func NewSizingOption(p *planfile.Plan, c *result.Curve) planfile.SizingOption {
 	best := p.Best()
 	o.PlanOption, o.Device = p.Options[0], c.Name
 	o.Extrapolated = best.CPUCostsScaled
-	o.Latency = p.PlannedLoad.LatencyVerdict(c, &p.Requirements.Targets)
+	o.Latency, o.LatencyReason = p.PlannedLoad.LatencyVerdict(c, &p.Requirements.Targets)
 
 	if d := best.Device; d != nil && o.Origin == model.Measured {
 		o.Origin = d.Origin // the catalog's origin, if the catalog lists lower rates than the profile

@@ -114,6 +114,9 @@ func MeasuredText(p *planfile.Plan) string {
 			if o.CatalogLimits && o.Origin != model.Emulated { // the planned servers have other drives
 				name += " (the test drive)"
 			}
+			if !o.LatencyReason.IsZero() {
+				name += " (" + o.LatencyReason.String() + ")"
+			}
 			names[o.Latency] = append(names[o.Latency], name)
 		}
 	}

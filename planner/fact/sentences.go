@@ -551,6 +551,8 @@ var sentences = map[Code]string{
 	"sizing:defaults":     "Not measured, so left at the default: %s. `headroom-planner fit %s` gives the reasons.",
 	"sizing:disturbed_benchmark": "The benchmark of %s was disturbed, so its rates are lower bounds. Other server types use the catalog's device " +
 		"limits. A cluster that is marked \"lower bound\" rests on those rates, and may need fewer servers.",
+	"sizing:p99_range":            "a %s p99 of %s to %s",
+	"sizing:too_close":            "too close to the target, with %s",
 	"sizing:same_as_estimate":     "The estimate holds%s.",
 	"sizing:decided_by":           ": %s decides",
 	"sizing:other_than_estimate":  "The estimate was %s; measured, it is %s%s.",

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"headroom/loadgen/result"
+	"headroom/planner/fact"
 	"headroom/planner/requirements"
 )
 
@@ -54,31 +55,39 @@ func (l PlannedLoad) QuotedOn(c *result.Curve) float64 {
 func isEmulated(c *result.Curve) bool { return c.Device != nil && c.Device.Profile != "" }
 
 // LatencyVerdict evaluates latency targets with the measurements at this load. It returns "" if there is no target or no load.
-func (l PlannedLoad) LatencyVerdict(c *result.Curve, t *requirements.Targets) Verdict {
+// The reason gives the p99 that did not confirm its target, if the test rig did not limit it.
+func (l PlannedLoad) LatencyVerdict(c *result.Curve, t *requirements.Targets) (verdict Verdict, reason fact.Fact) {
 	if !t.HasLatencyTarget() || l.PerCore == 0 {
-		return ""
+		return "", reason
 	}
 	if c.Summary == nil {
-		return NotChecked
+		return NotChecked, reason
 	}
 
 	healthy, worst := l.On(c)
-	verdict := Confirmed
-	check := func(target, degradedTarget, added float64, of func(*result.CurvePoint) *result.Latency) {
-		verdict = Weakest(verdict, p99Target{healthy, target, added, of}.verdictOn(c),
-			p99Target{worst, cmp.Or(degradedTarget, target), added, of}.verdictOn(c))
+	var targets []p99Target
+	add := func(kind string, target, degraded, added float64, of func(*result.CurvePoint) *result.Latency) {
+		targets = append(targets, p99Target{kind, healthy, target, added, of}, p99Target{kind, worst, cmp.Or(degraded, target), added, of})
 	}
 	if l.WriteShare < 1 {
-		check(t.ReadP99, t.DegradedReadP99, l.AddedReadSec, func(p *result.CurvePoint) *result.Latency { return p.Reads })
+		add("read", t.ReadP99, t.DegradedReadP99, l.AddedReadSec, func(p *result.CurvePoint) *result.Latency { return p.Reads })
 	}
 	if l.WriteShare > 0 {
-		check(t.WriteP99, t.DegradedWriteP99, l.AddedWriteSec, func(p *result.CurvePoint) *result.Latency { return p.Writes })
+		add("write", t.WriteP99, t.DegradedWriteP99, l.AddedWriteSec, func(p *result.CurvePoint) *result.Latency { return p.Writes })
 	}
-	return verdict
+
+	verdict = Confirmed
+	for _, target := range targets {
+		if v, why := target.verdictOn(c); Weakest(verdict, v) != verdict {
+			verdict, reason = v, why
+		}
+	}
+	return verdict, reason
 }
 
 // A p99Target is the target for one kind of operation at one load.
 type p99Target struct {
+	kind                  string // "read" or "write"
 	loadPerCore           float64
 	seconds, addedSeconds float64 // the target, or zero for none, and the time that the test lacks
 	of                    func(*result.CurvePoint) *result.Latency
@@ -86,9 +95,9 @@ type p99Target struct {
 
 // verdictOn lets the point at about the target's load decide. Without one, the next higher load can confirm the target, and the
 // next lower one can refute it. A test machine only adds latency, so a point that it limited refutes nothing.
-func (t p99Target) verdictOn(c *result.Curve) Verdict {
+func (t p99Target) verdictOn(c *result.Curve) (_ Verdict, reason fact.Fact) {
 	if t.seconds == 0 {
-		return Confirmed
+		return Confirmed, reason
 	}
 
 	var below, above *result.CurvePoint
@@ -108,11 +117,19 @@ func (t p99Target) verdictOn(c *result.Curve) Verdict {
 	canDecide := func(p *result.CurvePoint) bool { return p != nil && t.of(p).Operations >= minDecidingOps }
 	switch {
 	case canDecide(above) && t.of(above).P99 != nil && t.of(above).P99.High <= 1e6*(t.seconds-t.addedSeconds):
-		return Confirmed
-	case canDecide(below) && below.LimitedBy == "" && (t.of(below).P99 == nil || t.of(below).P99.Low > 1e6*t.seconds):
-		return Refuted
+		return Confirmed, reason
+	case !canDecide(below) || below.LimitedBy != "":
+		return NotChecked, reason
+	case t.of(below).P99 == nil: // too many operations failed
+		return Refuted, reason
 	}
-	return NotChecked
+
+	p99 := t.of(below).P99
+	reason = fact.New("sizing:p99_range", t.kind, fact.Millis.Of(p99.Low/1e3), fact.Millis.Of(p99.High/1e3+1e3*t.addedSeconds))
+	if p99.Low > 1e6*t.seconds {
+		return Refuted, reason
+	}
+	return NotChecked, fact.If(below == above, "sizing:too_close", reason)
 }
 
 // Weakest returns the verdict that gives a plan the least support.

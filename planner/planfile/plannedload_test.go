@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"headroom/loadgen/result"
+	"headroom/planner/fact"
 	"headroom/planner/requirements"
 	"headroom/workloads/expect"
 )
@@ -52,16 +53,22 @@ func TestTheLoadsOfTheTestNodes(t *testing.T) {
 
 func TestALatencyTargetIsConfirmedOnlyByAMeasurementAtOrAboveItsLoad(t *testing.T) {
 	load, targets := PlannedLoad{PerCore: 2000, Share: 0.2, WorstShare: 0.5}, requirements.Targets{ReadP99: 0.010}
+	var reason fact.Fact
 	f := func(name string, want Verdict, tails ...tailAt) {
 		t.Helper()
-		expect.Equal(t, name, load.LatencyVerdict(curveWith(tails...), &targets), want)
+		var got Verdict
+		got, reason = load.LatencyVerdict(curveWith(tails...), &targets)
+		expect.Equal(t, name, got, want)
 	}
 	fast := tailAt{rate: 2000, low: 1, high: 2}
 	f("both loads", Confirmed, fast, tailAt{rate: 4600, low: 2, high: 10})
 	f("only a higher load", Confirmed, tailAt{rate: 7000, low: 2, high: 9})
 	f("only a lower load", NotChecked, fast)
+	expect.Equal(t, "reason without a measurement", reason.String(), "")
 	f("a target within the range", NotChecked, fast, tailAt{rate: 5000, low: 9, high: 11})
+	expect.Equal(t, "reason", reason.String(), "too close to the target, with a read p99 of 9 ms to 11 ms")
 	f("slow after a failure", Refuted, fast, tailAt{rate: 5500, low: 11, high: 12})
+	expect.Equal(t, "reason", reason.String(), "a read p99 of 11 ms to 12 ms")
 	f("slow while healthy", Refuted, tailAt{rate: 1000, low: 11, high: 12}, tailAt{rate: 5000, low: 9, high: 11})
 	f("slow only at a higher load", NotChecked, fast, tailAt{rate: 7000, low: 11, high: 12})
 	f("failed operations", Refuted, fast, tailAt{rate: 5000})

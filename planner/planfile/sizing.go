@@ -101,6 +101,8 @@ type SizingOption struct {
 	CatalogLimits bool `json:"catalog_device_limits,omitempty"`
 	// Latency is the verdict on the latency targets at the option's load, healthy and after a failure. It is empty without targets.
 	Latency Verdict `json:"latency_verdict,omitempty"`
+	// LatencyReason gives the measured p99 that did not confirm its target, unless the test rig limited it.
+	LatencyReason fact.Fact `json:"latency_reason,omitzero"`
 	// CapacityAfterFailure is nil if the option is not feasible or has no load.
 	CapacityAfterFailure *CapacityAfterFailure `json:"coverage,omitempty"`
 

@@ -142,15 +142,16 @@ func checkLatencyIsDecided(t *testing.T, name string, j *job, m *model.Model) {
 			t.Fatal(err)
 		}
 		load := analysis.LoadOfBest(t.Context(), in)
-		// The write p99 of the network disk is about as high as its target, so some demos cannot decide it.
-		decidable := j.Requirements.Targets
-		if device.isEmulated() {
-			decidable.WriteP99 = 0
+		// The write p99 of the network disk is about as high as its target, so no test of this length can decide it.
+		verdict, reason := load.LatencyVerdict(device.curve, &j.Requirements.Targets)
+		if isTooClose := device.isEmulated() && reason.Code() == "sizing:too_close"; verdict != planfile.Confirmed && !isTooClose {
+			t.Errorf("%s: the latency targets on %s at %+v are %s %s", name, device.label, load, verdict, reason)
 		}
-		if verdict := load.LatencyVerdict(device.curve, &decidable); verdict != planfile.Confirmed {
-			t.Errorf("%s: the latency targets on %s at %+v are %s", name, device.label, load, verdict)
+		t.Logf("%s on %s: %s %s", name, device.label, verdict, reason)
+		if verdict, _ := load.LatencyVerdict(device.curve, &requirements.Targets{ReadP99: 20e-3}); verdict != planfile.Confirmed {
+			t.Errorf("%s: the read target on %s is %s", name, device.label, verdict)
 		}
-		if verdict := load.LatencyVerdict(device.curve, &requirements.Targets{ReadP99: 100e-6}); verdict == planfile.Confirmed {
+		if verdict, _ := load.LatencyVerdict(device.curve, &requirements.Targets{ReadP99: 100e-6}); verdict == planfile.Confirmed {
 			t.Errorf("%s confirms a read p99 of 100 us on %s", name, device.label)
 		}
 	}
