@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -25,6 +26,7 @@ import (
 type verifyRig struct {
 	*testing.T
 	dir         string
+	planner     string // the program, which starts the node that lies beside it
 	model       *model.Model
 	machineType catalog.MachineType
 	runs        int
@@ -48,7 +50,7 @@ func newVerifyRig(t *testing.T) *verifyRig {
 	}
 	kind := types[slices.IndexFunc(types, func(t catalog.MachineType) bool { return t.Name == "i4i.xlarge" })]
 	kind.Name, kind.VCPU, kind.RAMBytes, kind.BaselineBandwidth = "small", 1, 64<<30, 1e11
-	return &verifyRig{T: t, dir: scratchDir(t), model: m, machineType: kind}
+	return &verifyRig{T: t, dir: scratchDir(t), planner: program("planner"), model: m, machineType: kind}
 }
 
 // plan plans a million records of 100 bytes in memory, with changes as --set takes them.
@@ -80,7 +82,7 @@ func (r *verifyRig) verify(p *planfile.Plan, resource string, flags ...string) (
 	if err := p.Write(name + ".json"); err != nil {
 		r.Fatal(err)
 	}
-	out, code := runCommand(r.T, 5*time.Minute, program("planner"), append([]string{"verify", name + ".json", "--quick", "--only", resource, "--out", name}, flags...)...)
+	out, code := runCommand(r.T, 5*time.Minute, r.planner, append([]string{"verify", name + ".json", "--quick", "--only", resource, "--out", name}, flags...)...)
 	p, err := planfile.Read(name + ".json")
 	if err != nil || p.Verification == nil {
 		r.Fatalf("exit code %d, %v:\n%s", code, err, out)
@@ -334,6 +336,38 @@ func TestAccuracyVerifyRefutesFalseDeviceWriteLimits(t *testing.T) {
 	needs := []string{"a.storage=flash", "a.value-size=16KiB", "a.reads=0/s", "a.writes=60k/s"}
 	r.withDevice("sata-ssd", func(d *model.Device) { d.WriteBytesPerSec *= 3 })
 	r.checkRefutes(r.plan(needs...), "device_io")
+}
+
+// A node of release 0.10 repeats a replica write after 50 ms, and has no flow control. Near the default limit of utilization,
+// most kills make it collapse.
+func TestAccuracyVerifyRefutesNodesThatCollapse(t *testing.T) {
+	testmark.Exhaustive(t)
+	r := newVerifyRig(t)
+	r.model.WriteCPU = model.Exact(10)
+	p := r.plan("a.value-size=1KiB", "a.writes=2M/s", "a.memory-only=true", "redundancy.mode=ap")
+
+	// That release has no other mode than memory-only, and so lacks the flag.
+	faulty := newVerifyRig(t)
+	faulty.planner = filepath.Join(faulty.dir, "headroom-planner")
+	script := "#!/bin/bash\nfor a; do shift; [[ $a = --memory-only* ]] || set -- \"$@\" \"$a\"; done\nexec '" +
+		releasedProgram(t, "bd8676bf7ff53f7a9acd0fbacec6da478d10759a", "node") + "' \"$@\"\n"
+	planner, err := os.ReadFile(r.planner)
+	err = errors.Join(err, os.WriteFile(faulty.planner, planner, 0o755),
+		os.WriteFile(filepath.Join(faulty.dir, "headroom-node"), []byte(script), 0o755))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	refutations := 0
+	for range 3 {
+		r.checkPasses(p, "redundancy")
+		if _, c := faulty.verify(p, "redundancy"); c.Verdict == planfile.Refuted {
+			refutations++
+		}
+	}
+	if refutations < 2 {
+		t.Errorf("%d of 3 verifications refuted the faulty node, want at least 2", refutations)
+	}
 }
 
 func TestVerifyKillsAWholeRack(t *testing.T) {

@@ -30,6 +30,9 @@ const (
 	readBackTimeout = 15 * time.Second
 	// maxRebuildOverrun bounds the time by which a second run is longer, so that its load outlasts the rebuild.
 	maxRebuildOverrun = 2 * time.Minute
+	// failureTestBytes makes a rebuild compete with the load for some seconds. With a quarter of it, nodes that collapse under
+	// a long rebuild often passed.
+	failureTestBytes = 64 << 20
 	// recoveryTime is how long operations may fail after a failure was detected.
 	recoveryTime = 2 * time.Second
 	// minSuccessShare is the share of the operations after the recovery window that must succeed.
@@ -128,7 +131,7 @@ func (v *verifier) recoveryWindow() time.Duration {
 
 func (v *verifier) runFailureTest(ctx context.Context, f failure) ([]finding, error) {
 	d, c := &v.evaluator.Demand, v.failureCluster()
-	data := newDataset(d.RecordBytes, fullOrQuick[int64](v, 100_000, 20_000), 16<<20)
+	data := newDataset(d.RecordBytes, fullOrQuick[int64](v, 100_000, 60_000), failureTestBytes)
 	data = v.splitIntoFields(data, v.failureTestShape(data), minValueBytes)
 	// At least a tenth of the operations are writes, so that the audit can find lost ones.
 	set := testSetup{TestCluster: c, data: data, readShare: min(v.readShare(), 0.9)}

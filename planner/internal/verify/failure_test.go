@@ -230,13 +230,13 @@ func TestFailureTestRecordsItsScale(t *testing.T) {
 	v.failureTestRate, v.evaluator.Demand.Reads, v.evaluator.Demand.Writes = 4000, 114e3, 6e3
 	requests := supplyRuns(t, v, map[string]*rig.Run{"node-failure": survivedRun()})
 	runFindings(t, v.failureTests()[0])
-	// 16 MiB hold 15,650 records. A tenth of the operations are writes, although the plan has fewer.
-	wantText(t, requests["node-failure"].setup, "node6", " 15650 ", "[90 10 ")
+	// 64 MiB hold 62,601 records. A tenth of the operations are writes, although the plan has fewer.
+	wantText(t, requests["node-failure"].setup, "node6", " 62601 ", "[90 10 ")
 	wantNear(t, "rate", requests["node-failure"].rate, 4000)
 	mini, trial := v.result.TestCluster, v.result.FailureTests[0]
 	expect.Equal(t, "miniature", fmt.Sprint(mini.Nodes, mini.OpsPerSec, mini.Records, " ", mini.ValueSize, " ", mini.RateScale),
-		"6 4000 15650 1000B 30")
-	wantNear(t, "scale of the data", mini.DataScale, 8e6/15650)
+		"6 4000 62601 1000B 30")
+	wantNear(t, "scale of the data", mini.DataScale, 8e6/62601)
 	expect.Equal(t, "trial", fmt.Sprint(trial.Nodes, trial.Killed, trial.OpsPerSec), "6 1 4000")
 	wantNear(t, "share of the planned load", *trial.LoadShare, 4000.0/4/5000)
 }
