@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/serverinfo"
 	"headroom/loadgen/target/redis"
 	"headroom/workloads"
 )
@@ -109,6 +109,6 @@ func (p *peerBenchmark) measureCommand(command string, length time.Duration) rou
 // countServedRequests returns the number of SETs, and of GETs that found their key, since the server's start.
 func (p *peerBenchmark) countServedRequests() int64 {
 	replies := must(p.console.Do([]string{"INFO", "stats"}, []string{"INFO", "persistence"}))
-	info := serverstats.ParseRedisInfo(replies[0].Text + replies[1].Text)
+	info := serverinfo.ParseRedis(replies[0].Text + replies[1].Text)
 	return must(strconv.ParseInt(info["keyspace_hits"], 10, 64)) + must(strconv.ParseInt(info["rdb_changes_since_last_save"], 10, 64))
 }

@@ -13,7 +13,7 @@ import (
 
 	"headroom/hack/rig"
 	"headroom/loadgen/drive"
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/serverinfo"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/redis"
 	"headroom/loadgen/testbed"
@@ -182,9 +182,9 @@ func (s *redisServer) awaitIdle() {
 	})
 }
 
-func (s *redisServer) info(console *redis.Console) serverstats.Table {
+func (s *redisServer) info(console *redis.Console) serverinfo.Table {
 	start := s.cpuTime()
 	replies := must(console.DoAll([]string{"INFO", "stats"}, []string{"INFO", "commandstats"}, []string{"INFO", "replication"}))
 	s.infoCPU += s.cpuTime() - start
-	return serverstats.ParseRedisInfo(replies[0].Text + "\n" + replies[1].Text + "\n" + replies[2].Text)
+	return serverinfo.ParseRedis(replies[0].Text + "\n" + replies[1].Text + "\n" + replies[2].Text)
 }

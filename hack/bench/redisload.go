@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"headroom/loadgen/redisinfo"
 	"headroom/loadgen/target/redis"
 	"headroom/node/record"
 	"headroom/workloads/keys"
@@ -211,7 +210,7 @@ type redisCounts struct{ calls, hits float64 }
 func (s *redisServer) counts(load redisLoad) (total redisCounts) {
 	for _, console := range s.consoles {
 		info := s.info(console)
-		total.calls += float64(redisinfo.Subfields(info["cmdstat_"+load.command]).IntOrZero("calls")) // absent until the first call
+		total.calls += float64(info.Subtable("cmdstat_" + load.command).IntOrZero("calls")) // absent until the first call
 		total.hits += info.Number("keyspace_hits")
 	}
 	return total

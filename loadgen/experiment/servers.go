@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -40,17 +39,14 @@ func (l *localGenerator) checkRemote(ctx context.Context) error {
 	const seedTimeout = 2 * time.Second // a dead seed must not use up the time for the others
 	for _, addr := range l.Spec.Target.Addrs {
 		seedCtx, cancel := context.WithTimeout(ctx, seedTimeout)
-		text, err := l.statusClient.FetchStatus(seedCtx, addr)
+		s, _, err := l.statusClient.FetchStatus(seedCtx, addr)
 		cancel()
 
 		if errors.Is(err, wire.ErrTooOld) {
 			return err
 		}
-		if err != nil {
-			continue
-		}
-		if s, err := serverstats.HeadroomServer(text, l.Spec.Namespace, l.Spec.machineLimits()); err == nil {
-			return l.Spec.checkReadFrom(s.Settings["consistency"])
+		if err == nil {
+			return l.Spec.checkReadFrom(serverstats.HeadroomServer(s, l.Spec.Namespace, serverstats.Limits{}).Settings["consistency"])
 		}
 	}
 	return nil
@@ -104,12 +100,8 @@ func (s *Session) Servers() []result.Server {
 
 // serversFromStatus describes the Headroom nodes that have responded to the watcher.
 func (s *Session) serversFromStatus() (list []result.Server) {
-	status := s.Watcher.RawStatuses()
-	for _, name := range slices.Sorted(maps.Keys(status)) {
-		// An error is unlikely, because the watcher has already parsed the status.
-		if server, err := serverstats.HeadroomServer(status[name], s.Spec.Namespace, s.Spec.machineLimits()); err == nil {
-			list = append(list, server)
-		}
+	for _, node := range s.Watcher.Statuses() {
+		list = append(list, serverstats.HeadroomServer(&node.Status, s.Spec.Namespace, s.Spec.machineLimits()))
 	}
 	return list
 }

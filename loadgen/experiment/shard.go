@@ -3,7 +3,6 @@ package experiment
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"headroom/loadgen/result"
 	"headroom/loadgen/target/headroom"
 	"headroom/node/linux"
-	"headroom/node/status"
 	"headroom/node/timer"
 )
 
@@ -108,13 +106,9 @@ func (l *localGenerator) compareClock(ctx context.Context) {
 }
 
 func (l *localGenerator) queryClock(ctx context.Context) (c headroom.ClockOffset, err error) {
-	text, err := l.statusClient.FetchStatus(ctx, l.Spec.Target.Addrs[0])
+	s, _, err := l.statusClient.FetchStatus(ctx, l.Spec.Target.Addrs[0])
 	if err != nil {
 		return c, err
-	}
-	var s status.Status
-	if err := json.Unmarshal(text, &s); err != nil {
-		return c, fmt.Errorf("status of %s: %w", l.Spec.Target.Addrs[0], err)
 	}
 
 	// All shards must measure against the same clock, so each takes the first node by name.

@@ -3,9 +3,7 @@ package experiment
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,7 +14,6 @@ import (
 	"headroom/node/disk/class"
 	"headroom/node/disk/emulate"
 	"headroom/node/disk/profile"
-	"headroom/node/status"
 )
 
 // Storage describes where the nodes keep their records, as chosen by --device.
@@ -149,16 +146,12 @@ func (s *Storage) setEmulated(text string) error {
 
 // emulationWarnings returns a warning for each emulated device whose timing the host could not keep,
 // according to the nodes' last status.
-func emulationWarnings(statuses map[string][]byte) []result.Verdict {
+func emulationWarnings(statuses []*testbed.Status) []result.Verdict {
 	var list []result.Verdict
-	for _, node := range slices.Sorted(maps.Keys(statuses)) {
-		var s status.Status
-		if json.Unmarshal(statuses[node], &s) != nil {
-			continue // a node that was down has no status
-		}
+	for _, s := range statuses {
 		for _, d := range s.Devices {
 			if e := d.Emulation; e != nil && !e.Faithful() {
-				list = append(list, result.Verdict{Rule: result.RuleEmulated, Level: result.Warn, Text: node + ": " + e.String()})
+				list = append(list, result.Verdict{Rule: result.RuleEmulated, Level: result.Warn, Text: s.Node + ": " + e.String()})
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
@@ -78,12 +79,21 @@ func TestTheDeviceSettingDeterminesTheReportedStorage(t *testing.T) {
 }
 
 func TestARunSaysWhenAnEmulationWasOffItsSchedule(t *testing.T) {
-	status := map[string][]byte{
+	documents := map[string][]byte{
 		"node1": []byte(`{"devices":[{"emulation":{"profile":"nvme","dilation":20,"operations":[{"op":"read","judged":true,"p99_error":0.3}]}}]}`),
 		"node2": []byte(`{"devices":[{"emulation":{"profile":"nvme","dilation":20,"operations":[{"op":"read","judged":true,"p99_error":0.05}]}}]}`),
-		"node3": []byte(`{"devices":[{"path":"memory:default"}]}`), "node4": nil,
+		"node3": []byte(`{"devices":[{"path":"memory:default"}]}`),
 	}
-	if v := emulationWarnings(status); len(v) != 1 || !strings.Contains(v[0].Text, "node1: emulated nvme") {
+	var statuses []*testbed.Status
+	for node, text := range documents {
+		s := new(testbed.Status)
+		if err := json.Unmarshal(text, s); err != nil {
+			t.Fatal(err)
+		}
+		s.Node = node
+		statuses = append(statuses, s)
+	}
+	if v := emulationWarnings(statuses); len(v) != 1 || !strings.Contains(v[0].Text, "node1: emulated nvme") {
 		t.Errorf("verdicts %+v, want one of node1", v)
 	}
 }

@@ -279,9 +279,9 @@ func (t *Trial) closeFolder(zero time.Time, failed bool) error {
 	m.IsSlice = t.isSlice
 	if t.Watcher != nil {
 		m.Conflicts = conflictsSince(t.Watcher.Conflicts(), t.conflictsBefore)
-		m.Verdicts = append(m.Verdicts, emulationWarnings(t.Watcher.RawStatuses())...)
-		for name, text := range t.Watcher.RawStatuses() {
-			t.recorder.writer.WriteNodeStatus(name, text)
+		m.Verdicts = append(m.Verdicts, emulationWarnings(t.Watcher.Statuses())...)
+		for _, s := range t.Watcher.Statuses() {
+			t.recorder.writer.WriteNodeStatus(s.Node, s.JSON)
 		}
 	}
 	t.saveLogs(failed)

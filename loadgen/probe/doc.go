@@ -26,5 +26,13 @@
 // An address does not identify a process, because a server can restart and a TCP proxy can switch to another server.
 // Compare RedisServer.RunID.
 //
+// A caller that finds the servers itself reads each through a RedisConn.
+//
+// # Other protocols
+//
+// MemcachedConn reads a memcached server, and ReadAerospike a node of Aerospike. The snapshot of a Headroom node is its
+// status, which status.Parse checks. Package node/health/poll collects it from a whole cluster, because the node's own
+// commands need that too.
+//
 // Start reading at RedisProbe.Read, then RedisServer.
 package probe

@@ -63,9 +63,12 @@ func (r *Redis) ReplicasOf(primary *RedisServer) []*RedisServer {
 type RedisOptions struct {
 	CommandStats bool     // read all sections of INFO, which makes the reply about twice as large
 	DBSize       bool     // send DBSIZE, for which a Headroom node counts all its keys
+	SkipCluster  bool     // leave out the view of the cluster, which grows with its nodes; not for OpenRedis
 	Config       []string // the names or patterns of the settings to read
 	// Timeout limits the reading of each server, including a login. Zero means three seconds.
 	Timeout time.Duration
+
+	isCluster bool // read the view of the cluster even if the server rejects INFO
 }
 
 // RedisProbe reads a deployment that speaks the Redis protocol, over one persistent connection to each server. It is not
@@ -75,7 +78,7 @@ type RedisProbe struct {
 	deployment *redis.Deployment
 
 	addrs, sentinelAddrs []string // all that have been seen, in the order of discovery
-	conns                map[string]*redisConn
+	conns                map[string]*RedisConn
 	addrByNodeID         map[string]string // a cluster may announce a node under several addresses
 }
 
@@ -88,7 +91,8 @@ func OpenRedis(ctx context.Context, spec *target.Spec, opts RedisOptions) (*Redi
 	}
 
 	opts.Timeout = cmp.Or(opts.Timeout, defaultTimeout)
-	p := &RedisProbe{opts: opts, deployment: d, conns: map[string]*redisConn{}, addrByNodeID: map[string]string{}}
+	opts.isCluster = d.IsCluster()
+	p := &RedisProbe{opts: opts, deployment: d, conns: map[string]*RedisConn{}, addrByNodeID: map[string]string{}}
 	p.addServers(d.Primaries...)
 	for i, id := range d.NodeIDs {
 		p.addrByNodeID[id] = d.Primaries[i]
@@ -99,10 +103,13 @@ func OpenRedis(ctx context.Context, spec *target.Spec, opts RedisOptions) (*Redi
 	return p, nil
 }
 
+// Conn returns the connection to a server or a Sentinel of a snapshot, for further requests between two calls of Read.
+func (p *RedisProbe) Conn(addr string) *RedisConn { return p.conns[addr] }
+
 // Close closes all connections.
 func (p *RedisProbe) Close() {
 	for _, c := range p.conns {
-		c.close()
+		c.Close()
 	}
 }
 
@@ -119,7 +126,7 @@ func (p *RedisProbe) addConns(known, addrs []string, limit int, connect func(con
 	for _, addr := range addrs {
 		if addr != "" && p.conns[addr] == nil && len(known) < limit {
 			known = append(known, addr)
-			p.conns[addr] = &redisConn{connect: func(ctx context.Context) (*redis.Console, error) { return connect(ctx, addr) }}
+			p.conns[addr] = NewRedisConn(addr, connect)
 		}
 	}
 	return known
@@ -128,15 +135,20 @@ func (p *RedisProbe) addConns(known, addrs []string, limit int, connect func(con
 // Read takes a snapshot of all servers. Those that are already known are read concurrently, so a later call takes little
 // more than one timeout, or two with Sentinels.
 func (p *RedisProbe) Read(ctx context.Context) *Redis {
+	readServer := func(ctx context.Context, c *RedisConn) *RedisServer { return c.ReadServer(ctx, p.opts) }
+	readSentinel := func(ctx context.Context, c *RedisConn) Sentinel {
+		return c.ReadSentinel(ctx, p.deployment.Spec.Sentinel, p.opts)
+	}
+
 	r := &Redis{At: time.Now()}
 	for len(r.Sentinels) < len(p.sentinelAddrs) {
-		for _, s := range readEach(ctx, p.sentinelAddrs[len(r.Sentinels):], p.readSentinel) {
+		for _, s := range readEach(ctx, p, p.sentinelAddrs[len(r.Sentinels):], readSentinel) {
 			r.Sentinels = append(r.Sentinels, s)
 			p.followSentinel(s)
 		}
 	}
 	for len(r.Servers) < len(p.addrs) {
-		servers := readEach(ctx, p.addrs[len(r.Servers):], p.readServer)
+		servers := readEach(ctx, p, p.addrs[len(r.Servers):], readServer)
 		r.Servers = append(r.Servers, servers...)
 		for _, s := range servers {
 			p.followServer(s)
@@ -151,37 +163,17 @@ func (p *RedisProbe) Read(ctx context.Context) *Redis {
 }
 
 // readEach calls read concurrently for all addresses.
-func readEach[T any](ctx context.Context, addrs []string, read func(context.Context, string) T) []T {
+func readEach[T any](ctx context.Context, p *RedisProbe, addrs []string, read func(context.Context, *RedisConn) T) []T {
+	ctx, cancel := context.WithTimeout(ctx, p.opts.Timeout)
+	defer cancel()
+
 	results := make([]T, len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
-		wg.Go(func() { results[i] = read(ctx, addr) })
+		wg.Go(func() { results[i] = read(ctx, p.conns[addr]) })
 	}
 	wg.Wait()
 	return results
-}
-
-func (p *RedisProbe) readServer(ctx context.Context, addr string) (s *RedisServer) {
-	c := p.conns[addr]
-	err := c.use(ctx, p.opts.Timeout, func() (err error) {
-		s, err = readServer(c, p.opts, p.deployment.IsCluster())
-		return err
-	})
-	if err != nil {
-		return &RedisServer{Addr: addr, Err: err}
-	}
-	return s
-}
-
-func (p *RedisProbe) readSentinel(ctx context.Context, addr string) (s Sentinel) {
-	c := p.conns[addr]
-	err := c.use(ctx, p.opts.Timeout, func() (err error) {
-		s, err = readSentinel(c, p.deployment.Spec.Sentinel)
-		return err
-	})
-	s.Addr = addr
-	s.Err = cmp.Or(err, s.Err)
-	return s
 }
 
 // followSentinel adds the servers that a Sentinel knows, and its live peers.

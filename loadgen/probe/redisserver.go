@@ -78,7 +78,9 @@ type RedisServer struct {
 	EvictionPolicy   string
 
 	Cluster *ClusterView     // nil unless the server is in cluster mode
-	Config  serverinfo.Table // those of RedisOptions.Config that the server reveals
+	Config  serverinfo.Table // those of RedisOptions.Config that the server reveals, without passwords
+	// PeerLogin is the login that the server uses as a replica. It needs the settings masteruser and masterauth.
+	PeerLogin Login
 
 	Info      serverinfo.Table // all fields of INFO; empty if InfoErr is set
 	InfoErr   error            // the error with which the server has rejected INFO
@@ -183,12 +185,4 @@ func (s *RedisServer) Keys() Count {
 
 // CommandStats returns the statistics of each command that has been called, by its name in lower case, such as "set" or
 // "client|list". It needs RedisOptions.CommandStats, and is empty if the server reports none.
-func (s *RedisServer) CommandStats() map[string]serverinfo.Table {
-	stats := map[string]serverinfo.Table{}
-	for field := range s.Info {
-		if name, ok := strings.CutPrefix(field, "cmdstat_"); ok {
-			stats[name] = s.Info.Subtable(field)
-		}
-	}
-	return stats
-}
+func (s *RedisServer) CommandStats() map[string]serverinfo.Table { return s.Info.CommandStats() }

@@ -2,6 +2,7 @@ package probe
 
 import (
 	"cmp"
+	"context"
 	"net"
 	"slices"
 	"strings"
@@ -21,6 +22,9 @@ type Sentinel struct {
 	Primary         Instance
 	Replicas, Peers []Instance
 	InTilt          bool // the Sentinel distrusts its clock, and takes no action
+
+	Config    serverinfo.Table // the settings for all primaries, without passwords; it needs any RedisOptions.Config
+	PeerLogin Login            // its login at other Sentinels, if it has sentinel-pass
 }
 
 // Instance is a Sentinel's description of a primary, a replica or another Sentinel.
@@ -51,11 +55,30 @@ func parseInstances(reply redis.Reply) (list []Instance) {
 	return list
 }
 
-// readSentinel reads what a Sentinel knows about the named primary. The error is a failure of the connection.
-func readSentinel(c *redisConn, name string) (s Sentinel, _ error) {
+// ReadSentinel takes a snapshot of a Sentinel's knowledge about the named primary. ctx must limit the time.
+func (c *RedisConn) ReadSentinel(ctx context.Context, name string, opts RedisOptions) (s Sentinel) {
+	err := c.use(ctx, func() (err error) {
+		if s, err = c.readSentinel(name); err != nil || len(opts.Config) == 0 {
+			return err
+		}
+		replies, err := c.Request([]string{"SENTINEL", "CONFIG", "GET", "*"}) // since Redis 6.2
+		s.Config, s.PeerLogin = parseConfig(replies, "sentinel-user", "sentinel-pass")
+		return err
+	})
+
+	// Without sentinel-pass, a Sentinel sends its own requirepass, which it does not reveal.
+	if s.PeerLogin.Password == NoPassword {
+		s.PeerLogin = Login{}
+	}
+	s.Addr = c.addr
+	s.Err = cmp.Or(err, s.Err)
+	return s
+}
+
+func (c *RedisConn) readSentinel(name string) (s Sentinel, _ error) {
 	// The user that Sentinel's documentation recommends for clients may not run INFO. TILT ends after 30 seconds,
 	// so it is not essential. MYID needs Redis 6.2.
-	replies, err := c.request(
+	replies, err := c.Request(
 		[]string{"SENTINEL", "GET-MASTER-ADDR-BY-NAME", name},
 		[]string{"SENTINEL", "MASTER", name},
 		[]string{"SENTINEL", "REPLICAS", name},

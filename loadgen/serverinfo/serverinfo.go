@@ -49,6 +49,17 @@ func (t Table) Databases() map[int]Table {
 	return databases
 }
 
+// CommandStats returns the lines of INFO such as "cmdstat_set:calls=5", by the name of the command in lower case.
+func (t Table) CommandStats() map[string]Table {
+	stats := map[string]Table{}
+	for field := range t {
+		if name, ok := strings.CutPrefix(field, "cmdstat_"); ok {
+			stats[name] = t.Subtable(field)
+		}
+	}
+	return stats
+}
+
 // Int returns a value, and whether it exists and is an integer.
 func (t Table) Int(name string) (int64, bool) {
 	n, err := strconv.ParseInt(t[name], 10, 64)

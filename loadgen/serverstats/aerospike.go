@@ -2,40 +2,30 @@ package serverstats
 
 import (
 	"maps"
-	"strconv"
 	"strings"
 	"time"
 
+	"headroom/loadgen/probe"
 	"headroom/loadgen/result"
 )
 
 // aerospikeCPUPeriod is the period in which Aerospike replaces process_cpu_pct with the mean of the period that just ended.
 const aerospikeCPUPeriod = 10 * time.Second
 
-// AerospikeCommands returns the info commands whose responses AerospikeReading needs.
-func AerospikeCommands(namespace string) []string {
-	return []string{"build", "edition", "node", "statistics", "namespace/" + namespace, "get-config:context=network"}
-}
-
-// ParseAerospikeInfo reads a response of the form "a=1;b=2".
-func ParseAerospikeInfo(text string) Table { return ParseTable(text, ";", "=") }
-
-// AerospikeReading interprets a node's responses to AerospikeCommands.
-func AerospikeReading(responses map[string]string, namespace string, limits Limits) *Reading {
-	stats := ParseAerospikeInfo(responses["statistics"])
-	ns := ParseAerospikeInfo(responses["namespace/"+namespace])
+// aerospikeReading interprets the snapshot of a node.
+func aerospikeReading(node *probe.Aerospike, limits Limits) *Reading {
+	stats, ns := node.Stats, node.Namespace
 	r := newReading(result.ProductAerospike, maps.Clone(stats))
 	for key, value := range ns {
 		r.Raw["namespace."+key] = value
 	}
 
-	r.Server.Version = strings.TrimSpace(responses["build"] + " " + responses["edition"])
+	r.Server.Version = strings.TrimSpace(node.Build + " " + node.Edition)
 	r.Server.Cores = limits.Cores
-	r.Server.Settings = ns.selectKeys("replication-factor", "effective_replication_factor", "strong-consistency", "write-commit-level-override",
+	r.Server.Settings = ns.Select("replication-factor", "effective_replication_factor", "strong-consistency", "write-commit-level-override",
 		"rack-id", "storage-engine", "storage-engine.commit-to-device", "default-ttl", "storage-engine.evict-used-pct")
-	network := ParseAerospikeInfo(responses["get-config:context=network"])
-	maps.Copy(r.Server.Settings, network.selectKeys("heartbeat.interval", "heartbeat.timeout"))
-	r.Instance = responses["node"]
+	maps.Copy(r.Server.Settings, node.Network.Select("heartbeat.interval", "heartbeat.timeout"))
+	r.Instance = node.NodeID
 
 	g := &r.Gauges
 	g.ViewKey = stats["cluster_key"]
@@ -65,5 +55,3 @@ func AerospikeReading(responses map[string]string, namespace string, limits Limi
 	r.markNotMeasured(true, "client traffic and network utilization: Aerospike reports only the traffic between its nodes")
 	return r.markMissingStats(limits)
 }
-
-func formatNumber(v float64) string { return strconv.FormatFloat(v, 'f', -1, 64) }

@@ -1,7 +1,6 @@
 package serverstats
 
 import (
-	"encoding/json"
 	"strconv"
 	"strings"
 
@@ -10,12 +9,7 @@ import (
 )
 
 // HeadroomServer describes a Headroom node and one of its namespaces, from the node's status.
-func HeadroomServer(statusJSON []byte, namespace string, limits Limits) (result.Server, error) {
-	var s status.Status
-	if err := json.Unmarshal(statusJSON, &s); err != nil {
-		return result.Server{}, err
-	}
-
+func HeadroomServer(s *status.Status, namespace string, limits Limits) result.Server {
 	r := newReading(result.ProductHeadroom, nil)
 	r.Server.Name = s.Node
 	r.Server.Addr = s.Addr
@@ -44,5 +38,5 @@ func HeadroomServer(statusJSON []byte, namespace string, limits Limits) (result.
 	}
 
 	r.markNotMeasured(limits.LinkBitsPerSec == 0 && s.Network.BitsPerS == 0 && s.Network.Interface != "lo", NoLinkSpeedText)
-	return r.Server, nil
+	return r.Server
 }

@@ -3,24 +3,23 @@ package serverstats
 import (
 	"maps"
 
+	"headroom/loadgen/probe"
 	"headroom/loadgen/result"
 )
 
-// MemcachedReading interprets the responses of the server at addr to "stats" and "stats settings".
-func MemcachedReading(addr string, stats, settings Table, limits Limits) *Reading {
+// memcachedReading interprets the snapshot of the server at addr.
+func memcachedReading(addr string, server *probe.Memcached, limits Limits) *Reading {
+	stats := server.Stats
 	r := newReading(result.ProductMemcached, stats)
 	r.Server.Version = stats["version"]
 	r.Server.Cores = max(0, stats.Number("threads"))
 	if limits.Cores > 0 {
 		r.Server.Cores = min(r.Server.Cores, limits.Cores)
 	}
-	r.Server.Settings = stats.selectKeys("threads", "limit_maxbytes")
-	maps.Copy(r.Server.Settings, settings.selectKeys("evictions", "item_size_max", "maxconns"))
+	r.Server.Settings = stats.Select("threads", "limit_maxbytes")
+	maps.Copy(r.Server.Settings, server.Settings.Select("evictions", "item_size_max", "maxconns"))
 	r.Server.Settings["replication"] = "none"
-
-	// All containers have the same pid, so the address and the start time are needed too.
-	// memcached computes "time" as its start time plus its uptime, so the difference is exact.
-	r.Instance = shortHash(addr, stats["pid"], formatNumber(stats.Number("time")-stats.Number("uptime")))
+	r.Instance = shortHash(addr, server.Instance)
 
 	r.CPUSec = stats.Number("rusage_user", "rusage_system")
 	r.BusySec = r.CPUSec

@@ -12,7 +12,6 @@ import (
 	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/aerospike"
 )
 
 const (
@@ -35,7 +34,7 @@ type Config struct {
 // Monitor polls every server of a Redis, memcached or Aerospike target once a second.
 type Monitor struct {
 	cfg        Config
-	openSource func(addr string) statsSource
+	openSource func(addr string) source
 	cancel     context.CancelFunc
 	wg         sync.WaitGroup
 
@@ -69,28 +68,17 @@ func (s *serverState) cpuSince(now time.Time, r *Reading) time.Time {
 
 // Start starts polling; Close stops it. It returns nil for other kinds of target.
 func Start(cfg Config) *Monitor {
-	m := &Monitor{cfg: cfg, servers: map[string]*serverState{}}
-	var list func() []string
-	switch t := cfg.Target.(type) {
-	case *aerospike.Target:
-		list = t.Servers
-		m.openSource = func(addr string) statsSource {
-			return &aerospikeSource{target: t, addr: addr, namespace: cfg.Spec.Namespace, limits: cfg.Limits}
-		}
-	case stream.QueryableTarget:
-		list = t.Servers
-		m.openSource = func(addr string) statsSource {
-			return &consoleSource{target: t, addr: addr, product: cfg.Spec.Scheme, limits: cfg.Limits}
-		}
-	default:
+	servers, ok := cfg.Target.(interface{ Servers() []string }) // Aerospike, or a stream.QueryableTarget
+	if !ok {
 		return nil
 	}
 
+	m := &Monitor{cfg: cfg, openSource: cfg.newSource, servers: map[string]*serverState{}}
 	ctx, cancel := context.WithCancel(context.Background())
 	m.cancel = cancel
 	m.wg.Go(func() {
 		runEverySecond(ctx, func() bool {
-			m.startPolling(ctx, list())
+			m.startPolling(ctx, servers.Servers())
 			return true
 		})
 	})

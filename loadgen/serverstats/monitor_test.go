@@ -16,7 +16,7 @@ func TestTheCPUPeriodOfAerospikeNeverBeganEarlierThanReported(t *testing.T) {
 		var s serverState
 		for elapsed := time.Duration(0); elapsed < 50*time.Second; elapsed += time.Second {
 			period := (elapsed + offset) / (10 * time.Second)
-			r := AerospikeReading(map[string]string{"statistics": fmt.Sprint("process_cpu_pct=", usage[period])}, "n", Limits{})
+			r := readAerospike(map[string]string{"statistics": fmt.Sprint("process_cpu_pct=", usage[period])}, "n", Limits{})
 			now, began := start.Add(elapsed), start.Add((period-1)*10*time.Second-offset)
 			slack := 10 * time.Second
 			if period > 0 && usage[period] != usage[period-1] { // the change shows when the period ended
@@ -28,7 +28,7 @@ func TestTheCPUPeriodOfAerospikeNeverBeganEarlierThanReported(t *testing.T) {
 			s.lastReading, s.lastReadingAt = r, now
 		}
 	}
-	if since := new(serverState).cpuSince(start, RedisReading(nil, nil, "", Limits{})); !since.IsZero() {
+	if since := new(serverState).cpuSince(start, readRedis(nil, nil, "", Limits{})); !since.IsZero() {
 		t.Errorf("a server with CPU counters has a period since %v", since)
 	}
 }

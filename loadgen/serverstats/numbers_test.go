@@ -2,6 +2,7 @@ package serverstats
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -11,7 +12,9 @@ import (
 
 	"headroom/hack/virtualtime"
 	"headroom/loadgen/result"
+	"headroom/loadgen/serverinfo"
 	"headroom/loadgen/target"
+	"headroom/node/status"
 	"headroom/workloads/expect"
 )
 
@@ -26,7 +29,7 @@ func gaps(s result.Server) (subjects []string) {
 
 func TestMemcachedContainersAreDifferentInstances(t *testing.T) {
 	instance := func(addr, now, uptime string) string {
-		return MemcachedReading(addr, Table{"pid": "1", "time": now, "uptime": uptime}, nil, Limits{}).Instance
+		return readMemcached(addr, serverinfo.Table{"pid": "1", "time": now, "uptime": uptime}, nil, Limits{}).Instance
 	}
 	first := instance("a:1", "100", "10")
 	expect.Equal(t, "a later reading is of the same instance", instance("a:1", "104", "14") == first, true)
@@ -37,7 +40,7 @@ func TestMemcachedContainersAreDifferentInstances(t *testing.T) {
 func TestMemcachedCountersBecomeRates(t *testing.T) {
 	limits := Limits{Cores: 2, LinkBitsPerSec: 16_000}
 	read := func(text string) *Reading {
-		return MemcachedReading("a:1", ParseAerospikeInfo("pid=1;version=1.6;threads=4;bytes=700;evictions=9;"+text), Table{"maxconns": "50"}, limits)
+		return readMemcached("a:1", serverinfo.ParseAerospike("pid=1;version=1.6;threads=4;bytes=700;evictions=9;"+text), serverinfo.Table{"maxconns": "50"}, limits)
 	}
 	before := read("time=100;uptime=10;rusage_user=0;rusage_system=0;bytes_read=0;bytes_written=300")
 	r := read("time=104;uptime=14;rusage_user=2;rusage_system=1;bytes_read=2000;bytes_written=900")
@@ -58,17 +61,17 @@ func TestMemcachedCountersBecomeRates(t *testing.T) {
 		map[string]string{"threads": "4", "maxconns": "50", "replication": "none"}, []string{"resident memory"},
 		[]string{"resident memory"}})
 	for limit, want := range map[float64]float64{0: 4, 0.5: 0.5, 8: 4} {
-		expect.DeepEqual(t, "cores", MemcachedReading("a:1", Table{"threads": "4"}, nil, Limits{Cores: limit}).Server.Cores, want)
+		expect.DeepEqual(t, "cores", readMemcached("a:1", serverinfo.Table{"threads": "4"}, nil, Limits{Cores: limit}).Server.Cores, want)
 	}
-	unknown := MemcachedReading("a:1", nil, nil, Limits{})
+	unknown := readMemcached("a:1", nil, nil, Limits{})
 	expect.DeepEqual(t, "nothing reported", []any{unknown.Server.Cores, gaps(unknown.Server)},
 		[]any{0.0, []string{"resident memory", "CPU", "evictions", "network utilization"}})
 }
 
 func TestRedisInfoIsInterpreted(t *testing.T) {
-	info := ParseAerospikeInfo("redis_version=7.2;valkey_version=8.1;role=master;used_cpu_sys=2;used_cpu_user=3;used_memory=600;" +
+	info := serverinfo.ParseAerospike("redis_version=7.2;valkey_version=8.1;role=master;used_cpu_sys=2;used_cpu_user=3;used_memory=600;" +
 		"used_memory_rss=800;evicted_keys=0;total_net_input_bytes=10;total_net_output_bytes=20")
-	r := RedisReading(info, Table{"save": "60 1"}, "", Limits{Cores: 0.5, LinkBitsPerSec: 1})
+	r := readRedis(info, serverinfo.Table{"save": "60 1"}, "", Limits{Cores: 0.5, LinkBitsPerSec: 1})
 	expect.DeepEqual(t, "server", r.Server, result.Server{Product: "valkey", Version: "8.1", Cores: 0.5,
 		Settings: map[string]string{"role": "master", "save": "60 1"}})
 	s := r.Sample(nil, 0, Limits{})
@@ -78,15 +81,17 @@ func TestRedisInfoIsInterpreted(t *testing.T) {
 	for text, want := range map[string]bool{"600 noeviction": true, "601 noeviction": false, "0 noeviction": false,
 		"500 allkeys-lru": false} {
 		info["maxmemory"], info["maxmemory_policy"], _ = strings.Cut(text, " ")
-		expect.DeepEqual(t, "writes stop at "+text, RedisReading(info, nil, "", Limits{}).Gauges.StopWrites, want)
+		expect.DeepEqual(t, "writes stop at "+text, readRedis(info, nil, "", Limits{}).Gauges.StopWrites, want)
 	}
 	info["role"], info["valkey_version"] = "slave", ""
-	replica := RedisReading(info, nil, "", Limits{})
+	replica := readRedis(info, nil, "", Limits{})
 	expect.DeepEqual(t, "replica", []any{replica.Server.Product, replica.Server.Version, replica.Server.Cores, gaps(replica.Server),
 		replica.Gauges.ViewKey != s.ViewKey},
 		[]any{"redis", "7.2", 1.0, []string{"persistence settings", "network utilization"}, true})
 
-	cluster := func(nodes string) result.NodeSample { return RedisReading(info, nil, nodes, Limits{}).Gauges }
+	cluster := func(nodes string) result.NodeSample {
+		return readRedis(info, nil, strings.ReplaceAll(nodes, "\n", " - 0 0 1 connected\n"), Limits{}).Gauges
+	}
 	view := cluster("a h:1@2 master\nb h:3@4 slave\nc h:5@6 handshake\nd :0@0 noaddr\nshort line\n")
 	expect.DeepEqual(t, "members", view.Members, 2)
 	expect.DeepEqual(t, "another order keeps the view", cluster("b h:3@4 slave\na h:1@2 master\n").ViewKey, view.ViewKey)
@@ -95,7 +100,7 @@ func TestRedisInfoIsInterpreted(t *testing.T) {
 
 func TestAerospikeRatesAreIntegrated(t *testing.T) {
 	read := func() *Reading {
-		return AerospikeReading(map[string]string{"node": "A", "get-config:context=network": "heartbeat.timeout=10",
+		return readAerospike(map[string]string{"node": "A", "get-config:context=network": "heartbeat.timeout=10",
 			"namespace/n": "memory_used_bytes=70;evicted_objects=5;stop_writes=true;migrate_tx_partitions_remaining=6;" +
 				"unavailable_partitions=3;dead_partitions=4",
 			"statistics": "process_cpu_pct=30;" +
@@ -114,29 +119,26 @@ func TestAerospikeRatesAreIntegrated(t *testing.T) {
 }
 
 func TestAHeadroomStatusDescribesOneNamespace(t *testing.T) {
-	f := func(status, namespace string, limits Limits) result.Server {
+	f := func(text, namespace string, limits Limits) result.Server {
 		t.Helper()
-		s, err := HeadroomServer([]byte(status), namespace, limits)
-		if err != nil {
+		var s status.Status
+		if err := json.Unmarshal([]byte(text), &s); err != nil {
 			t.Fatal(err)
 		}
-		return s
+		return HeadroomServer(&s, namespace, limits)
 	}
-	const status = `{"node":"n1","addr":"h:1","network":{"bits_per_s":1000},
+	const node = `{"node":"n1","addr":"h:1","network":{"bits_per_s":1000},
 		"process":{"version":"0.4","cpu_model":"m","cpu_id":"i","gomaxprocs":4,"cores":1.5,"cpu_s":0},
 		"namespaces":[{"name":"a","mode":"ap","commit":"all","rf":2},{"name":"b","mode":"strong","commit":"master","rf":3}],
 		"devices":[{"path":"memory:a"},{"path":"/d1","class":"nvme"},{"path":"/d2","class":"hdd"}]}`
 	want := result.Server{Name: "n1", Addr: "h:1", Product: "headroom", Version: "0.4", Cores: 1.5, CPUModel: "m", CPUID: "i",
 		Settings: map[string]string{"replication-factor": "2", "commit": "all", "consistency": "available", "device": "dram"}}
-	expect.DeepEqual(t, "in memory", f(status, "a", Limits{}), want)
+	expect.DeepEqual(t, "in memory", f(node, "a", Limits{}), want)
 	want.Settings = map[string]string{"replication-factor": "3", "commit": "master", "consistency": "strong", "device": "file, class nvme"}
-	expect.DeepEqual(t, "on a device", f(status, "b", Limits{}), want)
+	expect.DeepEqual(t, "on a device", f(node, "b", Limits{}), want)
 	expect.DeepEqual(t, "an empty status", gaps(f("{}", "a", Limits{})), []string{"network utilization"})
 	expect.DeepEqual(t, "a given link speed", len(gaps(f("{}", "a", Limits{LinkBitsPerSec: 1}))), 0)
 	expect.DeepEqual(t, "loopback", len(gaps(f(`{"network":{"interface":"lo"}}`, "a", Limits{}))), 0)
-	if _, err := HeadroomServer([]byte("{"), "a", Limits{}); err == nil {
-		t.Error("a truncated status was accepted")
-	}
 }
 
 // scripted is a source whose n-th response, counted from 1, is respond(n).
@@ -150,8 +152,6 @@ func (s *scripted) read(context.Context) (*Reading, error) {
 	return s.respond(s.n)
 }
 
-func (*scripted) close() {}
-
 func TestAMonitorSamplesEachServerOnceASecond(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		sources := map[string]*scripted{
@@ -159,7 +159,7 @@ func TestAMonitorSamplesEachServerOnceASecond(t *testing.T) {
 				if n == 3 {
 					return nil, errors.New("timeout")
 				}
-				r := RedisReading(Table{"run_id": "a", "used_cpu_sys": "0", "used_cpu_user": fmt.Sprint(float64(n*n) / 16)}, nil, "", Limits{})
+				r := readRedis(serverinfo.Table{"run_id": "a", "used_cpu_sys": "0", "used_cpu_user": fmt.Sprint(float64(n*n) / 16)}, nil, "", Limits{})
 				r.Peers = []string{"alias:1", "denied:1", "silent:1"}
 				return r, nil
 			}},
@@ -174,7 +174,7 @@ func TestAMonitorSamplesEachServerOnceASecond(t *testing.T) {
 		start := time.Now()
 		ctx, cancel := context.WithCancel(t.Context())
 		m := &Monitor{servers: map[string]*serverState{}, cancel: cancel,
-			openSource: func(addr string) statsSource { return sources[addr] },
+			openSource: func(addr string) source { return source{read: sources[addr].read, close: func() {}} },
 			cfg: Config{Spec: &target.Spec{Scheme: "redis"}, OnSample: func(at, _ time.Time, name string, s result.NodeSample) {
 				samples = append(samples, fmt.Sprint(at.Sub(start), " ", name, " ", s.Up, s.CPUPct))
 			}}}

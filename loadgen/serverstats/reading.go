@@ -1,6 +1,5 @@
-// Package serverstats reads the statistics that servers keep about themselves: Headroom's
-// status, Redis INFO, memcached stats and Aerospike info. It turns them into the server
-// descriptions and node samples of a run folder. It sends only read-only commands.
+// Package serverstats polls the servers of a run through package probe, and turns the snapshots into the
+// server descriptions and node samples of a run folder.
 //
 // A statistic that a server does not report is negative, never zero.
 //
@@ -8,46 +7,11 @@
 package serverstats
 
 import (
-	"math"
-	"strconv"
 	"time"
 
-	"headroom/loadgen/redisinfo"
 	"headroom/loadgen/result"
+	"headroom/loadgen/serverinfo"
 )
-
-// Table holds a server's statistics under the server's own names.
-type Table map[string]string
-
-// ParseTable reads pairs such as "a=1;b=2", given the separators between pairs and between
-// key and value. Parts without a value are skipped.
-func ParseTable(text, between, within string) Table {
-	return Table(redisinfo.Split(text, between, within))
-}
-
-// Number returns the sum of the given statistics, or -1 if any is missing or not a
-// non-negative number.
-func (t Table) Number(keys ...string) (sum float64) {
-	for _, key := range keys {
-		v, err := strconv.ParseFloat(t[key], 64)
-		if err != nil || !(v >= 0) || v > math.MaxInt64/4 {
-			return -1
-		}
-		sum += v
-	}
-	return sum
-}
-
-// selectKeys returns the entries of t that have one of the given keys.
-func (t Table) selectKeys(keys ...string) map[string]string {
-	picked := map[string]string{}
-	for _, key := range keys {
-		if value, ok := t[key]; ok {
-			picked[key] = value
-		}
-	}
-	return picked
-}
 
 // Reading is one response of a server, in terms that all products share.
 type Reading struct {
@@ -60,7 +24,7 @@ type Reading struct {
 	// BusySec is the CPU time of the threads that Server.Cores limits.
 	BusySec float64
 	Peers   []string // addresses of the other servers of its cluster
-	Raw     Table
+	Raw     serverinfo.Table
 
 	// netRates are the bytes per second received from and sent to other nodes, if the server
 	// reports no counters. Sample integrates them.
@@ -77,7 +41,7 @@ type Limits struct {
 	LinkBitsPerSec int64
 }
 
-func newReading(product string, raw Table) *Reading {
+func newReading(product string, raw serverinfo.Table) *Reading {
 	return &Reading{
 		Server:      result.Server{Product: product},
 		Gauges:      result.UnknownSample(),
@@ -142,11 +106,3 @@ func (r *Reading) markMissingStats(limits Limits) *Reading {
 
 // NoLinkSpeedText is the entry of Server.NotMeasured for a link of unknown speed.
 const NoLinkSpeedText = result.NoLinkSpeedPrefix + ": the link speed is unknown (give --link-speed)"
-
-// Sum adds up statistics. Those that the server does not report count as zero.
-func (t Table) Sum(keys ...string) (total float64) {
-	for _, key := range keys {
-		total += max(t.Number(key), 0)
-	}
-	return total
-}

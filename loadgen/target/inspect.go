@@ -3,7 +3,6 @@ package target
 import (
 	"context"
 	"fmt"
-	"strconv"
 )
 
 // Inspector is a Target that can report how much data it holds and how much more fits.
@@ -62,19 +61,6 @@ func (d DataToAdd) Bytes(cost func(value int) int) float64 {
 		sum += float64(cost(size + d.Fields*fieldOverhead))
 	}
 	return d.Records * sum / float64(max(1, len(d.Sizes)))
-}
-
-// Statistics are a server's counters by name.
-type Statistics map[string]string
-
-// Number returns the first of the named counters that exists, or zero.
-func (s Statistics) Number(names ...string) int64 {
-	for _, name := range names {
-		if n, err := strconv.ParseInt(s[name], 10, 64); err == nil {
-			return n
-		}
-	}
-	return 0
 }
 
 // CounterBinSize bounds the bin that the first increment adds to a record.

@@ -45,9 +45,6 @@ func (n *node) status(ctx context.Context) (*Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.CheckRelease(); err != nil {
-		return nil, err
-	}
 
 	if n.host != nil && s.CommittedMS != 0 {
 		s.CommittedMS -= n.host.Clock().Offset.Round(time.Millisecond).Milliseconds()

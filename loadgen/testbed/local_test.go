@@ -16,6 +16,7 @@ import (
 
 	"headroom/loadgen/host"
 	"headroom/loadgen/result"
+	"headroom/node/status"
 )
 
 // TestMain lets the test binary play headroom-node: a process that serves
@@ -266,15 +267,17 @@ func TestFaultsParse(t *testing.T) {
 // twoRemotes answers for two nodes; the first is known by a second address.
 type twoRemotes struct{}
 
-func (twoRemotes) FetchStatus(_ context.Context, addr string) ([]byte, error) {
+func (twoRemotes) FetchStatus(_ context.Context, addr string) (*status.Status, []byte, error) {
 	name := map[string]string{"seed:1": "node1", "a:1": "node1", "b:1": "node2"}[addr]
 	if name == "" {
-		return nil, fmt.Errorf("nobody at %s", addr)
+		return nil, nil, fmt.Errorf("nobody at %s", addr)
 	}
-	return []byte(`{"format":"headroom-status/1","node":"` + name + `","view_key":"7.node2.1","state":"serving",
+	text := []byte(`{"format":"headroom-status/1","process":{"version":"0.10.0"},"node":"` + name + `","view_key":"7.node2.1","state":"serving",
 "members":[{"node":"node1","addr":"a:1","up":true},{"node":"node2","addr":"b:1","up":true}],
 "namespaces":[{"name":"default","masters":{"node1":2048,"node2":2048},"copies":{"node1":4096,"node2":4096},"migrations":{}}],
-"devices":[{"path":"/dev/nvme0n1","class":"nvme"}]}`), nil
+"devices":[{"path":"/dev/nvme0n1","class":"nvme"}]}`)
+	s, err := status.Parse(text)
+	return s, text, err
 }
 
 // heard keeps what an observer is told.
@@ -310,8 +313,8 @@ func TestARemoteClusterIsWatchedFromOneSeed(t *testing.T) {
 		t.Fatal("the second node was not found")
 	}
 	w.Close()
-	raw := w.RawStatuses()
-	if len(h.samples) != 2 || h.views != 2 || len(raw) != 2 || !strings.Contains(string(raw["node2"]), "nvme0n1") {
+	raw := w.Statuses()
+	if len(h.samples) != 2 || h.views != 2 || len(raw) != 2 || !strings.Contains(string(raw[1].JSON), "nvme0n1") {
 		t.Errorf("samples %v, %d views, raw answers of %d nodes", h.samples, h.views, len(raw))
 	}
 }

@@ -17,7 +17,7 @@ const (
 type Status struct {
 	status.Status
 
-	raw []byte // the document as received
+	JSON []byte `json:"-"` // the document as received
 	// shards is the state of a Valkey or Redis node, and nil for a Headroom node.
 	shards *shardStatus
 }
@@ -62,4 +62,12 @@ func FetchStatus(ctx context.Context, addr string) (*Status, error) {
 		return nil, err
 	}
 	return parseStatus(body)
+}
+
+func parseStatus(text []byte) (*Status, error) {
+	s, err := status.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	return &Status{Status: *s, JSON: text}, nil
 }

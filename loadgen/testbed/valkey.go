@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"sync"
 
 	"headroom/loadgen/host"
+	"headroom/loadgen/serverinfo"
 	"headroom/loadgen/serverstats"
 )
 
@@ -30,7 +32,7 @@ type valkey struct {
 	shards        [][]*server // the first server of each starts as the primary
 	sentinel      *server     // nil unless Layout.HasSentinel
 	serversByNode map[*node][]*server
-	settings      serverstats.Table // the settings, as a server reports them
+	settings      serverinfo.Table // the settings, as a server reports them
 
 	mu    sync.Mutex // guards views
 	views map[*node]timedView
@@ -228,7 +230,7 @@ func (v *valkey) formCluster(ctx context.Context, c *Cluster) error {
 		left := v.servers()
 		return c.pollUntilReady(ctx, func(ctx context.Context) error {
 			for ; len(left) > 0; left = left[1:] {
-				if _, err := v.runCommandsChecked(ctx, left[0], commands(left[0])...); err != nil {
+				if err := v.runCommands(ctx, left[0], commands(left[0])...); err != nil {
 					return err
 				}
 			}
@@ -267,16 +269,13 @@ func (v *valkey) formCluster(ctx context.Context, c *Cluster) error {
 
 // readIdentities reads the settings, and the id of each server of a cluster.
 func (v *valkey) readIdentities(ctx context.Context, ids map[*server]string) error {
-	keys := slices.Concat([]string{"CONFIG", "GET", syncDelaySetting}, serverstats.RedisConfigKeys, sortedKeys(v.flags))
-	replies, err := v.runCommandsChecked(ctx, v.shards[0][0], keys)
+	first, err := v.readServer(ctx, v.shards[0][0], slices.Concat([]string{syncDelaySetting}, serverstats.RedisConfigKeys, sortedKeys(v.flags))...)
 	if err != nil {
 		return err
 	}
 
-	v.settings = serverstats.Table{"shards": strconv.Itoa(v.Shards), "replication-factor": strconv.Itoa(v.ReplicationFactor)}
-	for pair := range slices.Chunk(replies[0].Words, 2) {
-		v.settings[pair[0]] = pair[len(pair)-1]
-	}
+	v.settings = serverinfo.Table{"shards": strconv.Itoa(v.Shards), "replication-factor": strconv.Itoa(v.ReplicationFactor)}
+	maps.Copy(v.settings, first.Config)
 	if v.Shards == 1 {
 		delete(v.settings, "cluster-node-timeout")
 		delete(v.settings, "cluster-require-full-coverage")
@@ -287,10 +286,11 @@ func (v *valkey) readIdentities(ctx context.Context, ids map[*server]string) err
 	}
 
 	for _, s := range v.servers() {
-		if replies, err = v.runCommandsChecked(ctx, s, []string{"CLUSTER", "MYID"}); err != nil {
+		snapshot, err := v.readServer(ctx, s)
+		if err != nil {
 			return err
 		}
-		ids[s] = replies[0].Text
+		ids[s] = snapshot.Cluster.Nodes[0].ID // it has not met another server yet
 	}
 	return nil
 }
@@ -372,7 +372,7 @@ func (v *valkey) checkReady(ctx context.Context, c *Cluster) error {
 		if len(shard) == 1 {
 			break
 		}
-		if _, err := v.runCommandsChecked(ctx, shard[0], []string{"FLUSHALL"}); err != nil {
+		if err := v.runCommands(ctx, shard[0], []string{"FLUSHALL"}); err != nil {
 			return err
 		}
 	}

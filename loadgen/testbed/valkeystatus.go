@@ -7,78 +7,18 @@ import (
 	"fmt"
 	"hash/fnv"
 	"maps"
-	"net"
 	"slices"
 	"strings"
 	"time"
 
+	"headroom/loadgen/probe"
 	"headroom/loadgen/result"
 	"headroom/loadgen/serverstats"
-	"headroom/loadgen/target/redis"
 	"headroom/node/status"
 )
 
 // stateServing is the Status.State of a node that is ready for requests.
 const stateServing = "serving"
-
-// AgentServices returns the services that the stores need in a host's agent, by name.
-func AgentServices() map[string]any { return map[string]any{"Redis": RedisRelay{}} }
-
-// RedisRelay is a service of a host's agent. It sends commands to the servers on that host,
-// which the controller may be unable to reach.
-type RedisRelay struct{}
-
-// RedisRequest is the argument of RedisRelay.Do.
-type RedisRequest struct {
-	Addr, Password string
-	Commands       [][]string
-}
-
-// RedisReply is a redis.Reply that can be sent between hosts.
-type RedisReply struct {
-	Text, Err string
-	Words     []string
-}
-
-// Do sends the commands and returns the reply to each.
-func (RedisRelay) Do(r RedisRequest, out *[]RedisReply) error {
-	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
-	defer cancel()
-	replies, err := redis.RunCommands(ctx, r.Addr, r.Password, r.Commands...)
-	for _, reply := range replies {
-		x := RedisReply{Text: reply.Text, Words: reply.Words()}
-		if reply.Err != nil {
-			x.Err = reply.Err.Error()
-		}
-		*out = append(*out, x)
-	}
-	return err
-}
-
-func (v *valkey) runCommands(ctx context.Context, s *server, commands ...[]string) (_ []RedisReply, err error) {
-	request := RedisRequest{s.addr, v.password, commands}
-	replies := new([]RedisReply)
-	if on := s.node.host; on != nil {
-		err = on.Call(ctx, "Redis.Do", request, replies)
-	} else {
-		err = RedisRelay{}.Do(request, replies)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", s.name, err)
-	}
-	return *replies, nil
-}
-
-// runCommandsChecked is like runCommands, but also fails if the server rejects a command.
-func (v *valkey) runCommandsChecked(ctx context.Context, s *server, commands ...[]string) ([]RedisReply, error) {
-	replies, err := v.runCommands(ctx, s, commands...)
-	for i, r := range replies {
-		if r.Err != "" {
-			return nil, fmt.Errorf("%s: %s: %s", s.name, strings.Join(commands[i][:min(2, len(commands[i]))], " "), r.Err)
-		}
-	}
-	return replies, err
-}
 
 // role is the state of a server in a view.
 type role byte
@@ -93,63 +33,42 @@ const (
 // rolesByAddr has the role of each server by address, according to one server or the Sentinel.
 type rolesByAddr map[string]role
 
-// parseClusterNodes reads lines of the form "ID IP:PORT@BUS FLAGS PRIMARY PING PONG EPOCH LINK SLOT…".
-// It also reports whether all primaries have different epochs.
-func parseClusterNodes(text string) (_ rolesByAddr, distinct bool) {
+// clusterRoles returns the roles in a node's view, and whether all primaries have different epochs.
+func clusterRoles(nodes []probe.ClusterNode) (_ rolesByAddr, distinct bool) {
 	roles := rolesByAddr{}
-	epochs := map[string]bool{}
+	epochs := map[int64]bool{}
 	distinct = true
-	for line := range strings.Lines(text) {
-		fields := strings.Fields(line)
-		if len(fields) < 8 {
-			continue
-		}
-		addr, _, _ := strings.Cut(fields[1], "@")
-		if at := strings.LastIndexByte(addr, ':'); at >= 0 { // an IPv6 address lacks its brackets
-			addr = net.JoinHostPort(addr[:at], addr[at+1:])
-		}
-
-		switch flags := strings.Split(fields[2], ","); {
-		case slices.Contains(flags, "fail") || slices.Contains(flags, "handshake"):
-		case slices.Contains(flags, "slave"):
-			roles[addr] = roleReplica
-		case len(fields) > 8: // it has slots
-			roles[addr] = rolePrimary
-			epoch := fields[6]
-			distinct = distinct && !epochs[epoch]
-			epochs[epoch] = true
+	for _, n := range nodes {
+		switch {
+		case n.HasFailed || n.IsJoining:
+		case n.IsReplica:
+			roles[n.Addr] = roleReplica
+		case n.HasSlots:
+			roles[n.Addr] = rolePrimary
+			distinct = distinct && !epochs[n.Epoch]
+			epochs[n.Epoch] = true
 		default:
-			roles[addr] = roleSpare
+			roles[n.Addr] = roleSpare
 		}
 	}
 	return roles, distinct
 }
 
-// querySentinel returns the Sentinel's view, and whether it has contacted all servers in it.
-func (v *valkey) querySentinel(ctx context.Context) (_ rolesByAddr, contacted bool, _ error) {
-	replies, err := v.runCommandsChecked(ctx, v.sentinel, []string{"SENTINEL", "MASTER", sentinelName}, []string{"SENTINEL", "REPLICAS", sentinelName})
-	if err != nil {
-		return nil, false, err
-	}
-
-	// The replies list names and values, server after server. "flags" follows the other fields that are needed.
+// sentinelRoles returns the roles in the Sentinel's view, and whether it has contacted all servers in it.
+func sentinelRoles(view *probe.Sentinel) (_ rolesByAddr, contacted bool) {
 	roles := rolesByAddr{}
-	fields := map[string]string{}
 	contacted = true
-	words := slices.Concat(replies[0].Words, replies[1].Words)
-	for i := 1; i < len(words); i++ {
-		fields[words[i-1]] = words[i]
-		if words[i-1] != "flags" || strings.Contains(words[i], "s_down") {
-			continue
-		}
-		contacted = contacted && fields["runid"] != ""
-		addr := net.JoinHostPort(fields["ip"], fields["port"])
-		roles[addr] = roleReplica
-		if strings.Contains(words[i], "master") {
-			roles[addr] = rolePrimary
+	add := func(server probe.Instance, r role) {
+		if !server.IsDown {
+			roles[server.Addr] = r
+			contacted = contacted && server.RunID != ""
 		}
 	}
-	return roles, contacted, nil
+	for _, replica := range view.Replicas {
+		add(replica, roleReplica)
+	}
+	add(view.Primary, rolePrimary)
+	return roles, contacted
 }
 
 // timedView records when a node's current view was first seen. Its key includes the run IDs of the node's
@@ -178,12 +97,13 @@ func (v *valkey) status(ctx context.Context, n *node) (*Status, error) {
 	var views []rolesByAddr
 	var infos []map[string]string
 	for _, server := range v.serversByNode[n] {
-		info, roles, err := v.poll(ctx, server, s)
+		snapshot, roles, err := v.poll(ctx, server, s)
 		if err != nil {
 			return nil, err
 		}
-		s.shards.readings = append(s.shards.readings, serverstats.RedisReading(info, v.settings, "", v.limits))
-		infos = append(infos, info)
+		snapshot.Config = v.settings
+		s.shards.readings = append(s.shards.readings, serverstats.RedisReading(snapshot, v.limits))
+		infos = append(infos, snapshot.Info)
 		views = append(views, roles)
 	}
 
@@ -216,53 +136,50 @@ func (v *valkey) status(ctx context.Context, n *node) (*Status, error) {
 	delete(description.Settings, "role")    // it describes only the node's first server
 	delete(description.Settings, "connected_slaves")
 	s.shards.server = description
-	s.raw, _ = json.MarshalIndent(result.RedisNode{Servers: infos}, "", "  ") // cannot fail for strings
+	s.JSON, _ = json.MarshalIndent(result.RedisNode{Servers: infos}, "", "  ") // cannot fail for strings
 	return s, nil
 }
 
 // poll reads one server's statistics and view, and adds its slots to s.
-func (v *valkey) poll(ctx context.Context, server *server, s *Status) (info serverstats.Table, roles rolesByAddr, err error) {
-	commands := [][]string{{"INFO"}}
-	if v.Shards > 1 {
-		commands = append(commands, []string{"CLUSTER", "NODES"}, []string{"CLUSTER", "INFO"})
-	}
-	replies, err := v.runCommands(ctx, server, commands...)
+func (v *valkey) poll(ctx context.Context, server *server, s *Status) (*probe.RedisServer, rolesByAddr, error) {
+	snapshot, err := v.readServer(ctx, server)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	info = serverstats.ParseRedisInfo(replies[0].Text)
-	roles = rolesByAddr{server.addr: rolePrimary}
-	if v.Shards > 1 {
+	roles := rolesByAddr{server.addr: rolePrimary}
+	if view := snapshot.Cluster; view != nil {
 		var distinct bool
-		roles, distinct = parseClusterNodes(replies[1].Text) // empty while the server is loading
+		roles, distinct = clusterRoles(view.Nodes)
 		s.shards.settled = s.shards.settled && distinct
-		if !strings.Contains(replies[2].Text, "cluster_state:ok") {
+		if view.Info["cluster_state"] != "ok" {
 			s.State = "in a cluster that is down"
 		}
 	} else if v.sentinel != nil {
-		if roles, s.shards.settled, err = v.querySentinel(ctx); err != nil {
+		view, err := callRelay(ctx, v, v.sentinel, "ReadSentinel", RedisRelay{}.ReadSentinel, RedisRequest{})
+		if err != nil {
 			return nil, nil, err
 		}
+		roles, s.shards.settled = sentinelRoles(view)
 	}
 
 	first, last := v.slotRange(server.shard)
 	count := int64(last - first + 1)
-	isPrimary := info["role"] == "master"
+	isPrimary := snapshot.Role == probe.RolePrimary
 	s.shards.totalSlots += count
 	if isPrimary {
 		s.shards.primarySlots += count
 	}
-	if info["master_sync_in_progress"] == "1" {
+	if snapshot.IsSyncing {
 		s.shards.syncingSlots += count
 	}
 
 	disagreesWithView := isPrimary != (roles[server.addr] == rolePrimary)
-	isDetachedReplica := !isPrimary && info["master_link_status"] != "up"
-	if info["loading"] == "1" || disagreesWithView || isDetachedReplica {
+	isDetachedReplica := !isPrimary && !snapshot.IsLinkUp
+	if snapshot.IsLoading || disagreesWithView || isDetachedReplica {
 		s.State = "synchronizing"
 	}
-	return info, roles, nil
+	return snapshot, roles, nil
 }
 
 // applyView sets the members and the view key. A node is a member while any of its servers is.

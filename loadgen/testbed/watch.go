@@ -95,7 +95,6 @@ type nodeState struct {
 	status         *Status   // the response to that request; nil if there was none
 	lastStatus     *Status   // the latest response that was received, to the request sent at lastStatusAt
 	lastStatusAt   time.Time
-	rawStatus      []byte    // the JSON document of lastStatus
 	idlePolls      int       // the number of consecutive responses without migrations
 	idleSince      time.Time // the time of the first of those responses
 	viewKey        string    // the last view key, to detect a new view
@@ -280,7 +279,6 @@ func (w *Watcher) fillSample(state *nodeState, pid int, minInterval time.Duratio
 	previous := state.lastStatus
 	elapsed := out.At.Sub(state.lastStatusAt)
 	state.lastStatus, state.lastStatusAt = s, out.At
-	state.rawStatus = s.raw
 
 	out.ViewKey = s.ViewKey
 	out.Members = len(s.Members)

@@ -30,7 +30,7 @@ func TestARestartDoesNotHideRedundancyThatWasJustRestored(t *testing.T) {
 		w.RecordFault(Kill, []string{"node2"}, killed)
 		for i, n := range left {
 			s, err := parseStatus(fmt.Appendf(nil, `{"format":"headroom-status/1","view_key":"2","view_committed_unix_ms":%d,"state":"serving",
-				"members":[{"node":"node1"}],"namespaces":[{"rf":1,"migrations":{"partitions_left":%d}}]}`, killed.UnixMilli()+500, n))
+				"process":{"version":"0.10.0"},"members":[{"node":"node1"}],"namespaces":[{"rf":1,"migrations":{"partitions_left":%d}}]}`, killed.UnixMilli()+500, n))
 			if err != nil {
 				t.Fatal(err)
 			}

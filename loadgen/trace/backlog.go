@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"headroom/loadgen/redisinfo"
+	"headroom/loadgen/serverinfo"
 	"headroom/workloads/display"
 )
 
@@ -31,11 +31,11 @@ type serverMemory struct {
 
 // parseServerMemory reads the reply to INFO.
 func parseServerMemory(info Reply) serverMemory {
-	fields := redisinfo.Parse(info.Text)
+	fields := serverinfo.ParseRedis(info.Text)
 	number := fields.IntOrZero
 
 	m := serverMemory{limit: number("maxmemory"), clientBytes: number("mem_clients_normal"),
-		evictedKeys: number("evicted_keys"), rejectedWrites: redisinfo.Subfields(fields["errorstat_OOM"]).IntOrZero("count")}
+		evictedKeys: number("evicted_keys"), rejectedWrites: fields.Subtable("errorstat_OOM").IntOrZero("count")}
 	used := number("used_memory") - number("mem_not_counted_for_evict")
 	m.evicts = m.limit > 0 && fields["maxmemory_policy"] != "noeviction"
 	if m.limit == 0 {

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"headroom/loadgen/redisinfo"
+	"headroom/loadgen/serverinfo"
 	"headroom/workloads"
 )
 
@@ -213,7 +213,7 @@ type readCounts struct {
 
 // parseReadCounts reads the reply to INFO stats.
 func parseReadCounts(info Reply) readCounts {
-	fields := redisinfo.Parse(info.Text)
+	fields := serverinfo.ParseRedis(info.Text)
 	hits, hasHits := fields.Int("keyspace_hits")
 	misses, hasMisses := fields.Int("keyspace_misses")
 	return readCounts{hits: hits, misses: misses, known: hasHits && hasMisses}

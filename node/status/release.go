@@ -1,6 +1,8 @@
 package status
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
 
 	"headroom/node/wire"
@@ -13,6 +15,18 @@ func CheckRelease(node, version string) error {
 		return fmt.Errorf("%s: %w", node, err)
 	}
 	return nil
+}
+
+// Parse reads the status that a running node has sent. The error wraps wire.ErrTooOld if the node's release is too old.
+func Parse(text []byte) (*Status, error) {
+	s := new(Status)
+	if err := json.Unmarshal(text, s); err != nil || s.Format != "" && s.Format != "headroom-status/1" {
+		return nil, errors.New("the response is not the status of a Headroom node in the format headroom-status/1")
+	}
+	if err := s.CheckRelease(); err != nil {
+		return nil, err
+	}
+	return s, nil
 }
 
 // CheckRelease applies the function of that name to the node that has reported s.

@@ -121,11 +121,13 @@ const (
 	WritesWouldStop     Fault = "writes-would-stop" // after a failover, because of min-replicas-to-write
 	OpenSlot            Fault = "open-slot"
 	WritableReplica     Fault = "writable-replica"
+	ReplicaDiffers      Fault = "replica-differs" // from its primary, in a login, a limit or a timer
+	SentinelsDiffer     Fault = "sentinels-differ"
 )
 
 var allFaults = []Fault{WritesStopped, Unavailable, ServerDown, Restarted, ReplicaDown, PersistenceFailing, ConnectionsRejected,
 	Loading, Paused, TooFewReplicas, PrimaryDown, RoleChanged, RequestsRejected, NoQuorum, NoCandidate, OpenSlot, WritableReplica,
-	PromotionRejected, WritesWouldStop}
+	PromotionRejected, WritesWouldStop, ReplicaDiffers, SentinelsDiffer}
 
 // Fact describes the fault as a clause.
 func (f Fault) Fact() fact.Fact {

@@ -7,13 +7,13 @@ import (
 	"strings"
 	"testing"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/serverinfo"
 )
 
 func TestACaptureReportsTheEvictionsThatItCauses(t *testing.T) {
 	onEachServer(t, func(t *testing.T, start func() dataServer) {
 		s := start()
-		stat := func(name string) float64 { return serverstats.ParseRedisInfo(s.do("INFO").Text).Number(name) }
+		stat := func(name string) float64 { return serverinfo.ParseRedis(s.do("INFO").Text).Number(name) }
 		write := func(keys int) { // a script's commands are all in the backlog before the server sends any
 			script := fmt.Sprintf(`local v=string.rep('\200',20000) for i=1,%d do redis.call('set','key:'..i,v) end`, keys)
 			if r, err := s.Do([]string{"EVAL", script, "0"}, []string{"GET", "none"}); err != nil || r[0].Err != nil {

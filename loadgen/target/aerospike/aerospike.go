@@ -74,9 +74,8 @@ type Target struct {
 	policy         *as.ClientPolicy
 	namespace      string
 	set            target.KeySpace
-	workersPerLane int                                                // maximum workers per lane, sized to fit the connection pool
-	fetchStats     func(context.Context) ([]map[string]string, error) // returns each node's namespace statistics
-	loadBatchSize  int                                                // records per load batch; zero without batch writes
+	workersPerLane int // maximum workers per lane, sized to fit the connection pool
+	loadBatchSize  int // records per load batch; zero without batch writes
 
 	openConns     func()     // opens a connection to each node; may be nil
 	mu            sync.Mutex // guards all below
@@ -131,9 +130,6 @@ func Dial(ctx context.Context, cfg *target.Spec) (*Target, error) {
 	a.api = func() clientAPI { return a.client.Load() }
 	a.stopRenewal = a.followPassword(cfg.Password, hosts)
 	a.openConns = func() { _, _ = a.client.Load().WarmUp(1) } // the first operation reports any error
-	a.fetchStats = func(ctx context.Context) ([]map[string]string, error) {
-		return namespaceStats(ctx, a.client.Load(), a.namespace)
-	}
 	return a, nil
 }
 

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"math"
 	"strconv"
-	"strings"
 	"time"
 
 	as "github.com/aerospike/aerospike-client-go/v8"
 
+	"headroom/loadgen/probe"
 	"headroom/loadgen/target"
 )
 
@@ -72,40 +72,43 @@ func (t *Target) ServerInfo(ctx context.Context, addr string, commands ...string
 	return nil, fmt.Errorf("aerospike: %s is not in the cluster", addr)
 }
 
+// readNodes takes a snapshot of the namespace on each node.
+func (t *Target) readNodes(ctx context.Context) (nodes []*probe.Aerospike, _ error) {
+	for _, addr := range t.Servers() {
+		node, err := probe.ReadAerospike(ctx, t, addr, t.namespace)
+		if err != nil {
+			return nil, err
+		}
+		nodes = append(nodes, node)
+	}
+	return nodes, nil
+}
+
 // EvictionCount implements target.Evicter.
 func (t *Target) EvictionCount(ctx context.Context) (sum int64, err error) {
-	list, err := t.fetchStats(ctx)
-	for _, table := range list {
-		if text, ok := table["evicted_objects"]; ok {
-			n, err := strconv.ParseInt(text, 10, 64)
-			if err != nil {
-				return sum, err
-			}
-			sum += n
-		}
+	nodes, err := t.readNodes(ctx)
+	for _, node := range nodes {
+		sum += node.Evicted.Value // a node without the namespace evicts nothing
 	}
 	return sum, err
 }
 
 // Inspect implements target.Inspector.
 func (t *Target) Inspect(ctx context.Context) (target.Inspection, error) {
-	tables, err := t.fetchStats(ctx)
-	if err != nil {
-		return target.Inspection{}, err
-	}
-	return inspect(tables, len(t.set.String())), nil
+	nodes, err := t.readNodes(ctx)
+	return inspect(nodes, len(t.set.String())), err
 }
 
 // inspect derives the record count and capacity limits from each node's namespace statistics. It accepts both
 // the statistic names of server 7 and later and those of earlier servers.
-func inspect(tables []map[string]string, setLen int) (in target.Inspection) {
-	for i, table := range tables {
-		s := target.Statistics(table)
+func inspect(nodes []*probe.Aerospike, setLen int) (in target.Inspection) {
+	for i, node := range nodes {
+		s := node.Namespace
 		limitsBefore := len(in.Limits)
-		in.Records += s.Number("master_objects")
+		in.Records += node.MasterObjects.Value
 
 		// Each node stores an equal share of all replicas.
-		share := min(1, float64(max(1, s.Number("effective_replication_factor")))/float64(len(tables)))
+		share := min(1, float64(max(1, s.IntOrZero("effective_replication_factor")))/float64(len(nodes)))
 		indexBytes := func(d target.DataToAdd) int64 { return int64(share * d.Records * indexEntryBytes) }
 		dataBytes := func(d target.DataToAdd) int64 {
 			return int64(share * (d.Counters*target.CounterBinSize + d.Bytes(func(value int) int {
@@ -115,21 +118,21 @@ func inspect(tables []map[string]string, setLen int) (in target.Inspection) {
 
 		add := func(name string, used, total, stopPct, evictPct int64, need func(target.DataToAdd) int64) {
 			if total > 0 {
-				l := target.Limit{Server: fmt.Sprintf("node %d of %d", i+1, len(tables)), Used: used, BytesNeeded: need}
+				l := target.Limit{Server: fmt.Sprintf("node %d of %d", i+1, len(nodes)), Used: used, BytesNeeded: need}
 				in.Limits = append(in.Limits, l.WithThreshold(name, total, float64(stopPct), float64(evictPct)))
 			}
 		}
 
-		stop := s.Number("storage-engine.stop-writes-used-pct", "storage-engine.max-used-pct")
+		stop := s.IntOrZero("storage-engine.stop-writes-used-pct", "storage-engine.max-used-pct")
 		if stop == 0 {
 			stop = 70 // the server's default
 		}
-		add("data storage", s.Number("data_used_bytes", "device_used_bytes"), s.Number("data_total_bytes", "device_total_bytes"), stop,
-			s.Number("storage-engine.evict-used-pct", "high-water-disk-pct"), dataBytes)
-		add("indexes-memory-budget", s.Number("index_used_bytes")+s.Number("set_index_used_bytes")+s.Number("sindex_used_bytes"),
-			s.Number("indexes-memory-budget"), 100, s.Number("evict-indexes-memory-pct"), indexBytes)
-		if stop := s.Number("stop-writes-pct"); stop > 0 {
-			add("memory-size", s.Number("memory_used_bytes"), s.Number("memory-size"), stop, s.Number("high-water-memory-pct"), func(d target.DataToAdd) int64 {
+		add("data storage", s.IntOrZero("data_used_bytes", "device_used_bytes"), s.IntOrZero("data_total_bytes", "device_total_bytes"), stop,
+			s.IntOrZero("storage-engine.evict-used-pct", "high-water-disk-pct"), dataBytes)
+		add("indexes-memory-budget", s.IntOrZero("index_used_bytes")+s.IntOrZero("set_index_used_bytes")+s.IntOrZero("sindex_used_bytes"),
+			s.IntOrZero("indexes-memory-budget"), 100, s.IntOrZero("evict-indexes-memory-pct"), indexBytes)
+		if stop := s.IntOrZero("stop-writes-pct"); stop > 0 {
+			add("memory-size", s.IntOrZero("memory_used_bytes"), s.IntOrZero("memory-size"), stop, s.IntOrZero("high-water-memory-pct"), func(d target.DataToAdd) int64 {
 				if s["storage-engine"] == "memory" || s["storage-engine.data-in-memory"] == "true" {
 					return indexBytes(d) + dataBytes(d)
 				}
@@ -142,31 +145,6 @@ func inspect(tables []map[string]string, setLen int) (in target.Inspection) {
 		}
 	}
 	return in
-}
-
-// namespaceStats returns each node's statistics of a namespace. They are empty if the node does not
-// have the namespace.
-func namespaceStats(ctx context.Context, c *as.Client, namespace string) ([]map[string]string, error) {
-	p := as.NewInfoPolicy()
-	if deadline, ok := ctx.Deadline(); ok {
-		p.Timeout = time.Until(deadline)
-	}
-	name := "namespace/" + namespace
-	var list []map[string]string
-	for _, node := range c.GetNodes() {
-		answer, err := node.RequestInfo(p, name)
-		if err != nil {
-			return nil, wrapError(err)
-		}
-		table := map[string]string{}
-		for pair := range strings.SplitSeq(answer[name], ";") {
-			if key, value, ok := strings.Cut(pair, "="); ok {
-				table[key] = value
-			}
-		}
-		list = append(list, table)
-	}
-	return list, nil
 }
 
 // SampleRequest selects the records that Sample reads.

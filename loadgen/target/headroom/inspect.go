@@ -2,8 +2,6 @@ package headroom
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -26,19 +24,15 @@ func (t *Target) Inspect(ctx context.Context) (in target.Inspection, err error) 
 	}
 	var records, partitions float64
 	for _, m := range t.client.Members() {
-		text, err := t.statusClient.FetchStatus(ctx, m.Addr)
+		s, _, err := t.statusClient.FetchStatus(ctx, m.Addr)
 		if err != nil {
 			return in, err
-		}
-		var s status.Status
-		if err := json.Unmarshal(text, &s); err != nil {
-			return in, fmt.Errorf("status of %s: %w", m.Addr, err)
 		}
 		if i := slices.IndexFunc(s.Namespaces, func(ns status.Namespace) bool { return ns.Name == t.namespace }); i >= 0 {
 			ns := &s.Namespaces[i]
 			records += float64(ns.Records)
 			partitions += float64(ns.Copies[s.Node])
-			addLimits(&s, ns, len(t.set), &in)
+			addLimits(s, ns, len(t.set), &in)
 		}
 	}
 

@@ -50,19 +50,14 @@ func NewDialer(cfg Config) (*transport.Dialer, error) {
 	return transport.NewDialer(transport.DialerConfig{Credentials: creds, Insecure: cfg.Insecure})
 }
 
-// FetchStatus returns the status of the node at addr as a headroom-status/1 JSON document. The error wraps
-// wire.ErrTooOld if the node's release is too old.
-func (s *StatusClient) FetchStatus(ctx context.Context, addr string) ([]byte, error) {
+// FetchStatus returns the status of the node at addr, and its JSON document. See status.Parse for the errors.
+func (s *StatusClient) FetchStatus(ctx context.Context, addr string) (*status.Status, []byte, error) {
 	text, _, _, err := s.command(ctx, addr, statusCommand)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-
-	var doc status.Status
-	if err := json.Unmarshal(text, &doc); err != nil {
-		return nil, fmt.Errorf("status of %s: %w", addr, err)
-	}
-	return text, doc.CheckRelease()
+	parsed, err := status.Parse(text)
+	return parsed, text, err
 }
 
 // command sends an admin command. It returns the response and the times of sending and receiving.

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"headroom/loadgen/internal/stream"
+	"headroom/loadgen/probe"
+	"headroom/loadgen/serverinfo"
 	"headroom/loadgen/target"
 )
 
@@ -27,16 +29,21 @@ func OpenConsoles(ctx context.Context, s *target.Spec) ([]*Console, error) {
 }
 
 // Stats returns a statistics table, such as "items" or "" for the general one.
-func (c *Console) Stats(table string) (map[string]string, error) {
+func (c *Console) Stats(table string) (serverinfo.Table, error) {
 	if err := c.StartQuery(); err != nil {
 		return nil, err
 	}
-	all := map[string]string{}
-	stats := readTextStats
-	if _, ok := c.Codec.(*binaryCodec); ok {
-		stats = readBinaryStats
+	_, isBinary := c.Codec.(*binaryCodec)
+	return readStats(c.RW, isBinary, table)
+}
+
+func readStats(rw *bufio.ReadWriter, isBinary bool, table string) (serverinfo.Table, error) {
+	read := readTextStats
+	if isBinary {
+		read = readBinaryStats
 	}
-	return all, stats(c.RW, table, func(key, value string) { all[key] = value })
+	all := serverinfo.Table{}
+	return all, read(rw, table, func(key, value string) { all[key] = value })
 }
 
 // Dump lists at most n items of a slab class in the form "ITEM key [300 b; 1790000000 s]", with the
@@ -115,15 +122,11 @@ func readTextLines(rw *bufio.ReadWriter, command string, each func(string)) erro
 }
 
 func (p *protocol) EvictionCount(rw *bufio.ReadWriter) (int64, error) {
-	stats := readTextStats
-	all := map[string]string{}
-	if p.isBinary {
-		stats = readBinaryStats
+	stats, err := readStats(rw, p.isBinary, "")
+	if n, ok := stats.Int("evictions"); ok && err == nil {
+		return n, nil
 	}
-	if err := stats(rw, "", func(key, value string) { all[key] = value }); err != nil || all["evictions"] == "" {
-		return 0, errors.Join(errors.New("memcached: stats does not report evictions"), err)
-	}
-	return strconv.ParseInt(all["evictions"], 10, 64)
+	return 0, errors.Join(errors.New("memcached: stats does not report evictions"), err)
 }
 
 const (
@@ -136,19 +139,17 @@ const (
 )
 
 func (*protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in target.Inspection, err error) {
-	c := NewConsole(conn)
-	var general, settings, slabs target.Statistics
-	for table, to := range map[string]*target.Statistics{"": &general, "settings": &settings, "slabs": &slabs} {
-		if *to, err = c.Stats(table); err != nil {
-			return in, err
-		}
+	server, err := probe.ReadMemcached(NewConsole(conn))
+	if err != nil {
+		return in, err
+	}
+	settings, slabs := server.Settings, server.Slabs
+	if server.MaxBytes.Value == 0 || len(slabs) == 0 {
+		return in, errors.New("stats does not report limit_maxbytes and the slabs")
 	}
 
-	l := target.Limit{Server: c.Addr, Name: "memory limit (-m)", Effect: target.Evicts, Max: general.Number("limit_maxbytes"),
-		Used: slabs.Number("total_malloced") - pageSize*general.Number("slab_global_page_pool")}
-	if l.Max == 0 {
-		return in, errors.New("stats does not report limit_maxbytes")
-	}
+	l := target.Limit{Server: conn.Addr, Name: "memory limit (-m)", Effect: target.Evicts, Max: server.MaxBytes.Value,
+		Used: slabs.IntOrZero("total_malloced") - pageSize*server.Stats.IntOrZero("slab_global_page_pool")}
 	if settings["evictions"] == "off" {
 		l.Effect = target.StopsWrites
 	}
@@ -174,23 +175,23 @@ func (*protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in targe
 		// Items use the free chunks first, and then whole new pages. The server numbers its classes from
 		// 1.
 		for class, n := range counts {
-			n = max(0, n-float64(slabs.Number(fmt.Sprintf("%d:free_chunks", class+1))))
+			n = max(0, n-float64(slabs.IntOrZero(fmt.Sprintf("%d:free_chunks", class+1))))
 			need += pageSize * int64(math.Ceil(n/float64(max(1, pageSize/chunks[class]))))
 		}
 		return need
 	}
-	return target.Inspection{Records: general.Number("curr_items"), Limits: []target.Limit{l}}, nil
+	return target.Inspection{Records: server.Items.Value, Limits: []target.Limit{l}}, nil
 }
 
 // slabChunkSizes returns the chunk sizes of a memcached server's slab classes in ascending order.
-func slabChunkSizes(settings target.Statistics) (chunks []int) {
+func slabChunkSizes(settings serverinfo.Table) (chunks []int) {
 	factor, err := strconv.ParseFloat(settings["growth_factor"], 64)
 	if err != nil || !(factor > 1) {
 		factor = 1.25 // the server's default
 	}
 
-	largest := int(max(1024, settings.Number("slab_chunk_max", "item_size_max")))
-	size := 48 + int(max(1, settings.Number("chunk_size"))) // the header of an item, and its smallest contents
+	largest := int(max(1024, settings.IntOrZero("slab_chunk_max", "item_size_max")))
+	size := 48 + int(max(1, settings.IntOrZero("chunk_size"))) // the header of an item, and its smallest contents
 	for len(chunks) < maxSlabClasses-1 && float64(size) < float64(largest)/factor {
 		size = (size + 7) &^ 7 // chunks are aligned to 8 bytes
 		chunks = append(chunks, size)

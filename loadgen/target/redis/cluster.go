@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"headroom/loadgen/internal/stream"
-	"headroom/loadgen/redisinfo"
+	"headroom/loadgen/serverinfo"
 	"headroom/loadgen/target"
 	"headroom/node/timer"
 )
@@ -201,7 +201,7 @@ func (c *cluster) fetchSlots(addr string) error {
 
 		// A node that is cut off from the others never learns of its successor, so the next refresh tries a random node.
 		c.slotMapSource = addr
-		if info, _ := query(rw, "CLUSTER", "INFO"); redisinfo.Parse(info.text)["cluster_state"] == "fail" {
+		if info, _ := query(rw, "CLUSTER", "INFO"); serverinfo.ParseRedis(info.text)["cluster_state"] == "fail" {
 			c.slotMapSource = ""
 		}
 		return nil

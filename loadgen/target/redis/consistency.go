@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"headroom/loadgen/internal/stream"
-	"headroom/loadgen/redisinfo"
+	"headroom/loadgen/serverinfo"
 )
 
 // detectConsistency records the consistency guarantee if the servers are Headroom nodes. Their guarantee
@@ -35,7 +35,7 @@ func queryConsistency(ctx context.Context, t stream.QueryableTarget, addr string
 		return stream.ConsistencyUnstated
 	}
 
-	switch redisinfo.Parse(replies[0].Text)["headroom_strong_consistency"] {
+	switch serverinfo.ParseRedis(replies[0].Text)["headroom_strong_consistency"] {
 	case "0":
 		return stream.ConsistencyWeak
 	case "1":

@@ -1,7 +1,6 @@
 package redis
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"io"
@@ -26,35 +25,6 @@ func NewConsole(c *stream.Conn) *Console { return &Console{Conn: c} }
 // close them all. The context applies only to connecting.
 func OpenConsoles(ctx context.Context, s *target.Spec) ([]*Console, error) {
 	return stream.ConnectAll(ctx, s, target.Driver{Open: discoverServers}, NewConsole)
-}
-
-// OpenRespondingConsoles is like OpenConsoles, but continues if it cannot connect to a server. The map
-// failures holds the error of each such server, by address. The caller must set s.AcceptFailing, because
-// the discovery of the servers otherwise fails first.
-func OpenRespondingConsoles(ctx context.Context, s *target.Spec) (list []*Console, failures map[string]error, err error) {
-	t, err := discoverServers(ctx, s)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer t.Close()
-
-	servers := t.(stream.QueryableTarget)
-	addrs := servers.Servers()
-	conns := make([]*stream.Conn, len(addrs))
-	errs := stream.ForEachAddr(ctx, addrs, func(ctx context.Context, i int) (err error) {
-		conns[i], err = servers.Connect(ctx, addrs[i])
-		return err
-	})
-
-	failures = map[string]error{}
-	for i, addr := range addrs {
-		if errs[i] != nil {
-			failures[addr] = fmt.Errorf("%s: %w", addr, errs[i])
-		} else {
-			list = append(list, NewConsole(conns[i]))
-		}
-	}
-	return list, failures, nil
 }
 
 // Reply is a server's response to one command.
@@ -188,33 +158,8 @@ func (c *Console) Monitor() (io.ReadCloser, error) {
 	}{c.RW, c.Conn}, c.Conn.SetDeadline(time.Time{})
 }
 
-// RunCommands sends commands to one server over a new connection. Unlike OpenConsoles, it also works
-// while the server is loading its data set.
-func RunCommands(ctx context.Context, addr, password string, commands ...[]string) ([]Reply, error) {
-	conn, err := stream.Dial(ctx, []string{addr}, nil)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
-
-	c := NewConsole(&stream.Conn{Conn: conn, Addr: addr, RW: bufio.NewReadWriter(bufio.NewReader(conn), bufio.NewWriter(conn))})
-	replies, err := c.Do([]string{"AUTH", password}) // sent alone: a server limits request sizes before login
-	if err != nil {
-		return nil, err
-	}
-	if replies[0].Err != nil {
-		return nil, replies[0].Err
-	}
-	return c.Do(commands...)
-}
-
 // Connect connects to the server at addr with the credentials of s, which need not list that server. It does
 // not discover other servers. The context applies only to connecting.
 func Connect(ctx context.Context, s *target.Spec, addr string) (*Console, error) {
-	c, err := newServer(specFor(s, addr, ""), true).Connect(ctx, addr)
-	if err != nil {
-		return nil, err
-	}
-	return NewConsole(c), nil
+	return (&Deployment{Spec: s}).Connect(ctx, addr)
 }

@@ -87,10 +87,8 @@ func IsRejection(err error) bool {
 	return errorClass(err) == classErr || errorClass(err) == classUnsupported
 }
 
-// IsDenial reports whether err is a server's reply that it lacks a command, or does not allow it to the user.
-func IsDenial(err error) bool {
-	return errorClass(err) == classNoPerm || IsRejection(err) && target.IsPermanent(err)
-}
+// IsDenial is like IsRejection, but includes the reply that the user may not run the command.
+func IsDenial(err error) bool { return errorClass(err) == classNoPerm || IsRejection(err) }
 
 // MayRecover reports whether err can end without an operator, for example with a restart or a failover.
 func MayRecover(err error) bool {

@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"headroom/loadgen/internal/stream"
-	"headroom/loadgen/redisinfo"
+	"headroom/loadgen/serverinfo"
 	"headroom/loadgen/target"
 )
 
@@ -33,7 +33,7 @@ func (p protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in targ
 		return in, fmt.Errorf("INFO: %w", err)
 	}
 
-	info := redisinfo.Parse(replies[0].Text + "\n" + replies[1].Text)
+	info := serverinfo.ParseRedis(replies[0].Text + "\n" + replies[1].Text)
 	databases := info.Databases()
 	for _, db := range databases {
 		in.Records += db.IntOrZero("keys")
@@ -121,7 +121,7 @@ func (protocol) EvictionCount(rw *bufio.ReadWriter) (int64, error) {
 	if err = errors.Join(err, r.err); err != nil {
 		return 0, err
 	}
-	if n, ok := redisinfo.Parse(r.text).Int("evicted_keys"); ok {
+	if n, ok := serverinfo.ParseRedis(r.text).Int("evicted_keys"); ok {
 		return n, nil
 	}
 	return 0, errors.New("redis: INFO does not report evicted_keys")

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"headroom/loadgen/internal/stream"
-	"headroom/loadgen/redisinfo"
 	"headroom/loadgen/target"
 	"headroom/node/timer"
 )
@@ -132,93 +131,14 @@ func queryPrimaryAddr(rw *bufio.ReadWriter, spec *target.Spec) (string, error) {
 }
 
 // queryPeerSentinels returns the addresses of a Sentinel's live peers, or none if it denies the request.
-func (c *cluster) queryPeerSentinels(rw *bufio.ReadWriter) []string {
+func (c *cluster) queryPeerSentinels(rw *bufio.ReadWriter) (addrs []string) {
 	r, _ := query(rw, "SENTINEL", "SENTINELS", c.Spec.Sentinel)
-	return liveAddrs(instancesOf(r))
-}
-
-// instancesOf returns the fields of each server that a Sentinel lists.
-func instancesOf(r respReply) (list []map[string]string) {
-	for _, instance := range r.elements {
-		list = append(list, instance.fields())
-	}
-	return list
-}
-
-func liveAddrs(instances []map[string]string) (addrs []string) {
-	for _, i := range instances {
-		if !strings.Contains(i["flags"], "s_down") {
-			addrs = append(addrs, net.JoinHostPort(i["ip"], i["port"]))
+	for _, element := range r.elements {
+		if peer := element.fields(); !strings.Contains(peer["flags"], "s_down") {
+			addrs = append(addrs, net.JoinHostPort(peer["ip"], peer["port"]))
 		}
 	}
 	return addrs
-}
-
-// SentinelView is the knowledge of one Sentinel about a primary. The maps hold the fields of its replies.
-type SentinelView struct {
-	Addr string
-	ID   string // empty if the Sentinel does not reveal it
-	Err  error  // why the view could not be read
-	// Primary is nil if the Sentinel does not monitor the primary.
-	Primary         map[string]string
-	Replicas, Peers []map[string]string
-	InTilt          bool // the Sentinel distrusts its clock, and takes no action
-}
-
-// ReadSentinels returns the views of the Sentinels of s, and of all the Sentinels that they know.
-func ReadSentinels(ctx context.Context, s *target.Spec) (views []SentinelView) {
-	c := newCluster(s, &stream.SlotMap{})
-	defer c.Close()
-
-	addrs := slices.Clone(s.Addrs)
-	for len(views) < len(addrs) {
-		pending := addrs[len(views):]
-		read := make([]SentinelView, len(pending))
-		errs := stream.ForEachAddr(ctx, pending, func(ctx context.Context, i int) error {
-			return c.Server(pending[i]).Exchange(ctx, func(rw *bufio.ReadWriter) (err error) {
-				read[i], err = c.querySentinelView(rw)
-				return err
-			})
-		})
-
-		for i, v := range read {
-			v.Addr, v.Err = pending[i], errs[i]
-			views = append(views, v)
-			for _, addr := range liveAddrs(v.Peers) {
-				if len(addrs) < len(s.Addrs)+maxSentinels && !slices.Contains(addrs, addr) {
-					addrs = append(addrs, addr)
-				}
-			}
-		}
-	}
-	return views
-}
-
-func (c *cluster) querySentinelView(rw *bufio.ReadWriter) (v SentinelView, _ error) {
-	if _, err := querySentinel(rw, c.Spec); errors.Is(err, errNotMonitored) {
-		return v, nil
-	} else if err != nil {
-		return v, err
-	}
-
-	var failure error
-	ask := func(words ...string) respReply {
-		r, err := query(rw, words...)
-		failure = cmp.Or(failure, err, r.err)
-		return r
-	}
-	name := c.Spec.Sentinel
-	v.Primary = ask("SENTINEL", "MASTER", name).fields()
-	v.Replicas = instancesOf(ask("SENTINEL", "REPLICAS", name))
-	v.Peers = instancesOf(ask("SENTINEL", "SENTINELS", name))
-
-	// The user that Sentinel's documentation recommends for clients may not run INFO. TILT ends after 30 seconds,
-	// so it is not essential. MYID needs Redis 6.2.
-	info, _ := query(rw, "INFO", "sentinel")
-	id, _ := query(rw, "SENTINEL", "MYID")
-	v.InTilt = redisinfo.Parse(info.text)["sentinel_tilt"] == "1"
-	v.ID = id.text
-	return v, failure
 }
 
 // confirmPrimary logs in at addr and checks that the server is not a replica, which it may be if a Sentinel's

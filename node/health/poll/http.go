@@ -2,11 +2,9 @@ package poll
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 	"time"
 
 	"headroom/node/health"
@@ -33,16 +31,13 @@ func HTTP(ctx context.Context, statusURL string) (health.Response, error) {
 		return health.Response{}, fmt.Errorf("%s: HTTP status %s", request.URL.Redacted(), response.Status)
 	}
 
-	var s status.Status
-	err = json.NewDecoder(io.LimitReader(response.Body, maxStatusBytes)).Decode(&s)
-	if ctx.Err() != nil {
-		return health.Response{}, ctx.Err()
-	}
-	if err != nil || !strings.HasPrefix(s.Format, "headroom-status/") {
-		return health.Response{}, fmt.Errorf("%s is not the status of a Headroom node", request.URL.Redacted())
-	}
-	if err := s.CheckRelease(); err != nil {
+	text, err := io.ReadAll(io.LimitReader(response.Body, maxStatusBytes))
+	if err != nil {
 		return health.Response{}, err
 	}
-	return health.Response{Node: s.Node, Addr: s.Addr, At: asked, Status: &s}, nil
+	s, err := status.Parse(text)
+	if err != nil {
+		return health.Response{}, fmt.Errorf("%s: %w", request.URL.Redacted(), err)
+	}
+	return health.Response{Node: s.Node, Addr: s.Addr, At: asked, Status: s}, nil
 }

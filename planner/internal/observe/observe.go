@@ -17,7 +17,7 @@ import (
 	"slices"
 	"time"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/serverinfo"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/headroom"
 	"headroom/planner/internal/promql"
@@ -176,4 +176,4 @@ func Connect[C any](ctx context.Context, cfg *Config, consoles func(context.Cont
 }
 
 // ParseNumber parses a statistic. It returns zero unless the text is a non-negative number.
-func ParseNumber(text string) float64 { return serverstats.Table{"": text}.Sum("") }
+func ParseNumber(text string) float64 { return serverinfo.Table{"": text}.Sum("") }

@@ -5,8 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"headroom/loadgen/serverstats"
-
+	"headroom/loadgen/serverinfo"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
 )
@@ -111,7 +110,7 @@ func (o *Observation) lowerReplicaLimit(list []Process, limit func(*Process) req
 }
 
 // ReadingOf returns a statistic, which is unknown if the server does not report it.
-func ReadingOf(t serverstats.Table, key string) requirements.Reading {
+func ReadingOf(t serverinfo.Table, key string) requirements.Reading {
 	v := t.Number(key)
 	return requirements.Reading{Value: max(v, 0), Known: v >= 0}
 }

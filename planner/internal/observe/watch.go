@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/serverinfo"
 	"headroom/planner/internal/timeseries"
 	"headroom/planner/requirements"
 )
@@ -73,7 +73,7 @@ func (c Counts) Add(other Counts, factor float64) {
 }
 
 // Set sets a counter to the sum of statistics, if the server reports them all.
-func (c Counts) Set(k Counter, t serverstats.Table, keys ...string) {
+func (c Counts) Set(k Counter, t serverinfo.Table, keys ...string) {
 	if v := t.Number(keys...); v >= 0 {
 		c[k] = v
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/serverinfo"
 	"headroom/workloads/command"
 )
 
@@ -18,7 +18,7 @@ func TestTheSameDataTakesThePlannedMemory(t *testing.T) {
 		"appended": "local v=string.rep('x',200) for i=ARGV[1]*250,ARGV[1]*250+249 do for j=1,3 do redis.call('append','log:'..1000000+i,v) end end",
 	}
 	fill := func(p *redisProcess, script string) float64 {
-		used := func() float64 { return serverstats.ParseRedisInfo(p.do("INFO memory")).Number("used_memory") }
+		used := func() float64 { return serverinfo.ParseRedis(p.do("INFO memory")).Number("used_memory") }
 		p.do("EVAL return(1) 0")
 		before := used()
 		for part := range 100 { // short scripts keep the server responsive

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"headroom/hack/virtualtime"
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/serverinfo"
 	"headroom/loadgen/target/drivers"
 	"headroom/planner/analysis"
 	"headroom/planner/explain"
@@ -91,7 +91,7 @@ func (s *subject) awaitBufferStatistics() {
 	s.await("buffer statistics", func() bool {
 		largest := 0.0
 		for line := range strings.Lines(s.do("CLIENT", "LIST")) {
-			largest = max(largest, serverstats.ParseTable(line, " ", "=").Number("omem"))
+			largest = max(largest, serverinfo.Parse(line, " ", "=").Number("omem"))
 		}
 		info := s.info()
 		return min(info.Number("mem_clients_normal"), info.Number("client_recent_max_output_buffer")) >= largest
@@ -207,7 +207,7 @@ func slowCommand(s *subject) func(int) {
 	const stepMicros = 40_000
 	s.loop(0, 20_000, `call('set', 'user:' .. i, 1)`)
 	micros := func() float64 {
-		return max(serverstats.ParseTable(s.info()["cmdstat_keys"], ",", "=").Number("usec"), 0)
+		return max(serverinfo.Parse(s.info()["cmdstat_keys"], ",", "=").Number("usec"), 0)
 	}
 	return func(i int) {
 		start := micros()

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"headroom/hack/testmark"
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/serverinfo"
 	"headroom/loadgen/target/drivers"
 	"headroom/loadgen/target/redis"
 	"headroom/loadgen/testbed"
@@ -91,7 +91,7 @@ func (s *server) do(args ...any) string {
 	return replies[0].Text
 }
 
-func (s *server) info() serverstats.Table { return serverstats.ParseRedisInfo(s.do("INFO", "all")) }
+func (s *server) info() serverinfo.Table { return serverinfo.ParseRedis(s.do("INFO", "all")) }
 
 // store returns the value of today.store. Valkey may be installed as redis-server.
 func (s *server) store() string {

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"headroom/loadgen/redisinfo"
 	"headroom/loadgen/result"
+	"headroom/loadgen/serverinfo"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
@@ -48,19 +48,16 @@ func keyMemory(r *result.Run, s store.Sharder, key model.RecordShape) (measured,
 		if err != nil || json.Unmarshal(text, &node) != nil {
 			return math.NaN(), math.NaN()
 		}
-		for _, info := range node.Servers {
-			number := func(field string) float64 {
-				v, _ := strconv.ParseFloat(info[field], 64) // zero if the server's version lacks the field
-				return v
-			}
-			db := redisinfo.Subfields(info["db0"]) // an empty server has no such line
+		for _, fields := range node.Servers {
+			info := serverinfo.Table(fields)
+			db := info.Subtable("db0") // an empty server has no such line
 			keys, expiring := float64(db.IntOrZero("keys")), float64(db.IntOrZero("expires"))
 			allKeys += keys
 			predicted += store.ProcessMemory(s, key, expiring/max(keys, 1), keys, shards)
 
 			// The keys take the memory that remains without the empty server and its buffers.
-			measured += number("used_memory") - number("used_memory_startup") - number("mem_clients_normal") -
-				number("mem_cluster_links") - number("mem_total_replication_buffers")
+			measured += info.Sum("used_memory") -
+				info.Sum("used_memory_startup", "mem_clients_normal", "mem_cluster_links", "mem_total_replication_buffers")
 		}
 	}
 	return measured / allKeys, predicted / allKeys

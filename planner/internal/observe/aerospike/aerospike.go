@@ -11,7 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/probe"
+	"headroom/loadgen/serverinfo"
 	"headroom/loadgen/target/aerospike"
 	"headroom/loadgen/target/drivers"
 	"headroom/loadgen/target/headroom"
@@ -24,8 +25,7 @@ import (
 
 // aerospikeCluster holds the methods of *aerospike.Target that this package uses.
 type aerospikeCluster interface {
-	Servers() []string
-	ServerInfo(ctx context.Context, addr string, commands ...string) (map[string]string, error)
+	probe.AerospikeCluster
 	Sample(ctx context.Context, q aerospike.SampleRequest) ([]aerospike.SampledRecord, error)
 }
 
@@ -33,9 +33,9 @@ type aerospikeCluster interface {
 type aerospikeNamespace struct {
 	cluster    aerospikeCluster
 	name       string
-	nodeStats  []serverstats.Table // the statistics of the nodes that responded
-	sets       []serverstats.Table // the statistics of each set on each of those nodes
-	isHeadroom bool                // the servers are Headroom nodes
+	nodeStats  []serverinfo.Table // the statistics of the nodes that responded
+	sets       []serverinfo.Table // the statistics of each set on each of those nodes
+	isHeadroom bool               // the servers are Headroom nodes
 }
 
 // Observe observes a namespace through the statistics of its nodes.
@@ -109,10 +109,11 @@ func (a *aerospikeNamespace) recordIndexes(seen *observe.Observation, ns *observ
 // watchLoad polls the counters of every node, and records the load and the features that the application uses.
 func (a *aerospikeNamespace) watchLoad(ctx context.Context, cfg *observe.Config, seen *observe.Observation) error {
 	w := observe.Watcher{ListServers: a.cluster.Servers, ReadServer: func(addr string) (observe.Snapshot, error) {
-		responses, err := a.requestInfo(ctx, addr, "namespace/"+a.name, "statistics")
-		stats := serverstats.ParseAerospikeInfo(responses["namespace/"+a.name])
-		node := serverstats.ParseAerospikeInfo(responses["statistics"])
-		return observe.Snapshot{Counts: aerospikeCounts(a.name, stats), Gauges: aerospikeGauges(stats, node)}, err
+		node, err := a.readNode(ctx, addr)
+		if err != nil {
+			return observe.Snapshot{}, err
+		}
+		return observe.Snapshot{Counts: aerospikeCounts(a.name, node.Namespace), Gauges: aerospikeGauges(node.Namespace, node.Stats)}, nil
 	}}
 	if err := w.Watch(ctx, cfg.WatchDuration, seen); err != nil {
 		return err
@@ -161,7 +162,7 @@ func (a *aerospikeNamespace) recordSettings(seen *observe.Observation, ns *obser
 }
 
 // aerospikeGauges interprets the statistics of a namespace and of its node.
-func aerospikeGauges(t, node serverstats.Table) observe.Gauges {
+func aerospikeGauges(t, node serverinfo.Table) observe.Gauges {
 	stopWritesFill := cmp.Or(t.Sum("storage-engine.stop-writes-used-pct")/100, aerostore.StopWritesFill)
 	g := observe.Gauges{UsedBytes: t.Sum("data_used_bytes"), LimitBytes: t.Sum("data_total_bytes") * stopWritesFill, Keys: t.Sum("objects"),
 		HasEvicted: t.Sum("evicted_objects") > 0, UsedCores: node.Sum("process_cpu_pct") / 100}
@@ -174,24 +175,35 @@ func aerospikeGauges(t, node serverstats.Table) observe.Gauges {
 	return g
 }
 
-func (a *aerospikeNamespace) requestInfo(ctx context.Context, addr string, commands ...string) (map[string]string, error) {
+func (a *aerospikeNamespace) readNode(ctx context.Context, addr string) (*probe.Aerospike, error) {
 	ctx, cancel := context.WithTimeout(ctx, observe.RequestTimeout)
 	defer cancel()
-	return a.cluster.ServerInfo(ctx, addr, commands...)
+	return probe.ReadAerospike(ctx, a.cluster, addr, a.name)
+}
+
+func (a *aerospikeNamespace) addSets(ctx context.Context, addr string) error {
+	ctx, cancel := context.WithTimeout(ctx, observe.RequestTimeout)
+	defer cancel()
+	sets, err := probe.ReadAerospikeSets(ctx, a.cluster, addr, a.name)
+	a.sets = append(a.sets, sets...)
+	return err
 }
 
 // readStatistics reads the nodes that respond and have the namespace. If there is none, it returns the last node's error.
 func (a *aerospikeNamespace) readStatistics(ctx context.Context, seen *observe.Observation) error {
 	failure := errors.New("no node responds")
 	for _, addr := range a.cluster.Servers() {
-		responses, err := a.requestInfo(ctx, addr, "namespace/"+a.name, "namespaces", "sets", "edition", "build", "statistics")
+		node, err := a.readNode(ctx, addr)
+		if err == nil {
+			err = a.addSets(ctx, addr)
+		}
 		if err != nil {
 			failure = fmt.Errorf("%s: %w", addr, err)
 			seen.Warn("Node %s does not respond (%v). Its records are estimated from the others.", addr, err)
 			seen.AddFault(requirements.ServerDown, addr)
 			continue
 		}
-		failure = a.addNode(addr, responses, seen)
+		failure = a.addNode(addr, node, seen)
 	}
 
 	if len(a.nodeStats) == 0 {
@@ -200,41 +212,32 @@ func (a *aerospikeNamespace) readStatistics(ctx context.Context, seen *observe.O
 	return nil
 }
 
-// addNode records the responses of one node. It returns an error if they lack the statistics of the namespace.
-func (a *aerospikeNamespace) addNode(addr string, responses map[string]string, seen *observe.Observation) error {
-	names := responses["namespaces"] // separated by semicolons
-	stats := serverstats.ParseAerospikeInfo(responses["namespace/"+a.name])
-	if _, ok := stats["master_objects"]; !ok {
-		mayHaveNamespace := strings.Contains(";"+names+";", ";"+a.name+";") || strings.HasPrefix(names, "ERROR")
-		if mayHaveNamespace {
-			return fmt.Errorf("%s does not report the statistics of %q: %.100q", addr, a.name, responses["namespace/"+a.name])
+// addNode records the snapshot of one node. It returns an error if that lacks the statistics of the namespace.
+func (a *aerospikeNamespace) addNode(addr string, node *probe.Aerospike, seen *observe.Observation) error {
+	if !node.MasterObjects.Known {
+		if node.Namespaces == nil || slices.Contains(node.Namespaces, a.name) {
+			return fmt.Errorf("%s does not report the statistics of %q: %.100q", addr, a.name, node.NamespaceResponse)
 		}
-		return fmt.Errorf("the cluster has no namespace %q; it has %s", a.name, strings.ReplaceAll(names, ";", ", "))
+		return fmt.Errorf("the cluster has no namespace %q; it has %s", a.name, strings.Join(node.Namespaces, ", "))
 	}
-	a.nodeStats = append(a.nodeStats, stats)
+	a.nodeStats = append(a.nodeStats, node.Namespace)
 
-	a.isHeadroom = responses["edition"] == "Headroom"
-	seen.CurrentCluster.Store = observe.StoreID(aerostore.Name, responses["build"])
+	a.isHeadroom = node.Edition == "Headroom"
+	seen.CurrentCluster.Store = observe.StoreID(aerostore.Name, node.Build)
 	if a.isHeadroom {
 		seen.CurrentCluster.Store = model.StoreID{Name: model.DefaultStore}
 	}
 
 	// All nodes list the same namespaces, so only the first one causes a warning.
-	if others := strings.Count(strings.Trim(names, "; \n"), ";"); others > 0 && len(a.nodeStats) == 1 {
+	if others := len(node.Namespaces) - 1; others > 0 && len(a.nodeStats) == 1 {
 		seen.MarkUnknown(requirements.UnknownTopology)
 		seen.Warn("The cluster has %s that share its servers and are not observed. Observe each, and list them all under \"namespaces\".",
 			display.Plural(others, "other namespace"))
 	}
 
-	connections := serverstats.ParseAerospikeInfo(responses["statistics"]).Sum("client_connections")
+	connections := node.Stats.Sum("client_connections")
 	if connections > seen.Clients.Connections.Value {
 		seen.Clients.Connections = observe.SourcedValue{Value: connections, Source: "client_connections of the node with the most"}
-	}
-
-	for text := range strings.SplitSeq(responses["sets"], ";") {
-		if set := serverstats.ParseTable(text, ":", "="); set["ns"] == a.name {
-			a.sets = append(a.sets, set)
-		}
 	}
 	return nil
 }
@@ -249,7 +252,7 @@ func (a *aerospikeNamespace) sumOverNodes(keys ...string) (total float64) {
 
 // aerospikeCounts interprets the counters of a namespace on one node. Operations that fail or
 // are filtered out count too, because they cost the server about as much.
-func aerospikeCounts(ns string, stats serverstats.Table) observe.Counts {
+func aerospikeCounts(ns string, stats serverinfo.Table) observe.Counts {
 	counts := observe.Counts{}
 	add := func(v float64, kind observe.OpClass, name string) {
 		counts[kind.NamedCounter(ns, name)] += v

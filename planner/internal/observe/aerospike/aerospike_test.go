@@ -11,9 +11,7 @@ import (
 	"time"
 
 	"headroom/hack/virtualtime"
-	"headroom/workloads/expect"
-
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/serverinfo"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/aerospike"
 	"headroom/node/cluster"
@@ -21,6 +19,7 @@ import (
 	"headroom/planner/internal/observe/observetest"
 	"headroom/planner/plan"
 	aerostore "headroom/planner/store/aerospike"
+	"headroom/workloads/expect"
 )
 
 // recordedCluster replays three nodes of Aerospike Community Edition 8.1 with replication factor 2.
@@ -50,9 +49,9 @@ var recordedSets = []struct {
 
 func (r *recordedCluster) Servers() []string { return []string{"node1", "node2", "node3"} }
 
-func readRecorded(node, when string) serverstats.Table {
+func readRecorded(node, when string) serverinfo.Table {
 	text, _ := os.ReadFile(fmt.Sprintf("testdata/aerospike/%s-%s.txt", node, when))
-	return serverstats.ParseTable(string(text), "\n", "\t")
+	return serverinfo.Parse(string(text), "\n", "\t")
 }
 
 // ServerInfo lets the counters rise evenly from one recording to the other.
@@ -61,7 +60,7 @@ func (r *recordedCluster) ServerInfo(_ context.Context, node string, _ ...string
 		return nil, errors.New("connection refused")
 	}
 	responses := readRecorded(node, "before")
-	before, after := serverstats.ParseAerospikeInfo(responses["namespace/test"]), serverstats.ParseAerospikeInfo(readRecorded(node, "after")["namespace/test"])
+	before, after := serverinfo.ParseAerospike(responses["namespace/test"]), serverinfo.ParseAerospike(readRecorded(node, "after")["namespace/test"])
 	var pairs []string
 	for key, value := range before {
 		if from := before.Number(key); strings.HasPrefix(key, "client_") || strings.HasPrefix(key, "batch_sub_") {
@@ -176,7 +175,7 @@ func TestAPlanReproducesTheReportedBytesAndTheConfiguredTTL(t *testing.T) {
 
 func TestUDFsFilteredReadsAndFailedWritesAreLoad(t *testing.T) {
 	ns := observe.Namespace{Name: "test"}
-	ns.SetRates(aerospikeCounts("test", serverstats.ParseAerospikeInfo("client_read_filtered_out=100;client_write_error=50;batch_sub_write_timeout=5;client_delete_not_found=7;"+
+	ns.SetRates(aerospikeCounts("test", serverinfo.ParseAerospike("client_read_filtered_out=100;client_write_error=50;batch_sub_write_timeout=5;client_delete_not_found=7;"+
 		"client_udf_complete=30;client_lang_read_success=10;client_lang_write_success=20;si_query_short_basic_complete=2;pi_query_long_basic_complete=1")), "a test")
 	if l := ns.Load; l.Reads != 110 || l.Writes != 55 || l.Updates != 20 || l.Deletes != 7 {
 		t.Errorf("load %+v, want 110 reads, 55 writes, 20 updates and 7 deletes", l)
@@ -189,9 +188,9 @@ func TestStorageOptionsBecomeRequirements(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stats := serverstats.ParseAerospikeInfo("index-type=flash;storage-engine.compression=zstd;data_compression_ratio=0.250")
+	stats := serverinfo.ParseAerospike("index-type=flash;storage-engine.compression=zstd;data_compression_ratio=0.250")
 	seen.Namespaces[0].Flash = true
-	(&aerospikeNamespace{nodeStats: []serverstats.Table{stats}}).recordSettings(seen, &seen.Namespaces[0])
+	(&aerospikeNamespace{nodeStats: []serverinfo.Table{stats}}).recordSettings(seen, &seen.Namespaces[0])
 	got := observetest.ParsedRequirements(t, seen).Namespaces[0].StorageOptions
 	if !got.FlashIndex || got.Compression != "zstd" || got.CompressionRatio.P50 != 0.25 {
 		t.Errorf("got %+v", got)
@@ -211,8 +210,8 @@ func TestStatisticsOfAerospike(t *testing.T) {
 			observe.Evictions: 11, observe.Expirations: 12})
 	g := aerospikeGauges(stats, observetest.ParseTable("process_cpu_pct:250"))
 	expect.EqualSixDigits(t, "gauges", []float64{g.UsedBytes, g.LimitBytes, g.Keys, g.UsedCores}, []float64{300, 800, 90, 2.5})
-	a := &aerospikeNamespace{nodeStats: []serverstats.Table{stats, stats},
-		sets: []serverstats.Table{observetest.ParseTable("set:x objects:10 data_used_bytes:40"),
+	a := &aerospikeNamespace{nodeStats: []serverinfo.Table{stats, stats},
+		sets: []serverinfo.Table{observetest.ParseTable("set:x objects:10 data_used_bytes:40"),
 			observetest.ParseTable("set:y objects:5 data_used_bytes:200"), observetest.ParseTable("set:x objects:20 data_used_bytes:60"), observetest.ParseTable("set:empty objects:0")}}
 	expect.Equal(t, "sets and the rest", fmt.Sprint(a.samplingStrata()), "[{y 5 200} {x 30 100} { 145 300}]")
 }

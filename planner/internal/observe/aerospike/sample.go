@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/serverinfo"
 	"headroom/loadgen/target/aerospike"
 	"headroom/planner/internal/observe"
 	"headroom/planner/model"
@@ -28,7 +28,7 @@ type aerospikeSet struct {
 }
 
 // dataBytes returns the bytes of the records in the statistics of a namespace or set.
-func (a *aerospikeNamespace) dataBytes(t serverstats.Table) float64 {
+func (a *aerospikeNamespace) dataBytes(t serverinfo.Table) float64 {
 	if a.isHeadroom {
 		return t.Sum("record_bytes")
 	}

@@ -35,6 +35,8 @@ func (cl *Cluster) checkFailover(c *result) {
 		{requirements.NoCandidate, fact.New("remedy:candidate")},
 		{requirements.PromotionRejected, fact.New("remedy:promotion")},
 		{requirements.WritesWouldStop, fact.New("remedy:min_replicas")},
+		{requirements.ReplicaDiffers, fact.New("remedy:replica_differs")},
+		{requirements.SentinelsDiffer, fact.New("remedy:sentinels_differ")},
 		{requirements.OpenSlot, fact.New("remedy:open_slot")},
 		{requirements.WritableReplica, fact.New("remedy:read_only")},
 	})

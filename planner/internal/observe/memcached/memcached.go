@@ -12,7 +12,8 @@ import (
 	"slices"
 	"strings"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/probe"
+	"headroom/loadgen/serverinfo"
 	"headroom/loadgen/target/memcached"
 	"headroom/planner/internal/observe"
 	"headroom/planner/requirements"
@@ -44,18 +45,19 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, er
 	}
 
 	console := consoles[0]
-	stats, err := readStats(console, "")
+	server, err := probe.ReadMemcached(console)
 	if err != nil {
 		return nil, err
 	}
-	ns := observe.Namespace{Name: "memcached", Records: observe.SourcedValue{Value: stats.Sum("curr_items"), Source: "curr_items of its stats"}, ChunkBytes: maxChunkValueBytes}
-	if _, ok := stats["curr_items"]; !ok {
+	stats := server.Stats
+	ns := observe.Namespace{Name: "memcached", Records: observe.SourcedValue{Value: float64(server.Items.Value), Source: "curr_items of its stats"}, ChunkBytes: maxChunkValueBytes}
+	if !server.Items.Known {
 		return nil, errors.New("its stats have no curr_items: if this is a proxy, observe the servers behind it")
 	} else if ns.Records.Value == 0 {
 		return nil, errors.New("there are no items: nothing to plan for")
 	}
 
-	sample := sampleMemcached(console, stats, &ns)
+	sample := sampleMemcached(console, server, &ns)
 	sample.ScaleTo(ns.Records.Value)
 	reported := observe.ServerTotal{Bytes: stats.Sum("bytes"), Name: "bytes of its stats"}
 	sample.Reconcile(reported, true, &ns.Remarks).SetSizesAndTTL(&ns, "the items and bytes of each slab class")
@@ -72,29 +74,27 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, er
 	// One of the connections is this program's own.
 	seen.Clients.Connections = observe.SourcedValue{Value: max(stats.Sum("curr_connections")-1, 0), Source: "curr_connections of its stats"}
 	seen.Note("memcached servers are independent. If there are several, multiply records, rates and servers by their number.")
-	recordMemcachedSettings(seen, console, stats)
+	recordMemcachedSettings(seen, server)
 
-	// After a failed reading, the next reading reconnects first.
-	lost := false
-	readServer := func(string) (observe.Snapshot, error) {
-		if lost {
-			reopened, err := observe.Connect(ctx, cfg, memcached.OpenConsoles)
-			if err != nil {
-				return observe.Snapshot{}, err
-			}
-			console.Close()
-			console = reopened[0]
+	console.Close() // the watch has a connection of its own, which it can reopen
+	conn := probe.NewMemcachedConn(func(ctx context.Context) (probe.MemcachedConsole, error) {
+		consoles, err := memcached.OpenConsoles(ctx, &cfg.Target)
+		if err != nil {
+			return nil, err
 		}
-		t, err := readStats(console, "")
-		lost = err != nil
-		if lost {
+		return consoles[0], nil
+	})
+	defer conn.Close()
+
+	w := observe.Watcher{ListServers: func() []string { return []string{console.Addr} }, ReadServer: func(string) (observe.Snapshot, error) {
+		ctx, cancel := context.WithTimeout(ctx, observe.ConnectTimeout)
+		defer cancel()
+		now, err := conn.Read(ctx)
+		if err != nil {
 			return observe.Snapshot{}, err
 		}
-		slabs, _ := readStats(console, "slabs") // optional
-		return observe.Snapshot{Counts: memcachedCounts(t), Gauges: memcachedGauges(t, slabs)}, nil
-	}
-	w := observe.Watcher{ListServers: func() []string { return []string{console.Addr} }, ReadServer: readServer}
-	defer func() { console.Close() }()
+		return observe.Snapshot{Counts: memcachedCounts(now.Stats), Gauges: memcachedGauges(now.Stats, now.Slabs)}, nil
+	}}
 	if err := w.Watch(ctx, cfg.WatchDuration, seen); err != nil {
 		return nil, err
 	}
@@ -103,12 +103,12 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, er
 }
 
 // recordMemcachedSettings records the version, the threads, the item limit and whether the server evicts.
-func recordMemcachedSettings(s *observe.Observation, c *memcached.Console, stats serverstats.Table) {
+func recordMemcachedSettings(s *observe.Observation, server *probe.Memcached) {
+	stats, settings := server.Stats, server.Settings
 	s.CurrentCluster.System, s.CurrentCluster.VCPU = "memcached", stats.Sum("threads")
 	if requirements.IsCommandOrModuleName(stats["version"]) {
 		s.CurrentCluster.System += " " + stats["version"]
 	}
-	settings, _ := readStats(c, "settings") // optional
 	s.CurrentCluster.MaxItemSize = settings.Sum("item_size_max")
 	if settings["evictions"] != "off" { // on by default
 		s.Settings.EvictionPolicy = EvictionPolicy
@@ -118,7 +118,7 @@ func recordMemcachedSettings(s *observe.Observation, c *memcached.Console, stats
 // EvictionPolicy is the maxmemory-policy that evicts as memcached does.
 const EvictionPolicy = "allkeys-lru"
 
-func memcachedCounts(t serverstats.Table) observe.Counts {
+func memcachedCounts(t serverinfo.Table) observe.Counts {
 	const ns = "memcached"
 	c := observe.Counts{
 		observe.ClassRead.Counter(ns):                         t.Sum("cmd_get"),
@@ -139,7 +139,7 @@ func memcachedCounts(t serverstats.Table) observe.Counts {
 }
 
 // memcachedGauges counts the chunks that items occupy, because those fill the memory limit.
-func memcachedGauges(t, slabs serverstats.Table) observe.Gauges {
+func memcachedGauges(t, slabs serverinfo.Table) observe.Gauges {
 	g := observe.Gauges{InstanceID: t["pid"], LimitBytes: t.Sum("limit_maxbytes"), Keys: t.Sum("curr_items"), HasEvicted: t.Sum("evictions") > 0}
 	g.Saturation.HistorySeconds = t.Sum("uptime")
 	g.Saturation.Connections = requirements.LimitUsage{Used: observe.ReadingOf(t, "curr_connections"), Limit: observe.ReadingOf(t, "max_connections")}
@@ -154,9 +154,9 @@ func memcachedGauges(t, slabs serverstats.Table) observe.Gauges {
 
 // sampleMemcached lists some items of each slab class. The server knows the number and the
 // bytes of the items in a class exactly; the lists add key sizes and TTLs.
-func sampleMemcached(c *memcached.Console, stats serverstats.Table, ns *observe.Namespace) (sample observe.Sample) {
-	items, rejection := readStats(c, "items")
-	slabs, _ := readStats(c, "slabs") // optional; versions before 1.5 report the bytes here
+func sampleMemcached(c *memcached.Console, server *probe.Memcached, ns *observe.Namespace) (sample observe.Sample) {
+	items, rejection := c.Stats("items")
+	stats, slabs := server.Stats, server.Slabs // versions before 1.5 report the bytes with the slabs
 	var unlisted observe.Sample
 	var values observe.ValueSample
 	defer ns.SetCompressionRatio(&values)
@@ -215,7 +215,7 @@ func sampleMemcached(c *memcached.Console, stats serverstats.Table, ns *observe.
 
 // parseCacheDump reads lines of the form "ITEM key [300 b; 1790000000 s]". It also returns the keys of the values
 // that are small enough to sample.
-func parseCacheDump(lines []string, stats serverstats.Table) (s observe.Sample, keys []string) {
+func parseCacheDump(lines []string, stats serverinfo.Table) (s observe.Sample, keys []string) {
 	now := stats.Sum("time")
 	for _, line := range lines {
 		var key string
@@ -247,6 +247,3 @@ func addMemcachedValues(c *memcached.Console, keys []string, into *observe.Value
 		}
 	}
 }
-
-// readStats is Console.Stats with a result that can parse its numbers.
-func readStats(c *memcached.Console, table string) (serverstats.Table, error) { return c.Stats(table) }

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/serverinfo"
 	"headroom/planner/internal/observe"
 	"headroom/planner/internal/observe/observetest"
 	"headroom/planner/model"
@@ -112,7 +112,7 @@ func TestStatisticsOfMemcached(t *testing.T) {
 		observe.ClassRemove.Counter("memcached"): 33, observe.RefusedConns: 44, observe.Hits: 800, observe.Misses: 100,
 		observe.Evictions: 1, observe.Rejections: 5,
 		observe.BytesReceived: 12, observe.BytesSent: 13, observe.CPUTime: 1.75})
-	g := memcachedGauges(stats, serverstats.Table{"1:used_chunks": "10", "1:chunk_size": "96", "2:used_chunks": "4",
+	g := memcachedGauges(stats, serverinfo.Table{"1:used_chunks": "10", "1:chunk_size": "96", "2:used_chunks": "4",
 		"2:chunk_size": "120"})
 	expect.EqualSixDigits(t, "gauges", []float64{g.UsedBytes, g.LimitBytes, g.Keys, memcachedGauges(stats, nil).UsedBytes},
 		[]float64{1440, 5000, 14, 1000})

@@ -12,13 +12,12 @@ import (
 	"testing"
 	"time"
 
-	"headroom/loadgen/serverstats"
-	"headroom/workloads/expect"
-
+	"headroom/loadgen/serverinfo"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/drivers"
 	"headroom/loadgen/testbed"
 	"headroom/planner/requirements"
+	"headroom/workloads/expect"
 )
 
 // observation holds the methods of *observe.Observation that this package uses. Importing observe would be a cycle in its tests.
@@ -137,8 +136,8 @@ func MeanValueBytes(n *requirements.Namespace) float64 {
 }
 
 // ParseTable parses statistics of the form "key:value key:value".
-func ParseTable(text string) serverstats.Table {
-	return serverstats.ParseTable(strings.Join(strings.Fields(text), " "), " ", ":")
+func ParseTable(text string) serverinfo.Table {
+	return serverinfo.Parse(strings.Join(strings.Fields(text), " "), " ", ":")
 }
 
 // WantCounts checks the counters in want, and ignores the others.

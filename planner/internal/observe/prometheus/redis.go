@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/serverinfo"
 	"headroom/planner/internal/observe"
 	"headroom/planner/internal/observe/redis"
 	"headroom/planner/internal/promql"
@@ -138,9 +138,9 @@ func (p *promClient) observeRedisClients(ctx context.Context, seen *observe.Obse
 
 func (p *promClient) observeRedisSettings(ctx context.Context, seen *observe.Observation) {
 	settings := p.OptionalQuery(ctx, `redis_config_key_value{key=~"`+strings.Join(redis.ConfigDirectives, "|")+`",$sel}`+mastersOnlyFilter)
-	var configs []serverstats.Table
+	var configs []serverinfo.Table
 	for _, ofServer := range groupSeries(settings, seriesID) {
-		config := serverstats.Table{}
+		config := serverinfo.Table{}
 		for _, setting := range ofServer {
 			config[setting.Labels["key"]] = setting.Labels["value"]
 		}

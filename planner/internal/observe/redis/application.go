@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"headroom/loadgen/probe"
 	noderedis "headroom/node/redis"
 	"headroom/planner/internal/observe"
 	"headroom/planner/requirements"
@@ -34,7 +35,7 @@ func recordDataTypes(s *observe.Observation, all observe.Sample) {
 
 // protocol returns the value of application.protocol for the server's clients.
 func (s *redisServer) protocol() string {
-	if s.info.Sum("cluster_enabled") > 0 {
+	if s.Info.Sum("cluster_enabled") > 0 {
 		return requirements.RedisClusterProtocol
 	}
 	return requirements.RedisProtocol
@@ -46,7 +47,7 @@ func (r *redisSystem) recordClients() {
 	a.Protocol = r.primaries[0].protocol()
 
 	// A connection enables tracking only once, so its calls may be too few to count.
-	if slices.ContainsFunc(r.servers(), func(s *redisServer) bool { return s.info.Sum("tracking_clients") > 0 }) {
+	if slices.ContainsFunc(r.servers(), func(s *redisServer) bool { return s.Info.Sum("tracking_clients") > 0 }) {
 		a.Commands = observe.AddToSortedSet(a.Commands, "CLIENT-TRACKING")
 	}
 }
@@ -55,7 +56,7 @@ func (r *redisSystem) recordClients() {
 func (r *redisSystem) callsBeforeSampling() observe.Counts {
 	calls := observe.Counts{}
 	for _, s := range r.servers() {
-		for name, stats := range commandStats(s.info) {
+		for name, stats := range s.Info.CommandStats() {
 			calls[commandCounter(name)] += stats.Sum("calls")
 		}
 	}
@@ -110,7 +111,7 @@ func RecordCommands(s *observe.Observation, used, totals observe.Counts) {
 // recordFieldTTLs records whether a hash has fields with a TTL, which its type does not show.
 func (k *keyspace) recordFieldTTLs(s *observe.Observation) {
 	for _, db := range k.databases {
-		if redisDatabases(db.server.info)[db.number].Sum("subexpiry", "keys_with_volatile_items") > 0 { // the field's names in Redis and in Valkey
+		if db.server.Info.Databases()[db.number].Sum("subexpiry", "keys_with_volatile_items") > 0 { // the field's names in Redis and in Valkey
 			s.AddDependency(requirements.FieldTTLs)
 		}
 	}
@@ -250,10 +251,10 @@ const (
 
 // countSentinels returns the number of Sentinels that monitor the server, unless it hides its subscribers.
 func (s *redisServer) countSentinels() (_ float64, isHidden bool, _ error) {
-	if s.info.Sum("pubsub_channels") == 0 {
+	if s.Info.Sum("pubsub_channels") == 0 {
 		return 0, false, nil
 	}
-	r, err := s.request([]string{"PUBSUB", "NUMSUB", sentinelChannel})
+	r, err := s.Request([]string{"PUBSUB", "NUMSUB", sentinelChannel})
 	if err != nil {
 		return 0, false, err
 	}
@@ -262,7 +263,7 @@ func (s *redisServer) countSentinels() (_ float64, isHidden bool, _ error) {
 	}
 
 	// PUBSUB gave no count, so identify the Sentinels by the names of their connections.
-	if r, err = s.Do([]string{"CLIENT", "LIST", "TYPE", "pubsub"}); err != nil {
+	if r, err = s.Request([]string{"CLIENT", "LIST", "TYPE", "pubsub"}); err != nil {
 		return 0, false, err
 	}
 	return float64(strings.Count(r[0].Text, " name=sentinel-")), r[0].Err != nil, nil
@@ -282,9 +283,9 @@ func (r *redisSystem) recordSubscribers(known map[string]CommandClass) error {
 
 		// All Sentinels share one channel, which is not the application's.
 		for command, subscriptions := range map[string]float64{
-			"SUBSCRIBE":  server.info.Sum("pubsub_channels") - min(sentinels, 1),
-			"PSUBSCRIBE": server.info.Sum("pubsub_patterns"),
-			"SSUBSCRIBE": server.info.Sum("pubsubshard_channels"),
+			"SUBSCRIBE":  server.Info.Sum("pubsub_channels") - min(sentinels, 1),
+			"PSUBSCRIBE": server.Info.Sum("pubsub_patterns"),
+			"SSUBSCRIBE": server.Info.Sum("pubsubshard_channels"),
 		} {
 			if subscriptions > 0 {
 				s.AddDependency(requirements.PubSub)
@@ -294,11 +295,11 @@ func (r *redisSystem) recordSubscribers(known map[string]CommandClass) error {
 		}
 
 		monitored = monitored || sentinels > 0
-		mayBeMonitored = mayBeMonitored || isHidden && len(r.replicas) > 0 && server.info.Sum("cluster_enabled") == 0
+		mayBeMonitored = mayBeMonitored || isHidden && len(r.replicas) > 0 && server.Info.Sum("cluster_enabled") == 0
 
 		// explained is the largest number of messages that is attributed to the Sentinels since the server started.
-		explained := margin * sentinels * (SentinelMessagesPerSec*server.info.Sum("uptime_in_seconds") + 2)
-		if server.info["role"] != "slave" && totalCalls(server.info, "publish") > explained {
+		explained := margin * sentinels * (SentinelMessagesPerSec*server.Info.Sum("uptime_in_seconds") + 2)
+		if server.Role != probe.RoleReplica && totalCalls(server.Info, "publish") > explained {
 			appUsesPubSub = true
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/loadgen/probe"
 	"headroom/loadgen/testbed"
 	"headroom/planner/internal/observe"
 	"headroom/planner/internal/observe/observetest"
@@ -95,7 +96,7 @@ func TestTheDependenciesOfApplicationsAreRecorded(t *testing.T) {
 func TestFieldTTLsAreADependency(t *testing.T) {
 	for _, counter := range []string{"subexpiry", "keys_with_volatile_items"} {
 		for count, want := range map[string]bool{"0": false, "3": true} {
-			server := &redisServer{info: map[string]string{"db2": "keys=5,expires=0," + counter + "=" + count}}
+			server := &redisServer{RedisServer: &probe.RedisServer{Info: map[string]string{"db2": "keys=5,expires=0," + counter + "=" + count}}}
 			k, s := keyspace{databases: []*database{{server: server, number: 2}}}, new(observe.Observation)
 			k.recordFieldTTLs(s)
 			if s.Application.Uses(requirements.FieldTTLs) != want {
@@ -260,10 +261,7 @@ func TestSentinelNamesTheReplicaThatIsDown(t *testing.T) {
 
 func TestOnlySlowCommandsOfTheWatchCountTowardItsShare(t *testing.T) {
 	r := startRedis(t, "redis-server", "--enable-debug-command", "yes")
-	s, err := newRedisServer(connectTo(t, r.addr).admin, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := connectTo(t, r.addr).server()
 	var before, after requirements.Saturation
 	r.do("DEBUG", "SLEEP", "0.3")
 	newest, _ := s.readStalls(&before, math.Inf(1))

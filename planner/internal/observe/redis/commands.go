@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/serverinfo"
 	"headroom/planner/internal/observe"
 	"headroom/planner/requirements"
 	"headroom/workloads/rediscmd"
@@ -101,7 +101,7 @@ func opClass(name string, c rediscmd.Command) observe.OpClass {
 
 // callsInStats returns the number of calls in a line of commandstats. Failed reads are excluded, because this package
 // causes such failures itself: if TYPE is denied, it tries the commands of every data type on a key.
-func (cc CommandClass) callsInStats(stats serverstats.Table) float64 {
+func (cc CommandClass) callsInStats(stats serverinfo.Table) float64 {
 	if cc.Class == observe.ClassIgnored && cc.feature != requirements.Scripts {
 		return max(stats.Sum("calls")-stats.Sum("failed_calls"), 0)
 	}
@@ -159,7 +159,7 @@ func (s *redisServer) classify(name string) (CommandClass, error) {
 	if ok {
 		return class, nil
 	}
-	r, err := s.request([]string{"COMMAND", "INFO", name})
+	r, err := s.Request([]string{"COMMAND", "INFO", name})
 	switch {
 	case err != nil:
 	case slices.Contains(r[0].Words(), "write"):
@@ -186,7 +186,7 @@ type changeCounts struct {
 }
 
 // addExtraKeys adds to c the estimated keys that MSET and DEL changed beyond one per call.
-func (e *multiKeyEstimator) addExtraKeys(c observe.Counts, info serverstats.Table) {
+func (e *multiKeyEstimator) addExtraKeys(c observe.Counts, info serverinfo.Table) {
 	writes, removes := observe.ClassWrite.Counter("redis"), observe.ClassRemove.Counter("redis")
 	before := e.previous
 	now := changeCounts{

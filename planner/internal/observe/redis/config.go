@@ -2,12 +2,10 @@ package redis
 
 import (
 	"cmp"
-	"maps"
-	"net"
 	"slices"
 	"strings"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/serverinfo"
 	"headroom/planner/internal/observe"
 	"headroom/planner/requirements"
 	"headroom/planner/store/valkey"
@@ -23,7 +21,7 @@ var aofPoliciesByStrength = []string{"", "no", "everysec", "always"}
 
 // MergeSettings merges the guarantees of one process into the settings, keeping the stronger ones.
 // It assumes the strongest guarantee where the configuration is unknown.
-func MergeSettings(seen *observe.Observation, config serverstats.Table, hasAOF bool) {
+func MergeSettings(seen *observe.Observation, config serverinfo.Table, hasAOF bool) {
 	settings := &seen.Settings
 	save, known := config["save"]
 	settings.Snapshots = settings.Snapshots || save != "" || !known
@@ -56,7 +54,7 @@ func MergeSettings(seen *observe.Observation, config serverstats.Table, hasAOF b
 }
 
 // RecordConfig records the directives of the first primary whose configuration could be read, and warns if another differs.
-func RecordConfig(seen *observe.Observation, configs []serverstats.Table) {
+func RecordConfig(seen *observe.Observation, configs []serverinfo.Table) {
 	var differing []string
 	for _, config := range configs {
 		list := valkey.InheritedConfig(seen.CurrentCluster.Store, config)
@@ -92,38 +90,34 @@ func ApplyPersistence(seen *observe.Observation, ns *observe.Namespace, why stri
 }
 
 // recordRedisServers records the version, layout and settings of the servers.
-func recordRedisServers(seen *observe.Observation, primaries, replicas []*redisServer, ns *observe.Namespace) error {
+func recordRedisServers(seen *observe.Observation, primaries, replicas []*redisServer, ns *observe.Namespace) {
 	today := &seen.CurrentCluster
-	today.Store, today.Shards = StoreIDFromInfo(primaries[0].info), len(primaries)
+	today.Store, today.Shards = StoreIDFromInfo(primaries[0].Info), len(primaries)
 	recordRedisLayout(seen, primaries)
-	var configs []serverstats.Table
+	var configs []serverinfo.Table
 	for _, server := range slices.Concat(primaries, replicas) {
-		if ram := server.info.Sum("total_system_memory"); ram > 0 {
+		if ram := server.Info.Sum("total_system_memory"); ram > 0 {
 			today.Memory = min(cmp.Or(today.Memory, ram), ram)
 		}
-		if policy := server.info["maxmemory_policy"]; requirements.IsEvictionPolicy(policy) {
+		if policy := server.Info["maxmemory_policy"]; requirements.IsEvictionPolicy(policy) {
 			seen.Settings.EvictionPolicy = cmp.Or(seen.Settings.EvictionPolicy, policy)
 		}
-		config, err := serverstats.ReadRedisConfig(server.request, ConfigDirectives)
-		if err != nil {
-			return err
-		}
-		if aof := server.info.Sum("aof_enabled") > 0; len(config) > 0 || aof || slices.Contains(primaries, server) {
+		config := server.Config
+		if aof := server.Info.Sum("aof_enabled") > 0; len(config) > 0 || aof || slices.Contains(primaries, server) {
 			MergeSettings(seen, config, aof)
 		}
 		configs = append(configs, config)
 	}
 	RecordConfig(seen, configs[:len(primaries)])
 	ApplyPersistence(seen, ns, "the server rejects CONFIG GET or hides them")
-	return nil
 }
 
 // recordRedisLayout counts machines and replicas, and finds single points of failure.
 func recordRedisLayout(seen *observe.Observation, primaries []*redisServer) {
 	primariesOnHost := map[string]int{}
 	for _, p := range primaries {
-		primariesOnHost[p.host]++
-		if len(primaries) > 1 && 2*primariesOnHost[p.host] >= len(primaries) {
+		primariesOnHost[p.Host]++
+		if len(primaries) > 1 && 2*primariesOnHost[p.Host] >= len(primaries) {
 			seen.SinglePointOfFailure = "one server runs half of the primaries or more"
 		}
 	}
@@ -131,15 +125,15 @@ func recordRedisLayout(seen *observe.Observation, primaries []*redisServer) {
 	replicas := 0
 	hosts := map[string]bool{}
 	for _, p := range primaries {
-		hosts[p.host] = true
+		hosts[p.Host] = true
 		hasRemoteReplica := false
-		for _, r := range redisReplicas(p.info) {
-			if r["state"] != "online" {
-				seen.AddFault(requirements.ReplicaDown, net.JoinHostPort(r["ip"], r["port"]))
-			} else if r["ip"] != p.host {
+		for _, r := range p.Replicas {
+			if !r.IsOnline {
+				seen.AddFault(requirements.ReplicaDown, r.Addr)
+			} else if r.Host != p.Host {
 				hasRemoteReplica = true
 			}
-			hosts[r["ip"]] = true
+			hosts[r.Host] = true
 			replicas++
 		}
 		if !hasRemoteReplica {
@@ -150,14 +144,4 @@ func recordRedisLayout(seen *observe.Observation, primaries []*redisServer) {
 	from := display.Plural(len(primaries), "master") + " and " + display.Plural(replicas, "replica")
 	seen.Servers = observe.SourcedValue{Value: float64(len(hosts)), Source: "addresses of " + from}
 	seen.Copies = observe.SourcedValue{Value: min(1+float64(replicas/len(primaries)), requirements.MaxCopies), Source: from}
-}
-
-// redisReplicas returns the lines of INFO of the form slave0:ip=10.0.0.9,port=6379,state=online.
-func redisReplicas(info serverstats.Table) (list []serverstats.Table) {
-	for _, key := range slices.Sorted(maps.Keys(info)) {
-		if r := subfields(info[key]); strings.HasPrefix(key, "slave") && r["ip"] != "" {
-			list = append(list, r)
-		}
-	}
-	return list
 }

@@ -168,7 +168,7 @@ const minSocketReadRate = 20
 func setRedisClients(s *observe.Observation, primaries []*redisServer, rates observe.Counts) {
 	servers, connections := float64(len(primaries)), 0.0
 	for _, p := range primaries {
-		connections += max(p.info.Sum("connected_clients")-1, 0) // without this program's own connection
+		connections += max(p.Info.Sum("connected_clients")-1, 0) // without this program's own connection
 	}
 	reads, ops := rates[socketReads]-rates[InfoCalls], rates.PlannedOps(s.Namespaces[0].Name)
 	if ops == 0 {

@@ -124,8 +124,8 @@ func TestAnUnfinishedScanOfAClusterHasEveryHashTag(t *testing.T) {
 		}
 
 		var k keyspace
-		s, err := newRedisServer(r.admin, 0)
-		if err != nil || k.addServer(s) != nil {
+		err := k.addServer(r.server())
+		if err != nil {
 			t.Fatal("cannot read the server", err)
 		}
 		for db := k.databases[0]; len(db.measuredKeys) < 500 && err == nil; {
@@ -154,8 +154,7 @@ func TestASlowLogThatMissesAPartOfTheWatchHasAGap(t *testing.T) {
 		f := func(want bool, length string, commands int) {
 			r.Helper()
 			r.do("CONFIG", "SET", "slowlog-log-slower-than", "0", "slowlog-max-len", length)
-			s, _ := newRedisServer(r.admin, 0)
-			s.limits, _ = s.readLimits()
+			s := r.server()
 			var x requirements.Saturation
 			since, _ := s.readStalls(&x, 0)
 			r.admin.Do(slices.Repeat([][]string{{"PING"}}, commands-1)...) // SLOWLOG GET was the first

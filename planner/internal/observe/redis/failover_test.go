@@ -5,10 +5,11 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/probe"
 	"headroom/planner/internal/observe"
 	"headroom/planner/internal/observe/observetest"
 	"headroom/planner/requirements"
@@ -23,7 +24,7 @@ func TestObstaclesToTheFailoverOfACluster(t *testing.T) {
 			text += fmt.Sprintf("p%d h:1@%[1]d master - 0 0 1 connected %[1]d\nr%[1]d h:2@%[1]d slave p%[1]d 0 0 1 connected\n", i)
 		}
 		var seen observe.Observation
-		checkClusterFailover(&seen, serverstats.ParseClusterNodes(strings.NewReplacer(replacements...).Replace(text)))
+		checkClusterFailover(&seen, probe.ParseClusterNodes(strings.NewReplacer(replacements...).Replace(text)))
 		expect.Equal(t, fmt.Sprint(shards, replacements), requirements.JoinList(seen.CurrentCluster.Faults), want)
 	}
 	f("", 3)
@@ -56,7 +57,8 @@ func TestObstaclesToTheFailoverOfASentinel(t *testing.T) {
 			return err == nil && strings.Contains(fmt.Sprint(replies[0].Words()), "master-link-status ok")
 		})
 		got := r.wantFaults("redis://"+addr+"?sentinel=main", want)
-		expect.Equal(t, "the failover is unchecked", got.CurrentCluster.IsUnknown(requirements.UnknownFailover), false)
+		hidesSettings := slices.Contains(settings, "CONFIG")
+		expect.Equal(t, "the failover is unchecked", got.CurrentCluster.IsUnknown(requirements.UnknownFailover), hidesSettings)
 		if want != "" {
 			return
 		}
@@ -73,6 +75,6 @@ func TestObstaclesToTheFailoverOfASentinel(t *testing.T) {
 	}
 	f("", 1)
 	f("no-candidate, no-quorum, writable-replica", 2, "--replica-priority", "0", "--replica-read-only", "no")
-	f("promotion-rejected, writes-would-stop", 1, "--min-replicas-to-write", "1", "--rename-command", "CONFIG", "")
-	f("promotion-rejected", 1, "--user", "default", "on", "nopass", "~*", "&*", "+@all", "-slaveof")
+	f("promotion-rejected, replica-differs, writes-would-stop", 1, "--min-replicas-to-write", "1", "--rename-command", "CONFIG", "")
+	f("promotion-rejected, replica-differs", 1, "--user", "default", "on", "nopass", "~*", "&*", "+@all", "-slaveof")
 }

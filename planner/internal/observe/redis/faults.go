@@ -4,15 +4,14 @@ import (
 	"fmt"
 	"strings"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/serverinfo"
 	"headroom/planner/internal/observe"
 	"headroom/planner/requirements"
-	"headroom/planner/store/valkey"
 	"headroom/workloads/display"
 )
 
 // faultsInInfo returns the faults that INFO shows even without traffic. g holds the gauges of the same reading.
-func faultsInInfo(info serverstats.Table, g *observe.Gauges) (faults []requirements.Fault) {
+func faultsInInfo(info serverinfo.Table, g *observe.Gauges) (faults []requirements.Fault) {
 	failed := func(key string) bool { return info[key] == "err" }
 	if failed("rdb_last_bgsave_status") || failed("aof_last_write_status") || failed("aof_last_bgrewrite_status") {
 		faults = append(faults, requirements.PersistenceFailing)
@@ -46,36 +45,26 @@ const goodReplicasField = "min_slaves_good_slaves"
 
 // lacksReplicas reports whether min-replicas-to-write stops the writes. If the server hides that setting, it is taken
 // to be 1, the lowest value at which INFO has goodReplicasField.
-func (s *redisServer) lacksReplicas(info serverstats.Table) bool {
+func (s *redisServer) lacksReplicas(info serverinfo.Table) bool {
 	good := observe.ReadingOf(info, goodReplicasField)
-	return info["role"] == "master" && good.Known && good.Value < max(s.limits.Sum("min-replicas-to-write"), 1)
-}
-
-// isOrphaned reports whether the server is a replica without a link to its primary. A sync in progress does not count
-// as a link, because a replica with a wrong password reports a sync again and again.
-func (s *redisServer) isOrphaned() bool {
-	return s.info["master_link_status"] == "down"
+	return info["role"] == "master" && good.Known && good.Value < max(s.Config.Sum("min-replicas-to-write"), 1)
 }
 
 // checkSlots records the faults in a node's view of its cluster. The views differ in a network partition, and only
 // the nodes that migrate a slot show it as open.
 func (s *redisServer) checkSlots(seen *observe.Observation) error {
-	if s.info.Sum("cluster_enabled") == 0 {
+	if s.Cluster == nil {
 		return nil
 	}
-	r, err := s.request([]string{"CLUSTER", "INFO"}, []string{"CLUSTER", "NODES"})
+	view, err := s.ReadClusterView()
 	if err != nil {
 		return err
 	}
-	if hasUnservedSlots(serverstats.ParseRedisInfo(r[0].Text)) {
+	if view.HasUnservedSlots() {
 		seen.AddFault(requirements.Unavailable)
 	}
-	checkClusterFailover(seen, serverstats.ParseClusterNodes(r[1].Text))
+	checkClusterFailover(seen, view.Nodes)
 	return nil
-}
-
-func hasUnservedSlots(clusterInfo serverstats.Table) bool {
-	return len(clusterInfo) > 0 && (clusterInfo["cluster_state"] != "ok" || clusterInfo.Sum("cluster_slots_ok") < valkey.Slots)
 }
 
 // blockingCommands matches the writes that wait by design.
@@ -87,20 +76,20 @@ func (s *redisServer) checkWriteless(seen *observe.Observation, p *observe.Proce
 	if p.IsReplica || p.Rates[keyWrites] > 0 {
 		return nil
 	}
-	if s.info.Sum(goodReplicasField) > 0 && s.limits["min-replicas-to-write"] == "" {
+	if s.Info.Sum(goodReplicasField) > 0 && s.Config["min-replicas-to-write"] == "" {
 		seen.MarkUnknown(requirements.UnknownAvailability)
 		seen.Warn("%s may reject writes: it applied none, and it hides its min-replicas-to-write. Allow CONFIG GET.", s.Addr)
 	}
-	if s.info.Sum("blocked_clients") == 0 || !canListClients(&p.Gauges) {
+	if s.Info.Sum("blocked_clients") == 0 || !canListClients(&p.Gauges) {
 		return nil
 	}
 
-	r, err := s.request([]string{"CLIENT", "LIST", "TYPE", "normal"})
+	r, err := s.Request([]string{"CLIENT", "LIST", "TYPE", "normal"})
 	if err != nil {
 		return err
 	}
 	for line := range strings.Lines(r[0].Text) {
-		client := serverstats.ParseTable(line, " ", "=")
+		client := serverinfo.Parse(line, " ", "=")
 		class, _ := Classify(client["cmd"])
 		mayWrite := class.isReplicated() || class.feature == requirements.Scripts
 

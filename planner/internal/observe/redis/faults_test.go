@@ -5,7 +5,8 @@ import (
 	"net"
 	"testing"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/probe"
+	"headroom/loadgen/serverinfo"
 	"headroom/planner/internal/observe"
 	"headroom/planner/internal/observe/observetest"
 	"headroom/planner/requirements"
@@ -45,7 +46,7 @@ func TestAPrimaryAndItsReplicaThroughAnOutage(t *testing.T) {
 		r.do("SET", "a", "1")
 		r.do("CONFIG", "SET", "repl-diskless-sync", "no", "min-replicas-to-write", "1", "min-replicas-max-lag", "600")
 		host, port, _ := net.SplitHostPort(r.addr)
-		replica := startRedis(r.T, r.program, "--replicaof", host, port, "--min-replicas-to-write", "1")
+		replica := startRedis(r.T, r.program, "--replicaof", host, port, "--min-replicas-to-write", "1", "--min-replicas-max-lag", "600")
 		r.awaitReply(goodReplicasField+":1", "INFO")
 		replica.awaitReply("master_link_status:up", "INFO")
 
@@ -54,6 +55,7 @@ func TestAPrimaryAndItsReplicaThroughAnOutage(t *testing.T) {
 		expect.Equal(r.T, "the replica's subscriber", fmt.Sprint(a.Features, a.Commands), "[pub-sub] [PSUBSCRIBE]")
 
 		r.do("CONFIG", "SET", "min-replicas-to-write", "2")
+		replica.do("CONFIG", "SET", "min-replicas-to-write", "2")
 		r.wantFaults("redis://"+r.addr, "too-few-replicas")
 		hidden := r.wantFaults(r.urlWithout("config"), "").CurrentCluster
 		expect.Equal(r.T, "unknown without the setting", hidden.IsUnknown(requirements.UnknownAvailability), true)
@@ -70,7 +72,7 @@ func TestAPrimaryAndItsReplicaThroughAnOutage(t *testing.T) {
 
 func TestAPrimaryThatBecomesAReplicaIsAFault(t *testing.T) {
 	r := startRedis(t, "redis-server")
-	s, _ := newRedisServer(r.admin, 0)
+	s := r.server()
 	host, port, _ := net.SplitHostPort(r.addr)
 	r.do("REPLICAOF", host, port)
 
@@ -122,17 +124,18 @@ func TestSubscriptionsAreLoadButNoWrites(t *testing.T) {
 }
 
 func TestCountersThatAVersionLacksAreUnknown(t *testing.T) {
-	f := func(info serverstats.Table, wantFsyncs, wantDisconnects requirements.Reading) {
+	f := func(info serverinfo.Table, wantFsyncs, wantDisconnects requirements.Reading) {
 		t.Helper()
 		var g observe.Gauges
-		if err := (&redisServer{limits: serverstats.Table{}}).readSaturation(info, &g); err != nil {
+		s := &redisServer{RedisServer: &probe.RedisServer{Info: info}}
+		if err := s.readSaturation(s.RedisServer, &g); err != nil {
 			t.Fatal(err)
 		}
 		if s := g.Saturation; s.DelayedFsyncs.Count != wantFsyncs || s.Disconnects.Count != wantDisconnects {
 			t.Errorf("%v: delayed fsyncs %v and disconnects %v", info, s.DelayedFsyncs.Count, s.Disconnects.Count)
 		}
 	}
-	f(serverstats.Table{"evicted_clients": "0"}, requirements.Reading{}, requirements.Reading{})
-	f(serverstats.Table{"aof_delayed_fsync": "3", "client_output_buffer_limit_disconnections": "0"},
+	f(serverinfo.Table{"evicted_clients": "0"}, requirements.Reading{}, requirements.Reading{})
+	f(serverinfo.Table{"aof_delayed_fsync": "3", "client_output_buffer_limit_disconnections": "0"},
 		requirements.KnownReading(3), requirements.KnownReading(0))
 }

@@ -146,8 +146,8 @@ func TestANodeIsNotObservedAsRedis(t *testing.T) {
 	observetest.WantText(t, fmt.Sprint(err), "this is the Headroom node", "quic://"+n.Addr())
 
 	for addr, want := range map[string]bool{n.Status().RedisProtocol.Addr: true, startRedis(t, "redis-server").addr: false} {
-		if s, err := newRedisServer(connectTo(t, addr).admin, 0); err != nil || LooksLikeNode(s.info) != want {
-			t.Errorf("LooksLikeNode(%v) = %v, %v", s.info, !want, err)
+		if s := connectTo(t, addr).server(); LooksLikeNode(s.Info) != want {
+			t.Errorf("LooksLikeNode(%v) = %v", s.Info, !want)
 		}
 	}
 }

@@ -1,9 +1,11 @@
 package redis
 
 import (
+	"context"
 	"math"
 	"time"
 
+	"headroom/loadgen/probe"
 	"headroom/planner/internal/observe"
 	"headroom/workloads/display"
 )
@@ -21,7 +23,7 @@ const (
 
 // freeBytes returns the memory that the server had left below maxmemory at its fullest reading.
 func (s *redisServer) freeBytes() float64 {
-	g := redisGauges(s.info)
+	g := redisGauges(s.Info)
 	if g.LimitBytes == 0 {
 		return math.Inf(1)
 	}
@@ -36,19 +38,19 @@ func (s *redisServer) replyBudget() float64 {
 
 // reportOwnEvictions warns of evictions that the observation itself may have caused: those beyond the application's
 // usual rate. processes holds the rates of the watch, during which no keys were read.
-func (r *redisSystem) reportOwnEvictions(processes []observe.Process, elapsed time.Duration) error {
+func (r *redisSystem) reportOwnEvictions(ctx context.Context, processes []observe.Process, elapsed time.Duration) error {
 	var evicted, expected float64
 	nearLimit := false
 	for _, s := range r.servers() {
-		if s.connectionLost || s.info.Sum("maxmemory") == 0 {
+		if !s.IsOpen() || s.Info.Sum("maxmemory") == 0 {
 			continue
 		}
-		info, _, err := s.readInfo()
-		if err != nil {
-			return err
+		now := s.readCounters(ctx)
+		if now.Err != nil {
+			return now.Err
 		}
-		evicted += max(info.Sum("evicted_keys")-s.info.Sum("evicted_keys"), 0)
-		nearLimit = nearLimit || info.Sum("evicted_keys") > 0 && s.freeBytes() < observerOverheadBytes
+		evicted += float64(now.Evicted.Since(s.Evicted).Value)
+		nearLimit = nearLimit || now.Evicted.Value > 0 && s.freeBytes() < observerOverheadBytes
 	}
 	for i := range processes {
 		expected += processes[i].Rates[observe.Evictions] * elapsed.Seconds()
@@ -72,7 +74,7 @@ var shrinkingCommands = anchoredPattern(`.*(del|pop|rem|trim|move|expire|flush|s
 // mayHaveShrunk reports whether the server may have held more data than now. If not, buffers caused its peak memory use.
 func (s *redisServer) mayHaveShrunk() bool {
 	hasStatistics := false
-	for name := range commandStats(s.info) {
+	for name := range s.Info.CommandStats() {
 		if shrinkingCommands.MatchString(name) && !ttlCommands.MatchString(name) {
 			return true
 		}
@@ -80,5 +82,5 @@ func (s *redisServer) mayHaveShrunk() bool {
 			hasStatistics = true
 		}
 	}
-	return !hasStatistics || s.info["role"] == "slave" || s.info.Sum("expired_keys", "evicted_keys", "expired_subkeys", "expired_fields") > 0
+	return !hasStatistics || s.Role == probe.RoleReplica || s.Info.Sum("expired_keys", "evicted_keys", "expired_subkeys", "expired_fields") > 0
 }

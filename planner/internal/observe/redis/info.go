@@ -2,10 +2,10 @@ package redis
 
 import (
 	"cmp"
-	"strings"
+	"context"
 
-	"headroom/loadgen/redisinfo"
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/probe"
+	"headroom/loadgen/serverinfo"
 	"headroom/planner/internal/observe"
 	"headroom/planner/requirements"
 )
@@ -15,24 +15,26 @@ const SocketCallSeconds = 5e-6
 
 // snapshot reads the server's counters and gauges. Reads are counted by key, so an MGET of ten
 // keys is ten reads. known caches the classification of commands.
-func (s *redisServer) snapshot(known map[string]CommandClass) (observe.Snapshot, error) {
-	info, rejection, err := s.readInfo()
-	if err = cmp.Or(err, rejection); err != nil {
+func (s *redisServer) snapshot(ctx context.Context, known map[string]CommandClass) (observe.Snapshot, error) {
+	now := s.readCounters(ctx)
+	err := cmp.Or(now.Err, now.InfoErr)
+	if err != nil {
 		return observe.Snapshot{}, err
 	}
+	info := now.Info
 	gauges := redisGauges(info)
-	gauges.Host = s.host
-	if err := s.readSaturation(info, &gauges); err != nil {
+	gauges.Host = s.Host
+	if err := s.readSaturation(now, &gauges); err != nil {
 		return observe.Snapshot{}, err
 	}
 	if s.lacksReplicas(info) {
 		gauges.Faults = append(gauges.Faults, requirements.TooFewReplicas)
 	}
 
-	isReplica := s.info["role"] == "slave" // the first role applies, or the counters would jump after a failover
+	isReplica := s.Role == probe.RoleReplica // the first role applies, or the counters would jump after a failover
 	counts := redisCostCounts(info)
 	counts[observe.ClassRead.Counter("redis")] = counts[observe.Hits] + counts[observe.Misses]
-	for name, stats := range commandStats(info) {
+	for name, stats := range info.CommandStats() {
 		if _, ok := known[name]; !ok {
 			if known[name], err = s.classify(name); err != nil {
 				return observe.Snapshot{}, err
@@ -58,7 +60,7 @@ func (s *redisServer) snapshot(known map[string]CommandClass) (observe.Snapshot,
 }
 
 // redisCostCounts returns the counters in INFO that do not depend on the kind of command.
-func redisCostCounts(info serverstats.Table) observe.Counts {
+func redisCostCounts(info serverinfo.Table) observe.Counts {
 	c := observe.Counts{
 		socketReads:  info.Sum("total_reads_processed"),
 		InfoCalls:    totalCalls(info, "info"),
@@ -97,9 +99,9 @@ func redisCostCounts(info serverstats.Table) observe.Counts {
 var WriteErrors = []string{"OOM", "MISCONF", "NOREPLICAS"}
 
 // rejectedWrites returns the number of writes that failed with one of WriteErrors.
-func rejectedWrites(info serverstats.Table) (total float64) {
+func rejectedWrites(info serverinfo.Table) (total float64) {
 	rejectedCalls := 0.0
-	for name, stats := range commandStats(info) {
+	for name, stats := range info.CommandStats() {
 		if name != "ping" {
 			rejectedCalls += stats.Sum("rejected_calls")
 		}
@@ -115,29 +117,15 @@ func rejectedWrites(info serverstats.Table) (total float64) {
 	return total
 }
 
-// subfields parses a value of INFO that has fields of its own, such as "calls=5,usec=20".
-func subfields(value string) serverstats.Table { return serverstats.Table(redisinfo.Subfields(value)) }
-
-// commandStats returns the statistics in INFO of each command that has been called, by its name in lower case.
-func commandStats(info serverstats.Table) map[string]serverstats.Table {
-	stats := map[string]serverstats.Table{}
-	for key, value := range info {
-		if name, ok := strings.CutPrefix(key, "cmdstat_"); ok {
-			stats[name] = subfields(value)
-		}
-	}
-	return stats
+func errorCount(info serverinfo.Table, class string) float64 {
+	return info.Subtable("errorstat_" + class).Sum("count")
 }
 
-func errorCount(info serverstats.Table, class string) float64 {
-	return subfields(info["errorstat_"+class]).Sum("count")
-}
-
-func hasIOThreads(info serverstats.Table) bool {
+func hasIOThreads(info serverinfo.Table) bool {
 	return info.Sum("io_threads_active", "io_threaded_reads_processed", "io_threaded_writes_processed") > 0
 }
 
-func redisGauges(info serverstats.Table) observe.Gauges {
+func redisGauges(info serverinfo.Table) observe.Gauges {
 	allocated, uncounted := info.Sum("used_memory"), info.Sum("mem_not_counted_for_evict")
 	g := observe.Gauges{
 		InstanceID:      info["run_id"],
@@ -161,7 +149,7 @@ func redisGauges(info serverstats.Table) observe.Gauges {
 	g.ClientBytes = info.Sum("mem_clients_normal")
 	g.ExpiringKeysKnown = true
 	g.CachedScriptBytes = info.Sum("used_memory_scripts")
-	for _, db := range redisDatabases(info) {
+	for _, db := range info.Databases() {
 		g.Keys += db.Sum("keys")
 		g.ExpiringKeys += db.Sum("expires")
 	}
@@ -170,14 +158,14 @@ func redisGauges(info serverstats.Table) observe.Gauges {
 }
 
 // redisBufferBytes returns the memory of the buffers for clients, replication and the AOF.
-func redisBufferBytes(info serverstats.Table) float64 {
+func redisBufferBytes(info serverinfo.Table) float64 {
 	return info.Sum("mem_clients_normal", "mem_aof_buffer", "mem_cluster_links") +
 		cmp.Or(info.Sum("mem_total_replication_buffers"), info.Sum("mem_replication_backlog", "mem_clients_slaves"))
 }
 
-func totalCalls(info serverstats.Table, commands ...string) (total float64) {
+func totalCalls(info serverinfo.Table, commands ...string) (total float64) {
 	for _, name := range commands {
-		total += subfields(info["cmdstat_"+name]).Sum("calls")
+		total += info.Subtable("cmdstat_" + name).Sum("calls")
 	}
 	return total
 }

@@ -11,8 +11,6 @@ import (
 	"strconv"
 	"time"
 
-	"headroom/loadgen/redisinfo"
-	"headroom/loadgen/serverstats"
 	"headroom/node/timer"
 	"headroom/planner/internal/observe"
 )
@@ -73,27 +71,27 @@ type measuredKey struct {
 
 // addServer reads the size of each database of a server, and the memory that they take.
 func (k *keyspace) addServer(s *redisServer) error {
-	info := s.info
+	info := s.Info
 	// Before version 7.2, which added this command, inspecting a key counts as using it.
-	if _, err := s.Do([]string{"CLIENT", "NO-TOUCH", "ON"}); err != nil {
+	if _, err := s.Console().Do([]string{"CLIENT", "NO-TOUCH", "ON"}); err != nil {
 		return err
 	}
 	before := len(k.databases)
-	for n, t := range redisDatabases(info) {
+	for n, t := range info.Databases() {
 		k.addDatabase(s, n, t.Sum("keys"), t.Sum("expires"))
 	}
 
 	// If INFO shows no keys, the server may have rejected the command, so try DBSIZE.
 	if len(k.databases) == before {
-		r, err := s.request([]string{"DBSIZE"})
+		r, err := s.Request([]string{"DBSIZE"})
 		if err != nil {
 			return err
 		}
 		keys, ok := replyInteger(r[0])
 		if !ok && len(info) == 0 {
-			return fmt.Errorf("the server rejects INFO and DBSIZE; allow one of them: %w", s.deniedCommands["INFO"])
+			return fmt.Errorf("the server rejects INFO and DBSIZE; allow one of them: %w", s.InfoErr)
 		}
-		k.addDatabase(s, s.selectedDB, keys, 0)
+		k.addDatabase(s, s.addressDB, keys, 0)
 	}
 
 	buffers := redisBufferBytes(info) + info.Sum("used_memory_scripts")
@@ -101,15 +99,6 @@ func (k *keyspace) addServer(s *redisServer) error {
 	k.memory.Name = "used_memory without buffers"
 	k.memory.SlackBytes += serverSlackBytes
 	return nil
-}
-
-// redisDatabases returns the lines of INFO of the form db0:keys=5,expires=0, by their number.
-func redisDatabases(info serverstats.Table) map[int]serverstats.Table {
-	databases := map[int]serverstats.Table{}
-	for number, fields := range redisinfo.Fields(info).Databases() {
-		databases[number] = serverstats.Table(fields)
-	}
-	return databases
 }
 
 func (k *keyspace) addDatabase(s *redisServer, number int, keys, expiring float64) {
@@ -272,7 +261,7 @@ func (db *database) listKeys() (names []string, err error) {
 		return db.drawKeys()
 	}
 
-	r, err := db.server.request([]string{"SCAN", db.scanCursor, "COUNT", strconv.Itoa(db.pageSize())})
+	r, err := db.server.Request([]string{"SCAN", db.scanCursor, "COUNT", strconv.Itoa(db.pageSize())})
 	if err != nil {
 		return nil, err
 	}
@@ -288,7 +277,7 @@ func (db *database) listKeys() (names []string, err error) {
 
 // drawKeys returns random keys, which may repeat.
 func (db *database) drawKeys() (names []string, err error) {
-	r, err := db.server.request(slices.Repeat([][]string{{"RANDOMKEY"}}, db.pageSize())...)
+	r, err := db.server.Request(slices.Repeat([][]string{{"RANDOMKEY"}}, db.pageSize())...)
 	if err != nil {
 		return nil, err
 	}

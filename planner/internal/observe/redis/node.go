@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"net"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/serverinfo"
 )
 
 // NodeError reports that a server is a Headroom node, whose INFO omits its devices and replicas.
@@ -20,17 +20,17 @@ func (e *NodeError) Error() string {
 
 // nodeError describes a server that is a Headroom node.
 func (s *redisServer) nodeError() *NodeError {
-	host, port, _ := net.SplitHostPort(s.info["headroom_addr"])
+	host, port, _ := net.SplitHostPort(s.Info["headroom_addr"])
 
 	// On this machine, the loopback address of a remote node would reach another cluster.
-	if net.ParseIP(host).IsLoopback() && !net.ParseIP(s.host).IsLoopback() {
-		host = s.host
+	if net.ParseIP(host).IsLoopback() && !net.ParseIP(s.Host).IsLoopback() {
+		host = s.Host
 	}
 	return &NodeError{Addr: net.JoinHostPort(host, port), Protocol: s.protocol()}
 }
 
 // LooksLikeNode reports whether the labels of the exporter's redis_instance_info are those of a Headroom node. The exporter
 // drops server_name, but a node also lacks fields that Redis and Valkey always have.
-func LooksLikeNode(labels serverstats.Table) bool {
+func LooksLikeNode(labels serverinfo.Table) bool {
 	return labels["process_id"] != "" && labels["run_id"]+labels["redis_build_id"]+labels["os"]+labels["master_replid"] == ""
 }

@@ -141,7 +141,7 @@ func (p *patternTotals) expiringByteShare() float64 {
 // persistentBytes estimates how many of the total bytes were in keys without a TTL at the first scan. A key that
 // disappeared before its inspection is taken to have expired. It reports false if the TTLs are unknown.
 func (db *database) persistentBytes(total float64) (bytes float64, ok bool) {
-	counts := redisDatabases(db.server.info)[db.number]
+	counts := db.server.Info.Databases()[db.number]
 	if counts.Sum("expires") == 0 {
 		return total, true
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/serverinfo"
 	"headroom/planner/internal/observe"
 	"headroom/planner/internal/observe/observetest"
 	"headroom/planner/requirements"
@@ -20,7 +20,7 @@ func (r *realRedis) statistic(name string) float64 {
 	if err != nil {
 		r.Fatal(err)
 	}
-	return serverstats.ParseRedisInfo(replies[0].Text).Number(name)
+	return serverinfo.ParseRedis(replies[0].Text).Number(name)
 }
 
 func (r *realRedis) seen() *observe.Observation {
@@ -97,10 +97,9 @@ func TestTheSecondScanFindsTheGrowingPattern(t *testing.T) {
 	}
 	system := &redisSystem{cfg: &observe.Config{Target: observetest.SpecOf(t, "redis://"+r.addr)},
 		observation: &observe.Observation{Namespaces: []observe.Namespace{{}}, CurrentCluster: requirements.CurrentCluster{Shards: 1}}}
-	if err := system.connectPrimaries(t.Context()); err != nil {
+	if err := system.addPrimary(connectTo(t, r.addr).server()); err != nil {
 		t.Fatal(err)
 	}
-	defer system.primaries[0].Close()
 	if err := system.sampleKeys(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -161,10 +160,9 @@ func TestEvictionsBeyondTheApplicationsRateCauseAWarning(t *testing.T) {
 	r := startRedis(t, "redis-server", "--maxmemory-policy", "allkeys-lru")
 	r.fill(4000, 2000, "'set','key:'..i,v")
 	system := &redisSystem{cfg: &observe.Config{Target: observetest.SpecOf(t, "redis://"+r.addr)}, observation: &observe.Observation{}}
-	if err := system.connectPrimaries(t.Context()); err != nil {
+	if err := system.addPrimary(connectTo(t, r.addr).server()); err != nil {
 		t.Fatal(err)
 	}
-	defer system.primaries[0].Close()
 
 	r.do("CONFIG", "SET", "maxmemory-eviction-tenacity", "100", "maxmemory", fmt.Sprintf("%.0f", r.statistic("used_memory")-2e6))
 	observetest.Await(t, "the server evicts", func() bool { return r.statistic("evicted_keys") > 0 })
@@ -175,7 +173,7 @@ func TestEvictionsBeyondTheApplicationsRateCauseAWarning(t *testing.T) {
 		t.Helper()
 		system.observation = &observe.Observation{}
 		processes := []observe.Process{{Rates: observe.Counts{observe.Evictions: byApplication / 10}}}
-		if err := system.reportOwnEvictions(processes, 10*time.Second); err != nil {
+		if err := system.reportOwnEvictions(t.Context(), processes, 10*time.Second); err != nil {
 			t.Fatal(err)
 		}
 		got, _, _ := strings.Cut(observetest.Warnings(system.observation), ",")

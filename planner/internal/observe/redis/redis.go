@@ -14,15 +14,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/probe"
+	"headroom/loadgen/serverinfo"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/redis"
 	"headroom/planner/internal/observe"
 	"headroom/planner/model"
 	"headroom/planner/requirements"
@@ -30,17 +28,12 @@ import (
 	"headroom/workloads/display"
 )
 
-const (
-	// redialTimeout bounds connecting to a replica, and to a server that was lost during the watch.
-	redialTimeout = 2 * time.Second
-	// maxReplicas bounds the replicas that are observed.
-	maxReplicas = 1000
-)
-
 // redisSystem is a server or all primaries of a cluster, with the replicas that respond.
 type redisSystem struct {
 	cfg                 *observe.Config
 	observation         *observe.Observation
+	probe               *probe.RedisProbe
+	deployment          *probe.Redis // as read before sampling
 	primaries, replicas []*redisServer
 	startedAt           time.Time
 	keyspace
@@ -48,41 +41,32 @@ type redisSystem struct {
 
 // Observe observes a single server or a cluster.
 func Observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, error) {
-	own := *cfg
-	own.Target.AcceptFailing = true
-	r := &redisSystem{cfg: &own, startedAt: time.Now(),
-		observation: &observe.Observation{Name: "redis " + cfg.Target.Addrs[0], Namespaces: []observe.Namespace{{Name: "redis"}}}}
-	defer func() {
-		for _, s := range r.servers() {
-			s.Close()
-		}
-	}()
+	p, err := observe.Connect(ctx, cfg, func(ctx context.Context, spec *target.Spec) (*probe.RedisProbe, error) {
+		return probe.OpenRedis(ctx, spec, probeOptions)
+	})
+	if err != nil {
+		return nil, err
+	}
+	defer p.Close()
 
-	if err := r.connectPrimaries(ctx); err != nil {
+	seen := &observe.Observation{Name: "redis " + cfg.Target.Addrs[0], Namespaces: []observe.Namespace{{Name: "redis"}}}
+	r := &redisSystem{cfg: cfg, observation: seen, probe: p, startedAt: time.Now(), deployment: p.Read(ctx)}
+	if err := r.addPrimaries(); err != nil {
 		return nil, err
 	}
 	if err := r.checkCluster(); err != nil {
 		return nil, err
 	}
-	r.connectReplicas(ctx)
-	if cfg.Target.Sentinel != "" {
-		r.checkSentinels(ctx)
-	} else if r.primaries[0].info.Sum("cluster_enabled") > 0 {
-		for _, s := range r.replicas {
-			r.checkWritesAfterPromotion(s)
-		}
-	}
+	r.addReplicas()
+	r.checkFailover()
 
-	seen := r.observation
 	ns := &seen.Namespaces[0]
-	if err := recordRedisServers(seen, r.primaries, r.replicas, ns); err != nil {
-		return nil, err
-	}
+	recordRedisServers(seen, r.primaries, r.replicas, ns)
 	if err := r.sampleKeys(ctx); err != nil {
 		return nil, err
 	}
 
-	if len(r.primaries[0].info) == 0 {
+	if len(r.primaries[0].Info) == 0 {
 		ns.Records.Source = "DBSIZE"
 		seen.Warn("Rates, commands, memory, replicas and other databases are not measured, because the server rejects INFO. Add reads and writes by hand.")
 		seen.MarkUnknown(requirements.UnknownTopology)
@@ -100,12 +84,12 @@ func Observe(ctx context.Context, cfg *observe.Config) (*observe.Observation, er
 		return nil, errNoKeys
 	}
 
-	denied := map[string]error{}
+	var denied []string
 	for _, s := range r.primaries {
-		maps.Copy(denied, s.deniedCommands)
+		denied = append(denied, s.Denied()...)
 	}
-	if len(denied) > 0 {
-		seen.Note("The server rejects %s. Other commands were used where possible.", strings.Join(slices.Sorted(maps.Keys(denied)), ", "))
+	if slices.Sort(denied); len(denied) > 0 {
+		seen.Note("The server rejects %s. Other commands were used where possible.", strings.Join(slices.Compact(denied), ", "))
 	}
 	return seen, nil
 }
@@ -114,140 +98,120 @@ var errNoKeys = errors.New("there are no keys: nothing to plan for")
 
 func (r *redisSystem) servers() []*redisServer { return slices.Concat(r.primaries, r.replicas) }
 
-// connectPrimaries connects to the servers of the target and reads the sizes of their databases.
-func (r *redisSystem) connectPrimaries(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, observe.ConnectTimeout)
-	defer cancel()
-	consoles, failures, err := redis.OpenRespondingConsoles(ctx, &r.cfg.Target)
-	for _, addr := range slices.Sorted(maps.Keys(failures)) {
-		if len(consoles) == 0 || target.IsPermanent(failures[addr]) { // a rejected login is no fault of the server
-			err = failures[addr]
-		}
-		r.observation.AddFault(requirements.ServerDown, addr)
-		r.observation.ReportMissingData(failures[addr])
-	}
-
-	slices.SortFunc(consoles, func(a, b *redis.Console) int { return strings.Compare(a.Addr, b.Addr) })
-	instances := map[string]string{}
-	for _, c := range consoles {
-		s, failure := newRedisServer(c, r.cfg.Target.DB)
-		r.primaries = append(r.primaries, s)
-		switch id := s.info["run_id"]; {
-		case failure != nil:
-		case s.info["server_name"] == model.DefaultStore:
-			failure = s.nodeError()
-		case s.info["role"] == "slave" && !s.isOrphaned():
-			failure = fmt.Errorf("this is a replica: observe its master, %s", s.primaryAddr())
-		case s.info["redis_mode"] == "sentinel" || s.info["server_mode"] == "sentinel":
-			failure = errors.New("this is a Sentinel: add ?sentinel=NAME to the address to observe its primary")
-		case id != "" && instances[id] != "":
-			failure = fmt.Errorf("this is the same server as %s: list it once", instances[id])
-		default:
-			instances[id], failure = c.Addr, r.addServer(s)
-		}
-		if s.isOrphaned() { // it is observed in place of its primary
-			r.observation.AddFault(requirements.PrimaryDown, c.Addr)
-			r.observation.ReportMissingData(fmt.Errorf("%s has no link to its primary, %s", c.Addr, s.primaryAddr()))
-		}
-		if s.info.Sum("loading") > 0 {
-			r.observation.AddFault(requirements.Loading, c.Addr)
-			r.observation.ReportMissingData(fmt.Errorf("%s is still loading", c.Addr))
-		}
-		if failure != nil && err == nil {
-			err = fmt.Errorf("%s: %w", c.Addr, failure)
-		}
-	}
-	return err
+func (r *redisSystem) newServer(s *probe.RedisServer) *redisServer {
+	return &redisServer{RedisServer: s, RedisConn: r.probe.Conn(s.Addr), addressDB: r.cfg.Target.DB}
 }
 
-// connectReplicas connects to the replicas that the primaries list, because they may serve reads.
-func (r *redisSystem) connectReplicas(ctx context.Context) {
-	var addrs []string
+// addPrimaries adds the servers that take the application's writes, with the sizes of their databases.
+func (r *redisSystem) addPrimaries() error {
+	seen := r.observation
+	serving := r.deployment.Serving()
+	slices.SortFunc(serving, func(a, b *probe.RedisServer) int { return strings.Compare(a.Addr, b.Addr) })
+
+	for _, s := range serving {
+		if s.Err == nil {
+			if err := r.addPrimary(r.newServer(s)); err != nil {
+				return fmt.Errorf("%s: %w", s.Addr, err)
+			}
+			continue
+		}
+
+		err := fmt.Errorf("%s: %w", s.Addr, s.Err)
+		if target.IsPermanent(err) { // a rejected login is no fault of the server
+			return err
+		}
+		seen.AddFault(requirements.ServerDown, s.Addr)
+		seen.ReportMissingData(err)
+	}
+	if len(r.primaries) == 0 {
+		return cmp.Or(seen.MissingData, errors.New("no server has slots"))
+	}
+	return nil
+}
+
+func (r *redisSystem) addPrimary(s *redisServer) error {
+	same := slices.IndexFunc(r.primaries, func(p *redisServer) bool { return s.RunID != "" && p.RunID == s.RunID })
+	switch {
+	case s.Product == probe.ProductHeadroom:
+		return s.nodeError()
+	case s.Role == probe.RoleSentinel:
+		return errors.New("this is a Sentinel: add ?sentinel=NAME to the address to observe its primary")
+	case s.IsLinkUp:
+		return fmt.Errorf("this is a replica: observe its master, %s", display.Printable(s.Primary))
+	case same >= 0:
+		return fmt.Errorf("this is the same server as %s: list it once", r.primaries[same].Addr)
+	}
+
+	// A replica without a link is observed in place of its primary. A synchronization does not count as a link, because
+	// a replica with a wrong password reports one again and again.
+	if s.Primary != "" {
+		r.observation.AddFault(requirements.PrimaryDown, s.Addr)
+		r.observation.ReportMissingData(fmt.Errorf("%s has no link to its primary, %s", s.Addr, display.Printable(s.Primary)))
+	}
+	if s.IsLoading {
+		r.observation.AddFault(requirements.Loading, s.Addr)
+		r.observation.ReportMissingData(fmt.Errorf("%s is still loading", s.Addr))
+	}
+	r.primaries = append(r.primaries, s)
+	return r.addServer(s)
+}
+
+// addReplicas adds the replicas that the primaries list, because they may serve reads.
+func (r *redisSystem) addReplicas() {
+	listed := 0
 	for _, p := range r.primaries {
-		for _, replica := range redisReplicas(p.info) {
-			addrs = append(addrs, net.JoinHostPort(replica["ip"], replica["port"]))
+		listed += len(p.Replicas)
+		for _, s := range r.deployment.ReplicasOf(p.RedisServer) {
+			// Behind address translation, the listed address may be that of another primary's replica.
+			if s.IsLinkUp && s.ReplicationID == p.ReplicationID {
+				r.replicas = append(r.replicas, r.newServer(s))
+			}
 		}
 	}
 
-	servers := make([]*redisServer, len(addrs))
-	var wg sync.WaitGroup
-	for i, addr := range addrs[:min(len(addrs), maxReplicas)] {
-		wg.Go(func() {
-			c, err := r.dial(ctx, addr)
-			if err != nil {
-				return
-			}
-			// Behind address translation, the listed address may be that of another server.
-			if s, err := newRedisServer(c, r.cfg.Target.DB); err == nil && s.info["role"] == "slave" &&
-				slices.ContainsFunc(r.primaries, func(p *redisServer) bool { return p.info["master_replid"] == s.info["master_replid"] }) {
-				servers[i] = s
-			} else {
-				c.Close()
-			}
-		})
-	}
-	wg.Wait()
-
-	r.replicas = slices.DeleteFunc(servers, func(s *redisServer) bool { return s == nil })
-	if missing := len(addrs) - len(r.replicas); missing > 0 {
+	if missing := listed - len(r.replicas); missing > 0 {
 		r.observation.MarkUnknown(requirements.UnknownReplicas)
 		r.observation.Warn("%d of %s could not be observed at the address that the primary lists. The reads that they serve are not counted.",
-			missing, display.Plural(len(addrs), "replica"))
+			missing, display.Plural(listed, "replica"))
 	}
-}
-
-func (r *redisSystem) dial(ctx context.Context, addr string) (*redis.Console, error) {
-	ctx, cancel := context.WithTimeout(ctx, redialTimeout)
-	defer cancel()
-	return redis.Connect(ctx, &r.cfg.Target, addr)
 }
 
 // checkCluster records whether a cluster has unserved slots or lost nodes. It returns an error if the
 // server rejects CLUSTER SLOTS, without which the other primaries cannot be found.
 func (r *redisSystem) checkCluster() error {
-	first := r.primaries[0]
-	if first.info.Sum("cluster_enabled") == 0 {
+	seen, view := r.observation, r.primaries[0].Cluster
+	if view == nil {
 		return nil
 	}
-
-	replies, err := first.Do([]string{"CLUSTER", "SLOTS"}, []string{"CLUSTER", "INFO"}, []string{"CLUSTER", "NODES"})
-	if err != nil {
-		return err
-	}
-	if err := replies[0].Err; err != nil {
-		return fmt.Errorf("this is a node of a cluster, and observe needs CLUSTER SLOTS (ACL rule +cluster|slots) to find the others: %w", err)
+	if r.deployment.Topology != probe.TopologyCluster {
+		return errors.New("this is a node of a cluster, and observe needs CLUSTER SLOTS (ACL rule +cluster|slots) to find the others")
 	}
 
-	seen := r.observation
-	info := serverstats.ParseRedisInfo(replies[1].Text)
-	if err := cmp.Or(replies[1].Err, replies[2].Err); err != nil {
+	if view.Err != nil {
 		seen.MarkUnknown(requirements.UnknownAvailability)
-		seen.Warn("A node of the cluster may be down, because its state could not be read: %v.", err)
+		seen.Warn("A node of the cluster may be down, because its state could not be read: %v.", view.Err)
 	}
-	if len(info) == 0 {
-		return nil
-	}
-	if hasUnservedSlots(info) {
+	if view.HasUnservedSlots() {
 		seen.AddFault(requirements.Unavailable)
 	}
 
 	// Every node that the cluster knows should be a primary, a connected replica, or marked as failed.
 	listed := len(r.primaries)
 	for _, p := range r.primaries {
-		listed += len(redisReplicas(p.info))
+		listed += len(p.Replicas)
 	}
-	for _, node := range serverstats.ParseClusterNodes(replies[2].Text) {
-		if !node.HasFlag("fail", "fail?") {
+	for _, node := range view.Nodes {
+		if !node.HasFailed && !node.IsSuspected {
 			continue
 		}
 		fault := requirements.ServerDown
-		if node.HasFlag("slave") {
+		if node.IsReplica {
 			fault = requirements.ReplicaDown
 		}
 		seen.AddFault(fault, node.Addr)
 		listed++
 	}
-	if known := info.Sum("cluster_known_nodes"); known > float64(listed) {
+	if known := view.Info.Sum("cluster_known_nodes"); known > float64(listed) {
 		seen.MarkUnknown(requirements.UnknownTopology)
 		seen.Warn("The cluster knows %.0f nodes, but only %d serve slots or replicate. The others are down or empty, and are not counted.",
 			known, listed)
@@ -263,7 +227,7 @@ func (r *redisSystem) sampleKeys(ctx context.Context) error {
 	switch {
 	case r.cfg.SkipSample:
 		for _, db := range r.databases {
-			ns.BoundTTL(redisDatabases(db.server.info)[db.number].Sum("avg_ttl") / 1000) // avg_ttl is in milliseconds
+			ns.BoundTTL(db.server.Info.Databases()[db.number].Sum("avg_ttl") / 1000) // avg_ttl is in milliseconds
 		}
 		return nil
 	case slices.Contains(r.observation.CurrentCluster.Faults, requirements.Loading):
@@ -284,35 +248,24 @@ func (r *redisSystem) sampleKeys(ctx context.Context) error {
 
 // isWorthWatching reports whether a server without keys has had clients, or has a fault.
 func (s *redisServer) isWorthWatching() bool {
-	for name := range commandStats(s.info) {
+	for name := range s.Info.CommandStats() {
 		if u, _ := Classify(name); u.Class.IsPlanned() {
 			return true
 		}
 	}
-	hasSubscribers := s.info.Sum("pubsub_channels", "pubsub_patterns", "pubsubshard_channels") > 0
-	return hasSubscribers || s.info[goodReplicasField] != "" || len(redisGauges(s.info).Faults) > 0
+	hasSubscribers := s.Info.Sum("pubsub_channels", "pubsub_patterns", "pubsubshard_channels") > 0
+	return hasSubscribers || s.Info[goodReplicasField] != "" || len(redisGauges(s.Info).Faults) > 0
 }
 
 // abandonSample prepares to watch the servers after their sample failed. It returns cause if a server is gone.
 func (r *redisSystem) abandonSample(ctx context.Context, cause error) error {
 	for _, s := range r.primaries {
-		if r.reconnect(ctx, s) != nil { // replies may still arrive on the old connection
+		if s.readCounters(ctx).Err != nil {
 			return cause
 		}
 	}
 	r.databases = nil
 	r.observation.ReportMissingData(cause)
-	return nil
-}
-
-// reconnect replaces the connection to a server.
-func (r *redisSystem) reconnect(ctx context.Context, s *redisServer) error {
-	c, err := r.dial(ctx, s.Addr)
-	if err != nil {
-		return err
-	}
-	s.Close()
-	s.Console, s.selectedDB = c, r.cfg.Target.DB
 	return nil
 }
 
@@ -329,9 +282,7 @@ func (r *redisSystem) watch(ctx context.Context) error {
 	servers, lastLogged := map[string]*redisServer{}, map[string]float64{}
 	for _, s := range r.servers() {
 		servers[s.Addr] = s
-		id, err := s.readStalls(&requirements.Saturation{}, 0)
-		lastLogged[s.Addr] = id
-		s.connectionLost = err != nil
+		lastLogged[s.Addr], _ = s.readStalls(&requirements.Saturation{}, 0) // the watch reconnects after an error
 	}
 
 	addrs := slices.Sorted(maps.Keys(servers))
@@ -347,11 +298,10 @@ func (r *redisSystem) watch(ctx context.Context) error {
 	processes := w.Processes()
 	for i := range processes {
 		p := &processes[i]
-		if s := servers[p.Addr]; !s.connectionLost {
+		if s := servers[p.Addr]; s.IsOpen() {
 			_, err := s.readStalls(&p.Saturation, lastLogged[p.Addr])
 			p.Saturation.StallShare /= seen.CurrentCluster.WatchedSeconds // readStalls has stored seconds there
-			s.connectionLost = err != nil || s.checkSlots(seen) != nil || s.checkWriteless(seen, p) != nil
-			if s.connectionLost {
+			if err != nil || s.checkSlots(seen) != nil || s.checkWriteless(seen, p) != nil {
 				seen.MarkUnknown(requirements.UnknownAvailability)
 			}
 			if s.slowLogHasGap {
@@ -368,16 +318,16 @@ func (r *redisSystem) watch(ctx context.Context) error {
 	seen.AddDependencies(used)
 	r.recordClients()
 	RecordCommands(seen, used, totals)
-	if len(commandStats(r.primaries[0].info)) == 0 {
+	if len(r.primaries[0].Info.CommandStats()) == 0 {
 		seen.Warn("Writes, updates, deletes and the commands in use are not measured, because INFO has no commandstats. Add them by hand.")
 		MarkCommandsUnknown(seen)
 	}
-	if len(r.primaries) == 1 && r.primaries[0].info.Sum("cluster_enabled") == 0 {
+	if len(r.primaries) == 1 && r.primaries[0].Info.Sum("cluster_enabled") == 0 {
 		RecordCrossSlotCommands(seen, used, rates, r.usesHashTags)
 	}
 
 	AddUnsampledCollections(ns, rates)
-	SetCosts(ns, processes, r.primaries[0].infoBytes)
+	SetCosts(ns, processes, float64(r.primaries[0].InfoBytes))
 	setRedisClients(seen, r.primaries, rates)
 	seen.CurrentCluster.MemoryBreakdown.ServesQueue = slices.ContainsFunc(r.primaries, (*redisServer).servesQueue)
 	if err := r.addKeySamples(ctx, processes); err != nil {
@@ -397,7 +347,7 @@ func (r *redisSystem) addKeySamples(ctx context.Context, processes []observe.Pro
 		err = r.rescan(ctx)
 	}
 	if err == nil {
-		err = r.reportOwnEvictions(processes, time.Since(r.startedAt))
+		err = r.reportOwnEvictions(ctx, processes, time.Since(r.startedAt))
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -412,19 +362,13 @@ func (r *redisSystem) addKeySamples(ctx context.Context, processes []observe.Pro
 	return nil
 }
 
-// readSnapshot takes a snapshot of a server, and reconnects first if the connection was lost.
+// readSnapshot takes a snapshot of a server during the watch.
 func (r *redisSystem) readSnapshot(ctx context.Context, s *redisServer, known map[string]CommandClass) (observe.Snapshot, error) {
-	if s.connectionLost {
-		if err := r.reconnect(ctx, s); err != nil {
-			return observe.Snapshot{}, err
-		}
-	}
-	got, err := s.snapshot(known)
-	s.connectionLost = err != nil
+	got, err := s.snapshot(ctx, known)
 	s.highestUsedBytes = max(s.highestUsedBytes, got.UsedBytes)
 	got.PeakCausedByBuffers = !s.mayHaveShrunk()
 
-	if err == nil && got.IsReplica != (s.info["role"] == "slave") {
+	if err == nil && got.IsReplica != (s.Role == probe.RoleReplica) {
 		r.observation.AddFault(requirements.RoleChanged, s.Addr)
 	}
 	// The same server represents a shard's data throughout the watch. A member of r.primaries therefore counts as a
@@ -439,12 +383,12 @@ func (r *redisSystem) readSnapshot(ctx context.Context, s *redisServer, known ma
 // servesQueue reports whether clients take jobs from the server, or wait for them.
 func (s *redisServer) servesQueue() bool {
 	calls := 0.0
-	for name, stats := range commandStats(s.info) {
+	for name, stats := range s.Info.CommandStats() {
 		if QueueCommands.MatchString(name) {
 			calls += stats.Sum("calls")
 		}
 	}
-	hasWaitingWorkers := calls > 0 && s.info.Sum("blocked_clients") > 0
+	hasWaitingWorkers := calls > 0 && s.Info.Sum("blocked_clients") > 0
 	return calls >= observe.MinCommandCalls || hasWaitingWorkers
 }
 
@@ -457,9 +401,10 @@ func MarkCommandsUnknown(s *observe.Observation) {
 }
 
 // StoreIDFromInfo returns the store that INFO, or the labels of its exporter, describe.
-func StoreIDFromInfo(info serverstats.Table) model.StoreID {
-	if info["valkey_version"] != "" {
-		return observe.StoreID(valkey.Name, info["valkey_version"])
+func StoreIDFromInfo(info serverinfo.Table) model.StoreID {
+	product, version := probe.ProductOf(info)
+	if product == probe.ProductValkey {
+		return observe.StoreID(valkey.Name, version)
 	}
 	return observe.StoreID(valkey.RedisName, info["redis_version"])
 }

@@ -1,12 +1,14 @@
 package redis
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"headroom/loadgen/probe"
 	"headroom/loadgen/target/redis"
 	"headroom/planner/internal/observe"
 	"headroom/planner/internal/observe/observetest"
@@ -56,9 +58,20 @@ func (r *realRedis) do(words ...string) {
 	}
 }
 
+// server reads the server over the connection admin.
+func (r *realRedis) server() *redisServer {
+	r.Helper()
+	conn := probe.NewRedisConn(r.addr, func(context.Context, string) (*redis.Console, error) { return r.admin, nil })
+	s := conn.ReadServer(r.Context(), probeOptions)
+	if s.Err != nil {
+		r.Fatal(s.Err)
+	}
+	return &redisServer{RedisServer: s, RedisConn: conn}
+}
+
 func (r *realRedis) counts(s *redisServer, known map[string]CommandClass) observe.Counts {
 	r.Helper()
-	got, err := s.snapshot(known)
+	got, err := s.snapshot(r.Context(), known)
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -155,7 +168,7 @@ func TestRedisCommandsThatAreDeniedAreNotMissingKeys(t *testing.T) {
 
 func TestRedisOperationsOfEachKind(t *testing.T) {
 	onRedisAndValkey(t, func(r *realRedis) {
-		s := &redisServer{Console: r.admin, deniedCommands: map[string]error{}, acceptedCommands: map[string]bool{}}
+		s := r.server()
 		known := map[string]CommandClass{}
 		f := func(want observe.Counts, commands ...string) {
 			r.Helper()
@@ -229,7 +242,7 @@ func TestRedisConnectionsAndPipelineAreMeasured(t *testing.T) {
 			clients = append(clients, list[0])
 		}
 		for _, depth := range []int{1, 8} {
-			s := &redisServer{Console: r.admin, deniedCommands: map[string]error{}, acceptedCommands: map[string]bool{}}
+			s := r.server()
 			before := r.counts(s, known)
 			for i := range 500 {
 				if _, err := clients[i%len(clients)].Do(slices.Repeat([][]string{{"GET", "key"}}, depth)...); err != nil {
@@ -238,7 +251,7 @@ func TestRedisConnectionsAndPipelineAreMeasured(t *testing.T) {
 			}
 			rates := r.counts(s, known)
 			rates.Add(before, -1)
-			s.info, _, _ = s.readInfo()
+			s.RedisServer = s.readCounters(r.Context())
 			seen := &observe.Observation{Name: "test",
 				Namespaces: []observe.Namespace{{Name: "redis", Records: observe.SourcedValue{Value: 1, Source: "the test"}}}}
 			setRedisClients(seen, []*redisServer{s}, rates)
@@ -293,16 +306,14 @@ func TestABufferHasTheLowestOfItsLimits(t *testing.T) {
 			r.Helper()
 			r.do("CONFIG", "SET", "client-output-buffer-limit", "normal "+hardSoftSeconds+" replica "+hardSoftSeconds+" pubsub "+hardSoftSeconds)
 			r.do("CONFIG", "SET", "maxmemory-clients", allClients)
-			s, err := newRedisServer(r.admin, 0)
-			if err != nil {
-				r.Fatal(err)
-			}
+			s := r.server()
 			var g observe.Gauges
-			if err := s.readSaturation(s.info, &g); err != nil {
+			if err := s.readSaturation(s.RedisServer, &g); err != nil {
 				r.Fatal(err)
 			}
 			for _, class := range []string{"normal", "pubsub"} {
-				observetest.WantNear(r.T, class+" "+hardSoftSeconds, s.clientBuffer(s.info, "client_recent_max_output_buffer", class).Limit.Value, want, 0)
+				buffer := s.clientBuffer(s.Info, "client_recent_max_output_buffer", observe.ReadingOf(outputBufferLimits(s.Config), class))
+				observetest.WantNear(r.T, class+" "+hardSoftSeconds, buffer.Limit.Value, want, 0)
 			}
 			if allClients == "0" { // it does not apply to replicas
 				observetest.WantNear(r.T, "replica "+hardSoftSeconds, g.Saturation.ReplicaLag.Limit.Value, want, 0)

@@ -15,7 +15,7 @@ func (k *keyspace) rescan(ctx context.Context) error {
 	began := time.Now()
 	k.secondsBetweenScans = began.Sub(k.scannedAt).Seconds()
 	for _, db := range k.databases {
-		if db.server.connectionLost || len(db.measuredKeys) == 0 || db.drawsRandomKeys {
+		if !db.server.IsOpen() || len(db.measuredKeys) == 0 || db.drawsRandomKeys {
 			continue
 		}
 		later, err := db.rescan(ctx, began.Add(2*observe.MaxSamplingTime))
@@ -32,7 +32,7 @@ func (db *database) rescan(ctx context.Context, deadline time.Time) (*database, 
 	if ok, err := db.server.selectDatabase(db.number); !ok {
 		return nil, err
 	}
-	r, err := db.server.request([]string{"DBSIZE"})
+	r, err := db.server.Request([]string{"DBSIZE"})
 	if err != nil {
 		return nil, err
 	}

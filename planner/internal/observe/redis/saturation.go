@@ -6,7 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/probe"
+	"headroom/loadgen/serverinfo"
 	"headroom/planner/internal/observe"
 	"headroom/planner/requirements"
 )
@@ -18,56 +19,33 @@ const (
 	maxListedClients, clientListLineBytes = 2000, 512
 )
 
-// readLimits returns the limits of connections and buffers that the server reveals, by the names of their settings.
-// It splits client-output-buffer-limit into an entry for each class of clients: "normal", "pubsub", and "slave" or
-// "replica". Each such entry is the lower of the class's hard and soft limits, in bytes.
-func (s *redisServer) readLimits() (serverstats.Table, error) {
-	replies, err := s.request(
-		[]string{"CONFIG", "GET", "maxclients"},
-		[]string{"CONFIG", "GET", "client-*-buffer-limit"},
-		[]string{"CONFIG", "GET", "maxmemory-clients"},
-		[]string{"CONFIG", "GET", "slowlog-*"},
-		[]string{"CONFIG", "GET", "min-replicas-to-write"},
-	)
-	limits := serverstats.Table{}
-	for _, r := range replies {
-		for pair := range slices.Chunk(r.Words(), 2) {
-			limits[pair[0]] = pair[len(pair)-1]
-		}
-	}
-
+// outputBufferLimits returns the lower of the hard and the soft limit in bytes, for each class of clients: "normal",
+// "pubsub" and "replica".
+func outputBufferLimits(config serverinfo.Table) serverinfo.Table {
 	// Each class has four words: its name, a hard limit, a soft limit, and the seconds for which a buffer may exceed the soft limit.
-	for class := range slices.Chunk(strings.Fields(limits["client-output-buffer-limit"]), 4) {
+	limits := serverinfo.Table{}
+	for class := range slices.Chunk(strings.Fields(strings.Replace(config["client-output-buffer-limit"], "slave", "replica", 1)), 4) {
 		if len(class) == 4 {
-			name := class[0]
 			hard, soft := observe.ParseNumber(class[1]), observe.ParseNumber(class[2])
-			limits[name] = fmt.Sprintf("%.0f", observe.LowestPositive(hard, soft)) // 0 disables a limit
+			limits[class[0]] = fmt.Sprintf("%.0f", observe.LowestPositive(hard, soft)) // 0 disables a limit
 		}
 	}
-	return limits, err
+	return limits
 }
 
-// readSaturation fills in g from a response to INFO: how close connections and buffers are to their limits, and how many
+// readSaturation fills in g from a snapshot: how close connections and buffers are to their limits, and how many
 // disconnects, full syncs and delayed fsyncs the server has counted.
-func (s *redisServer) readSaturation(info serverstats.Table, g *observe.Gauges) (err error) {
-	if s.limits == nil {
-		limits, err := s.readLimits()
-		if err != nil {
-			return err
-		}
-		s.limits = limits
-	}
-
+func (s *redisServer) readSaturation(now *probe.RedisServer, g *observe.Gauges) (err error) {
+	info, replicas := now.Info, now.Replicas
 	g.ReplicationID = info["master_replid"]
 	g.ReplicationOffset = info.Sum("master_repl_offset")
-	replicas := redisReplicas(info)
 	sat := &g.Saturation
 	sat.HistorySeconds = info.Sum("uptime_in_seconds")
 
 	// Replicas and the cluster bus also count against maxclients.
 	sat.Connections.Used = observe.ReadingOf(info, "connected_clients")
 	sat.Connections.Used.Value += info.Sum("connected_slaves", "cluster_connections")
-	sat.Connections.Limit = cmp.Or(observe.ReadingOf(info, "maxclients"), observe.ReadingOf(s.limits, "maxclients"))
+	sat.Connections.Limit = cmp.Or(observe.ReadingOf(info, "maxclients"), observe.ReadingOf(s.Config, "maxclients"))
 
 	// Each replica needs one full sync when it first connects, so only further syncs count.
 	sat.FullSyncs.Count = observe.ReadingOf(info, "sync_full")
@@ -82,23 +60,23 @@ func (s *redisServer) readSaturation(info serverstats.Table, g *observe.Gauges) 
 	sat.DelayedFsyncs.Count = observe.ReadingOf(info, "aof_delayed_fsync")
 
 	for _, replica := range replicas {
-		if acknowledged := replica.Sum("offset"); replica["state"] == "online" && acknowledged > 0 {
+		if acknowledged := float64(replica.Offset.Value); replica.IsOnline && acknowledged > 0 {
 			bytesBehind := g.ReplicationOffset - acknowledged
 			sat.ReplicaLag.Used = requirements.KnownReading(max(sat.ReplicaLag.Used.Value, bytesBehind))
 
 			// lag is the whole seconds since the replica's last acknowledgement. It can be rounded up by nearly a
 			// second. ReplicaDelay must be a lower bound, so that second is subtracted.
-			sat.ReplicaDelay = max(sat.ReplicaDelay, replica.Sum("lag")-1)
+			sat.ReplicaDelay = max(sat.ReplicaDelay, float64(replica.Lag.Value-1))
 		}
 	}
 
 	// Unsent bytes wait in the replica's output buffer, so the limit of that buffer applies to the lag.
-	sat.ReplicaLag.Limit = cmp.Or(observe.ReadingOf(s.limits, "slave"), observe.ReadingOf(s.limits, "replica"))
+	sat.ReplicaLag.Limit = observe.ReadingOf(outputBufferLimits(s.Config), "replica")
 
 	sat.ClientMemory = info.Sum("mem_clients_normal")
 	sat.ClientBuffer, err = s.readOutputBuffer(info, g)
 	if !g.IsReplica { // on a replica, the largest query buffer is that of its primary
-		queryBuffer := s.clientBuffer(info, "client_recent_max_input_buffer", "client-query-buffer-limit")
+		queryBuffer := s.clientBuffer(info, "client_recent_max_input_buffer", observe.ReadingOf(s.Config, "client-query-buffer-limit"))
 		sat.ClientBuffer = observe.CloserToLimit(sat.ClientBuffer, queryBuffer)
 	}
 	return err
@@ -106,16 +84,16 @@ func (s *redisServer) readSaturation(info serverstats.Table, g *observe.Gauges) 
 
 // clientBuffer returns the size and limit of the largest buffer of one kind. The server reports the maximum of the last
 // seconds, which includes the buffers of replicas. The size is therefore capped at the memory that the other clients
-// currently hold. statistic is a field of INFO, and limit is a key of s.limits.
-func (s *redisServer) clientBuffer(info serverstats.Table, statistic, limit string) requirements.LimitUsage {
-	buffer := requirements.LimitUsage{Used: observe.ReadingOf(info, statistic), Limit: observe.ReadingOf(s.limits, limit)}
+// currently hold. statistic is a field of INFO.
+func (s *redisServer) clientBuffer(info serverinfo.Table, statistic string, limit requirements.Reading) requirements.LimitUsage {
+	buffer := requirements.LimitUsage{Used: observe.ReadingOf(info, statistic), Limit: limit}
 	if all := observe.ReadingOf(info, "mem_clients_normal"); all.Known {
 		buffer.Used.Value = min(buffer.Used.Value, all.Value)
 	}
 
 	// maxmemory-clients limits all buffers together, and therefore each one. It is in bytes, or a percentage of maxmemory.
-	totalLimit := s.limits.Sum("maxmemory-clients")
-	if percent, ok := strings.CutSuffix(s.limits["maxmemory-clients"], "%"); ok {
+	totalLimit := s.Config.Sum("maxmemory-clients")
+	if percent, ok := strings.CutSuffix(s.Config["maxmemory-clients"], "%"); ok {
 		totalLimit = observe.ParseNumber(percent) / 100 * info.Sum("maxmemory")
 	}
 	buffer.Limit.Value = observe.LowestPositive(buffer.Limit.Value, totalLimit)
@@ -125,15 +103,16 @@ func (s *redisServer) clientBuffer(info serverstats.Table, statistic, limit stri
 // readOutputBuffer returns the output buffer that is closest to its limit. Subscribers have their own limit, but INFO
 // does not say whose buffer is the largest. If a buffer is large, the function therefore lists the subscribers. If
 // that list could be long or cause evictions, the buffer is taken to be a subscriber's.
-func (s *redisServer) readOutputBuffer(info serverstats.Table, g *observe.Gauges) (requirements.LimitUsage, error) {
-	largest := s.clientBuffer(info, "client_recent_max_output_buffer", "normal")
+func (s *redisServer) readOutputBuffer(info serverinfo.Table, g *observe.Gauges) (requirements.LimitUsage, error) {
+	limits := outputBufferLimits(s.Config)
+	largest := s.clientBuffer(info, "client_recent_max_output_buffer", observe.ReadingOf(limits, "normal"))
 	if largest.Used.Value < notableBufferBytes || info.Sum("pubsub_channels", "pubsub_patterns", "pubsubshard_channels") == 0 {
 		return largest, nil
 	}
 
-	subscriber := s.clientBuffer(info, "client_recent_max_output_buffer", "pubsub")
+	subscriber := s.clientBuffer(info, "client_recent_max_output_buffer", observe.ReadingOf(limits, "pubsub"))
 	if canListClients(g) {
-		replies, err := s.request([]string{"CLIENT", "LIST", "TYPE", "pubsub"})
+		replies, err := s.Request([]string{"CLIENT", "LIST", "TYPE", "pubsub"})
 		if err != nil {
 			return largest, err
 		}
@@ -141,7 +120,7 @@ func (s *redisServer) readOutputBuffer(info serverstats.Table, g *observe.Gauges
 			subscriber.Used.Value = 0 // the exact sizes in the list replace the guess from INFO
 		}
 		for line := range strings.Lines(replies[0].Text) {
-			outputBytes := serverstats.ParseTable(line, " ", "=").Sum("omem")
+			outputBytes := serverinfo.Parse(line, " ", "=").Sum("omem")
 			subscriber.Used.Value = max(subscriber.Used.Value, outputBytes)
 		}
 	}

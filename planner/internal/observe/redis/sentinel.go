@@ -2,15 +2,14 @@ package redis
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"math"
 	"net"
 	"slices"
 	"strings"
 
-	"headroom/loadgen/serverstats"
-	"headroom/loadgen/target/redis"
+	"headroom/loadgen/probe"
+	"headroom/loadgen/serverinfo"
 	"headroom/planner/internal/observe"
 	"headroom/planner/requirements"
 	"headroom/workloads/display"
@@ -29,12 +28,13 @@ import (
 // A fault is reported unless its condition is met:
 //
 //   - no-quorum: The quorum, and a majority of all known Sentinels, reach each other and monitor this primary.
-//     Sentinels in TILT mode, which only INFO shows, do not count toward the quorum. Those at the primary's IP address
-//     do not count at all, if a replica is elsewhere.
+//     Sentinels in TILT mode, or with a down-after-milliseconds above maxDownAfterMS, do not count toward the quorum.
+//     Those at the primary's IP address do not count at all, if a replica is elsewhere.
 //   - no-candidate: Each Sentinel that could lead has a connected replica with a priority above 0, which is recent
 //     enough to be promoted.
 //   - promotion-rejected: The preferred replicas have the promotionCommands, and allow them to Sentinel's user.
 //   - writes-would-stop: The other replicas satisfy the min-replicas-to-write of a preferred replica.
+//   - sentinels-differ: All Sentinels have the same settings and users, and accept each other's logins. See compare.
 //
 // The failover is not checked if a command is denied or renamed, if a replica has "replica-announced no", or if the
 // user observes the primary's own address.
@@ -51,29 +51,20 @@ var promotionCommands = [][]string{
 	{"MULTI"}, {"SLAVEOF", "NO", "ONE"}, {"CONFIG", "REWRITE"}, {"CLIENT", "KILL", "TYPE", "normal"}, {"EXEC"},
 }
 
-// instance is a Sentinel's description of a primary, a replica or another Sentinel.
-type instance map[string]string
+// maxDownAfterMS is ten times the default of down-after-milliseconds. A later failover is an outage.
+const maxDownAfterMS = 300_000
 
-func (i instance) addr() string              { return net.JoinHostPort(i["ip"], i["port"]) }
-func (i instance) number(key string) float64 { return observe.ParseNumber(i[key]) }
+// electionCommands are those with which a Sentinel asks another for its opinion and its vote.
+var electionCommands = [][]string{{"SENTINEL", "IS-MASTER-DOWN-BY-ADDR", "127.0.0.1", "1", "0", "*"}}
 
-func (i instance) priority() float64 {
-	return observe.ParseNumber(cmp.Or(i["slave-priority"], i["replica-priority"]))
-}
-
-func (i instance) isReachable() bool {
-	return !strings.Contains(i["flags"], "s_down") && !strings.Contains(i["flags"], "disconnected")
-}
+func isReachable(i probe.Instance) bool { return !i.IsDown && !i.IsDisconnected }
 
 // checkSentinels records the replicas that are down, which a primary does not list, and the obstacles to a failover.
-func (r *redisSystem) checkSentinels(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, observe.ConnectTimeout)
-	defer cancel()
+func (r *redisSystem) checkSentinels() {
 	seen := r.observation
-	views := redis.ReadSentinels(ctx, &r.cfg.Target)
-
-	for _, id := range checkSentinelViews(seen, r.primaries[0].Addr, views) {
-		at := slices.IndexFunc(r.replicas, func(s *redisServer) bool { return s.info["run_id"] == id })
+	r.compareSentinels()
+	for _, id := range checkSentinelViews(seen, r.primaries[0].Addr, r.deployment.Sentinels) {
+		at := slices.IndexFunc(r.replicas, func(s *redisServer) bool { return s.RunID == id })
 		if at < 0 {
 			markFailoverUnchecked(seen, "a replica that Sentinel may promote was not observed")
 			continue
@@ -83,14 +74,52 @@ func (r *redisSystem) checkSentinels(ctx context.Context) {
 	}
 }
 
-// checkSentinelViews checks the first three steps of a failover. It returns the run IDs of the replicas that may be selected.
-func checkSentinelViews(seen *observe.Observation, primary string, views []redis.SentinelView) (selected []string) {
-	var monitors []redis.SentinelView
+// compareSentinels compares each Sentinel with the first, and checks that it accepts the logins of all others.
+func (r *redisSystem) compareSentinels() {
+	views := slices.DeleteFunc(slices.Clone(r.deployment.Sentinels), func(v probe.Sentinel) bool { return v.Err != nil })
+	if len(views) < 2 {
+		return
+	}
+
+	var first *member
 	for _, v := range views {
-		if v.Err == nil && instance(v.Primary).addr() == primary {
+		conn := r.probe.Conn(v.Addr)
+		m := &member{addr: v.Addr, settings: sentinelSettings(&v), users: conn.ReadUsers(), commands: map[string]bool{}}
+		first = cmp.Or(first, m)
+
+		c := compare(sentinelRules, first, m)
+		for name := range m.users {
+			if _, exists := first.users[name]; !exists && first.users != nil {
+				c.add("the user %s (additional)", name)
+			}
+		}
+		for _, peer := range views {
+			if peer.Addr != v.Addr {
+				c.checkLogin(conn, m, peer.Addr, m.loginOf(&peer), electionCommands)
+			}
+		}
+		other := first.addr
+		if m == first {
+			other = "its peers"
+		}
+		reportComparison(r.observation, requirements.SentinelsDiffer, v.Addr, "Sentinel "+v.Addr+" differs from "+other, c)
+	}
+}
+
+// loginOf returns the login of a Sentinel at m. Without sentinel-pass, that is its own requirepass, which must be that of m.
+func (m *member) loginOf(peer *probe.Sentinel) probe.Login {
+	if passwords := m.users["default"].Passwords; peer.PeerLogin.User == "" && len(passwords) > 0 {
+		return probe.Login{User: "default", Password: passwords[0]}
+	}
+	return peer.PeerLogin
+}
+
+// checkSentinelViews checks the first three steps of a failover. It returns the run IDs of the replicas that may be selected.
+func checkSentinelViews(seen *observe.Observation, primary string, views []probe.Sentinel) (selected []string) {
+	var monitors []probe.Sentinel
+	for _, v := range views {
+		if v.Err == nil && v.Primary.Addr == primary {
 			monitors = append(monitors, v)
-		} else if v.Err == nil {
-			seen.Warn("The Sentinel %s does not monitor this primary.", display.Printable(v.Addr))
 		}
 	}
 	if len(monitors) == 0 {
@@ -101,13 +130,13 @@ func checkSentinelViews(seen *observe.Observation, primary string, views []redis
 
 	// The primary usually fails together with its machine. That matters only if a replica survives.
 	e := election{seen: seen, views: views, primary: primary}
-	host := monitors[0].Primary["ip"]
-	isRemote := func(replica map[string]string) bool { return replica["ip"] != host }
+	host := monitors[0].Primary.Host
+	isRemote := func(replica probe.Instance) bool { return replica.Host != host }
 	if !net.ParseIP(host).IsLoopback() && slices.ContainsFunc(monitors[0].Replicas, isRemote) {
 		e.lostHost = host
 	}
 
-	leaders := slices.DeleteFunc(slices.Clone(monitors), func(v redis.SentinelView) bool { return !e.mayWin(v) })
+	leaders := slices.DeleteFunc(slices.Clone(monitors), func(v probe.Sentinel) bool { return !e.mayWin(v) })
 	if len(leaders) == 0 {
 		seen.AddFault(requirements.NoQuorum)
 		leaders = monitors // their replicas may need attention too
@@ -122,56 +151,65 @@ func checkSentinelViews(seen *observe.Observation, primary string, views []redis
 // election predicts the election that follows the failure of a primary.
 type election struct {
 	seen     *observe.Observation
-	views    []redis.SentinelView
+	views    []probe.Sentinel
 	primary  string
 	lostHost string // the machine that fails with the primary; may be empty
 }
 
 // mayWin reports whether v can become the leader. A peer that responds to v but could not be read counts as a vote,
 // and leaves the failover unchecked.
-func (e *election) mayWin(v redis.SentinelView) bool {
-	if v.InTilt {
-		e.seen.Warn("The Sentinel %s is in TILT mode, because its clock jumped or it was blocked.", display.Printable(v.Addr))
-	}
-	if v.InTilt || e.isOnLostHost(v) {
+func (e *election) mayWin(v probe.Sentinel) bool {
+	if !e.detectsFailure(v) || e.isOnLostHost(v) {
 		return false
 	}
 
 	agreeing, votes := 1.0, 1.0
-	for _, fields := range v.Peers {
-		peer := instance(fields)
-		if !peer.isReachable() {
-			e.seen.Warn("The Sentinel %s is down, or another Sentinel cannot reach it.", display.Printable(peer.addr()))
+	for _, peer := range v.Peers {
+		if !isReachable(peer) {
+			e.seen.Warn("The Sentinel %s is down, or another Sentinel cannot reach it.", display.Printable(peer.Addr))
 			continue
 		}
 
 		other := e.viewOf(peer)
 		if other.Err != nil {
-			markFailoverUnchecked(e.seen, "the Sentinel %s could not be read: %v", display.Printable(peer.addr()), other.Err)
-		} else if instance(other.Primary).addr() != e.primary { // it answers PING, but has no opinion on this primary
+			markFailoverUnchecked(e.seen, "the Sentinel %s could not be read: %v", display.Printable(peer.Addr), other.Err)
+		} else if other.Primary.Addr != e.primary { // it answers PING, but has no opinion on this primary
 			continue
 		}
-		if peer["ip"] == e.lostHost {
+		if peer.Host == e.lostHost {
 			continue
 		}
 		votes++
-		if !other.InTilt {
+		if e.detectsFailure(other) {
 			agreeing++
 		}
 	}
 
 	majority := float64((len(v.Peers)+1)/2 + 1)
-	return agreeing >= instance(v.Primary).number("quorum") && votes >= majority
+	return agreeing >= v.Primary.Fields.Sum("quorum") && votes >= majority
+}
+
+// detectsFailure reports whether v would soon consider a dead primary to be down.
+func (e *election) detectsFailure(v probe.Sentinel) bool {
+	switch downAfter := v.Primary.Fields.Sum("down-after-milliseconds"); {
+	case v.InTilt:
+		e.seen.Warn("The Sentinel %s is in TILT mode, because its clock jumped or it was blocked.", display.Printable(v.Addr))
+	case downAfter > maxDownAfterMS:
+		e.seen.Warn("The Sentinel %s would notice a failure only after %.0f s (down-after-milliseconds).", display.Printable(v.Addr), downAfter/1000)
+	default:
+		return true
+	}
+	return false
 }
 
 // viewOf returns the view of a peer, which may have been read at another address.
-func (e *election) viewOf(peer instance) redis.SentinelView {
-	view := redis.SentinelView{Err: errTooManySentinels}
+func (e *election) viewOf(peer probe.Instance) probe.Sentinel {
+	view := probe.Sentinel{Err: errTooManySentinels}
 	for _, v := range e.views {
-		if v.Err == nil && v.ID != "" && v.ID == peer["runid"] {
+		if v.Err == nil && v.ID != "" && v.ID == peer.RunID {
 			return v
 		}
-		if v.Addr == peer.addr() {
+		if v.Addr == peer.Addr {
 			view = v
 		}
 	}
@@ -181,12 +219,12 @@ func (e *election) viewOf(peer instance) redis.SentinelView {
 var errTooManySentinels = errors.New("there are too many Sentinels")
 
 // isOnLostHost reports whether v runs on the primary's machine, according to its address or to its peers.
-func (e *election) isOnLostHost(v redis.SentinelView) bool {
+func (e *election) isOnLostHost(v probe.Sentinel) bool {
 	host, _, _ := net.SplitHostPort(v.Addr)
 	for _, other := range e.views {
 		for _, peer := range other.Peers {
-			if v.ID != "" && peer["runid"] == v.ID {
-				host = peer["ip"]
+			if v.ID != "" && peer.RunID == v.ID {
+				host = peer.Host
 			}
 		}
 	}
@@ -194,41 +232,41 @@ func (e *election) isOnLostHost(v redis.SentinelView) bool {
 }
 
 // selectReplicas returns the run IDs of the replicas that v would choose from: the eligible ones with the lowest priority.
-func selectReplicas(seen *observe.Observation, v redis.SentinelView) (ids []string) {
-	primary := instance(v.Primary)
+func selectReplicas(seen *observe.Observation, v probe.Sentinel) (ids []string) {
+	primary := v.Primary
 	best := math.Inf(1)
-	for _, fields := range v.Replicas {
-		replica := instance(fields)
-		hasInfo := replica["runid"] != "" && replica.number("info-refresh") <= maxInfoAgeMS
-		hasLostLink := hasInfo && replica["master-link-status"] != "ok"
-		if hasLostLink || strings.Contains(replica["flags"], "s_down") {
-			seen.AddFault(requirements.ReplicaDown, replica.addr())
+	for _, replica := range v.Replicas {
+		priority := float64(replica.Fields.IntOrZero("slave-priority", "replica-priority"))
+		hasInfo := replica.RunID != "" && replica.Fields.Sum("info-refresh") <= maxInfoAgeMS
+		hasLostLink := hasInfo && replica.Fields["master-link-status"] != "ok"
+		if hasLostLink || replica.IsDown {
+			seen.AddFault(requirements.ReplicaDown, replica.Addr)
 		}
 
 		var obstacle string
 		switch {
-		case !replica.isReachable() || replica.number("last-ok-ping-reply") > maxPingAgeMS:
+		case !isReachable(replica) || replica.Fields.Sum("last-ok-ping-reply") > maxPingAgeMS:
 			obstacle = "it is down, or Sentinel cannot log in or subscribe there"
 		case !hasInfo:
 			obstacle = "Sentinel gets no INFO from it"
-		case replica.number("master-link-down-time") > maxLinkDownFactor*primary.number("down-after-milliseconds"):
+		case replica.Fields.Sum("master-link-down-time") > maxLinkDownFactor*primary.Fields.Sum("down-after-milliseconds"):
 			obstacle = "its link to the primary has been down for too long"
-		case replica.priority() == 0 || replica.priority() > best:
-		case replica.priority() < best:
-			best = replica.priority()
-			ids = []string{replica["runid"]}
+		case priority == 0 || priority > best:
+		case priority < best:
+			best = priority
+			ids = []string{replica.RunID}
 		default:
-			ids = append(ids, replica["runid"])
+			ids = append(ids, replica.RunID)
 		}
 		if obstacle != "" {
-			seen.Warn("Sentinel would not promote %s: %s.", display.Printable(replica.addr()), obstacle)
+			seen.Warn("Sentinel would not promote %s: %s.", display.Printable(replica.Addr), obstacle)
 		}
 	}
 
-	if primary.number("num-slaves") > float64(len(v.Replicas)) {
+	if primary.Fields.Sum("num-slaves") > float64(len(v.Replicas)) {
 		markFailoverUnchecked(seen, "Sentinel hides the replicas that have replica-announced no")
 	} else if len(ids) == 0 {
-		seen.AddFault(requirements.NoCandidate, primary.addr())
+		seen.AddFault(requirements.NoCandidate, primary.Addr)
 	}
 	return ids
 }
@@ -236,61 +274,49 @@ func selectReplicas(seen *observe.Observation, v redis.SentinelView) (ids []stri
 // checkPromotionCommands checks that a replica has promotionCommands, and allows them to the users of the Sentinels. One
 // rejected command aborts the whole transaction.
 func (s *redisServer) checkPromotionCommands(seen *observe.Observation) {
-	// These requests bypass s.request, which would record a denied subcommand as a denial of the whole command.
-	ask := func(words ...string) redis.Reply {
-		replies, err := s.Do(words)
-		if err != nil {
-			return redis.Reply{Err: err}
-		}
-		return replies[0]
-	}
 	reject := func(reason, command string) {
 		seen.AddFault(requirements.PromotionRejected, s.Addr)
 		seen.Warn("Sentinel needs %s to promote %s, but %s.", command, s.Addr, reason)
 	}
 
-	clients := ask("CLIENT", "LIST", "TYPE", "pubsub")
-	users := sentinelUsers(clients.Text)
-	if len(users) == 0 {
-		markFailoverUnchecked(seen, "CLIENT LIST on %s does not show the Sentinels", s.Addr)
+	var names []string
+	for _, command := range promotionCommands {
+		names = append(names, command[0])
+	}
+	exists, _ := s.ReadCommands(names)
+	replies, err := s.Request([]string{"CLIENT", "LIST", "TYPE", "pubsub"}, []string{"COMMAND", "LIST"})
+	if err != nil || exists == nil {
+		markFailoverUnchecked(seen, "%s does not reveal its commands", s.Addr)
+		return
+	}
+	clients, allCommands := replies[0], replies[1]
+
+	// COMMAND LIST has a renamed command under its original name. Sentinel does not reveal whether it knows the new one.
+	for _, name := range names {
+		if mayBeRenamed := allCommands.Err != nil || slices.Contains(allCommands.Words(), strings.ToLower(name)); !exists[name] && mayBeRenamed {
+			markFailoverUnchecked(seen, "%s has renamed %s, and each Sentinel needs the same rename-command", s.Addr, name)
+		} else if !exists[name] {
+			reject("rename-command has disabled it", name)
+		}
 	}
 
-	for _, command := range promotionCommands {
-		name := command[0]
-		switch info := ask("COMMAND", "INFO", name); {
-		case info.Err != nil:
-			markFailoverUnchecked(seen, "%s rejects COMMAND INFO", s.Addr)
-		case len(info.Words()) <= 1: // the reply is nil
-			// COMMAND LIST has a renamed command under its original name. Sentinel does not reveal whether it knows the new one.
-			if list := ask("COMMAND", "LIST"); list.Err != nil || slices.Contains(list.Words(), strings.ToLower(name)) {
-				markFailoverUnchecked(seen, "%s has renamed %s, and each Sentinel needs the same rename-command", s.Addr, name)
-			} else {
-				reject("rename-command has disabled it", name)
-			}
-			continue
-		}
-
-		for _, user := range users {
-			if user == "" { // the server has no ACLs
-				continue
-			}
-			trial := ask(slices.Concat([]string{"ACL", "DRYRUN", user}, command)...)
-			if trial.Err == nil && trial.Text != "OK" {
-				reject("the ACL of its user denies it", name)
-			} else if trial.Err != nil && !allowsAllCommands(ask("ACL", "GETUSER", user)) { // DRYRUN needs Redis 7
-				markFailoverUnchecked(seen, "%s rejects ACL DRYRUN, which tests the permissions of Sentinel's user", s.Addr)
-			}
+	users, loggedIn := s.ReadUsers(), sentinelUsers(clients.Text)
+	if len(loggedIn) == 0 {
+		markFailoverUnchecked(seen, "CLIENT LIST on %s does not show the Sentinels", s.Addr)
+	}
+	for _, user := range loggedIn {
+		if denied, isKnown := deniedCommand(s.RedisConn, users, cmp.Or(user, "default"), promotionCommands); denied != "" {
+			reject("the ACL of its user denies it", denied)
+		} else if !isKnown {
+			markFailoverUnchecked(seen, "%s rejects ACL DRYRUN, which tests the permissions of Sentinel's user", s.Addr)
 		}
 	}
 }
 
-// allowsAllCommands reports whether a reply to ACL GETUSER has no restriction of commands.
-func allowsAllCommands(user redis.Reply) bool { return slices.Contains(user.Words(), "+@all") }
-
 // sentinelUsers returns the users of the Sentinels in a reply to CLIENT LIST.
 func sentinelUsers(clients string) (users []string) {
 	for line := range strings.Lines(clients) {
-		if client := serverstats.ParseTable(line, " ", "="); strings.HasPrefix(client["name"], "sentinel-") {
+		if client := serverinfo.Parse(line, " ", "="); strings.HasPrefix(client["name"], "sentinel-") {
 			users = observe.AddToSortedSet(users, client["user"])
 		}
 	}

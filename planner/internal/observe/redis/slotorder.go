@@ -11,7 +11,7 @@ import (
 // mayBeBiased reports whether the measured keys are those of an unfinished scan in a cluster. There, recent servers scan
 // one slot after another, so a scan has either all keys of a hash tag or none.
 func (db *database) mayBeBiased() bool {
-	return !db.scanEnded && !db.drawsRandomKeys && db.server.info.Sum("cluster_enabled") > 0
+	return !db.scanEnded && !db.drawsRandomKeys && db.server.Info.Sum("cluster_enabled") > 0
 }
 
 // replaceBiasedScans compares each scan that may be biased with random keys, and uses those if their hash tags differ.

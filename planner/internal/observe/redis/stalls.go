@@ -16,13 +16,13 @@ import (
 func (s *redisServer) readStalls(sat *requirements.Saturation, since float64) (newest float64, err error) {
 	const entryBytes, maxEntries, maxAge = 2 << 10, 128, 24 * 3600 // maxAge is in seconds
 	limit := min(int(s.replyBudget())/entryBytes, maxEntries)
-	replies, err := s.request([]string{"SLOWLOG", "GET", strconv.Itoa(limit)})
+	replies, err := s.Request([]string{"SLOWLOG", "GET", strconv.Itoa(limit)})
 	if err != nil {
 		s.slowLogHasGap = true
 		return 0, err
 	}
 
-	now := cmp.Or(s.info.Sum("server_time_usec")/1e6, float64(time.Now().Unix()))
+	now := cmp.Or(s.Info.Sum("server_time_usec")/1e6, float64(time.Now().Unix()))
 	entries := replies[0].Elements()
 	newest = -1
 	for _, entry := range entries {
@@ -55,11 +55,11 @@ func (s *redisServer) readStalls(sat *requirements.Saturation, since float64) (n
 
 	// IDs are consecutive, so they show whether entries are missing. A log that was empty may start at any ID.
 	read := float64(len(entries))
-	isFull := len(entries) == limit || read == s.limits.Number("slowlog-max-len")
+	isFull := len(entries) == limit || read == s.Config.Number("slowlog-max-len")
 	isCutShort := newest-since > read && (since >= 0 || isFull)
 	wasReset := newest < since
-	threshold := s.limits["slowlog-log-slower-than"]
-	isOff := threshold == "-1" || observe.ParseNumber(threshold) > 1e6*requirements.StallSeconds || s.limits["slowlog-max-len"] == "0"
+	threshold := s.Config["slowlog-log-slower-than"]
+	isOff := threshold == "-1" || observe.ParseNumber(threshold) > 1e6*requirements.StallSeconds || s.Config["slowlog-max-len"] == "0"
 	s.slowLogHasGap = replies[0].Err != nil || isOff || isCutShort || wasReset
 
 	mayBeOff := threshold == "" && len(entries) == 0 // managed services hide the settings

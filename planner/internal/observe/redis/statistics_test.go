@@ -5,7 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"headroom/loadgen/serverstats"
+	"headroom/loadgen/probe"
+	"headroom/loadgen/serverinfo"
 	"headroom/planner/internal/observe"
 	"headroom/planner/internal/observe/observetest"
 	"headroom/planner/requirements"
@@ -129,7 +130,7 @@ func TestHotShareIsTheExcessOverAnEvenShare(t *testing.T) {
 }
 
 func TestConnectionsAndPipelineOfRedis(t *testing.T) {
-	primaries := []*redisServer{{info: observetest.ParseTable("connected_clients:11")}, {info: observetest.ParseTable("connected_clients:31")}}
+	primaries := []*redisServer{{RedisServer: &probe.RedisServer{Info: observetest.ParseTable("connected_clients:11")}}, {RedisServer: &probe.RedisServer{Info: observetest.ParseTable("connected_clients:31")}}}
 	for _, c := range [][4]float64{{200, 43, 20, 5}, {200, 42, 20, 0}, {10, 43, 20, 1}, {0, 43, 0, 0}} {
 		s := &observe.Observation{Namespaces: []observe.Namespace{{}}}
 		setRedisClients(s, primaries, observe.Counts{{Class: observe.ClassRead}: c[0], socketReads: c[1], InfoCalls: 3})
@@ -188,7 +189,7 @@ func TestEstimateOfAKeyspace(t *testing.T) {
 
 // The I/O threads of a server become active during the watch.
 func TestIOThreadsDoNotChangeTheCounterOfCPUTime(t *testing.T) {
-	info := serverstats.ParseRedisInfo("used_cpu_sys_main_thread:1\nused_cpu_user_main_thread:2\nused_active_time_main_thread:9")
+	info := serverinfo.ParseRedis("used_cpu_sys_main_thread:1\nused_cpu_user_main_thread:2\nused_active_time_main_thread:9")
 	before := redisCostCounts(info)[observe.CPUTime]
 	info["io_threaded_reads_processed"] = "1"
 	if after := redisCostCounts(info)[observe.CPUTime]; before != 3 || after != 3 || !redisGauges(info).BusyWaits {

@@ -48,7 +48,7 @@ func (s *redisServer) measureKeys(names []string) (found []measuredKey, err erro
 	for _, name := range names {
 		commands = append(commands, memoryUsage(name))
 	}
-	replies, err := s.request(commands...)
+	replies, err := s.Request(commands...)
 	if err != nil {
 		return nil, err
 	}
@@ -111,11 +111,11 @@ func (s *redisServer) runStep(step inspectionStep, values []redisValue, budget f
 		ends = append(ends, len(commands))
 	}
 
-	via := s.Do
+	request := s.Request
 	if step.sizesOnly {
-		via = s.DoSizes
+		request = s.RequestSizes
 	}
-	replies, err := s.send(via, commands)
+	replies, err := request(commands...)
 	if err != nil {
 		return 0, err
 	}
