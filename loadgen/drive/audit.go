@@ -59,6 +59,7 @@ type audit struct {
 	ttl            time.Duration            // the TTL of the records; zero if they do not expire
 	histories      *linearizability.Sampler // records key histories during the current run; may be nil
 	evictions      evictionTracker
+	sample         *recordSample // nil unless SampleRecords has set it
 
 	workload            *workloads.Workload
 	records             *keyPopulation
@@ -123,6 +124,9 @@ func (a *audit) mayHaveExpired(ackedMS uint32, now time.Duration) bool {
 func (a *audit) checkRead(key uint64, before auditEntry, beforeMS uint32, r *target.Result) violation {
 	found := r.Outcome == target.OK
 	succeeded := found || r.Outcome == target.NotFound
+	if a.sample != nil && !a.enabled && r.Outcome == target.NotFound && !r.FromReplica && !a.mayHaveExpired(0, a.clock.Now()) {
+		a.sample.noteMiss(key)
+	}
 	if !a.enabled || !succeeded {
 		return noViolation
 	}

@@ -493,6 +493,10 @@ func (l *lane) chooseKey(s *slot) {
 
 // beginWrite registers a write or delete of key with the audit.
 func (l *lane) beginWrite(key uint64, del bool) pendingWrite {
+	if del {
+		l.driver.audit.sample.noteDelete(key)
+	}
+
 	w := l.driver.table.beginWrite(key, del)
 	if !w.audited { // the sequence still decides the size and content of the value
 		l.unauditedSeq++

@@ -61,16 +61,19 @@ type witnessStream struct {
 }
 
 type witnessShard struct {
-	witnesses []witness // in the order of sending
-	next      int       // the index of the first witness that is neither sent nor skipped
-	lastAcked int       // the index of the witness that was acknowledged last, or -1
+	firstPrimary string
+	witnesses    []witness // in the order of sending
+	next         int       // the index of the first witness that is neither sent nor skipped
+	lastAcked    int       // the index of the witness that was acknowledged last, or -1
 }
 
 type witness struct {
 	key         uint64
 	sent, ended instant
 	outcome     target.Outcome // zero if the witness was skipped
-	isConfirmed bool           // its early read has found it
+	// missedAt is when its early read did not find it. It is zero if that read did, and in the future until then.
+	missedAt           time.Duration
+	vanishedInFailover bool // see markFailoverLosses
 }
 
 // instant is a time on the driver's clock, with the total length of the generator's pauses before it.
@@ -120,7 +123,7 @@ func (w *witnessStream) chooseKeys(perShard int) {
 		primary := primaryOf(key)
 		if _, ok := indexes[primary]; !ok {
 			indexes[primary] = len(w.shards)
-			w.shards = append(w.shards, witnessShard{lastAcked: -1})
+			w.shards = append(w.shards, witnessShard{firstPrimary: primary, lastAcked: -1})
 		}
 		if s := &w.shards[indexes[primary]]; len(s.witnesses) < perShard {
 			s.witnesses = append(s.witnesses, witness{key: key})
@@ -217,7 +220,7 @@ func (w *witnessStream) takeDueOps(from time.Duration) (ops []target.Op) {
 		if now.at >= from && s.next <= due && due < len(s.witnesses) {
 			s.next = due + 1
 			x := &s.witnesses[due]
-			x.sent, x.ended, x.outcome = now, now, target.InDoubt
+			x.sent, x.ended, x.outcome, x.missedAt = now, now, target.InDoubt, now.at+w.length+witnessLifetime
 			op := target.Op{Kind: target.Read, Key: x.key, Token: uint64(i)<<32 | uint64(due)}
 			if !w.onlyReads {
 				op.Kind, op.Value, op.TTL = target.Write, []byte(WitnessValue), w.ttl
@@ -255,8 +258,12 @@ func (w *witnessStream) complete(r *target.Result) {
 	w.inFlight--
 	s, x := w.findLocked(r.Token)
 	if r.Token&earlyReadBit != 0 {
-		x.isConfirmed = holdsWitness(r)
-		if !isServed(r) && !target.IsPermanent(r.Err) && len(w.earlyReads) < 2*len(w.shards) {
+		switch {
+		case holdsWitness(r):
+			x.missedAt = 0
+		case isServed(r):
+			x.missedAt = w.clock.Now()
+		case !target.IsPermanent(r.Err) && len(w.earlyReads) < 2*len(w.shards):
 			w.earlyReads = append(w.earlyReads, r.Token)
 		}
 		return

@@ -93,7 +93,7 @@ func (d *Driver) countMissingWitnesses(w *witnessStream, missing []*witness) (un
 	for _, x := range missing {
 		mayHaveExpired := w.ttl > 0 && now-x.sent.at > w.ttl-expiryMargin
 		switch {
-		case err != nil, mayHaveExpired, hasEvicted && !x.isConfirmed:
+		case err != nil, mayHaveExpired, hasEvicted && x.vanishedInFailover:
 			numUnexplained++
 			continue
 		case !hasEvicted:
@@ -110,6 +110,25 @@ func (d *Driver) countMissingWitnesses(w *witnessStream, missing []*witness) (un
 		return fmt.Sprintf("%d witness keys are missing, which the target may have lost, evicted or expired", numUnexplained)
 	}
 	return ""
+}
+
+// markFailoverLosses marks the witnesses that vanished during one of their shard's outages, or at the replacement of its
+// primary. At any other time, a cache that evicts at random or by frequency may remove a key that it has just stored.
+func (w *witnessStream) markFailoverLosses(s *witnessShard, outages []result.Outage) {
+	periods := slices.Clone(outages)
+	if slices.ContainsFunc(w.report.Replacements, func(r result.Replacement) bool { return r.Primary == s.firstPrimary }) {
+		lagSec := result.StallThreshold.Seconds() // the client learns of a new primary a little after its first response
+		for _, r := range w.report.Replacements {
+			periods = append(periods, result.Outage{StartSec: r.AtSec - lagSec, DurationSec: lagSec})
+		}
+	}
+
+	for i := range s.witnesses {
+		x := &s.witnesses[i]
+		x.vanishedInFailover = x.missedAt > 0 && slices.ContainsFunc(periods, func(o result.Outage) bool {
+			return w.seconds(x.sent.at) <= o.EndSec() && o.StartSec <= w.seconds(x.missedAt)
+		})
+	}
 }
 
 // summarizeShard adds the coverage and the outages of a shard to the report. The stream must have stopped.
@@ -133,7 +152,9 @@ func (w *witnessStream) summarizeShard(s *witnessShard) {
 	if from := w.seconds(sent[0].ended.at); r.Shards == 1 || from > r.FromSec {
 		r.FromSec = from
 	}
+	numEarlier := len(r.Outages)
 	w.findOutages(sent, w.intervalOf(s))
+	w.markFailoverLosses(s, r.Outages[numEarlier:])
 
 	for i := range r.Replacements {
 		replaced := &r.Replacements[i]

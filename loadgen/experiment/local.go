@@ -16,8 +16,10 @@ import (
 	"headroom/loadgen/drive"
 	"headroom/loadgen/internal/dataset"
 	"headroom/loadgen/internal/device"
+	"headroom/loadgen/probe"
 	"headroom/loadgen/result"
 	"headroom/loadgen/serverstats"
+	"headroom/loadgen/target"
 	"headroom/loadgen/target/drivers"
 	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/testbed"
@@ -30,6 +32,8 @@ type localGenerator struct {
 	measurement     *localMeasurement      // the generator's part of the latest trial
 	statusClient    *headroom.StatusClient // polls a Headroom target
 	monitor         *serverstats.Monitor   // polls the servers of any other target
+	targetSpec      *target.Spec           // the spec from which Target was opened
+	probe           *probe.RedisProbe      // nil until a drill reads a Redis target
 	cpus            testbed.CPUSplit       // zero unless the session is pinned
 	restoreAffinity func()                 // nil unless the session is pinned
 	device          *result.Device         // describes a device target; nil for other targets
@@ -83,6 +87,7 @@ func (l *localGenerator) connect(ctx context.Context) (err error) {
 		cfg.DialTimeout = timeout
 	}
 
+	l.targetSpec = targetSpec
 	targetSpec.FindReplicas = spec.Pool.ReadReplicas
 	targetSpec.Scripts = spec.Workload.LoadedScripts()
 	if targetSpec.Scheme == "quic" { // each client has its own timeout, so an unreachable cluster still fails soon
@@ -192,11 +197,17 @@ func (l *localGenerator) calibrate(ctx context.Context, clients int) error {
 	return err
 }
 
-func (l *localGenerator) readBack(ctx context.Context, limit time.Duration) {
-	l.Driver.CheckWitnesses(ctx, limit)
+func (l *localGenerator) readBack(ctx context.Context, r Request) {
+	// A full cache is only full until the witnesses are deleted, so the servers come first.
+	if m := l.measurement; m != nil && m.drill != nil && m.trial.report != nil {
+		m.readServersAfterDrill(ctx, r)
+		m.drill.Sample = l.Driver.ResampleRecords(ctx)
+	}
+	l.Driver.CheckWitnesses(ctx, r.ReadBack)
+
 	var err error
-	if limit > 0 && ctx.Err() == nil {
-		err = l.Driver.ReadBack(ctx, limit, l.observer.BulkProgressFunc("read back"))
+	if r.ReadBack > 0 && ctx.Err() == nil {
+		err = l.Driver.ReadBack(ctx, r.ReadBack, l.observer.BulkProgressFunc("read back"))
 	}
 	l.recordFindings(l.Driver.TakeFindings())
 	if err != nil && ctx.Err() == nil { // the audit counts the remaining keys as unreadable, which fails the run
@@ -208,6 +219,9 @@ func (l *localGenerator) close() {
 	l.restoreManifest()
 	if l.monitor != nil {
 		l.monitor.Close()
+	}
+	if l.probe != nil {
+		l.probe.Close()
 	}
 	if l.Driver != nil {
 		l.Driver.Disconnect()

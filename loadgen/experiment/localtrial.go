@@ -23,6 +23,7 @@ type localMeasurement struct {
 	cpuTicks                   testbed.CPUTicks // read before the warm-up
 	deviceAtStart, deviceAtEnd deviceReading    // read at the start and the end of the measured phase
 	meters                     []result.Meter
+	drill                      *result.Drill // nil without a failover limit
 
 	auditBefore    result.Audit // the session's audit when the trial began
 	auditWritten   result.Audit // the part of the session's audit that audit.csv covers
@@ -48,6 +49,7 @@ func (m *localMeasurement) prepare(ctx context.Context) error {
 	if err := m.planWitnesses(ctx); err != nil {
 		return err
 	}
+	m.readBeforeDrill(ctx)
 	if err := m.generator.awaitStart(ctx); err != nil {
 		return err
 	}
@@ -175,6 +177,9 @@ func (m *localMeasurement) collect(report *drive.Report) (measurementExtras, err
 	// The audit counts over the whole session, and the summary covers only this trial.
 	m.writeAudit((t.Driver.Clock().Now() - report.MeasuredFrom).Seconds(), s.Audit)
 	s.Audit = s.Audit.Since(&m.auditBefore)
+	if s.Audit.Witnesses != nil {
+		s.Audit.Witnesses.Drill = m.drill
+	}
 	c := measurementExtras{errorCounts: t.Driver.ErrorCounts(), deviceUse: m.deviceUse()}
 	m.writeReport(report)
 	return c, nil

@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -102,6 +103,17 @@ func (r *recorder) countEvictions(sinceStart bool) (sum int64) {
 		last[s.Node] = s.Evicted
 	}
 	return sum
+}
+
+// isMigrating reports whether the latest sample of a server has partitions to migrate.
+func (r *recorder) isMigrating() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	left := map[string]bool{}
+	for i := range r.samples {
+		left[r.samples[i].Node] = r.samples[i].PartitionsLeft > 0
+	}
+	return slices.Contains(slices.Collect(maps.Values(left)), true)
 }
 
 // checkpoint writes the provisional summary of a run in progress.

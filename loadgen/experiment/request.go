@@ -32,10 +32,12 @@ const (
 
 // Request asks each generator for one phase of its work. Only the exported fields reach a host.
 type Request struct {
-	Phase    Phase
-	Clients  int             // the size of each generator's closed loop in phaseCalibrate
-	ReadBack time.Duration   // the time limit of phaseReadBack
-	Faults   []time.Duration // the times of the trial's faults in phaseFinish, since the common start
+	Phase         Phase
+	Clients       int             // the size of each generator's closed loop in phaseCalibrate
+	ReadBack      time.Duration   // the time limit of phaseReadBack
+	Settle        time.Duration   // how long phaseReadBack waits for the servers of a drill
+	MayBeRepaired bool            // in phaseReadBack: the drill ends with a command that follows another fault
+	Faults        []time.Duration // the times of the trial's faults in phaseFinish, since the common start
 
 	// These fields belong to phaseRun.
 	trial    *Trial
@@ -68,7 +70,7 @@ func (l *localGenerator) serve(ctx context.Context, r Request) error {
 			return err
 		})
 	case phaseReadBack:
-		l.readBack(ctx, r.ReadBack)
+		l.readBack(ctx, r)
 		return nil
 	}
 	return fmt.Errorf("unknown phase %d of a generator", r.Phase)

@@ -17,10 +17,8 @@
 // A run passes only if no verdict has the level fail (result.Conclude). Every trial ends in Trial.Finish, which adds
 // such a verdict, marked as undecided, if the run was interrupted or measured nothing.
 //
-// With a failover limit, a later command takes effect as a repair if a server that was down responds again, or an
-// outage ends without a promotion, within 3 s of its exit. Any other repair belongs in the command that it follows. The
-// time that the other limits omit is rounded outwards to whole seconds, or in a run of over four minutes to at most
-// 1/120 of its length.
+// With a failover limit, the time that the other limits omit is rounded outwards to whole seconds, or in a run of over
+// four minutes to at most 1/120 of its length.
 //
 // Start reading at Spec and Run, then Trial.runPhases, Trial.Measure (which leads to package drive) and Trial.Finish.
 // Studies that measure several times on the same data use a Session and its Trials, and get their verdicts

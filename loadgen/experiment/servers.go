@@ -55,6 +55,9 @@ func (l *localGenerator) checkRemote(ctx context.Context) error {
 // startPollingTarget starts to sample the servers of a target. The testbed samples its own nodes.
 func (l *localGenerator) startPollingTarget(ctx context.Context, cfg headroom.Config) (err error) {
 	o := l.Spec
+	if s, ok := l.Target.(simulatedServers); ok {
+		s.SendSamples(l.observers.OnSample)
+	}
 	if o.Nodes > 0 || o.targetIsOwnCluster {
 		return nil
 	}

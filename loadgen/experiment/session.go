@@ -229,5 +229,7 @@ func (s *Session) ReadBack(ctx context.Context) error {
 		return nil
 	}
 	s.recordPhase("read-back")
-	return s.ask(ctx, Request{Phase: phaseReadBack, ReadBack: s.Spec.ReadBack})
+	faults := s.Spec.Faults
+	mayBeRepaired := len(faults) > 1 && faults[len(faults)-1].Action == testbed.Exec
+	return s.ask(ctx, Request{Phase: phaseReadBack, ReadBack: s.Spec.ReadBack, Settle: s.Spec.Settle, MayBeRepaired: mayBeRepaired})
 }

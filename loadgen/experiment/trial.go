@@ -225,12 +225,17 @@ func (t *Trial) evaluate(report *drive.Report, folder *result.Run, extras measur
 	}
 
 	// The order matters: among equally grave failures, result.Conclude names the first.
-	loadVerdicts := drive.Verdicts(summary, extras.errorCounts)
-	t.downgradePartitionReads(loadVerdicts)
+	// A failover that never ended explains the other failures.
+	var loadVerdicts []result.Verdict
 	if t.testsFailover() {
-		// A failover that never ended explains the other failures.
-		loadVerdicts = append(outage.FailoverVerdicts(summary, folder.Nodes, t.Spec.Limits.MaxFailover), loadVerdicts...)
+		var missing int64
+		loadVerdicts, missing = outage.FailoverVerdicts(summary, folder.Nodes, t.Spec.Limits.MaxFailover)
+		if missing > 0 {
+			summary.Audit.Witnesses.Drill.MissingRecords = missing
+		}
 	}
+	loadVerdicts = append(loadVerdicts, drive.Verdicts(summary, extras.errorCounts)...)
+	t.downgradePartitionReads(loadVerdicts)
 	var evictions []result.Verdict
 	if t.Watcher != nil {
 		evictions = t.evictionVerdicts(t.Spec.store().EvictionNote)

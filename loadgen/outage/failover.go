@@ -13,13 +13,14 @@ import (
 // settleSec is the time after an outage in which the clients reconnect and their backlog drains.
 const settleSec = 1
 
-// proof is the Verdict.Check of one of the three proofs of a failover gate. CI systems track their results by these names.
+// proof is the Verdict.Check of one of the proofs of a failover gate. CI systems track their results by these names.
 type proof string
 
 const (
-	tookEffect      proof = "took effect"
-	serviceReturned proof = "service returned"
-	nothingLost     proof = "nothing lost" // it covers all faults, so every gate has it under this name
+	tookEffect         proof = "took effect"
+	serviceReturned    proof = "service returned"
+	nothingLost        proof = "nothing lost" // it covers all faults, so every gate has it under this name
+	redundancyReturned proof = "redundancy returned"
 )
 
 // repairActions are the faults that undo an earlier one, so that clients need not notice them.
@@ -111,29 +112,31 @@ func (e Excused) CountAbove(b *runstats.Blocks, l result.Limit) (samples, beyond
 	return samples, beyond
 }
 
-// FailoverVerdicts evaluates a failover test. If limit is zero, the target only has to recover. Otherwise each fault needs
-// three proofs: it took effect, the service returned within the limit, and nothing was lost. A missing proof is undecided.
-// nodes holds the samples of each server.
-func FailoverVerdicts(s *result.Summary, nodes map[string][]result.NodeSample, limit time.Duration) (list []result.Verdict) {
+// FailoverVerdicts evaluates a failover test. If limit is zero, the target only has to recover. Otherwise each fault must have
+// replaced a primary, the service must have returned within the limit, nothing may be lost, and a repair must have restored the
+// redundancy. A missing proof is undecided. nodes holds the samples of each server. The second result is Drill.MissingRecords.
+func FailoverVerdicts(s *result.Summary, nodes map[string][]result.NodeSample, limit time.Duration) ([]result.Verdict, int64) {
 	s = WithDrilledFault(s)
 	if limit == 0 {
-		return findUnrecovered(s, s.TargetOutages())
+		return findUnrecovered(s, s.TargetOutages()), 0
 	}
+	d := newDrill(s, nodes)
 
 	// The checks are named by the position of the fault, because its node may be random.
-	var effects []result.Verdict
+	var effects, list []result.Verdict
+	var repairs []result.Fault
 	for i, f := range s.Faults {
 		prefix := ""
 		if len(s.Faults) > 1 {
 			prefix = fmt.Sprintf("fault %d: ", i+1)
 		}
 
-		// A command without an effect of its own may be the repair of an earlier fault.
-		effect, recovery := proveEffect(s, &f), proveRecovery(s, &f, limit)
-		if effect.Undecided && f.Action == "exec" && len(effects) > 0 {
-			effect = cmp.Or(proveRepair(s, &f, nodes), effect)
-		}
-		if !slices.Contains(repairActions, f.Action) {
+		// A command that replaces no primary is the repair of an earlier fault, if one is left.
+		effect, recovery := d.proveEffect(&f), proveRecovery(s, &f, limit)
+		isRepairCommand := f.Action == "exec" && effect.Undecided && len(effects) > len(repairs) && d.needsRepair(f.AtSec)
+		if isRepairCommand || slices.Contains(repairActions, f.Action) {
+			repairs = append(repairs, f)
+		} else {
 			effects = append(effects, effect.Named(prefix+string(tookEffect)))
 			if effect.Undecided && recovery.Level != result.Fail {
 				recovery = notTested(limit, "no failover was seen")
@@ -141,6 +144,7 @@ func FailoverVerdicts(s *result.Summary, nodes map[string][]result.NodeSample, l
 		}
 		list = append(list, recovery.Named(prefix+string(serviceReturned)))
 	}
+	faultsLeft := max(len(effects)-len(repairs), 0)
 	if len(effects) == 0 {
 		effects = append(effects, notTested(limit, "the run had no fault and no outage").Named(string(tookEffect)))
 	}
@@ -150,7 +154,13 @@ func FailoverVerdicts(s *result.Summary, nodes map[string][]result.NodeSample, l
 	if all, v := result.Conclude(checkAllOutages(s, limit)); own.Worse(all) != own {
 		list = append(list, v.Named("other outages"))
 	}
-	return slices.Concat(effects, list, []result.Verdict{proveNoLoss(s).Named(string(nothingLost))})
+
+	records, missing := d.compareRecords()
+	list = append(list, proveNoLoss(s, records).Named(string(nothingLost)))
+	if v, isRepaired := d.proveRedundancy(repairs, faultsLeft); isRepaired {
+		list = append(list, v.Named(string(redundancyReturned)))
+	}
+	return append(effects, list...), missing
 }
 
 // findUnrecovered returns a failure if one of the outages lasted until the end of the run.

@@ -13,18 +13,24 @@ import (
 	"headroom/workloads/expect"
 )
 
-// drillWith returns a run of 30 s with a kill at 5 s.
+// drillWith returns a run of 30 s with a kill at 5 s, behind a proxy.
 func drillWith(list ...result.Outage) *result.Summary {
-	witnesses := &result.Witnesses{Shards: 1, IntervalMS: 10, ResolutionMS: 10}
+	witnesses := &result.Witnesses{Shards: 1, IntervalMS: 10, ResolutionMS: 10, Drill: &result.Drill{Before: result.TargetState{IsProxy: true}}}
 	return &result.Summary{DurationSec: 30, Faults: []result.Fault{{AtSec: 5, Action: "kill", MaxResponseMS: new(1.0)}},
 		Outages: &result.Outages{List: list}, LimitsExcludeFailover: true,
 		Audit: result.Audit{WitnessesChecked: 3000, Witnesses: witnesses}}
 }
 
+func decide(s *result.Summary, nodes map[string][]result.NodeSample, limit time.Duration) result.Decision {
+	list, _ := FailoverVerdicts(s, nodes, limit)
+	decision, _ := result.Conclude(list)
+	return decision
+}
+
 func TestVerdictOnAFailover(t *testing.T) {
 	f := func(want result.Decision, limit time.Duration, o result.Outage) {
 		t.Helper()
-		got, _ := result.Conclude(FailoverVerdicts(drillWith(o), nil, limit))
+		got := decide(drillWith(o), nil, limit)
 		expect.Equal(t, fmt.Sprintf("%+v", o), got, want)
 	}
 	const limit = 3 * time.Second
@@ -43,10 +49,10 @@ func TestSparseWitnessesAloneProveNoTightLimit(t *testing.T) {
 	f := func(want result.Decision, intervalMS float64, byWorkload ...result.Outage) {
 		t.Helper()
 		s := drillWith(byWorkload...)
-		s.Audit.Witnesses = &result.Witnesses{Shards: 3, IntervalMS: intervalMS, ResolutionMS: intervalMS,
+		s.Audit.Witnesses = &result.Witnesses{Shards: 3, IntervalMS: intervalMS, ResolutionMS: intervalMS, Drill: s.Audit.Witnesses.Drill,
 			Outages: []result.Outage{{StartSec: 5, DurationSec: 2, Failed: 9}}}
 
-		got, _ := result.Conclude(FailoverVerdicts(s, nil, 3*time.Second))
+		got := decide(s, nil, 3*time.Second)
 		expect.Equal(t, fmt.Sprint("with a witness every ", intervalMS, " ms"), got, want)
 	}
 	f(result.GatePass, 490)
@@ -72,7 +78,7 @@ func TestWhatProvesThatAFaultTookEffect(t *testing.T) {
 		}
 		var proven []bool
 		for i := range faults {
-			proven = append(proven, !proveEffect(s, &faults[i]).Undecided)
+			proven = append(proven, !newDrill(s, nil).proveEffect(&faults[i]).Undecided)
 		}
 		expect.Equal(t, name, fmt.Sprint(proven), want)
 	}
@@ -95,50 +101,25 @@ func TestWhatProvesThatAFaultTookEffect(t *testing.T) {
 	f("a killed replica and a paused generator", "[false]", []result.Outage{lostReplica}, never, command(5, 0))
 }
 
-func TestACommandThatOnlyRepairsNeedsEvidenceToo(t *testing.T) {
-	// The outage lasts from 5 s to 9 s. polls has a server's state in each second.
-	f := func(name string, want result.Decision, isReplaced bool, polls string, commandsAt ...float64) {
-		t.Helper()
-		s := drillWith(result.Outage{StartSec: 5, DurationSec: 4, Failed: 9})
-		s.Faults = nil
-		for _, at := range commandsAt {
-			s.Faults = append(s.Faults, result.Fault{Action: "exec", AtSec: at, MaxResponseMS: new(1.0)})
-		}
-		if isReplaced {
-			s.Audit.Witnesses.Replacements = []result.Replacement{{AtSec: 9}}
-		}
-
-		nodes := map[string][]result.NodeSample{}
-		for i, state := range polls {
-			nodes["a"] = append(nodes["a"], result.NodeSample{TSec: float64(i) + 0.5, Up: state == '+'})
-		}
-		got, _ := result.Conclude(FailoverVerdicts(s, nodes, 5*time.Second))
-		expect.Equal(t, name, got, want)
-	}
-
-	f("the old primary returns", result.GatePass, true, "+++++--------+", 5, 12)
-	f("it stays down", result.GateUndecided, true, "+++++-------------", 5, 12)
-	f("it had returned before", result.GateUndecided, true, "+++++-----++++", 5, 12)
-	f("it returns much later", result.GateUndecided, true, "+++++------------+", 5, 12)
-	f("a server misses one poll", result.GateUndecided, true, "+++++++++++-++", 5, 12)
-	f("a replica is restarted", result.GateUndecided, true, "++++++++++++--+", 5, 12)
-	f("the outage ends", result.GatePass, false, "", 5, 8.5)
-	f("a promotion ends it", result.GateUndecided, true, "", 5, 8.5)
-	f("no fault came before", result.GateUndecided, false, "+++++----+", 8.5)
-}
-
 func TestAGateIsUndecidedOnWhatTheRunDidNotSee(t *testing.T) {
 	f := func(name string, want result.Decision, change func(*result.Summary)) {
 		t.Helper()
 		s := drillWith(result.Outage{StartSec: 5, DurationSec: 1, Failed: 9})
 		change(s)
-		got, _ := result.Conclude(FailoverVerdicts(s, nil, 3*time.Second))
+		got := decide(s, nil, 3*time.Second)
 		expect.Equal(t, name, got, want)
 	}
 
 	f("a long command", result.GatePass, func(s *result.Summary) { s.Faults[0].DurationSec = 20 })
 	f("a command that outlasts the run", result.GateUndecided, func(s *result.Summary) { s.Faults[0].DurationSec = 26 })
-	f("records that may have been lost", result.GateUndecided, func(s *result.Summary) { s.Audit.EvictedWhy = "NOPERM" })
+	f("an outage without a proxy", result.GateUndecided, func(s *result.Summary) { s.Audit.Witnesses.Drill.Before.IsProxy = false })
+	f("an unreadable sample", result.GateUndecided, func(s *result.Summary) { s.Audit.Witnesses.Drill.Sample.Err = "NOPERM" })
+	f("records that may have been evicted", result.GateUndecided, func(s *result.Summary) {
+		s.Audit.Witnesses.Drill.Sample.Again = result.ReadCount{Read: 10, Found: 9}
+	})
+	f("a repair behind a proxy", result.GateUndecided, func(s *result.Summary) {
+		s.Faults = append(s.Faults, result.Fault{Action: "exec", AtSec: 12, MaxResponseMS: new(1.0)})
+	})
 }
 
 func TestOnlyTheSecondsUntilTheRecoveryAreExcused(t *testing.T) {

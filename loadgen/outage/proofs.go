@@ -2,61 +2,12 @@ package outage
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"headroom/loadgen/result"
 	"headroom/workloads/display"
 )
-
-// minProvingFailures is the number of failures from which an outage that is shorter than a stall proves a fault. Fewer may
-// be unrelated errors.
-const minProvingFailures = 3
-
-// proveEffect shows that a fault replaced a primary, or that an outage began with it.
-func proveEffect(s *result.Summary, f *result.Fault) result.Verdict {
-	e := s.EffectOf(f)
-	began := slices.DeleteFunc(e.Began, func(o result.Outage) bool {
-		o.TopologyChanges = nil // the server that changed may be a replica
-		hasFailures := o.Failed+o.InDoubt >= minProvingFailures && o.GeneratorPauseMS == 0
-		isStall := o.DurationSec-o.GeneratorPauseMS/1000 >= result.StallThreshold.Seconds() && !o.IsGeneratorPause()
-		return !hasFailures && !isStall
-	})
-
-	name := fmt.Sprintf("%s at %.2f s", f.Name(), f.AtSec)
-	switch {
-	case len(e.Replaced) > 0:
-		r := e.Replaced[0]
-		return result.RuleSLO.Verdictf(result.Info, "%s took effect: the primary %s was replaced at %.2f s", name, r.Primary, r.AtSec)
-	case len(began) > 0:
-		return result.RuleSLO.Verdictf(result.Info, "%s took effect: an outage began at %.2f s", name, began[0].StartSec)
-	}
-	return result.RuleSLO.Undecidedf("%s replaced no primary, and no outage began with it; check that the fault causes a failover", name)
-}
-
-// proveRepair shows that a command brought back a server, or ended an outage for which no primary was replaced. It returns
-// the zero Verdict if it cannot.
-func proveRepair(s *result.Summary, f *result.Fault, nodes map[string][]result.NodeSample) result.Verdict {
-	name, untilSec := fmt.Sprintf("%s at %.2f s", f.Name(), f.AtSec), f.AtSec+f.DurationSec+changeWindowAfter.Seconds()
-	for _, node := range slices.Sorted(maps.Keys(nodes)) {
-		// A busy server may miss one poll, so it must have missed two.
-		samples := nodes[node]
-		i := slices.IndexFunc(samples, func(x result.NodeSample) bool { return x.Up && x.TSec >= f.AtSec })
-		if i >= 2 && samples[i].TSec <= untilSec && !samples[i-1].Up && !samples[i-2].Up && samples[i-2].TSec < f.AtSec {
-			return result.RuleSLO.Verdictf(result.Info, "%s took effect: %s was back at %.2f s", name, s.ServerLabel(node), samples[i].TSec)
-		}
-	}
-
-	// Behind a proxy, only the end of the outage shows the repair.
-	for _, o := range s.EffectOf(f).Outages {
-		isReplaced := slices.ContainsFunc(witnessesOf(s).Replacements, func(r result.Replacement) bool { return r.IsDuring(o) })
-		if !isReplaced && !o.Ongoing && o.StartSec < f.AtSec && o.EndSec() <= untilSec {
-			return result.RuleSLO.Verdictf(result.Info, "%s took effect: an outage ended at %.2f s", name, o.EndSec())
-		}
-	}
-	return result.Verdict{}
-}
 
 // proveRecovery shows that the service returned within the limit after a fault.
 func proveRecovery(s *result.Summary, f *result.Fault, limit time.Duration) result.Verdict {
@@ -143,8 +94,9 @@ func notTested(limit time.Duration, why string) result.Verdict {
 	return result.RuleSLO.Undecidedf("failover <= %v not tested: %s", limit, why)
 }
 
-// proveNoLoss shows that the witnesses would have revealed a loss by any of the faults, and that none is missing.
-func proveNoLoss(s *result.Summary) result.Verdict {
+// proveNoLoss shows that the witnesses would have revealed a loss by any of the faults, and that none is missing. records is
+// the verdict on the loaded records.
+func proveNoLoss(s *result.Summary, records result.Verdict) result.Verdict {
 	a, w := &s.Audit, witnessesOf(s)
 	undecided := func(why string) result.Verdict {
 		return result.RuleSLO.Undecidedf("a loss of writes cannot be ruled out: %s", why)
@@ -154,23 +106,23 @@ func proveNoLoss(s *result.Summary) result.Verdict {
 	case a.Lost > 0:
 		return result.RuleSLO.Verdictf(result.Fail, "%s lost, of %s checked",
 			display.Plural(a.Lost, "acknowledged write"), display.Count(max(a.WritesChecked(), a.Lost)))
+	case records.Level == result.Fail:
+		return records
 	case a.Witnesses == nil:
 		return undecided("the target cannot store witness keys")
 	case w.Shards == 0:
-		return result.RuleSLO.Verdictf(result.Warn, "lost writes were not looked for (--audit=false)")
+		return result.RuleSLO.Verdictf(result.Warn, "lost writes were not looked for (--audit=false); %s", records.Text)
 	case w.Unchecked != "":
 		return undecided(w.Unchecked)
 	case a.ReadBackFailed > 0:
 		return undecided(display.Plural(a.ReadBackFailed, "record") + " could not be read back")
-	case a.EvictedWhy != "":
-		return undecided("records are missing, and the target did not report its evictions")
 	case len(s.Faults) > 0 && s.Faults[0].AtSec < w.FromSec:
 		return undecided("the fault came before every shard had a witness key; inject it later, or give a longer --warmup")
 	case w.ResolutionMS > w.IntervalMS+toMillis(result.StallThreshold), slices.ContainsFunc(s.Faults, isHiddenByPause(s)):
 		return undecided("the generator was paused, and wrote nothing, just before the failover")
 	}
-	return result.RuleSLO.Verdictf(result.Info, "none of %s checked writes was lost; witness keys on %s detect a loss of %.0f ms or more",
-		display.Count(a.WritesChecked()), display.Plural(w.Shards, "shard"), w.ResolutionMS)
+	return result.RuleSLO.Verdictf(result.Info, "none of %s checked writes was lost; witness keys on %s detect a loss of %.0f ms or more; %s",
+		display.Count(a.WritesChecked()), display.Plural(w.Shards, "shard"), w.ResolutionMS, records.Text)
 }
 
 // isHiddenByPause returns a function that reports whether a fault may have replaced a primary while the generator was paused.

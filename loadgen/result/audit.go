@@ -77,10 +77,10 @@ func (a *Audit) WritesChecked() int64 {
 	return a.ReadBack - a.Evicted + a.WitnessesChecked
 }
 
-// LossChecked reports whether Lost was measured. It returns false if no write was checked, or if the witnesses are
-// inconclusive.
+// LossChecked reports whether Lost was measured. It returns false if no write was checked, if the witnesses are
+// inconclusive, or if loaded records are missing.
 func (a *Audit) LossChecked() bool {
-	isConclusive := a.Witnesses == nil || a.Witnesses.Unchecked == ""
+	isConclusive := a.Witnesses == nil || (a.Witnesses.Unchecked == "" && a.MissingRecords() == 0)
 	return a.HasLoss() || (a.LooksForLoss() && isConclusive && a.WritesChecked() > 0)
 }
 

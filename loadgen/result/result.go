@@ -20,7 +20,7 @@
 //	stages.csv       the latency breakdown of sampled operations (StageSample)
 //	audit.csv        the audit's counts for each second (AuditSample)
 //	histories.csv    the linearizability checks of sampled keys (HistoryWindow)
-//	witnesses.json   with faults: the outages and failovers that the witness keys saw (Witnesses)
+//	witnesses.json   with faults: the outages and failovers that the witness keys saw, and a drill's readings (Witnesses)
 //	waits.csv        the worst wait of each millisecond, from 1 s before a fault to 5 s after it (WaitSample)
 //	timeline.csv     failed and stalled operations for each second (TimelineRow)
 //	meters.csv       counters that were read at the start and end of a phase (Meter)

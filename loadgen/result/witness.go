@@ -23,6 +23,7 @@ type Witnesses struct {
 	Outages      []Outage      `json:"outages,omitempty"`
 	Pauses       []Pause       `json:"generator_pauses,omitempty"` // in order of time
 	Replacements []Replacement `json:"replaced_primaries,omitempty"`
+	Drill        *Drill        `json:"drill,omitempty"` // nil without a failover limit
 }
 
 // Pause is a period of at least StallThreshold in which the generator did not run.
@@ -54,6 +55,7 @@ func sumWitnesses(a, b *Witnesses) *Witnesses {
 		Outages:      slices.Concat(a.Outages, b.Outages),
 		Pauses:       slices.Concat(a.Pauses, b.Pauses),
 		Replacements: a.Replacements, // all generators see the same ones, and none must count twice
+		Drill:        sumDrills(a.Drill, b.Drill),
 	}
 	slices.SortFunc(sum.Pauses, func(a, b Pause) int { return cmp.Compare(a.FromSec, b.FromSec) })
 	return sum

@@ -7,35 +7,49 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"headroom/hack/testmark"
+	"headroom/loadgen/experiment"
 	"headroom/loadgen/internal/targettest"
+	"headroom/loadgen/result"
 	"headroom/loadgen/target"
+	"headroom/loadgen/testbed"
 	"headroom/workloads/command"
 	"headroom/workloads/expect"
 )
 
-// failsAt reports whether a server rejects an operation at a time since its start.
+// failsAt reports whether a server rejects an operation at a time since the first witness, which begins the run.
 type failsAt func(sec float64, op *target.Op) bool
+
+// simulatedProxy hides its servers, so that an outage proves a failover.
+type simulatedProxy struct{ *simulatedServer }
+
+func (simulatedProxy) State() result.TargetState        { return result.TargetState{IsProxy: true} }
+func (simulatedProxy) SendSamples(func(testbed.Sample)) {}
 
 // wantDrill runs a load of 20 s in virtual time, and checks its exit code and its JUnit file.
 func wantDrill(t *testing.T, name string, fails failsAt, wantCode int, wantText string, flags ...string) {
 	simulate(t, name, time.Hour, func(ctx context.Context, t *testing.T) {
-		if name != "good" { // the other drills run the same goroutines
-		}
-
 		server := newSimulatedServer(behavior{cost: ms, roundTrip: 9 * ms})
+		var began atomic.Pointer[time.Time]
 		server.store.ChooseFault = func(op *target.Op) targettest.Fault {
-			if fails(time.Since(server.started).Seconds(), op) {
+			if op.Key >= target.FirstWitnessKey {
+				began.CompareAndSwap(nil, new(time.Now()))
+			}
+			if at := began.Load(); at != nil && fails(time.Since(*at).Seconds(), op) {
 				return targettest.FailUnapplied
 			}
 			return targettest.NoFault
 		}
 		file := filepath.Join(t.TempDir(), "drill.xml")
 		args := strings.Fields("run ycsb-a " + serverURL + smallWorkload + " --rate 200/s --warmup 0s --duration 20s -o " + file)
-		code, stdout, stderr := runProgram(withServers(ctx, server, server), expect.LastFlags(append(args, flags...))...)
+		ctx = context.WithValue(ctx, experiment.SimulationKey{}, func(o *experiment.Spec) {
+			o.Simulation, o.Target, o.Lanes = simulatedProxy{server}, target.Spec{}, 1
+		})
+		code, stdout, stderr := runProgram(ctx, expect.LastFlags(append(args, flags...))...)
 		if code != wantCode || !strings.Contains(stdout, wantText) {
 			t.Errorf("exit code %d, want %d and %q:\n%s%s", code, wantCode, wantText, stdout, stderr)
 		}

@@ -16,187 +16,11 @@ import (
 
 	"headroom/hack/testmark"
 	"headroom/loadgen/experiment"
-	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
 	"headroom/workloads/command"
 	"headroom/workloads/expect"
 )
-
-// drillScript describes what the first command of a drill does to one shard of a drilledServer, and what else
-// happens. Times count from that command.
-type drillScript struct {
-	shards      uint64
-	victim      uint64        // the index of that shard
-	isIdle      bool          // the command does nothing
-	delay, down time.Duration // the shard goes down after the delay
-	hangs       bool          // requests wait while it is down, instead of failing
-	servesReads bool          // it rejects only writes
-	promotes    bool          // it returns with another primary
-	loses       time.Duration // it returns without the writes of this last period
-	evicts      bool          // the server evicts the keys that are older than evictionAge
-
-	strayStallAt, strayStall time.Duration // all shards freeze for another reason
-	pauseAt, pause           time.Duration // the generator does not run; pauseAt counts from the server's start
-}
-
-const (
-	drillLength = 14 * time.Second
-	drillLimit  = 3 * time.Second
-	evictionAge = 4 * time.Second
-	forever     = time.Hour
-)
-
-// drilledServer implements target.Simulated, target.Sharded and target.Evicter, and keeps its own record of the drill.
-type drilledServer struct {
-	drillScript
-	started time.Time
-
-	mu          sync.Mutex // guards all below, and the lanes' queues
-	faultAt     time.Duration
-	values      map[uint64]storedValue
-	undoLog     []storedValue // the previous value of each write, with the key and time of the write
-	hasFailed   bool
-	lostWrites  int
-	numEvicted  int64
-	rejectsKeys uint64 // if set, all requests from this key on fail
-}
-
-type storedValue struct {
-	key  uint64
-	at   time.Duration
-	data []byte
-}
-
-func newDrilledServer(script drillScript) *drilledServer {
-	return &drilledServer{drillScript: script, started: time.Now(), faultAt: forever, values: map[uint64]storedValue{}}
-}
-
-func (s *drilledServer) Now() time.Time {
-	if time.Since(s.started) >= s.pauseAt {
-		return time.Now().Add(s.pause)
-	}
-	return time.Now()
-}
-
-func (s *drilledServer) elapsed() time.Duration { return s.Now().Sub(s.started) }
-func (s *drilledServer) Close() error           { return nil }
-
-func (s *drilledServer) PrimaryOf(key uint64) string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if key%s.shards == s.victim && s.promotes && !s.isIdle && s.elapsed() >= s.faultAt+s.delay+s.down {
-		return "promoted"
-	}
-	return fmt.Sprint("primary", key%s.shards)
-}
-
-func (s *drilledServer) Primaries() (names []string) {
-	for shard := range s.shards {
-		names = append(names, s.PrimaryOf(shard))
-	}
-	return names
-}
-
-func (s *drilledServer) EvictionCount(context.Context) (int64, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.numEvicted, nil
-}
-
-// serveLocked executes a request, and returns false if it has to wait.
-func (s *drilledServer) serveLocked(op *target.Op, r *target.Result) bool {
-	now := s.elapsed()
-	sinceFailure := now - s.faultAt - s.delay
-	if !s.isIdle && sinceFailure >= 0 && !s.hasFailed {
-		s.hasFailed = true
-		for _, old := range slices.Backward(s.undoLog) {
-			if old.key%s.shards == s.victim && old.at > s.faultAt+s.delay-s.loses {
-				s.values[old.key] = old
-				s.lostWrites++
-			}
-		}
-	}
-
-	isDown := s.hasFailed && sinceFailure < s.down && op.Key%s.shards == s.victim && (op.Kind != target.Read || !s.servesReads)
-	sinceStall := now - s.faultAt - s.strayStallAt
-	if (isDown && s.hangs) || (0 <= sinceStall && sinceStall < s.strayStall) {
-		return false
-	}
-
-	v := s.values[op.Key]
-	if s.evicts && v.data != nil && now-v.at > evictionAge {
-		v.data, s.values[op.Key] = nil, storedValue{}
-		s.numEvicted++
-	}
-	switch {
-	case isDown, s.rejectsKeys > 0 && op.Key >= s.rejectsKeys:
-		r.Outcome, r.Err = target.Failed, targettest.ErrInjected
-	case op.Kind == target.Write:
-		s.undoLog = append(s.undoLog, storedValue{op.Key, now, v.data})
-		s.values[op.Key] = storedValue{op.Key, now, op.Value}
-	case op.Kind == target.Delete:
-		delete(s.values, op.Key)
-	case v.data == nil:
-		r.Outcome = target.NotFound
-	default:
-		r.Value = v.data
-	}
-	return true
-}
-
-// drilledLane serves its queue every few milliseconds.
-type drilledLane struct {
-	server  *drilledServer
-	queue   []target.Op // Timeout holds the deadline
-	closing bool
-	wg      sync.WaitGroup
-}
-
-func (s *drilledServer) NewLane(_ int, complete func(*target.Result)) (target.Lane, error) {
-	l := &drilledLane{server: s}
-	l.wg.Go(func() {
-		for isOpen := true; isOpen; {
-			time.Sleep(4 * ms)
-			var results []target.Result
-			s.mu.Lock()
-			isOpen = !l.closing
-			l.queue = slices.DeleteFunc(l.queue, func(op target.Op) bool {
-				r := target.Result{Token: op.Token, Outcome: target.OK}
-				if !isOpen || s.elapsed() > op.Timeout {
-					r.Outcome, r.Err = target.InDoubt, targettest.ErrInjected
-				} else if !s.serveLocked(&op, &r) {
-					return false
-				}
-				results = append(results, r)
-				return true
-			})
-			s.mu.Unlock()
-			for i := range results {
-				complete(&results[i])
-			}
-		}
-	})
-	return l, nil
-}
-
-func (l *drilledLane) Submit(op *target.Op) error {
-	l.server.mu.Lock()
-	defer l.server.mu.Unlock()
-	deadline := l.server.elapsed() + op.Timeout
-	l.queue = append(l.queue, target.Op{Kind: op.Kind, Key: op.Key, Token: op.Token, Value: bytes.Clone(op.Value), Timeout: deadline})
-	return nil
-}
-
-func (l *drilledLane) Flush() {}
-
-func (l *drilledLane) Close() error {
-	l.server.mu.Lock()
-	l.closing = true
-	l.server.mu.Unlock()
-	l.wg.Wait()
-	return nil
-}
 
 // drill runs a failover gate against s, and returns its exit code, its output and the path of its folder.
 func (s *drilledServer) drill(ctx context.Context, t *testing.T, flags string) (code int, output, dir string) {
@@ -210,8 +34,12 @@ func (s *drilledServer) drill(ctx context.Context, t *testing.T, flags string) (
 	})}
 
 	dir = filepath.Join(t.TempDir(), "drill")
-	args := strings.Fields(fmt.Sprintf("headroom-loadgen run ycsb-a %s --warmup 0s --duration %v --slo failover=%v -o %s.xml %s",
-		serverURL, drillLength, drillLimit, dir, flags))
+	line := fmt.Sprintf("headroom-loadgen run ycsb-a %s --warmup 0s --duration %v --slo failover=%v -o %s.xml %s",
+		serverURL, drillLength, drillLimit, dir, flags)
+	args := expect.LastFlags(strings.Fields(line))
+	if s.returnsAt > 0 {
+		args = append(args, fmt.Sprintf("--fault=exec true @%v", 2*time.Second+s.returnsAt))
+	}
 	var stdout bytes.Buffer
 	code = newProgram().Main(ctx, append(args, drillFault), &stdout, stderr)
 	return code, stdout.String() + stderr.String(), dir
@@ -219,42 +47,120 @@ func (s *drilledServer) drill(ctx context.Context, t *testing.T, flags string) (
 
 func oneOf[T any](r *rand.Rand, list ...T) T { return list[r.IntN(len(list))] }
 
-// randomDrill returns a script and the flags of a workload. About half of the scripts are good failovers.
+// drillClass is a kind of drill. change turns a good failover into one of that kind, and returns further flags.
+type drillClass struct {
+	name   string
+	isGood bool
+	change func(r *rand.Rand, s *drillScript) (flags string)
+}
+
+func between(r *rand.Rand, from, to time.Duration) time.Duration {
+	return from + time.Duration(r.Int64N(int64(to-from)))
+}
+
+// fillCache loads more records than the servers can hold. 12,000 are more than both samples, so that one is fresh.
+func fillCache(r *rand.Rand, s *drillScript) (flags string) {
+	records := oneOf(r, 1500, 12_000)
+	s.memory = records * (1024 + keyOverhead) / int(s.shards) * (30 + r.IntN(60)) / 100
+	s.replicaMemory, s.policy = s.memory, oneOf(r, evictLRU, evictLRU, evictLFU, evictRandom)
+	return fmt.Sprintf("--set records=%d --set value-size=1KiB --set keys.distribution=uniform", records)
+}
+
+// repair adds a command that brings the old primary back.
+func repair(s *drillScript, syncTime time.Duration) (flags string) {
+	s.returnsAt, s.syncTime = 9*time.Second, syncTime
+	return "--settle 5s"
+}
+
+var drillClasses = []drillClass{
+	{"plain", true, func(*rand.Rand, *drillScript) string { return "" }},
+	{"deletes", true, func(*rand.Rand, *drillScript) string { return "--set mix=get:60,put:20,delete:20" }},
+	{"TTLs", true, func(r *rand.Rand, _ *drillScript) string { return "--set ttl=" + oneOf(r, "3s", "15s", "1h") }},
+	{"proxy", true, func(r *rand.Rand, s *drillScript) string {
+		s.front, s.shards, s.delay, s.down = proxied, 1, 0, between(r, time.Second, 2*time.Second)
+		return ""
+	}},
+	{"full cache", true, fillCache},
+	{"busy full cache", true, func(r *rand.Rand, s *drillScript) string {
+		return fillCache(r, s) + " --set mix=put:100"
+	}},
+	{"repair", true, func(r *rand.Rand, s *drillScript) string {
+		s.down = max(s.down, time.Second)
+		return repair(s, between(r, 0, 6*time.Second))
+	}},
+
+	{"idle command", false, func(r *rand.Rand, s *drillScript) string {
+		s.isIdle, s.strayStallAt, s.strayStall = true, between(r, 1500*ms, 7*time.Second), oneOf(r, 0, 2*time.Second)
+		return ""
+	}},
+	{"restart or pause", false, func(r *rand.Rand, s *drillScript) string {
+		s.promotes, s.restarts, s.delay, s.down = false, r.IntN(2) == 0, 0, max(s.down, time.Second)
+		return ""
+	}},
+	{"too slow", false, func(r *rand.Rand, s *drillScript) string {
+		s.down = oneOf(r, between(r, drillLimit+50*ms, drillLimit+500*ms), between(r, drillLimit+500*ms, 8*time.Second), forever)
+		s.pauseAt = oneOf(r, s.pauseAt, 2*time.Second+s.delay+between(r, 0, drillLimit)) // a pause may hide the end of the outage
+		return ""
+	}},
+	{"recent writes lost", false, func(r *rand.Rand, s *drillScript) string {
+		s.loses = oneOf(r, between(r, 25*ms, 100*ms), between(r, 100*ms, time.Second), forever)
+		return ""
+	}},
+	{"recent writes lost by a full cache", false, func(r *rand.Rand, s *drillScript) string {
+		s.loses = between(r, 25*ms, time.Second)
+		return fillCache(r, s)
+	}},
+	{"incomplete replica", false, func(r *rand.Rand, s *drillScript) string {
+		s.lacks = oneOf(r, 0.01, 0.1, 0.9)
+		return "--set records=3000 --set value-size=20B " + oneOf(r, "", "--audit=false", "--set ttl=1h", "--set mix=get:90,delete:10")
+	}},
+	{"incomplete replica, hidden by the end", false, func(r *rand.Rand, s *drillScript) string {
+		s.lacks, s.delay, s.pause = 0.9, 0, 0
+		return "--set records=60 --set value-size=20B --set keys.distribution=uniform --set mix=get:50,put:50 " + oneOf(r, "", "--set ttl=12s")
+	}},
+	{"small replica", false, func(r *rand.Rand, s *drillScript) string {
+		flags := fillCache(r, s)
+		s.memory = 0
+		return flags + oneOf(r, "", " --audit=false")
+	}},
+	{"small replica of a full cache", false, func(r *rand.Rand, s *drillScript) string {
+		flags := fillCache(r, s)
+		s.replicaMemory = s.memory * (30 + r.IntN(60)) / 100
+		return flags
+	}},
+	{"empty returning server", false, func(_ *rand.Rand, s *drillScript) string { return repair(s, forever) }},
+}
+
+// randomDrill returns the script of a good failover, and the flags of a workload.
 func randomDrill(r *rand.Rand) (s drillScript, flags string) {
-	between := func(from, to time.Duration) time.Duration { return from + time.Duration(r.Int64N(int64(to-from))) }
-	s = drillScript{shards: oneOf[uint64](r, 1, 1, 2, 3), down: between(400*ms, drillLimit-300*ms), hangs: r.IntN(2) == 0,
-		servesReads: r.IntN(4) == 0, promotes: r.IntN(4) > 0, evicts: r.IntN(6) == 0}
-	if s.promotes {
-		s.delay, s.down = oneOf(r, 0, 0, between(0, 3*time.Second)), oneOf(r, 0, s.down, s.down, s.down)
+	s = drillScript{shards: oneOf[uint64](r, 1, 1, 2, 3), down: between(r, 400*ms, drillLimit-300*ms), hangs: r.IntN(2) == 0,
+		servesReads: r.IntN(4) == 0, promotes: true}
+	if r.IntN(4) == 0 {
+		s.front, s.shards = endpoint, 1
+	} else {
+		s.delay, s.down = oneOf(r, 0, 0, between(r, 0, 3*time.Second)), oneOf(r, 0, s.down, s.down, s.down)
 	}
 	if r.IntN(2) == 0 {
-		s.pauseAt = between(ms, 12*time.Second)
-		s.pause = oneOf(r, between(30*ms, 700*ms), between(30*ms, 700*ms), between(700*ms, 4*time.Second))
+		s.pauseAt = between(r, ms, 12*time.Second)
+		s.pause = oneOf(r, between(r, 30*ms, 700*ms), between(r, 30*ms, 700*ms), between(r, 700*ms, 4*time.Second))
 	}
 
-	switch r.IntN(12) {
-	case 0:
-		s.isIdle, s.strayStallAt, s.strayStall = true, between(1500*ms, 7*time.Second), oneOf(r, 0, 2*time.Second)
-	case 1, 2:
-		s.loses = oneOf(r, between(25*ms, 100*ms), between(100*ms, time.Second), forever)
-	case 3, 4:
-		s.down = oneOf(r, between(drillLimit+50*ms, drillLimit+500*ms), between(drillLimit+500*ms, 8*time.Second), forever)
-		s.pauseAt = oneOf(r, s.pauseAt, 2*time.Second+s.delay+between(0, drillLimit)) // a pause may hide the end of the outage
-	}
-
-	return s, fmt.Sprintf("--set mix=%s --set records=%d --set value-size=%s %s --deadline %s",
+	return s, fmt.Sprintf("--set mix=%s --set records=%d --set value-size=%s %s --deadline %s ",
 		oneOf(r, "get:100", "update:100", "get:50,update:50", "get:90,insert:10"), oneOf(r, 3, 50, 300),
 		oneOf(r, "4B", "39B", "100B", "2KiB"), oneOf(r, "--rate 5/s", "--rate 40/s", "--rate 100/s", "--closed 1"), oneOf(r, "500ms", "2s", "8s"))
 }
 
 func TestNoDrillPassesThatTheServerContradicts(t *testing.T) {
 	testmark.Slow(t)
-	const seeds = uint64(60)
+	seeds := 4 * len(drillClasses)
 
 	var good, goodAndPassed int
 	for seed := range seeds {
-		simulate(t, fmt.Sprint("seed ", seed), forever, func(ctx context.Context, t *testing.T) {
-			script, flags := randomDrill(rand.New(rand.NewPCG(seed, 125)))
+		class := drillClasses[seed%len(drillClasses)]
+		simulate(t, fmt.Sprint(class.name, ", seed ", seed), forever, func(ctx context.Context, t *testing.T) {
+			r := rand.New(rand.NewPCG(uint64(seed), 125))
+			script, flags := randomDrill(r)
+			flags += class.change(r, &script)
 			s := newDrilledServer(script)
 			code, output, dir := s.drill(ctx, t, flags)
 			run, err := result.Open(dir)
@@ -267,14 +173,16 @@ func TestNoDrillPassesThatTheServerContradicts(t *testing.T) {
 					t.Errorf("%s: %+v, %s\n%s", what, script, flags, output)
 				}
 			}
-			isGood := !s.isIdle && s.down <= drillLimit && s.lostWrites == 0
-			check(code == command.ExitOK && !isGood, "a bad failover passed")
-			check(s.lostWrites == 0 && run.Summary.Audit.Lost > 0, "a loss was invented")
+			audit := run.Summary.Audit
+			lostNothing := s.loses > 0 && s.lostWrites == 0 // the generator was paused
+			check(code == command.ExitOK && !class.isGood && !lostNothing, "a bad failover passed")
+			check(class.isGood && audit.Lost+audit.MissingRecords() > 0, "a loss was invented")
 			check(s.down <= drillLimit && strings.Contains(output, "3s missed"), "a quick failover missed the limit")
-			check(s.lostWrites > 0 && s.pause == 0 && !s.evicts && run.Summary.Audit.Lost == 0, "a loss was not reported")
+			check(s.lostWrites > 0 && s.pause == 0 && s.memory == 0 && audit.Lost == 0, "a loss was not reported")
+			check(s.lacks+float64(s.replicaMemory) != float64(s.memory) && audit.LossChecked() && !audit.HasLoss(), "the audit claims that nothing is lost")
 
 			// A generator that is paused for a tenth of the run leaves any test undecided.
-			if isGood && s.loses == 0 && s.pause < drillLength/10 {
+			if class.isGood && s.pause < drillLength/10 {
 				good++
 				if code == command.ExitOK {
 					goodAndPassed++

@@ -1,6 +1,7 @@
 package headroom
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -126,12 +127,12 @@ func (t *Target) masterOf(m *wire.Map, key uint64) (_ cluster.NodeID, ok bool) {
 	return m.Members[m.Namespaces[t.namespaceID].Masters[p]].Node, true
 }
 
-// Primaries implements target.Sharded.
+// Primaries implements target.Sharded. It uses the newest map, because a client at an isolated site gets no new one.
 func (t *Target) Primaries() (names []string) {
-	_, nodes := t.NodeStates()
-	for _, n := range nodes {
-		if n.MasterPartitions > 0 {
-			names = append(names, n.Name)
+	m := slices.MaxFunc(t.clients, func(a, b *session) int { return a.Map().View.Compare(b.Map().View) }).Map()
+	for i, member := range m.Members {
+		if int(t.namespaceID) < len(m.Namespaces) && slices.Contains(m.Namespaces[t.namespaceID].Masters[:], uint16(i)) {
+			names = append(names, member.Node.String())
 		}
 	}
 	return names

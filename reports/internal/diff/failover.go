@@ -73,18 +73,20 @@ func failoverValues(s Comparison) page.KeyNumbers {
 
 // failoverTable lists the faults of all runs, or returns nil if they have none.
 func failoverTable(runs []*Run) *page.Table {
-	t := &page.Table{Name: "failovers", Label: "Failover time of each fault", Head: []string{"Run", "fault", "at", "failover time", "lost writes"},
-		TextColumns: map[int]bool{1: true}, Units: map[int]string{2: "s", 3: "ms"}}
+	t := &page.Table{Name: "failovers", Label: "Failover time of each fault", Head: []string{"Run", "fault", "at", "failover time", "lost writes", "verdict"},
+		TextColumns: map[int]bool{1: true, 5: true}, Units: map[int]string{2: "s", 3: "ms"}}
 	for _, r := range runs {
 		lost := page.Cell{Text: "not checked", Faint: true}
 		if a := &r.Folder.Summary.Audit; a.LossChecked() {
 			lost = tabular.ProblemCountCell(a.Lost)
 		}
+		decision, _ := r.Folder.Summary.Conclude() // the warnings give the reason
+		verdict := page.Cell{Text: string(decision), Bad: decision != Pass}
 
 		faults, times := failoverTimes(r)
 		for i, f := range faults {
 			t.AddRow(page.Cell{Text: r.Name}, page.Cell{Text: f.Name()}, tabular.NumberCell(f.AtSec, display.MeasuredSeconds),
-				page.Cell{Text: formatFailover(times[i]), Raw: formatNumber(times[i]), Bad: math.IsInf(times[i], 1)}, lost)
+				page.Cell{Text: formatFailover(times[i]), Raw: formatNumber(times[i]), Bad: math.IsInf(times[i], 1)}, lost, verdict)
 		}
 	}
 	return t.OrNil()

@@ -191,6 +191,17 @@ func TestAComparisonOfDrillsShowsTheirFailoverTimes(t *testing.T) {
 	reporttest.Contains(t, strings.Join(reporttest.TableLines(failoverTable(r.Runs)), "\n"), "a | kill node1", "400 ms =400", "not recovered")
 }
 
+func TestACandidateThatFailedItsDrillFailsTheGate(t *testing.T) {
+	good, bad := mixedRun(t, "good", 300), mixedRun(t, "bad", 300)
+	bad.Folder.Summary.Faults = []result.Fault{{AtSec: 2, Action: "kill", Node: "node1"}}
+	bad.Folder.Summary.Verdicts = []result.Verdict{result.RuleSLO.Verdictf(result.Fail, "records are gone").Named("nothing lost")}
+
+	r := compare(t, Options{}, good, bad)
+	reporttest.Equal(t, "a bad candidate", r.checkValidity(), []Evaluation{{Of: "validity", Run: "bad", Decision: Fail, Text: "bad did not pass its drill: records are gone"}})
+	reporttest.Contains(t, strings.Join(reporttest.TableLines(failoverTable(r.Runs)), "\n"), "| fail")
+	reporttest.Equal(t, "a bad baseline", len(compare(t, Options{}, bad, good).checkValidity()), 0)
+}
+
 func TestResamplingReachesTheLastSecondOfARunOfAnyLength(t *testing.T) {
 	for seconds := 10; seconds < 400; seconds += 7 {
 		per := (seconds + maxBlocks) / maxBlocks // a run has one more, partial second

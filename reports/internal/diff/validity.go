@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"headroom/loadgen/outage"
 	"headroom/loadgen/result"
 	"headroom/workloads/display"
 )
@@ -17,7 +18,7 @@ const (
 )
 
 // checkValidity evaluates the runs themselves. An invalid run on either side fails the gate, and a run
-// that was cut short, before its audit was complete, cannot pass it.
+// that was cut short, before its audit was complete, cannot pass it. Nor can a candidate whose failover drill did not pass.
 func (r *Result) checkValidity() (list []Evaluation) {
 	for i, x := range r.allRuns {
 		if slices.ContainsFunc(r.allRuns[:i], func(y *Run) bool { return x.Name == y.Name }) {
@@ -25,6 +26,9 @@ func (r *Result) checkValidity() (list []Evaluation) {
 		}
 		s := x.Folder.Summary
 		s.Verdicts = slices.DeleteFunc(slices.Clone(s.Verdicts), blamesRig) // see findDoubt
+		isBaseline := i == 0 || (r.Options.Pairs && i%2 == 0)
+		decision, reason := s.Conclude()
+
 		if v := s.InvalidatingVerdict(); v != nil {
 			list = append(list, Evaluation{
 				Of:       "validity",
@@ -39,6 +43,8 @@ func (r *Result) checkValidity() (list []Evaluation) {
 				Decision: Undecided,
 				Text:     x.Name + " was interrupted: repeat the run",
 			})
+		} else if reason != nil && !isBaseline && outage.HasProofs(s.Verdicts) {
+			list = append(list, Evaluation{Of: "validity", Run: x.Name, Decision: decision, Text: x.Name + " did not pass its drill: " + reason.Text})
 		}
 	}
 	return list

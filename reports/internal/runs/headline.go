@@ -254,6 +254,8 @@ func longestFailover(list []result.Fault) result.Fault {
 // lostWritesClause states whether acknowledged writes were lost.
 func lostWritesClause(a result.Audit) string {
 	switch {
+	case a.MissingRecords() > 0 && a.Lost == 0:
+		return whyLossUnchecked(a)
 	case !a.LooksForLoss():
 		return "lost writes were not audited"
 	case a.Lost > 0:
@@ -271,6 +273,9 @@ func lostWritesClause(a result.Audit) string {
 
 // whyLossUnchecked explains why lost writes were not looked for.
 func whyLossUnchecked(a result.Audit) string {
+	if n := a.MissingRecords(); n > 0 {
+		return "at least " + display.Plural(n, "record") + " went missing"
+	}
 	if a.EvictedWhy != "" {
 		return "records are missing, and the target did not report its evictions"
 	}
