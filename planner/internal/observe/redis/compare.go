@@ -115,6 +115,7 @@ type member struct {
 // comparison is the result of compare. It contains no password, hash or pattern of keys.
 type comparison struct {
 	differences []string // each names a setting, a user or a command
+	rejections  []string // sentences about the logins of other members that would fail; see checkLogin
 	unread      []string // the parts that one of the members does not reveal
 }
 

@@ -227,7 +227,7 @@ func TestRealSentinelsAndTheirReplicasAreCompared(t *testing.T) {
 	on("SENTINEL SET main down-after-milliseconds 30000", sentinels...)
 
 	on("ACL SETUSER default -sentinel|is-master-down-by-addr", sentinels...)
-	r.wantDifference(url, "sentinels-differ", "the rights of the user default")
+	r.wantDifference(url, "sentinels-differ", "would deny SENTINEL")
 	on("ACL SETUSER default +@all", sentinels...)
 
 	// The replication user exists only on the primary, so the promoted replica would never get a replica.
@@ -237,5 +237,5 @@ func TestRealSentinelsAndTheirReplicasAreCompared(t *testing.T) {
 	on("ACL SETUSER copier on >hunter2 +psync +replconf +ping", first, second)
 	r.wantDifference(url, "", "")
 	on("ACL SETUSER copier -psync", r, first, second)
-	r.wantDifference(url, "replica-differs", "needs PSYNC")
+	r.wantDifference(url, "replica-differs", "would deny PSYNC")
 }

@@ -29,6 +29,10 @@ func reportComparison(seen *observe.Observation, fault requirements.Fault, addr,
 		seen.AddFault(fault, addr)
 		seen.Warn("The %s in %s.", display.Printable(subject), strings.Join(list, ", "))
 	}
+	if len(c.rejections) > 0 { // the first stands for all, because they usually have one cause
+		seen.AddFault(fault, addr)
+		seen.Warn("In a failover, %s.", display.Printable(c.rejections[0]))
+	}
 	if len(c.unread) > 0 {
 		markFailoverUnchecked(seen, "the servers cannot be compared without their %s", strings.Join(c.unread, " and "))
 	}
@@ -108,11 +112,11 @@ func (c *comparison) checkLogin(conn *probe.RedisConn, m *member, addr string, l
 		return
 	}
 	if !m.users.Accept(login) {
-		c.add("the login of %s, which it would reject", addr)
+		c.rejections = append(c.rejections, fmt.Sprintf("%s would reject the login of %s as the user %s", m.addr, addr, login.User))
 		return
 	}
 	if denied, isKnown := deniedCommand(conn, m.users, login.User, commands); denied != "" {
-		c.add("the rights of the user %s, with which %s needs %s", login.User, addr, denied)
+		c.rejections = append(c.rejections, fmt.Sprintf("%s would deny %s to %s as the user %s", m.addr, denied, addr, login.User))
 	} else if unread := "rights (ACL DRYRUN)"; !isKnown && !slices.Contains(c.unread, unread) {
 		c.unread = append(c.unread, unread)
 	}

@@ -29,7 +29,8 @@ import (
 //
 //   - no-quorum: The quorum, and a majority of all known Sentinels, reach each other and monitor this primary.
 //     Sentinels in TILT mode, or with a down-after-milliseconds above maxDownAfterMS, do not count toward the quorum.
-//     Those at the primary's IP address do not count at all, if a replica is elsewhere.
+//     Those at the primary's IP address do not count at all, if a replica is elsewhere. A leader needs a
+//     failover-timeout of minFailoverTimeoutMS.
 //   - no-candidate: Each Sentinel that could lead has a connected replica with a priority above 0, which is recent
 //     enough to be promoted.
 //   - promotion-rejected: The preferred replicas have the promotionCommands, and allow them to Sentinel's user.
@@ -51,8 +52,13 @@ var promotionCommands = [][]string{
 	{"MULTI"}, {"SLAVEOF", "NO", "ONE"}, {"CONFIG", "REWRITE"}, {"CLIENT", "KILL", "TYPE", "normal"}, {"EXEC"},
 }
 
-// maxDownAfterMS is ten times the default of down-after-milliseconds. A later failover is an outage.
-const maxDownAfterMS = 300_000
+const (
+	// maxDownAfterMS is ten times the default of down-after-milliseconds. A later failover is an outage.
+	maxDownAfterMS = 300_000
+	// minFailoverTimeoutMS is the interval at which a leader reads INFO from the replica that it promotes. With a lower
+	// failover-timeout, it may give up before it has seen the promotion.
+	minFailoverTimeoutMS = 1000
+)
 
 // electionCommands are those with which a Sentinel asks another for its opinion and its vote.
 var electionCommands = [][]string{{"SENTINEL", "IS-MASTER-DOWN-BY-ADDR", "127.0.0.1", "1", "0", "*"}}
@@ -98,11 +104,7 @@ func (r *redisSystem) compareSentinels() {
 				c.checkLogin(conn, m, peer.Addr, m.loginOf(&peer), electionCommands)
 			}
 		}
-		other := first.addr
-		if m == first {
-			other = "its peers"
-		}
-		reportComparison(r.observation, requirements.SentinelsDiffer, v.Addr, "Sentinel "+v.Addr+" differs from "+other, c)
+		reportComparison(r.observation, requirements.SentinelsDiffer, v.Addr, "Sentinel "+v.Addr+" differs from "+first.addr, c)
 	}
 }
 
@@ -159,6 +161,11 @@ type election struct {
 // mayWin reports whether v can become the leader. A peer that responds to v but could not be read counts as a vote,
 // and leaves the failover unchecked.
 func (e *election) mayWin(v probe.Sentinel) bool {
+	timeout, hasTimeout := v.Primary.Fields.Int("failover-timeout")
+	if hasTimeout && timeout < minFailoverTimeoutMS {
+		e.seen.Warn("The Sentinel %s would abort a failover after %d ms (failover-timeout).", display.Printable(v.Addr), timeout)
+		return false
+	}
 	if !e.detectsFailure(v) || e.isOnLostHost(v) {
 		return false
 	}
