@@ -23,23 +23,26 @@ import (
 	"headroom/loadgen/target/drivers"
 	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/testbed"
+	"headroom/node/health/poll"
 	"headroom/workloads/units"
 )
 
 // localGenerator is the generator in this process. It sends the whole load of a local run, and on a generator host its shard.
 type localGenerator struct {
 	*Session
-	measurement     *localMeasurement      // the generator's part of the latest trial
-	statusClient    *headroom.StatusClient // polls a Headroom target
-	monitor         *serverstats.Monitor   // polls the servers of any other target
-	targetSpec      *target.Spec           // the spec from which Target was opened
-	probe           *probe.RedisProbe      // nil until a drill reads a Redis target
-	cpus            testbed.CPUSplit       // zero unless the session is pinned
-	restoreAffinity func()                 // nil unless the session is pinned
-	device          *result.Device         // describes a device target; nil for other targets
-	meters          []result.Meter         // counters of the send rate test, the record load and the calibration
-	dataSet         *dataset.Set           // nil unless the target may hold other data
-	loadedRecords   int64                  // records that the load wrote
+	measurement     *localMeasurement    // the generator's part of the latest trial
+	poller          *poll.Poller         // polls a Headroom target
+	credentials     headroom.Config      // the credentials for a Headroom target
+	clockAddr       string               // the address of the node with the lowest ID; empty if none has responded
+	monitor         *serverstats.Monitor // polls the servers of any other target
+	targetSpec      *target.Spec         // the spec from which Target was opened
+	probe           *probe.RedisProbe    // nil until a drill reads a Redis target
+	cpus            testbed.CPUSplit     // zero unless the session is pinned
+	restoreAffinity func()               // nil unless the session is pinned
+	device          *result.Device       // describes a device target; nil for other targets
+	meters          []result.Meter       // counters of the send rate test, the record load and the calibration
+	dataSet         *dataset.Set         // nil unless the target may hold other data
+	loadedRecords   int64                // records that the load wrote
 }
 
 // reserve prepares this machine for the nodes of cfg.
@@ -232,8 +235,8 @@ func (l *localGenerator) close() {
 			_ = os.Remove(l.Spec.createdFile) // the session created it
 		}
 	}
-	if l.statusClient != nil {
-		l.statusClient.Close()
+	if l.poller != nil {
+		l.poller.Close()
 	}
 	if l.restoreAffinity != nil {
 		l.restoreAffinity()

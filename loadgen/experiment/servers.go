@@ -13,6 +13,7 @@ import (
 	"headroom/loadgen/serverstats"
 	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/testbed"
+	"headroom/node/status"
 	"headroom/node/wire"
 )
 
@@ -34,20 +35,27 @@ func (sp *Spec) checkReadFrom(consistency string) error {
 	return nil
 }
 
-// checkRemote checks the release and the namespace's consistency of the first seed that responds, if one does.
-func (l *localGenerator) checkRemote(ctx context.Context) error {
-	const seedTimeout = 2 * time.Second // a dead seed must not use up the time for the others
-	for _, addr := range l.Spec.Target.Addrs {
-		seedCtx, cancel := context.WithTimeout(ctx, seedTimeout)
-		s, _, err := l.statusClient.FetchStatus(seedCtx, addr)
-		cancel()
+// statusTimeout limits a request for the status of a remote node.
+const statusTimeout = time.Second
 
-		if errors.Is(err, wire.ErrTooOld) {
-			return err
+// checkRemote checks the release and the namespace's consistency of the nodes that respond. It also selects the node
+// whose clock all shards compare with theirs.
+func (l *localGenerator) checkRemote(ctx context.Context) error {
+	round := l.poller.PollAll(ctx)
+	if err := cmp.Or(round.CheckReleases(), l.poller.SeedError()); errors.Is(err, wire.ErrTooOld) {
+		return err
+	}
+
+	for _, r := range round.Responses {
+		if r.Status == nil {
+			continue
 		}
-		if err == nil {
-			return l.Spec.checkReadFrom(serverstats.HeadroomServer(s, l.Spec.Namespace, serverstats.Limits{}).Settings["consistency"])
+		if members := r.Status.Members; len(members) > 0 {
+			l.clockAddr = slices.MinFunc(members, func(a, b status.Member) int {
+				return cmp.Or(len(a.Node)-len(b.Node), strings.Compare(a.Node, b.Node)) // node2 before node10
+			}).Addr
 		}
+		return l.Spec.checkReadFrom(serverstats.HeadroomServer(r.Status, l.Spec.Namespace, serverstats.Limits{}).Settings["consistency"])
 	}
 	return nil
 }
@@ -68,11 +76,15 @@ func (l *localGenerator) startPollingTarget(ctx context.Context, cfg headroom.Co
 			}})
 		return nil
 	}
-	if l.statusClient, err = headroom.NewStatusClient(cfg); err != nil {
+	l.credentials = cfg
+	if l.poller, err = headroom.NewPoller(cfg, o.Target.Addrs, statusTimeout); err != nil {
 		return fmt.Errorf("watch %s: %w", o.Address, err)
 	}
-	l.Watcher = testbed.WatchRemote(l.statusClient, o.Target.Addrs, o.LinkSpeed, &l.observers)
-	return l.checkRemote(ctx)
+	if err := l.checkRemote(ctx); err != nil {
+		return err
+	}
+	l.Watcher = testbed.WatchRemote(l.poller, o.LinkSpeed, &l.observers)
+	return nil
 }
 
 // Servers describes the servers of the target, except for local Headroom nodes.

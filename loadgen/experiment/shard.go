@@ -1,11 +1,9 @@
 package experiment
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"headroom/loadgen/internal/merge"
@@ -90,12 +88,12 @@ func (l *localGenerator) awaitStart(ctx context.Context) error {
 // compareClock measures the offset between this machine's wall clock and the clock of the node with the lowest ID, so
 // that all shards use the same reference. If the measurement fails, the shard keeps the kernel's estimate of its clock.
 func (l *localGenerator) compareClock(ctx context.Context) {
-	if l.statusClient == nil {
+	if l.poller == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
 	defer cancel()
-	c, err := l.queryClock(ctx)
+	c, err := headroom.MeasureClockOffset(ctx, l.credentials, l.clockAddr)
 	if err != nil {
 		l.observer.Logf("this machine's clock could not be compared with a node's: %v", err)
 		return
@@ -103,26 +101,6 @@ func (l *localGenerator) compareClock(ctx context.Context) {
 	s := l.Spec.Shard
 	s.ClockOffsetMS, s.ClockErrorMS = new(toMillis(c.Offset)), new(toMillis(c.Error))
 	s.ClockSource, s.ClockReference = "target", c.Node
-}
-
-func (l *localGenerator) queryClock(ctx context.Context) (c headroom.ClockOffset, err error) {
-	s, _, err := l.statusClient.FetchStatus(ctx, l.Spec.Target.Addrs[0])
-	if err != nil {
-		return c, err
-	}
-
-	// All shards must measure against the same clock, so each takes the first node by name.
-	node, addr := "", ""
-	for _, m := range s.Members {
-		sortsFirst := cmp.Or(len(m.Node)-len(node), strings.Compare(m.Node, node)) < 0 // node2 before node10
-		if node == "" || sortsFirst {
-			node, addr = m.Node, m.Addr
-		}
-	}
-	if addr == "" {
-		return c, errors.New("the cluster has no members yet")
-	}
-	return l.statusClient.MeasureClockOffset(ctx, addr)
 }
 
 func toMillis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }

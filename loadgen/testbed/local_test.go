@@ -16,6 +16,7 @@ import (
 
 	"headroom/loadgen/host"
 	"headroom/loadgen/result"
+	"headroom/node/health"
 	"headroom/node/status"
 )
 
@@ -264,20 +265,18 @@ func TestFaultsParse(t *testing.T) {
 	}
 }
 
-// twoRemotes answers for two nodes; the first is known by a second address.
+// twoRemotes is a cluster of two nodes, and of a third that has never responded.
 type twoRemotes struct{}
 
-func (twoRemotes) FetchStatus(_ context.Context, addr string) (*status.Status, []byte, error) {
-	name := map[string]string{"seed:1": "node1", "a:1": "node1", "b:1": "node2"}[addr]
-	if name == "" {
-		return nil, nil, fmt.Errorf("nobody at %s", addr)
+func (twoRemotes) PollAll(context.Context) health.PollRound {
+	round := health.PollRound{Responses: []health.Response{{Node: "node3"}}}
+	for _, name := range []string{"node1", "node2"} {
+		text := []byte(`{"format":"headroom-status/1","process":{"version":"0.10.0"},"node":"` + name + `","view_key":"7.node2.1",
+"state":"serving","devices":[{"path":"/dev/nvme0n1","class":"nvme"}]}`)
+		s, _ := status.Parse(text)
+		round.Responses = append(round.Responses, health.Response{Node: name, At: time.Now(), Status: s, StatusJSON: text})
 	}
-	text := []byte(`{"format":"headroom-status/1","process":{"version":"0.10.0"},"node":"` + name + `","view_key":"7.node2.1","state":"serving",
-"members":[{"node":"node1","addr":"a:1","up":true},{"node":"node2","addr":"b:1","up":true}],
-"namespaces":[{"name":"default","masters":{"node1":2048,"node2":2048},"copies":{"node1":4096,"node2":4096},"migrations":{}}],
-"devices":[{"path":"/dev/nvme0n1","class":"nvme"}]}`)
-	s, err := status.Parse(text)
-	return s, text, err
+	return round
 }
 
 // heard keeps what an observer is told.
@@ -304,9 +303,9 @@ func (h *heard) OnEvent(e Event) {
 	}
 }
 
-func TestARemoteClusterIsWatchedFromOneSeed(t *testing.T) {
+func TestTheRespondingNodesOfARemoteClusterAreSampled(t *testing.T) {
 	h := &heard{samples: map[string]int{}, both: make(chan struct{})}
-	w := WatchRemote(twoRemotes{}, []string{"seed:1", "gone:1"}, 0, h)
+	w := WatchRemote(twoRemotes{}, 0, h)
 	select {
 	case <-h.both:
 	case <-time.After(time.Minute):

@@ -26,6 +26,7 @@ type Response struct {
 	Rack              uint32
 	At                time.Time      // when the node last responded
 	Status            *status.Status // nil if it did not respond in this round
+	StatusJSON        []byte         // the last status as the node has sent it
 	Vitals            *status.Vitals // nil if it did not respond, or was polled over HTTP
 	TooOld            error          // why its response was discarded, or nil; it wraps wire.ErrTooOld
 	ClockOffset       time.Duration  // its clock minus the poller's, accurate to half of RoundTrip

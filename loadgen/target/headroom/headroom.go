@@ -20,6 +20,7 @@ import (
 
 	"headroom/loadgen/target"
 	"headroom/node/client"
+	"headroom/node/health/poll"
 	"headroom/node/record"
 	"headroom/node/transport"
 	"headroom/node/transport/certs"
@@ -127,8 +128,8 @@ type Target struct {
 	namespace, set string
 	transport      transport.Protocol
 	cfg            Config
-	incrementBody  []byte        // the request body that increments and reads the counter
-	statusClient   *StatusClient // opened by the first Inspect
+	incrementBody  []byte       // the request body that increments and reads the counter
+	poller         *poll.Poller // opened by the first Inspect
 	digests        digestCache
 	loops          transport.SharedLoops // see lane.AfterBurst
 	sites          *ClientSites          // client i is at site i+1
@@ -237,8 +238,8 @@ func namespaceNames(c *client.Client) string {
 // Close implements target.Target.
 func (t *Target) Close() error {
 	var errs []error
-	if t.statusClient != nil {
-		errs = append(errs, t.statusClient.Close())
+	if t.poller != nil {
+		errs = append(errs, t.poller.Close())
 	}
 	for _, c := range t.clients {
 		errs = append(errs, c.Close())

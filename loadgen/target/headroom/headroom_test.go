@@ -144,12 +144,19 @@ func TestANodesClockIsComparedWithinItsBound(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Close()
-	a, err := NewStatusClient(Config{Credentials: dir + "/certs"})
+	cfg := Config{Credentials: dir + "/certs"}
+	poller, err := NewPoller(cfg, []string{"127.0.0.1:0", n.Addr()}, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer a.Close()
-	c, err := a.MeasureClockOffset(ctx, n.Addr())
+	defer poller.Close()
+	for round := poller.PollAll(ctx); !round.AnyResponded(); round = poller.PollAll(ctx) {
+		if ctx.Err() != nil {
+			t.Fatalf("the second seed is not polled: %v", poller.SeedError())
+		}
+	}
+
+	c, err := MeasureClockOffset(ctx, cfg, n.Addr())
 	if err != nil || c.Node != "node1" || c.Error <= 0 || c.Offset.Abs() > c.Error {
 		t.Errorf("offset %v within %v of %q, %v", c.Offset, c.Error, c.Node, err)
 	}

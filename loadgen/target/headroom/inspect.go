@@ -1,13 +1,17 @@
 package headroom
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"headroom/loadgen/target"
 	"headroom/node/cluster"
+	"headroom/node/health"
 	"headroom/node/sizing"
 	"headroom/node/status"
 )
@@ -15,19 +19,32 @@ import (
 // bodyOverheadBytes is the size of the encoding of the generator's records, beside their value and set name.
 const bodyOverheadBytes = 7
 
+// inspectTimeout bounds the wait for each node.
+const inspectTimeout = 10 * time.Second
+
 // Inspect implements target.Inspector. It queries every member of the cluster.
 func (t *Target) Inspect(ctx context.Context) (in target.Inspection, err error) {
-	if t.statusClient == nil {
-		if t.statusClient, err = NewStatusClient(t.cfg); err != nil {
+	if t.poller == nil {
+		var seeds []string // the current members come first, because a seed may have died
+		for _, m := range t.client.Members() {
+			seeds = append(seeds, m.Addr)
+		}
+		if t.poller, err = NewPoller(t.cfg, append(seeds, t.cfg.Seeds...), inspectTimeout); err != nil {
 			return in, err
 		}
 	}
+	round := t.poller.PollAll(ctx)
+	if err := cmp.Or(t.poller.SeedError(), round.CheckReleases()); err != nil {
+		return in, err
+	}
+
 	var records, partitions float64
 	for _, m := range t.client.Members() {
-		s, _, err := t.statusClient.FetchStatus(ctx, m.Addr)
-		if err != nil {
-			return in, err
+		at := slices.IndexFunc(round.Responses, func(r health.Response) bool { return r.Node == m.Node.String() && r.Status != nil })
+		if at < 0 {
+			return in, fmt.Errorf("the node at %s does not report its status", m.Addr)
 		}
+		s := round.Responses[at].Status
 		if i := slices.IndexFunc(s.Namespaces, func(ns status.Namespace) bool { return ns.Name == t.namespace }); i >= 0 {
 			ns := &s.Namespaces[i]
 			records += float64(ns.Records)

@@ -2,43 +2,21 @@ package headroom
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"sync"
 	"time"
 
 	"headroom/node/adminconn"
-	"headroom/node/status"
+	"headroom/node/health/poll"
 	"headroom/node/transport"
 )
 
-// These admin commands return a node's status and its wall clock.
-const (
-	statusCommand = "status"
-	clockCommand  = "clock"
-)
-
-// StatusClient queries the status of nodes over persistent connections. It is safe for concurrent use.
-type StatusClient struct {
-	dialer *transport.Dialer
-
-	mu    sync.Mutex // guards conns
-	conns map[string]*statusConn
-}
-
-// statusConn is a connection to one node, with at most one request in flight.
-type statusConn struct {
-	inUse chan struct{}   // capacity 1: held while a request is in flight
-	conn  *adminconn.Conn // nil until it is dialed, and after an error
-}
-
-// NewStatusClient returns a client with the credentials of cfg. The caller must close it.
-func NewStatusClient(cfg Config) (*StatusClient, error) {
+// NewPoller returns a poller of the status of all nodes. The caller must close it.
+func NewPoller(cfg Config, seeds []string, timeout time.Duration) (*poll.Poller, error) {
 	dialer, err := NewDialer(cfg)
 	if err != nil {
 		return nil, err
 	}
-	return &StatusClient{dialer: dialer, conns: map[string]*statusConn{}}, nil
+	return poll.NewForStatus(dialer, seeds, timeout), nil
 }
 
 // NewDialer returns a dialer with the credentials of cfg. The caller must close it.
@@ -49,53 +27,6 @@ func NewDialer(cfg Config) (*transport.Dialer, error) {
 	}
 	return transport.NewDialer(transport.DialerConfig{Credentials: creds, Insecure: cfg.Insecure})
 }
-
-// FetchStatus returns the status of the node at addr, and its JSON document. See status.Parse for the errors.
-func (s *StatusClient) FetchStatus(ctx context.Context, addr string) (*status.Status, []byte, error) {
-	text, _, _, err := s.command(ctx, addr, statusCommand)
-	if err != nil {
-		return nil, nil, err
-	}
-	parsed, err := status.Parse(text)
-	return parsed, text, err
-}
-
-// command sends an admin command. It returns the response and the times of sending and receiving.
-func (s *StatusClient) command(ctx context.Context, addr, command string) (text []byte, sent, got time.Time, err error) {
-	s.mu.Lock()
-	c := s.conns[addr]
-	if c == nil {
-		c = &statusConn{inUse: make(chan struct{}, 1)}
-		s.conns[addr] = c
-	}
-	s.mu.Unlock()
-
-	select {
-	case c.inUse <- struct{}{}:
-		defer func() { <-c.inUse }()
-	case <-ctx.Done():
-		return nil, sent, got, ctx.Err()
-	}
-
-	if c.conn == nil {
-		if c.conn, err = adminconn.Dial(ctx, s.dialer, addr); err != nil {
-			return nil, sent, got, fmt.Errorf("ask %s for its %s: %w", addr, command, err)
-		}
-	}
-
-	sent = time.Now()
-	text, err = c.conn.RoundTrip(ctx, command)
-	got = time.Now()
-	if err != nil {
-		c.conn.Close(err)
-		c.conn = nil
-		err = fmt.Errorf("ask %s for its %s: %w", addr, command, err)
-	}
-	return text, sent, got, err
-}
-
-// Close closes the connections. No request may be in flight.
-func (s *StatusClient) Close() error { return s.dialer.Close() }
 
 // numClockSamples is the number of round trips that MeasureClockOffset measures; it uses the fastest. With 16, at least one usually
 // avoids queueing, even on a busy network path.
@@ -110,22 +41,29 @@ type ClockOffset struct {
 
 // MeasureClockOffset compares this machine's wall clock with that of the node at addr. It returns an error if the
 // node does not report its clock.
-func (s *StatusClient) MeasureClockOffset(ctx context.Context, addr string) (ClockOffset, error) {
+func MeasureClockOffset(ctx context.Context, cfg Config, addr string) (ClockOffset, error) {
 	best := ClockOffset{Error: time.Hour}
-	for range numClockSamples {
-		text, sent, got, err := s.command(ctx, addr, clockCommand)
-		if err != nil {
-			return best, err
-		}
+	dialer, err := NewDialer(cfg)
+	if err != nil {
+		return best, err
+	}
+	defer dialer.Close()
+	conn, err := adminconn.Dial(ctx, dialer, addr)
+	if err != nil {
+		return best, err
+	}
 
+	for range numClockSamples {
 		var answer struct {
 			Node   string `json:"node"`
 			UnixNS int64  `json:"unix_ns"`
 			Error  string `json:"error"`
 		}
-		if err := json.Unmarshal(text, &answer); err != nil {
-			return best, fmt.Errorf("clock of %s: %w", addr, err)
+		sent := time.Now()
+		if err := conn.Call(ctx, "clock", &answer); err != nil {
+			return best, err
 		}
+		got := time.Now()
 		if answer.UnixNS == 0 {
 			return best, fmt.Errorf("%s does not report its clock: %s", addr, answer.Error)
 		}

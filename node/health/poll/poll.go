@@ -1,5 +1,5 @@
 // Package poll collects the status of all nodes of a cluster, for package health to diagnose. It is the one reader
-// behind the node's diagnose and console, and the planner's observe and drift.
+// behind the node's diagnose and console, and the planner's observe and drift, and the load generator.
 //
 // A node that does not respond stays in the round, so that a dead node is never mistaken for a smaller cluster.
 //
@@ -9,6 +9,7 @@ package poll
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -34,11 +35,12 @@ const (
 // Poller collects the status of all nodes of a cluster in rounds, over persistent connections.
 // Rounds must not overlap.
 type Poller struct {
-	dialer   *transport.Dialer
-	seedAddr string        // address of the node to start from
-	timeout  time.Duration // limit on each request; a slower node counts as not responding
-	nodes    map[string]*polledNode
-	seedErr  error // why the node at seedAddr did not respond
+	dialer      *transport.Dialer
+	seeds       []string // the addresses of the nodes to start from, in the order of preference
+	skipsVitals bool
+	timeout     time.Duration // limit on each request; a slower node counts as not responding
+	nodes       map[string]*polledNode
+	seedErr     error // why the last of the seeds did not respond
 }
 
 // polledNode is the state of one node. During a round, only that node's goroutine uses it.
@@ -52,7 +54,15 @@ type polledNode struct {
 // New returns a Poller that starts with the node at addr, and waits up to timeout for each response. Zero means
 // the nodes' own failure timeout. The Poller takes ownership of d.
 func New(d *transport.Dialer, addr string, timeout time.Duration) *Poller {
-	return &Poller{dialer: d, seedAddr: addr, timeout: cmp.Or(timeout, pollTimeout), nodes: map[string]*polledNode{}}
+	return &Poller{dialer: d, seeds: []string{addr}, timeout: cmp.Or(timeout, pollTimeout), nodes: map[string]*polledNode{}}
+}
+
+// NewForStatus is like New, but starts with the first seed that responds, and leaves the vitals of the nodes empty.
+// There must be at least one seed.
+func NewForStatus(d *transport.Dialer, seeds []string, timeout time.Duration) *Poller {
+	p := New(d, "", timeout)
+	p.seeds, p.skipsVitals = seeds, true
+	return p
 }
 
 // Close ends the connections.
@@ -62,8 +72,13 @@ func (p *Poller) Close() error { return p.dialer.Close() }
 func (p *Poller) PollAll(ctx context.Context) health.PollRound {
 	polled := map[string]bool{}
 	if len(p.nodes) == 0 {
-		first := &polledNode{Response: health.Response{Addr: p.seedAddr}, isSeed: true}
-		p.seedErr = p.pollNode(ctx, first, p.timeout)
+		var first *polledNode
+		for _, addr := range p.seeds {
+			first = &polledNode{Response: health.Response{Addr: addr}, isSeed: true}
+			if p.seedErr = p.pollNode(ctx, first, p.timeout); p.seedErr == nil || first.TooOld != nil {
+				break
+			}
+		}
 		if p.seedErr != nil {
 			return health.PollRound{At: time.Now()}
 		}
@@ -283,11 +298,12 @@ func (p *Poller) pollNode(ctx context.Context, n *polledNode, timeout time.Durat
 		return n.conn.Call(ctx, request, response)
 	}
 
-	var s status.Status
+	var text json.RawMessage
+	var s *status.Status
 	var v status.Vitals
-	err := call(status.Command, &s)
+	err := call(status.Command, &text)
 	if err == nil {
-		err = s.CheckRelease()
+		s, err = status.Parse(text)
 	}
 	n.TooOld = nil
 	if errors.Is(err, wire.ErrTooOld) {
@@ -295,7 +311,7 @@ func (p *Poller) pollNode(ctx context.Context, n *polledNode, timeout time.Durat
 	}
 
 	vitalsSentAt := time.Now()
-	if err == nil {
+	if err == nil && !p.skipsVitals {
 		err = call(status.VitalsCommand, &v)
 	}
 
@@ -313,7 +329,7 @@ func (p *Poller) pollNode(ctx context.Context, n *polledNode, timeout time.Durat
 		return err
 	}
 
-	n.Status, n.At = &s, vitalsSentAt
+	n.Status, n.StatusJSON, n.At = s, text, vitalsSentAt
 	n.AnnouncedShutdown = false
 	n.Vitals, n.RoundTrip = &v, time.Since(vitalsSentAt)
 
