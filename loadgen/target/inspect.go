@@ -3,6 +3,8 @@ package target
 import (
 	"context"
 	"fmt"
+
+	"headroom/workloads/units"
 )
 
 // Inspector is a Target that can report how much data it holds and how much more fits.
@@ -35,6 +37,15 @@ type Limit struct {
 	OtherNamespaceRecords int64
 	// BytesNeeded estimates by how many bytes Used grows when the cluster receives d.
 	BytesNeeded func(d DataToAdd) int64
+}
+
+// DescribeUse describes the usage of a limit, its configured size, and the part of it that is reserved.
+func (l Limit) DescribeUse() string {
+	text := fmt.Sprintf("%s of %s are in use (%s)", units.Bytes(l.Used).Human(), units.Bytes(l.Max+l.Reserve).Human(), l.Name)
+	if l.Reserve > 0 {
+		text += fmt.Sprintf(" and a reserve of %s is left for connection buffers", units.Bytes(l.Reserve).Human())
+	}
+	return text
 }
 
 // The effects of exceeding a Limit.

@@ -323,7 +323,7 @@ func (s *Set) checkCapacity(usage target.Inspection, c *keyCounts) error {
 		}
 
 		text := fmt.Sprintf("%s would %s: the workload needs about %s there, but %s",
-			limit.Server, limit.Effect, formatBytes(need), describeUse(limit))
+			limit.Server, limit.Effect, formatBytes(need), limit.DescribeUse())
 		if protectsOtherData {
 			return fmt.Errorf("refusing to write: the target holds %d other records, and %s; "+
 				"use --ignore-capacity to proceed anyway, or reduce the number of records", other, text)
@@ -343,15 +343,6 @@ func (s *Set) checkCapacity(usage target.Inspection, c *keyCounts) error {
 		s.capacityWarning = "it could not be fully checked whether the load evicts other data or stops writes: " + usage.UnknownLimit
 	}
 	return nil
-}
-
-// describeUse describes the usage of a limit, its configured size, and the part of it that is reserved.
-func describeUse(l target.Limit) string {
-	text := fmt.Sprintf("%s of %s are in use (%s)", formatBytes(l.Used), formatBytes(l.Max+l.Reserve), l.Name)
-	if l.Reserve > 0 {
-		text += fmt.Sprintf(" and a reserve of %s is left for connection buffers", formatBytes(l.Reserve))
-	}
-	return text
 }
 
 func formatBytes(bytes int64) string { return units.Bytes(bytes).Human() }
@@ -462,7 +453,7 @@ func (s *Set) CheckConnections(ctx context.Context, pool target.Pool) error {
 		// Only a server with a reserve counts buffers as used memory. The connections may take half of that reserve.
 		if l.Reserve > 0 && l.Used+need > l.Max+l.Reserve/2 {
 			return fmt.Errorf("refusing to connect: the target holds %d other records, and %s would %s: %d connections need about %s, but %s; "+
-				"use fewer --connections, or --ignore-capacity", s.foreignRecords, l.Server, l.Effect, pool.Connections, formatBytes(need), describeUse(l))
+				"use fewer --connections, or --ignore-capacity", s.foreignRecords, l.Server, l.Effect, pool.Connections, formatBytes(need), l.DescribeUse())
 		}
 	}
 	return nil
@@ -470,8 +461,8 @@ func (s *Set) CheckConnections(ctx context.Context, pool target.Pool) error {
 
 func (s *Set) stoppedError(l target.Limit) error {
 	if s.foreignRecords+l.OtherNamespaceRecords == 0 {
-		return fmt.Errorf("stopped: %s is about to %s, as %s; use --ignore-capacity to proceed anyway", l.Server, l.Effect, describeUse(l))
+		return fmt.Errorf("stopped: %s is about to %s, as %s; use --ignore-capacity to proceed anyway", l.Server, l.Effect, l.DescribeUse())
 	}
 	return fmt.Errorf("stopped to protect %d other records: %s is about to %s, as %s; use --ignore-capacity to proceed anyway",
-		s.foreignRecords+l.OtherNamespaceRecords, l.Server, l.Effect, describeUse(l))
+		s.foreignRecords+l.OtherNamespaceRecords, l.Server, l.Effect, l.DescribeUse())
 }

@@ -51,12 +51,33 @@ func (p protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in targ
 	if info["used_memory"] == "" {
 		return in, errors.New("INFO does not report used_memory")
 	}
-	if info["headroom_data_on_devices"] == "1" { // maxmemory describes either the index or one device
-		in.UnknownLimit = "a Headroom node reports the space on its devices only over its own protocol"
+	limit, unknown := MemoryLimit(conn.Addr, info)
+	if unknown != "" {
+		in.UnknownLimit = unknown
 		return in, nil
 	}
 
-	limit := target.Limit{Server: conn.Addr, Name: "maxmemory with policy " + info["maxmemory_policy"], Effect: target.Evicts,
+	limit.BytesNeeded = func(d target.DataToAdd) int64 {
+		counterBytes := d.Counters * float64(entryOverheadBytes+sizeClass(keyLen+len(target.CounterSuffix)+2))
+		if d.Records > 0 {
+			// Each server buffers this many values. The division cancels the factor share below.
+			d.Records += bufferedValues / share
+		}
+		return int64(share * (counterBytes + d.Bytes(func(value int) int {
+			return KeyBytes(KeyShape{NameBytes: keyLen + len(target.CounterSuffix), ValueBytes: value, Fields: d.Fields, Expires: d.Expires})
+		})))
+	}
+	in.Limits = []target.Limit{limit}
+	return in, nil
+}
+
+// MemoryLimit returns the limit of the server at addr, without BytesNeeded, or else the reason why INFO does not reveal it.
+func MemoryLimit(addr string, info serverinfo.Table) (limit target.Limit, unknown string) {
+	if info["headroom_data_on_devices"] == "1" { // maxmemory describes either the index or one device
+		return limit, "a Headroom node reports the space on its devices only over its own protocol"
+	}
+
+	limit = target.Limit{Server: addr, Name: "maxmemory with policy " + info["maxmemory_policy"], Effect: target.Evicts,
 		Used: info.IntOrZero("used_memory") - info.IntOrZero("mem_not_counted_for_evict"), Max: info.IntOrZero("maxmemory")}
 	if limit.Max == 0 {
 		limit.Name = "machine memory"
@@ -66,30 +87,30 @@ func (p protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in targ
 		limit.Effect = target.StopsWrites
 	}
 	if limit.Max == 0 {
-		in.UnknownLimit = "the server reports no memory limit"
-		return in, nil
+		return limit, "the server reports no memory limit"
 	}
 
 	// On a very small server, the cap of an eighth takes precedence over minReserveBytes.
 	limit.Reserve = min(max(limit.Max/20, minReserveBytes), maxReserveBytes, limit.Max/8)
 	limit.Max -= limit.Reserve
-	limit.BytesNeeded = func(d target.DataToAdd) int64 {
-		keyBytes := entryOverheadBytes + sizeClass(keyLen+len(target.CounterSuffix)+2)
-		counterBytes := d.Counters * float64(keyBytes)
-		if d.Records > 0 {
-			// Each server buffers this many values. The division cancels the factor share below.
-			d.Records += bufferedValues / share
-		}
-		if d.Expires {
-			keyBytes += expiryOverheadBytes
-		}
-		parts := max(1, d.Fields)
-		return int64(share * (counterBytes + d.Bytes(func(value int) int {
-			return keyBytes + d.Fields*fieldOverheadBytes + parts*sizeClass(value/parts+stringOverheadBytes)
-		})))
+	return limit, ""
+}
+
+// KeyShape describes a string or a hash.
+type KeyShape struct {
+	NameBytes, ValueBytes int
+	Fields                int // zero for a string
+	Expires               bool
+}
+
+// KeyBytes returns an upper bound on the memory that a server uses for a key.
+func KeyBytes(k KeyShape) int {
+	bytes := entryOverheadBytes + sizeClass(k.NameBytes+2)
+	if k.Expires {
+		bytes += expiryOverheadBytes
 	}
-	in.Limits = []target.Limit{limit}
-	return in, nil
+	parts := max(1, k.Fields)
+	return bytes + k.Fields*fieldOverheadBytes + parts*sizeClass(k.ValueBytes/parts+stringOverheadBytes)
 }
 
 // sizeClass rounds n up to jemalloc's next size class. There are four for each doubling, at least 16 bytes apart.
