@@ -3,6 +3,7 @@ package redis
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"headroom/node/cluster"
 	"headroom/node/record"
@@ -31,7 +32,12 @@ func (g *Gateway) generationFields() string {
 	g.Refresh()
 	t := g.topology.Load()
 
-	fields := formatFields("headroom_max_record_bytes", t.MaxRecordBytes)
+	var members []string
+	for _, m := range t.View.Members {
+		members = append(members, m.Addr)
+	}
+
+	fields := formatFields("headroom_max_record_bytes", t.MaxRecordBytes, "headroom_members", strings.Join(members, " "))
 	for database := range uint8(record.RedisDatabases) {
 		truncation := max(g.node.LastTruncation(record.RedisSet(database)), g.node.LastTruncation(""))
 		fields += fmt.Sprintf("headroom_generation_db%d:%d.%d.%d\r\n", database, t.intactSince.Counter, t.intactSince.Inc, truncation)
@@ -39,11 +45,9 @@ func (g *Gateway) generationFields() string {
 	return fields
 }
 
-// countWrite counts a command for the selected database, unless it only reads or comes from a copy. A script always counts,
-// so a copy can run one to alert the others.
+// countWrite counts a command for the selected database, unless it only reads or comes from a copy.
 func (w *worker) countWrite(c *redis.Command) {
-	isClientWrite := c.Writes && w.session.name != redis.CopyClientName
-	if isClientWrite || c.IsScript() {
+	if (c.Writes || c.IsScript()) && w.session.name != redis.CopyClientName {
 		w.gateway.node.CountWrite(w.session.database)
 	}
 }

@@ -25,9 +25,13 @@ func TestTheGenerationOfADatabaseCoversTheWholeCluster(t *testing.T) {
 	copier.expect("set a 1 -> +OK")
 	other.expect("del a -> :1")
 	other.expect("exists a -> :0")
-	eventually(t, "a deletion through another node is counted", func() bool {
-		return field(c, "writes_db0")+" "+field(c, "writes_db1") == "writes_db0:1 writes_db1:0"
+	copier.expect("select 1 -> +OK", "eval return(1) 1 a -> :1", "select 2 -> +OK", "eval return(1) 0 -> :1")
+	eventually(t, "a deletion through another node is counted, and so is a copy's script without keys", func() bool {
+		return field(c, "writes_db0")+" "+field(c, "writes_db1")+" "+field(c, "writes_db2") == "writes_db0:1 writes_db1:0 writes_db2:1"
 	})
+	if members := field(c, "headroom_members"); members != field(other, "headroom_members") || members == "" {
+		t.Errorf("the nodes do not list the same members: %q", members)
+	}
 
 	other.expect("set a 2 -> +OK")
 	other.expect("set a 3 -> +OK")

@@ -160,6 +160,8 @@ func (w *worker) addScript(c *redis.Command, args [][]byte) {
 	var key []byte
 	if keys := keyArgs(c, args); len(keys) > 0 {
 		key = keys[0]
+	} else { // a copy runs a script without keys to alert the other copies
+		w.gateway.node.CountWrite(w.session.database)
 	}
 
 	queue := w.queueForClient(key)
