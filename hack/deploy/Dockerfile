@@ -35,6 +35,8 @@ COPY --from=build --chown=65532:65532 /out/data /data
 USER 65532:65532
 # The default data-dir, with the default credentials directory, is /data/headroom-data.
 WORKDIR /data
+# The image has no home directory for the ledger of headroom-loadgen copy.
+ENV XDG_STATE_HOME=/data/headroom-data
 VOLUME /data
 EXPOSE 4300/udp 4300/tcp 9300
 # SIGTERM hands the partitions over. Allow time for that: docker stop --time 40.

@@ -106,6 +106,14 @@ func runTests(m *testing.M) (int, error) {
 	bin = dir
 	os.Setenv(programs.BinDirEnv, bin) // for the isolated tests and the scripts of hack/netns
 
+	// Isolated tests use the same addresses, so each needs a ledger of its own for its copies.
+	state, err := os.MkdirTemp("", "headroom-state")
+	if err != nil {
+		return 1, err
+	}
+	defer os.RemoveAll(state)
+	os.Setenv("XDG_STATE_HOME", state)
+
 	// The Kubernetes tests need the machine's network.
 	if child || *kubernetesImage != "" {
 		return m.Run(), nil

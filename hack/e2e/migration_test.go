@@ -114,7 +114,7 @@ func TestTheMigrationPageMovesACache(t *testing.T) {
 		`[ "$(new eval "$release" 1 lock:job other)" = 0 ]`, `[ "$(new eval "$release" 1 lock:job owner)" = 1 ]`,
 
 		"enqueue 2", "today -n 3 hset job:1 state done",
-		"for db in 0 1; do "+goBack+"; done",
+		"for db in 0 1; do "+goBack+" & back+=($!); done", "for copy in ${back[@]}; do wait $copy; done",
 		`[ "$(today -n 3 hget job:1 state) $(today -n 3 exists job:2) $(today -n 3 llen waiting)" = "done 1 2" ]`,
 		`[ "$(today get visits)" = 350 ]`, `[ "$(today exists lock:job)" = 0 ]`, `[ "$(today -n 1 dbsize)" = 100 ]`,
 		`[ "$(today -n 1 pexpiretime session:300)" = "$(new -n 1 pexpiretime session:300)" ]`)

@@ -97,9 +97,8 @@ func (c redisConsole) restore(path string) {
 	}
 }
 
-// The receipts of a copy name the running servers, so they cannot be archived. Without them, the repetition would take
-// the keys that the source has lost for deleted ones.
-func TestACopyFindsTheReceiptsOfThePreviousRelease(t *testing.T) {
+// The previous release leaves no ledger, so the repetition must not take the keys that the source has lost for deleted ones.
+func TestACopyContinuesThatOfThePreviousRelease(t *testing.T) {
 	source, target := startRedisConsole(t), startRedisConsole(t)
 	args := []string{"copy", "redis://" + source.Addr, "redis://" + target.Addr}
 	source.do("SET", "lost", "1")

@@ -2,7 +2,6 @@ package keycopy
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -10,73 +9,150 @@ import (
 )
 
 // A batch has at most maxBatchKeys keys, and ends once its values on both sides reach maxBatchBytes. That hides the round
-// trips to a distant server, and keeps its output buffer small.
+// trips to a distant server.
 const (
 	maxBatchKeys  = 2000
 	maxBatchBytes = 4 << 20
 )
 
-// difference says how the target's key differs from the source's.
-type difference string
-
-const (
-	noDifference difference = "" // the key needs no write
-	missing      difference = "it is missing on the target"
-	extra        difference = "it is only on the target"
-	otherValue   difference = "the values differ"
-	otherExpiry  difference = "the expiry times differ"
-	occupied     difference = "the target has a key of this name that this copy has not written, and keeps it"
-)
-
 // pair is one key on both sides.
 type pair struct {
 	Key
+	db             *database
 	source, target *entry
+	id             rowID    // in the ledger and in copier.findings
+	epochs         [2]epoch // those of both sides before the key was read, so that a later loss ends them
+
+	comparison comparison
+	verdict    verdict
 }
 
-// tolerance holds the allowances for time in a comparison.
-type tolerance struct {
-	nowMS    int64 // the Unix time on the fastest clock, after both sides were read
-	expiryMS int64 // the error of an expiry time
-}
-
-func (t tolerance) hasExpired(e *entry) bool {
-	return e.expiresMS != 0 && e.expiresMS <= t.nowMS+t.expiryMS
-}
-
-// compare returns how the target's key differs from the source's. It is the only definition of a correct copy.
-func (p pair) compare(t tolerance) difference {
-	source, target := p.source, p.target
-
-	if !source.isCopyable() {
-		// The target keeps a key that is not copyable, because no copy can have written it. When the data is copied
-		// back to its original server, such a key is one that the first copy left behind.
-		if !target.isCopyable() || t.hasExpired(target) {
-			return noDifference
-		}
-		if source.kind == absent {
-			return extra
-		}
-		return otherValue
+// readPairs reads and compares keys, and passes them to handle in batches. With onlyExtra, it skips the keys that the
+// source has.
+func (c *copier) readPairs(keys []Key, onlyExtra bool, handle func([]*pair) error) error {
+	var pairs []*pair
+	for _, k := range keys {
+		db := c.databases[k.Database]
+		pairs = append(pairs, &pair{Key: k, db: db, id: c.ledger.hash("key", db.pairName, k.Name), epochs: db.epochs,
+			source: &entry{Key: k, kind: absent}, target: &entry{Key: k, kind: absent}})
 	}
+
+	if err := c.source.readKinds(pairs); err != nil {
+		return err
+	}
+	pairs = slices.DeleteFunc(pairs, func(p *pair) bool { return onlyExtra && p.source.kind != absent })
+	if err := cmp.Or(c.target.readKinds(pairs), c.source.readSizes(pairs), c.target.readSizes(pairs)); err != nil {
+		return err
+	}
+
+	for len(pairs) > 0 {
+		n := 0
+		for space := int64(maxBatchBytes); n < len(pairs) && space > 0; n++ {
+			c.addKnownObstacles(pairs[n])
+			space -= pairs[n].source.estimatedBytes + pairs[n].target.estimatedBytes
+		}
+
+		batch := pairs[:n]
+		if err := cmp.Or(c.source.readValues(batch), c.target.readValues(batch)); err != nil {
+			return err
+		}
+		batch = slices.DeleteFunc(batch, c.deferTorn)
+		if err := c.compare(batch); err != nil {
+			return err
+		}
+		if err := handle(batch); err != nil {
+			return err
+		}
+		clear(batch) // frees the values
+		pairs = pairs[n:]
+	}
+	return nil
+}
+
+// deferTorn leaves a key that has changed while it was read to the next round of changes.
+func (c *copier) deferTorn(p *pair) (isDeferred bool) {
+	isTorn := (p.source.isTorn || p.target.isTorn) && !c.CheckOnly
+	if isTorn {
+		c.source.changed[p.Name] = true
+	}
+	return isTorn
+}
+
+// addKnownObstacles marks the entries whose values need not be read.
+func (c *copier) addKnownObstacles(p *pair) {
+	if p.source.isCopyable() && !c.target.hasDatabase(p.Database) {
+		p.source.obstacle = "the target lacks this database"
+	}
+	if p.target.isCopyable() && !c.source.hasDatabase(p.Database) {
+		p.target.obstacle = "the source lacks this database"
+	}
+
+	// Reading an oversized hash after each of its changes would load the source, so it must shrink first.
+	if p.source.estimatedBytes > record.MaxSize {
+		if found, bytes := c.findingOf(p); found == LeftBehind && bytes > record.MaxSize && p.source.estimatedBytes >= bytes {
+			p.source.obstacle = tooLarge
+		}
+	}
+}
+
+// compare sets the verdict of each pair.
+func (c *copier) compare(batch []*pair) error {
+	t := c.tolerance()
+	differs := false
+	for _, p := range batch {
+		p.comparison = comparison{tolerance: t, source: c.versionOf(p.source), target: c.versionOf(p.target)}
+		p.verdict = decide(p.comparison)
+		differs = differs || p.verdict != agree
+	}
+	if !differs {
+		return nil
+	}
+
+	// Either side may have lost its keys just before they were read.
+	if err := cmp.Or(c.refresh(c.source), c.refresh(c.target)); err != nil {
+		return err
+	}
+	for _, p := range batch {
+		if p.verdict != agree {
+			c.addMemo(p)
+			p.verdict = decide(p.comparison)
+		}
+	}
+	return nil
+}
+
+// addMemo completes a comparison from the ledger.
+func (c *copier) addMemo(p *pair) {
+	m, known := c.ledger.memo(p.id), &p.comparison
+	known.base = m.base
+	known.sourceIsIntact = m.covers(p.db.epochs[Source])
+	known.targetIsIntact = m.covers(p.db.epochs[Target])
+	known.mayReplace = p.db.mayReplace
 
 	switch {
-	case target.kind == absent && t.hasExpired(source):
-		return noDifference
-	case target.kind == absent:
-		return missing
-	case !target.isCopyable():
-		return occupied
-	case source.text != target.text || !maps.Equal(source.fields, target.fields):
-		return otherValue
-	case max(source.expiresMS-target.expiresMS, target.expiresMS-source.expiresMS) > t.expiryMS:
-		return otherExpiry
+	case m.pending == uncopyableKey:
+		if m.pendingTo == c.source.id && p.source.kind == absent && p.target.isCopyable() {
+			p.target.obstacle = "an earlier copy left it behind"
+			known.target = uncopyableKey
+		}
+	case m.pendingTo == c.target.id && known.same(known.target, m.pending),
+		m.pendingTo == c.source.id && known.same(known.source, m.pending):
+		known.base = m.pending // the write has taken effect
 	}
-	return noDifference
+}
+
+func (c *copier) versionOf(e *entry) version {
+	switch {
+	case e.kind == absent:
+		return absentKey
+	case e.obstacle != "":
+		return uncopyableKey
+	}
+	return version{c.ledger.hash(append([]string{string(e.kind), e.Name}, e.value...)...).number(), e.expiresMS}
 }
 
 func (c *copier) tolerance() tolerance {
-	// The lead shrinks after a slow reply, but a key that counted as expired must stay so: copyBatch has forgotten it.
+	// The lead shrinks after a slow reply, but a key that counted as expired must stay so: the ledger has forgotten it.
 	if now := time.Now().Add(c.maxClockLead); now.After(c.latestClock) {
 		c.latestClock = now
 	}
@@ -86,91 +162,4 @@ func (c *copier) tolerance() tolerance {
 		t.expiryMS = time.Second.Milliseconds()
 	}
 	return t
-}
-
-// readPairs reads keys on both sides, and passes them to handle in batches. With onlyExtra, it skips the keys that the
-// source has.
-func (c *copier) readPairs(keys []Key, onlyExtra bool, handle func([]pair) error) error {
-	sources, targets, err := c.readBothKinds(keys, onlyExtra)
-	if err != nil {
-		return err
-	}
-	if err := cmp.Or(c.source.readSizes(sources), c.target.readSizes(targets)); err != nil {
-		return err
-	}
-	for i, source := range sources {
-		c.addKnownObstacles(pair{source.Key, source, targets[i]})
-	}
-
-	for len(sources) > 0 {
-		var batch []pair
-		for bytes := int64(0); len(batch) < len(sources) && bytes < maxBatchBytes; {
-			source, target := sources[len(batch)], targets[len(batch)]
-			batch = append(batch, pair{source.Key, source, target})
-			bytes += source.estimatedBytes + target.estimatedBytes
-		}
-
-		n := len(batch)
-		if err := cmp.Or(c.source.readValues(sources[:n]), c.target.readValues(targets[:n])); err != nil {
-			return err
-		}
-		for _, p := range batch {
-			c.addSizeObstacle(p)
-		}
-		if err := handle(batch); err != nil {
-			return err
-		}
-		sources, targets = slices.Delete(sources, 0, n), slices.Delete(targets, 0, n) // frees the values
-	}
-	return nil
-}
-
-// readBothKinds is the first step of readPairs.
-func (c *copier) readBothKinds(keys []Key, onlyExtra bool) (sources, targets []*entry, err error) {
-	if sources, err = c.source.readKinds(keys); err != nil {
-		return nil, nil, err
-	}
-	if onlyExtra {
-		sources = slices.DeleteFunc(sources, func(e *entry) bool { return e.kind != absent })
-		keys = nil
-		for _, e := range sources {
-			keys = append(keys, e.Key)
-		}
-	}
-
-	targets, err = c.target.readKinds(keys)
-	if err == nil && onlyExtra {
-		err = c.readIdleTimes(targets)
-	}
-	return sources, targets, err
-}
-
-// addKnownObstacles marks the entries whose values need not be read.
-func (c *copier) addKnownObstacles(p pair) {
-	if p.source.isCopyable() && !c.target.hasDatabase[p.Database] {
-		p.source.obstacle = "the target lacks this database"
-	}
-	if p.target.isCopyable() && !c.source.hasDatabase[p.Database] {
-		p.target.obstacle = "the source lacks this database"
-	}
-	if p.target.isCopyable() && p.source.kind == absent {
-		p.target.obstacle = c.inDoubt[p.Key]
-	}
-
-	// Reading an oversized hash after each of its changes would load the source, so it must shrink first.
-	earlier := c.leftBehind[p.Key]
-	wasOversized := earlier.obstacle == tooLarge && earlier.estimatedBytes > record.MaxSize
-	if wasOversized && p.source.estimatedBytes >= earlier.estimatedBytes {
-		p.source.obstacle = tooLarge
-	}
-}
-
-// addSizeObstacle marks a key that only the target has, and that the source would have rejected in the opposite direction.
-func (c *copier) addSizeObstacle(p pair) {
-	const maxRecordOverhead = 128 // exceeds the header of a record, the name of its set, and the names and lengths of its bins
-
-	mayNotFit := len(p.Name)+p.target.bytes+maxRecordOverhead > c.source.maxRecordBytes
-	if c.source.isHeadroom && p.source.kind == absent && p.target.isCopyable() && mayNotFit {
-		p.target.obstacle = "it may be too large for the source"
-	}
 }

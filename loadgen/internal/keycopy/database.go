@@ -2,18 +2,20 @@ package keycopy
 
 import (
 	"maps"
+	"math"
 	"slices"
 
-	"headroom/loadgen/internal/stream"
-	"headroom/node/record"
+	"headroom/loadgen/target/redis"
 )
 
-// stage is the next pass that a slot needs. See the package comment.
+// maxDatabases bounds the search for databases.
+const maxDatabases = 1 << 16
+
+// stage is the next pass that a database needs. See the package comment.
 type stage uint8
 
 const (
-	suspect stage = iota
-	toInspect
+	toInspect stage = iota
 	toWrite
 	toCheck
 	done
@@ -21,142 +23,114 @@ const (
 
 // database is the progress of one database in the scope.
 type database struct {
-	number    int    // on the source
-	stage     stage  // the lowest stage of its slots
-	suspicion string // the last reason for which slots became suspect
-	slots     [stream.NumSlots]slot
-	evidence  // the result of the inspection
+	number   int    // on the source
+	pairName string // see copier.pairName
 
-	changeCounts map[Role]changeCounts // the results of side.countChanges before the check began
-	hasReceipts  bool                  // the target has the receipts for a repetition
-	isShared     bool                  // the target has the receipt with sharedClaim
-	isRechecked  bool                  // recheckUnreported has repeated the check
-}
+	stage     stage
+	isSetBack bool // the current pass must begin again
 
-// slot is the progress of the keys in one hash slot of a database.
-type slot struct {
-	stage  stage
-	inPass bool // the current pass covers the slot, which has not been set back since the pass began
+	epochs     [2]epoch // by Role, as of the last refresh
+	mayReplace bool     // see copier.updateMayReplace
 
-	equal, expired, changed, differing int32 // the results of its last check; see Status
-
-	lastDiffering *Key // a pass and a reported change may both find this key, which counts once
-}
-
-func (c *copier) slotOf(k Key) *slot {
-	return &c.databases[k.Database].slots[record.RedisSlot([]byte(k.Name))]
+	checked      Checked   // the counts of the last check
+	miscounts    int       // the checks that have not agreed with the source's count
+	changeCounts [2]string // by Role, the results of side.countChanges before the last check
+	isRechecked  bool      // recheckUnreported has repeated the check
 }
 
 func (c *copier) sortedDatabases() []*database {
 	return slices.SortedFunc(maps.Values(c.databases), func(a, b *database) int { return a.number - b.number })
 }
 
-// addDatabases adds the databases in the scope that have their first keys, according to the last refresh.
-func (c *copier) addDatabases() error {
-	numbers := map[int]bool{}
-	for _, s := range c.sides() {
-		maps.Copy(numbers, s.hasHadKeys)
-		if s.isHeadroom { // a node's INFO covers only a sample of its own keys
-			for number := range int(record.RedisDatabases) {
-				numbers[number] = true
-			}
-		}
-	}
-	if c.source.spec.NamesDB {
-		numbers = map[int]bool{c.source.spec.DB: true}
+// addDatabases adds the databases in the scope that have their first keys on either side.
+func (c *copier) addDatabases() {
+	numbers := []int{c.source.spec.DB}
+	if !c.source.spec.NamesDB {
+		numbers = slices.AppendSeq(slices.Collect(maps.Keys(c.source.hasHadKeys)), maps.Keys(c.target.hasHadKeys))
 	}
 
-	for number := range numbers {
+	for _, number := range numbers {
 		if c.databases[number] != nil {
 			continue
 		}
-
-		db := &database{number: number, stage: done, changeCounts: map[Role]changeCounts{}}
+		db := &database{number: number, pairName: c.pairName(number), stage: done}
 		for _, s := range c.sides() {
-			if err := s.probeDatabase(number); err != nil {
-				return err
-			}
-			db.changeCounts[s.role] = s.countChanges(number)
+			db.epochs[s.role] = c.ledger.findEpoch(s.shards, s.number(number))
 		}
-
-		for i := range db.slots {
-			db.slots[i].stage = done
-		}
-		c.setBack(db, toWrite, allSlots)
+		c.setBack(db, toWrite)
 		c.databases[number] = db
+	}
+}
+
+// setBack repeats the passes from a stage on. It reports whether that has undone any work.
+func (c *copier) setBack(db *database, to stage) (isUndone bool) {
+	if c.CheckOnly {
+		to = toCheck
+	} else if !c.accepted {
+		to = toInspect
+	}
+
+	isUndone = db.stage > to || !db.isSetBack
+	db.stage = min(db.stage, to)
+	db.isSetBack = true
+	return isUndone
+}
+
+// findDatabases counts the databases, and adds those with keys to hasHadKeys. It tries them, because INFO may list none.
+func (s *side) findDatabases() error {
+	const perRequest = 16
+
+	// A server that accepts any number has one database under all of them.
+	replies, err := s.tryDatabases(math.MaxInt32, 1)
+	if err != nil {
+		return err
+	}
+	ignoresSelect := replies[0][0].Err == nil
+
+	s.numDatabases = 1
+	if s.spec.NamesDB && !ignoresSelect { // the connections have selected it
+		s.numDatabases = s.spec.DB + 1
+	}
+	if !s.hasDatabase(0) {
+		return refuse("it ignores SELECT, so it has no database %d", s.spec.DB)
+	}
+	s.hasHadKeys[s.spec.DB] = true
+
+	for first := 1; first == s.numDatabases && first < maxDatabases && !s.spec.NamesDB && !ignoresSelect; first += perRequest {
+		if replies, err = s.tryDatabases(first, perRequest); err != nil {
+			return err
+		}
+		for _, list := range replies {
+			for i := 0; i < perRequest && list[2*i].Err == nil; i++ {
+				s.numDatabases = max(s.numDatabases, first+i+1)
+				if page := list[2*i+1].Words(); !slices.Equal(page, []string{"0", ""}) { // the cursor, and an empty list
+					s.hasHadKeys[first+i] = true
+				}
+			}
+		}
 	}
 	return nil
 }
 
-func allSlots(int) bool { return true }
-
-// setBack makes the selected slots repeat the passes from a stage on. It reports whether that has undone any work.
-func (c *copier) setBack(db *database, to stage, selects func(slot int) bool) (isUndone bool) {
-	if c.CheckOnly {
-		to = toCheck
-	} else if !c.accepted {
-		to = min(to, toInspect)
+// tryDatabases returns the replies of each primary to SELECT and SCAN, for n databases.
+func (s *side) tryDatabases(first, n int) ([][]redis.Reply, error) {
+	if err := s.Select(s.spec.DB); err != nil {
+		return nil, err
 	}
+	var commands [][]string
+	for i := range n {
+		commands = append(commands, redis.SelectCommand(first+i), []string{"SCAN", "0", "COUNT", "1"})
+	}
+	commands = append(commands, redis.SelectCommand(s.spec.DB))
 
-	for i := range db.slots {
-		if selects(i) {
-			isUndone = isUndone || db.slots[i].stage > to || db.slots[i].inPass
-			db.slots[i] = slot{stage: min(db.slots[i].stage, to)}
-			db.stage = min(db.stage, to)
+	replies := make([][]redis.Reply, len(s.Consoles))
+	return replies, s.ForEach(func(i int, c *redis.Console) (err error) {
+		replies[i], err = c.Do(commands...)
+		for _, r := range replies[i] {
+			if r.Err != nil && !isRefusal(r.Err) {
+				return r.Err
+			}
 		}
-	}
-	return isUndone
-}
-
-// beginPass selects the slots at the lowest stage.
-func (db *database) beginPass() {
-	for i := range db.slots {
-		if s := &db.slots[i]; s.stage == db.stage {
-			*s = slot{stage: s.stage, inPass: true}
-		} else {
-			s.inPass = false // a failed pass may have left it set
-		}
-	}
-}
-
-// endPass moves the slots that the whole pass has covered to the next stage.
-func (db *database) endPass(next stage) {
-	db.stage = done
-	for i := range db.slots {
-		s := &db.slots[i]
-		if s.inPass {
-			s.stage = next
-			s.inPass = false
-		}
-		db.stage = min(db.stage, s.stage)
-	}
-}
-
-// isInPass reports whether the current pass covers a slot of one primary.
-func (db *database) isInPass(s *side, primary int) bool {
-	for i := range db.slots {
-		if db.slots[i].inPass && int(max(s.Slots.Owner[i], 0)) == primary {
-			return true
-		}
-	}
-	return false
-}
-
-// hasEqualKeys reports whether the check has found a key on both sides.
-func (db *database) hasEqualKeys() bool {
-	return slices.ContainsFunc(db.slots[:], func(s slot) bool { return s.equal > 0 })
-}
-
-// sumChecks updates the results of the check in the status.
-func (c *copier) sumChecks() {
-	s := &c.status
-	s.Equal, s.Expired, s.Changed, s.Differing = 0, 0, 0, 0
-	for _, db := range c.databases {
-		for _, slot := range &db.slots {
-			s.Equal += int64(slot.equal)
-			s.Expired += int64(slot.expired)
-			s.Changed += int64(slot.changed)
-			s.Differing += int64(slot.differing)
-		}
-	}
+		return err
+	})
 }

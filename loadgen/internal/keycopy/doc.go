@@ -1,57 +1,44 @@
 // Package keycopy copies strings and hashes between servers that speak the Redis protocol, follows their changes, and
-// checks the copy. Start reading at Run, then copier.work and copier.refresh.
+// checks the copy. Start reading at decide, then Run and copier.refresh.
 //
-// Invariant: a write replaces a key of the target with its whole state on the source. No command is replayed, so copying
-// a key again is always safe. Only a deletion needs evidence, namely that the source has not lost the key by accident.
+// Invariant: a key of the target is replaced or deleted only while it has the version that both sides last shared. The one
+// exception is a first copy with Config.Overwrite, which replaces keys but deletes none. A write carries the key's whole
+// state, so repeating it is safe. No command names a key outside the scope, which is one database or all, and some patterns.
 //
-// # Scope
+// # The ledger
 //
-// The scope is one database or all of them, and a pattern. No command names a key outside it.
+// The ledger is a file with the last shared version of each key, as a fingerprint. Both directions use the same entry, so
+// a first copy, its repetition and the way back are one three-way comparison.
 //
-// Other clients may use the target, even within the scope. The copy therefore remembers the keys that it has seen on the
-// source. Without Config.Overwrite, it deletes or replaces no others. With it, the copy may also delete the keys that the
-// target had at the inspection, but none that appear later. copier.keepForeign decides that.
+// A fingerprint cannot tell a deleted key from a lost one. Each entry therefore also names the epochs of both sides. An
+// epoch ends when a database may have lost keys: with a flush, a swap, a restart, a failover or an eviction.
+// For example:
 //
-// # Units and generations
+//  1. A copy from A to B records the keys x, y and z, with the epochs a1 and b1.
+//  2. A client of B changes x and deletes y. A forgotten job changes z on A.
+//  3. The way back finds B still in b1. It writes x and deletes y on A, and keeps z.
+//  4. Had B been flushed, it would be in b2, and A would keep y. Had A been flushed, it would get x and z.
 //
-// A unit is one database on one shard, which is a set of hash slots. Servers report single changes by key name, but
-// nothing names the keys of a flush, a swap, a restart or a failover. Instead, each unit has a generation on either side,
-// which changes with such an event. The copy keeps a stage for each slot of each database, because the two sides are
-// sharded differently. Each pass over a database advances its least advanced slots:
+// While the source reports its changes, an eviction there does not end the epoch. Like expiry, it is the source's policy,
+// and is reported like a deletion.
 //
-//	suspect -> inspect -> write -> check -> done
+// # Passes
 //
-// A copy starts at inspect. A new generation sets the slots of its unit back, and no others:
+// Each database goes through three passes:
 //
-//	event                                                               stage
-//	any new generation on the target                                    write
-//	a broken stream of changes, or resharding                           write
-//	a failover to a replica that has all that was copied                write
-//	any other new generation on the source                              suspect
+//	inspect -> write -> check -> done
 //
-// Nothing is written to a suspect slot. Its pass stops the copy if the target has a key that the source lacks, because
-// that may be the last copy. The generations are read again between each read and its write, so a loss cannot pass for
-// a deletion. An eviction is no loss in this sense: like expiry, it is the source's policy, and is reported like a deletion.
-// If the source reports no deletions, an eviction puts all keys that it lacks in doubt.
+// Servers report single changes by key name, but nothing names the keys of a bulk event. Such an event sets the affected
+// databases back:
 //
-// The copy is complete when all slots are done, and the generations have not changed since. A node does not name the keys
-// that change, but counts them for its whole cluster. If a count has changed, copier.recheckUnreported repeats the check.
+//	event                                                   stage
+//	a flush, restart or failover of the target              write
+//	a broken stream of changes, or resharding               write
+//	a failover to a replica that has all that was copied    write
+//	any other flush, restart or failover of the source      inspect, which stops the copy if a key is missing
 //
-// For example, a source has the shards A and B, with 1,000 keys each in database 0, and none in database 1:
+// The state of the servers is read again between each read and its write, so a loss cannot pass for a deletion.
 //
-//  1. A client flushes database 1 on A. A does not say which database, but one that was emptied cannot have 1,000 keys
-//     after a few changes. Only A's slots of database 1 become suspect, and the target has no key in them.
-//  2. Two nodes of the target restart together. Its generations change, so all slots return to write, and the pass
-//     restores the missing keys.
-//  3. B fails over. The new primary took over at offset 700 of B's replication stream, and the copy last saw 650. It has
-//     every key that was copied, so B's slots return to write, and A's stay done.
-//  4. A restarts empty. Its slots are suspect, the pass finds one of their keys on the target, and the copy stops.
-//
-// # Going back
-//
-// The way back is a new copy with Config.Overwrite, as is the repetition of one that was interrupted. It learns of the
-// earlier copy from the receipts that this has left on its target. They name its scope and the generations, so a loss
-// invalidates them. copier.protect then keeps the keys that only the target has. It also keeps them wherever the
-// two sides suggest that they never moved, and if a client has used them since the earlier copy ended. Each later scan
-// reads the idle times again, because the clients that stayed on the target keep using keys.
+// The copy is complete when all databases are done, the check has listed as many keys as the source counts, and the source
+// has stayed unchanged for a quiet period. See copier.finish.
 package keycopy

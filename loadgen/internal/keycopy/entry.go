@@ -2,9 +2,9 @@ package keycopy
 
 import (
 	"errors"
-	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/redis"
@@ -22,9 +22,12 @@ const (
 	// assumedHashBytes is the size of a hash on a server without MEMORY USAGE. It keeps a batch to 128 such hashes.
 	assumedHashBytes = maxBatchBytes / 128
 
-	tooLarge       = "it is larger than 1 MiB"
-	expiringFields = "its fields have TTLs"
+	noKey, noTTL = -2, -1 // the special replies of PTTL and PEXPIRETIME
+
+	tooLarge = "it is larger than 1 MiB"
 )
+
+var replyLimits = redis.ReplyLimits{Items: 2 * resp.MaxArguments, TextBytes: record.MaxSize}
 
 // kind is the type of a key, as TYPE names it.
 type kind string
@@ -36,89 +39,82 @@ const (
 )
 
 // entry is the state of a key on one side. It is read in steps, with one pipeline for each: readKinds, readSizes and
-// readValues. The steps use no transaction, which a full server would reject. A key that changes between them is copied
-// again, or fails the check.
+// readValues. The steps use no transaction, which a full server would reject. A key that changes between them is read
+// again.
 type entry struct {
 	Key
 	kind           kind
 	estimatedBytes int64
 	obstacle       string // why the key cannot be copied; empty if it can
-	doubt          string // see copier.readIdleTimes
+	isTorn         bool   // the key has changed between the steps, so the entry describes no version of it
 
-	text      string            // the value of a string
-	fields    map[string]string // the value of a hash
-	bytes     int               // the size of the value
-	expiresMS int64             // Unix time; zero without a TTL
+	value     []string // a string, or the names and values of a hash's fields in the order of the names
+	bytes     int      // the size of the value
+	expiresMS int64    // Unix time; zero without a TTL
 }
 
 func (e *entry) isCopyable() bool { return e.kind != absent && e.obstacle == "" }
 
-func (e *entry) hasOtherType() bool {
-	return e.kind != absent && e.kind != stringKind && e.kind != hashKind
-}
-
-func (e *entry) markAbsent() { *e = entry{Key: e.Key, kind: absent} }
-
-// exchange sends the commands for each entry, if there are any, and passes their replies to handle.
-func (s *side) exchange(entries []*entry, commands func(*entry) [][]string, handle func(*entry, []redis.Reply) error) error {
-	requests := make([]redis.Request, len(entries))
-	for i, e := range entries {
-		requests[i] = redis.Request{Database: s.number(e.Database), Key: e.Name, Commands: commands(e)}
-	}
-	replies, err := s.Do(requests, redis.ReplyLimits{Items: 2 * resp.MaxArguments, TextBytes: record.MaxSize})
-	if err != nil {
-		return s.blame(err)
-	}
-
-	for i, e := range entries {
-		if len(replies[i]) == 0 {
-			continue
+// read sends the commands for this side's entry of each pair, if there are any, and passes their replies to handle. On a
+// full server, it uses many small pipelines.
+func (s *side) read(pairs []*pair, commands func(*entry) [][]string, handle func(*entry, []redis.Reply) error) error {
+	for len(pairs) > 0 {
+		var entries []*entry
+		var requests []redis.Request
+		for space := s.replyBytes(); len(pairs) > 0 && space > 0; pairs = pairs[1:] {
+			e := [...]*entry{Source: pairs[0].source, Target: pairs[0].target}[s.role]
+			if list := commands(e); list != nil {
+				entries = append(entries, e)
+				requests = append(requests, redis.Request{Database: s.number(e.Database), Key: e.Name, Commands: list})
+				space -= keyReplyBytes + e.estimatedBytes
+			}
 		}
-		if err := handle(e, replies[i]); errors.Is(err, target.ErrWrongType) { // the key has just been replaced
-			e.markAbsent()
-		} else if err != nil {
+		replies, err := s.Do(requests, replyLimits)
+		if err != nil {
 			return s.blame(err)
+		}
+
+		for i, e := range entries {
+			if err := handle(e, replies[i]); errors.Is(err, target.ErrWrongType) {
+				e.isTorn = true
+			} else if err != nil {
+				return s.blame(err)
+			}
 		}
 	}
 	return nil
 }
 
-// readKinds returns an entry for each key.
-func (s *side) readKinds(keys []Key) ([]*entry, error) {
-	entries := make([]*entry, len(keys))
-	for i, k := range keys {
-		entries[i] = &entry{Key: k, kind: absent}
-	}
-
+func (s *side) readKinds(pairs []*pair) error {
 	commands := func(e *entry) [][]string {
-		if !s.hasDatabase[e.Database] {
+		if !s.hasDatabase(e.Database) {
 			return nil
 		}
 		return [][]string{{"TYPE", e.Name}}
 	}
-	return entries, s.exchange(entries, commands, func(e *entry, replies []redis.Reply) error {
+	return s.read(pairs, commands, func(e *entry, replies []redis.Reply) error {
 		e.kind = kind(replies[0].Text)
-		if e.hasOtherType() {
+		if e.kind != absent && e.kind != stringKind && e.kind != hashKind {
 			e.obstacle = "its type is " + string(e.kind)
 		}
 		return replies[0].Err
 	})
 }
 
-func (s *side) readSizes(entries []*entry) error {
+func (s *side) readSizes(pairs []*pair) error {
 	commands := func(e *entry) [][]string {
 		switch {
 		case !e.isCopyable():
 			return nil
 		case e.kind == stringKind:
 			return [][]string{{"STRLEN", e.Name}}
-		case s.isHeadroom:
+		case s.isNode():
 			return [][]string{{"HLEN", e.Name}}
 		}
 		return [][]string{{"HLEN", e.Name}, {"MEMORY", "USAGE", e.Name, "SAMPLES", "10000"}}
 	}
 
-	return s.exchange(entries, commands, func(e *entry, replies []redis.Reply) error {
+	return s.read(pairs, commands, func(e *entry, replies []redis.Reply) error {
 		length := parseInt(replies[0].Text)
 		switch {
 		case e.kind == stringKind:
@@ -138,7 +134,7 @@ func (s *side) readSizes(entries []*entry) error {
 	})
 }
 
-func (s *side) readValues(entries []*entry) error {
+func (s *side) readValues(pairs []*pair) error {
 	commands := func(e *entry) [][]string {
 		if !e.isCopyable() {
 			return nil
@@ -147,33 +143,34 @@ func (s *side) readValues(entries []*entry) error {
 		if e.kind == hashKind {
 			read[0] = "HGETALL"
 		}
+
+		// The value comes last, because a full server would evict keys for its reply before the next command.
 		if s.hasExpireTime {
-			return [][]string{read, {"PEXPIRETIME", e.Name}}
+			return [][]string{{"PEXPIRETIME", e.Name}, read}
 		}
-		return [][]string{read, {"PTTL", e.Name}, {"TIME"}}
+		return [][]string{{"PTTL", e.Name}, {"TIME"}, read}
 	}
 
-	if err := s.exchange(entries, commands, (*entry).setValue); err != nil || !s.hasFieldTTLs {
+	if err := s.read(pairs, commands, (*entry).setValue); err != nil || !s.mayHaveFieldTTLs {
 		return err
 	}
-	return s.readFieldTTLs(entries)
+	return s.readFieldTTLs(pairs)
 }
 
 // setValue takes the replies to the commands of readValues.
 func (e *entry) setValue(replies []redis.Reply) error {
-	const noKey, noTTL = -2, -1 // the special replies of PTTL and PEXPIRETIME
 	if err := redis.FirstError(replies); err != nil {
 		return err
 	}
 
-	value := replies[0]
+	value := replies[len(replies)-1]
 	words := value.Words()
-	expiry := parseInt(replies[1].Text)
-	hasValue := value.Size() >= 0 || len(words) > 0
-	if !hasValue || expiry == noKey {
-		e.markAbsent()
+	expiry := parseInt(replies[0].Text)
+	if hasValue := value.Size() >= 0 || len(words) > 0; !hasValue {
+		*e = entry{Key: e.Key, kind: absent}
 		return nil
 	}
+	e.isTorn = expiry == noKey
 
 	e.bytes = max(value.Size(), 0)
 	for _, size := range value.Sizes() {
@@ -184,16 +181,16 @@ func (e *entry) setValue(replies []redis.Reply) error {
 		return nil
 	}
 
-	e.text = value.Text
-	e.fields = make(map[string]string, len(words)/2)
-	for i := 0; i+1 < len(words); i += 2 {
-		e.fields[words[i]] = words[i+1]
+	e.value = []string{value.Text}
+	if e.kind == hashKind {
+		byName := func(a, b []string) int { return strings.Compare(a[0], b[0]) }
+		e.value = slices.Concat(slices.SortedFunc(slices.Chunk(words, 2), byName)...)
 	}
 
 	if expiry != noTTL {
 		e.expiresMS = expiry
 		if isRelative := len(replies) > 2; isRelative {
-			e.expiresMS += parseTime(replies[2]).UnixMilli()
+			e.expiresMS += parseTime(replies[1]).UnixMilli()
 		}
 	}
 	return nil
@@ -201,79 +198,25 @@ func (e *entry) setValue(replies []redis.Reply) error {
 
 // readFieldTTLs gives an obstacle to each hash whose fields have TTLs, because those fields would never expire in a
 // copy.
-func (s *side) readFieldTTLs(entries []*entry) error {
+func (s *side) readFieldTTLs(pairs []*pair) error {
 	commands := func(e *entry) [][]string {
-		if len(e.fields) == 0 {
+		if e.kind != hashKind || !e.isCopyable() {
 			return nil
 		}
-		return [][]string{slices.AppendSeq([]string{"HPTTL", e.Name, "FIELDS", strconv.Itoa(len(e.fields))}, maps.Keys(e.fields))}
+		command := []string{"HPTTL", e.Name, "FIELDS", strconv.Itoa(len(e.value) / 2)}
+		for field := range slices.Chunk(e.value, 2) {
+			command = append(command, field[0])
+		}
+		return [][]string{command}
 	}
 
-	return s.exchange(entries, commands, func(e *entry, replies []redis.Reply) error {
+	return s.read(pairs, commands, func(e *entry, replies []redis.Reply) error {
 		if slices.ContainsFunc(replies[0].Words(), func(ttl string) bool { return parseInt(ttl) >= 0 }) {
-			e.obstacle = expiringFields
+			e.obstacle = "its fields have TTLs"
+		}
+		if redis.IsRejection(replies[0].Err) { // the server has no such TTLs
+			return nil
 		}
 		return replies[0].Err
 	})
-}
-
-// write replaces each key in one step, or deletes it if its entry is not copyable. An entry that the server rejects gets
-// an obstacle, and its key is deleted too, so that no old value remains. entries must not be empty.
-func (s *side) write(entries []*entry) error {
-	// See Primaries.Do. A single database is selected first, because a full server accepts a DEL only outside a transaction.
-	first := entries[0].Database
-	spansDatabases := slices.ContainsFunc(entries, func(e *entry) bool { return e.Database != first })
-	if !spansDatabases {
-		if err := s.Select(s.number(first)); err != nil {
-			return s.blame(err)
-		}
-	}
-
-	commands := func(e *entry) [][]string {
-		s.hasHadKeys[s.number(e.Database)] = true // a flush may precede the next refresh
-		list := e.writeCommands()
-		if spansDatabases {
-			list = slices.Insert(list, 0, redis.SelectCommand(s.number(e.Database)))
-		}
-		if len(list) == 1 {
-			return list
-		}
-		return slices.Concat([][]string{{"MULTI"}}, list, [][]string{{"EXEC"}})
-	}
-
-	var rejected []*entry
-	err := s.exchange(entries, commands, func(e *entry, replies []redis.Reply) error {
-		err := redis.FirstError(replies)
-		if e.isCopyable() && redis.IsRejection(err) && !target.IsPermanent(err) {
-			e.obstacle = "the target rejects it: " + err.Error()
-			rejected = append(rejected, e)
-			return nil
-		}
-		return err
-	})
-
-	if err != nil || len(rejected) == 0 {
-		return err
-	}
-	return s.write(rejected)
-}
-
-func (e *entry) writeCommands() [][]string {
-	if !e.isCopyable() {
-		return [][]string{{"DEL", e.Name}}
-	}
-
-	commands := [][]string{{"SET", e.Name, e.text}}
-	if e.kind == hashKind {
-		set := []string{"HSET", e.Name}
-		for name, value := range e.fields {
-			set = append(set, name, value)
-		}
-		commands = [][]string{{"DEL", e.Name}, set}
-	}
-
-	if e.expiresMS != 0 {
-		commands = append(commands, []string{"PEXPIREAT", e.Name, strconv.FormatInt(e.expiresMS, 10)})
-	}
-	return commands
 }

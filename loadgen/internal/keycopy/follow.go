@@ -9,6 +9,8 @@ import (
 const (
 	// changeInterval is the pause between two rounds of copying changes. A hot key is copied once in each round.
 	changeInterval = 100 * time.Millisecond
+	// maxAttempts limits the reads of a key within one round.
+	maxAttempts = 3
 	// serverCheckInterval is the time between two calls of checkServers.
 	serverCheckInterval = time.Second
 )
@@ -27,31 +29,30 @@ func (c *copier) keepUp() error {
 	}
 
 	status := c.status
-	if status.Phase == Following && c.leastAdvanced() != nil { // a new generation has just been seen
+	if status.Phase == Following && c.leastAdvanced() != nil { // a bulk event has just been seen
 		status.Phase = Copying
 	}
 	c.Observer.Progress(status)
 	return nil
 }
 
-// copyChanges copies every key that has changed on the source before the call. It checks those that have changed on the
-// target, where another client may have written them.
+// copyChanges copies every key that has changed on the source before the call. It compares those that have changed on
+// the target, where another client may have written them.
 func (c *copier) copyChanges() error {
 	began := time.Now()
 	before := c.status
-	evictions := c.source.evictions() // this round gets the last names of these keys
+	evictions := c.source.shards.evictions() // this round gets the last names of these keys
 
-	// A later pass covers the slots at lower stages.
-	if err := c.handleChanges(c.source, toWrite, c.copyOrRecheck); err != nil {
-		return err
-	}
-	if err := c.handleChanges(c.target, toCheck, c.recheckBatch); err != nil {
-		return err
+	// A key that was deferred, for example because it expired on the target, must not pass for a new change in the next round.
+	for attempt := 0; attempt == 0 || attempt < maxAttempts && len(c.source.changed) > 0; attempt++ {
+		if err := c.handleChanges(c.source, toWrite); err != nil {
+			return err
+		}
 	}
 
 	// Keys expire on both sides by themselves, so a write shows that a client is running. So does a deletion, unless the
 	// source is evicting keys, which clients outside the scope and the copy's own reads also cause.
-	isEvicting := c.source.evictions() != c.handledEvictions
+	isEvicting := c.source.shards.evictions() != c.handledEvictions
 	c.handledEvictions = evictions
 	hasClientDeleted := c.status.Deleted > before.Deleted && !isEvicting
 
@@ -62,24 +63,18 @@ func (c *copier) copyChanges() error {
 		c.lastChangeAt = began
 	}
 
+	if err := c.handleChanges(c.target, toCheck); err != nil {
+		return err
+	}
 	c.changesCopiedAt = time.Now()
 	c.status.Lag = time.Since(began)
 	return nil
 }
 
-// copyOrRecheck copies changed keys. A key that cannot be written must not pass for copied.
-func (c *copier) copyOrRecheck(batch []pair) error {
-	if err := c.copyBatch(batch); err != nil {
-		return err
-	}
-	t := c.tolerance()
-	return c.recheckBatch(slices.DeleteFunc(batch, func(p pair) bool { return p.compare(t) != occupied }))
-}
-
-// handleChanges passes to handle the keys that have changed on one side, if their slots have reached the stage from.
-// One pipeline covers all databases, so the number of round trips does not depend on theirs.
-func (c *copier) handleChanges(s *side, from stage, handle func([]pair) error) (err error) {
-	if err := s.collectChanges(c.Pattern); err != nil {
+// handleChanges copies the keys that have changed on one side, if their databases have reached the stage from. A later
+// pass covers the others. One pipeline covers all databases, so more of them take no more round trips.
+func (c *copier) handleChanges(s *side, from stage) (err error) {
+	if err := s.collectChanges(c.isInScope); err != nil {
 		return err
 	}
 	changed := s.changed
@@ -97,21 +92,18 @@ func (c *copier) handleChanges(s *side, from stage, handle func([]pair) error) (
 	if err := c.refresh(s); err != nil {
 		return err
 	}
-	if err := c.addDatabases(); err != nil {
-		return err
-	}
+	c.addDatabases()
 
 	databases := c.sortedDatabases()
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(changed)), maxBatchKeys) {
 		var keys []Key
 		for _, db := range databases {
-			if c.source.uses(db.number) || s.uses(db.number) {
-				keys = appendKeys(keys, db, names)
+			for i := 0; i < len(names) && db.stage >= from; i++ {
+				keys = append(keys, Key{db.number, names[i]})
 			}
 		}
-		keys = slices.DeleteFunc(keys, func(k Key) bool { return c.slotOf(k).stage < from })
 
-		if err := c.readPairs(keys, false, handle); err != nil {
+		if err := c.readPairs(keys, false, c.copyBatch); err != nil {
 			return err
 		}
 	}

@@ -31,13 +31,13 @@ func TestARepeatedPassDeletesOnlyTheKeysThatItCopied(t *testing.T) {
 			time.Sleep(10 * time.Second)
 		})
 
-		got := fmt.Sprintf("%d deleted, %d in doubt, %d differing, error %v", s.Deleted, s.InDoubt, s.Differing, err)
-		if want := "1 deleted, 1 in doubt, 0 differing, error <nil>"; got != want {
+		got := fmt.Sprintf("%d deleted, %d kept, %d differing, error %v", s.Deleted, s.Found[Kept], s.Found[Differs], err)
+		if want := "1 deleted, 1 kept, 0 differing, error <nil>"; got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 
-		if s := copyOnce(t, old, to, -1); s.InDoubt != 1 {
-			t.Errorf("the repetition with Overwrite has %d keys in doubt, want the order", s.InDoubt)
+		if s := copyOnce(t, old, to, -1); s.Found[Kept] != 1 {
+			t.Errorf("the repetition with Overwrite has %d keys kept, want the order", s.Found[Kept])
 		}
 	})
 }
@@ -56,13 +56,13 @@ func TestAChangeInAnotherDatabaseDeletesNoKeyOfItsName(t *testing.T) {
 			})
 			time.Sleep(time.Second)
 		})
-		if s.InDoubt != 1 {
-			t.Errorf("got %d keys in doubt, want 1", s.InDoubt)
+		if s.Found[Kept] != 1 {
+			t.Errorf("got %d keys kept, want 1", s.Found[Kept])
 		}
 	})
 }
 
-func TestOnlyOverwriteReplacesAKeyOfAnotherClient(t *testing.T) {
+func TestAKeyThatBothSidesHaveCreatedStays(t *testing.T) {
 	bothTargets(t, func(t *testing.T, w *simWorld, old, to *simCluster) {
 		old.fill(0, 5)
 		k := Key{0, "config"}
@@ -80,13 +80,13 @@ func TestOnlyOverwriteReplacesAKeyOfAnotherClient(t *testing.T) {
 		if to.all()[k] != theirs {
 			t.Error("the key was replaced")
 		}
-		if s.Differing != 1 {
-			t.Errorf("got %d differing keys, want 1", s.Differing)
+		if s.Found[Kept] != 1 {
+			t.Errorf("got %d kept keys, want 1", s.Found[Kept])
 		}
 
 		copyOnce(t, old, to, 0)
-		if to.all()[k] != old.all()[k] {
-			t.Error("the key was not replaced with Overwrite")
+		if to.all()[k] != theirs {
+			t.Error("the repetition with Overwrite has replaced the key")
 		}
 	})
 }
@@ -119,8 +119,8 @@ func TestANameThatTheSourceHasDeletedIsFreeForOtherClients(t *testing.T) {
 				time.Sleep(3 * time.Second)
 			}
 		})
-		if s.InDoubt != 1 {
-			t.Errorf("got %d keys in doubt, want 1", s.InDoubt)
+		if s.Found[Kept] != 1 {
+			t.Errorf("got %d keys kept, want 1", s.Found[Kept])
 		}
 	})
 }

@@ -2,15 +2,18 @@ package keycopy
 
 import (
 	"cmp"
-	"crypto/rand"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
+
+	"headroom/loadgen/target/redis"
 )
 
 // maxClockSkew limits the difference between the clocks of the two sides, by which a copied key expires early or late.
 const maxClockSkew = time.Second
 
-// checkServers refreshes the generations, and returns an error if the connections no longer reach all keys.
+// checkServers refreshes the state of the servers, and returns an error if the connections no longer reach all keys.
 func (c *copier) checkServers() error {
 	c.serversCheckedAt = time.Now()
 	for _, s := range c.sides() {
@@ -20,11 +23,17 @@ func (c *copier) checkServers() error {
 		if err := s.CheckTopology(); err != nil {
 			return s.blame(err)
 		}
+		for number := range s.hasHadKeys {
+			if number >= s.numDatabases && !s.spec.NamesDB {
+				return s.blame(refuse("it has keys in database %d, but does not let the copy select it", number))
+			}
+		}
 	}
 	if err := c.checkClocks(); err != nil {
 		return err
 	}
-	return c.addDatabases()
+	c.addDatabases()
+	return nil
 }
 
 // checkClocks returns an error if the clocks of the two sides certainly differ by more than maxClockSkew. It also sets
@@ -49,36 +58,70 @@ func (c *copier) checkClocks() error {
 	return nil
 }
 
-// checkDistinct returns an error if a write to the target would change the source.
-func (c *copier) checkDistinct() error {
-	sources, targets := c.source.identities(), c.target.identities()
-	isSame := slices.ContainsFunc(sources, func(id string) bool { return slices.Contains(targets, id) })
+// clockLead bounds how far a server's clock is ahead of the local one.
+type clockLead struct{ min, max time.Duration }
 
-	// A node does not name its cluster, but shares its scripts with it.
-	if !isSame && !c.CheckOnly && c.source.isHeadroom && c.target.isHeadroom {
-		probe := []string{receiptPrefix + rand.Text()}
-		err := c.target.loadReceipts(probe)
-		if err == nil {
-			isSame, err = c.source.hasReceipt(probe)
-		}
-		if err != nil {
-			return err
-		}
-	}
+// readClocks repeats a request that was delayed, because its bound would make live keys count as expired.
+func (s *side) readClocks() ([]clockLead, error) {
+	const attempts = 3
 
-	if isSame {
-		return refuse("the source and the target are the same server or cluster, or one replicates the other")
-	}
-	return nil
+	leads := make([]clockLead, len(s.Consoles))
+	return leads, s.blame(s.ForEach(func(i int, c *redis.Console) error {
+		for range attempts {
+			sent := time.Now()
+			replies, err := c.DoAll([]string{"TIME"})
+			if err != nil {
+				return err
+			}
+
+			now := parseTime(replies[0])
+			leads[i] = clockLead{min: time.Until(now), max: now.Sub(sent) + time.Millisecond} // a node rounds down
+			if time.Since(sent) <= maxClockSkew {
+				break
+			}
+		}
+		return nil
+	}))
 }
 
-// identities returns the IDs of the processes and of the replication streams.
+// identifySides finds both sides in the ledger. It returns an error if a write to the target would change the source.
+func (c *copier) identifySides() (err error) {
+	targets := c.target.identities()
+	if slices.ContainsFunc(c.source.identities(), func(id string) bool { return slices.Contains(targets, id) }) {
+		return refuse("the source and the target are the same server or cluster, or one replicates the other")
+	}
+	if c.source.id != 0 {
+		return nil
+	}
+
+	if c.source.id, err = c.ledger.identify(c.source.names(), 0); err == nil {
+		c.target.id, err = c.ledger.identify(c.target.names(), c.source.id)
+	}
+	return err
+}
+
+// identities returns IDs that no unrelated server has.
 func (s *side) identities() (ids []string) {
-	for _, g := range s.generations {
-		ids = append(ids, g.fields["run_id"], g.fields["master_replid"])
-		if s.isHeadroom {
-			ids = append(ids, g.fields["headroom_addr"]+"/"+g.fields["process_id"])
-		}
+	for _, shard := range s.shards {
+		ids = append(ids, shard.RunID, shard.ReplicationID, shard.generation(0), shard.process())
 	}
 	return slices.DeleteFunc(ids, func(id string) bool { return id == "" })
+}
+
+// names returns the names by which a later copy may find this side, the most reliable first. Some outlast a restart, and
+// others a failover or a change of the address. None contains the login.
+func (s *side) names() []string {
+	addrs := slices.Concat(s.spec.Addrs, s.Slots.Nodes, s.Slots.Replicas)
+	for _, shard := range s.shards {
+		addrs = append(append(addrs, shard.endpoint), strings.Fields(shard.Info["headroom_members"])...)
+	}
+
+	names := s.identities()
+	for _, addr := range addrs {
+		names = append(names, fmt.Sprint(addr, " ", s.spec.Sentinel, " ", s.namespace))
+	}
+	if previous := s.shards[0].Info["master_replid2"]; strings.Trim(previous, "0") != "" {
+		names = append(names, previous)
+	}
+	return names
 }

@@ -1,18 +1,22 @@
 package keycopy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"headroom/loadgen/probe"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/redis"
+	noderedis "headroom/node/redis"
 	"headroom/node/timer"
 )
 
 const (
-	// Unless it waits for the switch, a copy ends after maxSetbacks failures or new generations. The failures together last
+	// Unless it waits for the switch, a copy ends after maxSetbacks failures or bulk events. The failures together last
 	// longer than a failover.
 	maxSetbacks = 60
 	retryDelay  = time.Second
@@ -21,21 +25,24 @@ const (
 // ErrInterrupted means that the context ended before the copy or the check was complete.
 var ErrInterrupted = errors.New("interrupted before all keys were compared")
 
-// AllKeys is the pattern that matches every key.
-const AllKeys = "*"
-
 // Config describes a copy.
 type Config struct {
 	// Source and Target may name a database, which limits the copy to it. If only one does, it applies to both.
 	Source, Target *target.Spec
-	// Pattern limits the copy to the keys that match it, as in SCAN. AllKeys sets no limit.
-	Pattern string
+	// Patterns limits the copy to the keys that match any of them, as in SCAN. An empty list sets no limit.
+	Patterns []string
+	// Ledger is the path of the ledger, which is created if necessary.
+	Ledger string
+	// Watch is how long a client that may be connected to the source must have been idle at the end.
+	Watch time.Duration
 	// KeysPerSec limits the passes over all keys, and must be positive. Changes are followed without a limit.
 	KeysPerSec float64
-	Follow     bool // copy changes until the context ends
-	CheckOnly  bool // write nothing
-	Overwrite  bool // replace or delete other data on the target
-	Observer   Observer
+
+	Follow         bool // copy changes until the context ends
+	CheckOnly      bool // write to neither side
+	Overwrite      bool // accept a target with other data
+	IgnoreCapacity bool // continue although a side is full or evicts keys
+	Observer       Observer
 }
 
 // Observer receives the events of a copy, on the goroutine that called Run.
@@ -44,8 +51,10 @@ type Observer interface {
 	Progress(Status)
 	// Found names a key that is not the same on both sides. The reason contains no value.
 	Found(f Finding, k Key, reason string)
-	// Repeating reports a failure or a new generation, after which some keys are compared again.
+	// Repeating reports a failure or a bulk event, after which some keys are compared again.
 	Repeating(reason string)
+	// Replacing announces a first copy with Overwrite, which replaces the keys that the ledger does not know.
+	Replacing(database int)
 	// Waiting announces the quiet period at the end.
 	Waiting(time.Duration)
 }
@@ -59,15 +68,27 @@ type Key struct {
 // String quotes the name, which may hold any bytes.
 func (k Key) String() string { return fmt.Sprintf("%q in database %d", k.Name, k.Database) }
 
-// Finding is the fate of a key that is not the same on both sides.
-type Finding string
+// Finding is the state of a key that is not the same on both sides.
+type Finding int
 
 // The findings.
 const (
-	LeftBehind Finding = "left behind"        // the source's key cannot be copied
-	Kept       Finding = "kept on the target" // only the target has the key, and no copy may have written it
-	Differs    Finding = "differs"
+	noFinding  Finding = iota
+	LeftBehind         // the source's key cannot be copied
+	NeverMoved         // only the target has the key, and it cannot be copied
+	Kept               // the target's version stays, although the source has another one or none
+	Differs            // the check has found a difference
+	numFindings
 )
+
+// Findings counts the keys that currently have each Finding.
+type Findings [numFindings]int64
+
+// Checked counts the keys in which the check has found no fault.
+type Checked struct {
+	Equal     int64
+	Transient int64 // the keys that have expired meanwhile, or were already waiting to be copied again
+}
 
 // Phase is a stage of a copy.
 type Phase string
@@ -88,14 +109,11 @@ type Status struct {
 	Total   int64 // the keys that Side reports; zero if unknown
 
 	Written, Deleted int64 // the writes to the target
-	LeftBehind       int64
-	InDoubt          int64 // the keys that only the target has, and that may or may not be outdated
 	Evicted          int64 // the target's evictions during the copy
+	Found            Findings
+	Checked
 
-	// The check puts each key that can be copied into one of these classes. Expired counts the keys that expired
-	// between the reads of the two sides. Changed counts the keys that were already waiting to be copied again.
-	Equal, Expired, Changed, Differing int64
-
+	Unproven     string        // the evidence that is missing for a complete copy; empty if none is
 	Lag          time.Duration // how long the latest changes took to copy
 	StillWritten bool          // the source changed during the quiet period
 	Writers      []string      // the clients that were active then, as far as the source names them
@@ -107,12 +125,8 @@ type copier struct {
 	source, target *side
 	status         Status
 	databases      map[int]*database // those in the scope that have had keys on either side, by their number on the source
-	leftBehind     map[Key]leftKey   // the keys that have been reported as LeftBehind
-	inDoubt        map[Key]string    // the reason for each key in Status.InDoubt
-
-	// Only the keys in these two sets may be deleted. See copier.keepForeign.
-	moved    *keySet // the keys that this copy has seen on the source, until it has deleted them on the target
-	leftOver *keySet // with Overwrite, the keys that only the target had at the inspection
+	ledger         ledger
+	findings       *table // the Finding of each key, and its estimated size
 
 	accepted    bool // both sides have passed the checks that precede the first write
 	hasCaughtUp bool
@@ -126,14 +140,20 @@ type copier struct {
 	pacedUntil       time.Time     // when the rate limit allowed the current batch to start
 	lastChangeAt     time.Time     // when the last change by a client was copied, or else when the copy caught up
 	longestGap       time.Duration // the longest time between two such changes
-	handledEvictions string        // the source's evictions before the last round of changes
+	handledEvictions probe.Count   // the source's evictions before the last round of changes
 }
 
 // Run copies the scope and checks the copy. With Follow, it continues until ctx ends, and then copies the last changes.
 func Run(ctx context.Context, cfg Config) (Status, error) {
-	c := &copier{Config: cfg, databases: map[int]*database{}, leftBehind: map[Key]leftKey{}, inDoubt: map[Key]string{},
-		moved: newKeySet(), leftOver: newKeySet(),
-		isEnding: !cfg.Follow, source: newSide(Source, cfg.Source, cfg.Target), target: newSide(Target, cfg.Target, cfg.Source)}
+	l, findings, err := openLedger(cfg.Ledger)
+	if err != nil {
+		return Status{}, fmt.Errorf("%w; choose another ledger with --ledger", err)
+	}
+	defer findings.file.Close()
+	defer l.file.Close()
+
+	c := &copier{Config: cfg, ledger: l, findings: findings, databases: map[int]*database{}, isEnding: !cfg.Follow,
+		source: newSide(Source, cfg.Source, cfg.Target), target: newSide(Target, cfg.Target, cfg.Source)}
 	defer c.source.close()
 	defer c.target.close()
 
@@ -170,8 +190,11 @@ func (c *copier) work(ctx context.Context) error {
 		c.setbacks = 0
 		return c.finish(context.WithoutCancel(ctx))
 	}
-	if err != nil || c.CheckOnly {
+	if err != nil {
 		return err
+	}
+	if c.CheckOnly {
+		return c.awaitReplication(ctx)
 	}
 	return c.finish(ctx)
 }
@@ -180,21 +203,26 @@ func (c *copier) connect(ctx context.Context) error {
 	for _, s := range c.sides() {
 		// Tracking starts before any scan, so that one of the two finds every key.
 		err := s.connect(ctx)
-		if errors.Is(err, redis.ErrNoTracking) {
-			if !c.Follow || s == c.target {
-				continue
-			}
-			err = refuse("%v; stop the application, and copy without --follow", err)
+		if err == nil && c.Follow && s == c.source && len(s.streams) == 0 {
+			err = refuse("%v; stop the application, and copy without --follow", redis.ErrNoTracking)
 		}
 		if err != nil {
 			return s.blame(err)
 		}
 	}
 
-	if err := c.checkServers(); err != nil {
+	if err := cmp.Or(c.refresh(c.source), c.refresh(c.target)); err != nil {
 		return err
 	}
-	return c.checkDistinct()
+	if err := c.identifySides(); err != nil {
+		return err
+	}
+	return c.checkServers()
+}
+
+func (c *copier) isInScope(name string) bool {
+	matches := func(pattern string) bool { return noderedis.Match([]byte(pattern), []byte(name)) }
+	return len(c.Patterns) == 0 || slices.ContainsFunc(c.Patterns, matches)
 }
 
 func (c *copier) hasTooManySetbacks() bool { return c.isEnding && c.setbacks >= maxSetbacks }

@@ -3,6 +3,7 @@ package keycopy
 import (
 	"fmt"
 	"net"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -10,33 +11,6 @@ import (
 	"headroom/loadgen/target"
 	"headroom/node/redis/resp"
 )
-
-func TestOnlyExpiryExcusesADifference(t *testing.T) {
-	f := func(source, target entry, want difference) {
-		t.Helper()
-		if got := (pair{source: &source, target: &target}).compare(tolerance{nowMS: 100}); got != want {
-			t.Errorf("%+v and %+v: got %q, want %q", source, target, got, want)
-		}
-	}
-	until := func(ms int64) entry { return entry{kind: stringKind, expiresMS: ms} }
-	none := entry{kind: absent}
-	list := entry{kind: "list", obstacle: "its type"}
-
-	f(until(100), none, "")
-	f(none, until(100), "")
-	f(until(101), none, missing)
-	f(none, until(101), extra)
-	f(until(0), none, missing)
-	f(until(200), until(200), "")
-	f(until(200), until(201), otherExpiry)
-	f(until(200), until(99), otherExpiry)
-	f(until(99), until(0), otherExpiry)
-	f(until(0), entry{kind: hashKind, fields: map[string]string{"": ""}}, otherValue)
-	f(until(0), list, occupied)
-	f(list, until(0), otherValue)
-	f(list, none, "")
-	f(none, list, "")
-}
 
 // oldServer imitates a Redis 6 that has one key, and a clock of its own.
 type oldServer struct {
@@ -64,8 +38,8 @@ func (s oldServer) serve(c net.Conn) {
 	for n, err := c.Read(buf); err == nil; n, err = c.Read(buf) {
 		now := time.Now().Add(s.clockLead)
 		replies := map[string]any{
-			"PING": "PONG", "INFO": "redis_version:6.2.0\r\ndb0:keys=1\r\n", "SCAN": resp.List{"0", resp.List{"k"}},
-			"TYPE": "string", "STRLEN": 1, "GET": "v", "PTTL": int(s.expires.Sub(now).Milliseconds()),
+			"PING": "PONG", "INFO": "redis_version:6.2.0\r\nrole:master\r\ndb0:keys=1\r\n", "SCAN": resp.List{"0", resp.List{"k"}},
+			"DBSIZE": 1, "TYPE": "string", "STRLEN": 1, "GET": "v", "PTTL": int(s.expires.Sub(now).Milliseconds()),
 			"TIME": resp.List{fmt.Sprint(now.Unix()), fmt.Sprint(now.Nanosecond() / 1000)},
 		}
 
@@ -88,20 +62,21 @@ type silentObserver struct{}
 func (silentObserver) Progress(Status)            {}
 func (silentObserver) Found(Finding, Key, string) {}
 func (silentObserver) Repeating(string)           {}
+func (silentObserver) Replacing(int)              {}
 func (silentObserver) Waiting(time.Duration)      {}
 
 func TestClocksAndRelativeExpiryTimes(t *testing.T) {
 	expires := time.Now().Add(time.Hour)
 	check := func(to oldServer) (Status, error) {
 		source := oldServer{expires: expires}.start(t)
-		return Run(t.Context(), Config{Source: source, Target: to.start(t), Pattern: AllKeys, KeysPerSec: 1e6,
+		return Run(t.Context(), Config{Source: source, Target: to.start(t), Ledger: filepath.Join(t.TempDir(), "ledger"), KeysPerSec: 1e6,
 			CheckOnly: true, Observer: silentObserver{}})
 	}
 
 	if s, err := check(oldServer{-900 * time.Millisecond, expires.Add(500 * time.Millisecond)}); err != nil || s.Equal != 1 {
 		t.Errorf("small differences: got %+v, %v, want an equal key", s, err)
 	}
-	if s, err := check(oldServer{0, expires.Add(2 * time.Second)}); err != nil || s.Differing != 1 {
+	if s, err := check(oldServer{0, expires.Add(2 * time.Second)}); err != nil || s.Found[Differs] != 1 {
 		t.Errorf("a later expiry: got %+v, %v, want a differing key", s, err)
 	}
 	for _, lead := range []time.Duration{time.Minute, -time.Minute} {

@@ -1,7 +1,6 @@
 package keycopy
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,21 +9,22 @@ import (
 	"time"
 
 	"headroom/loadgen/internal/stream"
+	"headroom/loadgen/serverinfo"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/redis"
-	"headroom/node/record"
 	noderedis "headroom/node/redis"
-	"headroom/node/status"
 )
 
 // Role distinguishes the two sides of a copy.
-type Role string
+type Role int
 
 // The roles.
 const (
-	Source Role = "source"
-	Target Role = "target"
+	Source Role = iota
+	Target
 )
+
+func (r Role) String() string { return [...]string{Source: "source", Target: "target"}[r] }
 
 // SideError is a failure of the servers on one side.
 type SideError struct {
@@ -43,20 +43,22 @@ type side struct {
 	*redis.Primaries // nil before the first connection
 	role             Role
 	spec             target.Spec
-	hasDatabase      map[int]bool // whether the servers have each of copier.databases
-	hasHadKeys       map[int]bool // the databases in which the copy has seen or written keys, by this side's numbers
+	id               serverID // zero before the first connection
+	numDatabases     int
+	hasHadKeys       map[int]bool // the databases that have had keys during the copy, by this side's numbers
+	scripts          []string     // the name of writeScript on each primary, or "" if it is not allowed; nil before the first write
 
 	streams map[string]*changeStream // by the address of the primary; empty if the servers do not report changes
 	changed map[string]bool          // the names in the scope that have been reported, and not handled yet
 
-	// The generation of each primary and the slot map, at the last call of copier.refresh.
-	generations []*generation
+	// The state of each primary and the slot map, at the last call of copier.refresh.
+	shards      shards
 	knownSlots  *stream.SlotMap
+	lastWriteAt time.Time // when a refresh last found that a client had written
 
-	hasFieldTTLs   bool // some field of a hash has a TTL of its own
-	hasExpireTime  bool // the servers have PEXPIRETIME, which came with Redis 7
-	isHeadroom     bool
-	maxRecordBytes int // the limit of a Headroom node
+	namespace        string // the part of a Kvrocks that the login selects
+	mayHaveFieldTTLs bool   // some field of a hash may have a TTL of its own
+	hasExpireTime    bool   // the servers have PEXPIRETIME, which came with Redis 7
 }
 
 // changeStream is the notifications of one primary, without a gap.
@@ -68,7 +70,7 @@ type changeStream struct {
 const connectTimeout = 30 * time.Second
 
 func newSide(role Role, spec, other *target.Spec) *side {
-	s := &side{role: role, spec: *spec, hasDatabase: map[int]bool{}, hasHadKeys: map[int]bool{}, changed: map[string]bool{}}
+	s := &side{role: role, spec: *spec, hasHadKeys: map[int]bool{}, changed: map[string]bool{}}
 	if !spec.NamesDB {
 		s.spec.DB = other.DB
 		s.spec.NamesDB = other.NamesDB
@@ -84,8 +86,9 @@ func (s *side) number(database int) int {
 	return database
 }
 
-// uses reports whether this side may have had keys in a database during the copy. A node's INFO cannot rule that out.
-func (s *side) uses(database int) bool { return s.isHeadroom || s.hasHadKeys[s.number(database)] }
+func (s *side) hasDatabase(database int) bool { return s.number(database) < s.numDatabases }
+
+func (s *side) isNode() bool { return s.shards[0].isNode() }
 
 // connect connects to the current primaries. It keeps the streams of changes that still work.
 func (s *side) connect(ctx context.Context) (err error) {
@@ -102,15 +105,28 @@ func (s *side) connect(ctx context.Context) (err error) {
 		return err
 	}
 
-	// NO-TOUCH keeps the eviction order. A server may reject either command.
-	err = s.ForEach(func(_ int, c *redis.Console) error {
-		_, err := c.Do([]string{"CLIENT", "SETNAME", noderedis.CopyClientName}, []string{"CLIENT", "NO-TOUCH", "ON"})
+	s.scripts = nil
+
+	// NO-TOUCH keeps the eviction order. A server may reject any of these commands.
+	err = s.ForEach(func(i int, c *redis.Console) error {
+		replies, err := c.Do([]string{"CLIENT", "SETNAME", noderedis.CopyClientName}, []string{"CLIENT", "NO-TOUCH", "ON"},
+			[]string{"CLIENT", "INFO"})
+		if err == nil && i == 0 {
+			s.namespace = serverinfo.Parse(replies[2].Text, " ", "=")["namespace"]
+		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
+	if err := s.findDatabases(); err != nil {
+		return err
+	}
+	return s.track(ctx)
+}
 
+// track gives each primary a stream of changes, if the servers have them.
+func (s *side) track(ctx context.Context) error {
 	for addr, changes := range s.streams {
 		if !slices.Contains(s.Slots.Nodes, addr) || changes.Sync() != nil {
 			changes.Close()
@@ -120,6 +136,9 @@ func (s *side) connect(ctx context.Context) (err error) {
 	for _, addr := range s.Slots.Nodes {
 		if s.streams[addr] == nil {
 			tracker, err := s.Track(ctx, addr)
+			if errors.Is(err, redis.ErrNoTracking) && len(s.streams) == 0 {
+				return nil
+			}
 			if err != nil {
 				return err
 			}
@@ -149,8 +168,8 @@ func (s *side) blame(err error) error {
 	return &SideError{s.role, err}
 }
 
-// collectChanges adds to changed the names that match pattern, of all keys that have changed before the call.
-func (s *side) collectChanges(pattern string) error {
+// collectChanges adds to changed the names in the scope of all keys that have changed before the call.
+func (s *side) collectChanges(isInScope func(name string) bool) error {
 	err := s.ForEach(func(i int, _ *redis.Console) error {
 		if changes := s.streams[s.Slots.Nodes[i]]; changes != nil {
 			return changes.Sync()
@@ -161,99 +180,12 @@ func (s *side) collectChanges(pattern string) error {
 	for _, changes := range s.streams {
 		for _, name := range changes.Take() {
 			changes.taken++
-			if noderedis.Match([]byte(pattern), []byte(name)) {
+			if isInScope(name) {
 				s.changed[name] = true
 			}
 		}
 	}
 	return s.blame(err)
-}
-
-// readGenerations returns the current generation of each primary, and updates the features of the servers.
-func (s *side) readGenerations() ([]*generation, error) {
-	list := make([]*generation, len(s.Consoles))
-	err := s.ForEach(func(i int, c *redis.Console) error {
-		list[i] = newGeneration(s.streams[s.Slots.Nodes[i]])
-		replies, err := c.Do([]string{"INFO"}, []string{"INFO", "commandstats"}, []string{"INFO", "generation"})
-		if err != nil {
-			return err
-		}
-		list[i].setInfo(replies[0].Text + replies[1].Text + replies[2].Text)
-		return redis.FirstError(replies[:2]) // only a node has the last section
-	})
-	if err != nil {
-		return nil, s.blame(err)
-	}
-
-	for _, g := range list {
-		for number := range g.keys {
-			s.hasHadKeys[number] = true
-		}
-	}
-
-	s.hasFieldTTLs = slices.ContainsFunc(list, (*generation).hasFieldTTLs)
-	s.hasExpireTime = !slices.ContainsFunc(list, (*generation).isBeforeRedis7)
-	s.isHeadroom = list[0].fields["headroom_addr"] != ""
-	s.maxRecordBytes = cmp.Or(int(list[0].number("headroom_max_record_bytes")), record.MaxSize)
-	if s.isHeadroom {
-		if err := status.CheckRelease(list[0].fields["headroom_addr"], list[0].fields["headroom_version"]); err != nil {
-			return nil, s.blame(refuse("%v", err))
-		}
-	}
-	return list, nil
-}
-
-// probeDatabase records whether the servers have a database.
-func (s *side) probeDatabase(database int) error {
-	err := s.Select(s.number(database))
-	s.hasDatabase[database] = err == nil
-	if redis.IsRejection(err) && !s.hasHadKeys[s.number(database)] {
-		return nil
-	}
-	return s.blame(err)
-}
-
-// scanPage returns about count keys of one primary that match pattern, and the next cursor.
-func (s *side) scanPage(primary, database int, cursor, pattern string, count int) (names []string, next string, _ error) {
-	if err := s.Select(s.number(database)); err != nil {
-		return nil, "", s.blame(err)
-	}
-	replies, err := s.Consoles[primary].DoAll([]string{"SCAN", cursor, "MATCH", pattern, "COUNT", strconv.Itoa(count)})
-	if err != nil {
-		return nil, "", s.blame(err)
-	}
-
-	page := replies[0].Elements()
-	if len(page) != 2 {
-		return nil, "", s.blame(refuse("the reply to SCAN is invalid"))
-	}
-	return page[1].Words(), page[0].Text, nil
-}
-
-// clockLead bounds how far a server's clock is ahead of the local one.
-type clockLead struct{ min, max time.Duration }
-
-// readClocks repeats a request that was delayed, because its bound would make live keys count as expired.
-func (s *side) readClocks() ([]clockLead, error) {
-	const attempts = 3
-
-	leads := make([]clockLead, len(s.Consoles))
-	return leads, s.blame(s.ForEach(func(i int, c *redis.Console) error {
-		for range attempts {
-			sent := time.Now()
-			replies, err := c.DoAll([]string{"TIME"})
-			if err != nil {
-				return err
-			}
-
-			now := parseTime(replies[0])
-			leads[i] = clockLead{min: time.Until(now), max: now.Sub(sent) + time.Millisecond} // a node rounds down
-			if time.Since(sent) <= maxClockSkew {
-				break
-			}
-		}
-		return nil
-	}))
 }
 
 // parseTime parses the reply to TIME.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -26,6 +27,8 @@ const (
 	scratchDatabase = 2
 	unusedDatabase  = 3
 	keysPerPrefix   = 40
+
+	watch = 10 * time.Second
 )
 
 // simCopy is one direction of a simulated migration.
@@ -35,8 +38,7 @@ type simCopy struct {
 	fromDB, toDB  int // negative for all databases
 	prefix        string
 	follow        bool
-	mayDelete     map[Key]int // the serial numbers of the target's values that came from another client, a swap or a snapshot
-	firstSerial   int         // the serial number at which the copy began
+	wasUnknown    bool // the copy has announced that the ledger has no earlier one
 	lastEventAt   time.Time
 	caughtUp      chan struct{}
 	closeCaughtUp func()
@@ -44,13 +46,14 @@ type simCopy struct {
 }
 
 func newSimCopy(t *testing.T, from, to *simCluster) *simCopy {
-	c := &simCopy{t: t, from: from, to: to, fromDB: -1, toDB: -1, follow: true, mayDelete: map[Key]int{}, caughtUp: make(chan struct{})}
+	c := &simCopy{t: t, from: from, to: to, fromDB: -1, toDB: -1, follow: true, caughtUp: make(chan struct{})}
 	c.closeCaughtUp = sync.OnceFunc(func() { close(c.caughtUp) })
 	return c
 }
 
 func (c *simCopy) Found(f Finding, k Key, reason string) { c.t.Log(f, k, reason) }
 func (c *simCopy) Repeating(reason string)               { c.t.Log("repeating:", reason) }
+func (c *simCopy) Replacing(int)                         { c.wasUnknown = true }
 func (c *simCopy) Waiting(time.Duration)                 {}
 
 func (c *simCopy) Progress(s Status) {
@@ -85,19 +88,22 @@ func (c *simCopy) onSource(k Key) Key {
 // run copies until ctx ends, checks the invariants, and reports whether the command would exit with 0.
 func (c *simCopy) run(ctx context.Context) (_ Status, isComplete bool, _ error) {
 	c.from.mu.Lock()
-	c.from.onCommand = func(command string, k Key, _ bool) {
-		if !c.isInScope(k, c.fromDB) || slices.Contains([]string{"SET", "HSET", "DEL", "PEXPIREAT"}, command) {
+	c.from.onCommand = func(command string, k Key) {
+		if !c.isInScope(k, c.fromDB) || slices.Contains([]string{"SET", "HSET", "DEL", "PEXPIREAT", "EVALSHA"}, command) {
 			c.t.Errorf("the source got %s for %v", command, k)
 		}
 	}
-	c.to.onCommand = c.checkTargetCommand
-	c.firstSerial = c.from.serial
+	c.to.onCommand, c.to.onChange = c.checkTargetCommand, c.checkChange
 	c.from.mu.Unlock()
 
-	s, err := Run(ctx, Config{Source: c.from.spec(c.fromDB), Target: c.to.spec(c.toDB), Pattern: c.prefix + "*",
-		KeysPerSec: 200, Follow: c.follow, Overwrite: !c.follow, Observer: c})
+	var patterns []string
+	if c.prefix != "" {
+		patterns = []string{c.prefix + "*"}
+	}
+	s, err := Run(ctx, Config{Source: c.from.spec(c.fromDB), Target: c.to.spec(c.toDB), Patterns: patterns, Ledger: c.from.ledger,
+		Watch: watch, KeysPerSec: 200, Follow: c.follow, Overwrite: !c.follow, Observer: c})
 	c.t.Logf("%s to %s: %+v, %v", c.from.name, c.to.name, s, err)
-	isComplete = err == nil && !s.StillWritten && s.Differing+s.InDoubt+s.Evicted == 0
+	isComplete = err == nil && !s.StillWritten && s.Unproven == "" && s.Found[Differs]+s.Found[Kept]+s.Evicted == 0
 
 	// No copy can see an event during its last round trips.
 	c.from.mu.Lock()
@@ -108,6 +114,7 @@ func (c *simCopy) run(ctx context.Context) (_ Status, isComplete bool, _ error) 
 			maps.DeleteFunc(data, func(_ Key, v simValue) bool { return v.kind == "list" })
 		}
 		maps.DeleteFunc(want, func(_ Key, v simValue) bool { return v.kind == hashKind && c.from.hasFieldTTLs })
+		maps.DeleteFunc(got, func(k Key, v simValue) bool { return k.Name == "tokens" && !c.from.hasHeld[heldValue{k, v.serial}] })
 		if diff := cmp.Diff(want, got, cmp.AllowUnexported(simValue{})); diff != "" {
 			c.t.Errorf("the copy is complete, but the sides differ (-source +target):\n%s", diff)
 		}
@@ -115,21 +122,21 @@ func (c *simCopy) run(ctx context.Context) (_ Status, isComplete bool, _ error) 
 	return s, isComplete, err
 }
 
-// checkTargetCommand checks that a command is in the scope, and that a deletion repeats one on the source.
-func (c *simCopy) checkTargetCommand(command string, k Key, isReplaced bool) {
+func (c *simCopy) checkTargetCommand(command string, k Key) {
 	if !c.isInScope(k, c.toDB) {
 		c.t.Errorf("the target got %s for %v", command, k)
 	}
+}
 
-	v, exists := c.to.owner(k.Name).data[k]
-	if exists && v.kind == "list" && command != "TYPE" {
-		c.t.Errorf("the target got %s for the list %v", command, k)
-	}
-
-	// A value that no copy wrote goes only with Overwrite, or if the source has had a key of its name during the copy.
-	deletedAt := c.from.deletedAt[c.onSource(k)]
-	mayDelete := deletedAt >= v.serial || c.mayDelete[k] == v.serial && (!c.follow || deletedAt > c.firstSerial)
-	if command == "DEL" && exists && !isReplaced && !mayDelete {
+// checkChange is the model. It knows the history of both sides, and nothing of the ledger. The copy may replace a value
+// only if the source has had it, and delete it only if a client has also deleted it there.
+func (c *simCopy) checkChange(k Key, old, now simValue) {
+	wasShared := c.from.hasHeld[heldValue{c.onSource(k), old.serial}]
+	switch isDeletion := now.kind == ""; {
+	case old.kind == "" || old.expiresMS != 0 && old.expiresMS < time.Now().Add(time.Second).UnixMilli():
+	case old.kind == "list" || !wasShared && (isDeletion || !c.wasUnknown):
+		c.t.Errorf("the copy changed %v from %v, which only the target had, to %v", k, old, now)
+	case isDeletion && c.from.deletedAt[c.onSource(k)] < old.serial:
 		c.t.Errorf("the copy deleted the last copy of %v", k)
 	}
 }
@@ -158,7 +165,6 @@ func useKey(r *rand.Rand, side *simCluster, k Key) {
 // injectFault applies one event that changes many keys, or breaks connections.
 func (c *simCopy) injectFault(r *rand.Rand, side *simCluster) {
 	s := side.shards[r.IntN(len(side.shards))]
-	before := maps.Clone(s.data)
 
 	fault := []string{"clear", "clear", "flush", "swap", "disconnect", "save", "restart", "restart empty", "lagging failover", "failover",
 		"failover", "reshard"}[r.IntN(12)]
@@ -192,13 +198,6 @@ func (c *simCopy) injectFault(r *rand.Rand, side *simCluster) {
 		s.failOver()
 	case len(side.shards) > 1:
 		side.reshard(2000 + r.IntN(8000))
-		return
-	}
-
-	for k, v := range s.data {
-		if side == c.to && before[k] != v {
-			c.mayDelete[k] = v.serial
-		}
 	}
 }
 
@@ -215,7 +214,6 @@ func (c *simCopy) disturb(ctx context.Context, r *rand.Rand) {
 			c.injectFault(r, c.to)
 		case n == 2 && r.IntN(4) == 0 && (c.follow || c.prefix == "" || !c.to.isNode), n < 10 && !c.isInScope(k, c.toDB):
 			useKey(r, c.to, k)
-			c.mayDelete[k] = c.to.owner(k.Name).data[k].serial
 		case c.follow || !c.isInScope(k, c.fromDB):
 			useKey(r, c.from, k)
 		default:
@@ -258,7 +256,7 @@ func (c *simCopy) runDisturbed(r *rand.Rand) (isComplete bool) {
 // simulate runs f in virtual time.
 func simulate(t *testing.T, f func(*testing.T, *simWorld)) {
 	virtualtime.Test(t, func(t *testing.T) {
-		w := &simWorld{}
+		w := &simWorld{ledger: filepath.Join(t.TempDir(), "ledger")}
 		defer w.conns.Wait()
 		f(t, w)
 	})
@@ -267,7 +265,7 @@ func simulate(t *testing.T, f func(*testing.T, *simWorld)) {
 // repeat is the repetition of a copy that was not complete.
 func (c *simCopy) repeat() {
 	again := newSimCopy(c.t, c.from, c.to)
-	again.fromDB, again.toDB, again.prefix, again.mayDelete = c.fromDB, c.toDB, c.prefix, c.mayDelete
+	again.fromDB, again.toDB, again.prefix = c.fromDB, c.toDB, c.prefix
 	again.follow = false
 	_, _, _ = again.run(c.t.Context()) // run checks the invariants
 }
@@ -278,7 +276,6 @@ func (c *simCopy) useNewSide(r *rand.Rand) (isIntact bool) {
 	c.to.mu.Lock()
 	defer c.to.mu.Unlock()
 
-	// Of a server other than a node, a restart leaves no evidence.
 	loss := r.IntN(12)
 	switch s := c.to.shards[0]; {
 	case loss == 0:
@@ -289,7 +286,7 @@ func (c *simCopy) useNewSide(r *rand.Rand) (isIntact bool) {
 		}
 	case loss == 2 && s.isNode:
 		s.loseThird()
-	case loss == 3 && s.isNode:
+	case loss == 3:
 		s.restart()
 	default:
 		isIntact = true
@@ -323,11 +320,8 @@ func migrate(t *testing.T, w *simWorld, r *rand.Rand) (forward, back bool) {
 	if r.IntN(3) > 0 {
 		c.fromDB, c.toDB = 0, r.IntN(2)
 	}
-	runID := to.shards[0].runID
 	if !c.runDisturbed(r) {
-		if to.shards[0].runID == runID { // it still has the receipts
-			c.repeat()
-		}
+		c.repeat()
 		return false, false
 	}
 
@@ -336,7 +330,7 @@ func migrate(t *testing.T, w *simWorld, r *rand.Rand) (forward, back bool) {
 	if r.IntN(3) > 0 { // otherwise, the user forgets the pattern
 		b.prefix = c.prefix
 	}
-	isOrdinary := c.useNewSide(r) && b.prefix == c.prefix && c.fromDB >= 0
+	isOrdinary := c.useNewSide(r) && b.prefix == c.prefix
 	if r.IntN(3) == 0 { // a forgotten job creates a key that never moves
 		time.Sleep(3*time.Second + time.Duration(r.IntN(100_000))*time.Millisecond)
 		w.locked(func() { old.write(Key{0, "a late key"}, stringKind, 0) })
@@ -408,34 +402,34 @@ func (c *simCopy) runUntil(during func()) (_ Status, isComplete bool, _ error) {
 	return c.run(ctx)
 }
 
-func TestOnlyAUnitWithANewGenerationIsComparedAgain(t *testing.T) {
+func TestOnlyADatabaseWithABulkEventIsComparedAgain(t *testing.T) {
 	testmark.Slow(t)
-	type unit struct{ Shard, Database int }
-	f := func(name string, event func(old, to *simCluster), want ...unit) {
+	f := func(name string, event func(old, to *simCluster), want ...int) {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, w *simWorld) {
 				old, to := w.newCluster("old", 2, false, time.Millisecond), w.newCluster("new", 1, false, time.Millisecond)
 				old.fill(0, 200)
 				old.fill(1, 6)
 
-				var scanned []unit
+				var scanned []int
 				_, isComplete, err := newSimCopy(t, old, to).runUntil(func() {
 					time.Sleep(2 * time.Second)
 					w.locked(func() {
-						old.onScan = func(s *simShard, database int) {
-							if u := (unit{slices.Index(old.shards, s), database}); !slices.Contains(scanned, u) {
-								scanned = append(scanned, u)
+						old.onScan = func(_ *simShard, database int) {
+							if !slices.Contains(scanned, database) {
+								scanned = append(scanned, database)
 							}
 						}
 						event(old, to)
 					})
 					time.Sleep(10 * time.Second)
+					w.locked(func() { old.onScan = nil })
 				})
 				if !isComplete {
 					t.Errorf("the copy is incomplete: %v", err)
 				}
 				if diff := cmp.Diff(want, scanned); diff != "" {
-					t.Errorf("the scanned units of the source (-want +got):\n%s", diff)
+					t.Errorf("the scanned databases of the source (-want +got):\n%s", diff)
 				}
 			})
 		})
@@ -443,15 +437,15 @@ func TestOnlyAUnitWithANewGenerationIsComparedAgain(t *testing.T) {
 
 	f("an unused database is flushed", func(old, to *simCluster) { old.shards[0].flush(5); to.shards[0].flush(5) })
 	f("unused databases are swapped", func(old, _ *simCluster) { old.shards[0].swap(5, 6) })
-	f("the target is flushed", func(_, to *simCluster) { to.shards[0].flush(1) }, unit{0, 1}, unit{1, 1})
+	f("the target is flushed", func(_, to *simCluster) { to.shards[0].flush(1) }, 1)
 	f("the connections break", func(old, _ *simCluster) {
 		old.shards[1].disconnect()
 		old.fill(0, 200)
-	}, unit{1, 0}, unit{1, 1})
+	}, 0, 1)
 	f("the first address fails over", func(old, _ *simCluster) {
 		old.shards[0].save()
 		old.shards[0].failOver()
-	}, unit{0, 0}, unit{0, 1})
+	}, 0, 1)
 }
 
 // every runs an event periodically until the returned function is called.
@@ -499,6 +493,35 @@ func TestPeriodicFlushesOfOtherKeysLetACopyFinish(t *testing.T) {
 	f("a database without keys in the scope", time.Millisecond, false, func(old *simCluster) {
 		old.shards[0].flush(scratchDatabase)
 		old.write(Key{scratchDatabase, "b0"}, stringKind, 0)
+	})
+}
+
+// The target expires a key before its extension arrives, or between the steps of the copy.
+func TestAKeyThatIsExtendedAtTheLastMomentIsCopiedAgain(t *testing.T) {
+	for early := time.Millisecond; early < 15*time.Millisecond; early += time.Millisecond {
+		bothTargets(t, func(t *testing.T, w *simWorld, old, to *simCluster) {
+			session := Key{0, "session"}
+			old.write(session, hashKind, 5*time.Second)
+			lastMoment := time.Now().Add(5*time.Second - early)
+
+			s, isComplete, err := newSimCopy(t, old, to).runUntil(func() {
+				time.Sleep(time.Until(lastMoment))
+				w.locked(func() { old.write(session, hashKind, time.Hour) })
+			})
+			if !isComplete {
+				t.Errorf("the copy is incomplete: %+v, %v", s, err)
+			}
+		})
+	}
+}
+
+func TestAnEvictionOnAnIdleSourceStopsTheCopy(t *testing.T) {
+	bothTargets(t, func(t *testing.T, w *simWorld, old, to *simCluster) {
+		old.fill(0, 5)
+		s, _, err := newSimCopy(t, old, to).runUntil(func() { w.locked(func() { old.evict(Key{0, "a0"}) }) })
+		if !strings.Contains(fmt.Sprint(err), "has evicted 1 key") || s.Deleted > 0 {
+			t.Errorf("got %v after %d deletions, want a stop before any", err, s.Deleted)
+		}
 	})
 }
 
@@ -555,8 +578,8 @@ func TestASourceThatLosesKeysStopsTheCopy(t *testing.T) {
 				w.locked(func() { old.fill(0, 9) })
 				again := newSimCopy(t, old, to)
 				again.follow = false
-				if s, _, err := again.run(t.Context()); err != nil || s.InDoubt == 0 {
-					t.Errorf("the repetition has %d keys in doubt and the error %v, want only the former", s.InDoubt, err)
+				if s, _, err := again.run(t.Context()); err != nil || s.Found[Kept] == 0 {
+					t.Errorf("the repetition has %d keys in doubt and the error %v, want only the former", s.Found[Kept], err)
 				}
 			})
 		})
@@ -570,8 +593,8 @@ func TestOneKeyThatANodeLosesIsNoticed(t *testing.T) {
 			old, to := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
 			old.fill(0, 400)
 			s, _, err := newSimCopy(t, old, to).runUntil(func() { w.locked(func() { lose(to, Key{0, "a99"}) }) })
-			if err != nil || s.Differing != 1 {
-				t.Errorf("%s: got %d differing keys and the error %v, want only one key", name, s.Differing, err)
+			if s.Found[Kept]+s.Evicted != 1 {
+				t.Errorf("%s: got %+v and the error %v, want one key that is kept or evicted", name, s, err)
 			}
 		})
 	}
@@ -597,24 +620,6 @@ func TestEvictionsDuringTheLastCheckAreNoSuccess(t *testing.T) {
 		})
 		if isComplete {
 			t.Error("the copy is complete")
-		}
-	})
-}
-
-func TestAWiderWayBackKeepsWhatStayed(t *testing.T) {
-	simulate(t, func(t *testing.T, w *simWorld) {
-		old, node := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
-		node.fill(0, 5)
-		node.fill(2, 1)
-		old.fill(1, 3) // never moved
-		old.fill(2, 3) // the jobs of a queue, of which an earlier copy has taken one along
-		old.write(Key{2, "queue"}, "list", 0)
-		old.write(Key{0, "a0"}, "list", 0)
-
-		c := newSimCopy(t, node, old)
-		c.follow = false
-		if s, _, err := c.run(t.Context()); err != nil || s.InDoubt != 5 || s.Differing != 1 {
-			t.Errorf("got %+v, %v, want 5 keys in doubt, and one that differs", s, err)
 		}
 	})
 }
@@ -652,7 +657,7 @@ func TestTheQuietPeriodOutlastsTheGapsOfAClient(t *testing.T) {
 				stopWorker()
 				clients.Wait()
 
-				if !s.StillWritten && (!isHidden || gap < connectedQuietPeriod) {
+				if !s.StillWritten && (!isHidden || gap < watch) {
 					t.Errorf("a client that writes every %v went unnoticed (hidden: %v, error: %v)", gap, isHidden, err)
 				}
 				if isHidden && s.StillWritten && (len(s.Writers) != 1 || !strings.Contains(s.Writers[0], `10.0.0.7:5000 (name "worker"`)) {

@@ -2,11 +2,9 @@ package keycopy
 
 import (
 	"cmp"
-	"crypto/sha1"
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"net"
 	"slices"
 	"strconv"
@@ -16,7 +14,6 @@ import (
 
 	"headroom/loadgen/target"
 	"headroom/node/record"
-	noderedis "headroom/node/redis"
 	"headroom/node/redis/resp"
 )
 
@@ -27,6 +24,12 @@ type simValue struct {
 	expiresMS int64
 }
 
+// heldValue is a value that a side has had under a key.
+type heldValue struct {
+	Key
+	serial int
+}
+
 // simData is the keys of one shard. Key.Database is the number on its own side.
 type simData map[Key]simValue
 
@@ -35,6 +38,12 @@ type simWorld struct {
 	mu     sync.Mutex // guards the world and all its servers
 	serial int
 	conns  sync.WaitGroup
+	ledger string
+
+	// The copy is killed when it has sent commandsUntilKill more commands, if that is positive.
+	commandsUntilKill int
+	isKilled          bool
+	kill              func()
 }
 
 func (w *simWorld) next() int {
@@ -51,22 +60,23 @@ type simCluster struct {
 	shards     []*simShard
 	firstSlots []int // the first slot of each shard
 
-	generations [record.RedisDatabases]int // those of a node
-	writes      [record.RedisDatabases]int // a node's count of writes by clients
-	evictions   int
-	deletedAt   map[Key]int // the serial number of each key's last deletion by a client or by expiry
-	writtenAt   map[Key]time.Time
-	clients     string // the reply to CLIENT LIST
-	sets        int    // the strings that clients have written
+	generations  [record.RedisDatabases]int // those of a node
+	writes       [record.RedisDatabases]int // a node's count of writes by clients
+	evictions    int
+	clientWrites int
+	deletedAt    map[Key]int // the serial number of each key's last deletion by a client or by expiry
+	hasHeld      map[heldValue]bool
+	clients      string // the reply to CLIENT LIST
 
-	version        string // the release of a node; empty means 0.10
-	lacksCounts    bool   // as a node does while a member does not respond
-	readsTouch     bool   // a read of a value ends the key's idle time
-	sharesIntegers bool   // all strings are one small integer, whose idle time only reads end
-	hasFieldTTLs   bool   // the field of every hash has a TTL
+	version      string // the release of a node; empty means 0.10
+	lacksCounts  bool   // as a node does while a member does not respond
+	hidesKeys    int    // SCAN omits this many keys of each page
+	isReplica    bool
+	hasFieldTTLs bool // the field of every hash has a TTL
 
-	// onCommand sees each command of the copy that names a key, before it runs. onScan sees each SCAN.
-	onCommand func(command string, k Key, isReplaced bool)
+	// onCommand sees each command of the copy that names a key, and onChange each change that it makes. onScan sees each SCAN.
+	onCommand func(command string, k Key)
+	onChange  func(k Key, old, now simValue)
 	onScan    func(shard *simShard, database int)
 
 	// onTime sees each TIME, and returns how long a slow command of another client delays it.
@@ -82,7 +92,7 @@ type simShard struct {
 	offset, parentOffset int
 	flushes, swaps       int
 	data                 simData
-	scripts              []string // their hashes
+	commands             int
 
 	saved       simData // an earlier state, which a snapshot or a lagging replica has
 	savedOffset int
@@ -91,7 +101,7 @@ type simShard struct {
 
 func (w *simWorld) newCluster(name string, shards int, isNode bool, roundTrip time.Duration) *simCluster {
 	c := &simCluster{simWorld: w, name: name, isNode: isNode, roundTrip: roundTrip,
-		deletedAt: map[Key]int{}, writtenAt: map[Key]time.Time{}}
+		deletedAt: map[Key]int{}, hasHeld: map[heldValue]bool{}}
 	for i := range shards {
 		c.firstSlots = append(c.firstSlots, i*16384/shards)
 		c.shards = append(c.shards, &simShard{simCluster: c, addr: c.newAddr(), replicaAddr: c.newAddr(), runID: w.next(),
@@ -137,6 +147,7 @@ func (s *simShard) put(k Key, v simValue) {
 		s.deletedAt[k] = s.next()
 	}
 	s.data[k] = v
+	s.hasHeld[heldValue{k, v.serial}] = true
 	if v.kind == "" {
 		delete(s.data, k)
 	}
@@ -151,18 +162,16 @@ func (c *simCluster) write(k Key, kind kind, ttl time.Duration) {
 		v.expiresMS = time.Now().Add(ttl).UnixMilli()
 	}
 	c.owner(k.Name).put(k, v)
-	c.writtenAt[k] = time.Now()
-	if kind == stringKind {
-		c.sets++
-	}
 	c.serial += 2
 	c.writes[k.Database]++
+	c.clientWrites++
 }
 
 // remove is a client's deletion.
 func (c *simCluster) remove(k Key) {
 	c.owner(k.Name).put(k, simValue{})
 	c.writes[k.Database]++
+	c.clientWrites++
 }
 
 // evict drops a key, which is no deletion by a client.
@@ -209,6 +218,7 @@ func (s *simShard) swap(a, b int) {
 			k.Database = a + b - k.Database
 		}
 		swapped[k] = v
+		s.hasHeld[heldValue{k, v.serial}] = true
 	}
 	s.data = swapped
 	s.swaps++
@@ -234,7 +244,7 @@ func (s *simShard) restart() {
 	s.offset, s.parentOffset, s.savedOffset = 0, 0, 0
 	s.flushes, s.swaps = 0, 0
 	s.data = maps.Clone(s.saved)
-	s.scripts = nil
+	s.commands = 0
 	s.changeGenerations()
 }
 
@@ -303,7 +313,7 @@ func (c *simCluster) dial(addr string) (net.Conn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	i := slices.IndexFunc(c.shards, func(s *simShard) bool { return s.addr == addr })
-	if i < 0 {
+	if i < 0 || c.isKilled {
 		return nil, errors.New("connection refused")
 	}
 
@@ -329,7 +339,7 @@ func (s *simSession) serve() {
 		s.mu.Lock()
 		s.expire()
 		var out resp.Writer
-		for s.sessions[s] {
+		for s.sessions[s] && !s.isKilled {
 			args, rest, err := resp.Parse(nil, input)
 			if err != nil || len(args) == 0 {
 				break
@@ -341,6 +351,14 @@ func (s *simSession) serve() {
 				words = append(words, string(a))
 			}
 			s.handle(&out, words)
+			s.commands++
+			if s.commandsUntilKill--; s.commandsUntilKill == 0 {
+				s.isKilled = true
+				s.kill()
+			}
+		}
+		if s.isKilled {
+			s.conn.Close()
 		}
 		s.send(out.Buf)
 		s.mu.Unlock()
@@ -359,19 +377,19 @@ func (s *simSession) handle(out *resp.Writer, words []string) {
 		out.OK()
 	case words[0] == "EXEC":
 		out.Array(len(s.queued))
-		for i, queued := range s.queued {
-			s.execute(out, queued, i+1 < len(s.queued) && s.queued[i+1][0] == "HSET")
+		for _, queued := range s.queued {
+			s.execute(out, queued)
 		}
 		s.queued = nil
 	case s.queued != nil:
 		s.queued = append(s.queued, words)
 		out.Status("QUEUED")
 	default:
-		s.execute(out, words, false)
+		s.execute(out, words)
 	}
 }
 
-func (s *simSession) execute(out *resp.Writer, words []string, isReplaced bool) {
+func (s *simSession) execute(out *resp.Writer, words []string) {
 	switch command := strings.Join(words[:min(2, len(words))], " "); {
 	case command == "PING" && s.isSubscribed:
 		out.Value(resp.List{"pong", ""})
@@ -387,13 +405,7 @@ func (s *simSession) execute(out *resp.Writer, words []string, isReplaced bool) 
 	case command == "INFO":
 		out.Value(s.info())
 	case command == "SCRIPT LOAD":
-		s.scripts = append(s.scripts, fmt.Sprintf("%x", sha1.Sum([]byte(words[2]))))
-		out.Value(s.scripts[len(s.scripts)-1])
-	case command == "SCRIPT EXISTS":
-		out.Array(len(words) - 2)
-		for _, hash := range words[2:] {
-			out.Flag(slices.Contains(s.scripts, hash))
-		}
+		out.Value("name")
 	case words[0] == "EVAL":
 		s.writes[s.database]++
 		out.Null()
@@ -408,38 +420,53 @@ func (s *simSession) execute(out *resp.Writer, words []string, isReplaced bool) 
 	case words[0] == "SUBSCRIBE":
 		s.isSubscribed = !s.isNode
 		out.Value(resp.List{"subscribe", words[1], 1})
+	case words[0] == "SELECT" && parseInt(words[1]) >= int64(record.RedisDatabases):
+		out.Error("ERR DB index is out of range")
+	case words[0] == "DBSIZE":
+		out.Value(s.sizes()[s.database])
 	case words[0] == "SELECT":
 		s.database = int(parseInt(words[1]))
 		out.OK()
 	case words[0] == "SCAN":
-		out.Value(s.scan(words[1], words[3], int(parseInt(words[5]))))
-	case command == "OBJECT IDLETIME":
-		out.Int(time.Now().Unix() - s.writtenAt[s.object(Key{s.database, words[2]})].Unix())
-	case command == "OBJECT REFCOUNT" && s.object(Key{s.database, words[2]}) == sharedInteger:
-		out.Int(math.MaxInt32)
-	case command == "OBJECT REFCOUNT":
-		out.Int(1)
+		out.Value(s.scan(words[1], int(parseInt(words[3]))))
 	case words[0] == "MEMORY":
 		out.Value(100)
-	case s.owner(words[1]) != s.simShard:
-		out.Error(resp.Error("MOVED 0 " + s.owner(words[1]).addr))
 	default:
 		k := Key{s.database, words[1]}
-		if s.onCommand != nil {
-			s.onCommand(words[0], k, isReplaced)
+		if words[0] == "EVALSHA" {
+			k.Name = words[3]
 		}
+		if s.owner(k.Name) != s.simShard {
+			out.Error(resp.Error("MOVED 0 " + s.owner(k.Name).addr))
+			return
+		}
+		if s.onCommand != nil {
+			s.onCommand(words[0], k)
+		}
+
+		old := s.data[k]
 		s.executeOnKey(out, k, words)
+		if now := s.data[k]; now != old && s.onChange != nil {
+			s.onChange(k, old, now)
+		}
 	}
 }
 
-var sharedInteger = Key{Database: -1}
-
-// object returns the key under which writtenAt has the idle time of k.
-func (s *simShard) object(k Key) Key {
-	if s.sharesIntegers && s.data[k].kind == stringKind {
-		return sharedInteger
+// runScript imitates writeScript.
+func (s *simSession) runScript(out *resp.Writer, k Key, args []string) {
+	v, rest := s.data[k], args[3+parseInt(args[2]):]
+	isSame := v.kind == "" && args[0] == "none" ||
+		args[0] == string(v.kind) && parseInt(args[1]) == cmp.Or(v.expiresMS, -1) && parseInt(args[2+parseInt(args[2])]) == int64(v.serial)
+	if !isSame {
+		out.Null()
+		return
 	}
-	return k
+	for len(rest) > 0 {
+		end := 1 + parseInt(rest[0])
+		s.executeOnKey(&resp.Writer{}, k, rest[1:end])
+		rest = rest[end:]
+	}
+	out.OK()
 }
 
 func (s *simSession) executeOnKey(out *resp.Writer, k Key, words []string) {
@@ -451,8 +478,14 @@ func (s *simSession) executeOnKey(out *resp.Writer, k Key, words []string) {
 	}
 
 	switch {
-	case needs != "" && s.readsTouch:
-		s.writtenAt[s.object(k)] = time.Now()
+	case words[0] == "EVALSHA":
+		s.runScript(out, k, words[4:])
+		return
+	case words[0] == "SET" && exists && slices.Contains(words, "NX"):
+		out.Null()
+		return
+	case words[0] == "SET" && slices.Contains(words, "PXAT"):
+		s.put(k, simValue{stringKind, int(parseInt(words[2])), parseInt(words[5])})
 	case words[0] == "SET":
 		s.put(k, simValue{kind: stringKind, serial: int(parseInt(words[2]))})
 	case words[0] == "HSET":
@@ -465,7 +498,10 @@ func (s *simSession) executeOnKey(out *resp.Writer, k Key, words []string) {
 	}
 
 	replies := map[string]any{"TYPE": string(v.kind), "GET": strconv.Itoa(v.serial), "HGETALL": resp.List{"f", strconv.Itoa(v.serial)},
-		"PEXPIRETIME": int(v.expiresMS), "HPTTL": resp.List{1000}}
+		"PEXPIRETIME": int(v.expiresMS), "HPTTL": resp.List{-1}}
+	if s.hasFieldTTLs {
+		replies["HPTTL"] = resp.List{1000}
+	}
 	if !exists {
 		replies = map[string]any{"TYPE": "none", "GET": resp.List{}, "HGETALL": resp.List{}, "PEXPIRETIME": -2}
 	} else if v.expiresMS == 0 {
@@ -479,8 +515,8 @@ func (s *simSession) executeOnKey(out *resp.Writer, k Key, words []string) {
 }
 
 // scan uses the last name of a page as its cursor.
-func (s *simSession) scan(cursor, pattern string, count int) resp.List {
-	if s.onScan != nil {
+func (s *simSession) scan(cursor string, count int) resp.List {
+	if s.onScan != nil && count > 1 { // the search for databases asks for one key
 		s.onScan(s.simShard, s.database)
 	}
 
@@ -498,10 +534,8 @@ func (s *simSession) scan(cursor, pattern string, count int) resp.List {
 		next = names[count-1]
 	}
 	page := resp.List{}
-	for _, name := range names {
-		if noderedis.Match([]byte(pattern), []byte(name)) {
-			page = append(page, name)
-		}
+	for _, name := range names[min(s.hidesKeys, len(names)):] {
+		page = append(page, name)
 	}
 	return resp.List{next, page}
 }
@@ -521,16 +555,24 @@ func (c *simCluster) slots() (ranges resp.List) {
 	return ranges
 }
 
+func (s *simShard) sizes() map[int]int {
+	sizes := map[int]int{}
+	for k := range s.data {
+		sizes[k.Database]++
+	}
+	return sizes
+}
+
 func (s *simShard) info() string {
 	var b strings.Builder
-	keys := map[int]int{}
-	for k := range s.data {
-		keys[k.Database]++
-	}
-	for database, n := range keys {
+	b.WriteString("role:master\r\n# Keyspace\r\n")
+	for database, n := range s.sizes() {
 		fmt.Fprintf(&b, "db%d:keys=%d\r\n", database, n)
 	}
 
+	if s.isReplica {
+		b.WriteString("role:slave\r\nmaster_link_status:up\r\n")
+	}
 	if s.hasFieldTTLs {
 		b.WriteString("db0:keys=1,subexpiry=1\r\n")
 	}
@@ -538,21 +580,24 @@ func (s *simShard) info() string {
 	if s.isNode {
 		fmt.Fprintf(&b, "headroom_addr:%s\r\nprocess_id:%d\r\n", s.addr, s.runID)
 		fmt.Fprintf(&b, "headroom_version:%s\r\n", cmp.Or(s.version, "0.10.0"))
+		for database, generation := range s.generations {
+			fmt.Fprintf(&b, "headroom_generation_db%d:%s.%d\r\n", database, s.name, generation)
+		}
 		if s.lacksCounts {
 			return b.String()
 		}
 
 		fmt.Fprintf(&b, "headroom_evictions:%d\r\n", s.evictions)
-		for database, generation := range s.generations {
-			fmt.Fprintf(&b, "headroom_generation_db%d:%d\r\n", database, generation)
-			fmt.Fprintf(&b, "headroom_writes_db%d:%d\r\n", database, s.writes[database])
+		for database, writes := range s.writes {
+			fmt.Fprintf(&b, "headroom_writes_db%d:%d\r\n", database, writes)
 		}
 		return b.String()
 	}
 
 	fmt.Fprintf(&b, "run_id:%d\r\nmaster_replid:%d\r\nmaster_replid2:%d\r\n", s.runID, s.replID, s.parentReplID)
 	fmt.Fprintf(&b, "master_repl_offset:%d\r\nsecond_repl_offset:%d\r\n", s.offset, s.parentOffset)
-	fmt.Fprintf(&b, "evicted_keys:%d\r\ncmdstat_set:calls=%d\r\n", s.evictions, s.sets)
+	fmt.Fprintf(&b, "evicted_keys:%d\r\ntotal_commands_processed:%d\r\ncmdstat_info:calls=1\r\n", s.evictions, s.commands)
+	fmt.Fprintf(&b, "rdb_changes_since_last_save:%d\r\n", s.clientWrites)
 	fmt.Fprintf(&b, "cmdstat_flushdb:calls=%d\r\ncmdstat_swapdb:calls=%d\r\n", s.flushes, s.swaps)
 	return b.String()
 }

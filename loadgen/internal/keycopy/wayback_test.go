@@ -61,8 +61,8 @@ func TestGoingBackKeepsTheFirstKeyOfADatabase(t *testing.T) {
 		node.fill(0, 400) // takes two seconds, after the inspection of all databases
 		time.AfterFunc(time.Second, func() { w.locked(func() { old.write(Key{5, "job"}, hashKind, 0) }) })
 
-		if s := copyOnce(t, node, old, -1); s.InDoubt != 1 {
-			t.Errorf("got %d keys in doubt, want the job", s.InDoubt)
+		if s := copyOnce(t, node, old, -1); s.Found[Kept] != 1 {
+			t.Errorf("got %d keys kept, want the job", s.Found[Kept])
 		}
 	})
 }
@@ -79,53 +79,10 @@ func TestGoingBackTwiceKeepsADatabaseThatNeverMoved(t *testing.T) {
 			old.remove(Key{1, "queue"})
 			old.write(Key{1, "result"}, hashKind, 0)
 		})
-		if s := copyOnce(t, node, old, -1); s.InDoubt != 1 {
-			t.Errorf("got %d keys in doubt, want the result", s.InDoubt)
+		if s := copyOnce(t, node, old, -1); s.Found[Kept] != 1 {
+			t.Errorf("got %d keys kept, want the result", s.Found[Kept])
 		}
 	})
-}
-
-// Before Redis 7.2, the copy's own reads end the idle time of a key.
-func TestGoingBackDeletesOnAServerWithoutNoTouch(t *testing.T) {
-	simulate(t, func(t *testing.T, w *simWorld) {
-		old, node := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
-		old.readsTouch = true
-		old.fill(0, 5)
-		copyOnce(t, old, node, -1)
-
-		time.Sleep(time.Minute)
-		w.locked(func() { node.remove(Key{0, "a1"}) })
-		if s := copyOnce(t, node, old, -1); s.Deleted != 1 {
-			t.Errorf("got %d deletions, want 1", s.Deleted)
-		}
-	})
-}
-
-func TestGoingBackIgnoresTheIdleTimeOfSharedIntegers(t *testing.T) {
-	f := func(name string, meanwhile func(old *simCluster), want string) {
-		t.Run(name, func(t *testing.T) {
-			simulate(t, func(t *testing.T, w *simWorld) {
-				old, node := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
-				old.readsTouch, old.sharesIntegers = true, true
-				old.fill(0, 100)
-				copyOnce(t, old, node, 0)
-
-				time.Sleep(time.Minute)
-				w.locked(func() {
-					node.remove(Key{0, "a1"})
-					node.remove(Key{0, "a99"}) // on a later page of the scan
-					meanwhile(old)
-				})
-				s := copyOnce(t, node, old, 0)
-				if got := fmt.Sprintf("%d deleted, %d in doubt", s.Deleted, s.InDoubt); got != want {
-					t.Errorf("got %s, want %s", got, want)
-				}
-			})
-		})
-	}
-
-	f("no client has stayed", func(*simCluster) {}, "2 deleted, 0 in doubt")
-	f("a client creates a counter", func(old *simCluster) { old.write(Key{0, "a0 orders"}, stringKind, 0) }, "0 deleted, 3 in doubt")
 }
 
 func TestGoingBackFromNodesWithoutCountsDeletesNothing(t *testing.T) {
@@ -136,8 +93,8 @@ func TestGoingBackFromNodesWithoutCountsDeletesNothing(t *testing.T) {
 		copyOnce(t, old, node, 0)
 
 		w.locked(node.shards[0].loseThird)
-		if s := copyOnce(t, node, old, 0); s.InDoubt == 0 {
-			t.Error("no key is in doubt")
+		if s := copyOnce(t, node, old, 0); s.Found[Kept] == 0 {
+			t.Error("no key is kept")
 		}
 	})
 }
@@ -148,13 +105,13 @@ func TestGoingBackKeepsAHashWhoseFieldTTLsHaveEnded(t *testing.T) {
 		old.fill(0, 5)
 		old.write(Key{0, "tokens"}, hashKind, 0)
 		old.hasFieldTTLs = true
-		if s := copyOnce(t, old, node, 0); s.LeftBehind != 1 {
-			t.Fatalf("got %d keys left behind, want the hash", s.LeftBehind)
+		if s := copyOnce(t, old, node, 0); s.Found[LeftBehind] != 1 {
+			t.Fatalf("got %d keys left behind, want the hash", s.Found[LeftBehind])
 		}
 
 		w.locked(func() { old.hasFieldTTLs = false })
-		if s := copyOnce(t, node, old, 0); s.InDoubt != 1 {
-			t.Errorf("got %d keys in doubt, want the hash", s.InDoubt)
+		if s := copyOnce(t, node, old, 0); s.Found[NeverMoved] != 1 {
+			t.Errorf("got %d keys that never moved, want the hash", s.Found[NeverMoved])
 		}
 	})
 }
@@ -188,24 +145,6 @@ func TestGoingBackKeepsAKeyThatTheNodesEvictMeanwhile(t *testing.T) {
 			c.follow = false
 			if s, _, _ := c.run(t.Context()); s.Deleted > 0 {
 				t.Errorf("a key that was evicted after %v was deleted", after)
-			}
-		})
-	}
-}
-
-func TestGoingBackKeepsAKeyFromThreeSecondsAfterTheCopyOn(t *testing.T) {
-	for offset := time.Duration(0); offset < time.Second; offset += 100 * time.Millisecond {
-		simulate(t, func(t *testing.T, w *simWorld) {
-			old, node := w.newCluster("old", 1, false, time.Millisecond), w.newCluster("new", 1, true, time.Millisecond)
-			old.fill(0, 5)
-			time.Sleep(offset)
-			copyOnce(t, old, node, 0)
-
-			time.Sleep(2 * time.Second) // the simulated idle times have no rounding error of their own, which is the third second
-			w.locked(func() { old.write(Key{0, "job"}, hashKind, 0) })
-			time.Sleep(time.Minute)
-			if s := copyOnce(t, node, old, 0); s.InDoubt != 1 {
-				t.Errorf("at an offset of %v, %d keys are in doubt, want the job", offset, s.InDoubt)
 			}
 		})
 	}

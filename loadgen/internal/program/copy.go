@@ -5,6 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"os/user"
+	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +25,7 @@ import (
 const (
 	copyHelp = `Both sides must speak the Redis protocol. Strings and hashes of up to 1 MiB are copied whole, with their expiry times.
 Other keys are named and left behind. An address that ends in /N limits the copy to that database.
+A ledger remembers a fingerprint of each key, so that a repetition and the way back keep what has changed on their target.
 The exit code is 3 unless the copy is whole and up to date.`
 
 	// maxNamed keeps the check of an unrelated target from listing all keys. It also limits the list of clients.
@@ -41,8 +46,12 @@ func copyCommand(f *pflag.FlagSet) command.RunFunc {
 	var rate units.Rate
 	f.BoolVar(&cfg.Follow, "follow", false, "keep copying changes; Ctrl-C copies the last ones and exits")
 	f.BoolVar(&cfg.CheckOnly, "check", false, "only compare all keys, and write nothing")
-	f.BoolVar(&cfg.Overwrite, "overwrite", false, "replace the target's keys, and delete those that the source lacks")
-	f.StringVar(&cfg.Pattern, "match", keycopy.AllKeys, "read, write and delete only the keys that match this `PATTERN`, as in SCAN")
+	f.BoolVar(&cfg.Overwrite, "overwrite", false, "accept a target with data, and replace or delete the keys that have changed only on the source")
+	f.StringArrayVar(&cfg.Patterns, "match", nil, "read, write and delete only the keys that match this `PATTERN`, as in SCAN; repeatable")
+	f.StringVar(&cfg.Ledger, "ledger", "", "keep the ledger in this `FILE` (default ~/.local/state/headroom/copy.ledger)")
+	command.Var(f, &cfg.Watch, "watch", "10s", "how long a client that may be connected to the source must have been idle at the end",
+		command.RangeParser(units.ParseDuration, 0, time.Hour))
+	f.BoolVar(&cfg.IgnoreCapacity, "ignore-capacity", false, "continue even if the target is full, or either side evicts keys")
 	command.Var(f, &rate, "rate", "20k/s", "limit on the keys scanned; each 4 KiB counts as another key", units.ParseRate)
 	insecure := f.Bool("insecure", false, "do not verify the certificates of either side")
 
@@ -54,7 +63,7 @@ func copyCommand(f *pflag.FlagSet) command.RunFunc {
 		if cfg.CheckOnly && (cfg.Follow || cfg.Overwrite) {
 			return command.Usagef("--check writes nothing, so it excludes --follow and --overwrite")
 		}
-		if cfg.Pattern == "" {
+		if slices.Contains(cfg.Patterns, "") {
 			return command.Usagef("--match needs a pattern, such as 'session:*'")
 		}
 		if cfg.Source, err = parseCopySide(c.Args[0], sourceLogin, *insecure); err != nil {
@@ -63,8 +72,11 @@ func copyCommand(f *pflag.FlagSet) command.RunFunc {
 		if cfg.Target, err = parseCopySide(c.Args[1], targetLogin, *insecure); err != nil {
 			return err
 		}
+		if cfg.Ledger, err = ledgerPath(cfg.Ledger); err != nil {
+			return err
+		}
 
-		p := &copyPrinter{out: c.Out, progress: newProgressPrinter(c.Err), checkOnly: cfg.CheckOnly, isFinishing: !cfg.Follow}
+		p := &copyPrinter{out: c.Out, ledger: cfg.Ledger, progress: newProgressPrinter(c.Err), checkOnly: cfg.CheckOnly, isFinishing: !cfg.Follow}
 		cfg.Observer = p
 		cfg.KeysPerSec = float64(rate)
 		status, err := keycopy.Run(ctx, cfg)
@@ -82,6 +94,25 @@ func copyCommand(f *pflag.FlagSet) command.RunFunc {
 		p.printSummary(status)
 		return copyVerdict(status)
 	}
+}
+
+// ledgerPath returns the given path, or the default in the user's directory for state.
+func ledgerPath(given string) (string, error) {
+	if given != "" {
+		return given, nil
+	}
+	dir := os.Getenv("XDG_STATE_HOME")
+	if !filepath.IsAbs(dir) {
+		home, _ := os.UserHomeDir()
+		if u, err := user.Current(); home == "" && err == nil {
+			home = u.HomeDir
+		}
+		if home == "" {
+			return "", command.Usagef("the ledger has no place without a home directory; name a file with --ledger")
+		}
+		dir = filepath.Join(home, ".local", "state")
+	}
+	return filepath.Join(dir, "headroom", "copy.ledger"), nil
 }
 
 func parseCopySide(server string, flags *login.Flags, insecure bool) (*target.Spec, error) {
@@ -104,22 +135,28 @@ func copyVerdict(s keycopy.Status) error {
 	case s.Evicted > 0:
 		return command.TargetMissedf("the target has evicted at least %s; it needs more space for a complete copy",
 			display.Plural(s.Evicted, "key"))
-	case s.Differing > 0:
+	case s.Found[keycopy.Differs] > 0:
 		return command.TargetMissedf("the sides differ in %s; stop the application or use --follow, and copy with --overwrite",
-			display.Plural(s.Differing, "key"))
-	case s.InDoubt > 0:
-		return command.TargetMissedf("the target keeps %s that the source lacks; delete those that are outdated, "+
-			"or limit the copy to the database and the --match of the keys that move", display.Plural(s.InDoubt, "key"))
-	case s.LeftBehind > 0:
-		return command.TargetMissedf("the copy is complete except for %s left behind", display.Plural(s.LeftBehind, "key"))
+			display.Plural(s.Found[keycopy.Differs], "key"))
+	case s.Unproven != "":
+		return command.TargetMissedf("the copy may be incomplete: %s", s.Unproven)
+	case s.Found[keycopy.Kept] > 0:
+		return command.TargetMissedf("the target keeps its own version of %s; make them the same on both sides, "+
+			"or limit the copy to the keys that move. With a new --ledger, --overwrite replaces them", display.Plural(s.Found[keycopy.Kept], "key"))
+	case s.Found[keycopy.LeftBehind] > 0:
+		return command.TargetMissedf("the copy is complete except for %s left behind", display.Plural(s.Found[keycopy.LeftBehind], "key"))
 	}
 	return nil
 }
+
+var findingLabels = map[keycopy.Finding]string{keycopy.LeftBehind: "left behind", keycopy.Differs: "differs",
+	keycopy.Kept: "kept on the target", keycopy.NeverMoved: "kept on the target"}
 
 // copyPrinter implements keycopy.Observer.
 type copyPrinter struct {
 	out       io.Writer
 	progress  *progressPrinter
+	ledger    string
 	checkOnly bool
 
 	progressAt  time.Time // when the last line of progress was printed
@@ -140,7 +177,11 @@ func (p *copyPrinter) Found(f keycopy.Finding, k keycopy.Key, reason string) {
 			return
 		}
 	}
-	p.printf("%s: %v: %s", f, k, display.Printable(reason))
+	p.printf("%s: %v: %s", findingLabels[f], k, display.Printable(reason))
+}
+
+func (p *copyPrinter) Replacing(database int) {
+	p.printf("Database %d: %s has no earlier copy, so keys that differ are replaced, and none is deleted.", database, p.ledger)
 }
 
 func (p *copyPrinter) Repeating(reason string) {
@@ -193,5 +234,5 @@ func (p *copyPrinter) printSummary(s keycopy.Status) {
 		p.printf("Copy: %s written, %s deleted.", display.Count(s.Written), display.Count(s.Deleted))
 	}
 	p.printf("Check: %s equal, %s expired or changed meanwhile, %s left behind, %s differing.",
-		display.Count(s.Equal), display.Count(s.Expired+s.Changed), display.Count(s.LeftBehind), display.Count(s.Differing))
+		display.Count(s.Equal), display.Count(s.Transient), display.Count(s.Found[keycopy.LeftBehind]), display.Count(s.Found[keycopy.Differs]))
 }

@@ -1,22 +1,25 @@
 package program
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"headroom/hack/testmark"
-	"headroom/loadgen/redisinfo"
+	"headroom/loadgen/serverinfo"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/redis"
 	node "headroom/node/server"
@@ -106,7 +109,20 @@ type copyRun struct {
 	code      int
 }
 
+// ledgers has the path of each test's ledger.
+var ledgers sync.Map
+
+func ledgerOf(t *testing.T) string {
+	path, _ := ledgers.LoadOrStore(t, filepath.Join(t.TempDir(), "state", "ledger"))
+	return path.(string)
+}
+
+// startCopy does not wait for clients that it cannot see, unless args has --watch.
 func startCopy(t *testing.T, args ...string) *copyRun {
+	args = append(args, "--ledger", ledgerOf(t))
+	if !slices.Contains(args, "--watch") {
+		args = append(args, "--watch", "0s")
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
 	r := &copyRun{t: t, outPath: tempFile(t, ""), interrupt: cancel}
 	out, err := os.Create(r.outPath)
@@ -163,7 +179,7 @@ func TestCopyMovesWholeKeysAndNamesTheOthers(t *testing.T) {
 	old.repeat(60000, "hset wide # 1")
 	old.send("set \xff\r\n{a} \x00secret ex 9999", "set  ", "setrange fits 1000000 x", "rpush queue secret", "setrange report 20000000 x",
 		"setrange almost 1048560 x", "select 3", "hset cart a secret b ", "expire cart 9999", "select 17", "set far secret")
-	changes := func() string { return redisinfo.Parse(old.cli("info"))["rdb_changes_since_last_save"] }
+	changes := func() string { return serverinfo.ParseRedis(old.cli("info"))["rdb_changes_since_last_save"] }
 	before := changes()
 
 	startCopy(t, old.url(), to.url()).want(command.ExitTargetMissed, "5 equal", "5 left behind, 0 differing",
@@ -179,10 +195,8 @@ func TestCopyMovesWholeKeysAndNamesTheOthers(t *testing.T) {
 
 	// The way back keeps what was left behind.
 	to.send("del wide", "select 3", "hdel cart a", "set new secret")
-	startCopy(t, to.url(), old.url(), "--overwrite").want(command.ExitTargetMissed, "2 written, 0 deleted", "keeps 1 key",
-		`kept on the target: "wide" in database 0: it may belong`)
-	startCopy(t, to.url()+"/0", old.url(), "--overwrite").want(command.ExitOK, "1 deleted", `kept on the target: "queue"`,
-		`kept on the target: "almost"`)
+	startCopy(t, to.url(), old.url(), "--overwrite").want(command.ExitOK, "2 written, 1 deleted", `kept on the target: "queue"`,
+		`kept on the target: "almost" in database 0: an earlier copy left it behind`)
 	if got := old.send("del prices queue report almost", "select 17", "get far"); got[0].Text != "4" || got[2].Text != "secret" {
 		t.Errorf("the way back deleted keys that were left behind: %v", got)
 	}
@@ -209,13 +223,13 @@ func TestCopyNoticesAnotherCopyIntoItsScope(t *testing.T) {
 	t.Parallel()
 	shop, blog, to := startValkey(t), startValkey(t), startRedisNode(t, false)
 	shop.send("select 3", "set cart secret")
-	blog.send("select 3", "set post secret")
+	blog.send("select 3", "set cart other")
 
 	run := startCopy(t, shop.url(), to.url(), "--follow")
 	run.awaitCaughtUp()
-	startCopy(t, blog.url(), to.url(), "--overwrite").want(command.ExitOK, "1 written, 1 deleted")
+	startCopy(t, blog.url(), to.url(), "--overwrite").want(command.ExitOK, "1 written, 0 deleted")
 	run.interrupt()
-	run.want(command.ExitTargetMissed, `differs: "cart" in database 3: it is missing`)
+	run.want(command.ExitTargetMissed, `"cart" in database 3: it was changed or deleted only there`)
 }
 
 func TestCopyNoticesWhatTheTargetLosesBeforeTheSwitch(t *testing.T) {
@@ -232,7 +246,7 @@ func TestCopyNoticesWhatTheTargetLosesBeforeTheSwitch(t *testing.T) {
 
 		to.send("del a")
 		run.interrupt()
-		run.want(command.ExitTargetMissed, `differs: "a" in database 0: it is missing`)
+		run.want(command.ExitTargetMissed, `"a" in database 0: it was changed or deleted only there`)
 		to.send("set a secret")
 		wantSameContents(t, old, to)
 	}
@@ -246,24 +260,165 @@ func TestGoingBackDeletesOnlyWhatAClientDeleted(t *testing.T) {
 		startCopy(t, old.url(), to.url(), "--match", "cart:*").want(command.ExitOK)
 
 		to.send("del cart:1")
-		startCopy(t, to.url(), old.url(), "--overwrite").want(command.ExitTargetMissed, " 0 deleted", `kept on the target: "job:1"`)
-		startCopy(t, to.url(), old.url(), "--overwrite", "--match", "cart:*").want(command.ExitOK, " 1 deleted")
+		startCopy(t, to.url(), old.url(), "--overwrite").want(command.ExitTargetMissed, " 1 deleted", `kept on the target: "job:1"`)
+		startCopy(t, to.url(), old.url(), "--overwrite", "--match", "cart:*").want(command.ExitOK, " 0 deleted")
 
 		to.send("flushdb", "set cart:2 secret")
 		startCopy(t, to.url(), old.url(), "--overwrite", "--match", "cart:*").want(command.ExitTargetMissed, " 0 deleted", `"cart:3"`)
 	}
 }
 
-func TestGoingBackKeepsAKeyThatNeverMoved(t *testing.T) {
+func TestGoingBackKeepsNewerWritesOnTheOldServer(t *testing.T) {
 	t.Parallel()
-	for _, old := range []*server{startValkey(t), startValkey(t, "maxmemory-policy allkeys-lfu"), startRedisNode(t, false)} {
+	for _, old := range []*server{startValkey(t), startRedisNode(t, false)} {
 		to := startRedisNode(t, false)
-		old.send("set cart secret")
-		startCopy(t, old.url(), to.url()).want(command.ExitOK)
+		old.send("set session old", "set invoice 100000", "set both secret", "set ttl secret", "hset order state open")
+		startCopy(t, old.url()+"/0", to.url()+"/0").want(command.ExitOK)
 
-		time.Sleep(3 * time.Second) // idle times have a resolution of a second
-		old.send("set late secret")
-		startCopy(t, to.url(), old.url(), "--overwrite").want(command.ExitTargetMissed, " 0 deleted", `kept on the target: "late"`)
+		to.send("set session new", "set both node", "expire ttl 9999")
+		old.send("incrby invoice 57", "hset order state paid", "set both job", "set late job")
+		startCopy(t, to.url(), "redis://localhost:"+old.port, "--overwrite").want(command.ExitTargetMissed, "2 written, 0 deleted",
+			"own version of 4 keys", `"both" in database 0: it has changed on both sides`)
+
+		got := strings.Fields(old.cli("mget", "session", "invoice", "both", "late") + " " + old.cli("hget", "order", "state"))
+		if diff := cmp.Diff([]string{"new", "100057", "job", "job", "paid"}, got); diff != "" {
+			t.Error(diff)
+		}
+	}
+
+	file, err := os.ReadFile(ledgerOf(t))
+	if err != nil || bytes.Contains(file, []byte("secret")) || bytes.Contains(file, []byte("session")) {
+		t.Errorf("the ledger has a value or the name of a key, or is unreadable: %v", err)
+	}
+	if info, _ := os.Stat(ledgerOf(t)); info.Mode().Perm() != 0o600 {
+		t.Errorf("the ledger has the mode %v", info.Mode())
+	}
+}
+
+func TestAWriteOfACopyIsConditional(t *testing.T) {
+	t.Parallel()
+	for _, to := range []*server{startValkey(t), startRedisNode(t, false)} {
+		old := startValkey(t)
+		old.send("mset text 1 ttl 1 free 1", "hset field a 1", "hset added a 1")
+
+		// These writes arrive after the copy has read the target.
+		var once sync.Once
+		var isArmed atomic.Bool
+		relay := startRelay(t, to.addr(), func(request []byte) []byte {
+			if isArmed.Load() && bytes.Contains(request, []byte("LOAD")) {
+				once.Do(func() { to.send("set text 3", "set created 3", "expire ttl 9999", "hset field a 3", "hset added b 3") })
+			}
+			return request
+		})
+		startCopy(t, old.url(), relay).want(command.ExitOK)
+
+		old.send("mset text 2 ttl 2 free 2 created 2", "hset field a 2", "hset added a 2")
+		isArmed.Store(true)
+		startCopy(t, old.url(), relay, "--overwrite").want(command.ExitTargetMissed, "1 written", "own version of 5 keys")
+	}
+}
+
+// startRelay forwards connections to addr, and passes the data of both directions through edit.
+func startRelay(t *testing.T, addr string, edit func([]byte) []byte) (url string) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+
+	forward := func(to, from net.Conn) {
+		defer to.Close()
+		buf := make([]byte, 1<<20)
+		for n, err := from.Read(buf); err == nil; n, err = from.Read(buf) {
+			_, _ = to.Write(edit(buf[:n])) // the opposite direction notices a closed connection
+		}
+	}
+	go func() {
+		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
+			if server, err := net.Dial("tcp", addr); err == nil {
+				go forward(server, client)
+				go forward(client, server)
+			}
+		}
+	}()
+	return "redis://" + l.Addr().String()
+}
+
+func TestCopyFindsAllKeysInItsScope(t *testing.T) {
+	t.Parallel()
+	old, to := startValkey(t, "databases 40"), startValkey(t, "databases 40")
+	old.send("mset a:1 1 b:1 1 c:1 1", "select 39", "set a:2 1")
+
+	hidesDatabases := startRelay(t, old.addr(), func(b []byte) []byte { return bytes.ReplaceAll(b, []byte("\ndb"), []byte("\nxx")) })
+	startCopy(t, hidesDatabases, to.url(), "--match", "a:*", "--match", "b:*").want(command.ExitOK, "3 written")
+
+	old.send("acl setuser limited on >secret ~* &* +@all -select")
+	startCopy(t, "redis://limited:secret@"+old.addr(), to.url()).want(command.ExitFailed, "keys in database 39")
+}
+
+func TestCopyNeedsAReplicaThatHearsFromItsPrimary(t *testing.T) {
+	t.Parallel()
+	primary, to := startValkey(t, "repl-ping-replica-period 1"), startValkey(t)
+	replica := startValkey(t, "replicaof 127.0.0.1 "+primary.port)
+	primary.send("set a 1")
+	await(t, "the replica", func() bool { return replica.keys() == 1 })
+	startCopy(t, replica.url(), to.url()).want(command.ExitOK, "1 written")
+
+	primary.send("acl setuser default -psync -sync", "client kill type replica", "set b 1")
+	await(t, "the link to break", func() bool { return strings.Contains(replica.cli("info"), "master_link_status:down") })
+	startCopy(t, replica.url(), to.url()).want(command.ExitFailed, "it is a replica")
+}
+
+func TestCopyWaitsForAWriterThatItCannotSee(t *testing.T) {
+	t.Parallel()
+	old, to := startValkey(t, `rename-command CLIENT ""`), startValkey(t)
+	old.send("set orders 1")
+
+	run := startCopy(t, old.url(), to.url(), "--watch", "4s")
+	await(t, "the quiet period", func() bool { return strings.Contains(run.output(), "Watching") })
+	old.send("incr orders")
+	run.want(command.ExitTargetMissed, `differs: "orders"`)
+}
+
+func TestCopyFromAndBackToKvrocks(t *testing.T) {
+	testmark.Slow(t)
+	t.Parallel()
+	old, to := &server{t: t, product: "valkey", host: "127.0.0.1", port: freePort(t)}, startRedisNode(t, false)
+	old.start("kvrocks", "-c", tempFile(t, fmt.Sprintf("bind 127.0.0.1\nport %s\ndir %s\n", old.port, t.TempDir())))
+	old.send("mset a secret b secret", "hset c f secret")
+
+	startCopy(t, old.url()+"/3", to.url()).want(command.ExitFailed, "ignores SELECT")
+	startCopy(t, old.url(), to.url()).want(command.ExitOK, "Copy: 3 written")
+	to.send("del a", "hset c f new")
+	startCopy(t, to.url(), old.url(), "--overwrite").want(command.ExitOK, "1 written, 1 deleted")
+}
+
+func TestCopyEvictsNoKeysOfOtherApplications(t *testing.T) {
+	t.Parallel()
+	old, to := startValkey(t), startValkey(t, "maxmemory 8mb", "maxmemory-policy allkeys-lru")
+	old.repeat(3000, "setrange page:# 4000 x")
+	to.repeat(2000, "set session:# secret")
+
+	startCopy(t, old.url(), to.url(), "--match", "page:*").want(command.ExitFailed, "is about to evict records")
+	if stats := to.cli("info", "stats"); !strings.Contains(stats, "evicted_keys:0") {
+		t.Errorf("the target has evicted keys:\n%s", stats)
+	}
+}
+
+func TestCopyStopsWhenAFullSourceEvicts(t *testing.T) {
+	t.Parallel()
+	old, to := startValkey(t, "maxmemory 8mb", "maxmemory-policy allkeys-lru"), startValkey(t)
+	old.repeat(3000, "setrange page:# 4000 x")
+	before := old.keys()
+
+	// Even a new connection may cause an eviction, so the copy may or may not have to stop.
+	run := startCopy(t, old.url(), to.url())
+	run.done.Wait()
+	if run.code != command.ExitOK {
+		run.want(command.ExitFailed, "the source: stopped")
+	}
+	if after := old.keys(); after < before*95/100 {
+		t.Errorf("the source has %d of its %d keys", after, before)
 	}
 }
 
@@ -276,12 +431,7 @@ func TestCopyBetweenNodes(t *testing.T) {
 	startCopy(t, from.url()+"/0", from.url()+"/1").want(command.ExitFailed, "the same server")
 	startCopy(t, from.url(), from.url(), "--check").want(command.ExitFailed, "the same server")
 
-	scriptLoads := func() string { return redisinfo.Parse(to.cli("info", "commandstats"))["cmdstat_script"] }
-	before := scriptLoads()
 	startCopy(t, from.url(), to.url(), "--check").want(command.ExitOK, "1 equal")
-	if after := scriptLoads(); before == "" || after != before {
-		t.Errorf("the check has changed the target's calls of SCRIPT from %q to %q", before, after)
-	}
 }
 
 func TestCopyLeavesHashesWithFieldTTLsBehind(t *testing.T) {
@@ -314,7 +464,10 @@ func TestTheCheckOfACopyTellsExpiryFromLoss(t *testing.T) {
 	to.send("del lost", "set value secret2", "expire ttl 9999", "hdel hash b", "select 3", "set extra secret")
 	startCopy(t, old.url(), to.url(), "--check").want(command.ExitTargetMissed, " 5 differing", `"lost" in database 0: it is missing`,
 		`"value" in database 0: the values`, `"ttl" in database 0: the expiry`, `"hash"`, `"extra" in database 3: it is only on`)
-	startCopy(t, old.url(), to.url(), "--overwrite").want(command.ExitOK, "4 written, 1 deleted")
+	startCopy(t, old.url(), to.url(), "--overwrite").want(command.ExitTargetMissed, "0 written, 0 deleted", "own version of 5 keys")
+
+	os.Remove(ledgerOf(t))
+	startCopy(t, old.url(), to.url(), "--overwrite").want(command.ExitTargetMissed, "4 written, 0 deleted", "own version of 1 key")
 }
 
 func TestCopyFollowsAnyHistory(t *testing.T) {
@@ -353,15 +506,13 @@ func TestCopyFollowsAnyHistory(t *testing.T) {
 	})
 }
 
-func TestCopyFollowsKeysThatExpireGrowOrChangeTheirType(t *testing.T) {
+func TestCopyFollowsKeysThatGetATTLGrowOrChangeTheirType(t *testing.T) {
 	t.Parallel()
 	old, to := startValkey(t), startRedisNode(t, false)
 	old.send("mset session secret grows 1 almost 1 retyped 1", "hset cart book 1 lamp 2", "hset shrinks a 1 b "+strings.Repeat("x", 2<<20))
 	run := startCopy(t, old.url(), to.url(), "--follow")
 	run.awaitCaughtUp()
 
-	// The target expires two keys before their extensions arrive.
-	to.send("pexpireat session 1", "pexpireat cart 1")
 	old.send("expire session 1800", "hset cart pen 3", "expire cart 1800", "hdel shrinks b",
 		"setrange grows 2000000 x", "setrange almost 1048560 x", "del retyped", "sadd retyped 1", "select 3", "set first 1")
 	run.interrupt()
@@ -386,7 +537,7 @@ func TestCopyReportsAClientThatStillWrites(t *testing.T) {
 		}
 	}
 
-	run := startCopy(t, old.url(), to.url(), "--follow")
+	run := startCopy(t, old.url(), to.url(), "--follow", "--watch", "10s")
 	run.awaitCaughtUp()
 	work()
 	run.interrupt()
@@ -437,13 +588,13 @@ func TestCopyRefusesWhatWouldLoseData(t *testing.T) {
 	t.Parallel()
 	old, to := startValkey(t), startValkey(t)
 	to.send("select 3", "set theirs secret")
-	startCopy(t, old.url(), to.url(), "--overwrite").want(command.ExitFailed, "the source is empty")
+	startCopy(t, old.url(), to.url(), "--overwrite").want(command.ExitTargetMissed, " 0 deleted")
 
 	old.send("set ours secret", "acl setuser limited on >secret ~* +@all -client|tracking")
 	startCopy(t, old.url(), to.url()).want(command.ExitFailed, `other data, such as "theirs" in database 3`)
 	startCopy(t, old.url(), "localhost:"+old.port, "--overwrite").want(command.ExitFailed, "the same server")
 	startCopy(t, old.url()+"/0", old.url()+"/1", "--overwrite").want(command.ExitFailed, "the same server")
-	startCopy(t, old.url()+"/3", to.url(), "--overwrite").want(command.ExitFailed, "the source is empty")
+	startCopy(t, old.url()+"/3", to.url(), "--overwrite").want(command.ExitTargetMissed, " 0 deleted")
 	startCopy(t, old.url()+"/99", to.url(), "--overwrite").want(command.ExitFailed, "the source: ", "database 99")
 	startCopy(t, old.url(), to.url(), "--overwrite", "--match", "").want(command.ExitUsage, "--match")
 	startCopy(t, old.url(), to.url(), "--overwrite", "--check").want(command.ExitUsage)
@@ -468,9 +619,10 @@ func TestCopyResumesAndReportsAFullTarget(t *testing.T) {
 		t.Errorf("%d keys in %v exceed the rate", n, took)
 	}
 
-	startCopy(t, old.url(), to.url()).want(command.ExitFailed, "the target: redis: OOM")
+	startCopy(t, old.url(), to.url()).want(command.ExitFailed, "is about to stop accepting writes")
+	startCopy(t, old.url(), to.url(), "--ignore-capacity").want(command.ExitFailed, "the target: redis: OOM")
 	to.send("config set maxmemory-policy allkeys-lru")
-	startCopy(t, old.url(), to.url()).want(command.ExitTargetMissed, "has evicted")
+	startCopy(t, old.url(), to.url(), "--ignore-capacity").want(command.ExitTargetMissed, "has evicted")
 	to.send("config set maxmemory 0")
 	startCopy(t, old.url(), to.url()).want(command.ExitOK, "500 equal")
 }
