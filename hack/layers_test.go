@@ -27,7 +27,7 @@ var layers = []struct{ name, patterns string }{
 	{"the status of a node", `node/status`},
 	{"storage", `node/storage`},
 	{"protocol cores", `node/client/route node/lineage node/partition node/internal/protocol/...`}, // see purity_test.go
-	{"result files", `loadgen/devicefile loadgen/fio loadgen/hlog loadgen/outage loadgen/redisinfo loadgen/result loadgen/runstats
+	{"result files", `loadgen/devicefile loadgen/fio loadgen/hlog loadgen/outage loadgen/result loadgen/runstats
 		loadgen/serverinfo loadgen/summary reports/sample`},
 	{"the inputs and results of a plan", `planner/catalog planner/examples planner/fact planner/model planner/planfile planner/requirements`},
 	{"planning", `planner/analysis planner/explain planner/plan planner/store/... planner/topology/... planner/verdict
