@@ -1,6 +1,7 @@
 package keycopy
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -16,7 +17,7 @@ const (
 
 	// A server whose clients have written within inUsePeriod has evictions of its own.
 	inUsePeriod = 10 * time.Second
-	// settleTime is long enough for the application of a cache to write.
+	// settleTime is long enough for the application of a cache to write, and for a node to update its usage.
 	settleTime = 2 * time.Second
 )
 
@@ -88,10 +89,15 @@ func (c *copier) writeWithinCapacity(batch []*pair) error {
 
 	for shard, bytes := range needed {
 		limit, unknown := redis.MemoryLimit(shard.Addr, shard.Info)
-		if c.IgnoreCapacity || unknown != "" || bytes <= 0 || limit.Used+bytes <= limit.Max {
+		if c.IgnoreCapacity || unknown != "" || bytes <= 0 || limit.Used+c.target.unmeasuredBytes+bytes <= limit.Max {
 			continue
 		}
-		if len(batch) == 1 {
+		if c.target.unmeasuredBytes > 0 {
+			time.Sleep(settleTime)
+			c.target.unmeasuredBytes = 0
+			return c.measureAndWrite(batch)
+		}
+		if len(batch) == 1 || bytes <= limit.Reserve {
 			return c.target.blame(refuse("stopped: %s is about to %s, as %s; use --ignore-capacity to proceed anyway",
 				limit.Server, limit.Effect, limit.DescribeUse()))
 		}
@@ -100,12 +106,20 @@ func (c *copier) writeWithinCapacity(batch []*pair) error {
 		if err := c.writeWithinCapacity(batch[:len(batch)/2]); err != nil {
 			return err
 		}
-		if err := c.refresh(c.target); err != nil {
-			return err
-		}
-		return c.writeWithinCapacity(batch[len(batch)/2:])
+		return c.measureAndWrite(batch[len(batch)/2:])
+	}
+
+	if c.target.isNode() {
+		c.target.unmeasuredBytes += max(slices.Max(slices.Collect(maps.Values(needed))), 0)
 	}
 	return c.write(batch)
+}
+
+func (c *copier) measureAndWrite(batch []*pair) error {
+	if err := c.refresh(c.target); err != nil {
+		return err
+	}
+	return c.writeWithinCapacity(batch)
 }
 
 func (e *entry) storedBytes() int64 {

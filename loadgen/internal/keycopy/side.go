@@ -52,9 +52,10 @@ type side struct {
 	changed map[string]bool          // the names in the scope that have been reported, and not handled yet
 
 	// The state of each primary and the slot map, at the last call of copier.refresh.
-	shards      shards
-	knownSlots  *stream.SlotMap
-	lastWriteAt time.Time // when a refresh last found that a client had written
+	shards          shards
+	knownSlots      *stream.SlotMap
+	unmeasuredBytes int64     // the copy's writes that a node's usage may not include yet
+	lastWriteAt     time.Time // when a refresh last found that a client had written
 
 	namespace        string // the part of a Kvrocks that the login selects
 	mayHaveFieldTTLs bool   // some field of a hash may have a TTL of its own

@@ -87,8 +87,13 @@ func startValkey(t *testing.T, config ...string) *server {
 
 // startRedisNode starts a Headroom node that serves the Redis protocol.
 func startRedisNode(t *testing.T, isCluster bool) *server {
-	n, err := node.Start(t.Context(), node.Config{Node: 1, Listen: "127.0.0.1:0", RedisProtocol: "127.0.0.1:0",
-		RedisCluster: isCluster, DataDir: t.TempDir()})
+	return startRedisNodeWith(t, node.Config{RedisCluster: isCluster})
+}
+
+func startRedisNodeWith(t *testing.T, cfg node.Config) *server {
+	cfg.Node, cfg.DataDir = 1, t.TempDir()
+	cfg.Listen, cfg.RedisProtocol = "127.0.0.1:0", "127.0.0.1:0"
+	n, err := node.Start(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -395,13 +400,16 @@ func TestCopyFromAndBackToKvrocks(t *testing.T) {
 
 func TestCopyEvictsNoKeysOfOtherApplications(t *testing.T) {
 	t.Parallel()
-	old, to := startValkey(t), startValkey(t, "maxmemory 8mb", "maxmemory-policy allkeys-lru")
-	old.repeat(3000, "setrange page:# 4000 x")
-	to.repeat(2000, "set session:# secret")
+	old := startValkey(t)
+	old.repeat(8000, "setrange page:# 4000 x")
 
-	startCopy(t, old.url(), to.url(), "--match", "page:*").want(command.ExitFailed, "is about to evict records")
-	if stats := to.cli("info", "stats"); !strings.Contains(stats, "evicted_keys:0") {
-		t.Errorf("the target has evicted keys:\n%s", stats)
+	cache := node.Config{Namespaces: []node.NamespaceConfig{{Name: "cache", MemoryLimit: 32 << 20, EvictLRU: true}}}
+	for _, to := range []*server{startValkey(t, "maxmemory 8mb", "maxmemory-policy allkeys-lru"), startRedisNodeWith(t, cache)} {
+		to.repeat(2000, "set session:# secret")
+		startCopy(t, old.url(), to.url(), "--match", "page:*").want(command.ExitFailed, "is about to evict records")
+		if stats := to.cli("info", "stats"); !strings.Contains(stats, "evicted_keys:0") {
+			t.Errorf("the target has evicted keys:\n%s", stats)
+		}
 	}
 }
 

@@ -79,7 +79,10 @@ func MemoryLimit(addr string, info serverinfo.Table) (limit target.Limit, unknow
 
 	limit = target.Limit{Server: addr, Name: "maxmemory with policy " + info["maxmemory_policy"], Effect: target.Evicts,
 		Used: info.IntOrZero("used_memory") - info.IntOrZero("mem_not_counted_for_evict"), Max: info.IntOrZero("maxmemory")}
-	if limit.Max == 0 {
+	if threshold := info.IntOrZero("headroom_evict_memory"); threshold > 0 { // a node's maxmemory only stops writes
+		limit.Name = "evict-used"
+		limit.Max = threshold
+	} else if limit.Max == 0 {
 		limit.Name = "machine memory"
 		limit.Max = info.IntOrZero("total_system_memory")
 		limit.Effect = target.ExhaustsMemory

@@ -147,6 +147,7 @@ func (g *Gateway) infoSections() []infoSection {
 			"used_memory_rss", s.ResidentBytes,
 			"maxmemory", s.Fullest.LimitBytes,
 			"maxmemory_policy", g.evictionPolicy(&s),
+			"headroom_evict_memory", s.EvictMemoryBytes,
 			"headroom_fullest_resource", s.Fullest.Name,
 			"headroom_data_on_devices", s.OnDevices,
 		)},

@@ -86,6 +86,7 @@ type Stats struct {
 	Fullest            Resource                       // the resource that is closest to stopping writes
 	ResidentBytes      int64
 	Evicts             bool
+	EvictMemoryBytes   int64  // the used memory above which records are evicted; 0 if there is none
 	NodeAddr           string // the address for Headroom's own clients
 }
 

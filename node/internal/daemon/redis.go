@@ -134,12 +134,14 @@ func (r *redisNode) Stats() redis.Stats {
 		fullest.Capacity = min(fullest.Capacity, fullest.Used)
 	}
 
+	cfg := r.namespace.currentConfig()
 	s := redis.Stats{
-		NamespaceStats: (*gatewayNode)(r.node).NamespaceStats(r.nsIndex),
-		Fullest:        redis.Resource{Name: resourceName(fullest), UsedBytes: fullest.Used, LimitBytes: fullest.Capacity},
-		ResidentBytes:  residentBytes(),
-		Evicts:         r.namespace.currentConfig().EvictUsed != 0,
-		NodeAddr:       r.node.addr,
+		NamespaceStats:   (*gatewayNode)(r.node).NamespaceStats(r.nsIndex),
+		Fullest:          redis.Resource{Name: resourceName(fullest), UsedBytes: fullest.Used, LimitBytes: fullest.Capacity},
+		ResidentBytes:    residentBytes(),
+		Evicts:           cfg.EvictUsed != 0,
+		EvictMemoryBytes: int64(cfg.MemoryLimit) * int64(cfg.EvictUsed) / 100,
+		NodeAddr:         r.node.addr,
 	}
 	s.Keys, s.ExpiringKeys = r.namespace.RedisKeyspace()
 	return s
