@@ -21,12 +21,14 @@ type ObservedCluster struct {
 	Nodes       int     // the nodes that responded
 	Members     int     // the members of the smallest view that a node reports
 	Quiesced    int     // the responding nodes that are quiesced, and so take no partitions
-	Witnesses   int     // the responding nodes that are witnesses
+	Witnesses   int     // the responding nodes that are witnesses; unknown if StatusError is set
 	DeviceBytes float64 // the bytes of records on the devices of the fullest node
 	Namespaces  map[string]ObservedNamespace
 	Findings    []requirements.Finding // the problems that the nodes report
 	// MinDeviceSize is the smallest total size of one node's devices in bytes, or zero without devices.
 	MinDeviceSize float64
+	// StatusError is set if only metrics could be read. The findings are then unknown, and Records counts each replica.
+	StatusError error
 }
 
 // workingNodes returns the number of members that take partitions.
@@ -42,7 +44,7 @@ type ObservedNamespace struct {
 	UnavailablePartitions float64 // the number of unavailable partitions
 	MigratingPartitions   float64 // the number of partitions that remain to be migrated
 	RejectingNodes        int     // the nodes that reject its writes
-	// IsAP, IsBuffered and IsMemoryOnly report that a node runs the namespace in that mode.
+	// IsAP, IsBuffered and IsMemoryOnly report that a node runs the namespace in that mode. Metrics do not show them.
 	IsAP, IsBuffered, IsMemoryOnly bool
 }
 
@@ -63,6 +65,9 @@ func Drift(p *planfile.Plan, o ObservedCluster) ([]planfile.DriftLine, error) {
 	}
 
 	var list driftLines
+	if o.StatusError != nil { // metrics do not identify a witness
+		o.Witnesses = best.Witnesses
+	}
 	working := o.workingNodes()
 	lacksNodes := working < best.Nodes || o.Members < o.Nodes
 	list.addLine("nodes", float64(best.Nodes), float64(working), lacksNodes, "%s", formatNodes(best, &o))
@@ -77,6 +82,9 @@ func Drift(p *planfile.Plan, o ObservedCluster) ([]planfile.DriftLine, error) {
 		if !ok {
 			list.addFinding(n.Name, asDrift, "the cluster has no namespace %q", n.Name)
 			continue
+		}
+		if o.StatusError != nil { // without the status, the count includes the replicas
+			seen.Records /= float64(best.Copies)
 		}
 
 		d := plan.NamespaceDemand(p.Requirements, s, n)
@@ -111,6 +119,9 @@ func Drift(p *planfile.Plan, o ObservedCluster) ([]planfile.DriftLine, error) {
 	// A plan promises a working cluster, so a problem counts even while the data and the load are within the plan.
 	for _, f := range o.Findings {
 		list.addFinding(f.Cause, asDrift, "%s; next: %s", f.Text, f.Remedy)
+	}
+	if o.StatusError != nil {
+		list.addFinding("findings", asInfo, "not checked, so a weaker mode, a failed device or a nearly full node may be missed: %v", o.StatusError)
 	}
 	return list.lines, nil
 }

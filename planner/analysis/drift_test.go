@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"errors"
 	"math"
 	"slices"
 	"strings"
@@ -37,6 +38,16 @@ func wantLine(t *testing.T, lines []planfile.DriftLine, want planfile.DriftLine)
 		t.Fatalf("%q is missing from %+v", want.Subject, lines)
 	}
 	wantSame(t, want.Subject, lines[i], want)
+}
+
+func TestDriftFromMetricsAloneSaysWhatItHasNotChecked(t *testing.T) {
+	p := planRecommending(parse(t, `{version: 1, namespaces: [{name: a, records: 1M}]}`), planfile.Candidate{Nodes: 3, Copies: 2})
+	lines, _ := Drift(p, ObservedCluster{Nodes: 3, Members: 3, StatusError: errors.New("404"),
+		Namespaces: map[string]ObservedNamespace{"a": {Records: 1.6e6}}})
+
+	wantLine(t, lines, driftLine("a records", 1e6, 0.8e6, false, "800,000 records, 80% of the 1,000,000 planned"))
+	wantLine(t, lines, driftLine("findings", math.NaN(), math.NaN(), false,
+		"not checked, so a weaker mode, a failed device or a nearly full node may be missed: 404"))
 }
 
 func TestDriftFindsALimitThatThePlannedDataWouldNotFit(t *testing.T) {
@@ -253,4 +264,6 @@ func TestDriftCountsAWitnessApartFromTheServers(t *testing.T) {
 	f("", ObservedCluster{Nodes: 3, Witnesses: 1})
 	f("nodes", ObservedCluster{Nodes: 2, Witnesses: 1})
 	f("witnesses", ObservedCluster{Nodes: 2})
+	f("", ObservedCluster{Nodes: 3, StatusError: errors.New("404")})
+	f("nodes", ObservedCluster{Nodes: 2, StatusError: errors.New("404")})
 }

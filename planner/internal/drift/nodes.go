@@ -13,6 +13,7 @@ import (
 	"headroom/node/health"
 	"headroom/node/health/poll"
 	"headroom/node/timer"
+	"headroom/node/wire"
 	"headroom/planner/analysis"
 	"headroom/planner/internal/observe"
 	"headroom/planner/internal/observe/headroom"
@@ -74,10 +75,11 @@ func readTarget(ctx context.Context, cfg *observe.Config, interval time.Duration
 	if err != nil {
 		return analysis.ObservedCluster{}, err
 	}
-	return sumRounds(first, second)
+	return sumStatuses(first, second)
 }
 
-// readURLs measures the nodes that serve their metrics at the URLs. It reads the /status page beside each.
+// readURLs measures the nodes that serve their metrics at the URLs. The findings need the /status page beside each,
+// which a proxy may not pass on.
 func readURLs(ctx context.Context, metricsURLs []string, interval time.Duration) (analysis.ObservedCluster, error) {
 	if len(metricsURLs) > maxURLs {
 		return analysis.ObservedCluster{}, exit.Usagef("--metrics has %d URLs, want at most %d", len(metricsURLs), maxURLs)
@@ -88,7 +90,6 @@ func readURLs(ctx context.Context, metricsURLs []string, interval time.Duration)
 		if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
 			return analysis.ObservedCluster{}, exit.Usagef("--metrics %s: want a URL such as http://127.0.0.1:9310/metrics", text)
 		}
-		u.Path = strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), "/metrics") + "/status"
 		r.urls = append(r.urls, u)
 	}
 
@@ -96,28 +97,36 @@ func readURLs(ctx context.Context, metricsURLs []string, interval time.Duration)
 	if err != nil {
 		return analysis.ObservedCluster{}, err
 	}
-	return sumRounds(first, second)
+	if r.statusErr == nil {
+		return sumStatuses(first.statuses, second.statuses)
+	}
+	o, err := sumRounds(first.metrics, second.metrics)
+	o.StatusError = r.statusErr
+	return o, err
 }
 
 // urlReader polls the nodes behind a list of URLs.
 type urlReader struct {
-	urls  []*url.URL // the URL of each node's status
-	nodes []string   // the node that each URL reached in the first round
+	urls      []*url.URL // the URL of each node's metrics
+	nodes     []string   // the node that each URL reached in the first round
+	statusErr error      // the first failure to read a status
 }
 
+// urlRound holds the responses to one poll of each URL. The statuses are complete only if urlReader.statusErr is nil.
+type urlRound struct{ metrics, statuses health.PollRound }
+
 // read polls each URL, and checks that the responses cover one cluster exactly once.
-func (r *urlReader) read(ctx context.Context) (round health.PollRound, _ error) {
+func (r *urlReader) read(ctx context.Context) (round urlRound, _ error) {
 	members, firstCluster := 0, ""
 	for i, u := range r.urls {
-		request, cancel := context.WithTimeout(ctx, requestTimeout)
-		response, err := poll.HTTP(request, u.String())
-		cancel()
+		fromMetrics, fromStatus, err := r.readNode(ctx, u)
 		if err != nil {
-			return round, fmt.Errorf("--metrics needs the /status page beside each node's metrics: %w", err)
+			return round, fmt.Errorf("metrics of %s: %w", u.Redacted(), err)
 		}
-		round.Responses = append(round.Responses, response)
+		round.metrics.Responses = append(round.metrics.Responses, fromMetrics)
+		round.statuses.Responses = append(round.statuses.Responses, fromStatus)
 
-		node, s := response.Node, response.Status
+		node, s := fromMetrics.Node, fromMetrics.Status
 		if i == len(r.nodes) { // the first round
 			r.nodes = append(r.nodes, node)
 		}
@@ -140,7 +149,39 @@ func (r *urlReader) read(ctx context.Context) (round health.PollRound, _ error) 
 			members, len(r.urls))
 	}
 
-	slices.SortFunc(round.Responses, func(a, b health.Response) int { return cmp.Compare(a.Node, b.Node) })
-	round.At = time.Now()
+	slices.SortFunc(round.statuses.Responses, func(a, b health.Response) int { return cmp.Compare(a.Node, b.Node) })
+	round.statuses.At = time.Now()
 	return round, nil
+}
+
+// readNode reads a node's metrics, and tries the status beside them. A failure of the latter only sets r.statusErr,
+// unless the node is too old.
+func (r *urlReader) readNode(ctx context.Context, u *url.URL) (fromMetrics, fromStatus health.Response, _ error) {
+	m, err := fetchMetrics(ctx, u)
+	if err != nil {
+		return fromMetrics, fromStatus, err
+	}
+	s := m.status()
+	fromMetrics = health.Response{Node: s.Node, At: time.Now(), Status: s}
+	if r.statusErr != nil { // each further attempt could take until its timeout
+		return fromMetrics, fromStatus, nil
+	}
+
+	fromStatus, r.statusErr = readStatusBeside(ctx, u)
+	if errors.Is(r.statusErr, wire.ErrTooOld) {
+		return fromMetrics, fromStatus, r.statusErr
+	}
+	if r.statusErr == nil && fromStatus.Node != s.Node {
+		r.statusErr = fmt.Errorf("the status beside %s is that of another node", u.Redacted())
+	}
+	return fromMetrics, fromStatus, nil
+}
+
+func readStatusBeside(ctx context.Context, metricsURL *url.URL) (health.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+
+	u := *metricsURL
+	u.Path = strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), "/metrics") + "/status"
+	return poll.HTTP(ctx, u.String())
 }

@@ -25,7 +25,7 @@ import (
 	"headroom/workloads/exit"
 )
 
-// node serves the status of a member of a cluster of three, which each hold all 100 records.
+// node serves the metrics and the status of a member of a cluster of three, which each hold all 100 records.
 type node struct {
 	id, cluster string
 	version     string // empty means 0.10
@@ -35,16 +35,38 @@ type node struct {
 
 func (n *node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path != "/prefix/status" {
-		http.NotFound(w, r)
+		n.serveMetrics(w)
 		return
 	}
-	s := status.Status{Format: "headroom-status/1", Node: n.id, ClusterID: n.cluster, State: "serving", Members: make([]status.Member, 3),
+	s := status.Status{Format: "headroom-status/1", Node: n.id, State: "serving", Members: make([]status.Member, 3),
 		Namespaces: []status.Namespace{{Name: "a", Records: 100, Copies: map[string]int{n.id: cluster.Partitions}}}}
 	s.Process.Version = cmp.Or(n.version, "0.10.0")
 	if n.restarts {
 		s.Incarnation = n.requests.Add(1)
 	}
 	json.NewEncoder(w).Encode(s)
+}
+
+func (n *node) serveMetrics(w http.ResponseWriter) {
+	fmt.Fprintf(w, "headroom_node_info{node_id=%q} 1\n", n.id)
+	if n.restarts {
+		fmt.Fprintf(w, "headroom_operations_total{namespace=\"a\",kind=\"read\"} %d\n", 100-n.requests.Add(1))
+	}
+	fmt.Fprintf(w, `headroom_view_members 3
+headroom_serving 1
+headroom_removed 0
+headroom_view_counter{cluster_id=%q} 1
+headroom_partitions_mastered{namespace="a"} 1365
+headroom_records{namespace="a",kind="live"} 100
+`, n.cluster)
+}
+
+// withStatus is a proxy that passes the metrics on, and responds to /status with another handler.
+func withStatus(metrics, status http.Handler) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("/", metrics)
+	mux.Handle("/prefix/status", status)
+	return mux
 }
 
 func readHandlers(t *testing.T, handlers ...http.Handler) (analysis.ObservedCluster, error) {
@@ -55,6 +77,35 @@ func readHandlers(t *testing.T, handlers ...http.Handler) (analysis.ObservedClus
 		urls = append(urls, s.URL+"/prefix/metrics")
 	}
 	return readURLs(t.Context(), urls, 0)
+}
+
+func TestMetricsSufficeForTheTotals(t *testing.T) {
+	a, b, c := &node{id: "a"}, &node{id: "b"}, &node{id: "c"}
+	failsOnce := func(failing int64) http.Handler {
+		var requests atomic.Int64
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if requests.Add(1) != failing {
+				c.ServeHTTP(w, r)
+			}
+		})
+	}
+	for name, status := range map[string]http.Handler{
+		"is not served":           http.NotFoundHandler(),
+		"is the metrics":          http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { c.serveMetrics(w) }),
+		"is that of another node": a,
+		"fails at first":          failsOnce(1),
+		"fails later":             failsOnce(2),
+	} {
+		seen, err := readHandlers(t, a, b, withStatus(c, status))
+		if err != nil || seen.StatusError == nil || seen.Nodes != 3 || seen.Namespaces["a"].Records != 300 {
+			t.Errorf("the status %s: got %+v, %v; want 300 replicas, and the reason why the findings are unknown", name, seen, err)
+		}
+	}
+
+	hidden := withStatus(&node{id: "c", restarts: true}, http.NotFoundHandler())
+	if _, err := readHandlers(t, a, b, hidden); err == nil || !strings.Contains(err.Error(), "restarted") {
+		t.Errorf("a counter that fell gave %v", err)
+	}
 }
 
 func TestOnlyACompleteClusterIsAddedUp(t *testing.T) {
@@ -71,13 +122,20 @@ func TestOnlyACompleteClusterIsAddedUp(t *testing.T) {
 	f(exit.Done, "", a, b, c)
 	f(exit.Done, "", a, b, &node{id: "c"}) // a node without a view reports no cluster ID
 	f(exit.Failed, "through 0.10", a, b, &node{id: "c", cluster: "x", version: "0.9.0"})
+	f(exit.Failed, "through 0.10", a, b, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintln(w, "headroom_view_members 3")
+	}))
 	f(exit.BadUsage, "names only 2", a, b)
 	f(exit.BadUsage, "the same node", a, b, a)
 	f(exit.BadUsage, "different clusters", a, b, &node{id: "c", cluster: "other"})
 	f(exit.Failed, "restarted", a, b, &node{id: "c", restarts: true})
-	f(exit.Failed, "needs the /status page", a, b, http.NotFoundHandler())
-	f(exit.Failed, "not the status of a Headroom node", a, b, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	f(exit.Failed, "404", a, b, http.NotFoundHandler())
+	f(exit.Failed, "not the metrics of a Headroom node", a, b, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintln(w, "up 1")
+	}))
+
+	f(exit.Failed, "larger than 16 MiB", a, b, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, strings.Repeat("# comment\n", maxMetricsBytes/9))
 	}))
 
 	var turn atomic.Int64 // a balancer that skips a node between the two readings
@@ -85,7 +143,8 @@ func TestOnlyACompleteClusterIsAddedUp(t *testing.T) {
 		n := turn.Add(1) - 1
 		[]*node{a, b, c}[(n+n/3)%3].ServeHTTP(w, r)
 	})
-	f(exit.BadUsage, "two different nodes", balancer, balancer, balancer)
+	proxy := withStatus(balancer, a)
+	f(exit.BadUsage, "two different nodes", proxy, proxy, proxy)
 }
 
 func TestANodeThatWillSoonStopWritesIsReportedThroughBothProtocols(t *testing.T) {

@@ -11,7 +11,19 @@ import (
 	"headroom/planner/internal/observe/headroom"
 )
 
-// sumRounds adds up the nodes that responded in the second round. Rates are measured between the two responses of each node.
+// sumStatuses is like sumRounds for complete statuses, which also give the findings and the number of replicas.
+func sumStatuses(first, second health.PollRound) (analysis.ObservedCluster, error) {
+	o, err := sumRounds(first, second)
+	o.Findings = headroom.Findings(first, second)
+	for name, total := range o.Namespaces {
+		total.Records /= headroom.CopiesOn(headroom.Statuses(&second), name)
+		o.Namespaces[name] = total
+	}
+	return o, err
+}
+
+// sumRounds adds up the nodes that responded in the second round, and counts each replica as a record. Rates are measured
+// between the two responses of each node.
 func sumRounds(first, second health.PollRound) (analysis.ObservedCluster, error) {
 	nodes := headroom.Statuses(&second)
 	o := analysis.ObservedCluster{
@@ -25,20 +37,23 @@ func sumRounds(first, second health.PollRound) (analysis.ObservedCluster, error)
 			continue
 		}
 		i := slices.IndexFunc(first.Responses, func(r health.Response) bool {
-			return r.Node == now.Node && r.Status != nil && r.Status.Incarnation == now.Status.Incarnation
+			return r.Node == now.Node && r.Status != nil && isSameProcess(r.Status, now.Status)
 		})
 		if i < 0 {
 			return o, fmt.Errorf("%s restarted or joined between the two readings, so its rates are unknown; run drift again", now.Node)
 		}
 		addNode(&o, &first.Responses[i], &now)
 	}
-
-	for name, total := range o.Namespaces {
-		total.Records /= headroom.CopiesOn(nodes, name)
-		o.Namespaces[name] = total
-	}
-	o.Findings = headroom.Findings(first, second)
 	return o, nil
+}
+
+// isSameProcess reports whether a node has kept running. Metrics have no incarnation, but a restart resets their counters.
+func isSameProcess(before, now *status.Status) bool {
+	hasFallen := func(ns status.Namespace) bool {
+		old := namespaceOf(before, ns.Name)
+		return old != nil && (ns.Reads < old.Reads || ns.Writes < old.Writes)
+	}
+	return before.Incarnation == now.Incarnation && !slices.ContainsFunc(now.Namespaces, hasFallen)
 }
 
 func namespaceOf(s *status.Status, name string) *status.Namespace {

@@ -43,7 +43,7 @@ func TestTotalsAndMaximaOfUnequalNodes(t *testing.T) {
 	second := roundOf(health.Response{Node: "dead"}, // the others have 30, 60 and 0 reads/s
 		responseAt("x", 10, 3, 1, 600), responseAt("y", 21, 2, 4, 1800), responseAt("z", 7, 3, 2, 900))
 	second.Responses[1].Status.Quiesced = true
-	got, err := sumRounds(first, second)
+	got, err := sumStatuses(first, second)
 	if err != nil {
 		t.Fatal(err)
 	}
