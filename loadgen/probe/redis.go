@@ -25,7 +25,7 @@ type Topology string
 // The topologies.
 const (
 	// TopologyHidden means that a proxy or Headroom's gateway hides the primaries and replicas, or that the servers
-	// reveal no roles. A proxy that only forwards TCP shows the server behind it; see RedisServer.IsForwarded.
+	// reveal no roles. A proxy that only forwards TCP shows the server behind it.
 	TopologyHidden     Topology = ""
 	TopologyStandalone Topology = "standalone" // one or several independent primaries, with any replicas
 	TopologyCluster    Topology = "cluster"
@@ -62,7 +62,6 @@ func (r *Redis) ReplicasOf(primary *RedisServer) []*RedisServer {
 // RedisOptions selects the parts of a snapshot that cost the servers more than a plain INFO.
 type RedisOptions struct {
 	CommandStats bool     // read all sections of INFO, which makes the reply about twice as large
-	DBSize       bool     // send DBSIZE, for which a Headroom node counts all its keys
 	SkipCluster  bool     // leave out the view of the cluster, which grows with its nodes; not for OpenRedis
 	Config       []string // the names or patterns of the settings to read
 	// Timeout limits the reading of each server, including a login. Zero means three seconds.

@@ -98,7 +98,7 @@ func open(t *testing.T, url string) *probe.RedisProbe {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := probe.OpenRedis(t.Context(), &spec, probe.RedisOptions{DBSize: true, Config: []string{"maxmemory"}})
+	p, err := probe.OpenRedis(t.Context(), &spec, probe.RedisOptions{Config: []string{"maxmemory"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,8 +148,8 @@ func TestAPrimaryAndItsReplicaAreFoundFromEither(t *testing.T) {
 	p := open(t, "redis://"+primary.addr)
 	r := awaitLayout(t, p, probe.TopologyStandalone, primary.addr+" primary, serving", replica.addr+" replica of "+primary.addr)
 	s, two := r.Servers[0], probe.Count{Value: 2, Known: true}
-	if s.Keys() != two || s.DBSize != two {
-		t.Errorf("INFO has %+v keys and DBSIZE %+v, want %+v", s.Keys(), s.DBSize, two)
+	if s.Keys() != two {
+		t.Errorf("INFO has %+v keys, want %+v", s.Keys(), two)
 	}
 	if got := s.Config["maxmemory"]; got != "1073741824" {
 		t.Errorf("maxmemory is %q", got)

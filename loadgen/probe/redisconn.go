@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strconv"
 
 	"headroom/loadgen/serverinfo"
 	"headroom/loadgen/target/redis"
@@ -124,14 +123,6 @@ func (c *RedisConn) readServer(opts RedisOptions) (*RedisServer, error) {
 	if mayBeInCluster && !opts.SkipCluster {
 		if s.Cluster, err = c.ReadClusterView(); err != nil {
 			return nil, err
-		}
-	}
-	if opts.DBSize && s.Product != ProductKvrocks {
-		if replies, err = c.Request([]string{"DBSIZE"}); err != nil {
-			return nil, err
-		}
-		if n, err := strconv.ParseInt(replies[0].Text, 10, 64); err == nil {
-			s.DBSize = Count{n, true}
 		}
 	}
 	return s, nil

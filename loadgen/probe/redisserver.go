@@ -44,15 +44,12 @@ type RedisServer struct {
 	// primary, or it owns slots of its cluster. Such a server may be down, or be a replica. Only RedisProbe.Read sets it.
 	IsServing bool
 
-	Host string // the IP address of the connection
-	// IsForwarded reports that the server listens on another port than that of Addr, so a TCP proxy or an address
-	// translation lies in between.
-	IsForwarded bool
-	Product     Product
-	Version     string
-	RunID       string // changes with each start; Kvrocks and Headroom have none
-	Uptime      Count  // in seconds
-	IsLoading   bool
+	Host      string // the IP address of the connection
+	Product   Product
+	Version   string
+	RunID     string // changes with each start; Kvrocks and Headroom have none
+	Uptime    Count  // in seconds
+	IsLoading bool
 
 	Role          Role          // known even if the server rejects INFO, unless it also rejects HELLO and ROLE
 	ReplicationID string        // names the history of the data, which a replica shares with its primary
@@ -66,16 +63,12 @@ type RedisServer struct {
 	// Databases has the databases with keys, by number. It is nil unless INFO has a section with exact counts, which rules
 	// out Kvrocks, whose counts are those of its last scan, and Headroom, which samples the keys of one node.
 	Databases map[int]Database
-	// DBSize counts the keys in the database of the address. It needs RedisOptions.DBSize, and is unknown for Kvrocks.
-	// Outside cluster mode, a Headroom node counts the keys of all nodes.
-	DBSize Count
 
-	Evicted, Expired Count // keys, since the start
-	Commands         Count // all commands since the start, including those of the probe
-	Changes          Count // changes to keys since the last snapshot on disk, which resets the counter
-	UsedMemory       Count // the bytes that count towards MaxMemory
-	MaxMemory        Count // in bytes; a known zero means no limit
-	EvictionPolicy   string
+	Evicted    Count // keys, since the start
+	Commands   Count // all commands since the start, including those of the probe
+	Changes    Count // changes to keys since the last snapshot on disk, which resets the counter
+	UsedMemory Count // the bytes that count towards MaxMemory
+	MaxMemory  Count // in bytes; a known zero means no limit
 
 	Cluster *ClusterView     // nil unless the server is in cluster mode
 	Config  serverinfo.Table // those of RedisOptions.Config that the server reveals, without passwords
@@ -88,7 +81,7 @@ type RedisServer struct {
 }
 
 // Database is the size of one numbered database.
-type Database struct{ Keys, ExpiringKeys Count }
+type Database struct{ Keys Count }
 
 // ReplicaLink is a primary's description of a connected replica.
 type ReplicaLink struct {
@@ -102,34 +95,28 @@ type ReplicaLink struct {
 func ParseRedisServer(addr, reply string) *RedisServer {
 	info := serverinfo.ParseRedis(reply)
 	s := &RedisServer{
-		Addr:           addr,
-		RunID:          info["run_id"],
-		Uptime:         countOf(info, "uptime_in_seconds"),
-		IsLoading:      info["loading"] == "1",
-		Evicted:        countOf(info, "evicted_keys"),
-		Expired:        countOf(info, "expired_keys"),
-		Commands:       countOf(info, "total_commands_processed"),
-		Changes:        countOf(info, "rdb_changes_since_last_save"),
-		UsedMemory:     countOf(info, "used_memory"),
-		MaxMemory:      countOf(info, "maxmemory"),
-		EvictionPolicy: info["maxmemory_policy"],
-		Info:           info,
-		InfoBytes:      len(reply),
+		Addr:       addr,
+		RunID:      info["run_id"],
+		Uptime:     countOf(info, "uptime_in_seconds"),
+		IsLoading:  info["loading"] == "1",
+		Evicted:    countOf(info, "evicted_keys"),
+		Commands:   countOf(info, "total_commands_processed"),
+		Changes:    countOf(info, "rdb_changes_since_last_save"),
+		UsedMemory: countOf(info, "used_memory"),
+		MaxMemory:  countOf(info, "maxmemory"),
+		Info:       info,
+		InfoBytes:  len(reply),
 	}
 	s.Product, s.Version = ProductOf(info)
 	s.UsedMemory.Value = max(s.UsedMemory.Value-info.IntOrZero("mem_not_counted_for_evict"), 0)
 	s.parseReplication()
-
-	// A server that accepts only TLS may report the port 0.
-	_, port, _ := net.SplitHostPort(addr)
-	s.IsForwarded = port != "" && info.IntOrZero("tcp_port") > 0 && info["tcp_port"] != port
 
 	databases := info.Databases()
 	hasSection := len(databases) > 0 || strings.Contains(reply, "# Keyspace")
 	if hasSection && s.Product != ProductKvrocks && s.Product != ProductHeadroom {
 		s.Databases = map[int]Database{}
 		for number, db := range databases {
-			s.Databases[number] = Database{countOf(db, "keys"), countOf(db, "expires")}
+			s.Databases[number] = Database{countOf(db, "keys")}
 		}
 	}
 	return s
@@ -182,7 +169,3 @@ func (s *RedisServer) Keys() Count {
 	}
 	return sum
 }
-
-// CommandStats returns the statistics of each command that has been called, by its name in lower case, such as "set" or
-// "client|list". It needs RedisOptions.CommandStats, and is empty if the server reports none.
-func (s *RedisServer) CommandStats() map[string]serverinfo.Table { return s.Info.CommandStats() }
