@@ -20,13 +20,14 @@ import (
 // a failover. One comparison finds what would change:
 //
 //	reference (the primary)       substitute (a replica)       result
-//	maxmemory 8gb                 maxmemory 2gb                differs, because its rule is notLower
-//	maxclients 10000              maxclients 20000             passes
+//	databases 16                  databases 1                  differs, because its rule is notLower
+//	repl-backlog-size 1mb         repl-backlog-size 8mb        passes
 //	user app on #5e88… ~* +@all   no such user                 differs
 //	timeout 0                     CONFIG GET is denied         not checked
 //
 // The tables list the settings that decide whether requests succeed or a failover completes. Settings that differ by
 // design are left out: addresses, files, logs, persistence, threads and replica-priority. See selectReplicas for that one.
+// maxmemory and maxclients have a check of their own, "replica limits", which also works through Prometheus.
 
 // A rule says which values of a setting can replace each other.
 type rule struct {
@@ -39,18 +40,16 @@ type rule struct {
 }
 
 var replicaRules = []rule{
-	{pattern: "version", accepts: same}, // an older server cannot synchronize with a newer one
-	{pattern: "number of commands", accepts: notLower},
+	{pattern: "major version", accepts: notLower},                             // an upgrade begins with the replicas
+	{pattern: "number of commands in *", accepts: notLower, isOptional: true}, // comparable only within one version
 	{pattern: "databases", accepts: notLower},
 	{pattern: "cluster-databases", accepts: notLower, isOptional: true},
 	{pattern: "notify-keyspace-events", accepts: same},
 
-	{pattern: "maxmemory", accepts: notLower},
 	{pattern: "maxmemory-policy", accepts: same, needs: "maxmemory"},
 	{pattern: "replica-ignore-maxmemory", accepts: same, needs: "maxmemory", isOptional: true},
 	{pattern: "*-max-listpack-*", accepts: same, needs: "maxmemory", isOptional: true}, // they decide the size of the data
 
-	{pattern: "maxclients", accepts: notLower},
 	{pattern: "maxmemory-clients", accepts: notLower, isOptional: true},
 	{pattern: "client-output-buffer-limit *", accepts: notLower},
 	{pattern: "client-query-buffer-limit", accepts: notLower},
@@ -85,7 +84,7 @@ var sentinelRules = []rule{
 	{pattern: "failover-timeout", accepts: same},
 	{pattern: "parallel-syncs", accepts: same},
 	{pattern: "client-reconfig-script", accepts: same}, // it may move the address that clients use
-	{pattern: "*-hostnames", accepts: same, isOptional: true},
+	{pattern: "*-hostnames", accepts: same},            // from SENTINEL CONFIG, which also reveals the login at other Sentinels
 }
 
 func same(reference, substitute string) bool { return reference == substitute }
@@ -116,23 +115,26 @@ type member struct {
 type comparison struct {
 	differences []string // each names a setting, a user or a command
 	rejections  []string // sentences about the logins of other members that would fail; see checkLogin
-	unread      []string // the parts that one of the members does not reveal
+	unread      []string // the parts that one of the members does not reveal, each with the ACL rule that allows reading it
 }
+
+// unreadSettings names the settings in comparison.unread.
+const unreadSettings = "settings (ACL rule +config|get, on a Sentinel +sentinel|config)"
 
 // compare returns the ways in which substitute cannot replace reference.
 func compare(rules []rule, reference, substitute *member) (c comparison) {
 	if !c.compareSettings(rules, reference.settings, substitute.settings) {
-		c.unread = append(c.unread, "settings (CONFIG GET)")
+		c.markUnread(unreadSettings)
 	}
 
 	if reference.users == nil || substitute.users == nil {
-		c.unread = append(c.unread, "users (ACL LIST)")
+		c.markUnread("users (ACL rule +acl|list)")
 	} else {
 		c.compareUsers(reference.users, substitute.users)
 	}
 
 	if reference.commands == nil || substitute.commands == nil {
-		c.unread = append(c.unread, "commands (COMMAND INFO)")
+		c.markUnread("commands (ACL rules +command|count +command|info)")
 		return c
 	}
 	for _, name := range slices.Sorted(maps.Keys(reference.commands)) {
@@ -145,6 +147,12 @@ func compare(rules []rule, reference, substitute *member) (c comparison) {
 
 func (c *comparison) add(format string, args ...any) {
 	c.differences = append(c.differences, display.Printable(fmt.Sprintf(format, args...)))
+}
+
+func (c *comparison) markUnread(part string) {
+	if !slices.Contains(c.unread, part) {
+		c.unread = append(c.unread, part)
+	}
 }
 
 // compareSettings reports whether both tables have all settings that every version has.
@@ -191,7 +199,7 @@ func (c *comparison) compareUsers(reference, substitute probe.Users) {
 func serverSettings(s *probe.RedisServer) serverinfo.Table {
 	// INFO has a few of the settings, which helps where CONFIG GET is denied. It also shows CLIENT PAUSE on Valkey.
 	settings := serverinfo.Table{}
-	for name, value := range s.Info.Select("maxmemory", "maxmemory_policy", "maxclients", "paused_actions") {
+	for name, value := range s.Info.Select("maxmemory", "maxmemory_policy", "paused_actions") {
 		settings[strings.ReplaceAll(name, "_", "-")] = value
 	}
 	maps.Copy(settings, s.Config)
@@ -200,8 +208,8 @@ func serverSettings(s *probe.RedisServer) serverinfo.Table {
 	for class, limit := range outputBufferLimits(s.Config) {
 		settings["client-output-buffer-limit "+class] = limit
 	}
-	if at := strings.LastIndexByte(s.Version, '.'); at > 0 {
-		settings["version"] = string(s.Product) + " " + s.Version[:at] // patch releases are compatible
+	if major, _, ok := strings.Cut(s.Version, "."); ok {
+		settings["major version"] = major
 	}
 	return settings
 }

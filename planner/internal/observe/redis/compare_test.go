@@ -97,11 +97,29 @@ func TestWhatAServerHidesIsNotChecked(t *testing.T) {
 			expect.Equal(t, "differences and unread parts", fmt.Sprint(c.differences, c.unread), "[] ["+want+"]")
 		}
 	}
-	f("settings (CONFIG GET)", func(m *member) { m.settings = nil })
-	f("settings (CONFIG GET)", func(m *member) { delete(m.settings, "timeout") })
-	f("users (ACL LIST)", func(m *member) { m.users = nil })
-	f("commands (COMMAND INFO)", func(m *member) { m.commands = nil })
+	f(unreadSettings, func(m *member) { m.settings = nil })
+	f(unreadSettings, func(m *member) { delete(m.settings, "timeout") })
+	f("users (ACL rule +acl|list)", func(m *member) { m.users = nil })
+	f("commands (ACL rules +command|count +command|info)", func(m *member) { m.commands = nil })
 	f("", func(m *member) { delete(m.settings, "maxmemory-clients") }) // Redis 6 lacks it
+}
+
+func TestALoginThatAServerHidesIsNotChecked(t *testing.T) {
+	var c comparison
+	c.checkLogin(nil, &member{users: probe.ParseUsers([]string{"user default on #1 +@all"})}, "peer:1", probe.Login{}, nil)
+	expect.Equal(t, "unread parts", strings.Join(c.unread, ""), unreadSettings)
+}
+
+func TestOnlyAnOlderMajorVersionIsADifference(t *testing.T) {
+	server := func(version string) serverinfo.Table {
+		return serverSettings(probe.ParseRedisServer("", "redis_version:"+version))
+	}
+	for pair, want := range map[string]int{"8.0.1 8.1.0": 0, "8.1.0 8.0.1": 0, "7.0.15 10.0.0": 0, "8.0.1 7.2.4": 1} {
+		primary, replica, _ := strings.Cut(pair, " ")
+		var c comparison
+		c.compareSettings(replicaRules, server(primary), server(replica))
+		expect.Equal(t, pair, len(c.differences), want)
+	}
 }
 
 func TestAHigherLimitIsNoDifference(t *testing.T) {
@@ -157,6 +175,10 @@ func TestARealReplicaIsComparedWithItsPrimary(t *testing.T) {
 		f(replica, r, "ACL SETUSER app -@write", "the rights of the user app")
 		f(replica, r, "CONFIG SET timeout 900", "timeout (900 instead of 0)")
 		f(replica, r, "CONFIG SET maxmemory-policy volatile-lru", "maxmemory-policy (volatile-lru instead of noeviction)")
+
+		// The check of the replica limits reports a lower maxmemory.
+		on(replica, "CONFIG SET maxmemory 50mb")
+		expect.Equal(r.T, "the lower limit", r.wantDifference(url, "", "").CurrentCluster.Saturation.ReplicaDataLimit.Value, 50<<20)
 		expect.Equal(r.T, "equal servers are not checked", isUnchecked(r.wantDifference(url, "", "")), false)
 
 		// The link outlives its password, but the primary could not follow the replica.
@@ -170,7 +192,7 @@ func TestARealReplicaIsComparedWithItsPrimary(t *testing.T) {
 
 		for _, denied := range []string{"acl", "config", "command"} {
 			replica.urlWithout(denied)
-			expect.Equal(r.T, "not checked without "+denied, isUnchecked(r.wantDifference(r.urlWithout(denied), "", "")), true)
+			expect.Equal(r.T, "not checked without "+denied, isUnchecked(r.wantDifference(r.urlWithout(denied), "", "+"+denied+"|")), true)
 		}
 	})
 }
@@ -228,6 +250,8 @@ func TestRealSentinelsAndTheirReplicasAreCompared(t *testing.T) {
 
 	on("ACL SETUSER default -sentinel|is-master-down-by-addr", sentinels...)
 	r.wantDifference(url, "sentinels-differ", "would deny SENTINEL")
+	on("ACL SETUSER default +@all -sentinel|config", sentinels...) // hides the logins of the Sentinels at each other
+	r.wantDifference(url, "", "+sentinel|config")
 	on("ACL SETUSER default +@all", sentinels...)
 
 	// The replication user exists only on the primary, so the promoted replica would never get a replica.

@@ -77,7 +77,7 @@ func (r *redisSystem) compareShard(primary *redisServer, replicas []*redisServer
 
 	// Reading all commands would take the memory of a full server, so only those in use are compared by name.
 	var commands []string
-	for name := range primary.CommandStats() {
+	for name := range primary.Info.CommandStats() {
 		container, _, _ := strings.Cut(name, "|")
 		commands = append(commands, container)
 	}
@@ -98,9 +98,10 @@ func (r *redisSystem) compareShard(primary *redisServer, replicas []*redisServer
 
 func (s *redisServer) readMember(commands []string) *member {
 	m := &member{addr: s.Addr, settings: serverSettings(s.RedisServer), users: s.ReadUsers()}
-	var total probe.Count
-	if m.commands, total = s.ReadCommands(commands); total.Known {
-		m.settings["number of commands"] = fmt.Sprint(total.Value)
+	if exists, total := s.ReadCommands(commands); total.Known {
+		minorVersion := strings.TrimRight(s.Version, "0123456789") + "x"
+		m.settings[fmt.Sprint("number of commands in ", s.Product, " ", minorVersion)] = fmt.Sprint(total.Value)
+		m.commands = exists
 	}
 	return m
 }
@@ -108,7 +109,11 @@ func (s *redisServer) readMember(commands []string) *member {
 // checkLogin checks that the peer at addr could log in at m, and run the given commands there. An open connection is no
 // evidence, because it outlives a change of the password. conn is the connection to m.
 func (c *comparison) checkLogin(conn *probe.RedisConn, m *member, addr string, login probe.Login, commands [][]string) {
-	if m.users == nil || login.User == "" { // compare has reported the users or the settings as unread
+	if m.users == nil { // compare has reported that
+		return
+	}
+	if login.User == "" {
+		c.markUnread(unreadSettings)
 		return
 	}
 	if !m.users.Accept(login) {
@@ -117,8 +122,8 @@ func (c *comparison) checkLogin(conn *probe.RedisConn, m *member, addr string, l
 	}
 	if denied, isKnown := deniedCommand(conn, m.users, login.User, commands); denied != "" {
 		c.rejections = append(c.rejections, fmt.Sprintf("%s would deny %s to %s as the user %s", m.addr, denied, addr, login.User))
-	} else if unread := "rights (ACL DRYRUN)"; !isKnown && !slices.Contains(c.unread, unread) {
-		c.unread = append(c.unread, unread)
+	} else if !isKnown {
+		c.markUnread("rights (ACL rule +acl|dryrun)")
 	}
 }
 

@@ -29,16 +29,15 @@ import (
 //
 //   - no-quorum: The quorum, and a majority of all known Sentinels, reach each other and monitor this primary.
 //     Sentinels in TILT mode, or with a down-after-milliseconds above maxDownAfterMS, do not count toward the quorum.
-//     Those at the primary's IP address do not count at all, if a replica is elsewhere. A leader needs a
-//     failover-timeout of minFailoverTimeoutMS.
+//     Those at the primary's IP address do not count at all, if a replica is elsewhere.
 //   - no-candidate: Each Sentinel that could lead has a connected replica with a priority above 0, which is recent
 //     enough to be promoted.
 //   - promotion-rejected: The preferred replicas have the promotionCommands, and allow them to Sentinel's user.
 //   - writes-would-stop: The other replicas satisfy the min-replicas-to-write of a preferred replica.
 //   - sentinels-differ: All Sentinels have the same settings and users, and accept each other's logins. See compare.
 //
-// The failover is not checked if a command is denied or renamed, if a replica has "replica-announced no", or if the
-// user observes the primary's own address.
+// The failover is not checked if a command is denied or renamed, if a replica has "replica-announced no", if a
+// failover-timeout is below minFailoverTimeoutMS, or if the user observes the primary's own address.
 
 // A Sentinel selects no replica whose last replies are older than these times in milliseconds, or whose link to the
 // primary has been down for more than maxLinkDownFactor times down-after-milliseconds.
@@ -56,7 +55,7 @@ const (
 	// maxDownAfterMS is ten times the default of down-after-milliseconds. A later failover is an outage.
 	maxDownAfterMS = 300_000
 	// minFailoverTimeoutMS is the interval at which a leader reads INFO from the replica that it promotes. With a lower
-	// failover-timeout, it may give up before it has seen the promotion.
+	// failover-timeout, it often gives up before it has seen the promotion, and chance decides which attempt succeeds.
 	minFailoverTimeoutMS = 1000
 )
 
@@ -163,8 +162,7 @@ type election struct {
 func (e *election) mayWin(v probe.Sentinel) bool {
 	timeout, hasTimeout := v.Primary.Fields.Int("failover-timeout")
 	if hasTimeout && timeout < minFailoverTimeoutMS {
-		e.seen.Warn("The Sentinel %s would abort a failover after %d ms (failover-timeout).", display.Printable(v.Addr), timeout)
-		return false
+		markFailoverUnchecked(e.seen, "a failover-timeout of %d ms may abort each attempt; set at least %d", timeout, minFailoverTimeoutMS)
 	}
 	if !e.detectsFailure(v) || e.isOnLostHost(v) {
 		return false

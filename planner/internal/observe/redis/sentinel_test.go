@@ -52,7 +52,7 @@ func TestSentinelsConditionsForAFailover(t *testing.T) {
 	waits := func(v *probe.Sentinel) { v.Primary.Fields["down-after-milliseconds"] = "3000000" }
 	f("one waits for 50 minutes", passes, 1, waits)
 	f("all wait for 50 minutes", noQuorum, 3, waits)
-	f("all abort at once", noQuorum, 3, func(v *probe.Sentinel) { v.Primary.Fields["failover-timeout"] = "1" })
+	f("all may abort", unchecked, 3, func(v *probe.Sentinel) { v.Primary.Fields["failover-timeout"] = "1" })
 	f("two name another primary", noQuorum, 2, func(v *probe.Sentinel) { v.Primary.Addr = "p:2" })
 	f("a quorum of four", noQuorum, 3, func(v *probe.Sentinel) { v.Primary.Fields["quorum"] = "4" })
 	f("three former Sentinels", noQuorum, 3, func(v *probe.Sentinel) {
