@@ -290,6 +290,9 @@ func (v *valkey) readIdentities(ctx context.Context, ids map[*server]string) err
 		if err != nil {
 			return err
 		}
+		if snapshot.Cluster == nil || len(snapshot.Cluster.Nodes) == 0 {
+			return fmt.Errorf("%s does not list the nodes of its cluster", s.name)
+		}
 		ids[s] = snapshot.Cluster.Nodes[0].ID // it has not met another server yet
 	}
 	return nil
