@@ -1,6 +1,7 @@
 package outage
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,22 +12,13 @@ import (
 
 // Longest returns the longest outage in list, which must not be empty.
 func Longest(list []result.Outage) result.Outage {
-	longest := list[0]
-	for _, o := range list {
-		if o.DurationSec > longest.DurationSec {
-			longest = o
-		}
-	}
-	return longest
+	return slices.MaxFunc(list, func(a, b result.Outage) int { return cmp.Compare(a.DurationSec, b.DurationSec) })
 }
 
 // Verdicts returns a warning if the run had outages that neither an injected fault nor a pause of the generator explains.
 func Verdicts(s *result.Summary) []result.Verdict {
-	if s.Outages == nil {
-		return nil
-	}
 	s = WithDrilledFault(s)
-	list := slices.DeleteFunc(slices.Clone(s.Outages.List), func(o result.Outage) bool {
+	list := slices.DeleteFunc(slices.Clone(cmp.Or(s.Outages, &result.Outages{}).List), func(o result.Outage) bool {
 		// A change of topology that affected no operation is dated by the slowest operation near it.
 		mayCauseChange := func(f result.Fault) bool { return f.AtSec <= o.StartSec+changeWindowAfter.Seconds() }
 		isExpected := s.FaultOf(o) != nil || (o.Affected() == 0 && slices.ContainsFunc(s.Faults, mayCauseChange))

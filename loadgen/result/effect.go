@@ -31,10 +31,8 @@ type FaultEffect struct {
 // TargetOutages returns the outages that affected operations, and that no pause of the generator explains, in order of
 // start. If the failover time has a limit, they include those of the witnesses, because the workload may not write to
 // the failed shard.
-func (s *Summary) TargetOutages() (list []Outage) {
-	if s.Outages != nil {
-		list = slices.Clone(s.Outages.List)
-	}
+func (s *Summary) TargetOutages() []Outage {
+	list := slices.Clone(cmp.Or(s.Outages, &Outages{}).List)
 	if w := s.Audit.Witnesses; w != nil && s.LimitsExcludeFailover {
 		list = append(list, w.Outages...)
 	}

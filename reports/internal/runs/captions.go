@@ -158,39 +158,22 @@ func auditSentence(f *stats.RunStats) string {
 func auditFindings(f *stats.RunStats) string {
 	a := f.Run.Summary.Audit
 	if !a.LooksForLoss() {
-		if a.Why != "" {
-			return "The run was not audited: " + a.Why + "."
-		}
-		return "The run was not audited."
+		return strings.TrimSuffix("The run was not audited: "+a.Why, ": ") + "."
 	}
 
-	otherFindings := otherAuditFindingsText(a)
+	loss := display.Capitalize(lostWritesClause(a))
 	if !a.LossChecked() {
-		unknown := "Whether a write was lost is not known: " + whyLossUnchecked(a) + "."
-		if otherFindings != "" {
-			return "The run saw " + otherFindings + ". " + unknown
-		}
-		return unknown
+		loss = "Whether a write was lost is not known: " + whyLossUnchecked(a)
 	}
-
-	isClean := a.Lost == 0 && otherFindings == "" && readBackComplete(a)
-	switch {
+	switch otherFindings := otherAuditFindingsText(a); {
 	case !a.Enabled:
-		return display.Capitalize(lostWritesClause(a)) + ". The workload's values were not audited: " + a.Why + "."
-	case isClean:
-		return display.Capitalize(lostWritesClause(a)) + ", and no read was stale, corrupt or falsely not found."
-	case a.ReadBackFailed > 0 && otherFindings == "":
-		return lostWritesClause(a) + "."
-	case a.Lost == 0 && otherFindings == "":
-		return fmt.Sprintf("No loss was found, but only %s of %s keys could be read back at the end.",
-			display.Count(a.ReadBack), display.Count(a.KeysWritten))
-	case otherFindings == "":
-		return display.Plural(a.Lost, "acknowledged write") + " lost."
-	case a.Lost == 0 && a.ReadBackFailed == 0:
-		return "No loss was found among the " + display.Count(a.WritesChecked()) + " writes checked, but the run saw " + otherFindings + "."
-	default:
-		return lostWritesClause(a) + ", and the run saw " + otherFindings + "."
+		return loss + ". The workload's values were not audited: " + a.Why + "."
+	case otherFindings != "":
+		return loss + ". The run saw " + otherFindings + "."
+	case a.LossChecked() && a.Lost == 0 && readBackComplete(a):
+		return loss + ", and no read was stale, corrupt or falsely not found."
 	}
+	return loss + "."
 }
 
 // heatCaption names the latency band with the most operations and explains the cells.

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	"headroom/loadgen/outage"
 	"headroom/loadgen/result"
@@ -12,8 +13,9 @@ import (
 	"headroom/workloads/display"
 )
 
-// faultImpactTable lists the impact of each fault.
-func faultImpactTable(s *result.Summary) *tabular.Table {
+// faultTable lists the impact of each fault, and when its redundancy was restored.
+func faultTable(f *stats.RunStats) *tabular.Table {
+	s := &f.Run.Summary
 	t := &tabular.Table{
 		Name:  "faults",
 		Label: "Impact of each fault",
@@ -25,10 +27,14 @@ func faultImpactTable(s *result.Summary) *tabular.Table {
 		if failover.Raw == "" && x.MaxResponseMS != nil {
 			failover.Text = "not recovered"
 		}
+		restored := tabular.OptionalCell(x.RedundancyRestoredSec, display.MeasuredSeconds)
+		if x.RedundancyRestoredSec != nil {
+			until := "until " + formatTime(x.AtSec+*x.RedundancyRestoredSec)
+			restored.Note = strings.TrimSuffix(until+", "+recoveryTriggerText(f, &x), ", ")
+		}
 		t.AddRow(tabular.Cell{Text: x.Name()}, tabular.NumberCell(x.AtSec, formatTime), failover,
 			tabular.CountCell(x.Failed), tabular.CountCell(x.InDoubt),
-			tabular.OptionalCell(x.ViewAgreedMS, display.MeasuredMillis),
-			tabular.OptionalCell(x.RedundancyRestoredSec, display.MeasuredSeconds))
+			tabular.OptionalCell(x.ViewAgreedMS, display.MeasuredMillis), restored)
 	}
 	return t.OrNil()
 }

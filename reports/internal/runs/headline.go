@@ -236,19 +236,15 @@ func describeImpact(f *stats.RunStats, x result.Fault) string {
 	return "had a failover time of " + display.MeasuredMillis(*x.MaxResponseMS) + otherSitesSuffix(x)
 }
 
-// longestFailover returns the fault with the longest failover time. An unmeasured time counts as the longest, so
-// that the report never understates the failover time.
+// longestBy returns the fault with the longest time. An unmeasured time counts as the longest, so that the report never
+// understates it.
+func longestBy(list []result.Fault, timeOf func(result.Fault) *float64) result.Fault {
+	length := func(x result.Fault) float64 { return *cmp.Or(timeOf(x), new(math.Inf(1))) }
+	return slices.MaxFunc(list, func(a, b result.Fault) int { return cmp.Compare(length(a), length(b)) })
+}
+
 func longestFailover(list []result.Fault) result.Fault {
-	worst := list[0]
-	for _, x := range list[1:] {
-		if worst.MaxResponseMS == nil {
-			break
-		}
-		if x.MaxResponseMS == nil || *x.MaxResponseMS > *worst.MaxResponseMS {
-			worst = x
-		}
-	}
-	return worst
+	return longestBy(list, func(x result.Fault) *float64 { return x.MaxResponseMS })
 }
 
 // lostWritesClause states whether acknowledged writes were lost.
@@ -273,16 +269,14 @@ func lostWritesClause(a result.Audit) string {
 
 // whyLossUnchecked explains why lost writes were not looked for.
 func whyLossUnchecked(a result.Audit) string {
-	if n := a.MissingRecords(); n > 0 {
-		return "at least " + display.Plural(n, "record") + " went missing"
-	}
-	if a.EvictedWhy != "" {
+	switch {
+	case a.MissingRecords() > 0:
+		return "at least " + display.Plural(a.MissingRecords(), "record") + " went missing"
+	case a.EvictedWhy != "":
 		return "records are missing, and the target did not report its evictions"
-	}
-	if a.Witnesses != nil && a.Witnesses.Unchecked != "" {
+	case a.Witnesses != nil && a.Witnesses.Unchecked != "":
 		return a.Witnesses.Unchecked
-	}
-	if a.KeysWritten == 0 {
+	case a.KeysWritten == 0:
 		return "no write was read back"
 	}
 	return fmt.Sprintf("none of the %s keys written could be read back", display.Count(a.KeysWritten))
@@ -447,22 +441,16 @@ func redundancyValue(f *stats.RunStats) page.KeyNumber {
 		return v
 	}
 
-	var worst *result.Fault
-	for i, x := range faults {
-		if x.RedundancyRestoredSec == nil {
-			v.Text = whyNotRestored(f)
-			v.Note = "after " + describeFault(x)
-			return v
-		}
-		if worst == nil || *x.RedundancyRestoredSec > *worst.RedundancyRestoredSec {
-			worst = &faults[i]
-		}
+	worst := longestBy(faults, func(x result.Fault) *float64 { return x.RedundancyRestoredSec })
+	if worst.RedundancyRestoredSec == nil {
+		v.Text, v.Note = whyNotRestored(f), "after "+describeFault(worst)
+		return v
 	}
 
 	v.Text = display.MeasuredSeconds(*worst.RedundancyRestoredSec)
 	v.Note = fmt.Sprintf("from %s at %s until %s",
-		describeFault(*worst), formatTime(worst.AtSec), formatTime(worst.AtSec+*worst.RedundancyRestoredSec))
-	if text := recoveryTriggerText(f, worst); text != "" {
+		describeFault(worst), formatTime(worst.AtSec), formatTime(worst.AtSec+*worst.RedundancyRestoredSec))
+	if text := recoveryTriggerText(f, &worst); text != "" {
 		v.Note += ", " + text
 	}
 	return v

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -22,10 +23,7 @@ const (
 
 // detectedOutages returns the outages in run.json, or nil if there are none or detection did not run.
 func detectedOutages(f *stats.RunStats) []result.Outage {
-	if found := f.Run.Summary.Outages; found != nil {
-		return found.List
-	}
-	return nil
+	return cmp.Or(f.Run.Summary.Outages, &result.Outages{}).List
 }
 
 // unplannedOutages returns the detected outages, with two exceptions: pauses of the load generator itself, and outages

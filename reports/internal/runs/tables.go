@@ -15,18 +15,6 @@ import (
 	"headroom/workloads/display"
 )
 
-// faultTable lists the impact of each fault, and when its redundancy was restored.
-func faultTable(f *stats.RunStats) *page.Table {
-	t := faultImpactTable(&f.Run.Summary)
-	for i, x := range f.Run.Summary.Faults {
-		if x.RedundancyRestoredSec != nil {
-			until := "until " + formatTime(x.AtSec+*x.RedundancyRestoredSec)
-			t.Rows[i][len(t.Head)-1].Note = strings.TrimSuffix(until+", "+recoveryTriggerText(f, &x), ", ")
-		}
-	}
-	return t
-}
-
 // AuditTable lists the counts of an audit, and the versions that conflicts discarded. It returns nil without an audit.
 func AuditTable(a result.Audit, conflicts ...result.Conflict) *page.Table {
 	if !a.Enabled {

@@ -111,7 +111,7 @@ func TestAuditTableHasEachCountInItsRow(t *testing.T) {
 	reporttest.EqualLines(t, "conflicts", reporttest.TableLines(conflictTable(f)), "Namespace | found | discarded", "a | on merge | 20 !",
 		"b | on access | 1 !")
 	reporttest.Equal(t, "sentence", auditSentence(f),
-		"2 acknowledged writes lost, and the run saw 3 stale reads, 4 corrupt values and 5 false not-found responses.")
+		"2 acknowledged writes lost. The run saw 3 stale reads, 4 corrupt values and 5 false not-found responses.")
 	reporttest.EqualLines(t, "key number", reporttest.ValueLines(lostWritesValue(f)),
 		"Lost acknowledged writes: 2 (of 900 acknowledged; only 81 of 90 keys written could be read back; "+
 			"INVALID: 3 stale reads, 4 corrupt values, 5 false not-founds) bad")

@@ -27,17 +27,17 @@ func TestASingleAuditFindingChangesTheVerdict(t *testing.T) {
 		reporttest.Equal(t, "failed checks", len(Verdicts(facts)), int(a.ReadBackFailed))
 	}
 	f(result.Audit{ReadBack: 4}, "Completed", "No acknowledged write was lost among the 4 checked", "0 (of 9; all 4 keys were read back).")
-	f(result.Audit{ReadBack: 3}, "Completed", "only 3 of 4 keys could be read back", "only 3 of 4 keys written could be read back).")
+	f(result.Audit{ReadBack: 3}, "Completed", "among the 3 of 4 keys read back.", "only 3 of 4 keys written could be read back).")
 	f(result.Audit{ReadBack: 4, ReadBackFailed: 1}, "Failed", "1 acknowledged record could not be read", "only 4 of 4")
 	f(result.Audit{ReadBack: 4, NotChecked: "scans"}, "Completed", "falsely not found. Not checked: scans", "all 4 keys")
 	f(result.Audit{ReadBack: 4, Lost: 1}, "Acknowledged writes lost", "1 acknowledged write lost.",
 		"1 (of 9; all 4 keys were read back) bad")
-	f(result.Audit{ReadBack: 4, Corrupt: 1}, "Corrupt values read", "among the 4 writes checked, but the run saw 1 corrupt value.",
+	f(result.Audit{ReadBack: 4, Corrupt: 1}, "Corrupt values read", "among the 4 checked. The run saw 1 corrupt value.",
 		"0 false not-founds) bad")
-	f(result.Audit{ReadBack: 4, StaleReads: 1}, "Completed", "4 writes checked, but the run saw 1 stale read.", "0 false not-founds) bad")
+	f(result.Audit{ReadBack: 4, StaleReads: 1}, "Completed", "4 checked. The run saw 1 stale read.", "0 false not-founds) bad")
 	f(result.Audit{ReadBack: 4, FalseNotFound: 1}, "Completed", "saw 1 false not-found response.", "1 false not-founds) bad")
 	f(result.Audit{}, "Completed", "not known: none of the 4 keys written could be read back.", "not known (of 9 acknowledged")
-	f(result.Audit{StaleReads: 1}, "Completed", "The run saw 1 stale read. Whether a write was lost is not known", "not known")
+	f(result.Audit{StaleReads: 1}, "Completed", "could be read back. The run saw 1 stale read.", "not known")
 
 	off := factsOfSummary(result.Summary{Audit: result.Audit{Lost: 1, Corrupt: 1, Why: "off"}})
 	reporttest.EqualLines(t, "without an audit", []string{Opening(off).Stamp, auditSentence(off),
