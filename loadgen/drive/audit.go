@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"sync"
@@ -74,13 +75,13 @@ type audit struct {
 	sharesRecords atomic.Bool
 
 	auditCounters
-	witnesses atomic.Pointer[result.Witnesses] // nil until CheckWitnesses
+	witnesses              atomic.Pointer[result.Witnesses] // nil until CheckWitnesses
+	evictionsUnknownReason atomic.Pointer[string]           // why the target's eviction count could not explain a miss
 
-	mu                     sync.Mutex        // guards all below
-	numListedFindings      int               // the number of findings listed so far, at most maxFindings
-	newFindings            []Finding         // the findings since the last takeFindings
-	evictionsUnknownReason string            // why the target's eviction count is unknown
-	ambiguousSeqs          map[uint64]uint32 // per key with several valid values: the sequence number that the read-back found
+	mu                sync.Mutex        // guards all below
+	numListedFindings int               // the number of findings listed so far, at most maxFindings
+	newFindings       []Finding         // the findings since the last takeFindings
+	ambiguousSeqs     map[uint64]uint32 // per key with several valid values: the sequence number that the read-back found
 }
 
 // auditCounters are the totals from which audit.summary is made.
@@ -124,8 +125,8 @@ func (a *audit) mayHaveExpired(ackedMS uint32, now time.Duration) bool {
 func (a *audit) checkRead(key uint64, before auditEntry, beforeMS uint32, r *target.Result) violation {
 	found := r.Outcome == target.OK
 	succeeded := found || r.Outcome == target.NotFound
-	if a.sample != nil && !a.enabled && r.Outcome == target.NotFound && !r.FromReplica && !a.mayHaveExpired(0, a.clock.Now()) {
-		a.sample.noteMiss(key)
+	if !a.enabled && r.Outcome == target.NotFound && !r.FromReplica && a.sample.isDue(key, a.clock.Now()) {
+		a.sample.fates[key].wasMissed.Store(true)
 	}
 	if !a.enabled || !succeeded {
 		return noViolation
@@ -204,10 +205,7 @@ func (a *audit) countViolation(kind violation, key uint64, before auditEntry, be
 	case falseNotFound:
 		text := fmt.Sprintf("false not found: %s, write %d was acknowledged %d ms before",
 			a.table.describeID(key), before.ackedSeq(), now.Milliseconds()-int64(beforeMS))
-		if !a.evictions.deferMiss(duringRun, Finding{now, text}) {
-			a.falseNotFound.Add(1)
-			a.addFinding(now, text)
-		}
+		a.countMisses(missedRead, 1, Finding{now, text})
 	}
 }
 
@@ -217,10 +215,12 @@ func (a *audit) countReadBackViolation(kind violation, key uint64, before auditE
 	switch kind {
 	case staleRead, falseNotFound:
 		text := fmt.Sprintf("lost write: %s, acknowledged write %d is gone", a.table.describeID(key), before.ackedSeq())
-		if kind == staleRead || !a.evictions.deferMiss(atReadBack, Finding{now, text}) {
-			a.lost.Add(1)
-			a.addFinding(now, text)
+		if kind == falseNotFound {
+			a.countMisses(missedRecord, 1, Finding{now, text})
+			return
 		}
+		a.lost.Add(1)
+		a.addFinding(now, text)
 	case corruptValue:
 		a.corrupt.Add(1)
 		a.addFinding(now, fmt.Sprintf("corrupt value: %s at the final read-back", a.table.describeID(key)))
@@ -271,29 +271,11 @@ func (a *audit) endWrite(key uint64, w pendingWrite, out target.Outcome, now tim
 // summary returns the counts so far. It may query the target's eviction count. If final is set and that query fails,
 // the pending misses count as unexplained; see resolveMisses.
 func (a *audit) summary(final bool) result.Audit {
-	misses := a.evictions.resolveMisses(final)
-	a.unexplainedMisses.Add(misses.unexplained)
-	a.evictionMisses.Add(misses.evictionMisses)
-	a.falseNotFound.Add(misses.falseNotFound)
-	a.evictedRecords.Add(misses.evictedRecords)
-	a.lost.Add(misses.lost)
-	a.lostIncrements.Add(misses.lostIncrements)
-	a.uncheckedIncrements.Add(misses.evictedIncrements)
-	for _, f := range misses.findings {
-		a.addFinding(f.At, f.Text)
-	}
-
-	a.mu.Lock()
-	if misses.queryErr != nil {
-		a.evictionsUnknownReason = misses.queryErr.Error()
-	}
-	why := a.evictionsUnknownReason
-	a.mu.Unlock()
-
+	a.resolveMisses(final)
 	lostIncrements := a.lostIncrements.Load()
 	return result.Audit{
 		Enabled:            a.enabled,
-		EvictedWhy:         why,
+		EvictedWhy:         *cmp.Or(a.evictionsUnknownReason.Load(), new("")),
 		Why:                a.disabledReason,
 		AcknowledgedWrites: a.acked.Load(),
 		Lost:               a.lost.Load() + lostIncrements,

@@ -114,9 +114,6 @@ func (a *audit) checkCounter(key uint64, atSubmit counterSnapshot, value int64, 
 
 	// An eviction also resets a counter, so on a target that evicts, the finding waits for its eviction count.
 	f := Finding{now, fmt.Sprintf("lost increments: the counter of key %d is %d, want at least %d", key, got, want)}
-	if !a.evictions.deferIncrements(int64(lost), f) {
-		a.lostIncrements.Add(int64(lost))
-		a.addFinding(f.At, f.Text)
-	}
+	a.countMisses(missedIncrement, int64(lost), f)
 	return true
 }

@@ -382,7 +382,6 @@ func (d *Driver) initAudit() {
 	}
 	_, d.audit.separateCounterKeys = cfg.Target.(target.CounterKeys)
 	d.audit.evictions.evicter, _ = cfg.Target.(target.Evicter)
-	d.audit.evictions.extraFields = int64(d.table.fieldsPerRecord) - 1
 
 	switch w := cfg.Workload; {
 	case cfg.Replay != nil:

@@ -3,12 +3,12 @@ package drive
 import (
 	"context"
 	"errors"
-	"reflect"
 	"testing"
 	"time"
 
 	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/result"
+	"headroom/workloads/expect"
 )
 
 // cache is a store that says how many records it evicted.
@@ -90,23 +90,28 @@ func (c *distantCache) EvictionCount(ctx context.Context) (int64, error) {
 }
 
 func TestMissesAreClassifiedOnlyAfterTheEvictionCountArrives(t *testing.T) {
-	f := func(name string, initialErr error, after int64, want resolvedMisses) {
+	type counts struct {
+		evictedReads, evicted, falseNotFound, lost int64
+		findings                                   int
+		why                                        string
+	}
+	f := func(name string, initialErr error, after int64, want counts) {
 		t.Helper()
 		c := &distantCache{cache{err: initialErr}}
-		e := evictionTracker{evicter: c}
-		e.recordInitialCount()
+		a := &audit{table: &auditTable{fieldsPerRecord: 1}, evictions: evictionTracker{evicter: c}}
+		count := func(final bool) counts {
+			s := a.summary(final)
+			return counts{s.EvictedReads, s.Evicted, s.FalseNotFound, s.Lost, len(a.takeFindings()), s.EvictedWhy}
+		}
+		a.evictions.recordInitialCount()
 		c.evicted, c.err = after, nil
-		e.deferMiss(duringRun, Finding{})
-		e.deferMiss(atReadBack, Finding{})
-		if got := e.resolveMisses(false); !reflect.DeepEqual(got, resolvedMisses{}) {
-			t.Errorf("%s: during the run %+v, want nothing resolved", name, got)
-		}
-		if got := e.resolveMisses(true); !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: %+v, want %+v", name, got, want)
-		}
+		a.countMisses(missedRead, 1, Finding{})
+		a.countMisses(missedRecord, 1, Finding{})
+		expect.Equal(t, name+", during the run", count(false), counts{})
+		expect.Equal(t, name, count(true), want)
 	}
 	denied := errors.New("denied")
-	f("evicted", nil, 5, resolvedMisses{evictionMisses: 1, evictedRecords: 1})
-	f("evicted at an unknown time", denied, 5, resolvedMisses{unexplained: 2, queryErr: denied})
-	f("never evicted", denied, 0, resolvedMisses{falseNotFound: 1, lost: 1, findings: make([]Finding, 2)})
+	f("evicted", nil, 5, counts{evictedReads: 1, evicted: 1})
+	f("evicted at an unknown time", denied, 5, counts{why: "denied"})
+	f("never evicted", denied, 0, counts{falseNotFound: 1, lost: 1, findings: 2})
 }

@@ -464,6 +464,10 @@ func (l *lane) chooseKey(s *slot) {
 		return
 	case l.replay != nil:
 		l.replay.fillSlot(s)
+		l.driver.audit.sample.noteTTL(s.key, s.intendedStart, s.ttl)
+		if s.kind == workloads.Delete || s.requestKind == target.DeleteFields {
+			l.driver.audit.sample.noteRemoval(s.key, 0)
+		}
 	case s.kind == workloads.BatchGet || s.kind == workloads.BatchPut:
 		l.chooseBatch(s, n)
 	case l.held.hasKey: // this is a retry
@@ -494,7 +498,7 @@ func (l *lane) chooseKey(s *slot) {
 // beginWrite registers a write or delete of key with the audit.
 func (l *lane) beginWrite(key uint64, del bool) pendingWrite {
 	if del {
-		l.driver.audit.sample.noteDelete(key)
+		l.driver.audit.sample.noteRemoval(key, 0)
 	}
 
 	w := l.driver.table.beginWrite(key, del)

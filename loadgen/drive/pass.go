@@ -18,7 +18,8 @@ type Pass struct {
 	Visit    func(key uint64, r *target.Result)
 	Progress func(BulkProgress) // may be nil
 	// PipelineDepth, if it is positive, limits the pass to one worker with this many operations in flight.
-	PipelineDepth int
+	PipelineDepth   int
+	isSingleAttempt bool // Visit also receives failures, which are not retried
 }
 
 // RunPass executes the pass p with the same pipelining and retries as Load. If a Read finds a hash, it is retried as a
@@ -73,6 +74,10 @@ func (j *passJob) handleResult(it *bulkItem, r *target.Result) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 
+	if j.isSingleAttempt {
+		j.Visit(it.key, r)
+		return true
+	}
 	if j.abort != nil && (r.WrongType() || errors.Is(r.Err, target.ErrBadCommand)) {
 		j.abort(r.Err)
 		return false

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"headroom/loadgen/target"
@@ -152,9 +151,9 @@ func (j *readBackJob) confirmFailures(ctx context.Context) error {
 }
 
 // probe reads one key without auditing it, and reports whether the target served the read.
-func (j *readBackJob) probe(ctx context.Context, key uint64) bool {
-	p := &probeJob{kind: j.kind, key: key}
-	if err := j.driver.runBulk(ctx, p, 1, 1, nil); err != nil || !p.isServed {
+func (j *readBackJob) probe(ctx context.Context, key uint64) (wasServed bool) {
+	p := Pass{Op: target.Op{Kind: j.kind}, isSingleAttempt: true, Visit: func(_ uint64, r *target.Result) { wasServed = isServed(r) }}
+	if err := j.driver.passOver(ctx, quotaTimeout, []uint64{key}, p); err != nil || !wasServed {
 		return false
 	}
 	j.lastSuccess = j.driver.clock.Now()
@@ -305,23 +304,6 @@ func (a *audit) checkReadBack(id uint64, before auditEntry, ackedMS uint32, r *t
 	a.readBack.Add(1)
 	a.recordAmbiguous(id, before, r)
 	a.countReadBackViolation(a.checkRead(id, before, ackedMS, r), id, before, now)
-}
-
-// probeJob is the bulkJob that reads one key once.
-type probeJob struct {
-	kind      target.Kind
-	key       uint64
-	isStarted atomic.Bool
-	isServed  bool
-}
-
-func (p *probeJob) next(int) (uint64, bool) { return p.key, !p.isStarted.Swap(true) }
-
-func (p *probeJob) prepare(op *target.Op, _ *bulkItem, _ []byte) { op.Kind = p.kind }
-
-func (p *probeJob) handleResult(_ *bulkItem, r *target.Result) bool {
-	p.isServed = isServed(r)
-	return true
 }
 
 func isServed(r *target.Result) bool { return r.Outcome == target.OK || r.Outcome == target.NotFound }

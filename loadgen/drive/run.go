@@ -181,6 +181,7 @@ func (d *Driver) Run(ctx context.Context, sink Sink, progress func(Progress)) (*
 	defer monitor.Close()
 
 	defer d.witnesses.start(w)()
+	defer d.resampleBeforeExpiry(ctx)()
 
 	spinner := d.startSpinner(r.lanes)
 	r.usedSpinner = spinner != nil

@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,8 +87,8 @@ func (l *localGenerator) readState(ctx context.Context) result.TargetState {
 
 // redisState reduces a snapshot to what a drill compares.
 func redisState(r *probe.Redis) (state result.TargetState) {
-	if r.Topology == probe.TopologyHidden { // Headroom's gateway is no proxy in cluster mode, where the client sees the primaries
-		return result.TargetState{IsProxy: !slices.ContainsFunc(r.Servers, func(s *probe.RedisServer) bool { return s.Cluster != nil })}
+	if r.Topology == probe.TopologyHidden {
+		return hiddenState(r)
 	}
 
 	for _, s := range r.Servers {
@@ -99,7 +100,7 @@ func redisState(r *probe.Redis) (state result.TargetState) {
 		}
 
 		x := result.ServerState{Addr: s.Addr, ProcessID: s.RunID, UptimeSec: s.Uptime.Value,
-			Keys: s.Keys().Value, UsedBytes: s.UsedMemory.Value, Evicted: s.Evicted.Value}
+			Keys: s.Keys().Value, UsedBytes: s.UsedMemory.Value, MaxBytes: s.MaxMemory.Value, Evicted: s.Evicted.Value}
 		x.IsPrimary = s.IsServing && s.Role == probe.RolePrimary
 		if x.IsPrimary {
 			state.Servers = append(state.Servers, unreachableReplicas(r, s)...)
@@ -109,6 +110,18 @@ func redisState(r *probe.Redis) (state result.TargetState) {
 		state.Servers = append(state.Servers, x)
 	}
 	return state
+}
+
+// hiddenState describes a proxy, or the gateways of a Headroom cluster. In cluster mode, the client sees the primaries.
+// Otherwise the oldest gateway stands for a primary that is replaced with each change of the members.
+func hiddenState(r *probe.Redis) result.TargetState {
+	gateways := slices.DeleteFunc(slices.Clone(r.Servers), func(s *probe.RedisServer) bool { return s.Product != probe.ProductHeadroom })
+	if len(gateways) == 0 || gateways[0].Cluster != nil {
+		return result.TargetState{IsProxy: len(gateways) == 0}
+	}
+	s := slices.MaxFunc(gateways, func(a, b *probe.RedisServer) int { return cmp.Compare(a.Uptime.Value, b.Uptime.Value) })
+	view := result.ServerState{Addr: "Headroom's gateway", ProcessID: s.Info["headroom_view"], UptimeSec: s.Uptime.Value, IsPrimary: true}
+	return result.TargetState{Servers: []result.ServerState{view}}
 }
 
 // replicaProblem returns the reason why s is not a current copy of a serving primary, or "".

@@ -39,3 +39,22 @@ func TestOnlyACurrentCopyOfAServingPrimaryIsInSync(t *testing.T) {
 	f("[b:1 ]", link+"1", "")
 	f("[]", link+"3", "")
 }
+
+func TestHeadroomsGatewayIsNoProxy(t *testing.T) {
+	f := func(want string, infos ...string) {
+		t.Helper()
+		r := &probe.Redis{Topology: probe.TopologyHidden}
+		for _, info := range infos {
+			r.Servers = append(r.Servers, probe.ParseRedisServer("a:1", info))
+		}
+		state := redisState(r)
+		got := fmt.Sprint("proxy: ", state.IsProxy)
+		for _, s := range state.Servers {
+			got += fmt.Sprintf(", view %s for %d s", s.ProcessID, s.UptimeSec)
+		}
+		expect.Equal(t, fmt.Sprint(infos), got, want)
+	}
+	const gateway = "headroom_version:1\nheadroom_view:"
+	f("proxy: true", "")
+	f("proxy: false, view 7 for 90 s", gateway+"8\nuptime_in_seconds:2", gateway+"7\nuptime_in_seconds:90")
+}

@@ -201,10 +201,10 @@ func (l *localGenerator) calibrate(ctx context.Context, clients int) error {
 }
 
 func (l *localGenerator) readBack(ctx context.Context, r Request) {
-	// A full cache is only full until the witnesses are deleted, so the servers come first.
+	// A full cache is only full until the witnesses are deleted, so the sample and the servers come first.
 	if m := l.measurement; m != nil && m.drill != nil && m.trial.report != nil {
-		m.readServersAfterDrill(ctx, r)
 		m.drill.Sample = l.Driver.ResampleRecords(ctx)
+		m.readServersAfterDrill(ctx, r)
 	}
 	l.Driver.CheckWitnesses(ctx, r.ReadBack)
 

@@ -228,11 +228,7 @@ func (t *Trial) evaluate(report *drive.Report, folder *result.Run, extras measur
 	// A failover that never ended explains the other failures.
 	var loadVerdicts []result.Verdict
 	if t.testsFailover() {
-		var missing int64
-		loadVerdicts, missing = outage.FailoverVerdicts(summary, folder.Nodes, t.Spec.Limits.MaxFailover)
-		if missing > 0 {
-			summary.Audit.Witnesses.Drill.MissingRecords = missing
-		}
+		loadVerdicts = outage.FailoverVerdicts(summary, folder.Nodes, t.Spec.Limits.MaxFailover)
 	}
 	loadVerdicts = append(loadVerdicts, drive.Verdicts(summary, extras.errorCounts)...)
 	t.downgradePartitionReads(loadVerdicts)

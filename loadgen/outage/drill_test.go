@@ -71,6 +71,7 @@ func TestOnlyTheUsualEvictionsExplainMissingRecords(t *testing.T) {
 	wantComparison(t, "only the refreshed records remain", result.GateFail, fresh(4990))
 	wantComparison(t, "a record was missed and written again", result.GateFail, func(c *comparison) { c.Sample.Missed = 1 })
 	wantComparison(t, "records outside the sample were evicted", result.GateFail, func(c *comparison) { c.After.Servers[0].Evicted = 1 })
+	wantComparison(t, "only the audit missed a record", result.GateUndecided, func(c *comparison) { c.nodes, c.summary.Audit.EvictedWhy = nil, "a proxy" })
 	wantComparison(t, "evictions before the drill", result.GatePass, func(c *comparison) { c.Before.Servers[1].Evicted, c.After.Servers[0].Evicted = 7, 7 })
 
 	// Twice 25 evictions/s for 30 s are 15 % of the keys. With the tolerance, 20 % may be gone.
@@ -80,6 +81,31 @@ func TestOnlyTheUsualEvictionsExplainMissingRecords(t *testing.T) {
 	wantComparison(t, "more than its growth explains", result.GateFail, cache(0, 100_000), again(3999))
 	wantComparison(t, "a busy cache", result.GatePass, cache(1e6, 0), again(0), holds(9.6e6))
 	wantComparison(t, "a busy cache with a smaller replica", result.GateFail, cache(1e6, 0), again(4000), holds(9.4e6))
+}
+
+func TestACacheThatTheWorkloadEmptiesIsComparedByItsLimit(t *testing.T) {
+	cache := func(replicaMaxBytes int64) func(*comparison) {
+		return func(c *comparison) {
+			c.nodes["a"][2].Evicted, c.Sample.Shrinks, c.Sample.Again.Found = 100, true, 4900
+			c.Before.Servers[0].MaxBytes, c.After.Servers[0].MaxBytes, c.After.Servers[0].UsedBytes = 10e6, replicaMaxBytes, 3e6
+		}
+	}
+	wantComparison(t, "the same limit", result.GatePass, cache(10e6))
+	wantComparison(t, "a smaller replica", result.GateFail, cache(9e6))
+}
+
+func TestWithoutASampleTheKeyCountsDecide(t *testing.T) {
+	keys := func(n int64) func(*comparison) { // the 3,000 witnesses are among them
+		return func(c *comparison) { c.Sample, c.After.Servers[0].Keys = result.RecordSample{}, n }
+	}
+	expired := func(c *comparison) { c.Sample.HasExpired, c.After.Servers[0].Keys = true, 0 }
+	wantComparison(t, "the keys remain", result.GatePass, keys(12_600))
+	wantComparison(t, "witnesses make up for the loss", result.GateUndecided, keys(12_400))
+	wantComparison(t, "no counts", result.GateUndecided, keys(0), func(c *comparison) { c.Before.Servers[0].Keys = 0 })
+	wantComparison(t, "the records have expired", result.GatePass, expired)
+	wantComparison(t, "they have expired on an incomplete replica", result.GateUndecided, expired, func(c *comparison) {
+		c.Before.Servers[1].Problem = "has 3 of its primary's 9 keys"
+	})
 }
 
 func TestARepairMustRestoreTheRedundancy(t *testing.T) {
@@ -95,6 +121,10 @@ func TestARepairMustRestoreTheRedundancy(t *testing.T) {
 	wantComparison(t, "still down", result.GateFail, command)
 	wantComparison(t, "empty", result.GateFail, command, returns("has no keys"))
 	wantComparison(t, "empty after its own restart", result.GateFail, returns("has no keys"))
+	wantComparison(t, "empty, while another has caught up", result.GateFail, command, returns("has no keys"), func(c *comparison) {
+		c.Before.Servers = append(c.Before.Servers, result.ServerState{Addr: "c", Problem: "has not synchronized"})
+		c.After.Servers = append(c.After.Servers, result.ServerState{Addr: "c"})
+	})
 	wantComparison(t, "a second repair", result.GateUndecided, command, command, returns(""))
 	wantComparison(t, "nothing to repair", result.GateUndecided, command, returns(""), func(c *comparison) { c.nodes["a"][3].Up = true })
 

@@ -114,11 +114,11 @@ func (e Excused) CountAbove(b *runstats.Blocks, l result.Limit) (samples, beyond
 
 // FailoverVerdicts evaluates a failover test. If limit is zero, the target only has to recover. Otherwise each fault must have
 // replaced a primary, the service must have returned within the limit, nothing may be lost, and a repair must have restored the
-// redundancy. A missing proof is undecided. nodes holds the samples of each server. The second result is Drill.MissingRecords.
-func FailoverVerdicts(s *result.Summary, nodes map[string][]result.NodeSample, limit time.Duration) ([]result.Verdict, int64) {
+// redundancy. A missing proof is undecided. nodes holds the samples of each server. It sets Drill.MissingRecords.
+func FailoverVerdicts(s *result.Summary, nodes map[string][]result.NodeSample, limit time.Duration) []result.Verdict {
 	s = WithDrilledFault(s)
 	if limit == 0 {
-		return findUnrecovered(s, s.TargetOutages()), 0
+		return findUnrecovered(s, s.TargetOutages())
 	}
 	d := newDrill(s, nodes)
 
@@ -156,11 +156,12 @@ func FailoverVerdicts(s *result.Summary, nodes map[string][]result.NodeSample, l
 	}
 
 	records, missing := d.compareRecords()
+	cmp.Or(witnessesOf(s).Drill, &d.Drill).MissingRecords = missing
 	list = append(list, proveNoLoss(s, records).Named(string(nothingLost)))
 	if v, isRepaired := d.proveRedundancy(repairs, faultsLeft); isRepaired {
 		list = append(list, v.Named(string(redundancyReturned)))
 	}
-	return append(effects, list...), missing
+	return append(effects, list...)
 }
 
 // findUnrecovered returns a failure if one of the outages lasted until the end of the run.

@@ -16,13 +16,15 @@ import (
 // drillWith returns a run of 30 s with a kill at 5 s, behind a proxy.
 func drillWith(list ...result.Outage) *result.Summary {
 	witnesses := &result.Witnesses{Shards: 1, IntervalMS: 10, ResolutionMS: 10, Drill: &result.Drill{Before: result.TargetState{IsProxy: true}}}
+	all := result.ReadCount{Read: 10, Found: 10}
+	witnesses.Drill.Sample = result.RecordSample{Records: 10, Before: all, Again: all}
 	return &result.Summary{DurationSec: 30, Faults: []result.Fault{{AtSec: 5, Action: "kill", MaxResponseMS: new(1.0)}},
 		Outages: &result.Outages{List: list}, LimitsExcludeFailover: true,
 		Audit: result.Audit{WitnessesChecked: 3000, Witnesses: witnesses}}
 }
 
 func decide(s *result.Summary, nodes map[string][]result.NodeSample, limit time.Duration) result.Decision {
-	list, _ := FailoverVerdicts(s, nodes, limit)
+	list := FailoverVerdicts(s, nodes, limit)
 	decision, _ := result.Conclude(list)
 	return decision
 }

@@ -37,27 +37,47 @@ func (d *drill) compareRecords() (_ result.Verdict, missing int64) {
 	remain := fmt.Sprintf("%s of %s sampled records remain", display.Count(had-gone), display.Count(had))
 
 	// Records may also have vanished unseen by the last reading, if the workload wrote them again or their TTL ended.
-	explained, why := d.evictedShare(foundShare * float64(s.Records))
+	e := d.explainByEvictions(foundShare * float64(s.Records))
 	switch evicted := d.newEvictions(); {
-	case explained == 0 && gone == 0 && s.Missed > 0:
-		return unexplained("the workload missed "+display.Plural(s.Missed, "sampled record"), why), s.Missed
-	case explained == 0 && gone == 0 && evicted > 0:
-		return unexplained("the servers evicted "+display.Plural(evicted, "key"), why), evicted
-	case had == 0:
-		return result.RuleSLO.Verdictf(result.Info, "no loaded record could be sampled"), 0
+	case e.share == 0 && gone == 0 && s.Missed > 0:
+		return e.reject("the workload missed " + display.Plural(s.Missed, "sampled record")), s.Missed
+	case e.share == 0 && gone == 0 && evicted > 0:
+		return e.reject("the servers evicted " + display.Plural(evicted, "key")), evicted
+	case e.share == 0 && gone == 0 && d.summary.Audit.EvictedWhy != "":
+		return e.reject("the audit missed records outside the sample"), 1
+	case had == 0, s.HasExpired && gone == 0: // the last reading may have preceded the failover
+		return d.compareKeyCounts(e.share), 0
 	case gone == 0:
 		return result.RuleSLO.Verdictf(result.Info, "%s", remain), 0
-	case float64(gone) <= explained*float64(had):
-		return result.RuleSLO.Verdictf(result.Info, "%s, and %s", remain, why), 0
+	case float64(gone) <= e.share*float64(had):
+		return result.RuleSLO.Verdictf(result.Info, "%s, and %s", remain, e.why), 0
 	}
-	return unexplained("only "+remain, why), gone
+	return e.reject("only " + remain), gone
 }
 
-// unexplained returns the verdict on a loss that evictedShare does not explain, for the given reason.
-func unexplained(loss, why string) result.Verdict {
-	v := result.RuleSLO.Verdictf(result.Fail, "%s, and %s", loss, why)
-	v.Undecided = why == evictionsUnknown
-	return v
+// compareKeyCounts takes the place of a sample that has no records left, or never had any.
+func (d *drill) compareKeyCounts(evictedShare float64) result.Verdict {
+	const unknown = "a loss of records cannot be ruled out: no sampled record is left to compare, and "
+	for _, now := range d.After.Servers {
+		if was := serverAt(d.Before, now.Addr); now.IsPrimary && was.Problem != "" {
+			return result.RuleSLO.Undecidedf(unknown+"the new primary %s was out of sync before the run (%s)", now.Addr, was.Problem)
+		}
+	}
+	if d.Sample.HasExpired || d.Sample.Before.Found > 0 { // the witnesses cover the writes of the run
+		return result.RuleSLO.Verdictf(result.Info, "no sampled record was missing until it expired or was deleted")
+	}
+
+	_, before := primaryUsage(d.Before, false)
+	_, all := primaryUsage(d.After, false)
+	after := max(all-float64(d.summary.Audit.WitnessesChecked), 0)
+	count := fmt.Sprintf("the primaries had %s keys before the run and %s after it", display.Count(int64(before)), display.Count(int64(after)))
+	switch {
+	case all == 0:
+		return result.RuleSLO.Undecidedf(unknown + "the target counts no keys; add get to the mix")
+	case after < (1-max(evictedShare, cacheTolerance))*before:
+		return result.RuleSLO.Undecidedf(unknown+"%s; if the workload removes keys, add get to its mix", count)
+	}
+	return result.RuleSLO.Verdictf(result.Info, "%s", count)
 }
 
 // newEvictions returns the evictions during the drill, by the servers that respond at its end.
@@ -73,30 +93,41 @@ func (d *drill) newEvictions() (sum int64) {
 	return sum
 }
 
-const evictionsUnknown = "the target does not report its evictions"
+// explanation is the share of the records that the target's usual evictions can have removed.
+type explanation struct {
+	share     float64
+	why       string
+	isUnknown bool
+}
 
-// evictedShare returns the share of the records that the target's usual evictions can have removed, and the reason.
-func (d *drill) evictedShare(ownRecords float64) (share float64, why string) {
-	usedBefore, keys := primaryUsage(d.Before)
-	usedAfter, _ := primaryUsage(d.After)
+// reject returns the verdict on a loss that exceeds the share.
+func (e explanation) reject(loss string) result.Verdict {
+	v := result.RuleSLO.Verdictf(result.Fail, "%s, and %s", loss, e.why)
+	v.Undecided = e.isUnknown
+	return v
+}
+
+func (d *drill) explainByEvictions(ownRecords float64) explanation {
 	perSec, hasEvicted, isKnown := d.usualEvictions()
+	switch {
+	case !isKnown:
+		return explanation{why: "the target does not report its evictions", isUnknown: true}
+	case !hasEvicted:
+		return explanation{why: "nothing had been evicted before the fault"}
+	}
 
-	// A cache that evicts as usual stays full. The busiest one would otherwise explain any loss.
-	for i := range min(len(usedBefore), len(usedAfter)) {
-		if hasEvicted && usedAfter[i] < (1-cacheTolerance)*usedBefore[i] {
-			return 0, fmt.Sprintf("a primary holds %s instead of %s", display.MeasuredBytes(usedAfter[i]), display.MeasuredBytes(usedBefore[i]))
+	// A cache that evicts as usual stays full, unless the workload empties it. The busiest one would otherwise explain any loss.
+	before, keys := primaryUsage(d.Before, d.Sample.Shrinks)
+	after, _ := primaryUsage(d.After, d.Sample.Shrinks)
+	for i := range min(len(before), len(after)) {
+		if after[i] < (1-cacheTolerance)*before[i] {
+			return explanation{why: fmt.Sprintf("a primary holds %s instead of %s", display.MeasuredBytes(after[i]), display.MeasuredBytes(before[i]))}
 		}
 	}
 
-	switch {
-	case !isKnown:
-		return 0, evictionsUnknown
-	case !hasEvicted:
-		return 0, "nothing had been evicted before the fault"
-	}
 	evictions := evictionFactor * perSec * (d.EndSec + d.summary.Generator.WarmupSec)
-	share = min(evictions/max(keys, ownRecords, 1)+cacheTolerance, 1)
-	return share, fmt.Sprintf("the usual %.0f evictions/s explain a loss of up to %s", perSec, display.Percent(share))
+	share := min(evictions/max(keys, ownRecords, 1)+cacheTolerance, 1)
+	return explanation{share: share, why: fmt.Sprintf("the usual %.0f evictions/s explain a loss of up to %s", perSec, display.Percent(share))}
 }
 
 // usualEvictions returns the servers' eviction rate from the start of the warm-up to the fault, and whether they evicted
@@ -127,10 +158,14 @@ func (d *drill) usualEvictions() (perSec float64, hasEvicted, isKnown bool) {
 	return perSec, hasEvicted, isKnown
 }
 
-// primaryUsage returns the memory use of each primary that reports it, in ascending order, and the sum of their keys.
-func primaryUsage(state result.TargetState) (usedBytes []float64, keys float64) {
+// primaryUsage returns the memory use of each primary that reports it, in ascending order, and the sum of their keys. With
+// whenFull, a primary that has a memory limit counts as having reached it.
+func primaryUsage(state result.TargetState, whenFull bool) (usedBytes []float64, keys float64) {
 	for _, s := range state.Servers {
 		if s.IsPrimary && s.UsedBytes > 0 {
+			if whenFull {
+				s.UsedBytes = cmp.Or(s.MaxBytes, s.UsedBytes)
+			}
 			usedBytes = append(usedBytes, float64(s.UsedBytes))
 			keys += float64(s.Keys)
 		}

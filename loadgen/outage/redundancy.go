@@ -49,14 +49,17 @@ func (d *drill) needsRepair(atSec float64) bool {
 	return len(witnessesOf(d.summary).Replacements) == 0
 }
 
-func inSync(state result.TargetState) []result.ServerState {
-	return slices.DeleteFunc(slices.Clone(state.Servers), func(s result.ServerState) bool { return s.Problem != "" })
+// inSync returns the servers of a state that hold their data. One that did not before the drill replaces no other.
+func inSync(d *result.Drill, state result.TargetState) []result.ServerState {
+	return slices.DeleteFunc(slices.Clone(state.Servers), func(s result.ServerState) bool {
+		return s.Problem != "" || serverAt(d.Before, s.Addr).Problem != ""
+	})
 }
 
 // IsSynchronizing reports whether a server that responds after a drill has yet to get its data back. If the last command
 // may be a repair, that includes a server that is not visible yet.
 func IsSynchronizing(d *result.Drill, mayBeRepaired bool) bool {
-	isAwaited := mayBeRepaired && len(inSync(d.After)) < len(inSync(d.Before))
+	isAwaited := mayBeRepaired && len(inSync(d, d.After)) < len(inSync(d, d.Before))
 	return isAwaited || slices.ContainsFunc(d.After.Servers, func(s result.ServerState) bool {
 		return s.Problem != "" && serverAt(d.Before, s.Addr).Problem == ""
 	})
@@ -65,7 +68,7 @@ func IsSynchronizing(d *result.Drill, mayBeRepaired bool) bool {
 // proveRedundancy shows that the repairs have brought as many servers in sync as before the faults, except for one for
 // each fault that is left. It returns false if the drill has repaired nothing.
 func (d *drill) proveRedundancy(repairs []result.Fault, faultsLeft int) (_ result.Verdict, isRepaired bool) {
-	before, after := inSync(d.Before), inSync(d.After)
+	before, after := inSync(&d.Drill, d.Before), inSync(&d.Drill, d.After)
 	hadReplicas := len(before) > 1 && slices.ContainsFunc(before, func(s result.ServerState) bool { return !s.IsPrimary })
 	down := 0
 	for _, s := range before {

@@ -28,6 +28,7 @@ type ServerState struct {
 	IsPrimary bool   `json:"primary,omitempty"`
 	Keys      int64  `json:"keys,omitempty"`
 	UsedBytes int64  `json:"used_bytes,omitempty"`
+	MaxBytes  int64  `json:"max_bytes,omitempty"`
 	Evicted   int64  `json:"evicted,omitempty"` // the keys that the process has evicted
 	// Problem is the reason why the server does not hold its share of the data, such as "has not synchronized".
 	Problem string `json:"problem,omitempty"`
@@ -45,6 +46,10 @@ type RecordSample struct {
 	// have expired, by the end. It is zero if the audit checks the workload's reads.
 	Missed int64  `json:"missed,omitempty"`
 	Err    string `json:"error,omitempty"` // why a sample could not be read
+	// Shrinks reports that the workload's own deletes or TTLs may have reduced the data.
+	Shrinks bool `json:"shrinks,omitempty"`
+	// HasExpired reports that the TTL of the records ended during the run. Again and Fresh were read just before.
+	HasExpired bool `json:"expired,omitempty"`
 }
 
 // ReadCount is the number of records that were read, and how many of them existed.
@@ -63,7 +68,7 @@ func sumDrills(a, b *Drill) *Drill {
 	sum, x, y := *a, a.Sample, b.Sample
 	sum.MissingRecords += b.MissingRecords
 	sum.Sample = RecordSample{x.Records + y.Records, add(x.Before, y.Before), add(x.Again, y.Again), add(x.Fresh, y.Fresh),
-		x.Missed + y.Missed, cmp.Or(x.Err, y.Err)}
+		x.Missed + y.Missed, cmp.Or(x.Err, y.Err), x.Shrinks || y.Shrinks, x.HasExpired || y.HasExpired}
 	return &sum
 }
 

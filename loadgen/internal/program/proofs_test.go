@@ -34,8 +34,12 @@ func (s *drilledServer) drill(ctx context.Context, t *testing.T, flags string) (
 	})}
 
 	dir = filepath.Join(t.TempDir(), "drill")
-	line := fmt.Sprintf("headroom-loadgen run ycsb-a %s --warmup 0s --duration %v --slo failover=%v -o %s.xml %s",
-		serverURL, drillLength, drillLimit, dir, flags)
+	workload := "ycsb-a"
+	if strings.Contains(flags, "--replay") {
+		workload = "--target"
+	}
+	line := fmt.Sprintf("headroom-loadgen run %s %s --warmup 0s --duration %v --slo failover=%v -o %s.xml %s",
+		workload, serverURL, drillLength, drillLimit, dir, flags)
 	args := expect.LastFlags(strings.Fields(line))
 	if s.returnsAt > 0 {
 		args = append(args, fmt.Sprintf("--fault=exec true @%v", 2*time.Second+s.returnsAt))
@@ -117,6 +121,10 @@ var drillClasses = []drillClass{
 	{"incomplete replica, hidden by the end", false, func(r *rand.Rand, s *drillScript) string {
 		s.lacks, s.delay, s.pause = 0.9, 0, 0
 		return "--set records=60 --set value-size=20B --set keys.distribution=uniform --set mix=get:50,put:50 " + oneOf(r, "", "--set ttl=12s")
+	}},
+	{"incomplete replica, hidden by the TTL", false, func(r *rand.Rand, s *drillScript) string {
+		s.lacks, s.delay, s.pause = 0.5, 0, 0
+		return "--set records=300 --set value-size=20B --set mix=put:100 --set ttl=" + oneOf(r, "10s", "15s")
 	}},
 	{"small replica", false, func(r *rand.Rand, s *drillScript) string {
 		flags := fillCache(r, s)
@@ -227,6 +235,27 @@ func TestAPassedDrillShowsItsProofsAndLeavesNoWitness(t *testing.T) {
 		expect.Equal(t, "the error from parsing the XML", xml.Unmarshal(text, &suite), nil)
 		expect.Equal(t, "the JUnit cases", fmt.Sprint(suite.Cases), "[{Result} {took effect} {service returned} {nothing lost} {p90 <= 50 ms}]")
 	})
+}
+
+func TestAReplayMustKeepThePreloadedKeysThatItsTraceKeeps(t *testing.T) {
+	// The trace reads 200 keys. Early on, it deletes one and gives another a short TTL.
+	lines := "0,k0,2,20,1,get,0\n0,k1,2,20,1,get,0\n1,k0,2,0,1,delete,0\n1,k1,2,20,1,set,3\n"
+	for i := 2; i < 200; i++ {
+		lines += fmt.Sprintf("%d,k%d,2,20,1,get,0\n", 1+i/15, i)
+	}
+	path := filepath.Join(t.TempDir(), "trace.csv")
+	expect.Equal(t, "the error from writing the trace", os.WriteFile(path, []byte(lines), 0o600), nil)
+
+	for lacks, wantCode := range map[float64]int{0: command.ExitOK, 0.2: command.ExitTargetMissed} {
+		simulate(t, fmt.Sprint(lacks), forever, func(ctx context.Context, t *testing.T) {
+			script := goodFailover
+			script.lacks = lacks
+			code, output, _ := newDrilledServer(script).drill(ctx, t, "--replay "+path)
+			if code != wantCode || !strings.Contains(output, "of 198 sampled records remain") {
+				t.Errorf("exit code %d, want %d:\n%s", code, wantCode, output)
+			}
+		})
+	}
 }
 
 func TestAShardThatTheWorkloadOmitsMustRecoverEvenWithoutTheAudit(t *testing.T) {

@@ -135,6 +135,7 @@ func (g *Gateway) infoSections() []infoSection {
 			"server_name", serverName,
 			"headroom_version", g.cfg.Version,
 			"headroom_addr", s.NodeAddr,
+			"headroom_view", t.intactSince.Counter, // a flush leaves it unchanged
 			"headroom_strong_consistency", g.node.IsStrong(),
 			"redis_mode", g.mode(),
 			"process_id", os.Getpid(),
