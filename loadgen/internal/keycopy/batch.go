@@ -35,7 +35,7 @@ func (c *copier) write(batch []*pair) error {
 	if err != nil {
 		return err
 	}
-	written, rejected, err := c.target.write(batch, conditional)
+	written, rejected, err := c.target.write(batch)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package keycopy
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -34,46 +35,37 @@ return 'OK'`
 // maxScriptWords limits the value that writeScript writes, because Lua unpacks at most 8,000 arguments.
 const maxScriptWords = 7000
 
-type writeMode int
-
-const (
-	conditional writeMode = iota
-	unconditional
-)
-
 // write gives each key of the target the source's version in one step, unless another client has changed it since it was
 // read. If the server allows no script for that, the write is unconditional. A source entry that the server rejects gets
 // an obstacle. pairs must not be empty.
-func (s *side) write(pairs []*pair, mode writeMode) (written, rejected []*pair, _ error) {
-	commands := plainCommands
-	if mode == conditional {
-		commands = s.conditionalCommands
-	}
-	results, err := s.send(pairs, commands)
+func (s *side) write(pairs []*pair) (written, rejected []*pair, _ error) {
+	results, err := s.send(pairs, s.conditionalCommands)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	var refused []*pair // the user may not run scripts, or the script has met a limit
-	for i, p := range pairs {
-		switch err := results[i].Err; {
-		case mode == conditional && isRefusal(err):
-			refused = append(refused, p)
+	// The user may not run scripts, or the script has met a limit.
+	refused := slices.DeleteFunc(slices.Clone(pairs), func(p *pair) bool { return !isRefusal(results[p].Err) })
+	if len(refused) > 0 {
+		repeated, err := s.send(refused, plainCommands)
+		if err != nil {
+			return nil, nil, err
+		}
+		maps.Copy(results, repeated)
+	}
+
+	for _, p := range pairs {
+		switch err := results[p].Err; {
 		case p.source.isCopyable() && redis.IsRejection(err) && !target.IsPermanent(err):
 			p.source.obstacle = "the target rejects it: " + err.Error()
 			rejected = append(rejected, p)
 		case err != nil:
 			return nil, nil, s.blame(err)
-		case results[i].Text != "":
+		case results[p].Text != "":
 			written = append(written, p)
 		}
 	}
-	if len(refused) == 0 {
-		return written, rejected, nil
-	}
-
-	more, rejected, err := s.write(refused, unconditional)
-	return append(written, more...), rejected, err
+	return written, rejected, nil
 }
 
 // isRefusal reports whether err is a reply that the server would repeat.
@@ -97,7 +89,7 @@ func (s *side) loadScript() error {
 }
 
 // send runs the commands of each key atomically, and returns the last reply of each, with the first error.
-func (s *side) send(pairs []*pair, commands func(*pair) [][]string) ([]redis.Reply, error) {
+func (s *side) send(pairs []*pair, commands func(*pair) [][]string) (map[*pair]redis.Reply, error) {
 	if err := s.loadScript(); err != nil {
 		return nil, s.blame(err)
 	}
@@ -128,10 +120,10 @@ func (s *side) send(pairs []*pair, commands func(*pair) [][]string) ([]redis.Rep
 		return nil, s.blame(err)
 	}
 
-	results := make([]redis.Reply, len(pairs))
+	results := map[*pair]redis.Reply{}
 	for i, list := range replies {
 		all := slices.Concat(list, list[len(list)-1].Elements()) // EXEC has the results of a transaction
-		results[i] = redis.Reply{Text: all[len(all)-1].Text, Err: redis.FirstError(list)}
+		results[pairs[i]] = redis.Reply{Text: all[len(all)-1].Text, Err: redis.FirstError(list)}
 	}
 	return results, nil
 }
