@@ -98,13 +98,11 @@ func (c *copier) addKnownObstacles(p *pair) {
 // compare sets the verdict of each pair.
 func (c *copier) compare(batch []*pair) error {
 	t := c.tolerance()
-	differs := false
 	for _, p := range batch {
 		p.comparison = comparison{tolerance: t, source: c.versionOf(p.source), target: c.versionOf(p.target)}
 		p.verdict = decide(p.comparison)
-		differs = differs || p.verdict != agree
 	}
-	if !differs {
+	if !slices.ContainsFunc(batch, func(p *pair) bool { return p.verdict != agree }) {
 		return nil
 	}
 
@@ -127,6 +125,8 @@ func (c *copier) addMemo(p *pair) {
 	known.base = m.base
 	known.sourceIsIntact = m.covers(p.db.epochs[Source])
 	known.targetIsIntact = m.covers(p.db.epochs[Target])
+	isTrusted := c.TrustSource && !c.hasCaughtUp // the user cannot vouch for a later event
+	known.sourceMayBeOlder = !m.sharesLineage(p.db.epochs[Source]) && !isTrusted
 	known.mayReplace = p.db.mayReplace
 
 	switch {

@@ -39,6 +39,7 @@ type comparison struct {
 
 	// A side is intact if it has lost no keys since base was recorded. Only then is a missing key a deleted one.
 	sourceIsIntact, targetIsIntact bool
+	sourceMayBeOlder               bool // it may have returned to a state before base
 	mayReplace                     bool // see copier.updateMayReplace
 }
 
@@ -52,8 +53,8 @@ const (
 
 	onlyOnTarget    verdict = "no copy has written it, and the source lacks it"
 	changedOnTarget verdict = "it was changed or deleted only there"
-	changedOnBoth   verdict = "it has changed on both sides"
-	mayBeLost       verdict = "the source may have lost it by a flush, a restart or an eviction"
+	changedOnBoth   verdict = "it has changed on both sides, or the ledger lacks it"
+	mayBeLost       verdict = "the source may have lost it or its latest write, by a flush, a restart, a failover or an eviction"
 )
 
 // decide is the three-way comparison. No other code decides whether a key may be written or deleted.
@@ -70,7 +71,8 @@ func decide(c comparison) verdict {
 		return onlyOnTarget
 	case targetLacks && !c.targetIsIntact:
 		return follow
-	case c.same(c.target, c.base) && sourceLacks && !c.sourceIsIntact:
+	case c.same(c.target, c.base) && sourceLacks && !c.sourceIsIntact,
+		c.same(c.target, c.base) && !targetLacks && c.sourceMayBeOlder:
 		return mayBeLost
 	case c.same(c.target, c.base):
 		return follow

@@ -49,6 +49,11 @@ func TestTheThreeWayComparison(t *testing.T) {
 	f(a, none, a, mayBeLost)
 	f(a, b, a, follow)
 
+	known.sourceMayBeOlder = true
+	f(a, b, a, mayBeLost)
+	f(a, list, a, mayBeLost)
+	f(none, b, none, follow)
+
 	known.mayReplace = true
 	f(none, a, b, follow)
 	f(none, none, b, onlyOnTarget)

@@ -11,8 +11,8 @@
 // a first copy, its repetition and the way back are one three-way comparison.
 //
 // A fingerprint cannot tell a deleted key from a lost one. Each entry therefore also names the epochs of both sides. An
-// epoch ends when a database may have lost keys: with a flush, a swap, a restart, a failover or an eviction.
-// For example:
+// epoch ends when a database may have lost keys: with a flush, a swap, a restart, a failover or an eviction. A swap,
+// a restart or a failover can also bring older values back, so such a source replaces no value either. For example:
 //
 //  1. A copy from A to B records the keys x, y and z, with the epochs a1 and b1.
 //  2. A client of B changes x and deletes y. A forgotten job changes z on A.

@@ -151,7 +151,7 @@ func (s *side) readValues(pairs []*pair) error {
 		return [][]string{{"PTTL", e.Name}, {"TIME"}, read}
 	}
 
-	if err := s.read(pairs, commands, (*entry).setValue); err != nil || !s.mayHaveFieldTTLs {
+	if err := s.read(pairs, commands, (*entry).setValue); err != nil || s.lacksFieldTTLs || s.isNode() {
 		return err
 	}
 	return s.readFieldTTLs(pairs)
@@ -214,7 +214,8 @@ func (s *side) readFieldTTLs(pairs []*pair) error {
 		if slices.ContainsFunc(replies[0].Words(), func(ttl string) bool { return parseInt(ttl) >= 0 }) {
 			e.obstacle = "its fields have TTLs"
 		}
-		if redis.IsRejection(replies[0].Err) { // the server has no such TTLs
+		if redis.IsRejection(replies[0].Err) {
+			s.lacksFieldTTLs = true
 			return nil
 		}
 		return replies[0].Err

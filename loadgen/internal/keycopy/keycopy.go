@@ -41,6 +41,7 @@ type Config struct {
 	Follow         bool // copy changes until the context ends
 	CheckOnly      bool // write to neither side
 	Overwrite      bool // accept a target with other data
+	TrustSource    bool // the source's values are newer wherever the ledger cannot tell
 	IgnoreCapacity bool // continue although a side is full or evicts keys
 	Observer       Observer
 }

@@ -16,7 +16,8 @@ type ledger struct{ *table }
 // serverID stands for one side in the ledger, under all its names.
 type serverID uint64
 
-// epoch stands for a period in which a database of one side has lost no keys. Zero means that it may have at any time.
+// epoch stands for a period in which a database of one side has lost no keys. Its upper half is the lineage, a longer
+// period in which no key has returned to an older value. A lower half of zero means that keys may be lost at any time.
 type epoch uint64
 
 // memo is the ledger's entry for one key of a pair of databases. It is the same for both directions.
@@ -71,7 +72,12 @@ func (l ledger) putMemo(id rowID, m memo) {
 }
 
 // covers reports whether a side has lost no keys since the memo was written, given its current epoch.
-func (m memo) covers(e epoch) bool { return e != 0 && slices.Contains(m.epochs[:], e) }
+func (m memo) covers(e epoch) bool { return uint32(e) != 0 && slices.Contains(m.epochs[:], e) }
+
+// sharesLineage reports whether a side has reverted no values since the memo was written, given its current epoch.
+func (m memo) sharesLineage(e epoch) bool {
+	return m.epochs[0]>>32 == e>>32 || m.epochs[1]>>32 == e>>32
+}
 
 // identify returns the ID of the first name that the ledger knows, or a new one, and gives that ID to all names. It never
 // returns other. A wrong match deletes nothing, because the epochs differ.
@@ -94,8 +100,9 @@ func (l ledger) identify(names []string, other serverID) (id serverID, _ error) 
 // findEpoch returns the epoch of a database: the one that an earlier copy has saved for the same history, or a new one.
 func (l ledger) findEpoch(list shards, database int) epoch {
 	first, history := list[0], list.history(database)
+	lineage := epoch(l.hash("lineage", list.describe(database, (*shard).reverts)).number() << 32)
 	if history == "" && first.changes == nil {
-		return 0
+		return lineage
 	}
 	r := l.get(l.hash("epoch", history))
 	e, commands, savedAt := epoch(r[0]), int64(r[1]), time.UnixMilli(int64(r[2]))
@@ -104,7 +111,9 @@ func (l ledger) findEpoch(list shards, database int) epoch {
 	elapsed := first.requestedAt.Sub(savedAt)
 	wasReset := elapsed > 0 && list.commands() < commands
 	hasRestarted := first.RunID == "" && time.Duration(first.Uptime.Value+1)*time.Second < elapsed
-	if e == 0 || !first.isNode() && (wasReset || hasRestarted) {
+	if e == 0 {
+		e = lineage | epoch(rand.Uint32())
+	} else if !first.isNode() && (wasReset || hasRestarted) {
 		e = epoch(rand.Uint64())
 	}
 	l.saveEpoch(list, database, e)
@@ -120,20 +129,19 @@ func (l ledger) saveEpoch(list shards, database int, e epoch) {
 }
 
 // updateMayReplace decides whether the copy may replace the keys of a database that the ledger does not know. Only the first
-// copy between two databases may, until it has completed a pass. Afterwards, such a key was created on both sides.
+// copy between two databases may, until it has completed a pass. Afterwards, such a key was created on both sides. On a way
+// back, the target's version may be the newer one. Any copy from nodes may be a way back whose ledger is elsewhere.
 func (c *copier) updateMayReplace(db *database, wants bool) error {
-	const closed = 1 // in place of the side whose keys may be replaced
+	direction := func(from, to *side) rowID { return c.ledger.hash("direction", fmt.Sprint(from.id, to.id)) }
+	completed := c.ledger.hash("pair", db.pairName)
 
 	return c.ledger.update(func() {
-		id := c.ledger.hash("pair", db.pairName)
-		state := c.ledger.get(id)[0]
-		db.mayReplace = wants && (state == 0 || state == uint64(c.target.id))
-
-		if db.mayReplace {
-			c.ledger.put(id, row{uint64(c.target.id)})
-		} else {
-			c.ledger.put(id, row{closed})
+		c.ledger.put(direction(c.source, c.target), row{1})
+		if !wants {
+			c.ledger.put(completed, row{1})
 		}
+		isWayBack := c.source.isNode() || c.ledger.get(direction(c.target, c.source)) != row{}
+		db.mayReplace = c.ledger.get(completed) == row{} && (!isWayBack || c.TrustSource)
 	})
 }
 

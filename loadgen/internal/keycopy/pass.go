@@ -115,7 +115,7 @@ func (c *copier) copyAll(ctx context.Context, db *database) error {
 			return err
 		}
 	}
-	return c.updateMayReplace(db, false)
+	return c.updateMayReplace(db, c.Overwrite && !db.mayReplace) // a repetition with TrustSource may still replace keys
 }
 
 func (c *copier) checkAll(ctx context.Context, db *database) error {

@@ -18,7 +18,7 @@ func (c *copier) refresh(s *side) error {
 			return s.blame(err)
 		}
 	}
-	if now.hasBulkChange(s.shards) {
+	if now.anySuccessor(s.shards, (*shard).hasBulkChange) {
 		if err := s.collectChanges(c.isInScope); err != nil {
 			return err
 		}
@@ -44,7 +44,7 @@ const bulkEvent = "a server has restarted or failed over, or a database was flus
 // refreshDatabase compares one side of a database with its old state, and reports whether a bulk event has undone work.
 func (c *copier) refreshDatabase(s *side, old shards, db *database) (isSetback bool) {
 	now, number := s.shards, s.number(db.number)
-	hasChanged := now.hasChanged(old, number)
+	hasChanged := now.anySuccessor(old, func(now, old *shard) bool { return now.hasChanged(old, number) })
 	isSame := slices.EqualFunc(now, old, (*shard).isSameServer)
 
 	// A watched source may fail over or evict keys, but a replica of the target may lack the copy's latest writes.

@@ -56,7 +56,6 @@ func (s *side) readShards() (shards, error) {
 			s.hasHadKeys[number] = true
 		}
 	}
-	s.mayHaveFieldTTLs = slices.ContainsFunc(list, (*shard).mayHaveFieldTTLs)
 	s.hasExpireTime = !slices.ContainsFunc(list, (*shard).isBeforeRedis7)
 
 	if first := list[0]; first.isNode() {
@@ -68,16 +67,6 @@ func (s *side) readShards() (shards, error) {
 }
 
 func (s *shard) isNode() bool { return s.Product == probe.ProductHeadroom }
-
-// mayHaveFieldTTLs reports whether a field of a hash may expire. Redis and Valkey count them under different names.
-func (s *shard) mayHaveFieldTTLs() bool {
-	for _, db := range s.Info.Databases() {
-		if db.Sum("subexpiry", "keys_with_volatile_items") > 0 {
-			return true
-		}
-	}
-	return len(s.Databases) == 0 && !s.isNode()
-}
 
 func (s *shard) isBeforeRedis7() bool {
 	major, _, _ := strings.Cut(s.Info["redis_version"], ".")
@@ -119,23 +108,36 @@ func (s *shard) bulkCommands() string {
 	return fmt.Sprint(s.Info["cmdstat_flushdb"], " ", s.Info["cmdstat_flushall"], " ", s.Info["cmdstat_swapdb"])
 }
 
+// describe returns a text that changes with the generation of nodes, or else with the process or the detail of any shard.
+func (list shards) describe(database int, detail func(*shard) string) string {
+	var parts []string
+	for _, s := range list {
+		if s.isNode() {
+			return s.generation(database)
+		}
+		parts = append(parts, s.process()+" "+detail(s))
+	}
+	slices.Sort(parts)
+	return fmt.Sprint(parts)
+}
+
+// reverts returns a text that changes whenever this process may have replaced values with older ones. A flush or an
+// eviction only removes keys. A replica may get older values with each full synchronization.
+func (s *shard) reverts() string {
+	if s.Role == probe.RoleReplica {
+		return s.Info["cmdstat_swapdb"] + " " + s.ReplicationID
+	}
+	return s.Info["cmdstat_swapdb"]
+}
+
 // history returns a text that changes whenever a database may have lost keys, or "" if the server would not reveal that. A
 // replica cannot tell its primary's evictions from deletions.
 func (list shards) history(database int) string {
-	var parts []string
-	for _, s := range list {
-		switch {
-		case !list.evictions().Known || s.Role != probe.RolePrimary:
-			return ""
-		case s.isNode():
-			return fmt.Sprint(database, list.evictions(), s.generation(database))
-		case s.Info["cmdstat_info"] == "":
-			return ""
-		}
-		parts = append(parts, s.process()+" "+s.bulkCommands())
+	hidesLosses := func(s *shard) bool { return s.Role != probe.RolePrimary || !s.isNode() && s.Info["cmdstat_info"] == "" }
+	if !list.evictions().Known || slices.ContainsFunc(list, hidesLosses) {
+		return ""
 	}
-	slices.Sort(parts)
-	return fmt.Sprint(database, list.evictions(), parts)
+	return fmt.Sprint(database, list.evictions(), list.describe(database, (*shard).bulkCommands))
 }
 
 // anySuccessor reports whether f is true for an old shard and the one that continues it, or whether one is not continued.
@@ -150,15 +152,6 @@ func (list shards) anySuccessor(old shards, f func(now, old *shard) bool) bool {
 	})
 }
 
-func (list shards) hasBulkChange(old shards) bool {
-	return list.anySuccessor(old, (*shard).hasBulkChange)
-}
-
-// hasChanged reports whether a database may have lost keys in bulk. The streams must be up to date.
-func (list shards) hasChanged(old shards, database int) bool {
-	return list.anySuccessor(old, func(now, old *shard) bool { return now.hasChanged(old, database) })
-}
-
 // isSameServer is also true for two nodes, because each speaks for its cluster.
 func (s *shard) isSameServer(old *shard) bool {
 	return s.isNode() && old.isNode() || s.process() == old.process() && s.Uptime.Value >= old.Uptime.Value
@@ -170,7 +163,7 @@ func (s *shard) hasBulkChange(old *shard) bool {
 	return wasReset || s.bulkCommands() != old.bulkCommands() || s.changes == old.changes && s.flushes != old.flushes
 }
 
-// hasChanged reports whether a database may have been flushed or swapped.
+// hasChanged reports whether a database may have been flushed or swapped. The streams must be up to date.
 func (s *shard) hasChanged(old *shard, database int) bool {
 	if s.isNode() {
 		return s.generation(database) != old.generation(database)

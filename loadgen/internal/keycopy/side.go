@@ -57,9 +57,9 @@ type side struct {
 	unmeasuredBytes int64     // the copy's writes that a node's usage may not include yet
 	lastWriteAt     time.Time // when a refresh last found that a client had written
 
-	namespace        string // the part of a Kvrocks that the login selects
-	mayHaveFieldTTLs bool   // some field of a hash may have a TTL of its own
-	hasExpireTime    bool   // the servers have PEXPIRETIME, which came with Redis 7
+	namespace      string // the part of a Kvrocks that the login selects
+	lacksFieldTTLs bool   // the servers have rejected HPTTL since the last connection
+	hasExpireTime  bool   // the servers have PEXPIRETIME, which came with Redis 7
 }
 
 // changeStream is the notifications of one primary, without a gap.
@@ -107,6 +107,7 @@ func (s *side) connect(ctx context.Context) (err error) {
 	}
 
 	s.scripts = nil
+	s.lacksFieldTTLs = false
 
 	// NO-TOUCH keeps the eviction order. A server may reject any of these commands.
 	err = s.ForEach(func(i int, c *redis.Console) error {

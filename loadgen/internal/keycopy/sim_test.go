@@ -129,7 +129,7 @@ func (c *simCopy) checkTargetCommand(command string, k Key) {
 }
 
 // checkChange is the model. It knows the history of both sides, and nothing of the ledger. The copy may replace a value
-// only if the source has had it, and delete it only if a client has also deleted it there.
+// only if the source has had it, and only with a newer one. It may delete it only if a client has also deleted it there.
 func (c *simCopy) checkChange(k Key, old, now simValue) {
 	wasShared := c.from.hasHeld[heldValue{c.onSource(k), old.serial}]
 	switch isDeletion := now.kind == ""; {
@@ -138,6 +138,8 @@ func (c *simCopy) checkChange(k Key, old, now simValue) {
 		c.t.Errorf("the copy changed %v from %v, which only the target had, to %v", k, old, now)
 	case isDeletion && c.from.deletedAt[c.onSource(k)] < old.serial:
 		c.t.Errorf("the copy deleted the last copy of %v", k)
+	case !isDeletion && wasShared && now.serial < old.serial:
+		c.t.Errorf("the copy reverted %v from %v to %v", k, old, now)
 	}
 }
 

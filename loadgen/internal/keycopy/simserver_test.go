@@ -573,9 +573,6 @@ func (s *simShard) info() string {
 	if s.isReplica {
 		b.WriteString("role:slave\r\nmaster_link_status:up\r\n")
 	}
-	if s.hasFieldTTLs {
-		b.WriteString("db0:keys=1,subexpiry=1\r\n")
-	}
 
 	if s.isNode {
 		fmt.Fprintf(&b, "headroom_addr:%s\r\nprocess_id:%d\r\n", s.addr, s.runID)

@@ -163,3 +163,51 @@ func TestANodeBefore010IsRejected(t *testing.T) {
 		}
 	})
 }
+
+func TestASourceWithOlderValuesRevertsNothing(t *testing.T) {
+	for name, revert := range map[string]func(*simShard){"restart": (*simShard).restart, "lagging failover": (*simShard).failOver} {
+		t.Run(name, func(t *testing.T) {
+			bothTargets(t, func(t *testing.T, w *simWorld, old, to *simCluster) {
+				to.fill(0, 5)
+				to.shards[0].save()
+				to.fill(0, 2)
+				copyOnce(t, to, old, 0)
+
+				w.locked(func() { revert(to.shards[0]) })
+				if s := copyOnce(t, to, old, 0); s.Found[Kept] != 2 {
+					t.Errorf("got %+v, want the 2 newer values kept", s)
+				}
+			})
+		})
+	}
+}
+
+func TestTheChangesOfASourceThatEvictsComeBack(t *testing.T) {
+	bothTargets(t, func(t *testing.T, w *simWorld, old, to *simCluster) {
+		old.fill(0, 5)
+		copyOnce(t, old, to, 0)
+
+		w.locked(func() {
+			to.evict(Key{0, "a4"})
+			to.fill(0, 2)
+		})
+		if s := copyOnce(t, to, old, 0); s.Written != 2 {
+			t.Errorf("got %+v, want 2 keys written", s)
+		}
+	})
+}
+
+func TestGoingBackReplacesNothingInADatabaseThatWasEmpty(t *testing.T) {
+	bothTargets(t, func(t *testing.T, w *simWorld, old, to *simCluster) {
+		old.fill(0, 5)
+		copyOnce(t, old, to, -1)
+
+		w.locked(func() {
+			to.fill(5, 1)
+			old.fill(5, 1)
+		})
+		if s := copyOnce(t, to, old, -1); s.Found[Kept] != 1 {
+			t.Errorf("got %+v, want the key kept that both sides have created", s)
+		}
+	})
+}

@@ -47,6 +47,7 @@ func copyCommand(f *pflag.FlagSet) command.RunFunc {
 	f.BoolVar(&cfg.Follow, "follow", false, "keep copying changes; Ctrl-C copies the last ones and exits")
 	f.BoolVar(&cfg.CheckOnly, "check", false, "only compare all keys, and write nothing")
 	f.BoolVar(&cfg.Overwrite, "overwrite", false, "accept a target with data, and replace or delete the keys that have changed only on the source")
+	f.BoolVar(&cfg.TrustSource, "trust-source", false, "with --overwrite, also replace the keys for which the ledger cannot tell the newer version")
 	f.StringArrayVar(&cfg.Patterns, "match", nil, "read, write and delete only the keys that match this `PATTERN`, as in SCAN; repeatable")
 	f.StringVar(&cfg.Ledger, "ledger", "", "keep the ledger in this `FILE` (default ~/.local/state/headroom/copy.ledger)")
 	command.Var(f, &cfg.Watch, "watch", "10s", "how long a client that may be connected to the source must have been idle at the end",
@@ -141,8 +142,8 @@ func copyVerdict(s keycopy.Status) error {
 	case s.Unproven != "":
 		return command.TargetMissedf("the copy may be incomplete: %s", s.Unproven)
 	case s.Found[keycopy.Kept] > 0:
-		return command.TargetMissedf("the target keeps its own version of %s; make them the same on both sides, "+
-			"or limit the copy to the keys that move. With a new --ledger, --overwrite replaces them", display.Plural(s.Found[keycopy.Kept], "key"))
+		return command.TargetMissedf("the target keeps its own version of %s. Use the --ledger of the first copy, limit the scope, or make them "+
+			"equal. If the source's values are the newer ones, add --trust-source", display.Plural(s.Found[keycopy.Kept], "key"))
 	case s.Found[keycopy.LeftBehind] > 0:
 		return command.TargetMissedf("the copy is complete except for %s left behind", display.Plural(s.Found[keycopy.LeftBehind], "key"))
 	}

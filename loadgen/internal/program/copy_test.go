@@ -300,6 +300,31 @@ func TestGoingBackKeepsNewerWritesOnTheOldServer(t *testing.T) {
 	}
 }
 
+func TestGoingBackWithoutALedgerReplacesNothingUnlessTheUserTrustsTheSource(t *testing.T) {
+	t.Parallel()
+	old, to := startValkey(t), startRedisNode(t, false)
+	old.send("set order paid")
+	to.send("set order open", "set new secret")
+
+	startCopy(t, to.url(), old.url(), "--overwrite").want(command.ExitTargetMissed, "1 written", `"order"`, "--trust-source")
+	startCopy(t, to.url(), old.url(), "--overwrite", "--trust-source").want(command.ExitOK, "1 written")
+}
+
+func TestATrustedSourceReplacesOnlyKeysThatAreUnchangedOnTheTarget(t *testing.T) {
+	t.Parallel()
+	old, to := startValkey(t), startValkey(t)
+	old.send("mset cart 1 order open lost 1")
+	startCopy(t, old.url(), to.url()).want(command.ExitOK)
+
+	to.send("swapdb 0 1", "mset cart 2 order open")
+	old.send("set order paid")
+	startCopy(t, to.url()+"/0", old.url(), "--overwrite").want(command.ExitTargetMissed, "0 written, 0 deleted", "own version of 3 keys")
+	startCopy(t, to.url()+"/0", old.url(), "--overwrite", "--trust-source").want(command.ExitTargetMissed, "1 written, 0 deleted")
+	if got := old.cli("mget", "cart", "order", "lost"); got != "2\npaid\n1" {
+		t.Errorf("the old server has %q", got)
+	}
+}
+
 func TestAWriteOfACopyIsConditional(t *testing.T) {
 	t.Parallel()
 	for _, to := range []*server{startValkey(t), startRedisNode(t, false)} {
