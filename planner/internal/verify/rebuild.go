@@ -43,6 +43,8 @@ func (v *verifier) runRebuildTest(ctx context.Context) ([]finding, error) {
 	bytes := fullOrQuick[int64](v, 384<<20, 256<<20)
 	if set.onDevice {
 		bytes = v.maxDeviceDataBytes()
+	} else if v.pinnedCores == 1 { // the survivors share that core, so half the data takes as long
+		bytes /= 2
 	}
 	set.data = newDataset(v.evaluator.Demand.RecordBytes, fullOrQuick[int64](v, 800_000, 400_000), bytes)
 
