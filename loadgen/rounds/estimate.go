@@ -10,6 +10,7 @@ import (
 	"gonum.org/v1/gonum/stat/distuv"
 
 	"headroom/loadgen/result"
+	"headroom/workloads/numeric"
 )
 
 const (
@@ -114,10 +115,14 @@ func pooledEstimate(list []Histogram, q float64) *result.Estimate {
 	}
 
 	e := &result.Estimate{Value: value, Low: value, High: value, Rounds: len(list)}
-	periods := min(max(int(all.count()/minPeriodOps), minSlices), numPeriods, len(list))
-	for _, period := range split(list, periods) {
+	var ofPeriods []float64
+	for _, period := range split(list, min(max(int(all.count()/minPeriodOps), minSlices), numPeriods, len(list))) {
 		us := Pool(period...).Quantile(q)
 		e.Low, e.High = min(e.Low, us), max(e.High, us)
+		ofPeriods = append(ofPeriods, us)
+	}
+	if len(ofPeriods) > 0 {
+		e.Excess = max(value-numeric.Median(ofPeriods), 0)
 	}
 	return e
 }
@@ -290,6 +295,7 @@ func combineEstimates(a, b *result.Estimate, f func(a, b float64) float64) *resu
 		Value:     f(a.Value, b.Value),
 		Low:       f(a.Low, b.Low),
 		High:      f(a.High, b.High),
+		Excess:    f(a.Value, b.Value) - f(a.Value-a.Excess, b.Value-b.Excess),
 		Rounds:    min(a.Rounds, b.Rounds),
 		LimitedBy: cmp.Or(a.LimitedBy, b.LimitedBy),
 	}

@@ -99,6 +99,30 @@ func TestCPUCostsInUnitsOfTheReferenceDoNotDependOnTheMachinesSpeed(t *testing.T
 	}
 }
 
+func TestSlowRoundsThatTheReferenceMissesDoNotRaiseTheCosts(t *testing.T) {
+	speed := func(round int) float64 { return []float64{1, 0.5, 0.5}[round%3] }
+	series := runDrifting(t, rand.New(rand.NewPCG(1, 4)), 0, speed)
+	for i := range series[0].Samples {
+		if s := &series[0].Samples[i]; s.Load == closedLoop {
+			s.Reference = result.ReferenceTime{ComputeUS: 5, KernelUS: 10}
+		}
+	}
+
+	samples := TypicalSamples(series)
+	cost := samples[slices.IndexFunc(samples, func(s TypicalSample) bool { return s.Load == closedLoop })].CPUUS
+	if got, want := cost/TypicalReference(series).KernelUS, trueCosts[0]/10; math.Abs(got/want-1) > 0.02 {
+		t.Errorf("the cost is %.3g times the reference, want %.3g", got, want)
+	}
+}
+
+func TestAStallInOnePeriodIsAnExcess(t *testing.T) {
+	calm, stalled := Histogram{{US: 500, Count: 100}}, Histogram{{US: 500, Count: 90}, {US: 16_000, Count: 10}}
+	once, twice := pooledEstimate([]Histogram{calm, stalled, calm}, 0.99), pooledEstimate([]Histogram{stalled, calm, stalled}, 0.99)
+	expect.Equal(t, "one stall", [2]float64{once.Value, once.Excess}, [2]float64{16_000, 15_500})
+	expect.Equal(t, "two stalls", [2]float64{twice.Value, twice.Excess}, [2]float64{16_000, 0})
+	expect.Equal(t, "half of one stall", mapEstimate(once, func(v float64) float64 { return v / 2 }).Excess, 7750)
+}
+
 func TestAPlannedLoadIsRepeatedOnceIfItsInterferenceMayPass(t *testing.T) {
 	f := func(limitedSlices, want int) {
 		t.Helper()

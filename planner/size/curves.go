@@ -281,10 +281,11 @@ func latencyPoints(c *result.Curve, of func(*result.CurvePoint) *result.Latency)
 const minLatencySpread, maxLatencySpread = 1.25, 6
 
 // intervalOf returns the range in which a plan must expect a measured latency. A later run may be slower than the slowest
-// period. With as few as three periods, the square of their ratio covers it 19 times in 20.
+// period. With as few as three periods, the square of their ratio covers it 19 times in 20. A stall that most periods lack
+// widens the range, but not the value, because one slow moment of the test machine must not add servers.
 func intervalOf(e *result.Estimate) model.Interval {
 	spread := min(max(math.Pow(e.High/max(e.Low, 1), 2), minLatencySpread), maxLatencySpread)
-	return model.Interval{Value: e.Value, Low: e.Low, High: e.High * spread}
+	return model.Interval{Value: e.Value - e.Excess, Low: e.Low, High: e.High * spread}
 }
 
 // disturbedBy reports whether the interference with a run on t comes from outside the job. A

@@ -18,8 +18,9 @@ import (
 )
 
 // Each file testdata/demo-*.tar.zst holds the folder runs of one make demo on a virtual machine with two cores, without the files
-// and the histograms that no fit reads. Of those named busy, the first ran beside a busy loop on the nodes' core, and the second
-// beside several tests and compilers.
+// and the histograms that no fit reads. Of those named busy, the first ran beside a busy loop on the nodes' core, and the others
+// beside other programs. In the one named steal, the hypervisor disturbed most slices on the virtual disk. In demo-5, a single
+// stall decides the p99 in memory at the highest planned load.
 
 // replayDemo returns a job that has the measurements of a recorded demo, and the model that it fits to them.
 func replayDemo(t *testing.T, file string) (*job, *model.Model) {
@@ -83,7 +84,8 @@ func answersOf(t *testing.T, j *job, m *model.Model) (a demoAnswers) {
 	a.recommended, a.fewest = p.Options[0].Cluster, p.Option(planfile.OptionFewestServers).Cluster
 
 	cpuBound := analysis.BestOption(t.Context(), plan.Input{Model: m, Shapes: j.shapes,
-		Requirements: parse(t, "- {name: a, records: 10M, value-size: 200B, reads: 3200k/s, writes: 400k/s, storage: dram}\ncatalog: {provider: aws}")})
+		Requirements: parse(t, "- {name: a, records: 10M, value-size: 200B, reads: 3200k/s, writes: 400k/s, storage: dram}\ncatalog: {provider: aws}\n"+
+			"limits: {cpu: 40%}")})
 	if cpuBound == nil || cpuBound.Bottleneck != planfile.CPU.Key() {
 		t.Fatal("the workload is not bound by CPU")
 	}
@@ -94,8 +96,8 @@ func answersOf(t *testing.T, j *job, m *model.Model) (a demoAnswers) {
 func TestRecordedDemosGiveTheSameAnswers(t *testing.T) {
 	testmark.Slow(t)
 	files, _ := filepath.Glob("testdata/demo-*.tar.zst")
-	if len(files) < 2 {
-		t.Fatalf("found the recordings %q, want several", files)
+	if len(files) < 10 {
+		t.Fatalf("found the recordings %q, want ten", files)
 	}
 
 	var first demoAnswers
@@ -119,7 +121,9 @@ func TestRecordedDemosGiveTheSameAnswers(t *testing.T) {
 			continue
 		}
 		idleBills = append(idleBills, a.cpuBoundUSD)
-		checkLatencyIsDecided(t, file, j, m)
+		if !strings.Contains(file, "steal") {
+			checkLatencyIsDecided(t, file, j, m)
+		}
 	}
 
 	low := slices.Min(idleBills)
@@ -129,7 +133,7 @@ func TestRecordedDemosGiveTheSameAnswers(t *testing.T) {
 
 	// A busy loop evicts more of the node's caches than of the reference load's, so the costs rise. They must never fall,
 	// nor rise further than planner/docs/accuracy.md says.
-	if slices.Min(busyBills) < low || slices.Max(busyBills) > 1.34*low {
+	if slices.Min(busyBills) < low || slices.Max(busyBills) > 1.3*low {
 		t.Errorf("beside a busy loop, those bills are %.0f instead of %.0f", busyBills, idleBills)
 	}
 }

@@ -33,15 +33,15 @@ func (v *verifier) setTestMachine(m rig.Machine) {
 	}
 }
 
-// slowdownIn returns the factor by which the machine was slower in a closed loop than when the model was measured on it, or 1
-// if that is unknown. A slow moment says nothing about another server type, but a plan for this one must hold in it.
+// slowdownIn returns the factor by which the machine was slower in a closed loop than when the model was measured on it. It is
+// at least 1. A slow moment says nothing about another server type, but a plan for this one must hold in it.
 func (v *verifier) slowdownIn(m *rig.Run) float64 {
 	host := &v.evaluator.Model.Host
 	now, then := m.Reference.ComputeUS*m.Reference.KernelUS, host.ReferenceComputeUS*host.ReferenceKernelUS
-	if !v.isScaledFromHere || now == 0 || then == 0 {
+	if !v.isScaledFromHere || then == 0 {
 		return 1
 	}
-	return math.Sqrt(now / then)
+	return max(math.Sqrt(now/then), 1)
 }
 
 // machineDifference says how the test machine differs from the planned type. It returns "" if the machine counts as
