@@ -78,7 +78,7 @@ type Estimate struct {
 	// LimitedBy is set if the test rig limited the rounds. A rate is then a lower bound, and a
 	// latency an upper bound.
 	LimitedBy Interference `json:"limited_by,omitempty"`
-	// Excess is the part of a latency's Value that its median period lacks, and that therefore did not repeat.
+	// Excess is the part of a latency's Value that its median period lacks.
 	Excess float64 `json:"-"`
 	// FromMemory reports that the estimate is that of the in-memory configuration, because the device's own is unknown.
 	FromMemory bool `json:"from_memory,omitempty"`

@@ -184,6 +184,7 @@ func TypicalSamples(series []Series) (list []TypicalSample) {
 //
 // Other guests of the host slow the nodes more than the small reference load, and no other server type inherits that. The
 // two are therefore compared in the fastest rounds. In six runs, that cut the spread of their ratio from 30% to about 12%.
+// The result is therefore somewhat higher than the reference load's own typical time.
 func TypicalReference(series []Series) result.ReferenceTime {
 	d := estimateDrift(series)
 	var samples []Sample

@@ -129,7 +129,7 @@ func (t p99Target) verdictOn(c *result.Curve) (_ Verdict, reason fact.Fact) {
 	if p99.Low > 1e6*t.seconds {
 		return Refuted, reason
 	}
-	return NotChecked, fact.If(below == above, "sizing:too_close", reason)
+	return NotChecked, fact.If(below == above && p99.High < result.InfiniteUS, "sizing:too_close", reason)
 }
 
 // Weakest returns the verdict that gives a plan the least support.

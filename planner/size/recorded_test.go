@@ -83,6 +83,7 @@ func answersOf(t *testing.T, j *job, m *model.Model) (a demoAnswers) {
 	}
 	a.recommended, a.fewest = p.Options[0].Cluster, p.Option(planfile.OptionFewestServers).Cluster
 
+	// With the default limit, the packet rate would decide the bills of the fastest models.
 	cpuBound := analysis.BestOption(t.Context(), plan.Input{Model: m, Shapes: j.shapes,
 		Requirements: parse(t, "- {name: a, records: 10M, value-size: 200B, reads: 3200k/s, writes: 400k/s, storage: dram}\ncatalog: {provider: aws}\n"+
 			"limits: {cpu: 40%}")})

@@ -99,6 +99,28 @@ func TestTwoOfThreeFailureTestsRefuteAPlan(t *testing.T) {
 	}
 }
 
+func TestNoRefutationInAnyRunLeavesAConfirmation(t *testing.T) {
+	passed := func(name string) finding {
+		return finding{name: name, resource: name, verdict: planfile.Confirmed, confirmedMeasurement: name}
+	}
+	refuted := func(name string) finding { return finding{name: name, resource: name, verdict: planfile.Refuted} }
+	short := passed(resourceRedundancy)
+	short.isVoid = true
+	runs := [][]finding{{short, passed(resourceFailover)}, {refuted(resourceRedundancy), passed(resourceFailover)},
+		{passed(resourceRedundancy), refuted(resourceFailover)}}
+
+	got, err := roundVerifier(t).runTest(t.Context(), test{run: func(context.Context) ([]finding, error) {
+		next := runs[0]
+		runs = runs[1:]
+		return next, nil
+	}}, Progress{})
+	expect.Equal(t, "error", err, nil)
+	for _, f := range got {
+		expect.Equal(t, f.name+" is undecided", f.isUndecided, true)
+		expect.Equal(t, "confirmed measurement", f.confirmedMeasurement, "")
+	}
+}
+
 func TestATargetThatIsTooNoisyToConfirmDoesNotPass(t *testing.T) {
 	latency := resources[slices.Index(Resources(), resourceLatency)]
 	f := func(isNoisy bool, measured, want planfile.Verdict) {

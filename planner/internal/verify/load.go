@@ -247,7 +247,12 @@ func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) measuredCost {
 		set.data.collections.limitCPUVerdict(&cost)
 	}
 
-	cost.planned = 1e6 * cores / rate * v.slowdownIn(r.closedLoop)
+	cost.planned = 1e6 * cores / rate
+	if slowdown := v.slowdownIn(r); slowdown > 1 { // it takes the place of the drift
+		cost.planned *= slowdown
+		cost.plannedError = v.evaluator.Model.Errors.Throughput
+		cost.conditions += ", while the machine was " + display.Percent(slowdown-1) + " slower than in the model"
+	}
 	cost.disturbance = m.Disturbance(0, m.Summary.DurationSec)
 	if cost.ratio() <= disturbedTolerance {
 		cost.whyUnreliable = cost.disturbance

@@ -88,8 +88,8 @@ func TestASlowMomentCountsOnlyForAPlanOfTheTestMachine(t *testing.T) {
 		runs.closedLoop.Reference = during
 		wantNear(t, "planned time on "+measuredOn, v.cpuCost(runs, runs.openLoop).planned, wantFactor*usual)
 	}
-	f("another", result.ReferenceTime{ComputeUS: 6, KernelUS: 9}, 1.5)
-	f("another", result.ReferenceTime{ComputeUS: 16, KernelUS: 6}, 2)
+	f("another", result.ReferenceTime{ComputeUS: 5, KernelUS: 7.5}, 1.25)
+	f("another", result.ReferenceTime{ComputeUS: 16, KernelUS: 6}, 1.5)
 	f("another", result.ReferenceTime{ComputeUS: 1, KernelUS: 6}, 1)
 	f("another", result.ReferenceTime{}, 1)
 	f("small", result.ReferenceTime{ComputeUS: 6, KernelUS: 9}, 1)

@@ -33,15 +33,19 @@ func (v *verifier) setTestMachine(m rig.Machine) {
 	}
 }
 
-// slowdownIn returns the factor by which the machine was slower in a closed loop than when the model was measured on it. It is
-// at least 1. A slow moment says nothing about another server type, but a plan for this one must hold in it.
-func (v *verifier) slowdownIn(m *rig.Run) float64 {
-	host := &v.evaluator.Model.Host
+// maxSlowdown bounds the CPU time that a slow machine can excuse, because the reference load runs only in the closed loop.
+const maxSlowdown = 1.5
+
+// slowdownIn returns the factor by which the reference load shows the machine to be slower than the model assumes, from 1 to
+// maxSlowdown. A slow moment says nothing about another server type, but a plan for this one must hold in it. On a device, the
+// core may mostly sleep, which slows the reference load by itself.
+func (v *verifier) slowdownIn(r *loadRuns) float64 {
+	host, m := &v.evaluator.Model.Host, r.closedLoop
 	now, then := m.Reference.ComputeUS*m.Reference.KernelUS, host.ReferenceComputeUS*host.ReferenceKernelUS
-	if !v.isScaledFromHere || then == 0 {
+	if !v.isScaledFromHere || then == 0 || r.onDevice {
 		return 1
 	}
-	return max(math.Sqrt(now/then), 1)
+	return min(max(math.Sqrt(now/then), 1), maxSlowdown)
 }
 
 // machineDifference says how the test machine differs from the planned type. It returns "" if the machine counts as

@@ -325,7 +325,8 @@ func (v *verifier) runTest(ctx context.Context, t test, p Progress) ([]finding, 
 	repeat := func(suffix string, isOpen func(finding) bool) error {
 		next, err := run(suffix)
 		for i, f := range list {
-			if j := slices.IndexFunc(next, func(g finding) bool { return g.name == f.name }); j >= 0 && isOpen(f) {
+			j := slices.IndexFunc(next, func(g finding) bool { return g.name == f.name })
+			if j >= 0 && (isOpen(f) || next[j].verdict == planfile.Refuted) {
 				list[i] = combineRuns(f, next[j])
 			}
 		}
@@ -361,7 +362,8 @@ func combineRuns(first, second finding) finding {
 	f.text += "; in a second run, " + second.text
 	f.wasRefutedOnce = isRefuted(first) || isRefuted(second)
 	if f.wasRefutedOnce || first.isUndecided != second.isUndecided {
-		f.markUndecided("the two runs disagree")
+		f.markUndecided("the runs disagree")
+		f.confirmedMeasurement = ""
 	}
 	if f.raiseModelCost != nil && second.raiseModelCost == nil {
 		f.raiseModelCost = nil
