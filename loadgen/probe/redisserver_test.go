@@ -22,6 +22,13 @@ func TestKeysAreKnownOnlyFromExactCounts(t *testing.T) {
 	f("redis_version:7.2.0\nheadroom_version:0.11.0\n# Keyspace\ndb0:keys=7,expires=0\n", Count{})
 }
 
+func TestUsedMemoryExcludesWhatDoesNotCountForEviction(t *testing.T) {
+	got := ParseRedisServer("a:1", "used_memory:1000\nmem_not_counted_for_evict:300\n").UsedMemory
+	if want := (Count{700, true}); got != want {
+		t.Errorf("UsedMemory = %+v, want %+v", got, want)
+	}
+}
+
 func TestAnUnknownOrResetCounterHasNoGrowth(t *testing.T) {
 	f := func(before, after, want Count) {
 		t.Helper()
