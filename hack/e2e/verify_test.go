@@ -339,7 +339,7 @@ func TestAccuracyVerifyRefutesFalseDeviceWriteLimits(t *testing.T) {
 }
 
 // A node of release 0.10 repeats a replica write after 50 ms, and has no flow control. Near the default limit of utilization,
-// most kills make it collapse.
+// the loss of a server makes it collapse.
 func TestAccuracyVerifyRefutesNodesThatCollapse(t *testing.T) {
 	testmark.Exhaustive(t)
 	r := newVerifyRig(t)
@@ -383,7 +383,7 @@ func TestVerifyKillsAWholeRack(t *testing.T) {
 			t.Errorf("%s: %+v, want the loss of one rack with 2 of 6 nodes", mode, trial)
 		}
 		run := checkSurvival(t, card, trial.Run)
-		// Without a failover, a third of the requests would fail at their deadline, from 2 s after the kill on.
+		// Without a failover, a third of the requests would fail at their deadline, from 2 s after the failure on.
 		recovered := false
 		for second := int(run.Summary.Faults[0].AtSec) + 3; second < int(run.Summary.DurationSec); second++ {
 			ok, failed := countOperations(run, second, second+1)
@@ -415,14 +415,14 @@ func checkSurvival(t *testing.T, card *planfile.Verification, dir string) *resul
 		t.Fatalf("faults %+v, want the kills of %+v", faults, trial)
 	}
 	for _, f := range faults {
-		if f.Action != "kill" || f.RedundancyRestoredSec == nil {
-			t.Errorf("fault %+v, want a kill and restored redundancy", f)
+		if f.Action != "stop" || f.RedundancyRestoredSec == nil {
+			t.Errorf("fault %+v, want a stop and restored redundancy", f)
 		}
 	}
 
 	// The read-back shows that the survivors serve every key. On a starved machine, the failover may outlast the load.
 	checkAuditClean(t, run.Summary.Audit)
-	const failoverEndSec = 4 // verify kills at 2 s, and allows 2 s for the failover
+	const failoverEndSec = 5 // verify stops the nodes at 2 s, and allows 3 s for the failover
 	ok, failed := countOperations(run, failoverEndSec, math.MaxInt)
 	if ok == 0 {
 		missedTarget(t, "no operation succeeded after the failover, and %d failed: %s", failed, trial.Reason)

@@ -182,6 +182,6 @@ func VerifiedText(p *planfile.Plan) string {
 		loads = append(loads, FailureLoadText(&v.FailureTests[i]))
 	}
 	loads = slices.Compact(withoutEmpty(loads))
-	list.addIf(len(loads) > 0, "Servers were killed at %s.", display.List(loads, "and"))
+	list.addIf(len(loads) > 0, "Servers were taken down at %s.", display.List(loads, "and"))
 	return joinSentences(list...)
 }

@@ -402,5 +402,5 @@ func (j *job) addNodeKill(spec *experiment.Spec) {
 	spec.Clients = 0
 	spec.Profile = pace.ConstantProfile(units.Rate(rate))
 	spec.Duration, spec.ReadBack = (timeBeforeKill + j.effort.phaseDuration).Truncate(time.Second), 2*time.Second
-	rig.AddKillFaults(spec, timeBeforeKill, 3)
+	rig.AddFaults(spec, testbed.Kill, timeBeforeKill, 3)
 }

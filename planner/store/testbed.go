@@ -80,8 +80,7 @@ type Testbed interface {
 	CostSettings(r *requirements.Requirements, onDevice bool) map[string]string
 	// PlannedSettings returns the settings for a test of a plan's cluster.
 	PlannedSettings(p *planfile.Plan, planned *planfile.Candidate, onDevice bool) map[string]string
-	// FailoverWait returns the seconds that a test must allow for a slow failover, or zero if a
-	// failover takes less than a second.
+	// FailoverWait returns the seconds that a test must allow for the detection of a silent server, and the failover.
 	FailoverWait(*requirements.Requirements) float64
 	// FailoverMS returns the time for which a fault interrupted the service, or nil if it is unknown.
 	FailoverMS(*result.Summary, *result.Fault) *float64

@@ -114,11 +114,11 @@ func (r *Rig) Spec(w *workloads.Workload, c Cluster) (*experiment.Spec, error) {
 	return spec, nil
 }
 
-// AddKillFaults adds faults to spec that kill the given nodes, which are numbered from 1. at is the time since the start of the
+// AddFaults adds a fault to spec for each of the given nodes, which are numbered from 1. at is the time since the start of the
 // measured phase.
-func AddKillFaults(spec *experiment.Spec, at time.Duration, nodes ...int) {
+func AddFaults(spec *experiment.Spec, action testbed.Action, at time.Duration, nodes ...int) {
 	for _, n := range nodes {
-		spec.Faults = append(spec.Faults, testbed.Fault{Action: testbed.Kill, Node: fmt.Sprint("node", n), At: at})
+		spec.Faults = append(spec.Faults, testbed.Fault{Action: action, Node: fmt.Sprint("node", n), At: at})
 	}
 }
 

@@ -60,7 +60,7 @@ func TestSpecStartsTheDescribedCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	AddKillFaults(spec, time.Second, 3, 1)
+	AddFaults(spec, testbed.Kill, time.Second, 3, 1)
 	var cfg testbed.Config
 	spec.Configure(&cfg)
 	expect.Equal(t, "nodes", fmt.Sprintln(spec.Store, spec.Binary, spec.Nodes, spec.Pin), "valkey server 3 true\n")

@@ -360,13 +360,13 @@ func TestEstimatedLengthsOfTheTests(t *testing.T) {
 		expect.Equal(t, "tests", strings.Join(got, ", "), want)
 		expect.Equal(t, "total", totalDuration(v.selectedTests()), sum)
 	}
-	// A start takes 2 s, a warm-up 0.5 s, saturation 5 s and a phase 10 s. A failure adds 2 s before and 2 s after the kill.
+	// A start takes 2 s, a warm-up 0.5 s, saturation 5 s and a phase 10 s. A failure adds 2 s before it and 3 s after.
 	v := roundVerifier(t)
-	f(v, "[cpu network] 18s, [memory] 3s, [rebuild failover] 14s, [redundancy] 16.5s")
+	f(v, "[cpu network] 18s, [memory] 3s, [rebuild failover] 14s, [redundancy] 17.5s")
 	v.Device, v.evaluator.Demand.FlashRecordBytes, v.evaluator.Demand.FlashReads, v.evaluator.Demand.FlashWrites = "emulated:nvme", 1, 1, 1
 	v.Plan.Requirements.Targets.ReadP99, v.Plan.Requirements.Targets.Rebuild = 1, 1
 	f(v, "[cpu network latency] 28.5s, [memory] 3s, [device_io device_bytes latency] 18s, [device_io] 7.5s, "+
-		"[rebuild failover cpu] 14s, [redundancy] 16.5s")
+		"[rebuild failover cpu] 14s, [redundancy] 17.5s")
 	v.OnlyResources = []string{resourceRebuild}
 	for _, c := range [][2]int{{2, 2}, {6, 1}} { // no spare node, no second replica
 		v.recommended.Nodes, v.recommended.Copies = c[0], c[1]

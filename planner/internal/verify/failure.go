@@ -10,6 +10,7 @@ import (
 
 	"headroom/loadgen/drive"
 	"headroom/loadgen/result"
+	"headroom/loadgen/testbed"
 	"headroom/planner/explain"
 	"headroom/planner/internal/rig"
 	"headroom/planner/planfile"
@@ -39,12 +40,12 @@ const (
 	minSuccessShare = 0.999
 )
 
-// failure is a set of nodes that are killed at the same instant.
+// failure is a set of nodes that are lost at the same instant.
 type failure struct {
 	name        string // the name of the run folder
 	description string
 	nodes       []int
-	racks       int // the number of whole racks among the killed nodes
+	racks       int // the number of whole racks among the lost nodes
 }
 
 // failureCluster returns the cluster for the failure tests. It is the planned cluster, scaled down if that is too large
@@ -69,7 +70,7 @@ func (v *verifier) failureCluster() topology.TestCluster {
 	return v.rig.FailureCluster(v.recommended, limits)
 }
 
-// plannedFailures returns the failures that the plan promises to survive. Each kills the nodes that are
+// plannedFailures returns the failures that the plan promises to survive. Each has the nodes that are
 // the worst to lose.
 func (v *verifier) plannedFailures() (list []failure) {
 	red := &v.Plan.Requirements.Redundancy
@@ -84,7 +85,7 @@ func (v *verifier) plannedFailures() (list []failure) {
 		f.description = fmt.Sprintf("%d of %d zones (%d of %d nodes)", red.FailRacks, c.Racks, len(f.nodes), c.Nodes)
 		list = append(list, f)
 	}
-	if red.FailNodes > red.FailRacks { // otherwise the rack failure already kills that many nodes
+	if red.FailNodes > red.FailRacks { // otherwise the rack failure already has that many nodes
 		f := failure{name: "node-failure", description: fmt.Sprintf("%d of %d nodes", red.FailNodes, c.Nodes)}
 		for rank := range red.FailNodes {
 			f.nodes = append(f.nodes, v.rig.NodeToKill(c, rank))
@@ -98,7 +99,7 @@ func (v *verifier) plannedFailures() (list []failure) {
 // the topology has no rebuild test to do so.
 func (v *verifier) failureTests() (list []test) {
 	for _, f := range v.plannedFailures() {
-		t := test{"killing " + f.description + " under load", []string{resourceRedundancy}, startupTime + warmupDuration + v.failureTestDuration(),
+		t := test{"losing " + f.description + " under load", []string{resourceRedundancy}, startupTime + warmupDuration + v.failureTestDuration(),
 			func(ctx context.Context) ([]finding, error) { return v.runFailureTest(ctx, f) }}
 		if !v.rig.ExpectedRecovery().Rebuilds {
 			t.resources = append(t.resources, resourceFailover)
@@ -124,7 +125,7 @@ func (v *verifier) failureTestDuration() time.Duration {
 	return timeBeforeKill + v.recoveryWindow() + v.PhaseDuration
 }
 
-// recoveryWindow returns the time after a kill in which operations may fail.
+// recoveryWindow returns the time after a failure in which operations may fail.
 func (v *verifier) recoveryWindow() time.Duration {
 	return time.Duration(math.Ceil(v.rig.FailoverWait(v.Plan.Requirements)))*time.Second + recoveryTime
 }
@@ -153,7 +154,10 @@ func (v *verifier) runFailureTest(ctx context.Context, f failure) ([]finding, er
 	spec.ReadBack = readBackTimeout
 	spec.Settle = settleTimeout
 	spec.Pin = load.capacity > 0 // without a known utilization, the nodes may as well use every core
-	rig.AddKillFaults(spec, timeBeforeKill, f.nodes...)
+
+	// A server that loses power closes no connection. Requests pile up until the others notice its silence, and that burst
+	// makes a cluster collapse that survives a killed process.
+	rig.AddFaults(spec, testbed.Stop, timeBeforeKill, f.nodes...)
 	m, err := v.runOnce(ctx, f.name, spec, load.opsPerSec)
 	if err != nil {
 		return nil, err

@@ -89,7 +89,7 @@ func TestNodesAreKilledAtThePlannedUtilization(t *testing.T) {
 		isPinned := v.result.FailureTests[0].Utilization != nil
 		wantText(t, requests["node-failure"].setup, fmt.Sprintf(" %.0f %v", 3*max(wantRate, 1000), isPinned)) // in flight for 3 s
 		expect.Equal(t, got.text, got.verdict, want)
-		wantText(t, explain.VerifiedText(&planfile.Plan{Verification: v.result}), "Servers were killed at "+says)
+		wantText(t, explain.VerifiedText(&planfile.Plan{Verification: v.result}), "Servers were taken down at "+says)
 	}
 	serving := func(opsPerSec int64) *rig.Run { return steadyRun(opsPerSec, 0) }
 	f(0.6, 1, serving(30_000), 18_000, planfile.Confirmed, "the planned utilization of 60%")
@@ -128,7 +128,7 @@ func TestBusyNodesAreNoExcuseAtThePlannedUtilization(t *testing.T) {
 func TestOnlyALastingFailureRefutesNodesThatShareACore(t *testing.T) {
 	f := func(pinnedCores, failsUntilSec int, secondLength string, want planfile.Verdict) {
 		t.Helper()
-		v := roundVerifier(t) // six nodes, which may fail until second 4, or 10 if four of them share one core
+		v := roundVerifier(t) // six nodes, which may fail until second 5, or 11 if four of them share one core
 		v.plannedUse, v.pinnedCores = 0.5, pinnedCores
 		first, second := survivedRun(), survivedRun()
 		first.Series[2].Failed = 100
@@ -142,19 +142,20 @@ func TestOnlyALastingFailureRefutesNodesThatShareACore(t *testing.T) {
 			t.Fatal(err)
 		}
 		expect.Equal(t, got[0].text, got[0].verdict, want)
-		wantText(t, requests["node-failure"].setup, " 14s ")
+		wantText(t, requests["node-failure"].setup, " [stop node")
+		wantText(t, requests["node-failure"].setup, " 15s ")
 		wantText(t, requests["node-failure-repeat"].setup, " "+secondLength+" ")
 	}
-	f(1, 10, "20s", planfile.NotChecked)
-	f(1, 11, "20s", planfile.Refuted)
-	f(2, 14, "18s", planfile.Refuted)
-	f(6, 14, "14s", planfile.Refuted)
+	f(1, 11, "21s", planfile.NotChecked)
+	f(1, 12, "21s", planfile.Refuted)
+	f(2, 14, "19s", planfile.Refuted)
+	f(6, 14, "15s", planfile.Refuted)
 }
 
-// survivedRun returns a run in which a node was killed at 2 s, and nothing went wrong.
+// survivedRun returns a run in which a node was lost at 2 s, and nothing went wrong.
 func survivedRun() *rig.Run {
 	m := steadyRun(0, 0, nodeUse{})
-	m.Series = []result.SeriesRow{{TSec: 3, Failed: 900}, {TSec: 4, OK: 3000}, {TSec: 9, OK: 996}}
+	m.Series = []result.SeriesRow{{TSec: 4, Failed: 900}, {TSec: 5, OK: 3000}, {TSec: 9, OK: 996}}
 	m.Summary.Faults = []result.Fault{{AtSec: 2, MaxResponseMS: new(150.0), RedundancyRestoredSec: new(1.0)}}
 	m.Summary.Audit = result.Audit{Enabled: true, AcknowledgedWrites: 90, ReadBack: 70}
 	return m

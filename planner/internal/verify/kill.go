@@ -6,6 +6,7 @@ import (
 
 	"headroom/loadgen/experiment"
 	"headroom/loadgen/result"
+	"headroom/loadgen/testbed"
 	"headroom/planner/internal/rig"
 	"headroom/planner/planfile"
 	"headroom/workloads"
@@ -75,7 +76,7 @@ func (v *verifier) newKillRun(w workloads.Workload) (*killRun, error) {
 	spec.ReadBack = readBackTimeout
 	spec.Settle = settleTimeout
 	if set.Copies > 1 {
-		rig.AddKillFaults(spec, healthy, 1)
+		rig.AddFaults(spec, testbed.Kill, healthy, 1)
 		spec.Duration += v.recoveryWindow() + time.Second
 		spec.UseWitnesses()
 	}

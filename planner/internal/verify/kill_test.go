@@ -41,15 +41,15 @@ func TestKillUsesTheSmallestClusterWithThePlannedReplicas(t *testing.T) {
 		expect.Equal(t, "the audit reads back",
 			r.spec.Audit && r.spec.ReadBack == readBackTimeout && r.spec.Settle == settleTimeout, true)
 	}
-	// A run lasts one second beyond the recovery, for which Headroom gets 2 s.
+	// A run lasts one second beyond the recovery, for which Headroom gets 3 s.
 	const kill = "[kill node1 @10s]"
-	f(roundVerifier(t), 6, 2, 3, "", kill, 10+2+1)
-	f(roundVerifier(t), 6, 4, 4, "", kill, 10+2+1)
-	f(roundVerifier(t), 2, 2, 2, "", kill, 10+2+1)
+	f(roundVerifier(t), 6, 2, 3, "", kill, 10+3+1)
+	f(roundVerifier(t), 6, 4, 4, "", kill, 10+3+1)
+	f(roundVerifier(t), 2, 2, 2, "", kill, 10+3+1)
 	f(roundVerifier(t), 6, 1, 3, "", "[]", 10)
 	quick := roundVerifier(t)
 	quick.Quick = true
-	f(quick, 6, 2, 3, "", "[kill node1 @5s]", 5+2+1)
+	f(quick, 6, 2, 3, "", "[kill node1 @5s]", 5+3+1)
 	// Valkey gets 2 s more than its slow failover, which is 1.5 node timeouts and 2 s.
 	f(valkeyVerifier(t, 12), 6, 2, 3, "3", kill, 10+7+1)
 	f(valkeyVerifier(t, 1), 6, 2, 2, "1", kill, 10+7+1)

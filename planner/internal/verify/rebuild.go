@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"headroom/loadgen/testbed"
 	"headroom/planner/internal/rig"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
@@ -53,7 +54,7 @@ func (v *verifier) runRebuildTest(ctx context.Context) ([]finding, error) {
 		return nil, err
 	}
 	spec.Duration = timeBeforeKill + 3*time.Second
-	rig.AddKillFaults(spec, timeBeforeKill, 1)
+	rig.AddFaults(spec, testbed.Kill, timeBeforeKill, 1)
 	m, err := v.runOnce(ctx, "rebuild", spec, v.OpsPerSec)
 	if err != nil {
 		return nil, err

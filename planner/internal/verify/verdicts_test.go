@@ -304,7 +304,7 @@ func TestAFailureTestStatesItsShareOfThePlannedLoad(t *testing.T) {
 		result := r.wantVerdict(verdict, p, resourceRedundancy)
 		wantText(t, result.FailureTests[0].Reason, "at 1000 operations/s ("+load+")")
 		wantText(t, result.Text, "recovery from the loss of 1 of 3 nodes at 1000 operations/s ("+load+")")
-		wantText(t, explain.VerifiedText(&planfile.Plan{Verification: result}), "Servers were killed at "+load)
+		wantText(t, explain.VerifiedText(&planfile.Plan{Verification: result}), "Servers were taken down at "+load)
 	}
 	f("3k/s", planfile.Confirmed, "the planned load per core")
 	f("30k/s", planfile.Consistent, "10% of the planned load per core")

@@ -67,6 +67,6 @@ func (t testServer) PlannedSettings(p *planfile.Plan, _ *planfile.Candidate, onD
 	return settings
 }
 
-func (testServer) FailoverWait(*requirements.Requirements) float64 { return 0 }
+func (testServer) FailoverWait(*requirements.Requirements) float64 { return silentFailureDelay }
 
 func (testServer) FailoverMS(_ *result.Summary, f *result.Fault) *float64 { return f.MaxResponseMS }
