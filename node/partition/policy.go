@@ -1,6 +1,11 @@
 package partition
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+
+	"headroom/node/record"
+)
 
 // Policy is the configuration of a namespace in a View. Members may be configured differently, by
 // mistake or during a rollout. Settings that affect placement must be the same on all members, so
@@ -10,7 +15,7 @@ type Policy struct {
 	Revive          bool   // accept the data loss in partitions that have no Full replica left
 	ReviveRequested bool   // an operator has requested Revive
 	Strong          bool   // the View has strong consistency; package viewplan decides that, not PolicyOf
-	MaxRecordBytes  uint32 // the size of the largest record that all members can store; zero if unknown
+	MaxRecordBytes  uint32 // the size of the largest record that all members can store
 	ShippedByXDR    bool   // some member replicates the namespace to another cluster (XDR)
 }
 
@@ -32,10 +37,8 @@ func PolicyOf(members []*MemberReport, name string) (p Policy) {
 		p.ReviveRequested = p.ReviveRequested || n.Revive
 		p.ShippedByXDR = p.ShippedByXDR || n.ShippedByXDR
 
-		isLowestLimit := p.MaxRecordBytes == 0 || n.MaxRecordBytes < p.MaxRecordBytes
-		if n.MaxRecordBytes != 0 && isLowestLimit {
-			p.MaxRecordBytes = n.MaxRecordBytes
-		}
+		limit := cmp.Or(n.MaxRecordBytes, record.MaxSizeOfRelease10)
+		p.MaxRecordBytes = min(limit, cmp.Or(p.MaxRecordBytes, limit))
 	}
 
 	p.Revive = p.ReviveRequested || (allAutoRevive && p.RF > 0)

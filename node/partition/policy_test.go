@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"testing"
 
 	"headroom/node/lineage"
@@ -12,6 +13,9 @@ func TestPolicyIsThatOfTheFirstMemberThatHasTheNamespace(t *testing.T) {
 	}
 	f := func(want Policy, members ...*MemberReport) {
 		t.Helper()
+		if want.RF > 0 {
+			want.MaxRecordBytes = 1 << 20
+		}
 		if got := PolicyOf(members, "n"); got != want {
 			t.Errorf("policy %+v, want %+v", got, want)
 		}
@@ -66,7 +70,7 @@ func TestDifferentSettingsResolveToTheSaferOne(t *testing.T) {
 	}
 	f := func(want Policy, members ...*MemberReport) {
 		t.Helper()
-		want.RF = 2
+		want.RF, want.MaxRecordBytes = 2, cmp.Or(want.MaxRecordBytes, 1<<20)
 		if PolicyOf(members, "a") != want {
 			t.Errorf("PolicyOf = %+v, want %+v", PolicyOf(members, "a"), want)
 		}
@@ -76,5 +80,8 @@ func TestDifferentSettingsResolveToTheSaferOne(t *testing.T) {
 	f(Policy{Revive: true}, fresh, fresh)
 	f(Policy{}, fresh, plain)
 	f(Policy{MaxRecordBytes: 100}, member(s, NamespaceReport{MaxRecordBytes: 900}), plain, member(s, NamespaceReport{MaxRecordBytes: 100}))
+	large := member(s, NamespaceReport{MaxRecordBytes: 8 << 20})
+	f(Policy{MaxRecordBytes: 8 << 20}, large, large)
+	f(Policy{MaxRecordBytes: 1 << 20}, large, plain, large) // release 0.10 reports no limit without devices
 	f(Policy{ShippedByXDR: true}, plain, member(s, NamespaceReport{ShippedByXDR: true}))
 }

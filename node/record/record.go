@@ -29,6 +29,9 @@ const (
 	MaxOps       = 128     // operations in one Apply that read or modify an existing value, and so may copy it
 )
 
+// MaxSizeOfRelease10 is the MaxSize of the nodes and clients of release 0.10.
+const MaxSizeOfRelease10 = 1 << 20
+
 // Errors for a request that violates a limit or a condition.
 var (
 	ErrBinName    = errors.New("record: bin name is empty or longer than 15 bytes")

@@ -1,15 +1,18 @@
 package storage
 
-import "headroom/node/record"
-
 // Records are copied into and out of a volume's buffers without the volume's lock, so that many
 // cores can use one device. A copy is counted in volume.copiesInFlight while the lock is still held. Code
 // that reads a whole buffer, or reuses one, takes the lock and then waits for the copies.
 
-// append puts a record at the end of the log. Errors are ErrStopWrites,
-// ErrOverload, record.ErrTooBig and a DeviceError.
+// append puts a record at the end of the log. Errors are ErrDeviceFull, ErrOverload and a DeviceError.
 func (v *volume) append(r *storedRecord, why appendPurpose) (loc uint64, err error) {
-	b, at, err := v.reserve(storedRecordSize(len(r.body)), why, r.meta.Tombstone)
+	if v.isInPieces(uint32(len(r.body))) {
+		return v.appendPieces(r, why)
+	}
+
+	v.mu.Lock()
+	b, at, err := v.reserveLocked(storedRecordSize(len(r.body)), why, r.meta.Tombstone)
+	v.mu.Unlock()
 	if err != nil {
 		return 0, err
 	}
@@ -18,15 +21,9 @@ func (v *volume) append(r *storedRecord, why appendPurpose) (loc uint64, err err
 	return makeLoc(v.slot, b.block, at), nil
 }
 
-// reserve reserves need bytes for a record in a write buffer, and returns the buffer and the offset. The caller copies
+// reserveLocked reserves need bytes for a record in a write buffer, and returns the buffer and the offset. The caller copies
 // the record there and calls v.copiesInFlight.Done.
-func (v *volume) reserve(need int, why appendPurpose, tombstone bool) (b *buffer, at int, err error) {
-	if need > v.blockCapacity() {
-		return nil, 0, record.ErrTooBig
-	}
-
-	v.mu.Lock()
-	defer v.mu.Unlock()
+func (v *volume) reserveLocked(need int, why appendPurpose, tombstone bool) (b *buffer, at int, err error) {
 	if v.failure != nil {
 		return nil, 0, v.failure
 	}
@@ -41,25 +38,29 @@ func (v *volume) reserve(need int, why appendPurpose, tombstone bool) (b *buffer
 	clear(b.data[b.off:at])
 	b.off = at + need
 
-	v.blocks[b.block].liveBytes += uint32(need)
+	v.countAppendedLocked(b.block, need, why)
 	v.countSectors(&v.blocks[b.block], at, need, recordAdded)
 	b.records++
-	v.liveBytes += int64(need)
 	v.appendSeq++
 	v.log.numAppended.Add(1)
 	if v.flushEachAppend {
 		signal(v.syncDue)
 	}
 
-	if why == purposeDefrag {
-		v.stats.MovedBytes += uint64(need)
-	} else {
-		v.stats.UserBytes += uint64(need)
-		v.unflushed.addWriteLocked(v.log.cfg.Now)
-	}
-
 	v.copiesInFlight.Add(1)
 	return b, at, nil
+}
+
+// countAppendedLocked counts bytes that were appended to block n.
+func (v *volume) countAppendedLocked(n uint32, bytes int, why appendPurpose) {
+	v.blocks[n].liveBytes += uint32(bytes)
+	v.liveBytes += int64(bytes)
+	if why == purposeDefrag {
+		v.stats.MovedBytes += uint64(bytes)
+	} else {
+		v.stats.UserBytes += uint64(bytes)
+		v.unflushed.addWriteLocked(v.log.cfg.Now)
+	}
 }
 
 // Padding that aligns a record with a device block is at most 1/maxPaddingDivisor of the record's length.
@@ -82,11 +83,11 @@ func (v *volume) recordOffset(off, need int) int {
 	return off
 }
 
-// copyBufferedBody appends a record's body to dst if its block is in memory. The caller holds the lock of the
-// record's partition, so the block stays in use.
+// copyBufferedBody appends a record's body to dst if its block is in memory, and it has one piece. The caller holds the
+// lock of the record's partition, so the block stays in use.
 func (v *volume) copyBufferedBody(l *locatedRecord, dst []byte) (body []byte, ok bool) {
 	_, n, off := splitLoc(l.loc)
-	if !v.isInMemory(n) { // most reads of a large device end here, without the lock
+	if !v.isInMemory(n) || v.isInPieces(l.size) { // most reads of a large device end here, without the lock
 		return dst, false
 	}
 	v.mu.Lock()

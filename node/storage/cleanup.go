@@ -182,13 +182,10 @@ func (e *Engine) overwriteBlock(v *volume, n uint32, seq uint64) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
-	// beginBufferLocked takes the first free block, so move block n to the front. Closing the new buffer at once
-	// queues an empty block. Afterwards, restore the buffer that defragmentation was filling.
+	// queueBlockLocked takes the first free block, so move block n to the front.
 	if i := slices.Index(v.freeBlocks, n); i >= 0 {
 		v.freeBlocks[0], v.freeBlocks[i] = n, v.freeBlocks[0]
-		open := v.openBuffers[purposeDefrag]
-		v.closeBufferLocked(v.beginBufferLocked(purposeDefrag), purposeDefrag)
-		v.openBuffers[purposeDefrag] = open
+		v.queueBlockLocked(0)
 	}
 	return v.blocks[n].seq != seq
 }

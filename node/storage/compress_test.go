@@ -461,14 +461,30 @@ func TestCompressedRecordsMoveToANewDevice(t *testing.T) {
 	})
 }
 
-func TestABodyThatFitsOnlyCompressedIsRejected(t *testing.T) {
+func TestACompressedBodyIsStoredInPieces(t *testing.T) {
 	testmark.Slow(t)
 	onDevices(t, func(t *testing.T, s *compressedStore) {
 		s.fill(0, 1)
 		s.settle(time.Second)
-		d := numbered(0)
-		if err := s.Put(&d, versioned(1<<40), make([]byte, 200<<10)); !errors.Is(err, record.ErrTooBig) {
-			t.Errorf("Put of a body larger than a write block: %v", err)
+		d := numbered(1 << 30)
+		var want []byte
+		for i := uint64(0); len(want) < record.MaxSize-500; i++ {
+			want = append(want, orderText(0, i, 500)...)
+		}
+		putting(t, s.Engine, 1<<30, 1<<40, want)
+		for _, clean := range []bool{true, false} {
+			var en entry
+			sh, _ := s.lockAndLookup(&d, &en)
+			sh.mu.Unlock()
+			if en.dictionary == noDictionary || !s.volumes()[0].isInPieces(en.size) {
+				t.Fatalf("the body is stored with %d bytes and %+v, want compressed pieces", en.size, en.encoding)
+			}
+
+			work(t, s.Engine)
+			s.restart(clean, nil)
+			if _, got, _ := s.Get(&d, []byte("x")); string(got) != "x"+string(want) {
+				t.Errorf("after a restart (clean: %v), the body has %d bytes, want the %d that were written", clean, len(got)-1, len(want))
+			}
 		}
 	})
 }

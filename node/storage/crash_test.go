@@ -24,6 +24,8 @@ const (
 	crashAlign  = 512
 	crashDevice = volumeHeaderSize + 28*crashBlock
 	crashKeys   = 150
+	// The first crashLargeKeys keys get bodies of up to three blocks, if the rig has large records.
+	crashLargeKeys = 3
 )
 
 // crashOps is the length of the script: 2,000 for the full sweep (make crash).
@@ -98,7 +100,10 @@ type rig struct {
 	// compresses adds the background work of compression to the script, and gives records the text of orders.
 	compresses bool
 	// erases adds RemoveDurably to the script, and index cleanups that overwrite blocks.
-	erases          bool
+	erases bool
+	// large adds records that are stored in pieces.
+	large           bool
+	largePuts       int // the successful writes of such records
 	hasDefragmented bool
 	stamp           uint64
 	ops             int
@@ -142,6 +147,8 @@ func (r *rig) step() error {
 		r.e.SetMemoryLimit(100) // the index cleanup overwrites blocks when space is short
 		r.e.CleanIndex(func() bool { return true })
 		r.e.SetMemoryLimit(0)
+	case n >= 50 && n < 62 && r.large:
+		r.put(r.rnd.IntN(crashLargeKeys), crashBlock+r.rnd.IntN(2*crashBlock), false)
 	case n < 62:
 		r.put(k, r.rnd.IntN(700), false)
 	case n < 68:
@@ -210,6 +217,8 @@ func (r *rig) put(k, size int, tombstone bool) {
 	if err := r.e.Put(&r.ledger.keys[k], c.meta, c.body); err != nil {
 		h := &r.ledger.history[k]
 		*h = (*h)[:len(*h)-1]
+	} else if size >= crashBlock {
+		r.largePuts++
 	}
 }
 
@@ -300,10 +309,11 @@ func (r *rig) crash(keep func() bool) error {
 		return err
 	}
 	defer e.Close()
-	if c := e.Recovery().CorruptRegions; c > 0 {
+	// A fragment verifies only as a whole, so its torn write often cannot be told from corruption of a dead block.
+	if rec := e.Recovery(); rec.CorruptRegions > 0 && !(r.large && rec.CorruptRegions == rec.MaybeTornRegions) {
 		r.alarms++
 	}
-	return r.ledger.check(e)
+	return errors.Join(r.ledger.check(e), checkBlocks(e))
 }
 
 // TestCrashAtEveryOperationLosesNothingFlushed crashes before every operation
@@ -314,11 +324,12 @@ func TestCrashAtEveryOperationLosesNothingFlushed(t *testing.T) {
 	_ = unix.Prctl(unix.PR_SET_THP_DISABLE, 1, 0, 0, 0) // else 2 MiB are cleared for each of thousands of engines
 	defer unix.Prctl(unix.PR_SET_THP_DISABLE, 0, 0, 0, 0)
 	points, failed := 0, false
-	for _, mode := range []struct{ inMemory, compresses, erases bool }{
+	for _, mode := range []struct{ inMemory, compresses, erases, large bool }{
 		{}, {inMemory: true}, {compresses: true}, {inMemory: true, compresses: true}, {erases: true},
+		{large: true, erases: true}, {large: true, inMemory: true},
 	} {
 		inMemory, ops := mode.inMemory, *crashOps
-		if mode.compresses || mode.erases {
+		if mode.compresses || mode.erases || mode.large {
 			ops = min(ops/2, 400) // each operation causes more disk operations
 		}
 		var r *rig
@@ -355,7 +366,7 @@ func TestCrashAtEveryOperationLosesNothingFlushed(t *testing.T) {
 		if r, err = newRig(7, inMemory, hook); err != nil {
 			t.Fatal(err)
 		}
-		r.compresses, r.erases = mode.compresses, mode.erases
+		r.compresses, r.erases, r.large = mode.compresses, mode.erases, mode.large
 		for range ops {
 			if err := r.step(); err != nil {
 				t.Fatalf("script operation %d: %v", r.ops, err)
@@ -387,6 +398,9 @@ func (r *rig) checkCoverage(t *testing.T) {
 	if r.compresses && r.compressedOps < r.ops/3 {
 		t.Errorf("records were compressed during only %d of %d operations", r.compressedOps, r.ops)
 	}
+	if r.large && r.largePuts < r.ops/40 {
+		t.Errorf("only %d of %d operations stored a large record", r.largePuts, r.ops)
+	}
 	if !r.hasDefragmented {
 		t.Error("no block was defragmented")
 	}
@@ -413,7 +427,7 @@ func sweepFaults(t *testing.T, stride uint64, compresses bool) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			r.compresses = compresses
+			r.compresses, r.large = compresses, n%2 == 0
 			for range 250 {
 				if err := r.step(); err != nil {
 					t.Fatalf("fault %d in operation %d: %v", fault, n, err)

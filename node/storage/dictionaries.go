@@ -226,7 +226,7 @@ func (e *Engine) loadDictionaries(st *stateFile) error {
 	}
 
 	// Missing files are normal if compression has never been used.
-	l.everCompressed = len(intact) > 0 || (st != nil && st.Format == formatCompressed)
+	l.everCompressed = len(intact) > 0 || (st != nil && st.mayBeCompressed())
 	if !l.everCompressed {
 		return nil
 	}

@@ -39,7 +39,8 @@ func (e *Engine) NeedsDeviceRead(d *record.Digest) bool {
 		return false
 	}
 	_, block, _ := splitLoc(l.loc)
-	return !v.isInMemory(block) && !(e.usesCache(v, readCached) && e.readCache.contains(d, l.logPlace))
+	isBuffered := v.isInMemory(block) && !v.isInPieces(l.size)
+	return !isBuffered && !(e.usesCache(v, readCached) && e.readCache.contains(d, l.logPlace))
 }
 
 // GetNonblocking is like GetCached, but never waits for a device. If the record would have to be read from one, ready

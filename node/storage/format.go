@@ -112,6 +112,11 @@ type storedRecord struct {
 	dropCount  uint32 // how often the partition had been dropped; a record with an outdated count is ignored
 	body       []byte
 	compressed bool // body is in the format of package compression
+
+	// These fields serve bodies that are stored in pieces; see pieces.go.
+	piece     uint8    // storedFragment, storedHead or zero
+	link      []byte   // bytes that encode puts in front of body; parse leaves them in body
+	fragments []uint32 // the blocks of the fragments, once the scan has replaced a head's body with the whole body
 }
 
 // Flags of a stored record, in addition to flagTombstone. Releases without compression reject a record with
@@ -119,6 +124,8 @@ type storedRecord struct {
 const (
 	storedShortensTTL = 2
 	storedCompressed  = 4
+	storedFragment    = 8
+	storedHead        = 16
 )
 
 // recordChecksum returns the checksum of an encoded record. It mixes in at, the record's offset in its block, so that a
@@ -131,19 +138,20 @@ func recordChecksum(seed uint32, b []byte, size, at int) uint32 {
 
 // encode writes the record into block at offset at. The caller ensures that it fits.
 func (r *storedRecord) encode(block []byte, at int, seed uint32) {
-	b := block[at : at+storedRecordSize(len(r.body))]
+	size := len(r.link) + len(r.body)
+	b := block[at : at+storedRecordSize(size)]
 	binary.LittleEndian.PutUint16(b[0:], recordMagic)
-	b[2], b[3] = 0, 0
+	b[2], b[3] = r.piece, 0
 	if r.meta.Tombstone {
-		b[2] = flagTombstone
+		b[2] |= flagTombstone
 	} else if r.meta.Shortens {
-		b[2] = storedShortensTTL
+		b[2] |= storedShortensTTL
 	}
 	if r.compressed {
 		b[2] |= storedCompressed
 	}
 
-	binary.LittleEndian.PutUint32(b[8:], uint32(len(r.body)))
+	binary.LittleEndian.PutUint32(b[8:], uint32(size))
 	binary.LittleEndian.PutUint32(b[12:], r.meta.Version.Regime)
 	binary.LittleEndian.PutUint64(b[16:], uint64(r.meta.Version.Stamp))
 	binary.LittleEndian.PutUint64(b[24:], uint64(r.meta.Version.Node))
@@ -156,9 +164,10 @@ func (r *storedRecord) encode(block []byte, at int, seed uint32) {
 		b[62] = 1
 	}
 
-	n := copy(b[recordHeaderSize:], r.body)
-	clear(b[recordHeaderSize+n:])
-	binary.LittleEndian.PutUint32(b[4:], recordChecksum(seed, b, n, at))
+	copy(b[recordHeaderSize:], r.link)
+	copy(b[recordHeaderSize+len(r.link):], r.body)
+	clear(b[recordHeaderSize+size:])
+	binary.LittleEndian.PutUint32(b[4:], recordChecksum(seed, b, size, at))
 }
 
 // parse decodes the record at offset at of a write block. The slice block holds the write block's bytes from offset
@@ -166,12 +175,15 @@ func (r *storedRecord) encode(block []byte, at int, seed uint32) {
 func (r *storedRecord) parse(block []byte, base, at int, seed uint32) bool {
 	b := block[at-base:]
 
-	// Apart from storedCompressed, the flags in b[2] must be zero, flagTombstone or storedShortensTTL.
-	if len(b) < recordHeaderSize || binary.LittleEndian.Uint16(b) != recordMagic || b[2]&^storedCompressed > storedShortensTTL {
+	// Apart from bodyFlags, the flags in b[2] must be zero, flagTombstone or storedShortensTTL.
+	const bodyFlags = storedCompressed | storedFragment | storedHead
+	if len(b) < recordHeaderSize || binary.LittleEndian.Uint16(b) != recordMagic || b[2]&^bodyFlags > storedShortensTTL {
 		return false
 	}
 	size := int(binary.LittleEndian.Uint32(b[8:]))
-	if size > record.MaxSize || recordHeaderSize+size > len(b) {
+	r.piece = b[2] & (storedFragment | storedHead)
+	lacksLink := r.piece != 0 && size < pieceLinkSize
+	if size > record.MaxSize || recordHeaderSize+size > len(b) || lacksLink {
 		return false
 	}
 	if binary.LittleEndian.Uint32(b[4:]) != recordChecksum(seed, b, size, at) {
@@ -206,8 +218,8 @@ type walkResult struct {
 	laterSeq       uint64 // the seq of a later use of the block whose trailer is present without its header, or zero
 }
 
-// walkBlock calls fn for each record of a block, in order. After a corrupt region it searches for the next record at every
-// multiple of recordAlignment.
+// walkBlock calls fn for each record of a block, in order, but not for a fragment. After a corrupt region it searches for
+// the next record at every multiple of recordAlignment.
 func walkBlock(block []byte, set uint64, slot uint16, number uint32, deviceBlock int, fn func(r *storedRecord, at int)) walkResult {
 	var header, trailer blockHeader
 	trailerAt := len(block) - blockHeaderSize
@@ -244,8 +256,11 @@ func walkBlock(block []byte, set uint64, slot uint16, number uint32, deviceBlock
 				result.corruptRegions++
 				inGap = false
 			}
-			fn(&r, at)
-			at += storedRecordSize(len(r.body))
+			span := storedRecordSize(len(r.body)) // fn may change r
+			if r.piece != storedFragment {
+				fn(&r, at)
+			}
+			at += span
 			continue
 		}
 		if !inGap && result.closed && at == recordsEnd {

@@ -40,12 +40,12 @@ func (v *volume) slackBlocks() int { return min(len(v.blocks)/32, maxSlackBlocks
 
 // freeBlockTargetLocked returns the number of free blocks up to which defragmentation runs.
 func (v *volume) freeBlockTargetLocked() int {
-	// This is above the level at which rotateBufferLocked rejects client writes, so that defragmentation starts first.
+	// This is above the level at which admitLocked rejects client writes, so that defragmentation starts first.
 	minimum := reservedBlocks + 2 + 2*v.slackBlocks()
 
 	usable := float64(len(v.blocks) - minimum)
 	fill := float64(v.liveBytes+v.tailBytes) / (usable * float64(v.blockCapacity()))
-	return minimum + int(usable*sizing.BurstFreeShare(fill))
+	return minimum + v.maxFragments + int(usable*sizing.BurstFreeShare(fill))
 }
 
 // canDefragLocked reports whether defragmentation can keep freeing blocks.
@@ -54,12 +54,19 @@ func (v *volume) canDefragLocked() bool {
 	return (v.liveBytes+v.tailBytes)*100 < int64(used)*int64(v.blockCapacity())*maxSparsePct
 }
 
+// canFreeForFragmentsLocked reports whether defragmentation can free enough blocks for a record with that many fragments.
+// It cannot free the buffers being filled, and the head may need a block too.
+func (v *volume) canFreeForFragmentsLocked(fragments int) bool {
+	remaining := len(v.blocks) - reservedBlocks - v.slackBlocks() - int(numPurposes) - fragments - 1
+	return (v.liveBytes+v.tailBytes)*100 <= int64(remaining)*int64(v.blockCapacity())*maxSparsePct
+}
+
 // needsSync reports whether a sync is needed to free blocks: few are free, and some are waiting for a sync. While
 // more than the reserves are free, it lets half of the blocks that clients may use accumulate, so that syncs are rare.
 func (v *volume) needsSync() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if len(v.freeBlocks) <= reservedBlocks {
+	if len(v.freeBlocks) <= reservedBlocks+v.maxFragments {
 		return len(v.pendingFree) > 0
 	}
 	target := v.freeBlockTargetLocked()

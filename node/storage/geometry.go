@@ -5,8 +5,6 @@ import (
 	"fmt"
 
 	"headroom/node/disk"
-
-	"headroom/node/record"
 )
 
 // ErrUnknownContents is wrapped by the error for a device that is not empty, and has no intact superblock.
@@ -36,16 +34,6 @@ const superblockReadSize = 4096
 
 // MinDeviceSize returns the minimum size of a device with write blocks of writeBlock bytes.
 func MinDeviceSize(writeBlock int) int64 { return volumeHeaderSize + minBlocks*int64(writeBlock) }
-
-// MaxBody is the size of the largest record body that fits a write block.
-func MaxBody(writeBlock int) int {
-	capacity := writeBlock - 2*blockHeaderSize
-	n := min(capacity, record.MaxSize)
-	for storedRecordSize(n) > capacity {
-		n--
-	}
-	return n
-}
 
 // StateFileName is the name of the state file in a log's directory. The file exists
 // once the devices were opened.
@@ -84,6 +72,3 @@ func readSuperblock(path string, blockSize int, read func(b []byte, off int64) e
 	}
 	return newest, unread, nil
 }
-
-// MaxBody returns the size of the largest record body that e stores.
-func (e *Engine) MaxBody() int { return e.maxBody }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"headroom/node/disk"
-	"headroom/node/record"
 	"headroom/node/sizing"
 )
 
@@ -25,8 +24,8 @@ import (
 // reserved blocks keep deletes working. Growth is retried every flushInterval.
 
 const (
-	// GrowingWriteBlock is the write block size of a log that grows. It is just enough for the largest record.
-	GrowingWriteBlock = record.MaxSize + 64<<10
+	// GrowingWriteBlock is the write block size of a log that grows. It holds a value of 1 MiB in one piece.
+	GrowingWriteBlock = 1<<20 + 64<<10
 	// maxBurstBlocks limits the blocks that are added because writes had to wait for free ones.
 	maxBurstBlocks = 64
 	// growthStepDivisor makes a step 1/32 of the file, so that a large file takes few syncs and extents.
@@ -56,7 +55,7 @@ func (v *volume) grow() {
 	v.mu.Lock()
 	have := len(v.blocks)
 	forRecords := int((v.liveBytes + v.tailBytes) * sizing.LogGrowthFactor / int64(v.blockCapacity()))
-	want := minBlocks + forRecords + int(min(v.stats.Overloads, maxBurstBlocks))
+	want := minBlocks + forRecords + v.maxFragments + int(min(v.stats.Overloads, maxBurstBlocks))
 	v.mu.Unlock()
 
 	step := max(want-have, have/growthStepDivisor)

@@ -119,7 +119,7 @@ func TestALogGrowsWithItsRecordsButNotWithOverwrites(t *testing.T) {
 func TestAGrowingLogHoldsTheLargestRecords(t *testing.T) {
 	g := newGrowingLog(t, GrowingWriteBlock)
 	body := bytes.Repeat([]byte{7}, record.MaxSize)
-	for k := range 20 {
+	for k := range 4 {
 		g.mustPut(k, 1, body)
 	}
 	work(t, g.Engine)
@@ -129,7 +129,7 @@ func TestAGrowingLogHoldsTheLargestRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer after.Close()
-	for k := range 20 {
+	for k := range 4 {
 		if _, got, _ := after.Get(new(numbered(k)), nil); !bytes.Equal(got, body) {
 			t.Errorf("record %d has %d bytes after a restart, want the %d that were written", k, len(got), len(body))
 		}

@@ -213,7 +213,7 @@ func (e *Engine) loadCheckedEntryLocked(p int, pg *page, i int, en *entry) error
 	return nil
 }
 
-// checkLocation returns an error unless a body that is not in memory lies within a write block.
+// checkLocation returns an error unless a body that is not in memory, or its head, lies within a write block.
 func (e *Engine) checkLocation(loc uint64, size uint32) error {
 	if !e.GetMayBlock() {
 		return nil
@@ -224,7 +224,7 @@ func (e *Engine) checkLocation(loc uint64, size uint32) error {
 		return fmt.Errorf("location %#x is on no device", loc)
 	}
 	v := e.log.volumes[slot]
-	if int(block) >= len(v.blocks) || offset+storedRecordSize(int(size)) > v.writeBlockSize {
+	if int(block) >= len(v.blocks) || size > record.MaxSize || offset+v.recordSpan(size) > v.writeBlockSize {
 		return fmt.Errorf("%d bytes at location %#x are in no block", size, loc)
 	}
 	return nil

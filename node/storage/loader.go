@@ -102,7 +102,7 @@ type indexLoader struct {
 	entrySections  atomic.Int64             // the sections of entryIndexFormat that have been seen
 	nextToCheck    atomic.Int64             // the first partition that no goroutine has begun to check
 
-	mu     sync.Mutex // guards offset
+	mu     sync.Mutex // guards offset, and the fragmentsByHead of the volumes
 	offset int64      // the start of the next section
 }
 
@@ -166,18 +166,39 @@ func (l *indexLoader) loadSections() error {
 func (l *indexLoader) loadItems(b []byte) error {
 	for len(b) > 0 {
 		item := take[savedItem](&b)
-		if item.partition >= cluster.Partitions || item.page > item.numPages || int(item.size) > len(b) {
+		if item.partition > fragmentsPartition || item.page > item.numPages || int(item.size) > len(b) {
 			return errBadIndexFile
 		}
 
 		load := l.loadPage
-		if item.page == item.numPages {
+		if item.partition == fragmentsPartition {
+			load = l.loadFragments
+		} else if item.page == item.numPages {
 			load = l.loadSummary
 		}
 		if err := load(item, b[:item.size]); err != nil {
 			return err
 		}
 		b = b[item.size:]
+	}
+	return nil
+}
+
+func (l *indexLoader) loadFragments(_ savedItem, b []byte) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for len(b) > 0 {
+		f := take[savedFragment](&b)
+		if l.engine.checkLocation(f.head, 0) != nil {
+			return errBadIndexFile
+		}
+
+		slot, _, _ := splitLoc(f.head)
+		v := l.engine.log.volumes[slot]
+		if f.block >= uint64(len(v.blocks)) || int(v.blocks[f.block].liveBytes) != v.blockCapacity() {
+			return errBadIndexFile
+		}
+		v.fragmentsByHead[f.head] = append(v.fragmentsByHead[f.head], uint32(f.block))
 	}
 	return nil
 }
@@ -352,6 +373,7 @@ func (e *Engine) resetIndex() {
 	}
 	for _, v := range e.log.presentVolumes {
 		clear(v.blocks)
+		clear(v.fragmentsByHead)
 		v.liveBytes = 0
 	}
 }

@@ -118,6 +118,8 @@ type log struct {
 	savedChangeCount uint64               // changeCount at the last write of the state file
 	failedSlots      [maxDeviceSlots]bool // see stateFile.Failed
 	everCompressed   bool                 // the devices may hold compressed records; see formatCompressed
+	everLarge        atomic.Bool          // the devices may hold large records; see formatLarge
+	markLarge        sync.Once            // sets everLarge
 	// The pools are pointers because the runtime retains a used Pool until the second garbage collection after its
 	// use. A Pool inside this struct would retain the whole engine, which costs the simulator 6 GB over thousands of
 	// engines.
@@ -277,11 +279,30 @@ const (
 	// formatCompressed is the format of the state file from the first dictionary on. Its layout is unchanged; it makes
 	// releases without compression reject the devices.
 	formatCompressed = 2
+	// formatLarge and formatLargeCompressed replace those formats from the first record that exceeds 1 MiB or a write
+	// block. Release 0.10 rejects them, whereas it would skip such a record and serve the previous version.
+	formatLarge           = 3
+	formatLargeCompressed = 4
 
 	phaseOpening = 1 // the superblocks are being written with this epoch
 	phaseOpen    = 2 // in use
 	phaseClean   = 3 // shut down cleanly; NAME.index is valid if it has this epoch
 )
+
+func (s *stateFile) mayBeCompressed() bool {
+	return s.Format == formatCompressed || s.Format == formatLargeCompressed
+}
+
+// noteBodySize must precede the append of a body with the given original size. The state file then has formatLarge
+// before a large record reaches a device, because every flush saves that file first.
+func (l *log) noteBodySize(size int) {
+	if size > min(record.MaxSizeOfRelease10, l.presentVolumes[0].maxWholeBody()) && size <= record.MaxSize {
+		l.markLarge.Do(func() {
+			l.everLarge.Store(true)
+			l.changeCount.Add(1)
+		})
+	}
+}
 
 func (l *log) encodeState(phase uint32) []byte {
 	s := stateFile{
@@ -295,6 +316,9 @@ func (l *log) encodeState(phase uint32) []byte {
 	}
 	if l.everCompressed {
 		s.Format = formatCompressed
+	}
+	if l.everLarge.Load() {
+		s.Format += formatLarge - formatVersion
 	}
 	for p := range l.partitionHomes {
 		s.Homes[p] = l.partitionHomes[p].Load() &^ homeAbsent
@@ -312,9 +336,9 @@ func decodeState(b []byte) (*stateFile, error) {
 
 	s := new(stateFile)
 	_, err := binary.Decode(b, binary.LittleEndian, s)
-	isKnownFormat := s.Format == formatVersion || s.Format == formatCompressed
+	isKnownFormat := s.Format >= formatVersion && s.Format <= formatLargeCompressed
 	if err != nil || !isKnownFormat {
-		return nil, fmt.Errorf("%w has format %d, this program reads up to %d", errStateFile, s.Format, formatCompressed)
+		return nil, fmt.Errorf("%w has format %d, this program reads up to %d", errStateFile, s.Format, formatLargeCompressed)
 	}
 	return s, nil
 }

@@ -30,19 +30,15 @@ func stallAndResume(t *testing.T, e *Engine, slot int, drop func(p int)) {
 // checkLiveBytes fails unless the devices count exactly the records of the index, each on its partition's device.
 func checkLiveBytes(t *testing.T, e *Engine) {
 	t.Helper()
-	want := make([]int64, len(e.log.volumes))
 	for p := range cluster.Partitions {
 		e.visitAll(p, func(en *entry) {
 			if slot, _, _ := splitLoc(e.deviceLoc(en.loc)); int(slot) != e.DeviceSlotOf(p) {
 				t.Errorf("partition %d is on device %d, but has a record on device %d", p, e.DeviceSlotOf(p), slot)
 			}
-			want[e.DeviceSlotOf(p)] += int64(storedRecordSize(int(en.size)))
 		})
 	}
-	for slot, v := range e.log.volumes {
-		if v.liveBytes != want[slot] {
-			t.Errorf("device %d counts %d live bytes, want %d", slot, v.liveBytes, want[slot])
-		}
+	if err := checkBlocks(e); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -55,7 +51,7 @@ func TestCrashWhilePartitionsMoveLosesNothingFlushed(t *testing.T) {
 		for range 2 + seed%2 {
 			devices.devs = append(devices.devs, disk.NewMemory("dev", crashDevice, crashAlign))
 		}
-		r := &rig{ledger: newLedger(), rnd: rand.New(rand.NewPCG(seed, 1)), inMemory: seed%4 == 1, erases: seed%3 == 0}
+		r := &rig{ledger: newLedger(), rnd: rand.New(rand.NewPCG(seed, 1)), inMemory: seed%4 == 1, erases: seed%3 == 0, large: seed%2 == 1}
 		steps := func(n int) {
 			for range n {
 				r.ops = 0 // no restarts

@@ -101,10 +101,14 @@ func (r *Reader) Get(d *record.Digest, tag any, done func(a *GetResult)) {
 // startRead starts the device read for a record, or joins one that is in flight. It reports whether it could.
 func (r *Reader) startRead(d *record.Digest, located *locatedRecord, tag any) bool {
 	v := r.volume
+	if v.isInPieces(located.size) {
+		return false
+	}
+
 	i := slices.Index(r.locs[:], located.loc)
 	if i < 0 || r.pending[i][0].record.seq != located.seq {
 		_, block, off := splitLoc(located.loc)
-		from, to := v.alignedRange(off, int(located.size))
+		from, to := v.alignedRange(off, located.size)
 		var ok bool
 		if i, ok = r.stream.StartRead(to-from, v.blockOffset(block)+int64(from)); !ok {
 			return false
@@ -170,9 +174,9 @@ func (r *Reader) finishRead(i int, part []byte, err error, done func(a *GetResul
 func (r *Reader) verify(get *pendingRead, part []byte) (body []byte, err error) {
 	v := r.volume
 	_, n, off := splitLoc(get.record.loc)
-	head := blockHeader{slot: v.slot, block: n, seq: get.record.seq, setID: v.log.setID}
+	seed := v.checksumSeed(n, get.record.seq)
 	var s storedRecord
-	if !s.parse(part, v.alignDown(off), off, head.checksumSeed()) || s.digest != get.digest || s.meta.Version != get.record.meta.Version {
+	if !s.parse(part, v.alignDown(off), off, seed) || s.digest != get.digest || s.meta.Version != get.record.meta.Version {
 		return nil, errCorrupt
 	}
 

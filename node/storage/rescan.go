@@ -265,6 +265,8 @@ type scanWorker struct {
 	err           error                  // the first error of the index, other than reaching the memory limit
 	batch         []scannedRecord        // the records of the current block that wait for indexBatch
 	found         [lookupBatchSize]entry // the results of their lookups
+	wholeBody     []byte                 // the result of joinPieces
+	fragment      []byte                 // the block that joinPieces has read last
 }
 
 // scannedRecord is a record and its offset in its block.
@@ -314,6 +316,7 @@ func (w *scanWorker) indexBlock(v *volume, n uint32, data []byte) (b scannedBloc
 
 		switch {
 		case !l.isCurrent(v, r) || w.scanner.hitMemoryLimit.Load():
+		case r.piece == storedHead && !w.joinPieces(v, r):
 		case l.reapState.isRemoved(r.digest.Partition(), &r.meta):
 			b.hasRemoved = true
 			w.totals.pendingRemoved++
@@ -330,10 +333,36 @@ func (w *scanWorker) indexBlock(v *volume, n uint32, data []byte) (b scannedBloc
 	return b, w.err
 }
 
+// joinPieces gives the head r its whole body, which is valid until the next call. It reports false if a fragment is
+// missing, because it was never written, is corrupt, or has been reused since the record was replaced.
+func (w *scanWorker) joinPieces(v *volume, r *storedRecord) bool {
+	if w.fragment == nil {
+		w.fragment = disk.AlignedBuffer(v.writeBlockSize)
+	}
+
+	// A device may hold far more dead heads than blocks. One small read identifies most of them.
+	var h blockHeader
+	link, _ := cutLink(r.body)
+	err := v.scanRead(w.fragment[:v.deviceBlockSize], v.blockOffset(link.block))
+	if err == nil && (!h.parse(w.fragment, blockMagic) || h.seq != link.seq) {
+		return false
+	}
+
+	if err == nil {
+		read := func(n uint32) error { return v.scanRead(w.fragment, v.blockOffset(n)) }
+		w.wholeBody, r.fragments, err = v.joinPieces(w.wholeBody[:0], r.body, w.fragment, read)
+		r.body = w.wholeBody
+	}
+	if !errors.Is(err, errCorrupt) {
+		w.recordError(err)
+	}
+	return err == nil
+}
+
 // addToBatch queues the record at offset at of block n, and indexes the batch if it is full.
 func (w *scanWorker) addToBatch(v *volume, n uint32, r *storedRecord, at int) {
 	w.batch = append(w.batch, scannedRecord{*r, at})
-	if len(w.batch) == lookupBatchSize {
+	if len(w.batch) == lookupBatchSize || r.piece == storedHead { // the next head reuses the buffer of the body
 		w.indexBatch(v, n)
 	}
 }
@@ -377,6 +406,7 @@ func (w *scanWorker) revisitBlock(v *volume, n uint32, data []byte) error {
 	walkBlock(data, l.setID, v.slot, n, v.deviceBlockSize, func(r *storedRecord, at int) {
 		switch {
 		case !l.isCurrent(v, r) || w.scanner.hitMemoryLimit.Load():
+		case r.piece == storedHead && !w.joinPieces(v, r):
 		case pass == passBodies:
 			w.loadBody(r, makeLoc(v.slot, n, at))
 		case l.reapState.isRemoved(r.digest.Partition(), &r.meta):
@@ -518,7 +548,7 @@ func (w *scanWorker) pointIndexLocked(en *entry, exists bool, r *storedRecord, a
 			return err
 		}
 	}
-	e.log.addLiveBytes(at, storedRecordSize(len(r.body)))
+	e.log.countScanned(at, uint32(len(r.body)), r.fragments, added)
 
 	if !exists {
 		en.setMeta(&r.meta)
@@ -531,7 +561,7 @@ func (w *scanWorker) pointIndexLocked(en *entry, exists bool, r *storedRecord, a
 
 	// Free the superseded version. Its block is not reclaimed yet, because its live bytes are final only after the scan.
 	e.countEntryLocked(p, en, subtracted)
-	e.log.addLiveBytes(e.deviceLoc(en.loc), -storedRecordSize(int(en.size)))
+	e.log.countScanned(e.deviceLoc(en.loc), en.size, nil, subtracted)
 	e.freeSlot(en.loc, en.size)
 
 	olderVersionFlag := en.flags & flagHasOlderVersion // setMeta resets the flags
@@ -544,9 +574,25 @@ func (w *scanWorker) pointIndexLocked(en *entry, exists bool, r *storedRecord, a
 	return nil
 }
 
-// addLiveBytes adds to the live bytes of the block at a location. Several goroutines
-// may do so at a time.
-func (l *log) addLiveBytes(at uint64, bytes int) {
+// countScanned adds the record at a location to the live bytes of its blocks, or subtracts it. Only adding needs
+// fragments. Several goroutines may call it at a time.
+func (l *log) countScanned(at uint64, size uint32, fragments []uint32, sign int) {
 	slot, n, _ := splitLoc(at)
-	atomic.AddUint32(&l.volumes[slot].blocks[n].liveBytes, uint32(bytes))
+	v := l.volumes[slot]
+	atomic.AddUint32(&v.blocks[n].liveBytes, uint32(sign*v.recordSpan(size)))
+	if !v.isInPieces(size) {
+		return
+	}
+
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if sign == added {
+		v.fragmentsByHead[at] = fragments
+	} else {
+		fragments = v.fragmentsByHead[at]
+		delete(v.fragmentsByHead, at)
+	}
+	for _, n := range fragments {
+		atomic.AddUint32(&v.blocks[n].liveBytes, uint32(sign*v.blockCapacity()))
+	}
 }

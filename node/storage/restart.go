@@ -71,7 +71,6 @@ func (e *Engine) identifyDevices(cfg LogConfig) (*identifiedDevices, error) {
 	if err := l.checkConfig(); err != nil {
 		return nil, err
 	}
-	e.maxBody = MaxBody(cfg.WriteBlock)
 	e.blockPositionBits = cfg.blockPositionBits()
 
 	st, err := l.loadState()
@@ -302,6 +301,7 @@ func (l *log) matchDevices(st *stateFile, supers []*superblock) (fresh []bool, e
 	l.setID = st.Set
 	l.epoch = st.Epoch
 	l.failedSlots = st.Failed
+	l.everLarge.Store(st.Format >= formatLarge)
 	for p := range l.partitionHomes {
 		l.partitionHomes[p].Store(st.Homes[p])
 	}

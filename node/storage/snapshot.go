@@ -6,7 +6,9 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
+	"maps"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"unsafe"
@@ -23,7 +25,9 @@ import (
 //	per section: length u32, items, crc32c u32
 //
 // An item is a savedItem, followed by the segments of a page, or by a savedSummary and its savedRows. These have the layout
-// that they have in memory. Items are in no particular order, so all cores can write and read sections.
+// that they have in memory. Items are in no particular order, so all cores can write and read sections. An
+// item of fragmentsPartition is followed by savedFragment values. Those items come first, so that a truncated file lacks
+// a partition too.
 //
 // In entryIndexFormat, each partition is a section of savedEntry values, and the length counts those.
 const (
@@ -35,6 +39,8 @@ const (
 
 	// A section ends with the item that makes it longer than sectionSize, so that it stays in a core's cache.
 	sectionSize = 256 << 10
+
+	fragmentsPartition = cluster.Partitions
 )
 
 // ErrIndexNotSaved is the error of a Shutdown that has made all records durable, but could not write the index file.
@@ -47,6 +53,9 @@ type savedItem struct {
 	page      uint32 // the page's number, or numPages if the item is the summary
 	size      uint32 // the bytes that follow; zero for the summary of an empty partition
 }
+
+// savedFragment is an element of volume.fragmentsByHead in the index file.
+type savedFragment struct{ head, block uint64 }
 
 // savedSummary holds a partition's totals in the index file.
 type savedSummary struct {
@@ -110,6 +119,10 @@ func (e *Engine) storeIndex() error {
 		}
 
 		var outMu sync.Mutex
+		if err := e.log.saveFragments(&sectionWriter{out: out, outMu: &outMu, section: make([]byte, 4)}); err != nil {
+			return err
+		}
+
 		var nextPartition atomic.Int64
 		return e.log.onAllCores(func() error {
 			w := sectionWriter{out: out, outMu: &outMu, section: make([]byte, 4)}
@@ -120,6 +133,23 @@ func (e *Engine) storeIndex() error {
 			return w.err
 		})
 	})
+}
+
+// saveFragments writes an item for each record that is stored in pieces.
+func (l *log) saveFragments(w *sectionWriter) error {
+	for _, v := range l.presentVolumes {
+		for _, head := range slices.Sorted(maps.Keys(v.fragmentsByHead)) { // writes and defragmentation have stopped
+			blocks := v.fragmentsByHead[head]
+			w.beginItem(savedItem{partition: fragmentsPartition, size: uint32(len(blocks) * int(unsafe.Sizeof(savedFragment{})))})
+			for _, n := range blocks {
+				w.add(bytesOf(&savedFragment{head, uint64(n)}))
+			}
+		}
+	}
+	if len(w.section) > 4 {
+		w.flush()
+	}
+	return w.err
 }
 
 // sectionWriter writes the sections of one goroutine.

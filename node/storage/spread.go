@@ -248,12 +248,17 @@ func (m *partitionMove) copyLocked(r *storedRecord, why appendPurpose) error {
 		return err
 	}
 
+	size := uint32(len(r.body))
 	if old, ok := m.copies[r.digest]; ok {
+		if r.piece == storedHead { // defragmentation has moved only the head
+			m.to.moveFragments(old.loc, loc)
+			size = old.size
+		}
 		m.to.freeRecord(old.loc, old.size)
 	} else {
 		m.digests = append(m.digests, r.digest)
 	}
-	m.copies[r.digest] = recordCopy{loc, uint32(len(r.body))}
+	m.copies[r.digest] = recordCopy{loc, size}
 	return nil
 }
 

@@ -50,7 +50,7 @@
 //
 // Start at Engine, then index.go, directory.go and page.go (the index), entries.go and rows.go (its entries), scan.go,
 // bounds.go, summary.go and compact.go. For devices, read format.go (the layout), volume.go (the log of one device),
-// flash.go and readcache.go (reads), and work.go and cleanup.go (background work).
+// pieces.go (large records), flash.go and readcache.go (reads), and work.go and cleanup.go (background work).
 // For compression, read compress.go, dictionaries.go and recompress.go.
 //
 // Recovery starts at Engine.openLog in restart.go. Continue with absent.go and uptime.go (identifying the devices),
@@ -129,7 +129,6 @@ type Engine struct {
 	compressor        compressor
 	compactor         compactor
 	blockPositionBits uint8      // width in bits of a record's position in a write block; 0 if bodies are in memory
-	maxBody           int        // the size of the largest body
 	minLocBits        int        // the least width of colLoc
 	segments          slab.Arena // the memory of the index pages
 	slab              slab.Slab
@@ -143,7 +142,7 @@ func Open(cfg Config) (*Engine, error) {
 	if cfg.MemoryLimit < 0 {
 		return nil, errors.New("storage: memory limit is negative")
 	}
-	e := &Engine{maxBody: record.MaxSize, minLocBits: expectedLocBits(cfg)}
+	e := &Engine{minLocBits: expectedLocBits(cfg)}
 	if err := e.mapBucketHashes(); err != nil {
 		return nil, err
 	}
@@ -289,10 +288,13 @@ func (e *Engine) store(
 	// A renewal stores a record again to save it from eviction. Stop-writes does not reject one of unchanged size.
 	renewsWithoutGrowth := m.Version.Stamp.IsRenewal() && exists && len(stored.data) == int(en.size)
 	obeysStopWrites := !m.Tombstone && !onlyNewer && !renewsWithoutGrowth
+	if e.log != nil {
+		e.log.noteBodySize(len(body))
+	}
 	switch {
 	case sh.closed:
 		err = ErrClosed
-	case len(body) > e.maxBody: // applies to the uncompressed size, because the body may be stored uncompressed later
+	case len(body) > record.MaxSize: // applies to the uncompressed size, because the body may be stored uncompressed later
 		err = record.ErrTooBig
 	case m.Version.Stamp.IsRenewal() && !onlyNewer && old.Version.Written() < e.Cutoffs().MinUnevictedStamp(AllRecords):
 		err = errEvicted // a read may have missed the record since the caller fetched it
@@ -380,6 +382,9 @@ func (e *Engine) writeTombstone(d *record.Digest, v record.Version, found func(e
 
 // NextStamp returns a stamp greater than those of all records in the engine.
 func (e *Engine) NextStamp() hlc.Stamp { return hlc.FromMillis(e.newestStampMS.Load() + 1) }
+
+// MaxBody returns the size of the largest record body that e stores.
+func (e *Engine) MaxBody() int { return record.MaxSize }
 
 // Stats are the sizes of an engine. Each number is exact, but they are not all read at
 // the same moment.

@@ -138,6 +138,10 @@ type volume struct {
 	pendingFree       []pendingFree // empty blocks that become free with a sync
 	tailBytes         int64         // total size of the blocks' unused ends; see block.tailKiB
 
+	// Records that are stored in pieces.
+	fragmentsByHead map[uint64][]uint32 // the blocks of each live record's fragments, by the location of its head
+	maxFragments    int                 // the most fragments that a write has needed; as many more blocks are kept free
+
 	// Buffers.
 	openBuffers       [numPurposes]*buffer // buffers being filled
 	writeQueue        []*buffer            // closed buffers that wait to be written
@@ -192,6 +196,7 @@ func newVolume(l *log, slot int, dev disk.Device, writeBlock int) *volume {
 		writeBlockSize:  writeBlock,
 		deviceBlockSize: dev.BlockSize(),
 		buffersByBlock:  map[uint32]*buffer{},
+		fragmentsByHead: map[uint64][]uint32{},
 		writeDue:        make(chan struct{}, 1),
 		syncDue:         make(chan struct{}, 1),
 		defragDue:       make(chan struct{}, 1),
@@ -215,8 +220,14 @@ func (v *volume) alignUp(n int) int   { return v.alignDown(n + v.deviceBlockSize
 // blockCapacity returns the bytes of a block that are available for records.
 func (v *volume) blockCapacity() int { return v.writeBlockSize - 2*blockHeaderSize }
 
-// rotateBufferLocked closes the buffer being filled and begins another.
-func (v *volume) rotateBufferLocked(why appendPurpose, tombstone bool) (*buffer, error) {
+// checksumSeed returns the seed of the records in the use of block n that has the given seq.
+func (v *volume) checksumSeed(n uint32, seq uint64) uint32 {
+	head := blockHeader{slot: v.slot, block: n, seq: seq, setID: v.log.setID}
+	return head.checksumSeed()
+}
+
+// admitLocked returns an error unless a write may take one free block, and one more for each of its fragments.
+func (v *volume) admitLocked(why appendPurpose, tombstone bool, fragments int) error {
 	// Defragmentation and deletes need free blocks in order to free space, so other writes must leave them some.
 	fromClient := why == purposeClientWrite
 	addsData := fromClient && !tombstone
@@ -229,8 +240,13 @@ func (v *volume) rotateBufferLocked(why appendPurpose, tombstone bool) (*buffer,
 		slack = v.slackBlocks()
 	}
 
+	isFeasible := fragments == 0 || v.canFreeForFragmentsLocked(fragments)
+	if isFeasible || v.canGrowLocked() {
+		v.maxFragments = max(v.maxFragments, fragments)
+	}
+
 	signal(v.growDue)
-	free := len(v.freeBlocks)
+	free := len(v.freeBlocks) - fragments
 	if free <= reserve+v.slackBlocks()*3/2 { // defragmentation is falling behind
 		timer.SuspendYield()
 	}
@@ -238,21 +254,29 @@ func (v *volume) rotateBufferLocked(why appendPurpose, tombstone bool) (*buffer,
 	switch {
 	case fromClient && len(v.writeQueue)*v.writeBlockSize >= max(maxQueuedBytes, 2*v.writeBlockSize):
 		v.stats.Overloads++
-		return nil, ErrOverload
+		return ErrOverload
 	case addsData && v.fileSystemFull:
-		return nil, ErrDeviceFull
+		return ErrDeviceFull
 	case free <= reserve && free+len(v.pendingFree) > reserve,
 		free <= reserve && v.canGrowLocked(),
-		free <= reserve+slack && v.canDefragLocked():
+		free <= reserve+slack && v.canDefragLocked() && isFeasible:
 		v.stats.Overloads++ // flushing, growth or defragmentation will free blocks
 		v.wakeWorkers()
-		return nil, ErrOverload
+		return ErrOverload
 	case free <= reserve:
-		return nil, ErrDeviceFull
+		return ErrDeviceFull
+	}
+	return nil
+}
+
+// rotateBufferLocked closes the buffer being filled and begins another.
+func (v *volume) rotateBufferLocked(why appendPurpose, tombstone bool) (*buffer, error) {
+	if err := v.admitLocked(why, tombstone, 0); err != nil {
+		return nil, err
 	}
 
 	if b := v.openBuffers[why]; b != nil {
-		// No record spans two blocks, so large records can leave the end of a block unused. Defragmentation cannot
+		// No piece spans two blocks, so large records can leave the end of a block unused. Defragmentation cannot
 		// free this tail, so count it separately.
 		if tail := v.writeBlockSize - b.off; tail*100 > v.writeBlockSize*(100-maxSparsePct) {
 			v.blocks[b.block].tailKiB = uint16(tail >> 10)
@@ -285,6 +309,17 @@ func (v *volume) beginBufferLocked(why appendPurpose) *buffer {
 	v.blocks[n] = block{seq: b.head.seq, state: blockOpen, liveRecordsBySector: v.newSectorCounts()}
 	v.openBuffers[why] = b
 	v.setInMemoryLocked(n, b)
+	return b
+}
+
+// queueBlockLocked queues the first free block for writing, with space for records of the given bytes. The buffers being
+// filled stay open.
+func (v *volume) queueBlockLocked(bytes int) *buffer {
+	open := v.openBuffers[purposeDefrag]
+	b := v.beginBufferLocked(purposeDefrag)
+	b.off += bytes
+	v.closeBufferLocked(b, purposeDefrag)
+	v.openBuffers[purposeDefrag] = open
 	return b
 }
 
@@ -322,11 +357,21 @@ func (v *volume) freeRecord(loc uint64, size uint32) {
 	_, n, off := splitLoc(loc)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	span := uint32(storedRecordSize(int(size)))
-	b := &v.blocks[n]
-	v.countSectors(b, off, int(span), recordFreed)
-	b.liveBytes -= span
-	v.liveBytes -= int64(span)
+	span := v.recordSpan(size)
+	v.countSectors(&v.blocks[n], off, span, recordFreed)
+	v.freeBytesLocked(n, span)
+
+	if v.isInPieces(size) {
+		for _, fragment := range v.fragmentsByHead[loc] {
+			v.freeBytesLocked(fragment, v.blockCapacity())
+		}
+		delete(v.fragmentsByHead, loc)
+	}
+}
+
+func (v *volume) freeBytesLocked(n uint32, bytes int) {
+	v.blocks[n].liveBytes -= uint32(bytes)
+	v.liveBytes -= int64(bytes)
 	v.reclaimIfEmptyLocked(n)
 }
 
@@ -550,8 +595,12 @@ func (v *volume) markSyncedLocked(blocks int, appendSeq uint64) {
 // read reads a record from the device and verifies its checksum. The caller checks
 // that it is the right record.
 func (v *volume) read(l *locatedRecord, dst []byte) (r storedRecord, body []byte, err error) {
+	if v.isInPieces(l.size) {
+		return v.readPieces(l, dst)
+	}
+
 	_, n, off := splitLoc(l.loc)
-	from, to := v.alignedRange(off, int(l.size))
+	from, to := v.alignedRange(off, l.size)
 	buf := v.log.takeBuffer(to - from)
 	part := (*buf)[:to-from]
 	if err := v.dev.ReadAt(part, v.blockOffset(n)+int64(from)); err != nil {
@@ -560,8 +609,7 @@ func (v *volume) read(l *locatedRecord, dst []byte) (r storedRecord, body []byte
 	defer v.log.putBuffer(buf)
 	v.readSucceeded()
 
-	head := blockHeader{slot: v.slot, block: n, seq: l.seq, setID: v.log.setID}
-	if !r.parse(part, from, off, head.checksumSeed()) {
+	if !r.parse(part, from, off, v.checksumSeed(n, l.seq)) {
 		return r, dst, errCorrupt
 	}
 	body, err = l.dictionary.appendOriginal(dst, r.body)
@@ -569,8 +617,8 @@ func (v *volume) read(l *locatedRecord, dst []byte) (r storedRecord, body []byte
 }
 
 // alignedRange returns the part of a block to read for a record at off, aligned to device blocks.
-func (v *volume) alignedRange(off, size int) (from, to int) {
-	end := off + storedRecordSize(size)
+func (v *volume) alignedRange(off int, size uint32) (from, to int) {
+	end := off + v.recordSpan(size)
 	return v.alignDown(off), min(v.alignUp(end), v.writeBlockSize)
 }
 

@@ -190,9 +190,8 @@ func (e *Engine) evacuateBlock(v *volume, s *disk.Stream, n uint32, seq uint64) 
 		if err != nil {
 			return false, err
 		}
-		head := blockHeader{slot: v.slot, block: n, seq: seq, setID: v.log.setID}
 		for _, t := range parts {
-			v.walkRange(data, t, head.checksumSeed(), move)
+			v.walkRange(data, t, v.checksumSeed(n, seq), move)
 		}
 		v.putBlock(data)
 		if stuck || !v.hasRecordsToMove(n, seq) {
@@ -262,24 +261,29 @@ func (e *Engine) forEachRecordInBlock(v *volume, n uint32, f func(x *movedRecord
 func (v *volume) readBlock(n uint32) ([]byte, error) {
 	data := *v.log.takeBuffer(v.writeBlockSize)
 	data = data[:v.writeBlockSize]
+	return data, v.readPart(data, n, 0)
+}
+
+// readPart fills p with the bytes of block n from offset from on, out of its buffer or from the device.
+func (v *volume) readPart(p []byte, n uint32, from int) error {
 	v.mu.Lock()
 	if b := v.buffersByBlock[n]; b != nil {
 		v.copiesInFlight.Wait()
-		filled := len(data)
+		filled := v.writeBlockSize
 		if !b.closed {
 			filled = b.off
 		}
-		copy(data, b.data[:filled])
-		clear(data[filled:])
+		copied := copy(p, b.data[min(from, filled):filled])
+		clear(p[copied:])
 		v.mu.Unlock()
-		return data, nil
+		return nil
 	}
 	v.mu.Unlock()
-	if err := v.dev.ReadAt(data, v.blockOffset(n)); err != nil {
-		return nil, v.readFailed(err)
+	if err := v.dev.ReadAt(p, v.blockOffset(n)+int64(from)); err != nil {
+		return v.readFailed(err)
 	}
 	v.readSucceeded()
-	return data, nil
+	return nil
 }
 
 func (v *volume) putBlock(b []byte) { v.log.putBuffer(&b) }
@@ -308,6 +312,9 @@ func (e *Engine) moveRecord(v *volume, r *storedRecord, loc uint64) bool {
 	to, err := v.append(r, purposeDefrag)
 	if err != nil {
 		return false
+	}
+	if r.piece == storedHead {
+		v.moveFragments(loc, to)
 	}
 	en.flags |= flagHasOlderVersion // the old location still holds the record too
 	e.setDeviceLoc(&en, to)

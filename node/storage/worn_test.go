@@ -44,7 +44,7 @@ func newWorn(t *testing.T, n int) (e *Engine, w *worn, c Config, lost map[int]bo
 		en := entryOf(e, &d)
 		_, b, off := splitLoc(en.loc)
 		v := e.log.presentVolumes[0]
-		first, last := v.alignedRange(off, int(en.size))
+		first, last := v.alignedRange(off, en.size)
 		return v.blockOffset(b) + int64(first), v.blockOffset(b) + int64(last)
 	}
 	w.bad, _ = place(n / 2)

@@ -187,15 +187,11 @@ func TestAPutTakesAllBinsOfARecord(t *testing.T) {
 
 func TestARecordThatDoesNotFitIsTooBig(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, e *engine) {
-		size := record.MaxSize
-		if e.device {
-			size = engineBlock
-		}
 		key, _ := as.NewKey("default", "", 1)
 		for _, action := range []as.RecordExistsAction{as.UPDATE, as.REPLACE} {
 			p := *e.other.DefaultWritePolicy
 			p.RecordExistsAction = action
-			wantCode(t, "put", e.other.Put(&p, key, as.BinMap{"a": make([]byte, size)}), types.RECORD_TOO_BIG)
+			wantCode(t, "put", e.other.Put(&p, key, as.BinMap{"a": make([]byte, record.MaxSize)}), types.RECORD_TOO_BIG)
 		}
 	})
 }

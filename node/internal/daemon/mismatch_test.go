@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"errors"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -58,7 +57,7 @@ func TestNamespaceNumbersSurviveARestart(t *testing.T) {
 	f([]string{"default"}, "default")
 }
 
-func TestARecordMustFitTheSmallestWriteBlock(t *testing.T) {
+func TestARecordNeedNotFitAWriteBlock(t *testing.T) {
 	testmark.Slow(t)
 	dir := t.TempDir()
 	small := startWith(t, Config{DataDir: dir, Namespaces: []NamespaceConfig{
@@ -67,11 +66,9 @@ func TestARecordMustFitTheSmallestWriteBlock(t *testing.T) {
 	eventually(t, "one cluster", func() bool { s := inMemory.Status(); return len(s.Members) == 2 && s.Redundant })
 	c := dialInsecure(t, inMemory)
 	for key := range int64(16) { // with either node as the master
-		put := func(size int) error {
-			return c.Put(t.Context(), client.Key{Value: record.Int(key)}, []record.Bin{{Name: "v", Value: record.Bytes(make([]byte, size))}})
-		}
-		if large, fits := put(200<<10), put(100<<10); !errors.Is(large, client.ErrTooBig) || fits != nil {
-			t.Errorf("key %d: 200 KiB: %v, 100 KiB: %v; want only the first rejected as too big", key, large, fits)
+		bins := []record.Bin{{Name: "v", Value: record.Bytes(make([]byte, 200<<10))}}
+		if err := c.Put(t.Context(), client.Key{Value: record.Int(key)}, bins); err != nil {
+			t.Errorf("key %d: %v", key, err)
 		}
 	}
 }

@@ -317,10 +317,6 @@ func (n *Node) addNamespace(ns *namespace) error {
 	if c.isPersistent() {
 		ns.dir = n.dir.stateDir(c)
 	}
-	maxRecord := 0
-	if len(c.Devices) > 0 {
-		maxRecord = storage.MaxBody(cmp.Or(c.WriteBlock, storage.DefaultWriteBlock))
-	}
 
 	parallel := n.cfg.Cores >= parallelMigrationCores
 	reads := len(c.Devices) * maxMigrationReads
@@ -338,7 +334,6 @@ func (n *Node) addNamespace(ns *namespace) error {
 		DefaultTTL:        c.DefaultTTL,
 		AutoRevive:        c.MissingFresh,
 		Store:             ns.store,
-		MaxRecordBytes:    maxRecord,
 		Dir:               ns.dir,
 		VotesDir:          votes,
 		LeaseReads:        c.Leased,

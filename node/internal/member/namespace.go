@@ -42,8 +42,6 @@ type NamespaceConfig struct {
 	// complete one.
 	AutoRevive bool
 	Store      Store
-	// MaxRecordBytes is the size of the largest record that Store accepts; zero means unknown.
-	MaxRecordBytes int
 	// Dir holds the replica state file. It is nil if the records are only in memory.
 	Dir            disk.Dir
 	CommitToDevice bool // acknowledge when the write survives a crash

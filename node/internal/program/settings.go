@@ -149,7 +149,7 @@ func namespaceSettings(n *daemon.NamespaceConfig) settings {
 		{"device-timeout", "DURATION", valueSetter(units.ParseDuration, &n.DeviceTimeout),
 			"mark a device as failed, or data-dir as hung, when a request takes longer than this (default 10s)"},
 		{"write-block-size", "SIZE", byteSizeSetter(units.ParseBytes, &n.WriteBlock),
-			"unit of writing and defragmentation; each record must fit in one block (default 1MiB)"},
+			"unit of writing and defragmentation (default 1MiB)"},
 		{"commit-to-device", "true|false", func(v string) (err error) {
 			n.CommitToDevice, err = parseBool(v)
 			n.Buffered = !n.CommitToDevice
