@@ -243,6 +243,7 @@ func (e *Engine) detachLocked(p int) (pages []pageRef, rows []sharedRow) {
 	if sh.numEntries > 0 {
 		e.countPartitionLocked(p, subtracted)
 		e.bucketHashes[p] = [SubBuckets]uint64{}
+		e.redisKeys.clear(p)
 	}
 
 	pages, rows = sh.pages, sh.sharedRows
@@ -281,6 +282,7 @@ func (e *Engine) countPartitionLocked(p int, sign int64) {
 // Adding is the last step of a change.
 func (e *Engine) countEntryLocked(p int, en *entry, sign int64) {
 	e.shards[p].add(en, sign)
+	e.redisKeys.add(p, en, sign)
 	if en.isTombstone() {
 		e.tombstoneCount.Add(sign)
 	}

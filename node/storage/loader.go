@@ -300,6 +300,7 @@ func (l *indexLoader) checkPartitions() error {
 		if err := check(int(p)); err != nil { // no other goroutine uses the partition yet
 			return fmt.Errorf("%w: %w", errBadIndexFile, err)
 		}
+		l.engine.countRedisKeysLocked(int(p))
 	}
 	return nil
 }

@@ -110,6 +110,7 @@ type Engine struct {
 	tombstoneCount atomic.Int64 // sum of the shards' tombstones
 	corruptCount   atomic.Int64 // sum of the shards' corrupt records
 	obsoleteCount  atomic.Int64 // sum of the shards' obsolete entries
+	redisKeys      redisKeyCounts
 
 	newestStampMS atomic.Int64            // the time of the greatest stamp that the index has held
 	cutoffs       atomic.Pointer[Cutoffs] // the cutoffs in force; nil if there are none
@@ -342,6 +343,7 @@ func (e *Engine) removeEntry(d *record.Digest, v record.Version) (removed, allOb
 		}
 		e.removeLocked(p, &en)
 	case !en.isObsolete():
+		e.redisKeys.add(p, &en, subtracted)
 		en.flags |= flagRemovePending
 		e.saveEntryLocked(&en)
 		e.countObsoleteLocked(p, 1)

@@ -92,7 +92,7 @@ func (w *worker) submitKeyQuery(i, partition int, q wire.KeyQuery) {
 	w.submit(i, wire.KindRedisKeys, &record.Digest{byte(partition), byte(partition >> 8)}, q.Append(nil))
 }
 
-// countKeys counts the keys of the selected database, but stops soon after limit.
+// countKeys walks the index to count the keys of the selected database, but stops soon after limit.
 func (w *worker) countKeys(limit int64) (n int64, _ resp.Error) {
 	const atOnce = 32 // more would delay the replication, whose connections the queries share
 
@@ -113,7 +113,62 @@ func (w *worker) countKeys(limit int64) (n int64, _ resp.Error) {
 	return n, ""
 }
 
+// sumCounters asks each master for its count of the keys of the selected database. ok is false unless all can tell.
+func (w *worker) sumCounters() (n int64, ok bool) {
+	shares := w.gateway.topology.Load().sharesOf(w.gateway.ownScope())
+	w.beginRound(len(shares))
+	for i, s := range shares {
+		w.submitKeyQuery(i, s.first, wire.KeyQuery{Database: w.session.database, Partitions: s.partitions})
+	}
+	if w.awaitReplies(len(shares)) != nil {
+		return 0, false
+	}
+
+	for i := range shares {
+		reply := w.Inbox.Reply(i)
+		r := wire.NewReader(reply.Bins)
+		n += int64(r.U64())
+		if reply.Status != wire.StatusOK || r.Done() != nil {
+			return 0, false
+		}
+	}
+	return n, true
+}
+
+// A masterShare is some partitions that have the same master.
+type masterShare struct {
+	first      int
+	partitions *wire.PartitionSet
+}
+
+// sharesOf groups the partitions of a scope by master.
+func (t *topology) sharesOf(in scope) (shares []masterShare) {
+	for p, master := range &t.Masters {
+		if !in(p) {
+			continue
+		}
+		i := slices.IndexFunc(shares, func(s masterShare) bool { return t.Masters[s.first] == master })
+		if i < 0 {
+			i = len(shares)
+			shares = append(shares, masterShare{p, new(wire.PartitionSet)})
+		}
+		shares[i].partitions.Add(p)
+	}
+	return shares
+}
+
+// databaseSize implements DBSIZE. It walks the index only if the counters cannot tell, even with the latest masters, or
+// for a copy, which compares the result with a scan and so must not get expired keys.
 func (w *worker) databaseSize(out *resp.Writer, _ [][]byte) resp.Error {
+	const attempts = 2
+	for i := 0; i < attempts && w.session.name != redis.CopyClientName; i++ {
+		if n, ok := w.sumCounters(); ok {
+			out.Int(n)
+			return ""
+		}
+		w.gateway.Refresh()
+	}
+
 	n, err := w.countKeys(math.MaxInt64)
 	out.Int(n)
 	return err
@@ -255,7 +310,6 @@ func (w *worker) truncate(out *resp.Writer, args [][]byte, sets []string) resp.E
 		return redis.ErrSyntax
 	}
 
-	defer w.gateway.stats.invalidate()
 	untouched := true // every truncation so far has failed without an effect
 	for some := range slices.Chunk(sets, truncationsAtOnce) {
 		var wg sync.WaitGroup

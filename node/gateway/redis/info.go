@@ -6,9 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
-	"time"
 
 	"headroom/node/record"
 	"headroom/node/redis"
@@ -19,34 +17,7 @@ const (
 	serverName = "headroom"
 	// redisVersion tells clients which commands and options to use. Valkey reports the same.
 	redisVersion = "7.2.4"
-
-	// Some clients send INFO for every connection. From minCachedRecords on, the node's statistics take milliseconds,
-	// so they are reused for statsLifetime.
-	minCachedRecords = 10_000
-	statsLifetime    = time.Second
 )
-
-type statsCache struct {
-	mu     sync.Mutex // guards all below; held while the node is queried, so that concurrent callers share the result
-	stats  Stats
-	readAt time.Time
-}
-
-func (c *statsCache) get(n Node) Stats {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.stats.Records < minCachedRecords || time.Since(c.readAt) > statsLifetime {
-		c.stats = n.Stats()
-		c.readAt = time.Now()
-	}
-	return c.stats
-}
-
-func (c *statsCache) invalidate() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.readAt = time.Time{}
-}
 
 func (g *Gateway) mode() string {
 	if g.cfg.ClusterMode {
@@ -95,6 +66,9 @@ func (w *worker) info(out *resp.Writer, args [][]byte) resp.Error {
 			texts = append(texts, "# "+s.title+"\r\n"+s.fields)
 		}
 	}
+	if all || defaults || asked("keyspace") { // the only section that reads each partition's counters
+		texts = append(texts, "# Keyspace\r\n"+w.gateway.keyspaceFields())
+	}
 
 	// This section waits for the other members, so a monitor's INFO ALL must not include it, and neither may a transaction.
 	if asked("generation") && w.transactionID == 0 {
@@ -108,22 +82,17 @@ type infoSection struct{ title, fields string }
 
 // infoSections describes this node. It leaves out the fields that the node does not measure.
 func (g *Gateway) infoSections() []infoSection {
-	s := g.stats.get(g.node)
+	s := g.node.Stats()
 	t := g.topology.Load()
 
 	var usage syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // fails only for invalid arguments
 	seconds := func(v syscall.Timeval) string { return fmt.Sprintf("%d.%06d", v.Sec, v.Usec) }
 
-	var commands, keyspace strings.Builder
+	var commands strings.Builder
 	for i, c := range redis.Commands {
 		if n := g.calls[i].Load(); n > 0 { // parsers need the times, which are not measured
 			fmt.Fprintf(&commands, "cmdstat_%s:calls=%d,usec=0,usec_per_call=0.00\r\n", c.Name, n)
-		}
-	}
-	for database, keys := range s.Keys {
-		if keys > 0 {
-			fmt.Fprintf(&keyspace, "db%d:keys=%.0f,expires=%.0f,avg_ttl=0\r\n", database, keys, s.ExpiringKeys[database])
 		}
 	}
 
@@ -145,7 +114,7 @@ func (g *Gateway) infoSections() []infoSection {
 		{"Clients", formatFields("connected_clients", g.Conns(), "maxclients", g.MaxConns(), "blocked_clients", 0)},
 		{"Memory", formatFields(
 			"used_memory", s.Fullest.UsedBytes,
-			"used_memory_rss", s.ResidentBytes,
+			"used_memory_rss", g.node.ResidentBytes(),
 			"maxmemory", s.Fullest.LimitBytes,
 			"maxmemory_policy", g.evictionPolicy(&s),
 			"headroom_evict_memory", s.EvictMemoryBytes,
@@ -167,8 +136,16 @@ func (g *Gateway) infoSections() []infoSection {
 		{"Commandstats", commands.String()},
 		{"Errorstats", errorFields},
 		{"Cluster", formatFields("cluster_enabled", g.cfg.ClusterMode)},
-		{"Keyspace", keyspace.String()},
 	}
+}
+
+func (g *Gateway) keyspaceFields() (fields string) {
+	for database, n := range g.node.Keyspace() {
+		if n.Keys > 0 {
+			fields += fmt.Sprintf("db%d:keys=%d,expires=%d,avg_ttl=0\r\n", database, n.Keys, n.Expiring)
+		}
+	}
+	return fields
 }
 
 // config implements CONFIG GET, for the parameters that clients and monitoring read.
@@ -178,7 +155,7 @@ func (w *worker) config(out *resp.Writer, args [][]byte) resp.Error {
 		return redis.ArityError("config|get")
 	}
 
-	s := w.gateway.stats.get(w.gateway.node)
+	s := w.gateway.node.Stats()
 	parameters := []string{
 		"databases", fmt.Sprint(record.RedisDatabases),
 		"maxclients", fmt.Sprint(w.gateway.MaxConns()),

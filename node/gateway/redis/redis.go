@@ -18,6 +18,7 @@ import (
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/redis"
+	"headroom/node/storage"
 	"headroom/node/wire"
 )
 
@@ -55,6 +56,9 @@ type Node interface {
 	IsStrong() bool
 	Cluster() *Cluster
 	Stats() Stats
+	ResidentBytes() int64
+	// Keyspace counts the keys in the partitions that this node masters.
+	Keyspace() [record.RedisDatabases]storage.KeyCount
 }
 
 // Cluster describes the members of a View.
@@ -81,13 +85,12 @@ type Member struct {
 
 // Stats describes this node.
 type Stats struct {
-	gateway.NamespaceStats
-	Keys, ExpiringKeys [record.RedisDatabases]float64 // estimates for the partitions that this node masters
-	Fullest            Resource                       // the resource that is closest to stopping writes
-	ResidentBytes      int64
-	Evicts             bool
-	EvictMemoryBytes   int64  // the used memory above which records are evicted; 0 if there is none
-	NodeAddr           string // the address for Headroom's own clients
+	Fullest          Resource // the resource that is closest to stopping writes
+	OnDevices        bool
+	Evicted          uint64 // the records evicted since the start
+	Evicts           bool
+	EvictMemoryBytes int64  // the used memory above which records are evicted; 0 if there is none
+	NodeAddr         string // the address for Headroom's own clients
 }
 
 // Resource is the namespace's memory, or one of its devices.
@@ -105,7 +108,6 @@ type Gateway struct {
 
 	refreshMu sync.Mutex // serializes Refresh
 	topology  atomic.Pointer[topology]
-	stats     statsCache
 	scripts   scriptCache
 
 	lastClientID atomic.Int64

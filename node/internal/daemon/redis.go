@@ -11,6 +11,7 @@ import (
 	"headroom/node/internal/member"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
+	"headroom/node/storage"
 	"headroom/node/wire"
 	"headroom/workloads/version"
 )
@@ -135,14 +136,18 @@ func (r *redisNode) Stats() redis.Stats {
 	}
 
 	cfg := r.namespace.currentConfig()
-	s := redis.Stats{
-		NamespaceStats:   (*gatewayNode)(r.node).NamespaceStats(r.nsIndex),
+	return redis.Stats{
+		OnDevices:        len(r.namespace.cfg.Devices) > 0,
+		Evicted:          r.namespace.Eviction.EvictedRecords(),
 		Fullest:          redis.Resource{Name: resourceName(fullest), UsedBytes: fullest.Used, LimitBytes: fullest.Capacity},
-		ResidentBytes:    residentBytes(),
 		Evicts:           cfg.EvictUsed != 0,
 		EvictMemoryBytes: int64(cfg.MemoryLimit) * int64(cfg.EvictUsed) / 100,
 		NodeAddr:         r.node.addr,
 	}
-	s.Keys, s.ExpiringKeys = r.namespace.RedisKeyspace()
-	return s
+}
+
+func (r *redisNode) ResidentBytes() int64 { return residentBytes() }
+
+func (r *redisNode) Keyspace() [record.RedisDatabases]storage.KeyCount {
+	return r.namespace.RedisKeyspace()
 }

@@ -8,7 +8,6 @@ import (
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/storage"
-	"headroom/node/timer"
 	"headroom/node/wire"
 )
 
@@ -17,8 +16,6 @@ const (
 	// replication connection, so it ends after about a quarter of a millisecond.
 	keysPerBatch       = 256
 	maxBatchesPerQuery = 16
-	// sampledKeys is the number of index entries per partition from which RedisKeyspace extrapolates.
-	sampledKeys = 64
 )
 
 // emptyRedisRecords has a record in the set of each database. It stands in for a key's body in the check for truncation.
@@ -61,31 +58,37 @@ func (ns *Namespace) queryKeys(q *txn.Request) {
 		if query.Digests > 0 { // a mere count names no key
 			ns.Eviction.Accesses.RecordScan()
 		}
-		bins := ns.encodeKeyReply(pid, query)
-		if ticket.Valid() && !ns.leaseExpired() {
+		bins, ok := ns.encodeKeyReply(pid, query)
+		if ok && ticket.Valid() && !ns.leaseExpired() {
 			ns.n.reply(q.From, &wire.Reply{Bins: bins})
 			return
 		}
 	}
 
-	if master := ns.MasterOf(pid); master != 0 && master != ns.n.id && !q.Forwarded {
+	master := ns.MasterOf(pid)
+	mayForward := master != 0 && master != ns.n.id && !q.Forwarded
+	if mayForward && (query.Partitions == nil || ns.hasKeyCounters(master)) {
 		ns.forward(ns.n.host.Now(), master, q)
 	} else {
 		ns.n.reply(q.From, &wire.Reply{Status: wire.StatusNotMaster})
 	}
 }
 
-func (ns *Namespace) encodeKeyReply(pid int, q wire.KeyQuery) []byte {
+func (ns *Namespace) encodeKeyReply(pid int, q wire.KeyQuery) (_ []byte, ok bool) {
+	if q.Partitions != nil {
+		keys, ok := ns.countServedKeys(q.Database, q.Partitions)
+		return wire.AppendU64(nil, uint64(keys)), ok
+	}
 	if q.Database != wire.CountChanges {
 		page := ns.readKeyPage(pid, q)
-		return page.Append(nil)
+		return page.Append(nil), true
 	}
 
 	counts := wire.ChangeCounts{Evictions: ns.Eviction.EvictedRecords()}
 	for database := range counts.Writes {
 		counts.Writes[database] = ns.RedisWrites[database].read()
 	}
-	return counts.Append(nil)
+	return counts.Append(nil), true
 }
 
 // WriteCounter counts the intervals between two reads in which there was a write. Only the first write of an interval
@@ -154,32 +157,6 @@ func (ns *Namespace) readKeyPage(pid int, q wire.KeyQuery) (page wire.KeyPage) {
 func (ns *Namespace) databaseOf(d *record.Digest, m *record.Meta, second uint32) (database uint8, ok bool) {
 	database, ok = d.RedisDatabase()
 	return database, ok && m.Live(second) && !ns.Truncation.Truncated(m.Version, emptyRedisRecords[database])
-}
-
-// RedisKeyspace estimates the keys of each database that this node masters, and those among them that have a TTL. The
-// result is exact while no partition has more than sampledKeys entries.
-func (ns *Namespace) RedisKeyspace() (keys, expiring [record.RedisDatabases]float64) {
-	second := ns.n.Now().UnixSeconds()
-	for pid := range cluster.Partitions {
-		stats := ns.store.Partition(pid)
-		if stats.Records == 0 || ns.MasterOf(pid) != ns.n.id {
-			continue
-		}
-
-		timer.Yield() // the whole sample takes milliseconds, and monitors ask for it under load
-
-		// Each sampled entry stands for this many entries of the partition.
-		weight := max(1, float64(stats.Records+stats.Tombstones)/sampledKeys)
-		ns.store.ScanMeta(pid, 0, sampledKeys, func(d *record.Digest, m *record.Meta) {
-			if database, ok := ns.databaseOf(d, m, second); ok {
-				keys[database] += weight
-				if m.Expiry != 0 {
-					expiring[database] += weight
-				}
-			}
-		})
-	}
-	return keys, expiring
 }
 
 // RedisSkew describes the largest of the partitions that a node masters.

@@ -33,6 +33,8 @@ type Store interface {
 	PrefetchBucketHash(d *record.Digest)
 	Scan(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta, body []byte)) (next storage.Cursor, done bool)
 	ScanMeta(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next storage.Cursor, done bool)
+	MayHaveRedisKeys(database uint8) bool
+	RedisKeys(p int, database uint8) storage.KeyCount
 	SkipWrittenSince(p int, cursor storage.Cursor, stamp hlc.Stamp) storage.Cursor
 	Bounds() storage.Bounds
 	BucketHashes(p int, sums *[wire.SubBuckets]uint64)

@@ -93,6 +93,9 @@ func (s *State) Install(marks *truncate.Marks) error {
 // RequestSweep makes the sweep visit a partition, because a truncated record was stored in it.
 func (s *State) RequestSweep(pid int) { s.schedule.request(pid) }
 
+// MayStoreTruncated reports whether a partition may still have truncated records.
+func (s *State) MayStoreTruncated(pid int) bool { return s.marks.Load() != nil && s.schedule.Due(pid) }
+
 // IsSweepPending reports whether this node may still store truncated records.
 func (s *State) IsSweepPending() bool { return s.CountUnswept(func(int) bool { return true }) > 0 }
 
