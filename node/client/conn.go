@@ -9,6 +9,7 @@ import (
 
 	"headroom/node/client/route"
 	"headroom/node/cluster"
+	"headroom/node/internal/scratch"
 	"headroom/node/wire"
 )
 
@@ -239,7 +240,7 @@ func (cn *conn) appendFrame(b []byte) []byte {
 		Generation: call.Generation,
 		Body:       call.Body,
 	}
-	b = append(wire.AppendHeader(b, h), call.rawPayload...)
+	b = scratch.Append(wire.AppendHeader(b, h), call.rawPayload)
 	switch call.Kind {
 	case wire.KindScan:
 	case wire.KindBatchGet, wire.KindBatchPut:

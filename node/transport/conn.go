@@ -31,6 +31,7 @@ type Conn struct {
 	accepted      bool // the peer dialed
 	throttled     bool // the reader is subject to the in-flight budget; see throttle.go
 	maxPending    int  // Config.MaxPending, in bytes
+	maxPart       int  // the most payload that follows one header, in both directions; see large.go
 
 	progress   streamProgress
 	watchState watchState // state of the hang detection; only the host's watcher uses it
@@ -38,6 +39,7 @@ type Conn struct {
 
 	// Only the reader uses these.
 	readBuf    readBuffer
+	incoming   incomingFrame
 	lastReadAt time.Duration // when the last read ended, by host.now
 	lightReads int           // consecutive light reads (see loop.go), up to lightReadsToJoin; -1 during any other read
 	preview    [1][]byte     // the argument of Preview, kept here to save an allocation
@@ -65,15 +67,17 @@ type Conn struct {
 	overflowed bool // a reply exceeded the send buffer's limit, so c is about to be closed
 
 	// The send buffers.
-	pendingBuf    []byte         // appended frames that no write has taken yet
-	spareBuf      []byte         // the second buffer, swapped with pendingBuf
-	smallBatches  int            // the consecutive batches that filled less than a quarter of a large buffer
-	sending       bool           // a goroutine writes to the carrier, and owns spareBuf
-	writeBlocked  bool           // the kernel accepted only a part, so the flusher must wait for the peer
-	unsentBytes   int            // bytes taken from pendingBuf that the carrier has not yet accepted
-	reservedBytes int            // bytes of responses announced with Reserve
-	budgetShare   inflight.Share // the budget charged for pendingBuf, unsentBytes and reservedBytes
-	pendingFrames int            // frames in pendingBuf
+	pendingBuf      []byte         // appended frames that no write has taken yet
+	queue           sendQueue      // large frames, and the frames that must follow them
+	spareBuf        []byte         // the second buffer, swapped with pendingBuf
+	smallBatches    int            // the consecutive batches that filled less than a quarter of a large buffer
+	sending         bool           // a goroutine writes to the carrier, and owns spareBuf
+	writeBlocked    bool           // the kernel accepted only a part, so the flusher must wait for the peer
+	unsentBytes     int            // bytes taken from pendingBuf that the carrier has not yet accepted
+	reservedBytes   int            // bytes of responses announced with Reserve
+	reservedBacklog int            // reservedBytes, with large responses divided by throttleDivisor
+	budgetShare     inflight.Share // the budget charged for pendingBuf, queue, unsentBytes and reservedBytes
+	pendingFrames   int            // frames in pendingBuf
 
 	// Notifications.
 	flusherRunning bool          // the flusher goroutine exists
@@ -91,6 +95,7 @@ func newConn(h *host, hd Handler, by carrier, p Peer, accepted bool) *Conn {
 		peer:       p,
 		accepted:   accepted,
 		maxPending: h.maxPending,
+		maxPart:    maxPartOf(by.State().NegotiatedProtocol),
 		done:       make(chan struct{}),
 		wake:       make(chan struct{}, 1),
 	}
@@ -175,7 +180,7 @@ func (c *Conn) Close(reason error) {
 		return
 	}
 	c.isClosing = true
-	c.pendingBuf = nil
+	c.pendingBuf, c.queue = nil, sendQueue{}
 	c.publishBacklogLocked()
 	c.mu.Unlock()
 
@@ -215,5 +220,10 @@ func (c *Conn) checkStall(now time.Duration) {
 	}
 	if since = c.receivingSince.Load(); since != 0 && now-time.Duration(since) > stallTimeout {
 		c.Close(fmt.Errorf("%w: a frame is incomplete after %v", ErrStalled, stallTimeout))
+	}
+
+	// A replica write must not arrive after the tombstone of a delete that has overtaken it is gone; see stripes.go.
+	if c.peer.Class == ClassReplication && c.queuedFor(now) > stallTimeout {
+		c.Close(fmt.Errorf("%w: a frame is unsent after %v", ErrStalled, stallTimeout))
 	}
 }

@@ -45,7 +45,7 @@ type eventLoop struct {
 func (c *Conn) joinLoop() (ok bool) {
 	c.lightReads = 0
 	sock := c.sock
-	if c.clientHandler == nil || sock == nil || !sock.in.drained || len(c.readBuf.unhandled()) > 0 {
+	if c.clientHandler == nil || sock == nil || !sock.in.drained || c.isMidFrame() {
 		return false
 	}
 

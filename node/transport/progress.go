@@ -93,7 +93,7 @@ func (c *Conn) keepAlive(now time.Duration) {
 		return
 	}
 
-	if len(c.pendingBuf) == 0 {
+	if !c.hasPendingLocked() {
 		c.pendingBuf = wire.AppendHeader(c.pendingBuf, wire.Header{Kind: wire.KindKeepalive})
 		c.progress.keepaliveQueued = true
 	}

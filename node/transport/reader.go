@@ -15,23 +15,21 @@ import (
 )
 
 // maxReadBuffer is the read buffer of a busy connection. The buffer doubles from smallBufferSize as long as reads fill
-// it. Only for a larger frame does it grow further, and it shrinks to maxReadBuffer afterwards.
-const maxReadBuffer = 64 << 10
+// it, and holds any frame that is not large. Only an event loop lets it grow further, for the input of one event.
+const maxReadBuffer = wire.HeaderSize + wire.MaxPart
 
 // readBuffer holds the bytes data[start:end] that have arrived and not been
 // handled.
 type readBuffer struct {
-	data         []byte
-	start, end   int
-	frameSize    int    // size of the incomplete frame at start, once its header has arrived
-	chargedBytes int    // if not zero, data holds one large frame, charged to the budget with this size
-	smallBuf     []byte // the buffer to return to after that frame
+	data       []byte
+	start, end int
+	frameSize  int // size of the incomplete frame at start, once its header has arrived
 }
 
 func (r *readBuffer) unhandled() []byte { return r.data[r.start:r.end] }
 
-// nextFrame returns the next complete frame, or ok false if more bytes are
-// needed. The payload aliases the buffer until prepareRead is called.
+// nextFrame returns the next complete frame, or ok false if more bytes are needed or the header begins a
+// part. The payload aliases the buffer until prepareRead is called.
 func (r *readBuffer) nextFrame() (h wire.Header, payload []byte, ok bool, err error) {
 	have := r.data[r.start:r.end]
 	r.frameSize = 0
@@ -40,7 +38,7 @@ func (r *readBuffer) nextFrame() (h wire.Header, payload []byte, ok bool, err er
 	}
 	h, err = wire.ParseHeader(have)
 	total := wire.HeaderSize + int(h.Length)
-	if err != nil || len(have) < total {
+	if err != nil || len(have) < total || beginsPart(h) {
 		r.frameSize = total
 		return h, nil, false, err
 	}
@@ -75,8 +73,7 @@ func (r *readBuffer) markFilled(n int) {
 	}
 }
 
-// grow doubles the buffer, which is full of received bytes. The buffer never exceeds twice wire.MaxPayload, the size of
-// the largest frame.
+// grow doubles the buffer, which is full of received bytes.
 func (r *readBuffer) grow() {
 	if r.data == nil {
 		r.data = borrowBuffer()
@@ -126,7 +123,7 @@ func (c *Conn) readLoop() {
 	}
 
 	// The connection has ended.
-	c.freeLargeFrame(buf)
+	c.freeIncoming()
 	c.fail(err)
 	if c.sock != nil {
 		c.sock.Close() // see descriptor.close
@@ -156,7 +153,7 @@ func (c *Conn) readFrames(buf *readBuffer, polled bool) error {
 			return err
 		}
 
-		if c.previewer != nil {
+		if c.previewer != nil && c.incoming.partLeft == 0 {
 			c.preview[0] = buf.unhandled()
 			c.previewer.Preview(c, c.preview[:])
 			c.preview[0] = nil
@@ -179,8 +176,11 @@ func (c *Conn) handleInput() error {
 	}
 
 	c.handlingFrames.Store(true)
+	if c.incoming.payload != nil {
+		c.receivingSince.Store(0)
+	}
 	frames, err := c.handleFrames(buf)
-	c.progress.recordHandled(buf.end > buf.start)
+	c.progress.recordHandled(c.isMidFrame())
 	c.host.wakeWatcher()
 	c.host.countIfEnabled(&c.host.stats.FramesIn, frames)
 
@@ -192,11 +192,14 @@ func (c *Conn) handleInput() error {
 		c.lightReads = 0
 	}
 
-	if err == nil && c.throttled && !c.inLoop() {
-		err = c.admitLargeFrame(buf)
+	if c.throttled && c.incoming.payload != nil {
+		c.receivingSince.Store(int64(c.host.now()))
 	}
 	return err
 }
+
+// isMidFrame reports whether the reader holds input that it has not handled.
+func (c *Conn) isMidFrame() bool { return c.readBuf.end > c.readBuf.start || c.incoming.payload != nil }
 
 // handleDrained runs when all frames received so far have been handled.
 func (c *Conn) handleDrained() {
@@ -224,7 +227,7 @@ func (c *Conn) readOnce(buf *readBuffer) (err error) {
 		c.progress.recordRead(buf.data[buf.start:buf.end], n)
 		c.host.countIfEnabled(&c.host.stats.BytesIn, n)
 		return nil // the next read returns the error again
-	case buf.end > buf.start && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)):
+	case c.isMidFrame() && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)):
 		return fmt.Errorf("%w: stream ended within a frame", wire.ErrFrame)
 	}
 	return err
@@ -238,7 +241,7 @@ func (c *Conn) SinceRead() time.Duration { return c.host.now() - c.lastReadAt }
 // in the buffer, and returns errChangeReader.
 func (c *Conn) handleFrames(buf *readBuffer) (frames int, err error) {
 	for {
-		h, payload, ok, err := buf.nextFrame()
+		h, payload, ok, err := c.nextFrame(buf)
 		if err != nil || !ok {
 			return frames, err
 		}
@@ -254,13 +257,17 @@ func (c *Conn) handleFrames(buf *readBuffer) (frames int, err error) {
 			}
 		}
 
-		if c.throttled && !c.inLoop() {
-			if err := c.admitFrame(h.Kind, buf); err != nil {
+		isLarge := len(payload) > wire.MaxPart // beginPart has admitted it
+		if c.throttled && !c.inLoop() && !isLarge {
+			if err := c.admitFrame(h.Kind); err != nil {
 				return frames, err
 			}
 		}
 		c.handler.Frames(c, h, payload)
 		frames++
+		if isLarge {
+			c.freeIncoming()
+		}
 
 		// An early flush costs a system call. Unless the buffer is full, that does not pay if most input has been handled.
 		pending := c.earlyFlushPending.Load()

@@ -27,7 +27,7 @@ import (
 //
 // Package sizing gives the number of stripes, and two nodes of different sizes use the smaller number.
 //
-// Frames can overtake each other when they change stripes. For example:
+// Frames can overtake each other when they change stripes, and small ones overtake large ones (large.go). For example:
 //
 //	stripe 2  version 1 of x ------------------- delayed ------------------> ignored
 //	stripe 0       version 1 again --> stored    version 2 --> stored
@@ -36,7 +36,7 @@ import (
 //
 //  1. A record has one write in flight, so only a duplicate can arrive late. The replica ignores it, because it
 //     stores only newer versions. After a delete, the tombstone rejects it: a tombstone lasts at least 60 s, and a
-//     hung stripe closes within 25 s.
+//     connection closes within 25 s if it hangs or cannot send a large frame.
 //  2. Every frame of a txn core carries its view, and takes effect only in that view.
 //  3. A response names its operation by an ID that changes with each view and each new master. A late response
 //     matches nothing.
@@ -85,16 +85,34 @@ const (
 	drainOption     = ";drain"
 )
 
+// partsOption precedes keepaliveOption if large frames travel in parts; see large.go. Release 0.10 does not know it.
+const partsOption = ";parts"
+
+// maxPartOf returns the most payload that follows one header on a connection with the given protocol name.
+func maxPartOf(alpn string) int {
+	if strings.Contains(alpn, partsOption) {
+		return wire.MaxPart
+	}
+	return wire.MaxPayload
+}
+
 // protocols returns the protocol names to offer or accept, the preferred one first. A small node does not know the names of the
 // optional stripes, and declines their handshakes.
-func (p connPurpose) protocols() []string {
+func (p connPurpose) protocols() (names []string) {
 	name := alpns[p.class]
 	if p.stripe > 0 {
-		return []string{name + "+" + strconv.Itoa(p.stripe) + drainOption + keepaliveOption}
+		name += "+" + strconv.Itoa(p.stripe) + drainOption
+	}
+	if p.class.reorders() {
+		names = append(names, name+partsOption+keepaliveOption)
+	}
+	names = append(names, name+keepaliveOption)
+	if p.stripe > 0 {
+		return names
 	}
 
 	// The plain name lets the oldest releases get as far as wire.Release.Check.
-	return []string{name + keepaliveOption, name}
+	return append(names, name)
 }
 
 // releaseOf returns the release of a peer that has negotiated the given protocol name.

@@ -65,7 +65,7 @@ func newSocket(c *net.TCPConn, ackTimeout time.Duration) (*socket, error) {
 	if err := raw.Control(func(fd uintptr) { s.desc.fd = fd }); err != nil {
 		return nil, err
 	}
-	setUserTimeout(s.desc.fd, ackTimeout)
+	setSocketOptions(s.desc.fd, ackTimeout)
 	_ = c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: tcpKeepAlive, Interval: tcpKeepAlive / 2, Count: 3})
 	return s, nil
 }

@@ -17,7 +17,11 @@ func (s *socket) trySendLocked() error {
 	})
 }
 
-// setUserTimeout sets TCP_USER_TIMEOUT (tcp(7)).
-func setUserTimeout(fd uintptr, d time.Duration) {
-	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(d.Milliseconds())) // on failure, the default applies
+// maxKernelUnsentBytes limits the unsent data in the kernel, which a small frame cannot overtake. The default is megabytes.
+const maxKernelUnsentBytes = 2 * maxWriteChunk
+
+// setSocketOptions sets TCP_USER_TIMEOUT and TCP_NOTSENT_LOWAT (tcp(7)). On failure, the defaults apply.
+func setSocketOptions(fd uintptr, d time.Duration) {
+	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(d.Milliseconds()))
+	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxKernelUnsentBytes)
 }

@@ -8,4 +8,4 @@ import "time"
 // A reader that waited would stop reading, and the peer may be waiting for exactly that read.
 func (*socket) trySendLocked() error { return nil }
 
-func setUserTimeout(uintptr, time.Duration) {}
+func setSocketOptions(uintptr, time.Duration) {}

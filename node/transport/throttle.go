@@ -19,6 +19,11 @@ import (
 func (c *Conn) Reserve(bytes int) {
 	c.mu.Lock()
 	c.reservedBytes += bytes
+	if max(bytes, -bytes) > wire.MaxPart {
+		c.reservedBacklog += bytes / throttleDivisor
+	} else {
+		c.reservedBacklog += bytes
+	}
 	c.publishBacklogLocked()
 	var spaceFreed chan struct{}
 	if bytes < 0 {
@@ -34,16 +39,16 @@ func (c *Conn) Reserve(bytes int) {
 func (c *Conn) Backlogged() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.pendingBuf)+c.unsentBytes+c.reservedBytes >= c.maxPending
+	return c.unsentLocked(throttleDivisor)+c.reservedBacklog >= c.maxPending
 }
 
 // backlogLocked returns the backlog, in bytes, that may make the reader wait. On a connection between nodes it excludes
 // reserved bytes, because their responses may depend on frames that have not been read yet.
 func (c *Conn) backlogLocked() int {
 	if c.throttled {
-		return len(c.pendingBuf) + c.unsentBytes + c.reservedBytes
+		return c.unsentLocked(throttleDivisor) + c.reservedBacklog
 	}
-	return len(c.pendingBuf) + c.unsentBytes
+	return c.unsentLocked(rejectDivisor)
 }
 
 // backlogThreshold returns the backlog beyond which the reader of an accepted connection waits. Both nodes send
@@ -58,17 +63,17 @@ func (c *Conn) backlogThreshold() int {
 
 // publishBacklogLocked updates the reader's backlog flags and the bytes charged to the in-flight budget.
 func (c *Conn) publishBacklogLocked() {
-	n := c.backlogLocked()
-	if crowded := n > c.backlogThreshold(); crowded != c.backlogOverThreshold.Load() {
+	held := c.unsentLocked(1) + c.reservedBytes
+	if crowded := c.backlogLocked() > c.backlogThreshold(); crowded != c.backlogOverThreshold.Load() {
 		c.backlogOverThreshold.Store(crowded)
 	}
-	if heavy := n >= inflight.LargeRequestBytes; heavy != c.hasLargeBacklog.Load() {
+	if heavy := held >= inflight.LargeRequestBytes; heavy != c.hasLargeBacklog.Load() {
 		c.hasLargeBacklog.Store(heavy)
 	}
 	if c.isClosing {
 		c.budgetShare.Set(c.host.budget, 0)
 	} else if c.peer.Class != ClassBulk { // migration has its own window
-		c.budgetShare.Set(c.host.budget, len(c.pendingBuf)+c.unsentBytes+c.reservedBytes)
+		c.budgetShare.Set(c.host.budget, held)
 	}
 }
 
@@ -86,14 +91,8 @@ func (c *Conn) awaitPeerReads() error {
 	return c.pauseReader(func() error { return c.waitBacklogBelow(context.Background(), c.backlogThreshold()+1) })
 }
 
-// admitFrame waits until a frame that has arrived may be handled. Operators' commands never wait,
-// and a large frame was admitted before it was read.
-func (c *Conn) admitFrame(k wire.Kind, buf *readBuffer) error {
-	if buf.chargedBytes > 0 {
-		c.receivingSince.Store(0)
-		return nil
-	}
-
+// admitFrame waits until a small frame may be handled. Operators' commands never wait.
+func (c *Conn) admitFrame(k wire.Kind) error {
 	// While many responses are unsent, even a small request waits for the budget like a large one.
 	size := 0
 	if c.hasLargeBacklog.Load() {
@@ -101,6 +100,13 @@ func (c *Conn) admitFrame(k wire.Kind, buf *readBuffer) error {
 	}
 	if !c.host.budget.WouldBlock(size) || k == wire.KindAdmin || k == wire.KindHello {
 		return nil
+	}
+
+	// Only further reading frees the memory of an incomplete frame, so the reader waits for nothing but its own client.
+	if c.incoming.payload != nil {
+		return c.pauseReader(func() error {
+			return c.waitBacklogBelow(context.Background(), inflight.LargeRequestBytes/throttleDivisor)
+		})
 	}
 	return c.awaitBudget(size, 0)
 }
@@ -112,37 +118,6 @@ func (c *Conn) awaitBudget(size, charge int) error {
 		}
 		return nil
 	})
-}
-
-// admitLargeFrame runs before each read. It frees the buffer of a large frame that has been handled. If the next
-// frame is large, it waits until the in-flight budget allows the frame, and then allocates a buffer for it.
-func (c *Conn) admitLargeFrame(buf *readBuffer) error {
-	if buf.chargedBytes > 0 && buf.start == buf.end {
-		c.freeLargeFrame(buf)
-	}
-	if buf.chargedBytes == 0 && buf.frameSize > maxReadBuffer {
-		if err := c.awaitBudget(buf.frameSize, buf.frameSize); err != nil {
-			return err
-		}
-		large := make([]byte, buf.frameSize)
-		*buf = readBuffer{
-			data:         large,
-			end:          copy(large, buf.data[buf.start:buf.end]),
-			frameSize:    buf.frameSize,
-			chargedBytes: buf.frameSize,
-			smallBuf:     buf.data,
-		}
-	}
-	if buf.chargedBytes > 0 {
-		c.receivingSince.Store(int64(c.host.now()))
-	}
-	return nil
-}
-
-func (c *Conn) freeLargeFrame(buf *readBuffer) {
-	c.host.budget.Add(-buf.chargedBytes)
-	c.receivingSince.Store(0)
-	*buf = readBuffer{data: buf.smallBuf}
 }
 
 // idleBufferBytes is the memory that all client connections together may keep between requests, for each kind of

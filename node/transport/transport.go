@@ -20,6 +20,7 @@
 // listening, Mesh for connections between nodes, heartbeat.go for heartbeats, datagram.go, and Dialer
 // for clients. stripes.go and sockets.go spread the work over the cores of a large machine.
 // progress.go and watcher.go detect hung connections, and idle.go keeps idle ones small.
+// large.go keeps large frames from delaying small ones.
 // loop.go serves many clients on one goroutine, and fallback.go moves connections from QUIC to TCP.
 package transport
 
@@ -79,7 +80,7 @@ const (
 //
 // The last two take the suffix +N for stripe N. A peer first offers the name with the suffix ;keepalive, and keepalives
 // are sent only if that name is selected. A stripe carries forwarded requests only if its name also has ;drain before
-// that suffix.
+// that suffix. The option ;parts stands between the two.
 var alpns = [numClasses]string{"headroom-client/1", "headroom-node-ctl/1", "headroom-node-repl/1", "headroom-node-bulk/1"}
 
 // String returns "client", "control", "replication" or "bulk".
@@ -89,6 +90,9 @@ func (c Class) String() string {
 	}
 	return [numClasses]string{"client", "control", "replication", "bulk"}[c]
 }
+
+// reorders reports whether small frames may overtake large ones on the connections of a class.
+func (c Class) reorders() bool { return c == ClassClient || c == ClassReplication }
 
 // role returns the role that the dialing side of a class must have.
 func (c Class) role() certs.Role {
@@ -182,8 +186,8 @@ type Config struct {
 	// ignores the reports.
 	OnPortClosed func(node cluster.NodeID, addr string)
 
-	// MaxPending bounds the bytes waiting to be sent on one connection.
-	// Zero means DefaultMaxPending.
+	// MaxPending bounds the bytes waiting to be sent on one connection. Large frames count only in part; see
+	// large.go. Zero means DefaultMaxPending.
 	MaxPending int
 	// Budget counts the bytes in buffers, and throttles clients. Nil means no limit.
 	Budget *inflight.Budget
@@ -198,7 +202,7 @@ type Config struct {
 
 const (
 	// DefaultMaxPending is the default of Config.MaxPending. Its 8 MiB are half of a connection's
-	// flow-control window, and hold several of the largest frames.
+	// flow-control window.
 	DefaultMaxPending = 8 << 20
 	// DefaultMaxConns is the default of Config.MaxConns. An idle connection takes about 30 KiB over TCP and
 	// 100 KiB over QUIC, so 4096 take 120 to 400 MiB.
@@ -238,8 +242,8 @@ func (c *Config) validate() error {
 		return errors.New("transport: credentials without cluster secret")
 	case c.Handler == nil:
 		return errors.New("transport: Config.Handler is nil")
-	case c.MaxPending < wire.MaxPayload:
-		return fmt.Errorf("transport: MaxPending %d is less than the largest frame, %d", c.MaxPending, wire.MaxPayload)
+	case c.MaxPending < wire.MaxPart:
+		return fmt.Errorf("transport: MaxPending %d, want at least %d", c.MaxPending, wire.MaxPart)
 	case c.MaxConns < 1:
 		return fmt.Errorf("transport: MaxConns %d, want at least 1", c.MaxConns)
 	}

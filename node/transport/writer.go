@@ -6,6 +6,8 @@ import (
 	"runtime"
 
 	"headroom/node/contention"
+	"headroom/node/internal/scratch"
+	"headroom/node/wire"
 )
 
 const (
@@ -59,8 +61,7 @@ func (c *Conn) appendFrame(add func(b []byte) []byte, wakeAt, limit int) error {
 		c.mu.Unlock()
 		return c.sendError(err)
 	}
-	c.pendingBuf = add(borrowIfNil(c.pendingBuf))
-	c.afterAppendLocked(wakeAt)
+	c.addFrameLocked(add, wakeAt)
 	c.mu.Unlock()
 	return nil
 }
@@ -79,10 +80,9 @@ const replyLimitFactor = 2
 func (c *Conn) reply(add func(b []byte) []byte, wakeAt int) {
 	c.mu.Lock()
 	lost := c.isClosing || c.overflowed
-	full := len(c.pendingBuf)+c.unsentBytes >= replyLimitFactor*c.maxPending
+	full := c.unsentLocked(rejectDivisor) >= replyLimitFactor*c.maxPending
 	if !lost && !full {
-		c.pendingBuf = add(borrowIfNil(c.pendingBuf))
-		c.afterAppendLocked(wakeAt)
+		c.addFrameLocked(add, wakeAt)
 	}
 	c.overflowed = c.overflowed || full
 	c.mu.Unlock()
@@ -95,7 +95,7 @@ func (c *Conn) reply(add func(b []byte) []byte, wakeAt int) {
 
 // Send is like Append, but copies a frame that is already encoded.
 func (c *Conn) Send(frame []byte) error {
-	return c.appendFrame(func(b []byte) []byte { return append(b, frame...) }, wakeAtAnyFrame, c.maxPending)
+	return c.appendFrame(func(b []byte) []byte { return scratch.Append(b, frame) }, wakeAtAnyFrame, c.maxPending)
 }
 
 // Flush sends the pending frames. Over TCP, the calling goroutine writes as much as the kernel accepts
@@ -130,7 +130,7 @@ func (c *Conn) OnSent(f func()) {
 	c.mu.Lock()
 	switch {
 	case len(c.onSent)+len(c.onWritten) >= maxOnSentCallbacks || c.isClosing: // f is dropped
-	case len(c.pendingBuf) > 0:
+	case c.hasPendingLocked():
 		c.onSent = append(c.onSent, f)
 	case c.unsentBytes > 0:
 		c.onWritten = append(c.onWritten, f)
@@ -175,11 +175,18 @@ func (c *Conn) awaitSpace(ctx context.Context, spaceFreed <-chan struct{}) error
 	}
 }
 
+func (c *Conn) hasPendingLocked() bool { return len(c.pendingBuf) > 0 || len(c.queue.frames) > 0 }
+
+// unsentLocked returns the bytes that wait to be sent, with those of the queue divided by divisor.
+func (c *Conn) unsentLocked(divisor int) int {
+	return len(c.pendingBuf) + c.unsentBytes + c.queue.bytes/divisor
+}
+
 func (c *Conn) admitSendLocked(limit int) error {
 	if c.isClosing {
 		return ErrClosed
 	}
-	if len(c.pendingBuf)+c.unsentBytes >= limit {
+	if c.unsentLocked(rejectDivisor) >= limit {
 		return ErrBackpressure
 	}
 	return nil
@@ -195,9 +202,15 @@ func (c *Conn) sendError(err error) error {
 	return c.err
 }
 
-// afterAppendLocked counts a new frame, and decides which goroutine sends it. A reader that is handling frames
+// addFrameLocked appends a frame, and decides which goroutine sends it. A reader that is handling frames
 // flushes afterwards anyway, so the flusher is then woken only for a large batch.
-func (c *Conn) afterAppendLocked(wakeAt int) {
+func (c *Conn) addFrameLocked(add func(b []byte) []byte, wakeAt int) {
+	before := borrowIfNil(c.pendingBuf)
+	c.pendingBuf = add(before)
+	if len(c.pendingBuf)-len(before) > wire.HeaderSize+wire.MaxPart || len(c.queue.frames) > 0 {
+		c.queueIfNeededLocked(before)
+	}
+
 	c.pendingFrames++
 	n := len(c.pendingBuf)
 	readerFlushesSoon := c.handlingFrames.Load()
@@ -290,18 +303,19 @@ func (c *Conn) hasSeveralFrames() bool {
 	return c.pendingFrames > 1
 }
 
-// sendPending writes all pending frames to the carrier, unless another goroutine is already doing so. Only the flusher sets
-// wait, which allows blocking on the peer. more reports that frames were appended to a TCP connection meanwhile, which
-// the caller must send too.
+// sendPending writes the pending frames and a part of the queue, unless another goroutine is writing. Only the flusher sets
+// wait, which allows blocking on the peer. more reports that the caller must call again, for the rest of the queue or
+// for frames that were appended to a TCP connection meanwhile.
 func (c *Conn) sendPending(wait bool) (frames int, more bool, err error) {
 	c.mu.Lock()
-	hasOutput := len(c.pendingBuf) > 0 || c.writeBlocked
+	hasOutput := c.hasPendingLocked() || c.writeBlocked
 	if c.sending || c.isClosing || !hasOutput {
 		c.mu.Unlock()
 		return 0, false, nil
 	}
 
-	mayBlock := c.writeBlocked || len(c.pendingBuf) > maxWriteChunk
+	queued := len(c.queue.frames)
+	mayBlock := c.writeBlocked || len(c.pendingBuf) > maxWriteChunk || queued > 0
 	if !wait && mayBlock {
 		c.wakeFlusherLocked()
 		c.mu.Unlock()
@@ -311,11 +325,9 @@ func (c *Conn) sendPending(wait bool) (frames int, more bool, err error) {
 	c.mu.Unlock()
 
 	// The lock is not held during the write, so that others can append frames.
-	stuck := false
-	if c.sock == nil {
-		err = c.writeQUIC(batch)
-	} else {
-		stuck, err = c.writeTCP(batch, wait)
+	stuck, err := c.write(batch, wait)
+	if err == nil && queued > 0 {
+		err = c.writeQueued(queued, len(batch))
 	}
 
 	c.mu.Lock()
@@ -328,7 +340,7 @@ func (c *Conn) sendPending(wait bool) (frames int, more bool, err error) {
 	if stuck {
 		c.wakeFlusherLocked()
 	}
-	more = c.sock != nil && len(c.pendingBuf) > 0 && !stuck
+	more = (c.sock != nil || queued > 0) && c.hasPendingLocked() && !stuck
 	return frames, more, err
 }
 
@@ -343,11 +355,18 @@ func (c *Conn) takePendingLocked() ([]byte, int) {
 	c.unsentBytes += len(batch)
 	c.progress.recordBatchLocked(len(batch))
 	c.host.wakeWatcher()
-	if len(c.onSent) > 0 {
+	if len(c.onSent) > 0 && len(batch) > 0 {
 		c.onWritten, c.onSent = append(c.onWritten, c.onSent...), nil
 	}
 	c.host.countIfEnabled(&c.host.stats.FramesOut, n)
 	return batch, n
+}
+
+func (c *Conn) write(batch []byte, wait bool) (stuck bool, err error) {
+	if c.sock == nil {
+		return false, c.writeQUIC(batch)
+	}
+	return c.writeTCP(batch, wait)
 }
 
 // writeQUIC hands batch to the QUIC stream, at most maxWriteChunk bytes at a time. It blocks while
@@ -438,7 +457,7 @@ func (c *Conn) shrinkBufferLocked(b []byte) []byte {
 	isUnderused := cap(b) > maxIdleSendBuffer && c.smallBatches >= maxSmallBatches
 	exceedsShare := cap(b) > maxReadBuffer && cap(b) > c.BufferShare()
 	if isUnderused || exceedsShare {
-		return nil
+		return scratch.Release(b)
 	}
 	return returnIfSmall(b[:0])
 }

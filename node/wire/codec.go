@@ -15,6 +15,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+
+	"headroom/node/internal/scratch"
 )
 
 // Frame layout on a connection:
@@ -28,6 +30,11 @@ const (
 	// reject a longer length before allocating.
 	MaxPayload = 1<<20 + 64<<10
 )
+
+// MaxPart is the largest payload that always follows its header in one piece. If the protocol name has the option ;parts,
+// the header of a larger frame is followed by its first MaxPart bytes, and frames of KindPart carry the rest. Only frames
+// that are not large may come between them.
+const MaxPart = 64<<10 - HeaderSize
 
 // Header precedes every frame on a stream.
 type Header struct {
@@ -250,7 +257,7 @@ func AppendU64(b []byte, v uint64) []byte { return binary.LittleEndian.AppendUin
 func AppendUvarint(b []byte, v uint64) []byte { return binary.AppendUvarint(b, v) }
 
 // AppendBytes appends a uvarint length and v.
-func AppendBytes(b, v []byte) []byte { return append(AppendUvarint(b, uint64(len(v))), v...) }
+func AppendBytes(b, v []byte) []byte { return scratch.Append(AppendUvarint(b, uint64(len(v))), v) }
 
 // AppendString appends a uvarint length and v.
 func AppendString(b []byte, v string) []byte { return append(AppendUvarint(b, uint64(len(v))), v...) }

@@ -3,6 +3,7 @@ package wire
 import (
 	"headroom/node/cluster"
 	"headroom/node/hlc"
+	"headroom/node/internal/scratch"
 	"headroom/node/record"
 )
 
@@ -90,7 +91,7 @@ func (rp *Replicate) Append(b []byte) []byte {
 	b = append(b, rp.Namespace)
 	b = append(b, rp.Digest[:]...)
 	b = AppendMeta(b, &rp.Meta)
-	return append(b, rp.Body...)
+	return scratch.Append(b, rp.Body)
 }
 
 // Parse reads the payload; Body aliases it.
@@ -140,7 +141,7 @@ type ResolveReply struct {
 func (rr *ResolveReply) Append(b []byte) []byte {
 	b = append(b, byte(rr.Status))
 	b = AppendMeta(b, &rr.Meta)
-	return append(b, rr.Body...)
+	return scratch.Append(b, rr.Body)
 }
 
 // Parse reads the payload; Body aliases it.

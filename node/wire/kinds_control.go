@@ -13,6 +13,8 @@ const (
 	// KindCommitPart is a piece of a commit that is too large for a frame.
 	KindCommitPart Kind = 8
 	KindWant       Kind = 9
+	// KindPart continues the payload of a large frame; see MaxPart. Package transport sends and consumes it.
+	KindPart Kind = 30
 	// KindKeepalive has no payload. Package transport sends and consumes it, on connections of any class.
 	KindKeepalive Kind = 31
 )

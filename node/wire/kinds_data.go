@@ -52,6 +52,12 @@ const (
 	KindRemoved    Kind = 95 // a text that names the members; a removed node responds to a Hello with it
 )
 
+// IsConcurrent reports whether k is a client's request for records, a request for a vote, or a response to either.
+// Such frames may change their order among themselves.
+func (k Kind) IsConcurrent() bool {
+	return k == KindReply || k == KindConfirm || k == KindConfirmed || (k >= KindGet && k <= KindScanReply)
+}
+
 // FlagForwarded marks a client request that a node has forwarded: it is not
 // forwarded again.
 const FlagForwarded uint8 = 1

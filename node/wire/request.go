@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/scratch"
 	"headroom/node/record"
 )
 
@@ -103,7 +104,7 @@ func (r *Request) Append(b []byte) []byte {
 	b = AppendU32(b, r.TTL)
 	b = AppendBool(b, r.CheckGen)
 	b = AppendU16(b, r.Generation)
-	return append(b, r.Body...)
+	return scratch.Append(b, r.Body)
 }
 
 // Parse reads the payload; Body aliases it.
@@ -163,7 +164,7 @@ func (r *Reply) Append(b []byte) []byte {
 	b = append(b, byte(r.Status))
 	b = AppendU16(b, r.Generation)
 	b = AppendU32(b, r.Expiry)
-	return append(b, r.Bins...)
+	return scratch.Append(b, r.Bins)
 }
 
 // Parse reads the payload; Bins aliases it.
@@ -312,7 +313,13 @@ type ScanItem struct {
 
 // Append appends the payload to b.
 func (s *ScanReply) Append(b []byte) []byte {
-	b = append(b, byte(s.Status))
+	const itemOverhead = 48 // it exceeds the fields before a body
+	size := 0
+	for i := range s.Items {
+		size += itemOverhead + len(s.Items[i].Body)
+	}
+
+	b = append(scratch.Grow(b, size), byte(s.Status))
 	b = AppendU64(b, s.Next)
 	b = AppendBool(b, s.Done)
 	for i := range s.Items {

@@ -23,14 +23,22 @@ func (c *Core) EachWriteInFlight(f func(pid int, isRepeated bool)) {
 	}
 }
 
+// transferTime is the part of a large write's wait that says nothing about its replica. A link of 100 Mbit/s carries
+// three of the largest records in that time. Small writes overtake large ones, so they still show a slow replica at once.
+const transferTime = 2 * time.Second
+
 // EachAwaitedAck calls f for each replica that has not responded to a write, or to a request for its version. A node may be passed
 // more than once. A frozen Core ignores responses, and reports none. A new master is not reported either, because it waits for its
 // own replicas.
 func (c *Core) EachAwaitedAck(now cluster.Instant, f func(replica cluster.NodeID, waited time.Duration)) {
 	for _, o := range c.opsByAge {
 		if o.phase != phaseHandingOver && o.phase != phaseEnded && !c.frozen {
+			waited := now.Sub(o.unansweredSince)
+			if len(o.body) > wire.MaxPart {
+				waited = max(waited-transferTime, 0)
+			}
 			for _, n := range o.awaitedNodes {
-				f(n, now.Sub(o.unansweredSince))
+				f(n, waited)
 			}
 		}
 	}

@@ -1,0 +1,58 @@
+package scratch
+
+import (
+	"math/bits"
+	"slices"
+	"sync"
+)
+
+// The process shares its large buffers by size class. Each doubling of the size has four classes, so a buffer is at
+// most a quarter larger than needed. The garbage collector empties the pools.
+const (
+	classBits      = 2
+	maxPooledShift = 26 // a buffer above 64 MiB is not pooled
+)
+
+var pools [(maxPooledShift + 1) << classBits]sync.Pool
+
+// classBelow returns the index and the capacity of the largest class that does not exceed size.
+func classBelow(size int) (class, capacity int) {
+	shift := bits.Len(uint(size)) - 1 - classBits
+	return (shift+1)<<classBits + size>>shift, size >> shift << shift
+}
+
+// Grow is like slices.Grow, but takes a large buffer from the process's pools. It does not release b.
+func Grow(b []byte, n int) []byte {
+	size := len(b) + n
+	if size <= cap(b) || size <= MaxKeptBytes || size > 1<<maxPooledShift {
+		return slices.Grow(b, n)
+	}
+
+	// Adding the distance between two classes, less one, rounds up.
+	class, capacity := classBelow(size + 1<<(bits.Len(uint(size))-1-classBits) - 1)
+	if freed, ok := pools[class].Get().(*[]byte); ok {
+		return append((*freed)[:0], b...)
+	}
+	return append(make([]byte, 0, capacity), b...)
+}
+
+// Append is like append, but grows b with Grow.
+func Append(b, more []byte) []byte {
+	if len(more) > cap(b)-len(b) {
+		b = Grow(b, len(more))
+	}
+	return append(b, more...)
+}
+
+// Release ends a use of b, and returns the empty buffer for the owner to keep: b if it is small, and otherwise nil.
+// A large buffer goes to the process's pools.
+func Release(b []byte) []byte {
+	if cap(b) <= MaxKeptBytes {
+		return b[:0]
+	}
+	if cap(b) <= 1<<maxPooledShift {
+		class, _ := classBelow(cap(b))
+		pools[class].Put(new(b))
+	}
+	return nil
+}
