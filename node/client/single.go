@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"headroom/node/internal/scratch"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -143,13 +144,8 @@ func (s *syncCall) onDone(call *Call) {
 	s.done <- struct{}{}
 }
 
-// maxPooledBody is the largest buffer a pooled call keeps.
-const maxPooledBody = 64 << 10
-
 func (c *Client) freeCall(s *syncCall) {
-	if cap(s.body) > maxPooledBody {
-		s.body = nil
-	}
+	s.body = scratch.Release(s.body)
 	s.call = Call{Done: s.call.Done}
 	s.bins = nil
 	s.err = nil

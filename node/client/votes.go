@@ -8,6 +8,7 @@ import (
 
 	"headroom/node/client/route"
 	"headroom/node/cluster"
+	"headroom/node/internal/scratch"
 	"headroom/node/wire"
 )
 
@@ -209,7 +210,7 @@ func (c *Client) resendUnconfirmed(list []route.HeldResponse[*heldReply], now cl
 
 func (r *heldReply) free() {
 	r.conn = nil
-	if cap(r.payload) <= maxPooledBody {
+	if cap(r.payload) <= scratch.MaxKeptBytes {
 		heldReplyPool.Put(r)
 	}
 }

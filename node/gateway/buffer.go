@@ -3,6 +3,8 @@ package gateway
 import (
 	"math/bits"
 	"sync"
+
+	"headroom/node/internal/scratch"
 )
 
 const (
@@ -29,11 +31,13 @@ func (p *bufferPools) poolFor(size int) *sync.Pool {
 	return &p[bits.TrailingZeros(uint(size/SmallReadSize))]
 }
 
-// resize moves the contents of old to a buffer with that capacity, and recycles old.
+// resize moves the contents of old to a buffer with at least that capacity, and recycles old.
 func (p *bufferPools) resize(old []byte, size int) []byte {
 	b := append(p.get(size), old...)
 	if pool := p.poolFor(cap(old)); pool != nil {
 		pool.Put(&old)
+	} else {
+		scratch.Release(old)
 	}
 	return b
 }
@@ -44,5 +48,5 @@ func (p *bufferPools) get(size int) []byte {
 			return (*b)[:0]
 		}
 	}
-	return make([]byte, 0, size)
+	return scratch.Grow(nil, size)
 }

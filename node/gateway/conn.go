@@ -14,6 +14,7 @@ import (
 	"headroom/node/contention"
 	"headroom/node/gateway/logins"
 	"headroom/node/internal/inflight"
+	"headroom/node/internal/scratch"
 	"headroom/node/internal/tlsrecord"
 	"headroom/node/timer"
 )
@@ -244,9 +245,19 @@ func (c *Conn) respond(w *Worker, in []byte) ([]byte, error) {
 	}
 
 	if cap(in) > 2*largeReadSize && len(rest) < len(in) { // a large request has ended, so its buffer is released
-		in = nil
+		defer scratch.Release(in)
+		return append(c.listener.buffers.get(bufferSizeFor(len(rest))), rest...), nil
 	}
 	return append(in[:0], rest...), nil
+}
+
+// GrowInput returns the incomplete request in with space for size bytes in all. Call it from Handler.AdmitPartial, once
+// the budget has admitted them.
+func (w *Worker) GrowInput(in []byte, size int) []byte {
+	if size += SmallReadSize; size > cap(in) { // readMore needs some free space for each read
+		return w.listener.buffers.resize(in, size)
+	}
+	return in
 }
 
 // readMore waits for input. It then adds the input that has arrived, up to about largeReadSize, so that the requests of

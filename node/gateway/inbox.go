@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"headroom/node/internal/inflight"
+	"headroom/node/internal/scratch"
 	"headroom/node/wire"
 )
 
@@ -40,6 +41,9 @@ func (in *Inbox) BeginRound(n int) (id uint64) {
 	// Release the large replies of the previous round, and their part of the budget.
 	if charged := in.chargedBytes.Swap(0); charged > 0 {
 		in.budget.Add(-int(charged))
+		for i := range in.replies {
+			scratch.Release(in.replies[i].bins)
+		}
 		clear(in.replies)
 		in.bufferBytes = 0
 	}
@@ -78,7 +82,7 @@ func (in *Inbox) Replied(id uint64, r *wire.Reply) {
 	}
 	at := &in.replies[uint32(id)]
 	in.bufferBytes -= cap(at.bins)
-	at.bins = append(at.bins[:0], r.Bins...)
+	at.bins = scratch.Append(at.bins[:0], r.Bins)
 	in.bufferBytes += cap(at.bins)
 
 	at.Reply, at.done = *r, true

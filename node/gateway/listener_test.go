@@ -29,7 +29,7 @@ func (e echo) HandleInput(in []byte) ([]byte, error) {
 }
 
 func (echo) AdmitPartial(in []byte) ([]byte, error) { return in, nil }
-func (echo) Reset() int                             { return 0 }
+func (echo) Reset()                                 {}
 
 const (
 	testRequestAge = 100 * time.Millisecond
@@ -186,20 +186,16 @@ func TestDrainLetsARequestFinish(t *testing.T) {
 	}
 }
 
-func TestOnlyWorkersWithSmallBuffersArePooled(t *testing.T) {
+func TestAPooledWorkerKeepsOnlySmallBuffers(t *testing.T) {
 	f := func(bytesPerBuffer int, want bool) {
 		t.Helper()
-		ls := &Listener{protocol: Protocol{NewHandler: func(w *Worker) Handler { return echo{w} }}}
-		buffer := make([]byte, bytesPerBuffer)
-		pooled := false
-		for range 50 { // a sync.Pool may drop any item
-			w := newWorker(ls)
-			w.Out, w.RecordBuf = buffer, buffer
-			w.free()
-			pooled = pooled || ls.workers.Get() != nil
-		}
-		if pooled != want {
-			t.Errorf("two buffers of %d bytes: pooled = %v, want %v", bytesPerBuffer, pooled, want)
+		w := newWorker(&Listener{protocol: Protocol{NewHandler: func(w *Worker) Handler { return echo{w} }}})
+		handlerBuf := make([]byte, bytesPerBuffer)
+		w.AddBuffers(&handlerBuf)
+		w.Out = make([]byte, bytesPerBuffer)
+		w.free()
+		if kept := cap(w.Out)+cap(handlerBuf) > 0; kept != want {
+			t.Errorf("two buffers of %d bytes: kept = %v, want %v", bytesPerBuffer, kept, want)
 		}
 	}
 	f(maxPooledBytes/2, true)

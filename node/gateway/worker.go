@@ -1,6 +1,10 @@
 package gateway
 
-import "headroom/node/internal/inflight"
+import (
+	"headroom/node/internal/inflight"
+
+	"headroom/node/internal/scratch"
+)
 
 // Handler implements a protocol for one Worker.
 type Handler interface {
@@ -9,8 +13,8 @@ type Handler interface {
 	HandleInput(in []byte) (rest []byte, err error)
 	// AdmitPartial is called before more of the incomplete request in is read, and returns the buffer to read into.
 	AdmitPartial(in []byte) ([]byte, error)
-	// Reset discards the state of unfinished requests, and returns the size of the buffers that the Handler keeps.
-	Reset() (bufferBytes int)
+	// Reset discards the state of unfinished requests.
+	Reset()
 }
 
 const (
@@ -33,12 +37,14 @@ type Worker struct {
 	PendingReplies inflight.Share
 
 	listener     *Listener
+	buffers      []*[]byte // see AddBuffers
 	handler      Handler
 	isOverBudget bool // the retry budget was spent at the last call of MayRetry
 }
 
 func newWorker(ls *Listener) *Worker {
 	w := &Worker{listener: ls, Inbox: Inbox{allArrived: make(chan struct{}, 1), budget: ls.cfg.Budget}}
+	w.AddBuffers(&w.Out, &w.RecordBuf)
 	w.handler = ls.protocol.NewHandler(w)
 	return w
 }
@@ -50,21 +56,52 @@ func (ls *Listener) NewWorker(c *Conn) *Worker {
 	return w
 }
 
-// free returns the Worker to the pool, unless its buffers have grown too large.
+// AddBuffers registers scratch buffers of the Handler, which the Worker may release after Handler.Reset.
+func (w *Worker) AddBuffers(buffers ...*[]byte) { w.buffers = append(w.buffers, buffers...) }
+
+// free returns the Worker to the pool. If its buffers have grown too large, it shares them with the process instead.
 func (w *Worker) free() {
 	w.FreeBudget()
 	w.Inbox.BeginRound(0) // ignore late replies
 	w.Conn = nil
 	w.Out = w.Out[:0]
+	w.handler.Reset()
 
-	if w.handler.Reset()+cap(w.Out)+cap(w.RecordBuf)+w.Inbox.size() <= maxPooledBytes {
+	size := 0
+	for _, b := range w.buffers {
+		size += cap(*b)
+	}
+	if size+w.Inbox.size() > maxPooledBytes {
+		for _, b := range w.buffers {
+			*b = scratch.Release(*b)
+		}
+	}
+	if w.Inbox.size() <= maxPooledBytes {
 		w.listener.workers.Put(w)
 	}
 }
 
 // Flush sends the pending responses.
 func (w *Worker) Flush() error {
-	if len(w.Out) == 0 {
+	out := w.Out
+	w.Out = w.Out[:0]
+	return w.write(out)
+}
+
+// Respond appends a response to Out. It sends a large one at once instead, which saves a copy.
+func (w *Worker) Respond(response []byte) error {
+	if len(response) < inflight.LargeRequestBytes {
+		w.Out = append(w.Out, response...)
+		return nil
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	return w.write(response)
+}
+
+func (w *Worker) write(out []byte) error {
+	if len(out) == 0 {
 		return nil
 	}
 
@@ -72,12 +109,11 @@ func (w *Worker) Flush() error {
 	// connection is a candidate for closeLargest.
 	c, ls := w.Conn, w.listener
 	var share inflight.Share
-	share.Set(ls.cfg.Budget, len(w.Out)+cap(w.RecordBuf))
+	share.Set(ls.cfg.Budget, len(out)+cap(w.RecordBuf))
 	c.workerBytes.Store(int64(share.Bytes() + w.heldBytes()))
 	since := c.awaitedSince.Swap(ls.tickTime())
 
-	_, err := c.stream.Write(w.Out)
-	w.Out = w.Out[:0]
+	_, err := c.stream.Write(out)
 
 	share.Set(ls.cfg.Budget, 0)
 	c.awaitedSince.Store(since)

@@ -2,6 +2,8 @@ package redis
 
 import (
 	"encoding/binary"
+
+	"headroom/node/internal/scratch"
 )
 
 // CopyClientName is the name by which servers and other copies know the connections of headroom-loadgen copy.
@@ -128,7 +130,7 @@ func cutPlainSet(calls []byte) (value []byte, ok bool) {
 }
 
 func appendSized[T string | []byte](b []byte, s T) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
+	return scratch.Append(binary.AppendUvarint(b, uint64(len(s))), s)
 }
 
 // CutSized returns the string at the start of b, such as the first reply of a response. s has no spare capacity.

@@ -264,16 +264,16 @@ func TestFramesKeepTheirOrderWhileConnectionsJoinAndLeaveLoops(t *testing.T) {
 		wg.Go(func() {
 			random, id := rand.New(rand.NewPCG(seed, 0)), uint64(0)
 			for range bursts {
-				var frames []byte
 				sizes := make([]int, 1+random.IntN(1+random.IntN(2*maxLightFrames)))
 				for i := range sizes {
 					id++
 					sizes[i] = random.IntN(1 << random.IntN(1+random.IntN(19)))
-					frames = appendFrame(frames, id, flagSlow*uint8(random.IntN(20)/19), make([]byte, sizes[i]))
+					flags := flagSlow * uint8(random.IntN(20)/19)
+					if err := client.Put(func(b []byte) []byte { return appendFrame(b, id, flags, make([]byte, sizes[i])) }); err != nil {
+						t.Error(err)
+					}
 				}
-				if err := client.Send(frames); err != nil {
-					t.Error(err)
-				}
+				client.Flush()
 				for _, want := range sizes {
 					node.checkIdle()
 					if got := receive(t, replies, "reply"); got != want {

@@ -424,7 +424,7 @@ func testASlowReaderCausesBackpressureWithBoundedMemory(t *testing.T, p Protocol
 		frames.Add(1)
 	}}))
 	d := newDialer(t, dir, p)
-	d.maxPending = 2 * wire.MaxPayload
+	d.maxPending = 1 << 20
 	c, err := d.Dial(testContext(t), e.Addr().String(), handler{})
 	if err != nil {
 		t.Fatal(err)
@@ -438,7 +438,7 @@ func testASlowReaderCausesBackpressureWithBoundedMemory(t *testing.T, p Protocol
 		t.Fatalf("after %d frames: %v, want ErrBackpressure", sent, err)
 	}
 	c.mu.Lock()
-	got := len(c.pendingBuf) + c.unsentBytes
+	got := c.unsentLocked(rejectDivisor)
 	c.mu.Unlock()
 	if got > d.maxPending+len(frame) {
 		t.Errorf("pending = %d, limit %d", got, d.maxPending)
@@ -726,13 +726,14 @@ func FuzzReadBuffer(f *testing.F) {
 }
 
 func cut(in []byte, step int) (frames []string, err error) {
-	var r readBuffer
+	c := &Conn{maxPart: wire.MaxPart}
+	r := &c.readBuf
 	for len(in) > 0 {
 		n := copy(r.prepareRead(), in[:min(step, len(in))])
 		r.markFilled(n)
 		in = in[n:]
 		for {
-			h, payload, ok, err := r.nextFrame()
+			h, payload, ok, err := c.nextFrame(r)
 			if err != nil {
 				return frames, err
 			}
@@ -740,8 +741,11 @@ func cut(in []byte, step int) (frames []string, err error) {
 				break
 			}
 			frames = append(frames, fmt.Sprint(h)+string(payload))
+			if len(payload) > wire.MaxPart {
+				c.freeIncoming()
+			}
 		}
-		if len(r.data) > 4*(wire.MaxPayload+wire.HeaderSize) {
+		if len(r.data) > maxReadBuffer {
 			return frames, io.ErrShortBuffer
 		}
 	}

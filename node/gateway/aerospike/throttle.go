@@ -2,9 +2,7 @@ package aerospike
 
 import (
 	"io"
-	"slices"
 
-	"headroom/node/gateway"
 	"headroom/node/gateway/aerospike/message"
 	"headroom/node/internal/inflight"
 )
@@ -34,7 +32,7 @@ func (w *worker) AdmitPartial(in []byte) ([]byte, error) {
 		return in, err
 	}
 	if w.Admit(total, 2*total) { // charge for the request and for its translated copy
-		return slices.Grow(in, total+gateway.SmallReadSize-len(in)), nil
+		return w.GrowInput(in, total), nil
 	}
 	if _, err := io.CopyN(io.Discard, w.Conn, int64(total-len(in))); err != nil {
 		return nil, err

@@ -39,14 +39,17 @@ const (
 )
 
 func newWorker(g *Gateway, w *gateway.Worker) *worker {
-	return &worker{Worker: w, gateway: g, sampler: stats.Sampler(rand.Uint32())}
+	own := &worker{Worker: w, gateway: g, sampler: stats.Sampler(rand.Uint32())}
+	w.AddBuffers(&own.body)
+	return own
 }
 
 // Reset implements gateway.Handler.
-func (w *worker) Reset() (bufferBytes int) {
+func (w *worker) Reset() {
 	w.request = message.Request{}
 	clear(w.items)
-	return cap(w.body)
+	clear(w.bins[:cap(w.bins)]) // bins and ops alias the input
+	clear(w.ops[:cap(w.ops)])
 }
 
 // isAuthorized reports whether the client may do more than log in.

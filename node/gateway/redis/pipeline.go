@@ -229,8 +229,7 @@ func (w *worker) emit(s *step) error {
 	}
 	if s.parts == 0 && c.partsLeft == 0 {
 		w.gateway.countReply(s.reply)
-		w.Out = append(w.Out, s.reply...)
-		return nil
+		return w.Respond(s.reply)
 	}
 
 	out := resp.Writer{Buf: w.Out}

@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"testing"
@@ -108,9 +109,13 @@ func TestBatchesThatWaitForTheBudgetDoNotFailWithTheOthers(t *testing.T) {
 func TestOnlyLargeRepliesWaitForAShortBudget(t *testing.T) {
 	budget := inflight.New(1 << 20)
 	w := newWorkerWithBudget(t, &scriptedNode{}, budget)
+	var sent bytes.Buffer // a large reply is sent at once
+	w.Conn = w.gateway.NewConn(&sent)
 	f := func(commands, want string, delayed uint64) {
 		t.Helper()
-		if got := w.firstWords(t, commands); !strings.HasSuffix(got, want) || budget.Stats().Delayed != delayed {
+		sent.Reset()
+		got := w.firstWords(t, commands)
+		if got = strings.ReplaceAll(sent.String(), "\r\n", " ") + got; !strings.HasSuffix(got, want) || budget.Stats().Delayed != delayed {
 			t.Errorf("%s: %.40q with %+v, want %s after %d delays", commands, got, budget.Stats(), want, delayed)
 		}
 	}
@@ -135,4 +140,27 @@ func TestOnlyLargeRepliesWaitForAShortBudget(t *testing.T) {
 	budget.Add(800 << 10)
 	w.session.gaveUpAt = time.Now().Add(time.Hour)
 	f("get a;ping", "-UNAVAILABLE +PONG", 1)
+}
+
+func TestALargeRequestIsChargedAndAllocatedForItsDeclaredSize(t *testing.T) {
+	f := func(declared, wantAtLeast, wantAtMost int) {
+		t.Helper()
+		budget := inflight.New(1 << 30)
+		w := newWorkerWithBudget(t, &scriptedNode{}, budget)
+		w.firstWords(t, "ping")
+
+		in := fmt.Appendf(nil, "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$%d\r\n%70000s", declared, "")
+		grown, err := w.AdmitPartial(bytes.Clone(in))
+		if err != nil || !bytes.Equal(grown, in) {
+			t.Fatalf("%d bytes: the input has changed, or failed with %v", declared, err)
+		}
+		if got := cap(grown); got < wantAtLeast || got > wantAtMost {
+			t.Errorf("%d bytes: the buffer has %d, want %d to %d", declared, got, wantAtLeast, wantAtMost)
+		}
+		if got := int(budget.Stats().Used) / requestCopies; got < wantAtLeast || got > wantAtMost {
+			t.Errorf("%d bytes: each copy is charged with %d, want %d to %d", declared, got, wantAtLeast, wantAtMost)
+		}
+	}
+	f(200_000, 200_000, 300_000)
+	f(30<<20, record.MaxSize, record.MaxSize*3/2)
 }

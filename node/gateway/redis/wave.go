@@ -8,6 +8,7 @@ import (
 	"headroom/node/gateway"
 	"headroom/node/internal/inflight"
 	"headroom/node/internal/protocol/txn"
+	"headroom/node/internal/scratch"
 	"headroom/node/record"
 	"headroom/node/redis"
 	"headroom/node/redis/resp"
@@ -192,7 +193,7 @@ func (w *worker) awaitTurn() {
 		w.Inbox.BeginRound(0)
 	}
 
-	charge := size
+	charge := max(size-w.ChargedBytes, 0)  // AdmitPartial has charged for the copies of a large request
 	if size < inflight.LargeRequestBytes { // small pipelines leave the shared counter alone
 		charge = 0
 	}
@@ -316,7 +317,7 @@ func (w *worker) encode(b *batch) []byte {
 
 	i := b.queue.head
 	for range b.steps {
-		body = append(body, w.steps[i].call...)
+		body = scratch.Append(body, w.steps[i].call)
 		i = w.steps[i].next
 	}
 	w.wave.body = body

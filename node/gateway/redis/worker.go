@@ -37,7 +37,9 @@ type worker struct {
 
 // newWorker starts the samplers at random, so that the requests of short-lived workers are sampled too.
 func newWorker(g *Gateway, w *gateway.Worker) *worker {
-	return &worker{Worker: w, gateway: g, keySampler: stats.Sampler(rand.Uint32()), waveSampler: stats.Sampler(rand.Uint32())}
+	own := &worker{Worker: w, gateway: g, keySampler: stats.Sampler(rand.Uint32()), waveSampler: stats.Sampler(rand.Uint32())}
+	w.AddBuffers(&own.calls, &own.replies, &own.wave.body)
+	return own
 }
 
 const (
@@ -129,17 +131,25 @@ func (w *worker) closeMalformed(cause error) error {
 	return errors.Join(gateway.ErrMalformed, cause)
 }
 
-// AdmitPartial implements gateway.Handler. A request does not declare its size, so a large one is charged for the
-// largest value. One that is not admitted is read all the same, because its end is unknown.
+// requestCopies is the number of copies of a large request that a worker holds: the input, the call and the batch.
+const requestCopies = 3
+
+// AdmitPartial implements gateway.Handler. A request declares only the size of the argument that is arriving, so it is
+// charged up to the end of that. One that is not admitted is read all the same, because its end is unknown.
 func (w *worker) AdmitPartial(in []byte) ([]byte, error) {
-	if len(in) >= inflight.LargeRequestBytes && w.ChargedBytes == 0 {
-		w.admit(len(in), record.MaxSize)
+	if len(in) < inflight.LargeRequestBytes || w.ChargedBytes > 0 {
+		return in, nil
+	}
+
+	size := min(resp.MinLength(in), record.MaxSize+inflight.LargeRequestBytes)
+	if w.admit(size, requestCopies*size) {
+		in = w.GrowInput(in, size)
 	}
 	return in, nil
 }
 
 // Reset implements gateway.Handler.
-func (w *worker) Reset() (bufferBytes int) {
+func (w *worker) Reset() {
 	w.resetPipeline()
 	w.session = nil
 	w.executor = redis.Executor{} // it aliases other buffers
@@ -147,7 +157,6 @@ func (w *worker) Reset() (bufferBytes int) {
 	if cap(w.args) > maxWaveSteps {
 		w.args = nil
 	}
-	return cap(w.calls) + cap(w.replies) + cap(w.wave.body)
 }
 
 // handle handles w.args, whose encoding is request.

@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// The process shares its large buffers by size class. Each doubling of the size has four classes, so a buffer is at
-// most a quarter larger than needed. The garbage collector empties the pools.
+// The process shares its large buffers by size class. Each doubling of the size has four classes, so a new buffer is
+// at most a quarter larger than needed. The garbage collector empties the pools.
 const (
 	classBits      = 2
 	maxPooledShift = 26 // a buffer above 64 MiB is not pooled
@@ -37,7 +37,7 @@ func Grow(b []byte, n int) []byte {
 }
 
 // Append is like append, but grows b with Grow.
-func Append(b, more []byte) []byte {
+func Append[T ~string | ~[]byte](b []byte, more T) []byte {
 	if len(more) > cap(b)-len(b) {
 		b = Grow(b, len(more))
 	}

@@ -76,6 +76,23 @@ func Parse(args [][]byte, in []byte) (_ [][]byte, rest []byte, err error) {
 	return args, rest, nil
 }
 
+// MinLength returns the length of the incomplete request in, up to the end of the last argument that it has declared.
+func MinLength(in []byte) int {
+	_, rest, err := parseHeader(in, errArrayLength)
+	for err == nil {
+		var size int64
+		size, rest, err = parseHeader(rest, errBulkLength)
+		if size < 0 || size > MaxRequestBytes {
+			break
+		}
+		if missing := int(size) + 2 - len(rest); err == nil && missing > 0 {
+			return len(in) + missing
+		}
+		rest = rest[min(int(size)+2, len(rest)):]
+	}
+	return len(in)
+}
+
 // parseHeader parses a line that consists of a type and a number.
 func parseHeader(in []byte, errInvalid error) (n int64, rest []byte, err error) {
 	for end := 1; end+1 < len(in); end++ {

@@ -67,3 +67,21 @@ func TestAWaitForADuplicateIsReportedWithItsLength(t *testing.T) {
 		t.Errorf("the waits are %v, want %v", waits, want)
 	}
 }
+
+func TestTheTransferOfALargeWriteIsNotReportedAsAWait(t *testing.T) {
+	f := func(valueBytes int, want time.Duration) {
+		t.Helper()
+		w := newWorld(t, 2)
+		w.commit(8, 2, 2, 1)
+		b, _ := record.AppendBody(nil, "", record.Value{}, []record.Bin{{Name: "a", Value: record.Bytes(make([]byte, valueBytes))}})
+		w.request(2, wire.KindPut, 1, b)
+
+		var waits []time.Duration
+		w.nodes[2].core.EachAwaitedAck(w.now.Mono.Add(3*time.Second), func(_ cluster.NodeID, d time.Duration) { waits = append(waits, d) })
+		if len(waits) != 1 || waits[0] != want {
+			t.Errorf("a write of %d bytes has the waits %v after 3 s, want %v", valueBytes, waits, want)
+		}
+	}
+	f(100, 3*time.Second)
+	f(100<<10, time.Second)
+}

@@ -1,0 +1,39 @@
+package scratch
+
+import (
+	"math/rand/v2"
+	"testing"
+)
+
+func TestGrowKeepsTheContentsAndWastesAtMostAQuarter(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 0))
+	for range 500 {
+		Release(make([]byte, MaxKeptBytes+random.IntN(4*MaxKeptBytes))) // of any capacity, as append leaves it
+
+		n := MaxKeptBytes + random.IntN(1<<random.IntN(19))
+		b := Grow([]byte("kept"), n)
+		if string(b) != "kept" || cap(b) < len(b)+n {
+			t.Fatalf("Grow by %d = %q with capacity %d", n, b, cap(b))
+		}
+		if limit := (len(b) + n) * 25 / 16; cap(b) > limit { // a quarter for the class, and one for a foreign buffer
+			t.Fatalf("Grow by %d has capacity %d, want at most %d", n, cap(b), limit)
+		}
+		Release(b)
+	}
+}
+
+func TestAReleasedBufferIsReused(t *testing.T) {
+	for _, size := range []int{MaxKeptBytes + 1, 100 << 10, 1 << 20, 1<<20 + 1} {
+		isReused := false
+		for i := 0; i < 50 && !isReused; i++ { // a sync.Pool may drop any item
+			b := Grow(nil, size)[:1]
+			if Release(b) != nil {
+				t.Fatalf("the owner keeps a buffer of %d bytes", size)
+			}
+			isReused = &Grow(nil, size)[:1][0] == &b[0]
+		}
+		if !isReused {
+			t.Errorf("a buffer of %d bytes is never reused", size)
+		}
+	}
+}
