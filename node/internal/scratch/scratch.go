@@ -1,7 +1,7 @@
 // Package scratch shares large scratch buffers. An owner keeps a small buffer between uses. Keeping a large one in each of
 // many owners would waste memory, and allocating one for each use costs several times as much as filling it.
 //
-// Invariant: nothing reads or writes a buffer after its Free, so a Pool never affects a result.
+// Invariant: nothing reads or writes a buffer after its Free or Release, so a pool never affects a result.
 package scratch
 
 // MaxKeptBytes is the capacity of the largest buffer that stays with its owner.
