@@ -21,7 +21,7 @@ import (
 // A pattern that ends in "/..." also matches the packages below it. The longest pattern that matches a package gives its rank.
 var layers = []struct{ name, patterns string }{
 	{"shared types and formats", `workloads/... node/cluster node/compression node/hlc node/record node/redis/... node/retention node/sizing
-		node/wire node/internal/invariants node/internal/planted node/internal/scratch loadgen/address hack/deploy`},
+		node/wire node/internal/delta node/internal/invariants node/internal/planted node/internal/scratch loadgen/address hack/deploy`},
 	{"the operating system", `node/cgroup node/contention node/disk/... node/linux node/timer node/internal/fdlimit node/internal/inflight
 		node/internal/slab node/internal/tlsrecord node/rawtcp`},
 	{"the status of a node", `node/status`},

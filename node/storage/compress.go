@@ -9,7 +9,7 @@ import (
 	"headroom/node/record"
 )
 
-// A body is compressed before its partition is locked, and expanded whenever it is read, so callers never see the
+// A body is compressed before its partition is locked, and expanded whenever it is read. Only AppendCompressed returns the
 // compressed form.
 
 // dictionarySlot identifies a dictionary in the index, for as long as the engine is open.
@@ -105,6 +105,40 @@ func (e *Engine) originalBody(buf *expansionBuffer, en *entry, m *record.Meta) [
 	}
 	*buf.scratch = e.appendOriginal((*buf.scratch)[:0], en, m)
 	return *buf.scratch
+}
+
+// Dictionary returns the dictionary with which writes are compressed, or nil.
+func (e *Engine) Dictionary() *compression.Dictionary {
+	if d := e.compressor.forWrites.Load(); d != nil {
+		return d.Dictionary
+	}
+	return nil
+}
+
+// AppendCompressed appends the stored form of a record's version v, whose body is original, to dst. It returns false unless
+// that version is stored, and compressed with Dictionary. It never waits for a device, but compresses original again instead.
+func (e *Engine) AppendCompressed(dst []byte, d *record.Digest, v record.Version, original []byte) (out []byte, ok bool) {
+	var en entry
+	var l locatedRecord
+	sh, exists := e.lockAndLookup(d, &en)
+	dict := e.compressor.forWrites.Load()
+	isCompressed := exists && dict != nil && en.dictionary == dict.slot && en.version() == v
+
+	out = dst
+	if isCompressed && !e.GetMayBlock() {
+		out, ok = append(dst, e.body(&en)...), true
+	} else if isCompressed {
+		device := e.describeLocked(&en, &l)
+		if device != nil {
+			out, ok = device.copyBufferedBody(&l, dst)
+		}
+	}
+	sh.mu.Unlock()
+
+	if isCompressed && !ok {
+		return dict.Compress(dst, original)
+	}
+	return out, ok
 }
 
 // expansionBuffer is a scratch buffer that is taken when it is first needed.

@@ -82,16 +82,18 @@ type Replicate struct {
 	Namespace uint8
 	Digest    record.Digest
 	Meta      record.Meta
-	Body      []byte // aliases the frame when parsed
+	Body      []byte         // aliases the frame when parsed
+	Base      record.Version // set only in a Change
 }
 
 // Append appends the payload to b.
-func (rp *Replicate) Append(b []byte) []byte {
+func (rp *Replicate) Append(b []byte) []byte { return scratch.Append(rp.appendHead(b), rp.Body) }
+
+func (rp *Replicate) appendHead(b []byte) []byte {
 	b = AppendViewKey(b, rp.View)
 	b = append(b, rp.Namespace)
 	b = append(b, rp.Digest[:]...)
-	b = AppendMeta(b, &rp.Meta)
-	return scratch.Append(b, rp.Body)
+	return AppendMeta(b, &rp.Meta)
 }
 
 // Parse reads the payload; Body aliases it.
@@ -102,6 +104,27 @@ func (rp *Replicate) Parse(p []byte) error {
 	r.Fixed(rp.Digest[:])
 	rp.Meta = r.Meta()
 	rp.Body = r.Rest()
+	return r.Done()
+}
+
+// Change is a Replicate whose Body is a delta (see package delta) against the record's version Base. Layout: that of
+// Replicate, with the base's version (21 bytes) before the body.
+type Change Replicate
+
+// Append appends the payload to b.
+func (ch *Change) Append(b []byte) []byte {
+	b = appendVersion((*Replicate)(ch).appendHead(b), ch.Base)
+	return scratch.Append(b, ch.Body)
+}
+
+// Parse reads the payload; Body aliases it.
+func (ch *Change) Parse(p []byte) error {
+	if err := (*Replicate)(ch).Parse(p); err != nil {
+		return err
+	}
+	r := NewReader(ch.Body)
+	ch.Base = r.readVersion()
+	ch.Body = r.Rest()
 	return r.Done()
 }
 

@@ -73,6 +73,7 @@ func samples() []message {
 		m,
 		&Replicate{View: testKey, Namespace: 1, Digest: digestOf(6), Meta: testMeta, Body: []byte("r")},
 		&ResolveRequest{View: testKey, Namespace: 1, Digest: digestOf(7)},
+		&Change{View: testKey, Namespace: 1, Digest: digestOf(6), Meta: testMeta, Base: testMeta.Version, Body: []byte("d")},
 		&Replicate{View: testKey, Namespace: 1, Digest: digestOf(6), Meta: testShort, Body: []byte("r")},
 		&ResolveReply{Status: StatusNotFound, Meta: testMeta, Body: []byte("z")},
 		&Progress{View: testKey, Partitions: 3, Unavailable: 1, Bytes: 1 << 40},
@@ -164,7 +165,7 @@ func reread(t *testing.T, m message, b []byte) {
 	}
 	again, err := read(got.Append(nil))
 	switch m.(type) {
-	case *Replicate, *ResolveReply, *Migrate:
+	case *Replicate, *Change, *ResolveReply, *Migrate:
 	case *Hello, *BucketHashes: // these have optional bytes at their end
 	default:
 		err = errors.New("it has no version")

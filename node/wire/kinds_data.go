@@ -12,6 +12,12 @@ const (
 	KindResolved   Kind = 35 // the payload is a ResolveReply
 	KindAdopt      Kind = 36 // Replicate, sent to a new master by the old -> KindReplicated
 
+	// These kinds are shorter forms of KindReplicate, for members of ShortFormsRelease. The body of a KindCompressed is the
+	// crc32c of the record's body as a u32, and that body as package compression encodes it.
+	KindChange     Kind = 50 // Change -> KindReplicated
+	KindCompressed Kind = 51 // Replicate -> KindReplicated
+	KindDictionary Kind = 52 // namespace u8 and a compression.File with the sender's dictionary; it has no response
+
 	// KindConfirm asks whether the other node is still in a View. Its payload is a ViewKey, and
 	// that of the response, KindConfirmed, is a Bool. Only strong-consistency namespaces need them.
 	// Both may be sent as datagrams. Clients send KindConfirm too; see FlagUnconfirmed.
@@ -66,6 +72,10 @@ const FlagForwarded uint8 = 1
 // begins with the Stages. A different layout of Stages would need a new flag.
 const FlagStages uint8 = 2
 
+// FlagCompressedBatch on a KindMigrate means that the payload is compressed as one block in the S2 format. It is only for
+// members of ShortFormsRelease.
+const FlagCompressedBatch uint8 = 2
+
 // FlagStamps on a scan requests the timestamp of each record. On the reply, it means that they are
 // included.
 const FlagStamps uint8 = 4
@@ -113,13 +123,15 @@ const (
 	StatusOtherKey            // another key is stored with the record
 	StatusNotAllowed          // the client's credentials do not allow it
 	StatusStrong              // a write to a strong-consistency namespace lacks FlagAtMostOnce
+	StatusNoBase              // between nodes: the replica cannot apply a KindChange, and needs the whole record
+	StatusNoDictionary        // between nodes: the replica cannot expand a KindCompressed, and needs the whole record
 	statusCount
 )
 
 var statusNames = [statusCount]string{
 	"ok", "not found", "unavailable", "not master", "overloaded", "in doubt", "timeout",
 	"generation mismatch", "record too big", "bin type mismatch", "stop writes", "unknown namespace", "bad request",
-	"stale view", "shutting down", "exists", "other key", "not allowed", "strong namespace",
+	"stale view", "shutting down", "exists", "other key", "not allowed", "strong namespace", "no base", "no dictionary",
 }
 
 // String names the status.

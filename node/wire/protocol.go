@@ -43,8 +43,8 @@ package wire
 //
 // A namespace's number is its position in the receiver's member report. In a forwarded request, the upper half of the
 // frame ID is a 1 bit followed by bits 62 to 32 of the 64-bit FNV-1a hash of the namespace's name. The frame ID of
-// Replicate, Adopt and Resolve is transaction << 16 | namespace << 8 | shard, with the sender's own numbers, so that
-// the response reaches the same txn core.
+// Replicate, its shorter forms, Adopt and Resolve is transaction << 16 | namespace << 8 | shard, with the sender's own
+// numbers, so that the response reaches the same txn core.
 //
 // A corrupt record is sent without a body, and with the version that record.Version.Damaged returns. A note is a
 // signed datagram with one Confirm or Confirmed frame. It is not encrypted, and reveals only a view key.

@@ -14,6 +14,8 @@ const (
 	CurrentRelease Release = 11
 	// FollowingRelease is the first release in which the voters of a roster follow the members.
 	FollowingRelease Release = 11
+	// ShortFormsRelease is the first release that reads changes and compressed records; see KindChange.
+	ShortFormsRelease Release = 11
 	// OldestRelease is the oldest release with which this program communicates.
 	OldestRelease Release = 10
 	// UnsupportedRelease stands for a program that lacks a part of the protocol of OldestRelease. The codec that misses the

@@ -136,7 +136,7 @@ func PeekRecord(k Kind, p []byte) (namespace uint8, d *record.Digest) {
 	const viewKeySize = 24
 
 	switch {
-	case k == KindReplicate:
+	case k == KindReplicate, k == KindChange, k == KindCompressed:
 		p = p[min(viewKeySize, len(p)):]
 	case (k < KindGet || k > KindOperate) && k != KindRedis:
 		return 0, nil

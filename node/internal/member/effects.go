@@ -275,11 +275,18 @@ func splitTxnFrameID(id uint64) (opID uint64, namespace, shard int) {
 
 // sendTxnMessage sends a message of a transaction core, which retransmits it if it is lost.
 func (ns *Namespace) sendTxnMessage(index int, m *txn.Send) {
-	h := wire.Header{Kind: m.Kind, ID: txnFrameID(m.ID, ns.id, index)}
 	msg := framing.Message(&m.Replicate)
-	if m.Kind == wire.KindResolve {
+	switch {
+	case m.Kind == wire.KindResolve:
 		msg = &m.Resolve
+	case m.Kind == wire.KindChange:
+		msg = (*wire.Change)(&m.Replicate)
+	case m.Kind == wire.KindReplicate && !m.IsFallback && ns.sendsCompressedTo(m.To):
+		buf := ns.transit.takeBuffer()
+		defer ns.transit.buffers.Put(buf)
+		ns.compressRecord(m, buf)
 	}
+	h := wire.Header{Kind: m.Kind, ID: txnFrameID(m.ID, ns.id, index)}
 
 	// Each node numbers its own namespaces, and the message carries the receiver's number.
 	id, ok := ns.idOnPeer(m.To)

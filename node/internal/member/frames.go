@@ -149,8 +149,10 @@ func (n *Node) receiveClientFrame(c framing.Conn, s *Session, h wire.Header, pay
 
 func (n *Node) receiveReplicationFrame(c framing.Conn, s *Session, h wire.Header, payload []byte) (isKnownKind bool) {
 	switch h.Kind {
-	case wire.KindReplicate, wire.KindAdopt, wire.KindResolve:
+	case wire.KindReplicate, wire.KindChange, wire.KindCompressed, wire.KindAdopt, wire.KindResolve:
 		n.receiveReplicaRequest(c, s, h, payload)
+	case wire.KindDictionary:
+		n.receiveDictionary(c, s.Peer, payload)
 	case wire.KindReplicated, wire.KindResolved:
 		n.receiveReplicaResponse(c, s, h, payload)
 	case wire.KindReply:
@@ -211,6 +213,14 @@ func (n *Node) receiveControlFrame(c framing.Conn, s *Session, h wire.Header, pa
 }
 
 func (n *Node) receiveMigrate(c framing.Conn, s *Session, h wire.Header, payload []byte) {
+	if h.Flags&wire.FlagCompressedBatch != 0 {
+		var err error
+		if payload, err = expandBatch(payload); err != nil {
+			c.Close(err)
+			return
+		}
+	}
+
 	m := &s.migrateMsg
 	if err := m.Parse(payload); err != nil {
 		c.Close(err)
@@ -266,10 +276,14 @@ func (n *Node) receiveReplicaRequest(c framing.Conn, s *Session, h wire.Header, 
 	var err error
 	var nsIndex uint8
 	var pid int
-	if h.Kind == wire.KindResolve {
+	switch h.Kind {
+	case wire.KindResolve:
 		err = s.resolveMsg.Parse(payload)
 		nsIndex, pid = s.resolveMsg.Namespace, s.resolveMsg.Digest.Partition()
-	} else {
+	case wire.KindChange:
+		err = (*wire.Change)(&s.replicateMsg).Parse(payload)
+		nsIndex, pid = s.replicateMsg.Namespace, s.replicateMsg.Digest.Partition()
+	default:
 		err = s.replicateMsg.Parse(payload)
 		nsIndex, pid = s.replicateMsg.Namespace, s.replicateMsg.Digest.Partition()
 	}
@@ -279,6 +293,17 @@ func (n *Node) receiveReplicaRequest(c framing.Conn, s *Session, h wire.Header, 
 	}
 	if int(nsIndex) >= len(n.namespaces) {
 		return // meant for an earlier process of this node; the sender retries in the next View
+	}
+
+	if h.Kind == wire.KindCompressed {
+		transit := &n.namespaces[nsIndex].transit
+		buf := transit.takeBuffer()
+		defer transit.buffers.Put(buf)
+		if !transit.expandRecord(s.Peer, &s.replicateMsg, buf) {
+			c.Reply(wire.Header{Kind: wire.KindReplicated, ID: h.ID}, new(statusByte(wire.StatusNoDictionary)))
+			return
+		}
+		h.Kind = wire.KindReplicate
 	}
 
 	n.namespaces[nsIndex].withPartitionCore(pid, func(core *txn.Core) {
@@ -296,6 +321,9 @@ func (n *Node) receiveReplicaResponse(c framing.Conn, s *Session, h wire.Header,
 	}
 
 	if h.Kind == wire.KindReplicated {
+		if wire.Status(payload[0]) == wire.StatusNoDictionary {
+			n.namespaces[nsIndex].sendDictionary(s.Peer, shard)
+		}
 		n.namespaces[nsIndex].withShardCore(shard, func(core *txn.Core) {
 			core.ReceiveReplicated(s.sharedClock(&n.lease), s.Peer, id, wire.Status(payload[0]))
 		})

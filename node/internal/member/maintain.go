@@ -26,6 +26,9 @@ func (n *Node) maintainView(now cluster.Instant) {
 		n.storeRecords()
 		n.requestViewForRecords(now)
 		n.requestViewForConversion(now)
+		for _, ns := range n.namespaces {
+			ns.transit.forgetOldDictionaries(now)
+		}
 	}
 
 	for _, ns := range n.namespaces {

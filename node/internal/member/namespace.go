@@ -120,6 +120,7 @@ type Namespace struct {
 	plan      atomic.Pointer[viewplan.Namespace]
 	Routes    routing.Table
 	gates     deviceGates
+	transit   compressedTransit
 
 	// The Host calls or reads these components.
 	Stats          *stats.Requests
@@ -238,6 +239,7 @@ func (ns *Namespace) initCores() {
 			MaxReapedStamp:  ns.Reaper.MaxReapedStamp,
 			SafeMS:          n.Clock.SafeMS,
 			LogPosition:     ns.logPositionOf,
+			ReadsChanges:    ns.readsShortForms,
 			Admission:       &ns.gates,
 		})
 	}

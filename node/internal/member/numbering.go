@@ -41,6 +41,16 @@ func (ns *Namespace) idOnPeer(peer cluster.NodeID) (id uint8, ok bool) {
 	return committed.IDs[i], true
 }
 
+// readsShortForms reports whether peer is a member whose release reads changes and compressed records.
+func (ns *Namespace) readsShortForms(peer cluster.NodeID) bool {
+	committed := ns.plan.Load()
+	if committed == nil {
+		return false
+	}
+	i := committed.View.Index(peer)
+	return i >= 0 && committed.Releases[i] >= wire.ShortFormsRelease
+}
+
 // namespaceNumbering maps the namespace numbers that clients use to namespaces, for one View. It is
 // immutable.
 type namespaceNumbering struct {

@@ -24,16 +24,17 @@ type outbox struct {
 }
 
 type migrationMessage struct {
-	to        cluster.NodeID
-	partition int
-	message   framing.Message
+	to         cluster.NodeID
+	partition  int
+	message    framing.Message
+	hasRecords bool
 }
 
 // add queues a message. A message with records is encoded when it is sent, which is safe because the core
 // never modifies records. Other messages are encoded immediately.
 func (o *outbox) add(to cluster.NodeID, m *wire.Migrate) {
-	x := migrationMessage{to: to, partition: int(m.Partition)}
-	if m.Step == wire.StepRecords {
+	x := migrationMessage{to: to, partition: int(m.Partition), hasRecords: m.Step == wire.StepRecords}
+	if x.hasRecords {
 		x.message = new(*m)
 	} else {
 		x.message = new(framing.Encoded(m.Append(nil)))
@@ -66,11 +67,15 @@ func (ns *Namespace) sendMigrateLocked(to cluster.NodeID, m *wire.Migrate) {
 	if ns.cfg.ParallelMigration {
 		ns.migration.outbox.add(to, m)
 	} else {
-		ns.sendMigrate(migrationMessage{to, int(m.Partition), m})
+		ns.sendMigrate(migrationMessage{to, int(m.Partition), m, m.Step == wire.StepRecords})
 	}
 }
 
 func (ns *Namespace) sendMigrate(x migrationMessage) {
+	if x.hasRecords && ns.sendsCompressedTo(x.to) {
+		ns.sendCompressedBatch(x)
+		return
+	}
 	h := wire.Header{Kind: wire.KindMigrate}
 	ns.n.host.SendStriped(x.to, framing.Bulk, x.partition, h, x.message)
 }

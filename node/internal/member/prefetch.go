@@ -59,7 +59,7 @@ func (nt *namespaceTable) PrefetchRequests(s *Session, inputs [][]byte) {
 
 // prefetch prefetches the state that a request for a record uses, apart from the record itself.
 func (ns *Namespace) prefetch(kind wire.Kind, d *record.Digest) {
-	if kind != wire.KindReplicate {
+	if kind != wire.KindReplicate && kind != wire.KindChange && kind != wire.KindCompressed {
 		ns.Routes.Prefetch(d)
 	}
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/compression"
 	"headroom/node/hlc"
 	"headroom/node/internal/member/durable"
 	"headroom/node/internal/member/reclaim"
@@ -26,6 +27,8 @@ type Store interface {
 	GetMayBlock() bool
 	Get(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok bool)
 	GetCached(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok bool)
+	AppendCompressed(dst []byte, d *record.Digest, v record.Version, original []byte) (out []byte, ok bool)
+	Dictionary() *compression.Dictionary
 	NeedsDeviceRead(d *record.Digest) bool
 	GetMany(digests []record.Digest, f func(i int, m record.Meta, body []byte, ok bool) (more bool))
 	GetBatch(b storage.Batch) []storage.GetResult

@@ -148,6 +148,7 @@ const (
 	ExtraLeaseNotReported
 	RepeatedInTransit
 	FailedGroupAcknowledged
+	ChangeAppliedToOtherBase
 	BugLimit // one more than the highest Bug
 )
 
@@ -286,4 +287,5 @@ var ViolatedRules = [BugLimit]string{
 	ExtraLeaseNotReported:     "a commit waits for the longer lease of a slow member",
 	RepeatedInTransit:         "a write is sent again only after a lost connection or a rejection",
 	FailedGroupAcknowledged:   "the writes of a group succeed only if the group does",
+	ChangeAppliedToOtherBase:  "a change is applied only to the bytes from which it was computed",
 }

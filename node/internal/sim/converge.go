@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"time"
 
@@ -201,16 +202,16 @@ func (d *DataPlane) isCompared(m *record.Meta) bool {
 	return !m.Tombstone && (!d.cfg.PurgeTombstones || m.Expiry == 0)
 }
 
-// contentsHash returns a hash of the writes in a replica, regardless of their versions.
+// contentsHash returns a hash of the bodies in a replica, regardless of their versions.
 func (d *DataPlane) contentsHash(s *namespace, pid int) (sum uint64) {
 	for _, k := range d.keys {
 		if k.pid() != pid || k.namespaceIndex != s.id {
 			continue
 		}
 
-		// The factor is fnvPrime. A missing record is hashed as write ID zero, so that each key keeps its position.
+		// The factor is fnvPrime. A missing record is hashed as zero, so that each key keeps its position.
 		if m, b, ok := s.store.Get(&k.digest, nil); ok && d.isCompared(&m) {
-			sum = (sum ^ writeID(b)) * 1099511628211
+			sum = (sum ^ uint64(crc32.ChecksumIEEE(b))) * 1099511628211
 		} else {
 			sum *= 1099511628211
 		}

@@ -13,7 +13,8 @@ package sim
 //   - Clocks: drift, jumps, and clocks that are wrong at boot by up to decades.
 //   - Links: one-way failures, network partitions, flapping, congestion, hung connections, and links that drop only
 //     large packets.
-//   - Packets: loss, duplication, reordering and delay.
+//   - Packets: loss, duplication, reordering and delay. Changes of large records are also lost, and repeated after later
+//     writes and failovers.
 //   - Load: bursts of up to ten times the capacity, and concurrent writes to one key.
 //
 // # Checks
@@ -32,7 +33,7 @@ package sim
 //   - Removing nodes loses nothing, and a removed node serves nothing.
 //   - An AP namespace becomes strong without a failed call. Its histories stay linearizable if a fault interrupts that.
 //   - Nothing irreversible follows from a short absence or a minority's setting.
-//   - Migrations finish and all replicas converge, also between clusters that XDR links.
+//   - Migrations finish and all replicas converge to the same bytes, also between clusters that XDR links.
 //   - After a network partition the later write survives, and the discarded writes are counted.
 //   - A run fails if it injected no faults or performed too few operations.
 //

@@ -71,6 +71,8 @@ type DataConfig struct {
 	PurgeTombstones bool
 	// PaddingBytes is the number of padding bytes in a value [random, below 64].
 	PaddingBytes int
+	// MinPaddingBytes is added to the random padding of the puts of a Mix.
+	MinPaddingBytes int
 	// MemoryLimits overrides NamespaceConfig.MemoryLimit for individual nodes.
 	MemoryLimits map[cluster.NodeID]int64
 	// ReadRacks are assigned round-robin to the Client.ReadZone of the clients.
@@ -144,6 +146,7 @@ type DataStats struct {
 	StopWritesRejections                      int                // writes rejected for lack of space
 	ByKind                                    [opMasterCrash]int // finished operations by opKind; all requests precede opMasterCrash
 	GroupedWrites                             uint64             // writes that shared a round trip; counted only with hot keys
+	AppliedChanges, RejectedChanges           uint64             // see txn.Stats; counted only with hot keys
 	ReplicaReads                              int                // reads that a replica served
 	Batches, Scans                            int                // batches and scans with a result for every record
 }

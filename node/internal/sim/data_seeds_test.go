@@ -52,6 +52,9 @@ func dataWorldOn(seed uint64, log func(string), more func(r *rand.Rand, s *Names
 	if seed&denseSeed != 0 {
 		drawDenseBuckets(r, &dc)
 	}
+	if seed&changeSeed != 0 {
+		enlargeRecords(&dc)
+	}
 	d := NewDataPlane(cfg, dc)
 	d.startSeedVariants(seed)
 	d.checkWritesSucceed()
@@ -71,6 +74,9 @@ func (d *DataPlane) startSeedVariants(seed uint64) {
 	}
 	if seed&redisSeed != 0 {
 		d.startRedisLoad(rand.New(rand.NewPCG(seed, 44)))
+	}
+	if seed&changeSeed != 0 {
+		d.disturbChanges(rand.New(rand.NewPCG(seed, 41)))
 	}
 	if seed&hotSeed != 0 {
 		d.startBursts(rand.New(rand.NewPCG(seed, 45)))

@@ -51,10 +51,10 @@ func (d *DataPlane) replicatesWrites() bool {
 
 // startBursts runs one burst at a time while the clients have a workload.
 func (d *DataPlane) startBursts(r *rand.Rand) {
-	counted := map[*namespace]uint64{} // a restart resets a node's counters
+	counted := map[*namespace]txn.Stats{} // a restart resets a node's counters
 	var burst func()
 	pause := func() {
-		d.countGroupedWrites(counted)
+		d.countWrites(counted)
 		d.World.After(time.Duration(r.Int64N(int64(2*burstPause))), burst)
 	}
 
@@ -101,13 +101,20 @@ func (d *DataPlane) randomHotKey(r *rand.Rand) func(done func()) (hasStarted boo
 	}
 }
 
-// countGroupedWrites adds the writes that the running nodes have grouped since the last call to the statistics.
-func (d *DataPlane) countGroupedWrites(counted map[*namespace]uint64) {
+// countWrites adds the grouped writes and the changes of the running nodes since the last call to the statistics.
+func (d *DataPlane) countWrites(counted map[*namespace]txn.Stats) {
 	for n := range d.World.liveNodes() {
 		for _, ns := range n.proc.namespaces {
-			var total uint64
-			ns.EachShardStats(func(s txn.Stats) { total += s.GroupedWrites })
-			d.Stats.GroupedWrites += total - counted[ns]
+			var total txn.Stats
+			ns.EachShardStats(func(s txn.Stats) {
+				total.GroupedWrites += s.GroupedWrites
+				total.AppliedChanges += s.AppliedChanges
+				total.RejectedChanges += s.RejectedChanges
+			})
+
+			d.Stats.GroupedWrites += total.GroupedWrites - counted[ns].GroupedWrites
+			d.Stats.AppliedChanges += total.AppliedChanges - counted[ns].AppliedChanges
+			d.Stats.RejectedChanges += total.RejectedChanges - counted[ns].RejectedChanges
 			counted[ns] = total
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"headroom/hack/testmark"
+	"headroom/node/cluster"
 	"headroom/node/internal/member/framing"
 	"headroom/node/partition"
 	"headroom/node/record"
@@ -215,8 +216,15 @@ func TestARenewalInFlightLosesAgainstTheOtherSide(t *testing.T) {
 
 // editReportsOfNode3 restarts node 3, and edits its reports from then on.
 func (c *lruCache) editReportsOfNode3(edit func(r *partition.MemberReport)) {
-	c.editReports = func(commit *wire.Commit) (undo func()) {
-		i := commit.View.Index(3)
+	c.editReport(3, edit)
+	c.World.Node(3).Crash(false)
+	c.World.Node(3).Start()
+}
+
+// editReport makes all nodes see an edited report of one node in each later view.
+func (d *DataPlane) editReport(id cluster.NodeID, edit func(r *partition.MemberReport)) {
+	d.editReports = func(commit *wire.Commit) (undo func()) {
+		i := commit.View.Index(id)
 		if i < 0 {
 			return func() {}
 		}
@@ -226,8 +234,6 @@ func (c *lruCache) editReportsOfNode3(edit func(r *partition.MemberReport)) {
 		commit.Payloads[i] = r.Append(nil)
 		return func() { commit.Payloads[i] = sent }
 	}
-	c.World.Node(3).Crash(false)
-	c.World.Node(3).Start()
 }
 
 func TestLRUWaitsForAllMembers(t *testing.T) {

@@ -117,7 +117,7 @@ func (c *Client) randomPadding() int {
 	if c.Workload.PaddingBytes > 0 {
 		return c.Workload.PaddingBytes - c.rand.IntN(maxRandomPadding)
 	}
-	return c.rand.IntN(maxRandomPadding)
+	return c.d.cfg.MinPaddingBytes + c.rand.IntN(maxRandomPadding)
 }
 
 // WriteAllKeysRecorded is like WriteAllKeys, but records the puts for the linearizability check.

@@ -210,6 +210,8 @@ func scenarioFor(b planted.Bug) string {
 		return "members-operator"
 	case b == planted.RepeatedInTransit:
 		return "overload"
+	case b == planted.ChangeAppliedToOtherBase:
+		return "changes"
 	case b == planted.FailedGroupAcknowledged:
 		return "hot-strong"
 	case b == planted.ForcedRemovalStands:

@@ -80,7 +80,7 @@ var scenarios = slices.Concat([]scenario{
 	overloadScenario,
 }, linkedScenarios, crowdedScenarios, operatorScenarios, replicaScenarios, stripedScenarios, narrowScenarios, compressedScenarios,
 	purgingScenarios, denseScenarios, redisScenarios, memberScenarios, []scenario{randomOperatorScenario, votersScenario}, livenessScenarios,
-	conversionScenarios, hotScenarios)
+	conversionScenarios, hotScenarios, changeScenarios)
 
 // strong and linkedScenarios are not in rounds: seeds run them in addition.
 var (
@@ -352,8 +352,11 @@ func historiesOf(seed uint64, i int) (list []history) {
 	if i%4 == 0 {
 		list = append(list, history{seed, redisScenarios[i/4%len(redisScenarios)]})
 	}
-	if i%4 == 2 {
-		list = append(list, history{seed, hotScenarios[i/4%len(hotScenarios)]})
+	if i%8 == 2 {
+		list = append(list, history{seed, hotScenarios[i/8%len(hotScenarios)]})
+	}
+	if i%8 == 6 {
+		list = append(list, history{seed, changeScenarios[i/8%len(changeScenarios)]})
 	}
 	if i%16 == 5 {
 		list = append(list, history{seed, lruScenario}, history{seed, lruInUseScenario})

@@ -13,13 +13,13 @@ const (
 
 // MemoryBytes estimates the memory of all requests and messages that the Core holds.
 func (c *Core) MemoryBytes() int {
-	return c.opBytes + c.queuedBytes + c.parkedBytes + c.heldBytes +
+	return c.opBytes + c.queuedBytes + c.parkedBytes + c.heldBytes + c.loadingChangeBytes +
 		(c.waitingReadCount+len(c.parkedRequests)+len(c.heldMessages))*requestOverheadBytes
 }
 
 // updateOpSize recomputes the op's size, and adjusts c.opBytes.
 func (c *Core) updateOpSize(o *op) {
-	size := requestOverheadBytes + len(o.buf)
+	size := requestOverheadBytes + len(o.buf) + len(o.change)
 	if o.loadedRecord != nil {
 		size += len(o.loadedRecord.Body)
 	}

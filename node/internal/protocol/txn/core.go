@@ -63,10 +63,12 @@ type Core struct {
 	// opBytes is the sum of the ops' sizes, and queuedBytes is the size of their queues. See MemoryBytes.
 	opBytes, queuedBytes int
 
-	// peerQueries holds the queries of other nodes that wait for a device, by the id of their LoadRequest. peerQueryOrigins
+	// peerQueries holds the queries and changes of other nodes that wait for a device, by the id of their LoadRequest. peerQueryOrigins
 	// is the set of their senders and request IDs, so that a repeated query starts no second LoadRequest.
 	peerQueries      map[uint64]peerQuery
 	peerQueryOrigins map[RequestSource]bool
+	// loadingChangeBytes is the size of the changes in peerQueries. It is at most MaxWaitingBytes.
+	loadingChangeBytes int
 
 	// effects collects the effects until Reset. replyBins holds the bins of the replies in effects, and
 	// replyBytes is their size.
@@ -75,9 +77,14 @@ type Core struct {
 	replyBytes int
 	// scratchBody is a scratch buffer for a record that is read from the store.
 	scratchBody []byte
-	hasRunRedis bool // redis has run since the last Reset
-	redis       redis.Executor
-	stats       Stats
+	// lastReadBytes is the size of the last record that was read, and the best guess at that of the next.
+	lastReadBytes int
+	// resultBody is a scratch buffer for the result of a change or a group, and leaderBody for that of a group's first write.
+	resultBody, leaderBody []byte
+	hasEndedLargeOp        bool // an op with a buffer for Config.Buffers has ended since the last Reset
+	hasRunRedis            bool // redis has run since the last Reset
+	redis                  redis.Executor
+	stats                  Stats
 }
 
 // heldMessage is a message of a View that this node has not committed yet.
@@ -148,12 +155,15 @@ func (c *Core) Reset() {
 		c.replyBins = nil
 	}
 	c.scratchBody = scratch.Free(c.cfg.Buffers, c.scratchBody)
+	c.resultBody = scratch.Free(c.cfg.Buffers, c.resultBody)
+	c.leaderBody = scratch.Free(c.cfg.Buffers, c.leaderBody)
 	if c.hasRunRedis {
 		c.hasRunRedis = false
 		c.redis.Trim()
 	}
 
-	if len(c.opsByAge) > 2*len(c.ops)+maxEndedOps {
+	if c.hasEndedLargeOp || len(c.opsByAge) > 2*len(c.ops)+maxEndedOps {
+		c.hasEndedLargeOp = false
 		c.recycleEndedOps()
 	}
 }

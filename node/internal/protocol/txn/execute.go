@@ -102,7 +102,8 @@ func (c *Core) executeWrite(now ClockReading, p *partitionState, o *op) {
 	if len(p.WriteSet) == 0 {
 		stored.Body = nil // the op ends at once, so it needs no copy
 	}
-	o.keepRecord(stored.Meta, stored.Body)
+	c.keepRecord(o, stored.Meta, stored.Body)
+	o.computeChange(&before)
 	c.replicate(now, p, o)
 }
 
@@ -180,7 +181,7 @@ func (c *Core) executeAdoptedWrite(now ClockReading, p *partitionState, o *op) {
 			c.finishOp(now, o)
 			return
 		}
-		o.keepRecord(newer.Meta, newer.Body)
+		c.keepRecord(o, newer.Meta, newer.Body)
 		c.replicate(now, p, o)
 		return
 	}
@@ -201,7 +202,7 @@ func (c *Core) executeAdoptedWrite(now ClockReading, p *partitionState, o *op) {
 		return
 	}
 
-	o.keepRecord(o.meta, o.req.Body)
+	c.keepRecord(o, o.meta, o.req.Body)
 	c.replicate(now, p, o)
 }
 

@@ -48,8 +48,9 @@ func (c *Core) storeGroup(now ClockReading, p *partitionState, o *op, own Record
 	// If a replica has stopped writes, admitWrite has accepted own as a delete. It would reject the writes that follow.
 	isFull := queue.isStoreRejecting || c.writeSetHasStopWrites(now, p)
 	canLead := o.req.isGroupable() && o.reply.Status == wire.StatusOK && len(own.Body) <= c.cfg.Store.MaxBody()
-	if canLead && !isFull {
-		own.Body = slices.Clone(own.Body) // the next write reuses the buffer
+	if canLead && !isFull && len(queue.requests) > 0 {
+		c.leaderBody = c.copyToBuffer(c.leaderBody, own.Body, 0) // the next write reuses the buffer of own.Body
+		own.Body = c.leaderBody
 		group, last := c.computeGroup(now, queue.requests, own)
 		if len(group) > 0 && c.cfg.Store.Put(&o.req.Digest, last.Meta, last.Body) == nil {
 			c.attachGroup(now, o, queue, group)
@@ -90,7 +91,8 @@ func (c *Core) computeGroup(now ClockReading, queued []*Request, r Record) (grou
 		})
 
 		if changed {
-			r.Meta, r.Body = m, slices.Clone(body)
+			c.resultBody = c.copyToBuffer(c.resultBody, body, 0)
+			r.Meta, r.Body = m, c.resultBody
 		}
 		size += len(r.Body) + len(bins)
 	}

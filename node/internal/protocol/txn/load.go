@@ -1,7 +1,7 @@
 package txn
 
 import (
-	"slices"
+	"cmp"
 
 	"headroom/node/internal/planted"
 	"headroom/node/internal/scratch"
@@ -14,7 +14,7 @@ import (
 type LoadRequest struct {
 	ID     uint64
 	Digest record.Digest
-	// IsNewWork means that the op has had no effect and needs no other node, so that rejecting it is cheap.
+	// IsNewWork means that rejecting the load is cheap: its op has had no effect and needs no other node, or it is for a change.
 	IsNewWork bool
 }
 
@@ -25,17 +25,20 @@ type Record struct {
 	Found bool
 }
 
-// peerQuery is another node's KindResolve message, which waits for a record to be loaded.
+// peerQuery is another node's KindResolve or KindChange message, which waits for a record to be loaded.
 type peerQuery struct {
 	from   RequestSource
 	digest record.Digest
+	change *wire.Replicate // nil for a KindResolve
 }
 
 // readStore calls Store.GetNonblocking. The body is valid until the next call, or until Reset. expectedBytes
-// is only a hint at its size.
+// is only a hint at its size, or zero.
 func (c *Core) readStore(d *record.Digest, expectedBytes int) (m record.Meta, body []byte, ok, ready bool) {
-	m, body, ok, ready = c.cfg.Store.GetNonblocking(d, scratch.Take(c.cfg.Buffers, c.scratchBody, expectedBytes))
+	buf := scratch.Take(c.cfg.Buffers, c.scratchBody, cmp.Or(expectedBytes, c.lastReadBytes))
+	m, body, ok, ready = c.cfg.Store.GetNonblocking(d, buf)
 	c.scratchBody = body
+	c.lastReadBytes = cmp.Or(len(body), c.lastReadBytes)
 	return m, body, ok, ready
 }
 
@@ -77,26 +80,49 @@ func (c *Core) loadForPeer(from RequestSource, m *wire.ResolveRequest) {
 		c.rejectStaleMessage(from, wire.KindResolve)
 		return
 	}
+	c.addPeerQuery(peerQuery{from: from, digest: m.Digest})
+}
+
+// addPeerQuery keeps q, and requests a LoadRequest for its record.
+func (c *Core) addPeerQuery(q peerQuery) {
 	c.lastOpID++
-	c.peerQueries[c.lastOpID] = peerQuery{from, m.Digest}
-	c.peerQueryOrigins[from] = true
-	c.effects.Loads = append(c.effects.Loads, LoadRequest{ID: c.lastOpID, Digest: m.Digest})
+	c.peerQueries[c.lastOpID] = q
+	c.peerQueryOrigins[q.from] = true
+	c.effects.Loads = append(c.effects.Loads, LoadRequest{ID: c.lastOpID, Digest: q.digest, IsNewWork: q.change != nil})
+}
+
+// takePeerQuery removes and returns the query that waits for the LoadRequest with the given id, if any.
+func (c *Core) takePeerQuery(id uint64) (q peerQuery, ok bool) {
+	if q, ok = c.peerQueries[id]; !ok {
+		return q, false
+	}
+	delete(c.peerQueries, id)
+	delete(c.peerQueryOrigins, q.from)
+	if q.change != nil {
+		c.loadingChangeBytes -= len(q.change.Body)
+	}
+	return q, true
 }
 
 // HandleLoadResult supplies the record that a LoadRequest has requested. The Core checks that its version is still
-// current, and copies r.Body if it retains it. A result from before a freeze is ignored, because Commit
+// current, and takes ownership of r.Body. A result from before a freeze is ignored, because Commit
 // restarts its op.
 func (c *Core) HandleLoadResult(now ClockReading, id uint64, r *Record) {
-	if q, ok := c.peerQueries[id]; ok {
-		c.replyToPeerQuery(id, q, r)
+	if q, ok := c.takePeerQuery(id); ok {
+		if q.change != nil {
+			c.resumeChange(now, q, r)
+		} else {
+			c.replyToPeerQuery(q, r)
+		}
 		return
 	}
+
 	o := c.loadingOp(id)
 	if o == nil {
 		return
 	}
 	o.loading = false
-	o.loadedRecord = &Record{r.Meta, slices.Clone(r.Body), r.Found}
+	o.loadedRecord = new(*r)
 	c.updateOpSize(o)
 	if len(o.awaitedNodes) > 0 {
 		// The op is still querying diverged replicas. mergeVersion needed the local record to merge a response, so it
@@ -119,9 +145,7 @@ func (c *Core) loadingOp(id uint64) *op {
 
 // replyToPeerQuery responds to a query for which the record r has been loaded. It rejects the query if the Core is
 // frozen, or if r is outdated and the current version needs another load.
-func (c *Core) replyToPeerQuery(id uint64, q peerQuery, r *Record) {
-	delete(c.peerQueries, id)
-	delete(c.peerQueryOrigins, q.from)
+func (c *Core) replyToPeerQuery(q peerQuery, r *Record) {
 	m, body, ok, ready := c.readStore(&q.digest, 0)
 	switch {
 	case c.frozen, !ready && !(r.Found && r.Meta.Version == m.Version):
@@ -135,10 +159,12 @@ func (c *Core) replyToPeerQuery(id uint64, q peerQuery, r *Record) {
 
 // LoadRejected reports that a LoadRequest was not executed, because too many reads wait for its device.
 func (c *Core) LoadRejected(now ClockReading, id uint64) {
-	if q, ok := c.peerQueries[id]; ok {
-		delete(c.peerQueries, id)
-		delete(c.peerQueryOrigins, q.from)
-		c.rejectStaleMessage(q.from, wire.KindResolve)
+	if q, ok := c.takePeerQuery(id); ok {
+		if q.change != nil {
+			c.requestWholeRecord(q.from)
+		} else {
+			c.rejectStaleMessage(q.from, wire.KindResolve)
+		}
 		return
 	}
 

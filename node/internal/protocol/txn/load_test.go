@@ -1,7 +1,6 @@
 package txn
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -26,9 +25,7 @@ func (w *world) startLoad(n cluster.NodeID) (id uint64, r Record) {
 
 // finishLoad passes the result of a LoadRequest to the node's Core.
 func (w *world) finishLoad(n cluster.NodeID, id uint64, r Record) {
-	r.Body = slices.Clone(r.Body)
 	w.nodes[n].core.HandleLoadResult(w.now, id, &r)
-	clear(r.Body) // the Core must not keep it
 	w.collect(w.nodes[n])
 }
 

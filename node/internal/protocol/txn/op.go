@@ -6,6 +6,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/planted"
+	"headroom/node/internal/scratch"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -100,6 +101,11 @@ type op struct {
 	meta record.Meta
 	// body is the record body that this node has stored with meta. It is valid once applied is true.
 	body []byte
+	// change is the delta from the version baseVersion to body. It is sent in place of body, unless it is nil.
+	change      []byte
+	baseVersion record.Version
+	// isFallback is true once a replica has requested the whole, uncompressed record.
+	isFallback bool
 	// written covers the write, once this node has stored it.
 	written Writes
 	// reply is the response that the request gets when the op finishes.
@@ -138,7 +144,7 @@ func (o *op) isSupersededBy(stored *record.Meta) bool {
 
 // keepRecord sets the record that the op replicates. body may be a scratch buffer, and the op resends the record in
 // later calls, so keepRecord copies body. No copy is needed if the request ends with the same bytes, as a put does.
-func (o *op) keepRecord(m record.Meta, body []byte) {
+func (c *Core) keepRecord(o *op, m record.Meta, body []byte) {
 	o.meta = m
 	if o.req.Kind == wire.KindRedis {
 		o.req.Body = o.buf[:0] // the commands never run again, so the record takes their place
@@ -147,10 +153,16 @@ func (o *op) keepRecord(m record.Meta, body []byte) {
 	// buf begins with the request's body and ends with the record's. The two may overlap.
 	o.buf = o.req.Body
 	if !bytes.HasSuffix(o.buf, body) {
-		o.buf = append(o.buf, body...)
+		o.buf = append(c.copyToBuffer(o.buf, o.req.Body, len(body)), body...)
 	}
 	o.req.Body = o.buf[:len(o.req.Body)]
 	o.body = o.buf[len(o.buf)-len(body):]
+}
+
+// copyToBuffer copies b to the start of the scratch buffer buf, and returns that. If b and extraBytes more need a large
+// buffer, it uses one of Config.Buffers instead. b may be a part of buf.
+func (c *Core) copyToBuffer(buf, b []byte, extraBytes int) []byte {
+	return append(scratch.Take(c.cfg.Buffers, buf, len(b)+extraBytes), b...)
 }
 
 // await makes the op wait for a response from each of the nodes, and starts its resend timer.
@@ -176,7 +188,7 @@ func (c *Core) newOp(q *Request) *op {
 
 	// A recycled op keeps its buffer, so that a write usually allocates nothing here.
 	c.lastOpID++
-	buf := append(o.buf[:0], q.Body...)
+	buf := c.copyToBuffer(o.buf, q.Body, 0)
 	*o = op{}
 	o.id, o.req = c.lastOpID, *q
 	o.buf, o.req.Body = buf, buf
@@ -227,20 +239,30 @@ func (c *Core) queryDuplicates(now ClockReading, p *partitionState, o *op) {
 func (c *Core) sendToAwaitedNodes(o *op) {
 	o.messageInTransit = true
 	for _, n := range o.awaitedNodes {
-		s := Send{To: n, ID: o.id}
-		switch o.phase {
-		case phaseResolving:
-			s.Kind = wire.KindResolve
-			s.Resolve = wire.ResolveRequest{View: c.view.Key, Namespace: c.cfg.Namespace, Digest: o.req.Digest}
-		case phaseReplicating, phaseHandingOver:
-			s.Kind = wire.KindReplicate
-			if o.phase == phaseHandingOver {
-				s.Kind = wire.KindAdopt
-			}
-			s.Replicate = wire.Replicate{View: c.view.Key, Namespace: c.cfg.Namespace, Digest: o.req.Digest, Meta: o.meta, Body: o.body}
-		}
-		c.effects.Sends = append(c.effects.Sends, s)
+		c.sendToNode(o, n)
 	}
+}
+
+func (c *Core) sendToNode(o *op, n cluster.NodeID) {
+	s := Send{To: n, ID: o.id, IsFallback: o.isFallback}
+	if o.phase == phaseResolving {
+		s.Resolve = wire.ResolveRequest{View: c.view.Key, Namespace: c.cfg.Namespace, Digest: o.req.Digest}
+	} else {
+		s.Replicate = wire.Replicate{View: c.view.Key, Namespace: c.cfg.Namespace, Digest: o.req.Digest, Meta: o.meta, Body: o.body}
+	}
+
+	switch {
+	case o.phase == phaseResolving:
+		s.Kind = wire.KindResolve
+	case o.phase == phaseHandingOver:
+		s.Kind = wire.KindAdopt
+	case o.change != nil && (c.cfg.ReadsChanges == nil || c.cfg.ReadsChanges(n)):
+		s.Kind = wire.KindChange
+		s.Replicate.Base, s.Replicate.Body = o.baseVersion, o.change
+	default:
+		s.Kind = wire.KindReplicate
+	}
+	c.effects.Sends = append(c.effects.Sends, s)
 }
 
 // blockReads makes reads of the record wait for the op. It must be called before the op stores a
@@ -331,8 +353,7 @@ func (c *Core) finishOp(now ClockReading, o *op) {
 func (c *Core) respond(o *op) {
 	o.replied = true
 	if o.fromPreviousMaster {
-		c.effects.PeerResponses = append(c.effects.PeerResponses,
-			PeerResponse{To: o.req.From, Kind: wire.KindReplicated, Status: o.reply.Status})
+		c.respondToWrite(o.req.From, o.reply.Status)
 		return
 	}
 
@@ -352,6 +373,8 @@ func (c *Core) endOp(now ClockReading, o *op) {
 	o.phase = phaseEnded
 	o.sizeBytes = 0
 	o.loadedRecord = nil
+	o.change = nil
+	c.hasEndedLargeOp = c.hasEndedLargeOp || cap(o.buf) > scratch.MaxKeptBytes
 	c.unblockReads(o)
 
 	pid := o.req.Digest.Partition()

@@ -14,7 +14,7 @@ func TestOpKeepsItsRecordWithoutSecondCopies(t *testing.T) {
 		q := &Request{Kind: kind, Request: wire.Request{Body: []byte(request)}}
 		o := c.newOp(q)
 		scratch := []byte(stored)
-		o.keepRecord(record.Meta{}, scratch)
+		c.keepRecord(o, record.Meta{}, scratch)
 		clear(q.Body)
 		clear(scratch)
 

@@ -9,7 +9,7 @@ import (
 	"headroom/node/wire"
 )
 
-// Receive handles a KindReplicate, KindAdopt or KindResolve message from another node. A message
+// Receive handles a KindReplicate, KindChange, KindAdopt or KindResolve message from another node. A message
 // takes effect only in the View in which it was sent: one from a later View is held, and one from
 // an earlier View is rejected. Receive copies the byte slices that it keeps.
 func (c *Core) Receive(now ClockReading, from RequestSource, kind wire.Kind, rep *wire.Replicate, res *wire.ResolveRequest) {
@@ -33,7 +33,11 @@ func (c *Core) Receive(now ClockReading, from RequestSource, kind wire.Kind, rep
 		// The sender may have been replaced as master. Without this acknowledgement, its write cannot succeed.
 		c.rejectStaleMessage(from, kind)
 	case kind == wire.KindReplicate:
-		c.handleReplicate(now, from, rep)
+		if c.admitReplicaWrite(from, rep) {
+			c.storeReplicaWrite(now, from, rep, rep.Body)
+		}
+	case kind == wire.KindChange:
+		c.handleChange(now, from, rep, nil)
 	case kind == wire.KindAdopt:
 		c.handleAdopt(now, from, rep)
 	default:
@@ -63,35 +67,46 @@ func (c *Core) holdMessage(from RequestSource, kind wire.Kind, rep *wire.Replica
 	c.heldMessages = append(c.heldMessages, h)
 }
 
-// handleReplicate stores a master's write on this replica, unless the replica has a newer version,
-// and acknowledges it in both cases.
-func (c *Core) handleReplicate(now ClockReading, from RequestSource, m *wire.Replicate) {
-	p := c.stateOfPartition(m.Digest.Partition())
-	response := PeerResponse{To: from, Kind: wire.KindReplicated}
-
-	switch {
+// admitReplicaWrite reports whether this node stores the writes of m's partition. If not, it responds to m.
+func (c *Core) admitReplicaWrite(from RequestSource, m *wire.Replicate) bool {
+	switch p := c.stateOfPartition(m.Digest.Partition()); {
 	case p != nil && p.ReplicaDropped:
-		response.Status = wire.StatusNotFound // the master then removes this node from the write set
+		c.respondToWrite(from, wire.StatusNotFound) // the master then removes this node from the write set
 	case p == nil || !p.InWriteSet:
-		response.Status = wire.StatusStaleView
+		c.respondToWrite(from, wire.StatusStaleView)
 	case m.Meta.Tombstone && planted.Is(planted.TombstoneForgotten):
-		response.Status = wire.StatusOK
+		c.respondToWrite(from, wire.StatusOK)
 	default:
-		// The message may be a repeat that arrives after a later write, which PutNewer leaves in place.
-		if _, _, _, err := c.cfg.Store.PutNewer(&m.Digest, m.Meta, m.Body); err != nil {
-			response.Status = storeErrorStatus(err)
-			break
-		}
-		c.stats.ReplicaWrites++
-		response.Awaits = c.writesCovering(&m.Digest)
-
-		// This node may become the master, and its stamps should then continue from those of the current master.
-		// The clock rejects a stamp that is too far ahead; nextVersion still returns a later one for that record.
-		c.maxStamp = max(c.maxStamp, m.Meta.Version.Stamp)
-		_ = c.clock.Receive(m.Meta.Version.Stamp, now.WallMS)
+		return true
 	}
+	return false
+}
 
+// storeReplicaWrite stores a master's write with the given body on this replica, unless the replica has a newer version,
+// and acknowledges it in both cases.
+func (c *Core) storeReplicaWrite(now ClockReading, from RequestSource, m *wire.Replicate, body []byte) {
+	// The message may be a repeat that arrives after a later write, which PutNewer leaves in place.
+	if _, _, _, err := c.cfg.Store.PutNewer(&m.Digest, m.Meta, body); err != nil {
+		c.respondToWrite(from, storeErrorStatus(err))
+		return
+	}
+	c.acknowledgeWrite(now, from, m)
+}
+
+// acknowledgeWrite responds that this replica has the write m, or a newer one. The response awaits that version's durability.
+func (c *Core) acknowledgeWrite(now ClockReading, to RequestSource, m *wire.Replicate) {
+	c.stats.ReplicaWrites++
+	response := PeerResponse{To: to, Kind: wire.KindReplicated, Awaits: c.writesCovering(&m.Digest)}
 	c.effects.PeerResponses = append(c.effects.PeerResponses, response)
+
+	// This node may become the master, and its stamps should then continue from those of the current master.
+	// The clock rejects a stamp that is too far ahead; nextVersion still returns a later one for that record.
+	c.maxStamp = max(c.maxStamp, m.Meta.Version.Stamp)
+	_ = c.clock.Receive(m.Meta.Version.Stamp, now.WallMS)
+}
+
+func (c *Core) respondToWrite(to RequestSource, s wire.Status) {
+	c.effects.PeerResponses = append(c.effects.PeerResponses, PeerResponse{To: to, Kind: wire.KindReplicated, Status: s})
 }
 
 // handleAdopt takes over a write from the previous master of its partition.
@@ -162,14 +177,18 @@ func (c *Core) replyResolved(to RequestSource, r Record) {
 	c.effects.PeerResponses = append(c.effects.PeerResponses, response)
 }
 
-// ReceiveReplicated handles a member's response to the KindReplicate or KindAdopt message with the given
-// id. The op finishes when the last pending member has acknowledged the write.
+// ReceiveReplicated handles a member's response to the KindReplicate, KindChange or KindAdopt message with the
+// given id. The op finishes when the last pending member has acknowledged the write.
 func (c *Core) ReceiveReplicated(now ClockReading, from cluster.NodeID, id uint64, s wire.Status) {
 	o := c.ops[id]
 	if o == nil {
 		return // the op has ended, or was rerun with a new id
 	}
 
+	if (s == wire.StatusNoBase || s == wire.StatusNoDictionary) && !c.frozen {
+		c.sendWholeRecord(o, from)
+		return
+	}
 	if s != wire.StatusOK {
 		o.messageInTransit = false
 		o.unansweredSince = now.Mono

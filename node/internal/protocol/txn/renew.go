@@ -51,7 +51,8 @@ func (c *Core) executeRenewal(now ClockReading, p *partitionState, o *op) {
 	c.stats.BackgroundWrites++
 
 	o.reply.Status = wire.StatusOK
-	o.keepRecord(m, r.Body)
+	c.keepRecord(o, m, r.Body)
+	o.computeChange(&r)
 	c.replicate(now, p, o)
 }
 

@@ -104,7 +104,7 @@ func (c *Core) storeShippedVersion(now ClockReading, p *partitionState, o *op, m
 		return
 	}
 	o.reply = wire.Reply{Status: wire.StatusOK}
-	o.keepRecord(m, body)
+	c.keepRecord(o, m, body)
 	c.replicate(now, p, o)
 }
 

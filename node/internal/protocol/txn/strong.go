@@ -145,7 +145,7 @@ func (c *Core) rewriteReplicas(now ClockReading, p *partitionState, o *op) {
 		return
 	}
 
-	o.keepRecord(r.Meta, r.Body)
+	c.keepRecord(o, r.Meta, r.Body)
 	c.replicate(now, p, o)
 }
 

@@ -20,7 +20,7 @@
 //	  |--------------------------->| check mastership and lease            |
 //	  |                            | wait for earlier writes to the record |
 //	  |                            | assign a version, store the record    |
-//	  |                            |--------- whole record, view key ----->| same View? store it if newer
+//	  |                            |----- record or change, view key ----->| same View? store it if newer
 //	  |                            |<-------- stored ----------------------|
 //	  |<------- ok ----------------| when all have replied in one View     |
 //
@@ -33,12 +33,31 @@
 // deadline passes after the master has stored the record, the write is in doubt. In an AP namespace, the master keeps
 // replicating it for a minute, and then marks the partition for a comparison of its replicas.
 //
+// # Changes
+//
+// A write that has read a large record and altered little of it travels as a change: the version that it replaces (the base),
+// and a delta from the base's body to the new one. The delta is computed on bytes, so every kind of request gets one, as does
+// a group of writes. An EXPIRE on a record of 100 KiB runs like this:
+//
+//	master: has version 8, stores 9         replica A: has 8         replica B: has 5, and is being filled
+//	  |-- 9 = 8, all bytes copied ------------>| reads 8, stores 9     |
+//	  |-- 9 = 8, all bytes copied ------------------------------------>|
+//	  |<-------------------------- stored -----|                       |
+//	  |<-------------------------------------------- StatusNoBase -----|
+//	  |-- 9, the whole record ---------------------------------------->| stores 9
+//
+// A replica on devices loads the base outside the Core's lock. It requests the whole record instead if its device is
+// overloaded or the base is unreadable. The delta has a checksum of the result, so a replica stores the master's bytes or
+// nothing, even if its base has the right version and other contents. The master keeps the whole record until the write ends.
+// It sends that to a node of release 0.10, and after a View change, which gives the write a new version.
+//
 // # Why an acknowledged write survives
 //
 //  1. A partition has one acting master in a View, and that master runs one write per record at a time. Each
 //     write gets a newer version than the one that it replaces.
-//  2. The master sends the whole record, and a replica keeps the newest version. Messages may therefore be
-//     repeated or reordered, and the master resends one that was rejected or lost with its connection.
+//  2. A replica stores only whole records, and keeps the newest version. A change yields the same record as the
+//     whole one, or has no effect. Messages may therefore be repeated or reordered, and the master resends one
+//     that was rejected or lost with its connection.
 //  3. A replica stores a write only in the View in which it was sent, and only until it freezes. A node freezes
 //     before it reports its replicas for the next View. So no write of the old View changes a replica after its
 //     report, and a master that was left out gets no further acknowledgement from the members of the next View.
@@ -62,6 +81,7 @@
 //	storeGroup         group.go    includes the writes that wait for the same record
 //	replicate          op.go       sends the record to the write set
 //	Receive            receive.go  stores the record on a replica
+//	handleChange       change.go   rebuilds the record first, if the message is a change
 //	ReceiveReplicated  receive.go  collects the acknowledgements, and responds to the client
 //	tickOp, rerunOp    view.go     handle lost messages, deadlines and View changes
 package txn
@@ -94,8 +114,8 @@ const (
 	MaxHeldMessages = 8192
 	// MaxWaitingReads limits the reads that wait for writes in flight.
 	MaxWaitingReads = 8192
-	// MaxPeerQueries limits the queries from other nodes that wait for a device. Further queries are
-	// rejected, and their senders repeat them.
+	// MaxPeerQueries limits the queries and changes from other nodes that wait for a device. Further ones are
+	// rejected. Their senders repeat a query, and replace a change by the whole record.
 	MaxPeerQueries = 1024
 	// maxOps is the number of operations in flight (see op) above which a Core sheds work: it abandons overdue writes
 	// without waiting for inDoubtRetryPeriod, and does not start to reconcile further records.
@@ -170,6 +190,8 @@ type Config struct {
 	SafeMS func() int64
 	// LogPosition, if not nil, returns a position in the store's log that covers all stored records of a partition. See Writes.
 	LogPosition func(pid int) uint64
+	// ReadsChanges reports whether a member's release knows wire.KindChange. If it is nil, all do.
+	ReadsChanges func(member cluster.NodeID) bool
 	// Admission protects the replicas and the devices from overload. If it is nil, they admit every write.
 	Admission Admission
 }
@@ -265,8 +287,10 @@ type Send struct {
 	To        cluster.NodeID
 	Kind      wire.Kind
 	ID        uint64
-	Replicate wire.Replicate      // set for KindReplicate and KindAdopt
+	Replicate wire.Replicate      // set for KindReplicate, KindChange and KindAdopt
 	Resolve   wire.ResolveRequest // set for KindResolve
+	// IsFallback means that a replica could not use a shorter form of the record, so the caller must not compress it.
+	IsFallback bool
 }
 
 // PeerResponse is the response to another node's message. It is sent on the same stream.
@@ -312,6 +336,8 @@ type Stats struct {
 	BackgroundWrites             uint64 // the Writes made by restores and by the node's own cleanup
 	Updates, Deletes             uint64 // the Writes that are partial updates, and those that are deletes
 	GroupedWrites                uint64 // the Writes that shared the op of an earlier write; see group.go
+	AppliedChanges               uint64 // the changes from which this replica has rebuilt a record
+	RejectedChanges              uint64 // the changes for which this replica has requested the whole record
 	Parked                       uint64
 	InDoubt                      uint64
 	StopWritesRejections         uint64 // writes rejected because a replica has stopped writes

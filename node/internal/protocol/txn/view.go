@@ -6,6 +6,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/planted"
+	"headroom/node/internal/scratch"
 	"headroom/node/wire"
 )
 
@@ -53,6 +54,7 @@ func (c *Core) Commit(now ClockReading, v *cluster.View, list []Assignment) {
 
 	clear(c.peerQueries)
 	clear(c.peerQueryOrigins)
+	c.loadingChangeBytes = 0
 	clear(c.partitions)
 	for i := range list {
 		c.partitions[list[i].Partition/c.cfg.Shards] = partitionState{assigned: true, Assignment: list[i]}
@@ -88,6 +90,7 @@ func (c *Core) Commit(now ClockReading, v *cluster.View, list []Assignment) {
 
 // rerunOp continues an op in a new View, or with a new master.
 func (c *Core) rerunOp(now ClockReading, o *op) {
+	o.change = nil // some replicas may have replaced the base, and a truncation may alter the record
 	if c.cfg.Strong && c.rerunStrongOp(now, o) {
 		return
 	}
@@ -438,8 +441,11 @@ func (c *Core) recycleEndedOps() {
 	c.opsByAge = kept
 }
 
-// recycleOp keeps an ended op for reuse, unless the free list would hold too much memory.
+// recycleOp keeps an ended op for reuse, unless the free list would hold too much memory. A large buffer goes to
+// Config.Buffers.
 func (c *Core) recycleOp(o *op) {
+	o.buf = scratch.Free(c.cfg.Buffers, o.buf)
+	o.req.Body, o.body = nil, nil
 	if len(c.freeOps) < maxFreeOps && (len(c.freeOps)+1)*cap(o.buf) <= maxScratchBytes {
 		c.freeOps = append(c.freeOps, o)
 	}

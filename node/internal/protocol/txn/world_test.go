@@ -19,6 +19,7 @@ type world struct {
 	now     ClockReading
 	nodes   map[cluster.NodeID]*testNode
 	queue   []message
+	sent    []Send // all messages that the cores have sent
 	replies map[uint64]wire.Reply
 	nextID  uint64
 	cut     map[cluster.NodeID]bool // neither sends nor receives
@@ -124,6 +125,7 @@ func (w *world) collect(n *testNode) {
 	}
 	for _, s := range out.Sends {
 		s.Replicate.Body = slices.Clone(s.Replicate.Body)
+		w.sent = append(w.sent, s)
 		w.post(n.id, s.To, func() {
 			w.nodes[s.To].core.Receive(w.now, RequestSource{Conn: n.id, ID: s.ID}, s.Kind, &s.Replicate, &s.Resolve)
 		})

@@ -13,6 +13,7 @@ import (
 	"headroom/node/lineage"
 	"headroom/node/partition"
 	"headroom/node/storage"
+	"headroom/node/wire"
 )
 
 // Namespace is the immutable state that a View determines for one namespace.
@@ -63,6 +64,7 @@ type Namespace struct {
 	Settings        []*partition.Settings // for each member of View
 	ClusterIndex    []uint16              // for each member of View, its index in the cluster's View
 	IDs             []uint8               // for each member of View, the namespace's ID on that member
+	Releases        []wire.Release        // for each member of View, its release
 	AnnouncesStored []bool                // for each member of View, whether it announces that it has stored a view
 
 	rolledBackNodes []cluster.NodeID // the members whose files of unavailable partitions were rolled back
@@ -167,6 +169,7 @@ func (cl *Cluster) selectMembers(name string) *Namespace {
 		members = append(members, cl.View.Members[i])
 		c.ClusterIndex = append(c.ClusterIndex, uint16(i))
 		c.IDs = append(c.IDs, uint8(id))
+		c.Releases = append(c.Releases, x.Release)
 	}
 
 	if len(members) < len(cl.View.Members) {
