@@ -1,16 +1,12 @@
 package e2e
 
 import (
-	"errors"
-	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"headroom/hack/testmark"
 	"headroom/loadgen/result"
-	"headroom/loadgen/testbed"
 )
 
 // TestASiteIsCutOff puts load on three sites that are 5 ms apart, and isolates one. With a strong-consistency
@@ -105,34 +101,12 @@ func checkServiceDuringCut(t *testing.T, r *result.Run, strong bool) {
 	}
 }
 
-func TestZoneReadsOfAStrongNamespaceAreRejected(t *testing.T) {
-	c, _ := startThreeNodes(t, testbed.Config{Flags: map[string]string{"consistency": "strong", "rack": "1"}})
-	dir := t.TempDir() // with an ssh that always fails: the flag must be rejected before any login
-	hosts := filepath.Join(dir, "hosts.yaml")
-	if err := errors.Join(os.WriteFile(hosts, []byte("nodes: [db1, db2]\ngenerators: [load1]\n"), 0o600),
-		os.WriteFile(filepath.Join(dir, "ssh"), []byte("#!/bin/sh\nexit 255\n"), 0o700)); err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("PATH", dir)
-	for _, where := range [][]string{
-		{"--read-from", "rack1", "--target", "quic://" + c.Addrs()[0], "--credentials", c.CredentialsDir()},
-		{"--read-from", "rack1", "--hosts", hosts, "--set", "consistency=strong"},
-		{"--read-from", "local", "--local-nodes", "2", "--sites", "2", "--set", "consistency=strong"},
-	} {
-		out, code := runCommand(t, 2*time.Minute, program("loadgen"), append([]string{"run", "ycsb-c", "--set", "records=100", "--rate", "100/s",
-			"--duration", "1s", "--out", filepath.Join(t.TempDir(), "run")}, where...)...)
-		if code != 1 || !strings.Contains(out, "only masters serve the reads") {
-			t.Errorf("%v: exit code %d:\n%s", where, code, out)
-		}
-	}
-}
-
-// Two sites have a replica of every record each, so no read has to reach the other site.
+// Two sites have a replica of every record each, so by default no value has to come from the other site.
 func TestClientsReadAtTheirOwnSite(t *testing.T) {
 	testmark.Exhaustive(t)
 	run := filepath.Join(scratchDir(t), "run")
 	out, code := runCommand(t, 2*time.Minute, program("loadgen"), "run", "ycsb-a", "--local-nodes", "2", "--sites", "2", "--site-latency", "5ms",
-		"--read-from", "local", "--rate", "400/s", "--warmup", "1s", "--duration", "12s", "--set", "records=4k",
+		"--rate", "400/s", "--warmup", "1s", "--duration", "12s", "--set", "records=4k",
 		"--set", "keys.distribution=uniform", "--out", run)
 	r, err := result.Open(run)
 	if code != 0 || err != nil {

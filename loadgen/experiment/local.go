@@ -67,7 +67,7 @@ func (l *localGenerator) connect(ctx context.Context) (err error) {
 		Insecure:    spec.Insecure,
 		Namespace:   spec.Namespace,
 		Connections: spec.Clients,
-		ReadFrom:    spec.ReadFrom,
+		ReadFrom:    spec.readFrom(),
 	}
 	targetSpec := spec.targetWithKeySpace()
 	timeout := dialTimeout

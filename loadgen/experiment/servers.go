@@ -26,20 +26,21 @@ func (sp *Spec) machineLimits() serverstats.Limits {
 	return l
 }
 
-// checkReadFrom rejects --read-from for a strong-consistency namespace. Only masters serve reads in such a namespace,
-// so the run would report a read policy that had no effect.
-func (sp *Spec) checkReadFrom(consistency string) error {
-	if sp.ReadFrom != (headroom.ReadFrom{}) && consistency == "strong" {
-		return errors.New("--read-from: only masters serve the reads of a strong-consistency namespace; remove the flag, or use a namespace with consistency: available")
+// readFrom returns where Headroom clients read. At simulated sites, they take their values from their own site by default,
+// unless that would weaken their guarantees.
+func (sp *Spec) readFrom() headroom.ReadFrom {
+	isUnstated := sp.ReadFrom == (headroom.ReadFrom{}) && !sp.ReadsFromMaster
+	if isUnstated && sp.Sites != nil && sp.NodeFlags["consistency"] != "available" {
+		return headroom.ReadFrom{OwnSite: true}
 	}
-	return nil
+	return sp.ReadFrom
 }
 
 // statusTimeout limits a request for the status of a remote node.
 const statusTimeout = time.Second
 
-// checkRemote checks the release and the namespace's consistency of the nodes that respond. It also selects the node
-// whose clock all shards compare with theirs.
+// checkRemote checks the release of the nodes that respond. It also selects the node whose clock all
+// shards compare with theirs.
 func (l *localGenerator) checkRemote(ctx context.Context) error {
 	round := l.poller.PollAll(ctx)
 	if err := cmp.Or(round.CheckReleases(), l.poller.SeedError()); errors.Is(err, wire.ErrTooOld) {
@@ -55,7 +56,7 @@ func (l *localGenerator) checkRemote(ctx context.Context) error {
 				return cmp.Or(len(a.Node)-len(b.Node), strings.Compare(a.Node, b.Node)) // node2 before node10
 			}).Addr
 		}
-		return l.Spec.checkReadFrom(serverstats.HeadroomServer(r.Status, l.Spec.Namespace, serverstats.Limits{}).Settings["consistency"])
+		break
 	}
 	return nil
 }

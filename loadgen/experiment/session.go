@@ -8,7 +8,6 @@ import (
 	"headroom/loadgen/drive"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/testbed"
 	"headroom/node/timer"
 	"headroom/workloads/display"
@@ -78,12 +77,6 @@ func (s *Session) Open(ctx context.Context) error {
 
 // Connect starts or reaches the target and creates the driver. Open calls it.
 func (s *Session) Connect(ctx context.Context) error {
-	if err := s.Spec.checkReadFrom(s.Spec.NodeFlags["consistency"]); err != nil {
-		return err
-	}
-	if s.Spec.Nodes > 0 && s.Spec.ReadFrom != (headroom.ReadFrom{}) { // reads in a zone imply AP mode
-		s.Spec.NodeFlags["consistency"] = "available"
-	}
 	if err := s.StartNodes(ctx); err != nil {
 		return err
 	}

@@ -87,8 +87,10 @@ type GeneratorOptions struct {
 	Insecure  bool
 	Namespace string
 	Clients   int               // Headroom clients, each with its own connections and lane; zero means one per core
-	ReadFrom  headroom.ReadFrom // where Headroom clients read
+	ReadFrom  headroom.ReadFrom // where Headroom clients read; see readFrom for the default
 	Pool      target.Pool       // the connections of the measured load; see CompletePool
+	// ReadsFromMaster means that the zero ReadFrom was stated.
+	ReadsFromMaster bool
 	// SharesPool divides Pool.Connections among the target's servers. FillsPool keeps all their pipelines full in a closed loop.
 	SharesPool, FillsPool bool
 	LinkSpeed             int64 // bits per second of the target's machines; zero means the value that the servers report

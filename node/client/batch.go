@@ -187,9 +187,13 @@ func (b *batch) run(ctx context.Context) {
 
 // splitIntoChunks groups the items that have a connected master into chunks.
 func (b *batch) splitIntoChunks(r *routes) []*chunk {
+	var replicas []*node // the nodes that get an item as a replica
 	master := func(i int) *node {
 		if b.readsNearby {
-			if n := b.client.nearbyReplica(r, b.namespace, b.digests[i].Partition()); n != nil {
+			if n := b.client.nearbyReplica(r, b.kind, b.namespace, b.digests[i].Partition()); n != nil {
+				if !slices.Contains(replicas, n) {
+					replicas = append(replicas, n)
+				}
 				return n
 			}
 		}
@@ -209,7 +213,7 @@ func (b *batch) splitIntoChunks(r *routes) []*chunk {
 	for i, c := range parts {
 		at := slices.IndexFunc(r.nodes, func(n *node) bool { return n.id == c.To })
 		all[i] = &chunk{Chunk: c, node: r.nodes[at]}
-		if b.readsNearby && b.client.cfg.ReadZone.Contains(r.partitionMap.Members[at].Rack) {
+		if slices.Contains(replicas, r.nodes[at]) {
 			all[i].call.flags = wire.FlagReplica
 		}
 	}
@@ -314,6 +318,9 @@ func (b *batch) abandon(chunks []*chunk) {
 
 // setResult sets the result of item i.
 func (b *batch) setResult(i int, outcome wire.Status, r *wire.Reply) {
+	if b.kind == wire.KindBatchGet {
+		b.client.recordValueSize(b.namespace, r)
+	}
 	if outcome != wire.StatusOK {
 		b.results[i].Err = errorOfStatus(outcome)
 	}

@@ -151,6 +151,7 @@ func (c *Client) route(call *Call, now cluster.Instant, first bool) error {
 	if first && !c.cfg.ReadZone.IsZero() && c.sendNearby(r, call, now) {
 		return nil
 	}
+	call.op.SentToReplica = false
 
 	to := c.connFor(r, n)
 	if to == nil {
@@ -248,6 +249,9 @@ func (c *Client) handleReply(from *conn, call *Call, r *wire.Reply, now cluster.
 	default:
 		if r.Status != wire.StatusBusy {
 			call.Gen = r.Generation
+		}
+		if call.Kind == wire.KindGet {
+			c.recordValueSize(call.Namespace, r)
 		}
 		call.Expiry = r.Expiry
 		call.Bins = r.Bins

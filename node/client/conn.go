@@ -173,8 +173,8 @@ func (cn *conn) startCallLocked(call *Call, now cluster.Instant, isFlushedLater 
 	if !call.Queued || !cn.client.cfg.ManualFlush || call.op.ReadSeq != 0 {
 		cn.client.requestTimerTicks()
 	}
-	if call.op.Deadline < cn.nextExpiry {
-		cn.nextExpiry = call.op.Deadline
+	if deadline := call.attemptDeadline(); deadline < cn.nextExpiry {
+		cn.nextExpiry = deadline
 		cn.client.wakeIdleTimer()
 	}
 	if call.Stages != nil {
@@ -221,8 +221,8 @@ func (cn *conn) appendFrame(b []byte) []byte {
 	}
 
 	// With many requests in flight, the client offers to collect the votes for a read itself; see
-	// route.Votes.
-	single := call.Kind == wire.KindGet || call.Kind == wire.KindGetHeader
+	// route.Votes. A replica's reply is no vote.
+	single := (call.Kind == wire.KindGet || call.Kind == wire.KindGetHeader) && !call.op.SentToReplica
 	if single && call.Stages == nil && route.ShouldCollectVotes(cn.now, cluster.Instant(cn.client.votes.resumeAt.Load()), cn.inFlight) {
 		h.Flags |= wire.FlagUnconfirmed
 		if call.op.ReadSeq != 0 {
@@ -308,7 +308,7 @@ func (cn *conn) takeCallsIf(match func(*Call) bool, out []*Call) []*Call {
 	return out
 }
 
-// takeExpiredCalls moves the calls whose deadline has passed to out. It looks at the slots
+// takeExpiredCalls moves the calls whose attemptDeadline has passed to out. It looks at the slots
 // only if a call may have expired.
 func (cn *conn) takeExpiredCalls(now cluster.Instant, out []*Call) []*Call {
 	cn.mu.Lock()
@@ -321,11 +321,11 @@ func (cn *conn) takeExpiredCalls(now cluster.Instant, out []*Call) []*Call {
 		call := cn.slots[i].call
 		switch {
 		case call == nil:
-		case now >= call.op.Deadline:
+		case now >= call.attemptDeadline():
 			out = append(out, cn.takeCallLocked(uint32(i)))
 			cn.window.Record(now, now.Sub(call.sentAt), &wire.Reply{Status: wire.StatusTimeout}, cn.inFlight)
 		default:
-			cn.nextExpiry = min(cn.nextExpiry, call.op.Deadline)
+			cn.nextExpiry = min(cn.nextExpiry, call.attemptDeadline())
 		}
 	}
 	return out
@@ -404,7 +404,7 @@ func (cn *conn) handleFrame(h wire.Header, payload []byte) {
 	case wire.KindRemoved:
 		cn.client.recordRemovedNode(cn.peerID(), payload)
 	case wire.KindReplicas:
-		cn.receiveReplicas(payload)
+		cn.receiveReplicas(h, payload)
 	case wire.KindVoters:
 		cn.setVoters(payload)
 	case wire.KindConfirmed:

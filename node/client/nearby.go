@@ -13,9 +13,9 @@ type nearbyReplicas struct {
 }
 
 // receiveReplicas processes the list of complete replicas that the node pushed.
-func (cn *conn) receiveReplicas(payload []byte) {
+func (cn *conn) receiveReplicas(h wire.Header, payload []byte) {
 	r := new(wire.Replicas)
-	if err := r.Parse(payload); err != nil {
+	if err := r.Parse(h, payload); err != nil {
 		cn.closeMalformed(err)
 		return
 	}
@@ -35,17 +35,53 @@ func (c *Client) updateNearbyLocked() {
 }
 
 // nearbyReplica returns a connected node in Config.ReadZone to read a partition from. It returns
-// nil if the read goes to the master.
-func (c *Client) nearbyReplica(r *routes, namespace uint8, partition int) *node {
+// nil if the read, which is of the given kind, goes to the master.
+func (c *Client) nearbyReplica(r *routes, kind wire.Kind, namespace uint8, partition int) *node {
 	near := c.nearby.Load()
 	if near == nil || near.routes != r {
 		return nil
 	}
+	savesBytes := kind != wire.KindGetHeader && c.valueSizes[namespace].Mean() >= wire.MinZoneReadBytes
+	if near.replicas.IsStrong(int(namespace)) && !savesBytes {
+		return nil
+	}
+
 	i, ok := near.replicas.Replica(int(namespace), partition)
-	if !ok || r.nodes[i].conn.Load() == nil {
+	if !ok || r.nodes[i].conn.Load() == nil || c.avoids(r.nodes[i]) {
 		return nil
 	}
 	return r.nodes[i]
+}
+
+// avoids reports whether n has recently been too slow to serve reads as a replica.
+func (c *Client) avoids(n *node) bool {
+	until := n.avoidUntil.Load()
+	return until != 0 && int64(c.Now()) < until
+}
+
+// recordValueSize records the reply to a get.
+func (c *Client) recordValueSize(namespace uint8, r *wire.Reply) {
+	if !c.cfg.ReadZone.IsZero() {
+		c.valueSizes[namespace].Record(r)
+	}
+}
+
+// isForReplica reports whether the current attempt of a get or a batch may be served by a replica.
+func (call *Call) isForReplica() bool { return (call.op.Flags()|call.flags)&wire.FlagReplica != 0 }
+
+// attemptDeadline returns when the client stops waiting for the reply to a call in flight.
+func (call *Call) attemptDeadline() cluster.Instant {
+	if call.isForReplica() {
+		return wire.ReplicaDeadline(call.sentAt, call.op.Deadline)
+	}
+	return call.op.Deadline
+}
+
+// leaveSlowReplica sends a call that has missed its attemptDeadline to the master, like the other reads for that replica.
+func (cn *conn) leaveSlowReplica(call *Call, now cluster.Instant) {
+	cn.node.avoidUntil.Store(int64(now.Add(wire.ReplicaPause)))
+	cn.client.handleLostCall(call, now)
+	cn.rerouteHeldCalls(now, (*Call).isForReplica)
 }
 
 // sendNearby sends the first attempt of a get to a replica in Config.ReadZone, and reports
@@ -54,7 +90,7 @@ func (c *Client) sendNearby(r *routes, call *Call, now cluster.Instant) bool {
 	if call.Kind != wire.KindGet && call.Kind != wire.KindGetHeader {
 		return false
 	}
-	n := c.nearbyReplica(r, call.Namespace, call.Digest.Partition())
+	n := c.nearbyReplica(r, call.Kind, call.Namespace, call.Digest.Partition())
 	if n == nil {
 		return false
 	}
@@ -63,6 +99,5 @@ func (c *Client) sendNearby(r *routes, call *Call, now cluster.Instant) bool {
 		c.recheckRoute(r)
 		return true
 	}
-	call.op.SentToReplica = false
 	return false
 }

@@ -30,6 +30,7 @@ type node struct {
 	dialFailures atomic.Uint32        // dials that failed in a row
 	leftAt       atomic.Int64         // cluster.Instant when it left the map; zero while it is a member
 	linger       atomic.Int64         // the time.Duration for which its connection is kept after leftAt
+	avoidUntil   atomic.Int64         // the cluster.Instant until which no read uses its replicas
 }
 
 // nodeCounters holds the statistics for one node ID, over all its connections.

@@ -61,8 +61,9 @@ type Config struct {
 	// until then. Both are encrypted.
 	Transport transport.Protocol
 	// ReadZone is where this client runs, as in the nodes' rack and site settings. If it is set,
-	// gets and batch gets of AP namespaces prefer a complete replica in that zone and fall back
-	// to the master. Such a read can return a write that is not acknowledged yet. With
+	// gets and batch gets prefer a complete replica in that zone and fall back to the master. With
+	// strong consistency, the master confirms the replica's version, so the read is linearizable.
+	// In an AP namespace, it can return a write that is not acknowledged yet, and with
 	// commit: master it can also miss an acknowledged one. The zero Zone reads from masters only.
 	ReadZone Zone
 	// AfterDone, if not nil, is called after each series of Call.Done calls, on the goroutine that

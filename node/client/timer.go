@@ -125,7 +125,11 @@ func (c *Client) sweepNode(s *sweepBuffers, n *node, now cluster.Instant, moved 
 
 	s.calls = cn.takeExpiredCalls(now, s.calls[:0])
 	for _, call := range s.calls {
-		c.expireCall(call, now, true)
+		if now < call.op.Deadline {
+			cn.leaveSlowReplica(call, now)
+		} else {
+			c.expireCall(call, now, true)
+		}
 	}
 	clear(s.calls)
 

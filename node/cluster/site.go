@@ -50,3 +50,24 @@ func (r RackID) Number() uint32 {
 
 // Witness reports whether the node votes but holds no replicas.
 func (r RackID) Witness() bool { return r > siteEncodingBit && r&witnessBit != 0 }
+
+// Distance says how far apart two nodes are. A greater one is further.
+type Distance uint8
+
+// These are the values of Distance.
+const (
+	SameZone Distance = iota
+	OtherZone
+	OtherSite
+)
+
+// Distance returns the distance to a node in the rack o.
+func (r RackID) Distance(o RackID) Distance {
+	switch {
+	case r.Site() != o.Site():
+		return OtherSite
+	case r.Number() != o.Number():
+		return OtherZone
+	}
+	return SameZone
+}

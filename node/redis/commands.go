@@ -49,6 +49,8 @@ type Command struct {
 	Inspects bool
 	// Reads is the part of the key that the command needs. Only a command that Inspects may state less than WholeKey.
 	Reads Part
+	// ReturnsValue is set for a read whose reply has the whole value. Other reads run on the key's master.
+	ReturnsValue bool
 	// KeyStep is the distance between the keys of a command that takes several, and otherwise zero. Such a command runs
 	// separately for each key.
 	KeyStep int
@@ -61,8 +63,8 @@ type Command struct {
 
 // Commands lists all supported commands. Callers must not modify it.
 var Commands = complete([]*Command{
-	{Name: "get", Arity: 2, run: get},
-	{Name: "mget", Arity: -2, run: getIfString},
+	{Name: "get", Arity: 2, ReturnsValue: true, run: get},
+	{Name: "mget", Arity: -2, ReturnsValue: true, run: getIfString},
 	{Name: "strlen", Arity: 2, run: stringLength},
 	{Name: "getrange", Arity: 4, run: getRange},
 	{Name: "substr", Arity: 4, run: getRange},
@@ -86,9 +88,9 @@ var Commands = complete([]*Command{
 
 	{Name: "hget", Arity: 3, run: onHash(getFields)},
 	{Name: "hmget", Arity: -3, run: onHash(getFieldList)},
-	{Name: "hgetall", Arity: 2, run: onHash(namesAndValues.list)},
+	{Name: "hgetall", Arity: 2, ReturnsValue: true, run: onHash(namesAndValues.list)},
 	{Name: "hkeys", Arity: 2, run: onHash(names.list)},
-	{Name: "hvals", Arity: 2, run: onHash(values.list)},
+	{Name: "hvals", Arity: 2, ReturnsValue: true, run: onHash(values.list)},
 	{Name: "hlen", Arity: 2, run: onHash(countFields)},
 	{Name: "hexists", Arity: 3, run: onHash(hasField)},
 	{Name: "hstrlen", Arity: 3, run: onHash(fieldLength)},

@@ -94,6 +94,7 @@ type Namespace struct {
 	InDoubt      uint64  `json:"in_doubt"`
 	Parked       uint64  `json:"parked"`        // requests that had to wait until their partition could serve them
 	Forwarded    uint64  `json:"forwarded"`     // requests that this node forwarded to the partition's master
+	ZoneReads    uint64  `json:"zone_reads"`    // the forwarded reads whose value this node supplied, so that it stayed in the zone
 	ReadLatency  Latency `json:"read_latency"`  // latency of the gets that clients sent to this node
 	WriteLatency Latency `json:"write_latency"` // latency of all other requests that clients sent to this node
 	// ReadHistogram and WriteHistogram hold all read and write latencies sampled since the process started.

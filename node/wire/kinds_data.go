@@ -125,6 +125,8 @@ const (
 	StatusStrong              // a write to a strong-consistency namespace lacks FlagAtMostOnce
 	StatusNoBase              // between nodes: the replica cannot apply a KindChange, and needs the whole record
 	StatusNoDictionary        // between nodes: the replica cannot expand a KindCompressed, and needs the whole record
+	StatusUnchanged           // between nodes: the record has the get's HeldVersion, so the reply has no bins
+	StatusExecuted            // between nodes: the bins are the response to the Redis commands of a get
 	statusCount
 )
 
@@ -132,6 +134,7 @@ var statusNames = [statusCount]string{
 	"ok", "not found", "unavailable", "not master", "overloaded", "in doubt", "timeout",
 	"generation mismatch", "record too big", "bin type mismatch", "stop writes", "unknown namespace", "bad request",
 	"stale view", "shutting down", "exists", "other key", "not allowed", "strong namespace", "no base", "no dictionary",
+	"unchanged", "executed",
 }
 
 // String names the status.
@@ -141,6 +144,9 @@ func (s Status) String() string {
 	}
 	return "unknown status"
 }
+
+// HasValue reports whether a read has found a record, and its reply has the requested part.
+func (s Status) HasValue() bool { return s == StatusOK || s == StatusExecuted }
 
 // Retryable reports whether the same request may succeed a moment later and
 // was certainly not applied now.

@@ -1,6 +1,10 @@
 package wire
 
-import "headroom/node/record"
+import (
+	"slices"
+
+	"headroom/node/record"
+)
 
 // AppendOps appends the body of an operate request. The body begins with a template that is used if the record does not
 // exist yet: a byte string that holds a flat body with set and key but no bins. Each op follows as its kind u8, the
@@ -40,6 +44,17 @@ func ParseOps(p []byte) (ops []record.Op, set string, key record.Value, err erro
 		ops = append(ops, op)
 	}
 	return ops, set, key, r.Done()
+}
+
+// HasOnlyReads reports whether the output of AppendOps is valid, and consists only of reads.
+func HasOnlyReads(p []byte) bool {
+	r := NewReader(p)
+	r.Bytes(record.MaxSize)
+	if r.Len() > 0 && record.OpKind(r.U8()) != record.OpRead { // most writes need no parsing
+		return false
+	}
+	ops, _, _, err := ParseOps(p)
+	return err == nil && !slices.ContainsFunc(ops, func(op record.Op) bool { return op.Kind != record.OpRead })
 }
 
 // AppendResults appends the results of an operate in the form of Reply.Bins: one bin per read, in

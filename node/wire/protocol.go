@@ -46,6 +46,8 @@ package wire
 // Replicate, its shorter forms, Adopt and Resolve is transaction << 16 | namespace << 8 | shard, with the sender's own
 // numbers, so that the response reaches the same txn core.
 //
+// A get that selects a part of its record, or carries the version of the sender's replica, is forwarded as a Read.
+//
 // A corrupt record is sent without a body, and with the version that record.Version.Damaged returns. A note is a
 // signed datagram with one Confirm or Confirmed frame. It is not encrypted, and reveals only a view key.
 //

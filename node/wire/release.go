@@ -16,6 +16,8 @@ const (
 	FollowingRelease Release = 11
 	// ShortFormsRelease is the first release that reads changes and compressed records; see KindChange.
 	ShortFormsRelease Release = 11
+	// ReadRelease is the first release that accepts a KindRead.
+	ReadRelease Release = 11
 	// OldestRelease is the oldest release with which this program communicates.
 	OldestRelease Release = 10
 	// UnsupportedRelease stands for a program that lacks a part of the protocol of OldestRelease. The codec that misses the

@@ -9,7 +9,8 @@ import (
 const KindReplicas Kind = 89
 
 // FlagReplica on a Hello subscribes to Replicas messages. On a get or a batch of gets, it allows any node with a complete replica
-// to respond. A node without a complete replica responds with StatusNotMaster instead of forwarding the request.
+// to respond. A node without a complete replica responds with StatusNotMaster instead of forwarding the request. In a
+// strong-consistency namespace, the node has the master confirm its version instead (see Read).
 const FlagReplica uint8 = 64
 
 // Replicas lists the partitions for which a node serves reads with FlagReplica in one View.
@@ -20,10 +21,22 @@ type Replicas struct {
 	Namespaces []ReplicaSet
 }
 
+// Header returns the frame's header. Bit i of its ID is the IsStrong of namespace i.
+func (rp *Replicas) Header() Header {
+	h := Header{Kind: KindReplicas}
+	for i := range rp.Namespaces {
+		if rp.Namespaces[i].IsStrong {
+			h.ID |= 1 << i
+		}
+	}
+	return h
+}
+
 // ReplicaSet is a set of partitions of one namespace.
 type ReplicaSet struct {
-	Name string
-	bits [cluster.Partitions / 8]byte
+	Name     string
+	IsStrong bool // a read from these replicas needs the master's confirmation
+	bits     [cluster.Partitions / 8]byte
 }
 
 // Add adds a partition to the set.
@@ -43,13 +56,14 @@ func (rp *Replicas) Append(b []byte) []byte {
 	return b
 }
 
-// Parse reads the payload.
-func (rp *Replicas) Parse(p []byte) error {
+// Parse reads a frame.
+func (rp *Replicas) Parse(h Header, p []byte) error {
 	r := NewReader(p)
 	rp.View = r.ViewKey()
 	rp.Namespaces = make([]ReplicaSet, r.Count(MaxNamespaces, 1+cluster.Partitions/8))
 	for i := range rp.Namespaces {
 		rp.Namespaces[i].Name = r.String(record.MaxNamespace)
+		rp.Namespaces[i].IsStrong = h.ID&(1<<i) != 0
 		r.Fixed(rp.Namespaces[i].bits[:])
 	}
 	return r.Done()

@@ -50,6 +50,11 @@ type Request struct {
 	CheckGen   bool   // apply only if the record's generation is Generation; Generation 0 requires that no record exists
 	Generation uint16
 	Body       []byte // aliases the frame when parsed
+
+	// These fields apply to a get. Only a Read encodes them.
+	HeldVersion uint64 // if not zero, the HashVersion of a version for which the reply is StatusUnchanged
+	Selection   Selection
+	ToReplica   bool // the receiver is a replica in the reader's zone, and passes the get on to the master
 }
 
 // SetReadTouch turns the KindTouch request r into a read-touch: the master renews the record's TTL if at most the given
@@ -130,15 +135,15 @@ func (r *Request) Parse(p []byte) error {
 	return nil
 }
 
-// PeekRecord returns the namespace number and the digest from the payload of a Request or a Replicate, without parsing
-// the rest. The digest aliases p. It is nil for other kinds of frame, and for a truncated payload.
+// PeekRecord returns the namespace number and the digest from the payload of a Request, Read or Replicate, without
+// parsing the rest. The digest aliases p. It is nil for other kinds of frame, and for a truncated payload.
 func PeekRecord(k Kind, p []byte) (namespace uint8, d *record.Digest) {
 	const viewKeySize = 24
 
 	switch {
 	case k == KindReplicate, k == KindChange, k == KindCompressed:
 		p = p[min(viewKeySize, len(p)):]
-	case (k < KindGet || k > KindOperate) && k != KindRedis:
+	case (k < KindGet || k > KindOperate) && k != KindRedis && k != KindRead:
 		return 0, nil
 	}
 	if len(p) < 1+len(record.Digest{}) {

@@ -28,8 +28,8 @@ func addClientFlags(f *pflag.FlagSet, o *options) {
 		"at most `N` requests in flight on each connection (default 1 with --connections)", countParser(drive.MaxClosedLoopClients))
 	command.Var(f, &o.Pool.ReconnectInterval, "reconnect-interval", "",
 		"replace each connection after `N` requests (Redis, Valkey, memcached)", countParser(maxReconnectInterval))
-	f.Var(readFromFlag{o.Spec}, "read-from", "where to read: master; replica (Redis, Valkey); or, in an AP namespace of Headroom, "+
-		"the replicas in a `ZONE`: zoneN, siteN, siteN/zoneN, or local for each client's own site (run --sites)")
+	f.Var(readFromFlag{o.Spec}, "read-from", "where to read: master; replica (Redis, Valkey); or, for Headroom, "+
+		"the replicas in a `ZONE`: zoneN, siteN, siteN/zoneN, or local for each client's own site, which run --sites implies with strong consistency")
 }
 
 func addLanesFlag(f *pflag.FlagSet, o *options) {
@@ -52,6 +52,7 @@ type readFromFlag struct{ spec *experiment.Spec }
 
 func (r readFromFlag) Set(text string) error {
 	r.spec.Pool.ReadReplicas = text == "replica"
+	r.spec.ReadsFromMaster = text == "master"
 	if r.spec.Pool.ReadReplicas {
 		r.spec.ReadFrom = headroom.ReadFrom{}
 		return nil

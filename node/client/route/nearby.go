@@ -21,19 +21,29 @@ func (z Zone) Contains(r cluster.RackID) bool {
 	return !z.IsZero() && r.Site() == z.Site && (z.Rack == 0 || r.Number() == uint32(z.Rack))
 }
 
-// ZoneReplicas names the replicas that a client can read in its own zone. It is indexed by namespace and
-// partition. An entry is the index of a member in that zone with a complete replica. The entry is
-// wire.NoMaster if there is no such member, or if the master itself is in the zone.
+// ZoneReplicas names the replicas that a client can read in its own zone. It is indexed by namespace.
 //
 // A ZoneReplicas is valid for one map, and is immutable. A nil ZoneReplicas lists no replicas.
-type ZoneReplicas []*[cluster.Partitions]uint16
+type ZoneReplicas []*namespaceReplicas
+
+type namespaceReplicas struct {
+	// members has, for each partition, the index of a member in the zone with a complete replica. The entry is
+	// wire.NoMaster if there is no such member, or if the master itself is in the zone.
+	members  []uint16
+	isStrong bool
+}
+
+// IsStrong reports whether the master must confirm a read from a namespace's replicas, which costs a further hop.
+func (r ZoneReplicas) IsStrong(namespace int) bool {
+	return namespace < len(r) && r[namespace] != nil && r[namespace].isStrong
+}
 
 // Replica returns the index in Map.Members of the replica to read a partition from.
 func (r ZoneReplicas) Replica(namespace, partition int) (member int, ok bool) {
 	if namespace >= len(r) || r[namespace] == nil {
 		return 0, false
 	}
-	i := r[namespace][partition]
+	i := r[namespace].members[partition]
 	return int(i), i != wire.NoMaster
 }
 
@@ -74,11 +84,11 @@ func (r ZoneReplicas) add(m *wire.Map, z Zone, member uint16, set *wire.ReplicaS
 		return
 	}
 	if r[at] == nil {
-		r[at] = (*[cluster.Partitions]uint16)(slices.Repeat([]uint16{wire.NoMaster}, cluster.Partitions))
+		r[at] = &namespaceReplicas{slices.Repeat([]uint16{wire.NoMaster}, cluster.Partitions), set.IsStrong}
 	}
 	for pid, master := range &m.Namespaces[at].Masters {
 		if set.Has(pid) && master != wire.NoMaster && !z.Contains(m.Members[master].Rack) {
-			r[at][pid] = member
+			r[at].members[pid] = member
 		}
 	}
 }

@@ -40,6 +40,8 @@ func (w *worker) translate(q *message.Request) (req nodeRequest, res message.Res
 		req.TTL = 0
 		if q.Info1&message.NoBins != 0 {
 			req.kind = wire.KindGetHeader
+		} else {
+			w.selectBins(q, &req)
 		}
 		return req, checkReadOps(q)
 	}
@@ -63,6 +65,19 @@ func (w *worker) translate(q *message.Request) (req nodeRequest, res message.Res
 // isUnsupported reports whether a request for one record needs a feature that the node lacks.
 func isUnsupported(q *message.Request) bool {
 	return q.Filter != nil || q.UsesIndex || q.UsesUDF || q.Txn || q.Obsolete
+}
+
+// selectBins limits a get to the bins that q names, if it names some.
+func (w *worker) selectBins(q *message.Request, req *nodeRequest) {
+	if q.Ops == 0 || q.Ops > record.MaxOps || q.Info1&message.AllBins != 0 {
+		return
+	}
+	start := len(w.body)
+	q.EachOp(func(op *message.Op) bool {
+		w.body = wire.AppendBytes(w.body, op.Name)
+		return true
+	})
+	req.Selection, req.Body = wire.SelectBins, w.body[start:]
 }
 
 // checkReadOps returns OK if all ops of q are valid reads.

@@ -36,8 +36,11 @@ import (
 //
 // A batch that writes runs on its key's master, as a pure function from the stored record to the new record and the
 // replies. Replicas receive the record, never the commands. Commands, transactions and scripts are therefore atomic
-// for one key, and for no more. A batch of reads fetches the record, and runs here. The lookups in this node's memory
-// are done together, and one reading of the clock checks the lease for all of them.
+// for one key, and for no more.
+//
+// A batch of reads runs here if this node has the record at hand. Those lookups are done together, and one reading of the
+// clock checks the lease for all of them. Otherwise the batch is a get, which carries the commands unless one of them
+// returns the whole value. The master then runs them, or responds with the record if it cannot (txn.Reader).
 //
 // A step stays in its queue until it has a reply, so the next wave repeats it without further bookkeeping. That
 // happens in these cases:
@@ -108,6 +111,7 @@ type batch struct {
 	writes     bool
 	uses       bool // some command counts as a use of the key; see redis.Command.Inspects
 	hasScript  bool
+	needsValue bool // some command returns the whole value
 	merged     bool // it has several commands that need not run together
 	isHeader   bool // it was submitted as a wire.KindGetHeader
 	deferred   bool // it was not submitted for lack of budget, and runs in a later wave
@@ -244,6 +248,7 @@ func (w *worker) nextBatch(q *keyQueue) batch {
 		b.reads = min(b.reads, s.command.Reads)
 		b.writes = b.writes || s.command.Writes
 		b.hasScript = b.hasScript || s.command.IsScript()
+		b.needsValue = b.needsValue || s.command.ReturnsValue
 		b.uses = b.uses || !s.command.Inspects
 	}
 	return b
@@ -295,8 +300,10 @@ func (w *worker) submitBatches() {
 		case b.isGet() && w.triesHeader(b):
 			b.isHeader = true
 			w.submit(i, wire.KindGetHeader, &b.queue.digest, nil)
-		case b.isGet():
+		case b.isGet() && (b.needsValue || b.bytes > maxMergedBytes):
 			w.submit(i, wire.KindGet, &b.queue.digest, nil)
+		case b.isGet():
+			w.submit(i, wire.KindGet, &b.queue.digest, w.encode(b))
 		default:
 			w.submit(i, wire.KindRedis, &b.queue.digest, w.encode(b))
 		}
@@ -340,6 +347,9 @@ func (w *worker) submit(i int, kind wire.Kind, d *record.Digest, body []byte) {
 	if kind == wire.KindGet && !v.batches[i].uses {
 		q.TTL = wire.TTLKeep // see wire.Request.IsUse
 	}
+	if kind == wire.KindGet && body != nil {
+		q.Selection = wire.SelectRedis
+	}
 	w.gateway.node.Submit(q)
 }
 
@@ -368,7 +378,7 @@ func (w *worker) finishWave() error {
 		}
 
 		// Replies are sent in order, so only the first batch decides whether the pipeline has made progress.
-		if isRecordOrMiss(w.Inbox.Reply(0).Status) {
+		if s := w.Inbox.Reply(0).Status; s.HasValue() || s == wire.StatusNotFound {
 			v.retry = retryTimer{}
 		}
 		var nowMS int64
@@ -397,6 +407,8 @@ func (w *worker) finishBatch(b *batch, r *wire.Reply, nowMS *int64) (retry bool)
 	case b.deferred: // its steps stay queued for a later wave
 	case b.isGet() && isRecordOrMiss(s):
 		w.read(b, r, nowMS)
+	case s == wire.StatusExecuted:
+		w.copyReadReplies(b, r.Bins)
 	case s == wire.StatusOK:
 		w.copyReplies(b, r.Bins)
 	case s == wire.StatusInDoubt && b.writes:
@@ -479,6 +491,19 @@ func (w *worker) read(b *batch, r *wire.Reply, nowMS *int64) {
 			return
 		}
 	}
+}
+
+// copyReadReplies finishes a batch of reads that the master has run on an existing key.
+func (w *worker) copyReadReplies(b *batch, response []byte) {
+	if !w.mayReplyWith(len(response)) {
+		return
+	}
+	for i, n := b.queue.head, 0; n < b.steps; i, n = w.steps[i].next, n+1 {
+		if w.steps[i].command.HasKeys() {
+			w.gateway.hits.Add(w.Conn.Stripe, 1)
+		}
+	}
+	w.copyReplies(b, response)
 }
 
 // copyReplies finishes a batch with the master's response.

@@ -123,6 +123,30 @@ func TestOnlyARequestWithoutEffectIsRepeated(t *testing.T) {
 	f("dbsize;scan 0", "-UNAVAILABLE -UNAVAILABLE", 0, forever...)
 }
 
+// selectionNode records the selection of the last request.
+type selectionNode struct {
+	scriptedNode
+	selection wire.Selection
+}
+
+func (n *selectionNode) Submit(q *txn.Request) {
+	n.selection = q.Selection
+	n.scriptedNode.Submit(q)
+}
+
+func TestOnlyAReadOfTheWholeValueFetchesTheRecord(t *testing.T) {
+	n := new(selectionNode)
+	w := newTestWorker(t, n)
+	for commands, want := range map[string]wire.Selection{
+		"ttl a": wire.SelectRedis, "hget a f;hlen a": wire.SelectRedis, "type a": wire.SelectRedis,
+		"get a": wire.SelectRecord, "hgetall a": wire.SelectRecord, "strlen a;get a": wire.SelectRecord,
+	} {
+		if w.firstWords(t, commands); n.selection != want {
+			t.Errorf("%s has the selection %d, want %d", commands, n.selection, want)
+		}
+	}
+}
+
 func TestEachKeyOfAPipelineHasOneQueue(t *testing.T) {
 	w := newTestWorker(t, new(scriptedNode))
 	w.session = new(session)

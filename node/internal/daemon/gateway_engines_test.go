@@ -243,3 +243,24 @@ func TestIndexesAndUDFsAreUnsupported(t *testing.T) {
 		t.Errorf("ListUDF() = %v, %v, want none", list, err)
 	}
 }
+
+func TestAForwardedReadReturnsItsSelectedBins(t *testing.T) {
+	namespaces := []NamespaceConfig{{Name: "default", ReplicationFactor: 1}}
+	a, _, _ := twoDoors(t, func(c *Config) { c.Node, c.Namespaces = 1, namespaces })
+	b, _, other := twoDoors(t, func(c *Config) { c.Node, c.Namespaces, c.Seeds = 2, namespaces, []string{a.Addr()} })
+	key, _ := as.NewKey("default", "", 1)
+	eventually(t, "the record is written", func() bool {
+		return len(other.GetNodes()) == 2 && other.Put(nil, key, as.BinMap{"a": 1, "b": 2, "c": 3}) == nil
+	})
+
+	forwarded := func() uint64 { return a.Status().Namespaces[0].Forwarded + b.Status().Namespaces[0].Forwarded }
+	policy, before := *other.DefaultPolicy, forwarded()
+	policy.ReplicaPolicy = as.RANDOM
+	eventually(t, "a read is forwarded", func() bool {
+		r, err := other.Get(&policy, key, "c", "none", "a")
+		if err != nil || len(r.Bins) != 2 || r.Bins["a"] != 1 || r.Bins["c"] != 3 {
+			t.Fatalf("got %v, %v; want the bins a and c", r, err)
+		}
+		return forwarded() > before
+	})
+}

@@ -169,6 +169,8 @@ func collectNamespace(ch chan<- prometheus.Metric, s *status.Namespace, node str
 		"in_doubt":      s.InDoubt,
 		"forwarded":     s.Forwarded,
 	}, of...)
+	addCounter(ch, "headroom_zone_reads_total",
+		"Forwarded reads whose value this node supplied, after a master in another zone had confirmed its version.", s.ZoneReads, of...)
 	collectHistogram(ch, &s.ReadHistogram, s.Name, "read")
 	collectHistogram(ch, &s.WriteHistogram, s.Name, "write")
 	addGauge(ch, "headroom_damaged_records",

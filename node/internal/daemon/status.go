@@ -365,6 +365,7 @@ func (ns *namespace) addOperationStats(s *status.Namespace) {
 	})
 	s.Reads += ns.Stats.FastReads.Load()
 	s.Forwarded = ns.Stats.Forwards.Load()
+	s.ZoneReads = ns.Stats.ZoneReads.Load()
 	now := ns.monotonicNow()
 	reads, writes := ns.Stats.Reads, ns.Stats.Writes
 	s.ReadLatency, s.WriteLatency = status.Latency(reads.Recent(now)), status.Latency(writes.Recent(now))

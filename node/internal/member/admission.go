@@ -29,6 +29,8 @@ type gate struct {
 
 	limit overload.Limit // only update uses it
 	delay atomic.Int64   // the last overload.Limit.Delay, or zero if the queue is idle
+
+	avoidUntil atomic.Int64 // a cluster.Instant; see allowsDetour
 }
 
 // admit reports whether a request may join the queue.
@@ -227,6 +229,8 @@ type deviceGates struct {
 	reads   []gate // by device
 	syncs   gate   // the responses that wait for DurabilityGate
 	buffers gate   // the writes that are parked until the write buffers have space
+
+	zoneReads gate // the gets that wait for this node's replica; only its avoidUntil is used
 
 	busyReadRate atomic.Int64 // the reads per second of the slowest device with a long queue, or zero
 

@@ -137,7 +137,7 @@ func (rh *requestHandler) receiveBatch(c framing.Conn, s *Session, h wire.Header
 		s.req.From.StageTimes = rh.responder.itemStageTimes(stages)
 
 		if kind == wire.KindGet && h.Flags&wire.FlagReplica != 0 && !ns.IsStrong() {
-			allowReplicaRead(&s.req)
+			ns.allowReplicaRead(&s.req)
 			if r, ok := ns.tryLockFreeRead(s, &s.req); ok {
 				reply.setItemReply(i, &r, s.req.From.StageTimes)
 				continue

@@ -104,6 +104,9 @@ func (ns *Namespace) installViewLocked(committed *viewplan.Namespace, self uint1
 	for pid := range cluster.Partitions {
 		ns.publishReplicaLocked(pid)
 	}
+	if ns.IsStrong() && ns.n.hasReplicaSubscribers.Load() { // the map of the commit has listed no replicas
+		ns.n.host.PushMap(false)
+	}
 	ns.migration.takeDrained() // discard the partitions drained in the previous View; this View has none yet
 	ns.applyMigrationEffectsLocked()
 }

@@ -22,6 +22,10 @@ type DeviceGet struct {
 	isTimed     bool // deviceState.readTimer times this read
 	gate        *gate
 	queuedAt    cluster.Instant
+
+	// If master is not zero, the get reads this node's replica, and waits in the forwardTable; see tryOwnDevice.
+	master    cluster.NodeID
+	forwardID uint32
 }
 
 // deviceGetPool is the pool to which DoneBuffered returns DeviceGets.
@@ -29,23 +33,38 @@ var deviceGetPool = sync.Pool{New: func() any { return new(DeviceGet) }}
 
 // needsDeviceGet reports whether the get q must go to submitDeviceGet.
 func (ns *Namespace) needsDeviceGet(q *txn.Request) bool {
-	return ns.readsFromDevice && !q.IsIndexRead(ns.Truncation) && ns.store.NeedsDeviceRead(&q.Digest)
+	if !ns.readsFromDevice {
+		return false
+	}
+	_, isIndexRead := q.ReadIndex(ns.Truncation, ns.store)
+	return !isIndexRead && ns.store.NeedsDeviceRead(&q.Digest)
 }
 
 // submitDeviceGet submits a get to the device's readers, so that the connection's other requests do not
 // wait for the device. q.Deadline must be set. Writes that need the record fetch it themselves.
 func (ns *Namespace) submitDeviceGet(q *txn.Request) {
+	if !ns.newDeviceGet(q).submit() {
+		ns.n.reply(q.From, ns.n.overloaded(wire.QueueDeviceReads))
+	}
+}
+
+func (ns *Namespace) newDeviceGet(q *txn.Request) *DeviceGet {
 	g := deviceGetPool.Get().(*DeviceGet)
 	g.namespace = ns
 	g.request = *q
 	g.request.Body = slices.Clone(q.Body)
-	reads := ns.gates.readsOf(g.Partition())
-	g.gate, g.queuedAt = reads, ns.n.host.Now()
-	if (q.IsAdmitted || reads.admit()) && ns.n.host.Fetch(ns, g) {
+	g.gate, g.queuedAt = ns.gates.readsOf(g.Partition()), ns.n.host.Now()
+	return g
+}
+
+// submit reports whether the device has accepted the get. The caller must not use g afterwards.
+func (g *DeviceGet) submit() bool {
+	ns, reads := g.namespace, g.gate
+	ok := (g.request.IsAdmitted || reads.admit()) && ns.n.host.Fetch(ns, g)
+	if ok {
 		reads.waiting.Add(1)
-	} else {
-		ns.n.reply(q.From, ns.n.overloaded(wire.QueueDeviceReads))
 	}
+	return ok
 }
 
 // Partition implements Fetch.
@@ -72,6 +91,10 @@ func (g *DeviceGet) Begin() bool {
 		stages.Started = now
 	}
 
+	if g.master != 0 {
+		g.read.namespace, g.readStarted = g.namespace, true
+		return true
+	}
 	if now >= g.request.Deadline {
 		g.gate.leave(now.Sub(g.queuedAt))
 		n.overdueRequests.Add(1)
@@ -140,6 +163,13 @@ func (g *DeviceGet) result() (r wire.Reply, ok bool) {
 	if g.isTimed {
 		ns.devices.readTimer.end(now.Mono)
 	}
+	if g.master != 0 {
+		if _, isWaiting := ns.n.forwards.take(g.forwardID); isWaiting {
+			g.read.body = slices.Clone(g.read.body)
+			ns.confirmWithMaster(now.Mono, g.master, &g.request, &g.read, g.read.replyTo(&g.request, now))
+		}
+		return r, false
+	}
 	if !ns.isReadValid(&g.read, &g.request.Digest, now) {
 		ns.runRequest(&g.request)
 		return r, false
@@ -152,7 +182,7 @@ func (g *DeviceGet) result() (r wire.Reply, ok bool) {
 		g.read.markUsed(&g.request.Digest)
 	}
 
-	r = g.read.reply(now, g.request.Kind == wire.KindGet)
+	r = g.read.replyTo(&g.request, now)
 	if g.read.mustWait(&g.request.Digest) {
 		written := txn.Writes{Partition: g.Partition(), LogPosition: ns.logPositionOf(g.Partition())}
 		ns.replyWhenViewConfirmed(g.read.barrierTerm, &txn.Reply{To: g.request.From, Reply: r, Awaits: written})

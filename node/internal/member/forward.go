@@ -24,19 +24,19 @@ type forwarder struct {
 // ForwardsInFlight returns the number of forwarded requests in flight.
 func (f *forwarder) ForwardsInFlight() int { return f.forwards.len() }
 
-// tryForward forwards a LocalCaller's request if another node is its master. It takes no shard's lock.
+// tryForward forwards a LocalCaller's request, or a get for a replica, if another node is its master. It takes no shard's lock.
 func (ns *Namespace) tryForward(q *txn.Request) (ok bool) {
 	to := ns.Routes.ForwardsTo(q.Digest.Partition())
-	if to == 0 || q.Forwarded || q.Deadline == 0 {
+	if to == 0 || (q.Forwarded && !q.ToReplica) || q.Deadline == 0 {
 		return false
 	}
 	if !isRepeatableRead(q.Kind) { // for the others, see shedRelayedReplyIfBusy
 		ns.reserveRecordBytes(q)
 	}
 
-	// The caller has just computed the deadline from the timeout, which saves reading the clock again.
+	// A LocalCaller has just computed the deadline from the timeout, which saves reading the clock again.
 	submittedAt := q.Deadline.Add(-time.Duration(q.DeadlineMS) * time.Millisecond)
-	if q.DeadlineMS == 0 {
+	if q.DeadlineMS == 0 || q.Forwarded {
 		submittedAt = ns.n.host.Now()
 	}
 	ns.forward(submittedAt, to, q)
@@ -72,9 +72,29 @@ func forwardingKey(from *txn.RequestSource) int {
 	return int(key & math.MaxInt32)
 }
 
-// forward sends a request to another node. A request is forwarded at most once. If it cannot be
-// sent, the client gets StatusNotMaster and retries, which is safe because nothing was applied.
-func (ns *Namespace) forward(now cluster.Instant, to cluster.NodeID, q *txn.Request) {
+// forward passes a request on to its master, which does not forward it again.
+func (ns *Namespace) forward(now cluster.Instant, master cluster.NodeID, q *txn.Request) {
+	if q.Kind != wire.KindGet || !ns.tryZoneRead(now, master, q) {
+		ns.sendForward(now, master, q, zoneRead{})
+	}
+}
+
+// forwardedFrame returns the kind and the payload in which a node gets q. For a node of release 0.10, a partial read is
+// the operate that it was, or else a get of the whole record.
+func (ns *Namespace) forwardedFrame(to cluster.NodeID, q *txn.Request) (wire.Kind, framing.Message) {
+	isPlain := q.Selection == wire.SelectRecord && q.HeldVersion == 0 && !q.ToReplica
+	switch {
+	case !isPlain && ns.acceptsRead(to):
+		return wire.KindRead, (*wire.Read)(&q.Request)
+	case q.Selection == wire.SelectOps:
+		return wire.KindOperate, &q.Request
+	}
+	return q.Kind, &q.Request
+}
+
+// sendForward sends a request to another node. If it cannot be sent, the client gets StatusNotMaster and retries, which
+// is safe because nothing was applied.
+func (ns *Namespace) sendForward(now cluster.Instant, to cluster.NodeID, q *txn.Request, z zoneRead) {
 	n := ns.n
 	key := forwardingKey(&q.From)
 	ns.Stats.Forwards.Add(uint32(key), 1)
@@ -94,6 +114,11 @@ func (ns *Namespace) forward(now cluster.Instant, to cluster.NodeID, q *txn.Requ
 		stripe:   uint8(stripe),
 		isRead:   isRepeatableRead(q.Kind),
 		deadline: cmp.Or(q.Deadline, cluster.Never),
+		zoneRead: z,
+	}
+	q.ToReplica = z.isDetour
+	if z.isDetour {
+		request.deadline = wire.ReplicaDeadline(now, request.deadline)
 	}
 	id, ok := uint32(0), q.IsAdmitted || request.gate.admit()
 	if ok {
@@ -107,7 +132,8 @@ func (ns *Namespace) forward(now cluster.Instant, to cluster.NodeID, q *txn.Requ
 
 	q.SentMS = uint32(time.Duration(now).Milliseconds()) // the receiver measures queueing against this node's clock
 	q.DeadlineMS = wire.TimeoutMS(q.Deadline.Sub(now))
-	h := wire.Header{Kind: q.Kind, Flags: wire.FlagForwarded, ID: ns.nameHashTag | uint64(id)}
+	kind, message := ns.forwardedFrame(to, q)
+	h := wire.Header{Kind: kind, Flags: wire.FlagForwarded, ID: ns.nameHashTag | uint64(id)}
 	if m := q.From.StageTimes; m != nil && !m.NodeSampledOnly {
 		h.Flags |= wire.FlagStages
 	}
@@ -119,9 +145,9 @@ func (ns *Namespace) forward(now cluster.Instant, to cluster.NodeID, q *txn.Requ
 	q.Namespace = nsIndex
 	var sent bool
 	if stripe == 0 {
-		sent = n.host.Send(to, framing.Replication, h, &q.Request)
+		sent = n.host.Send(to, framing.Replication, h, message)
 	} else {
-		sent = n.host.SendStriped(to, framing.Replication, key, h, &q.Request)
+		sent = n.host.SendStriped(to, framing.Replication, key, h, message)
 	}
 	q.Namespace = ns.id
 	if sent {
@@ -131,6 +157,7 @@ func (ns *Namespace) forward(now cluster.Instant, to cluster.NodeID, q *txn.Requ
 	// A lost connection may have failed the request already. Only the caller that takes it from the table responds.
 	if _, ok := n.forwards.take(id); ok {
 		request.gate.waiting.Add(-1)
+		request.recordFailure(now)
 		n.reply(q.From, &wire.Reply{Status: wire.StatusNotMaster})
 	}
 }
@@ -175,7 +202,11 @@ func (f *forwarder) relayForwardedReply(c framing.Conn, s *Session, h wire.Heade
 
 	now := s.sharedClock(f.lease).Mono
 	request.recordReply(r, now)
+	request.complete(r, s.CounterStripe)
 
+	if r.Status == wire.StatusInDoubt {
+		r.Status = request.statusIfLost() // release 0.10 takes every operate for a write
+	}
 	if r.Status == wire.StatusTimeout && now < request.deadline {
 		r.Status = wire.StatusNotMaster // the master has overestimated the request's age, so the client retries
 	}
@@ -197,6 +228,7 @@ func (f *forwardedRequest) recordReply(r *wire.Reply, now cluster.Instant) {
 	}
 
 	f.gate.waiting.Add(-1)
+	f.recordFailure(now)
 	if q := r.Queue(); q != wire.QueueNone && q != wire.QueueRecord {
 		f.gate.rejected.Add(1)
 	}
@@ -207,6 +239,7 @@ func (f *forwarder) failForwards(isLost func(*forwardedRequest) bool) {
 	now := f.host.Now()
 	for _, r := range f.forwards.takeFailed(now, isLost) {
 		r.gate.leave(now.Sub(r.sentAt))
+		r.recordFailure(now)
 		f.responder.reply(r.origin, &wire.Reply{Status: r.statusIfLost()})
 	}
 }

@@ -30,6 +30,7 @@ type forwardedRequest struct {
 	stripe   uint8
 	isRead   bool
 	inFlight bool // false in an empty slot of a forwardRing
+	zoneRead
 }
 
 // statusIfLost returns the status for a forwarded request that will get no response.

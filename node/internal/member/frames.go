@@ -166,7 +166,7 @@ func (n *Node) receiveReplicationFrame(c framing.Conn, s *Session, h wire.Header
 	case wire.KindLinkProbed:
 		n.linkProbes.end(s.Peer, cluster.Instant(h.ID))
 	case wire.KindGet, wire.KindGetHeader, wire.KindPut, wire.KindDelete, wire.KindTouch, wire.KindOperate,
-		wire.KindRedis, wire.KindRedisKeys:
+		wire.KindRedis, wire.KindRedisKeys, wire.KindRead:
 		if len(payload) > 0 && !n.matchesLocalNamespace(h.ID, payload[0]) {
 			c.Reply(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: wire.StatusNotMaster})
 			break

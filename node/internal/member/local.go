@@ -21,6 +21,7 @@ func (rh *requestHandler) Submit(q *txn.Request) {
 		return
 	}
 
+	q.TurnIntoGet()
 	if ns.tryForward(q) {
 		return
 	}

@@ -43,7 +43,7 @@ func (r *optimisticRead) finishLookup(d *record.Digest, isUse bool, now txn.Cloc
 	if isUse {
 		r.markUsed(d)
 	}
-	return r.reply(now, true), true
+	return r.replyTo(&wholeGet, now), true
 }
 
 // Lookups is a queue of gets that are served like those of Node.Lookup, but in groups. The cache misses of a group overlap,

@@ -27,6 +27,7 @@ import (
 	"headroom/node/lineage"
 	"headroom/node/partition"
 	"headroom/node/record"
+	"headroom/node/wire"
 )
 
 // NamespaceConfig configures a namespace. Name, RF and Store are required.
@@ -51,6 +52,8 @@ type NamespaceConfig struct {
 	// LeaseReads lets a strong-consistency namespace serve reads without confirmation by a majority. They may be
 	// stale if clocks run at different rates.
 	LeaseReads bool
+	// MinZoneReadBytes is the size of the smallest record that is read in the zone; zero means wire.MinZoneReadBytes.
+	MinZoneReadBytes int
 
 	Shards int // transaction cores, at most 256; zero means 32
 	// ParallelMigration lets several goroutines copy the records of migrations; see parallel.go. Host.Fetch
@@ -122,6 +125,8 @@ type Namespace struct {
 	gates     deviceGates
 	transit   compressedTransit
 
+	valueSizes wire.ValueSizes // of the gets for which this node has no replica
+
 	// The Host calls or reads these components.
 	Stats          *stats.Requests
 	DurabilityGate *durable.Gate
@@ -159,6 +164,7 @@ type pendingCommands struct {
 // Join, in order of name.
 func (n *Node) OpenNamespace(c NamespaceConfig) (*Namespace, error) {
 	c.Shards = cmp.Or(c.Shards, defaultShards)
+	c.MinZoneReadBytes = cmp.Or(c.MinZoneReadBytes, wire.MinZoneReadBytes)
 	s := &Namespace{
 		n:               n,
 		id:              uint8(len(n.namespaces)),

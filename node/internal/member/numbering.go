@@ -41,14 +41,27 @@ func (ns *Namespace) idOnPeer(peer cluster.NodeID) (id uint8, ok bool) {
 	return committed.IDs[i], true
 }
 
-// readsShortForms reports whether peer is a member whose release reads changes and compressed records.
-func (ns *Namespace) readsShortForms(peer cluster.NodeID) bool {
+// releaseOf returns the release of a member of the namespace's View, or wire.UnsupportedRelease for another node.
+func (ns *Namespace) releaseOf(peer cluster.NodeID) wire.Release {
 	committed := ns.plan.Load()
 	if committed == nil {
-		return false
+		return wire.UnsupportedRelease
 	}
 	i := committed.View.Index(peer)
-	return i >= 0 && committed.Releases[i] >= wire.ShortFormsRelease
+	if i < 0 {
+		return wire.UnsupportedRelease
+	}
+	return committed.Releases[i]
+}
+
+// readsShortForms reports whether peer is a member whose release reads changes and compressed records.
+func (ns *Namespace) readsShortForms(peer cluster.NodeID) bool {
+	return ns.releaseOf(peer) >= wire.ShortFormsRelease
+}
+
+// acceptsRead reports whether peer is a member whose release accepts a wire.KindRead.
+func (ns *Namespace) acceptsRead(peer cluster.NodeID) bool {
+	return ns.releaseOf(peer) >= wire.ReadRelease
 }
 
 // namespaceNumbering maps the namespace numbers that clients use to namespaces, for one View. It is

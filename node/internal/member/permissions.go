@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"headroom/node/record"
 	"headroom/node/wire"
 )
 
@@ -60,11 +59,7 @@ func (ac *accessControl) isRequestAllowed(l *ClientLimits, k wire.Kind, payload 
 // hasOnlyReadOps reports whether an operate request consists only of reads.
 func hasOnlyReadOps(payload []byte) bool {
 	var q wire.Request
-	if q.Parse(payload) != nil {
-		return false
-	}
-	ops, _, _, err := wire.ParseOps(q.Body)
-	return err == nil && !slices.ContainsFunc(ops, func(op record.Op) bool { return op.Kind != record.OpRead })
+	return q.Parse(payload) == nil && wire.HasOnlyReads(q.Body)
 }
 
 // isStrongWrite reports whether a frame is a write to a strong-consistency namespace. Clients may retry writes in

@@ -64,7 +64,7 @@ func (ns *Namespace) prefetch(kind wire.Kind, d *record.Digest) {
 	}
 
 	pid := d.Partition()
-	isGet := kind == wire.KindGet || kind == wire.KindGetHeader
+	isGet := kind == wire.KindGet || kind == wire.KindGetHeader || kind == wire.KindRead
 	if isGet && ns.Routes.Serves(pid) { // other gets are forwarded by the transaction core
 		return
 	}

@@ -1,6 +1,9 @@
 package member
 
 import (
+	"slices"
+	"sync"
+
 	"headroom/node/cluster"
 	"headroom/node/hlc"
 	"headroom/node/internal/member/framing"
@@ -8,6 +11,7 @@ import (
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
+	"headroom/node/redis"
 	"headroom/node/wire"
 )
 
@@ -63,8 +67,14 @@ func (r *optimisticRead) markUsed(d *record.Digest) {
 	}
 }
 
-// reply returns the response to a get of the record.
-func (r *optimisticRead) reply(now txn.ClockReading, withBins bool) wire.Reply {
+// wholeGet is a get of all bins. It must not be modified.
+var wholeGet = txn.Request{Kind: wire.KindGet}
+
+// executorPool holds the executors for partial reads of Redis keys.
+var executorPool = sync.Pool{New: func() any { return new(redis.Executor) }}
+
+// replyTo returns the response to the get q of the record. Its bins may alias r.body.
+func (r *optimisticRead) replyTo(q *txn.Request, now txn.ClockReading) wire.Reply {
 	if r.found && r.namespace.Truncation.Truncated(r.meta.Version, r.body) {
 		return wire.Reply{Status: wire.StatusNotFound}
 	}
@@ -74,11 +84,28 @@ func (r *optimisticRead) reply(now txn.ClockReading, withBins bool) wire.Reply {
 	if !r.found || !r.meta.Live(now.UnixSeconds()) {
 		return wire.Reply{Status: wire.StatusNotFound}
 	}
-	out := wire.Reply{Generation: r.meta.Generation, Expiry: r.meta.Expiry}
-	if withBins {
-		out.Bins = record.Body(r.body).RawBins()
+	if q.Selection != wire.SelectRedis {
+		return txn.Reader{}.Reply(q, &r.meta, r.body)
 	}
-	return out
+
+	e := executorPool.Get().(*redis.Executor)
+	defer executorPool.Put(e)
+	reply := txn.Reader{Redis: e, NowMS: now.WallMS, Strong: r.namespace.IsStrong()}.Reply(q, &r.meta, r.body)
+	reply.Bins = slices.Clone(reply.Bins)
+	e.Trim()
+	return reply
+}
+
+// readInPlace reads a record from memory, and copies only the response to q. The result has no body and no ticket.
+func (ns *Namespace) readInPlace(q *txn.Request) (r optimisticRead, reply wire.Reply) {
+	now := ns.n.Now()
+	ns.store.GetMany([]record.Digest{q.Digest}, func(_ int, m record.Meta, body []byte, found bool) bool {
+		r = optimisticRead{namespace: ns, meta: m, body: body, found: found}
+		reply = r.replyTo(q, now)
+		reply.Bins, r.body = slices.Clone(reply.Bins), nil
+		return false
+	})
+	return r, reply
 }
 
 // expiresByDelete reports whether an expired record exists until its master has deleted it. With strong consistency it

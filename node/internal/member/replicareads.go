@@ -10,6 +10,8 @@ import (
 // A client may read from a complete replica instead of the master. Like a master, the replica node needs a
 // lease, which guarantees that no later View has acknowledged a write without it. In the current View, the
 // master acknowledges a write only after the replica has stored it, unless NamespaceConfig.CommitMaster is set.
+//
+// That is not linearizable, so with strong consistency the master confirms each such read; see zonereads.go.
 
 // beginGet starts a read as the master or, if the request allows it, as a replica in the
 // client's View.
@@ -19,12 +21,16 @@ func (ns *Namespace) beginGet(q *txn.Request) (r optimisticRead, serves bool) {
 		return r, serves
 	}
 	r.ticket, serves = ns.Routes.BeginReplicaRead(q.Digest.Partition(), q.View)
-	return r, serves
+	return r, serves && !ns.IsStrong() // the namespace may have been converted since allowReplicaRead
 }
 
 // allowReplicaRead lets a replica serve the get q. If this node cannot serve it, the client contacts the master itself,
-// so q is not forwarded.
-func allowReplicaRead(q *txn.Request) { q.AnyReplica, q.Forwarded = true, true }
+// so q is forwarded only for a confirmation.
+func (ns *Namespace) allowReplicaRead(q *txn.Request) {
+	q.ToReplica = ns.IsStrong()
+	q.AnyReplica = !q.ToReplica
+	q.Forwarded = true
+}
 
 // publishReplicaLocked starts serving reads from a partition's replica if it is complete, and
 // reports whether that is a change. The migration's lock is held.
@@ -49,6 +55,7 @@ func (cr *clientRegistry) listServedReplicas(view cluster.ViewKey) *wire.Replica
 	tag := view.Tag()
 	for i, ns := range cr.namespaces {
 		m.Namespaces[i].Name = ns.cfg.Name
+		m.Namespaces[i].IsStrong = ns.IsStrong()
 		for pid := range cluster.Partitions {
 			if ns.Routes.ServesReplica(pid, tag) {
 				m.Namespaces[i].Add(pid)
@@ -66,6 +73,6 @@ func (cr *clientRegistry) pushReplicaList(to ...framing.Conn) {
 	}
 	m := cr.listServedReplicas(v.Key)
 	for _, c := range to {
-		c.ReplyOrDrop(wire.Header{Kind: wire.KindReplicas}, m) // a client that misses it reads from masters
+		c.ReplyOrDrop(m.Header(), m) // a client that misses it reads from masters
 	}
 }

@@ -30,7 +30,7 @@ func (rh *requestHandler) receiveRequest(c framing.Conn, s *Session, h wire.Head
 	*q = txn.Request{Kind: h.Kind, From: txn.RequestSource{Conn: c, ID: h.ID}, Forwarded: h.Flags&wire.FlagForwarded != 0}
 	q.IsAdmitted = s.isInsisting
 	q.FromGateway = h.Flags&wire.FlagGateway != 0
-	if err := q.Parse(payload); err != nil {
+	if err := parseRequest(q, payload); err != nil {
 		c.Close(err)
 		return
 	}
@@ -60,11 +60,13 @@ func (rh *requestHandler) receiveRequest(c framing.Conn, s *Session, h wire.Head
 	}
 
 	// Most gets need neither the transaction core nor its lock.
-	if h.Kind == wire.KindGet || h.Kind == wire.KindGetHeader {
+	if q.Kind == wire.KindGet || q.Kind == wire.KindGetHeader {
 		if h.Flags&wire.FlagReplica != 0 {
-			allowReplicaRead(q)
+			ns.allowReplicaRead(q)
 		}
 		switch {
+		case q.ToReplica && ns.tryForward(q):
+			return
 		case ns.needsDeviceGet(q):
 			ns.reserveRecordBytes(q)
 			ns.submitDeviceGet(q)
@@ -81,6 +83,17 @@ func (rh *requestHandler) receiveRequest(c framing.Conn, s *Session, h wire.Head
 	// The core handles all writes, and the gets that must wait or be forwarded.
 	ns.reserveRecordBytes(q)
 	ns.runRequest(q)
+}
+
+// parseRequest reads the payload of a frame of the kind q.Kind. Every form of a partial read becomes a wire.KindGet.
+func parseRequest(q *txn.Request, payload []byte) error {
+	if q.Kind == wire.KindRead {
+		q.Kind = wire.KindGet
+		return (*wire.Read)(&q.Request).Parse(payload)
+	}
+	err := q.Parse(payload)
+	q.TurnIntoGet()
+	return err
 }
 
 // tryFastGet serves a get without the shard's lock if this node serves the partition.
@@ -104,10 +117,16 @@ func (ns *Namespace) tryLockFreeRead(s *Session, q *txn.Request) (r wire.Reply, 
 	if !ok {
 		return r, false
 	}
+	indexed, isIndexRead := q.ReadIndex(ns.Truncation, ns.store)
+	isInPlace := !isIndexRead && q.Selection != wire.SelectRecord && !ns.readsFromDevice
+	read.body = s.recordBuf[:0]
 	switch {
-	case q.IsIndexRead(ns.Truncation):
-		read.body = s.recordBuf[:0]
-		read.meta, read.found = ns.store.Meta(&q.Digest)
+	case isIndexRead:
+		read.meta, read.found = indexed.Meta, indexed.Found
+	case isInPlace:
+		var stored optimisticRead
+		stored, r = ns.readInPlace(q)
+		read.meta, read.found = stored.meta, stored.found
 	case ns.readsFromDevice:
 		read.meta, read.body, read.found, ok = ns.store.GetNonblocking(&q.Digest, s.recordBuf[:0])
 	default:
@@ -129,5 +148,8 @@ func (ns *Namespace) tryLockFreeRead(s *Session, q *txn.Request) (r wire.Reply, 
 	if q.IsUse(q.Kind) {
 		read.markUsed(&q.Digest)
 	}
-	return read.reply(now, q.Kind == wire.KindGet), true
+	if !isInPlace {
+		r = read.replyTo(q, now)
+	}
+	return r, true
 }

@@ -28,7 +28,7 @@ func (rs *responder) sampleRequest(c framing.Conn, s *Session, q *txn.Request, h
 // recordLatency records the latency of a request that is being served, if it was sampled for the node's own latency
 // statistics.
 func (rs *responder) recordLatency(stages *txn.StageTimes, st wire.Status) {
-	succeeded := st == wire.StatusOK || st == wire.StatusNotFound
+	succeeded := st.HasValue() || st == wire.StatusUnchanged || st == wire.StatusNotFound
 	if stages.CountsInStats && succeeded {
 		rs.namespaces[stages.Namespace].Stats.RecordLatency(stages.Arrived, stages.Write)
 	}

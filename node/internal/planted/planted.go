@@ -149,6 +149,7 @@ const (
 	RepeatedInTransit
 	FailedGroupAcknowledged
 	ChangeAppliedToOtherBase
+	ZoneReadUnconfirmed
 	BugLimit // one more than the highest Bug
 )
 
@@ -288,4 +289,5 @@ var ViolatedRules = [BugLimit]string{
 	RepeatedInTransit:         "a write is sent again only after a lost connection or a rejection",
 	FailedGroupAcknowledged:   "the writes of a group succeed only if the group does",
 	ChangeAppliedToOtherBase:  "a change is applied only to the bytes from which it was computed",
+	ZoneReadUnconfirmed:       "a replica returns its value only if the master confirms the version",
 }

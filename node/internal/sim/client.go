@@ -192,9 +192,9 @@ func (c *Client) sendFirstAttempt(x *call) {
 }
 
 // handleReplicaList handles the list of complete replicas that a node pushed.
-func (c *Client) handleReplicaList(from cluster.NodeID, payload []byte) {
+func (c *Client) handleReplicaList(from cluster.NodeID, h wire.Header, payload []byte) {
 	r := new(wire.Replicas)
-	if err := r.Parse(payload); err != nil {
+	if err := r.Parse(h, payload); err != nil {
 		c.d.World.fail("node%d sent an invalid replica list: %v", from, err)
 	}
 	c.partitionMaps.MergeReplicas(from, r)

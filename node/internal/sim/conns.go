@@ -55,6 +55,7 @@ func (p *process) receive(from inboundKey, kind wire.Kind, payload []byte, unrea
 		}
 		payload = r.Rest()
 	}
+	p.countRead(h, payload)
 	p.core.Receive(c, &c.session, h, payload)
 	if unread == 0 {
 		p.core.HandleInputDrained(&c.session)
@@ -62,6 +63,24 @@ func (p *process) receive(from inboundKey, kind wire.Kind, payload []byte, unrea
 	p.relayedView = cluster.ViewKey{}
 	if from.class == framing.Replication {
 		p.scheduleSweep(true)
+	}
+}
+
+// minZoneReadBytes is low, so that most simulated records are read in the zone, but not all.
+const minZoneReadBytes = 24
+
+// countRead counts the frames that show a partial read or a read in the zone.
+func (p *process) countRead(h wire.Header, payload []byte) {
+	var read wire.Read
+	var reply wire.Reply
+	switch {
+	case h.Kind == wire.KindRead && read.Parse(payload) == nil && read.ToReplica:
+		p.d.Stats.Detours++
+	case h.Kind != wire.KindReply || h.Flags&wire.FlagStages != 0 || reply.Parse(payload) != nil:
+	case reply.Status == wire.StatusUnchanged:
+		p.d.Stats.ZoneReads++
+	case reply.Status == wire.StatusExecuted:
+		p.d.Stats.PartialReads++
 	}
 }
 

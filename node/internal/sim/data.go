@@ -148,6 +148,9 @@ type DataStats struct {
 	GroupedWrites                             uint64             // writes that shared a round trip; counted only with hot keys
 	AppliedChanges, RejectedChanges           uint64             // see txn.Stats; counted only with hot keys
 	ReplicaReads                              int                // reads that a replica served
+	ZoneReads                                 int                // reads whose version a master confirmed to a replica
+	Detours                                   int                // reads that a node sent to a replica in its zone
+	PartialReads                              int                // forwarded Redis reads that a master ran
 	Batches, Scans                            int                // batches and scans with a result for every record
 }
 

@@ -318,7 +318,7 @@ func (l *clientLink) reply(h wire.Header, m framing.Message) {
 	b := l.c.d.World.encode(nil, m)
 	view := l.to.proc.replyView()
 	if h.Kind == wire.KindReplicas {
-		l.send(&l.toClient, func() { l.c.handleReplicaList(l.to.ID, b) })
+		l.send(&l.toClient, func() { l.c.handleReplicaList(l.to.ID, h, b) })
 		return
 	}
 	if h.Kind == wire.KindVoters || h.Kind == wire.KindConfirmed {

@@ -35,6 +35,7 @@ func (d *DataPlane) openNamespaces(p *process) {
 		p.openedNamespaces = append(p.openedNamespaces, s)
 
 		c := member.NamespaceConfig{
+			MinZoneReadBytes:     minZoneReadBytes,
 			Name:                 namespaceName(i),
 			RF:                   cmp.Or(d.rfOverrides[nodeNamespace{p.n.ID, i}], cfg.RF),
 			CommitMaster:         cfg.CommitMaster,

@@ -35,12 +35,13 @@ type redisCommand struct {
 // needs sockets and goroutines. It enters a node through the gateway's calls, and repeats a request by the gateway's rule.
 type redisCall struct {
 	*redisCommand
-	c       *Client
-	key     *redisKey
-	encoded []byte // the result of redis.Command.AppendCall
-	request redis.Request
-	writes  bool
-	done    func()
+	c         *Client
+	key       *redisKey
+	encoded   []byte // the result of redis.Command.AppendCall
+	request   redis.Request
+	writes    bool
+	isPartial bool // a read that the master runs
+	done      func()
 
 	link     *clientLink // the link of the attempt in flight, or nil
 	onMaster bool        // a read has found an expired key, which only the master may report as missing
@@ -62,7 +63,7 @@ func (c *Client) runRedis(k *redisKey, cmd *redisCommand, done func()) {
 	k.commands = append(k.commands, cmd)
 	c.unfinishedOps++
 	x := &redisCall{
-		redisCommand: cmd, c: c, key: k, writes: command.Writes, done: done,
+		redisCommand: cmd, c: c, key: k, writes: command.Writes, isPartial: !command.ReturnsValue, done: done,
 		encoded: command.AppendCall(nil, args),
 		request: redis.Request{Dependency: command.DependencyOf(args), Key: []byte(k.name)},
 	}
@@ -116,6 +117,9 @@ func (c *redisCall) submit(p *process) {
 	} else if r, _, ok := p.core.Lookup(int(nsIndex), &q.Digest, nil, true); ok {
 		c.Replied(0, &r)
 		return
+	} else if c.isPartial {
+		q.Selection = wire.SelectRedis
+		q.Body = append(c.request.AppendHead(nil), c.encoded...)
 	}
 	p.core.Submit(q)
 	p.scheduleSweep(true)
@@ -141,7 +145,7 @@ func (c *redisCall) handleReply(s wire.Status, bins []byte, nowMS int64) {
 	switch {
 	case c.isGet() && (s == wire.StatusOK || s == wire.StatusNotFound):
 		c.read(redis.Stored{Exists: s == wire.StatusOK, Bins: bins}, nowMS)
-	case s == wire.StatusOK:
+	case s.HasValue():
 		reply, _, _ := redis.CutSized(bins)
 		c.finish(outcomeDone, reply)
 	case redisgateway.MayRepeat(s, c.writes):

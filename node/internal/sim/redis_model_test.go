@@ -55,6 +55,9 @@ func (v redisValue) after(c *redisCommand) (redisValue, string) {
 	case "get":
 		return v, v.bulk()
 
+	case "getrange":
+		return v, fmt.Sprintf("$%d\r\n%s\r\n", len(v.text), v.text)
+
 	case "del", "delifeq":
 		if !exists || c.name == "delifeq" && c.args[0] != v.text {
 			return v, ":0\r\n"
@@ -134,7 +137,7 @@ func checkRedisAtMostOnce(k *redisKey) error {
 	}
 
 	for _, c := range k.commands {
-		showsValue := c.outcome == outcomeDone && (c.name == "get" || c.has("get") || c.delta() != 0)
+		showsValue := c.outcome == outcomeDone && (strings.HasPrefix(c.name, "get") || c.has("get") || c.delta() != 0)
 		if before := c.repliedNumber() - c.delta(); showsValue && !isReachable(before, produced, inDoubt) {
 			return fmt.Errorf("%v saw the value %d of the Redis key %s, which the other commands cannot produce:\n%s",
 				c, before, k.name, k.describeCommands())

@@ -55,6 +55,9 @@ func withRedis(run dataScenario, check func(*redisKey) error) dataScenario {
 		if err == nil && min(increments, grants) < minOps {
 			err = fmt.Errorf("proves nothing: only %d increments and %d granted locks", increments, grants)
 		}
+		if err == nil && d.Stats.PartialReads+d.Stats.ZoneReads == 0 {
+			err = fmt.Errorf("proves nothing: no partial read was forwarded: %+v", d.Stats)
+		}
 		return d, faults, err
 	}
 }
@@ -94,6 +97,9 @@ func redisCommandOf(words ...string) *redisCommand {
 
 func (d *DataPlane) randomRedisCommand(r *rand.Rand, k *redisKey) *redisCommand {
 	if k.numInDoubt >= maxInDoubtWritesPerKey || r.IntN(4) == 0 {
+		if len(k.commands)%2 == 0 {
+			return redisCommandOf("getrange", "0", "-1") // a partial read
+		}
 		return redisCommandOf("get")
 	}
 

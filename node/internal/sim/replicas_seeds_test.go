@@ -9,12 +9,16 @@ import (
 )
 
 // replicaScenarios repeat other scenarios with nodes in racks and clients that read from replicas
-// in their own rack. No such read may be stale where a read from the master may not be.
+// in their own rack. No such read may be stale where a read from the master may not be. In the zone scenarios,
+// masters confirm the replicas' versions, so the histories must be linearizable.
 var replicaScenarios = []scenario{
 	{"replica-single", onData(withReplicaReads(singleFaults))},
 	{"replica-pauses", onData(withReplicaReads(pauses))},
 	{"replica-disks", onData(withReplicaReads(disks))},
 	{"replica-splits", onData(withReplicaReads(splits))},
+	{"zone-strong", onData(withZoneReads(strongFaults))},
+	{"zone-redis", onData(withZoneReads(withRedis(strongFaults, checkRedisLinearizable)))},
+	{"zone-redis-ap", onData(withZoneReads(withRedis(operations, checkRedisLinearizable)))},
 }
 
 // rackedSeed marks a seed for which dataWorldOn assigns racks.
@@ -27,6 +31,16 @@ func withReplicaReads(run dataScenario) dataScenario {
 		d, faults, err := run(seed|rackedSeed, log)
 		if err == nil && d.Stats.ReplicaReads == 0 && d.hasReplicaInReadRack() {
 			err = fmt.Errorf("proves nothing: no replica served a read: %+v", d.Stats)
+		}
+		return d, faults, err
+	}
+}
+
+func withZoneReads(run dataScenario) dataScenario {
+	return func(seed uint64, log func(string)) (*DataPlane, int, error) {
+		d, faults, err := run(seed|rackedSeed, log)
+		if err == nil && d.Stats.ZoneReads == 0 && (d.hasReplicaInReadRack() || len(d.redisKeys) > 0) {
+			err = fmt.Errorf("proves nothing: no master confirmed a replica's version: %+v", d.Stats)
 		}
 		return d, faults, err
 	}

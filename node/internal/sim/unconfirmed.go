@@ -24,7 +24,7 @@ func (c *Client) nextVoteNumber() uint64 {
 // chooseClientConfirmation decides whether the client, rather than the master, collects the votes that confirm
 // one attempt of a read. It randomly chooses the client for three in four eligible attempts.
 func (c *Client) chooseClientConfirmation(x *call) bool {
-	isGet := x.kind == wire.KindGet || x.kind == wire.KindGetHeader
+	isGet := (x.kind == wire.KindGet || x.kind == wire.KindGetHeader) && !x.SentToReplica
 	return x.ReadSeq != 0 && isGet && route.ShouldCollectVotes(c.d.World.now, c.votes.ResumeAt, route.MinInFlightForVotes) &&
 		c.rand.IntN(4) > 0
 }

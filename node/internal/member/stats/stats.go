@@ -12,6 +12,7 @@ import (
 type Requests struct {
 	FastReads     Counter // gets that were served without a transaction
 	Forwards      Counter // requests that were passed on to their master
+	ZoneReads     Counter // the Forwards whose value this node has supplied, once the master had confirmed its version
 	Reads, Writes *Latency
 	HotKeys       HotKeys
 

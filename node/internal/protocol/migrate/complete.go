@@ -6,13 +6,13 @@ import (
 	"headroom/node/internal/planted"
 )
 
-// HasCompleteReplica reports whether this node is a replica of an AP partition and has every record that the master
+// HasCompleteReplica reports whether this node is a replica of a partition and has every record that the master
 // can serve. During a merge, even a Full replica lacks the records that the master merges. The replica is complete
-// once the master has copied those records to it.
+// once the master has copied those records to it. With strong consistency, the master confirms each read, so Full is enough.
 //
 // The result becomes true in Commit, or with Effects.FilledPartitions.
 func (c *Core) HasCompleteReplica(pid int) bool {
-	if c.frozen || c.cfg.Strong || c.plan == nil {
+	if c.frozen || c.plan == nil {
 		return false
 	}
 
@@ -27,5 +27,5 @@ func (c *Core) HasCompleteReplica(pid int) bool {
 	// A former acting master is never filled, but has merged all records itself.
 	merges := len(part.Duplicates) > 0 || part.MayDiffer
 	handedOver := part.Master == c.selfIndex && c.actingMasters[pid] != c.selfIndex
-	return !merges || c.wasFilled[pid] || handedOver
+	return c.cfg.Strong || !merges || c.wasFilled[pid] || handedOver
 }

@@ -417,9 +417,8 @@ func (c *Core) serveRead(now ClockReading, p *partitionState, q *Request) {
 		c.reply(q.From, wire.StatusBusy)
 		return
 	}
-	if q.IsIndexRead(c.cfg.Truncations) {
-		m, ok := c.cfg.Store.Meta(&q.Digest)
-		c.replyToRead(now, q, Record{Meta: m, Found: ok})
+	if r, ok := q.ReadIndex(c.cfg.Truncations, c.cfg.Store); ok {
+		c.replyToRead(now, q, r)
 		return
 	}
 
@@ -446,10 +445,9 @@ func (c *Core) replyToRead(now ClockReading, q *Request, r Record) {
 	reply := wire.Reply{Status: wire.StatusNotFound}
 	if r.Found && c.isLive(now, m) {
 		c.markUsed(q, &r)
-		reply = wire.Reply{Generation: m.Generation, Expiry: m.Expiry}
-		if q.Kind == wire.KindGet {
-			reply.Bins = c.retainUntilReset(record.Body(r.Body).RawBins())
-		}
+		c.hasRunRedis = c.hasRunRedis || q.Selection == wire.SelectRedis
+		reply = Reader{Redis: &c.redis, NowMS: now.WallMS, Strong: c.cfg.Strong}.Reply(q, m, r.Body)
+		reply.Bins = c.retainUntilReset(reply.Bins)
 	}
 	c.effects.Replies = append(c.effects.Replies, Reply{To: q.From, Reply: reply, RevealsState: true, Awaits: c.writesCovering(&q.Digest)})
 }

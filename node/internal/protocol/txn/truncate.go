@@ -4,7 +4,6 @@ import (
 	"headroom/node/hlc"
 	"headroom/node/internal/planted"
 	"headroom/node/record"
-	"headroom/node/wire"
 )
 
 // Truncations reports to a Core which stored records are truncated. Such a record counts as
@@ -25,12 +24,6 @@ func (c *Core) NextStamp(now ClockReading) hlc.Stamp {
 
 func (c *Core) needsBody(d *record.Digest) bool {
 	return c.cfg.Truncations != nil && c.cfg.Truncations.NeedsBody(d)
-}
-
-// IsIndexRead reports whether req is a read that the index alone can serve. Call it before reading the index, because the
-// sweep may remove a truncated record in between. t may be nil.
-func (req *Request) IsIndexRead(t Truncations) bool {
-	return req.Kind == wire.KindGetHeader && (t == nil || !t.NeedsBody(&req.Digest))
 }
 
 // hideTruncated turns m into a tombstone if its record is truncated, and reports whether it did.
