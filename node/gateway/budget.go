@@ -15,6 +15,9 @@ import (
 // before its request is admitted.
 const backlogBytes = 2 * largeReadSize
 
+// progressBytes is the part of a large request or response whose transfer counts as progress of the client. A few bytes do not.
+const progressBytes = 2 * FlushThreshold
+
 // Hold charges the memory of the connection's input to the budget. Negative bytes free memory. Closing the
 // connection frees all that it still holds.
 func (c *Conn) Hold(bytes int) {
@@ -85,11 +88,10 @@ func (w *Worker) heldBytes() int {
 func (ls *Listener) tickTime() int64 { return ls.lastTick.Load() + 1 }
 
 // recordProgress records that the node waits for more input. since is the previous value of awaitedSince, and rest
-// is the unhandled part of in. Only a complete request restarts the wait, so that sending a few bytes is not
-// progress.
+// is the unhandled part of in. Only a complete request or progressBytes restart the wait.
 func (c *Conn) recordProgress(since int64, in, rest []byte) {
-	if since == 0 || len(rest) < len(in) {
-		since = c.listener.tickTime()
+	if since == 0 || len(rest) < len(in) || len(rest) >= c.inputAtProgress+progressBytes {
+		since, c.inputAtProgress = c.listener.tickTime(), len(rest)
 	}
 	c.awaitedSince.Store(since)
 }
@@ -123,6 +125,7 @@ func (ls *Listener) closeLargest(since int64) {
 	for excess := min(budget.Used-closingBytes-budget.Limit/2, total-budget.Limit/4); excess > 0; closed++ {
 		h := holders[closed]
 		h.conn.isEvicted = true
+		_ = h.conn.sock.SetLinger(0) // without a reset, a client that is blocked in a write would notice only after a minute
 		h.conn.sock.abort()
 		excess -= h.bytes
 	}

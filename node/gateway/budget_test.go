@@ -153,3 +153,20 @@ func TestAnEndlessRequestIsClosedAtTheLimit(t *testing.T) {
 		t.Errorf("%d MiB were in flight", peak>>20)
 	}
 }
+
+func TestOnlyAGoodPartOfALargeRequestIsProgress(t *testing.T) {
+	ls := new(Listener)
+	c := ls.NewConn(nil)
+	f := func(tick int64, inputBytes int, wantTick int64) {
+		t.Helper()
+		ls.lastTick.Store(tick)
+		in := make([]byte, inputBytes)
+		if c.recordProgress(c.awaitedSince.Load(), in, in); c.awaitedSince.Load() != wantTick+1 {
+			t.Errorf("with %d bytes, the wait began at tick %d, want %d", inputBytes, c.awaitedSince.Load()-1, wantTick)
+		}
+	}
+	f(10, 100, 10)
+	f(20, progressBytes, 10)
+	f(30, progressBytes+100, 30)
+	f(40, progressBytes+200, 30)
+}

@@ -47,11 +47,12 @@ type Conn struct {
 
 	lastActive atomic.Int64 // the Listener.uptimeSeconds when a request was last read or a response written
 
-	share        inflight.Share // the budget for inputBytes
-	inputBytes   atomic.Int64   // the sum of the calls of Hold
-	workerBytes  atomic.Int64   // the Worker's part of the budget while the node waits for the client
-	awaitedSince atomic.Int64   // the Listener.tickTime when that wait began; 0 while the client waits for the node
-	isEvicted    bool           // closeLargest has chosen the connection; guarded by Listener.mu
+	share           inflight.Share // the budget for inputBytes
+	inputBytes      atomic.Int64   // the sum of the calls of Hold
+	workerBytes     atomic.Int64   // the Worker's part of the budget while the node waits for the client
+	awaitedSince    atomic.Int64   // the Listener.tickTime when that wait began; 0 while the client waits for the node
+	inputAtProgress int            // the size of the incomplete request at that time
+	isEvicted       bool           // closeLargest has chosen the connection; guarded by Listener.mu
 }
 
 // Errors with which a Handler closes a connection. The Listener counts them.

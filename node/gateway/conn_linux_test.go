@@ -120,7 +120,7 @@ func TestABufferHasTheRequestedSizeWhateverWasRecycled(t *testing.T) {
 	var p bufferPools
 	b := []byte("kept")
 	for _, kib := range []int{4, 12, 8, 4, 64, 128, 32, 64, 24, 16, 8} {
-		if b = p.resize(b, kib<<10); cap(b) != kib<<10 && kib <= 64 || cap(b) < kib<<10 || string(b) != "kept" {
+		if b = p.resize(b, kib<<10); cap(b) != kib<<10 || string(b) != "kept" {
 			t.Errorf("got %q in %d bytes, want %d KiB", b, cap(b), kib)
 		}
 	}

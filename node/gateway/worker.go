@@ -85,10 +85,11 @@ func (w *Worker) free() {
 func (w *Worker) Flush() error {
 	out := w.Out
 	w.Out = w.Out[:0]
-	return w.write(out)
+	return w.write(out, len(out)+cap(w.RecordBuf))
 }
 
-// Respond appends a response to Out. It sends a large one at once instead, which saves a copy.
+// Respond appends a response to Out. It sends a large one at once instead, which saves a copy. The response
+// must count in PendingReplies.
 func (w *Worker) Respond(response []byte) error {
 	if len(response) < inflight.LargeRequestBytes {
 		w.Out = append(w.Out, response...)
@@ -97,10 +98,11 @@ func (w *Worker) Respond(response []byte) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	return w.write(response)
+	return w.write(response, 0)
 }
 
-func (w *Worker) write(out []byte) error {
+// write sends out, and meanwhile charges the given bytes to the budget.
+func (w *Worker) write(out []byte, charge int) (err error) {
 	if len(out) == 0 {
 		return nil
 	}
@@ -109,11 +111,16 @@ func (w *Worker) write(out []byte) error {
 	// connection is a candidate for closeLargest.
 	c, ls := w.Conn, w.listener
 	var share inflight.Share
-	share.Set(ls.cfg.Budget, len(out)+cap(w.RecordBuf))
+	share.Set(ls.cfg.Budget, charge)
 	c.workerBytes.Store(int64(share.Bytes() + w.heldBytes()))
-	since := c.awaitedSince.Swap(ls.tickTime())
+	since := c.awaitedSince.Load()
 
-	_, err := c.stream.Write(out)
+	for len(out) > 0 && err == nil {
+		n := min(len(out), progressBytes)
+		c.awaitedSince.Store(ls.tickTime())
+		_, err = c.stream.Write(out[:n])
+		out = out[n:]
+	}
 
 	share.Set(ls.cfg.Budget, 0)
 	c.awaitedSince.Store(since)

@@ -67,17 +67,17 @@ type Conn struct {
 	overflowed bool // a reply exceeded the send buffer's limit, so c is about to be closed
 
 	// The send buffers.
-	pendingBuf      []byte         // appended frames that no write has taken yet
-	queue           sendQueue      // large frames, and the frames that must follow them
-	spareBuf        []byte         // the second buffer, swapped with pendingBuf
-	smallBatches    int            // the consecutive batches that filled less than a quarter of a large buffer
-	sending         bool           // a goroutine writes to the carrier, and owns spareBuf
-	writeBlocked    bool           // the kernel accepted only a part, so the flusher must wait for the peer
-	unsentBytes     int            // bytes taken from pendingBuf that the carrier has not yet accepted
-	reservedBytes   int            // bytes of responses announced with Reserve
-	reservedBacklog int            // reservedBytes, with large responses divided by throttleDivisor
-	budgetShare     inflight.Share // the budget charged for pendingBuf, queue, unsentBytes and reservedBytes
-	pendingFrames   int            // frames in pendingBuf
+	pendingBuf         []byte         // appended frames that no write has taken yet
+	queue              sendQueue      // large frames, and the frames that must follow them
+	spareBuf           []byte         // the second buffer, swapped with pendingBuf
+	smallBatches       int            // the consecutive batches that filled less than a quarter of a large buffer
+	sending            bool           // a goroutine writes to the carrier, and owns spareBuf
+	writeBlocked       bool           // the kernel accepted only a part, so the flusher must wait for the peer
+	unsentBytes        int            // bytes taken from pendingBuf that the carrier has not yet accepted
+	reservedBytes      int            // bytes of responses announced with Reserve
+	reservedLargeBytes int            // the part of reservedBytes that is for large frames
+	budgetShare        inflight.Share // the budget charged for pendingBuf, queue, unsentBytes and reservedBytes
+	pendingFrames      int            // frames in pendingBuf
 
 	// Notifications.
 	flusherRunning bool          // the flusher goroutine exists

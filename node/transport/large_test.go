@@ -222,3 +222,20 @@ func TestStalledClientsWithLargeFramesStayWithinTheBudget(t *testing.T) {
 	f("slow senders", header, 1, func(c *Conn) bool { return isPaused(c) || c.receivingSince.Load() != 0 })
 	f("no readers", appendFrame(nil, 1, 0, nil), 100, isPaused)
 }
+
+func TestLargeResponsesLeaveSpaceForSmallOnes(t *testing.T) {
+	f := func(responses, size int, wantSmall, wantLarge bool) {
+		t.Helper()
+		c := &Conn{host: new(host), maxPending: 8 << 20}
+		for range responses {
+			c.Reserve(size)
+		}
+		if small, large := c.Backlogged(); small != wantSmall || large != wantLarge {
+			t.Errorf("%d responses of %d bytes: Backlogged = %v, %v, want %v, %v", responses, size, small, large, wantSmall, wantLarge)
+		}
+	}
+	f(3, 8<<20, false, false)
+	f(4, 8<<20, false, true)
+	f(8, 8<<20, true, true)
+	f(8<<10, 1<<10, true, true)
+}

@@ -199,7 +199,8 @@ func TestAClientThatDoesNotReadDoesNotDelayTheOtherClientsOfALoop(t *testing.T) 
 		_ = node.Send(appendFrame(nil, 1, flagReply, make([]byte, 512<<10))) // fails while the buffer is full
 		node.sock.mu.Lock()
 		defer node.sock.mu.Unlock()
-		return node.sock.waiting && node.Backlogged()
+		_, isBacklogged := node.Backlogged()
+		return node.sock.waiting && isBacklogged
 	})
 	mustEcho(t, k, other, "served")
 	if _, err := deaf.sock.TCPConn.Write(append([]byte{23, 3, 3, 0, 32}, make([]byte, 32)...)); err != nil {

@@ -20,9 +20,7 @@ func (c *Conn) Reserve(bytes int) {
 	c.mu.Lock()
 	c.reservedBytes += bytes
 	if max(bytes, -bytes) > wire.MaxPart {
-		c.reservedBacklog += bytes / throttleDivisor
-	} else {
-		c.reservedBacklog += bytes
+		c.reservedLargeBytes += bytes
 	}
 	c.publishBacklogLocked()
 	var spaceFreed chan struct{}
@@ -35,18 +33,24 @@ func (c *Conn) Reserve(bytes int) {
 	}
 }
 
-// Backlogged reports whether unsent and reserved bytes have reached MaxPending.
-func (c *Conn) Backlogged() bool {
+// Backlogged reports whether unsent and reserved bytes leave no space for further small or large responses. The second
+// happens first.
+func (c *Conn) Backlogged() (forSmall, forLarge bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.unsentLocked(throttleDivisor)+c.reservedBacklog >= c.maxPending
+	return c.owedLocked(rejectDivisor) >= c.maxPending, c.owedLocked(throttleDivisor) >= c.maxPending
+}
+
+// owedLocked returns the unsent and reserved bytes, with those of large frames divided by divisor.
+func (c *Conn) owedLocked(divisor int) int {
+	return c.unsentLocked(divisor) + c.reservedBytes - c.reservedLargeBytes + c.reservedLargeBytes/divisor
 }
 
 // backlogLocked returns the backlog, in bytes, that may make the reader wait. On a connection between nodes it excludes
 // reserved bytes, because their responses may depend on frames that have not been read yet.
 func (c *Conn) backlogLocked() int {
 	if c.throttled {
-		return c.unsentLocked(throttleDivisor) + c.reservedBacklog
+		return c.owedLocked(throttleDivisor)
 	}
 	return c.unsentLocked(rejectDivisor)
 }
@@ -63,7 +67,7 @@ func (c *Conn) backlogThreshold() int {
 
 // publishBacklogLocked updates the reader's backlog flags and the bytes charged to the in-flight budget.
 func (c *Conn) publishBacklogLocked() {
-	held := c.unsentLocked(1) + c.reservedBytes
+	held := c.owedLocked(1)
 	if crowded := c.backlogLocked() > c.backlogThreshold(); crowded != c.backlogOverThreshold.Load() {
 		c.backlogOverThreshold.Store(crowded)
 	}

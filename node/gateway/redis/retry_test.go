@@ -164,3 +164,26 @@ func TestALargeRequestIsChargedAndAllocatedForItsDeclaredSize(t *testing.T) {
 	f(200_000, 200_000, 300_000)
 	f(30<<20, record.MaxSize, record.MaxSize*3/2)
 }
+
+func TestALargeRequestThatIsNotAdmittedIsDiscardedAndFails(t *testing.T) {
+	budget, node := inflight.New(1<<20), &scriptedNode{}
+	w := newWorkerWithBudget(t, node, budget)
+	request := fmt.Appendf(nil, "*5\r\n$3\r\nSET\r\n$1\r\na\r\n$500000\r\n%500000s\r\n$2\r\nEX\r\n$1\r\n9\r\nPING\r\n", "")
+	unread := bytes.NewBuffer(bytes.Clone(request[70_000:]))
+	w.Conn = w.gateway.NewConn(unread)
+	w.firstWords(t, "ping")
+	w.session.gaveUpAt = time.Now().Add(time.Hour)
+	budget.Add(800 << 10)
+
+	in, err := w.AdmitPartial(request[:70_000])
+	if held := len(in) + unread.Len(); err != nil || held > 100 {
+		t.Fatalf("%d bytes remain, and the error is %v", held, err)
+	}
+	w.Out = nil
+	if _, err := w.HandleInput(append(in, unread.Bytes()...)); err != nil {
+		t.Fatal(err)
+	}
+	if want := "-" + string(errNoMemory) + "\r\n+PONG\r\n"; string(w.Out) != want || node.requests != 0 {
+		t.Errorf("got %q after %d requests, want %q after none", w.Out, node.requests, want)
+	}
+}

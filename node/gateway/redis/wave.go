@@ -193,7 +193,7 @@ func (w *worker) awaitTurn() {
 		v.awaitedBytes = 0
 
 		// Free the dropped records.
-		w.RecordBuf = nil
+		w.RecordBuf = scratch.Release(w.RecordBuf)
 		w.Inbox.BeginRound(0)
 	}
 

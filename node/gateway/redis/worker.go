@@ -25,6 +25,8 @@ type worker struct {
 	gateway *Gateway
 	session *session // that of Conn
 	args    [][]byte // the current request
+	// lacksArgument means that AdmitPartial has discarded an argument of the incomplete request.
+	lacksArgument bool
 
 	pipeline
 	wave       wave
@@ -135,23 +137,32 @@ func (w *worker) closeMalformed(cause error) error {
 const requestCopies = 3
 
 // AdmitPartial implements gateway.Handler. A request declares only the size of the argument that is arriving, so it is
-// charged up to the end of that. One that is not admitted is read all the same, because its end is unknown.
+// charged up to the end of that. If it is not admitted, that argument is discarded, and the request fails once it has ended.
 func (w *worker) AdmitPartial(in []byte) ([]byte, error) {
 	if len(in) < inflight.LargeRequestBytes || w.ChargedBytes > 0 {
 		return in, nil
 	}
 
-	size := min(resp.MinLength(in), record.MaxSize+inflight.LargeRequestBytes)
+	start, end := resp.Arriving(in)
+	size := min(end, record.MaxSize+inflight.LargeRequestBytes)
 	if w.admit(size, requestCopies*size) {
-		in = w.GrowInput(in, size)
+		return w.GrowInput(in, size), nil
 	}
-	return in, nil
+	if end == len(in) {
+		return in, nil
+	}
+
+	// The last byte is left for the next read, because only new input leads to HandleInput.
+	w.lacksArgument = true
+	_, err := io.CopyN(io.Discard, w.Conn, int64(end-len(in)-1))
+	return append(in[:start], "$0\r\n\r"...), err
 }
 
 // Reset implements gateway.Handler.
 func (w *worker) Reset() {
 	w.resetPipeline()
 	w.session = nil
+	w.lacksArgument = false
 	w.executor = redis.Executor{} // it aliases other buffers
 	clear(w.args[:cap(w.args)])
 	if cap(w.args) > maxWaveSteps {
@@ -162,6 +173,9 @@ func (w *worker) Reset() {
 // handle handles w.args, whose encoding is request.
 func (w *worker) handle(request []byte) (err error) {
 	i, rejection := w.check()
+	if w.lacksArgument {
+		w.lacksArgument, rejection = false, errNoMemory
+	}
 	if rejection != "" {
 		w.reject(rejection)
 		return nil

@@ -16,8 +16,8 @@ type ThrottledConn interface {
 	// Reserve accounts for pending responses of the given size; a negative size frees them. The
 	// connection charges them to Config.InFlightBudget in batches, to limit contention.
 	Reserve(bytes int)
-	// Backlogged reports whether further large responses should be avoided.
-	Backlogged() bool
+	// Backlogged reports whether further responses should be avoided: all, or those above wire.MaxPart.
+	Backlogged() (forSmall, forLarge bool)
 }
 
 // minReservedBytes is the smallest response for which memory is reserved. A smaller one costs no more than
@@ -54,14 +54,17 @@ func (ns *Namespace) batchReplySize(digests []record.Digest) (bytes int) {
 }
 
 // shedRequestIfBusy reports whether work of the given size must be rejected with StatusBusy. It applies to
-// frames from other nodes, which cannot wait until the in-flight budget has space.
-func (rs *responder) shedRequestIfBusy(conn any, size int) bool {
-	t, ok := conn.(ThrottledConn)
-	if rs.cfg.InFlightBudget.Exceeded(size) || (ok && t.Backlogged()) {
-		rs.cfg.InFlightBudget.CountRejection()
-		return true
+// frames from other nodes, which cannot wait until the in-flight budget has space. responseBytes is called only if it matters.
+func (rs *responder) shedRequestIfBusy(conn any, size int, responseBytes func() int) bool {
+	isBusy := rs.cfg.InFlightBudget.Exceeded(size)
+	if t, ok := conn.(ThrottledConn); ok && !isBusy {
+		forSmall, forLarge := t.Backlogged()
+		isBusy = forSmall || (forLarge && responseBytes() > wire.MaxPart)
 	}
-	return false
+	if isBusy {
+		rs.cfg.InFlightBudget.CountRejection()
+	}
+	return isBusy
 }
 
 // shedRelayedReplyIfBusy reports whether the response to a forwarded read must be replaced by StatusBusy.
@@ -70,7 +73,7 @@ func (rs *responder) shedRequestIfBusy(conn any, size int) bool {
 func (rs *responder) shedRelayedReplyIfBusy(e *forwardedRequest, r *wire.Reply) bool {
 	const minShedBytes = inflight.LargeRequestBytes / 16
 	exceedsReservation := len(r.Bins) >= minShedBytes && len(r.Bins) > e.origin.ReservedBytes
-	return e.isRead && exceedsReservation && rs.shedRequestIfBusy(e.origin.Conn, 0)
+	return e.isRead && exceedsReservation && rs.shedRequestIfBusy(e.origin.Conn, 0, func() int { return len(r.Bins) })
 }
 
 // TrimBuffers frees the session's scratch buffers that are larger than limit bytes. Call it after HandleInputDrained.

@@ -54,7 +54,7 @@ func (rh *requestHandler) receiveRequest(c framing.Conn, s *Session, h wire.Head
 
 	// A client's connection is throttled when memory is short. A peer's connection also carries replication, so it
 	// cannot wait, and the request is rejected instead.
-	if q.Forwarded && rh.responder.shedRequestIfBusy(c, len(payload)) {
+	if q.Forwarded && rh.responder.shedRequestIfBusy(c, len(payload), func() int { return ns.store.BodySize(&q.Digest) }) {
 		rh.responder.reply(q.From, &wire.Reply{Status: wire.StatusBusy})
 		return
 	}

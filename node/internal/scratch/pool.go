@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// The process shares its large buffers by size class. Each doubling of the size has four classes, so a new buffer is
+// The process shares its large buffers by size class. Each doubling of the size has four classes, so a buffer is
 // at most a quarter larger than needed. The garbage collector empties the pools.
 const (
 	classBits      = 2
@@ -31,7 +31,7 @@ func Grow(b []byte, n int) []byte {
 	// Adding the distance between two classes, less one, rounds up.
 	class, capacity := classBelow(size + 1<<(bits.Len(uint(size))-1-classBits) - 1)
 	if freed, ok := pools[class].Get().(*[]byte); ok {
-		return append((*freed)[:0], b...)
+		return append(*freed, b...)
 	}
 	return append(make([]byte, 0, capacity), b...)
 }
@@ -51,8 +51,8 @@ func Release(b []byte) []byte {
 		return b[:0]
 	}
 	if cap(b) <= 1<<maxPooledShift {
-		class, _ := classBelow(cap(b))
-		pools[class].Put(new(b))
+		class, capacity := classBelow(cap(b))
+		pools[class].Put(new(b[:0:capacity]))
 	}
 	return nil
 }

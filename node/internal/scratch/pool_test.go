@@ -15,7 +15,7 @@ func TestGrowKeepsTheContentsAndWastesAtMostAQuarter(t *testing.T) {
 		if string(b) != "kept" || cap(b) < len(b)+n {
 			t.Fatalf("Grow by %d = %q with capacity %d", n, b, cap(b))
 		}
-		if limit := (len(b) + n) * 25 / 16; cap(b) > limit { // a quarter for the class, and one for a foreign buffer
+		if limit := (len(b) + n) * 5 / 4; cap(b) > limit {
 			t.Fatalf("Grow by %d has capacity %d, want at most %d", n, cap(b), limit)
 		}
 		Release(b)

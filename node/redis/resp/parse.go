@@ -76,21 +76,22 @@ func Parse(args [][]byte, in []byte) (_ [][]byte, rest []byte, err error) {
 	return args, rest, nil
 }
 
-// MinLength returns the length of the incomplete request in, up to the end of the last argument that it has declared.
-func MinLength(in []byte) int {
+// Arriving returns the position of the argument within which the incomplete request in ends: that of its header, and
+// that of its end, which lies beyond in. If in ends elsewhere, both are len(in).
+func Arriving(in []byte) (start, end int) {
 	_, rest, err := parseHeader(in, errArrayLength)
 	for err == nil {
+		start = len(in) - len(rest)
 		var size int64
-		size, rest, err = parseHeader(rest, errBulkLength)
-		if size < 0 || size > MaxRequestBytes {
+		if size, rest, err = parseHeader(rest, errBulkLength); err != nil || size < 0 || size > MaxRequestBytes {
 			break
 		}
-		if missing := int(size) + 2 - len(rest); err == nil && missing > 0 {
-			return len(in) + missing
+		if end = len(in) - len(rest) + int(size) + len("\r\n"); end > len(in) {
+			return start, end
 		}
-		rest = rest[min(int(size)+2, len(rest)):]
+		rest = in[end:]
 	}
-	return len(in)
+	return len(in), len(in)
 }
 
 // parseHeader parses a line that consists of a type and a number.

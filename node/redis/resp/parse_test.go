@@ -70,18 +70,18 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-func TestMinLengthEndsWithTheArgumentThatIsArriving(t *testing.T) {
-	f := func(in string, want int) {
+func TestArrivingFindsTheIncompleteArgument(t *testing.T) {
+	f := func(in string, wantStart, wantEnd int) {
 		t.Helper()
-		if got := MinLength([]byte(in)); got != want {
-			t.Errorf("MinLength(%q) = %d, want %d", in, got, want)
+		if start, end := Arriving([]byte(in)); start != wantStart || end != wantEnd {
+			t.Errorf("Arriving(%q) = %d, %d, want %d, %d", in, start, end, wantStart, wantEnd)
 		}
 	}
-	f("*2\r\n$3\r\nGET\r\n$100\r\nab", 19+100+2)
-	f("*3\r\n$3\r\nGET\r\n$100\r\n", 19+100+2)
-	f("*2\r\n$3\r\nGET\r\n$10", 16)
-	f("*2\r\n$3\r\nGET\r\n", 13)
-	f("*2\r\n$9223372036854775807\r\n", 26)
-	f("*2\r\n$-5\r\n", 9)
-	f("GET a", 5)
+	f("*2\r\n$3\r\nGET\r\n$100\r\nab", 13, 19+100+2)
+	f("*3\r\n$3\r\nGET\r\n$100\r\n", 13, 19+100+2)
+	f("*2\r\n$3\r\nGET\r\n$10", 16, 16)
+	f("*2\r\n$3\r\nGET\r\n", 13, 13)
+	f("*2\r\n$9223372036854775807\r\n", 26, 26)
+	f("*2\r\n$-5\r\n", 9, 9)
+	f("GET a", 5, 5)
 }
