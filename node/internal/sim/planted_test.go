@@ -158,6 +158,8 @@ func testFor(b planted.Bug) string {
 		planted.LinkRemoteViewIgnored, planted.LinkOverflowForgotten, planted.LinkChangeForgotten,
 		planted.LinkLostFramesNotResent, planted.LinkDeletesNotCompared:
 		return "TestLinked.*"
+	case planted.ZoneReadUnconfirmed:
+		return "TestAReadInTheZoneNeverReturnsAnOlderValue"
 	case planted.RepeatedInTransit:
 		return "TestGoodputSurvivesABurst"
 	case planted.ServesBeforeClusterFound:

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/planted"
 )
 
 // replicaScenarios repeat other scenarios with nodes in racks and clients that read from replicas
@@ -39,7 +40,8 @@ func withReplicaReads(run dataScenario) dataScenario {
 func withZoneReads(run dataScenario) dataScenario {
 	return func(seed uint64, log func(string)) (*DataPlane, int, error) {
 		d, faults, err := run(seed|rackedSeed, log)
-		if err == nil && d.Stats.ZoneReads == 0 && (d.hasReplicaInReadRack() || len(d.redisKeys) > 0) {
+		isExpected := !planted.Is(planted.ZoneReadUnconfirmed) // only a wrong result counts as finding that bug
+		if err == nil && d.Stats.ZoneReads == 0 && isExpected && (d.hasReplicaInReadRack() || len(d.redisKeys) > 0) {
 			err = fmt.Errorf("proves nothing: no master confirmed a replica's version: %+v", d.Stats)
 		}
 		return d, faults, err
