@@ -143,7 +143,7 @@ func (ns *Namespace) sendCompressedBatch(x migrationMessage) {
 	defer ns.transit.buffers.Put(plain)
 	defer ns.transit.buffers.Put(compressed)
 	*plain = x.message.Append((*plain)[:0])
-	*compressed = s2.Encode((*compressed)[:cap(*compressed)], *plain)
+	*compressed = s2.EncodeSnappy((*compressed)[:cap(*compressed)], *plain)
 
 	h, payload := wire.Header{Kind: wire.KindMigrate}, plain
 	if len(*compressed) < len(*plain) {

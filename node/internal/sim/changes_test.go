@@ -95,7 +95,9 @@ func TestReplicasApplyChangesOrRequestTheRecord(t *testing.T) {
 func trafficToNode3(t *testing.T, isCompressed bool, release wire.Release, devices DeviceConfig) map[wire.Kind]int {
 	t.Helper()
 	d := NewDataPlane(Config{Nodes: 3, Seed: 1}, DataConfig{
-		Namespaces: []NamespaceConfig{{RF: 3, Available: true, DeviceConfig: devices}}, Keys: 64, MinPaddingBytes: 2000, Compression: isCompressed})
+		Namespaces: []NamespaceConfig{{RF: 3, Available: true, DeviceConfig: devices}},
+		Keys:       64, MinPaddingBytes: 2000, Compression: isCompressed,
+	})
 	defer d.Close()
 	check := func(err error) {
 		t.Helper()

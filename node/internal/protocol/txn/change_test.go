@@ -73,7 +73,7 @@ func (w *world) wantEqualReplicas() {
 	wantMeta, wantBody, _ := w.nodes[2].store.Get(&d, nil)
 	for id, n := range w.nodes {
 		if m, b, _ := n.store.Get(&d, nil); m != wantMeta || !bytes.Equal(b, wantBody) {
-			w.t.Errorf("node %d has %+v and %d bytes, which differ from the master's %+v and %d bytes", id, m, len(b), wantMeta, len(wantBody))
+			w.t.Errorf("node %d has %+v, the master %+v; equal bodies: %v", id, m, wantMeta, bytes.Equal(b, wantBody))
 		}
 	}
 }
