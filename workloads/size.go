@@ -113,7 +113,13 @@ func parseLogNormal(args string) (v Size, err error) {
 
 	if v.Max == 0 {
 		cutoff := float64(v.Median) * math.Exp(logNormalCutoffSigmas*v.Sigma)
-		v.Max = units.Bytes(min(math.Ceil(cutoff), MaxValueSize))
+
+		// The rare values of the tail must not exceed the default limit of memcached and Aerospike.
+		limit := 1<<20 - 1024.0
+		if float64(v.Median) > limit {
+			limit = MaxValueSize
+		}
+		v.Max = units.Bytes(min(math.Ceil(cutoff), limit))
 	}
 	return v, nil
 }

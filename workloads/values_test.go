@@ -41,7 +41,7 @@ func TestInvalidValueFilesAreExplained(t *testing.T) {
 	}
 	f("\n\n", "no values")
 	f(importHeader, "no values")
-	f("a\n"+strings.Repeat("x", MaxValueSize+1), "line 2: a value of 1047553 bytes")
+	f("a\n"+strings.Repeat("x", MaxValueSize+1), "line 2: a value of 8388609 bytes")
 	f(strings.Repeat("x\n", maxFileValues+1), "line 1000001: more than 1000000 values")
 	f(importHeader+"0, 1, k, v\n", "line 2: want the 10 columns")
 	f(importHeader+"0, 1, 0, 4, 0, 0, 1, 2, k, a,b\n", "line 2: want the 10 columns")

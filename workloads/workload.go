@@ -70,8 +70,8 @@ func (o Op) String() string {
 const (
 	// MaxRecords bounds the data set of one generator; shards divide a larger one.
 	MaxRecords = 4_000_000_000
-	// MaxValueSize is the node's limit on a record, less its own header.
-	MaxValueSize = 1<<20 - 1024
+	// MaxValueSize is the largest value that a node stores with any usual key.
+	MaxValueSize = 8 << 20
 	// MaxFields bounds the fields of a record, within the node's limit on bins.
 	MaxFields = 1000
 	// FieldOverhead is the number of bytes that the name and the framing of a field may add to a record.

@@ -131,7 +131,7 @@ func TestValuesThatCannotBeAreRefused(t *testing.T) {
 		}
 	}
 	f("value-size", "0B", "want 1B to")
-	f("value-size", "2MiB", "want 1B to")
+	f("value-size", "9MiB", "want 1B to")
 	f("value-size", "uniform(2KiB..1KiB)", "ascending")
 	f("value-size", "histogram(1KiB:0)", "above zero")
 	f("value-size", "log-normal(sigma=1)", "median")

@@ -189,9 +189,9 @@ func (b *badInputTest) testUnknownNamespace(t *testing.T) {
 
 func (b *badInputTest) testTooBig(t *testing.T) {
 	c := dial(t.Context(), t, b.c)
-	err := c.Put(t.Context(), client.Key{Value: record.Int(1)}, []record.Bin{{Name: "n", Value: record.Bytes(make([]byte, 1<<20))}})
+	err := c.Put(t.Context(), client.Key{Value: record.Int(1)}, []record.Bin{{Name: "n", Value: record.Bytes(make([]byte, record.MaxSize))}})
 	if !errors.Is(err, client.ErrTooBig) {
-		t.Errorf("Put of more than 1 MiB = %v, want %v", err, client.ErrTooBig)
+		t.Errorf("Put of more than 8 MiB = %v, want %v", err, client.ErrTooBig)
 	}
 	err = c.Put(t.Context(), client.Key{Value: record.Int(1)}, []record.Bin{{Name: "sixteen-letters-", Value: record.Int(1)}})
 	if err == nil {

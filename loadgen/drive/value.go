@@ -37,7 +37,7 @@ const (
 	// Filler bytes are copied from a pool, because generating them would cost 1 ns per 2 bytes. The pool is
 	// poolSpareBytes larger than the largest value, so that no value contains the same random bytes twice. It is no
 	// larger than that, so that it stays in the processor's cache.
-	poolSpareBytes, maxPoolBytes = 16 << 10, 4 << 20
+	poolSpareBytes, maxPoolBytes = 16 << 10, 2 * workloads.MaxValueSize
 	// compressedHeaderSize is the measured size of a value's header after zstd has compressed many headers together.
 	// Only the checksum and the low bytes of the time, key and sequence are incompressible. compressedBoundarySize is
 	// the compressed size of the switch from a filler block's random bytes to its repeated word.

@@ -65,7 +65,7 @@ func TestCommandsOnHashes(t *testing.T) {
 func TestAHashThatExceedsTheLimitsStillFitsARecord(t *testing.T) {
 	var b strings.Builder
 	for i := range workloads.MaxFields + 50 {
-		fmt.Fprintf(&b, "1.5,put-fields,k,1,,,HSET,,%x:5000\n", i)
+		fmt.Fprintf(&b, "1.5,put-fields,k,1,,,HSET,,%x:40000\n", i)
 	}
 	tr := read(t, captureHeader+b.String())
 	w, err := tr.FootprintWorkload("t")

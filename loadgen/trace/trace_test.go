@@ -116,7 +116,7 @@ func TestFormats(t *testing.T) {
 		"0s get A(10), 250ms get B, 500ms put B 25 1m0s, 750ms operate C#, 1s delete A")
 	f(metaTrace, "t (meta): 3 rows, 5 requests, 2 keys; GET 3, GET_LEASE 1, SET_LEASE 1", "",
 		"0s get A(80), 333ms get A, 667ms get A, 1s get B, 1.5s put B 7 30s")
-	f("size,op,key\n5,SET,x\n2000000,GET,y\n", "t (meta): 2 rows, 2 requests, 2 keys; GET 1, SET 1", "", "0s put A 5 0s, 1ms get B(1047552)")
+	f("size,op,key\n5,SET,x\n9000000,GET,y\n", "t (meta): 2 rows, 2 requests, 2 keys; GET 1, SET 1", "", "0s put A 5 0s, 1ms get B(8388608)")
 	f(monitorTrace, "t (monitor): 7 rows, 6 requests, 4 keys; DEL 1, EXPIREAT 1, GET 1, MSET 1, SET 1", "LPUSH 1, SET 1",
 		"0s get A(3), 100ms put A 3 1.5s, 200ms put B 1 0s, 200ms put C 1 0s, 400ms touch B 0 9.6s, 500ms delete D")
 }

@@ -239,8 +239,8 @@ func (b *batch) send(ctx context.Context, chunks []*chunk) {
 		switch err {
 		case nil:
 			waiting++
-		case ErrBusy:
-			b.route.FinishChunk(ch.Chunk, wire.StatusBusy, b.setResult)
+		case ErrBusy, ErrTooBig:
+			b.route.FinishChunk(ch.Chunk, statusOf(err), b.setResult)
 		default:
 			b.route.RequeueChunk(ch.Chunk, statusOf(err), false)
 		}

@@ -62,7 +62,7 @@ var (
 )
 
 // Submit sends call, or queues it while its partition has no reachable master. It does not
-// block. If it returns an error (ErrClosed, ErrBusy, ErrNoNamespace, ErrTTL or ErrBadRequest),
+// block. If it returns an error (ErrClosed, ErrBusy, ErrNoNamespace, ErrTTL, ErrTooBig or ErrBadRequest),
 // the call was not accepted and Done is not called. Unfinished calls may take effect in any order.
 func (c *Client) Submit(call *Call) error {
 	if call.Done == nil || call.Kind < wire.KindGet || call.Kind > wire.KindOperate {
@@ -166,6 +166,8 @@ func (c *Client) route(call *Call, now cluster.Instant, first bool) error {
 		return nil
 	case err == ErrBusy, first && err == errConnFull:
 		return ErrBusy
+	case err == ErrTooBig:
+		return err
 	}
 	call.op.AwaitsConnection = err == errNotConnected
 	return c.park(call, now)
@@ -215,6 +217,8 @@ func statusOf(err error) wire.Status {
 		return wire.StatusNamespace
 	case ErrBusy, errConnFull:
 		return wire.StatusBusy
+	case ErrTooBig:
+		return wire.StatusTooBig
 	}
 	return wire.StatusUnavailable
 }

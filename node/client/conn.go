@@ -89,7 +89,7 @@ func (cn *conn) requestMap(l link) error {
 }
 
 // send puts call into a slot and its frame into the send buffer, or leaves it to the window. If queued is set, the frame may
-// wait for a Flush. After an error, ErrBusy, errConnFull or errNotConnected, the caller still owns the call.
+// wait for a Flush. After an error, the caller still owns the call.
 func (cn *conn) send(call *Call, now cluster.Instant, queued bool) error {
 	lone, err := cn.enqueue(call, now, queued)
 	if lone && err == nil {
@@ -117,6 +117,9 @@ func (cn *conn) enqueue(call *Call, now cluster.Instant, queued bool) (lone bool
 		return false, errNotConnected
 	}
 
+	if len(call.Body)+len(call.rawPayload) > wire.MaxBodyOfRelease10 && wire.IsOfRelease10(cn.link) {
+		return false, ErrTooBig
+	}
 	if cn.inFlight+cn.window.Held() >= cn.client.cfg.MaxInFlight {
 		return false, errConnFull
 	}

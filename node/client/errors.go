@@ -19,7 +19,7 @@ var (
 	ErrBusy        = errors.New("client: overloaded, nothing was applied; reduce the load, or add nodes")
 	ErrGeneration  = errors.New("client: generation mismatch, read the record again")
 	ErrExists      = errors.New("client: record already exists")
-	ErrTooBig      = errors.New("client: record is larger than 1 MiB")
+	ErrTooBig      = errors.New("client: record is larger than 8 MiB, or than 1 MiB while a node or XDR destination runs release 0.10")
 	ErrBinType     = errors.New("client: operation does not match the bin's type")
 	ErrStopWrites  = errors.New("client: the node is out of space and rejects writes; reads and deletes continue; " +
 		"`headroom-node status` shows whether records or tombstones fill it")

@@ -17,13 +17,15 @@ import (
 	"slices"
 
 	"github.com/klauspost/compress/s2"
+
+	"headroom/node/record"
 )
 
 const (
 	// MinSize is the length of the shortest record that Compress tries to compress.
 	MinSize = 32
 	// MaxSize is the length of the longest record, which is the largest body that a node stores.
-	MaxSize = 1 << 20
+	MaxSize = record.MaxSize
 	// MaxRatio bounds the original length of a record in relation to its compressed length. The encoder spends at
 	// least 3 bytes on every 64.
 	MaxRatio = 22

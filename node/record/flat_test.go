@@ -99,7 +99,7 @@ func TestBodyRefusesWhatIsBeyondALimit(t *testing.T) {
 	f(ErrTooBig, "", Value{}, Bin{"a", Bytes(make([]byte, MaxSize))})
 	f(ErrTooBig, "", String(string(make([]byte, MaxSize))))
 	body(t, "", Value{}, many[1:]...)
-	body(t, "", Value{}, Bin{"a", Bytes(make([]byte, MaxSize-7))})
+	body(t, "", Value{}, Bin{"a", Bytes(make([]byte, MaxSize-8))})
 }
 
 func TestDamagedBodiesAreRefused(t *testing.T) {

@@ -21,12 +21,12 @@ import (
 // Limits of the data model. A request that exceeds one is rejected with the corresponding error
 // before anything is stored.
 const (
-	MaxBinName   = 15      // bytes
-	MaxSet       = 63      // bytes
-	MaxNamespace = 31      // bytes
-	MaxSize      = 1 << 20 // bytes of one record's flat encoding
-	MaxBins      = 1 << 10 // bins of one record; bounds decoding work
-	MaxOps       = 128     // operations in one Apply that read or modify an existing value, and so may copy it
+	MaxBinName   = 15             // bytes
+	MaxSet       = 63             // bytes
+	MaxNamespace = 31             // bytes
+	MaxSize      = 8<<20 + 64<<10 // bytes of one record's flat encoding: a value of 8 MiB, with its key
+	MaxBins      = 1 << 10        // bins of one record; bounds decoding work
+	MaxOps       = 128            // operations in one Apply that read or modify an existing value, and so may copy it
 )
 
 // MaxSizeOfRelease10 is the MaxSize of the nodes and clients of release 0.10.
@@ -37,7 +37,7 @@ var (
 	ErrBinName    = errors.New("record: bin name is empty or longer than 15 bytes")
 	ErrSet        = errors.New("record: set name is longer than 63 bytes")
 	ErrNamespace  = errors.New("record: namespace name is empty or longer than 31 bytes")
-	ErrTooBig     = errors.New("record: larger than 1 MiB")
+	ErrTooBig     = errors.New("record: larger than 8 MiB")
 	ErrBins       = errors.New("record: more than 1024 bins")
 	ErrBinType    = errors.New("record: operation does not match the bin's type")
 	ErrBinTwice   = errors.New("record: two bins have the same name")

@@ -222,7 +222,7 @@ const (
 	errWrongType  resp.Error = "WRONGTYPE Operation against a key holding the wrong kind of value"
 
 	ErrTooLarge resp.Error = "UNSUPPORTED too large for Headroom: a key with its value, and a transaction's commands and replies for one key, " +
-		"must each fit into 1 MiB and the write-block-size"
+		"must each fit into 8 MiB, or 1 MiB while a node or XDR destination runs release 0.10"
 	ErrLongReply resp.Error = "UNSUPPORTED the reply exceeds Headroom's limit of 64 MiB"
 )
 

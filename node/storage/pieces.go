@@ -46,6 +46,11 @@ func (v *volume) maxWholeBody() int { return v.blockCapacity() - recordHeaderSiz
 // isInPieces reports whether a body of the given size is stored in pieces.
 func (v *volume) isInPieces(size uint32) bool { return int(size) > v.maxWholeBody() }
 
+// IsInPieces reports whether a record takes several requests to read from its device, so that a Reader would block.
+func (e *Engine) IsInPieces(d *record.Digest) bool {
+	return e.GetMayBlock() && e.log.everLarge.Load() && e.log.presentVolumes[0].isInPieces(uint32(e.BodySize(d)))
+}
+
 // fragmentSize returns the bytes of a body that one fragment holds.
 func (v *volume) fragmentSize() int { return v.maxWholeBody() - pieceLinkSize }
 

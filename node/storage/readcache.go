@@ -23,7 +23,7 @@ import (
 // no clock and no random numbers, so it is deterministic in the simulator.
 
 const (
-	// cacheShardBytes is the smallest size of a shard, unless the whole cache is smaller. The largest record fits in it.
+	// cacheShardBytes is the smallest size of a shard, unless the whole cache is smaller. A larger record is not cached.
 	cacheShardBytes = 2 << 20
 	// minReadCacheBytes is the size below which an engine has no read cache.
 	minReadCacheBytes = 4 << 10

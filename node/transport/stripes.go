@@ -96,6 +96,9 @@ func maxPartOf(alpn string) int {
 	return wire.MaxPayload
 }
 
+// IsOfRelease10 reports whether the peer of a client or replication connection reads at most wire.MaxSharedPayload.
+func (c *Conn) IsOfRelease10() bool { return c.peer.Class.reorders() && c.maxPart != wire.MaxPart }
+
 // protocols returns the protocol names to offer or accept, the preferred one first. A small node does not know the names of the
 // optional stripes, and declines their handshakes.
 func (p connPurpose) protocols() (names []string) {

@@ -17,6 +17,7 @@ import (
 	"fmt"
 
 	"headroom/node/internal/scratch"
+	"headroom/node/record"
 )
 
 // Frame layout on a connection:
@@ -26,9 +27,13 @@ import (
 //	  u32      u8    u8     u16      u64
 const (
 	HeaderSize = 16
-	// MaxPayload bounds one frame: a 1 MiB record with its headers, or a migration batch. Readers
-	// reject a longer length before allocating.
-	MaxPayload = 1<<20 + 64<<10
+	// MaxPayload bounds one frame: the largest record with its headers. Readers reject a longer length before
+	// allocating.
+	MaxPayload = record.MaxSize + 64<<10
+	// MaxSharedPayload bounds a frame with several records or reports. It is also the MaxPayload of release 0.10.
+	MaxSharedPayload = record.MaxSizeOfRelease10 + 64<<10
+	// MaxBodyOfRelease10 bounds the Body of a request, and the Bins of a reply, that go to release 0.10.
+	MaxBodyOfRelease10 = record.MaxSizeOfRelease10 + 32<<10
 )
 
 // MaxPart is the largest payload that always follows its header in one piece. If the protocol name has the option ;parts,

@@ -112,7 +112,7 @@ const (
 	StatusInDoubt             // the write may or may not take effect
 	StatusTimeout             // deadline passed, not applied
 	StatusGeneration          // the record's generation differs from the one that the request requires
-	StatusTooBig              // record beyond 1 MiB
+	StatusTooBig              // record beyond record.MaxSize, or beyond what a peer of release 0.10 can take
 	StatusBinType             // operation does not fit the bin's type
 	StatusStopWrites          // the node has no free space; reads and deletes still work
 	StatusNamespace           // no such namespace

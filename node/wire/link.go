@@ -68,15 +68,21 @@ type LinkWelcome struct {
 // flagComparesRanges is set on every KindLinkWelcome frame. Without it, a link of 0.10 compares whole partitions.
 const flagComparesRanges uint8 = 1
 
+// flagLargeRecords is set on the KindLinkWelcome frames of LargeRecordsRelease and later.
+const flagLargeRecords uint8 = 2
+
 // LinkWelcomeHeader returns the header of the response to the LinkHello with the given frame ID.
 func LinkWelcomeHeader(id uint64) Header {
-	return Header{Kind: KindLinkWelcome, Flags: flagComparesRanges, ID: id}
+	return Header{Kind: KindLinkWelcome, Flags: flagComparesRanges | flagLargeRecords, ID: id}
 }
 
 // LinkWelcomeRelease returns the release of the node that has sent a LinkWelcome with the header h.
 func LinkWelcomeRelease(h Header) Release {
 	if h.Flags&flagComparesRanges == 0 {
 		return UnsupportedRelease
+	}
+	if h.Flags&flagLargeRecords != 0 {
+		return LargeRecordsRelease
 	}
 	return OldestRelease
 }

@@ -19,7 +19,7 @@ package wire
 // TLS protocol negotiation (ALPN) selects one of four connection classes. Package transport lists their names, in alpns.
 //
 // Each connection has one bidirectional stream. Both sides send the four bytes HDR1, followed by frames (see Header).
-// A payload has at most 1 MiB + 64 KiB. A reply has the ID of its request, and replies come in any order. A large
+// A payload has at most MaxPayload bytes. A reply has the ID of its request, and replies come in any order. A large
 // payload may travel in parts, and requests may then overtake each other too; see MaxPart.
 //
 // # Client requests

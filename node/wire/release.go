@@ -18,6 +18,8 @@ const (
 	ShortFormsRelease Release = 11
 	// ReadRelease is the first release that accepts a KindRead.
 	ReadRelease Release = 11
+	// LargeRecordsRelease is the first release with records above record.MaxSizeOfRelease10.
+	LargeRecordsRelease Release = 11
 	// OldestRelease is the oldest release with which this program communicates.
 	OldestRelease Release = 10
 	// UnsupportedRelease stands for a program that lacks a part of the protocol of OldestRelease. The codec that misses the
@@ -39,6 +41,12 @@ func ParseRelease(version string) Release {
 		return UnsupportedRelease
 	}
 	return 100*major + minor
+}
+
+// IsOfRelease10 reports whether conn is a connection to a client or node that cannot read large records.
+func IsOfRelease10(conn any) bool {
+	c, ok := conn.(interface{ IsOfRelease10() bool })
+	return ok && c.IsOfRelease10()
 }
 
 // Check returns ErrTooOld unless this program communicates with r. A later release passes, because it makes that decision itself.

@@ -105,7 +105,7 @@ func (c *Commit) Split() []ViewMessage {
 	for _, p := range c.Payloads {
 		size += len(p)
 	}
-	if size <= MaxPayload {
+	if size <= MaxSharedPayload {
 		return []ViewMessage{c}
 	}
 

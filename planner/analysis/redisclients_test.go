@@ -88,7 +88,7 @@ func TestAPlanNamesWhatWasNotChecked(t *testing.T) {
 	f("application.rare-commands=EVALSHA", false, "only one key")
 	f("application.features=scripts", false, "only one key")
 	f("application.cross-slot=EVAL,MSETNX", false, "MSETNX may name only one key")
-	f("today.unknown=largest-key", false, "at most 1 MiB")
+	f("today.unknown=largest-key", false, "at most 8 MiB")
 }
 
 func TestAPlanAcceptsMSETInAStrongNamespace(t *testing.T) {

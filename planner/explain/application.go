@@ -39,7 +39,7 @@ func leaveBehindClause(s store.Store, r *requirements.Requirements) string {
 		return ""
 	}
 	others := strings.ReplaceAll(requirements.JoinList(r.Application.FeaturesExcept(requirements.LargeValues)), " ", "")
-	return ", unless you leave the keys above 1 MiB behind (--set application.features=" + others + ")"
+	return ", unless you leave the keys above 8 MiB behind (--set application.features=" + others + ")"
 }
 
 // observationWarnings warns of measurements of today's cluster that are incomplete, or that disagree with the plan's

@@ -117,7 +117,7 @@ func HitRatioNotes(h *planfile.HitRatio, r *requirements.Requirements) []string 
 		display.Thousands(float64(trace.Skipped)))
 	notes.addIf(float64(trace.AssumedSizes) > negligible*float64(trace.Keys), "The trace does not show the size of %s keys, so their sizes are assumed.",
 		display.Thousands(float64(trace.AssumedSizes)))
-	notes.addIf(trace.Truncated > 0, "%s values above 1 MiB are counted as 1 MiB, so the memory is too low.", display.Thousands(float64(trace.Truncated)))
+	notes.addIf(trace.Truncated > 0, "%s values above 8 MiB are counted as 8 MiB, so the memory is too low.", display.Thousands(float64(trace.Truncated)))
 	notes.addIf(trace.Seconds == 0, "The trace has no timestamps, so no key expires.")
 	notes.addIf(trace.Incomplete, "The capture ended early, so it may lack requests.")
 	return notes

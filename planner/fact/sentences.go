@@ -42,7 +42,7 @@ var sentences = map[Code]string{
 	"application:hash_slots":    "%s: the hash slots of today's commands were not observed; check them, or set store.shards=1",
 	"application:history":       "the application's commands were counted for at most %s, so check jobs that run less often",
 	"application:keys":          "it rejects %s in a database; check that none grows so large, or use SCAN",
-	"application:largest_key":   "a key holds at most 1 MiB, and not all keys were measured; check them with valkey-cli --memkeys",
+	"application:largest_key":   "a key holds at most 8 MiB, and not all keys were measured; check them with valkey-cli --memkeys",
 	"application:msetnx":        "MSETNX may name only one key, and the keys of the application's calls are not known; check each call",
 	"application:of_store":      "%s: %s",
 	"application:rare_commands": "it lacks %s (application.rare-commands); check that no job needs them",
@@ -300,7 +300,7 @@ var sentences = map[Code]string{
 		"set redundancy.mode: sc to prevent that",
 	"guarantee:keyspace_events": "in a cluster, each node publishes only the keyspace events of its own keys, so subscribers must connect to all primaries",
 	"guarantee:larger_keys":     "the memory per key was measured on %s, which stores keys more compactly, and is not adjusted for collections",
-	"guarantee:largest_key": "a key holds at most 1 MiB, so headroom-loadgen copy leaves larger ones behind, and writing them fails; " +
+	"guarantee:largest_key": "a key holds at most 8 MiB, so headroom-loadgen copy leaves larger ones behind, and writing them fails; " +
 		"if application.largest-key is a group of keys with one hash tag, they share one partition, whereas the plan assumes that all " +
 		"servers hold equal shares",
 	"guarantee:memory_only": "today's servers write their data to disk, but the planned records are only in memory; " +

@@ -76,7 +76,7 @@ type TraceSummary struct {
 	HitRatio *float64 `json:"hit_ratio"`  // of the traced system; null if the trace does not show it
 	// Skipped counts the commands that the curve leaves out, such as those on sorted sets.
 	Skipped int64 `json:"skipped_commands"`
-	// Truncated counts the values above 1 MiB, which the curve treats as 1 MiB.
+	// Truncated counts the values above 8 MiB, which the curve treats as 8 MiB.
 	Truncated int64 `json:"truncated_values"`
 	// AssumedSizes counts the keys whose size the trace does not show.
 	AssumedSizes int64 `json:"assumed_sizes"`

@@ -59,7 +59,7 @@ func TestLimitsAreThoseOfTheRecord(t *testing.T) {
 		{RecordShape{SetNameBytes: 64}, record.ErrSet},
 		{RecordShape{BinNameBytes: 16}, record.ErrBinName},
 		{RecordShape{Bins: 1025}, record.ErrBins},
-		{RecordShape{ValueBytes: 8 << 20}, record.ErrTooBig},
+		{RecordShape{ValueBytes: 9 << 20}, record.ErrTooBig},
 	} {
 		if _, err := c.r.BodyBytes(); !errors.Is(err, c.want) {
 			t.Errorf("%+v: %v, want %v", c.r, err, c.want)

@@ -58,7 +58,7 @@ const (
 	Queries        Feature = "queries" // queries on secondary indexes
 	UDFs           Feature = "udfs"
 	Expressions    Feature = "expressions"
-	LargeValues    Feature = "large-values"   // values above 1 MiB
+	LargeValues    Feature = "large-values"   // values above 8 MiB
 	Eviction       Feature = "eviction"       // eviction of keys that have no TTL
 	OtherCommands  Feature = "other-commands" // Redis commands that are not classified or could not be observed
 	// MultiKeyCommands are atomic commands on several keys. They follow from application.cross-slot.

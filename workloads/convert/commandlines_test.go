@@ -152,7 +152,7 @@ func TestCommandLinesThatCannotBeConverted(t *testing.T) {
 		"valkey-benchmark -t set,fcall":                                   "tests of functions",
 		"valkey-benchmark lpush a b --slo p50=1us":                        "follows the command",
 		"memtier_benchmark -c 0":                                          `-c "0": want a number`,
-		"memtier_benchmark -d 5000000":                                    "-d: ",
+		"memtier_benchmark -d 9000000":                                    "-d: ",
 		"memtier_benchmark --ratio 0:0":                                   "no commands",
 		"memtier_benchmark --command 'SELECT 1'":                          "state of a connection",
 		"memtier_benchmark --command 'GET k":                              "line 1: a quotation mark",

@@ -174,7 +174,7 @@ func TestAsbenchStagesAreConverted(t *testing.T) {
 func TestObjectSpecificationsHaveSizes(t *testing.T) {
 	for spec, want := range map[string]int{"I4": 4, "B1400": 1400, "3*I2,S10": 16, "D,b": 9, "I": 4, "[3*S10], {5*I1:B4}": 55, "[100*B1000]": 100_000,
 		"2*{10*S4:[5*I8,D]}": 1040, `"a,b]", true, -12, 1.5f, 0xff, []`: 29, "S": 0, "I9": 0, "[S10": 0, "{S1}": 0, "X4": 0, "S10 S10": 0, "[]": 0,
-		"2000*B1000": 0, "99999999999999999999*I1": 0, strings.Repeat("[", 1e5): 0} {
+		"9000*B1000": 0, "99999999999999999999*I1": 0, strings.Repeat("[", 1e5): 0} {
 		if size, err := objectSize(spec); (err != nil) != (want == 0) || err == nil && int(size) != want {
 			t.Errorf("%.40s: %v, %v, want %d bytes", spec, size, err, want)
 		}

@@ -24,7 +24,7 @@ const (
 
 	noKey, noTTL = -2, -1 // the special replies of PTTL and PEXPIRETIME
 
-	tooLarge = "it is larger than 1 MiB"
+	tooLarge = "it is larger than 8 MiB"
 )
 
 var replyLimits = redis.ReplyLimits{Items: 2 * resp.MaxArguments, TextBytes: record.MaxSize}

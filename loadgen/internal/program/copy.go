@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	copyHelp = `Both sides must speak the Redis protocol. Strings and hashes of up to 1 MiB are copied whole, with their expiry times.
+	copyHelp = `Both sides must speak the Redis protocol. Strings and hashes of up to 8 MiB are copied whole, with their expiry times.
 Other keys are named and left behind. An address that ends in /N limits the copy to that database.
 A ledger remembers a fingerprint of each key, so that a repetition and the way back keep what has changed on their target.
 The exit code is 3 unless the copy is whole and up to date.`

@@ -149,7 +149,7 @@ func ParseUint(b []byte) (int, bool) {
 
 // MaxReplyValueBytes limits the size in bytes of a value in a reply. It is twice the largest value that the generator
 // writes.
-const MaxReplyValueBytes = 2 << 20
+const MaxReplyValueBytes = 16 << 20
 
 // ReadValue reads n bytes and the end of the line into buf.
 func ReadValue(in *bufio.Reader, n int, buf []byte) ([]byte, error) {

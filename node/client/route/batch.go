@@ -13,7 +13,7 @@ const (
 	// negligible, and the reply must still fit into a frame.
 	MaxBatchItems = 512
 	// maxBatchBytes bounds a frame of puts, unless it holds a single record. It is half of
-	// wire.MaxPayload.
+	// wire.MaxSharedPayload.
 	maxBatchBytes = 512 << 10
 )
 

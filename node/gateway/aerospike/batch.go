@@ -74,7 +74,7 @@ func (w *worker) serveItemFromMemory(q *message.Request) bool {
 	return ok
 }
 
-// maxConcurrentItems limits the replies to a batch that are in memory at once. Each may take 1 MiB.
+// maxConcurrentItems limits the replies to a batch that are in memory at once. The in-flight budget limits their bytes.
 const maxConcurrentItems = 128
 
 // submitItems executes w.items. It retries those that are temporarily unavailable, until timeoutMS

@@ -16,21 +16,21 @@ import (
 func TestACommandBeyondALimitHasNoEffect(t *testing.T) {
 	t.Parallel()
 	c := dial(t, startCluster(t, 1, func(c *daemon.Config) { c.Namespaces[0].Available = true })[0].RedisAddr())
-	large := strings.Repeat("x", 1_000_000)
+	large, tooLarge := strings.Repeat("x", 1_000_000), strings.Repeat("x", 8_500_000)
 	c.expect(
 		"multi -> +OK", "set a 1 -> +QUEUED", "set b 1 -> -UNSUPPORTED Headroom cannot run MULTI…", "exec -> -EXECABORT…",
 		"multi -> +OK", "mset a 1 b 1 -> -UNSUPPORTED Headroom cannot run MULTI…", "exec -> -EXECABORT…",
 		"multi -> +OK", "set a 1 -> +QUEUED", "flushdb -> -UNSUPPORTED Headroom does not allow…", "exec -> -EXECABORT…",
-		"set a "+large+large+" -> -UNSUPPORTED too large…", "setrange a 1048576 x -> -UNSUPPORTED too large…",
+		"set a "+tooLarge+" -> -UNSUPPORTED too large…", "setrange a 8454144 x -> -UNSUPPORTED too large…",
 		"msetnx a 1 b 1 -> -UNSUPPORTED Headroom runs MSETNX only with one key…", "x\r\n+OK -> -UNSUPPORTED unknown command 'x  +OK'…",
 		"client tracking on -> -ERR unknown subcommand…", "cluster slots -> -ERR This instance…",
 		"exists a b -> :0",
-		"mset a "+large+" b "+large+large+" -> -INDOUBT the command may have been applied to only some keys: UNSUPPORTED too large…",
+		"mset a "+large+" b "+tooLarge+" -> -INDOUBT the command may have been applied to only some keys: UNSUPPORTED too large…",
 	)
 
 	// These commands are merged at first, but only the one that is too large may fail.
-	c.expect("append a y -> :1000001", "setrange a 1048575 z -> -UNSUPPORTED too large…", "get a -> $1000001 x…", "get a -> $1000001 x…")
-	c.expect("multi -> +OK", "append a y -> +QUEUED", "setrange a 1048575 z -> +QUEUED", "exec -> *2 -UNSUPPORTED too large…", "strlen a -> :1000001")
+	c.expect("append a y -> :1000001", "setrange a 8454143 z -> -UNSUPPORTED too large…", "get a -> $1000001 x…", "get a -> $1000001 x…")
+	c.expect("multi -> +OK", "append a y -> +QUEUED", "setrange a 8454143 z -> +QUEUED", "exec -> *2 -UNSUPPORTED too large…", "strlen a -> :1000001")
 	c.expect("mget a b a -> *3 $1000001 " + large + "y $-1 $1000001 " + large + "y")
 }
 

@@ -136,8 +136,8 @@ func TestARejectedScriptChangesNothing(t *testing.T) {
 		"redis.call('eval', 'return', 0)":                 "unknown command 'eval'…",
 		"while true do end":                               "the script exceeds…",
 		"return cmsgpack.pack(1)":                         "Headroom's scripts have no 'cmsgpack'…",
-		"return string.rep('x', 2e6)":                     "too large…",
-		"redis.call('set', KEYS[1], string.rep('x',2e6))": "too large…",
+		"return string.rep('x', 9e6)":                     "the script exceeds…",
+		"redis.call('set', KEYS[1], string.rep('x',9e6))": "too large…",
 	} {
 		c.expect(
 			"append text er -> :5", eval("redis.call('setrange', KEYS[1], 0, 'new') "+rest, "2 text other")+" -> -UNSUPPORTED "+want,

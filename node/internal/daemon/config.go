@@ -370,8 +370,8 @@ func (c *Config) validateAdvertise() error {
 	return nil
 }
 
-// minMemoryLimit is the smallest valid MemoryLimit. It equals the maximum size of a record.
-const minMemoryLimit = record.MaxSize
+// minMemoryLimit is the smallest valid MemoryLimit.
+const minMemoryLimit = 1 << 20
 
 func (n *NamespaceConfig) validate() error {
 	hasDeviceSettings := n.DeviceSize != 0 || n.WriteBlock != 0 || n.StopWritesUsed != 0 || n.InMemory
@@ -396,7 +396,7 @@ func (n *NamespaceConfig) validate() error {
 	case n.DeviceTimeout != 0 && !validDeviceTimeout:
 		return fmt.Errorf("namespace %q: device-timeout %v: must be %v to %v", n.Name, n.DeviceTimeout, minDeviceTimeout, maxDeviceTimeout)
 	case n.MemoryLimit != 0 && n.MemoryLimit < minMemoryLimit:
-		return fmt.Errorf("namespace %q: memory-limit %v is too small for the largest record: must be at least %v",
+		return fmt.Errorf("namespace %q: memory-limit %v is too small: must be at least %v",
 			n.Name, units.Bytes(n.MemoryLimit), units.Bytes(minMemoryLimit))
 	}
 

@@ -22,6 +22,13 @@ type conn struct {
 func (c *conn) appendReply(b []byte, h wire.Header, m framing.Message) []byte {
 	payloadAt := len(b) + wire.HeaderSize
 	b = appendFrame(b, h, m)
+	if len(b)-payloadAt > wire.MaxSharedPayload && c.IsOfRelease10() { // the peer would disconnect
+		h.Flags, m = 0, &wire.Reply{Status: wire.StatusTooBig}
+		if h.Kind == wire.KindResolved {
+			m = &wire.ResolveReply{Status: wire.StatusStaleView} // any other status would count as a missing record
+		}
+		b = appendFrame(b[:payloadAt-wire.HeaderSize], h, m)
+	}
 	if c.errors != nil {
 		c.errors.countFrame(h, b[payloadAt:])
 	}

@@ -20,7 +20,7 @@ func (ns *namespace) queueDeviceRead(f member.Fetch) (ok bool) {
 		return trySend(ns.migrationReads, f) // if the queue is full, the migration retries
 	}
 	r := ns.readers[ns.store.DeviceSlotOf(f.Partition())]
-	if g, isGet := f.(*member.DeviceGet); isGet {
+	if g, isGet := f.(*member.DeviceGet); isGet && !ns.store.IsInPieces(g.Digest()) {
 		return r.queueGet(g)
 	}
 	if f.IsBulk() {

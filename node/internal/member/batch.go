@@ -76,10 +76,10 @@ func (b *batchReply) setItemReply(item int, r *wire.Reply, stages *txn.StageTime
 	}
 }
 
-// maxBatchReplyBytes limits the size of a batch reply, so that a frame never exceeds wire.MaxPayload.
-// The client reads the items beyond the limit one at a time.
+// maxBatchReplyBytes limits the size of a batch reply, so that a frame never exceeds wire.MaxSharedPayload, and a
+// client of release 0.10 can parse each item. The client reads the items beyond the limit one at a time.
 // The margin of 16 bytes per item is for the item's length and reply header.
-const maxBatchReplyBytes = wire.MaxPayload - wire.MaxBatch*16
+const maxBatchReplyBytes = min(wire.MaxSharedPayload-wire.MaxBatch*16, record.MaxSizeOfRelease10)
 
 // receiveBatch handles a batch of gets or puts. Gets that this node serves are
 // answered in one pass without allocation.
@@ -182,7 +182,7 @@ func (ns *Namespace) tryFastBatchGet(c framing.Conn, s *Session, id uint64, stag
 	ns.store.GetMany(s.digests, func(i int, m record.Meta, body []byte, ok bool) bool {
 		ns.Eviction.RecordRead(&s.digests[i], ok && m.Live(sec))
 		needsDelete = needsDelete || ok && ns.needsDelete(&m, sec)
-		full = full || len(out) > maxBatchReplyBytes
+		full = full || len(out)+len(body) > maxBatchReplyBytes
 		if !full {
 			out = appendBatchItemReply(out, &m, body, ok && !ns.Truncation.Truncated(m.Version, body), sec)
 		}
@@ -195,7 +195,7 @@ func (ns *Namespace) tryFastBatchGet(c framing.Conn, s *Session, id uint64, stag
 
 	// The lease and the routes are checked after the reads, because this node may have lost a partition meanwhile.
 	now := ns.n.Now()
-	tooLarge := full || len(out)+wire.StagesSize > wire.MaxPayload
+	tooLarge := full || len(out)+wire.StagesSize > wire.MaxSharedPayload
 	if tooLarge || needsDelete || !now.HasLease() || !s.routesStillValid(ns) {
 		return false
 	}

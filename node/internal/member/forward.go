@@ -103,6 +103,10 @@ func (ns *Namespace) sendForward(now cluster.Instant, to cluster.NodeID, q *txn.
 		n.reply(q.From, &wire.Reply{Status: wire.StatusNotMaster})
 		return
 	}
+	if len(q.Body) > wire.MaxBodyOfRelease10 && ns.releaseOf(to) == wire.OldestRelease {
+		n.reply(q.From, &wire.Reply{Status: wire.StatusTooBig})
+		return
+	}
 
 	// The request is registered before it is sent, because another goroutine may receive the response at once.
 	stripe := n.host.ForwardingStripe(to, key)

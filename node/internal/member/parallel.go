@@ -5,6 +5,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member/framing"
+	"headroom/node/record"
 	"headroom/node/wire"
 )
 
@@ -64,6 +65,13 @@ func (o *outbox) flush(send func(migrationMessage)) {
 
 // sendMigrateLocked sends a message of the migration core, or leaves that to unlockMigration.
 func (ns *Namespace) sendMigrateLocked(to cluster.NodeID, m *wire.Migrate) {
+	// A node of 0.10 may join a cluster that has large records. Its replica stays incomplete until it is upgraded.
+	// Such a record is alone in its message.
+	if len(m.Records) == 1 && len(m.Records[0].Body) > record.MaxSizeOfRelease10 && ns.releaseOf(to) == wire.OldestRelease {
+		ns.n.log.Warn("migration waits: a record exceeds the limit of release 0.10; upgrade the node", "peer", to.String())
+		return
+	}
+
 	if ns.cfg.ParallelMigration {
 		ns.migration.outbox.add(to, m)
 	} else {

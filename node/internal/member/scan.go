@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// targetScanPageBytes is the target size of a scan reply. The last records may exceed it, up to the frame
-	// size limit.
+	// targetScanPageBytes is the target size of a scan reply. The last records may exceed it, up to
+	// wire.MaxSharedPayload. A larger record has a page of its own.
 	targetScanPageBytes = 512 << 10
 	// scanHeaderReserve is the space reserved for the fields that precede the records in a reply.
 	scanHeaderReserve = 256
@@ -92,7 +92,7 @@ func (s *scanner) reservePageBytes() {
 	st := s.namespace.store.Partition(int(s.request.Partition))
 	meanRecordBytes := st.Bytes / max(st.Records, 1)
 	requestedBytes := meanRecordBytes * int64(max(s.request.Max, 1))
-	s.reservedBytes = int(min(st.Bytes, requestedBytes, wire.MaxPayload))
+	s.reservedBytes = int(min(st.Bytes, requestedBytes, max(wire.MaxSharedPayload, meanRecordBytes)))
 	s.handler.responder.reserveResponseBytes(s.conn, s.reservedBytes)
 }
 
@@ -210,8 +210,14 @@ func (s *scanner) appendRecords(from scanCursor, limit int) (next scanCursor, do
 			return
 		}
 
+		if len(body) > record.MaxSizeOfRelease10 && wire.IsOfRelease10(s.conn) {
+			s.reply.Status = wire.StatusTooBig
+			return
+		}
+
+		isFirst := s.pageBytes == 0
 		s.pageBytes += len(body) + wire.ScanItemSize
-		if s.pageBytes > wire.MaxPayload-scanHeaderReserve {
+		if !isFirst && s.pageBytes > wire.MaxSharedPayload-scanHeaderReserve {
 			overflowAt = min(overflowAt, scanCursorOf(d))
 			return
 		}

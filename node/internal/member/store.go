@@ -1,6 +1,7 @@
 package member
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"headroom/node/internal/member/reclaim"
 	"headroom/node/internal/protocol/migrate"
 	"headroom/node/internal/protocol/txn"
+	"headroom/node/internal/xdrlink"
 	"headroom/node/record"
 	"headroom/node/storage"
 	"headroom/node/wire"
@@ -118,9 +120,10 @@ func (s trackingStore) MaxBody() int {
 	return s.Store.MaxBody()
 }
 
-// Put implements txn.Store. It rejects a record that another member could not store.
+// Put implements txn.Store. It rejects a record that another member or an XDR destination could not store.
 func (s trackingStore) Put(d *record.Digest, m record.Meta, body []byte) error {
-	if len(body) > s.MaxBody() {
+	cannotBeShipped := len(body) > record.MaxSizeOfRelease10 && slices.ContainsFunc(s.namespace.shippers, (*xdrlink.Shipper).HasRelease10)
+	if len(body) > s.MaxBody() || cannotBeShipped {
 		return record.ErrTooBig
 	}
 	if !m.Version.Stamp.IsRenewal() {

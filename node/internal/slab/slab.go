@@ -32,14 +32,14 @@ const (
 	slotStep           = 16
 	smallClassMaxBytes = 1 << 10
 	numSmallClasses    = numFineClasses + (smallClassMaxBytes-fineClassMaxBytes)/slotStep
-	numSizeClasses     = numSmallClasses + 8*10 + 1 // ten doublings from 1 KiB to 1 MiB, and MaxSlotSize
+	numSizeClasses     = numSmallClasses + 8*13 + 1 // 13 doublings from 1 KiB to 8 MiB, and MaxSlotSize
 	// MaxSlotSize is the smallest slot size that holds the largest record together with its location on a device.
-	MaxSlotSize = 9 << 17
+	MaxSlotSize = 9 << 20
 
 	// MaxChunks bounds the memory of a Slab, and that of an Arena.
 	MaxChunks = sizing.MaxValueBytes / ChunkSize
 
-	// maxSpanPages bounds a span: 2 MiB, a huge page.
+	// maxSpanPages bounds a span of several slots: 2 MiB, a huge page. A larger slot is a whole number of pages.
 	maxSpanPages = 32
 	// A span should waste at most 1/maxSpanWaste of its bytes on space that is too small for a slot.
 	maxSpanWaste = 16
@@ -54,7 +54,7 @@ func classOf(size uint32) int {
 		return numFineClasses + int((size-1-fineClassMaxBytes)/slotStep)
 	}
 
-	// n is 11 for the first doubling above 1 KiB, and at most 21. The top four bits of size-1 are a number from 8 to
+	// n is 11 for the first doubling above 1 KiB, and at most 24. The top four bits of size-1 are a number from 8 to
 	// 15, which selects one of the eight classes of that doubling.
 	n := bits.Len32(size - 1)
 	eighth := int((size-1)>>(n-4)) - 8
@@ -87,7 +87,7 @@ func SlotSize(size uint32) uint32 {
 // spanPages returns the number of pages in a span for this slot size: the fewest that waste at most a sixteenth, or
 // else the number that wastes least.
 func spanPages(slot uint32) int {
-	best, bestWaste := 1, uint32(1<<31)
+	best, bestWaste := int(slot/PageSize), uint32(1<<31)
 	for n := 1; n <= maxSpanPages; n++ {
 		span := uint32(n) * PageSize
 		if span < slot {

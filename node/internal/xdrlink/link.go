@@ -73,10 +73,11 @@ const (
 // Link ships the changes of this node's namespaces to another cluster. Calls of Tick must not
 // overlap. The other methods may be called from any goroutine.
 type Link struct {
-	node     Node
-	cfg      Config
-	shippers []*Shipper
-	wokenAt  atomic.Int64 // time of the first wake since the last Tick; zero if none
+	node         Node
+	cfg          Config
+	shippers     []*Shipper
+	wokenAt      atomic.Int64 // time of the first wake since the last Tick; zero if none
+	hasRelease10 atomic.Bool  // xdr.Remote.HasRelease10 after the last welcome
 
 	// Only the goroutine that calls Tick uses these fields.
 	nextPollAt                   cluster.Instant // when the routes are next checked
@@ -162,7 +163,7 @@ func (l *Link) Receive(peer cluster.NodeID, h wire.Header, payload []byte) error
 		if err := w.Parse(payload); err != nil {
 			return err
 		}
-		l.receiveWelcome(peer, w, cluster.Instant(h.ID))
+		l.receiveWelcome(peer, w, h)
 		l.wake()
 		return nil
 	}
@@ -193,15 +194,17 @@ func (l *Link) receiveMap(peer cluster.NodeID, m *wire.Map) {
 	l.cfg.Host.Connect(addrs)
 }
 
-// receiveWelcome handles the response to the LinkHello that was sent at sentAt.
-func (l *Link) receiveWelcome(peer cluster.NodeID, w wire.LinkWelcome, sentAt cluster.Instant) {
+// receiveWelcome handles the response to the LinkHello whose frame ID was its send time.
+func (l *Link) receiveWelcome(peer cluster.NodeID, w wire.LinkWelcome, h wire.Header) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.remote.IsConnected(peer) {
 		return
 	}
 	now := l.node.Now()
-	l.remote.ReceiveWelcome(peer, w, now.WallMS, now.Mono.Sub(sentAt))
+	l.remote.ReceiveWelcome(peer, w, now.WallMS, now.Mono.Sub(cluster.Instant(h.ID)))
+	l.remote.SetRelease(peer, wire.LinkWelcomeRelease(h))
+	l.hasRelease10.Store(l.remote.HasRelease10())
 	for _, x := range l.shippers {
 		x.mu.Lock()
 		x.destination.Accepts = l.remote.AnyAccepts(x.ns.Name)

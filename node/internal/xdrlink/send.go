@@ -8,6 +8,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/xdr"
+	"headroom/node/record"
 	"headroom/node/wire"
 )
 
@@ -76,6 +77,9 @@ func (sh *Shipper) sendBatch(now cluster.Instant, b *xdr.Batch) {
 		s := ahead[0]
 		ahead = ahead[1:]
 
+		if len(s.Body) > record.MaxSizeOfRelease10 && sh.HasRelease10() {
+			s.outcome = xdr.TooLarge
+		}
 		if s.outcome != outcomeReadable {
 			sh.reportUnsent(now, b.Items[i:i+1], s.outcome)
 			continue

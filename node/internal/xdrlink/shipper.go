@@ -72,6 +72,9 @@ type Destination struct {
 	Accepts       bool // the cluster accepts changes of the namespace
 }
 
+// HasRelease10 reports whether the remote cluster was last seen with a node that cannot read large records. It takes no lock.
+func (sh *Shipper) HasRelease10() bool { return sh.link.hasRelease10.Load() }
+
 // Destination returns the known state of the remote cluster.
 func (sh *Shipper) Destination() Destination {
 	sh.mu.Lock()

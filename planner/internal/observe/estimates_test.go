@@ -186,13 +186,13 @@ func TestSizeClassesAndLargeValues(t *testing.T) {
 		{Weight: 2, ValueBytes: 1021}}.sizeClasses(),
 		[]requirements.SizeShare{{Bytes: 1010, Share: 0.5}, {Bytes: 1021, Share: 0.5}})
 
-	const limit = 1<<20 - 1024 - 3*(5+4) - 20 - 7
+	const limit = 8<<20 + 64<<10 - 1024 - 3*(5+4) - 20 - 7
 	ns := &Namespace{Records: SourcedValue{Value: 100}, Bins: SourcedValue{Value: 3}, BinNameBytes: SourcedValue{Value: 5},
 		KeyBytes: SourcedValue{Value: 20}, SetBytes: SourcedValue{Value: 7}}
-	s := Sample{{Weight: 94, ValueBytes: limit}, {Weight: 2, ValueBytes: limit + 2}, {Weight: 4, ValueBytes: 2.5e6}}
+	s := Sample{{Weight: 94, ValueBytes: limit}, {Weight: 2, ValueBytes: limit + 2}, {Weight: 4, ValueBytes: 10e6}}
 	s.splitLargeValues(ns) // into pieces of at most 512 KiB
 	expect.EqualSixDigits(t, "records and pieces", []float64{ns.Records.Value, s[0].Weight, s[1].Weight, s[2].Weight, s[2].ValueBytes},
-		[]float64{118, 94, 4, 20, 500e3})
+		[]float64{208, 94, 2 * 17, 4 * 20, 500e3})
 }
 
 func TestASampleIsFittedToTheServersTotal(t *testing.T) {

@@ -18,9 +18,9 @@ const (
 	// maxSizeClasses bounds the classes of the size distribution in the requirements.
 	maxSizeClasses = 12
 	// maxPieceBytes is the largest piece of a value that is split because it exceeds the record limit.
-	maxPieceBytes = record.MaxSize / 2
-	// blockOverheadBytes is kept free in a record, so that it fits the default write block.
-	blockOverheadBytes = 1024
+	maxPieceBytes = 512 << 10
+	// framingBytes is kept free in a record for its framing.
+	framingBytes = 1024
 	// allExpireShare is the share of expiring records at which all records are assumed to expire.
 	allExpireShare = 0.99
 )
@@ -50,7 +50,7 @@ type SampledRecord struct {
 // ExceedsRedisRecord reports whether a Redis key is too large for a Headroom node, which stores two lengths with each
 // field of a hash.
 func (r *SampledRecord) ExceedsRedisRecord() bool {
-	return r.KeyBytes+r.BinNameBytes+r.ValueBytes+2*r.Fields > record.MaxSize-blockOverheadBytes
+	return r.KeyBytes+r.BinNameBytes+r.ValueBytes+2*r.Fields > record.MaxSize-framingBytes
 }
 
 // Sample is a weighted sample of records.
@@ -182,7 +182,7 @@ func (s Sample) describeDataTypes(to *Namespace) {
 // those to the number of records. The total bytes stay the same. If the server keeps such a value in
 // chunks, the pieces are those chunks, so that they take as much memory as the value does.
 func (s Sample) splitLargeValues(to *Namespace) Sample {
-	limit := record.MaxSize - blockOverheadBytes - to.Bins.Value*(to.BinNameBytes.Value+4) - to.KeyBytes.Value - to.SetBytes.Value
+	limit := record.MaxSize - framingBytes - to.Bins.Value*(to.BinNameBytes.Value+4) - to.KeyBytes.Value - to.SetBytes.Value
 	var large, bytes, pieces float64
 	for i := range s {
 		it := s[i]
@@ -205,7 +205,7 @@ func (s Sample) splitLargeValues(to *Namespace) Sample {
 	to.HasLargeValues = large > 0
 	if to.HasLargeValues {
 		to.Records = SourcedValue{to.Records.Value + pieces - large, to.Records.Source + ", with large values split"}
-		to.Note("Values larger than Headroom's record limit of 1 MiB: about %.0f, with %s in all. Their bytes are listed as %.0f records.",
+		to.Note("Values larger than Headroom's record limit of 8 MiB: about %.0f, with %s in all. Their bytes are listed as %.0f records.",
 			max(large, 1), display.Bytes(bytes), max(pieces, 2))
 	}
 	return s

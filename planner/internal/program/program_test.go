@@ -114,10 +114,10 @@ func TestPlanComparesStores(t *testing.T) {
 	f(command.ExitOK, "After losing 1 server", append(args, "--verbose", "--set", "today.store=valkey", "--set", "today.servers=2")...)
 	f(command.ExitUsage, "unknown store", append(args, "--store", "mongo")...)
 	f(command.ExitUsage, "listed twice", append(args, "--store", "redis,redis")...)
-	f(command.ExitUsage, "larger than 1 MiB", append(args, "--set", "value-size=2MiB")...)
+	f(command.ExitUsage, "larger than 8 MiB", append(args, "--set", "value-size=9MiB")...)
 	f(command.ExitUsage, `today.store: unknown store "mongo"`, append(args, "--set", "today.store=mongo")...)
 	f(command.ExitOK, "exceeds a limit of Headroom",
-		append(args, "--verbose", "--store", "valkey,headroom", "--set", "value-sizes=100B:9999,2MiB:1")...)
+		append(args, "--verbose", "--store", "valkey,headroom", "--set", "value-sizes=100B:9999,9MiB:1")...)
 	f(command.ExitUsage, "want 1 or at least 3", append(args, "--store", "redis", "--set", "store.shards=2")...)
 
 	if err := valkey.New("").Defaults().Save(valkeyModel); err != nil {

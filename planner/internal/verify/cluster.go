@@ -11,7 +11,6 @@ import (
 
 	"headroom/loadgen/experiment"
 	"headroom/loadgen/pace"
-	"headroom/node/record"
 	"headroom/planner/internal/rig"
 	"headroom/planner/model"
 	"headroom/planner/topology"
@@ -26,8 +25,8 @@ const (
 	startupTime = 2 * time.Second
 	// minValueBytes is the smallest value that the load generator can audit.
 	minValueBytes = 40
-	// maxValueBytes leaves space for the header in the largest record.
-	maxValueBytes = record.MaxSize - 64
+	// maxValueBytes is the largest value that the load generator writes.
+	maxValueBytes = workloads.MaxValueSize
 	// minRecords keeps a data set of large records spread across the nodes.
 	minRecords = 64
 )
@@ -121,7 +120,7 @@ func (v *verifier) deviceSettings(d dataset) map[string]string {
 }
 
 // blockBytes returns the write block size. It is the node's default on a real device, and the smallest size on an
-// emulated device, where writing a block is slow. A block holds at least two records.
+// emulated device, where writing a block is slow. If possible, a block holds at least two records.
 func (v *verifier) blockBytes(d dataset) int64 {
 	block := int64(1 << 20)
 	if v.storage.Profile != "" {

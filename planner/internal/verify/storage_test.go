@@ -21,7 +21,7 @@ func TestDatasetHasThePlannedEncodedSize(t *testing.T) {
 	expect.Equal(t, "limited by count", newDataset(1005.6, 500, 1<<30), dataset{records: 500, valueBytes: 1000, bodyBytes: 1006})
 	expect.Equal(t, "limited by bytes", newDataset(105, 500, 17600), dataset{records: 100, valueBytes: 100, bodyBytes: 105})
 	expect.Equal(t, "smallest", newDataset(3, 500, 1), dataset{records: 64, valueBytes: 40, bodyBytes: 45})
-	expect.Equal(t, "largest body", newDataset(5e6, 500, 1).bodyBytes, 1<<20-64)
+	expect.Equal(t, "largest body", newDataset(20e6, 500, 1).bodyBytes, 8<<20)
 }
 
 func TestMemoryPerRecordAndOfAnEmptyNode(t *testing.T) {

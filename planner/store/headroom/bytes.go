@@ -26,14 +26,11 @@ func Footprint(body int) store.Footprint {
 // ExpiryIndexBytes implements store.ExpiryIndexer.
 func (*headroomStore) ExpiryIndexBytes() float64 { return sizing.IndexExpiryBytes }
 
-// The layout of the flash engine; see format.go in node/storage.
+// The layout of the flash engine; see format.go and pieces.go in node/storage.
 const (
 	blockFramingBytes = 128 // the header and the trailer of a write block
-
-	// writeBlockBytes is the default write-block-size. Plans configure largeWriteBlockBytes if a record does not
-	// fit in a default block.
-	writeBlockBytes      = sizing.DefaultWriteBlock
-	largeWriteBlockBytes = 8 << 20
+	pieceLinkBytes    = 16  // in each piece of a record that exceeds a write block
+	writeBlockBytes   = sizing.DefaultWriteBlock
 )
 
 // fitsWriteBlock reports whether a body of n bytes fits a write block of the default size.
@@ -45,14 +42,17 @@ func pagesPerRead(n int) float64 {
 	return float64(sizing.DeviceBytes(n)+model.PageBytes-sizing.DeviceAlignment) / model.PageBytes
 }
 
-// blockOverheadFactor returns the device bytes for each byte of sizing.DeviceBytes(n). No record spans two write blocks,
-// so large records leave part of each block empty.
+// blockOverheadFactor returns the device bytes for each byte of sizing.DeviceBytes(n). Large records leave part of each
+// write block empty. One that exceeds a block fills whole blocks, and its remainder is stored like a record.
 func blockOverheadFactor(n int) float64 {
-	span := sizing.DeviceBytes(n)
-	block := writeBlockBytes
+	const capacity = writeBlockBytes - blockFramingBytes
+	const fragmentBytes = capacity - sizing.DeviceHeaderBytes - pieceLinkBytes
+	wholeBlocks, rest := 0, n
 	if !fitsWriteBlock(n) {
-		block = largeWriteBlockBytes
+		wholeBlocks = (n - 1) / fragmentBytes
+		rest = n - wholeBlocks*fragmentBytes + pieceLinkBytes
 	}
-	recordsPerBlock := max((block-blockFramingBytes)/span, 1)
-	return float64(block) / float64(recordsPerBlock*span)
+
+	recordsPerBlock := capacity / sizing.DeviceBytes(rest)
+	return float64((wholeBlocks*recordsPerBlock+1)*writeBlockBytes) / float64(recordsPerBlock*sizing.DeviceBytes(n))
 }

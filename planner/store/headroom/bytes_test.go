@@ -155,7 +155,7 @@ func TestSizesOnADevice(t *testing.T) {
 	const largest = 1<<20 - 128 - 64
 	expect.Equal(t, "fits", [2]bool{fitsWriteBlock(largest), fitsWriteBlock(largest + 1)}, [2]bool{true, false})
 	expect.EqualSixDigits(t, "block share", []float64{blockOverheadFactor(400e3 - 64), blockOverheadFactor(1<<19 - 64),
-		blockOverheadFactor(1<<20 - 64)},
-		[]float64{1048576 / 800e3, 2, 8.0 / 7})
+		blockOverheadFactor(5<<19 - 64)},
+		[]float64{1048576 / 800e3, 2, 3 / 2.5})
 	expect.EqualSixDigits(t, "pages", pagesPerRead(1040), 1+1088.0/4096)
 }

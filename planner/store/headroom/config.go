@@ -137,9 +137,6 @@ func writeDevice(b *strings.Builder, c *store.Cluster, n *requirements.Namespace
 		comment += fmt.Sprintf("; use a partition or file of %.0f%%, as the provider advises", 100*share)
 	}
 	fmt.Fprintf(b, "    device: DEVICE              # %s\n", comment)
-	if body, _ := n.LargestRecord().BodyBytes(); !fitsWriteBlock(body) { // Check has accepted the record
-		fmt.Fprintf(b, "    write-block-size: %v\n", units.Bytes(largeWriteBlockBytes))
-	}
 	if stop := math.Ceil(c.DeviceFill * 100 / maxShareOfStopWrites); stop > sizing.DefaultStopWritesPct {
 		fmt.Fprintf(b, "    stop-writes-used: %.0f\n", min(stop, 95))
 	}

@@ -72,7 +72,6 @@ namespaces:
     consistency: available
     keep-deletes: 168h
     device: DEVICE
-    write-block-size: 8MiB
     stop-writes-used: 76
     commit-to-device: true
     evict-used: 73

@@ -23,7 +23,7 @@ func TestRecordSize(t *testing.T) {
 	if got := New("").RecordSize(model.RecordShape{ValueBytes: 995, BinNameBytes: 2}, 0); !cmp.Equal(got, want, approximately) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
-	if got := New("").RecordSize(model.RecordShape{ValueBytes: 2 << 20}, 0).Body; got != 2<<20 {
+	if got := New("").RecordSize(model.RecordShape{ValueBytes: 9 << 20}, 0).Body; got != 9<<20 {
 		t.Errorf("a value beyond the limit has a body of %d bytes, want its own size", got)
 	}
 	// Each partition has two segments for 20 records, 32 bytes for each of the others, and a row of 24.
@@ -52,9 +52,9 @@ func TestCheckAcceptsUpToTheLimits(t *testing.T) {
 			t.Errorf("a name of %d bytes and a value of %g: %v", name, value, err)
 		}
 	}
-	f(31, 1<<20-7, true)
+	f(31, 8<<20+64<<10-8, true)
 	f(32, 100, false)
-	f(1, 1<<20-6, false)
+	f(1, 8<<20+64<<10-7, false)
 }
 
 // The retention times are those of package retention. The reaper needs 30 s on average.

@@ -50,7 +50,8 @@ func TestEachStoreHasItsOwnLimits(t *testing.T) {
 		}
 	}
 	f(sized(1e6), "headroom", "valkey", "redis", "aerospike", "memcached")
-	f(sized(2<<20), "valkey", "redis", "aerospike", "memcached")
+	f(sized(2<<20), "headroom", "valkey", "redis", "aerospike", "memcached")
+	f(sized(8<<20), "headroom", "valkey", "redis", "memcached")
 	f(sized(9<<20), "valkey", "redis", "memcached")
 	f(sized(513<<20), "memcached")
 	f(sized(1 << 30))

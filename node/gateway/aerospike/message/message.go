@@ -33,9 +33,9 @@ const (
 	opHeaderSize    = 8 // length u32, op u8, particle u8, version u8, length of the name u8
 )
 
-// MaxFrame limits the size of a request. The largest record has 1 MiB, and a batch of writes can
-// hold several.
-const MaxFrame = 16 << 20
+// MaxFrame limits the size of a request. It is far above the size of a record, so that a value that is too large gets an
+// error without losing its connection.
+const MaxFrame = 32 << 20
 
 // ErrFormat is wrapped by every error of a message that does not parse.
 var ErrFormat = errors.New("malformed message")

@@ -17,9 +17,9 @@ import (
 	"headroom/workloads/text"
 )
 
-// maxDocumentBytes bounds the JSON of one record. A list of 1 MiB takes up to 10 MiB, and more
+// maxDocumentBytes bounds the JSON of one record. A list of 8 MiB takes up to 80 MiB, and more
 // when it is indented.
-const maxDocumentBytes = 64 << 20
+const maxDocumentBytes = 256 << 20
 
 // putFromFile writes the records of a file. It stops at the first one that fails.
 func (p *putFlags) putFromFile(ctx context.Context, c *command.Invocation, opts []client.Option) error {

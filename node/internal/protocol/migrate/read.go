@@ -40,8 +40,8 @@ func (r *Read) Load(get func(d *record.Digest, dst []byte) (record.Meta, []byte,
 			continue
 		}
 		recordBytes := recordOverheadBytes + len(bodies) - at
-		if len(b.records) > 0 && b.bytes+recordBytes > record.MaxSize {
-			return ReadResult{b.records, i} // the record would not fit in one frame with the earlier ones
+		if len(b.records) > 0 && b.bytes+recordBytes > record.MaxSizeOfRelease10 {
+			return ReadResult{b.records, i} // the record would not fit in wire.MaxSharedPayload with the earlier ones
 		}
 		b.bodies = bodies
 		b.addInPlace(&r.Digests[i], &meta, at)

@@ -1,12 +1,14 @@
 package txn
 
+import "headroom/node/record"
+
 const (
 	// requestOverheadBytes is about the size of an operation in flight (op), or of a waiting request, without its
 	// body.
 	requestOverheadBytes = 512
 	// maxReplyBytes bounds the total size of the records that one call of the Core reads. Thousands of reads may
 	// wait for the same write; those beyond the limit are rejected as busy.
-	maxReplyBytes = 8 << 20
+	maxReplyBytes = record.MaxSize + 4<<20
 	// maxScratchBytes is the largest scratch buffer that a Core keeps between calls.
 	maxScratchBytes = 256 << 10
 )

@@ -563,6 +563,11 @@ func (c *Core) computeWrite(now ClockReading, q *Request, r Record) (m record.Me
 		return m, nil, nil, false, wire.StatusBadRequest
 	}
 
+	// A write must not take effect if its client would get an error in place of the results.
+	if len(bins) > wire.MaxBodyOfRelease10 && wire.IsOfRelease10(q.From.Conn) {
+		return old, nil, nil, false, wire.StatusTooBig
+	}
+
 	m.Expiry = q.limitRedisExpiry(now, m.Expiry, body)
 
 	// The version must exceed the old one even if the record was not live, or the replicas would ignore the write.

@@ -216,7 +216,7 @@ func storeErrorStatus(err error) wire.Status {
 }
 
 // writeErrorStatus is like storeErrorStatus, for a client's write. It returns StatusTooBig for a record that
-// exceeds the device's write block. An XDR link gets StatusStopWrites for such a record instead, so that the link
+// a member cannot store. An XDR link gets StatusStopWrites for such a record instead, so that the link
 // keeps the record queued.
 func writeErrorStatus(err error) wire.Status {
 	if errors.Is(err, record.ErrTooBig) {

@@ -108,8 +108,8 @@ const (
 	// maxUnparkedPerCall limits the parked requests that run in one call; see RunParkedRequests.
 	maxUnparkedPerCall = 16
 	// MaxWaitingBytes limits the bytes of the parked requests and, separately, of the held messages.
-	// With 32 shards, that is 256 MiB in total.
-	MaxWaitingBytes = 4 << 20
+	// The largest record leaves 4 MiB for others. With 32 shards, that is under 800 MiB in total.
+	MaxWaitingBytes = record.MaxSize + 4<<20
 	// MaxHeldMessages limits the messages from a View that this node has not committed yet.
 	MaxHeldMessages = 8192
 	// MaxWaitingReads limits the reads that wait for writes in flight.

@@ -119,6 +119,7 @@ type Core struct {
 	changes          map[record.Digest]*pendingChange // all changes, queued or in flight
 	queuedSet        QueuedSet
 	snapshotCount    int          // the number of changes that have a snapshot
+	snapshotBytes    int          // the total size of their bodies
 	queuedChanges    int          // the number of queued changes
 	queuedPartitions partitionSet // the partitions whose queue may be non-empty
 	lastPartition    int          // the partition that NextBatch last took changes from
@@ -205,8 +206,11 @@ func (c *Core) HandleWrite(now cluster.Instant, d *record.Digest, fromRemote boo
 	return take, false
 }
 
-// maxSnapshots limits the records that StoreSnapshot keeps in memory, to at most 64 MiB.
-const maxSnapshots = 64
+// StoreSnapshot keeps at most maxSnapshots records in memory, and adds none once their bodies have maxSnapshotBytes.
+const (
+	maxSnapshots     = 64
+	maxSnapshotBytes = 64 << 20
+)
 
 // snapshot is a copy of a hot record, read between two of its writes.
 type snapshot struct {
@@ -217,11 +221,12 @@ type snapshot struct {
 // StoreSnapshot keeps a snapshot of a hot record until it is sent. route is its partition's current route version; see
 // UpdateRoutes.
 func (c *Core) StoreSnapshot(s wire.Shipment, route uint64) {
-	if k := c.changes[s.Digest]; k != nil && c.snapshotCount < maxSnapshots {
+	if k := c.changes[s.Digest]; k != nil && c.snapshotCount < maxSnapshots && c.snapshotBytes < maxSnapshotBytes {
 		c.dropSnapshot(k)
 		k.needsSnapshot = false
 		k.snapshot = &snapshot{s, route}
 		c.snapshotCount++
+		c.snapshotBytes += len(s.Body)
 		c.queuedSet.Clear(&k.digest) // the next write must reach HandleWrite, to invalidate the snapshot
 	}
 }
@@ -241,6 +246,7 @@ func (c *Core) dropSnapshot(k *pendingChange) (had bool) {
 	if k.snapshot == nil {
 		return false
 	}
+	c.snapshotBytes -= len(k.snapshot.Body)
 	k.snapshot = nil
 	c.snapshotCount--
 	return true
@@ -314,6 +320,7 @@ const (
 	Resend                       // the record must be sent again
 	WriteInFlight                // a write of the record was in flight when it was read
 	Blocked                      // the record's partition cannot be shipped at the moment
+	TooLarge                     // the remote cluster cannot store the record until it is upgraded
 )
 
 // RecordOutcome records the outcome for an item of a Batch. It must be called at most once per item.
@@ -335,6 +342,9 @@ func (c *Core) RecordOutcome(now cluster.Instant, it *Item, o Outcome) {
 	case o == Done: // only the writes since the shipment are still pending
 		k.oldestWriteAt = changed
 		k.requestedByRemote = false
+	case o == TooLarge: // the same counts as when an upgraded node rejects the record for its cluster
+		c.countResponse(wire.StatusStopWrites)
+		c.backOff(now, p)
 	case o == Blocked:
 		c.backOff(now, p)
 	case o == WriteInFlight && !p.backingOff:

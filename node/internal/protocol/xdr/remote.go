@@ -22,6 +22,7 @@ type peer struct {
 	openConns      int              // a new connection may open before the previous one is reported closed
 	welcome        wire.LinkWelcome // the node's last response to a LinkHello
 	namespaceNames []string         // the node's namespaces by number, from its last map on this connection
+	release        wire.Release     // the release that the welcome states
 	hasWelcome     bool             // the node has responded to a LinkHello
 	clockOffset    time.Duration    // the node's wall clock minus this node's
 }
@@ -97,6 +98,19 @@ func (r *Remote) ReceiveWelcome(from cluster.NodeID, w wire.LinkWelcome, nowMS i
 func (r *Remote) Accepts(id cluster.NodeID, namespace string) bool {
 	p := r.peers[id]
 	return p != nil && p.hasWelcome && p.welcome.Status == wire.StatusOK && slices.Contains(p.welcome.Namespaces, namespace)
+}
+
+// SetRelease records the release of a connected node.
+func (r *Remote) SetRelease(id cluster.NodeID, release wire.Release) { r.peers[id].release = release }
+
+// HasRelease10 reports whether a connected node cannot read large records.
+func (r *Remote) HasRelease10() bool {
+	for _, p := range r.peers {
+		if p.release == wire.OldestRelease {
+			return true
+		}
+	}
+	return false
 }
 
 // AnyAccepts reports whether any connected node accepts changes of a namespace.

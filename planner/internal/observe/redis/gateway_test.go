@@ -61,10 +61,10 @@ func TestKeysBeyondARecordAreADependency(t *testing.T) {
 				r.Errorf("%d fields of %d bytes: want large-values %v:\n%s", fields, valueBytes, want, text)
 			}
 		}
-		f(19_000, 37, false)
-		f(19_500, 37, true)
-		f(1000, 1020, false)
-		f(1000, 1035, true)
+		f(20_000, 400, false)
+		f(20_000, 406, true)
+		f(1000, 8400, false)
+		f(1000, 8445, true)
 	})
 }
 
