@@ -122,16 +122,16 @@ func decodeJSON(f frame) int {
 const jsonSeparators = " \t\r\n,:"
 
 // cutJSON decodes the first value of a valid text.
-func (r *run) cutJSON(text string, depth int) (value lua.LValue, rest string) {
+func (f frame) cutJSON(text string, depth int) (value lua.LValue, rest string) {
 	checkNesting(depth)
-	r.charge(2 * stepCost)
+	f.charge(2 * stepCost)
 	text = strings.TrimLeft(text, jsonSeparators)
 
 	switch text[0] {
 	case '{', '[':
-		return r.cutJSONTable(text, depth+1)
+		return f.cutJSONTable(text, depth+1)
 	case '"':
-		return r.cutJSONString(text[1:])
+		return f.cutJSONString(text[1:])
 	case 't':
 		return lua.LTrue, text[len("true"):]
 	case 'f':
@@ -141,12 +141,13 @@ func (r *run) cutJSON(text string, depth int) (value lua.LValue, rest string) {
 	}
 
 	rest = strings.TrimLeft(text, "0123456789+-.eE")
-	n, _ := r.toNumber(lua.LString(text[:len(text)-len(rest)]))
+	n, _ := f.toNumber(lua.LString(text[:len(text)-len(rest)]))
 	return lua.LNumber(n), rest
 }
 
-func (r *run) cutJSONTable(text string, depth int) (_ lua.LValue, rest string) {
-	t := r.newTable()
+func (f frame) cutJSONTable(text string, depth int) (_ lua.LValue, rest string) {
+	f.charge(entryCost)
+	t := f.CreateTable(0, 1) // otherwise the library allocates 32 entries for the first key
 	rest = text[1:]
 	for i := 1; ; i++ {
 		rest = strings.TrimLeft(rest, jsonSeparators)
@@ -156,10 +157,10 @@ func (r *run) cutJSONTable(text string, depth int) (_ lua.LValue, rest string) {
 
 		var key, value lua.LValue = lua.LNumber(i), nil
 		if text[0] == '{' {
-			key, rest = r.cutJSON(rest, depth)
+			key, rest = f.cutJSON(rest, depth)
 		}
-		value, rest = r.cutJSON(rest, depth)
-		r.set(t, key, value)
+		value, rest = f.cutJSON(rest, depth)
+		f.set(t, key, value)
 	}
 }
 

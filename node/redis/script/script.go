@@ -43,6 +43,8 @@ const (
 
 	// maxCachedBytes limits a Cache, of which each shard of a namespace has one.
 	maxCachedBytes = 1 << 20
+	// maxSpareCost limits the run whose thread a Cache keeps, because a thread may refer to the run's values.
+	maxSpareCost = 256 << 10
 )
 
 // Call is the input of a run.
@@ -60,6 +62,8 @@ type Cache struct {
 	bySource map[string]*Program
 	bytes    int
 	runs     uint64 // makes math.random differ between runs with the same seed
+	// spareThread is the idle thread of an earlier run, or nil. A new one takes longer than a short script.
+	spareThread *lua.LState
 }
 
 // Run runs a script and appends its reply to out. That reply may be the script's own error, after which its commands
@@ -70,7 +74,8 @@ func (c *Cache) Run(out *resp.Writer, call Call) (cost int, err resp.Error) {
 		return MaxCost, err // the compiler's work is unknown
 	}
 
-	r := &run{Context: context.Background(), call: call, cost: p.cost}
+	r := &run{Context: context.Background(), call: call, cost: p.cost, spareThread: c.spareThread}
+	c.spareThread = nil
 	defer func() {
 		switch cause := recover().(type) {
 		case nil:
@@ -92,6 +97,13 @@ func (c *Cache) Run(out *resp.Writer, call Call) (cost int, err resp.Error) {
 		out.Error(failure.reply())
 	} else {
 		r.writeReply(out, append(results, lua.LNil)[0], 0) // the first result, or nil if there is none
+	}
+
+	// A thread that has raised an error is never idle.
+	if len(r.idleThreads) > 0 && r.cost-p.cost <= maxSpareCost {
+		c.spareThread = r.idleThreads[len(r.idleThreads)-1]
+		c.spareThread.RemoveContext()
+		c.spareThread.Panic = nil
 	}
 	return r.cost, ""
 }
@@ -130,6 +142,7 @@ type run struct {
 	openUpvalues map[*lua.Upvalue]bool // the library searches these in each return and each new closure
 
 	idleThreads []*lua.LState
+	spareThread *lua.LState // see Cache.spareThread
 	pcallDepth  int
 }
 
@@ -191,13 +204,17 @@ func (r *run) takeThread() *lua.LState {
 		return thread
 	}
 
-	r.charge(threadCost)
-	thread := lua.NewState(lua.Options{
-		SkipOpenLibs: true, CallStackSize: maxCallDepth, MinimizeStackMemory: true,
-		RegistrySize: 128, RegistryGrowStep: maxStackSlots, RegistryMaxSize: maxStackSlots,
-	})
+	r.charge(threadCost) // also for a spare one, so that the outcome does not depend on the Cache
+	thread := r.spareThread
+	r.spareThread = nil
+	if thread == nil {
+		thread = lua.NewState(lua.Options{
+			SkipOpenLibs: true, CallStackSize: maxCallDepth, MinimizeStackMemory: true,
+			RegistrySize: 128, RegistryGrowStep: maxStackSlots, RegistryMaxSize: maxStackSlots,
+		})
+		thread.SetMetatable(lua.LString(""), stringMetatable)
+	}
 	thread.SetContext(r)
-	thread.SetMetatable(lua.LString(""), stringMetatable)
 	thread.Panic = r.raise
 	return thread
 }

@@ -294,3 +294,30 @@ func FuzzRun(f *testing.F) {
 		}
 	})
 }
+
+func TestASpareThreadChangesNeitherReplyNorCost(t *testing.T) {
+	sources := []string{
+		"local a, b, c = 1, 2, 3 local function f() return a + b + c end return f()",
+		"local a, b, c, d return type(a) .. type(d)",
+		"local secret = 'x' return pcall(function() error(secret) end)",
+		"local function deep(n) if n == 0 then return 0 end return 1 + deep(n - 1) end return deep(200)",
+		"local t = {} for i = 1, 3 do t[i] = function() return i end end error(t[2]())",
+		"return select('#', ...) .. ('1' + 1)",
+		"while true do end",
+	}
+	runOn := func(c *Cache, source string) string {
+		var out resp.Writer
+		cost, err := c.Run(&out, Call{Source: []byte(source)})
+		return fmt.Sprint(string(out.Buf), cost, err)
+	}
+
+	for _, first := range sources {
+		var used Cache
+		for _, second := range sources[:len(sources)-1] {
+			runOn(&used, first)
+			if got, want := runOn(&used, second), runOn(new(Cache), second); got != want {
+				t.Errorf("%s after %s = %q, want %q", second, first, got, want)
+			}
+		}
+	}
+}
