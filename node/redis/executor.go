@@ -1,6 +1,9 @@
 package redis
 
 import (
+	"encoding/binary"
+	"slices"
+
 	"headroom/node/internal/scratch"
 	"headroom/node/record"
 	"headroom/node/redis/resp"
@@ -64,7 +67,7 @@ type Executor struct {
 	scripts script.Cache
 	find    func(name []byte) *Command // Named, to which the functions in Commands cannot refer without a cycle
 
-	reply, response, body, packBuf []byte // scratch space for Apply
+	reply, response, body []byte // scratch space for Apply
 }
 
 // Stored is a record as a node has read it.
@@ -136,12 +139,24 @@ func (e *Executor) Run(w *resp.Writer, calls []byte) (rest []byte, ok bool) {
 	}
 
 	e.out, e.find = *w, Named
-	if err := e.command.run(e, e.args); err != "" {
+	if err := e.call(e.command, e.args); err != "" {
 		w.Error(err)
 	} else {
 		*w = e.out
 	}
 	return rest, true
+}
+
+// call runs a command on the current key. If the command meets a corrupt part of a hash, the key loses its type.
+func (e *Executor) call(c *Command, args [][]byte) resp.Error {
+	hadChanged := e.changed
+	err := c.run(e, args)
+	if e.hash.isCorrupt {
+		e.hash.reset()
+		e.kind, e.changed = opaque, hadChanged
+		return errWrongType
+	}
+	return err
 }
 
 // Result is the outcome of a Request. Its slices must not be modified, and are valid until the next call of the Executor.
@@ -207,26 +222,39 @@ func (e *Executor) encode(q *Request) (err error) {
 	}
 
 	key := record.Bin{Name: keyBin, Value: record.Bytes(q.Key)}
-	value := e.text
 	switch e.kind {
 	case hashKind:
-		value, e.packBuf = e.hash.pack(scratch.Take(e.Buffers, e.packBuf, len(e.hash.packed)))
-		bins = append(bins, record.Bin{Name: hashBin, Value: record.Bytes(value)}, key)
+		e.body, err = e.encodeHash(setNames[q.Database], append(bins, record.Bin{Name: hashBin, Value: record.Bytes(nil)}), key)
 	case stringKind:
-		bins = append(bins, key, record.Bin{Name: stringBin, Value: record.Bytes(value)})
+		bins = append(bins, key, record.Bin{Name: stringBin, Value: record.Bytes(e.text)})
+		e.body, err = record.AppendBody(scratch.Take(e.Buffers, e.body, len(e.text)), setNames[q.Database], record.Value{}, bins)
 	default:
-		return record.ErrCorrupt
+		err = record.ErrCorrupt
+	}
+	return err
+}
+
+// encodeHash returns the record of a hash. The last of the bins is an empty hashBin, and the key follows it. To copy the
+// fields only once, encodeHash encodes that record, and then writes it again from the empty bin's length on.
+func (e *Executor) encodeHash(set string, bins []record.Bin, key record.Bin) ([]byte, error) {
+	size := e.hash.packedSize()
+	b, err := record.AppendBody(scratch.Take(e.Buffers, e.body, size), set, record.Value{}, append(bins, key))
+	if err != nil {
+		return b, err
 	}
 
-	buf := scratch.Take(e.Buffers, e.body, len(value))
-	e.body, err = record.AppendBody(buf, setNames[q.Database], record.Value{}, bins)
-	return err
+	var short [128]byte                         // avoids an allocation for a typical key
+	tail, _ := record.AppendBin(short[:0], key) // AppendBody has accepted it
+	b = binary.AppendUvarint(b[:len(b)-len(tail)-1], uint64(size))
+	if len(b)+size+len(tail) > record.MaxSize {
+		return b[:0], record.ErrTooBig
+	}
+	return append(e.hash.appendPacked(slices.Grow(b, size+len(tail))), tail...), nil
 }
 
 // Trim frees the buffers that have grown large. Other Executors may then overwrite the last Result.
 func (e *Executor) Trim() {
 	e.body = scratch.Free(e.Buffers, e.body)
-	e.packBuf = scratch.Free(e.Buffers, e.packBuf)
 
 	// Estimate the remaining memory that the Executor keeps alive. An argument has one slice header, and a field has
 	// two.

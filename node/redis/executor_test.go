@@ -176,6 +176,20 @@ func TestACorruptHashHasTheWrongType(t *testing.T) {
 	}
 }
 
+func TestACommandThatReachesACorruptPartOfALargeHashHasNoEffect(t *testing.T) {
+	intact := appendSized(appendSized(nil, "first"), make([]byte, maxCheckedBytes))
+	for _, tail := range []string{"\x01f", "\x01f\x02v", "\x01f\x01v\x80", "\x01f\x01v\x7f", "\x01f\xff\xff\xff\xff\xff\x01"} {
+		bins := []record.Bin{{Name: hashBin, Value: record.Bytes(append(intact, tail...))}}
+		body, _ := record.AppendBody(nil, "", record.Value{}, bins)
+		for _, command := range []string{"hset first 1 new 2", "hdel first none", "hget none", "hlen", "hgetall", "hscan 0", "hincrby new 1"} {
+			r := apply(t, body, 0, command)
+			if want := appendSized(nil, "-"+string(errWrongType)+"\r\n"); r.Changed || !bytes.Equal(r.Response, want) {
+				t.Errorf("%s before %q replies %.80q, want only WRONGTYPE", command, tail, r.Response)
+			}
+		}
+	}
+}
+
 func FuzzApply(f *testing.F) {
 	for _, c := range Commands {
 		commands := c.Name + strings.Repeat(" 1", max(c.Arity, -c.Arity, 2)-2)

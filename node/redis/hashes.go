@@ -2,6 +2,7 @@ package redis
 
 import (
 	"bytes"
+	"encoding/binary"
 	"slices"
 
 	"headroom/node/redis/resp"
@@ -10,14 +11,16 @@ import (
 // hash is the value of a hash key. Its fields stay in the order of their creation.
 //
 // Most commands need one field of many. The others therefore stay in their stored form, as runs between the fields that
-// find has returned.
+// find has returned. A command reads no further than it must, so a large hash shows a corrupt part only to those that reach it.
 type hash struct {
-	packed   []byte // the stored form; fields replaces it once isOpen is set
-	isOpen   bool
-	fields   []field
-	count    int            // the fields that are not deleted, including those in runs
-	searches int            // the calls of find
-	index    map[string]int // positions in fields, which then has no runs; nil during the first maxLinearSearches
+	packed    []byte // the stored form; fields replaces it once isOpen is set
+	isOpen    bool
+	fields    []field
+	length    int // the fields that are not deleted; valid once isCounted is set
+	isCounted bool
+	isCorrupt bool           // see Executor.call
+	searches  int            // the calls of find
+	index     map[string]int // positions in fields, which then has no runs; nil during the first maxLinearSearches
 }
 
 // field is one field, or a run.
@@ -30,6 +33,9 @@ type field struct {
 // maxLinearSearches is about the number of searches that cost as much as building an index.
 const maxLinearSearches = 24
 
+// maxCheckedBytes is the size up to which openHash checks all of a hash.
+const maxCheckedBytes = 4 << 10
+
 func (h *hash) reset() {
 	clear(h.fields)
 	*h = hash{fields: h.fields[:0]}
@@ -40,23 +46,29 @@ func (e *Executor) openHash() bool {
 	if h := &e.hash; !h.isOpen {
 		h.isOpen = true
 		h.fields = append(h.fields, field{value: h.packed, isRun: true})
-
-		var ok bool
-		if h.count, ok = countPacked(h.packed); !ok {
-			e.kind = opaque
+		if len(h.packed) <= maxCheckedBytes {
+			h.count()
 		}
 	}
 	return !e.isOtherThan(hashKind)
 }
 
-// countPacked returns the number of fields in the stored form of a hash. ok is false if it is corrupt.
-func countPacked(b []byte) (count int, ok bool) {
-	end := 0
-	for ; end < len(b); count++ {
-		_, end = locateSized(b, end)
-		_, end = locateSized(b, end)
+// count returns the number of fields.
+func (h *hash) count() int {
+	if !h.isCounted {
+		h.length, h.isCounted = 0, true
+		for range h.all {
+			h.length++
+		}
 	}
-	return count, end == len(b)
+	return h.length
+}
+
+func (h *hash) isEmpty() bool {
+	if h.isCounted {
+		return h.length == 0
+	}
+	return !slices.ContainsFunc(h.fields, func(f field) bool { return !f.deleted && (!f.isRun || len(f.value) > 0) })
 }
 
 // locateSized is like CutSized for the string at b[at:], but returns its bounds. If it is corrupt, end exceeds len(b).
@@ -75,13 +87,30 @@ func locateSized(b []byte, at int) (start, end int) {
 	return 0, len(b) + 1
 }
 
-// pack returns the stored form, and the buffer to pass to the next call. The result may use that buffer.
-func (h *hash) pack(buf []byte) (packed, newBuf []byte) {
+// packedSize returns the length of the stored form.
+func (h *hash) packedSize() (size int) {
 	if !h.isOpen {
-		return h.packed, buf
+		return len(h.packed)
 	}
 
-	b := buf[:0]
+	var buf [binary.MaxVarintLen64]byte
+	sized := func(b []byte) int { return binary.PutUvarint(buf[:], uint64(len(b))) + len(b) }
+	for _, f := range h.fields {
+		if f.isRun {
+			size += len(f.value)
+		} else if !f.deleted {
+			size += sized(f.name) + sized(f.value)
+		}
+	}
+	return size
+}
+
+// appendPacked appends the stored form.
+func (h *hash) appendPacked(b []byte) []byte {
+	if !h.isOpen {
+		return append(b, h.packed...)
+	}
+
 	for _, f := range h.fields {
 		if f.isRun {
 			b = append(b, f.value...)
@@ -89,7 +118,7 @@ func (h *hash) pack(buf []byte) (packed, newBuf []byte) {
 			b = appendSized(appendSized(b, f.name), f.value)
 		}
 	}
-	return b, b
+	return b
 }
 
 // all yields the fields that are not deleted, one by one.
@@ -98,21 +127,25 @@ func (h *hash) all(yield func(field) bool) {
 		if !f.isRun && !f.deleted && !yield(f) {
 			return
 		}
-		for rest := f.value; f.isRun && len(rest) > 0; {
-			var next field
-			next.name, rest, _ = CutSized(rest)
-			next.value, rest, _ = CutSized(rest)
-			if !yield(next) {
+		for at, run := 0, f.value; f.isRun && at < len(run); {
+			nameStart, nameEnd := locateSized(run, at)
+			valueStart, end := locateSized(run, nameEnd)
+			if end > len(run) {
+				h.isCorrupt = true
 				return
 			}
+			if !yield(field{name: run[nameStart:nameEnd], value: run[valueStart:end]}) {
+				return
+			}
+			at = end
 		}
 	}
 }
 
 // buildIndex replaces the runs by their fields, and indexes all fields.
 func (h *hash) buildIndex() {
-	h.fields = slices.AppendSeq(make([]field, 0, h.count), h.all)
-	h.index = make(map[string]int, h.count)
+	h.fields = slices.AppendSeq(make([]field, 0, h.count()), h.all)
+	h.index = make(map[string]int, len(h.fields))
 	for i, f := range h.fields {
 		h.index[string(f.name)] = i
 	}
@@ -147,8 +180,17 @@ func (h *hash) find(name []byte) *field {
 func (h *hash) splitRun(i int, name []byte) bool {
 	run := h.fields[i].value
 	for at := 0; at < len(run); {
+		at = skipOtherFields(run, at, name)
+		if at == len(run) {
+			break
+		}
+
 		nameStart, nameEnd := locateSized(run, at)
 		valueStart, end := locateSized(run, nameEnd)
+		if end > len(run) {
+			h.isCorrupt = true
+			break
+		}
 		if bytes.Equal(run[nameStart:nameEnd], name) {
 			found := field{name: run[nameStart:nameEnd], value: run[valueStart:end]}
 			h.fields[i].value = run[:at]
@@ -160,6 +202,32 @@ func (h *hash) splitRun(i int, name []byte) bool {
 	return false
 }
 
+// skipOtherFields skips the fields from run[at] on that plainly have another name, and whose lengths take one byte each.
+// Most of the time of a command on a large hash is spent here.
+func skipOtherFields(run []byte, at int, name []byte) int {
+	var last byte // numbered names differ at their end; an empty name follows its length, which is zero
+	if len(name) > 0 {
+		last = name[len(name)-1]
+	}
+
+	for at < len(run) {
+		nameBytes := int(run[at])
+		nameEnd := at + 1 + nameBytes
+		if nameEnd >= len(run) {
+			break
+		}
+
+		valueBytes := int(run[nameEnd])
+		end := nameEnd + 1 + valueBytes
+		mayMatch := run[nameEnd-1] == last && nameBytes == len(name) && bytes.Equal(run[at+1:nameEnd], name)
+		if mayMatch || nameBytes|valueBytes >= 0x80 || end > len(run) {
+			break
+		}
+		at = end
+	}
+	return at
+}
+
 func (h *hash) get(name []byte) (value []byte, ok bool) {
 	if f := h.find(name); f != nil {
 		return f.value, true
@@ -167,22 +235,23 @@ func (h *hash) get(name []byte) (value []byte, ok bool) {
 	return nil, false
 }
 
-// setField sets a field of the open hash, creating the key if necessary.
-func (e *Executor) setField(name, value []byte) {
+// setField sets a field of the open hash, creating the key if necessary. It reports whether the field is new.
+func (e *Executor) setField(name, value []byte) (isNew bool) {
 	e.kind = hashKind
 	e.changed = true
 
 	h := &e.hash
 	if f := h.find(name); f != nil {
 		f.value = value
-		return
+		return false
 	}
 
 	if h.index != nil {
 		h.index[string(name)] = len(h.fields)
 	}
 	h.fields = append(h.fields, field{name: name, value: value})
-	h.count++
+	h.length++
+	return true
 }
 
 // onHash returns a command that calls run if the key is a hash or missing.
@@ -210,7 +279,7 @@ func getFieldList(e *Executor, args [][]byte) {
 	getFields(e, args)
 }
 
-func countFields(e *Executor, _ [][]byte) { e.out.Int(int64(e.hash.count)) }
+func countFields(e *Executor, _ [][]byte) { e.out.Int(int64(e.hash.count())) }
 
 func hasField(e *Executor, args [][]byte) { e.out.Flag(e.hash.find(args[0]) != nil) }
 
@@ -231,9 +300,9 @@ const (
 // list implements HGETALL, HKEYS and HVALS.
 func (p fieldParts) list(e *Executor, _ [][]byte) {
 	if p == namesAndValues {
-		e.out.Map(e.hash.count)
+		e.out.Map(e.hash.count())
 	} else {
-		e.out.Array(e.hash.count)
+		e.out.Array(e.hash.count())
 	}
 	for f := range e.hash.all {
 		p.append(e, f)
@@ -259,15 +328,17 @@ func setFields(e *Executor, args [][]byte) resp.Error {
 		return errWrongType
 	}
 
-	before := e.hash.count
+	var added int64
 	for pair := range slices.Chunk(args, 2) {
-		e.setField(pair[0], pair[1])
+		if e.setField(pair[0], pair[1]) {
+			added++
+		}
 	}
 
 	if e.command.Name == "hmset" {
 		e.out.OK()
 	} else {
-		e.out.Int(int64(e.hash.count - before))
+		e.out.Int(added)
 	}
 	return ""
 }
@@ -281,17 +352,18 @@ func setFieldIfAbsent(e *Executor, args [][]byte) {
 }
 
 func deleteFields(e *Executor, args [][]byte) {
-	before := e.hash.count
+	var deleted int64
 	for _, name := range args {
 		if f := e.hash.find(name); f != nil {
 			f.deleted = true
-			e.hash.count--
+			e.hash.length--
+			deleted++
 			e.changed = true
 		}
 	}
-	e.out.Int(int64(before - e.hash.count))
+	e.out.Int(deleted)
 
-	if before > 0 && e.hash.count == 0 {
+	if deleted > 0 && e.hash.isEmpty() {
 		e.remove()
 	}
 }

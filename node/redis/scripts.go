@@ -82,7 +82,10 @@ func evaluate(e *Executor, args [][]byte) resp.Error {
 func (e *Executor) copyValue(from *Executor) {
 	e.kind, e.deadlineMS = from.kind, from.deadlineMS
 	e.text, e.ownsText = from.text, false
-	packed, _ := from.hash.pack(nil)
+	packed := from.hash.packed
+	if from.hash.isOpen {
+		packed = from.hash.appendPacked(make([]byte, 0, from.hash.packedSize()))
+	}
 	e.hash = hash{packed: packed}
 }
 
@@ -112,7 +115,7 @@ func (h *scriptHost) run(args [][]byte) (reply []byte, cost int, rejection resp.
 		if c.Name == "mget" {
 			h.out.Array(1)
 		}
-		err = c.run(&h.Executor, args[2:])
+		err = h.call(c, args[2:])
 	}
 
 	if strings.HasPrefix(string(err), "UNSUPPORTED") {
@@ -142,7 +145,7 @@ func storeScript(e *Executor, args [][]byte) resp.Error {
 		size += lengthBytes + len(f.name) + len(f.value)
 		if size > maxStoredScriptBytes {
 			e.hash.fields[i].deleted = true
-			e.hash.count--
+			e.hash.length--
 		}
 	}
 	e.out.Bulk(args[0])
