@@ -102,7 +102,9 @@ func AppendBins(dst []byte, bins []Bin) ([]byte, error) {
 		if i > 0 && bins[i].Name == bins[i-1].Name {
 			return dst, ErrBinTwice
 		}
-		if !bins[i].Value.IsNil() {
+		if bins[i].Value.kind == kindRun {
+			count += int(bins[i].Value.num)
+		} else if !bins[i].Value.IsNil() {
 			count++
 		}
 	}
@@ -145,6 +147,9 @@ func binsAreSorted(bins []Bin) bool {
 func AppendBin(dst []byte, b Bin) ([]byte, error) {
 	if len(b.Name) == 0 || len(b.Name) > MaxBinName {
 		return dst, ErrBinName
+	}
+	if b.Value.kind == kindRun {
+		return append(dst, b.Value.text...), nil
 	}
 	dst = append(dst, byte(len(b.Name))<<4|byte(b.Value.kind))
 	dst = append(dst, b.Name...)

@@ -57,7 +57,7 @@ func Apply(body Body, ops []Op, dst []byte) (newBody []byte, results []Bin, chan
 	}
 
 	var few [16]Bin // avoids an allocation for a typical record
-	bins := slices.AppendSeq(few[:0], body.All())
+	bins := appendBinsFor(few[:0], body.RawBins(), ops)
 	key := body.Key()
 	for i := range ops {
 		op := &ops[i]
@@ -97,6 +97,49 @@ func Apply(body Body, ops []Op, dst []byte) (newBody []byte, results []Bin, chan
 		return dst, nil, false, err
 	}
 	return newBody, results, true, nil
+}
+
+// appendBinsFor decodes the bins that ops need. In a record with many bins, the others stay encoded, as values of kindRun.
+// Each run has the name of its first bin, and no operation names a bin within its range.
+func appendBinsFor(bins []Bin, stored Bins, ops []Op) []Bin {
+	left, width := readUvarint(stored)
+	readsAll := slices.ContainsFunc(ops, func(op Op) bool { return op.Kind == OpRead && op.Bin == "" })
+	mayGetTooMany := int(left)+len(ops) > MaxBins // applyWriteOp checks that by the length of bins
+	if int(left) <= cap(bins) || readsAll || mayGetTooMany {
+		return slices.AppendSeq(slices.Grow(bins, int(left)), stored.All())
+	}
+
+	var few [16]string
+	names := few[:0]
+	for i := range ops {
+		names = append(names, ops[i].Bin)
+	}
+	slices.Sort(names)
+
+	run, runBins := []byte(stored[width:]), uint64(0)
+	endRun := func(rest []byte) {
+		if first, _, _ := ReadBin(run); runBins > 0 {
+			bins = append(bins, Bin{first.Name, Value{kindRun, runBins, unsafeString(run[:len(run)-len(rest)])}})
+		}
+	}
+	for rest := run; left > 0 && len(names) > 0; left-- {
+		bin, next, _ := ReadBin(rest)
+		if bin.Name < names[0] {
+			runBins++
+		} else {
+			endRun(rest)
+			bins = append(bins, bin)
+			run, runBins = next, 0
+		}
+
+		for len(names) > 0 && names[0] <= bin.Name {
+			names = names[1:]
+		}
+		rest = next
+	}
+	runBins += left
+	endRun(nil)
+	return bins
 }
 
 // MaxRequestOps limits the total number of operations in one Apply. It allows a write to every

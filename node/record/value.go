@@ -26,6 +26,9 @@ const (
 	KindGeoJSON // as clients send it: flags u8, count of cells u16, JSON
 	KindSketch  // HyperLogLog
 	numKinds
+
+	// kindRun occurs only within Apply. Its text has several encoded bins, and num counts them.
+	kindRun
 )
 
 var kindNames = [numKinds]string{"none", "int", "float", "string", "bytes", "bool", "list", "map", "geojson", "sketch"}
