@@ -201,7 +201,7 @@ soak: ## simulate 10,000 node-hours, then random seeds until interrupted; failin
 bench: ## run the hot-path benchmarks, for benchstat
 	$(GO) test -run '^$$' -bench . -benchtime 1s -count $(or $(COUNT),3) ./node/storage ./node/disk ./node/transport ./node/partition ./node/record ./loadgen/...
 
-bench-peers: build ## compare with Valkey, Redis, Kvrocks, memcached and fio (25 minutes, needs a quiet machine); CASES= and FLAGS= select others
+bench-peers: build ## compare with Valkey, Redis, memcached and fio (20 minutes, needs a quiet machine); CASES= and FLAGS= select others
 	@$(GO) run ./hack/bench $(FLAGS) $(or $(CASES),peers)
 
 bench-cpu: build ## compare CPU per operation with Valkey, valkey-benchmark and fio (5 minutes, needs a quiet machine)

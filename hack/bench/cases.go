@@ -10,12 +10,11 @@ type benchCase struct {
 
 // caseGroups maps the name of a group to the names of its cases.
 var caseGroups = map[string]string{
-	"peers": "gets unpipelined small medium large distant flash lone device redis redis-large",
+	"peers": "gets unpipelined small medium large distant flash lone device commands",
 	"cpu":   "gets unpipelined small medium large device cluster",
 	"gate": "small large cluster flash puts-1KiB-500us puts-1KiB-2ms puts-8KiB-500us puts-8KiB-2ms hot-keys " +
 		"latency latency-single latency-500us sdk-get sdk-batch-get sdk-batch-put sdk-put",
-	"defaults":  "redis-durable strong-gets durable-puts durable-lone",
-	"redis-cpu": "redis-one redis-forwarded redis-cluster redis-large",
+	"defaults":  "strong-gets durable-puts durable-lone",
 	"tail":      "tail-steady tail-scan tail-backup tail-eviction tail-rebuild",
 	"waiting":   "waiting-gets waiting-puts waiting-pair", // the loads of the comparison with Aerospike
 	"footprint": "idle memory connections links",
@@ -60,14 +59,7 @@ var allCases = []benchCase{
 		setup{workload: "ycsb-b records=10k value-size=100B", inFlight: 1}.run},
 	{"device", "uniform gets, 1 KiB, from a file, against fio with the same read sizes",
 		setup{workload: deviceGetsWorkload, inFlight: 64, onDevice: true, addSides: (*comparison).addDeviceSides}.run},
-	{"redis", "CPU time and p99 of the Redis protocol against Valkey and Kvrocks: the next four cases in one table",
-		measureRedis(oneNode, throughOneNode, withClusterClients, onFile)},
-	{"redis-durable", "GET and SET of 100 B with default settings, against Valkey with appendfsync always", measureRedis(durableNode, durableCluster)},
-	{"redis-one", "GET and SET of 100 B on one node", measureRedis(oneNode)},
-	{"redis-forwarded", "the same through one of three nodes", measureRedis(throughOneNode)},
-	{"redis-cluster", "the same on three nodes, with cluster clients", measureRedis(withClusterClients)},
-	{"redis-file", "GET and SET of 1 KiB on a file", measureRedis(onFile)},
-	{"redis-large", "SET of 1 KiB on two nodes, and HSET of 50 B in a hash of 5,000 fields", measureRedis(largeValues, largeHash)},
+	{"commands", "CPU time and traffic of every command group, through each protocol, on one node and on three, beside Valkey", measureCommands},
 	{"cluster", "YCSB-A, 1 KiB, three nodes, 64 in flight",
 		setup{workload: ycsbA, nodes: 3, inFlight: 64}.run},
 	{"waiting-gets", "uniform gets, 100 B, 50 connections with one each",

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"regexp"
 	"runtime"
 	"runtime/pprof"
 	"slices"
@@ -42,6 +43,11 @@ type options struct {
 	includeTCP bool
 	rate       units.Rate
 	storages   []string
+
+	// These flags apply to the case "commands".
+	rows       *regexp.Regexp // nil selects all
+	nodes      int            // zero selects all clusterSizes
+	memoryOnly bool
 
 	// This flag applies to the case "compression".
 	dataFile string
@@ -129,6 +135,13 @@ func (o *options) parse(args []string) ([]string, error) {
 	})
 	f.StringSliceVar(&o.storages, "storage", tailStorages, "tail cases: keep the records in these `PLACES`")
 
+	f.Func("rows", "commands: only the rows whose operation and records, joined by a space, match this `REGEXP`", func(s string) (err error) {
+		o.rows, err = regexp.Compile(s)
+		return err
+	})
+	f.IntVar(&o.nodes, "nodes", 0, "commands: only the columns for `N` nodes, 1 or 3")
+	f.BoolVar(&o.memoryOnly, "memory-only", false, "commands: AP mode, and no persistence on either side")
+
 	f.StringVar(&o.dataFile, "data", "", "compression: `FILE` with one record per line")
 
 	f.StringVar(&o.ttl, "ttl", "30d", "scale: `TTL` of all records; 0s for none")
@@ -154,6 +167,8 @@ func (o *options) validate() error {
 		return errors.New("want --rounds of 1 or more")
 	case o.roundDuration != 0 && o.roundDuration < 10*time.Millisecond:
 		return errors.New("want --each of 10ms or more")
+	case o.nodes != 0 && !slices.Contains(clusterSizes[:], o.nodes):
+		return errors.New("want --nodes 1 or 3")
 	case o.records != 0 && o.records < 1000:
 		return errors.New("want --records of 1000 or more")
 	case slices.ContainsFunc(o.storages, func(s string) bool { return !slices.Contains(tailStorages, s) }):

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"path/filepath"
 	"runtime"
 	"strconv"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	"headroom/hack/rig"
 	"headroom/loadgen/drive"
 	"headroom/loadgen/serverinfo"
-	"headroom/loadgen/target"
 	"headroom/loadgen/target/redis"
 	"headroom/loadgen/testbed"
 	"headroom/node/linux"
@@ -22,6 +20,7 @@ import (
 
 const (
 	valkeyServer = "valkey-server"
+	redisClient  = "valkey-benchmark"
 
 	// A server has finished its background work when it uses less than maxIdleCPU within idleWindow.
 	idleWindow = 200 * time.Millisecond
@@ -33,31 +32,25 @@ type redisDataSet struct {
 	records    int
 	valueBytes int
 	onFile     bool
-	inHash     bool              // the records are the fields of one hash
 	nodes      int               // with two or more, each record has two replicas, and Valkey has a primary and a replica
 	cpus       []int             // the CPUs that all servers share; empty means all
 	flags      map[string]string // replaces the default flags of Headroom's nodes
 
-	useTLS         bool // for the clients, and for Valkey's replication
-	isDurable      bool // Headroom has its default settings, and Valkey syncs its append-only file before it replies
-	clusterClients bool // Headroom's clients send each key to its master, instead of all keys to the first node
-	usesGenerator  bool // the client is the load generator instead of valkey-benchmark
+	isDurable     bool // Headroom has its default settings, and Valkey syncs its append-only file before it replies
+	usesGenerator bool // the load generator writes the records, and stays connected
 }
 
 // A redisServer is a process that serves a data set over the Redis protocol, alone or with others.
 type redisServer struct {
 	*bench
-	name, addr  string
-	ca          string // the file with the certificate that TLS clients trust
-	pid         int
-	cpuTime     func() time.Duration // the total of all processes
-	rig         *rig.Rig             // nil for another product
-	replica     *redisServer         // the replica of a Valkey primary, or nil
-	data        redisDataSet
-	consoles    []*redis.Console // one for each node that clients use
-	generator   *drive.Driver    // nil unless data.usesGenerator is set
-	infoCPU     time.Duration    // the CPU time of all INFO commands, which usage subtracts
-	zipfianRuns uint64           // gives each run its own sequence of keys
+	name, addr string
+	pid        int
+	cpuTime    func() time.Duration // the total of all processes
+	rig        *rig.Rig             // nil for another product
+	replica    *redisServer         // the replica of a Valkey primary, or nil
+	data       redisDataSet
+	console    *redis.Console // connected to addr
+	generator  *drive.Driver  // nil unless data.usesGenerator is set
 }
 
 // pinClient keeps this process and its children off one core until the current scope ends, and returns that core.
@@ -81,12 +74,7 @@ func (b *bench) startRedisNode(data redisDataSet, name string, v version) *redis
 
 	s := &redisServer{bench: b, name: name, addr: cfg.RedisAddrs[0], pid: must(r.PID("node1")), cpuTime: r.Cluster.CPUTime, data: data}
 	s.rig = r
-	s.ca = filepath.Join(r.Cluster.CredentialsDir(), "ca", "ca.crt")
-	if data.clusterClients {
-		s.connect(cfg.RedisAddrs...)
-	} else {
-		s.connect(s.addr)
-	}
+	s.console = s.connect()
 	s.fill()
 	return s
 }
@@ -100,37 +88,27 @@ func (d *redisDataSet) nodeFlags() map[string]string {
 	if d.isDurable {
 		maps.Copy(flags, defaultModes)
 	}
-	if d.useTLS {
-		flags["client-protocol-tls"] = "true"
-	}
-	if d.clusterClients {
-		flags["redis-cluster"] = "true"
-	}
 	maps.Copy(flags, d.flags)
 	return flags
 }
 
 // startValkey starts and fills Valkey, with a replica if the data set has several nodes.
 func (b *bench) startValkey(data redisDataSet) *redisServer {
-	data.clusterClients = false // the primary has all keys
 	args := []string{"--save", "", "--appendonly", "no", "--repl-diskless-sync-delay", "0"}
 	if data.isDurable {
 		args = append(args, "--appendonly", "yes", "--appendfsync", "always")
+		args = append(args, "--auto-aof-rewrite-percentage", "0") // cpuTime would miss the child process of a rewrite
 	}
 	if len(data.cpus) > 0 {
 		args = append(args, "--server-cpulist", strconv.Itoa(data.cpus[0]))
 	}
-	var ca string
-	if data.useTLS {
-		ca = b.createCertificate()
-	}
-	s := b.startRedisPeer(data, ca, valkeyServer, args...)
+	s := b.startRedisPeer(data, valkeyServer, args...)
 
 	if data.nodes > 1 {
 		host, port, _ := net.SplitHostPort(s.addr)
-		s.replica = b.startRedisPeer(data, ca, valkeyServer, append(args, "--replicaof", host, port)...)
+		s.replica = b.startRedisPeer(data, valkeyServer, append(args, "--replicaof", host, port)...)
 		s.cpuTime = func() time.Duration { return linux.ProcessCPU(s.pid) + s.replica.cpuTime() }
-		b.await("Valkey's replica to connect", func() bool { return s.replica.info(s.replica.consoles[0])["master_link_status"] == "up" })
+		b.await("Valkey's replica to connect", func() bool { return s.replica.info()["master_link_status"] == "up" })
 	}
 	s.fill()
 	return s
@@ -138,8 +116,7 @@ func (b *bench) startValkey(data redisDataSet) *redisServer {
 
 // startKvrocks starts and fills Kvrocks, with a worker for each of its cores.
 func (b *bench) startKvrocks(data redisDataSet) *redisServer {
-	// valkey-benchmark writes the same value to every key, which would compress to almost nothing.
-	s := b.startRedisPeer(data, "", kvrocksName, "--rocksdb.compression", "no", "--rocksdb.block_cache_size", "64",
+	s := b.startRedisPeer(data, kvrocksName, "--rocksdb.compression", "no", "--rocksdb.block_cache_size", "64",
 		"--workers", strconv.Itoa(cmp.Or(len(data.cpus), runtime.NumCPU())))
 	if len(data.cpus) > 0 {
 		must(commandOutput(b.ctx, "taskset", "--all-tasks", "--pid", "--cpu-list", strconv.Itoa(data.cpus[0]), strconv.Itoa(s.pid)))
@@ -148,29 +125,38 @@ func (b *bench) startKvrocks(data redisDataSet) *redisServer {
 	return s
 }
 
-// startRedisPeer starts an empty server of another product. With a certificate, it serves only TLS.
-func (b *bench) startRedisPeer(data redisDataSet, certificate, program string, args ...string) *redisServer {
+// startRedisPeer starts an empty server of another product.
+func (b *bench) startRedisPeer(data redisDataSet, program string, args ...string) *redisServer {
 	addr := b.freeAddr()
-	pid := b.startServer(addr, program, append(args, b.redisServerArgs(addr, certificate)...)...)
+	pid := b.startServer(addr, program, append(args, b.redisServerArgs(addr, "")...)...)
 
 	s := &redisServer{bench: b, name: strings.TrimSuffix(program, "-server"), addr: addr, pid: pid, cpuTime: processCPU(pid), data: data}
-	s.ca = certificate
-	s.connect(addr)
+	s.console = s.connect()
 	return s
 }
 
-func (s *redisServer) spec(addr string) *target.Spec {
-	if s.data.useTLS {
-		return parseURL("rediss://"+addr, s.ca)
-	}
-	return parseURL("redis://"+addr, "")
+// connect opens a connection for the current scope.
+func (s *redisServer) connect() *redis.Console {
+	console := must(redis.Connect(s.ctx, parseURL("redis://"+s.addr, ""), s.addr))
+	s.cleanup(func() { console.Close() })
+	return console
 }
 
-func (s *redisServer) connect(addrs ...string) {
-	for _, addr := range addrs {
-		console := must(redis.Connect(s.ctx, s.spec(addr), addr))
-		s.cleanup(func() { console.Close() })
-		s.consoles = append(s.consoles, console)
+// fill writes the server's data set. Without the generator, it writes the keys that valkey-benchmark reads.
+func (s *redisServer) fill() {
+	if s.data.usesGenerator {
+		s.fillWithGenerator()
+		return
+	}
+
+	const batchSize = 1000
+	value := strings.Repeat("x", s.data.valueBytes)
+	for first := 0; first < s.data.records; first += batchSize {
+		var commands [][]string
+		for i := first; i < min(first+batchSize, s.data.records); i++ {
+			commands = append(commands, []string{"SET", dataKey(i), value})
+		}
+		must(s.console.DoAll(commands...))
 	}
 }
 
@@ -182,9 +168,6 @@ func (s *redisServer) awaitIdle() {
 	})
 }
 
-func (s *redisServer) info(console *redis.Console) serverinfo.Table {
-	start := s.cpuTime()
-	replies := must(console.DoAll([]string{"INFO", "stats"}, []string{"INFO", "commandstats"}, []string{"INFO", "replication"}))
-	s.infoCPU += s.cpuTime() - start
-	return serverinfo.ParseRedis(replies[0].Text + "\n" + replies[1].Text + "\n" + replies[2].Text)
+func (s *redisServer) info() serverinfo.Table {
+	return serverinfo.ParseRedis(must(s.console.DoAll([]string{"INFO"}))[0].Text)
 }

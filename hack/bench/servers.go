@@ -21,7 +21,7 @@ import (
 // peerServers lists the servers that Headroom is compared with. All but Kvrocks run one thread, without persistence.
 var peerServers = []string{"valkey", "valkey-tls", "redis", "redis-tls", "memcached", kvrocksName}
 
-// kvrocksName is a peer only for the Redis protocol on a file.
+// kvrocksName is a peer only for the tail latency on a file.
 const kvrocksName = "kvrocks"
 
 // A version is a build of Headroom.

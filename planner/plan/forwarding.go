@@ -10,8 +10,8 @@ import (
 // direct get from memory. It is a ratio, so that it scales with a measured model. No model contains it, because models
 // are fitted only to runs with a store's own clients.
 //
-// The range covers the GETs in "The Redis protocol" of hack/docs/benchmarks.md, with and without a pipeline and TLS. Two
-// in three are forwarded there, so each row gives 1.5 * (time through one of three nodes / time on one node - 1).
+// The range covers GETs of 100 B in AP mode, with and without a pipeline and TLS, as in `hack/figures.sh commands --memory-only`.
+// Two in three are forwarded there, so each row gives 1.5 * (time through one of three nodes / time on one node - 1).
 //
 // The CPU use of today's cluster includes its forwarding, so the plan for cluster clients subtracts it. In the
 // latency, the hop counts as a second read from memory.
