@@ -66,6 +66,9 @@ func (e *Engine) PrefetchBucketHash(d *record.Digest) {
 	bucket := d.Partition()*SubBuckets + subBucket(d)
 	prefetch(unsafe.Add(unsafe.Pointer(e.bucketHashes), bucket*hashSize))
 	prefetch(unsafe.Pointer(&e.shards[d.Partition()].partitionCounters))
+	if database, isKey := d.RedisDatabase(); isKey && e.MayHaveRedisKeys(database) {
+		prefetch(unsafe.Pointer(&e.redisKeys[database].Load()[d.Partition()]))
+	}
 }
 
 // lockPartitions locks the partitions of a prefix of digests, and returns that prefix. It blocks only for the first lock,

@@ -177,6 +177,7 @@ func (w *worker) databaseSize(out *resp.Writer, _ [][]byte) resp.Error {
 // listDigests returns about count digests from c on, and the position after them.
 func (w *worker) listDigests(s scope, c cursor, count int) (digests []record.Digest, next cursor, _ resp.Error) {
 	width := 1 // the number of partitions that the next round queries
+	queried := 0
 	for round := 0; round < maxScanRounds && len(digests) < count; round++ {
 		positions := s.cursorsFrom(c, width)
 		if len(positions) == 0 {
@@ -187,15 +188,21 @@ func (w *worker) listDigests(s scope, c cursor, count int) (digests []record.Dig
 			return nil, 0, err
 		}
 
-		// While each partition fits into one page, ever more of them are queried at once.
-		width = min(2*width, maxWaveSteps)
+		isCut := false
 		for i := range pages {
 			digests = append(digests, pages[i].Digests...)
 			c = positions[i].after(&pages[i])
-			if pages[i].Next != 0 || len(digests) >= count {
-				width = 1
+			queried++
+			isCut = pages[i].Next != 0
+			if isCut || len(digests) >= count {
 				break
 			}
+		}
+
+		// While each partition fits into one page, the next round queries as many as probably have the missing keys.
+		width = min(1+(count-len(digests))*queried/max(len(digests), 1), 8*width, maxWaveSteps)
+		if isCut {
+			width = 1
 		}
 	}
 	return digests, c, ""
@@ -225,7 +232,7 @@ func (w *worker) scanOnce(l *keyList, in scope, o *redis.ScanOptions) resp.Error
 
 	c := scanCommand()
 	for _, d := range digests {
-		w.addStep(c, w.queueFor(d, nil), [][]byte{o.Pattern, o.Type})
+		w.addStep(c, w.addQueue(d, nil), [][]byte{o.Pattern, o.Type})
 	}
 	err := w.drainTo(func(s *step) error {
 		timer.Yield()

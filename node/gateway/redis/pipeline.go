@@ -100,7 +100,12 @@ func (w *worker) queueFor(d record.Digest, key []byte) int {
 		}
 		p.queueByDigest[d] = len(p.queues)
 	}
+	return w.addQueue(d, key)
+}
 
+// addQueue adds the queue for a key that has none, and returns its index.
+func (w *worker) addQueue(d record.Digest, key []byte) int {
+	p := &w.pipeline
 	p.calls = append(p.calls, key...)
 	p.queues = append(p.queues, keyQueue{key: p.calls[len(p.calls)-len(key):], database: w.session.database, digest: d, head: noStep})
 	return len(p.queues) - 1

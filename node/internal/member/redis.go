@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"slices"
 	"sync/atomic"
 
@@ -141,9 +142,12 @@ func (ns *Namespace) readKeyPage(pid int, q wire.KeyQuery) (page wire.KeyPage) {
 		page.Count++
 	}
 
+	// The first batch suffices if all its entries are keys of the database.
+	batch := min(int(cmp.Or(q.Digests, keysPerBatch))+1, keysPerBatch)
 	page.Next = q.Cursor
 	for range maxBatchesPerQuery {
-		next, done := ns.store.ScanMeta(pid, storage.Cursor(page.Next), keysPerBatch, visit)
+		next, done := ns.store.ScanMeta(pid, storage.Cursor(page.Next), batch, visit)
+		batch = keysPerBatch
 		if done || cut != 0 {
 			page.Next = cut // zero marks the end of the partition
 			break
