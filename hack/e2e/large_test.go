@@ -15,6 +15,7 @@ import (
 	as "github.com/aerospike/aerospike-client-go/v8"
 	"github.com/aerospike/aerospike-client-go/v8/types"
 
+	"headroom/hack/testmark"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -159,6 +160,7 @@ func TestValuesOf8MiBSurviveAKillARebuildAndARestore(t *testing.T) {
 
 // The first region is upgraded while the second one, its XDR destination, runs the previous release.
 func TestLargeRecordsWaitUntilEveryNodeIsUpgraded(t *testing.T) {
+	testmark.Exhaustive(t)
 	old, current := previousProgram(t, "node"), program("node")
 	regions := newRegions(t, old, scratchDir(t), [2]int{2, 1})
 	a, b := regions[0], regions[1]

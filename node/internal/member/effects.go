@@ -291,7 +291,7 @@ func (ns *Namespace) sendTxnMessage(index int, m *txn.Send) {
 	// Each node numbers its own namespaces, and the message carries the receiver's number.
 	id, ok := ns.idOnPeer(m.To)
 	m.Replicate.Namespace, m.Resolve.Namespace = id, id
-	if !ok || !ns.n.host.SendStriped(m.To, framing.Replication, index, h, msg) {
+	if !ok || !ns.readsBody(m.To, m.Replicate.Body) || !ns.n.host.SendStriped(m.To, framing.Replication, index, h, msg) {
 		ns.shards[index].core.SendFailed(m.ID)
 	}
 }

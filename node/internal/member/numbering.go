@@ -8,6 +8,7 @@ import (
 	"headroom/node/internal/member/framing"
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/viewplan"
+	"headroom/node/record"
 	"headroom/node/wire"
 )
 
@@ -57,6 +58,12 @@ func (ns *Namespace) releaseOf(peer cluster.NodeID) wire.Release {
 // readsShortForms reports whether peer is a member whose release reads changes and compressed records.
 func (ns *Namespace) readsShortForms(peer cluster.NodeID) bool {
 	return ns.releaseOf(peer) >= wire.ShortFormsRelease
+}
+
+// readsBody returns false for a record that peer's release cannot read. Such a record exists only if the peer has joined
+// a cluster that was already upgraded.
+func (ns *Namespace) readsBody(peer cluster.NodeID, body []byte) bool {
+	return len(body) <= record.MaxSizeOfRelease10 || ns.releaseOf(peer) >= wire.LargeRecordsRelease
 }
 
 // acceptsRead reports whether peer is a member whose release accepts a wire.KindRead.

@@ -5,7 +5,6 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member/framing"
-	"headroom/node/record"
 	"headroom/node/wire"
 )
 
@@ -65,9 +64,8 @@ func (o *outbox) flush(send func(migrationMessage)) {
 
 // sendMigrateLocked sends a message of the migration core, or leaves that to unlockMigration.
 func (ns *Namespace) sendMigrateLocked(to cluster.NodeID, m *wire.Migrate) {
-	// A node of 0.10 may join a cluster that has large records. Its replica stays incomplete until it is upgraded.
-	// Such a record is alone in its message.
-	if len(m.Records) == 1 && len(m.Records[0].Body) > record.MaxSizeOfRelease10 && ns.releaseOf(to) == wire.OldestRelease {
+	// The replica stays incomplete until its node is upgraded. A large record is alone in its message.
+	if len(m.Records) == 1 && !ns.readsBody(to, m.Records[0].Body) {
 		ns.n.log.Warn("migration waits: a record exceeds the limit of release 0.10; upgrade the node", "peer", to.String())
 		return
 	}
