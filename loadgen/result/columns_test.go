@@ -76,12 +76,13 @@ func TestResourceSamplesAreStoredInTheDocumentedColumns(t *testing.T) {
 		(*Writer).WriteGeneratorSample, func(r *Run) ([]GeneratorSample, error) { return r.Generator, nil })
 	idle := UnknownSample()
 	idle.Members, idle.CPUBusyPct = 0, new(0.0)
-	checkCSV(t, "nodes/n.csv", "1.000,1,v,2,3,4,5,6,7,8.5,9,10,11.5,12,1,13.5,14,15,16,17.125,18,19,20.5\n"+
-		"0.000,1,,,,,,,,,,,,,0,,,,,0.000,0,0,\n0.000,1,,0,,,,,,,,,,,0,,,,,0.000,0,0,0.0",
+	checkCSV(t, "nodes/n.csv", "1.000,1,v,2,3,4,5,6,7,8.5,9,10,11.5,12,1,13.5,14,15,16,17.125,18,19,20.5,21\n"+
+		"0.000,1,,,,,,,,,,,,,0,,,,,0.000,0,0,,0\n0.000,1,,0,,,,,,,,,,,0,,,,,0.000,0,0,0.0,0",
 		[]NodeSample{{TSec: 1, Up: true, ViewKey: "v", Members: 2, PartitionsLeft: 3, BytesLeft: 4, Masters: 5, Copies: 6, RSSBytes: 7,
 			CPUPct: 8.5, Unavailable: 9, UsedBytes: 10, NetBusyPct: 11.5, NetDropped: 12, StopWrites: true, DevicePct: 13.5,
 			DeviceQueued:  14,
-			DevicesFailed: 15, Evicted: 16, CPUSec: 17.125, NetSentBytes: 18, NetReceivedBytes: 19, CPUBusyPct: new(20.5)},
+			DevicesFailed: 15, Evicted: 16, CPUSec: 17.125, NetSentBytes: 18, NetReceivedBytes: 19, CPUBusyPct: new(20.5),
+			NetPeerBytes: 21},
 			UnknownSample(), idle},
 		func(w *Writer, s NodeSample) { w.WriteNodeSample("n", s) }, func(r *Run) ([]NodeSample, error) { return r.Nodes["n"], nil })
 	checkCSV(t, "devices/n.csv", "1.000,d,2.000,3.5,4.5,5.5,6.5,7.5,8.5,9.5,,11.125,12.5",

@@ -261,5 +261,6 @@ func readNodeSample(c *cellReader) NodeSample {
 	if busy := c.readFloat(-1); busy >= 0 {
 		s.CPUBusyPct = &busy
 	}
+	s.NetPeerBytes = c.readInt(0)
 	return s
 }

@@ -65,7 +65,8 @@
 // of the busiest device since the last sample),
 // device_queued_blocks, devices_failed, evicted (records, since the node
 // started), cpu_s, net_sent_bytes, net_received_bytes (totals of the process;
-// 0 is unknown), cpu_busy_pct (of the cores that a remote server can use). Old
+// 0 is unknown), cpu_busy_pct (of the cores that a remote server can use),
+// net_peer_bytes (sent to and received from other nodes; 0 is unknown). Old
 // folders lack columns from unavailable on. Cells are empty for a node that is
 // down, and for statistics that a server does not report. The report draws up to 24
 // further columns as charts, and takes each unit from a suffix such as _bytes or _pct.
@@ -520,6 +521,7 @@ type NodeSample struct {
 	// of its own connections, including packet headers.
 	CPUSec                         float64
 	NetSentBytes, NetReceivedBytes int64
+	NetPeerBytes                   int64 // the part of both that was exchanged with other nodes
 	// CPUBusyPct is the CPU use of a remote server in percent of its Server.Cores; nil if unknown.
 	CPUBusyPct *float64
 }

@@ -40,7 +40,7 @@ var (
 	nodeHeader = []string{"t_s", "up", "view_key", "members", "partitions_left", "bytes_left", "masters", "copies",
 		"rss_bytes", "cpu_pct", "unavailable", "used_bytes", "net_busy_pct", "net_dropped",
 		"stop_writes", "device_pct", "device_queued_blocks", "devices_failed", "evicted", "cpu_s", "net_sent_bytes", "net_received_bytes",
-		"cpu_busy_pct"}
+		"cpu_busy_pct", "net_peer_bytes"}
 	generatorHeader = []string{"t_s", "cpu_pct", "gc_cpu_pct", "gc_pause_max_us", "sched_p99_us", "host_cpu_pct", "steal_pct",
 		"in_flight", "heap_bytes", "wall_step_ms", "net_busy_pct", "net_dropped",
 		"in_flight_peak", "queued", "shed", "in_flight_s", "looked_s", "looks", "target_s"}
@@ -238,7 +238,7 @@ func (w *Writer) WriteNodeSample(node string, s NodeSample) {
 		formatOneDecimal(s.NetBusyPct), formatCountCell(s.NetDropped), stopped,
 		formatOneDecimal(s.DevicePct), formatCountCell(s.DeviceQueued), formatCountCell(s.DevicesFailed), formatCountCell(s.Evicted),
 		formatSeconds(s.CPUSec), formatIntCell(s.NetSentBytes), formatIntCell(s.NetReceivedBytes),
-		display.Optional(s.CPUBusyPct, formatOneDecimal, ""))
+		display.Optional(s.CPUBusyPct, formatOneDecimal, ""), formatIntCell(s.NetPeerBytes))
 }
 
 // formatCountCell formats a count. It returns "" if the count is negative, which means unknown.

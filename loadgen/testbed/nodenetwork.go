@@ -10,6 +10,7 @@ import (
 // Without such a status, the utilization stays unknown.
 func (s *Sample) setNetworkUse(before, now *Status, length time.Duration) {
 	s.NetSentBytes, s.NetReceivedBytes = int64(now.Network.OwnSentBytes), int64(now.Network.OwnReceivedBytes)
+	s.NetPeerBytes = int64(now.Network.PeerBytes)
 	if before == nil || length <= 0 || before.Process.PID != now.Process.PID || now.Process.UptimeS < before.Process.UptimeS {
 		return
 	}

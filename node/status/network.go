@@ -17,6 +17,7 @@ type Network struct {
 	// packet headers.
 	OwnSentBytes     uint64 `json:"own_sent_bytes"`
 	OwnReceivedBytes uint64 `json:"own_received_bytes"`
+	PeerBytes        uint64 `json:"peer_bytes"` // the part of both that was exchanged with other nodes
 	// RejectedConns counts the connections rejected because the limit on clients or on open files was reached.
 	RejectedConns uint64 `json:"connections_rejected"`
 	// ExhaustedFileLimit is the limit on open files if it has caused a rejection in the last minute.

@@ -86,7 +86,7 @@ func (s *socket) traffic() (t Traffic) {
 	_ = s.desc.control(func(fd uintptr) error { // it fails only for a closed socket
 		i, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
 		if err == nil {
-			t = Traffic{i.Bytes_sent + tcpHeaderBytes*uint64(i.Segs_out), i.Bytes_received + tcpHeaderBytes*uint64(i.Segs_in)}
+			t = Traffic{Sent: i.Bytes_sent + tcpHeaderBytes*uint64(i.Segs_out), Received: i.Bytes_received + tcpHeaderBytes*uint64(i.Segs_in)}
 		}
 		return err
 	})

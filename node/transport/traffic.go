@@ -2,7 +2,10 @@ package transport
 
 // Traffic is the number of bytes that a host has put on the network and taken from it. It
 // includes encryption and the headers of QUIC, UDP, TCP and IPv4, but not heartbeats.
-type Traffic struct{ Sent, Received uint64 }
+type Traffic struct {
+	Sent, Received uint64
+	WithPeers      uint64 // the part of both directions that was exchanged with other nodes
+}
 
 // Header sizes of one packet: IPv4 with UDP, and IPv4 with TCP and its timestamp option.
 const (
@@ -13,6 +16,7 @@ const (
 func (t *Traffic) add(o Traffic) {
 	t.Sent += o.Sent
 	t.Received += o.Received
+	t.WithPeers += o.WithPeers
 }
 
 // Traffic returns the totals since the host started. It makes one system call for each TCP
@@ -40,6 +44,9 @@ func (c *Conn) traffic() Traffic {
 	case tlsCarrier:
 		t = by.sock.traffic()
 	}
+	if c.peer.Class != ClassClient {
+		t.WithPeers = t.Sent + t.Received
+	}
 	if t != (Traffic{}) {
 		c.lastTraffic.Store(&t)
 	} else if last := c.lastTraffic.Load(); last != nil {
@@ -50,5 +57,5 @@ func (c *Conn) traffic() Traffic {
 
 func (c quicCarrier) traffic() Traffic {
 	st := c.conn.ConnectionStats()
-	return Traffic{st.BytesSent + udpHeaderBytes*st.PacketsSent, st.BytesReceived + udpHeaderBytes*st.PacketsReceived}
+	return Traffic{Sent: st.BytesSent + udpHeaderBytes*st.PacketsSent, Received: st.BytesReceived + udpHeaderBytes*st.PacketsReceived}
 }

@@ -25,5 +25,8 @@ func TestTrafficCountsBothDirectionsAndOutlivesTheConnection(t *testing.T) {
 				t.Errorf("Traffic() = %+v after %d echoes of %d bytes", got, calls, size)
 			}
 		}
+		if got.WithPeers != 0 {
+			t.Errorf("%d bytes of a client count as traffic between nodes", got.WithPeers)
+		}
 	})
 }

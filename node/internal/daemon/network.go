@@ -120,7 +120,7 @@ func (nw *nodeNetwork) status() status.Network {
 		s.ExhaustedFileLimit = fileLimit()
 	}
 	own := nw.endpoint.Traffic()
-	s.OwnSentBytes, s.OwnReceivedBytes = own.Sent, own.Received
+	s.OwnSentBytes, s.OwnReceivedBytes, s.PeerBytes = own.Sent, own.Received, own.WithPeers
 	if k, ok := nw.endpoint.Socket(); ok {
 		s.Dropped = k.Drops
 		s.ReceiveUsed, s.ReceiveBuffer = k.ReceiveUsed, k.ReceiveBuffer

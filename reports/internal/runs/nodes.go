@@ -67,7 +67,7 @@ func nodeMetricCharts(f *stats.RunStats) []page.Block {
 		switch e.Column {
 		case "stop_writes", "cpu_s":
 			continue // these columns are already drawn as bands or as cpu_pct
-		case "net_sent_bytes", "net_received_bytes":
+		case "net_sent_bytes", "net_received_bytes", "net_peer_bytes":
 			e = counterToRate(e)
 		}
 		m := extraColumnMetric(e)
@@ -160,6 +160,7 @@ var extraColumnDescriptions = map[string]string{
 	"cpu_busy_pct":         "process CPU utilization",
 	"net_sent_bytes":       "number of bytes sent per second",
 	"net_received_bytes":   "number of bytes received per second",
+	"net_peer_bytes":       "number of bytes exchanged with other nodes per second",
 }
 
 // extraColumnMetric returns the metric for an additional column. The suffix of the column's name gives the unit.
