@@ -7,4 +7,6 @@ const (
 	MinChangedRecordBytes = 1 << 10
 	// A change is used only if it takes at most 1/MaxChangeDivisor of the record.
 	MaxChangeDivisor = 2
+	// ChangeOverheadBytes is the typical size of a change in one place, without the new bytes: the base version and up to three steps.
+	ChangeOverheadBytes = 48
 )

@@ -45,7 +45,8 @@ var workloadAssumptions = []assumption{
 	{key: planfile.KeyCompression, lift: switchedCompression, kind: planfile.OptionPlanned, isListed: isNotableCompression},
 	{key: requirements.KeyFailNodes, lift: noFailover, kind: planfile.OptionLikeForLike, isListed: isLikeToday},
 	{key: planfile.KeyFullCache, lift: fullCache, kind: planfile.OptionAssumption, loss: planfile.OtherRequirements},
-	{key: planfile.KeyReadFrom, lift: zoneLocalReads, kind: planfile.OptionAssumption, loss: planfile.OtherRequirements},
+	{key: requirements.KeyReadFrom, lift: zoneLocalReads, kind: planfile.OptionAssumption, loss: planfile.OtherRequirements},
+	{key: requirements.KeyCopies, lift: replicaInEachZone, kind: planfile.OptionAssumption, loss: planfile.OtherRequirements, isListed: savesMoney},
 	{key: requirements.KeyShardSize, lift: largerShards, kind: planfile.OptionAssumption, loss: planfile.OtherRequirements,
 		isListed: isClearlyCheaper},
 	{key: planfile.KeyPrice, lift: reservation},
@@ -149,7 +150,7 @@ func (found *alternatives) addChoice(d *decision, a *assumption, g *group) {
 		found.rows = append(found.rows, *o)
 	}
 
-	keepsGuarantees := a.key == planfile.KeyReadFrom || a.key == planfile.KeyPrice
+	keepsGuarantees := a.key == requirements.KeyReadFrom || a.key == planfile.KeyPrice
 	if keepsGuarantees && best.IsUndercutBy(o) && (found.saving == nil || planfile.CompareOptions(*o, *found.saving) < 0) {
 		found.saving = o
 	}
@@ -267,7 +268,13 @@ func largerShards(d *decision) []variant {
 
 func zoneLocalReads(d *decision) []variant {
 	paysForClients := cmp.Or(d.best.Cost, &planfile.Bill{}).Clients > 0
-	return onlyIf(paysForClients, d.unchanged().withSetting(planfile.KeyReadFrom+"=zone"))
+	return onlyIf(paysForClients && !d.best.planner.MedianDemand.ZoneReads, d.unchanged().withSetting(requirements.KeyReadFrom+"=zone"))
+}
+
+// replicaInEachZone raises a stated replication factor, so that every read finds a replica in its zone.
+func replicaInEachZone(d *decision) []variant {
+	mayPay := d.best.planner.MedianDemand.ZoneReads && d.best.Copies < d.best.Racks && cmp.Or(d.best.Cost, &planfile.Bill{}).Clients > 0
+	return onlyIf(mayPay, d.unchanged().withSetting(fmt.Sprint(requirements.KeyCopies, "=", d.best.Racks)))
 }
 
 // reservation prices the recommended type for one year, unless that ties the user to servers that may be too small.

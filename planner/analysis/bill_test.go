@@ -36,7 +36,9 @@ func wantDollars(t *testing.T, what string, got, want float64) {
 // $0.01 per GiB in each direction.
 //
 //	replication  100,000/s x 2,137 B x 1 replica = 213.7 MB/s = 523,034 GiB x $0.02 = $10,461
-//	clients      300,000/s x 2,267 B x 2/3 remote = 453.4 MB/s = 1,109,703 GiB x $0.02 = $22,194
+//	writes       100,000/s x 2,267 B x 2/3 remote = 151.1 MB/s
+//	reads        200,000/s x (2,267 B x 1/3 remote + (77 + 130) B x 1/3 version checks) = 164.9 MB/s
+//	clients      316.1 MB/s = 773,578 GiB x $0.02 = $15,472
 //	machines     12 x $0.686 x 730 h = $6,009
 func TestTheBillOfThreeZonesMatchesTheHandCalculation(t *testing.T) {
 	testmark.Slow(t)
@@ -47,16 +49,16 @@ func TestTheBillOfThreeZonesMatchesTheHandCalculation(t *testing.T) {
 	}
 	b := best.Cost
 	wantDollars(t, "replication", b.Replication, 10_461)
-	wantDollars(t, "clients", b.Clients, 22_194)
+	wantDollars(t, "clients", b.Clients, 15_472)
 	wantDollars(t, "machines", b.Machines, 6009)
-	wantDollars(t, "total", b.USDPerMonth, 38_664)
+	wantDollars(t, "total", b.USDPerMonth, 31_942)
 	wantDollars(t, "usd_per_hour, the machines alone", *best.USDPerHour*planfile.HoursPerMonth, 6009)
 	sum := 0.0
 	for _, item := range p.CostItems {
 		sum += item.USDPerMonth
 	}
-	wantDollars(t, "the items together", sum, 38_664)
-	for _, want := range []string{"Total $38,664", "Cross-zone replication $10,461", "Cross-zone client traffic $22,194", "Not included: ", "3 zones"} {
+	wantDollars(t, "the items together", sum, 31_942)
+	for _, want := range []string{"Total $31,942", "Cross-zone replication $10,461", "Cross-zone client traffic $15,471", "Not included: ", "3 zones"} {
 		if !strings.Contains(verboseText(p), want) {
 			t.Errorf("the summary lacks %q: %s", want, verboseText(p))
 		}
@@ -80,15 +82,17 @@ func TestTrafficCostDependsOnTheProviderAndClusterLayout(t *testing.T) {
 			t.Errorf("the exclusions lack %q: %s", want, text)
 		}
 	}
-	f(2*10_461, 22_194, 0, "redundancy.replication-factor=3")
-	f(10_461, 22_194*3/4., 0, "redundancy.zones=2")
+	// With reads from masters, the clients cost $22,194, of which a third is for writes. A version check for every read would cost $2,027.
+	f(10_461, 22_194, 0, "traffic.read-from=master")
+	f(2*10_461, 22_194/3.+2027*2/3., 0, "redundancy.replication-factor=3")
+	f(10_461, 22_194/4.+2027/2., 0, "redundancy.zones=2")
 	f(10_461, 22_194*2/3., 0, "redundancy.mode=ap", "traffic.read-from=zone") // two thirds are reads, and half of those that left their zone stay
 	f(2*10_461, 22_194/3., 0, "redundancy.mode=ap", "traffic.read-from=zone", "redundancy.replication-factor=3")
-	f(2*10_461, 22_194, 0, "traffic.read-from=zone", "redundancy.replication-factor=3", "redundancy.mode=sc")
-	f(10_461, 22_194, 0, "peak-factor=2") // traffic is billed on the average
-	f(10_461/2., 22_194/2., 0, "catalog.types=z3-highmem-16-highlssd")
+	f(10_461, 22_194, 0, "redundancy.mode=ap")
+	f(10_461, 15_472, 0, "peak-factor=2") // traffic is billed on the average
+	f(10_461/2., 15_472/2., 0, "catalog.types=z3-highmem-16-highlssd")
 	f(0, 0, 0, "catalog.types=L16s_v4")
-	excludes(f(10_461, 22_194, 0, "growth-per-month=5%", "horizon-months=6"), "growth in traffic, which adds $11,106")
+	excludes(f(10_461, 15_472, 0, "growth-per-month=5%", "horizon-months=6"), "growth in traffic, which adds $8,819")
 	excludes(f(0, 0, 0, "redundancy.zones=1", "redundancy.fail-zones=0"), "cross-zone traffic")
 
 	own := []string{"catalog.files=onprem-example", "catalog.types=rack-1u-32c-512g", "limits.drive-writes-per-day=3", "xdr.targets=1"}
@@ -122,7 +126,7 @@ func TestTheBudgetCoversTheWholeBill(t *testing.T) {
 	for _, remedy := range p.Remedies {
 		_, _ = fmt.Sscanf(remedy.Override, "budget-usd-per-hour=%g", &usd) // other remedies leave usd alone
 	}
-	const medianBill = 52.97 // the budget must also cover more traffic than the median
+	const medianBill = 43.76 // the budget must also cover more traffic than the median
 	enough := variant{Input: plan.Input{Requirements: r, Shapes: sharedShapes}}.withSetting(fmt.Sprint("budget-usd-per-hour=", usd))
 	if p.RecommendedIndex != nil || usd < medianBill || usd > 1.15*medianBill || BestOption(t.Context(), enough.Input) == nil {
 		t.Error(p.Summary())

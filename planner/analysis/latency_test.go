@@ -41,8 +41,10 @@ func TestZonesAddRoundTrips(t *testing.T) {
 		within(t, "read p50 in three zones", *b.P50, *a.P50+read, 0.02)
 		within(t, "write p50 in three zones", *b.WriteP50, *a.WriteP50+write, 0.02)
 	}
-	f(2, 2)
-	f(0.6, 0.6, "redundancy.zone-round-trip=300us")
+	const hop = 0.125 // to the replica in the client's zone; as long as a read from memory
+	f(2+hop, 2)
+	f(2+hop, 2, "redundancy.replication-factor=3") // the master still confirms each read
+	f(0.6, 0.6, "redundancy.zone-round-trip=300us", "traffic.read-from=master")
 	f(1, 1, "commit=master")
 	f(1, 2, "redundancy.mode=ap")
 	f(0, 2, "redundancy.mode=ap", "traffic.read-from=zone", "redundancy.replication-factor=3")

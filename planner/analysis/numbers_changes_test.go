@@ -160,8 +160,10 @@ func TestThreeSitesArePlannedAsAStretchClusterAndAsXDRClusters(t *testing.T) {
 	// A client at a reaches its master at b in 10 ms. The quorum takes 10 ms and the farthest replica 60 ms.
 	wantText(t, "way", fmt.Sprintf("%.3v", one.PathLatencies[1]), "{a b 20 70}")
 
-	// A request has 1,007 + 60 bytes. Two in three go to another site, and each write has one remote replica.
-	near(t, "peak traffic of one cluster", one.BytesPerSec, 2*1067*(20e3*2/3+4e3), 1)
+	// A message adds 60 bytes to a record of 1,007. Two in three writes go to another site, and each has one remote replica. A
+	// third of the reads go to another site, and another third only their version check.
+	const request, check, replicated = 1007 + 120, 77 + 60, 1007 + 60
+	near(t, "peak traffic of one cluster", one.BytesPerSec, 2*(4e3*(request*2/3.+replicated)+16e3*(request+check)/3), 1)
 	// XDR ships each write to two sites. Bodies of 110 and 1,035 bytes take 162 and 1,128 on the wire.
 	near(t, "peak traffic of XDR", linked.BytesPerSec, 2*4e3*2*(162+(1007-110)*(1128-162)/(1035.0-110)), 1)
 	for _, d := range list {
@@ -171,11 +173,11 @@ func TestThreeSitesArePlannedAsAStretchClusterAndAsXDRClusters(t *testing.T) {
 		}
 	}
 
-	// Four replicas at three sites leave the master's site twice.
+	// Four replicas at three sites leave the master's site 2.37 times; see replicasInOtherZones in package plan.
 	if list, err = span("redundancy.replication-factor=4"); err != nil {
 		t.Fatal(err)
 	}
-	near(t, "peak traffic with four replicas", list[0].BytesPerSec, 2*1067*(20e3*2/3+2*4e3), 1)
+	near(t, "peak traffic with four replicas", list[0].BytesPerSec, 2*(4e3*(request*2/3.+replicated*7.1/3)+16e3*check*2/3), 1)
 	if _, err := span("redundancy.replication-factor=1", "redundancy.fail-nodes=0"); err == nil {
 		t.Error("one replica tolerates the loss of a site")
 	}

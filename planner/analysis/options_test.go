@@ -14,6 +14,7 @@ import (
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
+	"headroom/planner/requirements"
 )
 
 const sessionCache = `version: 1
@@ -227,7 +228,7 @@ func TestTheCurrentClusterIsKeptOrRejectedWithAReason(t *testing.T) {
 	p := f(true, "")
 	// A third of the reads find only a replica in their zone. Each moves its value and some overhead, at $0.01 per GiB.
 	least := 30e3 / 3 * 2000 * 730 * 3600 / (1 << 30) * 0.01
-	if saved := planfile.BillDifference(&p.Options[0], p.Saving); p.Saving.Lifts != planfile.KeyReadFrom || saved < least || saved > 1.15*least {
+	if saved := planfile.BillDifference(&p.Options[0], p.Saving); p.Saving.Lifts != requirements.KeyReadFrom || saved < least || saved > 1.15*least {
 		t.Errorf("%s saves $%.0f, want a little more than $%.0f for reads in the zone", p.Saving.Lifts, saved, least)
 	}
 	if o := p.Option(planfile.OptionHosting); o.Service != "" || o.Cost.Replication == 0 || p.Best().Cost.Replication != 0 {

@@ -153,7 +153,7 @@ func TestRedisClientsAreKeptAndTheirCostsCounted(t *testing.T) {
 		k := plan.Machine{VCPU: 4}
 		k.ReadCPU = 1
 		c := d.NodeCPU(plan.Layout{Nodes: nodes, Copies: 1}, 1, 1, &k)
-		if math.Abs(c.Forwarding-want) > 1e-6 || (d.ForwardedBytes(nodes, &k) > 0) != (want > 0) {
+		if math.Abs(c.Forwarding-want) > 1e-6 {
 			t.Errorf("%s on %d nodes: forwarding takes %v cores, want %v", protocol, nodes, c.Forwarding, want)
 		}
 	}

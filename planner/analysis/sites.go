@@ -180,11 +180,8 @@ func (s *Sites) stretchCluster(ctx context.Context, input plan.Input) (planfile.
 		out.Losses = append(out.Losses, planfile.SiteLoss{Site: site, RemainingService: s.siteLoss(site, out.Copies).String()})
 	}
 
-	// Each write goes to the other replicas' sites, and most client operations go to a master at another site.
-	remoteShare, overhead := float64(n-1)/float64(n), pl.Model.MessageOverheadBytes.P50
-	setTraffic(&out, pl, func(d *plan.Demand) float64 {
-		return (d.WriteBytes+d.Writes*overhead)*(float64(remoteReplicas)+remoteShare) + (d.ReadBytes+d.Reads*overhead)*remoteShare
-	})
+	layout := plan.Layout{Copies: out.Copies, Racks: n}
+	setTraffic(&out, pl, func(d *plan.Demand) float64 { return d.PeakCrossZoneBytes(layout, pl.Model.MessageOverheadBytes.P50) })
 	return out, nil
 }
 

@@ -24,7 +24,7 @@ namespaces:
     key-bytes: 0               # * length of a stored key; 0: not stored (24 for Valkey and Redis)
     reads: 0/s                 # * all rates are averages
     writes: 0/s                # * writes of whole records
-    updates: 0/s               # * partial updates, each a read and a write
+    updates: 0/s               # * updates of one bin, each a read and a write
     deletes: 0/s               # * each leaves a tombstone
     keep-deletes: 0s           # tombstone lifetime; 0: the default, 24h, or 7d with XDR
     peak-factor: 1             # * peak rate divided by the average
@@ -84,7 +84,7 @@ xdr:                           # cross-datacenter replication
 traffic:                       # US dollars per GiB; provider: the cloud's price, or free without one
   cross-zone-usd-per-gb: provider   # both directions together
   xdr-usd-per-gb: provider     # to other clusters
-  read-from: master            # zone: a replica in the client's zone; any: all replicas in turn; not with mode sc
+  read-from: master            # zone: a replica in the client's zone; any: all replicas in turn, not with mode sc; zone is the default for Headroom with mode sc in several zones
 
 store:                         # for --store valkey and --store redis
   shards: 0                    # 1, or at least 3; 0: the planner chooses

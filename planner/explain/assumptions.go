@@ -151,10 +151,9 @@ func readRouting(pl *plan.Planner) fact.Fact {
 	switch r := pl.Req; {
 	case plan.Forwards(pl.Store, r):
 		return fact.New("routing:forwarded")
-	case store.UsesRedisGateway(pl.Store, r):
 	case pl.MedianDemand.ZoneReads:
 		return fact.New("routing:zone")
-	case r.Traffic.SpreadReads && !r.Redundancy.StrongConsistency:
+	case r.Traffic.SpreadReads && !r.Redundancy.StrongConsistency && !store.UsesRedisGateway(pl.Store, r):
 		return fact.New("routing:any")
 	}
 	return fact.New("routing:master")

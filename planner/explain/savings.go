@@ -9,7 +9,7 @@ import (
 )
 
 var savingNames = map[string]string{
-	planfile.KeyReadFrom: "reads in the client's zone", planfile.KeyPrice: "a one-year reservation",
+	requirements.KeyReadFrom: "reads in the client's zone", planfile.KeyPrice: "a one-year reservation",
 }
 
 // CheaperOptionText names the cheapest option of another store or service, which a table of device types cannot show. It is

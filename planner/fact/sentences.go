@@ -514,7 +514,7 @@ var sentences = map[Code]string{
 	"requirements:despite_spare": "Despite this spare capacity, the cluster does not meet all requirements: %s.",
 
 	"routing:any":       "read from any replica",
-	"routing:forwarded": "connect to a server in their own zone, which forwards to the master; any other server would double their traffic",
+	"routing:forwarded": "connect to a server in their own zone, which uses a replica there if it can; any other server would add to their traffic",
 	"routing:master":    "send each operation to the partition's master",
 	"routing:zone":      "read from a replica in their own zone if there is one",
 

@@ -12,30 +12,9 @@ import (
 // GiB is the unit in which providers bill storage and traffic, in bytes.
 const GiB = 1 << 30
 
-// trafficLoad is the average load that causes traffic, per second.
-type trafficLoad struct {
-	ops, opBytes       float64 // client operations, and the bytes of their records
-	writes, writeBytes float64 // replicated operations, and the bytes of their records
-	reads, readBytes   float64 // operations that a replica could serve, and the bytes of their records
-	shippedBytes       float64 // bytes on the wire to one XDR target
-}
-
-// add adds another load, multiplied by a factor.
-func (l *trafficLoad) add(o trafficLoad, factor float64) {
-	l.ops += o.ops * factor
-	l.opBytes += o.opBytes * factor
-	l.writes += o.writes * factor
-	l.writeBytes += o.writeBytes * factor
-	l.reads += o.reads * factor
-	l.readBytes += o.readBytes * factor
-	l.shippedBytes += o.shippedBytes * factor
-}
-
 // billedTraffic is the traffic that a provider may bill, in GiB a month at all sites.
 type billedTraffic struct {
 	Replication, Clients, XDR float64
-	// AvoidableClientGiB is the client traffic that is saved if clients read from a replica in their own zone.
-	AvoidableClientGiB float64
 }
 
 // trafficFactor returns the factor on the traffic that the rates of r would cause. Rates that were derived from a utilization
@@ -50,44 +29,17 @@ func trafficFactor(r *requirements.Requirements) float64 {
 	return cmp.Or(r.NetworkFactor, 1)
 }
 
-// BilledTraffic returns the billable traffic of a layout. Clients are spread evenly over the zones. They send every
-// operation to the partition's master, except for reads from their own zone. One site serves and ships each write, and
-// every site replicates it internally.
+// BilledTraffic returns the billable traffic of a layout. One site serves and ships each write, and every site replicates it
+// internally.
 func (d *Demand) BilledTraffic(load *trafficLoad, l Layout, k *Machine) billedTraffic {
 	toMonthlyGiB := d.trafficFactor * planfile.HoursPerMonth * 3600 / GiB // converts bytes per second to GiB a month
-	zones := float64(max(l.Racks, 1))
-	crossZoneShare := (zones - 1) / zones // the share of operations whose client is outside the master's zone
-	remoteReplicas := replicasInOtherZones(l.Copies, max(l.Racks, 1))
-	onlyReplica := (min(float64(l.Copies), zones) - 1) / zones // share of reads with a replica, but not the master, in their zone
-	t := billedTraffic{
-		AvoidableClientGiB: (load.readBytes + 2*load.reads*k.MessageOverheadBytes) * onlyReplica * toMonthlyGiB,
-		Replication:        (load.writeBytes + load.writes*k.MessageOverheadBytes) * remoteReplicas * d.Sites * toMonthlyGiB,
-		Clients:            (load.opBytes + 2*load.ops*k.MessageOverheadBytes) * crossZoneShare * toMonthlyGiB, // a request and a response
+	replication, clients := d.crossZoneBytes(load, &l, k)
+	return billedTraffic{
+		Replication: replication * d.Sites * toMonthlyGiB,
+		Clients:     clients * toMonthlyGiB,
 		// In a ring or chain, other sites forward the writes.
 		XDR: load.shippedBytes * max(d.XDRTargets, d.Sites-1) * toMonthlyGiB,
 	}
-	if d.usesGateway {
-		t.AvoidableClientGiB = 0
-	}
-	if d.ZoneReads {
-		t.Clients -= t.AvoidableClientGiB
-	}
-	return t
-}
-
-// replicasInOtherZones is the expected number of a partition's replicas outside its master's zone. Placement spreads the
-// replicas evenly over the zones. If the replicas do not divide evenly, the master's zone gets an extra one more often
-// than the other zones do; masterBias is fitted to real partition tables.
-func replicasInOtherZones(copies, zones int) float64 {
-	const masterBias = 0.45
-	if copies <= zones {
-		return float64(copies - 1)
-	}
-	local := float64(copies / zones)
-	if rest := float64(copies%zones) / float64(zones); rest > 0 {
-		local += rest + (1-rest)*masterBias
-	}
-	return float64(copies) - local
 }
 
 // Bill returns the bill of a layout. Its total is NaN if the machine's price is unknown.

@@ -8,6 +8,7 @@ import (
 	"headroom/node/partition"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
+	"headroom/planner/store"
 )
 
 // realTable returns the partition table of a layout, and the view that it is for.
@@ -41,7 +42,7 @@ func TestCrossZoneReplicaCountMatchesThePartitionTable(t *testing.T) {
 				}
 			}
 		}
-		d := Demand{trafficFactor: 1, siteDemand: siteDemand{Sites: 1}}
+		d := Demand{traits: new(store.Traits), trafficFactor: 1, siteDemand: siteDemand{Sites: 1}}
 		got := d.BilledTraffic(&trafficLoad{writeBytes: GiB / (planfile.HoursPerMonth * 3600.0)}, l, &Machine{}).Replication
 		if math.Abs(got/remote-1) > 0.05 {
 			t.Errorf("%+v: %.3f remote replicas, the table has %.3f", l, got, remote)
@@ -67,8 +68,8 @@ func TestBilledCrossZoneReadsMatchThePartitionTable(t *testing.T) {
 			want -= float64(len(zones)) / float64(l.Racks) / cluster.Partitions
 		}
 		const one = GiB / (planfile.HoursPerMonth * 3600.0)
-		d := Demand{trafficFactor: 1, siteDemand: siteDemand{Sites: 1, ZoneReads: true}}
-		if got := d.BilledTraffic(&trafficLoad{opBytes: one, readBytes: one}, l, &Machine{}).Clients; math.Abs(got-want) > 0.01 {
+		d := Demand{traits: new(store.Traits), trafficFactor: 1, siteDemand: siteDemand{Sites: 1, ZoneReads: true}}
+		if got := d.BilledTraffic(&trafficLoad{opBytes: one, readBytes: one, zoneReadBytes: one}, l, &Machine{}).Clients; math.Abs(got-want) > 0.01 {
 			t.Errorf("%+v: %.3f of the reads leave their zone, the table has %.3f", l, got, want)
 		}
 	}

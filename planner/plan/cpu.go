@@ -65,7 +65,7 @@ func (c *CPUUse) compute(d *Demand, l *Layout, liveNodes int, opShare, writeShar
 	t.Peers = float64(l.Nodes - 1)
 	t.Threads = k.VCPU
 	t.WritesWait = d.writesWait
-	if d.forwardCPU > 0 {
+	if d.forwards {
 		t.ForwardPeers = float64(liveNodes - 1)
 	}
 	c.BatchRates = t.BatchRates()
@@ -74,9 +74,9 @@ func (c *CPUUse) compute(d *Demand, l *Layout, liveNodes int, opShare, writeShar
 	replica := max(writeShare-opShare, 0)
 	c.Reads = t.Reads*k.ReadCPU + t.DeviceReads*k.DeviceCPU
 	c.Writes = (t.Writes + opShare*d.expiryDeletes) * k.WriteCPU
-	c.Replicas = replica * (d.Writes + d.expiryDeletes) * k.ReplicaCPU
+	c.Replicas = replica * ((d.Writes+d.expiryDeletes)*k.ReplicaCPU + d.flashChanges*k.DeviceCPU)
 	c.Data = (d.ReadBytes*opShare+d.WriteBytes*writeShare)*k.perByteCPU + writeShare*d.flashWrites*d.deviceWriteCPU(l, k) +
-		replica*d.WriteBytes*k.replicaByteCPU + d.storageOptionCores(opShare, writeShare, k)
+		replica*d.peakTraffic.writeBytes*k.replicaByteCPU + d.storageOptionCores(opShare, writeShare, k)
 	c.Syncs = d.groupCommits(writeShare, k) * k.syncCPU
 	c.XDR = opShare * d.xdrCores(k)
 	c.Batches = c.BatchRates.Client*k.Batch.Client + c.BatchRates.Replica*k.Batch.Replica
@@ -84,6 +84,9 @@ func (c *CPUUse) compute(d *Demand, l *Layout, liveNodes int, opShare, writeShar
 	// Forwarding repeats the transport of a request, which costs about as much as a get from memory.
 	transport := (t.Reads+t.Writes)*k.ReadCPU + c.BatchRates.Client*k.Batch.Client + opShare*(d.ReadBytes+d.WriteBytes)*k.perByteCPU
 	c.Forwarding = d.ForwardedShare(liveNodes) * d.forwardCPU * transport
+	if checks := d.versionChecks(&d.peakTraffic, l, k); checks > 0 && !d.forwards { // a check is a forwarded read without data
+		c.Forwarding = checks * d.forwardCPU * (opShare*k.ReadCPU + c.BatchRates.Client/(d.Reads+d.Writes)*k.Batch.Client)
+	}
 
 	c.WakeAndIdle = 0 // c may be reused, and Total must not count the earlier value
 	work := c.Total()
@@ -194,6 +197,7 @@ func (e *Evaluator) PredictedCores(t TestLoad) float64 {
 		ReadBytes:  t.Reads * t.RecordBytes,
 		WriteBytes: t.Writes * t.RecordBytes,
 	}
+	d.peakTraffic.writeBytes = d.WriteBytes
 	if t.Hashes {
 		d.commandReadCores = t.Reads * e.demand.readCommandCores(&k) / max(e.demand.Reads, 1)
 		d.commandWriteCores = t.Writes * (e.demand.commandWriteCores + e.demand.extraWrites*k.WriteCPU) / max(e.demand.Writes, 1)

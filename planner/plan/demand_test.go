@@ -59,8 +59,8 @@ func TestDemandOfTwoNamespacesOnFlash(t *testing.T) {
 		equal(t, "Linked.Take", d.XDRCost.ReceiveCPU, rates*peak*(525*small.ReceiveCPU+175*large.ReceiveCPU+70*deleted.ReceiveCPU))
 		equal(t, "Linked.Bytes", d.XDRCost.Bytes, rates*peak*shipped)
 		for f, factor := range map[*trafficLoad]float64{&d.StatedLoad: 2 * rates, &d.LoadAfterGrowth: grown} {
-			want := []float64{3770, 3700 * 2000, 770, 700 * 2000, 3000, 3000 * 2000, shipped}
-			for i, got := range []float64{f.ops, f.opBytes, f.writes, f.writeBytes, f.reads, f.readBytes, f.shippedBytes} {
+			want := []float64{3770, 3700 * 2000, 770, 700 * 2000, 3000 * 2000, shipped}
+			for i, got := range []float64{f.ops, f.opBytes, f.writes, f.writeBytes, f.readBytes, f.shippedBytes} {
 				equal(t, "average flow", got, factor*want[i])
 			}
 		}

@@ -24,7 +24,7 @@ func Forwards(s store.Store, r *requirements.Requirements) bool {
 
 // uncertainForwarding lists the cost of forwarding as an uncertain input, if it applies.
 func uncertainForwarding(r *requirements.Requirements, s store.Store) []model.UncertainInput {
-	if !Forwards(s, r) {
+	if !Forwards(s, r) && !store.ChecksVersions(s, r) {
 		return nil
 	}
 	return []model.UncertainInput{{Name: "model.forward_cpu", Value: &ForwardCPU}}
@@ -33,13 +33,8 @@ func uncertainForwarding(r *requirements.Requirements, s store.Store) []model.Un
 // ForwardedShare returns the share of the requests that arrive at another node than their master. The clients are
 // spread evenly over the nodes that are up.
 func (d *Demand) ForwardedShare(liveNodes int) float64 {
-	if d.forwardCPU == 0 {
+	if !d.forwards {
 		return 0
 	}
 	return 1 - 1/float64(max(liveNodes, 1))
-}
-
-// ForwardedBytes returns the bytes per second of all requests and responses that the nodes forward to each other.
-func (d *Demand) ForwardedBytes(liveNodes int, k *Machine) float64 {
-	return d.ForwardedShare(liveNodes) * (d.ReadBytes + d.WriteBytes + 2*(d.Reads+d.Writes)*k.MessageOverheadBytes)
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestForwardingFollowsTheNodesThatAreUp(t *testing.T) {
-	d := &Demand{Reads: 1000, forwardCPU: 2, clients: model.Clients{PipelineDepth: 1, ExclusiveConnections: true}}
+	d := &Demand{Reads: 1000, forwards: true, forwardCPU: 2, clients: model.Clients{PipelineDepth: 1, ExclusiveConnections: true}}
 	k := &Machine{VCPU: 4}
 	k.ReadCPU = 1e-3
 
@@ -31,7 +31,7 @@ func TestAForwardedRequestWaitsForASecondNode(t *testing.T) {
 	r := new(requirements.Defaults())
 	sample := &latencySample{latencyModel: newLatencyModel(r, model.Priors()), errorFactor: 1}
 	latency := func(forwardCPU float64, liveNodes int) (read, write float64) {
-		d := &Demand{Req: r, traits: &store.Traits{}, forwardCPU: forwardCPU}
+		d := &Demand{Req: r, traits: &store.Traits{}, forwards: forwardCPU > 0, forwardCPU: forwardCPU}
 		return d.latencyAt(Layout{Nodes: 3, Copies: 1}, planfile.Healthy, liveNodes, model.P99, sample, nodeLoad{})
 	}
 	directRead, directWrite := latency(0, 3)

@@ -221,6 +221,8 @@ func (d *Demand) latencyAt(
 		hop := t.seconds(&t.hop, percentile, load)
 		read += hop
 		write += hop
+	} else if d.checksVersions && d.peakTraffic.zoneReads*replicaZoneShare(&l) > 0 {
+		read += t.seconds(&t.hop, percentile, load)
 	}
 	return read + t.seconds(&t.read, percentile, load), write + t.seconds(&t.write, percentile, load)
 }

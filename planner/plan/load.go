@@ -42,8 +42,8 @@ type Demand struct {
 	trafficFactor   float64 // see the function trafficFactor
 	clients         model.Clients
 	writesWait      bool    // see model.Traffic.WritesWait
-	forwardCPU      float64 // a sample of ForwardCPU; zero if no request is forwarded
-	usesGateway     bool    // the clients use a gateway, which serves every request from the master
+	forwards        bool    // see Forwards
+	forwardCPU      float64 // a sample of ForwardCPU; zero if no request takes a second hop
 	// commandReadCores and commandWriteCores are the cores that commands on collections need beyond GET and SET.
 	commandReadCores, commandWriteCores float64
 	// extraReads and extraWrites estimate that additional work for namespaces without an observed CPU time. The unit
@@ -51,6 +51,7 @@ type Demand struct {
 	extraReads, extraWrites float64
 
 	StatedLoad, LoadAfterGrowth trafficLoad // the average load at the stated rates, and after growth
+	peakTraffic                 trafficLoad // the peak load after growth
 
 	Limits      Limits
 	IsFullCache bool    // the servers fill their memory, and evict keys
@@ -72,6 +73,7 @@ type flashDemand struct {
 	flashPages            float64 // the pages touched if each of those records is read once
 	FlashReads            float64 // device reads per second
 	FlashReadPagesPerSec  float64 // pages that those reads touch per second
+	flashChanges          float64 // the writes per second for which each replica reads the previous version
 	flashWrites           float64 // records that one replica writes to devices per second
 	FlashWriteBytesPerSec float64 // bytes that one replica writes to devices per second
 	averageFlashWrites    float64 // FlashWriteBytesPerSec at the average rate, which determines wear
@@ -97,11 +99,13 @@ type failureRates struct {
 
 // siteDemand is the part of a Demand that concerns other zones and sites.
 type siteDemand struct {
-	ZoneReads     bool          // clients read from a replica in their own zone
-	zoneRoundTrip float64       // the seconds of a round trip between zones
-	XDRTargets    float64       // the number of other clusters that each write is sent to
-	XDRCost       model.XDRCost // the cost per second of shipping to one other cluster
-	Sites         float64       // the number of sites in the bill
+	ZoneReads          bool          // clients read from a replica in their own zone
+	checksVersions     bool          // such a replica has the master confirm its version
+	mayReadFromMasters bool          // the planner may choose reads from masters instead
+	zoneRoundTrip      float64       // the seconds of a round trip between zones
+	XDRTargets         float64       // the number of other clusters that each write is sent to
+	XDRCost            model.XDRCost // the cost per second of shipping to one other cluster
+	Sites              float64       // the number of sites in the bill
 }
 
 // shardDemand is the part of a Demand that only processPerShard uses. If the store has a hash table for each slot,
@@ -165,6 +169,7 @@ func newDemand(r *requirements.Requirements, s store.Store) Demand {
 		server:      serverModelOf(s),
 		flashDemand: flashDemand{deadRecordScale: 1},
 		shardDemand: shardDemand{tableScale: 1},
+		siteDemand:  siteDemand{ZoneReads: store.ReadsInZone(s, r), checksVersions: store.ChecksVersions(s, r)},
 	}
 }
 
@@ -208,8 +213,8 @@ func resolveNamespaces(r *requirements.Requirements, s store.Store, at valueReso
 		d.networkFactor = cmp.Or(r.NetworkFactor, 1)
 	}
 	d.trafficFactor = trafficFactor(r)
-	d.usesGateway = store.UsesRedisGateway(d.Store, r)
-	d.ZoneReads = r.Traffic.ZoneLocalReads && !r.Redundancy.StrongConsistency && !d.usesGateway
+	d.mayReadFromMasters = !store.UsesRedisGateway(s, r) && r.IsAssumed(nil, requirements.KeyReadFrom)
+	d.forwards = Forwards(s, r)
 	d.XDRTargets, d.Sites = float64(XDRTargets(r)), float64(r.Redundancy.Sites)
 	d.writesWait = store.WritesWait(d.Store, r)
 	return d
@@ -225,7 +230,7 @@ func (d *Demand) resolveCluster(at valueResolver) {
 	d.zoneRoundTrip = at(ZoneRoundTrip(r))
 	d.clients = model.Clients{Connections: max(at(&r.Connections), 1), PipelineDepth: max(at(&r.PipelineDepth), 1),
 		ExclusiveConnections: !r.Multiplexing}
-	if Forwards(d.Store, r) {
+	if d.forwards || d.checksVersions {
 		d.forwardCPU = at(&ForwardCPU)
 	}
 	d.connections = d.clients.Connections
@@ -268,13 +273,13 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at valueResolver, month
 	// read touches.
 	var body, memory, flash, pages float64
 	d.addXDRWrites(0, deletes*peak)
-	average := trafficLoad{ops: at(&n.Reads) + puts + deletes, writes: puts + deletes, shippedBytes: deletes * model.XDRCostOf(0).Bytes}
+	shipped := deletes * model.XDRCostOf(0).Bytes
 	commands := CommandsOf(d.Req, n, d.Store)
 	for _, s := range n.Sizes(at) {
 		size := d.recordSize(n, s.Bytes, at)
 		b := size.Body
 		d.addXDRWrites(b, s.Share*puts*peak)
-		average.shippedBytes += s.Share * puts * model.XDRCostOf(b).Bytes
+		shipped += s.Share * puts * model.XDRCostOf(b).Bytes
 		body += s.Share * float64(b)
 		memory += s.Share * commands.KeyMemory(n, s.Bytes, size.Memory, at)
 		flash += s.Share * size.Flash
@@ -299,11 +304,14 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at valueResolver, month
 	}
 
 	// Traffic is billed at the average rates, but resources are sized for the peak.
-	average.opBytes, average.writeBytes = at(&n.Reads)*readSize+puts*writeSize, puts*writeSize
-	average.reads, average.readBytes = at(&n.Reads), at(&n.Reads)*readSize
-	renewals := d.addRenewals(&average, readSize, peak)
+	clientOps := Operations{Reads: at(&n.Reads), Puts: puts, Deletes: deletes, ReadBytes: readSize, PutBytes: writeSize,
+		StoredShare: n.CompressedShare(at)}
+	average := d.trafficOf(d.withPartialOperations(clientOps, n, at))
+	average.shippedBytes = shipped
+	renewals := d.addRenewals(&average, clientOps, peak)
 	d.StatedLoad.add(average, 1)
 	d.LoadAfterGrowth.add(average, growth)
+	d.peakTraffic.add(average, peak)
 
 	// Expired records and tombstones take space until the store frees them.
 	dead := d.Store.DeadRecords(d.Req, n,
@@ -323,7 +331,7 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at valueResolver, month
 	d.WriteBytes += puts * peak * writeSize
 	d.largestOpBytes = max(d.largestOpBytes, readSize, writeSize)
 
-	load := flashLoad{stored, reads + renewals, puts + renewals, deletes, peak, growth}
+	load := flashLoad{stored, reads + renewals, puts + renewals, average.changes, deletes, peak, growth}
 	d.addStorageOptions(n, body, load, at)
 	if n.Flash {
 		d.addFlashLoad(n, store.RecordSize{Flash: flash, Pages: pages}, dead, load)
@@ -339,23 +347,23 @@ func (d *Demand) addNamespace(n *requirements.Namespace, at valueResolver, month
 
 // addRenewals adds the writes with which an LRU cache keeps the records that are read, to d and to a namespace's average
 // load. No client sends them, but they are replicated. It returns their average rate.
-func (d *Demand) addRenewals(average *trafficLoad, readSize, peak float64) (renewals float64) {
+func (d *Demand) addRenewals(average *trafficLoad, o Operations, peak float64) (renewals float64) {
 	if !d.Req.NeedsLRUEviction() {
 		return 0
 	}
 
-	renewals = average.reads * d.traits.Storage.RenewalsPerRead
+	renewals = o.Reads * d.traits.Storage.RenewalsPerRead
 	average.writes += renewals
-	average.writeBytes += renewals * readSize
+	average.writeBytes += d.trafficOf(Operations{Updates: renewals, PutBytes: o.ReadBytes, StoredShare: o.StoredShare}).writeBytes
 
 	d.Renewals += renewals * peak
 	d.Writes += renewals * peak
-	d.WriteBytes += renewals * peak * readSize
+	d.WriteBytes += renewals * peak * o.ReadBytes
 	return renewals
 }
 
 // flashLoad holds the stored records of a namespace, its average rates, and the factors for peak load and growth.
-type flashLoad struct{ stored, reads, puts, deletes, peak, growth float64 }
+type flashLoad struct{ stored, reads, puts, changes, deletes, peak, growth float64 }
 
 // addFlashLoad adds the device space and device load of a namespace.
 func (d *Demand) addFlashLoad(n *requirements.Namespace, size store.RecordSize, dead store.DeadRecords, l flashLoad) {
@@ -377,6 +385,7 @@ func (d *Demand) addFlashLoad(n *requirements.Namespace, size store.RecordSize, 
 		d.readCaches++
 	}
 	d.FlashReads += l.reads * l.peak
+	d.flashChanges += l.changes * l.peak
 	d.flashWrites += (l.puts + l.deletes) * l.peak
 	d.FlashReadPagesPerSec += l.reads * l.peak * size.Pages
 	d.FlashWriteBytesPerSec += (l.puts*size.Flash + l.deletes*tomb) * l.peak

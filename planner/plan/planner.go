@@ -153,6 +153,7 @@ func New(input Input) (*Planner, error) {
 	pl.sizeForStatedMemory()
 	pl.chooseEvictionPolicy()
 	pl.Req.ApplyDefaultModes(s.Traits().SafeByDefault) // eviction implies the weaker modes
+	pl.allowReplicaInEachZone()
 	pl.latency = newLatencyModel(pl.Req, pl.Model)
 
 	pl.Samples = pl.monteCarloSamples()

@@ -46,6 +46,8 @@ func (d *Demand) withReadShare(share float64) *Demand {
 		return d
 	}
 	part := *d
+	reads := d.trafficOf(Operations{Reads: d.Reads, ReadBytes: shareOfTarget(d.ReadBytes, d.Reads)})
+	part.peakTraffic.add(reads, share-1)
 	part.Reads *= share
 	part.ReadBytes *= share
 	part.commandReadCores *= share

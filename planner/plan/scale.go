@@ -24,11 +24,12 @@ func (d Demand) Scaled(data, rates float64) Demand {
 		&d.Reads, &d.Writes, &d.ReadBytes, &d.WriteBytes, &d.FlashReads, &d.flashWrites, &d.FlashReadPagesPerSec,
 		&d.FlashWriteBytesPerSec, &d.averageFlashWrites, &d.SyncWrites, &d.XDRCost.SendCPU, &d.XDRCost.ReceiveCPU, &d.XDRCost.Bytes,
 		&d.commandReadCores, &d.commandWriteCores, &d.extraReads, &d.extraWrites, &d.Renewals,
-		&d.averageSyncWrites, &d.logBytesPerSec, &d.LogSyncWrites, &d.expiryDeletes,
+		&d.averageSyncWrites, &d.logBytesPerSec, &d.LogSyncWrites, &d.expiryDeletes, &d.flashChanges,
 	} {
 		*v *= rates
 	}
 	d.StatedLoad.add(d.StatedLoad, rates-1) // multiplies the load by rates
+	d.peakTraffic.add(d.peakTraffic, rates-1)
 	return d
 }
 

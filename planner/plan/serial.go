@@ -35,7 +35,8 @@ func (d *Demand) BusiestSerialSection(s *Shape, sp *Spread, cpu *CPUUse, k *Mach
 			need = cpu.Total() - cpu.WakeAndIdle
 		case store.ReplicatedWrites:
 			if replicas > 0 {
-				need = cpu.Writes + cpu.Replicas + d.WriteBytes*(writeShare*k.perByteCPU+max(writeShare-opShare, 0)*k.replicaByteCPU)
+				need = cpu.Writes + cpu.Replicas + d.WriteBytes*writeShare*k.perByteCPU +
+					d.peakTraffic.writeBytes*max(writeShare-opShare, 0)*k.replicaByteCPU
 			}
 			if replicas > 0 && section.PerPeer {
 				need *= peerShare / (sp.MasterShare * replicas)
@@ -51,7 +52,7 @@ func (d *Demand) BusiestSerialSection(s *Shape, sp *Spread, cpu *CPUUse, k *Mach
 			limit = shareOfTarget(limit, d.hotKeyCycle(&s.Layout, k)) // zero, which is no limit, if a write waits for nothing
 		case store.ReplicaBytes:
 			if replicas > 0 { // each replica of the hottest record gets all of its writes
-				need = (peerShare*(1-d.hottestKeyShare) + d.hottestKeyShare) * (d.WriteBytes + d.Writes*k.MessageOverheadBytes)
+				need = (peerShare*(1-d.hottestKeyShare) + d.hottestKeyShare) * d.peakTraffic.replicaBytes(k.MessageOverheadBytes)
 				limit = k.flowBandwidth * d.Limits.Network
 			}
 		}

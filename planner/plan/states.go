@@ -181,38 +181,6 @@ func (d *Demand) unreservedMemory(bytes float64, k *Machine) float64 {
 	return max(bytes-k.ReservedBytes, 0)
 }
 
-// networkTraffic is the bytes per second on the link of the busiest node, without a rebuild.
-type networkTraffic struct {
-	responses, replication, xdr float64 // sent as a master
-	requests, writes            float64 // received from clients, and as a master or a replica
-	forwarded                   float64 // in each direction
-}
-
-func (t *networkTraffic) sent() float64     { return t.responses + t.replication + t.xdr + t.forwarded }
-func (t *networkTraffic) received() float64 { return t.requests + t.writes + t.forwarded }
-
-// busier returns the bytes per second in the busier direction.
-func (t networkTraffic) busier() float64 { return max(t.sent(), t.received()) }
-
-func (d *Demand) networkTraffic(s *Shape, sp *Spread, k *Machine) networkTraffic {
-	d = d.OnBusiestMachine(s, sp)
-	opShare, writeShare := d.BusiestNodeShares(sp)
-	otherReplicas := float64(min(s.Copies, sp.LiveNodes) - 1)
-	writeBytes := d.WriteBytes + d.Writes*k.MessageOverheadBytes
-
-	// Today's stated traffic overrides the formula by a factor, which applies to every term.
-	opShare, writeShare = d.networkFactor*opShare, d.networkFactor*writeShare
-
-	return networkTraffic{
-		responses:   opShare * (d.ReadBytes + (d.Reads+d.Writes)*k.MessageOverheadBytes),
-		replication: opShare * otherReplicas * writeBytes,
-		xdr:         opShare * d.XDRTargets * d.XDRCost.Bytes,
-		requests:    opShare * (d.Reads + d.Writes) * k.MessageOverheadBytes,
-		writes:      writeShare * writeBytes,
-		forwarded:   opShare * d.ForwardedBytes(sp.LiveNodes, k),
-	}
-}
-
 // xdrCores returns the cores that all nodes together need to ship writes to other clusters.
 func (d *Demand) xdrCores(k *Machine) float64 {
 	return d.XDRTargets * d.XDRCost.SendCPU * 1e-6 * k.relativeCPUTime
@@ -303,7 +271,7 @@ func (d *Demand) clientDeviceWork(opShare, writeShare float64, k *Machine, mark 
 		return deviceWork{}
 	}
 	reads, writes := d.IndexPages(opShare, writeShare, mark)
-	readShare := d.deviceReadShare(opShare)
+	readShare := d.deviceReadShare(opShare) + max(writeShare-opShare, 0)*shareOfTarget(d.flashChanges, d.FlashReads)
 	bytes, syncs := writeShare*d.FlashWriteBytesPerSec, d.deviceSyncs(writeShare*d.SyncWrites, k)
 	return deviceWork{reads: readShare*d.FlashReads + reads, pages: readShare*d.FlashReadPagesPerSec + reads,
 		bytes: bytes, syncs: syncs + writes, syncBytes: d.syncPadding(syncs, bytes) + writes*IOUnit}

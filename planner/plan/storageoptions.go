@@ -33,6 +33,9 @@ func (d *Demand) addStorageOptions(n *requirements.Namespace, body float64, l fl
 		cost := s.CompressionCPU(n.Compression)
 		d.compressCores += l.puts * l.peak * body * cost.Write
 		d.decompressCores += l.reads * l.peak * body * cost.Read
+		if d.traits.Replication.SendsCompressed { // a replica expands the record, and compresses it with its own dictionary
+			d.decompressCores += l.puts * l.peak * body * cost.Read
+		}
 		d.recompressTime += l.stored * body * cost.Migrate
 	}
 }

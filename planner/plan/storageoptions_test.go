@@ -43,7 +43,9 @@ func TestADictionaryShrinksOnlyTheStoredBodies(t *testing.T) {
 			t.Errorf("%s: %.0f bytes are stored, want %.0f", storage, d.MemoryBytes+d.FlashStoredBytes, want)
 		}
 		cost, l := d.Store.(store.Compressor).CompressionCPU(requirements.DictionaryCompression), Layout{Nodes: 4, Copies: 2}
-		equal(t, "cores", d.NodeCPU(l, 0.25, 0.5, k).Data-plain.NodeCPU(l, 0.25, 0.5, k).Data, 1024*(2000*cost.Read+1000*cost.Write))
+		// The node expands 2,000 reads and 500 replica writes, which arrive with a quarter of their bytes.
+		equal(t, "cores", d.NodeCPU(l, 0.25, 0.5, k).Data-plain.NodeCPU(l, 0.25, 0.5, k).Data,
+			1024*(2500*cost.Read+1000*cost.Write)-500*768*k.replicaByteCPU)
 		equal(t, "ns per migrated byte", 1e9*(CPUPerMigratedByte(d, k)-CPUPerMigratedByte(plain, k)), 1e9*(cost.Read+cost.Write))
 		unused, _ := medians("dictionary-ratio=4")
 		equal(t, "bytes with only a ratio", unused.MemoryBytes+unused.FlashStoredBytes, plain.MemoryBytes+plain.FlashStoredBytes)

@@ -6,6 +6,7 @@ import (
 	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
+	"headroom/planner/store"
 )
 
 // defaultZoneRoundTrip applies between zones if the requirements state no round trip.
@@ -27,6 +28,14 @@ func (pl *Planner) AssumesRoundTrip() bool {
 		r.Redundancy.ZoneRoundTrip.P90 == 0 && slices.Max(r.Redundancy.Racks) > 1
 }
 
+// allowReplicaInEachZone adds a replication factor to the default, if one more replica keeps all reads in their zones.
+func (pl *Planner) allowReplicaInEachZone() {
+	r, zones := pl.Req, slices.Max(pl.Req.Redundancy.Racks)
+	if store.ReadsInZone(pl.Store, r) && r.IsAssumed(nil, requirements.KeyCopies) && zones == slices.Max(r.Redundancy.Copies)+1 {
+		r.Redundancy.Copies = append(r.Redundancy.Copies, zones)
+	}
+}
+
 // writesAwaitReplicas reports whether some writes wait for a replica in the layout.
 func (pl *Planner) writesAwaitReplicas(l Layout) bool {
 	return pl.Req.WaitsForAllReplicas() && l.Copies > 1 && pl.Store.Traits().Replication.Sync
@@ -43,7 +52,7 @@ func (d *Demand) zoneDelays(l Layout, state planfile.State, awaitsReplicas bool)
 		write += d.zoneRoundTrip
 	}
 	switch {
-	case d.ZoneReads && l.Copies >= l.Racks && state == planfile.Healthy: // every zone has a replica
+	case d.ZoneReads && !d.checksVersions && l.Copies >= l.Racks && state == planfile.Healthy: // every zone has a replica
 		read = 0
 	case d.Req.Redundancy.StrongConsistency && d.traits.Replication.Strong: // the master confirms its view with a quorum
 		read += d.zoneRoundTrip

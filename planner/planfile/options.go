@@ -283,7 +283,6 @@ type SensitiveDefault struct {
 
 // Further values of PlanOption.Lifts.
 const (
-	KeyReadFrom    = "traffic.read-from"
 	KeyPrice       = "catalog.price"
 	KeyStorage     = "storage"
 	KeyStore       = "store"

@@ -5,6 +5,9 @@ import "slices"
 // The keys that select the modes of a cluster. The last two belong to a namespace.
 const KeyMode, KeyCommitToDevice, KeyMemoryOnly = "redundancy.mode", "commit-to-device", "memory-only"
 
+// KeyReadFrom is the key of Traffic.ZoneLocalReads and Traffic.SpreadReads.
+const KeyReadFrom = "traffic.read-from"
+
 // ApplyDefaultModes sets the modes that are not stated. A store that is safe by default has strong consistency and
 // commits every write to a device, unless another requirement rules that out. Any other store has its weakest modes.
 func (r *Requirements) ApplyDefaultModes(safeByDefault bool) {
@@ -14,6 +17,9 @@ func (r *Requirements) ApplyDefaultModes(safeByDefault bool) {
 	if r.IsAssumed(nil, KeyMode) {
 		commitsOnMaster := slices.ContainsFunc(r.Namespaces, func(n Namespace) bool { return !n.CommitAll })
 		r.Redundancy.StrongConsistency = keepsWrites && !r.UsesXDR() && !commitsOnMaster
+	}
+	if r.IsAssumed(nil, KeyReadFrom) { // in AP mode, reads in the zone weaken the guarantees
+		r.Traffic.ZoneLocalReads = safeByDefault && r.Redundancy.StrongConsistency && slices.Max(r.Redundancy.Racks) > 1
 	}
 
 	for i := range r.Namespaces {

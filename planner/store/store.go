@@ -298,3 +298,17 @@ type ExpiryIndexer interface {
 func WritesWait(s Store, r *requirements.Requirements) bool {
 	return s.Traits().Replication.Sync && (r.Redundancy.StrongConsistency || r.WaitsForAllReplicas())
 }
+
+// ChecksVersions reports whether a replica in the client's zone supplies values, while the master confirms their versions. A gateway
+// always does that, but cluster clients connect to the masters themselves.
+func ChecksVersions(s Store, r *requirements.Requirements) bool {
+	if UsesRedisGateway(s, r) {
+		return r.Application.Protocol == requirements.RedisProtocol
+	}
+	return r.Traffic.ZoneLocalReads && r.Redundancy.StrongConsistency && s.Traits().Replication.VersionCheckBytes > 0
+}
+
+// ReadsInZone reports whether the clients of s get their values from a replica in their own zone.
+func ReadsInZone(s Store, r *requirements.Requirements) bool {
+	return ChecksVersions(s, r) || r.Traffic.ZoneLocalReads && !r.Redundancy.StrongConsistency && !UsesRedisGateway(s, r)
+}

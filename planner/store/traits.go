@@ -73,6 +73,13 @@ type Replication struct {
 	StrongXDR bool // a strong-consistency namespace can be shipped to other clusters
 	Witness   bool // a node can vote without storing records, and at most model.MaxVoters nodes vote
 	FillDelay bool // re-replication can be postponed
+	// VersionCheckBytes is the size of the messages with which a master confirms a replica's version, so that the replica can serve
+	// a strongly consistent read of at least MinCheckedReadBytes. It is zero if only masters serve such reads.
+	VersionCheckBytes, MinCheckedReadBytes float64
+	// ChangeBytes returns the data that a replica receives for an update of a record, and false if it receives the whole record.
+	// It is nil if the store has no such changes.
+	ChangeBytes     func(recordBytes, writtenBytes float64) (float64, bool)
+	SendsCompressed bool // a replica receives a record as the master stores it
 	// QuorumReads reports that a strongly consistent read waits for a quorum, as the sites command assumes.
 	QuorumReads bool
 	// SilentFailureDelay is the extra time, in seconds, to detect a lost machine compared with a crashed process,

@@ -27,7 +27,6 @@ func dependentSettings(r *requirements.Requirements) []dependentSetting {
 
 	return []dependentSetting{
 		{"traffic.read-from", r.Traffic.ZoneLocalReads, zones, hasZones},
-		{"traffic.read-from", r.Traffic.ZoneLocalReads, "redundancy.mode=ap", !r.Redundancy.StrongConsistency},
 		{"keep-deletes", keepsDeletes, "redundancy.mode=ap", !r.Redundancy.StrongConsistency},
 		{requirements.KeyWitness, r.Redundancy.Witness != "", "redundancy.mode=sc", r.Redundancy.StrongConsistency},
 		{"traffic.cross-zone-usd-per-gb", r.Traffic.CrossZone != nil, zones, hasZones},

@@ -23,6 +23,12 @@ func Footprint(body int) store.Footprint {
 	}
 }
 
+// changeBytes implements store.Replication.ChangeBytes.
+func changeBytes(recordBytes, writtenBytes float64) (float64, bool) {
+	change := writtenBytes + sizing.ChangeOverheadBytes
+	return change, recordBytes >= sizing.MinChangedRecordBytes && change <= recordBytes/sizing.MaxChangeDivisor
+}
+
 // ExpiryIndexBytes implements store.ExpiryIndexer.
 func (*headroomStore) ExpiryIndexBytes() float64 { return sizing.IndexExpiryBytes }
 

@@ -12,6 +12,7 @@ import (
 	"headroom/node/compression"
 	"headroom/node/record"
 	"headroom/node/sizing"
+	"headroom/node/wire"
 	"headroom/planner/fact"
 	"headroom/planner/model"
 	"headroom/planner/requirements"
@@ -54,6 +55,8 @@ func New(string) store.Store {
 			ReadCacheBytes:  sizing.ReadCacheBytes,
 		},
 		Replication: store.Replication{Sync: true, Strong: true, Witness: true, QuorumReads: true, FillDelay: true,
+			VersionCheckBytes: wire.ZoneReadCheckBytes, MinCheckedReadBytes: wire.MinZoneReadBytes,
+			ChangeBytes: changeBytes, SendsCompressed: true,
 			SilentFailureDelay: silentFailureDelay, MinMigrateRate: sizing.MinMigrationRate},
 		API: store.API{
 			RedisGateway:           true,
@@ -141,7 +144,7 @@ func storedSize(body, stored int) store.RecordSize {
 	}
 }
 
-// Compress shrinks only the stored body. The record's header, its index entry and all traffic stay the same.
+// Compress shrinks only the stored body. The record's header, its index entry and the clients' traffic stay the same.
 func (*headroomStore) Compress(s store.RecordSize, share float64) store.RecordSize {
 	if s.Body < compression.MinSize {
 		return s
@@ -154,7 +157,7 @@ func (*headroomStore) Compress(s store.RecordSize, share float64) store.RecordSi
 // takes twice as long as on the machine of the other default costs.
 const compressTime, decompressTime = 10e-9, 2e-9
 
-// CompressionCPU counts both directions for migration, which carries uncompressed bodies.
+// CompressionCPU counts both directions for migration, because each node has its own dictionary.
 func (*headroomStore) CompressionCPU(string) store.CompressionCPU {
 	return store.CompressionCPU{Write: compressTime, Read: decompressTime, Migrate: compressTime + decompressTime}
 }
