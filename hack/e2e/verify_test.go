@@ -217,6 +217,16 @@ func TestAccuracyVerifyRefutesAFalseCostPerKiB(t *testing.T) {
 	withInputDividedByThree(&r.model.PerKiBCPU, func() { r.checkRefutes(r.plan(append(large, cpuLoad("reads", us))...), "cpu") })
 }
 
+// The counts of bytes do not depend on the machine's speed.
+func TestVerifyChecksTheBytesBetweenZones(t *testing.T) {
+	r := newVerifyRig(t)
+	zones := []string{"redundancy.zones=3", "redundancy.replication-factor=2", "a.records=10k", "a.reads=900/s"}
+	r.checkPasses(r.plan(append(zones, "a.value-size=16KiB", "a.bins=16", "a.writes=20/s", "a.updates=200/s")...), "traffic")
+
+	r.model.MessageOverheadBytes = model.Exact(1)
+	r.checkRefutes(r.plan(append(zones, "a.value-size=40B")...), "traffic")
+}
+
 func TestAccuracyVerifyRefutesFalseRequestBytes(t *testing.T) {
 	testmark.Exhaustive(t)
 	r := newVerifyRig(t)

@@ -101,7 +101,7 @@ func (v *Verification) HigherThanPlanned() []CostComparison {
 
 // Check is the verdict on one resource.
 type Check struct {
-	// Resource is cpu, memory, network, device_bytes, device_io, endurance, latency, rebuild, failover or redundancy.
+	// Resource is cpu, memory, network, traffic, device_bytes, device_io, endurance, latency, rebuild, failover or redundancy.
 	Resource   string  `json:"resource"`
 	Name       string  `json:"name"` // the resource in words
 	Verdict    Verdict `json:"verdict"`

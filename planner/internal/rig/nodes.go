@@ -45,6 +45,9 @@ func SentBytes(s *result.NodeSample) float64 { return float64(s.NetSentBytes) }
 // ReceivedBytes is the Counter of the bytes that a node has received.
 func ReceivedBytes(s *result.NodeSample) float64 { return float64(s.NetReceivedBytes) }
 
+// PeerBytes is the Counter of the bytes that a node has exchanged with other nodes.
+func PeerBytes(s *result.NodeSample) float64 { return float64(s.NetPeerBytes) }
+
 // status returns the status that a Headroom node reported at the end of the run. It is zero if there is none.
 func (r *Run) status(node string) (s status.Status) {
 	if text, err := os.ReadFile(filepath.Join(r.Dir, "nodes", node+".json")); err == nil {
@@ -56,14 +59,19 @@ func (r *Run) status(node string) (s status.Status) {
 // CounterPerOp returns the growth of a counter on all nodes together, divided by the operations
 // that clients completed meanwhile. It is NaN if a node has too few samples.
 func (r *Run) CounterPerOp(counter Counter) (sum float64) {
-	for _, samples := range r.Nodes {
-		first, last, ok := firstAndLastSample(samples, 0, r.Summary.DurationSec)
-		if !ok {
-			return math.NaN()
-		}
-		sum += (counter(&last) - counter(&first)) / r.completedOps(allOps, first.TSec, last.TSec)
+	for node := range r.Nodes {
+		sum += r.NodeCounterPerOp(node, counter)
 	}
 	return sum
+}
+
+// NodeCounterPerOp is the part of CounterPerOp of one node.
+func (r *Run) NodeCounterPerOp(node string, counter Counter) float64 {
+	first, last, ok := firstAndLastSample(r.Nodes[node], 0, r.Summary.DurationSec)
+	if !ok {
+		return math.NaN()
+	}
+	return (counter(&last) - counter(&first)) / r.completedOps(allOps, first.TSec, last.TSec)
 }
 
 // UsedNodeCores returns the cores that all nodes together used between two times.

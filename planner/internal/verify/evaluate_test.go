@@ -206,6 +206,7 @@ func TestARowHasThePlannedAndTheMeasuredUtilization(t *testing.T) {
 	expect.Equal(t, "rows", strings.Join(got, "\n"), `cpu true true true false [] not selected
 memory false false false false [] the planned load has no operation to measure
 network true false true true [run] 
+traffic false false false false [] not selected
 rebuild false false false false [] not selected
 failover false false false false [] not selected
 redundancy false false false false [] not selected`)
@@ -270,7 +271,8 @@ func TestRowsAppearOnlyForTheClaimsOfThePlan(t *testing.T) {
 		}
 	}
 	f("", func(*verifier) {})
-	f("rebuild failover", func(v *verifier) { v.recommended.Copies = 2 })
+	f("traffic", func(v *verifier) { v.recommended.Racks = 3 })
+	f("traffic rebuild failover", func(v *verifier) { v.recommended.Copies = 2 })
 	f("redundancy", func(v *verifier) { v.Plan.Requirements.Redundancy.FailRacks = 1 })
 	f("latency", func(v *verifier) { v.Plan.Requirements.Targets.ReadP99 = 1 })
 	f("device_bytes device_io", func(v *verifier) { v.evaluator.Demand.FlashRecordBytes = 1 })
@@ -362,10 +364,10 @@ func TestEstimatedLengthsOfTheTests(t *testing.T) {
 	}
 	// A start takes 2 s, a warm-up 0.5 s, saturation 5 s and a phase 10 s. A failure adds 2 s before it and 3 s after.
 	v := roundVerifier(t)
-	f(v, "[cpu network] 18s, [memory] 3s, [rebuild failover] 14s, [redundancy] 17.5s")
+	f(v, "[cpu network traffic] 18s, [memory] 3s, [rebuild failover] 14s, [redundancy] 17.5s")
 	v.Device, v.evaluator.Demand.FlashRecordBytes, v.evaluator.Demand.FlashReads, v.evaluator.Demand.FlashWrites = "emulated:nvme", 1, 1, 1
 	v.Plan.Requirements.Targets.ReadP99, v.Plan.Requirements.Targets.Rebuild = 1, 1
-	f(v, "[cpu network latency] 28.5s, [memory] 3s, [device_io device_bytes latency] 18s, [device_io] 7.5s, "+
+	f(v, "[cpu network traffic latency] 28.5s, [memory] 3s, [device_io device_bytes latency] 18s, [device_io] 7.5s, "+
 		"[rebuild failover cpu] 14s, [redundancy] 17.5s")
 	v.OnlyResources = []string{resourceRebuild}
 	for _, c := range [][2]int{{2, 2}, {6, 1}} { // no spare node, no second replica

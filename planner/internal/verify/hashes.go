@@ -11,6 +11,7 @@ import (
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/requirements"
+	"headroom/planner/store"
 	"headroom/workloads"
 )
 
@@ -72,6 +73,8 @@ func (v *verifier) untestedPart(resource string) string {
 	switch {
 	case resource == resourceCPU && v.Plan.Requirements.Application.Uses(requirements.Scripts):
 		return "the application's scripts"
+	case resource == resourceTraffic && store.UsesRedisGateway(v.store, v.Plan.Requirements):
+		return "the Redis clients"
 	case v.hasUntestedCollections(resource):
 		return "some of the collections"
 	}

@@ -49,6 +49,9 @@ const (
 func (v *verifier) loadTest() test {
 	t := test{description: "measuring CPU time and network bytes at the planned load per core", resources: []string{resourceCPU, resourceNetwork},
 		duration: startupTime + v.closedLoopDuration() + v.PhaseDuration + 2*warmupDuration, run: v.runLoadTest}
+	if v.recommended.Racks < 2 && v.plansTraffic() { // otherwise see zoneTests
+		t.resources = append(t.resources, resourceTraffic)
+	}
 	if v.Plan.Requirements.Targets.HasLatencyTarget() {
 		t.resources = append(t.resources, resourceLatency)
 		t.duration += v.PhaseDuration + warmupDuration
@@ -126,6 +129,9 @@ func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 	}
 
 	list := []finding{v.cpuFinding(&runs), v.networkFinding(runs.nearestRun(), setup)}
+	if v.recommended.Racks < 2 && v.plansTraffic() {
+		list = append(list, v.trafficFindings(runs.closedLoop, setup)...)
+	}
 	if !withLatency {
 		return append(list, sized...), nil
 	}
@@ -263,17 +269,10 @@ func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) measuredCost {
 // networkFinding compares the measured and the planned bytes in the busier direction, which is the one that plans limit.
 // No test fills a link, so the bytes can be confirmed but the link's capacity cannot.
 func (v *verifier) networkFinding(m *rig.Run, set testSetup) finding {
-	readShare := m.ReadShare()
-	writeShare := 1 - readShare
+	writeShare := 1 - m.ReadShare()
 	copies := float64(set.Copies)
 	overhead := v.evaluator.Costs.MessageOverheadBytes
-	readBytes, writtenBytes := set.data.operationBytes()
-	readMessage, writeMessage := readBytes+overhead, writtenBytes+overhead
-
-	// The nodes send a response with data for a read. For a write, they send an empty response and a message to each
-	// other replica. They receive an empty request for every operation, plus a message on each replica for a write.
-	plannedOut := readShare*readMessage + writeShare*(overhead+(copies-1)*writeMessage)
-	plannedIn := overhead + writeShare*copies*writeMessage
+	planned := v.plannedTraffic(m, set)
 
 	out := m.CounterPerOp(rig.SentBytes)
 	in := m.CounterPerOp(rig.ReceivedBytes)
@@ -284,7 +283,7 @@ func (v *verifier) networkFinding(m *rig.Run, set testSetup) finding {
 		tolerance:     countTolerance,
 		runDir:        m.Dir,
 		opsPerSec:     m.OpsPerSec(),
-		planned:       math.Max(plannedIn, plannedOut),
+		planned:       math.Max(planned.Received, planned.Sent),
 		measured:      math.Max(in, out),
 		setCorrection: func(c *plan.Correction, ratio float64) { c.Network = ratio },
 	}
@@ -301,7 +300,7 @@ func (v *verifier) networkFinding(m *rig.Run, set testSetup) finding {
 
 	// A correction of the model spreads the excess bytes over an operation's messages in the busier direction.
 	messages := 1 + writeShare*(copies-1)
-	if plannedIn > plannedOut {
+	if planned.Received > planned.Sent {
 		messages = 1 + writeShare*copies
 	}
 	c.raiseModelCost = func(m *model.Model) {

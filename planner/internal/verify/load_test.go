@@ -278,7 +278,7 @@ func TestAMissedLatencyTargetIsRetriedAtALightLoad(t *testing.T) {
 		v, m := roundVerifier(t), timedGets(t, 5*time.Millisecond, time.Millisecond, 3*time.Millisecond)
 		v.Plan.Requirements.Targets.ReadP99 = c.target
 		requests := supplyRuns(t, v, map[string]*rig.Run{"load-saturated": loadRun(c.highest, 1), "load-planned": m, "load-light": m})
-		expect.Equal(t, "findings", len(runFindings(t, v.loadTest())), 3)
+		expect.Equal(t, "findings", len(runFindings(t, v.loadTest())), 4)
 		expect.Equal(t, fmt.Sprintf("light load for %+v", c), requests["load-light"].rate, c.light)
 	}
 }
@@ -292,7 +292,7 @@ func TestNodesThatShareACoreDoNotRepeatTheLatencyTestOfASizing(t *testing.T) {
 		v.Plan.Requirements.Targets.ReadP99 = 0.004
 		supplyRuns(t, v, map[string]*rig.Run{"load-saturated": loadRun(40000, 1), "load-planned": slow})
 
-		got := runFindings(t, v.loadTest())[2]
+		got := runFindings(t, v.loadTest())[3]
 		expect.Equal(t, got.text, got.verdict, want)
 		expect.Equal(t, "undecided", got.isUndecided, isUndecided)
 		wantText(t, got.text, says)

@@ -87,6 +87,7 @@ func valkeyVerifier(t *testing.T, shards int) *verifier {
 // nodeUse is the steady use of one node. The rates are per second.
 type nodeUse struct {
 	cores, sent, received float64
+	withPeers             float64 // the part of sent and received that is exchanged with other nodes
 	usedBytes             int64
 }
 
@@ -107,7 +108,7 @@ func steadyRun(gets, puts int64, nodes ...nodeUse) *rig.Run {
 		for at := 1.0; at <= 9; at++ {
 			r.Nodes[name] = append(r.Nodes[name], result.NodeSample{Up: true, TSec: at, CPUSec: 7 + n.cores*at,
 				UsedBytes:    n.usedBytes,
-				NetSentBytes: int64(5e6 + n.sent*at), NetReceivedBytes: int64(3e6 + n.received*at)})
+				NetSentBytes: int64(5e6 + n.sent*at), NetReceivedBytes: int64(3e6 + n.received*at), NetPeerBytes: int64(n.withPeers * at)})
 		}
 	}
 	return &rig.Run{Run: r}

@@ -19,6 +19,7 @@ const (
 	resourceCPU         = "cpu"
 	resourceMemory      = "memory"
 	resourceNetwork     = "network"
+	resourceTraffic     = "traffic"
 	resourceDeviceSpace = "device_bytes"
 	resourceDeviceIO    = "device_io"
 	resourceEndurance   = "endurance"
@@ -39,6 +40,7 @@ var resources = []resource{
 	{resourceMemory, planfile.Memory.Name(),
 		[]planfile.Resource{planfile.IndexMemory, planfile.Memory, planfile.ShardSize, planfile.NamespaceSize}},
 	resourceRow(resourceNetwork, planfile.Network),
+	{resourceTraffic, "traffic", nil},
 	resourceRow(resourceDeviceSpace, planfile.DeviceBytes),
 	{resourceDeviceIO, "device I/O", []planfile.Resource{planfile.DeviceIOPS, planfile.DeviceBandwidth}},
 	resourceRow(resourceEndurance, planfile.Endurance),
@@ -280,6 +282,8 @@ func (v *verifier) planCovers(r resource) bool {
 	switch red := &v.Plan.Requirements.Redundancy; r.key {
 	case resourceDeviceSpace, resourceDeviceIO:
 		return v.onFlash()
+	case resourceTraffic:
+		return v.plansTraffic()
 	case resourceEndurance:
 		return v.plannedUtilization(r) > 0
 	case resourceLatency:
@@ -394,6 +398,8 @@ func (v *verifier) whyNotChecked(key string) string {
 	switch {
 	case !v.isSelected(key):
 		return "not selected"
+	case key == resourceTraffic:
+		return "the servers do not count the bytes that they exchange with each other"
 	case key == resourceEndurance:
 		return "wear cannot be measured in a short test"
 	case key == resourceRebuild && !v.rig.ExpectedRecovery().Rebuilds:

@@ -14,6 +14,7 @@
 //
 //	memory and device bytes per record                           1.05; 1.1 for Valkey and Redis
 //	network bytes per operation, and device requests per read    1.25
+//	bytes between nodes and between zones                        1.25, plus the overhead of one message
 //	CPU time per operation, at the planned load per core         1.4
 //	device throughput, bytes per write, and rebuild rate         1.5
 //	p99 latency                                                  1.75
@@ -22,8 +23,8 @@
 // A high cost that does not repeat, or that the test machine may have caused, is discarded. The resource still passes
 // if even that cost stays within the limit.
 //
-// Start reading at Run, then verdict.go. The tests are in load.go, latency.go, memory.go,
-// device.go, rebuild.go and failure.go. Their clusters come from the store's topology, and package
+// Start reading at Run, then verdict.go. The tests are in load.go, latency.go, traffic.go,
+// memory.go, device.go, rebuild.go and failure.go. Their clusters come from the store's topology, and package
 // rig runs them.
 package verify
 
@@ -228,7 +229,7 @@ func FindUnused(cfg Config) (u UnusedSettings) {
 	if !tested(resourceRedundancy, resourceRebuild) {
 		u.OpsPerSec = "no test injects a failure"
 	}
-	if !tested(resourceNetwork, resourceDeviceIO, resourceRedundancy) {
+	if !tested(resourceNetwork, resourceTraffic, resourceDeviceIO, resourceRedundancy) {
 		u.PhaseDuration = "the selected tests have a fixed length"
 	}
 	return u
@@ -295,7 +296,7 @@ func (v *verifier) prepare() (err error) {
 
 // selectedTests returns the tests that apply to the plan and that Config.OnlyResources selects.
 func (v *verifier) selectedTests() []test {
-	list := slices.Concat([]test{v.loadTest()}, v.memoryTests(), v.deviceTests(), v.rebuildTests(), v.failureTests())
+	list := slices.Concat([]test{v.loadTest()}, v.zoneTests(), v.memoryTests(), v.deviceTests(), v.rebuildTests(), v.failureTests())
 	return slices.DeleteFunc(list, func(t test) bool { return !slices.ContainsFunc(t.resources, v.isSelected) })
 }
 
