@@ -43,7 +43,7 @@ type Client struct {
 	syncCallPool     sync.Pool                      // *syncCall
 	batchPool        sync.Pool                      // *batchBuffers
 	strongNamespaces [256]atomic.Bool               // by namespace index: the namespace is known to use strong consistency
-	valueSizes       [256]wire.ValueSizes           // by namespace index; maintained only with Config.ReadZone
+	meanValueBytes   [256]atomic.Int64              // by namespace index; maintained only with Config.ReadZone
 	votes            votes
 
 	mu        sync.Mutex // guards all below

@@ -41,7 +41,7 @@ func (c *Client) nearbyReplica(r *routes, kind wire.Kind, namespace uint8, parti
 	if near == nil || near.routes != r {
 		return nil
 	}
-	savesBytes := kind != wire.KindGetHeader && c.valueSizes[namespace].Mean() >= wire.MinZoneReadBytes
+	savesBytes := kind != wire.KindGetHeader && c.meanValueBytes[namespace].Load() >= wire.MinZoneReadBytes
 	if near.replicas.IsStrong(int(namespace)) && !savesBytes {
 		return nil
 	}
@@ -62,7 +62,7 @@ func (c *Client) avoids(n *node) bool {
 // recordValueSize records the reply to a get.
 func (c *Client) recordValueSize(namespace uint8, r *wire.Reply) {
 	if !c.cfg.ReadZone.IsZero() {
-		c.valueSizes[namespace].Record(r)
+		wire.RecordValueSize(&c.meanValueBytes[namespace], r)
 	}
 }
 

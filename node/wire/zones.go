@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"sync/atomic"
 	"time"
 
 	"headroom/node/cluster"
@@ -27,19 +26,19 @@ func ReplicaDeadline(sentAt, deadline cluster.Instant) cluster.Instant {
 	return sentAt.Add(min(maxReplicaWait, deadline.Sub(sentAt)/2))
 }
 
-// ValueSizes is a moving average of the values that a reader gets from a namespace. A reader without a replica does not
-// know a value's size in advance, and decides by that average. It is safe for concurrent use.
-type ValueSizes struct{ mean atomic.Int64 }
-
-// Record adds the reply to a get.
-func (s *ValueSizes) Record(r *Reply) {
-	const weight = 16
-	mean := s.mean.Load()
-	step := (int64(len(r.Bins)) - mean) / weight
-	if step != 0 && (r.Status == StatusOK || r.Status == StatusNotFound) {
-		s.mean.Store(mean + step)
-	}
+// MeanBytes holds a moving average of sizes, as an atomic.Int64 does.
+type MeanBytes interface {
+	Load() int64
+	Store(int64)
 }
 
-// Mean returns the average in bytes.
-func (s *ValueSizes) Mean() int { return int(s.mean.Load()) }
+// RecordValueSize adds the reply to a get to the mean of a namespace. A reader without a replica does not know a value's
+// size in advance, and decides by that mean.
+func RecordValueSize(mean MeanBytes, r *Reply) {
+	const weight = 16
+	old := mean.Load()
+	step := (int64(len(r.Bins)) - old) / weight
+	if step != 0 && (r.Status == StatusOK || r.Status == StatusNotFound) {
+		mean.Store(old + step)
+	}
+}

@@ -125,7 +125,7 @@ type Namespace struct {
 	gates     deviceGates
 	transit   compressedTransit
 
-	valueSizes wire.ValueSizes // of the gets for which this node has no replica
+	meanValueBytes atomic.Int64 // of the gets for which this node has no replica
 
 	// The Host calls or reads these components.
 	Stats          *stats.Requests

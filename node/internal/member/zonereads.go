@@ -60,7 +60,7 @@ func (ns *Namespace) tryZoneRead(now cluster.Instant, master cluster.NodeID, q *
 	}
 
 	to := master
-	savesBytes := ns.valueSizes.Mean() >= ns.cfg.MinZoneReadBytes
+	savesBytes := ns.meanValueBytes.Load() >= int64(ns.cfg.MinZoneReadBytes)
 	for _, i := range replicas {
 		m := &members[i]
 		isNearer := rack.Distance(m.Rack) < toMaster
@@ -142,7 +142,7 @@ func (z *zoneRead) complete(r *wire.Reply, counterStripe uint32) {
 		r.Status, r.Bins = z.held.Status, z.held.Bins
 		z.namespace.Stats.ZoneReads.Add(counterStripe, 1)
 	case z.held == nil && z.namespace != nil:
-		z.namespace.valueSizes.Record(r)
+		wire.RecordValueSize(&z.namespace.meanValueBytes, r)
 	}
 }
 
