@@ -114,8 +114,7 @@ type Namespace struct {
 	nameHashTag     uint64
 	cfg             NamespaceConfig
 	store           Store
-	largeBuffers    sync.Pool // shared by the shards; see package scratch
-	readsFromDevice bool      // records may have to be read from a device
+	readsFromDevice bool // records may have to be read from a device
 
 	// These are the protocol cores, and the state that they publish to lock-free readers.
 	shards    []shard
@@ -234,7 +233,6 @@ func (ns *Namespace) initCores() {
 			CommitMaster:    c.CommitMaster,
 			DefaultTTL:      c.DefaultTTL,
 			DefaultTimeout:  n.cfg.DefaultTimeout,
-			Buffers:         &ns.largeBuffers,
 			OnDiscard:       ns.discardCallback(lineage.CauseAccess),
 			ClusterNumber:   n.cfg.ClusterNumber,
 			OnWriteInFlight: ns.trackWriteInFlight,

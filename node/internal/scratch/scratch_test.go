@@ -1,32 +1,51 @@
 package scratch
 
-import "testing"
+import (
+	"math/rand/v2"
+	"testing"
+)
 
-// slot is a Pool for one buffer.
-type slot struct{ buffer any }
+func TestGrowKeepsTheContentsAndWastesAtMostAQuarter(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 0))
+	for range 500 {
+		Release(make([]byte, MaxKeptBytes+random.IntN(4*MaxKeptBytes))) // of any capacity, as append leaves it
 
-func (s *slot) Put(b any) { s.buffer = b }
-
-func (s *slot) Get() (b any) {
-	b, s.buffer = s.buffer, nil
-	return b
+		n := MaxKeptBytes + random.IntN(1<<random.IntN(19))
+		b := Grow([]byte("kept"), n)
+		if string(b) != "kept" || cap(b) < len(b)+n {
+			t.Fatalf("Grow by %d = %q with capacity %d", n, b, cap(b))
+		}
+		if limit := (len(b) + n) * 5 / 4; cap(b) > limit {
+			t.Fatalf("Grow by %d has capacity %d, want at most %d", n, cap(b), limit)
+		}
+		Release(b)
+	}
 }
 
-func TestOnlyLargeBuffersAreShared(t *testing.T) {
-	pool := new(slot)
-	small, large := make([]byte, 1, MaxKeptBytes), make([]byte, MaxKeptBytes+1)
-	if Free(pool, large) != nil || Free(nil, large) != nil || cap(Free(pool, small)) != cap(small) {
-		t.Error("an owner must keep a small buffer, and no large one")
-	}
-
-	f := func(p Pool, b []byte, size, wantCap int) {
-		t.Helper()
-		if got := Take(p, b, size); len(got) != 0 || cap(got) != wantCap {
-			t.Errorf("Take for %d bytes has length %d and capacity %d, want 0 and %d", size, len(got), cap(got), wantCap)
+func TestAReleasedBufferIsReused(t *testing.T) {
+	for _, size := range []int{MaxKeptBytes + 1, 100 << 10, 1 << 20, 1<<20 + 1} {
+		isReused := false
+		for i := 0; i < 50 && !isReused; i++ { // a sync.Pool may drop any item
+			b := Grow(nil, size)[:1]
+			if Release(b) != nil {
+				t.Fatalf("the owner keeps a buffer of %d bytes", size)
+			}
+			isReused = &Grow(nil, size)[:1][0] == &b[0]
+		}
+		if !isReused {
+			t.Errorf("a buffer of %d bytes is never reused", size)
 		}
 	}
-	f(pool, nil, MaxKeptBytes, 0)
-	f(nil, small, len(large), cap(small))
-	f(pool, small, len(large), cap(large))
-	f(pool, small, len(large), cap(small)) // the pool is empty
+}
+
+func TestAnOwnerKeepsOnlyASmallBuffer(t *testing.T) {
+	small := make([]byte, 1, MaxKeptBytes)
+	if got := Take(Release(small), MaxKeptBytes); len(got) != 0 || &got[:1][0] != &small[0] {
+		t.Error("a small buffer was not reused by its owner")
+	}
+
+	Release(make([]byte, 8<<20))
+	if got := cap(Take(small, 1<<20)); got <= 1<<20 || got > 2<<20 {
+		t.Errorf("a value of 1 MiB gets a buffer of %d bytes", got)
+	}
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"headroom/node/cluster"
@@ -35,9 +34,6 @@ func largeBody(text string) []byte {
 // newChangeWorld returns a world in which node 2 is the master, and has replicated a write of key 7 to nodes 1 and 3.
 func newChangeWorld(t *testing.T, first Request) *world {
 	w := newWorld(t, 3)
-	for _, n := range w.nodes {
-		n.core.cfg.Buffers = new(sync.Pool)
-	}
 	w.commit(1, 2, 2, 1, 3)
 	id := w.send(first)
 	w.deliver()
