@@ -468,7 +468,9 @@ func testAReplyIsQueuedOrTheConnectionCloses(t *testing.T, p Protocol) {
 	goOn := sync.OnceFunc(func() { close(stop) })
 	t.Cleanup(goOn)
 	accepted := make(chan *Conn, 1)
-	e := listen(t, nodeConfig(t, dir, 1, handler{frames: func(c *Conn, _ wire.Header, _ []byte) { accepted <- c }}))
+	cfg := nodeConfig(t, dir, 1, handler{frames: func(c *Conn, _ wire.Header, _ []byte) { accepted <- c }})
+	cfg.MaxPending = 1 << 20
+	e := listen(t, cfg)
 	c, err := newDialer(t, dir, p).Dial(testContext(t), e.Addr().String(), handler{frames: func(*Conn, wire.Header, []byte) { <-stop }})
 	if err != nil {
 		t.Fatal(err)
@@ -489,7 +491,7 @@ func testAReplyIsQueuedOrTheConnectionCloses(t *testing.T, p Protocol) {
 	if !taken {
 		t.Fatal("a reply was refused by a full buffer")
 	}
-	for range replyLimitFactor*a.maxPending/len(frame) + 1 {
+	for range replyLimitFactor*rejectDivisor*a.maxPending/len(frame) + 1 {
 		a.Reply(func(b []byte) []byte { return append(b, frame...) })
 	}
 	goOn()
