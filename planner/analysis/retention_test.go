@@ -49,9 +49,9 @@ func TestDeadRecordsOnLargeDevicesAreCountedAndNamed(t *testing.T) {
 	}
 }
 
-func TestRecordsBeyondTheDefaultWriteBlockGetALargerOne(t *testing.T) {
-	p := planWithCatalogs(t, churnRequirements, "storage=flash", "value-size=1048500B", "records=100k", "writes=1/s", "deletes=0/s", "catalog.types=i4i.2xlarge")
-	if !strings.Contains(p.NodeConfig, "write-block-size: 8MiB") {
+func TestTheLargestRecordsNeedNoOtherWriteBlock(t *testing.T) {
+	p := planWithCatalogs(t, churnRequirements, "storage=flash", "value-size=8MiB", "records=10k", "writes=1/s", "deletes=0/s", "catalog.types=i4i.2xlarge")
+	if !strings.Contains(p.NodeConfig, "device: DEVICE") || strings.Contains(p.NodeConfig, "write-block-size") {
 		t.Error(p.NodeConfig)
 	}
 }
