@@ -46,9 +46,13 @@ func TestEveryScenarioMatchesASeparatePlan(t *testing.T) {
 	p.Scenarios = slices.DeleteFunc(p.Scenarios, func(s planfile.Scenario) bool { return s.DataFactor > 0 })
 	costs, planned, over := map[float64]bool{}, 0, 0
 	for _, s := range p.Scenarios {
-		_, own := answerTo(fmt.Sprintf("reads=%.0f/s", 150e3*s.LoadFactor), fmt.Sprintf("writes=%.0f/s", 20e3*s.LoadFactor), "catalog.price="+string(s.Price),
-			fmt.Sprint("redundancy.fail-nodes=", s.FailNodes), fmt.Sprint("redundancy.replication-factor=", s.FailNodes+1),
-			fmt.Sprint("redundancy.fail-zones=", s.FailRacks), fmt.Sprint("redundancy.zones=", 1+2*s.FailRacks))
+		sets := []string{fmt.Sprintf("reads=%.0f/s", 150e3*s.LoadFactor), fmt.Sprintf("writes=%.0f/s", 20e3*s.LoadFactor), "catalog.price=" + string(s.Price),
+			fmt.Sprint("redundancy.fail-nodes=", s.FailNodes),
+			fmt.Sprint("redundancy.fail-zones=", s.FailRacks), fmt.Sprint("redundancy.zones=", 1+2*s.FailRacks)}
+		if s.FailNodes > 1 { // otherwise the replication factor stays open
+			sets = append(sets, fmt.Sprint("redundancy.replication-factor=", s.FailNodes+1))
+		}
+		_, own := answerTo(sets...)
 		want := own.Summarize().ForScenario()
 		if s.IsBaseline {
 			want, planned = p.Summarize().ForScenario(), planned+1

@@ -28,10 +28,12 @@ func (pl *Planner) AssumesRoundTrip() bool {
 		r.Redundancy.ZoneRoundTrip.P90 == 0 && slices.Max(r.Redundancy.Racks) > 1
 }
 
-// allowReplicaInEachZone adds a replication factor to the default, if one more replica keeps all reads in their zones.
+// allowReplicaInEachZone adds a replication factor to the default, if one more replica keeps all reads in their zones. A running
+// cluster keeps its replicas, and its plan lists the alternative.
 func (pl *Planner) allowReplicaInEachZone() {
 	r, zones := pl.Req, slices.Max(pl.Req.Redundancy.Racks)
-	if store.ReadsInZone(pl.Store, r) && r.IsAssumed(nil, requirements.KeyCopies) && zones == slices.Max(r.Redundancy.Copies)+1 {
+	isOpen := r.IsAssumed(nil, requirements.KeyCopies) && pl.CurrentCluster.Servers == 0
+	if isOpen && store.ReadsInZone(pl.Store, r) && zones == slices.Max(r.Redundancy.Copies)+1 {
 		r.Redundancy.Copies = append(r.Redundancy.Copies, zones)
 	}
 }

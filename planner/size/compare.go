@@ -178,6 +178,9 @@ func (t *deviceType) ratePerNode() *result.CurvePoint {
 func (j *job) requirementsOn(device *deviceType, rf int) *requirements.Requirements {
 	r := j.Requirements.Clone()
 	r.Redundancy.Copies = []int{rf}
+	if slices.Max(r.Redundancy.Racks) > 1 { // a plan would otherwise try a replica in each zone, which was not measured
+		r.MarkStated(requirements.KeyCopies)
+	}
 	if !j.store.Traits().Storage.Flash {
 		return r // the plan warns of namespaces on flash
 	}
