@@ -23,7 +23,7 @@ var layers = []struct{ name, patterns string }{
 	{"shared types and formats", `workloads/... node/cluster node/compression node/hlc node/record node/redis/... node/retention node/sizing
 		node/wire node/internal/delta node/internal/invariants node/internal/planted node/internal/scratch loadgen/address hack/deploy`},
 	{"the operating system", `node/cgroup node/contention node/disk/... node/linux node/timer node/internal/fdlimit node/internal/inflight
-		node/internal/slab node/internal/tlsrecord node/rawtcp`},
+		node/internal/buffers node/internal/slab node/internal/tlsrecord node/rawtcp`},
 	{"the status of a node", `node/status`},
 	{"storage", `node/storage`},
 	{"protocol cores", `node/client/route node/lineage node/partition node/internal/protocol/...`}, // see purity_test.go

@@ -9,7 +9,7 @@ import (
 
 	"headroom/node/client/route"
 	"headroom/node/cluster"
-	"headroom/node/internal/scratch"
+	"headroom/node/internal/buffers"
 	"headroom/node/wire"
 )
 
@@ -243,7 +243,8 @@ func (cn *conn) appendFrame(b []byte) []byte {
 		Generation: call.Generation,
 		Body:       call.Body,
 	}
-	b = scratch.Append(wire.AppendHeader(b, h), call.rawPayload)
+	b = buffers.Grow(b, len(call.rawPayload)+len(call.Body)+wire.MaxFrameOverhead)
+	b = append(wire.AppendHeader(b, h), call.rawPayload...)
 	switch call.Kind {
 	case wire.KindScan:
 	case wire.KindBatchGet, wire.KindBatchPut:

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"headroom/node/internal/scratch"
+	"headroom/node/internal/buffers"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -145,7 +145,7 @@ func (s *syncCall) onDone(call *Call) {
 }
 
 func (c *Client) freeCall(s *syncCall) {
-	s.body = scratch.Release(s.body)
+	s.body = buffers.Release(s.body)
 	s.call = Call{Done: s.call.Done}
 	s.bins = nil
 	s.err = nil

@@ -4,7 +4,7 @@ import (
 	"math/bits"
 	"sync"
 
-	"headroom/node/internal/scratch"
+	"headroom/node/internal/buffers"
 )
 
 const (
@@ -37,7 +37,7 @@ func (p *bufferPools) resize(old []byte, size int) []byte {
 	if pool := p.poolFor(cap(old)); pool != nil {
 		pool.Put(&old)
 	} else {
-		scratch.Release(old)
+		buffers.Release(old)
 	}
 	return b
 }
@@ -48,5 +48,5 @@ func (p *bufferPools) get(size int) []byte {
 			return (*b)[:0]
 		}
 	}
-	return scratch.Grow(nil, size)
+	return buffers.Grow(nil, size)
 }

@@ -13,8 +13,8 @@ import (
 
 	"headroom/node/contention"
 	"headroom/node/gateway/logins"
+	"headroom/node/internal/buffers"
 	"headroom/node/internal/inflight"
-	"headroom/node/internal/scratch"
 	"headroom/node/internal/tlsrecord"
 	"headroom/node/timer"
 )
@@ -246,7 +246,7 @@ func (c *Conn) respond(w *Worker, in []byte) ([]byte, error) {
 	}
 
 	if cap(in) > 2*largeReadSize && len(rest) < len(in) { // a large request has ended, so its buffer is released
-		defer scratch.Release(in)
+		defer buffers.Release(in)
 		return append(c.listener.buffers.get(bufferSizeFor(len(rest))), rest...), nil
 	}
 	return append(in[:0], rest...), nil

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"headroom/node/internal/buffers"
 	"headroom/node/internal/inflight"
-	"headroom/node/internal/scratch"
 	"headroom/node/wire"
 )
 
@@ -42,7 +42,7 @@ func (in *Inbox) BeginRound(n int) (id uint64) {
 	if charged := in.chargedBytes.Swap(0); charged > 0 {
 		in.budget.Add(-int(charged))
 		for i := range in.replies {
-			scratch.Release(in.replies[i].bins)
+			buffers.Release(in.replies[i].bins)
 		}
 		clear(in.replies)
 		in.bufferBytes = 0
@@ -82,7 +82,7 @@ func (in *Inbox) Replied(id uint64, r *wire.Reply) {
 	}
 	at := &in.replies[uint32(id)]
 	in.bufferBytes -= cap(at.bins)
-	at.bins = scratch.Append(at.bins[:0], r.Bins)
+	at.bins = buffers.Append(at.bins[:0], r.Bins)
 	in.bufferBytes += cap(at.bins)
 
 	at.Reply, at.done = *r, true

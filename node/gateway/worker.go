@@ -1,9 +1,8 @@
 package gateway
 
 import (
+	"headroom/node/internal/buffers"
 	"headroom/node/internal/inflight"
-
-	"headroom/node/internal/scratch"
 )
 
 // Handler implements a protocol for one Worker.
@@ -57,7 +56,7 @@ func (ls *Listener) NewWorker(c *Conn) *Worker {
 }
 
 // AddBuffers registers scratch buffers of the Handler, which the Worker may release after Handler.Reset.
-func (w *Worker) AddBuffers(buffers ...*[]byte) { w.buffers = append(w.buffers, buffers...) }
+func (w *Worker) AddBuffers(list ...*[]byte) { w.buffers = append(w.buffers, list...) }
 
 // free returns the Worker to the pool. If its buffers have grown too large, it shares them with the process instead.
 func (w *Worker) free() {
@@ -73,7 +72,7 @@ func (w *Worker) free() {
 	}
 	if size+w.Inbox.size() > maxPooledBytes {
 		for _, b := range w.buffers {
-			*b = scratch.Release(*b)
+			*b = buffers.Release(*b)
 		}
 	}
 	if w.Inbox.size() <= maxPooledBytes {

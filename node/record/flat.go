@@ -6,8 +6,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-
-	"headroom/node/internal/scratch"
 )
 
 // The flat encoding holds a record's body, which is everything except its Meta. Engines store it
@@ -166,7 +164,7 @@ func appendValue(dst []byte, v Value) []byte {
 		return dst
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(v.text)))
-	return scratch.Append(dst, v.text)
+	return append(dst, v.text...)
 }
 
 // ReadBin decodes and validates the bin at the start of b, and returns it with the remaining

@@ -47,6 +47,8 @@ var setNames = func() (sets [ScriptDatabase + 1]string) {
 
 // Executor runs commands on one key at a time. The zero value is ready to use.
 type Executor struct {
+	Buffers scratch.Pool // lends the buffers for large records; may be nil
+
 	nowMS int64
 
 	key        []byte
@@ -225,7 +227,7 @@ func (e *Executor) encode(q *Request) (err error) {
 		e.body, err = e.encodeHash(setNames[q.Database], append(bins, record.Bin{Name: hashBin, Value: record.Bytes(nil)}), key)
 	case stringKind:
 		bins = append(bins, key, record.Bin{Name: stringBin, Value: record.Bytes(e.text)})
-		e.body, err = record.AppendBody(scratch.Take(e.body, len(e.text)), setNames[q.Database], record.Value{}, bins)
+		e.body, err = record.AppendBody(scratch.Take(e.Buffers, e.body, len(e.text)), setNames[q.Database], record.Value{}, bins)
 	default:
 		err = record.ErrCorrupt
 	}
@@ -236,7 +238,7 @@ func (e *Executor) encode(q *Request) (err error) {
 // fields only once, encodeHash encodes that record, and then writes it again from the empty bin's length on.
 func (e *Executor) encodeHash(set string, bins []record.Bin, key record.Bin) ([]byte, error) {
 	size := e.hash.packedSize()
-	b, err := record.AppendBody(scratch.Take(e.body, size), set, record.Value{}, append(bins, key))
+	b, err := record.AppendBody(scratch.Take(e.Buffers, e.body, size), set, record.Value{}, append(bins, key))
 	if err != nil {
 		return b, err
 	}
@@ -252,13 +254,13 @@ func (e *Executor) encodeHash(set string, bins []record.Bin, key record.Bin) ([]
 
 // Trim frees the buffers that have grown large. Other Executors may then overwrite the last Result.
 func (e *Executor) Trim() {
-	e.body = scratch.Release(e.body)
+	e.body = scratch.Free(e.Buffers, e.body)
 
 	// Estimate the remaining memory that the Executor keeps alive. An argument has one slice header, and a field has
 	// two.
 	const sliceBytes = 24
 	if cap(e.response)+len(e.text)+len(e.hash.packed)+sliceBytes*(cap(e.args)+2*cap(e.hash.fields)) > scratch.MaxKeptBytes {
-		*e = Executor{scripts: e.scripts}
+		*e = Executor{Buffers: e.Buffers, scripts: e.scripts}
 	}
 }
 

@@ -2,8 +2,6 @@ package redis
 
 import (
 	"encoding/binary"
-
-	"headroom/node/internal/scratch"
 )
 
 // CopyClientName is the name by which servers and other copies know the connections of headroom-loadgen copy.
@@ -130,7 +128,7 @@ func cutPlainSet(calls []byte) (value []byte, ok bool) {
 }
 
 func appendSized[T string | []byte](b []byte, s T) []byte {
-	return scratch.Append(binary.AppendUvarint(b, uint64(len(s))), s)
+	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
 // CutSized returns the string at the start of b, such as the first reply of a response. s has no spare capacity.

@@ -5,7 +5,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/compression"
-	"headroom/node/internal/scratch"
+	"headroom/node/internal/buffers"
 	"headroom/node/record"
 )
 
@@ -76,7 +76,7 @@ func (d *dictionary) compress(buf *[]byte, body []byte) storedBody {
 // appendOriginal appends the original form of a stored body to dst. d is nil if the body is not compressed.
 func (d *dictionary) appendOriginal(dst, stored []byte) ([]byte, error) {
 	if d == nil {
-		return scratch.Append(dst, stored), nil
+		return buffers.Append(dst, stored), nil
 	}
 	return d.Decompress(dst, stored)
 }

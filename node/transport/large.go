@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"headroom/node/internal/buffers"
 	"headroom/node/internal/inflight"
-	"headroom/node/internal/scratch"
 	"headroom/node/wire"
 )
 
@@ -63,7 +63,7 @@ func (c *Conn) queueIfNeededLocked(before []byte) {
 	// Usually the frame has outgrown the send buffer, and can keep the new one.
 	f := queuedFrame{buf: c.pendingBuf, next: len(before), isOrdered: isOrdered, queuedAt: c.host.now()}
 	if cap(c.pendingBuf) == cap(before) {
-		f.buf, f.next = scratch.Append(nil, frame), 0
+		f.buf, f.next = buffers.Append(nil, frame), 0
 	}
 	c.pendingBuf = before
 
@@ -123,7 +123,7 @@ func (c *Conn) writeQueued(frames, batchBytes int) error {
 		}
 		sent += len(part)
 		if finished != nil {
-			scratch.Release(finished)
+			buffers.Release(finished)
 			frames--
 		}
 	}
@@ -191,7 +191,7 @@ func (c *Conn) beginPart(h wire.Header) error {
 			return err
 		}
 	}
-	*in = incomingFrame{header: h, payload: scratch.Grow(nil, size), partLeft: min(size, c.maxPart)}
+	*in = incomingFrame{header: h, payload: buffers.Grow(nil, size), partLeft: min(size, c.maxPart)}
 	return nil
 }
 
@@ -200,6 +200,6 @@ func (c *Conn) freeIncoming() {
 	if c.throttled {
 		c.host.budget.Add(-int(c.incoming.header.Length))
 	}
-	scratch.Release(c.incoming.payload)
+	buffers.Release(c.incoming.payload)
 	c.incoming = incomingFrame{}
 }

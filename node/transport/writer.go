@@ -6,7 +6,7 @@ import (
 	"runtime"
 
 	"headroom/node/contention"
-	"headroom/node/internal/scratch"
+	"headroom/node/internal/buffers"
 	"headroom/node/wire"
 )
 
@@ -95,7 +95,7 @@ func (c *Conn) reply(add func(b []byte) []byte, wakeAt int) {
 
 // Send is like Append, but copies a frame that is already encoded.
 func (c *Conn) Send(frame []byte) error {
-	return c.appendFrame(func(b []byte) []byte { return scratch.Append(b, frame) }, wakeAtAnyFrame, c.maxPending)
+	return c.appendFrame(func(b []byte) []byte { return buffers.Append(b, frame) }, wakeAtAnyFrame, c.maxPending)
 }
 
 // Flush sends the pending frames. Over TCP, the calling goroutine writes as much as the kernel accepts
@@ -457,7 +457,7 @@ func (c *Conn) shrinkBufferLocked(b []byte) []byte {
 	isUnderused := cap(b) > maxIdleSendBuffer && c.smallBatches >= maxSmallBatches
 	exceedsShare := cap(b) > maxReadBuffer && cap(b) > c.BufferShare()
 	if isUnderused || exceedsShare {
-		return scratch.Release(b)
+		return buffers.Release(b)
 	}
 	return returnIfSmall(b[:0])
 }

@@ -16,7 +16,6 @@ import (
 	"errors"
 	"fmt"
 
-	"headroom/node/internal/scratch"
 	"headroom/node/record"
 )
 
@@ -30,6 +29,8 @@ const (
 	// MaxPayload bounds one frame: the largest record with its headers. Readers reject a longer length before
 	// allocating.
 	MaxPayload = record.MaxSize + 64<<10
+	// MaxFrameOverhead bounds the bytes by which a frame with one record exceeds the record's body.
+	MaxFrameOverhead = 128
 	// MaxSharedPayload bounds a frame with several records or reports. It is also the MaxPayload of release 0.10.
 	MaxSharedPayload = record.MaxSizeOfRelease10 + 64<<10
 	// MaxBodyOfRelease10 bounds the Body of a request, and the Bins of a reply, that go to release 0.10.
@@ -262,7 +263,7 @@ func AppendU64(b []byte, v uint64) []byte { return binary.LittleEndian.AppendUin
 func AppendUvarint(b []byte, v uint64) []byte { return binary.AppendUvarint(b, v) }
 
 // AppendBytes appends a uvarint length and v.
-func AppendBytes(b, v []byte) []byte { return scratch.Append(AppendUvarint(b, uint64(len(v))), v) }
+func AppendBytes(b, v []byte) []byte { return append(AppendUvarint(b, uint64(len(v))), v...) }
 
 // AppendString appends a uvarint length and v.
 func AppendString(b []byte, v string) []byte { return append(AppendUvarint(b, uint64(len(v))), v...) }

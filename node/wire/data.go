@@ -3,7 +3,6 @@ package wire
 import (
 	"headroom/node/cluster"
 	"headroom/node/hlc"
-	"headroom/node/internal/scratch"
 	"headroom/node/record"
 )
 
@@ -87,7 +86,7 @@ type Replicate struct {
 }
 
 // Append appends the payload to b.
-func (rp *Replicate) Append(b []byte) []byte { return scratch.Append(rp.appendHead(b), rp.Body) }
+func (rp *Replicate) Append(b []byte) []byte { return append(rp.appendHead(b), rp.Body...) }
 
 func (rp *Replicate) appendHead(b []byte) []byte {
 	b = AppendViewKey(b, rp.View)
@@ -114,7 +113,7 @@ type Change Replicate
 // Append appends the payload to b.
 func (ch *Change) Append(b []byte) []byte {
 	b = appendVersion((*Replicate)(ch).appendHead(b), ch.Base)
-	return scratch.Append(b, ch.Body)
+	return append(b, ch.Body...)
 }
 
 // Parse reads the payload; Body aliases it.
@@ -164,7 +163,7 @@ type ResolveReply struct {
 func (rr *ResolveReply) Append(b []byte) []byte {
 	b = append(b, byte(rr.Status))
 	b = AppendMeta(b, &rr.Meta)
-	return scratch.Append(b, rr.Body)
+	return append(b, rr.Body...)
 }
 
 // Parse reads the payload; Body aliases it.

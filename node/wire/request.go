@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/scratch"
 	"headroom/node/record"
 )
 
@@ -109,7 +108,7 @@ func (r *Request) Append(b []byte) []byte {
 	b = AppendU32(b, r.TTL)
 	b = AppendBool(b, r.CheckGen)
 	b = AppendU16(b, r.Generation)
-	return scratch.Append(b, r.Body)
+	return append(b, r.Body...)
 }
 
 // Parse reads the payload; Body aliases it.
@@ -169,7 +168,7 @@ func (r *Reply) Append(b []byte) []byte {
 	b = append(b, byte(r.Status))
 	b = AppendU16(b, r.Generation)
 	b = AppendU32(b, r.Expiry)
-	return scratch.Append(b, r.Bins)
+	return append(b, r.Bins...)
 }
 
 // Parse reads the payload; Bins aliases it.
@@ -318,13 +317,7 @@ type ScanItem struct {
 
 // Append appends the payload to b.
 func (s *ScanReply) Append(b []byte) []byte {
-	const itemOverhead = 48 // it exceeds the fields before a body
-	size := 0
-	for i := range s.Items {
-		size += itemOverhead + len(s.Items[i].Body)
-	}
-
-	b = append(scratch.Grow(b, size), byte(s.Status))
+	b = append(b, byte(s.Status))
 	b = AppendU64(b, s.Next)
 	b = AppendBool(b, s.Done)
 	for i := range s.Items {

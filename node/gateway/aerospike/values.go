@@ -6,7 +6,7 @@ import (
 	"unsafe"
 
 	"headroom/node/gateway/aerospike/message"
-	"headroom/node/internal/scratch"
+	"headroom/node/internal/buffers"
 	"headroom/node/record"
 )
 
@@ -68,10 +68,10 @@ func appendBin(out []byte, name string, v record.Value) []byte {
 		return binary.BigEndian.AppendUint64(message.AppendOp(out, message.Float, name, 8), math.Float64bits(f))
 	case record.KindString:
 		s, _ := v.Str()
-		return scratch.Append(message.AppendOp(out, message.String, name, len(s)), s)
+		return buffers.Append(message.AppendOp(out, message.String, name, len(s)), s)
 	case record.KindBytes:
 		b, _ := v.Bytes()
-		return scratch.Append(message.AppendOp(out, message.Blob, name, len(b)), b)
+		return buffers.Append(message.AppendOp(out, message.Blob, name, len(b)), b)
 	case record.KindBool:
 		b := byte(0)
 		if on, _ := v.Bool(); on {
@@ -82,7 +82,7 @@ func appendBin(out []byte, name string, v record.Value) []byte {
 	b, _ := v.Packed()
 	for _, k := range packedKinds {
 		if k.kind == v.Kind() {
-			return scratch.Append(message.AppendOp(out, k.particle, name, len(b)), b)
+			return buffers.Append(message.AppendOp(out, k.particle, name, len(b)), b)
 		}
 	}
 	return message.AppendOp(out, message.Null, name, 0)

@@ -6,9 +6,9 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/gateway"
+	"headroom/node/internal/buffers"
 	"headroom/node/internal/inflight"
 	"headroom/node/internal/protocol/txn"
-	"headroom/node/internal/scratch"
 	"headroom/node/record"
 	"headroom/node/redis"
 	"headroom/node/redis/resp"
@@ -193,7 +193,7 @@ func (w *worker) awaitTurn() {
 		v.awaitedBytes = 0
 
 		// Free the dropped records.
-		w.RecordBuf = scratch.Release(w.RecordBuf)
+		w.RecordBuf = buffers.Release(w.RecordBuf)
 		w.Inbox.BeginRound(0)
 	}
 
@@ -324,7 +324,7 @@ func (w *worker) encode(b *batch) []byte {
 
 	i := b.queue.head
 	for range b.steps {
-		body = scratch.Append(body, w.steps[i].call)
+		body = buffers.Append(body, w.steps[i].call)
 		i = w.steps[i].next
 	}
 	w.wave.body = body
@@ -477,6 +477,9 @@ func (w *worker) read(b *batch, r *wire.Reply, nowMS *int64) {
 	for range b.steps {
 		s := &w.steps[q.head]
 		out := w.replyWriter()
+		if len(r.Bins) >= inflight.LargeRequestBytes && s.command.ReturnsValue {
+			out.Buf = buffers.Grow(out.Buf, len(r.Bins))
+		}
 		if w.heldReplyBytes > redis.MaxReplyBytes && s.transactionID != 0 {
 			out.Error(redis.ErrLongReply)
 		} else {

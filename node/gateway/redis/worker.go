@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"headroom/node/gateway"
+	"headroom/node/internal/buffers"
 	"headroom/node/internal/inflight"
 	"headroom/node/internal/member"
 	"headroom/node/internal/member/stats"
@@ -189,6 +190,9 @@ func (w *worker) handle(request []byte) (err error) {
 	case w.session.transaction != nil && c.Name != "quit" && c.Name != "reset":
 		w.enqueue(c, request)
 	case c.HasKeys():
+		if len(request) >= inflight.LargeRequestBytes {
+			w.calls = buffers.Grow(w.calls, len(request))
+		}
 		w.addCommand(c, w.args[1:])
 	case c.Name == "select": // it need not wait for earlier commands, which know their database
 		w.addReplyOf(c, w.args[1:])

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/buffers"
 	"headroom/node/internal/member"
 	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/heartbeat"
@@ -90,10 +91,26 @@ func (h *memberHost) Reconnect(peer cluster.NodeID) {
 }
 
 func appendFrame(b []byte, h wire.Header, m framing.Message) []byte {
+	if size := carriedBytes(m); size > wire.MaxPart {
+		b = buffers.Grow(b, size+wire.MaxFrameOverhead)
+	}
 	at := len(b)
 	b = m.Append(wire.AppendHeader(b, h))
 	wire.PutLength(b, at)
 	return b
+}
+
+// carriedBytes returns the size of the record or value in a message that may carry a large one, and otherwise zero.
+func carriedBytes(m framing.Message) int {
+	switch m := m.(type) {
+	case *wire.Reply:
+		return len(m.Bins)
+	case *wire.Request:
+		return len(m.Body)
+	case *wire.Replicate:
+		return len(m.Body)
+	}
+	return 0
 }
 
 func (h *memberHost) Persist(st *membership.State) bool {

@@ -9,6 +9,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/contention"
 	"headroom/node/disk"
+	"headroom/node/internal/buffers"
 	"headroom/node/internal/inflight"
 	"headroom/node/internal/member/durable"
 	"headroom/node/internal/member/identity"
@@ -233,6 +234,7 @@ func (ns *Namespace) initCores() {
 			CommitMaster:    c.CommitMaster,
 			DefaultTTL:      c.DefaultTTL,
 			DefaultTimeout:  n.cfg.DefaultTimeout,
+			Buffers:         buffers.Shared{},
 			OnDiscard:       ns.discardCallback(lineage.CauseAccess),
 			ClusterNumber:   n.cfg.ClusterNumber,
 			OnWriteInFlight: ns.trackWriteInFlight,

@@ -3,8 +3,6 @@ package resp
 import (
 	"strconv"
 	"strings"
-
-	"headroom/node/internal/scratch"
 )
 
 // Error is the text of an error reply. It starts with a code, such as ERR. The empty Error means success.
@@ -53,7 +51,7 @@ func (w *Writer) Flag(set bool) {
 // Bulk appends a bulk string.
 func (w *Writer) Bulk(b []byte) {
 	w.header('$', int64(len(b)))
-	w.Buf = append(scratch.Append(w.Buf, b), "\r\n"...)
+	w.Buf = append(append(w.Buf, b...), "\r\n"...)
 }
 
 // BulkOrNull appends b if it exists, and otherwise a null.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/scratch"
+	"headroom/node/internal/buffers"
 	"headroom/node/wire"
 )
 
@@ -77,7 +77,7 @@ type Sender interface {
 type Encoded []byte
 
 // Append implements Message.
-func (e *Encoded) Append(b []byte) []byte { return scratch.Append(b, *e) }
+func (e *Encoded) Append(b []byte) []byte { return buffers.Append(b, *e) }
 
 // BadFrameError returns the error with which to close a connection that sent a bad frame. err is the
 // parse error, or nil if the frame refers to something unknown.

@@ -63,7 +63,7 @@ func (c *Core) handleChange(now ClockReading, from RequestSource, m *wire.Replic
 		return
 	}
 
-	body, err := delta.Apply(scratch.Take(c.resultBody, len(base)), base, m.Body, record.MaxSize)
+	body, err := delta.Apply(scratch.Take(c.cfg.Buffers, c.resultBody, len(base)), base, m.Body, record.MaxSize)
 	c.resultBody = body
 	if err != nil && acceptsAnyBase {
 		body, err = base, nil

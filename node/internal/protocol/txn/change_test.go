@@ -9,6 +9,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/hlc"
+	"headroom/node/internal/buffers"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -34,6 +35,9 @@ func largeBody(text string) []byte {
 // newChangeWorld returns a world in which node 2 is the master, and has replicated a write of key 7 to nodes 1 and 3.
 func newChangeWorld(t *testing.T, first Request) *world {
 	w := newWorld(t, 3)
+	for _, n := range w.nodes {
+		n.core.cfg.Buffers = buffers.Shared{}
+	}
 	w.commit(1, 2, 2, 1, 3)
 	id := w.send(first)
 	w.deliver()

@@ -81,7 +81,7 @@ type Core struct {
 	lastReadBytes int
 	// resultBody is a scratch buffer for the result of a change or a group, and leaderBody for that of a group's first write.
 	resultBody, leaderBody []byte
-	hasEndedLargeOp        bool // an op with a large buffer has ended since the last Reset
+	hasEndedLargeOp        bool // an op with a buffer for Config.Buffers has ended since the last Reset
 	hasRunRedis            bool // redis has run since the last Reset
 	redis                  redis.Executor
 	stats                  Stats
@@ -105,6 +105,7 @@ func New(cfg Config) *Core {
 		cfg:              cfg,
 		frozen:           true,
 		maxGroupWrites:   defaultMaxGroupWrites,
+		redis:            redis.Executor{Buffers: cfg.Buffers},
 		partitions:       make([]partitionState, 1+cluster.Partitions/cfg.Shards),
 		writesInFlight:   map[record.Digest]*op{},
 		ops:              map[uint64]*op{},
@@ -153,9 +154,9 @@ func (c *Core) Reset() {
 	if cap(c.replyBins) > maxScratchBytes {
 		c.replyBins = nil
 	}
-	c.scratchBody = scratch.Release(c.scratchBody)
-	c.resultBody = scratch.Release(c.resultBody)
-	c.leaderBody = scratch.Release(c.leaderBody)
+	c.scratchBody = scratch.Free(c.cfg.Buffers, c.scratchBody)
+	c.resultBody = scratch.Free(c.cfg.Buffers, c.resultBody)
+	c.leaderBody = scratch.Free(c.cfg.Buffers, c.leaderBody)
 	if c.hasRunRedis {
 		c.hasRunRedis = false
 		c.redis.Trim()

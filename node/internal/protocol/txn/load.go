@@ -35,7 +35,7 @@ type peerQuery struct {
 // readStore calls Store.GetNonblocking. The body is valid until the next call, or until Reset. expectedBytes
 // is only a hint at its size, or zero.
 func (c *Core) readStore(d *record.Digest, expectedBytes int) (m record.Meta, body []byte, ok, ready bool) {
-	buf := scratch.Take(c.scratchBody, cmp.Or(expectedBytes, c.lastReadBytes))
+	buf := scratch.Take(c.cfg.Buffers, c.scratchBody, cmp.Or(expectedBytes, c.lastReadBytes))
 	m, body, ok, ready = c.cfg.Store.GetNonblocking(d, buf)
 	c.scratchBody = body
 	c.lastReadBytes = cmp.Or(len(body), c.lastReadBytes)

@@ -160,9 +160,9 @@ func (c *Core) keepRecord(o *op, m record.Meta, body []byte) {
 }
 
 // copyToBuffer copies b to the start of the scratch buffer buf, and returns that. If b and extraBytes more need a large
-// buffer, it uses a pooled one instead. b may be a part of buf.
+// buffer, it uses one of Config.Buffers instead. b may be a part of buf.
 func (c *Core) copyToBuffer(buf, b []byte, extraBytes int) []byte {
-	return append(scratch.Take(buf, len(b)+extraBytes), b...)
+	return append(scratch.Take(c.cfg.Buffers, buf, len(b)+extraBytes), b...)
 }
 
 // await makes the op wait for a response from each of the nodes, and starts its resend timer.

@@ -91,6 +91,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/hlc"
+	"headroom/node/internal/scratch"
 	"headroom/node/lineage"
 	"headroom/node/record"
 	"headroom/node/wire"
@@ -161,6 +162,7 @@ type Config struct {
 	CommitMaster   bool          // acknowledge a write as soon as the master has stored it
 	DefaultTTL     uint32        // in seconds, for requests without a TTL; zero means no expiry
 	DefaultTimeout time.Duration // the timeout for requests without one; zero means 2 s
+	Buffers        scratch.Pool  // lends the buffers for large records; may be nil
 	Strong         bool          // the namespace has strong consistency; see strong.go
 	ClusterNumber  uint8         // this cluster's number for XDR; zero if it has no links
 	// OnDiscard, if not nil, is called for each version that has lost a conflict, possibly more than once.

@@ -442,9 +442,9 @@ func (c *Core) recycleEndedOps() {
 }
 
 // recycleOp keeps an ended op for reuse, unless the free list would hold too much memory. A large buffer goes to
-// its pool.
+// Config.Buffers.
 func (c *Core) recycleOp(o *op) {
-	o.buf = scratch.Release(o.buf)
+	o.buf = scratch.Free(c.cfg.Buffers, o.buf)
 	o.req.Body, o.body = nil, nil
 	if len(c.freeOps) < maxFreeOps && (len(c.freeOps)+1)*cap(o.buf) <= maxScratchBytes {
 		c.freeOps = append(c.freeOps, o)
