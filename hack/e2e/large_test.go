@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -57,16 +56,7 @@ func startWithGateways(t *testing.T) (*region, []largeProtocol) {
 	r.startAll(t, program("node"))
 
 	ctx, native, redis := t.Context(), r.dial(t, "default"), dialRedisWithoutRetries(t, redisAddr)
-	host, port, _ := net.SplitHostPort(aerospikeAddr)
-	number, _ := strconv.Atoi(port)
-	aerospike, err := as.NewClient(host, number)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(aerospike.Close)
-	for _, p := range []*as.BasePolicy{aerospike.DefaultPolicy, &aerospike.DefaultWritePolicy.BasePolicy} {
-		p.TotalTimeout, p.SocketTimeout = generousDeadline, generousDeadline
-	}
+	aerospike := dialAerospike(t, aerospikeAddr)
 	aerospikeKey := func(key string) *as.Key { k, _ := as.NewKey("default", "", key); return k }
 
 	return r, []largeProtocol{{
