@@ -29,8 +29,10 @@ func (c *Conn) Hold(bytes int) {
 	held := int(c.inputBytes.Add(int64(bytes)))
 	c.share.Set(ls.cfg.Budget, held)
 
-	// A huge request or transaction grows without admission, and too fast to wait for the next tick.
-	if bytes > 0 && held > backlogBytes && ls.cfg.Budget.Exceeded(0) {
+	// A backlog, such as a huge request or transaction, grows without admission, and too fast to wait for the next tick.
+	// It is checked at each further multiple of backlogBytes. That spares a transaction with one large, admitted command.
+	before, after := (held-bytes)/backlogBytes, held/backlogBytes
+	if before > 0 && after > before && ls.cfg.Budget.Exceeded(0) {
 		ls.closeLargest(ls.tickTime())
 	}
 }

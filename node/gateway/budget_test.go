@@ -170,3 +170,21 @@ func TestOnlyAGoodPartOfALargeRequestIsProgress(t *testing.T) {
 	f(30, progressBytes+100, 30)
 	f(40, progressBytes+200, 30)
 }
+
+func TestOnlyAGrowingBacklogClosesClientsThatMakeProgress(t *testing.T) {
+	ls := &Listener{cfg: Config{Budget: inflight.New(32 << 20)}, log: slog.New(slog.DiscardHandler)}
+	uploader := &Conn{listener: ls, sock: socket{TCPConn: &net.TCPConn{}}}
+	ls.conns = map[*Conn]struct{}{uploader: {}}
+	ls.cfg.Budget.Add(24 << 20)
+	uploader.workerBytes.Store(24 << 20)
+	uploader.awaitedSince.Store(ls.tickTime())
+
+	transaction := ls.NewConn(nil)
+	transaction.Hold(8 << 20)
+	if transaction.Hold(100); uploader.isEvicted {
+		t.Error("a transaction with one large command has closed another client")
+	}
+	if transaction.Hold(backlogBytes); !uploader.isEvicted {
+		t.Error("a growing transaction has closed no client")
+	}
+}
