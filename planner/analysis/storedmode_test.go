@@ -30,3 +30,23 @@ func TestAStoredPlanKeepsItsMode(t *testing.T) {
 	f(`{"mode": "sc"}`, planfile.StronglyConsistent)
 	f(`{"fail-nodes": "1"}`, planfile.Synchronous)
 }
+
+// The clients of an older plan name no zone, so planning again must not credit them with reads in their zone.
+func TestAStoredPlanKeepsItsReadsFromMasters(t *testing.T) {
+	var stored planfile.Plan
+	text := `{"format": "headroom-plan/1", "model": {"prior": true}, "sources": {"redundancy.mode": "stated", "redundancy.zones": "stated"},
+		"requirements": {"version": 1, "redundancy": {"mode": "sc", "racks": "3"}, "traffic": {"read-from": "master"},
+		"namespaces": [{"name": "a", "records": "1000"}]}}`
+	if err := json.Unmarshal([]byte(text), &stored); err != nil {
+		t.Fatal(err)
+	}
+	in, err := analysis.InputFromPlan(&stored, t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	in.Requirements.ApplyDefaultModes(true)
+	if in.Requirements.Traffic.ZoneLocalReads {
+		t.Error("a plan with reads from masters is planned again with reads in the zone")
+	}
+}

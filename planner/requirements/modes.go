@@ -41,6 +41,9 @@ func (r *Requirements) keepModes(safeByDefault bool) {
 	if r.Redundancy.StrongConsistency != defaults.Redundancy.StrongConsistency {
 		r.MarkStated(KeyMode)
 	}
+	if r.Redundancy.StrongConsistency && r.Traffic.ZoneLocalReads != defaults.Traffic.ZoneLocalReads {
+		r.MarkStated(KeyReadFrom)
+	}
 	for i, n := range r.Namespaces {
 		if n.MemoryOnly != defaults.Namespaces[i].MemoryOnly {
 			r.MarkStated(n.Name + "." + KeyMemoryOnly)
