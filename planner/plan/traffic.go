@@ -56,7 +56,7 @@ func (d *Demand) withPartialOperations(o Operations, n *requirements.Namespace, 
 	if api := &d.traits.API; api.Collections || !slices.Contains(api.Features, requirements.Hashes) {
 		return o
 	}
-	seen, writes := &n.Observed, o.Puts
+	seen, writes := &n.Observed, o.Puts+o.Deletes // the observed size is the mean of both
 	o.ReadsParts = seen.CollectionShare > 0 && seen.ReadBytes > 0 && seen.ReadBytes < o.ReadBytes
 	o.ReadBytes = cmp.Or(seen.ReadBytes, o.ReadBytes)
 	o.Updates, o.UpdateBytes = at(&n.Updates), o.PutBytes/max(at(&n.Bins), 1)

@@ -68,6 +68,7 @@ func TestTheBytesOfAWriteBetweenZones(t *testing.T) {
 	f(30, 30+48, "headroom", updates("observed-write-size=30")...)
 	f(30, 906, "headroom", updates("value-size=900", "observed-write-size=30")...)
 	f(2030, (4000+60+48)/2, "headroom", "writes=20k/s", "updates=20k/s", "observed-write-size=2030")
+	f(1500+120, 1500+48+60, "headroom", updates("deletes=40k/s", "observed-write-size=750")...) // the mean includes the deletes
 
 	f(30, 4042, "aerospike", updates("observed-write-size=30")...)
 	f(4042, 4042, "aerospike", "compression=lz4", "compression-ratio=0.25")
