@@ -153,7 +153,7 @@ func (r *verifyRig) checkPasses(p *planfile.Plan, resource string, flags ...stri
 	}
 }
 
-var busyMachine = regexp.MustCompile("other programs used|disturbed the run|shared a machine|shared a core|failed before the kill|ended before the rebuild")
+var busyMachine = regexp.MustCompile("other programs used|disturbed the run|shared a machine|shared a core|failed before the fault|ended before the rebuild")
 
 // checkRefutes checks that verification refutes a plan made from a wrong model. It skips the test if a busy
 // machine makes a timing inconclusive.

@@ -153,8 +153,8 @@ type TestCluster struct {
 // FailureTest is one failure test: a cluster that was started and then lost nodes.
 type FailureTest struct {
 	Nodes  int    `json:"nodes"`
-	Killed int    `json:"killed"`                 // the number of nodes that were killed
-	Racks  int    `json:"racks_killed,omitempty"` // the killed nodes were this many whole zones
+	Killed int    `json:"killed"`                 // the number of nodes that were taken down
+	Racks  int    `json:"racks_killed,omitempty"` // the lost nodes were this many whole zones
 	Passed bool   `json:"holds"`                  // the cluster met the requirements during the failure
 	Reason string `json:"why"`
 	Run    string `json:"run"` // the trial's run folder

@@ -173,7 +173,7 @@ func (v *verifier) runFailureTest(ctx context.Context, f failure) ([]finding, er
 
 	list := append(v.placementFindings(f), v.survivalFinding(m, f, c, load))
 	if !v.rig.ExpectedRecovery().Rebuilds {
-		list = append(list, v.failoverFinding(m))
+		list = append(list, v.failoverFinding(m, "a server freezes"))
 	}
 	return list, nil
 }
@@ -188,7 +188,7 @@ func (v *verifier) placementFindings(f failure) []finding {
 }
 
 // unhealthyStart is the doubt about a test whose cluster did not serve its load even with all nodes.
-const unhealthyStart = "operations failed before the kill"
+const unhealthyStart = "operations failed before the fault"
 
 // survivalProblems lists the ways in which a cluster did not survive a failure. doubt, if not empty, explains why the
 // test machine may have caused all the problems.

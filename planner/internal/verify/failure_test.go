@@ -293,7 +293,7 @@ func TestFailoverTime(t *testing.T) {
 		m := survivedRun()
 		m.Summary.Faults[0].AtSec, m.Summary.Faults[0].MaxResponseMS, m.Generator[busySecond].HostCPUPct = 5, &gapMS, 60
 		m.Summary.Outages = &result.Outages{List: []result.Outage{{StartSec: 5, DurationSec: 3, Failed: 1}}}
-		return v.failoverFinding(m)
+		return v.failoverFinding(m, "a kill")
 	}
 	wantRow(t, find(450, 0), "ms", 150, 450)
 	wantCorrection(t, plan.Correction{Failover: 3}, find(450, 0))
@@ -304,9 +304,9 @@ func TestFailoverTime(t *testing.T) {
 	for rate, want := range map[float64]planfile.Verdict{4 * 5000: planfile.Confirmed, 4 * 1000: planfile.Consistent} {
 		m := survivedRun()
 		m.Summary.OfferedOpsPerSec = rate
-		expect.Equal(t, fmt.Sprint("verdict under a load of ", rate), v.failoverFinding(m).verdict, want)
+		expect.Equal(t, fmt.Sprint("verdict under a load of ", rate), v.failoverFinding(m, "a kill").verdict, want)
 	}
-	expect.Equal(t, "verdict without a kill", v.failoverFinding(steadyRun(1, 1)).verdict, planfile.NotChecked)
+	expect.Equal(t, "verdict without a kill", v.failoverFinding(steadyRun(1, 1), "a kill").verdict, planfile.NotChecked)
 	v = valkeyVerifier(t, 3)
 	wantRow(t, find(450, 0), "ms", 150, 3000)
 }

@@ -109,7 +109,7 @@ func (v *verifier) failureTestCores(perMachine int) float64 {
 	return min(cores, v.servingCores(c))
 }
 
-// loadShare returns the load per core of a run in which nodes are killed, as a share of the planned one.
+// loadShare returns the load per core of a run in which nodes fail, as a share of the planned one.
 func (v *verifier) loadShare(opsPerSec float64, m *rig.Run) float64 {
 	return opsPerSec / v.failureTestCores(m.Machine().Cores) / v.plannedRatePerCore()
 }
@@ -117,7 +117,7 @@ func (v *verifier) loadShare(opsPerSec float64, m *rig.Run) float64 {
 // whyTooLight says why a recovery under the given load confirms nothing about the planned load, or returns "".
 func (v *verifier) whyTooLight(opsPerSec float64, m *rig.Run) string {
 	if share := v.loadShare(opsPerSec, m); share < maxOpenLoopShare {
-		return "the nodes were killed at " + explain.LoadText(share)
+		return "the nodes were taken down at " + explain.LoadText(share)
 	}
 	return ""
 }

@@ -59,7 +59,7 @@ func (v *verifier) runRebuildTest(ctx context.Context) ([]finding, error) {
 	if err != nil {
 		return nil, err
 	}
-	return append(v.rebuildFindings(m, set), v.failoverFinding(m)), nil
+	return append(v.rebuildFindings(m, set), v.failoverFinding(m, "a process is killed")), nil
 }
 
 func (v *verifier) rebuildFindings(run *rig.Run, set testSetup) []finding {
@@ -135,12 +135,13 @@ func (v *verifier) rebuildFindings(run *rig.Run, set testSetup) []finding {
 	return list
 }
 
-func (v *verifier) failoverFinding(m *rig.Run) finding {
+// failoverFinding compares the planned failover time with that of the first fault of a run. cause describes that fault.
+func (v *verifier) failoverFinding(m *rig.Run, cause string) finding {
 	c := measuredCost{
 		resource:      resourceFailover,
 		name:          "failover time",
 		unit:          "ms",
-		conditions:    " after a process is killed",
+		conditions:    " after " + cause,
 		tolerance:     singleSampleTolerance,
 		runDir:        m.Dir,
 		opsPerSec:     m.Summary.OfferedOpsPerSec,

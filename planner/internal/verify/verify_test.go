@@ -293,7 +293,7 @@ func TestASlowRebuildOrFailoverRefutesUnlessTheMachineWasBusy(t *testing.T) {
 		if got := v.rebuildFindings(m, set)[0]; got.verdict != wantRebuild {
 			t.Errorf("%s, want %s: %s", got.verdict, wantRebuild, got.text)
 		}
-		if got := v.failoverFinding(m); got.verdict != wantFailover {
+		if got := v.failoverFinding(m, "a kill"); got.verdict != wantFailover {
 			t.Errorf("%s, want %s: %s", got.verdict, wantFailover, got.text)
 		}
 	}
