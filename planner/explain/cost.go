@@ -8,6 +8,7 @@ import (
 	"headroom/planner/fact"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
+	"headroom/planner/store"
 	"headroom/planner/store/registry"
 	"headroom/workloads/display"
 	"headroom/workloads/numeric"
@@ -158,4 +159,16 @@ func PriceTerms(best *planfile.Candidate, m Medium) string {
 	terms.addIf(best.Cost.Traffic() >= 1, "with %s of traffic", display.Dollars(best.Cost.Traffic()))
 	terms.addIf(best.Cost.LacksTraffic, "without traffic, which is unknown and may exceed the servers' price%s", m.flagsSuffix("--network"))
 	return "Prices: " + strings.Join(terms, ", ") + "."
+}
+
+// ReadZoneCondition names the setting without which SDK clients cause more traffic than the bill includes. It may be empty.
+func ReadZoneCondition(p *planfile.Plan) string {
+	best, r := p.Best(), p.Requirements
+	if best == nil || best.Cost == nil || best.Cost.Clients < 1 || r == nil {
+		return ""
+	}
+	if s, err := registry.Open(p.Store); err != nil || store.UsesRedisGateway(s, r) || !store.ChecksVersions(s, r) {
+		return ""
+	}
+	return "The bill assumes that SDK clients set ReadZone."
 }

@@ -60,6 +60,19 @@ func TestEveryTableOfDeviceTypesNamesTheTermsOfItsPrices(t *testing.T) {
 	}
 }
 
+func TestABillWithReadsInTheZoneNamesTheSettingOfTheClients(t *testing.T) {
+	p := sizingWithDeviceRows(t, "big").Plan
+	p.Best().Cost = &planfile.Bill{USDPerMonth: 700, Clients: 300}
+	p.Requirements = new(requirements.Defaults())
+	p.Requirements.Redundancy.StrongConsistency = true
+	for _, readsInZone := range []bool{false, true} {
+		p.Requirements.Traffic.ZoneLocalReads = readsInZone
+		if text := plainText(t, PlanOutput(p, OptionalSections{})); strings.Contains(text, "ReadZone") != readsInZone {
+			t.Errorf("with reads in the zone: %v, the output is:\n%s", readsInZone, text)
+		}
+	}
+}
+
 func TestEachCellHasTheFewestServersAndNamesItsTraffic(t *testing.T) {
 	p := sizingWithDeviceRows(t, "big").Plan
 	cells := p.DeviceRows[0].Clusters

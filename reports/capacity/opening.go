@@ -42,7 +42,8 @@ func describeWorkload(v *view) string {
 
 // describeTerms states the terms of the prices, and introduces a store that the reader may not know.
 func describeTerms(v *view) string {
-	return joinNonEmpty(" ", explain.PriceTerms(v.Best(), v.medium), explain.StoreIntroduction(v.Plan, v.medium))
+	return joinNonEmpty(" ", explain.PriceTerms(v.Best(), v.medium), explain.ReadZoneCondition(v.Plan),
+		explain.StoreIntroduction(v.Plan, v.medium))
 }
 
 // describeLoad states the data and the rates, as far as they are known. r may be nil.

@@ -89,6 +89,13 @@ func printDeployment(out io.Writer, dir string, r *deployment.Result) {
 	fmt.Fprintf(table, "  %s\tfor the Helm chart; its first lines have the commands\n", filepath.Join(dir, "values.yaml"))
 	table.Flush()
 
+	if len(r.ReadZones) > 0 {
+		fmt.Fprintln(out, "\nThe plan assumes reads in the client's zone. SDK clients must set ReadZone for that:")
+	}
+	for i, zone := range r.ReadZones {
+		fmt.Fprintf(out, "  in zone %s: client.Zone{Rack: %d}\n", zone, i+1)
+	}
+
 	if !r.WasVerified {
 		fmt.Fprintln(out, "\nThe plan is not checked. `headroom-planner verify` tests it on real nodes.")
 	}

@@ -67,6 +67,16 @@ func TestInitSaysIfItsPlanDidNotPassItsTests(t *testing.T) {
 	f(map[string]string{"verdict": "confirmed"}, false, true) // release 0.1 throttled the nodes to the plan
 }
 
+func TestInitSaysWhichZoneTheClientsMustName(t *testing.T) {
+	for _, readFrom := range []string{"master", "zone"} {
+		w := newWorkspace(t)
+		w.plan(map[string]any{"requirements": map[string]any{"traffic": map[string]string{"read-from": readFrom}}})
+		if out := w.init(threeHosts); strings.Contains(out, "in zone b: client.Zone{Rack: 2}") != (readFrom == "zone") {
+			t.Errorf("with read-from: %s, the output is:\n%s", readFrom, out)
+		}
+	}
+}
+
 // workspace is the working directory of a test, with a plan for three servers in three zones.
 type workspace struct{ *testing.T }
 

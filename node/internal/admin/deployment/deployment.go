@@ -50,6 +50,8 @@ type Result struct {
 	Warnings       []string
 	// WasVerified reports that the plan has been tested. Warnings says if it did not pass.
 	WasVerified bool
+	// ReadZones lists the zones in the order of their racks, if the plan relies on clients that name their zone.
+	ReadZones []string
 }
 
 // Server describes the directory of one server, which is named after its address.
@@ -97,6 +99,9 @@ func Write(cfg Config) (*Result, error) {
 		return nil, err
 	}
 	r := &Result{ClusterName: d.state.ClusterName, Warnings: d.warnings(), WasVerified: d.plan.Verification != nil}
+	if d.plan.Requirements.Traffic.ReadFrom == "zone" {
+		r.ReadZones = d.state.Zones
+	}
 	for _, h := range d.hostsByID() {
 		change, err := d.writeNodeCredentials(h)
 		if err != nil {

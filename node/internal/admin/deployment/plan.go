@@ -31,6 +31,9 @@ type plan struct {
 			FailNodes json.Number `json:"fail-nodes"`
 			FailRacks json.Number `json:"fail-racks"`
 		} `json:"redundancy"`
+		Traffic struct {
+			ReadFrom string `json:"read-from"`
+		} `json:"traffic"`
 		Targets struct {
 			ReadP99  string `json:"read-p99"`
 			WriteP99 string `json:"write-p99"`
