@@ -16,6 +16,7 @@ func TestTheReportShowsTheWholeBill(t *testing.T) {
 	r, err := requirements.Parse("zones.yaml", []byte(`version: 1
 namespaces: [{name: a, storage: flash, records: 1.8G, value-size: 2kB, reads: 200k/s, writes: 100k/s, growth-per-month: 2}]
 redundancy: {zones: 3, fail-zones: 1}
+traffic: {read-from: master}
 catalog: {types: [i4i.2xlarge]}
 pipeline: 16
 draws: 200
