@@ -39,7 +39,7 @@ func TestOversizedKeysCanBeLeftBehind(t *testing.T) {
 			}
 		}
 
-		p = observedPlan(t, "headroom", features+others, "application.largest-key=3MB")
+		p = observedPlan(t, "headroom", features+others, "application.largest-key=9MB")
 		if p.Best() == nil || !strings.Contains(fmt.Sprint(p.Warnings), "leaves larger ones behind") {
 			t.Errorf("want a plan with a warning: %s %s", explain.WhyNoPlan(p), p.Warnings)
 		}
