@@ -172,7 +172,7 @@ func TestMemcachedsItemLimitAcceptsExistingItems(t *testing.T) {
 	}
 	f("", true, large)
 	f("3m", false, large, "application.largest-key=2MiB")
-	f("", false, "application.largest-key=2MiB") // a group of small keys
+	f("3m", false, "application.largest-key=2MiB") // large-values begins only at 8 MiB
 	f("4m", false, large, "today.max-item-size=4MiB")
 	f("", false, large, "today.max-item-size=1MiB")
 	f("1024m", true, large, "application.largest-key=2GiB")

@@ -175,11 +175,9 @@ func itemLimitBytes(r *requirements.Requirements, memoryLimit float64) (limit fl
 	for i := range r.Namespaces {
 		limit = max(limit, float64(largestItemBytes(&r.Namespaces[i])))
 	}
-	if a := &r.Application; a.Uses(requirements.LargeValues) {
-		limit = max(limit, itemHeaderBytes+maxKeyBytes+a.LargestKey)
-		if limit <= defaultItemLimitBytes && r.CurrentCluster.MaxItemSize == 0 {
-			warnings.Add("store:large_values")
-		}
+	limit = max(limit, itemHeaderBytes+maxKeyBytes+r.Application.LargestKey)
+	if r.Application.Uses(requirements.LargeValues) && limit <= defaultItemLimitBytes && r.CurrentCluster.MaxItemSize == 0 {
+		warnings.Add("store:large_values")
 	}
 
 	// memcached does not start with a higher limit.
