@@ -19,13 +19,6 @@ type series []float64
 
 func (s series) median() float64 { return numeric.Median(s) }
 
-func (s series) sum() (total float64) {
-	for _, v := range s {
-		total += v
-	}
-	return total
-}
-
 // dividedBy divides s by other, round by round. It returns nil if either is empty.
 func (s series) dividedBy(other series) (ratios series) {
 	for i := range min(len(s), len(other)) {
