@@ -109,7 +109,7 @@ func TestAnUnsuitableStoreHasAReason(t *testing.T) {
 	f(aerospike.New(""), "application.cross-slot", "application.cross-slot=msetnx")
 	f(sharded, "", "application.cross-slot=[MSETNX, RENAME]")
 	f(own, "does not evict", "targets.hit-ratio=0.9")
-	f(own, "exceeds a limit", "value-size=2MiB")
+	f(own, "exceeds a limit", "value-size=9MiB")
 	if got := requirementsWith(t, "store.shards=5").FixedShards(); got != 5 {
 		t.Errorf("Shards = %d, want 5", got)
 	}

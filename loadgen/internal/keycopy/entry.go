@@ -18,7 +18,7 @@ const (
 	maxFields = resp.MaxArguments/2 - 1
 	// maxHashMemory exceeds the memory of any hash that fits into a record. A larger hash is not read, because that would
 	// block its server.
-	maxHashMemory = 16 * record.MaxSize
+	maxHashMemory = 2*record.MaxSize + 128*maxFields
 	// assumedHashBytes is the size of a hash on a server without MEMORY USAGE. It keeps a batch to 128 such hashes.
 	assumedHashBytes = maxBatchBytes / 128
 

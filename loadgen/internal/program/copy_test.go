@@ -180,10 +180,10 @@ func (r *copyRun) want(code int, texts ...string) {
 func TestCopyMovesWholeKeysAndNamesTheOthers(t *testing.T) {
 	t.Parallel()
 	old, to := startValkey(t, "databases 20"), startRedisNode(t, true)
-	old.repeat(25000, "hset prices sku# "+strings.Repeat("secret", 9))
+	old.repeat(25000, "hset prices sku# "+strings.Repeat("secret", 60))
 	old.repeat(60000, "hset wide # 1")
 	old.send("set \xff\r\n{a} \x00secret ex 9999", "set  ", "setrange fits 1000000 x", "rpush queue secret", "setrange report 20000000 x",
-		"setrange almost 1048560 x", "select 3", "hset cart a secret b ", "expire cart 9999", "select 17", "set far secret")
+		"setrange almost 8454128 x", "select 3", "hset cart a secret b ", "expire cart 9999", "select 17", "set far secret")
 	changes := func() string { return serverinfo.ParseRedis(old.cli("info"))["rdb_changes_since_last_save"] }
 	before := changes()
 
@@ -479,7 +479,7 @@ func TestCopyLeavesHashesWithFieldTTLsBehind(t *testing.T) {
 func TestCopyReadsAHugeHashOnlyIfItsSizeIsUnknown(t *testing.T) {
 	t.Parallel()
 	old, to := startValkey(t), startValkey(t)
-	old.send("hset huge a "+strings.Repeat("x", 17<<20), "acl setuser limited on >secret ~* +@all -memory")
+	old.send("hset huge a "+strings.Repeat("x", 34<<20), "acl setuser limited on >secret ~* +@all -memory")
 	startCopy(t, old.url(), to.url()).want(command.ExitTargetMissed, "0 written", "it is larger")
 	if strings.Contains(old.cli("info", "commandstats"), "hgetall") {
 		t.Error("the copy read the hash")
@@ -542,12 +542,12 @@ func TestCopyFollowsAnyHistory(t *testing.T) {
 func TestCopyFollowsKeysThatGetATTLGrowOrChangeTheirType(t *testing.T) {
 	t.Parallel()
 	old, to := startValkey(t), startRedisNode(t, false)
-	old.send("mset session secret grows 1 almost 1 retyped 1", "hset cart book 1 lamp 2", "hset shrinks a 1 b "+strings.Repeat("x", 2<<20))
+	old.send("mset session secret grows 1 almost 1 retyped 1", "hset cart book 1 lamp 2", "hset shrinks a 1 b "+strings.Repeat("x", 9<<20))
 	run := startCopy(t, old.url(), to.url(), "--follow")
 	run.awaitCaughtUp()
 
 	old.send("expire session 1800", "hset cart pen 3", "expire cart 1800", "hdel shrinks b",
-		"setrange grows 2000000 x", "setrange almost 1048560 x", "del retyped", "sadd retyped 1", "select 3", "set first 1")
+		"setrange grows 9000000 x", "setrange almost 8454128 x", "del retyped", "sadd retyped 1", "select 3", "set first 1")
 	run.interrupt()
 	run.want(command.ExitTargetMissed, `"grows"`, `"almost"`, `"retyped"`, "except for 3 keys")
 

@@ -276,7 +276,7 @@ var recordCases = map[string]func(s *subject){
 	"limits": func(s *subject) {
 		s.put(binMap{strings.Repeat("n", 16): 1}, "BIN_NAME_TOO_LONG")
 		s.put(binMap{"v": make([]byte, 900<<10)}, "ok")
-		s.put(binMap{"v": make([]byte, 1500<<10)}, "RECORD_TOO_BIG")
+		s.put(binMap{"v": make([]byte, 9<<20)}, "RECORD_TOO_BIG")
 	},
 	"GeoJSON": func(s *subject) {
 		const point = `{"type":"Point","coordinates":[3,4]}`

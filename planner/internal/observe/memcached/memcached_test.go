@@ -91,7 +91,7 @@ func TestMemcachedWithLargeItems(t *testing.T) {
 		}
 	}
 	n, text := observeServer(t, "memcached://"+addr)
-	observetest.WantText(t, text, "max-item-size: 4194304B", "large-values")
+	observetest.WantText(t, text, "max-item-size: 4194304B")
 	observetest.WantText(t, text, "replication-factor: [1, 2]") // memcached needs 1, and the other stores need 2
 	observetest.WantNear(t, "bytes", observetest.TotalBytes(n), items*size, 0.001)
 	// The server keeps each item in two chunks of 512 KiB, and the rest in one of the six chunks of a page.
