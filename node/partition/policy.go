@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"headroom/node/record"
+	"headroom/node/wire"
 )
 
 // Policy is the configuration of a namespace in a View. Members may be configured differently, by
@@ -38,6 +39,9 @@ func PolicyOf(members []*MemberReport, name string) (p Policy) {
 		p.ShippedByXDR = p.ShippedByXDR || n.ShippedByXDR
 
 		limit := cmp.Or(n.MaxRecordBytes, record.MaxSizeOfRelease10)
+		if m.Settings != nil && m.Settings.Release >= wire.LargeRecordsRelease {
+			limit = record.MaxSize
+		}
 		p.MaxRecordBytes = min(limit, cmp.Or(p.MaxRecordBytes, limit))
 	}
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"headroom/node/lineage"
+	"headroom/node/wire"
 )
 
 func TestPolicyIsThatOfTheFirstMemberThatHasTheNamespace(t *testing.T) {
@@ -80,8 +81,8 @@ func TestDifferentSettingsResolveToTheSaferOne(t *testing.T) {
 	f(Policy{Revive: true}, fresh, fresh)
 	f(Policy{}, fresh, plain)
 	f(Policy{MaxRecordBytes: 100}, member(s, NamespaceReport{MaxRecordBytes: 900}), plain, member(s, NamespaceReport{MaxRecordBytes: 100}))
-	large := member(s, NamespaceReport{MaxRecordBytes: 8 << 20})
-	f(Policy{MaxRecordBytes: 8 << 20}, large, large)
+	large := member(&Settings{Absences: &Absences{}, DataAge: &DataAge{}, Release: wire.LargeRecordsRelease}, NamespaceReport{})
+	f(Policy{MaxRecordBytes: 8<<20 + 64<<10}, large, large)
 	f(Policy{MaxRecordBytes: 1 << 20}, large, plain, large) // release 0.10 reports no limit without devices
 	f(Policy{ShippedByXDR: true}, plain, member(s, NamespaceReport{ShippedByXDR: true}))
 }

@@ -46,7 +46,7 @@ type NamespaceReport struct {
 	Report     *Report
 
 	// The fields below are sent only with complete Settings.
-	MaxRecordBytes uint32 // the size in bytes of the largest record that the member can store; zero from 0.10 without devices
+	MaxRecordBytes uint32 // the largest record that fits the write blocks of a member of release 0.10, in bytes; otherwise zero
 	ShippedByXDR   bool   // the member replicates the namespace to another cluster (XDR)
 	// Cutoffs is the member's eviction cutoffs, encoded by package storage.
 	Cutoffs []byte

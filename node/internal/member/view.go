@@ -12,7 +12,6 @@ import (
 	"headroom/node/internal/protocol/migrate"
 	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/partition"
-	"headroom/node/record"
 	"headroom/node/wire"
 )
 
@@ -52,7 +51,6 @@ func (ns *Namespace) freezeAndReport(members []cluster.Member) partition.Namespa
 		RF:              ns.cfg.RF,
 		AutoRevive:      ns.cfg.AutoRevive,
 		Revive:          ns.commands.reviveReported,
-		MaxRecordBytes:  record.MaxSize,
 		DefaultTTL:      cmp.Or(ns.cfg.DefaultTTL, reportedNoExpiry),
 		ShippedByXDR:    len(ns.shippers) > 0,
 		EvictsLRU:       ns.cfg.EvictLRU,
