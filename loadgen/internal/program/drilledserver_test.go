@@ -71,15 +71,16 @@ type drilledServer struct {
 	started     time.Time
 	stopSamples func()
 
-	mu          sync.Mutex // guards all below, and the lanes' queues
-	rng         *rand.Rand
-	faultAt     time.Duration
-	values      map[uint64]storedValue
-	stores      []shardStore
-	undoLog     []storedValue // the previous value of each write, with the key and time of the write
-	hasFailed   bool
-	lostWrites  int
-	rejectsKeys uint64 // if set, all requests from this key on fail
+	mu             sync.Mutex // guards all below, and the lanes' queues
+	rng            *rand.Rand
+	faultAt        time.Duration
+	values         map[uint64]storedValue
+	stores         []shardStore
+	undoLog        []storedValue // the previous value of each write, with the key and time of the write
+	hasFailed      bool
+	lostWrites     int
+	evictedWitness bool
+	rejectsKeys    uint64 // if set, all requests from this key on fail
 }
 
 // shardStore is the memory of a shard's current primary.
@@ -249,7 +250,9 @@ func (s *drilledServer) evictLocked(shard uint64) {
 		rank := func(v storedValue) int {
 			return []int{evictLRU: int(v.usedAt), evictLFU: v.uses, evictRandom: 0}[s.policy]
 		}
-		s.storeLocked(storedValue{key: slices.MinFunc(candidates, func(a, b storedValue) int { return rank(a) - rank(b) }).key})
+		key := slices.MinFunc(candidates, func(a, b storedValue) int { return rank(a) - rank(b) }).key
+		s.storeLocked(storedValue{key: key})
+		s.evictedWitness = s.evictedWitness || key >= target.FirstWitnessKey
 		store.numEvicted++
 	}
 }

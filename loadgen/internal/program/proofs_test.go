@@ -189,8 +189,10 @@ func TestNoDrillPassesThatTheServerContradicts(t *testing.T) {
 			check(s.lostWrites > 0 && s.pause == 0 && s.memory == 0 && audit.Lost == 0, "a loss was not reported")
 			check(s.lacks+float64(s.replicaMemory) != float64(s.memory) && audit.LossChecked() && !audit.HasLoss(), "the audit claims that nothing is lost")
 
-			// A generator that is paused for a tenth of the run leaves any test undecided.
-			if class.isGood && s.pause < drillLength/10 {
+			// A generator that is paused for a tenth of the run leaves any test undecided. So does the random eviction of
+			// a witness key, which no client can prevent, and which depends on the order of concurrent requests.
+			isDecidable := s.pause < drillLength/10 && !(s.policy == evictRandom && s.evictedWitness)
+			if class.isGood && isDecidable {
 				good++
 				if code == command.ExitOK {
 					goodAndPassed++
