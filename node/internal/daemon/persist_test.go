@@ -80,12 +80,22 @@ func TestOtherErrorsOfTheMetadataEndTheNode(t *testing.T) {
 	if err := errors.Join(os.Remove(spare), os.Mkdir(spare, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.Quiesce(true); err != nil {
-		t.Fatal(err)
+
+	// A store in flight may exchange the directory with the file, so that only the store after the next one meets it.
+	for attempt := range 60 {
+		if _, err := n.Quiesce(attempt%2 == 0); err != nil && attempt == 0 {
+			t.Fatal(err)
+		}
+		select {
+		case err := <-n.Failed():
+			if !strings.Contains(err.Error(), metaFileName) {
+				t.Errorf("the node ends with %v, want the file's name", err)
+			}
+			return
+		case <-time.After(time.Second):
+		}
 	}
-	if err := <-n.Failed(); !strings.Contains(err.Error(), metaFileName) {
-		t.Errorf("the node ends with %v, want the file's name", err)
-	}
+	t.Error("the node keeps running")
 }
 
 func TestANodeThatHasToLeaveSaysWhyInTheEnd(t *testing.T) {
