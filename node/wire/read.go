@@ -7,7 +7,7 @@ import (
 )
 
 // KindRead is a get that one node forwards to another, if it needs the fields of Request that only a Read carries. The
-// payload is a Read, and the response a KindReply. The receiver must be of ReadRelease or later.
+// payload is a Read, and the response a KindReply. The receiver must be of ShortFormsRelease or later.
 const KindRead Kind = 53
 
 // Selection says which part of a record a get returns. Request.Body describes that part.

@@ -19,7 +19,7 @@ type KeyQuery struct {
 	Digests  uint16 // about how many digests to return; zero means that the keys are only counted
 	Database uint8  // or CountChanges
 	// Partitions, if not nil, asks for the sum of the counters of these partitions instead, as a u64. The reply is
-	// StatusNotMaster unless the node can count them all. Only a node of FollowingRelease or later knows this field.
+	// StatusNotMaster unless the node can count them all. Only a node of ShortFormsRelease or later knows this field.
 	Partitions *PartitionSet
 }
 

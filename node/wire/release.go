@@ -14,10 +14,8 @@ const (
 	CurrentRelease Release = 11
 	// FollowingRelease is the first release in which the voters of a roster follow the members.
 	FollowingRelease Release = 11
-	// ShortFormsRelease is the first release that reads changes and compressed records; see KindChange.
+	// ShortFormsRelease is the first release that reads KindChange, KindCompressed, KindRead and KeyQuery.Partitions.
 	ShortFormsRelease Release = 11
-	// ReadRelease is the first release that accepts a KindRead.
-	ReadRelease Release = 11
 	// LargeRecordsRelease is the first release with records above record.MaxSizeOfRelease10.
 	LargeRecordsRelease Release = 11
 	// OldestRelease is the oldest release with which this program communicates.

@@ -84,7 +84,7 @@ func (ns *Namespace) forward(now cluster.Instant, master cluster.NodeID, q *txn.
 func (ns *Namespace) forwardedFrame(to cluster.NodeID, q *txn.Request) (wire.Kind, framing.Message) {
 	isPlain := q.Selection == wire.SelectRecord && q.HeldVersion == 0 && !q.ToReplica
 	switch {
-	case !isPlain && ns.acceptsRead(to):
+	case !isPlain && ns.readsShortForms(to):
 		return wire.KindRead, (*wire.Read)(&q.Request)
 	case q.Selection == wire.SelectOps:
 		return wire.KindOperate, &q.Request

@@ -1,8 +1,6 @@
 package member
 
 import (
-	"slices"
-
 	"headroom/node/cluster"
 	"headroom/node/record"
 	"headroom/node/storage"
@@ -29,13 +27,6 @@ func (ns *Namespace) RedisKeyspace() (counts [record.RedisDatabases]storage.KeyC
 		counts[database] = ns.countKeys(uint8(database), &mastered)
 	}
 	return counts
-}
-
-// hasKeyCounters reports whether a member knows wire.KeyQuery.Partitions.
-func (ns *Namespace) hasKeyCounters(id cluster.NodeID) bool {
-	plan := ns.CommittedPlan()
-	i := slices.IndexFunc(plan.View.Members, func(m cluster.Member) bool { return m.Node == id })
-	return i >= 0 && plan.Settings[i].Release >= wire.FollowingRelease
 }
 
 // countServedKeys returns the keys of a database in some partitions. ok is false unless this node has served all of them

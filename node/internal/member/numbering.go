@@ -55,7 +55,7 @@ func (ns *Namespace) releaseOf(peer cluster.NodeID) wire.Release {
 	return committed.Releases[i]
 }
 
-// readsShortForms reports whether peer is a member whose release reads changes and compressed records.
+// readsShortForms reports whether peer is a member whose release reads the messages of wire.ShortFormsRelease.
 func (ns *Namespace) readsShortForms(peer cluster.NodeID) bool {
 	return ns.releaseOf(peer) >= wire.ShortFormsRelease
 }
@@ -64,11 +64,6 @@ func (ns *Namespace) readsShortForms(peer cluster.NodeID) bool {
 // a cluster that was already upgraded.
 func (ns *Namespace) readsBody(peer cluster.NodeID, body []byte) bool {
 	return len(body) <= record.MaxSizeOfRelease10 || ns.releaseOf(peer) >= wire.LargeRecordsRelease
-}
-
-// acceptsRead reports whether peer is a member whose release accepts a wire.KindRead.
-func (ns *Namespace) acceptsRead(peer cluster.NodeID) bool {
-	return ns.releaseOf(peer) >= wire.ReadRelease
 }
 
 // namespaceNumbering maps the namespace numbers that clients use to namespaces, for one View. It is

@@ -68,7 +68,7 @@ func (ns *Namespace) queryKeys(q *txn.Request) {
 
 	master := ns.MasterOf(pid)
 	mayForward := master != 0 && master != ns.n.id && !q.Forwarded
-	if mayForward && (query.Partitions == nil || ns.hasKeyCounters(master)) {
+	if mayForward && (query.Partitions == nil || ns.readsShortForms(master)) {
 		ns.forward(ns.n.host.Now(), master, q)
 	} else {
 		ns.n.reply(q.From, &wire.Reply{Status: wire.StatusNotMaster})

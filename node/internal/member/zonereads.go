@@ -46,7 +46,7 @@ func (ns *Namespace) tryZoneRead(now cluster.Instant, master cluster.NodeID, q *
 	}
 	rack := members[self].Rack
 	toMaster := rack.Distance(members[masterIndex].Rack)
-	if rack == 0 || toMaster == cluster.SameZone || !ns.acceptsRead(master) {
+	if rack == 0 || toMaster == cluster.SameZone || !ns.readsShortForms(master) {
 		return false
 	}
 
@@ -64,7 +64,7 @@ func (ns *Namespace) tryZoneRead(now cluster.Instant, master cluster.NodeID, q *
 	for _, i := range replicas {
 		m := &members[i]
 		isNearer := rack.Distance(m.Rack) < toMaster
-		if isNearer && savesBytes && ns.acceptsRead(m.Node) && ns.n.gatesOf(m.Node).master.allowsDetour(now) {
+		if isNearer && savesBytes && ns.readsShortForms(m.Node) && ns.n.gatesOf(m.Node).master.allowsDetour(now) {
 			to = m.Node
 			break
 		}
